@@ -14,8 +14,8 @@ import (
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
-	"go.yaml.in/yaml/v3"
 
+	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -187,15 +187,10 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 // answers; none if it does not tell.
 func (f *compareFlags) externalLabels(ctx context.Context) map[string]string {
 	var data struct{ YAML string }
-	var c struct {
-		Global struct {
-			External map[string]string `yaml:"external_labels"`
-		}
-	}
-	if f.with.get(ctx, "/api/v1/status/config", nil, &data) != nil || yaml.Unmarshal([]byte(data.YAML), &c) != nil {
+	if f.with.get(ctx, "/api/v1/status/config", nil, &data) != nil {
 		return nil
 	}
-	return c.Global.External
+	return remotedata.ExternalLabels(data.YAML)
 }
 
 // sums reports whether the last bits of an expression's values depend on the order in which series are

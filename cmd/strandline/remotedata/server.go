@@ -47,9 +47,15 @@ type Options struct {
 
 // Server is one that samples are read from.
 type Server struct {
-	o    *Options
-	read func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error
+	o        *Options
+	readers  []reader // of samples, then perhaps of exemplars
+	external map[string]string
 }
+
+// reader reads what there is between two times, both included.
+type reader func(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error
+
+func discard(*model.Batch) error { return nil }
 
 // Open finds out how the server is read, and from when on it has samples. The options are completed
 // in place.
@@ -59,18 +65,18 @@ func Open(ctx context.Context, o *Options) (*Server, error) {
 		o.Match = []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, common.MetricNameLabel, "")}
 	}
 	s := &Server{o: o}
-	nothing := func(*model.Batch) error { return nil }
-	s.read = s.remoteRead
-	if err := s.read(ctx, 0, 1, nothing); err != nil {
+	s.readers = []reader{s.remoteRead}
+	if err := s.remoteRead(ctx, 0, 1, discard); err != nil {
 		var status *errStatus
 		if !errors.As(err, &status) || status.code == http.StatusUnauthorized || status.code == http.StatusForbidden {
 			return nil, err
 		}
-		s.read = s.export
-		if err2 := s.read(ctx, 0, 1, nothing); err2 != nil {
+		s.readers = []reader{s.export}
+		if err2 := s.export(ctx, 0, 1, discard); err2 != nil {
 			return nil, fmt.Errorf("%w: %w; %w", ErrNoWay, err, err2)
 		}
 	}
+	s.findExemplars(ctx)
 	return s, s.findBegin(ctx)
 }
 
@@ -100,20 +106,25 @@ func (s *Server) findBegin(ctx context.Context) error {
 // any reports whether there are series between two times.
 func (s *Server) any(ctx context.Context, minT, maxT int64) (bool, error) {
 	var a struct{ Data []json.RawMessage }
-	err := s.get(ctx, "/api/v1/series", s.form(minT, maxT, "limit", "1"), func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
+	err := s.getJSON(ctx, "/api/v1/series", s.form(minT, maxT, "limit", "1"), &a)
 	if err != nil {
 		err = fmt.Errorf("when its samples begin can't be told: %w", err)
 	}
 	return len(a.Data) > 0, err
 }
 
-// form returns the parameters that select series and a time.
-func (s *Server) form(minT, maxT int64, more ...string) url.Values {
+// selector returns the series that are read, in PromQL.
+func (s *Server) selector() string {
 	var match []string
 	for _, m := range s.o.Match {
 		match = append(match, m.String())
 	}
-	f := url.Values{"match[]": {"{" + strings.Join(match, ",") + "}"}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
+	return "{" + strings.Join(match, ",") + "}"
+}
+
+// form returns the parameters that select series and a time.
+func (s *Server) form(minT, maxT int64, more ...string) url.Values {
+	f := url.Values{"match[]": {s.selector()}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
 	for i := 0; i < len(more); i += 2 {
 		f.Set(more[i], more[i+1])
 	}
@@ -133,7 +144,12 @@ func (s *Server) Parts() []transfer.Part {
 		parts = append(parts, transfer.Part{
 			Name: fmt.Sprintf("%d-%d", from, to), Size: to - from + 1,
 			Read: func(ctx context.Context, emit func(*model.Batch) error, _ func(int64)) error {
-				return s.insist(ctx, from, to, emit)
+				for _, read := range s.readers {
+					if err := read.insist(ctx, from, to, emit); err != nil {
+						return err
+					}
+				}
+				return nil
 			},
 		})
 	}
@@ -146,9 +162,9 @@ type emitError struct{ error }
 func (e emitError) Unwrap() error { return e.error }
 
 // insist reads a window: again if the server is away for a moment, and in halves if it refuses it.
-func (s *Server) insist(ctx context.Context, from, to int64, emit func(*model.Batch) error) error {
+func (read reader) insist(ctx context.Context, from, to int64, emit func(*model.Batch) error) error {
 	for try := 1; ; try++ {
-		err := s.read(ctx, from, to, func(b *model.Batch) error {
+		err := read(ctx, from, to, func(b *model.Batch) error {
 			if err := emit(b); err != nil {
 				return emitError{err}
 			}
@@ -164,10 +180,10 @@ func (s *Server) insist(ctx context.Context, from, to int64, emit func(*model.Ba
 				return err
 			}
 			middle := (from + to) / 2
-			if err := s.insist(ctx, from, middle, emit); err != nil {
+			if err := read.insist(ctx, from, middle, emit); err != nil {
 				return err
 			}
-			return s.insist(ctx, middle+1, to, emit)
+			return read.insist(ctx, middle+1, to, emit)
 		case try == tries:
 			return err
 		}
@@ -186,6 +202,10 @@ func (s *Server) get(ctx context.Context, path string, form url.Values, take fun
 		return err
 	}
 	return s.do(req, func(res *http.Response) error { return take(res.Body) })
+}
+
+func (s *Server) getJSON(ctx context.Context, path string, form url.Values, into any) error {
+	return s.get(ctx, path, form, func(r io.Reader) error { return json.NewDecoder(r).Decode(into) })
 }
 
 func (s *Server) do(req *http.Request, take func(*http.Response) error) error {
@@ -211,7 +231,7 @@ func (s *Server) metadata(ctx context.Context, emit func(*model.Batch) error, _ 
 	var a struct {
 		Data map[string][]struct{ Type, Help, Unit string }
 	}
-	err := s.get(ctx, "/api/v1/metadata", nil, func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
+	err := s.getJSON(ctx, "/api/v1/metadata", nil, &a)
 	if err != nil {
 		return ctx.Err() // samples are worth having without
 	}

@@ -134,6 +134,36 @@ func TestExport(t *testing.T) {
 	require.Equal(t, []uint64{math.Float64bits(0.5), math.Float64bits(math.Inf(1)), value.StaleNaN}, slices.Sorted(maps.Keys(values)))
 }
 
+// TestExemplars: they come once, and to the series that remote read names, with the external labels.
+func TestExemplars(t *testing.T) {
+	for _, config := range []string{"global:\n  external_labels: {site: here, b: other}\n", "external-labels: 'site=here, b=other'\n"} {
+		mux := http.NewServeMux()
+		mux.HandleFunc("/api/v1/series", series)
+		mux.HandleFunc("/api/v1/read", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(snappy.Encode(nil, nil)) })
+		mux.HandleFunc("/api/v1/status/config", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"data":{"yaml":%q}}`, config) })
+		mux.HandleFunc("/api/v1/query_exemplars", func(w http.ResponseWriter, r *http.Request) {
+			at, data := seconds(first+7*hour+1), ""
+			if r.FormValue("query") == `{__name__!=""}` && r.FormValue("start") <= at && at <= r.FormValue("end") {
+				data = `{"seriesLabels":{"__name__":"a","b":"c"},"exemplars":[{"labels":{"trace":"x"},"value":"+Inf","timestamp":` + at + `}]}`
+			}
+			fmt.Fprintf(w, `{"data":[%s]}`, data)
+		})
+		server := httptest.NewServer(mux)
+		defer server.Close()
+		s, err := Open(t.Context(), &Options{URL: server.URL, MaxT: first + count*step})
+		require.NoError(t, err)
+		var got []model.Exemplar
+		for _, p := range s.Parts() {
+			require.NoError(t, p.Read(t.Context(), func(b *model.Batch) error {
+				require.Equal(t, `{__name__="a", b="c", site="here"}`, model.KeyLabels(b.Series[0].Key).String())
+				got = append(got, b.Exemplars...)
+				return nil
+			}, func(int64) {}))
+		}
+		require.Equal(t, []model.Exemplar{{T: first + 7*hour + 1, Value: math.Inf(1), Labels: model.AppendKeyLabel(nil, "trace", "x")}}, got)
+	}
+}
+
 // TestOpen: a server that is none of these says so, and one without samples has no parts.
 func TestOpen(t *testing.T) {
 	mux := http.NewServeMux()

@@ -1,0 +1,80 @@
+package remotedata
+
+import (
+	"context"
+	"net/url"
+	"strings"
+
+	common "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// findExemplars has exemplars read too, if the server offers them. Neither remote read nor an export
+// carries any.
+func (s *Server) findExemplars(ctx context.Context) {
+	if s.exemplars(ctx, 0, 1, discard) != nil {
+		return // samples are worth having without
+	}
+	s.readers = append(s.readers, s.exemplars)
+	var a struct{ Data struct{ YAML string } }
+	if s.getJSON(ctx, "/api/v1/status/config", nil, &a) == nil {
+		s.external = ExternalLabels(a.Data.YAML)
+	}
+}
+
+// exemplars reads those of a time. Their series get the external labels, which remote read has added
+// to the same series' samples.
+func (s *Server) exemplars(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error) error {
+	var a struct {
+		Data []struct {
+			SeriesLabels labels.Labels
+			Exemplars    []struct {
+				Labels    labels.Labels
+				Value     common.SampleValue
+				Timestamp common.Time
+			}
+		}
+	}
+	form := url.Values{"query": {s.selector()}, "start": {seconds(minT)}, "end": {seconds(maxT)}}
+	if err := s.getJSON(ctx, "/api/v1/query_exemplars", form, &a); err != nil {
+		return err
+	}
+	var series transfer.Series
+	for _, x := range a.Data {
+		all := labels.NewBuilder(labels.FromMap(s.external))
+		x.SeriesLabels.Range(func(l labels.Label) { all.Set(l.Name, l.Value) })
+		series.Key = model.AppendKey(series.Key[:0], all.Labels())
+		for _, e := range x.Exemplars {
+			series.AddExemplar(model.Exemplar{T: int64(e.Timestamp), Value: float64(e.Value), Labels: model.AppendKey(nil, e.Labels)})
+		}
+		if err := series.Emit(emit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ExternalLabels returns the labels that a server adds to what it sends and to remote reads, but not
+// to its other answers. config is the YAML of /api/v1/status/config, of a Prometheus or a Strandline.
+func ExternalLabels(config string) map[string]string {
+	var c struct {
+		Global struct {
+			External map[string]string `yaml:"external_labels"`
+		}
+		Pairs string `yaml:"external-labels"`
+	}
+	if yaml.Unmarshal([]byte(config), &c) != nil || c.Pairs == "" {
+		return c.Global.External
+	}
+	external := map[string]string{}
+	for pair := range strings.SplitSeq(c.Pairs, ",") {
+		if name, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
+			external[name] = value
+		}
+	}
+	return external
+}
