@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,8 +15,10 @@ import (
 
 var (
 	// position is how rulefmt begins a message that knows its place; yaml says "line N".
-	position = regexp.MustCompile(`^(\d+):(\d+): `)
-	yamlLine = regexp.MustCompile(`line (\d+)`)
+	position   = regexp.MustCompile(`^(\d+):(\d+): `)
+	nowhere    = regexp.MustCompile(`^(0:0: )+`)
+	yamlAnchor = regexp.MustCompile(`unknown anchor '(.*)'`)
+	yamlLine   = regexp.MustCompile(`line (\d+)`)
 )
 
 // place is where in a file a fault lies, as far as that is known.
@@ -24,22 +28,28 @@ type place struct {
 }
 
 // located adds file, line and rule to a fault of rulefmt. rulefmt leaves the line out where a label or
-// a template is at fault, and the whole place where a value is of the wrong kind. Of a group whose
-// name is missing or repeated it says 0:0.
+// a template is at fault, and the whole place where a value is of the wrong kind. Of a key that is
+// missing, and of a group's name, it says 0:0.
 func located(file string, data []byte, err error) error {
-	text := err.Error()
-	at := place{}
-	if rest, ok := strings.CutPrefix(text, "0:0: "); ok {
-		text, at.line = rest, groupLine(data)
-	} else if position.MatchString(text) {
-		return fmt.Errorf("%w: %s:%w", ErrBadRules, file, err) // the message goes on with line:column
+	text := nowhere.ReplaceAllString(err.Error(), "")
+	if position.MatchString(text) {
+		return fmt.Errorf("%w: %s:%s", ErrBadRules, file, text) // the message goes on with line:column
+	}
+	at, groups := place{}, groupNodes(data)
+	if e, ok := errors.AsType[*rulefmt.Error](err); ok {
+		at.line = ruleLine(groups, e.Group, e.Rule)
+	} else if nowhere.MatchString(err.Error()) {
+		at.line = groupLine(groups)
+	} else if name, ok := strings.CutPrefix(text, "invalid label name: "); ok {
+		at = labelAt(groups, name)
 	} else if m := yamlLine.FindStringSubmatch(text); m != nil {
 		line, _ := strconv.Atoi(m[1]) // it has digits alone
-		at = place{line, ruleAt(data, line)}
-	} else if e, ok := errors.AsType[*rulefmt.Error](err); ok {
-		at.line = ruleLine(data, e.Group, e.Rule)
+		at = place{line, ruleAt(groups, line)}
+	} else if m := yamlAnchor.FindStringSubmatch(text); m != nil {
+		before, _, _ := bytes.Cut(data, []byte("*"+m[1]))
+		at.line = 1 + bytes.Count(before, []byte("\n"))
 	} else {
-		at = valueAt(data)
+		at = valueAt(groups)
 	}
 	where := file
 	if at.line > 0 {
@@ -53,35 +63,51 @@ func located(file string, data []byte, err error) error {
 
 // groupNode is a group as far as places need it.
 type groupNode struct {
-	Name  yaml.Node   `yaml:"name"`
-	Rules []yaml.Node `yaml:"rules"`
+	Name   yaml.Node            `yaml:"name"`
+	Labels map[string]yaml.Node `yaml:"labels"`
+	Rules  []yaml.Node          `yaml:"rules"`
+	whole  *yaml.Node
 }
 
+// groupNodes returns the groups of a file, each as far as it can be read.
 func groupNodes(data []byte) []groupNode {
 	var doc struct {
-		Groups []groupNode `yaml:"groups"`
+		Groups []yaml.Node `yaml:"groups"`
 	}
-	if yaml.Unmarshal(data, &doc) != nil {
-		return nil
+	_ = yaml.Unmarshal(data, &doc) // what is wrong with it is told already
+	groups := make([]groupNode, len(doc.Groups))
+	for i := range groups {
+		_ = doc.Groups[i].Decode(&groups[i])
+		groups[i].whole = &doc.Groups[i]
 	}
-	return doc.Groups
+	return groups
 }
 
 // groupLine finds the first group whose name is empty or was there before.
-func groupLine(data []byte) int {
+func groupLine(groups []groupNode) int {
 	seen := map[string]bool{"": true}
-	for _, g := range groupNodes(data) {
+	for _, g := range groups {
 		if seen[g.Name.Value] {
-			return g.Name.Line
+			return cmp.Or(g.Name.Line, g.whole.Line)
 		}
 		seen[g.Name.Value] = true
 	}
 	return 0
 }
 
+// labelAt finds the first group that has a label.
+func labelAt(groups []groupNode, name string) place {
+	for _, g := range groups {
+		if value, ok := g.Labels[name]; ok {
+			return place{value.Line, fmt.Sprintf("group %q", g.Name.Value)}
+		}
+	}
+	return place{}
+}
+
 // ruleLine finds the nth rule, from 1, of a group.
-func ruleLine(data []byte, group string, n int) int {
-	for _, g := range groupNodes(data) {
+func ruleLine(groups []groupNode, group string, n int) int {
+	for _, g := range groups {
 		if g.Name.Value == group && n >= 1 && n <= len(g.Rules) {
 			return g.Rules[n-1].Line
 		}
@@ -90,9 +116,9 @@ func ruleLine(data []byte, group string, n int) int {
 }
 
 // ruleAt names the rule that has the line; "" if none does.
-func ruleAt(data []byte, line int) string {
+func ruleAt(groups []groupNode, line int) string {
 	name := ""
-	for _, g := range groupNodes(data) {
+	for _, g := range groups {
 		for i := range g.Rules {
 			if r := &g.Rules[i]; r.Line <= line && lastLine(r) >= line {
 				name = nameOf(&g, i)
@@ -119,16 +145,9 @@ func nameOf(g *groupNode, i int) string {
 
 // valueAt finds the first value of a rule or a group that is of the wrong kind, such as a duration
 // without a unit.
-func valueAt(data []byte) place {
-	var doc struct {
-		Groups []yaml.Node `yaml:"groups"`
-	}
-	if yaml.Unmarshal(data, &doc) != nil {
-		return place{}
-	}
-	groups := groupNodes(data)
-	for i := range doc.Groups {
-		if line := badValue(&doc.Groups[i], &rulefmt.RuleGroup{}, "rules"); line > 0 {
+func valueAt(groups []groupNode) place {
+	for i := range groups {
+		if line := badValue(groups[i].whole, &rulefmt.RuleGroup{}, "rules"); line > 0 {
 			return place{line, fmt.Sprintf("group %q", groups[i].Name.Value)}
 		}
 		for k := range groups[i].Rules {

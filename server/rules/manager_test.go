@@ -366,6 +366,7 @@ func TestManifests(t *testing.T) {
 	for _, text := range []string{
 		head + "spec:\n  groups:\n  - name: g\n    partial_response_strategy: warn\n    rules:\n    - record: n\n      expr: |\n        count(up)\n\n",
 		"spec:\n    groups:\n    - name: g\n      rules:\n      - {record: n, expr: count(up)}\n# more\n" + head,
+		head + "spec:\n  groups:\n  - partial_response_strategy: warn\n    name: g\n    rules: [{record: n, expr: count(up)}]\n",
 		head + "spec: {groups: [{name: g, rules: [{record: n, expr: count(up)}]}]}\n",
 	} {
 		groups, err := Parse("f", []byte(text), p, Defaults{Interval: time.Minute})
@@ -383,6 +384,25 @@ func TestDuplicates(t *testing.T) {
 	groups, err := Parse("f", []byte("groups:\n- name: g\n  rules:\n  - {record: a, expr: up}\n  - {record: a, expr: up, labels: {b: c}}\n- name: h\n  rules:\n  - {record: a, expr: '1'}\n  - {record: a, expr: '2'}\n"), parser.NewParser(parser.Options{}), Defaults{})
 	if got := Duplicates(groups); err != nil || !slices.Equal(got, []string{"a {}"}) {
 		t.Errorf("got %q %v", got, err)
+	}
+}
+
+// TestFaultsWithoutPlace: those get one too for which rulefmt has none.
+func TestFaultsWithoutPlace(t *testing.T) {
+	const good = "groups:\n- name: g\n  rules:\n  - alert: A\n    expr: up\n"
+	for text, want := range map[string]string{
+		good + "  - alert: B": `f:6: group "g", rule 2, "B": field 'expr'`,
+		good + "  - expr: up": `f:6: group "g", rule 2, "": one of`,
+		good + "  - {alert: line 9, expr: up, labels: {a: '{{'}}":          `f:6: group "g", rule 2, "line 9"`,
+		good + "  labels: {__name__: x}":                                   `f:6: group "g": invalid label name`,
+		good + "    for: 5\n- name: h\n  rules: 3":                         `f:6: group "g", rule 1, "A": not a valid duration`,
+		good + "    labels: *x":                                            "f:6: yaml: unknown anchor",
+		good + "- rules: []":                                               "f:6: Groupname",
+		"kind: PrometheusRule\n\nspec: {groups: [{name: g, interval: 5}]}": `f:3: group "g"`,
+	} {
+		if _, err := Parse("f", []byte(text), parser.NewParser(parser.Options{}), Defaults{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s\ngot %v", text, err)
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 const manifestKind = "PrometheusRule"
 
 // thanosOnly is a key of groups in manifests that says how another program evaluates them.
-var thanosOnly = regexp.MustCompile(`(?m)^[ \t]*partial_response_strategy:.*$`)
+var thanosOnly = regexp.MustCompile(`(?m)^([ \t]*(?:- +)?)partial_response_strategy:.*$`)
 
 // unwrap returns the rule file that is in a manifest, and any other text as it is. Its lines keep
 // their numbers.
@@ -44,7 +44,7 @@ func unwrap(data []byte) []byte {
 	if spec.Style&yaml.FlowStyle != 0 {
 		return flow(spec)
 	}
-	return thanosOnly.ReplaceAll(shifted(data, spec, end), nil)
+	return thanosOnly.ReplaceAll(shifted(data, spec, end), []byte("$1"))
 }
 
 // shifted returns the lines of a block to the left edge, and nothing in the place of others.
@@ -63,11 +63,11 @@ func shifted(data []byte, block *yaml.Node, end int) []byte {
 	return out.Bytes()
 }
 
-// flow returns a block that is written in braces.
+// flow returns a block that is written in braces, all on the line where it begins.
 func flow(spec *yaml.Node) []byte {
 	out, err := yaml.Marshal(spec)
 	if err != nil {
 		return nil
 	}
-	return out
+	return append(bytes.Repeat([]byte("\n"), spec.Line-1), out...)
 }
