@@ -47,7 +47,7 @@ func (f *queryFlags) clusterFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of any node; may hold name:password@")
 	fl.StringVar(&f.token, "token-file", "", "file with a bearer token")
-	fl.StringVar(&f.format, "format", "table", "table or json")
+	formatFlag(fl, &f.format, "table", "table or json")
 }
 
 func newClusterStatus() *cobra.Command {

@@ -48,7 +48,7 @@ other server's rules. The exit code is 1 if anything differs.`,
 	fl.StringVar(&f.token, "token-file", "", "file with a bearer token")
 	fl.Var((*serverURL)(&f.with.server), "with", "URL of the server to compare with; may hold name:password@")
 	fl.StringVar(&f.with.token, "with-token-file", "", "file with a bearer token for --with")
-	fl.StringVar(&f.format, "format", "table", "table or json")
+	formatFlag(fl, &f.format, "table", "table or json")
 	fl.StringVar(&f.at, "time", "", "end of the range: RFC 3339 or Unix seconds; empty: two minutes ago, so that both have the samples; it is rounded down to a step")
 	fl.StringVar(&f.over, "range", "1h", "compare over this duration up to --time")
 	fl.StringVar(&f.step, "step", "1m", "distance of the steps")

@@ -64,7 +64,7 @@ func newDashboard() *cobra.Command {
 			return f.export(cmd.Context(), args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	export.Flags().StringVar(&f.format, "format", "yaml", "yaml or grafana")
+	formatFlag(export.Flags(), &f.format, "yaml", "yaml or grafana")
 	remove := &cobra.Command{
 		Use:   "delete ID",
 		Short: "Delete a dashboard that was saved; a shipped one of the same id comes back",

@@ -54,7 +54,7 @@ where it was broken off.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.format, "format", "", "jsonl, openmetrics, prometheus or "+formatTSDB+"; empty: what it looks like")
+	formatFlag(fl, &f.format, "", "jsonl, openmetrics, prometheus or "+formatTSDB+"; empty: what it looks like")
 	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the server; may hold name:password@")
 	fl.StringVar(&f.token, "token-file", "", "file with a bearer token")
 	fl.Var((*serverURL)(&f.from), "from", "URL of a Prometheus, VictoriaMetrics or Strandline to read; may hold name:password@")

@@ -95,3 +95,13 @@ func TestImportAndExport(t *testing.T) {
 		t.Errorf("got\n%s", got)
 	}
 }
+
+func TestFormatInAnyCase(t *testing.T) {
+	flags := newImport().Flags()
+	if err := flags.Parse([]string{"--format", "OpenMetrics"}); err != nil {
+		t.Fatal(err)
+	}
+	if got := flags.Lookup("format").Value.String(); got != "openmetrics" {
+		t.Errorf("got %s", got)
+	}
+}

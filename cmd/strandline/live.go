@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/live/client"
 	"github.com/strandline-db/strandline/server/promjson"
+	"github.com/strandline-db/strandline/server/textfile"
 )
 
 // liveFlags are the flags of the live command.
@@ -93,11 +93,11 @@ func runLive(ctx context.Context, f *liveFlags, expr string, w, log io.Writer) e
 		o.Logger = slog.New(slog.NewTextHandler(log, nil))
 	}
 	if f.token != "" {
-		b, err := os.ReadFile(f.token)
+		token, err := textfile.Secret(f.token)
 		if err != nil {
 			return err
 		}
-		o.Token = strings.TrimSpace(string(b))
+		o.Token = token
 	}
 	for i, s := range f.servers {
 		f.servers[i] = withScheme(s)

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/textfile"
 )
 
 // queryFlags are the flags of the query command.
@@ -40,7 +41,7 @@ func newQuery() *cobra.Command {
 	fl := cmd.Flags()
 	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the server; may hold name:password@")
 	fl.StringVar(&f.token, "token-file", "", "file with a bearer token")
-	fl.StringVar(&f.format, "format", "table", "table, json (the data of the answer) or csv")
+	formatFlag(fl, &f.format, "table", "table, json (the data of the answer) or csv")
 	fl.StringVar(&f.at, "time", "", "when to evaluate, or the end of the range: RFC 3339 or Unix seconds; empty: now")
 	fl.StringVar(&f.over, "range", "", "evaluate over this duration up to --time, such as 1h")
 	fl.StringVar(&f.step, "step", "15s", "distance of the steps of a range")
@@ -175,10 +176,10 @@ func bearer(req *http.Request, file string) error {
 	if file == "" {
 		return nil
 	}
-	b, err := os.ReadFile(file)
+	token, err := textfile.Secret(file)
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(b)))
+	req.Header.Set("Authorization", "Bearer "+token)
 	return nil
 }

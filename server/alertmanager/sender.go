@@ -10,13 +10,13 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -98,7 +98,7 @@ func CheckURL(s string) error {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:
-		return errors.New("not a URL")
+		return errors.New("not a URL such as http://127.0.0.1:9093")
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
 		return fmt.Errorf("%q is not an http or https URL", u.Redacted())
 	case u.User != nil:
@@ -294,11 +294,11 @@ func (t *target) post(ctx context.Context, body []byte) (again bool, err error) 
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "strandline")
 	if t.s.o.User != "" {
-		password, err := os.ReadFile(t.s.o.PasswordFile)
+		password, err := textfile.Secret(t.s.o.PasswordFile)
 		if err != nil {
 			return true, err
 		}
-		req.SetBasicAuth(t.s.o.User, strings.TrimSpace(string(password)))
+		req.SetBasicAuth(t.s.o.User, password)
 	}
 	resp, err := t.s.client.Do(req)
 	if err != nil {

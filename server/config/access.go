@@ -45,8 +45,10 @@ func tokenFault(m map[string]string) error {
 	return roleFault(m)
 }
 
+func roleOf(m map[string]string) auth.Role { return auth.Role(strings.ToLower(m["role"])) }
+
 func roleFault(m map[string]string) error {
-	switch auth.Role(m["role"]) {
+	switch roleOf(m) {
 	case auth.Read, auth.Write, auth.Admin:
 		return limitsFault(m)
 	}

@@ -16,7 +16,7 @@ import (
 // alerting are the settings of rules and alerts.
 func alerting() []Setting {
 	return []Setting{
-		{Name: "rule-files", List: true, Reloadable: true, Help: "files with Prometheus' rules, separated by commas (in YAML a list); `*` and `?` are wildcards", set: texts(func(c *Config) *[]string { return &c.RuleFiles }, nil)},
+		{Name: "rule-files", List: true, Reloadable: true, Help: "files with Prometheus' rules, separated by commas (in YAML a list); `*` and `?` are wildcards", set: files(func(c *Config) *[]string { return &c.RuleFiles })},
 		{Name: "self-alerts", Default: "false", Switch: true, Reloadable: true, Help: "also evaluate alerts about the servers themselves, those that `strandline self-alerts` prints", set: boolean(func(c *Config) *bool { return &c.SelfAlerts })},
 		{Name: "rule-interval", Default: "1m", Reloadable: true, Help: "how often groups of rules are evaluated that don't say it, and the step of subqueries that name none", set: duration(func(c *Config) *time.Duration { return &c.RuleInterval }, false)},
 		{Name: "rule-query-offset", Default: "0s", Reloadable: true, Help: "how far behind the clock groups of rules are evaluated that don't say it", set: duration(func(c *Config) *time.Duration { return &c.RuleQueryOffset }, true)},

@@ -75,6 +75,18 @@ func TestAsTyped(t *testing.T) {
 	if err != nil || c.LogLevel != "info" || !c.Insecure || c.HeadBytes != 10<<30 || c.RetentionBytes != 5<<30 || c.Consistency != "leader" || c.Data != "/home/ann/x" || len(c.LiveOrigins) != 2 {
 		t.Errorf("got %+v %v", c, err)
 	}
+	c, err = Load([]byte("rule-files: [a, ~/*.yml]\nhead-bytes: &size 2Gi\nretention-bytes: *size\ntokens: [{name: a, role: Write, sha256: "+strings.Repeat("ab", 32)+"}]\n"), nil)
+	if err != nil || !slices.Equal(c.RuleFiles, []string{"a", "/home/ann/*.yml"}) || c.RetentionBytes != 2<<30 || c.Tokens[0].Role != auth.Write {
+		t.Errorf("got %+v %v", c, err)
+	}
+	if _, err := Load([]byte("---\n# retention: 30d\n"), nil); err != nil {
+		t.Error(err)
+	}
+	for text, remedy := range map[string]string{"retention: 6M": "m is minutes", "listen: 9595": "such as 127.0.0.1:9595", "alertmanagers: 127.0.0.1:9093": "such as http://"} {
+		if _, err := Load([]byte(text), nil); err == nil || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
 	if _, err := Load([]byte("data: /x\n---\nretention: 30d\n"), nil); err == nil || !strings.Contains(err.Error(), "line 3: a second YAML document") {
 		t.Errorf("got %v", err)
 	}

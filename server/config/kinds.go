@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -32,18 +33,36 @@ func text(field func(*Config) *string, mayBeEmpty bool) setter {
 	}
 }
 
-// file is the path of a file or folder. A shell would put the home folder in the place of ~.
+// file is the path of a file or folder.
 func file(field func(*Config) *string, mayBeEmpty bool) setter {
 	return func(c *Config, s string) error {
-		if rest, ok := strings.CutPrefix(s, "~/"); ok {
-			home, err := os.UserHomeDir()
-			if err != nil {
-				return err
-			}
-			s = filepath.Join(home, rest)
+		if err := expandHome(&s); err != nil {
+			return err
 		}
 		return text(field, mayBeEmpty)(c, s)
 	}
+}
+
+// files are paths separated by commas.
+func files(field func(*Config) *[]string) setter {
+	return func(c *Config, s string) error {
+		err := texts(field, nil)(c, s)
+		for i := range *field(c) {
+			err = cmp.Or(err, expandHome(&(*field(c))[i]))
+		}
+		return err
+	}
+}
+
+// expandHome puts the home folder in the place of ~, as a shell would.
+func expandHome(path *string) error {
+	rest, ok := strings.CutPrefix(*path, "~/")
+	if !ok {
+		return nil
+	}
+	home, err := os.UserHomeDir()
+	*path = filepath.Join(home, rest)
+	return err
 }
 
 func hostPort(field func(*Config) *string) setter {
@@ -52,8 +71,11 @@ func hostPort(field func(*Config) *string) setter {
 		if err == nil {
 			_, err = strconv.ParseUint(port, 10, 16)
 		}
+		if err != nil {
+			return fmt.Errorf("%q is not a host and a port, such as 127.0.0.1:9595", s)
+		}
 		*field(c) = s
-		return err
+		return nil
 	}
 }
 
@@ -73,7 +95,7 @@ func duration(field func(*Config) *time.Duration, mayBeZero bool) setter {
 	return func(c *Config, s string) error {
 		d, err := model.ParseDuration(s)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w: want one such as 15s, 1h30m, 180d or 1y, where m is minutes", err)
 		}
 		if d == 0 && !mayBeZero {
 			return errors.New("must be more than 0")
@@ -89,6 +111,7 @@ var units = []struct {
 	size int64
 }{
 	{"KIB", 1 << 10}, {"MIB", 1 << 20}, {"GIB", 1 << 30}, {"TIB", 1 << 40},
+	{"KI", 1 << 10}, {"MI", 1 << 20}, {"GI", 1 << 30}, {"TI", 1 << 40}, // of Kubernetes
 	{"KB", 1 << 10}, {"MB", 1 << 20}, {"GB", 1 << 30}, {"TB", 1 << 40}, {"B", 1}, {"", 1},
 }
 

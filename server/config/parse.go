@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -19,7 +20,7 @@ func (c *Config) parse(data []byte) []error {
 	if err := yaml.Unmarshal(data, &doc); err != nil {
 		return []error{fmt.Errorf("%w: %w", ErrBadValue, err)}
 	}
-	if len(doc.Content) == 0 {
+	if len(doc.Content) == 0 || doc.Content[0].Tag == "!!null" {
 		return nil
 	}
 	table := map[string]func(*yaml.Node) []error{}
@@ -30,12 +31,12 @@ func (c *Config) parse(data []byte) []error {
 	}
 	table["users"] = func(n *yaml.Node) []error {
 		return list(n, "users", func(m map[string]string) {
-			c.Users = append(c.Users, auth.User{Name: m["name"], Hash: m["password-hash"], Role: auth.Role(m["role"]), Limits: limitsOf(m)})
+			c.Users = append(c.Users, auth.User{Name: m["name"], Hash: m["password-hash"], Role: roleOf(m), Limits: limitsOf(m)})
 		}, userFault, append(limitKeys(), "name", "password-hash", "role")...)
 	}
 	table["tokens"] = func(n *yaml.Node) []error {
 		return list(n, "tokens", func(m map[string]string) {
-			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: auth.Role(m["role"]), Limits: limitsOf(m)})
+			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: roleOf(m), Limits: limitsOf(m)})
 		}, tokenFault, append(limitKeys(), "name", "sha256", "role")...)
 	}
 	table["slo"] = c.objectives
@@ -50,6 +51,7 @@ func mapping(n *yaml.Node, where string, table map[string]func(*yaml.Node) []err
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]
+		v = cmp.Or(v.Alias, v)
 		read, known := table[k.Value]
 		switch {
 		case !known:

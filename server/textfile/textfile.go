@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/gzip"
@@ -21,29 +22,52 @@ const maxFile = 64 << 20
 // ErrEncoding: a text in an encoding that it does not name, so that letters would be lost.
 var ErrEncoding = errors.New("the text is not UTF-8: save it as that, or convert it, such as with iconv -f latin1 -t utf-8")
 
+// ErrPacked: a text that is packed can't be unpacked to its end.
+var ErrPacked = errors.New("the packed text is cut short or damaged: pack or copy it again")
+
 // NewReader returns the text in r, as UTF-8 if it says what it is, and with line ends that are
 // read as such. The result may hold memory until it is read to its end.
 func NewReader(r io.Reader) (io.Reader, error) {
-	packed := bufio.NewReader(r)
-	magic, err := packed.Peek(4)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	var plain io.Reader = packed
-	switch {
-	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}):
-		plain, err = gzip.NewReader(packed)
-	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}):
-		var d *zstd.Decoder
-		d, err = zstd.NewReader(packed, zstd.WithDecoderConcurrency(1))
-		plain = d
-	default:
-		err = nil
-	}
+	plain, err := unpacked(bufio.NewReader(r))
 	if err != nil {
 		return nil, err
 	}
 	return lined(transform.NewReader(plain, unicode.BOMOverride(transform.Nop)))
+}
+
+// unpacked returns what is in gzip or zstd, and anything else as it is.
+func unpacked(r *bufio.Reader) (io.Reader, error) {
+	magic, err := r.Peek(4)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	var plain io.Reader
+	switch m := string(magic); {
+	case strings.HasPrefix(m, "\x1f\x8b"):
+		plain, err = gzip.NewReader(r)
+	case m == "\x28\xb5\x2f\xfd", m == "\x50\x2a\x4d\x18": // pzstd begins with a frame that is skipped
+		plain, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
+	case m == "\xfd7zX", m == "PK\x03\x04":
+		return nil, errors.New("it is packed by xz or zip: unpack it, or pack it by gzip or zstd")
+	default:
+		return r, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrPacked, err)
+	}
+	return unpacking{plain}, nil
+}
+
+// unpacking tells faults as those of the packing, whose own words ("unexpected EOF") don't.
+type unpacking struct{ io.Reader }
+
+// Read implements io.Reader.
+func (u unpacking) Read(p []byte) (int, error) {
+	n, err := u.Reader.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w: %w", ErrPacked, err)
+	}
+	return n, err
 }
 
 // lined returns a text whose lines end as those of an old Macintosh, in a carriage return alone, with
@@ -96,6 +120,17 @@ func Read(name string) ([]byte, error) {
 		return nil, fmt.Errorf("%s:%d: %w", name, line, ErrEncoding)
 	}
 	return text, nil
+}
+
+// Secret returns the token or password that a file holds, without a byte-order mark and the space
+// around it.
+func Secret(name string) (string, error) {
+	saved, err := os.ReadFile(name)
+	if err != nil {
+		return "", err
+	}
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), saved)
+	return strings.TrimSpace(string(text)), err
 }
 
 // BadLine returns the number of the first line that is not UTF-8; 0 if all are.

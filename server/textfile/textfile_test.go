@@ -40,6 +40,7 @@ func TestRead(t *testing.T) {
 	}
 	for how, saved := range map[string]string{
 		"plain": want, "with a mark": "\ufeff" + want, "gzip": zipped.String(), "zstd": packed.String(),
+		"pzstd":    "\x50\x2a\x4d\x18\x00\x00\x00\x00" + packed.String(),
 		"UTF-16LE": encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), want), "UTF-16BE": encoded(t, unicode.UTF16(unicode.BigEndian, unicode.UseBOM), want),
 	} {
 		name := filepath.Join(t.TempDir(), "f")
@@ -54,7 +55,8 @@ func TestRead(t *testing.T) {
 
 func TestReadNamesTheLine(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
-	for text, want := range map[string]string{"a\nb: \xe9\n": ":2: the text is not UTF-8", "a\rb: \xe9\r": ":2: the text is not UTF-8", "\x1f\x8bxxxxxxxxxx": "gzip"} {
+	for text, want := range map[string]string{"a\nb: \xe9\n": ":2: the text is not UTF-8", "a\rb: \xe9\r": ":2: the text is not UTF-8", "\x1f\x8bxxxxxxxxxx": "gzip",
+		"\x28\xb5\x2f\xfd\x00": "cut short or damaged", "PK\x03\x04": "unpack it"} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -64,6 +66,18 @@ func TestReadNamesTheLine(t *testing.T) {
 	}
 	if got, err := Read(filepath.Join(t.TempDir(), "none")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %q %v", got, err)
+	}
+}
+
+func TestSecret(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "f")
+	for _, saved := range []string{"ab", "\ufeffab\r\n", "\xff\xfea\x00b\x00\r\x00\n\x00"} {
+		if err := os.WriteFile(name, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := Secret(name); err != nil || got != "ab" {
+			t.Errorf("%q: got %q %v", saved, got, err)
+		}
 	}
 }
 
