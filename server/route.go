@@ -87,6 +87,9 @@ func routeOf(method, path string) route {
 		}
 		return route{r.name, r.other}
 	}
+	if path == "/query" && method == fasthttp.MethodPost { // of writers to InfluxDB; by GET it is a view
+		return route{"write", auth.Write}
+	}
 	if web.IsView(path) {
 		return route{name: routePage}
 	}

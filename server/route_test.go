@@ -29,3 +29,12 @@ func TestRoutesAreDescribed(t *testing.T) {
 		}
 	}
 }
+
+// TestQueryOfInflux: one path is a view of the page for all, and takes statements of writers.
+func TestQueryOfInflux(t *testing.T) {
+	for method, want := range map[string]route{"GET": {name: routePage}, "HEAD": {name: routePage}, "POST": {"write", "write"}} {
+		if got := routeOf(method, "/query"); got != want {
+			t.Errorf("%s: got %v", method, got)
+		}
+	}
+}

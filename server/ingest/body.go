@@ -63,10 +63,10 @@ func protocolOf(contentType, encoding string) (protocol, error) {
 			if !ok {
 				return 0, fmt.Errorf("%w: content type %q", ErrUnsupported, contentType)
 			}
-			if name != "proto" {
+			if !strings.EqualFold(name, "proto") {
 				continue
 			}
-			switch value {
+			switch strings.Trim(value, `"`) {
 			case "prometheus.WriteRequest":
 				p = protocolV1
 			case "io.prometheus.write.v2.Request":

@@ -8,11 +8,13 @@ import (
 	"io"
 	"math"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/textparse"
 
+	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -47,7 +49,7 @@ func parseExposition(r io.Reader, open bool, defaultTS int64, emit func(*model.B
 	lines.Buffer(make([]byte, 64<<10), maxTextLine)
 	var piece []byte
 	ended, no, first := false, 0, 1
-	for lines.Scan() {
+	for lines.Scan() && lines.Err() == nil { // else the line may be cut amid a number
 		no++
 		line := bytes.TrimRight(lines.Bytes(), " \t\r")
 		if ended && len(line) > 0 {
@@ -56,8 +58,8 @@ func parseExposition(r io.Reader, open bool, defaultTS int64, emit func(*model.B
 		if ended = ended || open && string(line) == openMetricsEnd; ended {
 			line = nil
 		}
-		if len(line) > 0 && line[0] == '#' && bytes.IndexByte(line, '\r') >= 0 {
-			return fmt.Errorf("line %d: %w: a carriage return alone ends no line, and what follows would be a part of the comment", no, ErrMalformed)
+		if err := hiding(line); err != nil {
+			return fmt.Errorf("line %d: %w: %w", no, ErrMalformed, err)
 		}
 		piece = append(append(piece, line...), '\n')
 		if len(piece) >= batchBytes {
@@ -74,9 +76,21 @@ func parseExposition(r io.Reader, open bool, defaultTS int64, emit func(*model.B
 		return err
 	}
 	if open && !ended {
-		return fmt.Errorf("%w: %q is missing after line %d: the text is cut short, or in Prometheus' text format", ErrMalformed, openMetricsEnd, no)
+		return fmt.Errorf("%w: %q is missing after line %d: the text is cut short, or in Prometheus' text format; if it is whole and its times are seconds, add that line", ErrMalformed, openMetricsEnd, no)
 	}
 	return p.out.flush()
+}
+
+// hiding refuses a line behind which the parsers would pass over samples without a word.
+func hiding(line []byte) error {
+	line = bytes.TrimLeft(line, " \t")
+	switch {
+	case bytes.IndexByte(line[:min(2, len(line))], 0) >= 0:
+		return errors.New("a zero byte: the text is damaged, or UTF-16 without a byte-order mark; save it as UTF-8")
+	case len(line) > 0 && line[0] == '#' && bytes.IndexByte(line, '\r') >= 0:
+		return errors.New("a carriage return alone ends no line, and what follows would be a part of the comment")
+	}
+	return nil
 }
 
 func scanError(err error, most int) error {
@@ -93,6 +107,7 @@ type exposition struct {
 	out       *textBatch
 	symbols   *labels.SymbolTable
 	families  map[string]*model.Metadata
+	lastType  string // of the family that the next piece begins in
 }
 
 // parser reads whole lines. OpenMetrics wants an end behind them, and no empty ones.
@@ -109,9 +124,21 @@ func (p *exposition) parser(text []byte) textparse.Parser {
 	return textparse.NewOpenMetricsParser(append(full, openMetricsEnd+"\n"...), p.symbols)
 }
 
+// resume returns a parser that goes on in the family in which the piece before has ended. Only in a
+// histogram or a summary is le="1" or quantile="1" read as "1.0": without the type, one series would
+// become two.
+func (p *exposition) resume(text []byte) textparse.Parser {
+	if p.lastType != "histogram" && p.lastType != "summary" {
+		return p.parser(text)
+	}
+	parser := p.parser(append([]byte("# TYPE family "+p.lastType+"\n"), text...))
+	_, _ = parser.Next() // that line
+	return parser
+}
+
 // piece takes whole lines, of which the first has that number.
 func (p *exposition) piece(text []byte, first int) error {
-	parser := p.parser(text)
+	parser := p.resume(text)
 	for {
 		entry, err := parser.Next()
 		if errors.Is(err, io.EOF) {
@@ -144,6 +171,9 @@ func (p *exposition) located(text []byte, first int, err error) error {
 			fault = p.timely(alone)
 		}
 		if fault != nil && !errors.Is(fault, io.EOF) {
+			if !utf8.Valid(line) {
+				fault = textfile.ErrEncoding
+			}
 			return fmt.Errorf("line %d: %w: %w", first, ErrMalformed, fault)
 		}
 		first++
@@ -208,7 +238,7 @@ func (p *exposition) describe(parser textparse.Parser, entry textparse.Entry) {
 	}
 	switch entry {
 	case textparse.EntryType:
-		m.Type = typ
+		m.Type, p.lastType = typ, typ
 	case textparse.EntryHelp:
 		m.Help = string(text)
 	default:

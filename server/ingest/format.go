@@ -30,20 +30,30 @@ var jsonBegins = regexp.MustCompile(`^\s*\{\s*"[^"]*"\s*:`)
 // one of 1970 if it has milliseconds, as it should.
 var jsonSeconds = regexp.MustCompile(`^[^\n]*"timestamps"\s*:\s*\[\s*[1-9][0-9]{9}\s*[,\]]`)
 
+// jsonFiner is a first time that is one of these years in microseconds or nanoseconds.
+var jsonFiner = regexp.MustCompile(`^[^\n]*"timestamps"\s*:\s*\[\s*[1-9][0-9]{15}`)
+
+// jsonList is how a list of what should be lines begins.
+var jsonList = regexp.MustCompile(`^\s*\[\s*\{`)
+
 // ErrSeconds: JSON lines have milliseconds, and a text seems to have seconds.
 var ErrSeconds = errors.New("the times look like seconds, and JSON lines have milliseconds; if they are of 1970, name the format jsonl")
 
 // Guess tells the format of a text from its beginning: up to a MiB is of use. Where a text has
 // times, these tell: OpenMetrics has seconds, Prometheus' format milliseconds. It fails with
-// ErrSeconds.
+// ErrSeconds, and for other JSON that is not what JSON lines should be.
 func Guess(begins []byte) (Format, error) {
-	if jsonSeconds.Match(bytes.TrimSpace(begins)) && jsonBegins.Match(begins) {
+	switch text := bytes.TrimSpace(begins); {
+	case jsonList.Match(text):
+		return JSONLines, errors.New("it is a list in JSON, and JSON lines have one series a line: convert it, such as with jq -c '.[]'")
+	case !jsonBegins.Match(text):
+		return guessExposition(begins), nil
+	case jsonSeconds.Match(text):
 		return JSONLines, ErrSeconds
+	case jsonFiner.Match(text):
+		return JSONLines, errors.New("the times look like microseconds or nanoseconds, and JSON lines have milliseconds: divide them")
 	}
-	if jsonBegins.Match(begins) {
-		return JSONLines, nil
-	}
-	return guessExposition(begins), nil
+	return JSONLines, nil
 }
 
 func guessExposition(begins []byte) Format {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -149,7 +150,7 @@ func statusOf(err error) int {
 		return fasthttp.StatusUnsupportedMediaType
 	case errors.Is(err, ErrTooLarge):
 		return fasthttp.StatusRequestEntityTooLarge
-	case errors.Is(err, ErrMalformed), errors.Is(err, errRefused):
+	case errors.Is(err, ErrMalformed), errors.Is(err, textfile.ErrPacked), errors.Is(err, errRefused):
 		return fasthttp.StatusBadRequest
 	}
 	return fasthttp.StatusInternalServerError

@@ -103,6 +103,7 @@ func TestHeadersDecide(t *testing.T) {
 		{"2.0 sent as 1.0", typeV1, "snappy", v2, 204, ""},
 		{"1.0 sent as 2.0", typeV2, "snappy", v1, 204, "1"},
 		{"other type", "application/json", "snappy", v1, 415, ""},
+		{"quotes", `application/x-protobuf; Proto="prometheus.WriteRequest"`, "Snappy", v1, 204, ""},
 		{"other message", "application/x-protobuf;proto=some.Other", "snappy", v1, 415, ""},
 		{"other encoding", typeV1, "zstd", v1, 415, ""},
 		{"other encoding of 2.0", typeV2, "gzip", v2, 415, "0"},

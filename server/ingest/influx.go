@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/influxdata/line-protocol/v2/lineprotocol"
@@ -19,7 +20,7 @@ const LineProtocol Format = "influx"
 
 // precisionOf returns the unit of times by its name in a request to InfluxDB.
 func precisionOf(name string) (time.Duration, error) {
-	switch name {
+	switch strings.ToLower(name) {
 	case "", "ns", "n":
 		return time.Nanosecond, nil
 	case "us", "u", "µ":
@@ -59,7 +60,11 @@ func ParseLineProtocol(r io.Reader, unit time.Duration, defaultTS int64, emit fu
 	p := lines{d: lineprotocol.NewDecoder(r), unit: unit, defaultTS: defaultTS, out: newTextBatch(emit)}
 	bad := &BadLines{}
 	for p.d.Next() {
-		if err := p.point(); err != nil {
+		err := p.point()
+		if p.d.Err() != nil { // the line may be cut amid a number
+			break
+		}
+		if err != nil {
 			if bad.Count++; bad.First == nil {
 				bad.First = err
 			}

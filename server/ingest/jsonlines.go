@@ -3,7 +3,9 @@ package ingest
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -73,7 +75,7 @@ func (vs *jsonValues) UnmarshalJSON(b []byte) error {
 		return nil
 	}
 	if len(b) < 2 || b[0] != '[' {
-		return fmt.Errorf("%w: values must be a list", ErrMalformed)
+		return errors.New("values must be a list")
 	}
 	b = bytes.TrimSpace(b[1 : len(b)-1])
 	for more := len(b) > 0; more; {
@@ -97,13 +99,13 @@ func parseValue(s string) (uint64, error) {
 	if len(s) > 4 && s[:4] == "NaN:" {
 		bits, err := strconv.ParseUint(s[4:], 16, 64)
 		if v := math.Float64frombits(bits); err != nil || v == v {
-			return 0, fmt.Errorf("%w: value %q is not a NaN", ErrMalformed, s)
+			return 0, fmt.Errorf("the value %.100q is not a NaN", s)
 		}
 		return bits, nil
 	}
 	v, err := strconv.ParseFloat(s, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%w: value: %w", ErrMalformed, err)
+		return 0, fmt.Errorf("the value %.100q is not a number", s)
 	}
 	return math.Float64bits(v), nil
 }
@@ -149,22 +151,12 @@ func ParseJSONLines(r io.Reader, emit func(*model.Batch) error) error {
 	out := newTextBatch(emit)
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 64<<10), maxLine)
-	for no := 1; lines.Scan(); no++ {
+	for no := 1; lines.Scan() && lines.Err() == nil; no++ {
 		text := bytes.TrimSpace(lines.Bytes())
 		if len(text) == 0 {
 			continue
 		}
-		if !utf8.Valid(text) { // encoding/json would put other letters into the labels
-			return fmt.Errorf("line %d: %w: %w", no, ErrMalformed, textfile.ErrEncoding)
-		}
-		var line jsonLine
-		err := json.Unmarshal(text, &line)
-		if err != nil {
-			line = jsonLine{}
-			if json.Unmarshal(quoteNumbers(text), &line) == nil {
-				err = nil
-			}
-		}
+		line, err := readLine(text)
 		if err != nil {
 			return fmt.Errorf("line %d: %w: %w", no, ErrMalformed, err)
 		}
@@ -176,6 +168,29 @@ func ParseJSONLines(r io.Reader, emit func(*model.Batch) error) error {
 		return err
 	}
 	return out.flush()
+}
+
+// lineForm is the remedy for JSON of another form.
+const lineForm = `want on each line {"metric":{"__name__":"up","job":"a"},"values":[1],"timestamps":[1700000000000]}, with times in whole milliseconds`
+
+// readLine decodes a line that is not empty.
+func readLine(text []byte) (line jsonLine, err error) {
+	if !utf8.Valid(text) { // encoding/json would put other letters into the labels
+		return line, textfile.ErrEncoding
+	}
+	err = json.Unmarshal(text, &line)
+	if _, is := errors.AsType[*json.SyntaxError](err); is {
+		err = json.Unmarshal(quoteNumbers(text), &line)
+	}
+	if e, is := errors.AsType[*json.UnmarshalTypeError](err); is {
+		err = fmt.Errorf("unexpected %.100s in %s", e.Value, cmp.Or(e.Field, "the place of a series"))
+	} else if err == nil && line.Timestamps == nil && line.Histograms == nil {
+		err = errors.New("timestamps are missing")
+	}
+	if err != nil {
+		return line, fmt.Errorf("%w: %s", err, lineForm)
+	}
+	return line, nil
 }
 
 // bare are strings, and the numbers that JSON does not have as Python and VictoriaMetrics write them.

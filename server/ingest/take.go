@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -34,8 +35,10 @@ func (h *Handler) take(ctx *fasthttp.RequestCtx, read func([]byte, func(*model.B
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrMalformed, err)
 		}
-		if body, err = io.ReadAll(&bounded{r: z, left: h.o.MaxBodyBytes}); err != nil {
+		if body, err = io.ReadAll(&bounded{r: z, left: h.o.MaxBodyBytes}); errors.Is(err, ErrTooLarge) {
 			return err
+		} else if err != nil {
+			return fmt.Errorf("%w: gzip: %w", ErrMalformed, err)
 		}
 	default:
 		return fmt.Errorf("%w: content encoding %.100q; want gzip", ErrUnsupported, encoding)

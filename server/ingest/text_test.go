@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/iotest"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
@@ -54,6 +56,9 @@ func TestExpositionsAsSaved(t *testing.T) {
 		{ParsePrometheus, "# HELP a x \r\na{b=\"c d\"} 1 1700000000500\r\n\r\nb 2 1700000001000 \r\n", 1700000001000, ""},
 		{ParsePrometheus, "a 1\n# EOF\n", 9, ""},
 		{ParseOpenMetrics, "# TYPE a gauge\n\na 1 1700000000\na 1 1700000000500\n# EOF\n", 0, "line 4: malformed request: the time 1700000000500 is of the year 55840: OpenMetrics has seconds"},
+		{ParsePrometheus, "a 1\n\x00\x00\nb 1\n", 0, "line 2: malformed request: a zero byte"},
+		{ParsePrometheus, "#\x00 \x00", 0, "UTF-16 without a byte-order mark"},
+		{ParsePrometheus, "a 1\nb{c=\"\xe4\"} 1\n", 0, "line 2: malformed request: the text is not UTF-8"},
 		{ParsePrometheus, "a 1\n\nb c d\n", 0, "line 3: malformed request"},
 		{ParsePrometheus, "a 1\n# HELP b x\rb 1\n", 0, "line 2: malformed request: a carriage return alone"},
 		{ParseOpenMetrics, "# HELP b x\rb 1\r# EOF\n", 0, "line 1: malformed request: a carriage return alone"},
@@ -105,6 +110,35 @@ func TestOpenMetricsInPieces(t *testing.T) {
 	}))
 	require.Equal(t, n, next)
 	require.Greater(t, batches, 3)
+}
+
+// TestFamilyInPieces: a bucket or a quantile is one series, however long its family is.
+func TestFamilyInPieces(t *testing.T) {
+	for typ, label := range map[string]string{"histogram": "le", "summary": "quantile"} {
+		line := fmt.Sprintf("m{%s=\"1\",pad=%q} 1\n", label, strings.Repeat("x", batchBytes/4))
+		for _, format := range []Format{OpenMetrics, Prometheus} {
+			got := map[string]int{}
+			text := "# TYPE m " + typ + "\n" + strings.Repeat(line, 9) + "# EOF\n"
+			require.NoError(t, Parse(format, strings.NewReader(text), 0, func(b *model.Batch) error {
+				for _, s := range b.Series {
+					got[string(model.KeyValue(s.Key, label))] += s.To - s.From
+				}
+				require.Equal(t, []model.Metadata{{Metric: "m", Type: typ}}, b.Metadata)
+				return nil
+			}))
+			require.Equal(t, map[string]int{"1.0": 9}, got, "%s in %s", typ, format)
+		}
+	}
+}
+
+// TestCutAmidNumber: where the reading of a text fails, its last digits are no value.
+func TestCutAmidNumber(t *testing.T) {
+	cut := func(text string) io.Reader {
+		return io.MultiReader(strings.NewReader(text), iotest.ErrReader(io.ErrUnexpectedEOF))
+	}
+	emit := func(b *model.Batch) error { require.NotContains(t, b.V, 12.0); return nil }
+	require.ErrorIs(t, ParseLineProtocol(cut("m value=1234\nm value=12"), time.Second, 0, emit), io.ErrUnexpectedEOF)
+	require.ErrorIs(t, ParsePrometheus(cut(strings.Repeat("m", batchBytes)+" 12"), 0, emit), io.ErrUnexpectedEOF)
 }
 
 // TestJSONLinesRoundTrip writes random series and reads them back bit for bit.

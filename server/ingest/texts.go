@@ -18,12 +18,6 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Paths of InfluxDB, of its first and its second version.
-const (
-	pathInflux  = "/write"
-	pathInflux2 = "/api/v2/write"
-)
-
 // Texts takes samples as text, by POST: the formats of Guess at the paths of VictoriaMetrics, and
 // line protocol at those of InfluxDB. It
 // shares the limits of its Handler and is safe for concurrent use.
@@ -36,7 +30,15 @@ func (h *Handler) Texts() *Texts { return &Texts{h} }
 // everything is stored, 400 when something never will be, and 503 when it is worth trying again.
 func (t *Texts) Handle(ctx *fasthttp.RequestCtx) bool {
 	switch string(ctx.Path()) {
-	case "/api/v1/import", "/api/v1/import/prometheus", pathInflux, pathInflux2:
+	case "/api/v1/import", "/api/v1/import/prometheus":
+	case pathInflux, pathInflux2:
+		defer influxError(ctx)
+	case pathInfluxQuery:
+		if !ctx.IsPost() { // the web page has that path too
+			return false
+		}
+		influxQuery(ctx)
+		return true
 	default:
 		return false
 	}
@@ -68,6 +70,10 @@ type receiver struct {
 }
 
 func (t *Texts) receiver(ctx *fasthttp.RequestCtx) (*receiver, error) {
+	switch encoding := strings.ToLower(string(ctx.Request.Header.ContentEncoding())); encoding {
+	case "deflate", "br", "snappy": // gzip and zstd are told by the body, and scripts name a charset here
+		return nil, fmt.Errorf("%w: content encoding %q; want gzip or zstd, or send remote-write to /api/v1/write", ErrUnsupported, encoding)
+	}
 	r := &receiver{h: t.h, defaultTS: time.Now().UnixMilli()}
 	influx := string(ctx.Path()) == pathInflux || string(ctx.Path()) == pathInflux2
 	if influx {
@@ -82,7 +88,7 @@ func (t *Texts) receiver(ctx *fasthttp.RequestCtx) (*receiver, error) {
 			}
 		case "db":
 			r.extra = append(r.extra, labels.Label{Name: "db", Value: string(value)})
-		case "rp", "consistency", "org", "orgID", "bucket", "u", "p": // which mean nothing here
+		case "rp", "consistency", "org", "orgID", "bucket", "u", "p", "_": // which mean nothing here
 		case "extra_label":
 			k, v, ok := strings.Cut(string(value), "=")
 			if !ok {
@@ -90,7 +96,7 @@ func (t *Texts) receiver(ctx *fasthttp.RequestCtx) (*receiver, error) {
 			}
 			r.extra = append(r.extra, labels.Label{Name: k, Value: v})
 		case "format":
-			r.format = Format(value)
+			r.format = Format(bytes.ToLower(value))
 		case "timestamp":
 			var err error
 			if r.defaultTS, err = strconv.ParseInt(string(value), 10, 64); err != nil {

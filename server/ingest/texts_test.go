@@ -2,6 +2,8 @@ package ingest
 
 import (
 	"bytes"
+	"compress/gzip"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -28,8 +30,14 @@ func FuzzLineProtocol(f *testing.F) {
 
 // TestTexts: what is posted as text is stored whatever its format, and what is wrong with it is told.
 func TestTexts(t *testing.T) {
+	var long bytes.Buffer // gzip without its end
+	z := gzip.NewWriter(&long)
+	if _, err := z.Write(bytes.Repeat([]byte("# a comment\n"), 20_000)); errors.Join(err, z.Flush()) != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		path, body string
+		encoding   string
 		rejected   []model.Rejection
 		code       int
 		want, says string // the labels of the series; a part of the answer
@@ -49,7 +57,16 @@ func TestTexts(t *testing.T) {
 		{path: "/api/v2/write", body: "m value=1 1000000\nm value=\nm value=3 2000000\n", code: 400, want: `{__name__="m"}`, at: 1, says: "1 lines can't be read, the others are stored; the first: at line 2"},
 		{path: "/api/v1/import/prometheus", body: "# HELP a x\ra 1 1700000000000\r", code: 204, want: `{__name__="a"}`, at: 1700000000000},
 		{path: "/write?precision=ms", body: "m value=2 1700000000123456789\n", code: 400, says: "is it in 1ms?"},
-		{path: "/write?precision=y", body: "m value=2\n", code: 400, says: "precision: want"},
+		{path: "/write?precision=y", body: "m value=2\n", code: 400, says: `{"error":"malformed request: precision: want`},
+		{path: "/api/v2/write", body: long.String(), code: 400, says: `{"code":"invalid","message":"the packed text is cut short`},
+		{path: "/query?q=CREATE+DATABASE+%22telegraf%22", code: 200, says: `{"results":[{"statement_id":0}]}`},
+		{path: "/query?q=create+database+a%3Bdrop+database+b", code: 400, says: `{"error":"of InfluxQL there is only`},
+		{path: "/api/v1/import?format=Prometheus&_=1", body: "a 1 5\n", code: 204, want: `{__name__="a"}`, at: 5},
+		{path: "/api/v1/import", encoding: "Snappy", body: "\x00", code: 415, says: "want gzip or zstd"},
+		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[1],"timestamps":[1700000000000000]}`, code: 400, says: "look like microseconds"},
+		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[NaN],"timestamps":[1.5]}`, code: 400, says: "unexpected number 1.5 in timestamps: want"},
+		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"value":[1700000000,"1"]}`, code: 400, says: "line 1: malformed request: timestamps are missing"},
+		{path: "/api/v1/import", body: `[{"metric":{}}]`, code: 400, says: "jq -c"},
 		{path: "/api/v1/import", body: "a 1\n", rejected: []model.Rejection{{Err: model.ErrTooOld}}, code: 400, want: `{__name__="a"}`, says: "sample is older than the retention; refused: 1 series in whole or part, the rest is stored; the first: {__name__=\"a\"}"},
 	} {
 		s := &store{rejected: c.rejected}
@@ -60,6 +77,7 @@ func TestTexts(t *testing.T) {
 		ctx := &fasthttp.RequestCtx{}
 		ctx.Request.Header.SetMethod("POST")
 		ctx.Request.SetRequestURI(c.path)
+		ctx.Request.Header.SetContentEncoding(c.encoding)
 		ctx.Request.SetBodyString(c.body)
 		if !h.Texts().Handle(ctx) {
 			t.Fatalf("%s is not known", c.path)
@@ -72,10 +90,12 @@ func TestTexts(t *testing.T) {
 			t.Errorf("%s %s: got %d %s, stored %s at %v", c.path, c.body, code, ctx.Response.Body(), got, s.got.T)
 		}
 	}
-	ctx := &fasthttp.RequestCtx{}
-	ctx.Request.SetRequestURI("/api/v1/other")
-	if (&Texts{}).Handle(ctx) {
-		t.Error("another path is taken")
+	for _, path := range []string{"/api/v1/other", "/query"} {
+		ctx := &fasthttp.RequestCtx{}
+		ctx.Request.SetRequestURI(path)
+		if (&Texts{}).Handle(ctx) {
+			t.Errorf("GET %s is taken", path)
+		}
 	}
 }
 
