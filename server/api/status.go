@@ -61,8 +61,8 @@ func (a *API) features(context.Context, *form) (*answer, error) {
 		r.Enable(features.PromQL, name)
 	}
 	for _, name := range []string{
-		"admin", "exclude_alerts", "label_values_match", "lifecycle", "query_stats", "query_warnings", "remote_write_receiver",
-		"search", "time_range_labels", "time_range_series",
+		"admin", "exclude_alerts", "label_values_match", "lifecycle", "otlp_write_receiver", "query_stats", "query_warnings",
+		"remote_write_receiver", "search", "time_range_labels", "time_range_series",
 	} {
 		r.Enable(features.API, name)
 	}

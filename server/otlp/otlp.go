@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/storage/remote/otlptranslator/prometheusremotewrite"
 	"github.com/valyala/fasthttp"
 	"go.opentelemetry.io/collector/pdata/pmetric/pmetricotlp"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
@@ -37,7 +39,12 @@ type Handler struct {
 // labels of all its series; the others are those of target_info.
 func New(in *ingest.Handler, attributes []string) *Handler {
 	promoted := prometheusremotewrite.NewPromoteResourceAttributes(config.OTLPConfig{PromoteResourceAttributes: attributes})
-	return &Handler{in, prometheusremotewrite.Settings{AddMetricSuffixes: true, PromoteResourceAttributes: promoted}}
+	return &Handler{in, prometheusremotewrite.Settings{
+		AddMetricSuffixes:                    true,
+		PromoteResourceAttributes:            promoted,
+		LabelNameUnderscoreSanitization:      config.DefaultOTLPConfig.LabelNameUnderscoreSanitization,
+		LabelNamePreserveMultipleUnderscores: config.DefaultOTLPConfig.LabelNamePreserveMultipleUnderscores,
+	}}
 }
 
 // Handle answers the request if its path is Path; false: it is not.
@@ -46,17 +53,34 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) bool {
 		return false
 	}
 	kind, _, _ := strings.Cut(strings.ToLower(string(ctx.Request.Header.ContentType())), ";")
+	kind = strings.TrimSpace(kind)
 	h.in.Take(ctx, func(body []byte, emit func(*model.Batch) error) error {
-		return h.read(strings.TrimSpace(kind), body, emit)
+		return h.read(kind, body, emit)
 	})
-	if ctx.Response.StatusCode() == fasthttp.StatusNoContent { // which OpenTelemetry does not know
-		ctx.SetStatusCode(fasthttp.StatusOK)
-		ctx.SetContentType(kind)
-		if kind == typeJSON {
-			ctx.SetBodyString("{}")
-		}
+	if kind == typeProtobuf || kind == typeJSON {
+		restate(&ctx.Response, kind)
 	}
 	return true
+}
+
+// restate makes an answer one of OTLP, in the request's encoding: 200 and an empty message, or the text
+// of an error in a google.rpc.Status. Of any other body a collector logs nothing.
+func restate(res *fasthttp.Response, kind string) {
+	const messageField = 2
+	if res.StatusCode() == fasthttp.StatusNoContent {
+		res.SetStatusCode(fasthttp.StatusOK)
+	}
+	text := strings.ToValidUTF8(strings.TrimSpace(string(res.Body())), "?")
+	var body []byte
+	if kind == typeJSON {
+		body, _ = json.Marshal(struct { // a string can't fail
+			Message string `json:"message,omitempty"`
+		}{text})
+	} else if text != "" {
+		body = protowire.AppendString(protowire.AppendTag(nil, messageField, protowire.BytesType), text)
+	}
+	res.Header.SetContentType(kind)
+	res.SetBody(body)
 }
 
 func (h *Handler) read(kind string, body []byte, emit func(*model.Batch) error) error {

@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/gzip"
-	"github.com/prometheus/otlptranslator"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/storage/remote"
 	"github.com/valyala/fasthttp"
 	"go.opentelemetry.io/collector/pdata/pmetric/pmetricotlp"
+	"google.golang.org/genproto/googleapis/rpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/ingest"
@@ -26,7 +28,7 @@ import (
 // export has a series of each kind.
 const export = `{"resourceMetrics":[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}},{"key":"host.name","value":{"stringValue":"h1"}}]},
 "scopeMetrics":[{"scope":{"name":"s"},"metrics":[
-{"name":"queue.length","unit":"1","description":"waiting","gauge":{"dataPoints":[{"timeUnixNano":"1700000000000000000","asDouble":2.5,"attributes":[{"key":"q.name","value":{"stringValue":"a"}}]}]}},
+{"name":"queue.length","unit":"1","description":"waiting","gauge":{"dataPoints":[{"timeUnixNano":"1700000000000000000","asDouble":2.5,"attributes":[{"key":"_a","value":{"intValue":"1"}},{"key":"b..c","value":{"intValue":"2"}},{"key":"q.name","value":{"stringValue":"a"}}]}]}},
 {"name":"requests","unit":"By","sum":{"aggregationTemporality":2,"isMonotonic":true,"dataPoints":[{"startTimeUnixNano":"1690000000000000000","timeUnixNano":"1700000000000000000","asInt":"7",
  "exemplars":[{"timeUnixNano":"1700000000000000000","asInt":"1","traceId":"5b8efff798038103d269b633813fc60c"}]}]}},
 {"name":"latency","unit":"s","histogram":{"aggregationTemporality":2,"dataPoints":[{"timeUnixNano":"1700000000000000000","count":"3","sum":4,"bucketCounts":["1","2"],"explicitBounds":[1]}]}},
@@ -97,7 +99,9 @@ func TestSameAsUpstream(t *testing.T) {
 	}
 	theirs := querytest.New()
 	h := remote.NewOTLPWriteHandler(slog.New(slog.DiscardHandler), nil, &querytest.Storage{W: theirs}, func() config.Config {
-		return config.Config{OTLPConfig: config.OTLPConfig{TranslationStrategy: otlptranslator.UnderscoreEscapingWithSuffixes, PromoteResourceAttributes: []string{"service.name"}}}
+		c := config.DefaultOTLPConfig
+		c.PromoteResourceAttributes = []string{"service.name"}
+		return config.Config{OTLPConfig: c}
 	}, remote.OTLPOptions{})
 	r := httptest.NewRequest("POST", Path, bytes.NewReader(binary))
 	r.Header.Set("Content-Type", typeProtobuf)
@@ -133,6 +137,27 @@ func TestRefusals(t *testing.T) {
 	} {
 		if ctx, _ := ours(t, c.kind, []byte(c.body), false); ctx.Response.StatusCode() != c.code {
 			t.Errorf("%s %.60s: %d %s", c.kind, c.body, ctx.Response.StatusCode(), ctx.Response.Body())
+		}
+	}
+}
+
+// TestReasonIsStatus: a sender can read why it was refused, and is not asked to send again what is cut.
+func TestReasonIsStatus(t *testing.T) {
+	in, err := ingest.New(querytest.New(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for kind, unmarshal := range map[string]func([]byte, proto.Message) error{typeProtobuf: proto.Unmarshal, typeJSON: protojson.Unmarshal} {
+		var ctx fasthttp.RequestCtx
+		ctx.Request.Header.SetMethod("POST")
+		ctx.Request.SetRequestURI(Path)
+		ctx.Request.Header.SetContentType(kind)
+		ctx.Request.Header.SetContentEncoding("gzip")
+		ctx.Request.SetBody(fasthttp.AppendGzipBytes(nil, []byte(export))[:100])
+		New(in, nil).Handle(&ctx)
+		var s status.Status
+		if err := unmarshal(ctx.Response.Body(), &s); err != nil || ctx.Response.StatusCode() != 400 || s.Message != "malformed request: gzip: unexpected EOF" {
+			t.Errorf("%s: %d %q %v", kind, ctx.Response.StatusCode(), ctx.Response.Body(), err)
 		}
 	}
 }
