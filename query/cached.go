@@ -179,8 +179,7 @@ func (r *cachedRange) held(ctx context.Context, have *answer) (now model.Revisio
 }
 
 func (r *cachedRange) changes(ctx context.Context, since model.Revision, of steps) *model.Changes {
-	reader, _ := r.q.from.columns()
-	return model.ChangesOf(ctx, reader, &model.ChangesRequest{Since: since, Within: r.window.around(of.first, of.last)})
+	return model.ChangesOf(ctx, r.q.from.stored().r, &model.ChangesRequest{Since: since, Within: r.window.around(of.first, of.last)})
 }
 
 // known answers from the cache alone.

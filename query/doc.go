@@ -24,6 +24,8 @@
 // may be used after that. Histograms handed to the engine are copies, since the engine keeps and
 // changes them.
 //
+// A context may bound how many samples each of its queries reads (allowance.go).
+//
 // Which node a shard is read at, and what happens if that is slow or lost, is not known here. The
 // reader sees to it: see "A read" in the comment of package cluster.
 //

@@ -41,7 +41,7 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	if err != nil {
 		return nil, err
 	}
-	a, err := e.evaluate(ctx, r, req)
+	a, err := e.evaluateAllowed(ctx, r, req)
 	took := cost{}
 	if a != nil {
 		took.series, took.samples = a.Cost.Series, a.Cost.SamplesRead
@@ -59,6 +59,20 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 		return (&partial.Answer{Unfit: "the answer is too large"}).Append(nil, req.Op), nil
 	}
 	return b, nil
+}
+
+// evaluateAllowed is evaluate within the request's allowance. Beyond that the answer has no groups:
+// who asked sees from its cost that the query fails.
+func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *partial.Request) (*partial.Answer, error) {
+	var read lastRead
+	a, err := e.evaluate(Allowance{Samples: req.Allowance, Meter: &read}.Context(ctx), r, req)
+	if read.Load() > req.Allowance {
+		a, err = &partial.Answer{}, nil
+	}
+	if a != nil {
+		a.Cost.Metered = read.Load()
+	}
+	return a, err
 }
 
 // evaluate works out a request in batches of series. An error that wraps errUnfit, or any

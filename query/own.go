@@ -85,7 +85,7 @@ type columnSource interface {
 	notes() annotations.Annotations
 }
 
-func (q *Queryable) columns() (model.Reader, Limits) { return q.r, q.limits }
+func (q *Queryable) columns() (model.Reader, Limits) { return Metered(q.r), q.limits }
 func (q *Queryable) stored() *Queryable              { return q }
 func (*Queryable) notes() annotations.Annotations    { return nil }
 

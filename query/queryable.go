@@ -89,7 +89,7 @@ func (q *querier) lookUp(ctx context.Context) {
 		return // another has done it meanwhile
 	}
 	reqs, of := distinct(sets)
-	sels, err := q.r.SelectAll(ctx, reqs)
+	sels, err := Metered(q.r).SelectAll(ctx, reqs)
 	q.pin(sels...)
 	for i, s := range sets {
 		if s.err = err; err == nil {

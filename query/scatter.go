@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -34,6 +35,7 @@ type scattered struct {
 	*Queryable
 	e      *Engine
 	parts  []*part
+	spent  atomic.Int64 // samples of the allowance, by the parts
 	tracer *exec.Tracer // nil: no trace is wanted
 }
 
@@ -86,7 +88,13 @@ func (q *scatteredQuery) Exec(ctx context.Context) *promql.Result {
 			stage.Parts = q.s.trace(p)
 		}
 	}
-	res := q.Query.Exec(ctx)
+	a := allowanceOf(ctx)
+	a.spent = q.s.spent.Load()
+	a.tell(a.spent)
+	if err := a.check(a.spent); err != nil {
+		return &promql.Result{Err: err}
+	}
+	res := q.Query.Exec(a.Context(ctx))
 	q.s.adjust(q.Query.Stats())
 	return res
 }
@@ -120,6 +128,7 @@ func (s *scattered) scatter(ctx context.Context, p *plan) {
 				}
 				x.result = a
 			}
+			s.spent.Add(a.Cost.Metered)
 			return nil
 		})
 	}
@@ -172,7 +181,11 @@ func alike(parts []*part) (groups [][]*part) {
 
 // gather has one request worked on everywhere.
 func (s *scattered) gather(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
-	none := &partial.Answer{}
+	none, allowed := &partial.Answer{}, allowanceOf(ctx)
+	if err := allowed.check(s.spent.Load()); err != nil {
+		return none, err
+	}
+	req.Allowance = allowed.Samples
 	b := req.Append(nil)
 	if len(b) > model.MaxFragmentRequest {
 		return none, errUnfit
@@ -239,7 +252,7 @@ func (q *scatteredQuerier) Select(ctx context.Context, sorted bool, hints *stora
 
 // columns implements columnSource: package exec finds the same results as the engine.
 func (s *scattered) columns() (model.Reader, Limits) {
-	return &partReader{Reader: s.r, s: s}, s.limits
+	return &partReader{Reader: Metered(s.r), s: s}, s.limits
 }
 
 func (s *scattered) notes() (all annotations.Annotations) {

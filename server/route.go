@@ -139,6 +139,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		return
 	}
 	defer func() { done(quota.StoredBy(ctx)) }()
+	s.quotas.Attach(ctx, id.Caller())
 	if r.name == routeLive {
 		ctx.SetUserValue(caller{}, id)
 	}

@@ -306,7 +306,7 @@ func (e *evaluation) readsStorage() bool {
 
 // run implements task.
 func (e *evaluation) run(ctx context.Context, now time.Time) time.Time {
-	next := e.runDue(ctx, now)
+	next := e.runDue(e.key.allowance.Context(ctx), now)
 	reads := e.readsStorage()
 	e.reads.Store(reads)
 	if reads && e.light() && !e.retired {

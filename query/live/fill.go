@@ -102,7 +102,7 @@ func (f *filler) run(ctx context.Context, now time.Time) time.Time {
 		return time.Time{}
 	}
 	to := x.to
-	steps, err := e.query(ctx, x.from, to)
+	steps, err := e.query(e.key.allowance.Context(ctx), x.from, to)
 	if ctx.Err() != nil {
 		return time.Time{}
 	}

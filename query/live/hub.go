@@ -29,9 +29,10 @@ type Hub struct {
 
 // evalKey tells evaluations apart.
 type evalKey struct {
-	query   string // normalised
-	step    int64  // milliseconds
-	samples bool
+	query     string // normalised
+	step      int64  // milliseconds
+	samples   bool
+	allowance query.Allowance
 }
 
 // New returns a hub. f and r are of one storage, and q queries it. The options are
@@ -44,7 +45,7 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	h := &Hub{opts: o, feeder: f, reader: r, engine: q}
+	h := &Hub{opts: o, feeder: f, reader: query.Metered(r), engine: q}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	h.mu.evals = map[evalKey]*evaluation{}
 	h.sched = newScheduler(h.ctx, o.Clock, [classes]int{light: o.Workers, heavy: o.QueryWorkers})
@@ -84,7 +85,7 @@ func (h *Hub) Subscribe(ctx context.Context, req Request) (*Subscription, error)
 	if err != nil {
 		return nil, err
 	}
-	key := evalKey{query: p.text, samples: req.Samples, step: req.Step.Milliseconds()}
+	key := evalKey{query: p.text, samples: req.Samples, step: req.Step.Milliseconds(), allowance: req.Allowance}
 	if req.Samples {
 		key.step = 0
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/query"
 )
 
 // Request asks for a subscription.
@@ -32,6 +34,8 @@ type Request struct {
 	// MaxSeries is the most series of a step; more is a *model.LimitError. 0: Options.MaxSeries,
 	// which also bounds it.
 	MaxSeries int
+	// Allowance bounds each read of the storage for it. Only those with the same share an evaluation.
+	Allowance query.Allowance
 	// Wake is called when Poll will give something after it gave nothing. It is called
 	// without a lock and must return at once; nil: never.
 	Wake   func()

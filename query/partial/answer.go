@@ -33,6 +33,8 @@ type Answer struct {
 // Cost is what an evaluation took, in the words of Prometheus' statistics.
 type Cost struct {
 	Series, Samples, SamplesRead, Peak int64
+	// Metered are the samples that count against Request.Allowance; 0 if there is none.
+	Metered int64
 }
 
 // Add adds another node's cost. Peaks are not at the same place: the higher counts.
@@ -40,6 +42,7 @@ func (c *Cost) Add(o Cost) {
 	c.Series += o.Series
 	c.Samples += o.Samples
 	c.SamplesRead += o.SamplesRead
+	c.Metered += o.Metered
 	c.Peak = max(c.Peak, o.Peak)
 }
 
@@ -94,7 +97,7 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 			}
 		}
 	}
-	return dst
+	return putLast(dst, a.Cost.Metered)
 }
 
 // ParseAnswer decodes the answer to a request for op over some steps. It makes no more
@@ -122,6 +125,7 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	for ; n > 0 && !d.Bad; n-- {
 		a.Groups = append(a.Groups, d.points(op, steps))
 	}
+	a.Cost.Metered = d.last()
 	return a, d.end()
 }
 

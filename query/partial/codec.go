@@ -87,3 +87,23 @@ func (d *decoder) end() error {
 	}
 	return nil
 }
+
+// putLast appends a count that ends a message. 0 is left out, so that nodes of earlier versions
+// understand the message.
+func putLast(dst []byte, n int64) []byte {
+	if n == 0 {
+		return dst
+	}
+	return putUvarint(dst, uint64(n))
+}
+
+func (d *decoder) last() int64 {
+	if len(d.B) == 0 {
+		return 0
+	}
+	n := int64(d.Uvarint())
+	if n <= 0 {
+		d.Fail()
+	}
+	return n
+}

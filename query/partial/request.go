@@ -57,6 +57,8 @@ type Request struct {
 	ReplicaLabel string
 	// MaxSeries is the most series that a node may select. 0: no limit.
 	MaxSeries int
+	// Allowance is the most samples that a node may read. 0: no limit.
+	Allowance int64
 }
 
 // String returns the aggregation as PromQL.
@@ -92,7 +94,8 @@ func (r *Request) Append(dst []byte) []byte {
 	}
 	dst = putTime(putTime(putString(dst, r.Text), r.Start), r.End)
 	dst = putUvarint(putUvarint(dst, uint64(r.Step)), uint64(r.Lookback))
-	return putUvarint(putString(putString(dst, r.Metric), r.ReplicaLabel), uint64(r.MaxSeries))
+	dst = putUvarint(putString(putString(dst, r.Metric), r.ReplicaLabel), uint64(r.MaxSeries))
+	return putLast(dst, r.Allowance)
 }
 
 // ParseRequest decodes a request. The error is ErrMalformed.
@@ -109,6 +112,7 @@ func ParseRequest(b []byte) (*Request, error) {
 	r.Text, r.Start, r.End = d.string(), d.time(), d.time()
 	r.Step, r.Lookback = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
 	r.Metric, r.ReplicaLabel, r.MaxSeries = d.string(), d.string(), int(d.Uvarint())
+	r.Allowance = d.last()
 	if err := d.end(); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -177,8 +178,14 @@ func labelOf(rest string) (string, bool) {
 	return name, ok && name != "" && !strings.Contains(name, "/")
 }
 
+// Context returns a context with a request's id, its trace and the limits of who sent it, for handlers
+// beside the API too.
+func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
+	return quota.Context(tracing.Context(ctx, rc), rc)
+}
+
 func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt route) {
-	ctx, cancel := context.WithCancelCause(tracing.Context(a.base, rc))
+	ctx, cancel := context.WithCancelCause(Context(a.base, rc))
 	unwatch := Watch(rc.Conn(), a.opts.WatchInterval, func() { cancel(context.Canceled) })
 	defer cancel(nil)
 	defer unwatch()

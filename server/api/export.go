@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -42,13 +43,17 @@ func (a *API) lines(ctx context.Context, minT, maxT int64, sets [][]*labels.Matc
 	return func(yield func([]byte, error) bool) {
 		var cols model.Columns
 		var line bytes.Buffer
+		reqs := make([]*model.SelectRequest, len(sets))
 		for i, ms := range sets {
-			sel, err := model.Select(ctx, a.r, &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms})
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			defer sel.Close() // few: the sets of one request
+			reqs[i] = &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms}
+		}
+		sels, err := query.Metered(a.r).SelectAll(ctx, reqs)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer model.CloseAll(sels)
+		for i, sel := range sels {
 			for _, s := range sel.Series {
 				if listed(sets[:i], s.Labels()) {
 					continue

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -74,7 +75,7 @@ func (a *API) newestOf(ctx context.Context, sets [][]*labels.Matcher) ([]latest,
 	for i, ms := range sets {
 		reqs[i] = &model.SelectRequest{MinT: millis(now.Add(-a.q.Options().LookbackDelta)), MaxT: millis(now), Matchers: ms, MaxSeries: a.q.Options().MaxSeries}
 	}
-	sels, err := a.r.SelectAll(ctx, reqs)
+	sels, err := query.Metered(a.r).SelectAll(ctx, reqs)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunks"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -27,7 +28,7 @@ func (a *API) stream(ctx context.Context, rc *fasthttp.RequestCtx, kind string, 
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	unbind := context.AfterFunc(a.base, func() { cancel(model.ErrClosed) })
 	next, stop := iter.Pull2(pieces(ctx))
-	s := &stream{next: next, log: a.opts.Logger, end: func() {
+	s := &stream{ctx: ctx, next: next, log: a.opts.Logger, sent: func() {}, end: func() {
 		stop()
 		unbind()
 		cancel(nil)
@@ -37,16 +38,18 @@ func (a *API) stream(ctx context.Context, rc *fasthttp.RequestCtx, kind string, 
 	if s.rest, err, _ = next(); err != nil { // it can still be told
 		return nil, errors.Join(err, s.Close())
 	}
+	s.sent = quota.Streams(rc)
 	rc.SetBodyStream(s, -1)
 	return &answer{kind: kind}, nil
 }
 
 // stream hands on pieces as they are made.
 type stream struct {
-	next func() ([]byte, error, bool)
-	log  *slog.Logger
-	end  func() // called once
-	rest []byte // of the piece that is read
+	ctx       context.Context // of the request
+	next      func() ([]byte, error, bool)
+	log       *slog.Logger
+	end, sent func() // called once
+	rest      []byte // of the piece that is read
 }
 
 // Read implements io.Reader. After an error the client sees that the answer is not whole.
@@ -54,10 +57,11 @@ func (s *stream) Read(p []byte) (int, error) {
 	for len(s.rest) == 0 {
 		piece, err, more := s.next()
 		if !more {
+			_ = s.Close() // it does not fail. Who sees the end may ask again at once.
 			return 0, io.EOF
 		}
 		if err != nil {
-			s.log.Error("an answer ended early", "err", err)
+			s.log.ErrorContext(s.ctx, "an answer ended early", "err", err)
 			return 0, err
 		}
 		s.rest = piece
@@ -71,6 +75,7 @@ func (s *stream) Read(p []byte) (int, error) {
 func (s *stream) Close() error {
 	if s.end != nil {
 		s.end()
+		s.sent()
 		s.end = nil
 	}
 	return nil

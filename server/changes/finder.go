@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/selector"
@@ -62,7 +63,7 @@ func (f *Finder) answer(rc *fasthttp.RequestCtx) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
+	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), f.timeout)
 	defer cancel()
 	defer api.Watch(rc.Conn(), 100*time.Millisecond, cancel)()
 	select {
@@ -71,7 +72,7 @@ func (f *Finder) answer(rc *fasthttp.RequestCtx) ([]Change, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	return find(ctx, f.r, p, f.maxSeries)
+	return find(ctx, query.Metered(f.r), p, f.maxSeries)
 }
 
 // period reads start, end, match[] and limit.

@@ -57,7 +57,7 @@ func roleFault(m map[string]string) error {
 
 // limitKeys are those that an entry may have, of its own limits.
 func limitKeys() []string {
-	return []string{quota.Requests + "?", quota.Samples + "?", quota.Reads + "?"}
+	return []string{quota.Requests + "?", quota.Samples + "?", quota.Reads + "?", quota.Series + "?", quota.QuerySamples + "?"}
 }
 
 func limitsFault(m map[string]string) error {
@@ -66,8 +66,10 @@ func limitsFault(m map[string]string) error {
 			return fmt.Errorf("%s: it is not a number above 0, of what is let in a second", k)
 		}
 	}
-	if v, err := strconv.Atoi(m[quota.Reads]); m[quota.Reads] != "" && (err != nil || v <= 0) {
-		return fmt.Errorf("%s: it is not a whole number above 0", quota.Reads)
+	for _, k := range []string{quota.Reads, quota.Series, quota.QuerySamples} {
+		if v, err := strconv.Atoi(m[k]); m[k] != "" && (err != nil || v <= 0) {
+			return fmt.Errorf("%s: it is not a whole number above 0", k)
+		}
 	}
 	return nil
 }
@@ -77,5 +79,7 @@ func limitsOf(m map[string]string) (l quota.Limits) {
 	l.Requests, _ = strconv.ParseFloat(m[quota.Requests], 64)
 	l.Samples, _ = strconv.ParseFloat(m[quota.Samples], 64)
 	l.Reads, _ = strconv.Atoi(m[quota.Reads])
+	l.Series, _ = strconv.Atoi(m[quota.Series])
+	l.QuerySamples, _ = strconv.Atoi(m[quota.QuerySamples])
 	return l
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/selector"
-	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -47,7 +47,7 @@ func New(r model.Reader, q *query.Engine, o *Options) (*Dash, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dash{r: r, q: q, o: o, cache: c, start: o.Clock.Now()}, nil
+	return &Dash{r: query.Metered(r), q: q, o: o, cache: c, start: o.Clock.Now()}, nil
 }
 
 // Close ends the computations that run, with model.ErrClosed, and those to come. It
@@ -94,6 +94,7 @@ func (d *Dash) serve(rc *fasthttp.RequestCtx, parse func(*fasthttp.Args) (*reque
 	if err != nil {
 		return err
 	}
+	req.key = binary.AppendVarint(req.key, quota.Allowance(rc).Samples) // nobody fails by another's limit
 	synced, asked, err := d.fresh(rc)
 	if err != nil {
 		return err
@@ -115,7 +116,7 @@ func (d *Dash) serve(rc *fasthttp.RequestCtx, parse func(*fasthttp.Args) (*reque
 
 // fresh waits as long as a computation may take.
 func (d *Dash) fresh(rc *fasthttp.RequestCtx) (synced context.Context, asked bool, err error) {
-	ctx, cancel := context.WithTimeout(tracing.Context(context.Background(), rc), d.o.Timeout)
+	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), d.o.Timeout)
 	defer cancel()
 	return d.o.Fresh(ctx, rc)
 }

@@ -86,7 +86,7 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 	p, err := protocolOf(string(ctx.Request.Header.ContentType()), string(ctx.Request.Header.ContentEncoding()))
 	var res model.AppendResult
 	if err == nil {
-		res, err = h.write(tracing.Context(context.Background(), ctx), p, ctx.PostBody())
+		res, err = h.write(contextOf(ctx), p, ctx.PostBody())
 		quota.Stored(ctx, res.Samples+res.Histograms)
 	}
 	if p == protocolV2 || errors.Is(err, errRefused) { // for 1.0 too: how much of it is stored
@@ -183,22 +183,35 @@ func (h *Handler) write(ctx context.Context, p protocol, src []byte) (res model.
 		return res, err
 	}
 	if len(d.batch.Series) > 0 || len(d.batch.Metadata) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, h.o.RequestTimeout)
-		defer cancel()
-		ctx, end := tracing.Span(ctx, "store")
-		res, err = h.store.Append(ctx, &d.batch)
-		if end(err); err != nil {
+		if res, err = h.append(ctx, &d.batch); err != nil {
 			return model.AppendResult{}, err
 		}
+	}
+	if d.bad > 0 {
+		h.refusals.note(ctx, d.bad, d.firstBad, func() string { return d.firstKey })
+	}
+	return res, errors.Join(h.refusal(d, res.Rejected), undescribed(d, res.Undescribed))
+}
+
+// contextOf returns a context with a request's id, its trace and the limits of who sent it.
+func contextOf(rc *fasthttp.RequestCtx) context.Context {
+	return quota.Context(tracing.Context(context.Background(), rc), rc)
+}
+
+// append stores a batch, by whichever protocol it came, and counts what became of it.
+func (h *Handler) append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, h.o.RequestTimeout)
+	defer cancel()
+	ctx, end := tracing.Span(ctx, "store")
+	res, err := quota.Append(ctx, h.store, b)
+	if end(err); err != nil {
+		return res, err
 	}
 	h.metrics.samples.Add(float64(res.Samples))
 	h.metrics.histograms.Add(float64(res.Histograms))
 	h.metrics.exemplars.Add(float64(res.Exemplars))
-	if d.bad > 0 {
-		h.refusals.note(d.bad, d.firstBad, func() string { return d.firstKey })
-	}
-	h.refusals.noteAll(&d.batch, res.Rejected)
-	return res, errors.Join(h.refusal(d, res.Rejected), undescribed(d, res.Undescribed))
+	h.refusals.noteAll(ctx, b, res.Rejected)
+	return res, nil
 }
 
 // refused is the error for n things that were not stored. It begins with the reason: senders log

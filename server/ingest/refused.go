@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"time"
@@ -43,7 +44,7 @@ func newRefusals(log *slog.Logger, count *prometheus.CounterVec) *refusals {
 }
 
 // note counts n series that were refused for a reason; series gives the first of them as text.
-func (r *refusals) note(n int, why error, series func() string) {
+func (r *refusals) note(ctx context.Context, n int, why error, series func() string) {
 	reason := r.reasons[len(r.reasons)-1]
 	for _, x := range r.reasons {
 		if x.err != nil && errors.Is(why, x.err) {
@@ -53,14 +54,14 @@ func (r *refusals) note(n int, why error, series func() string) {
 	}
 	reason.count.Add(float64(n))
 	reason.told.Do(func() {
-		r.log.Warn("samples of a series were refused; others are named at most once a minute", "err", why, "series", series())
+		r.log.WarnContext(ctx, "samples of a series were refused; others are named at most once a minute", "err", why, "series", series())
 	})
 }
 
 // noteAll counts what the storage has refused of a batch.
-func (r *refusals) noteAll(b *model.Batch, rejected []model.Rejection) {
+func (r *refusals) noteAll(ctx context.Context, b *model.Batch, rejected []model.Rejection) {
 	for _, x := range rejected {
-		r.note(1, x.Err, func() string {
+		r.note(ctx, 1, x.Err, func() string {
 			if x.Series < 0 || x.Series >= len(b.Series) {
 				return ""
 			}

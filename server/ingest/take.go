@@ -47,7 +47,7 @@ func (h *Handler) take(ctx *fasthttp.RequestCtx, read func([]byte, func(*model.B
 		return err
 	}
 	defer h.leave(len(body))
-	to := &receiver{h: h}
+	to := &receiver{h: h, ctx: contextOf(ctx)}
 	defer func() { quota.Stored(ctx, to.stored) }()
 	if err := read(body, to.store); err != nil {
 		return err

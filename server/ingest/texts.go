@@ -59,14 +59,15 @@ func (t *Texts) Handle(ctx *fasthttp.RequestCtx) bool {
 // receiver stores what is read of one text, and counts what is refused.
 type receiver struct {
 	h         *Handler
-	format    Format         // "": what it looks like
-	unit      time.Duration  // of times in line protocol
-	defaultTS int64          // milliseconds, of samples without a time
-	extra     []labels.Label // which each series gets; without a value: loses
-	stored    int            // samples
-	refused   int            // series in whole or part
-	first     error          // why
-	key       string         // of that series
+	ctx       context.Context // of the request
+	format    Format          // "": what it looks like
+	unit      time.Duration   // of times in line protocol
+	defaultTS int64           // milliseconds, of samples without a time
+	extra     []labels.Label  // which each series gets; without a value: loses
+	stored    int             // samples
+	refused   int             // series in whole or part
+	first     error           // why
+	key       string          // of that series
 }
 
 func (t *Texts) receiver(ctx *fasthttp.RequestCtx) (*receiver, error) {
@@ -74,7 +75,7 @@ func (t *Texts) receiver(ctx *fasthttp.RequestCtx) (*receiver, error) {
 	case "deflate", "br", "snappy": // gzip and zstd are told by the body, and scripts name a charset here
 		return nil, fmt.Errorf("%w: content encoding %q; want gzip or zstd, or send remote-write to /api/v1/write", ErrUnsupported, encoding)
 	}
-	r := &receiver{h: t.h, defaultTS: time.Now().UnixMilli()}
+	r := &receiver{h: t.h, ctx: contextOf(ctx), defaultTS: time.Now().UnixMilli()}
 	influx := string(ctx.Path()) == pathInflux || string(ctx.Path()) == pathInflux2
 	if influx {
 		r.format, r.unit = LineProtocol, time.Nanosecond
@@ -168,18 +169,12 @@ func (r *receiver) store(b *model.Batch) error {
 			b.Series[i].Key = model.AppendKey(nil, all.Labels())
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), r.h.o.RequestTimeout)
-	defer cancel()
-	res, err := r.h.store.Append(ctx, b)
+	res, err := r.h.append(r.ctx, b)
 	if err != nil {
 		return err
 	}
 	r.stored += res.Samples + res.Histograms
-	r.h.metrics.samples.Add(float64(res.Samples))
-	r.h.metrics.histograms.Add(float64(res.Histograms))
-	r.h.metrics.exemplars.Add(float64(res.Exemplars))
 	r.h.metrics.rejected.Add(float64(len(res.Rejected)))
-	r.h.refusals.noteAll(b, res.Rejected)
 	if r.refused += len(res.Rejected); r.first == nil && len(res.Rejected) > 0 {
 		x := res.Rejected[0]
 		r.first, r.key = x.Err, keyText(b.Series[x.Series].Key)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/query"
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live/frame"
 )
@@ -39,19 +40,20 @@ type transport interface {
 // conn is a client. Its writer is whoever took it from busy; its reader is one
 // goroutine, which alone begins subscriptions, but for those that wait for a write.
 type conn struct {
-	s      *Server
-	t      transport
-	out    gather
-	remote string
-	may    func() bool // whether the client may still have the connection
-	simple bool        // speaks the older form
-	state  atomic.Int32
-	wakeFn func()
-	room   chan struct{} // capacity 1: the replies were taken, or never will be
-	bucket int
-	writes atomic.Uint64 // so that a writer that hangs is seen
-	data   atomic.Int64  // when events were last written, Unix ms
-	beats  beats
+	s         *Server
+	t         transport
+	out       gather
+	remote    string
+	allowance query.Allowance // of who has connected
+	may       func() bool     // whether the client may still have the connection
+	simple    bool            // speaks the older form
+	state     atomic.Int32
+	wakeFn    func()
+	room      chan struct{} // capacity 1: the replies were taken, or never will be
+	bucket    int
+	writes    atomic.Uint64 // so that a writer that hangs is seen
+	data      atomic.Int64  // when events were last written, Unix ms
+	beats     beats
 
 	next int // the subscription to begin with; the writer's
 	mu   struct {

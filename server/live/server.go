@@ -14,6 +14,7 @@ import (
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/live/frame"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -304,6 +305,7 @@ func (s *Server) open(rc *fasthttp.RequestCtx) (*conn, bool) {
 		httpjson.Error(rc, fasthttp.StatusUnauthorized, "unauthorized", errRevoked.Error())
 		return nil, false
 	}
+	c.allowance = quota.Allowance(rc)
 	return c, true
 }
 

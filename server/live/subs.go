@@ -135,7 +135,7 @@ func (c *conn) feed(ctx context.Context, want *frame.Sub) (*sub, error) {
 	feed, err := c.s.hub.Subscribe(ctx, qlive.Request{
 		Query: want.Query, Step: time.Duration(want.Step), Samples: want.Mode == frame.ModeSamples,
 		Backfill: time.Duration(want.Backfill), After: int64(want.Resume), Seen: int64(want.Seen), MaxSeries: c.s.opts.MaxSeries,
-		Wake: c.wakeFn, Client: c.remote,
+		Wake: c.wakeFn, Client: c.remote, Allowance: c.allowance,
 	})
 	if err != nil {
 		return nil, err

@@ -1,7 +1,12 @@
 // Package quota bounds what each user and token may use, so that one that floods the server leaves
 // the others alone. In come requests with who sends them and that one's Limits; out comes whether they
-// are served. What handlers store is counted by Stored.
+// are served.
 //
-// Who rests may then use ten seconds' worth of requests and samples at once. Samples are paid for
-// afterwards: who has stored more waits until time has made up for it. Each node of a cluster counts for itself. Quotas are safe for concurrent use.
+// Requests, samples a second and reads at a time are judged before a request is read (Begin). Who
+// rests may then use ten seconds' worth at once. Samples are paid for afterwards (Stored): who has
+// stored more waits until time has made up for it. Active series and the samples of a query show only
+// while a request is served: handlers work in its Context, and store by Append.
+//
+// Each node of a cluster counts for itself, in memory. A caller without limits has no account. Quotas
+// are safe for concurrent use.
 package quota

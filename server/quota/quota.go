@@ -2,27 +2,31 @@ package quota
 
 import (
 	"errors"
+	"hash/maphash"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Limits are what one may use. Zero: as much as there is.
 type Limits struct {
-	Requests float64 // a second
-	Samples  float64 // stored a second
-	Reads    int     // requests for data at a time
+	Requests     float64 // a second
+	Samples      float64 // stored a second
+	Reads        int     // requests for data at a time
+	Series       int     // written within the last hour
+	QuerySamples int     // read by one query
 }
 
 // Names of the limits, as in the settings.
 const (
-	Requests = "max-requests"
-	Samples  = "max-samples"
-	Reads    = "max-reads"
+	Requests     = "max-requests"
+	Samples      = "max-samples"
+	Reads        = "max-reads"
+	Series       = "max-series"
+	QuerySamples = "max-query-samples"
 )
 
 // ahead is for how long one may go beyond the limits of a second, after as long a rest.
@@ -46,11 +50,14 @@ type Quotas struct {
 	}
 }
 
-// account is one caller's.
+// account is one caller's. The lock of its Quotas guards all but the series.
 type account struct {
 	Caller
 	requests, samples bucket
-	reads             int // that run
+	reads             int  // that run
+	queried           peak // samples of a query
+	series            *activeSeries
+	q                 *Quotas
 }
 
 // New returns Quotas that nothing has been used of. A nil clock is the machine's.
@@ -110,7 +117,7 @@ func (q *Quotas) Begin(c *Caller, reads bool) (done func(samples int), over stri
 func (q *Quotas) accountLocked(c *Caller) *account {
 	a := q.mu.by[c.ID]
 	if a == nil {
-		a = &account{}
+		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()}}
 		q.mu.by[c.ID] = a
 	}
 	a.Caller = *c
@@ -130,6 +137,35 @@ func (a *account) over(reads bool) string {
 		return Reads
 	}
 	return ""
+}
+
+// Queried implements query.Meter.
+func (a *account) Queried(samples int64) {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	a.queried.note(a.q.clock.Now(), samples)
+	if samples > int64(a.Limits.QuerySamples) {
+		a.q.refused.WithLabelValues(a.Name, QuerySamples).Inc()
+	}
+}
+
+// peak holds the greatest value of each of the last five minutes.
+type peak [5]struct{ minute, value int64 }
+
+func (p *peak) note(now time.Time, value int64) {
+	minute := now.Unix() / 60
+	if x := &p[minute%int64(len(p))]; x.minute != minute || value > x.value {
+		x.minute, x.value = minute, value
+	}
+}
+
+func (p *peak) most(now time.Time) (value int64) {
+	for _, x := range p {
+		if now.Unix()/60-x.minute < int64(len(p)) {
+			value = max(value, x.value)
+		}
+	}
+	return value
 }
 
 // bucket holds what may be used now; less than nothing if more was.
@@ -155,38 +191,31 @@ func (q *Quotas) Describe(ch chan<- *prometheus.Desc) { ch <- q.used }
 
 // Collect implements prometheus.Collector. Callers of one name are told as the one that uses most.
 func (q *Quotas) Collect(ch chan<- prometheus.Metric) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	all := map[[2]string]float64{}
-	tell := func(a *account, limit string, used, of float64) {
-		key := [2]string{a.Name, limit}
-		all[key] = max(all[key], used/of)
-	}
-	for _, a := range q.mu.by {
-		a := q.accountLocked(&a.Caller)
-		if l := a.Limits.Requests; l > 0 {
-			tell(a, Requests, most(l)-a.requests.left, most(l))
+	all, now := map[[2]string]float64{}, q.clock.Now()
+	for _, a := range q.accounts() {
+		tell := func(limit string, set bool, used, of float64) {
+			if key := [2]string{a.Name, limit}; set {
+				all[key] = max(all[key], used/of)
+			}
 		}
-		if l := a.Limits.Samples; l > 0 {
-			tell(a, Samples, most(l)-a.samples.left, most(l))
-		}
-		if l := a.Limits.Reads; l > 0 {
-			tell(a, Reads, float64(a.reads), float64(l))
-		}
+		l := a.Limits
+		tell(Requests, l.Requests > 0, most(l.Requests)-a.requests.left, most(l.Requests))
+		tell(Samples, l.Samples > 0, most(l.Samples)-a.samples.left, most(l.Samples))
+		tell(Reads, l.Reads > 0, float64(a.reads), float64(l.Reads))
+		tell(Series, l.Series > 0, float64(a.series.count(now)), float64(l.Series))
+		tell(QuerySamples, l.QuerySamples > 0, float64(min(a.queried.most(now), int64(l.QuerySamples))), float64(l.QuerySamples))
 	}
 	for key, used := range all {
 		ch <- prometheus.MustNewConstMetric(q.used, prometheus.GaugeValue, used, key[0], key[1])
 	}
 }
 
-// stored is the key of the user value that holds how many samples a request has stored.
-type stored struct{}
-
-// Stored is told by handlers how many samples they have stored for a request.
-func Stored(rc *fasthttp.RequestCtx, samples int) { rc.SetUserValue(stored{}, samples+StoredBy(rc)) }
-
-// StoredBy returns how many samples a request has stored.
-func StoredBy(rc *fasthttp.RequestCtx) int {
-	n, _ := rc.UserValue(stored{}).(int)
-	return n
+// accounts returns copies of all, so that nobody waits while another's series are counted.
+func (q *Quotas) accounts() (all []account) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, a := range q.mu.by {
+		all = append(all, *q.accountLocked(&a.Caller))
+	}
+	return all
 }

@@ -1,0 +1,81 @@
+package quota
+
+import (
+	"context"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/query"
+)
+
+// user is a caller as it was when its request came.
+type user struct {
+	name    string
+	limits  Limits
+	account *account
+}
+
+// userKey is the value of a request, and of contexts made for it, that holds its user. Callers
+// without limits have none.
+type userKey struct{}
+
+func userOf(rc *fasthttp.RequestCtx) *user {
+	u, _ := rc.UserValue(userKey{}).(*user)
+	return u
+}
+
+// Attach tells the handlers of a request whose it is.
+func (q *Quotas) Attach(rc *fasthttp.RequestCtx, c *Caller) {
+	if c.Limits == (Limits{}) {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	rc.SetUserValue(userKey{}, &user{c.Name, c.Limits, q.accountLocked(c)})
+}
+
+// Context returns a context in which Append and queries keep to the limits of who sent a request.
+func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
+	u := userOf(rc)
+	if u == nil {
+		return ctx
+	}
+	return Allowance(rc).Context(context.WithValue(ctx, userKey{}, u))
+}
+
+// Allowance returns what each query may read of who sent a request. It outlives the request.
+func Allowance(rc *fasthttp.RequestCtx) query.Allowance {
+	u := userOf(rc)
+	if u == nil || u.limits.QuerySamples == 0 {
+		return query.Allowance{}
+	}
+	return query.Allowance{Samples: int64(u.limits.QuerySamples), Setting: QuerySamples + " of this user or token", Meter: u.account}
+}
+
+// Streams counts an answer that is made after its handler has returned among the caller's reads,
+// until end is called, once.
+func Streams(rc *fasthttp.RequestCtx) (end func()) {
+	u := userOf(rc)
+	if u == nil {
+		return func() {}
+	}
+	add := func(n int) {
+		u.account.q.mu.Lock()
+		defer u.account.q.mu.Unlock()
+		u.account.reads += n
+	}
+	add(1)
+	return func() { add(-1) }
+}
+
+// stored is the key of the user value that holds how many samples a request has stored.
+type stored struct{}
+
+// Stored is told by handlers how many samples they have stored for a request.
+func Stored(rc *fasthttp.RequestCtx, samples int) { rc.SetUserValue(stored{}, samples+StoredBy(rc)) }
+
+// StoredBy returns how many samples a request has stored.
+func StoredBy(rc *fasthttp.RequestCtx) int {
+	n, _ := rc.UserValue(stored{}).(int)
+	return n
+}
