@@ -80,6 +80,7 @@ func (g *guarded) ask(method, path, role, origin, body string) int {
 // webhooks to where they must not go. Nothing is let in, all denials are in the log, and
 // no secret is in a log or an answer.
 func TestAccess(t *testing.T) {
+	t.Parallel()
 	password := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte(secret("alertmanager")), 0o600); err != nil {
 		t.Fatal(err)

@@ -58,6 +58,7 @@ var adminPosts = []string{"admin/backup", "admin/cluster/move", "admin/cluster/r
 // TestAdminOfOneNode: a single node without a backup-dir says so, and what needs a
 // cluster; only the role admin comes that far.
 func TestAdminOfOneNode(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	tokens := map[string]string{"admin": "for-admin", "read": "for-read", "write": "for-write"}
 	text := "tokens:\n"
@@ -102,6 +103,7 @@ func TestAdminOfOneNode(t *testing.T) {
 // TestAdminOfCluster: every node, whatever it leads, gives the same answer to what it can't
 // do, and without a majority none hangs.
 func TestAdminOfCluster(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := newTrio(t, func(name string) []string {
 		return []string{"--shards", "2", "--backup-dir", filepath.Join(dir, name)}

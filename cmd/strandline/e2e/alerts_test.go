@@ -80,6 +80,7 @@ func (c *trio) evaluator(ctx context.Context, alive []int) (int, error) {
 // TestAlertsInACluster: one node evaluates rules and subscriptions; when it is killed
 // another goes on, and nobody is told twice of what goes on firing.
 func TestAlertsInACluster(t *testing.T) {
+	t.Parallel()
 	r := newReceiver(t)
 	file := filepath.Join(t.TempDir(), "rules.yml")
 	text := "groups:\n- name: g\n  interval: 1s\n  rules:\n  - record: beat\n    expr: time()\n  - alert: Always\n    expr: beat > 0\n"

@@ -14,6 +14,7 @@ import (
 // TestPageAlerts: an alert appears with what is known of it, its labels stay text, and it leads to its
 // expression; a subscription is made by form, told, and deleted, all by keyboard.
 func TestPageAlerts(t *testing.T) {
+	t.Parallel()
 	r := newReceiver(t)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	text := "groups:\n- name: g\n  interval: 1s\n  rules:\n  - alert: Harm\n    expr: harm > 1\n    annotations: {summary: 'see https://example.com/runbook.'}\n" +
@@ -88,6 +89,7 @@ func TestPageAlerts(t *testing.T) {
 
 // TestPageManyAlerts: of thousands of alerts the page holds those that are seen, and gets to the last.
 func TestPageManyAlerts(t *testing.T) {
+	t.Parallel()
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	if err := os.WriteFile(rules, []byte("groups:\n- name: g\n  interval: 1s\n  rules:\n  - alert: Crowd\n    expr: crowd > 0\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -117,6 +119,7 @@ func TestPageManyAlerts(t *testing.T) {
 
 // TestPageAlertsReaders: who may not subscribe is told so.
 func TestPageAlertsReaders(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "password")
 	s := serve(t, t.TempDir(), "--config", file)

@@ -120,6 +120,7 @@ func backUp(t *testing.T, base string, l *ledger) (before []map[string][]int64) 
 // TestBackup: a single node is backed up while it is written to. What is restored has all
 // that was acknowledged before, and nothing that was never sent, and becomes a cluster.
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	c, l := prepared(t), newLedger()
 	backups := filepath.Join(c.dir, "backups")
 	first := time.Now().Add(-time.Hour).UnixMilli()
@@ -172,6 +173,7 @@ func refusedBackup(t *testing.T, base, name string, want int) {
 // TestBackupOfCluster: any node of three makes a backup of the whole cluster under load,
 // from which a single node is made; the folder of a cluster's node is not served alone.
 func TestBackupOfCluster(t *testing.T) {
+	t.Parallel()
 	dir, l := t.TempDir(), newLedger()
 	c := newTrio(t, func(name string) []string {
 		return []string{"--shards", "4", "--backup-dir", filepath.Join(dir, name)}

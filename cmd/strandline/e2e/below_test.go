@@ -17,6 +17,7 @@ import (
 // cookie stay below the path at which people see it. One proxy takes the path off and passes on the
 // header Host; the other does neither, and external-url tells what it hides.
 func TestPageBelowAPath(t *testing.T) {
+	t.Parallel()
 	file, addr := filepath.Join(t.TempDir(), "config.yml"), freeAddr(t)
 	passwords(t, file, "pw")
 	to, err := url.Parse("http://" + addr)

@@ -15,6 +15,7 @@ import (
 // any part of what was not synced gone; nothing acknowledged is lost. A soak prints how
 // long after the start of the processes every group had a leader.
 func TestBlackout(t *testing.T) {
+	t.Parallel()
 	c := &trio{dir: t.TempDir()}
 	var volumes []*volume
 	c.place(t)

@@ -16,6 +16,7 @@ import (
 
 // TestClients: programs that know Prometheus or VictoriaMetrics work with this server as they come.
 func TestClients(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir())
 	post := func(text string) {
 		t.Helper()

@@ -40,10 +40,9 @@ func newTrio(t *testing.T, more func(name string) []string) *trio {
 func (c *trio) place(t *testing.T) {
 	t.Helper()
 	var peers []string
-	free := freeAddrs(t, 2*len(c.nodes))
 	for i := range c.nodes {
-		c.addrs[i] = free[2*i]
-		peers = append(peers, fmt.Sprintf("n%d=%s", i+1, free[2*i+1]))
+		c.addrs[i] = freeAddr(t)
+		peers = append(peers, fmt.Sprintf("n%d=%s", i+1, freeAddr(t)))
 	}
 	c.peers = strings.Join(peers, ",")
 }
@@ -174,6 +173,7 @@ func certificates(t *testing.T, names ...string) func(name string) []string {
 // TestClusterTLS: with certificates from the command nodes form a cluster; one whose
 // certificate is another node's is not let in, and both sides say so.
 func TestClusterTLS(t *testing.T) {
+	t.Parallel()
 	flags := certificates(t, "n1", "n2", "n3")
 	c, l := newTrio(t, flags), newLedger()
 	body, done := l.request(0, 10, 1000)
@@ -231,6 +231,7 @@ func writeFor(t *testing.T, base string, body []byte) (token string) {
 
 // TestReadYourWrites: the token of a write makes it visible at another node at once.
 func TestReadYourWrites(t *testing.T) {
+	t.Parallel()
 	c, l := newTrio(t, nil), newLedger()
 	now := time.Now().UnixMilli()
 	for i := range 30 {

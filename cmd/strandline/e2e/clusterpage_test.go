@@ -11,6 +11,7 @@ import (
 
 // TestPageEndsQuery: a query that runs is shown with who asked for it; who has the role admin ends it.
 func TestPageEndsQuery(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "password")
 	s := serve(t, t.TempDir(), "--config", file)
@@ -61,6 +62,7 @@ func TestPageEndsQuery(t *testing.T) {
 // TestPageCluster: any node shows all of them, and who leads; when one is lost the page says so, and
 // what to do.
 func TestPageCluster(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, func(string) []string { return []string{"--self-scrape-interval=1s"} })
 	p := newTab(t)
 	p.open(c.nodes[0].base + "/status")

@@ -44,6 +44,7 @@ func tinyFlush() []string {
 // TestKillUnderIngest is fault 1: SIGKILL at random moments under full ingest, flush and
 // compaction.
 func TestKillUnderIngest(t *testing.T) {
+	t.Parallel()
 	const seed = 1
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	dir, l := t.TempDir(), newLedger()
@@ -103,6 +104,7 @@ func writeUntilDown(ctx context.Context, base string, l *ledger, writer int, ms 
 
 // TestCleanStopKeepsAll stops with SIGTERM and wants everything back after a restart.
 func TestCleanStopKeepsAll(t *testing.T) {
+	t.Parallel()
 	dir, l := t.TempDir(), newLedger()
 	first := time.Now().Add(-time.Hour).UnixMilli()
 	s := serve(t, dir)
@@ -132,6 +134,7 @@ func fill(t *testing.T, base string, l *ledger, first int64, n int) {
 // TestReload sends SIGHUP, once with a good and once with a broken config: the server goes on
 // serving after both.
 func TestReload(t *testing.T) {
+	t.Parallel()
 	dir, l := t.TempDir(), newLedger()
 	config := filepath.Join(t.TempDir(), "strandline.yml")
 	write := func(text string) {

@@ -23,6 +23,7 @@ slo:
 // TestShippedDashboards: each query of the dashboards that come with the server gives data where the
 // server stores its own metrics and gets those of a node_exporter; each of the cluster's in a cluster.
 func TestShippedDashboards(t *testing.T) {
+	t.Parallel()
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
 		prom, exporter := needPrometheus(t), needNodeExporter(t)

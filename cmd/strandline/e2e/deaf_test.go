@@ -15,6 +15,7 @@ import (
 // does, refuses reads of metadata that must be fresh, and says when to ask again; it answers
 // all others, and these again when it hears the leader.
 func TestMetadataUnheard(t *testing.T) {
+	t.Parallel()
 	c, m := behindProxies(t, 21)
 	leader, deaf, third := -1, -1, -1
 	link := func(stalled bool) {

@@ -13,6 +13,7 @@ import (
 // TestDelete deletes as an operator does: looks first, is asked, and finds what is deleted gone after
 // a crash too, and from a snapshot.
 func TestDelete(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "in.jsonl"), filepath.Join(dir, "data")
 	var lines strings.Builder

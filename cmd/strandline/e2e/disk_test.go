@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -90,6 +91,7 @@ func (v *volume) restore(t *testing.T) {
 
 // TestPowerCut is fault 4: the power fails under full ingest, flush and compaction.
 func TestPowerCut(t *testing.T) {
+	t.Parallel()
 	v := newVolume(t, filepath.Join(t.TempDir(), "disk"), 512<<20)
 	l := newLedger()
 	first := time.Now().Add(-time.Hour).UnixMilli()
@@ -177,9 +179,9 @@ func failpoints(t *testing.T) (names []string) {
 // own tests); those of an installation and a repair need other replicas,
 // and what goes into quarantine in the log was damaged before.
 func TestFailpoints(t *testing.T) {
-	armed := filepath.Join(t.TempDir(), "strandline")
-	if err := build(armed, "-tags", "invariants"); err != nil {
-		t.Fatal(err)
+	t.Parallel()
+	if info, err := buildinfo.ReadFile(program); err != nil || !strings.Contains(info.String(), "invariants") {
+		t.Fatalf("%s has no failpoints: build it with -tags invariants (%v)", program, err)
 	}
 	rnd := rand.New(rand.NewPCG(2, 0))
 	hit := 0
@@ -188,15 +190,17 @@ func TestFailpoints(t *testing.T) {
 			continue
 		}
 		hit++
+		arm := fmt.Sprintf("STRANDLINE_FAILPOINT=%s:%d", name, 1+rnd.IntN(5))
 		t.Run(name, func(t *testing.T) {
 			dir, l := t.TempDir(), newLedger()
 			first := time.Now().Add(-time.Hour).UnixMilli()
 			s := serve(t, dir, tinyFlush()...)
 			l.check(t, s.base, first, first+1)
 			s.kill(t)
-			t.Setenv("STRANDLINE_FAILPOINT", fmt.Sprintf("%s:%d", name, 1+rnd.IntN(5)))
 			addr := freeAddr(t)
-			s = &strandline{child: start(t, armed, append([]string{"serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"}, tinyFlush()...)...), base: "http://" + addr}
+			armed := exec.Command(program, append([]string{"serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"}, tinyFlush()...)...)
+			armed.Env = append(os.Environ(), arm)
+			s = &strandline{child: startCommand(t, armed), base: "http://" + addr}
 			next := first
 			for alive := true; alive; { // until it is up, and then until it is gone
 				for w := range 2 {
@@ -212,9 +216,6 @@ func TestFailpoints(t *testing.T) {
 			if !errors.As(s.err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
 				t.Fatalf("it ended by %v\n%s", s.err, s.tail())
 			}
-			if err := os.Unsetenv("STRANDLINE_FAILPOINT"); err != nil {
-				t.Fatal(err)
-			}
 			s = serve(t, dir, tinyFlush()...)
 			l.check(t, s.base, first, next)
 			s.terminate(t)
@@ -228,6 +229,7 @@ func TestFailpoints(t *testing.T) {
 // TestFailedFsync is fault 6: after an fsync that failed the server stops, and does not
 // sync that file again.
 func TestFailedFsync(t *testing.T) {
+	t.Parallel()
 	strace := need(t, "apt-get install strace, and permit ptrace", func() (string, error) {
 		return "strace", command("strace", "-o", os.DevNull, "-e", "trace=none", "true")
 	})
@@ -288,6 +290,7 @@ func syncedAgain(t *testing.T, calls string) {
 // TestFullDisk is fault 7: with little room left the server takes no writes and answers
 // queries, even when there is none, and comes back by itself.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	v := newVolume(t, filepath.Join(t.TempDir(), "disk"), 384<<20)
 	l := newLedger()
 	first := time.Now().Add(-time.Hour).UnixMilli()

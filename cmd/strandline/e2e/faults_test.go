@@ -110,7 +110,6 @@ func (g *gaps) String() string {
 // to the others in turn while it does not.
 func (c *trio) writeToAny(ctx context.Context, l *ledger, writer int, ms int64, g *gaps) int64 {
 	client := &http.Client{Timeout: clientPatience}
-	defer client.CloseIdleConnections()
 	at := writer % len(c.addrs)
 	for ; ctx.Err() == nil; ms++ {
 		body, done := l.request(writer, faultSeries, ms)
@@ -198,6 +197,7 @@ func (c *trio) suffer(t *testing.T, seed uint64, n int, faults []fault) {
 
 // TestClusterFaults is fault 11 on loopback: nodes are killed and paused.
 func TestClusterFaults(t *testing.T) {
+	t.Parallel()
 	c := newTrio(t, nil)
 	c.suffer(t, 11, rounds(10, 500), []fault{killed, paused})
 	for i := range c.nodes {

@@ -24,6 +24,7 @@ scrape_configs:
 // TestPrometheusReads lets a real Prometheus ask the server for what it does not have itself, and
 // scrape the newest samples of a metric from it.
 func TestPrometheusReads(t *testing.T) {
+	t.Parallel()
 	prom := needPrometheus(t)
 	s := serve(t, t.TempDir(), "--self-scrape-interval", "500ms", "--external-labels", "cluster=eu")
 	dir, addr := t.TempDir(), freeAddr(t)

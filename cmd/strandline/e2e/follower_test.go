@@ -81,6 +81,7 @@ func later(t *testing.T, token string) string {
 // TestLiveFollowsAWrite: a subscription with the token of a write begins, at another
 // node, once that has the write: a stale read there then sees it.
 func TestLiveFollowsAWrite(t *testing.T) {
+	t.Parallel()
 	c, l := newTrio(t, nil), newLedger()
 	now := time.Now().UnixMilli()
 	write := func(i int) (token string) {
@@ -180,6 +181,7 @@ func (s *strandline) told(t *testing.T, path string) (int, told) {
 // TestFollowersTellOfRules: every node answers for rules and alerts as the one that
 // evaluates them; a node that can't ask says so.
 func TestFollowersTellOfRules(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "rules.yml")
 	text := "groups:\n- name: g\n  interval: 1s\n  rules:\n  - record: one\n    expr: vector(1)\n  - alert: Always\n    expr: vector(7)\n    labels: {severity: page}\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

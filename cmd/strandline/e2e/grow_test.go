@@ -37,6 +37,7 @@ func prepared(t *testing.T) *trio {
 // three, which then all have it; two of the three are lost for good, and the command
 // makes a new cluster of the third, which again becomes three.
 func TestGrowThenRecover(t *testing.T) {
+	t.Parallel()
 	c, l := prepared(t), newLedger()
 	s := serve(t, filepath.Join(c.dir, "n1"), "--shards", "8")
 	var at int64
@@ -74,6 +75,7 @@ func TestGrowThenRecover(t *testing.T) {
 // TestRollingRestart: three nodes are restarted one after another under writes of senders
 // that try again; each write comes through, and nothing is lost.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	c, l, g := newTrio(t, nil), newLedger(), &gaps{}
 	first := time.Now().Add(-time.Hour).UnixMilli()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -56,6 +56,7 @@ func hostileBodies(t *testing.T) []hostile {
 
 // TestHostileBodies is fault 17: every one is answered 4xx, and memory grows by less than 64 MiB.
 func TestHostileBodies(t *testing.T) {
+	t.Parallel()
 	for how, serve := range servers() {
 		t.Run(how, func(t *testing.T) {
 			s := serve(t, t.TempDir())

@@ -51,8 +51,8 @@ func compareWith(t *testing.T, prometheus, at string) {
 // TestImportPrometheus: what a real Prometheus has comes along, by remote read while it runs, from a
 // snapshot, and from its folder once it has stopped.
 func TestImportPrometheus(t *testing.T) {
+	t.Parallel()
 	prom, dir, addr := needPrometheus(t), t.TempDir(), freeAddr(t)
-	t.Setenv("XDG_CACHE_HOME", filepath.Join(dir, "cache"))
 	config, data := filepath.Join(dir, "prometheus.yml"), filepath.Join(dir, "data")
 	if err := errors.Join(os.WriteFile(config, fmt.Appendf(nil, ownScrapes, addr), 0o600), os.WriteFile(filepath.Join(dir, "rules.yml"), []byte(ownRules), 0o600)); err != nil {
 		t.Fatal(err)

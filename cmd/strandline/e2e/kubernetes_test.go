@@ -43,11 +43,10 @@ func newPods(t *testing.T) *pods {
 		t.Fatal(err)
 	}
 	p := &pods{trio: &trio{dir: t.TempDir(), counts: map[string]int{}}, net: newNetns(t), args: set.Spec.Template.Spec.Containers[0].Args}
-	p.net.reach(t)
 	p.cert = filepath.Join(t.TempDir(), "certs")
 	strand(t, "cluster", "certs", "--dir", p.cert, "strandline-0", "strandline-1", "strandline-2")
 	for i := range p.nodes {
-		p.addrs[i] = hostAddr(i+1) + ":9595"
+		p.addrs[i] = p.net.addr(i+1) + ":9595"
 		dir := filepath.Join("/etc/netns", p.net.host(i+1))
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -108,6 +107,7 @@ func (p *pods) remove(t *testing.T, i int) {
 // TestKubernetes: the nodes of the manifests form one cluster in whatever order they start. A
 // rolling update, in which each gets another address, loses no write, nor does a lost volume.
 func TestKubernetes(t *testing.T) {
+	t.Parallel()
 	p := newPods(t)
 	p.create(t, 2)
 	await(t, "the first, which waits for the others", func() error {

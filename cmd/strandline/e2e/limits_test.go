@@ -149,6 +149,7 @@ func liveMessage(t *testing.T, base string, size int) (int, string) {
 // TestLimitsOfEveryDoor: of what each way in takes, the most is stored, and one byte more is
 // refused with its limit named. All that was taken can be read, before and after a restart.
 func TestLimitsOfEveryDoor(t *testing.T) {
+	t.Parallel()
 	hook := newReceiver(t).URL
 	args := func(backups string) []string {
 		return []string{"--webhook-allow", "127.0.0.1", "--backup-dir", backups}

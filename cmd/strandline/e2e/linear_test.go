@@ -65,6 +65,7 @@ const opPatience = time.Second
 // their links suffer, judged by porcupine. Half of the reads are of samples that are being written,
 // at any node.
 func TestLinearizable(t *testing.T) {
+	t.Parallel()
 	const seed, clients = 13, 6
 	c, m := behindProxies(t, seed)
 	l := newLedger()
@@ -80,7 +81,6 @@ func TestLinearizable(t *testing.T) {
 		wg.Go(func() {
 			rnd := rand.New(rand.NewPCG(seed, uint64(client)))
 			hc := &http.Client{Timeout: opPatience}
-			defer hc.CloseIdleConnections()
 			for ctx.Err() == nil {
 				base := "http://" + c.addrs[rnd.IntN(3)]
 				if client%2 == 0 {

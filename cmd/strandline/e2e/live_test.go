@@ -41,6 +41,7 @@ var liveQueries = map[string]float64{
 // soon as a sample that corrects closed steps is acknowledged: no step is missing to any client in
 // the end, none came twice in a revision, and each is what the query API says, that correction too.
 func TestLiveKill(t *testing.T) {
+	t.Parallel()
 	addr, dir := freeAddr(t), t.TempDir()
 	s := serveAt(t, addr, dir)
 	w := &liveWriter{base: s.base, rnd: rand.New(rand.NewPCG(1, 0))}

@@ -173,6 +173,7 @@ func browse(t *testing.T, chromium, url string) string {
 // kill of the server too, resumes by the Last-Event-ID that the browser sends; where it gives up,
 // at a 503, the page resumes. No step is missing and none comes twice in a revision.
 func TestLiveBrowser(t *testing.T) {
+	t.Parallel()
 	chromium := need(t, "apt-get install chromium", func() (string, error) { return exec.LookPath("chromium") })
 	addr, dir := freeAddr(t), t.TempDir()
 	s := serveAt(t, addr, dir)

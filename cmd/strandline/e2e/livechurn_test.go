@@ -60,7 +60,6 @@ func TestLiveChurn(t *testing.T) {
 	close(queue)
 	clients.Wait()
 	took := time.Since(begin)
-	http.DefaultClient.CloseIdleConnections()
 	var after left
 	await(t, "nothing to be left", func() (err error) {
 		after, err = s.left(t.Context())

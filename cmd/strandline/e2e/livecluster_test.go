@@ -43,6 +43,7 @@ var clusterQueries = map[string]float64{
 // none came twice in a revision, and each is what the query API says; in samples mode each stored
 // sample has come, as the last of its series and time, and none came twice in a row.
 func TestLiveCluster(t *testing.T) {
+	t.Parallel()
 	c := newLiveCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

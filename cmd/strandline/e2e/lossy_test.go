@@ -58,6 +58,7 @@ func newLossyProxy(t *testing.T, target string, seed uint64) *lossyProxy {
 
 // TestLostAnswers is fault 16: a sender that loses 20 % of the answers and retries.
 func TestLostAnswers(t *testing.T) {
+	t.Parallel()
 	for how, serve := range servers() {
 		t.Run(how, func(t *testing.T) {
 			s := serve(t, t.TempDir())

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,19 +19,13 @@ var program string
 const raceExit = 66
 
 func TestMain(m *testing.M) {
-	if race { // of this process it was read before, and is left as it is
-		if err := os.Setenv("GORACE", fmt.Sprintf("halt_on_error=1 exitcode=%d", raceExit)); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-	}
 	dir, err := os.MkdirTemp("", "strandline-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	code := 1
-	if program, err = theProgram(dir); err != nil {
+	if err := prepare(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	} else {
 		code = m.Run()
@@ -41,25 +36,34 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// prepare sets what all tests share, so that none has to while others run.
+func prepare(dir string) (err error) {
+	if program, err = theProgram(dir); err != nil {
+		return err
+	}
+	transport := http.DefaultTransport.(*http.Transport)
+	transport.DialContext = dial
+	// The wrapper hides CloseIdleConnections. Each httptest.Server calls that at its end, which can
+	// break another test's request.
+	http.DefaultTransport = struct{ http.RoundTripper }{transport}
+	return errors.Join(
+		os.Setenv("XDG_CACHE_HOME", filepath.Join(dir, "cache")),                  // where imports note how far they are
+		os.Setenv("GORACE", fmt.Sprintf("halt_on_error=1 exitcode=%d", raceExit)), // this process has read it before
+	)
+}
+
+// theProgram builds the binary, with the race detector if the tests have it. The tag gives it
+// failpoints, and lets it share all compiled packages with the other tests.
 func theProgram(dir string) (string, error) {
 	if given := os.Getenv("STRANDLINE_BINARY"); given != "" {
 		return filepath.Abs(given)
 	}
 	out := filepath.Join(dir, "strandline")
-	return out, build(out)
-}
-
-// build makes the binary, with the race detector if the tests have it.
-func build(out string, flags ...string) error {
-	args := append([]string{"build", "-o", out}, flags...)
-	if race {
-		args = append(args, "-race")
+	args := []string{"build", "-o", out, "-tags", "invariants", "-buildvcs=false", "-ldflags=-w", fmt.Sprint("-race=", race), ".."}
+	if text, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the binary: %w\n%s", err, text)
 	}
-	text, err := exec.Command("go", append(args, "..")...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("build the binary: %w\n%s", err, text)
-	}
-	return nil
+	return out, nil
 }
 
 // run runs the program to its end, and returns all that it wrote.

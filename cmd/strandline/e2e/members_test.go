@@ -89,6 +89,7 @@ func backUpElsewhere(t *testing.T, c *trio, l *ledger, n *strandline, to int64) 
 // TestFourthProcess: a node enters a running cluster over mutual TLS, gets its part, serves
 // all, gives it back and leaves, by the commands that a user has.
 func TestFourthProcess(t *testing.T) {
+	t.Parallel()
 	tls := certificates(t, "n1", "n2", "n3", "n4")
 	more := func(name string) []string { return append([]string{"--shards", "4"}, tls(name)...) }
 	c, l := newTrio(t, more), newLedger()

@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -18,11 +17,14 @@ import (
 
 // netns is three hosts and a client, each in a network namespace of its own, on one
 // bridge in another. The addresses exist in these namespaces alone.
-type netns struct{ prefix string }
+type netns struct{ subnet int }
 
-func (n *netns) host(i int) string { return fmt.Sprintf("%s-%d", n.prefix, i) }
+// subnets counts those that tests have made. An address tells by it in which namespaces it is.
+var subnets atomic.Int32
 
-func hostAddr(i int) string { return fmt.Sprintf("10.77.0.%d", i) }
+func (n *netns) host(i int) string { return fmt.Sprintf("sl%d-%d-%d", os.Getpid(), n.subnet, i) }
+
+func (n *netns) addr(i int) string { return fmt.Sprintf("10.77.%d.%d", n.subnet, i) }
 
 const clientHost = 4
 
@@ -39,7 +41,7 @@ func ip(args string) error {
 // not permitted the test is left out, or fails if CI is true.
 func newNetns(t *testing.T) *netns {
 	t.Helper()
-	n := &netns{prefix: fmt.Sprintf("sl%d", os.Getpid())}
+	n := &netns{subnet: int(subnets.Add(1) % 256)}
 	need(t, "run as root, and apt-get install iproute2", func() (string, error) {
 		if _, err := exec.LookPath("ip"); err != nil {
 			return "", err
@@ -60,7 +62,7 @@ func newNetns(t *testing.T) *netns {
 		steps = append(steps, "netns add "+n.host(i),
 			fmt.Sprintf("%sadd port%d type veth peer name eth0 netns %s", sw, i, n.host(i)),
 			fmt.Sprintf("%sset port%d master sw0 up", sw, i),
-			h+"link set lo up", h+"link set eth0 up", fmt.Sprintf("%saddr add %s/24 dev eth0", h, hostAddr(i)))
+			h+"link set lo up", h+"link set eth0 up", fmt.Sprintf("%saddr add %s/24 dev eth0", h, n.addr(i)))
 	}
 	for _, s := range steps {
 		if err := ip(s); err != nil {
@@ -76,14 +78,14 @@ const nowhere = "02:00:00:00:00:77"
 // cut drops what host from sends to host to, in silence; the other direction is left.
 func (n *netns) cut(t *testing.T, from, to int) {
 	t.Helper()
-	if err := ip(fmt.Sprintf("-n %s neigh replace %s lladdr %s dev eth0 nud permanent", n.host(from), hostAddr(to), nowhere)); err != nil {
+	if err := ip(fmt.Sprintf("-n %s neigh replace %s lladdr %s dev eth0 nud permanent", n.host(from), n.addr(to), nowhere)); err != nil {
 		t.Error(err)
 	}
 }
 
 func (n *netns) mend(t *testing.T, from, to int) {
 	t.Helper()
-	if err := ip(fmt.Sprintf("-n %s neigh del %s dev eth0", n.host(from), hostAddr(to))); err != nil {
+	if err := ip(fmt.Sprintf("-n %s neigh del %s dev eth0", n.host(from), n.addr(to))); err != nil {
 		t.Error(err)
 	}
 }
@@ -146,33 +148,24 @@ func dialIn(name string) func(ctx context.Context, network, addr string) (net.Co
 	}
 }
 
-// reach lets this process's HTTP clients reach the hosts.
-func (n *netns) reach(t *testing.T) {
-	transport := http.DefaultTransport.(*http.Transport)
-	before := transport.DialContext
-	dial := dialIn(n.host(clientHost))
-	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if strings.HasPrefix(addr, "10.77.0.") {
-			return dial(ctx, network, addr)
-		}
-		return before(ctx, network, addr)
+// dial lets this process's HTTP clients reach the hosts, each from the client beside it.
+func dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	var n netns
+	if _, err := fmt.Sscanf(addr, "10.77.%d.", &n.subnet); err == nil {
+		return dialIn(n.host(clientHost))(ctx, network, addr)
 	}
-	t.Cleanup(sync.OnceFunc(func() {
-		transport.CloseIdleConnections()
-		transport.DialContext = before
-	}))
+	return new(net.Dialer).DialContext(ctx, network, addr)
 }
 
 // inNetns starts a trio on the hosts.
 func inNetns(t *testing.T, n *netns) *trio {
 	t.Helper()
-	n.reach(t)
 	c := &trio{dir: t.TempDir(), more: func(string) []string { return []string{"--insecure"} }}
 	var peers []string
 	for i := range c.nodes {
-		c.addrs[i] = hostAddr(i+1) + ":9595"
+		c.addrs[i] = n.addr(i+1) + ":9595"
 		c.command[i] = []string{"ip", "netns", "exec", n.host(i + 1)}
-		peers = append(peers, fmt.Sprintf("n%d=%s:9701", i+1, hostAddr(i+1)))
+		peers = append(peers, fmt.Sprintf("n%d=%s:9701", i+1, n.addr(i+1)))
 	}
 	c.peers = strings.Join(peers, ",")
 	c.form(t)
@@ -182,6 +175,7 @@ func inNetns(t *testing.T, n *netns) *trio {
 // TestPartitions is fault 11 on three hosts: nodes are killed, paused and cut off, in
 // silence, in both directions or one.
 func TestPartitions(t *testing.T) {
+	t.Parallel()
 	n := newNetns(t)
 	c := inNetns(t, n)
 	c.suffer(t, 12, rounds(10, 500), n.faults())

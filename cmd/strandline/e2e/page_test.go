@@ -41,6 +41,7 @@ func linked(t *testing.T) (*httptest.Server, <-chan string) {
 // TestPage: in a real browser a typed query is drawn and goes on, also after the server was killed,
 // without a gap; late samples change what is there; labels stay text, and the link of an alert shows its expression.
 func TestPage(t *testing.T) {
+	t.Parallel()
 	manager, links := linked(t)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	if err := os.WriteFile(rules, []byte("groups:\n- name: g\n  interval: 1s\n  rules:\n  - alert: Harm\n    expr: harm > 1\n"), 0o600); err != nil {
@@ -132,6 +133,7 @@ func quote(s string) string {
 // TestPageLinks: a link that Prometheus' page could have made opens with its state; an error stands
 // beside its query; back and forward lead through the states.
 func TestPageLinks(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir())
 	p := newTab(t)
 	p.open(s.base + "/query?g0.expr=vector(2)&g0.range_input=1h&g0.end_input=2020-02-02%2010%3A00%3A00&g0.tab=graph&g1.expr=vector(3&g2.expr=vector(4)")
@@ -164,6 +166,7 @@ func TestPageLinks(t *testing.T) {
 
 // TestPageDrawsOnce: a graph that comes into view is drawn once. Of a thousand lines, each time counts.
 func TestPageDrawsOnce(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir())
 	p := newTab(t)
 	p.open(s.base + "/graph?g0.expr=vector(2)&g0.tab=table&g0.end_input=2020-02-02T10:00:00")
@@ -181,6 +184,7 @@ func TestPageDrawsOnce(t *testing.T) {
 
 // TestPageHeatmap: beside the pointer stands how much fell into the bucket under it.
 func TestPageHeatmap(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir())
 	req := &prompb.WriteRequest{}
 	for le, v := range map[string]float64{"1": 2, "2": 5, "+Inf": 5} {
@@ -209,6 +213,7 @@ func TestPageHeatmap(t *testing.T) {
 
 // TestPageBrowse: a metric is found by words of its help, opened, and what is large is told.
 func TestPageBrowse(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir())
 	if status, text := sendV1(t, s.base, &prompb.WriteRequest{
 		Timeseries: []prompb.TimeSeries{{
@@ -238,6 +243,7 @@ func TestPageBrowse(t *testing.T) {
 
 // TestPageFind: Ctrl-K leads to a metric, a setting in the manual and a dashboard, by keyboard alone.
 func TestPageFind(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir(), "--self-scrape-interval=1s")
 	p := newTab(t)
 	p.open(s.base)

@@ -134,6 +134,7 @@ func grownOld(t *testing.T, dir string) {
 // the merges that keep one series of the two, which no query sees. What the sender brings
 // later of the time in which it was away is taken in.
 func TestPairOfSenders(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	begin := time.Now().Add(-5 * time.Hour).Truncate(10 * time.Minute).UnixMilli()
 	s := serve(t, dir)

@@ -101,6 +101,7 @@ func awaitScrapes(t *testing.T, base, replica string) {
 // stopped and started again, then the other is stopped: every node shows one series,
 // without a gap and without a sample too many.
 func TestPairOfPrometheuses(t *testing.T) {
+	t.Parallel()
 	prom, exporter := needPrometheus(t), needNodeExporter(t)
 	target := freeAddr(t)
 	awaitReady(t, start(t, exporter, "--web.listen-address="+target, "--collector.disable-defaults", "--collector.loadavg"), "http://"+target+"/metrics")

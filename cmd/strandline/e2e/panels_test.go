@@ -65,6 +65,7 @@ func sell(t *testing.T, base string, north float64) {
 // TestPanels: a file of a folder is listed, opened and drawn live, with its variables and rows;
 // what is chosen is in the address; a panel leads to Explore. Labels stay text.
 func TestPanels(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	for name, text := range map[string]string{"regions.yaml": regions, "bad.yaml": "title: Bad\nrow: []\n"} {
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
@@ -115,6 +116,7 @@ func TestPanels(t *testing.T) {
 // TestDashboardOverfull: queries beyond those that the server follows for a page go on too, and the
 // page says how.
 func TestDashboardOverfull(t *testing.T) {
+	t.Parallel()
 	folder := t.TempDir()
 	text := "title: Full\nrange: 5m\ninterval: 1s\nrows:\n- panels:\n" + strings.Repeat("  - {type: number, width: 4, height: 4, queries: [{expr: sum(sales)}]}\n", 5)
 	if err := os.WriteFile(filepath.Join(folder, "full.yaml"), []byte(text), 0o600); err != nil {
@@ -138,6 +140,7 @@ func TestDashboardOverfull(t *testing.T) {
 // TestDashboardBanner: a dashboard tells of a server that takes no writes, and since when what is shown is
 // old, once its own server can't be reached.
 func TestDashboardBanner(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir(), "--self-scrape-interval=1s")
 	now := time.Now()
 	full := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "strandline_read_only"}, {Name: "instance", Value: "n1"}}}
@@ -170,6 +173,7 @@ func (p *tab) set(form, label, text string) {
 // changes; who saves what somebody else has changed meanwhile is told, and may keep both. Grafana's file
 // opens with the list of what is missing.
 func TestDashboardEditor(t *testing.T) {
+	t.Parallel()
 	s := serve(t, t.TempDir())
 	sell(t, s.base, 10)
 	p := newTab(t)

@@ -60,6 +60,7 @@ func comparisons() []comparison {
 // server, with 1.0, with 2.0, and with 2.0 over a link that loses answers, and asks both servers
 // the same.
 func TestSameAnswersAsPrometheus(t *testing.T) {
+	t.Parallel()
 	prom, exporter := needPrometheus(t), needNodeExporter(t)
 	target := freeAddr(t)
 	awaitReady(t, start(t, exporter, "--web.listen-address="+target), "http://"+target+"/metrics")

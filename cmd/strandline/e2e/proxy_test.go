@@ -242,6 +242,7 @@ func behindProxies(t *testing.T, seed uint64) (*trio, *mesh) {
 // TestLinks is fault 11 on the links: bytes come late, not at all, in one direction only,
 // slowly, or connections end, beside kills and pauses.
 func TestLinks(t *testing.T) {
+	t.Parallel()
 	c, m := behindProxies(t, 14)
 	c.suffer(t, 14, rounds(8, 500), m.faults())
 	for i := range c.nodes {

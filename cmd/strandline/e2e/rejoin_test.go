@@ -97,6 +97,7 @@ func harmLog(t *testing.T, dir string, harm func(written []byte)) {
 // inside, while another node fails as well; nodes are away for longer than the log goes back, and
 // are killed while they fetch; and nodes are stopped one after another, as by an upgrade.
 func TestRejoin(t *testing.T) {
+	t.Parallel()
 	if !*soak {
 		t.Skip("part of a soak: go test ./cmd/strandline/e2e -run TestRejoin -args -soak")
 	}

@@ -15,8 +15,9 @@ import (
 // TestSelfAlerts: a cluster with all that the alerts about it look at stores each of their metrics
 // and gives none of them a reason, until a node dies. The others say so of it, whoever led.
 func TestSelfAlerts(t *testing.T) {
+	t.Parallel()
 	tls := certificates(t, "n1", "n2", "n3")
-	manager := "http://" + freeAddrs(t, 1)[0] // nobody answers there, nor is there anything to tell
+	manager := "http://" + freeAddr(t) // nobody answers there, nor is there anything to tell
 	c := newTrio(t, func(name string) []string {
 		return append(tls(name), "--self-scrape-interval=1s", "--self-alerts", "--alertmanagers", manager,
 			"--backup-dir", t.TempDir(), "--backup-schedule", "@yearly")

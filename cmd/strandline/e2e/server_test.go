@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -150,24 +149,23 @@ func serveAt(t *testing.T, addr, dir string, args ...string) *strandline {
 	return s
 }
 
-// freeAddrs returns n addresses, each another one.
-func freeAddrs(t *testing.T, n int) (out []string) {
-	t.Helper()
-	for len(out) < n {
-		if addr := freeAddr(t); !slices.Contains(out, addr) {
-			out = append(out, addr)
-		}
-	}
-	return out
-}
+// givenAddrs are those that tests have got. One stays a test's while its server is down.
+var givenAddrs sync.Map
 
+// freeAddr returns an address that nobody listens on, and that no other call returns.
 func freeAddr(t *testing.T) string {
 	t.Helper()
-	addr, err := peers.FreeAddr()
-	if err != nil {
-		t.Fatal(err)
+	syscall.ForkLock.RLock() // a child that starts now would hold the socket that tries the address
+	defer syscall.ForkLock.RUnlock()
+	for {
+		addr, err := peers.FreeAddr()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, given := givenAddrs.LoadOrStore(addr, true); !given {
+			return addr
+		}
 	}
-	return addr
 }
 
 func awaitReady(t *testing.T, c *child, url string) {
@@ -197,19 +195,20 @@ func awaitReady(t *testing.T, c *child, url string) {
 	})
 }
 
-// await polls until cond returns nil.
+// await polls until cond returns nil, less often the longer that takes: other tests need the CPU.
 func await(t *testing.T, what string, cond func() error) {
 	t.Helper()
-	end := time.Now().Add(patience)
+	begin := time.Now()
 	for {
 		err := cond()
 		if err == nil {
 			return
 		}
-		if time.Now().After(end) {
+		waited := time.Since(begin)
+		if waited > patience {
 			t.Fatalf("%s: %v", what, err)
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(min(10*time.Millisecond+waited/10, 200*time.Millisecond))
 	}
 }
 

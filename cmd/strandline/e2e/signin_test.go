@@ -65,6 +65,7 @@ func (p *tab) status(method, path string) string {
 // TestSignIn: people of each role sign in on the page, stay so when it is loaded anew and while the
 // server starts again, are asked again once the password changes, with what they saw still there, and sign out for good.
 func TestSignIn(t *testing.T) {
+	t.Parallel()
 	file, addr, dir := filepath.Join(t.TempDir(), "config.yml"), freeAddr(t), t.TempDir()
 	passwords(t, file, "pässword")
 	s := serveAt(t, addr, dir, "--config", file)
@@ -177,6 +178,7 @@ func change(t *testing.T, base, method, cookie, token string) (answered string) 
 // TestSignInAtEveryNode: a session counts at all nodes, and at none after it was ended at one, whose
 // live connections go too. Each node goes by its own settings. Who comes when most nodes are down is let in.
 func TestSignInAtEveryNode(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	settings := func(name string) string { return filepath.Join(dir, name+".yml") }
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -232,6 +234,7 @@ func TestSignInAtEveryNode(t *testing.T) {
 // TestSessionIsNoneOfOthers: a page from another port of the host, for which the browser sends the same
 // cookies, follows live queries with a token of its own if live-origins lets it, and never as who is signed in.
 func TestSessionIsNoneOfOthers(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "pw")
 	s := serve(t, t.TempDir(), "--config", file, "--live-origins", "*")
