@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -153,15 +154,13 @@ func (r *segmentReader) findBatch(atLeast uint64) (off int64, err error) {
 
 // dirty reports whether anything but zeros lies from r.off on.
 func (r *segmentReader) dirty() (bool, error) {
-	buf := make([]byte, 1<<20)
+	buf := make([]byte, min(1<<20, max(0, r.size-r.off)))
 	for at := r.off; at < r.size; at += int64(len(buf)) {
 		if err := readFull(r.f, buf, at); err != nil {
 			return false, err
 		}
-		for _, c := range buf {
-			if c != 0 {
-				return true, nil
-			}
+		if bytes.Count(buf, []byte{0}) < len(buf) {
+			return true, nil
 		}
 	}
 	return false, nil
