@@ -12,6 +12,7 @@ VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.1
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 FUZZTIME := 60s
+JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEEDS := 100000
 ROUNDS := 0
 SERIES := 1000000
@@ -86,21 +87,31 @@ cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9
 		"  ./bin/strandline serve --data ./data/n2 --listen 127.0.0.1:9602 --cluster-node n2 --cluster-peers '$(CLUSTER)'" ''; \
 	wait
 
+# Compiler, linker and most tests have small heaps and much garbage: this saves up to half of their CPU.
+LAZY_GC := GOGC=400
+
+# Prometheus is built without service discovery, whose SDKs of clouds take long to compile.
 setup: ## fetch the programs that the tests run beside us, where that is possible
 	@mkdir -p $(CACHE)/bin
 	@missing=; for p in prometheus-node-exporter chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
 		command -v $${p%:*} >/dev/null || missing+=" $${p#*:}"; done; \
 	if [ -n "$$missing" ] && [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
-	@[ -x $(CACHE)/bin/prometheus ] || GOBIN=$(CACHE)/bin go install $(PROMETHEUS) || true
-	@[ -x $(CACHE)/bin/promtool ] || GOBIN=$(CACHE)/bin go install $(PROMTOOL) || true
+	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] || \
+		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w $(PROMETHEUS) $(PROMTOOL) || true
 
-# -count=1: the end-to-end tests build the binary themselves, which a cached result would not see.
-# -parallel: those of cluster mostly wait, for elections and heartbeats.
+# Packages wait in one queue, the longest first, so that no core is idle at the end. One that fails
+# does not stop the others.
+QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
+LONGEST := cmd/strandline/e2e cluster engine
+TESTED = $(LONGEST) $(filter-out $(LONGEST),$(shell go list -e -find -tags invariants ./... | cut -d/ -f4-))
+FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
+	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
+
+# All is compiled first: two jobs would each compile what they share, and starve tests that wait.
 test: setup ## run all tests, after fetching what they need, and every fuzz target for 5 s
-	@go test -count=1 -tags invariants -timeout 14m -parallel 4 ./...
-	@$(MAKE) --no-print-directory fuzz FUZZTIME=5s
-	@$(MAKE) --no-print-directory web-check
+	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
+	@$(MAKE) $(QUEUE) FUZZTIME=5s $(TESTED:%=test/%) web-check $(FUZZED:%=fuzz/%)
 	@missing=; \
 	command -v prometheus-node-exporter >/dev/null || missing+=' prometheus-node-exporter (apt-get install prometheus-node-exporter)'; \
 	command -v chromium >/dev/null || missing+=' chromium (apt-get install chromium)'; \
@@ -108,6 +119,14 @@ test: setup ## run all tests, after fetching what they need, and every fuzz targ
 	[ -x $(CACHE)/bin/prometheus ] || missing+=' prometheus (GOBIN=$(CACHE)/bin go install $(PROMETHEUS))'; \
 	[ -x $(CACHE)/bin/promtool ] || missing+=' promtool (GOBIN=$(CACHE)/bin go install $(PROMTOOL))'; \
 	if [ -n "$$missing" ]; then echo "Left out the tests that need:$$missing"; [ "$${CI:-}" != true ]; fi
+
+# -count=1: the end-to-end tests build the binary themselves, which a cached result would not see.
+# -parallel: they and those of cluster mostly wait, for elections and heartbeats.
+test/%:
+	@echo "testing $*"; $(LAZY_GC) go test -count=1 -tags invariants -timeout 14m -parallel 4 ./$*
+
+# These start servers or weigh their memory: garbage is collected as it is for users.
+test/cmd/strandline test/cmd/strandline/e2e test/server test/server/live: LAZY_GC :=
 
 check: ## format, vet, staticcheck, import direction; the web page's types and style if Node is there
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$out" ] || { echo "gofmt: $$out"; exit 1; }
@@ -120,22 +139,23 @@ check: ## format, vet, staticcheck, import direction; the web page's types and s
 race: ## run all tests under the race detector
 	go test -race -count=1 -tags invariants -timeout 60m ./...
 
-# Each package is built for fuzzing once, and two targets run at a time, a worker each.
+fuzz: ## run every fuzz target for FUZZTIME (default 60s)
+	@$(MAKE) $(QUEUE) $(FUZZED:%=fuzz/%)
+
+# A package is built for fuzzing once, and its targets run in turn, with one worker.
 # Fuzzing by time can end in a bare "context deadline exceeded" when the time runs out
 # inside an input (go.dev/issue/75804): that alone, with no failing input, is a pass.
-fuzz: ## run every fuzz target for FUZZTIME (default 60s)
-	@rm -rf $(CACHE)/fuzz; mkdir -p $(CACHE)/fuzz $(CACHE)/corpus
-	@targets=$$(grep -rnoE --include='*_test.go' --exclude-dir='.*' '^func Fuzz\w+' [a-z]* | sed -E 's,^(.*)/[^/]*:[0-9]+:func ,\1 ,'); \
-	for pkg in $$(cut -d' ' -f1 <<<"$$targets" | sort -u); do \
-		go test -c -tags invariants -fuzz . -o $(CACHE)/fuzz/$${pkg//\//-}.test ./$$pkg; \
-	done; \
-	xargs -P 2 -L 1 bash -c ' \
-		log=$(CACHE)/fuzz/$$1.log; cd $$0; \
-		$(CACHE)/fuzz/$${0//\//-}.test -test.run "^$$" -test.fuzz "^$$1\$$" -test.fuzztime $(FUZZTIME) -test.parallel 1 \
-			-test.fuzzcachedir $(CACHE)/corpus/$${0//\//-} >$$log 2>&1 || \
-			{ grep -q "^    context deadline exceeded$$" $$log && ! grep -q "Failing input" $$log; } || \
-			{ echo "fuzz $$0 $$1"; cat $$log; exit 255; }; \
-		echo "fuzz $$0 $$1: $$(grep execs: $$log | tail -1)"' <<<"$$targets"
+fuzz/%:
+	@echo "fuzzing $*"; export $(LAZY_GC); cd $*; name=$(subst /,-,$*); binary=$(CACHE)/fuzz/$$name.test; \
+	go test -c -vet=off -ldflags=-w -tags invariants -fuzz . -o $$binary; \
+	targets=$$($$binary -test.list '^Fuzz'); \
+	for target in $$targets; do \
+		log=$$($$binary -test.run '^$$' -test.fuzz "^$$target\$$" -test.fuzztime $(FUZZTIME) -test.parallel 1 \
+			-test.fuzzcachedir $(CACHE)/corpus/$$name 2>&1) || \
+			{ grep -q '^    context deadline exceeded$$' <<<"$$log" && ! grep -q 'Failing input' <<<"$$log"; } || \
+			{ echo "fuzz $* $$target"; echo "$$log"; exit 1; }; \
+		echo "fuzz $* $$target: $$(grep execs: <<<"$$log" | tail -1)"; \
+	done
 
 RELEASED := c03dc41
 
