@@ -15,7 +15,8 @@ func TestPageEndsQuery(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yml")
 	passwords(t, file, "password")
 	s := serve(t, t.TempDir(), "--config", file)
-	const query = "sum_over_time(sum_over_time(vector(1)[1h:1s])[30d:1s])" // takes minutes, and no memory
+	// It takes minutes, and no memory. A query ends between two series, so each term is short.
+	query := strings.Repeat("sum_over_time(stddev_over_time(vector(1)[2h:1s])[12h:1s]) + ", 200) + "0"
 	answers := make(chan string, 1)
 	go func() {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.base+"/api/v1/query?query="+url.QueryEscape(query), nil)
@@ -38,7 +39,7 @@ func TestPageEndsQuery(t *testing.T) {
 	}()
 
 	p := newTab(t)
-	const row = `[...document.querySelectorAll('main tr')].find(r => r.innerText.includes('[30d:1s]'))`
+	const row = `[...document.querySelectorAll('[aria-label="Queries that run now"] tr')].find(r => r.innerText.includes('[12h:1s]'))`
 	p.open(s.base + "/cluster")
 	p.signIn("read", "password")
 	p.await("the query", row+` !== undefined && document.querySelector('main').innerText.includes('needs the role admin')`)

@@ -115,10 +115,10 @@ func compareServers(t *testing.T, reference, tested string) {
 	await(t, "20 scrapes", func() error {
 		end = time.Now().Add(-2 * time.Second)
 		var m matrix
-		if err := rangeQuery(t, reference, `count_over_time(up[1m])`, end, end, &m); err != nil {
+		if err := rangeQuery(t, reference, `count_over_time(up[1m]) >= 20`, end, end, &m); err != nil {
 			return err
 		}
-		if len(m) == 0 || len(m[0].Values) == 0 || string(m[0].Values[0][1]) < `"20"` || string(m[0].Values[0][1]) > `"99"` {
+		if len(m) == 0 {
 			return errors.New("fewer")
 		}
 		return nil
