@@ -117,7 +117,7 @@ func authority(dir string, w io.Writer) (*x509.Certificate, *ecdsa.PrivateKey, e
 	}
 	keyPEM, err := os.ReadFile(file + ".key")
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("%w; put the authority's key back there while certificates are made", err)
 	}
 	certBlock, _ := pem.Decode(certPEM)
 	keyBlock, _ := pem.Decode(keyPEM)

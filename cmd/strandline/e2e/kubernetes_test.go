@@ -11,15 +11,27 @@ import (
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
+	"sigs.k8s.io/yaml"
 )
+
+// container is what the manifest says of a node.
+type container struct {
+	Args  []string
+	Ports []struct {
+		Name          string
+		ContainerPort int
+	}
+	LivenessProbe, ReadinessProbe probe
+}
+
+type probe struct{ HTTPGet struct{ Path, Port string } }
 
 // pods are the nodes of the manifests for Kubernetes, each a process on a host of its own. A pod
 // that is made anew has another address, and the names of the others lead there.
 type pods struct {
 	*trio
 	net  *netns
-	args []string  // of the manifest
+	spec container
 	made [3]int    // how often each was made
 	at   [3]string // its address now, if it runs
 	cert string    // folder
@@ -35,14 +47,14 @@ func newPods(t *testing.T) *pods {
 	var set struct {
 		Spec struct {
 			Template struct {
-				Spec struct{ Containers []struct{ Args []string } }
+				Spec struct{ Containers []container }
 			}
 		}
 	}
 	if err := yaml.Unmarshal(text, &set); err != nil {
 		t.Fatal(err)
 	}
-	p := &pods{trio: &trio{dir: t.TempDir(), counts: map[string]int{}}, net: newNetns(t), args: set.Spec.Template.Spec.Containers[0].Args}
+	p := &pods{trio: &trio{dir: t.TempDir(), counts: map[string]int{}}, net: newNetns(t), spec: set.Spec.Template.Spec.Containers[0]}
 	p.cert = filepath.Join(t.TempDir(), "certs")
 	strand(t, "cluster", "certs", "--dir", p.cert, "strandline-0", "strandline-1", "strandline-2")
 	for i := range p.nodes {
@@ -84,13 +96,37 @@ func (p *pods) create(t *testing.T, i int) {
 	p.tellNames(t)
 	name := fmt.Sprintf("strandline-%d", i)
 	args := []string{"netns", "exec", p.net.host(i + 1), program}
-	for _, arg := range p.args {
+	for _, arg := range p.spec.Args {
 		arg = strings.ReplaceAll(arg, "$(POD_NAME)", name)
 		arg = strings.ReplaceAll(arg, "/etc/strandline-certs", p.cert)
 		args = append(args, strings.ReplaceAll(arg, "/etc/strandline/", "../package/kubernetes/"))
 	}
 	args = append(args, "--data", filepath.Join(p.dir, name), "--retention=0", "--consistency=linearizable")
 	p.nodes[i] = &strandline{child: start(t, "ip", append(args, tinyFlush()...)...), base: "http://" + p.addrs[i]}
+}
+
+// awaitProbe waits until a pod answers a probe with a status.
+func (p *pods) awaitProbe(t *testing.T, i int, by probe, want int) {
+	t.Helper()
+	var url string
+	for _, port := range p.spec.Ports {
+		if port.Name == by.HTTPGet.Port {
+			url = fmt.Sprintf("http://%s:%d%s", p.net.addr(i+1), port.ContainerPort, by.HTTPGet.Path)
+		}
+	}
+	await(t, url, func() error {
+		status, text, err := ask(t.Context(), url)
+		if err == nil && status != want {
+			err = fmt.Errorf("%d %s", status, text)
+		}
+		return err
+	})
+}
+
+// await waits until Kubernetes would take a pod for ready.
+func (p *pods) await(t *testing.T, i int) {
+	t.Helper()
+	p.awaitProbe(t, i, p.spec.ReadinessProbe, http.StatusOK)
 }
 
 // remove ends a pod as Kubernetes does, and its address with it.
@@ -110,16 +146,8 @@ func TestKubernetes(t *testing.T) {
 	t.Parallel()
 	p := newPods(t)
 	p.create(t, 2)
-	await(t, "the first, which waits for the others", func() error {
-		res, err := http.Get(p.nodes[2].base + "/-/ready")
-		if err != nil {
-			return err
-		}
-		if err := res.Body.Close(); err != nil || res.StatusCode != http.StatusServiceUnavailable {
-			return fmt.Errorf("%s: %w", res.Status, err)
-		}
-		return nil
-	})
+	p.awaitProbe(t, 2, p.spec.LivenessProbe, http.StatusOK) // while it waits for the others
+	p.awaitProbe(t, 2, p.spec.ReadinessProbe, http.StatusServiceUnavailable)
 	p.create(t, 0)
 	p.create(t, 1)
 	for i := range p.nodes {

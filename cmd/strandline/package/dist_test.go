@@ -174,6 +174,7 @@ func tryInstalled(t *testing.T, root string, in func(...string) string) {
 			t.Errorf("%s is %s, not %s", path, got, want)
 		}
 	}
+	in("zgrep", "--quiet", "--ignore-case", "^.TH .*strandline", "/usr/share/man/man1/strandline.1.gz")
 	in("bash", "-c", ". /usr/share/bash-completion/completions/strandline")
 	if _, err := exec.LookPath("systemd-analyze"); err == nil {
 		if out := in("systemd-analyze", "verify", "--recursive-errors=no", "strandline.service"); out != "" {
@@ -193,7 +194,7 @@ func tryInstalled(t *testing.T, root string, in func(...string) string) {
 const ownSetting = "retention: 2y"
 
 func TestDebianPackage(t *testing.T) {
-	in := install(t, released(t, "strandline_*_"+runtime.GOARCH+".deb"), "dpkg", "--install")
+	in := install(t, released(t, "strandline_*_"+runtime.GOARCH+".deb"), "dpkg", "--path-include=*", "--install") // slim systems leave out manual pages
 	in("bash", "-c", "echo '"+ownSetting+"' >>/etc/strandline/strandline.yml")
 	in("dpkg", "--install", "/package")
 	in("dpkg", "--remove", "strandline")

@@ -2,6 +2,7 @@ package dist
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +17,7 @@ import (
 )
 
 // manifests reads the objects for Kubernetes, each strictly into its type.
-func manifests(t *testing.T) (nodes appsv1.StatefulSet, services map[string]corev1.Service) {
+func manifests(t *testing.T) (nodes appsv1.StatefulSet, services map[string]corev1.Service, budget policyv1.PodDisruptionBudget) {
 	t.Helper()
 	var kustomization struct{ Resources []string }
 	read := func(name string) []byte {
@@ -45,7 +46,7 @@ func manifests(t *testing.T) (nodes appsv1.StatefulSet, services map[string]core
 				err = yaml.UnmarshalStrict(doc, &s)
 				services[s.Name] = s
 			case "PodDisruptionBudget":
-				err = yaml.UnmarshalStrict(doc, &policyv1.PodDisruptionBudget{})
+				err = yaml.UnmarshalStrict(doc, &budget)
 			default:
 				t.Errorf("%s: the test does not know %q", file, kind.Kind)
 			}
@@ -54,13 +55,16 @@ func manifests(t *testing.T) (nodes appsv1.StatefulSet, services map[string]core
 			}
 		}
 	}
-	return nodes, services
+	return nodes, services, budget
 }
 
 // TestKubernetesManifests: they are what Kubernetes knows, name each other right, and give the
 // server settings that it takes.
 func TestKubernetesManifests(t *testing.T) {
-	nodes, services := manifests(t)
+	nodes, services, budget := manifests(t)
+	if budget.Spec.MaxUnavailable.IntValue() != 1 || !maps.Equal(budget.Spec.Selector.MatchLabels, nodes.Spec.Template.Labels) {
+		t.Error("the budget does not keep a majority")
+	}
 	among, ok := services[nodes.Spec.ServiceName]
 	if !ok || !among.Spec.PublishNotReadyAddresses || among.Spec.ClusterIP != corev1.ClusterIPNone {
 		t.Errorf("the nodes can't find each other by the service %q", nodes.Spec.ServiceName)

@@ -5,7 +5,7 @@ version: ${PACKAGE_VERSION}
 version_schema: none
 section: database
 priority: optional
-maintainer: The Strandline maintainers <maintainers@strandline.invalid>
+maintainer: The Strandline project
 description: |-
   Time-series database for metrics
   Takes Prometheus remote-write, keeps every acknowledged sample in its own storage engine, answers

@@ -24,11 +24,11 @@ for shell in bash fish zsh; do
 	"$host" completion $shell >"$GENERATED/strandline.$shell"
 done
 
-for ARCH in amd64 arm64; do
-	export ARCH
+for binary in "$DIST"/strandline-linux-*; do
+	export ARCH=${binary##*-}
 	for packager in deb rpm; do
 		go run "$NFPM" package --config cmd/strandline/package/nfpm.yaml --packager $packager --target $DIST
 	done
-	go run ./cmd/strandline/package/image --binary $DIST/strandline-linux-$ARCH --arch $ARCH \
+	go run ./cmd/strandline/package/image --binary "$binary" --arch $ARCH \
 		--tag "strandline:$1" --created "$SOURCE_DATE_EPOCH" --out $DIST/strandline-image-$ARCH.tar
 done

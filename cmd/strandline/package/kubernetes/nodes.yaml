@@ -68,7 +68,10 @@ spec:
         - {name: data, mountPath: /var/lib/strandline}
         - {name: config, mountPath: /etc/strandline}
         - {name: certs, mountPath: /etc/strandline-certs, readOnly: true}
+        - {name: tmp, mountPath: /tmp} # damaged metadata is salvaged there
       volumes:
+      - name: tmp
+        emptyDir: {}
       - name: config
         configMap: {name: strandline}
       - name: certs
