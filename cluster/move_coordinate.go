@@ -18,10 +18,11 @@ import (
 // is in the map.
 type coordinator struct {
 	n       *Node
-	strays  time.Time                    // when it last looked for them
-	removed int                          // nodes, then
-	noted   time.Time                    // the last error of a move
-	mark    mark                         // the last
+	strays  time.Time // when it last looked for them
+	removed int       // nodes, then
+	noted   time.Time // the last error of a move
+	mark    mark      // the last
+	trace   moveTrace
 	onPhase func(*Node, *placement.Move) // of tests
 }
 
@@ -29,7 +30,8 @@ type coordinator struct {
 // nodes may believe that they do. They can't both change the map. What a move does to a group is
 // done on condition that the members are those that were seen.
 func (n *Node) coordinate() {
-	c := &coordinator{n: n, onPhase: n.opts.onPhase}
+	c := &coordinator{n: n, trace: moveTrace{tracer: n.opts.Tracer}, onPhase: n.opts.onPhase}
+	defer c.trace.end("its coordinator has stopped")
 	var saw uint64
 	for {
 		wait := coordinateEvery
@@ -43,6 +45,7 @@ func (n *Node) coordinate() {
 			}
 		} else {
 			c.strays = time.Time{}
+			c.trace.end("another node coordinates it now")
 		}
 		if !n.clusterMap.changed.wait(n.ctx, &saw, wait) {
 			return

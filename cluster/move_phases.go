@@ -17,6 +17,7 @@ import (
 // runPlan does the next step of the plan: of the first move that has not ended. again if
 // there is more to do.
 func (c *coordinator) runPlan(m *placement.Map) (again bool, err error) {
+	c.trace.follow(m)
 	if !m.Plan.Open() || m.Plan.State == placement.PlanPaused {
 		return false, nil
 	}
@@ -30,7 +31,7 @@ func (c *coordinator) runPlan(m *placement.Map) (again bool, err error) {
 			next.Phase = placement.PhaseUndone
 			return true, c.noteMove(m, i, &next, nil)
 		}
-		ctx, cancel := context.WithTimeout(c.n.ctx, 2*changeWait)
+		ctx, cancel := context.WithTimeout(c.trace.step(c.n.ctx, m, i), 2*changeWait)
 		defer cancel()
 		s, err := c.stepMove(ctx, m, &next)
 		if err == nil && (next.Phase != x.Phase || s != nil) {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -36,6 +38,8 @@ type Options struct {
 	FS      vfs.FS      // the machine's file system
 	Network rpc.Network // TCP
 	Logger  *slog.Logger
+	// Tracer records moves, and what this node does for requests that others trace. Nil: nothing does.
+	Tracer trace.Tracer
 
 	// Heartbeat is after what silence of the leader a follower stands for election.
 	// Default: 500 ms.
@@ -70,6 +74,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Network == nil {
 		o.Network = rpc.TCP{}
+	}
+	if o.Tracer == nil {
+		o.Tracer = noop.Tracer{}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

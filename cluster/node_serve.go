@@ -82,6 +82,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		} else if m.Kind == rpc.KindStart {
 			go func() { respond(nil, n.doubt.answerStart(from.Name, m.Data)) }()
 		} else {
+			ctx, respond := m.Traced(ctx, n.opts.Tracer, respond)
 			n.handle(ctx, w, m, respond)
 		}
 	})
@@ -131,14 +132,14 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindNames:
 		go func() { orElsewhere(respond)(n.local.answerNames(ctx, m.Data)) }()
 	case rpc.KindRelay:
-		n.forwarder.relay(m.Group, stamp{}, m.Data, respond)
+		n.forwarder.relay(ctx, m.Group, stamp{}, m.Data, respond)
 	case rpc.KindRelayed:
 		s, op, err := stamped(m.Data)
 		if err != nil {
 			respond(nil, err)
 			return true
 		}
-		n.forwarder.relay(m.Group, s, op, respond)
+		n.forwarder.relay(ctx, m.Group, s, op, respond)
 	case rpc.KindSync:
 		go func() { respond(n.answerSync(ctx, m.Data)) }()
 	case rpc.KindClose:

@@ -49,7 +49,7 @@ type sim struct {
 	// copies draws whether a disk is put back, apart from rng: what seeds have found stays theirs.
 	copies *rand.Rand
 	net    *simNet
-	trace  *trace
+	trace  *simTrace
 	peers  map[string]string
 	ctx    context.Context // of the clients
 	wg     sync.WaitGroup  // runs that end
@@ -127,7 +127,7 @@ func (r *simRun) setHang(on bool) {
 }
 
 func newSim(t *testing.T, seed uint64) *sim {
-	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), copies: rand.New(rand.NewPCG(seed, 5)), trace: &trace{began: time.Now()}, disks: map[string]*vfs.MemFS{}, counts: map[string]int{}}
+	s := &sim{t: t, rng: rand.New(rand.NewPCG(seed, 2)), copies: rand.New(rand.NewPCG(seed, 5)), trace: &simTrace{began: time.Now()}, disks: map[string]*vfs.MemFS{}, counts: map[string]int{}}
 	s.net = newSimNet(rand.New(rand.NewPCG(seed, 3)), s.trace.delivered)
 	s.peers = map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"}
 	s.mu.runs = map[string]*simRun{}

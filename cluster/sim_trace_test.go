@@ -41,8 +41,8 @@ type traceState struct {
 	Base, Last, Applied uint64
 }
 
-// trace is the events of a run, in order.
-type trace struct {
+// simTrace is the events of a run, in order.
+type simTrace struct {
 	began time.Time
 	op    atomic.Uint64
 	mu    struct {
@@ -51,21 +51,21 @@ type trace struct {
 	}
 }
 
-func (x *trace) add(e traceEvent) {
+func (x *simTrace) add(e traceEvent) {
 	e.At = time.Since(x.began)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.mu.events = append(x.mu.events, e)
 }
 
-func (x *trace) list() []traceEvent {
+func (x *simTrace) list() []traceEvent {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.mu.events
 }
 
 // delivered notes the messages of a frame.
-func (x *trace) delivered(from, to string, frame []byte) {
+func (x *simTrace) delivered(from, to string, frame []byte) {
 	if len(frame) < rpc.FrameHeader || string(frame[:4]) == preface[:4] {
 		return
 	}
@@ -77,7 +77,7 @@ func (x *trace) delivered(from, to string, frame []byte) {
 }
 
 // save writes the trace to a file and says how to run it again.
-func (x *trace) save(t *testing.T) {
+func (x *simTrace) save(t *testing.T) {
 	f, err := os.CreateTemp("", "strandline-sim-*.trace")
 	if err != nil {
 		t.Error(err)
@@ -116,7 +116,7 @@ func readTrace(name string) ([]traceEvent, error) {
 
 // runTap notes what one run of a node does; what a crash has ended writes nothing more.
 type runTap struct {
-	x    *trace
+	x    *simTrace
 	node string
 	run  *simRun
 	fs   *vfs.MemFS

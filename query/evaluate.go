@@ -29,11 +29,13 @@ var _ model.FragmentFunc = (*Engine)(nil).Fragment
 // Fragment implements model.FragmentFunc: it works out an aggregation over the series of
 // r, for this engine or that of another node. Fragments have turns of their own, as many
 // as queries have, so that nodes whose queries wait for each other's fragments get on.
-func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) ([]byte, error) {
+func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (_ []byte, why error) {
 	req, err := partial.ParseRequest(request)
 	if err != nil {
 		return nil, err
 	}
+	ctx, end := span(ctx, req.String(), SourceFragment)
+	defer func() { end(why) }()
 	ctx, cancel := context.WithTimeout(ctx, e.opts.Timeout)
 	defer cancel()
 	ctx, done, err := e.fragments.enter(ctx, ActiveQuery{Expr: req.String(), Client: "fragment", Source: SourceFragment,

@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -15,10 +16,10 @@ func span(ctx context.Context, expr string, source Source) (_ context.Context, e
 		return ctx, func(error) {}
 	}
 	ctx, s := parent.TracerProvider().Tracer("strandline/query").Start(ctx, "query",
-		trace.WithAttributes(attribute.String("db.query.text", expr), attribute.String("strandline.source", string(source))))
+		trace.WithAttributes(attribute.String("db.query.text", strings.ToValidUTF8(expr, "?")), attribute.String("strandline.source", string(source))))
 	return ctx, func(err error) {
 		if err != nil {
-			s.SetStatus(codes.Error, err.Error())
+			s.SetStatus(codes.Error, strings.ToValidUTF8(err.Error(), "?"))
 		}
 		s.End()
 	}

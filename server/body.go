@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/server/tracing"
 )
 
 const (
@@ -171,6 +172,7 @@ func (s *Server) unheard(ctx *fasthttp.RequestCtx, err error) {
 		return
 	}
 	s.unread(ctx, err)
+	ctx.Response.Header.Set(tracing.HeaderRequest, tracing.Identify(ctx))
 }
 
 // hasBody reports whether the request came with a body.

@@ -32,9 +32,9 @@ func (s *Server) crossOrigin(ctx *fasthttp.RequestCtx, r route) bool {
 		return false
 	}
 	h.Set("Access-Control-Allow-Origin", origin)
-	h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Last-Event-ID, Origin")
+	h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Last-Event-ID, Origin, Traceparent, Tracestate, X-Request-Id")
 	h.Set("Access-Control-Allow-Methods", "GET, POST, OPTIONS")
-	h.Set("Access-Control-Expose-Headers", "Date")
+	h.Set("Access-Control-Expose-Headers", "Date, Retry-After, X-Request-Id")
 	if ctx.IsOptions() {
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
 		return true

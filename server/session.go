@@ -95,7 +95,7 @@ func (s *Server) signIn(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *auth
 		return
 	}
 	s.setCookie(ctx, cookieOf(k, s.secure(h)), token, auth.SessionLife)
-	s.o.Audit.Info("signed in", "name", id.Name, "remote", ctx.RemoteAddr().String())
+	s.o.Audit.InfoContext(ctx, "signed in", "name", id.Name, "remote", ctx.RemoteAddr().String())
 	tellWho(ctx, id)
 }
 
@@ -114,7 +114,7 @@ func (s *Server) signOut(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *aut
 		httpjson.Error(ctx, fasthttp.StatusServiceUnavailable, "unavailable", "this browser is signed out, but a copy of its cookie would still be taken: "+err.Error())
 		return
 	}
-	s.o.Audit.Info("signed out", "name", id.Name, "remote", ctx.RemoteAddr().String())
+	s.o.Audit.InfoContext(ctx, "signed out", "name", id.Name, "remote", ctx.RemoteAddr().String())
 	tellWho(ctx, auth.Identity{})
 }
 

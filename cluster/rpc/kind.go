@@ -52,6 +52,7 @@ const (
 	KindWrite           // a write; write_fence.go
 	KindRelayed         // as KindWrite, for a node that can't reach the leader
 	KindStart           // how far the log of who sends it is; doubt_old_copy.go
+	KindTrace           // which trace the next message belongs to; span.go of this package
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -358,14 +360,16 @@ func (l *Link) Call(ctx context.Context, k Kind, group uint64, data []byte) ([]b
 
 // CallFor is call, with frame as in send. late, if it is not nil, is called with an answer that
 // comes when ctx has ended, or with why none does.
-func (l *Link) CallFor(ctx context.Context, frame *[]byte, late func([]byte, error), k Kind, group uint64, data []byte) ([]byte, error) {
-	defer l.span(ctx, k)()
+func (l *Link) CallFor(ctx context.Context, frame *[]byte, late func([]byte, error), k Kind, group uint64, data []byte) (_ []byte, err error) {
+	m := &Message{Kind: k, Group: group, Data: data}
+	end := l.Trace(trace.SpanFromContext(ctx), m)
+	defer func() { end(err) }()
 	select {
 	case <-l.tried: // a new link is given the time to connect
 	case <-ctx.Done():
 	}
 	ch := make(chan Reply, 1)
-	id := l.Send(&Message{Kind: k, Group: group, Data: data}, frame, func(b []byte, err error) { ch <- Reply{b, err} })
+	id := l.Send(m, frame, func(b []byte, err error) { ch <- Reply{b, err} })
 	select {
 	case r := <-ch:
 		return r.Data, r.Err

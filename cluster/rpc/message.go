@@ -18,11 +18,15 @@ type Message struct {
 	frame []byte              // what data is a part of, if the receiver may give it to buffers; or nil
 	Put   func([]byte) []byte // if not nil, appends the data, to be sent without a copy of it
 	Soon  bool                // it goes before frames that wait; see Kind.soon
+	trace []byte              // what KindTrace says of it; nil: it is not traced
 }
 
 // append encodes the message. The length of what put brings is known too late for it to
 // take no more bytes than it must: it takes putLength.
 func (m *Message) append(b []byte) []byte {
+	if m.trace != nil {
+		b = (&Message{Kind: KindTrace, Data: m.trace}).append(b)
+	}
 	b = binary.AppendUvarint(binary.AppendUvarint(append(b, byte(m.Kind)), m.ID), m.Group)
 	if m.Put == nil {
 		b = binary.AppendUvarint(Room(b, len(m.Data)+binary.MaxVarintLen64), uint64(len(m.Data)))
@@ -51,12 +55,18 @@ func Room(dst []byte, n int) []byte {
 // EachMessage calls fn for the messages of a frame's body. lent says that the body is a buffer of
 // Buffers, to which the receiver of a large message may give it back.
 func EachMessage(body []byte, lent bool, fn func(*Message)) error {
+	var trace []byte
 	for d := (varint.Reader{B: body}); len(d.B) > 0; {
 		m := Message{Kind: Kind(d.Byte()), ID: d.Uvarint(), Group: d.Uvarint()}
 		m.Data = d.Take(d.Uvarint())
 		if d.Bad {
 			return ErrMessage
 		}
+		if m.Kind == KindTrace {
+			trace = m.Data
+			continue
+		}
+		m.trace, trace = trace, nil
 		if lent && len(m.Data) >= largeFrame && len(d.B) == 0 {
 			m.frame = body
 		}

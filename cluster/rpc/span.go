@@ -2,25 +2,60 @@ package rpc
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 )
 
-// tasks names what is asked of other nodes for a user's request.
+// A request that is traced has a message of KindTrace before it in its frame, with the request number
+// 0. It holds the trace's id (16 bytes) and that of the span that asks (8 bytes). A node of an earlier
+// version answers it with an error, for which nobody waits, and serves the request as ever.
+const traceBytes, spanBytes = 16, 8
+
+// tasks names what is asked of other nodes for a user's request, or for a move.
 var tasks = map[Kind]string{
 	KindSync: "wait until it is fresh", KindSelect: "find series", KindRead: "read samples", KindNames: "find names",
 	KindWrite: "write", KindRelayed: "write by way of it", KindWork: "aggregate", KindWorkPoll: "wait for the aggregate", KindAsk: "ask",
+	KindChange: "change the group", KindVerify: "mark the log",
 }
 
-// span begins the part that a call has in what ctx traces, if it does.
-func (l *Link) span(ctx context.Context, k Kind) (end func()) {
-	parent := trace.SpanFromContext(ctx)
-	task := tasks[k]
-	if task == "" || !parent.IsRecording() {
-		return func() {}
+// Trace begins the span of a request that is about to be sent, if parent is recorded, and has the
+// request tell the peer of it. parent may be nil. end is called with what came of the request.
+func (l *Link) Trace(parent trace.Span, m *Message) (end func(error)) {
+	if parent == nil || !parent.IsRecording() || tasks[m.Kind] == "" {
+		return func(error) {}
 	}
-	_, s := parent.TracerProvider().Tracer("strandline/cluster").Start(ctx, "node "+l.to+": "+task,
-		trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attribute.String("server.address", l.to)))
-	return func() { s.End() }
+	_, s := parent.TracerProvider().Tracer("strandline/cluster").Start(trace.ContextWithSpan(context.Background(), parent),
+		"node "+l.to+": "+tasks[m.Kind], trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attribute.String("server.address", l.to)))
+	if m.Kind.written() {
+		s.SetAttributes(attribute.Int64("strandline.group", int64(m.Group)))
+	}
+	traceID, spanID := s.SpanContext().TraceID(), s.SpanContext().SpanID()
+	m.trace = slices.Concat(traceID[:], spanID[:])
+	return func(err error) { finish(s, err) }
+}
+
+// Traced begins this node's span of a request that its sender traces. It returns the context in which
+// to serve the request, and a respond that ends the span.
+func (m *Message) Traced(ctx context.Context, t trace.Tracer, respond func([]byte, error)) (context.Context, func([]byte, error)) {
+	if len(m.trace) < traceBytes+spanBytes || tasks[m.Kind] == "" {
+		return ctx, respond
+	}
+	sender := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID(m.trace), SpanID: trace.SpanID(m.trace[traceBytes:]),
+		TraceFlags: trace.FlagsSampled})
+	ctx, s := t.Start(trace.ContextWithRemoteSpanContext(ctx, sender), tasks[m.Kind], trace.WithSpanKind(trace.SpanKindServer))
+	return ctx, func(b []byte, err error) {
+		finish(s, err)
+		respond(b, err)
+	}
+}
+
+func finish(s trace.Span, err error) {
+	if err != nil {
+		s.SetStatus(codes.Error, strings.ToValidUTF8(err.Error(), "?"))
+	}
+	s.End()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/server/tracing"
 )
 
 // askLeader answers for the rules from the node that evaluates them, which leads the
@@ -28,9 +29,9 @@ func (a *askLeader) Handle(rc *fasthttp.RequestCtx) bool {
 	if !rc.IsGet() || !asksLeader(string(rc.Path())) || a.node.LeadsMetadata() {
 		return a.api.Handle(rc)
 	}
-	status, body, err := a.node.AskMetadataLeader(context.Background(), string(rc.Path()), string(rc.URI().QueryString()))
+	status, body, err := a.node.AskMetadataLeader(tracing.Context(context.Background(), rc), string(rc.Path()), string(rc.URI().QueryString()))
 	if err != nil {
-		a.log.Warn("the node that evaluates the rules can't be asked", "path", string(rc.Path()), "err", err)
+		a.log.WarnContext(rc, "the node that evaluates the rules can't be asked", "path", string(rc.Path()), "err", err)
 		return a.api.Handle(rc)
 	}
 	rc.SetStatusCode(status)

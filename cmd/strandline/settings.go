@@ -131,7 +131,7 @@ func replicate(n *node) func(*engine.Replicas) (engine.Committer, error) {
 		if err != nil {
 			return nil, err
 		}
-		o.HTTP, o.Logger, o.Registerer = n.addr, n.log, n.reg
+		o.HTTP, o.Logger, o.Registerer, o.Tracer = n.addr, n.log, n.reg, n.traces.For("cluster")
 		o.OnWait = func(why string) { n.waits.Store(&why) }
 		n.cluster, err = cluster.Start(context.Background(), o, r)
 		return n.cluster, err

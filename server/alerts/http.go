@@ -110,7 +110,7 @@ func (s *Service) get(rc *fasthttp.RequestCtx, id string) {
 func (s *Service) post(ctx context.Context, rc *fasthttp.RequestCtx) {
 	sub, err := s.create(ctx, rc.PostBody())
 	if errors.Is(err, webhook.ErrForbiddenAddress) {
-		s.o.Audit.Warn("denied", "method", string(rc.Method()), "path", string(rc.Path()), "remote", rc.RemoteAddr().String(), "err", err)
+		s.o.Audit.WarnContext(rc, "denied", "method", string(rc.Method()), "path", string(rc.Path()), "remote", rc.RemoteAddr().String(), "err", err)
 	}
 	if err != nil {
 		fail(rc, err)

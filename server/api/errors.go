@@ -64,7 +64,7 @@ func (a *API) respondError(rc *fasthttp.RequestCtx, e *encoder, err *query.Error
 		rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
 	}
 	if err.Kind == query.Internal {
-		a.opts.Logger.Error("request failed", "path", string(rc.Path()), "err", err.Err)
+		a.opts.Logger.ErrorContext(rc, "request failed", "path", string(rc.Path()), "err", err.Err)
 	}
 	a.body(rc, e)
 }

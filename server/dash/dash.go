@@ -79,7 +79,7 @@ func (d *Dash) Handle(rc *fasthttp.RequestCtx) bool {
 	case rc.IsGet(), rc.IsHead():
 		if err := d.serve(rc, parse); err != nil {
 			if query.KindOf(err) == query.Internal {
-				d.o.Logger.Error("request failed", "path", string(rc.Path()), "err", err)
+				d.o.Logger.ErrorContext(rc, "request failed", "path", string(rc.Path()), "err", err)
 			}
 			api.Fail(rc, err)
 		}

@@ -20,7 +20,7 @@ func (s *Server) admit(rc *fasthttp.RequestCtx) bool {
 		return true
 	}
 	s.metrics.refused.WithLabelValues("origin").Inc()
-	s.opts.Audit.Warn("denied", "method", string(rc.Method()), "path", string(rc.Path()),
+	s.opts.Audit.WarnContext(rc, "denied", "method", string(rc.Method()), "path", string(rc.Path()),
 		"origin", origin[:min(len(origin), maxLogged)], "remote", rc.RemoteAddr().String())
 	httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", errOrigin.Error())
 	return false

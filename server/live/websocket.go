@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/live/frame"
+	"github.com/strandline-db/strandline/server/tracing"
 )
 
 const (
@@ -75,7 +76,7 @@ func (s *Server) webSocket(rc *fasthttp.RequestCtx, simple bool) {
 			httpjson.Error(rc, code, "bad_data", reason.Error())
 		},
 	}
-	ws, err := u.Upgrade(upgrading{&c.out}, req, nil)
+	ws, err := u.Upgrade(upgrading{&c.out}, req, http.Header{tracing.HeaderRequest: {tracing.RequestOf(rc)}})
 	if err != nil { // it is answered
 		return
 	}

@@ -27,7 +27,8 @@ func Identify(rc *fasthttp.RequestCtx) string {
 	return id
 }
 
-func requestOf(rc *fasthttp.RequestCtx) string {
+// RequestOf returns the id that Identify gave a request.
+func RequestOf(rc *fasthttp.RequestCtx) string {
 	id, _ := rc.UserValue(requestKey{}).(string)
 	return id
 }

@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"context"
+	"strings"
 
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
@@ -16,7 +17,7 @@ func Span(ctx context.Context, name string) (_ context.Context, end func(error))
 	ctx, span := parent.TracerProvider().Tracer("strandline").Start(ctx, name)
 	return ctx, func(err error) {
 		if err != nil {
-			span.SetStatus(codes.Error, err.Error())
+			span.SetStatus(codes.Error, strings.ToValidUTF8(err.Error(), "?"))
 		}
 		span.End()
 	}

@@ -8,6 +8,7 @@ package tracing
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 	"go.opentelemetry.io/otel/attribute"
@@ -45,8 +46,28 @@ func New(ctx context.Context, o *Options) (*Tracer, error) {
 		attributes = append(attributes, attribute.String("strandline.node", o.Node))
 	}
 	p := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(resource.NewSchemaless(attributes...)),
-		sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(o.Ratio))))
+		sdktrace.WithSampler(sdktrace.ParentBased(someRequests{sdktrace.TraceIDRatioBased(o.Ratio)})))
 	return &Tracer{provider: p, tracer: p.Tracer("strandline")}, nil
+}
+
+// someRequests samples requests. What the server begins by itself, such as a move, is rare and always
+// traced.
+type someRequests struct{ sdktrace.Sampler }
+
+// ShouldSample implements sdktrace.Sampler.
+func (s someRequests) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
+	if p.Kind != trace.SpanKindServer {
+		return sdktrace.AlwaysSample().ShouldSample(p)
+	}
+	return s.Sampler.ShouldSample(p)
+}
+
+// For returns what a part of the server begins spans with where there is no request; nil if t is.
+func (t *Tracer) For(part string) trace.Tracer {
+	if t == nil {
+		return nil
+	}
+	return t.provider.Tracer("strandline/" + part)
 }
 
 // Close sends what is left, until ctx ends.
@@ -64,6 +85,9 @@ func (h headers) Get(key string) string { return string(h.Peek(key)) }
 func (h headers) Set(key, value string) { h.RequestHeader.Set(key, value) }
 func (h headers) Keys() []string        { return nil } // TraceContext asks for none
 
+// text makes UTF-8 of what a client has sent: with anything else a whole batch of spans can't be encoded.
+func text(b []byte) string { return strings.ToValidUTF8(string(b), "?") }
+
 // spanKey is the user value of a request that holds its span.
 type spanKey struct{}
 
@@ -72,11 +96,11 @@ func (t *Tracer) Start(rc *fasthttp.RequestCtx, route string) (end func()) {
 	if t == nil {
 		return func() {}
 	}
-	method := string(rc.Method())
+	method := text(rc.Method())
 	ctx := propagation.TraceContext{}.Extract(context.Background(), headers{&rc.Request.Header})
 	_, span := t.tracer.Start(ctx, method+" "+route, trace.WithSpanKind(trace.SpanKindServer), trace.WithTimestamp(rc.Time()),
-		trace.WithAttributes(attribute.String("http.request.method", method), attribute.String("url.path", string(rc.Path())),
-			attribute.Int("http.request.body.size", rc.Request.Header.ContentLength()), attribute.String("strandline.request", requestOf(rc))))
+		trace.WithAttributes(attribute.String("http.request.method", method), attribute.String("url.path", text(rc.Path())),
+			attribute.Int("http.request.body.size", rc.Request.Header.ContentLength()), attribute.String("strandline.request", RequestOf(rc))))
 	rc.SetUserValue(spanKey{}, span)
 	return func() {
 		code := rc.Response.StatusCode()

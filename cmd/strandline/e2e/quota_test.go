@@ -92,6 +92,9 @@ func (c call) expect(t *testing.T, s *strandline, token string, code int, says s
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+	if res.Header.Get("X-Request-Id") == "" {
+		t.Errorf("%s: the answer has no request id", c.path)
+	}
 	line := ""
 	for lines := bufio.NewScanner(res.Body); !strings.Contains(line, says) && lines.Scan(); {
 		line = lines.Text()

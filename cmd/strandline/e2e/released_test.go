@@ -21,6 +21,13 @@ func TestReleased(t *testing.T) {
 		t.Skip("make released runs it")
 	}
 	c := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}}
+	got := collectSpans(t)
+	c.more = func(name string) []string { // the new nodes tell the others of their traces
+		if c.programs[name[1]-'1'] != program {
+			return nil
+		}
+		return []string{"--traces-url", got.url, "--traces-ratio", "1"}
+	}
 	c.place(t)
 	c.form(t)
 	l, g := newLedger(), &gaps{}
@@ -52,6 +59,7 @@ func TestReleased(t *testing.T) {
 	}{{0, program}, {1, program}, {0, *released}, {1, *released}, {2, program}, {0, program}} {
 		change(step.node, step.to)
 	}
+	got.await(t, "POST write@n. > store@n. > node n.: write@n.")
 	if out, err := remove(); err == nil || !strings.Contains(out, "n2") || !strings.Contains(out, "upgrade it") {
 		t.Errorf("a delete beside an older version: %v\n%s", err, out)
 	}
