@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/textfile"
+	"github.com/strandline-db/strandline/server/tracing"
 )
 
 // queryFlags are the flags of the query command.
@@ -164,6 +165,9 @@ func (f *queryFlags) do(req *http.Request) (*answer, error) {
 	var a answer
 	if err := json.NewDecoder(res.Body).Decode(&a); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", errAnswer, res.Status, err)
+	}
+	if id := res.Header.Get(tracing.HeaderRequest); id != "" && res.StatusCode >= 500 { // by which it is found in the log
+		a.Error += " (request " + id + ")"
 	}
 	if a.Status != "success" {
 		return &a, fmt.Errorf("%w: %s: %s: %s", errAnswer, res.Status, a.ErrorType, a.Error)

@@ -252,7 +252,7 @@ func (n *node) newServer() error {
 	var err error
 	if n.cfg.TracesURL != "" {
 		if n.traces, err = tracing.New(context.Background(), &tracing.Options{URL: n.cfg.TracesURL, Ratio: n.cfg.TracesRatio,
-			Version: release(), Instance: n.cfg.Listen, Node: n.cfg.ClusterNode}); err != nil {
+			Version: release(), Instance: n.cfg.Listen, Node: n.cfg.ClusterNode, Logger: n.log}); err != nil {
 			return err
 		}
 		o.Tracer = n.traces

@@ -6,9 +6,12 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/valyala/fasthttp"
 	"go.opentelemetry.io/otel/attribute"
@@ -18,6 +21,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
 )
 
 // Options say where spans go, and whose they are.
@@ -26,6 +30,7 @@ type Options struct {
 	Ratio float64 // of the requests that begin a trace of their own, from 0 to 1
 	// Version, Instance and Node tell this server from others.
 	Version, Instance, Node string
+	Logger                  *slog.Logger // told when the collector takes no spans; nil: discard
 }
 
 // Tracer records the spans of requests. Nil records none. Safe for concurrent use.
@@ -45,9 +50,27 @@ func New(ctx context.Context, o *Options) (*Tracer, error) {
 	if o.Node != "" {
 		attributes = append(attributes, attribute.String("strandline.node", o.Node))
 	}
-	p := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(resource.NewSchemaless(attributes...)),
+	out := &sender{SpanExporter: exporter, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), told: rate.Sometimes{Interval: time.Minute}}
+	p := sdktrace.NewTracerProvider(sdktrace.WithBatcher(out), sdktrace.WithResource(resource.NewSchemaless(attributes...)),
 		sdktrace.WithSampler(sdktrace.ParentBased(someRequests{sdktrace.TraceIDRatioBased(o.Ratio)})))
 	return &Tracer{provider: p, tracer: p.Tracer("strandline")}, nil
+}
+
+// sender tells the server's log of spans that are lost. OpenTelemetry would print that beside it.
+type sender struct {
+	sdktrace.SpanExporter
+	log  *slog.Logger
+	told rate.Sometimes
+}
+
+// ExportSpans implements sdktrace.SpanExporter.
+func (s *sender) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	if err := s.SpanExporter.ExportSpans(ctx, spans); err != nil {
+		s.told.Do(func() {
+			s.log.Warn("traces are dropped: see that a collector takes OTLP over HTTP at traces-url", "err", err)
+		})
+	}
+	return nil
 }
 
 // someRequests samples requests. What the server begins by itself, such as a move, is rare and always

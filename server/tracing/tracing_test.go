@@ -104,3 +104,19 @@ func TestRequestInLogs(t *testing.T) {
 		}
 	}
 }
+
+// TestCollectorRefuses: the server's log says so.
+func TestCollectorRefuses(t *testing.T) {
+	srv := httptest.NewServer(http.NotFoundHandler())
+	defer srv.Close()
+	var out bytes.Buffer
+	tracer, err := tracing.New(t.Context(), &tracing.Options{URL: srv.URL, Logger: slog.New(slog.NewTextHandler(&out, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, span := tracer.For("cluster").Start(t.Context(), "move")
+	span.End()
+	if err := tracer.Close(t.Context()); err != nil || !strings.Contains(out.String(), "traces-url") {
+		t.Errorf("%v; the log has %q", err, out.String())
+	}
+}

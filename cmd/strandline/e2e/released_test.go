@@ -46,20 +46,21 @@ func TestReleased(t *testing.T) {
 		c.await(t, i)
 		g.more(t, 50)
 	}
-	body, _ := newLedger().request(99, 1, first) // not in the ledger that is checked: it goes
+	body, _ := newLedger().request(99, 100, first) // not in the ledger that is checked: it goes
+	change(0, program)
 	if status, text, err := post(t.Context(), http.DefaultClient, c.nodes[0].base, v1, body); err != nil || status != http.StatusNoContent {
 		t.Fatalf("%v %d %s", err, status, text)
 	}
+	got.await(t, "POST write@n1 > store@n1 > node n[23]: write@n1")
 	remove := func() (string, error) {
 		return run(t, "delete", "--server", c.nodes[0].base, "--match", `ledger{writer="99"}`, "--yes")
 	}
 	for _, step := range []struct {
 		node int
 		to   string
-	}{{0, program}, {1, program}, {0, *released}, {1, *released}, {2, program}, {0, program}} {
+	}{{1, program}, {0, *released}, {1, *released}, {2, program}, {0, program}} {
 		change(step.node, step.to)
 	}
-	got.await(t, "POST write@n. > store@n. > node n.: write@n.")
 	if out, err := remove(); err == nil || !strings.Contains(out, "n2") || !strings.Contains(out, "upgrade it") {
 		t.Errorf("a delete beside an older version: %v\n%s", err, out)
 	}
