@@ -6,6 +6,7 @@
 //	go run ./bench cluster                                       three nodes: CPU, fsyncs, latency, failing over
 //	go run ./bench live [--only realtime,...]                    pushing and polling under ingest
 //	go run ./bench pair                                          disk that a pair of senders takes, before and after merges
+//	go run ./bench flood                                         one user's latency while another floods, with limits and without
 //	go run ./bench import                                        moving a Prometheus' data folder here, and by vmctl
 //
 // Results that are kept lie in bench/results, each with the command that made it.

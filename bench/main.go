@@ -20,7 +20,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return fmt.Errorf("want a subcommand: ingest, replay, series, query, cluster, live, pair or import")
+		return fmt.Errorf("want a subcommand: ingest, replay, series, query, cluster, live, pair, flood or import")
 	}
 	switch args[0] {
 	case "ingest":
@@ -39,8 +39,10 @@ func run(ctx context.Context, args []string) error {
 		return liveBench(ctx, args[1:])
 	case "import":
 		return importBench(ctx, args[1:])
+	case "flood":
+		return floodBench(ctx, args[1:])
 	case "hops":
 		return runHops(args[1:])
 	}
-	return fmt.Errorf("unknown subcommand %q: want ingest, replay, series, query, cluster, live, pair or import", args[0])
+	return fmt.Errorf("unknown subcommand %q: want ingest, replay, series, query, cluster, live, pair, flood or import", args[0])
 }

@@ -13,6 +13,7 @@ type Allowance struct {
 	Samples int64
 	Setting string // that raises Samples, for the error
 	Meter   Meter  // nil: nobody is told
+	Workers int    // goroutines that evaluate a query at the node that is asked; 0: one a processor
 
 	spent int64 // by the query's fragments
 }
@@ -27,7 +28,7 @@ type allowanceKey struct{}
 
 // Context returns a context in which queries keep to the allowance.
 func (a Allowance) Context(ctx context.Context) context.Context {
-	if a.Samples == 0 {
+	if a == (Allowance{}) {
 		return ctx
 	}
 	return context.WithValue(ctx, allowanceKey{}, a)

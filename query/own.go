@@ -161,6 +161,7 @@ func (q *ownQuery) columns(ctx context.Context, stmt *parser.EvalStmt) (*promql.
 	stage, end := q.tracer.Stage("evaluate on columns")
 	defer end()
 	x := q.e.columnQuery(stmt, q.from, q.stepStats)
+	x.Workers = allowanceOf(ctx).Workers
 	x.Prometheus = func(ctx context.Context, p *exec.Part) (promql.Query, error) {
 		return q.e.part(ctx, q.from.stored(), p)
 	}

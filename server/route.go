@@ -133,13 +133,19 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if s.auth.Load() != nil && r.role == auth.Admin {
 		s.o.Audit.InfoContext(ctx, "admin", "method", string(ctx.Method()), "path", path, "name", id.Name, "remote", ctx.RemoteAddr().String())
 	}
+	s.serve(ctx, path, r, id)
+}
+
+// serve answers a request that is permitted, within the limits of who sent it.
+func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.Identity) {
+	s.quotas.Attach(ctx, id.Caller())
 	done, over := s.quotas.Begin(id.Caller(), r.reads())
 	if over != "" {
+		quota.Pause(ctx)
 		exceeded(ctx, r, over)
 		return
 	}
 	defer func() { done(quota.StoredBy(ctx)) }()
-	s.quotas.Attach(ctx, id.Caller())
 	if r.name == routeLive {
 		ctx.SetUserValue(caller{}, id)
 	}
@@ -148,6 +154,14 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if err != nil {
 		s.unread(ctx, err)
 		return
+	}
+	if r.role == auth.Write {
+		end, over := quota.Turn(ctx)
+		if over != "" {
+			exceeded(ctx, r, over)
+			return
+		}
+		defer end()
 	}
 	s.dispatch(ctx, path)
 }

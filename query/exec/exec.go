@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,8 @@ type Query struct {
 	// MaxSamples is about how many points and samples may be held at a time: what needs more is
 	// left to Prometheus' engine, which judges by its own count. 0: no limit.
 	MaxSamples int64
+	// Workers is how many goroutines evaluate at a time. 0: one a processor.
+	Workers int
 	// SubqueryStep is the step of a subquery that names none, in milliseconds.
 	SubqueryStep int64
 	// StepStats: the statistics are to tell of each step.
@@ -156,7 +159,7 @@ func attempt(ctx context.Context, q *Query, left map[parser.Expr]string, drain d
 	if err != nil {
 		return nil, err
 	}
-	ev := &evaluation{q: q, left: left, workers: runtime.GOMAXPROCS(0), tally: newTally(q, g)}
+	ev := &evaluation{q: q, left: left, workers: cmp.Or(q.Workers, runtime.GOMAXPROCS(0)), tally: newTally(q, g)}
 	root, err := ev.build(expr, g)
 	if err != nil {
 		return nil, err

@@ -50,13 +50,14 @@ type Quotas struct {
 	}
 }
 
-// account is one caller's. The lock of its Quotas guards all but the series.
+// account is one caller's. The lock of its Quotas guards all but the series and the channels.
 type account struct {
 	Caller
 	requests, samples bucket
 	reads             int  // that run
 	queried           peak // samples of a query
 	series            *activeSeries
+	writes, paused    chan struct{} // an element for each in work, and for each refusal that is held back
 	q                 *Quotas
 }
 
@@ -117,7 +118,8 @@ func (q *Quotas) Begin(c *Caller, reads bool) (done func(samples int), over stri
 func (q *Quotas) accountLocked(c *Caller) *account {
 	a := q.mu.by[c.ID]
 	if a == nil {
-		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()}}
+		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()},
+			writes: make(chan struct{}, maxWrites()), paused: make(chan struct{}, maxPaused)}
 		q.mu.by[c.ID] = a
 	}
 	a.Caller = *c

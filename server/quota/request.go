@@ -2,6 +2,7 @@ package quota
 
 import (
 	"context"
+	"runtime"
 
 	"github.com/valyala/fasthttp"
 
@@ -43,13 +44,19 @@ func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
 	return Allowance(rc).Context(context.WithValue(ctx, userKey{}, u))
 }
 
-// Allowance returns what each query may read of who sent a request. It outlives the request.
-func Allowance(rc *fasthttp.RequestCtx) query.Allowance {
+// Allowance returns what each query may use of who sent a request. It outlives the request.
+func Allowance(rc *fasthttp.RequestCtx) (a query.Allowance) {
 	u := userOf(rc)
-	if u == nil || u.limits.QuerySamples == 0 {
-		return query.Allowance{}
+	if u == nil {
+		return a
 	}
-	return query.Allowance{Samples: int64(u.limits.QuerySamples), Setting: QuerySamples + " of this user or token", Meter: u.account}
+	if u.limits.QuerySamples > 0 {
+		a = query.Allowance{Samples: int64(u.limits.QuerySamples), Setting: QuerySamples + " of this user or token", Meter: u.account}
+	}
+	if u.limits.Reads > 0 { // or a single query takes all processors
+		a.Workers = max(1, runtime.GOMAXPROCS(0)/2/u.limits.Reads)
+	}
+	return a
 }
 
 // Streams counts an answer that is made after its handler has returned among the caller's reads,
