@@ -5,18 +5,18 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/adhocore/gronx"
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// scheduledPrefix begins the names of scheduled backups. No other is ever removed.
-const scheduledPrefix = "scheduled-"
+// scheduledName is the layout of the time that names a scheduled backup. No other is ever removed.
+const scheduledName = "scheduled-20060102T150405Z"
 
 // backupRetry is how long after a failure the next backup is made, if none is due before.
 const backupRetry = 10 * time.Minute
@@ -75,11 +75,12 @@ func (s *schedule) run(ctx context.Context) {
 
 // backup makes and verifies the backup of a time, and removes those that are too many.
 func (s *schedule) backup(ctx context.Context, at time.Time) error {
-	name := scheduledPrefix + at.UTC().Format("20060102T150405Z")
+	name := at.UTC().Format(scheduledName)
 	dir := s.n.cfg.BackupDir
-	_, err := s.n.backup(ctx, name)
-	if errors.Is(err, engine.ErrBackupExists) || errors.Is(err, engine.ErrBackupRuns) {
-		s.n.log.Info("another node makes the scheduled backup", "name", name)
+	err := s.inTurn(ctx, name)
+	if errors.Is(err, engine.ErrBackupExists) {
+		s.n.log.Info("another node has made the scheduled backup", "name", name)
+		s.succeeded.Set(1)
 		return nil
 	}
 	if err != nil {
@@ -87,23 +88,45 @@ func (s *schedule) backup(ctx context.Context, at time.Time) error {
 	}
 	var faults []error
 	b, err := engine.VerifyBackup(ctx, vfs.OS{}, filepath.Join(dir, name), func(_ string, err error) { faults = append(faults, err) })
+	if ctx.Err() != nil {
+		s.n.log.Warn("the server stops before a scheduled backup is verified: run strandline backup verify", "name", name)
+		return ctx.Err()
+	}
 	if err = errors.Join(append(faults, err)...); err != nil {
 		return errors.Join(err, vfs.RemoveAll(vfs.OS{}, filepath.Join(dir, name)))
 	}
 	s.succeeded.Set(1)
 	s.at.Set(float64(b.Made.Unix()))
 	s.bytes.Set(float64(b.Bytes()))
-	return s.prune(dir)
+	return s.prune(dir, at)
 }
 
-// prune removes the oldest scheduled backups.
-func (s *schedule) prune(dir string) error {
+// inTurn makes a backup once no other is under way, which may be one by hand.
+func (s *schedule) inTurn(ctx context.Context, name string) error {
+	tell := rate.Sometimes{Interval: backupRetry}
+	for {
+		if _, err := s.n.backup(ctx, name); !errors.Is(err, engine.ErrBackupRuns) {
+			return err
+		}
+		tell.Do(func() { s.n.log.Info("a scheduled backup waits for another backup", "name", name) })
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// prune removes the oldest scheduled backups. Those named after the newest, by a clock that was wrong,
+// don't count: they would push out each new one.
+func (s *schedule) prune(dir string, newest time.Time) error {
 	names, err := vfs.OS{}.List(dir)
 	if err != nil {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return !strings.HasPrefix(name, scheduledPrefix) || strings.HasSuffix(name, vfs.TempSuffix)
+		at, err := time.Parse(scheduledName, name)
+		return err != nil || at.After(newest)
 	})
 	slices.Sort(names) // by time
 	for _, name := range names[:max(0, len(names)-s.n.cfg.BackupKeep)] {

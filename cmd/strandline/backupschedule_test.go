@@ -2,8 +2,10 @@ package main
 
 import (
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,7 +33,7 @@ func TestScheduledBackups(t *testing.T) {
 		t.Fatal(again)
 	}
 	p.stop()
-	names, err := filepath.Glob(filepath.Join(dir, scheduledPrefix+"*"))
+	names, err := filepath.Glob(filepath.Join(dir, "scheduled-*Z"))
 	if err != nil || len(names) < 2 || len(names) > 3 || !slices.IsSorted(names) {
 		t.Fatal(names, err)
 	}
@@ -39,5 +41,33 @@ func TestScheduledBackups(t *testing.T) {
 		if b, err := engine.VerifyBackup(t.Context(), vfs.OS{}, name, func(file string, err error) { t.Error(file, err) }); err != nil || time.Since(b.Made) > time.Hour {
 			t.Error(b, err)
 		}
+	}
+}
+
+// TestScheduledBackupAmongOthers: one that is due while another is made waits for it, and no folder
+// with a like name takes its place among those that are kept.
+func TestScheduledBackupAmongOthers(t *testing.T) {
+	dir := t.TempDir()
+	others := []string{"scheduled-1", "scheduled-29990101T000000Z", "scheduled-by-hand"}
+	for _, name := range others {
+		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lock, err := vfs.OS{}.Lock(filepath.Join(dir, ".LOCK"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := start(t, t.TempDir(), "--backup-dir", dir, "--backup-schedule", "* * * * * *", "--backup-keep", "1")
+	_, due, _ := strings.Cut(strings.TrimSpace(p.waitFor("waits for another backup")), "name=")
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if line := p.waitFor("an old scheduled backup was removed"); due == "" || !strings.Contains(line, due) {
+		t.Errorf("%q was due first: %s", due, line)
+	}
+	p.stop()
+	if left, err := filepath.Glob(filepath.Join(dir, "scheduled-*")); err != nil || len(left) <= len(others) {
+		t.Error(left, err)
 	}
 }

@@ -12,12 +12,12 @@ import (
 
 func TestFaultsNameKeyAndLine(t *testing.T) {
 	_, err := Load([]byte("data: /d\nnope: 1\nretention: soon\ndata: /e\nlisten: [a]\nusers:\n- {name: a, password-hash: s3cret, rule: read}\ntokens: x\n"),
-		map[string]string{"shards": "0"})
+		map[string]string{"shards": "0", "backup-schedule": "0 0 31 2 *"})
 	if !errors.Is(err, ErrUnknownKey) || !errors.Is(err, ErrBadValue) {
 		t.Fatalf("got %v", err)
 	}
 	for _, want := range []string{`line 2: unknown key "nope"`, "line 3: retention: bad value", "line 4: data: bad value: key is repeated",
-		"line 5: listen: bad value", `line 7: users: unknown key "rule"`, "line 8: tokens: bad value", "flag --shards: bad value"} {
+		"line 5: listen: bad value", `line 7: users: unknown key "rule"`, "line 8: tokens: bad value", "flag --shards: bad value", "never comes"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in %q", want, err)
 		}
