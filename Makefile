@@ -72,17 +72,19 @@ run: build ## build, then serve on ./data at 127.0.0.1:9595
 
 CLUSTER := n1=127.0.0.1:9701,n2=127.0.0.1:9702,n3=127.0.0.1:9703
 
+# Ctrl-C reaches the nodes by itself. sed outlives it: a node that can't log would end without a flush.
 cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9601 to 9603
-	@trap 'trap - TERM INT EXIT; kill 0; wait' TERM INT EXIT; \
+	@nodes=; trap 'wait; exit' INT; trap 'kill $$nodes 2>/dev/null; wait; exit 1' TERM; \
 	for i in 1 2 3; do \
-		./bin/strandline serve --data ./data/n$$i --listen 127.0.0.1:960$$i --cluster-node n$$i --cluster-peers '$(CLUSTER)' 2>&1 | sed -u "s/^/n$$i /" & \
+		./bin/strandline serve --data ./data/n$$i --listen 127.0.0.1:960$$i --cluster-node n$$i --cluster-peers '$(CLUSTER)' > >(trap '' INT TERM; sed -u "s/^/n$$i /") 2>&1 & \
+		nodes+=" $$!"; \
 	done; \
-	until curl -fs 127.0.0.1:9601/-/ready >/dev/null; do sleep 0.2; done; \
-	printf '%s\n' '' 'Three nodes are up; any of them takes reads and writes:' \
-		'  curl -s 127.0.0.1:9601/api/v1/cluster/status | jq     who leads what' \
+	until curl -fs 127.0.0.1:9601/-/ready >/dev/null; do for p in $$nodes; do kill -0 $$p 2>/dev/null || kill $$$$; done; sleep 0.2; done; \
+	set -- $$nodes; printf '%s\n' '' 'Three nodes are up; any of them takes reads and writes:' \
+		'  curl -s 127.0.0.1:9601/api/v1/cluster/status | jq   # who leads what' \
 		"  curl -s '127.0.0.1:9602/api/v1/query?query=up'" \
 		"  curl -s '127.0.0.1:9603/api/v1/query?query=up&consistency=linearizable'" \
-		"  kill -9 $$(pgrep -f '^./bin/strandline serve --data ./data/n2 ')                                        lose n2; the others go on" '' \
+		"  kill -9 $$2   # lose n2; the others go on" '' \
 		'and start it again:' \
 		"  ./bin/strandline serve --data ./data/n2 --listen 127.0.0.1:9602 --cluster-node n2 --cluster-peers '$(CLUSTER)'" ''; \
 	wait
