@@ -16,8 +16,8 @@ func (db *DB) Write(ctx context.Context, ls labels.Labels, t time.Time, v float6
 	var b model.Batch
 	b.Add(ls, t, v)
 	res, err := db.Append(ctx, &b)
-	if err != nil {
-		return err
+	if err == nil && len(res.Rejected) > 0 {
+		return res.Rejected[0].Err
 	}
-	return res.Err()
+	return err
 }
