@@ -48,9 +48,18 @@ func Turn(rc *fasthttp.RequestCtx) (end func(), over string) {
 	defer stop()
 	select {
 	case a.writes <- struct{}{}:
-		return func() { <-a.writes }, ""
+		if a.hasSamples() { // the writes before it may have used them up
+			return func() { <-a.writes }, ""
+		}
+		<-a.writes
 	case <-late:
-		a.q.refused.WithLabelValues(u.name, Samples).Inc()
-		return nil, Samples
 	}
+	a.q.refused.WithLabelValues(u.name, Samples).Inc()
+	return nil, Samples
+}
+
+func (a *account) hasSamples() bool {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	return a.q.accountLocked(&a.Caller).samples.left > 0
 }

@@ -26,7 +26,8 @@ func TestPause(t *testing.T) {
 	})
 }
 
-// TestTurn: writes beyond a caller's turns wait for one, and are refused if none comes.
+// TestTurn: writes beyond a caller's turns wait for one, and are refused if none comes or its
+// samples are used up by then.
 func TestTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, clk := newQuotas(t)
@@ -45,6 +46,12 @@ func TestTurn(t *testing.T) {
 		clk.Advance(turnWait)
 		if second := <-told; first != "" || second != Samples {
 			t.Errorf("over %q, then %q", first, second)
+		}
+		paid, _ := q.Begin(&Caller{Limits: Limits{Samples: 1}}, false)
+		paid(100)
+		end()
+		if _, over := Turn(rc); over != Samples {
+			t.Errorf("with no samples left: over %q", over)
 		}
 	})
 }
