@@ -1,8 +1,9 @@
 import uPlot from 'uplot'
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { look } from './colours'
+import { colourCount, look, lookCount } from './colours'
 import { short, time, type Unit } from './format'
+import { line } from './line'
 import { Plot, type Moves, type Parts } from './plot'
 import type { Frame, Row } from './result'
 import { drawable, heights, sides } from './stack'
@@ -34,7 +35,10 @@ export interface Pointed { left: number, top: number, nearest: Row | null }
 const dense = 2000 // points
 
 /** How thick lines are, in pixels. Where there are many, thin ones are clearer, and a browser draws those of one pixel many times faster. */
-const widthOf = (frame: Frame, rows: Row[]): number => rows.length * frame.times.length > dense ? 1 : 1.5
+function widthOf(frame: Frame, rows: Row[]): number {
+  if (rows.length > lookCount) return 1 / devicePixelRatio // one of the screen's own
+  return rows.length > colourCount && rows.length * frame.times.length > dense ? 1 : 1.5
+}
 
 /** Values without a neighbour, which no line shows. */
 function lonely(u: uPlot, series: number): number[] | null {
@@ -132,10 +136,10 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
       const stroke = colour(r.looks?.colour ?? usual)
       return {
         scale: scale(r), stroke, width: widthOf(frame, rows), dash, points: { show: () => false, filter: lonely, size: 4, fill: stroke },
-        ...r.looks?.stack ? { fill: stroke.replace(/^rgb\((.*)\)$/, 'rgba($1, .3)'), fillTo: 0 } : {},
+        ...r.looks?.stack ? { fill: stroke.replace(/^rgb\((.*)\)$/, 'rgba($1, .3)'), fillTo: 0 } : { paths: line },
       }
     }), ...rows.filter(r => r.then).map(r => (
-      { scale: scale(r), stroke: colour(look(slots.get(r.id) ?? 0).colour), width: 1, alpha: 0.45, points: { show: false } }))],
+      { scale: scale(r), stroke: colour(look(slots.get(r.id) ?? 0).colour), width: 1, alpha: 0.45, paths: line, points: { show: false } }))],
     bands: !rows.some(r => r.looks?.stack) ? [] : heights(rows).flatMap((h, i) => h.on === null ? [] : [{ series: [i + 1, h.on + 1], dir: rows[i]?.looks?.below ? 1 : -1 }]),
     hooks: {
       setCursor: [u => {

@@ -26,6 +26,8 @@ const leastWait = 5 // seconds between two requests for what is not pushed
 
 const mostSteps = 3000 // that a live result may gather; a range has up to 800
 
+const backfillPause = 500 // ms between two pictures of a backfill, which drawing would slow down
+
 const nothing: Frame = { start: 0, end: 0, step: 1, times: [], rows: [], histograms: [] }
 
 /** How long the server took for the request that began then: what the page was busy with does not count. */
@@ -44,6 +46,7 @@ export class Queries {
   private span: Span = { range: 900, end: null }
   private step = 1
   private drawing = 0
+  private pause = 0
   private readonly leave: () => void
 
   constructor(private readonly session: Session, private readonly changed: () => void, private readonly most = mostSeries) {
@@ -60,6 +63,7 @@ export class Queries {
     this.leave()
     for (const p of this.panes) p.stop()
     cancelAnimationFrame(this.drawing)
+    clearTimeout(this.pause)
   }
 
   /** Shows the results of these queries from now on. Without a step of its own it is that of the span. */
@@ -135,7 +139,8 @@ export class Queries {
     if (this.span.end === null && result.steps.size > mostSteps) result.trim(result.newest - this.span.range)
     pane.ready = true
     pane.error = ''
-    this.draw()
+    if (result.backfills(this.span.range)) this.pause ||= setTimeout(() => this.draw(), backfillPause)
+    else this.draw()
   }
 
   /** Asks for the steps from one time to another, both inclusive, and keeps those that are not there yet. */
@@ -180,6 +185,8 @@ export class Queries {
 
   /** Lays out what there is, at most once a frame of the browser, and never for a hidden page. */
   private draw(): void {
+    clearTimeout(this.pause)
+    this.pause = 0
     if (this.drawing) return
     this.drawing = requestAnimationFrame(() => {
       this.drawing = 0

@@ -73,6 +73,11 @@ export class Result {
     }
   }
 
+  /** Reports whether a live query over a range still gets the steps that it was asked to begin with. */
+  backfills(range: number): boolean {
+    return Number.isFinite(this.begun) && this.newest < this.begun + range - 3 * this.step
+  }
+
   /** How many series the largest step of all has. */
   total(): number {
     let most = 0

@@ -3,6 +3,8 @@ import type { Row } from './result'
 
 export const drawable = (v: number | null): number | null => v !== null && Number.isFinite(v) ? v : null
 
+const allDrawable = (r: Row): boolean => r.min !== -Infinity && r.max !== Infinity && !r.values.includes(NaN)
+
 export const unitOn = (r: Row): Unit => r.looks?.stack === 'percent' ? 'ratio' : r.unit
 
 /** An axis: its unit stands at each value, or once beside it, if it is a text of the user's own. */
@@ -37,7 +39,7 @@ export function heights(rows: Row[]): Height[] {
   }
   return rows.map((r, at) => {
     const sign = r.looks?.below ? -1 : 1
-    if (!r.looks?.stack) return { on: null, values: sign === 1 && r.values.every(v => v === drawable(v)) ? r.values : r.values.map(v => (v = drawable(v)) === null ? null : sign * v) }
+    if (!r.looks?.stack) return { on: null, values: sign === 1 && allDrawable(r) ? r.values : r.values.map(v => (v = drawable(v)) === null ? null : sign * v) }
     const below = tops.get(pile(r))
     const total = totals.get(pile(r))
     const values = r.values.map((v, i) => {

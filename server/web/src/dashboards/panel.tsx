@@ -125,7 +125,7 @@ function Body({ panel, board, table, zoom, back, queries, scope, name }: Props &
   const dim = old ? 'body old' : 'body'
   return <>
     {failed.length > 0 && notes}
-    <Age lines={lines} end={frame.end} times={frame.times} live={board.span.end === null} />
+    <Age lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !asked.some(p => p.ready && p.result.backfills(frame.end - frame.start))} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />
     : panel.type === 'graph' ? <Lines {...common} panel={panel} lines={lines} scope={scope} />
     : panel.type === 'heatmap' ? <div class="plot"><Heatmap {...common} unit={panel.unit ?? unitOfBuckets(panel.queries?.[0]?.expr ?? '')} point={() => undefined} /></div>
