@@ -21,6 +21,9 @@ const until = `document.querySelector('.graph').ariaLabel.match(/until (.*?);/)[
 
 const state = `document.querySelector('.state').innerText`
 
+// refusedRequests lists the page's requests that got an error, which a browser writes to its console.
+const refusedRequests = `performance.getEntriesByType('resource').filter(r => r.responseStatus >= 400).map(r => r.name).join()`
+
 // linked returns an Alertmanager that passes on the link of the first alert it is told.
 func linked(t *testing.T) (*httptest.Server, <-chan string) {
 	links := make(chan string, 1)
@@ -199,12 +202,7 @@ func TestPageHeatmap(t *testing.T) {
 	p := newTab(t)
 	p.open(s.base + "/graph?g0.expr=sizes_bytes_bucket&g0.range_input=1m&g0.tab=heatmap")
 	p.await("the heatmap", `document.querySelectorAll('.legend tbody tr').length === 3 && document.querySelector('.u-over') !== null`)
-	var at struct{ X, Y float64 }
-	if err := json.Unmarshal([]byte(p.read(`{ const r = document.querySelector('.u-over').getBoundingClientRect()
-		JSON.stringify({ x: r.left + r.width / 2, y: r.top + r.height / 2 }) }`)), &at); err != nil {
-		t.Fatal(err)
-	}
-	p.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseMoved", "x": at.X, "y": at.Y})
+	p.pointAtGraph()
 	p.await("the middle bucket", `document.querySelector('.tip').innerText.endsWith('1 B to 2 B: 3 of 5, 60 %')`)
 	if got := p.read(`document.querySelector('.legend tbody').innerText`); strings.Contains(got, " B") {
 		t.Errorf("counts have a unit: %s", got)
@@ -261,7 +259,7 @@ func TestPageFind(t *testing.T) {
 		p.enter("")
 		p.await(x.typed, x.there)
 	}
-	if got := p.read(`faults.join()`); got != "" {
+	if got := p.read(`faults.join() + ` + refusedRequests); got != "" {
 		t.Errorf("the page did what it must not: %s", got)
 	}
 }

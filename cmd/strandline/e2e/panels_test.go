@@ -17,7 +17,7 @@ const regions = `title: Regions
 range: 5m
 interval: 1s
 variables:
-- {name: region, title: Region, label: region, match: sales, multi: true, all: true}
+- {name: region, title: Region, label: region, match: sales, multi: true, all: true, allValue: .+}
 rows:
 - panels:
   - {title: Sum of $region, type: number, unit: €, queries: [{expr: 'sum(sales{region=~"$region"})'}]}
@@ -85,6 +85,11 @@ func TestPanels(t *testing.T) {
 	p.await("no gap above a panel", `document.querySelector('[aria-label="Words"].panel').style.gridRowStart < 40`)
 	sell(t, s.base, 20)
 	p.await("what came meanwhile", panelText("Sum of All")+`.includes('25 €')`)
+	p.await("a row for each of all", `document.querySelectorAll('.band h2').length === 2`)
+	p.await("a legend", `document.querySelector('[aria-label="Over time"]').scrollIntoView(); document.querySelectorAll('.key li').length === 2`)
+	p.read(click(".key button", "north"))
+	p.await("one series alone", `location.search.includes('series-0.2=') && document.querySelector('.graph').ariaLabel.startsWith('Graph of 1 series')`)
+	p.read(`scrollTo(0, 0)`)
 
 	p.read(click(".variables button", "Region"))
 	p.await("the choices", `document.querySelectorAll('.choices label').length === 3`)

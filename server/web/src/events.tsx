@@ -8,7 +8,7 @@ import { stepOf, type Span } from './span'
 import { Name } from './tables'
 
 /** Something that began at a time. */
-export interface Event { at: number, what: string, labels: Labels, bad: boolean }
+export interface Event { at: number, what: string, labels: Labels, bad: boolean, others?: number }
 
 interface Found { metric: Labels, values: [number, string][] }
 
@@ -25,14 +25,14 @@ const without = (labels: Labels, ...names: string[]): Labels => Object.fromEntri
 const ofBuilds = ['version', 'revision', 'branch', 'goversion', 'tags', 'commit', 'build_date']
 
 /** What to ask for, and what its results mean. */
-const sources: { query: (step: string) => string, read: (all: Found[], start: number, step: number) => Event[] }[] = [
+const sources: { query: (step: number) => string, read: (all: Found[], start: number, step: number) => Event[] }[] = [
   {
-    query: () => 'ALERTS{alertstate="firing"}',
+    query: step => `ALERTS{alertstate="firing"} or last_over_time(ALERTS{alertstate="firing"}[${step}s])`, // also between two steps
     read: (all, start, step) => all.flatMap(s => begins(s, start, step).map(at =>
       ({ at, what: `alert ${s.metric.alertname ?? ''}`, labels: without(s.metric, '__name__', 'alertname', 'alertstate'), bad: true }))),
   },
   {
-    query: step => `changes(process_start_time_seconds[${step}]) > 0`,
+    query: step => `process_start_time_seconds - last_over_time(process_start_time_seconds[1h] offset ${step}s) != 0`, // it may have been away
     read: (all, start, step) => all.flatMap(s => begins(s, start - 2 * step, step).map(at => ({ at, what: 'restart', labels: s.metric, bad: false }))),
   },
   {
@@ -45,6 +45,17 @@ const sources: { query: (step: string) => string, read: (all: Found[], start: nu
     }),
   },
 ]
+
+/** Makes one of the same events at the same time, so that an alert of a thousand series hides no other. */
+function joined(events: Event[]): Event[] {
+  const all = new Map<string, Event>()
+  for (const e of events) {
+    const key = `${e.at} ${e.what}`
+    const first = all.get(key)
+    all.set(key, first ? { ...first, others: (first.others ?? 0) + 1 } : e)
+  }
+  return [...all.values()]
+}
 
 /** Asks for alerts that began, restarts and new versions, the newest first; anew each quarter of a minute while it is live. */
 export function useEvents(wanted: boolean, span: Span): { events: Event[], error: string } {
@@ -61,10 +72,10 @@ export function useEvents(wanted: boolean, span: Span): { events: Event[], error
       const end = Math.floor((span.end ?? Date.now() / 1000) / step) * step
       const start = end - Math.floor(span.range / step) * step
       const answers = await Promise.all(sources.map(async s => {
-        const answer = await server.answer('query_range', { query: s.query(`${Math.max(60, step)}s`), start: String(start), end: String(end), step: String(step) }, abort.signal, true)
+        const answer = await server.answer('query_range', { query: s.query(step), start: String(start), end: String(end), step: String(step) }, abort.signal, true)
         return s.read((answer.data as { result: Found[] }).result, start, step)
       }))
-      set({ events: answers.flat().sort((a, b) => b.at - a.at), error: '' })
+      set({ events: joined(answers.flat()).sort((a, b) => b.at - a.at), error: '' })
     }
     const again = (): void => void ask().catch((e: unknown) => {
       if (!abort.signal.aborted) set({ events: [], error: said(e) })
@@ -89,7 +100,7 @@ export function Events({ events, error }: { events: Event[], error: string }): J
     <caption>{plural(events.length, 'event')}{events.length > most && `, the newest ${most} are shown`}</caption>
     <tbody>{events.slice(0, most).map((e, i) => <tr key={i}>
       <td>{time(e.at)}</td>
-      <th scope="row"><span class={e.bad ? 'error' : ''}>{e.what}</span> <Name labels={e.labels} differ={names} /></th>
+      <th scope="row"><span class={e.bad ? 'error' : ''}>{e.what}</span> <Name labels={e.labels} differ={names} />{e.others !== undefined && <i> and {e.others.toLocaleString('en')} more</i>}</th>
     </tr>)}</tbody>
   </table>
 }

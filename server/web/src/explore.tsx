@@ -7,17 +7,19 @@ import { Colours } from './colours'
 import { Completer } from './complete'
 import { SaveView } from './dashboards/save'
 import { Events, useEvents } from './events'
-import { Graph, type Plan } from './graph'
+import { Graph, type Plan, type Pointed } from './graph'
 import { Heatmap } from './heatmap'
 import { heats } from './histogram'
 import { openIncident } from './incident'
 import { Page } from './page'
+import { shownOf } from './picked'
 import { Queries } from './queries'
 import { Query } from './query'
+import { isRange } from './samples'
 import { useSession } from './session'
 import { zoomed } from './span'
 import { unitOfBuckets } from './suggest'
-import { Legend, Values } from './tables'
+import { Legend, Nearest, Values } from './tables'
 import { linkTo, parseView, type View } from './view'
 
 const examples = [
@@ -42,8 +44,9 @@ export function Explore(): JSX.Element {
   const show = (v: View, way?: Way): void => go(linkTo(v), way)
   const session = useSession()
   const [, redraw] = useState(0)
-  const [hidden, hide] = useState<ReadonlySet<string>>(new Set())
-  const [pointed, point] = useState<number | null>(null)
+  const [pointed, setPointed] = useState<{ index: number, at: Pointed | undefined } | null>(null)
+  const point = (index: number | null, at?: Pointed): void => setPointed(index === null ? null : { index, at })
+  const stepped = useMemo(() => view.queries.map(q => isRange(q) ? '' : q), [view]) // the others list their samples
   const now = useRef(view)
   now.current = view
   const { queries, earlier, completer, colours } = useMemo(() => {
@@ -68,21 +71,21 @@ export function Explore(): JSX.Element {
     return () => removeEventListener('keydown', key)
   }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
-    queries.show(view.queries, view)
+    queries.show(stepped, view)
     document.title = `${view.queries.find(q => q !== '') ?? 'Explore'} – Strandline`
   }, [view])
 
   const { panes } = queries
   const then = spanBefore(view, view.before)
-  useEffect(() => earlier.show(view.before > 0 ? view.queries : [], then.span, then.step), [view, then.span.end])
+  useEffect(() => earlier.show(view.before > 0 ? stepped : [], then.span, then.step), [view, then.span.end])
   const frame = useMemo(() => view.before > 0 ? beside(queries.frame, earlier.frame, view.before) : queries.frame, [queries.frame, earlier.frame, view.before])
   const slots = useMemo(() => colours.assign(frame.rows), [frame])
-  const rows = useMemo(() => frame.rows.filter(r => !hidden.has(r.id)), [frame, hidden])
+  const rows = useMemo(() => shownOf(frame.rows, view.picked), [frame, view.picked])
   const { events, error } = useEvents(view.events, view)
   const plan = useMemo((): Plan | undefined => {
     const marks = view.limits.flatMap(value => value === null ? [] : [{ value, colour: '--bad' }])
     if (marks.length + events.length === 0) return undefined
-    return { marks, whole: true, together: 'explore', times: events.map(e => ({ at: e.at, colour: e.bad ? '--bad' : '--quiet' })) }
+    return { marks, whole: true, together: 'explore', times: events.map(e => ({ at: e.at, text: e.what, colour: e.bad ? '--bad' : '--quiet' })) }
   }, [view, events])
   const empty = view.queries.every(q => q.trim() === '')
 
@@ -117,13 +120,14 @@ export function Explore(): JSX.Element {
       <p>Type a query: names are completed as you go, Enter runs it, and the graph goes on by itself. Or begin with one of these:</p>
       <ul>{examples.map(([what, query]) => <li key={query}><button onClick={() => show({ ...view, queries: [query] })}>{what} <code>{query}</code></button></li>)}</ul>
     </section>}
-    {!empty && (view.show === 'table'
+    {stepped.some(q => q.trim() !== '') && (view.show === 'table'
       ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />
       : view.show === 'heatmap'
         ? <Heatmap frame={frame} unit={unitOfBuckets(view.queries[0] ?? '')} old={queries.old} zoom={zoom} back={back} point={point} />
         : <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} point={point} {...plan && { plan }} />)}
-    {!empty && <Legend frame={frame} queries={view.queries} slots={slots} hidden={hidden} pointed={view.show === 'table' ? null : pointed} before={beforeName(view.before)} hide={hide} />}
+    {view.show === 'graph' && pointed?.at && <Nearest frame={frame} queries={view.queries} slots={slots} index={pointed.index} at={pointed.at} />}
     {!empty && view.changes && view.end !== null && <Changed view={view} span={{ range: view.range, end: view.end }} />}
+    {!empty && <Legend frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'table' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}
     {!empty && view.events && <Events events={events} error={error} />}
   </Page>
 }

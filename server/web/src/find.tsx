@@ -29,14 +29,14 @@ async function others(session: Session): Promise<Target[]> {
   const [dashboards, rules, nodes, manual] = await Promise.all([
     ask('dashboards') as Promise<{ dashboards: { id: string, title: string, tags?: string[] }[] | null } | null>,
     ask('rules') as Promise<{ groups: { name: string, rules: { name: string, query: string, type: string }[] }[] } | null>,
-    ask('cluster/status') as Promise<{ nodes?: { name: string, addr?: string }[] } | null>,
+    ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
     readManual(server).catch(() => []),
   ])
   const entry = (e: Entry): Target => ({ kind: e.page.name === 'settings' && e.at !== '' ? 'Setting' : 'Manual', name: e.name, text: e.text, to: manualLink(e.page.name, e.at) })
   return [
     ...(dashboards?.dashboards ?? []).map(d => ({ kind: 'Dashboard', name: d.title, text: (d.tags ?? []).join(' '), to: `dashboards?id=${encodeURIComponent(d.id)}` })),
     ...(rules?.groups ?? []).flatMap(g => g.rules.map(r => ({ kind: r.type === 'alerting' ? 'Alert' : 'Rule', name: r.name, text: g.name, to: `alerts?show=rules&search=${encodeURIComponent(r.name)}` }))),
-    ...(nodes?.nodes ?? []).map(n => ({ kind: 'Node', name: n.name, text: n.addr ?? '', to: 'cluster' })),
+    ...(nodes?.nodes ?? []).map(n => ({ kind: 'Node', name: n.name, text: n.address, to: 'cluster' })),
     ...manual.flatMap(entriesOf).map(entry),
   ]
 }

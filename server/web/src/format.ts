@@ -101,7 +101,7 @@ export const zone = (): string => writer().zone
 
 /** A time whose UTC fields are those of the preferred zone. */
 export function shifted(t: number): Date {
-  const d = new Date(t * 1000)
+  const d = new Date(Math.round(t * 1000))
   return preferences().zone === 'UTC' ? d : new Date(d.getTime() - d.getTimezoneOffset() * 60_000)
 }
 

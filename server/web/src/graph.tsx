@@ -24,10 +24,13 @@ export interface Plan {
   decimals?: number | undefined
   label?: string | undefined // beside the axis
   marks: { value: number, colour: string }[] // lines across
-  times?: { at: number, colour: string }[] // lines from top to bottom
+  times?: Moment[]
   whole?: boolean // the marks are always in sight
   together: string // graphs with the same text share a cross-hair
 }
+
+/** A line from top to bottom, and what happened there. */
+interface Moment { at: number, text: string, colour: string }
 
 /** Where the pointer is: pixels within the plot, and the row that is nearest. */
 export interface Pointed { left: number, top: number, nearest: Row | null }
@@ -86,10 +89,32 @@ function mark(u: uPlot, colour: string, scale: 'x' | 'y0', value: number): void 
   u.ctx.restore()
 }
 
+/** Writes above the lines of moments what they stand for, as far as there is room. */
+function caption(u: uPlot, moments: Moment[]): void {
+  const { ctx, bbox } = u
+  let free = bbox.left
+  ctx.save()
+  ctx.font = `${12 * devicePixelRatio}px system-ui`
+  ctx.textAlign = 'left'
+  ctx.textBaseline = 'bottom'
+  for (const { at, text, colour } of moments) {
+    const { width } = ctx.measureText(text)
+    const left = Math.min(u.valToPos(at, 'x', true), ctx.canvas.width - width)
+    if (left < free) continue
+    ctx.fillStyle = colour
+    ctx.fillText(text, left, bbox.top)
+    free = left + width + 8 * devicePixelRatio
+  }
+  ctx.restore()
+}
+
 /** Labels of an axis with as many digits as tell them apart. */
 function values(at: number[], unit: Unit, decimals?: number): string[] {
-  const texts = at.map(v => short(v, unit, decimals))
-  return new Set(texts).size === texts.length ? texts : at.map(v => String(Number(v.toPrecision(12))))
+  for (const digits of [decimals, 1, 2, 3, 4, 5, 6]) {
+    const texts = at.map(v => short(v, unit, digits))
+    if (new Set(texts).size === texts.length) return texts
+  }
+  return at.map(v => String(Number(v.toPrecision(12))))
 }
 
 /** Lines over time. What a series had before is a faint line of its colour. */
@@ -116,12 +141,13 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
     const [from, to] = [plan?.min ?? min ?? 0, plan?.max ?? max ?? 1]
     return from < to ? [from, to] : [min, max]
   }
+  const moments = (plan?.times ?? []).map(t => ({ ...t, colour: colour(t.colour) })).sort((a, b) => a.at - b.at)
   const lines = [
     ...(plan?.marks ?? []).map(m => ({ scale: 'y0' as const, at: m.value, colour: colour(m.colour) })),
-    ...(plan?.times ?? []).map(t => ({ scale: 'x' as const, at: t.at, colour: colour(t.colour) })),
+    ...moments.map(t => ({ scale: 'x' as const, ...t })),
   ]
   return {
-    padding: [12, axes.length > 1 ? 0 : plan ? 16 : 32, 0, 0],
+    padding: [moments.length > 0 ? 16 : 12, axes.length > 1 ? 0 : plan ? 16 : 32, 0, 0],
     scales: Object.fromEntries(axes.map((_, i) => [`y${i}`, { range }])),
     axes: axes.map(({ unit, label }, i): uPlot.Axis => ({
       // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- uPlot's enum has no values at run time
@@ -146,7 +172,7 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
         const index = u.cursor.idx ?? null
         if (index === null || u.over.matches(':hover')) now.current.point(index, pointed(u, now.current.rows, index))
       }],
-      draw: [u => lines.forEach(l => mark(u, l.colour, l.scale, l.at))],
+      draw: [u => lines.forEach(l => mark(u, l.colour, l.scale, l.at)), ...moments.length > 0 ? [(u: uPlot) => caption(u, moments)] : []],
     },
   }
 }

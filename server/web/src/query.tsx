@@ -1,10 +1,11 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type { Completer } from './complete'
 import { Editor } from './editor'
 import { Explain } from './explain'
 import { plural } from './format'
 import type { Pane } from './queries'
+import { isRange, Samples } from './samples'
 import { useSession } from './session'
 import type { Span } from './span'
 
@@ -23,6 +24,7 @@ interface Props {
 export function Query({ letter, text, pane, span, completer, run, end, remove }: Props): JSX.Element {
   const { denied } = useSession()
   const [explained, explain] = useState(false)
+  const range = useMemo(() => isRange(text), [text])
   const ready = pane?.ready && !denied
   return <section class="query" aria-label={`Query ${letter}`}>
     <b aria-hidden="true">{letter}</b>
@@ -33,6 +35,7 @@ export function Query({ letter, text, pane, span, completer, run, end, remove }:
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove this query" onClick={remove}>×</button>}
     <Notes pane={pane} denied={denied} ask={run} />
+    {range && !denied && <Samples key={text} query={text} end={span.end} />}
     {explained && ready && <Explain query={pane.query} span={span} />}
   </section>
 }

@@ -2,7 +2,10 @@ import { useMemo, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { look } from './colours'
 import { exact, plural, short, time } from './format'
+import type { Pointed } from './graph'
+import { howToPick, pick, shownOf, type Picked } from './picked'
 import { compare, number, type Frame, type Labels, type Row } from './result'
+import { Tip } from './tip'
 
 const letter = (query: number): string => String.fromCharCode(65 + query)
 
@@ -42,14 +45,14 @@ interface LegendProps {
   frame: Frame
   queries: string[]
   slots: ReadonlyMap<string, number>
-  hidden: ReadonlySet<string>
+  picked: Picked
   pointed: number | null
   before: string // when the values beside were; '': there are none
-  hide: (ids: ReadonlySet<string>) => void
+  choose: (picked: Picked) => void
 }
 
 /** The legend: a row a series. While the pointer is over the graph its first column has the values there. */
-export function Legend({ frame, queries, slots, hidden, pointed, before, hide }: LegendProps): JSX.Element | null {
+export function Legend({ frame, queries, slots, picked, pointed, before, choose }: LegendProps): JSX.Element | null {
   const [order, sort] = useState<{ by: Column | 'name', down: boolean }>({ by: 'name', down: false })
   const [filter, setFilter] = useState('')
   const [all, list] = useState(false)
@@ -67,15 +70,7 @@ export function Legend({ frame, queries, slots, hidden, pointed, before, hide }:
   const value = (r: Row, c: Column): number | null => c === 'last' && at !== null ? r.values[at] ?? null : r[c]
   const then = (r: Row): number | null => r.then?.[at ?? r.values.findLastIndex(v => v !== null)] ?? null
 
-  // A click shows a series alone, and another one all again; with Ctrl it hides or shows that one.
-  const pick = (r: Row, one: boolean): void => {
-    const next = new Set(hidden)
-    const others = frame.rows.filter(x => x !== r).map(x => x.id)
-    if (one) {
-      if (!next.delete(r.id)) next.add(r.id)
-      hide(next)
-    } else hide(new Set(!hidden.has(r.id) && others.every(id => hidden.has(id)) ? [] : others))
-  }
+  const shown = new Set(shownOf(frame.rows, picked))
   const head = (by: Column | 'name', text: string): JSX.Element =>
     <th scope="col" class={by === 'name' ? '' : by === 'last' ? 'number' : 'number wide'} aria-sort={order.by !== by ? 'none' : order.down ? 'descending' : 'ascending'}>
       <button onClick={() => sort({ by, down: order.by === by ? !order.down : by !== 'name' })}>{text}{order.by === by ? order.down ? ' ↓' : ' ↑' : ''}</button>
@@ -89,8 +84,8 @@ export function Legend({ frame, queries, slots, hidden, pointed, before, hide }:
     </div>}
     <table>
       <thead><tr>{head('name', plural(frame.rows.length, 'series', 'series'))}{columns.map(c => head(c, c === 'last' && at !== null ? time(frame.times[at] ?? 0) : c))}{before !== '' && <th scope="col" class="number">{before}</th>}</tr></thead>
-      <tbody>{(all ? rows : rows.slice(0, mostRows)).map(r => <tr key={r.id} class={hidden.has(r.id) ? 'hidden' : ''}>
-        <th scope="row"><button aria-pressed={!hidden.has(r.id)} title="Show it alone; with Ctrl: hide or show it" onClick={e => pick(r, e.ctrlKey || e.metaKey)}>
+      <tbody>{(all ? rows : rows.slice(0, mostRows)).map(r => <tr key={r.id} class={shown.has(r) ? '' : 'hidden'}>
+        <th scope="row"><button aria-pressed={shown.has(r)} title={howToPick} onClick={e => choose(pick(frame.rows, picked, r, e))}>
           <Swatch slot={slots.get(r.id) ?? 0} />{many && <b>{letter(r.query)} </b>}
           <span>{frame.rows.length === 1 ? <Name labels={r.labels} differ={Object.keys(r.labels)} /> : <Name labels={r.labels} differ={differ} />}{Object.keys(r.labels).length === 0 && alone(r, queries)}</span>
         </button></th>
@@ -100,6 +95,17 @@ export function Legend({ frame, queries, slots, hidden, pointed, before, hide }:
     </table>
     {!all && rows.length > mostRows && <p class="note">The first {mostRows} of {plural(rows.length, 'series', 'series')} are listed, in the order of the column that you choose. <button onClick={() => list(true)}>List all</button></p>}
   </details>
+}
+
+/** Names the line that is nearest to the pointer: the legend may be long, or out of sight. */
+export function Nearest({ frame, queries, slots, index, at }: Pick<LegendProps, 'frame' | 'queries' | 'slots'> & { index: number, at: Pointed }): JSX.Element | null {
+  const { differ } = useMemo(() => compare(frame.rows.map(r => r.labels)), [frame])
+  const r = frame.rows.find(r => r.id === at.nearest?.id)
+  if (!r) return null
+  return <Tip at={at}>
+    <Swatch slot={slots.get(r.id) ?? 0} /> {differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}<br />
+    <b>{short(r.values[index] ?? null, r.unit)}</b> at {time(frame.times[index] ?? 0)}
+  </Tip>
 }
 
 const mostColumns = 20

@@ -1,4 +1,5 @@
 import { duration, seconds } from './format'
+import type { Picked } from './picked'
 import { bounded, type Span } from './span'
 
 /** What Explore shows, and all that a link to it holds. */
@@ -7,6 +8,7 @@ export interface View extends Span {
   limits: (number | null)[] // of each query: a line across the graph
   events: boolean // alerts, restarts and new versions are marked
   show: 'graph' | 'table' | 'heatmap'
+  picked: Picked
   changes: boolean // what else changed in the range is listed, if that is fixed
   before: number // seconds, with what is compared; 0: with nothing
 }
@@ -29,6 +31,7 @@ export function parseView(p: URLSearchParams): View {
     queries: queries.length > 0 ? queries : [''],
     limits,
     events: p.get('events') === '1',
+    picked: p.get('series') ?? '',
     changes: p.get('changes') === '1',
     range: bounded(range),
     end,
@@ -50,6 +53,7 @@ export function linkTo(v: View): string {
   v.limits.forEach((l, i) => {
     if (l !== null) p.set(`g${i}.limit`, String(l))
   })
+  if (v.picked !== '') p.set('series', v.picked)
   if (v.events) p.set('events', '1')
   if (v.changes) p.set('changes', '1')
   if (v.before > 0) p.set('before', duration(v.before))

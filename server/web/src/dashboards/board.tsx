@@ -5,7 +5,7 @@ import { Page } from '../page'
 import { said } from '../server'
 import { useSession } from '../session'
 import { parseSpan, putSpan, zoomed, type Span } from '../span'
-import { dependents, everything, scopeOf } from './choices'
+import { dependents, scopeOf } from './choices'
 import { Controls } from './controls'
 import { Check, Field, Pick } from './fields'
 import { Health } from './health'
@@ -143,8 +143,8 @@ function copies(repeat: string | undefined, scope: Scope): { suffix: string, sco
   const value = scope.get(repeat ?? '')
   if (repeat === undefined || !value) return [{ suffix: '', scope }]
   return value.values.map((v, i) => {
-    const alone: Value = { values: [v], shown: [value.shown.length === value.values.length ? value.shown[i] ?? v : v], data: value.data === true }
-    return { suffix: `:${v === everything ? '' : v}`, scope: new Map([...scope, [repeat, alone]]) }
+    const alone: Value = { values: [v], shown: [value.all ? v : value.shown[i] ?? v], data: value.data === true }
+    return { suffix: `:${v}`, scope: new Map([...scope, [repeat, alone]]) }
   })
 }
 

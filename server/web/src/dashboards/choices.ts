@@ -3,10 +3,7 @@ import type { Labels } from '../result'
 import type { Server } from '../server'
 import type { Span } from '../span'
 import type { Variable } from './model'
-import { fill, uses, type Scope, type Value } from './variables'
-
-/** How the address and a variable's default name the choice All. */
-export const everything = '$__all'
+import { everything, fill, uses, type Scope, type Value } from './variables'
 
 const most = 1000 // values that are asked for and offered
 
@@ -65,7 +62,7 @@ export async function scopeOf(server: Server, variables: Variable[], chosen: (na
     if (values.length === 0 && v.all) values = [everything]
     const all = values.includes(everything)
     const pattern = all && v.allValue ? fill(v.allValue, scope) : undefined
-    if (all && pattern === undefined || values.length === 0) {
+    if (all || values.length === 0) {
       const found = await choices(server, v, scope, span, '', signal)
       values = all ? found : found.slice(0, 1)
     }

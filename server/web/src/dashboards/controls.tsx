@@ -3,10 +3,10 @@ import type { JSX } from 'preact'
 import { said } from '../server'
 import { useSession } from '../session'
 import type { Span } from '../span'
-import { choices, everything, textOf } from './choices'
+import { choices, textOf } from './choices'
 import { Menu } from './menu'
 import type { Variable } from './model'
-import type { Scope } from './variables'
+import { everything, type Scope } from './variables'
 
 interface Props {
   variables: Variable[]

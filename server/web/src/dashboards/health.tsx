@@ -9,7 +9,7 @@ import { useSession } from '../session'
 
 const ills = [
   ['strandline_read_only > 0', 'takes no writes, since its disk is nearly full', 'disk'],
-  ['strandline_blocks_quarantined > 0', 'has damaged blocks, and answers without them', 'recovery'],
+  ['strandline_blocks_quarantined > 0', 'has damaged blocks, and queries that need them fail', 'recovery'],
 ] as const
 
 const looked = { range: 6 * 3600, end: null }

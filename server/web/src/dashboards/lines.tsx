@@ -1,8 +1,10 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { go, useAddress } from '../address'
 import { Colours, colourCount, look } from '../colours'
 import { exact, short, time } from '../format'
 import { Graph, type Plan, type Pointed } from '../graph'
+import { howToPick, pick, shownOf } from '../picked'
 import type { Frame } from '../result'
 import { paint, shown, type Line } from './looks'
 import type { Panel } from './model'
@@ -11,6 +13,7 @@ import { Tip } from '../tip'
 
 interface Props {
   panel: Panel
+  id: string // of the panel, in the address
   frame: Frame
   lines: Line[]
   scope: Scope
@@ -35,28 +38,30 @@ function apart(slots: ReadonlyMap<string, number>, lines: Line[]): ReadonlyMap<s
 }
 
 /** Lines over time, with a legend in little room. */
-export function Lines({ panel, frame, lines, scope, old, together, zoom, back }: Props): JSX.Element {
-  const [alone, show] = useState<ReadonlySet<string>>(new Set())
+export function Lines({ panel, id, frame, lines, scope, old, together, zoom, back }: Props): JSX.Element {
+  const address = useAddress().searchParams
+  const picked = address.get(`series-${id}`) ?? ''
   const [at, point] = useState<{ index: number, at: Pointed } | null>(null)
   const colours = useRef(new Colours()).current
   const slots = useMemo(() => apart(colours.assign(lines), lines), [lines])
-  const rows = useMemo(() => alone.size === 0 ? lines : lines.filter(l => alone.has(l.id)), [lines, alone])
+  const rows = useMemo(() => shownOf(lines, picked), [lines, picked])
   const plan: Plan = {
     min: panel.min, max: panel.max, decimals: panel.decimals, together, ...panel.axisLabel ? { label: tell(panel.axisLabel, scope) } : {},
     marks: (panel.thresholds ?? []).flatMap(t => t.value === undefined ? [] : [{ value: t.value, colour: paint(t.color) }]),
   }
-  const pick = (id: string, more: boolean): void => {
-    const next = new Set(more ? alone : [])
-    if (alone.has(id) && (more || alone.size === 1)) next.delete(id)
-    else next.add(id)
-    show(next)
+  const choose = (l: Line, click: MouseEvent): void => {
+    const p = new URLSearchParams(address)
+    const next = pick(lines, picked, l, click)
+    if (next === '') p.delete(`series-${id}`)
+    else p.set(`series-${id}`, next)
+    go(`dashboards?${p.toString()}`)
   }
   const legend = panel.legend ?? 'bottom'
   return <div class={`plot ${legend}`}>
     <Graph frame={frame} rows={rows} slots={slots} old={old} zoom={zoom} back={back} plan={plan} point={(index, at) => point(index === null || !at ? null : { index, at })} />
     {at && at.index < frame.times.length && <Beside at={at.at} index={at.index} frame={frame} lines={rows} slots={slots} />}
     {legend !== 'none' && <ul class="key" aria-label="Legend">{lines.map(l => <li key={l.id}>
-      <button aria-pressed={alone.size === 0 || alone.has(l.id)} title={`${l.name}\nClick: alone, with Ctrl: several`} onClick={e => pick(l.id, e.ctrlKey || e.metaKey)}>
+      <button aria-pressed={rows.includes(l)} title={`${l.name}\n${howToPick}`} onClick={e => choose(l, e)}>
         <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span><b title={exact(l.last)}>{shown(l.last, l.show, l.unit).text}</b>
       </button>
     </li>)}</ul>}

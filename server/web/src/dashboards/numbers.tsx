@@ -14,7 +14,7 @@ export function Numbers({ panel, lines }: Props): JSX.Element {
     const { text, colour } = panel.calculation === 'name' ? { text: l.name } : shown(v, l.show, l.unit)
     return <div key={l.id} class="one" style={colour ? { color: `var(${colour})` } : {}}>
       {lines.length > 1 && panel.calculation !== 'name' && <span class="name" title={l.name}>{l.name}</span>}
-      <b title={exact(v)}>{text}</b>
+      <b title={panel.calculation === 'name' ? text : exact(v)}>{text}</b>
       {spark && <Spark values={l.values} />}
     </div>
   })}</div>

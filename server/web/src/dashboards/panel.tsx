@@ -107,6 +107,7 @@ const newestOf = (queries: Queries): { newest: number } => ({ newest: Math.max(0
 
 function Copy({ url }: { url: string }): JSX.Element {
   const [state, set] = useState('Copy link')
+  if (!isSecureContext) return <a href={url}>Link to this panel</a> // a page by plain HTTP has no clipboard
   return <button onClick={e => {
     e.stopPropagation()
     navigator.clipboard.writeText(url).then(() => set('Copied'), () => set('The browser refuses it: copy the address'))
@@ -114,20 +115,21 @@ function Copy({ url }: { url: string }): JSX.Element {
 }
 
 /** What a panel shows: its picture or values, or why there is none. */
-function Body({ panel, board, table, zoom, back, queries, scope, name }: Props & { queries: Queries, scope: Scope, name: string }): JSX.Element {
+function Body({ panel, id, board, table, zoom, back, queries, scope, name }: Props & { queries: Queries, scope: Scope, name: string }): JSX.Element {
   const { frame, old, panes } = queries
   const lines = useMemo(() => linesOf(panel, frame, scope), [panel, frame, scope])
   const asked = panes.filter(p => p.query.trim() !== '')
   const failed = asked.filter(p => p.error !== '')
-  const notes = <Notes panes={asked} failed={failed} />
+  const notes = <Notes failed={failed} />
   if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : asked.some(p => p.ready) ? <Nothing panes={asked} /> : <span class="note waits">asked</span>}</div>
   const common = { frame, old, zoom, back, together: 'board' }
   const dim = old ? 'body old' : 'body'
   return <>
     {failed.length > 0 && notes}
+    <Cut panes={asked} />
     <Age lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !asked.some(p => p.ready && p.result.backfills(frame.end - frame.start))} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />
-    : panel.type === 'graph' ? <Lines {...common} panel={panel} lines={lines} scope={scope} />
+    : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} />
     : panel.type === 'heatmap' ? <div class="plot"><Heatmap {...common} unit={panel.unit ?? unitOfBuckets(panel.queries?.[0]?.expr ?? '')} point={() => undefined} /></div>
     : <div class={dim}>
       {panel.type === 'number' ? <Numbers panel={panel} lines={lines} />
@@ -139,8 +141,19 @@ function Body({ panel, board, table, zoom, back, queries, scope, name }: Props &
 }
 
 /** What went wrong, in the server's words. */
-function Notes({ failed }: { panes: Pane[], failed: Pane[] }): JSX.Element {
+function Notes({ failed }: { failed: Pane[] }): JSX.Element {
   return <>{failed.map((p, i) => <p key={i} class="error" role="alert" title={p.query}>{p.error}</p>)}</>
+}
+
+/** Tells of series that a panel has no room for. */
+function Cut({ panes }: { panes: Pane[] }): JSX.Element | null {
+  let [kept, all] = [0, 0]
+  for (const { result } of panes) {
+    const total = result.total()
+    kept += result.histograms ? total : Math.min(total, result.most)
+    all += total
+  }
+  return kept === all ? null : <p class="note warning">{kept.toLocaleString('en')} of {plural(all, 'series', 'series')} are shown: narrow the query.</p>
 }
 
 function Nothing({ panes }: { panes: Pane[] }): JSX.Element {

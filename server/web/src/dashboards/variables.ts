@@ -12,6 +12,9 @@ export interface Value {
 
 export type Scope = ReadonlyMap<string, Value>
 
+/** How the address and a variable's default name the choice All. */
+export const everything = '$__all'
+
 const named = /\$(?:\{(\w+)(?::(\w+))?\}|(\w+))/y
 const special = /[\\.+*?()[\]{}^$|]/g
 
@@ -65,7 +68,11 @@ export const tell = (text: string, scope: Scope): string =>
 
 /** Puts values into a URL. */
 export const address = (url: string, scope: Scope): string =>
-  url.replace(everywhere, (whole, braced?: string, bare?: string) => scope.get(braced ?? bare ?? '')?.values.map(encodeURIComponent).join(',') ?? whole)
+  url.replace(everywhere, (whole, braced?: string, bare?: string) => {
+    const value = scope.get(braced ?? bare ?? '')
+    if (!value) return whole
+    return (value.pattern === undefined ? value.values : [everything]).map(encodeURIComponent).join(',')
+  })
 
 /** Reports whether a text depends on a variable. */
 export const uses = (text: string | undefined, name: string): boolean =>
