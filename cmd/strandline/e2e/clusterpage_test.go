@@ -1,9 +1,12 @@
 package e2e
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -78,4 +81,23 @@ func TestPageCluster(t *testing.T) {
 	if got := p.read(`faults.join()`); got != "" {
 		t.Errorf("the page did what it must not: %s", got)
 	}
+}
+
+// TestPageQuotas: the page lists each kind of limit that a token has, and warns of one that is near.
+func TestPageQuotas(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "config.yml")
+	config := fmt.Sprintf("tokens:\n- {name: team, sha256: %x, role: admin, max-series: 10, max-samples: 1000, max-requests: 1000, max-reads: 100, max-query-samples: 1000}\n",
+		sha256.Sum256([]byte(secret("admin"))))
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := serve(t, t.TempDir(), "--config", file)
+	p := newTab(t)
+	p.open(s.base + "/cluster")
+	p.signIn("", secret("admin"))
+	const limits = `document.querySelector('[aria-label="Users and tokens"] tbody')`
+	p.await("five limits, none of them near", limits+`.rows.length === 5 && !document.querySelector('.troubles')`)
+	p.read(`fetch('api/v1/import', { method: 'POST', body: [...'abcdefghi'].map(name => name + ' 1\n').join('') }).then(() => location.reload()); 0`)
+	p.await("word of the series", `document.querySelector('.troubles').innerText.includes('team is near its max-series') && `+limits+`.rows[0].innerText.includes('90 %')`)
 }

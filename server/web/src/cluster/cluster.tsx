@@ -6,6 +6,7 @@ import { Page } from '../page'
 import { ago } from '../parts'
 import { Remarks, usePolled } from '../polled'
 import { Nodes } from './nodes'
+import { Quotas, useQuotas } from './quotas'
 import { Costly, Running } from './running'
 import { InForce, useVersion, type Runtime, type Settings } from './settings'
 import { Moves, Shards } from './shards'
@@ -27,8 +28,7 @@ function useHealth(me: string, reloaded: boolean): Health {
   readOnly.set(me, own('strandline_read_only'))
   damaged.set(me, own('strandline_blocks_quarantined'))
   withheld.set(me, own('strandline_retention_withheld_samples'))
-  const near = usePolled<Vector>('query', { query: 'max by (name, limit) (strandline_quota_used_ratio{job="strandline"}) > 0.8' }, minute).data?.result ?? []
-  return { readOnly, damaged, withheld, near: near.map(r => r.metric), free: stored(`min by (node) (${free})`), full: stored(full), reloaded }
+  return { readOnly, damaged, withheld, quotas: useQuotas(), free: stored(`min by (node) (${free})`), full: stored(full), reloaded }
 }
 
 /** The cluster, or the one server that there is: what is wrong, how it fares, and what it does. */
@@ -63,6 +63,7 @@ export function Cluster(): JSX.Element {
     <Running />
     {status.data && <Shards status={status.data} />}
     <Costly by={address.searchParams.get('by') ?? ''} order={by => show('by', by === 'time' ? '' : by)} />
+    <Quotas quotas={health.quotas} />
     {settings.data && <InForce settings={settings.data} search={address.searchParams.get('settings') ?? ''} find={text => show('settings', text, 'typing')} />}
   </Page>
 }

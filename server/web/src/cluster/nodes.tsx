@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { exact, short } from '../format'
+import { exact, plural, short } from '../format'
 import { graphOf, State } from '../parts'
 import { Queries } from '../queries'
 import type { Row } from '../result'
@@ -52,12 +52,13 @@ export function Nodes({ status, name, health, stores }: { status: Status | null,
       {figures.map((f, i) => <td key={f.name}><Figure row={figure(key, i)} unit={f.unit} query={f.query} /></td>)}
       <td title={exact(health.free.get(key) ?? null)}>{short(health.free.get(key) ?? null, 'bytes')}{health.full.has(key) && <i> full in {span(health.full.get(key) ?? 0)}</i>}</td>
       {node && <td>{node.leads}</td>}
-      {node && <td>{node.replicas}{node.bytes > 0 && <i> {short(node.bytes, 'bytes')}</i>}</td>}
+      {node && <td>{plural(node.replicas, 'shard')}{node.bytes > 0 && <i>, {short(node.bytes, 'bytes')}</i>}</td>}
     </tr>)}</tbody>
   </table>{!stores && <p class="note">This server does not keep its own metrics: the setting <code>self-scrape-interval</code> is 0.</p>}</div>
 }
 
+/** A figure with its line, which for a server that is new begins with its first value. */
 function Figure({ row, unit, query }: { row: Row | undefined, unit: string, query: string }): JSX.Element {
   if (!row) return <>–</>
-  return <a href={graphOf(query)} title={`${exact(row.last)}; show it in Explore`}><span class="line wide"><Spark values={row.values} /></span> {short(row.last, unit)}</a>
+  return <a href={graphOf(query)} title={`${exact(row.last)}; show it in Explore`}><span class="line wide"><Spark values={row.values.slice(row.values.findIndex(v => v !== null))} /></span> {short(row.last, unit)}</a>
 }

@@ -38,9 +38,13 @@ export interface Member {
 
 export interface Move { shard: number, from?: string, to?: string, phase: string, error?: string }
 
+/** What keeps a move from getting on; "": nothing. The server also calls it an error that a node is still at its work. */
+export const obstacle = ({ error = '' }: Move): string => error.includes('has not caught up') ? '' : error
+
 export const leaderOf = (s: Shard): string => s.leader.split('@')[0] ?? ''
 
-interface Family { name: string, metric?: { gauge?: { value?: number } }[] }
+/** A metric as /api/v1/status/self_metrics tells it. */
+export interface Family { name: string, metric?: { label?: { name: string, value: string }[], gauge?: { value?: number } }[] }
 
 /** Gauges of the server that answers, each summed up: they are there when nothing can be stored. */
 export function useOwn(names: string[]): (name: string) => number {

@@ -1,7 +1,7 @@
 import { anchor, duration, plural, short } from '../format'
 import { manualLink } from '../manual'
-import type { Labels } from '../result'
-import type { Status } from './status'
+import { near, type Quota } from './quotas'
+import { obstacle, type Status } from './status'
 
 /** Something that is wrong, and what to do about it. */
 export interface Trouble { what: string, remedy: string, command?: string, manual?: string }
@@ -11,7 +11,7 @@ export interface Health {
   readOnly: ReadonlyMap<string, number>
   damaged: ReadonlyMap<string, number> // blocks
   withheld: ReadonlyMap<string, number> // samples that a retention will remove which is too short; replicas hold the same
-  near: readonly Labels[] // name and limit of users and tokens that use most of what they may
+  quotas: Quota[]
   free: ReadonlyMap<string, number> // bytes of disk
   full: ReadonlyMap<string, number> // seconds until the disk is
   reloaded: boolean // the settings, as they were changed last
@@ -36,7 +36,7 @@ function ofCluster({ nodes, groups }: Status): Trouble[] {
   return found
 }
 
-function ofServers({ readOnly, damaged, withheld, near, free, full, reloaded }: Health, clustered: boolean): Trouble[] {
+function ofServers({ readOnly, damaged, withheld, quotas, free, full, reloaded }: Health, clustered: boolean): Trouble[] {
   const found: Trouble[] = []
   for (const [node, is] of readOnly) if (is > 0) found.push({ what: `The disk${at(node)} is nearly full: writes are refused.`, remedy: 'Make room, or shorten the setting retention. Writing goes on by itself.' })
   for (const [node, n] of damaged) {
@@ -50,7 +50,7 @@ function ofServers({ readOnly, damaged, withheld, near, free, full, reloaded }: 
   for (const [node, left] of full) {
     if (left < soon && !readOnly.get(node)) found.push({ what: `The disk${at(node)} is full in about ${span(left)}, if it goes on as in the last day; ${short(free.get(node) ?? null, 'bytes')} are free.`, remedy: 'Give it more room, or shorten the setting retention.' })
   }
-  for (const who of near) found.push({ what: `${who.name ?? ''} is near its ${who.limit ?? ''}: what goes beyond is refused.`, remedy: 'Raise the limit in the settings, or have it send and ask for less.', manual: manualLink('settings', anchor('Access')) })
+  for (const { name, limit, used } of quotas) if (used > near) found.push({ what: `${name} ${used < 1 ? 'is near' : 'has reached'} its ${limit}: what goes beyond is held back or refused.`, remedy: 'Raise the limit in the settings, or have it send and ask for less.', manual: manualLink('settings', anchor('Access')) })
   if (!reloaded) found.push({ what: 'The settings were changed, and can\'t be read: those from before stay in force.', remedy: 'This names the fault; then reload with SIGHUP:', command: 'strandline check config FILE' })
   return found
 }
@@ -58,7 +58,7 @@ function ofServers({ readOnly, damaged, withheld, near, free, full, reloaded }: 
 function ofMoves({ nodes, plan, moves = [] }: Status): Trouble[] {
   const open = plan !== undefined && plan.state !== 'done' && plan.state !== 'cancelled'
   return [
-    ...moves.filter(m => m.error && plan?.state !== 'paused').map(m => ({ what: `The move of shard ${m.shard} does not get on: ${m.error ?? ''}`, remedy: 'It goes on by itself once it can.' })),
+    ...moves.filter(m => obstacle(m) !== '' && plan?.state !== 'paused').map(m => ({ what: `The move of shard ${m.shard} does not get on: ${obstacle(m)}`, remedy: 'It goes on by itself once it can.' })),
     ...nodes.filter(n => n.state === 'draining' && n.replicas > 0 && !open).map(n => ({ what: `${n.name} is to be drained, and no plan is under way.`, remedy: 'Go on with it, or keep the node with cluster add:', command: 'strandline cluster rebalance' })),
   ]
 }
