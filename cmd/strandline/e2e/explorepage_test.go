@@ -72,6 +72,10 @@ func TestPageReading(t *testing.T) {
 	p.pointAtGraph()
 	p.await("the name of the middle one", `document.querySelector('.tip').innerText.includes('vector(5)')`)
 
+	p.read(`document.querySelector('.end input').select()`)
+	p.enter("2020-02-02T15:00:00+01:00")
+	p.await("the end that was pasted", `new URLSearchParams(location.search).get('g0.end_input') === '2020-02-02 14:00:00'`)
+
 	p.open(graph + "process_start_time_seconds[2m]%20offset%201m")
 	p.await("samples with their times and digits", `document.querySelector('.samples tbody').innerText.match(/:00.123\t1235.5/g).length === 2 &&
 		document.querySelector('.query').innerText.includes('of the first 20 series')`)

@@ -39,7 +39,7 @@ var views = []struct{ name, path, ready string }{
 	{"objectives", "alerts?show=objectives", `document.querySelectorAll('main td a').length > 2`},
 	{"subscribe", "alerts?show=subscriptions", `document.querySelector('.subscribe') !== null || document.querySelector('main button')?.click()`},
 	{"server", "cluster", `document.querySelectorAll('.line .spark').length === 4`},
-	{"cluster", "{cluster}/cluster", `document.querySelectorAll('[aria-label=Servers] .line .spark').length >= 8 && document.querySelector('.troubles') !== null`},
+	{"cluster", "{cluster}/cluster", `document.querySelectorAll('[aria-label=Servers] .line .spark').length >= 8 && document.querySelectorAll('.troubles li').length === 1`},
 	{"values", "graph?g0.expr=http_requests_total&g0.range_input=1h&g0.tab=table", `document.querySelectorAll('.values td').length > 5`},
 }
 
@@ -105,8 +105,11 @@ func TestScreenshots(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(*screenshots, v.name+"-"+look.name+".png"), png, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if got := p.read(`faults.join()`); got != "" {
+			if got := p.read(`faults.join() + ` + refusedRequests); got != "" {
 				t.Errorf("%s: %s", v.name, got)
+			}
+			if p.read(fmt.Sprint(`document.documentElement.scrollWidth > `, look.width)) == "true" {
+				t.Errorf("%s, %s: it is wider than the screen", v.name, look.name)
 			}
 			p.read(string(axe) + "; 0")
 			p.read(barriers)
@@ -146,7 +149,8 @@ const (
 `
 )
 
-// shop makes two hours of what a shop's services would tell: requests and how long they took.
+// shop makes two hours of what a shop's services would tell: requests and how long they took. It goes on
+// for as long as the pictures may take.
 func shop(now time.Time) *prompb.WriteRequest {
 	req := &prompb.WriteRequest{}
 	series := func(name string, value func(x float64) float64, ls ...string) {
@@ -154,7 +158,7 @@ func shop(now time.Time) *prompb.WriteRequest {
 		for i := 0; i < len(ls); i += 2 {
 			ts.Labels = append(ts.Labels, prompb.Label{Name: ls[i], Value: ls[i+1]})
 		}
-		for ago := 2 * time.Hour; ago >= 0; ago -= 15 * time.Second {
+		for ago := 2 * time.Hour; ago >= -30*time.Minute; ago -= 15 * time.Second {
 			if v := value((2*time.Hour - ago).Seconds()); !math.IsNaN(v) {
 				ts.Samples = append(ts.Samples, prompb.Sample{Value: v, Timestamp: now.Add(-ago).UnixMilli()})
 			}
@@ -193,7 +197,7 @@ func shop(now time.Time) *prompb.WriteRequest {
 	}
 	series("ALERTS", during(3660, 4800), "alertname", "ServiceBusy", "alertstate", "firing", "service", "search", "severity", "warning")
 	series("shop_build_info", during(0, 4800), "job", "shop", "version", "2.3.1")
-	series("shop_build_info", during(4815, 7200), "job", "shop", "version", "2.4.0")
+	series("shop_build_info", during(4815, 9000), "job", "shop", "version", "2.4.0")
 	for name, m := range map[string]prompb.MetricMetadata{
 		"http_requests_total":           {Type: prompb.MetricMetadata_COUNTER, Help: "Requests that were answered, by service and status."},
 		"http_request_duration_seconds": {Type: prompb.MetricMetadata_HISTOGRAM, Help: "How long answers took."},

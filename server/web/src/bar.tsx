@@ -10,8 +10,8 @@ import type { Span } from './span'
 
 const ranges = [300, 900, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, 7 * 86400, 30 * 86400]
 
-/** A time as its input field wants it. */
-const written = (t: number): string => shifted(t).toISOString().slice(0, 19)
+/** A time as it is typed. */
+const written = (t: number): string => shifted(t).toISOString().slice(0, 19).replace('T', ' ')
 
 /** The time that a view shows, and how to change it. */
 interface Time { span: Span, newest: number, go: (s: Span) => void }
@@ -35,16 +35,25 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
 
 function Range({ span, go }: Time): JSX.Element {
   const all = ranges.includes(span.range) ? ranges : [...ranges, span.range].sort((a, b) => a - b)
-  const pick = (value: string): void => {
-    const at = Date.parse(preferences().zone === 'UTC' ? `${value}Z` : value) / 1000
-    if (!Number.isNaN(at)) go({ ...span, end: at })
-  }
   return <>
     <select aria-label="Range" value={String(span.range)} onChange={e => go({ ...span, range: Number(e.currentTarget.value) })}>
       {all.map(r => <option key={r} value={String(r)}>{duration(r)}</option>)}
     </select>
-    {span.end !== null && <label><span>until </span><input type="datetime-local" step="1" aria-label="End of the range" value={written(span.end)} onChange={e => pick(e.currentTarget.value)} /></label>}
+    {span.end !== null && <End end={span.end} go={end => go({ ...span, end })} />}
   </>
+}
+
+/** The end of a range, as text: a browser's own field for times has AM and PM in some countries, and takes no pasted one. */
+function End({ end, go }: { end: number, go: (end: number) => void }): JSX.Element {
+  const [typed, type] = useState<string | null>(null)
+  useEffect(() => type(null), [end])
+  const take = (field: HTMLInputElement): void => {
+    const [, day, clock = '00:00', offset = preferences().zone === 'UTC' ? 'Z' : ''] = /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(field.value.trim()) ?? []
+    const at = day === undefined ? NaN : Math.floor(Date.parse(`${day}T${clock}${offset}`) / 1000)
+    field.setCustomValidity(at > 0 ? '' : `Write a time such as ${written(end)}.`)
+    if (field.reportValidity()) go(at)
+  }
+  return <label class="end"><span>until </span><input aria-label="End of the range" value={typed ?? written(end)} onInput={e => type(e.currentTarget.value)} onChange={e => take(e.currentTarget)} /></label>
 }
 
 const themes = { '': ['◐', 'as the system has it'], dark: ['☾', 'dark'], light: ['☀', 'light'] } as const

@@ -34,15 +34,18 @@ export function Heatmap(props: Props): JSX.Element {
     ctx.rect(u.bbox.left, u.bbox.top, u.bbox.width, u.bbox.height)
     ctx.clip()
     ctx.fillStyle = colour
+    let column = new Map<string, Bucket>() // of steps that share a pixel each bucket's highest: colours would add up
     cells.forEach((bs, i) => {
+      for (const b of bs) if (b.count > (column.get(`${b.low} ${b.high}`)?.count ?? 0)) column.set(`${b.low} ${b.high}`, b)
       const t = frame.times[i] ?? 0
-      const left = x(t - frame.step)
-      for (const b of bs) {
+      const [left, right] = [x(t - frame.step), x(t)]
+      if (left === right) return
+      for (const b of column.values()) {
         const top = place.get(b.high) ?? 0
-        if (b.count <= 0) continue
         ctx.globalAlpha = 0.08 + 0.92 * Math.sqrt(b.count / most)
-        ctx.fillRect(left, top, Math.max(1, x(t) - left), (place.get(b.low) ?? 0) - top)
+        ctx.fillRect(left, top, right - left, (place.get(b.low) ?? 0) - top)
       }
+      column = new Map()
     })
     ctx.restore()
   }
