@@ -2,14 +2,18 @@ package e2e
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/prometheus/prompb"
 )
 
 // TestPageEndsQuery: a query that runs is shown with who asked for it; who has the role admin ends it.
@@ -100,4 +104,44 @@ func TestPageQuotas(t *testing.T) {
 	p.await("five limits, none of them near", limits+`.rows.length === 5 && !document.querySelector('.troubles')`)
 	p.read(`fetch('api/v1/import', { method: 'POST', body: [...'abcdefghi'].map(name => name + ' 1\n').join('') }).then(() => location.reload()); 0`)
 	p.await("word of the series", `document.querySelector('.troubles').innerText.includes('team is near its max-series') && `+limits+`.rows[0].innerText.includes('90 %')`)
+}
+
+// TestPageMove: a new replica that fetches its blocks is no trouble; the page pauses its move, and
+// undoes it.
+func TestPageMove(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t, func(string) []string {
+		return []string{"--shards=1", "--flush-interval=1h", "--head-bytes=256KiB", "--cluster-fetch-rate=1KiB"}
+	})
+	for i := range 1300 { // more entries than a log keeps, and more bytes than are fetched at once
+		noise := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "noise"}, {Name: "i", Value: fmt.Sprint(i)}}}
+		for at := range int64(250) {
+			noise.Samples = append(noise.Samples, prompb.Sample{Timestamp: at, Value: rand.Float64()})
+		}
+		await(t, "a write", func() error {
+			if status, text := sendV1(t, c.nodes[0].base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{noise}}); status/100 != 2 {
+				return errors.New(text)
+			}
+			return nil
+		})
+	}
+	if out, err := clusterCommand(t, c.fourth(t), "drain", "n3", "--yes"); err != nil {
+		t.Fatal(err, out)
+	}
+	await(t, "the server's word that the move waits", func() error {
+		status, err := get(t.Context(), c.nodes[0].base+"/api/v1/cluster/status")
+		if err == nil && !strings.Contains(status, `"phase":"catching up","error"`) {
+			err = errors.New(status)
+		}
+		return err
+	})
+	p := newTab(t)
+	p.open(c.nodes[0].base + "/cluster")
+	const moves = `document.querySelector('[aria-label=Moves]')`
+	p.await("the move, and no error", moves+`.innerText.includes('shard 0 from n3 to n4: catching up') &&
+		document.querySelector('[aria-label=Shards]').innerText.includes('catches up') && !document.querySelector('.error')`)
+	p.read(click("button", "Pause after"))
+	p.await("the pause", moves+`.innerText.includes('0 of 1 done, paused')`)
+	p.read(click("button", "Undo the move"))
+	p.await("its end", moves+` === null`)
 }

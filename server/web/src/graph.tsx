@@ -147,7 +147,7 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
     ...moments.map(t => ({ scale: 'x' as const, ...t })),
   ]
   return {
-    padding: [moments.length > 0 ? 16 : 12, axes.length > 1 ? 0 : plan ? 16 : 32, 0, 0],
+    padding: [moments.length > 0 ? 16 : 12, axes.length > 1 ? 0 : plan ? 20 : 32, 0, 0],
     scales: Object.fromEntries(axes.map((_, i) => [`y${i}`, { range }])),
     axes: axes.map(({ unit, label }, i): uPlot.Axis => ({
       // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- uPlot's enum has no values at run time

@@ -35,6 +35,12 @@ function useFigures(): (node: string, figure: number) => Row | undefined {
 
 const lastAt = (r: Row): number => r.values.findLastIndex(v => v !== null)
 
+function wordOf({ answers, state, replicas }: Node): string {
+  if (!answers) return 'does not answer'
+  if (state === 'draining' && replicas === 0) return 'drained, may be removed'
+  return state === 'member' ? 'up' : state
+}
+
 /** Each node with how it fares; of a single server the one line. */
 export function Nodes({ status, name, health, stores }: { status: Status | null, name: string, health: Health, stores: boolean }): JSX.Element {
   const figure = useFigures()
@@ -48,7 +54,7 @@ export function Nodes({ status, name, health, stores }: { status: Status | null,
       {status && <th scope="col" class="number">holds</th>}
     </tr></thead>
     <tbody>{nodes.map(({ key, name, node }) => <tr key={key} class={node && !node.answers ? 'away' : ''}>
-      <th scope="row"><b>{name}</b> {node && <State is={node.answers ? 'ok' : 'error'} word={!node.answers ? 'does not answer' : node.state === 'member' ? 'up' : node.state} />}</th>
+      <th scope="row"><b>{name}</b> {node && <State is={node.answers ? 'ok' : 'error'} word={wordOf(node)} />}</th>
       {figures.map((f, i) => <td key={f.name}><Figure row={figure(key, i)} unit={f.unit} query={f.query} /></td>)}
       <td title={exact(health.free.get(key) ?? null)}>{short(health.free.get(key) ?? null, 'bytes')}{health.full.has(key) && <i> full in {span(health.full.get(key) ?? 0)}</i>}</td>
       {node && <td>{node.leads}</td>}
@@ -60,5 +66,5 @@ export function Nodes({ status, name, health, stores }: { status: Status | null,
 /** A figure with its line, which for a server that is new begins with its first value. */
 function Figure({ row, unit, query }: { row: Row | undefined, unit: string, query: string }): JSX.Element {
   if (!row) return <>–</>
-  return <a href={graphOf(query)} title={`${exact(row.last)}; show it in Explore`}><span class="line wide"><Spark values={row.values.slice(row.values.findIndex(v => v !== null))} /></span> {short(row.last, unit)}</a>
+  return <a href={graphOf(query)} title={`${exact(row.last)}; show it in Explore`}><span class="line wide"><Spark values={row.values.slice(row.values.findIndex(v => v !== null))} /></span> <span class="figure">{short(row.last, unit)}</span></a>
 }
