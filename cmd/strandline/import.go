@@ -172,6 +172,9 @@ func (f *importFlags) selection() (match []*labels.Matcher, minT, maxT int64, er
 	if err := setTime(&maxT, f.end); err != nil {
 		return nil, 0, 0, fmt.Errorf("--end: %w", err)
 	}
+	if maxT < minT {
+		return nil, 0, 0, errors.New("--end is before --start: swap them")
+	}
 	return match, minT, maxT, nil
 }
 

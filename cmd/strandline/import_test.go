@@ -105,3 +105,9 @@ func TestFormatInAnyCase(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestImportEndBeforeStart(t *testing.T) {
+	if _, _, _, err := (&importFlags{start: "6", end: "5"}).selection(); err == nil {
+		t.Error("a time in which nothing lies is taken")
+	}
+}

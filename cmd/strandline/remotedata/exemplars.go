@@ -3,11 +3,9 @@ package remotedata
 import (
 	"context"
 	"net/url"
-	"strings"
 
 	common "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
@@ -20,10 +18,6 @@ func (s *Server) findExemplars(ctx context.Context) {
 		return // samples are worth having without
 	}
 	s.readers = append(s.readers, s.exemplars)
-	var a struct{ Data struct{ YAML string } }
-	if s.getJSON(ctx, "/api/v1/status/config", nil, &a) == nil {
-		s.external = ExternalLabels(a.Data.YAML)
-	}
 }
 
 // exemplars reads those of a time. Their series get the external labels, which remote read has added
@@ -56,25 +50,4 @@ func (s *Server) exemplars(ctx context.Context, minT, maxT int64, emit func(*mod
 		}
 	}
 	return nil
-}
-
-// ExternalLabels returns the labels that a server adds to what it sends and to remote reads, but not
-// to its other answers. config is the YAML of /api/v1/status/config, of a Prometheus or a Strandline.
-func ExternalLabels(config string) map[string]string {
-	var c struct {
-		Global struct {
-			External map[string]string `yaml:"external_labels"`
-		}
-		Pairs string `yaml:"external-labels"`
-	}
-	if yaml.Unmarshal([]byte(config), &c) != nil || c.Pairs == "" {
-		return c.Global.External
-	}
-	external := map[string]string{}
-	for pair := range strings.SplitSeq(c.Pairs, ",") {
-		if name, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
-			external[name] = value
-		}
-	}
-	return external
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,10 +62,11 @@ func discard(*model.Batch) error { return nil }
 // in place.
 func Open(ctx context.Context, o *Options) (*Server, error) {
 	o.URL = strings.TrimSuffix(o.URL, "/")
-	if len(o.Match) == 0 {
-		o.Match = []*labels.Matcher{labels.MustNewMatcher(labels.MatchNotEqual, common.MetricNameLabel, "")}
-	}
 	s := &Server{o: o}
+	s.findExternal(ctx)
+	if !slices.ContainsFunc(o.Match, func(m *labels.Matcher) bool { return !m.Matches("") }) { // a selector needs such a one
+		o.Match = append(o.Match, labels.MustNewMatcher(labels.MatchNotEqual, common.MetricNameLabel, ""))
+	}
 	s.readers = []reader{s.remoteRead}
 	if err := s.remoteRead(ctx, 0, 1, discard); err != nil {
 		var status *errStatus

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/golang/snappy"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
@@ -161,6 +162,25 @@ func TestExemplars(t *testing.T) {
 			}, func(int64) {}))
 		}
 		require.Equal(t, []model.Exemplar{{T: first + 7*hour + 1, Value: math.Inf(1), Labels: model.AppendKeyLabel(nil, "trace", "x")}}, got)
+	}
+}
+
+// TestMatchExternal: series are found by a label that the server only adds on the way.
+func TestMatchExternal(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/api/v1/read", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(snappy.Encode(nil, nil)) })
+	mux.HandleFunc("/api/v1/status/config", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"data":{"yaml":"global: {external_labels: {site: here}}"}}`)
+	})
+	mux.HandleFunc("/api/v1/series", func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, `{"data":[%s]}`, map[string]string{`{site="",__name__!=""}`: "{}"}[r.FormValue("match[]")])
+	})
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	for site, some := range map[string]bool{"here": true, "there": false} {
+		s, err := Open(t.Context(), &Options{URL: server.URL, MaxT: hour, Match: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "site", site)}})
+		require.NoError(t, err)
+		require.Equal(t, some, len(s.Parts()) > 0, site)
 	}
 }
 

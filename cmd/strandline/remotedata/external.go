@@ -1,0 +1,47 @@
+package remotedata
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"go.yaml.in/yaml/v3"
+)
+
+// findExternal learns the server's external labels, if it tells them. Remote read takes a matcher for
+// one of them as one for the series that lack the label; the query API must be told so.
+func (s *Server) findExternal(ctx context.Context) {
+	var a struct{ Data struct{ YAML string } }
+	if s.getJSON(ctx, "/api/v1/status/config", nil, &a) != nil {
+		return
+	}
+	s.external = ExternalLabels(a.Data.YAML)
+	s.o.Match = slices.Clone(s.o.Match)
+	for i, m := range s.o.Match {
+		if value, is := s.external[m.Name]; is && m.Type == labels.MatchEqual && m.Value == value {
+			s.o.Match[i] = labels.MustNewMatcher(labels.MatchEqual, m.Name, "")
+		}
+	}
+}
+
+// ExternalLabels returns the labels that a server adds to what it sends and to remote reads, but not
+// to its other answers. config is the YAML of /api/v1/status/config, of a Prometheus or a Strandline.
+func ExternalLabels(config string) map[string]string {
+	var c struct {
+		Global struct {
+			External map[string]string `yaml:"external_labels"`
+		}
+		Pairs string `yaml:"external-labels"`
+	}
+	if yaml.Unmarshal([]byte(config), &c) != nil || c.Pairs == "" {
+		return c.Global.External
+	}
+	external := map[string]string{}
+	for pair := range strings.SplitSeq(c.Pairs, ",") {
+		if name, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
+			external[name] = value
+		}
+	}
+	return external
+}
