@@ -2,6 +2,7 @@ package remotedata
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -9,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// findExternal learns the server's external labels, if it tells them. Remote read takes a matcher for
-// one of them as one for the series that lack the label; the query API must be told so.
+// findExternal learns the server's external labels, if it tells them. A matcher for one of them is
+// widened to the series that lack the label there, since they get it on the way.
 func (s *Server) findExternal(ctx context.Context) {
 	var a struct{ Data struct{ YAML string } }
 	if s.getJSON(ctx, "/api/v1/status/config", nil, &a) != nil {
@@ -20,7 +21,7 @@ func (s *Server) findExternal(ctx context.Context) {
 	s.o.Match = slices.Clone(s.o.Match)
 	for i, m := range s.o.Match {
 		if value, is := s.external[m.Name]; is && m.Type == labels.MatchEqual && m.Value == value {
-			s.o.Match[i] = labels.MustNewMatcher(labels.MatchEqual, m.Name, "")
+			s.o.Match[i] = labels.MustNewMatcher(labels.MatchRegexp, m.Name, "|"+regexp.QuoteMeta(value))
 		}
 	}
 }

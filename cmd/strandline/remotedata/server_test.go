@@ -173,7 +173,7 @@ func TestMatchExternal(t *testing.T) {
 		fmt.Fprint(w, `{"data":{"yaml":"global: {external_labels: {site: here}}"}}`)
 	})
 	mux.HandleFunc("/api/v1/series", func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, `{"data":[%s]}`, map[string]string{`{site="",__name__!=""}`: "{}"}[r.FormValue("match[]")])
+		fmt.Fprintf(w, `{"data":[%s]}`, map[string]string{`{site=~"|here",__name__!=""}`: "{}"}[r.FormValue("match[]")])
 	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
