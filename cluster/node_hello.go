@@ -16,6 +16,8 @@ type helloAnswer struct {
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
 	// Known is what the node remembers of the one that asks; see doubt_old_copy.go.
 	Known *lastStart `json:"known,omitempty"`
+	// Connected are the nodes that it has a connection to; a node of an earlier version names none.
+	Connected []string `json:"connected,omitempty"`
 }
 
 // hello asks a node, which may be this one, who it is.
@@ -35,7 +37,7 @@ func (n *Node) hello(ctx context.Context, to string) (s helloAnswer, err error) 
 // sayHello says another node who we are.
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
-		Known: n.starts.remembered(to)}
+		Known: n.starts.remembered(to), Connected: n.peers.connected()}
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

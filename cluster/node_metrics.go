@@ -33,7 +33,7 @@ func newMetrics(n *Node) *metrics {
 		oldCopies:   counter("strandline_cluster_old_copies_total", "Times that this node's data folder was found to be an older copy of itself."),
 
 		connected:  desc("strandline_cluster_peer_connected", "1 if this node has a connection to another node.", "peer"),
-		leaderless: desc("strandline_cluster_groups_without_leader", "Shards with a replica here, and the metadata, that have no leader which this node knows: they take no writes."),
+		leaderless: desc("strandline_cluster_groups_without_leader", "Shards with a replica here, and the metadata, that have no leader which this node or one that it reaches knows: they take no writes."),
 		incomplete: desc("strandline_cluster_replicas_incomplete", "Replicas that this node should have and that are not complete."),
 		behind:     desc("strandline_cluster_staleness_seconds", "How old what lies here may be, by the replica that is most behind its leader."),
 		moves:      desc("strandline_cluster_moves", "Replicas that are on their way to another node; failing ones tell why in the cluster's status.", "state"),
@@ -69,13 +69,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 			gauge(m.connected, one(n.peers.link(name).Up()), name)
 		}
 	}
-	leaderless := 0
-	for _, g := range n.groups.running() {
-		if g.leader() == "" {
-			leaderless++
-		}
-	}
-	gauge(m.leaderless, float64(leaderless))
+	gauge(m.leaderless, float64(n.withoutLeader()))
 	incomplete := 0
 	for i := range cluster.Shards {
 		if n.lacksShard(cluster, i) {

@@ -64,6 +64,18 @@ func (p *peers) links() []*rpc.Link {
 	return slices.Collect(maps.Values(p.mu.links))
 }
 
+// connected returns those to which a link is up.
+func (p *peers) connected() (names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for name, l := range p.mu.links {
+		if l.Up() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // reconnect ends the connections, so that new ones say what has become known.
 func (p *peers) reconnect() {
 	p.mu.Lock()

@@ -286,7 +286,7 @@ func (n *Node) lacksMetaVote(m *placement.Map) bool {
 }
 
 // Down returns the nodes that are to be told of as down, by name with their HTTP addresses: those
-// that the node which leads the metadata has no connection to. Others return none.
+// that no node has a connection to, as the one that leads the metadata finds. Others return none.
 func (n *Node) Down() map[string]string {
 	if !n.LeadsMetadata() {
 		return nil
@@ -297,7 +297,39 @@ func (n *Node) Down() map[string]string {
 			down[name] = m.Nodes[name].HTTP
 		}
 	}
+	if len(down) == 0 {
+		return nil
+	}
+	_, there := n.askStatuses(n.ctx, n.peers.connected())
+	for _, hello := range there {
+		for _, name := range hello.Connected {
+			delete(down, name)
+		}
+	}
 	return down
+}
+
+// withoutLeader counts the groups here of which no node that answers knows a leader. One that only
+// this node does not hear takes its writes by way of another.
+func (n *Node) withoutLeader() int {
+	unled := map[string]bool{}
+	for _, g := range n.groups.running() {
+		if g.leader() == "" {
+			unled[g.name()] = true
+		}
+	}
+	if len(unled) == 0 {
+		return 0
+	}
+	said, _ := n.askStatuses(n.ctx, n.peers.connected())
+	for _, groups := range said {
+		for i := range groups {
+			if groups[i].Leader != "" {
+				delete(unled, groups[i].Group)
+			}
+		}
+	}
+	return len(unled)
 }
 
 // Drain hands the leadership of every group to other nodes, as far as they take it
