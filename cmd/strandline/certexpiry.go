@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -55,7 +56,7 @@ func certificateEnd(file string) (end time.Time, err error) {
 func watchCertificates(reg prometheus.Registerer, log *slog.Logger, files ...string) func() {
 	var set []string
 	for _, file := range files {
-		if file == "" {
+		if file == "" || slices.Contains(set, file) { // one may serve clients and nodes
 			continue
 		}
 		set = append(set, file)

@@ -41,7 +41,7 @@ func TestCertificateEnds(t *testing.T) {
 	}
 
 	reg := prometheus.NewRegistry()
-	watchCertificates(reg, slog.New(slog.DiscardHandler), "", file)()
+	watchCertificates(reg, slog.New(slog.DiscardHandler), "", file, file)()
 	if got := testutil.CollectAndCount(reg, "strandline_certificate_expiry_timestamp_seconds"); got != 1 {
 		t.Errorf("%d metrics, want 1", got)
 	}
