@@ -51,7 +51,16 @@ const maxTime = math.MaxInt64 / 4
 // The batch and what it points to must not change until Append returns, and may be
 // reused then. Safe for concurrent use.
 func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
-	if err := db.writable(); err != nil || b == nil {
+	if err := db.writable(); err != nil {
+		return res, err
+	}
+	return db.AppendUrgent(ctx, b)
+}
+
+// AppendUrgent is Append for the little that must be stored when the disk is nearly full, such as
+// the metrics that tell of it. It may use half of Options.MinFreeBytes.
+func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
+	if err := db.urgentlyWritable(); err != nil || b == nil {
 		return res, err
 	}
 	if ctx == nil {

@@ -55,6 +55,19 @@ func TestRetentionFreesFullDisk(t *testing.T) {
 	f.put(f.now.Now().UnixMilli())
 }
 
+// TestAppendUrgent: it may use half of the disk's reserve.
+func TestAppendUrgent(t *testing.T) {
+	f := newRoomFixture(t)
+	f.maintainWith(roomWanted / 2)
+	if res, err := f.AppendUrgent(t.Context(), f.batch(start.UnixMilli())); err != nil || res.Samples == 0 {
+		t.Errorf("within it: %+v, %v", res, err)
+	}
+	f.maintainWith(roomWanted/2 - 1)
+	if _, err := f.AppendUrgent(t.Context(), f.batch(start.UnixMilli()+1)); !errors.Is(err, model.ErrReadOnly) {
+		t.Errorf("beyond it: %v", err)
+	}
+}
+
 // roomWanted is how much is to stay free on the disk of a roomFixture.
 const roomWanted = 1 << 20
 

@@ -367,6 +367,14 @@ func (db *DB) replay(skip func(data []byte) bool) error {
 	return nil
 }
 
+// urgentlyWritable is writable for what may use half of the disk's reserve.
+func (db *DB) urgentlyWritable() error {
+	if err := db.writable(); db.brimful.Load() || !errors.Is(err, model.ErrReadOnly) {
+		return err
+	}
+	return nil
+}
+
 // writable returns why nothing can be written now, or nil.
 func (db *DB) writable() error {
 	if f := db.failure.Load(); f != nil {

@@ -86,7 +86,7 @@ func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) error
 
 // orderAll puts an operation about deletes into the log of each shard.
 func (db *DB) orderAll(ctx context.Context, op []byte) error {
-	if err := db.writable(); err != nil && (db.brimful.Load() || !errors.Is(err, model.ErrReadOnly)) {
+	if err := db.urgentlyWritable(); err != nil {
 		return err // on a disk that is nearly full a delete makes room, as long as there is any for it
 	}
 	if err := db.requireLevel(ctx, LevelDeletes); err != nil {

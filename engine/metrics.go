@@ -35,6 +35,7 @@ func figures() []figure {
 		{"strandline_deleted_samples_dropped_total", "Samples that deletes had removed and that have left the blocks on disk.", c, func(s *Stats) float64 { return float64(s.Deleted) }},
 		{"strandline_metadata_refused_total", "Metadata in the log that was left out because no replica can store a name of its length.", c, func(s *Stats) float64 { return float64(s.MetadataRefused) }},
 		{"strandline_head_series", "Series known to the head.", g, func(s *Stats) float64 { return float64(s.Series) }},
+		{"strandline_head_series_used_ratio", "How much of its part of the limit of series the fullest shard here has used; at 1 it refuses new ones.", g, func(s *Stats) float64 { return s.SeriesUsed }},
 		{"strandline_head_series_limit", "Series that the head may know; +Inf: any number.", g, func(s *Stats) float64 {
 			if s.SeriesLimit == math.MaxInt {
 				return math.Inf(1)

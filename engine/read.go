@@ -279,8 +279,10 @@ type Stats struct {
 	ReadOnly bool
 	// SeriesLimit is how many series the head may know; math.MaxInt: any number.
 	SeriesLimit int
-	Feeds       int // open ones
-	Log         wal.Stats
+	// SeriesUsed is how much of its part of that limit the fullest shard has used, from 0 to 1.
+	SeriesUsed float64
+	Feeds      int // open ones
+	Log        wal.Stats
 	// MetadataRefused counts metadata in the log whose name can't be stored.
 	MetadataRefused int64
 	// Withheld is the retention if it waits, nil if it is in force.
@@ -299,6 +301,7 @@ func (db *DB) Stats() Stats {
 			t.HeadMinT, t.Cut = x.HeadMinT, x.Cut
 		}
 		t.add(&x)
+		t.SeriesUsed = max(t.SeriesUsed, float64(x.Series)*float64(t.Shards)/float64(t.SeriesLimit))
 	}
 	return t
 }

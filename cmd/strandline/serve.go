@@ -413,12 +413,20 @@ func (n *node) startScrape() func() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	// Nodes that listen on 0.0.0.0 have the same address, and would write to the same series.
-	s := &server.SelfScrape{Gatherer: n.reg, Appender: n.db, Interval: n.cfg.SelfScrapeInterval, Instance: n.addr, Node: n.cfg.ClusterNode, Logger: n.log}
+	s := &server.SelfScrape{Gatherer: n.reg, Appender: urgently{n.db}, Interval: n.cfg.SelfScrapeInterval, Instance: n.addr, Node: n.cfg.ClusterNode, Logger: n.log}
 	if n.cluster != nil {
 		s.Down = n.cluster.Down
 	}
 	go func() { defer close(done); s.Run(ctx) }()
 	return func() { cancel(); <-done }
+}
+
+// urgently stores on a disk that takes no other writes, or no alert would tell of that disk.
+type urgently struct{ db *engine.DB }
+
+// Append implements server.Appender.
+func (u urgently) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	return u.db.AppendUrgent(ctx, b)
 }
 
 // startSessions lets people sign in on the page, and closes the live connections of sessions that
