@@ -19,7 +19,7 @@ SERIES := 1000000
 SCRAPES := 120
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup test check race fuzz released soak bench bench-series bench-query bench-cluster bench-live microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup test check race fuzz alerts-test released soak bench bench-series bench-query bench-cluster bench-live microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -158,6 +158,9 @@ fuzz/%:
 			{ echo "fuzz $* $$target"; echo "$$log"; exit 1; }; \
 		echo "fuzz $* $$target: $$(grep execs: <<<"$$log" | tail -1)"; \
 	done
+
+alerts-test: setup ## make the fault of each alert about the servers, and see it fire and end; needs root
+	go test -count=1 -tags invariants -timeout 20m -parallel 6 -v ./cmd/strandline/e2e -run TestProvokedAlerts -args -provoke
 
 RELEASED := c03dc41
 

@@ -18,13 +18,7 @@ func TestMetadataUnheard(t *testing.T) {
 	t.Parallel()
 	c, m := behindProxies(t, 21)
 	leader, deaf, third := -1, -1, -1
-	link := func(stalled bool) {
-		a, b := fmt.Sprintf("n%d", leader+1), fmt.Sprintf("n%d", deaf+1)
-		m.set(func() {
-			m.mu.rules[[2]string{a, b}] = linkRule{stall: [2]bool{stalled, stalled}}
-			m.mu.rules[[2]string{b, a}] = linkRule{stall: [2]bool{stalled, stalled}}
-		})
-	}
+	link := func(stalled bool) { m.stall(leader, deaf, stalled) }
 	t.Cleanup(func() { link(false) })
 	deafen := func() error { // again if another leads by now: leaders are spread at times
 		now := slices.IndexFunc(c.nodes[:], func(s *strandline) bool { return leadsMetadata(t.Context(), s.base) })

@@ -230,9 +230,7 @@ func TestFailpoints(t *testing.T) {
 // sync that file again.
 func TestFailedFsync(t *testing.T) {
 	t.Parallel()
-	strace := need(t, "apt-get install strace, and permit ptrace", func() (string, error) {
-		return "strace", command("strace", "-o", os.DevNull, "-e", "trace=none", "true")
-	})
+	strace := needStrace(t)
 	for _, nth := range []int{3, 8, 20} {
 		dir, l := t.TempDir(), newLedger()
 		first := time.Now().Add(-time.Hour).UnixMilli()

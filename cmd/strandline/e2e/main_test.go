@@ -98,6 +98,12 @@ func need(t *testing.T, how string, find func() (string, error)) string {
 	return ""
 }
 
+func needStrace(t *testing.T) string {
+	return need(t, "apt-get install strace, and permit ptrace", func() (string, error) {
+		return "strace", command("strace", "-o", os.DevNull, "-e", "trace=none", "true")
+	})
+}
+
 func needNodeExporter(t *testing.T) string {
 	return need(t, "apt-get install prometheus-node-exporter", func() (string, error) {
 		return exec.LookPath("prometheus-node-exporter")

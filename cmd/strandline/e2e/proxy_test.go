@@ -185,6 +185,13 @@ func (m *mesh) hold(link [2]string, way, most int) int {
 	}
 }
 
+// stall holds back all that two nodes send each other, or lets it go again.
+func (m *mesh) stall(i, k int, stalled bool) {
+	a, b := fmt.Sprintf("n%d", i+1), fmt.Sprintf("n%d", k+1)
+	rule := linkRule{stall: [2]bool{stalled, stalled}}
+	m.set(func() { m.mu.rules[[2]string{a, b}], m.mu.rules[[2]string{b, a}] = rule, rule })
+}
+
 // ruling makes a fault of a rule for all links from or to a node.
 func (m *mesh) ruling(name string, rule func(dialled bool) linkRule) fault {
 	return fault{name, func(_ *testing.T, _ *trio, i int) func() {
@@ -223,11 +230,11 @@ func (m *mesh) faults() []fault {
 }
 
 // behindProxies starts a trio with a proxy before each node.
-func behindProxies(t *testing.T, seed uint64) (*trio, *mesh) {
+func behindProxies(t *testing.T, seed uint64, args ...string) (*trio, *mesh) {
 	t.Helper()
 	m := newMesh(t, seed)
 	own := map[string]string{}
-	c := &trio{dir: t.TempDir(), more: func(name string) []string { return []string{"--cluster-listen", own[name]} }}
+	c := &trio{dir: t.TempDir(), more: func(name string) []string { return append([]string{"--cluster-listen", own[name]}, args...) }}
 	var peers []string
 	for i := range c.nodes {
 		name := fmt.Sprintf("n%d", i+1)

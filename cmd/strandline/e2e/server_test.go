@@ -264,3 +264,6 @@ func (s *strandline) heap(t *testing.T) (held int64) {
 	}
 	return held
 }
+
+// addr returns host and port of the server.
+func (s *strandline) addr() string { return strings.TrimPrefix(s.base, "http://") }

@@ -1,0 +1,234 @@
+package e2e
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var provoke = flag.Bool("provoke", false, "make the faults of TestProvokedAlerts")
+
+// TestProvokedAlerts: each alert about the servers is silent, fires when its fault is made, and
+// ends when that is mended. Without -provoke it only wants a fault for each.
+func TestProvokedAlerts(t *testing.T) {
+	t.Parallel()
+	faults := map[string]func(*testing.T, *drill){
+		"NodeDown": stopNode, "NoLeader": killMajority, "PeerUnreachable": cutLink, "ReplicaBehind": cutLinkForLong,
+		"ReplicaIncomplete": loseFolder, "MoveFailing": killTargetOfMove, "LogDamaged": damageLog, "CertificateEnds": ageCertificate,
+		"ReadOnly": fillMostOfDisk, "MetricsMissing": fillAllOfDisk, "WritesFail": writeToFullDisk, "DiskFillsUp": fillDiskSlowly,
+		"DiskSlow": delaySyncs, "BlocksDamaged": damageBlock, "SamplesRefused": sendFromFuture, "SeriesLimitNear": sendManySeries,
+		"MemoryShort": outgrowMemory, "QueriesFail": askTooMuch, "RulesFail": addFailingRule, "AlertsNotSent": breakAlertmanager,
+		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting,
+	}
+	for alert := range selfAlerts(t) {
+		alert = strings.TrimPrefix(alert, "Strandline")
+		require.Contains(t, faults, alert)
+		if !*provoke {
+			continue
+		}
+		t.Run(alert, func(t *testing.T) {
+			t.Parallel()
+			d := newDrill(t, alert)
+			faults[alert](t, d)
+			d.silent(t)
+		})
+	}
+}
+
+// onSmallDisk starts a server on a disk of its own, of which it wants 128 MiB free.
+func onSmallDisk(t *testing.T, d *drill) (s *strandline, disk string) {
+	t.Helper()
+	disk = newVolume(t, filepath.Join(t.TempDir(), "disk"), 384<<20).dir
+	return d.single(t, filepath.Join(disk, "data"), "--min-free-bytes=128MiB"), disk
+}
+
+func makeRoom(t *testing.T, disk string) {
+	t.Helper()
+	require.NoError(t, os.Remove(filepath.Join(disk, "filler")))
+}
+
+// keepSending writes samples that are ahead of the clock by so much, whatever the answers are.
+func keepSending(t *testing.T, s *strandline, ahead time.Duration) (stop func()) {
+	return repeat(t, func(ctx context.Context) {
+		body, _ := newLedger().request(0, 1, time.Now().Add(ahead).UnixMilli())
+		_, _, _ = post(ctx, http.DefaultClient, s.base, v1, body)
+	})
+}
+
+func fillMostOfDisk(t *testing.T, d *drill) {
+	_, disk := onSmallDisk(t, d)
+	fillDisk(t, disk, 100<<20)
+	d.fires(t, "RulesFail") // their results are writes too
+	makeRoom(t, disk)
+}
+
+func fillAllOfDisk(t *testing.T, d *drill) {
+	_, disk := onSmallDisk(t, d)
+	fillDisk(t, disk, 8<<20)
+	d.outside = "" // it has the metrics
+	d.fires(t)
+	makeRoom(t, disk)
+}
+
+func writeToFullDisk(t *testing.T, d *drill) {
+	s, disk := onSmallDisk(t, d)
+	keepSending(t, s, 0)
+	d.silent(t)
+	fillDisk(t, disk, 100<<20)
+	d.fires(t, "ReadOnly", "RulesFail")
+	makeRoom(t, disk)
+}
+
+func fillDiskSlowly(t *testing.T, d *drill) {
+	d.excused = nil
+	_, disk := onSmallDisk(t, d)
+	f, err := os.Create(filepath.Join(disk, "filler"))
+	require.NoError(t, err)
+	stop := repeat(t, func(context.Context) { _, _ = f.Write(make([]byte, 4<<10)) })
+	d.fires(t)
+	stop()
+	require.NoError(t, f.Close())
+	makeRoom(t, disk)
+}
+
+func delaySyncs(t *testing.T, d *drill) {
+	s := d.single(t, t.TempDir())
+	strace := start(t, needStrace(t), "-f", "-p", fmt.Sprint(s.cmd.Process.Pid), "-o", os.DevNull,
+		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_exit=600ms")
+	d.fires(t)
+	strace.signal(syscall.SIGTERM)
+}
+
+func damageBlock(t *testing.T, d *drill) {
+	dir := t.TempDir()
+	s := serve(t, dir, "--shards=2")
+	fill(t, s.base, newLedger(), time.Now().UnixMilli(), 50)
+	s.terminate(t)
+	blocks, err := filepath.Glob(filepath.Join(dir, "shards", "*", "*.blk"))
+	require.NoError(t, err)
+	require.NotEmpty(t, blocks)
+	s = d.single(t, dir)
+	b, err := os.ReadFile(blocks[0])
+	require.NoError(t, err)
+	sound := string(b)
+	b[len(b)/3] ^= 4
+	putFile(t, blocks[0], string(b))
+	require.Error(t, query(t.Context(), s.base, "query", url.Values{"query": {"ledger[1h]"}}, &matrix{}))
+	d.fires(t)
+	s.terminate(t)
+	putFile(t, blocks[0], sound) // as from a backup
+	serveAt(t, s.addr(), dir, d.flags()...)
+}
+
+func sendFromFuture(t *testing.T, d *drill) {
+	s := d.single(t, t.TempDir(), "--max-future=1m")
+	defer keepSending(t, s, time.Hour)()
+	d.fires(t)
+	require.Regexp(t, `were refused.*err=.*series=.*ledger`, string(s.wrote()))
+}
+
+// sendSeries writes one sample to so many series of a writer.
+func sendSeries(t *testing.T, s *strandline, writer, n int) {
+	t.Helper()
+	body, _ := newLedger().request(writer, n, time.Now().UnixMilli())
+	status, text, err := post(t.Context(), http.DefaultClient, s.base, v1, body)
+	require.NoError(t, err)
+	require.Equal(t, http.StatusNoContent, status, text)
+}
+
+func sendManySeries(t *testing.T, d *drill) {
+	dir := t.TempDir()
+	s := d.single(t, dir, "--max-series=10000")
+	sendSeries(t, s, 0, 8200)
+	d.fires(t)
+	s.terminate(t)
+	serveAt(t, s.addr(), dir, d.flags("--max-series=20000")...)
+}
+
+func outgrowMemory(t *testing.T, d *drill) {
+	const limit = 128 << 20
+	dir, addr := t.TempDir(), freeAddr(t)
+	args := append([]string{fmt.Sprint("GOMEMLIMIT=", limit), program, "serve", "--data", dir, "--listen", addr}, d.flags()...)
+	s := &strandline{child: start(t, "env", args...), base: "http://" + addr}
+	d.watch(t, s)
+	for writer := 0; s.heap(t) < limit*3/4; writer++ {
+		sendSeries(t, s, writer, 25_000)
+	}
+	d.fires(t)
+	s.terminate(t)
+	serveAt(t, addr, dir, d.flags()...)
+}
+
+func askTooMuch(t *testing.T, d *drill) {
+	s := d.single(t, t.TempDir())
+	keepAsking := func(params url.Values) (stop func()) {
+		return repeat(t, func(ctx context.Context) { _ = query(ctx, s.base, "query", params, &matrix{}) })
+	}
+	keepAsking(url.Values{"query": {"sum("}}) // no fault of the server
+	d.silent(t)
+	defer keepAsking(url.Values{"query": {"max_over_time(stddev_over_time(vector(time())[10m:1s])[10m:1s])"}, "timeout": {"1ms"}})()
+	d.fires(t)
+}
+
+// reloadWith changes a file and has the server read it.
+func reloadWith(t *testing.T, s *strandline, file, text string) {
+	t.Helper()
+	putFile(t, file, text)
+	s.signal(syscall.SIGHUP)
+}
+
+func addFailingRule(t *testing.T, d *drill) {
+	const rules = "groups: [{name: g, interval: 1s, rules: [{record: r, expr: %q}]}]"
+	file := filepath.Join(t.TempDir(), "rules.yml")
+	putFile(t, file, fmt.Sprintf(rules, "up"))
+	s := d.single(t, t.TempDir(), "--rule-files", file)
+	reloadWith(t, s, file, fmt.Sprintf(rules, "up * on () strandline_blocks")) // one to many
+	d.fires(t)
+	reloadWith(t, s, file, fmt.Sprintf(rules, "up"))
+}
+
+func breakAlertmanager(t *testing.T, d *drill) {
+	var broken atomic.Bool
+	manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if broken.Load() {
+			w.WriteHeader(http.StatusNotFound)
+		}
+	}))
+	t.Cleanup(manager.Close)
+	file := filepath.Join(t.TempDir(), "rules.yml")
+	putFile(t, file, "groups: [{name: g, interval: 1s, rules: [{alert: Always, expr: up}]}]")
+	d.single(t, t.TempDir(), "--rule-files", file, "--alertmanagers", manager.URL, "--alert-resend-delay=1s")
+	broken.Store(true)
+	d.fires(t)
+	broken.Store(false)
+}
+
+func blockBackups(t *testing.T, d *drill) {
+	disk := newVolume(t, filepath.Join(t.TempDir(), "disk"), 32<<20).dir
+	d.single(t, t.TempDir(), "--backup-dir", disk, "--backup-schedule", "*/2 * * * * *", "--min-free-bytes=8MiB")
+	d.sees(t, "strandline_backup_last_bytes > 0")
+	fillDisk(t, disk, 0)
+	d.fires(t)
+	makeRoom(t, disk)
+}
+
+func misspellSetting(t *testing.T, d *drill) {
+	file := filepath.Join(t.TempDir(), "strandline.yml")
+	putFile(t, file, "log-level: info")
+	s := d.single(t, t.TempDir(), "--config", file)
+	reloadWith(t, s, file, "log-levle: warn")
+	d.fires(t)
+	reloadWith(t, s, file, "log-level: warn")
+}
