@@ -32,7 +32,7 @@ func newMetrics(n *Node) *metrics {
 		differences: counter("strandline_cluster_differences_total", "Comparisons in which a replica here and others held different samples."),
 		oldCopies:   counter("strandline_cluster_old_copies_total", "Times that this node's data folder was found to be an older copy of itself."),
 
-		connected:  desc("strandline_cluster_peer_connected", "1 if this node has a connection to another node.", "peer"),
+		connected:  desc("strandline_cluster_peer_connected", "1 if this node has a connection to another node, which answers.", "peer"),
 		leaderless: desc("strandline_cluster_groups_without_leader", "Shards with a replica here, and the metadata, that have no leader which this node or one that it reaches knows: they take no writes."),
 		incomplete: desc("strandline_cluster_replicas_incomplete", "Replicas that this node should have and that are not complete."),
 		behind:     desc("strandline_cluster_staleness_seconds", "How old what lies here may be, by the replica that is most behind its leader."),
@@ -66,7 +66,9 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	cluster := n.clusterMap.current()
 	for _, name := range cluster.Members(placement.StateMember, placement.StateDraining) {
 		if name != n.name {
-			gauge(m.connected, one(n.peers.link(name).Up()), name)
+			link := n.peers.link(name)
+			gauge(m.connected, one(link.Answers()), name)
+			link.Ping() // two followers may have nothing else to ask each other
 		}
 	}
 	gauge(m.leaderless, float64(n.withoutLeader()))

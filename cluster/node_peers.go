@@ -64,12 +64,12 @@ func (p *peers) links() []*rpc.Link {
 	return slices.Collect(maps.Values(p.mu.links))
 }
 
-// connected returns those to which a link is up.
+// connected returns those that answer on their links.
 func (p *peers) connected() (names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, l := range p.mu.links {
-		if l.Up() {
+		if l.Answers() {
 			names = append(names, name)
 		}
 	}

@@ -98,7 +98,7 @@ func (n *Node) Status(ctx context.Context) Status {
 		s.Nodes = append(s.Nodes, x)
 		if name != me.Name {
 			at := append(n.addresses.addressesOf(name), "")[0]
-			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.link(name).Up()})
+			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.link(name).Answers()})
 		}
 	}
 	return s
@@ -293,7 +293,7 @@ func (n *Node) Down() map[string]string {
 	}
 	m, down := n.clusterMap.current(), map[string]string{}
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
-		if name != n.name && !n.peers.link(name).Up() {
+		if name != n.name && !n.peers.link(name).Answers() {
 			down[name] = m.Nodes[name].HTTP
 		}
 	}

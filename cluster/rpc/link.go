@@ -68,6 +68,7 @@ type Link struct {
 		pending map[uint64]request
 		heard   time.Time // when the last answer came, or when something began to wait for one
 		why     error     // the last connection ended, or there was none
+		mute    bool      // a connection was closed for silence, and no answer has come since
 	}
 }
 
@@ -228,11 +229,14 @@ func (l *Link) watch(w *Wire, ended <-chan struct{}) {
 		case <-tick.C:
 		}
 		if l.Silent(SilenceTimeout) {
+			l.mu.Lock()
+			l.mu.mute = true
+			l.mu.Unlock()
 			w.Close()
 			return
 		}
-		if l.Silent(SilenceTimeout / 3) { // what it was asked may take long, this does not
-			l.Start(KindHello, 0, nil, func([]byte, error) {})
+		if l.Silent(SilenceTimeout/3) || !l.Answers() { // what it was asked may take long, this does not
+			l.Ping()
 		}
 	}
 }
@@ -247,7 +251,7 @@ func (l *Link) noteAlive() {
 // answer takes in an answer. One that nobody has asked for is a sign of life.
 func (l *Link) answer(m *Message) {
 	l.mu.Lock()
-	l.mu.heard = time.Now()
+	l.mu.heard, l.mu.mute = time.Now(), false
 	r := l.mu.pending[m.ID]
 	delete(l.mu.pending, m.ID)
 	if r.frame != nil {
@@ -418,6 +422,17 @@ func (l *Link) Up() bool {
 	defer l.mu.Unlock()
 	return l.mu.w != nil
 }
+
+// Answers is Up, unless the peer has fallen silent: the host of a node that hangs, or a proxy before
+// it, still takes connections.
+func (l *Link) Answers() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.w != nil && !l.mu.mute
+}
+
+// Ping asks for a sign of life and does not wait for it.
+func (l *Link) Ping() { l.Start(KindHello, 0, nil, func([]byte, error) {}) }
 
 // Drop ends the connection; another follows.
 func (l *Link) Drop() {

@@ -36,6 +36,15 @@ func (n slowNetwork) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	}
 }
 
+func linkOver(network Network) *Link {
+	return NewLink(&LinkOptions{
+		Network: network, Buffers: &Buffers{}, Logger: slog.New(slog.DiscardHandler),
+		Addresses: func(string) []string { return []string{"n2:1"} },
+		Greet:     func(net.Conn, string) error { return nil },
+		Warn:      func() bool { return false },
+	}, "n2", false)
+}
+
 // TestSlowLink: a request and its answer that take longer than a node may be silent are on their
 // way, and not lost: to a node of this version and to one of an earlier, which gives no sign of
 // life before it has all of a request.
@@ -44,12 +53,7 @@ func TestSlowLink(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			const size = 6 << 20
 			network := slowNetwork{make(chan net.Conn)}
-			l := NewLink(&LinkOptions{
-				Network: network, Buffers: &Buffers{}, Logger: slog.New(slog.DiscardHandler),
-				Addresses: func(string) []string { return []string{"n2:1"} },
-				Greet:     func(net.Conn, string) error { return nil },
-				Warn:      func() bool { return false },
-			}, "n2", false)
+			l := linkOver(network)
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan struct{}, 2)
 			go func() { l.Run(ctx); ended <- struct{}{} }()
@@ -73,6 +77,28 @@ func TestSlowLink(t *testing.T) {
 			<-ended
 		})
 	}
+}
+
+// TestPeerThatHangs: one that takes connections and says nothing does not answer, until it does.
+func TestPeerThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := slowNetwork{make(chan net.Conn)}
+		l := linkOver(network)
+		go l.Run(t.Context())
+		<-network.accept
+		synctest.Wait()
+		l.Ping()
+		w := NewWire(<-network.accept, &Buffers{}) // it has given up the first connection
+		defer w.Close()
+		if synctest.Wait(); !l.Up() || l.Answers() {
+			t.Errorf("up %v, answers %v", l.Up(), l.Answers())
+		}
+		go func() { _ = w.Write() }()
+		go func() { _ = w.Read(func(m *Message) { w.Answer(&Message{Kind: KindAnswer, ID: m.ID}) }) }()
+		if time.Sleep(SilenceTimeout); !l.Answers() {
+			t.Error("it is still taken for silent")
+		}
+	})
 }
 
 // TestSignsOfLife: a node of an earlier version that sends a large request hears of the one which
