@@ -11,10 +11,13 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"runtime"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/strandline-db/strandline/server/live/frame"
 )
@@ -159,6 +162,11 @@ func browse(t *testing.T, chromium, url string) string {
 	profile := t.TempDir()
 	cmd := exec.Command(chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--no-first-run", "--remote-debugging-port=0", "--user-data-dir="+profile, url)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	// As root the browser would raise its priority, and starve the servers of other tests. It inherits
+	// from this thread that it may not. Who can't give that right up seldom has it.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	_ = unix.Prctl(unix.PR_CAPBSET_DROP, unix.CAP_SYS_NICE, 0, 0, 0)
 	startCommand(t, cmd)
 	t.Cleanup(func() {
 		await(t, "the browser's profile to be gone", func() error {
