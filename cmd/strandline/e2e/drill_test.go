@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -31,7 +30,7 @@ func newDrill(t *testing.T, alert string) *drill {
 	t.Helper()
 	d := &drill{alert: alert, rules: filepath.Join(t.TempDir(), "alerts.yaml"),
 		excused: []string{"DiskFillsUp"}} // other programs write to the same disk
-	putFile(t, d.rules, hastened(strand(t, "self-alerts")))
+	write(t, d.rules, hastened(strand(t, "self-alerts")))
 	return d
 }
 
@@ -44,13 +43,6 @@ func hastened(rules string) string {
 		d, _ := model.ParseDuration(m[2]) // the pattern is that of one
 		return m[1] + min(max(time.Duration(d)/60, 3*time.Second), 20*time.Second).String()
 	})
-}
-
-func putFile(t *testing.T, name, text string) {
-	t.Helper()
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // flags are those of a server that watches itself, and more.
@@ -68,7 +60,7 @@ func (d *drill) watch(t *testing.T, servers ...*strandline) {
 	}
 	dir, addr := t.TempDir(), freeAddr(t)
 	config := filepath.Join(dir, "prometheus.yml")
-	putFile(t, config, fmt.Sprintf("global: {scrape_interval: 1s}\nrule_files: [%q]\n"+
+	write(t, config, fmt.Sprintf("global: {scrape_interval: 1s}\nrule_files: [%q]\n"+
 		"scrape_configs: [{job_name: strandline, static_configs: [{targets: [%s]}]}]\n", d.rules, strings.Join(targets, ",")))
 	start(t, needPrometheus(t), "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr)
 	d.inside, d.outside = servers[0].base, "http://"+addr

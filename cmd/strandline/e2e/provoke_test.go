@@ -124,11 +124,11 @@ func damageBlock(t *testing.T, d *drill) {
 	require.NoError(t, err)
 	sound := string(b)
 	b[len(b)/3] ^= 4
-	putFile(t, blocks[0], string(b))
+	write(t, blocks[0], string(b))
 	require.Error(t, query(t.Context(), s.base, "query", url.Values{"query": {"ledger[1h]"}}, &matrix{}))
 	d.fires(t)
 	s.terminate(t)
-	putFile(t, blocks[0], sound) // as from a backup
+	write(t, blocks[0], sound) // as from a backup
 	serveAt(t, s.addr(), dir, d.flags()...)
 }
 
@@ -185,14 +185,14 @@ func askTooMuch(t *testing.T, d *drill) {
 // reloadWith changes a file and has the server read it.
 func reloadWith(t *testing.T, s *strandline, file, text string) {
 	t.Helper()
-	putFile(t, file, text)
+	write(t, file, text)
 	s.signal(syscall.SIGHUP)
 }
 
 func addFailingRule(t *testing.T, d *drill) {
 	const rules = "groups: [{name: g, interval: 1s, rules: [{record: r, expr: %q}]}]"
 	file := filepath.Join(t.TempDir(), "rules.yml")
-	putFile(t, file, fmt.Sprintf(rules, "up"))
+	write(t, file, fmt.Sprintf(rules, "up"))
 	s := d.single(t, t.TempDir(), "--rule-files", file)
 	reloadWith(t, s, file, fmt.Sprintf(rules, "up * on () strandline_blocks")) // one to many
 	d.fires(t)
@@ -208,7 +208,7 @@ func breakAlertmanager(t *testing.T, d *drill) {
 	}))
 	t.Cleanup(manager.Close)
 	file := filepath.Join(t.TempDir(), "rules.yml")
-	putFile(t, file, "groups: [{name: g, interval: 1s, rules: [{alert: Always, expr: up}]}]")
+	write(t, file, "groups: [{name: g, interval: 1s, rules: [{alert: Always, expr: up}]}]")
 	d.single(t, t.TempDir(), "--rule-files", file, "--alertmanagers", manager.URL, "--alert-resend-delay=1s")
 	broken.Store(true)
 	d.fires(t)
@@ -226,7 +226,7 @@ func blockBackups(t *testing.T, d *drill) {
 
 func misspellSetting(t *testing.T, d *drill) {
 	file := filepath.Join(t.TempDir(), "strandline.yml")
-	putFile(t, file, "log-level: info")
+	write(t, file, "log-level: info")
 	s := d.single(t, t.TempDir(), "--config", file)
 	reloadWith(t, s, file, "log-levle: warn")
 	d.fires(t)

@@ -158,7 +158,7 @@ func ageCertificate(t *testing.T, d *drill) {
 	old.NotAfter = time.Now().AddDate(0, 0, 13)
 	signed, err := x509.CreateCertificate(rand.Reader, old, ca.Leaf, old.PublicKey, ca.PrivateKey)
 	require.NoError(t, err)
-	putFile(t, filepath.Join(dir, "n3.crt"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})))
+	write(t, filepath.Join(dir, "n3.crt"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})))
 	d.fires(t)
 	c.restart(t, 2) // the log tells at the start, and once a day
 	require.Contains(t, string(c.nodes[2].wrote()), "a certificate ends soon")

@@ -16,6 +16,7 @@ import (
 
 // TestQuotas: the limits of a token hold for every way to write and to read, and for no other token.
 func TestQuotas(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "config.yml")
 	write(t, file, fmt.Sprintf("tokens:\n- {name: small, sha256: %x, role: admin, max-series: 1, max-query-samples: 5}\n- {name: free, sha256: %x, role: admin}\n",
 		sha256.Sum256([]byte("small")), sha256.Sum256([]byte("free"))))

@@ -80,6 +80,7 @@ func (c *spans) await(t *testing.T, pattern string) {
 // TestTraces: a write and a query are traced on at the nodes that are asked for them, whatever part of
 // their own requests these trace, and so is every move.
 func TestTraces(t *testing.T) {
+	t.Parallel()
 	got := collectSpans(t)
 	c := newTrio(t, func(string) []string {
 		return []string{"--shards", "1", "--traces-url", got.url, "--traces-ratio", "0"}
