@@ -127,7 +127,7 @@ func TestDashboardOverfull(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(folder, "full.yaml"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--dashboards", folder, "--live-max-subscriptions", "3")
+	s := serve(t, t.TempDir(), "--dashboards", folder, "--live-max-subscriptions", "3", "--live-max-series", "1")
 	sell(t, s.base, 10)
 	p := newTab(t)
 	p.open(s.base + "/dashboards?id=full")
@@ -140,6 +140,9 @@ func TestDashboardOverfull(t *testing.T) {
 	p.await("what came meanwhile", have("25"))
 	p.open(s.base + "/graph?g0.expr=sum(sales)")
 	p.await("no such word where few are asked", state+` === 'live' && !document.querySelector('main').innerText.includes("can't be followed")`)
+	p.open(s.base + "/graph?g0.expr=sales")
+	p.await("more series than are followed", `document.querySelectorAll('.legend tbody tr').length === 2 &&
+		document.querySelector('main').innerText.includes("1 query of this page can't be followed") && !document.querySelector('.error')`)
 }
 
 // TestDashboardBanner: a dashboard tells of a server that takes no writes, and since when what is shown is

@@ -28,7 +28,7 @@ export interface Subscription {
   on: {
     data: () => void
     error: (text: string, ended: boolean) => void
-    full: () => void // the server follows no more queries for this page
+    full: () => void // the server follows no more queries for this page, or not so many series
     missing: (from: number, to: number) => void
   }
 }
@@ -61,8 +61,8 @@ export class Live {
     if (this.socket?.readyState === WebSocket.OPEN) this.ask(this.socket, id, s)
     else if (!this.socket && this.timer === 0) this.connect()
     return () => {
-      this.subs.delete(id)
       this.numbers.delete(id)
+      if (!this.subs.delete(id)) return // it has ended
       this.behind.delete(id)
       if (this.socket?.readyState === WebSocket.OPEN) this.socket.send(JSON.stringify({ op: 'unsubscribe', id }))
       this.progress()
@@ -171,7 +171,7 @@ export class Live {
           this.behind.delete(id)
           this.progress()
         }
-        if (f.ended && f.errorType === 'limit') sub.on.full()
+        if (f.errorType === 'limit') sub.on.full()
         else sub.on.error(f.error, f.ended === true)
         break
     }

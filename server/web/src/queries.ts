@@ -117,7 +117,10 @@ export class Queries {
           if (ended) pane.ready = false
           this.fail(pane, text)
         },
-        full: () => void this.poll(pane, range, abort.signal),
+        full: () => {
+          unsubscribe()
+          void this.poll(pane, range, abort.signal)
+        },
         missing: (from, to) => void this.fetch(pane, from, to, abort.signal),
       },
     })
