@@ -162,10 +162,10 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
       const stroke = colour(r.looks?.colour ?? usual)
       return {
         scale: scale(r), stroke, width: widthOf(frame, rows), dash, points: { show: () => false, filter: lonely, size: 4, fill: stroke },
-        ...r.looks?.stack ? { fill: stroke.replace(/^rgb\((.*)\)$/, 'rgba($1, .3)'), fillTo: 0 } : { paths: line },
+        ...r.looks?.stack ? { fill: stroke.replace(/^rgb\((.*)\)$/, 'rgba($1, .3)'), fillTo: 0 } : { paths: (u: uPlot, i: number) => line(u, i, dash) },
       }
     }), ...rows.filter(r => r.then).map(r => (
-      { scale: scale(r), stroke: colour(look(slots.get(r.id) ?? 0).colour), width: 1, alpha: 0.45, paths: line, points: { show: false } }))],
+      { scale: scale(r), stroke: colour(look(slots.get(r.id) ?? 0).colour), width: 1, alpha: 0.45, paths: (u: uPlot, i: number) => line(u, i, []), points: { show: false } }))],
     bands: !rows.some(r => r.looks?.stack) ? [] : heights(rows).flatMap((h, i) => h.on === null ? [] : [{ series: [i + 1, h.on + 1], dir: rows[i]?.looks?.below ? 1 : -1 }]),
     hooks: {
       setCursor: [u => {

@@ -1,28 +1,32 @@
 import type uPlot from 'uplot'
 
+const jagged = 8 // pixels up and down for each one to the right, from which on a line looks like a band
+
 /**
  * The path of a line that has no area below it. Each point costs a call into the browser, so a level
  * stretch gets its two ends alone; uPlot's own path has all. Such stretches are the rule where steps
- * are closer than samples.
+ * are closer than samples. A jagged line loses its dash, which nobody could see and is slow to draw.
  */
-export function line(u: uPlot, series: number): uPlot.Series.Paths {
+export function line(u: uPlot, series: number, dash: number[]): uPlot.Series.Paths {
+  const own = u.series[series] ?? {}
   const [times, values] = [u.data[0], u.data[series] ?? []]
   const { left, top, width, height } = u.bbox
   const { min: start = 0, max: end = 1 } = u.scales.x ?? {}
-  const { min = 0, max = 1 } = u.scales[u.series[series]?.scale ?? ''] ?? {}
-  const xOf = (i: number): number => Math.round(left + ((times[i] ?? 0) - start) / (end - start) * width)
-  const yOf = (v: number | null | undefined): number => typeof v === 'number' ? Math.round(top + (max - v) / (max - min) * height) : NaN
+  const { min = 0, max = 1 } = u.scales[own.scale ?? ''] ?? {}
+  const [across, down] = [width / (end - start), height / (max - min)]
   const stroke = new Path2D()
-  let before = NaN
-  let y = yOf(values[0])
+  let climbed = 0
   for (let i = 0; i < values.length; i++) {
-    const next = yOf(values[i + 1])
-    if (!Number.isNaN(y)) {
-      if (Number.isNaN(before)) stroke.moveTo(xOf(i), y)
-      else if (y !== before || y !== next) stroke.lineTo(xOf(i), y)
-    }
-    before = y
-    y = next
+    const v = values[i]
+    const before = i > 0 ? values[i - 1] : null
+    if (typeof v !== 'number' || v === before && i + 1 < values.length && v === values[i + 1]) continue
+    const x = Math.round(left + ((times[i] ?? 0) - start) * across)
+    const y = Math.round(top + (max - v) * down)
+    if (typeof before === 'number') {
+      stroke.lineTo(x, y)
+      climbed += Math.abs(v - before) * down
+    } else stroke.moveTo(x, y)
   }
+  own.dash = climbed > jagged * width ? [] : dash
   return { stroke }
 }
