@@ -170,31 +170,48 @@ func (l *Log) get(s *stream, id StreamID, index uint64) (out Entry, err error) {
 }
 
 // Replay calls fn with every live entry from from(stream) on, each stream in order
-// of index, in one pass over the log. Memory stays at one batch. Nothing may be
-// appended meanwhile.
+// of index, in one pass over the log. Memory stays at one batch. What is appended
+// meanwhile is left out. Nothing may be cut meanwhile.
 func (l *Log) Replay(from func(StreamID) uint64, fn func(*Entry) error) error {
-	l.write <- struct{}{}
-	defer l.unlock()
+	first, last, end := l.span(from)
 	var buf []byte
-	for seq := l.oldest; seq <= l.seq; seq++ {
+	for seq := first; seq <= last; seq++ {
+		upTo := int64(-1)
+		if seq == last {
+			upTo = end
+		}
 		var err error
-		if buf, err = l.replaySegment(seq, buf, from, fn); err != nil {
+		if buf, err = l.replaySegment(seq, upTo, buf, from, fn); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *Log) replaySegment(seq uint64, buf []byte, from func(StreamID) uint64, fn func(*Entry) error) (_ []byte, err error) {
+// span returns the segments that have the entries from from(stream) on, and where the last ends now.
+func (l *Log) span(from func(StreamID) uint64) (first, last uint64, end int64) {
+	l.write <- struct{}{}
+	defer l.unlock()
+	first = l.seq + 1
+	for id, s := range l.st.streams {
+		if p, ok := s.locate(max(from(id), s.base+1)); ok {
+			first = min(first, p.seq)
+		}
+	}
+	return first, l.seq, l.off
+}
+
+// replaySegment replays a segment up to an offset; all of it if that is negative.
+func (l *Log) replaySegment(seq uint64, upTo int64, buf []byte, from func(StreamID) uint64, fn func(*Entry) error) (_ []byte, err error) {
 	r, err := openSegment(l.fs, l.dir, seq, buf)
 	if err != nil {
 		return buf, err
 	}
 	defer func() { err = errors.Join(err, r.f.Close()) }()
-	for {
+	for r.off != upTo {
 		body, _, off, err := r.next()
-		if errors.Is(err, errNoBatch) && (seq < l.seq || off == l.off) {
-			return r.buf, nil
+		if errors.Is(err, errNoBatch) && upTo < 0 {
+			break
 		}
 		if err != nil {
 			return r.buf, &CorruptionError{Path: r.path, Offset: off, Err: err}
@@ -205,7 +222,9 @@ func (l *Log) replaySegment(seq uint64, buf []byte, from func(StreamID) uint64, 
 				return nil
 			}
 			// A record is live if the state says that its index lies in this batch.
+			l.stMu.RLock()
 			p, ok := l.st.streams[e.Stream].locate(e.Index)
+			l.stMu.RUnlock()
 			if !ok || p.seq != seq || int64(p.off) != off {
 				return nil
 			}
@@ -214,6 +233,7 @@ func (l *Log) replaySegment(seq uint64, buf []byte, from func(StreamID) uint64, 
 			return r.buf, err
 		}
 	}
+	return r.buf, nil
 }
 
 // Dump writes what is in a closed log, a line a batch; with verbose also a line a record.
