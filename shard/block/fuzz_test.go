@@ -68,11 +68,16 @@ func FuzzSeriesPage(f *testing.F) {
 	})
 }
 
-// FuzzPostings feeds lists of ordinals behind their checksum.
+// FuzzPostings feeds lists of ordinals, and directories of pieces, behind their checksum.
 func FuzzPostings(f *testing.F) {
 	f.Add([]byte("\x03\x00\x01\x05"), uint16(9))
 	f.Add([]byte("\x02\x08\x01"), uint16(9))
 	f.Fuzz(func(t *testing.T, b []byte, n uint16) {
+		for _, p := range parseDirectory(b, 0, int64(n)) {
+			if p.off+int64(p.len) > int64(n) {
+				t.Fatalf("piece %+v of %d bytes", p, n)
+			}
+		}
 		series := int(n) // never negative: the TOC is refused then
 		c := cursor{varint.Reader{B: b}}
 		ids := c.ids(series)

@@ -6,14 +6,10 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -31,7 +27,11 @@ type Reader struct {
 	names       []string // sorted
 	postings    []place
 
+	indexBytes int64
+
 	chunkCache, seriesCache pageCache
+	cache                   *Cache // nil: none
+	id                      uint64 // there
 }
 
 // pageCache remembers a few unpacked pages.
@@ -96,7 +96,10 @@ func Open(fsys vfs.FS, path string) (_ *Reader, err error) {
 	if err := r.parseTOC(b); err != nil {
 		return nil, r.corrupt(toc.off, err)
 	}
-	r.meta.Bytes = size
+	r.meta.Bytes, r.indexBytes = size, size
+	for _, p := range r.chunkPages {
+		r.indexBytes -= int64(p.len)
+	}
 	return r, nil
 }
 
@@ -162,6 +165,9 @@ func (r *Reader) parseTOC(b []byte) error {
 // Meta describes the block.
 func (r *Reader) Meta() Meta { return r.meta }
 
+// IndexBytes returns how much of the file is not chunks.
+func (r *Reader) IndexBytes() int64 { return r.indexBytes }
+
 // Close closes the file. Idempotence is the caller's.
 func (r *Reader) Close() error {
 	if r.dec != nil {
@@ -195,122 +201,4 @@ func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) {
 		return nil, r.corrupt(p.off, errFormat)
 	}
 	return page[m.off:end:end], nil
-}
-
-// Select returns the ordinals of the matching series, ascending.
-func (r *Reader) Select(ms []*labels.Matcher) ([]uint32, error) { return index.Select(r, ms) }
-
-// HasName reports whether a series has a label of the name.
-func (r *Reader) HasName(name string) bool {
-	_, ok := slices.BinarySearch(r.names, name)
-	return ok
-}
-
-// Names implements index.Source.
-func (r *Reader) Names() ([]string, error) { return slices.Clone(r.names), nil }
-
-// All implements index.Source.
-func (r *Reader) All() ([]uint32, error) {
-	all := make([]uint32, r.meta.Series)
-	for i := range all {
-		all[i] = uint32(i)
-	}
-	return all, nil
-}
-
-// Postings implements index.Source.
-func (r *Reader) Postings(name, value string) (out []uint32, err error) {
-	err = r.eachValue(name, func(v string, ids func() ([]uint32, error)) (bool, error) {
-		if v == value {
-			out, err = ids()
-		}
-		return v < value, err
-	})
-	return out, err
-}
-
-// Has implements index.Source.
-func (r *Reader) Has(name string) ([]uint32, error) {
-	var all []uint32
-	err := r.Values(name, "", nil, func(_ string, ids []uint32) error {
-		all = append(all, ids...)
-		return nil
-	})
-	slices.Sort(all)
-	return all, err
-}
-
-// Values implements index.Source; the values ascend.
-func (r *Reader) Values(name, prefix string, keep func(string) bool, emit func(string, []uint32) error) error {
-	return r.eachValue(name, func(v string, ids func() ([]uint32, error)) (bool, error) {
-		if !strings.HasPrefix(v, prefix) || keep != nil && !keep(v) {
-			return true, nil
-		}
-		list, err := ids()
-		if err != nil {
-			return false, err
-		}
-		return true, emit(v, list)
-	})
-}
-
-// ValueNames implements index.Source.
-func (r *Reader) ValueNames(name string, fn func(string)) error {
-	return r.eachValue(name, func(v string, _ func() ([]uint32, error)) (bool, error) {
-		fn(v)
-		return true, nil
-	})
-}
-
-// eachValue calls fn with the values of a label, ascending, until it returns false.
-// The ordinals are decoded only when they are asked for.
-func (r *Reader) eachValue(name string, fn func(v string, ids func() ([]uint32, error)) (bool, error)) error {
-	i, ok := slices.BinarySearch(r.names, name)
-	if !ok {
-		return nil
-	}
-	b, err := readSection(r.f, r.path, r.postings[i], r.dec)
-	if err != nil {
-		return err
-	}
-	bad := func() error { return r.corrupt(r.postings[i].off, errFormat) }
-	c := cursor{varint.Reader{B: b}}
-	for n := c.Count(); n > 0; n-- {
-		v := string(c.Take(c.Uvarint()))
-		list := c
-		ids := func() ([]uint32, error) {
-			if ids := list.ids(r.meta.Series); !list.Bad {
-				return ids, nil
-			}
-			return nil, bad()
-		}
-		if c.skipIDs(); c.Bad {
-			return bad()
-		}
-		if more, err := fn(v, ids); err != nil || !more {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *cursor) ids(series int) []uint32 {
-	n := c.Count()
-	ids := make([]uint32, 0, n)
-	var at uint64
-	for i := range n {
-		d := c.Uvarint()
-		if at += d; d >= uint64(series) || at >= uint64(series) || (i > 0 && d == 0) {
-			c.Bad = true
-			return nil
-		}
-		ids = append(ids, uint32(at))
-	}
-	return ids
-}
-
-func (c *cursor) skipIDs() {
-	for n := c.Count(); n > 0 && !c.Bad; n-- {
-		c.Uvarint()
-	}
 }

@@ -18,8 +18,9 @@ type Scan struct {
 	List   ChunkList   // where the block lists them
 
 	r     *Reader
-	page  int // number + 1 of the page that is read
-	bytes int // its length
+	keep  bool // pages go into the cache
+	page  int  // number + 1 of the page that is read
+	bytes int  // its length
 	rest  cursor
 	next  uint32 // the ordinal at which rest begins
 }
@@ -27,8 +28,11 @@ type Scan struct {
 // ChunkList is the place of the list of a series' chunks.
 type ChunkList struct{ page, off uint32 }
 
-// Scan begins a scan.
+// Scan begins a scan that passes the series once, and so leaves nothing in the cache.
 func (r *Reader) Scan() *Scan { return &Scan{r: r} }
+
+// CachedScan begins a scan of series that will be looked at again.
+func (r *Reader) CachedScan() *Scan { return &Scan{r: r, keep: true} }
 
 // Seek finds series ord.
 func (s *Scan) Seek(ord uint32) error {
@@ -37,7 +41,7 @@ func (s *Scan) Seek(ord uint32) error {
 		return fmt.Errorf("%s: there is no series %d", s.r.path, ord)
 	}
 	if s.page != n+1 || s.next > ord {
-		page, err := s.r.seriesPage(n)
+		page, err := s.r.seriesPage(n, s.keep)
 		if err != nil {
 			return err
 		}
@@ -62,7 +66,7 @@ func (s *Scan) Seek(ord uint32) error {
 
 // Chunks appends the chunks of a list that a Scan found to metas; stats: with their statistics.
 func (r *Reader) Chunks(l ChunkList, metas []ChunkMeta, stats bool) ([]ChunkMeta, error) {
-	page, err := r.seriesPage(int(l.page))
+	page, err := r.seriesPage(int(l.page), true)
 	if err != nil {
 		return metas, err
 	}
@@ -73,8 +77,13 @@ func (r *Reader) Chunks(l ChunkList, metas []ChunkMeta, stats bool) ([]ChunkMeta
 	return metas, nil
 }
 
-func (r *Reader) seriesPage(n int) ([]byte, error) {
-	return r.seriesCache.get(n, func() ([]byte, error) { return readSection(r.f, r.path, r.seriesPages[n], r.dec) })
+func (r *Reader) seriesPage(n int, keep bool) ([]byte, error) {
+	return r.seriesCache.get(n, func() ([]byte, error) {
+		if keep {
+			return r.cachedSection(r.seriesPages[n])
+		}
+		return readSection(r.f, r.path, r.seriesPages[n], r.dec)
+	})
 }
 
 // key decodes the key and the number of a series. key[start:] is the key of the one before.

@@ -111,7 +111,7 @@ func (r *Reader) merged() []place {
 func (r *Reader) verifyPostings() error {
 	labels, scan := 0, r.Scan()
 	for i, name := range r.names {
-		if err := r.eachValue(name, func(v string, ids func() ([]uint32, error)) (bool, error) {
+		if err := r.eachValue(name, "", func(v string, ids func() ([]uint32, error)) (bool, error) {
 			list, err := ids()
 			if err != nil {
 				return false, err

@@ -77,20 +77,20 @@ type Writer struct {
 	pageKey     []byte // key before, in the page
 	seriesPages []place
 	postings    map[string]map[string]*[]uint32
-	labels      []writtenLabel // of the series before
+	written     map[string]*writtenLabel // by what stands for it in a key
+	labels      []*writtenLabel          // of the series begun last
 	finished    bool
 }
 
-// writtenLabel is a label of the series before, by place. The next one has most of them too, since
-// keys ascend: they are not looked up again.
+// writtenLabel is a label that some series have.
 type writtenLabel struct {
-	pair     []byte
-	ordinals *[]uint32 // of the series with this label
+	pair, name string
+	ordinals   []uint32
 }
 
 // NewWriter begins a block in a new file at path.
 func NewWriter(fsys vfs.FS, path string, o WriterOptions) (_ *Writer, err error) {
-	w := &Writer{fsys: fsys, path: path, meta: o.Meta, postings: map[string]map[string]*[]uint32{}}
+	w := &Writer{fsys: fsys, path: path, meta: o.Meta, postings: map[string]map[string]*[]uint32{}, written: map[string]*writtenLabel{}}
 	w.meta.Compression = o.Compression
 	w.meta.MinT, w.meta.MaxT = math.MaxInt64, math.MinInt64
 	if w.indexEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault),
@@ -122,9 +122,12 @@ func (w *Writer) write(b []byte) error {
 }
 
 func (w *Writer) section(b []byte, enc *zstd.Encoder) (place, error) {
-	w.buf = appendSection(w.buf[:0], b, enc)
-	if len(w.buf) > maxSection || int64(len(b)) > maxInflated {
-		return place{}, fmt.Errorf("%s: a section of %d bytes, %d of them stored, could not be read again", w.path, len(b), len(w.buf))
+	return w.writeSection(appendSection(w.buf[:0], b, enc), int64(len(b)))
+}
+
+func (w *Writer) writeSection(b []byte, inflated int64) (place, error) {
+	if w.buf = b; len(b) > maxSection || inflated > maxInflated {
+		return place{}, fmt.Errorf("%s: a section of %d bytes, %d of them stored, could not be read again", w.path, inflated, len(b))
 	}
 	p := place{off: w.off, len: uint32(len(w.buf))}
 	return p, w.write(w.buf)
@@ -138,8 +141,8 @@ func (w *Writer) StartSeries(key []byte, no uint64) error {
 	if w.meta.Series > 0 && bytes.Compare(key, w.prevKey) <= 0 {
 		return fmt.Errorf("%s: series keys must ascend", w.path)
 	}
-	if err := model.CheckKey(key); err != nil {
-		return fmt.Errorf("%s: %w", w.path, err)
+	if !w.findLabels(key) {
+		return fmt.Errorf("%s: %w", w.path, model.CheckKey(key))
 	}
 	w.key, w.no, w.open, w.chunks = append(w.key[:0], key...), no, true, w.chunks[:0]
 	return nil
@@ -183,10 +186,7 @@ func (w *Writer) endSeries() error {
 		return nil
 	}
 	w.open = false
-	shared := 0
-	for shared < len(w.key) && shared < len(w.pageKey) && w.key[shared] == w.pageKey[shared] {
-		shared++
-	}
+	shared := model.SharedPrefix(w.key, w.pageKey)
 	b := binary.AppendUvarint(w.series, uint64(shared))
 	b = binary.AppendUvarint(b, uint64(len(w.key)-shared))
 	b = append(b, w.key[shared:]...)
@@ -209,7 +209,12 @@ func (w *Writer) endSeries() error {
 		prevT, prevPage = m.MaxT, m.page
 	}
 	w.series = b
-	w.addPostings(uint32(w.meta.Series))
+	for _, l := range w.labels {
+		if l.ordinals == nil {
+			w.index(l)
+		}
+		l.ordinals = append(l.ordinals, uint32(w.meta.Series))
+	}
 	w.meta.Series++
 	w.prevKey = append(w.prevKey[:0], w.key...)
 	w.pageKey = append(w.pageKey[:0], w.key...)
@@ -219,35 +224,45 @@ func (w *Writer) endSeries() error {
 	return nil
 }
 
-// addPostings adds the series at an ordinal to the lists of its labels.
-func (w *Writer) addPostings(ordinal uint32) {
-	for i, rest := 0, w.key; len(rest) > 0; i++ {
-		name, value, next, _ := model.NextKeyLabel(rest)
+// findLabels finds those of a key, and tells whether it is canonical. Keys ascend, so most labels are those
+// of the series before, and are not looked up again.
+func (w *Writer) findLabels(key []byte) bool {
+	i := 0
+	for ; len(key) > 0; i++ {
 		if i == len(w.labels) {
-			w.labels = append(w.labels, writtenLabel{})
+			w.labels = append(w.labels, nil)
 		}
-		l, pair := &w.labels[i], rest[:len(rest)-len(next)]
-		if !bytes.Equal(l.pair, pair) {
-			l.pair, l.ordinals = append(l.pair[:0], pair...), w.ordinals(name, value)
+		if l := w.labels[i]; l == nil || !bytes.HasPrefix(key, model.KeyBytes(l.pair)) {
+			w.labels[i] = w.firstLabel(key)
 		}
-		*l.ordinals = append(*l.ordinals, ordinal)
-		rest = next
+		if w.labels[i] == nil || i > 0 && w.labels[i-1].name >= w.labels[i].name {
+			return false
+		}
+		key = key[len(w.labels[i].pair):]
 	}
+	w.labels = w.labels[:i]
+	return i > 0
 }
 
-// ordinals returns the list of a label.
-func (w *Writer) ordinals(name, value []byte) *[]uint32 {
-	values := w.postings[string(name)]
-	if values == nil {
-		values = map[string]*[]uint32{}
-		w.postings[string(name)] = values
+// firstLabel returns that of a key; nil if it is not canonical, which is checked once for each label.
+func (w *Writer) firstLabel(key []byte) *writtenLabel {
+	name, _, rest, _ := model.NextKeyLabel(key)
+	pair := key[:len(key)-len(rest)]
+	l := w.written[string(pair)]
+	if l == nil && model.CheckKey(pair) == nil {
+		l = &writtenLabel{pair: string(pair), name: string(name)}
+		w.written[l.pair] = l
 	}
-	list := values[string(value)]
-	if list == nil {
-		list = new([]uint32)
-		values[string(value)] = list
+	return l
+}
+
+// index puts a label into the postings.
+func (w *Writer) index(l *writtenLabel) {
+	if w.postings[l.name] == nil {
+		w.postings[l.name] = map[string]*[]uint32{}
 	}
-	return list
+	_, value, _, _ := model.NextKeyLabel(model.KeyBytes(l.pair))
+	w.postings[l.name][l.pair[len(l.pair)-len(value):]] = &l.ordinals
 }
 
 func (w *Writer) endSeriesPage() error {
@@ -284,7 +299,7 @@ func (w *Writer) finish() error {
 	places := make([]place, len(names))
 	for i, name := range names {
 		var err error
-		if places[i], err = w.section(encodePostings(w.postings[name]), w.indexEnc); err != nil {
+		if places[i], err = w.writeSection(appendPostings(w.buf[:0], w.postings[name], w.indexEnc)); err != nil {
 			return err
 		}
 	}
@@ -329,22 +344,6 @@ func (w *Writer) toc(names []string, places []place) ([]byte, error) {
 		b = appendPlace(b, places[i])
 	}
 	return b, nil
-}
-
-// encodePostings encodes one label's values and their ordinals, both ascending.
-func encodePostings(values map[string]*[]uint32) []byte {
-	b := binary.AppendUvarint(nil, uint64(len(values)))
-	for _, v := range slices.Sorted(maps.Keys(values)) {
-		ids := *values[v]
-		b = append(binary.AppendUvarint(b, uint64(len(v))), v...)
-		b = binary.AppendUvarint(b, uint64(len(ids)))
-		prev := uint32(0)
-		for _, id := range ids {
-			b = binary.AppendUvarint(b, uint64(id-prev))
-			prev = id
-		}
-	}
-	return b
 }
 
 // Abort closes and removes an unfinished file. After Finish it does nothing.

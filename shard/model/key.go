@@ -261,7 +261,7 @@ func KeyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), l
 
 // CompareKeys orders canonical keys as labels.Compare orders their labels.
 func CompareKeys(a, b []byte) int {
-	i := sharedPrefix(a, b)
+	i := SharedPrefix(a, b)
 	if i == min(len(a), len(b)) {
 		return len(a) - len(b) // fewer labels come first
 	}

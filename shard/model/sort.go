@@ -94,7 +94,7 @@ func (c keyCopies) headsOf(all []sortedKey, at int) (heads func(key []byte) uint
 	first := c.of(&all[0])
 	shared := len(first)
 	for i := range all[1:] {
-		shared = sharedPrefix(first[:shared], c.of(&all[i+1]))
+		shared = SharedPrefix(first[:shared], c.of(&all[i+1]))
 	}
 	for at < len(first) {
 		_, _, rest, ok := NextKeyLabel(first[at:])
@@ -113,7 +113,7 @@ func (c keyCopies) headsOf(all []sortedKey, at int) (heads func(key []byte) uint
 			if string(n) != string(name) {
 				return none, at
 			}
-			value = value[:sharedPrefix(value, v)]
+			value = value[:SharedPrefix(value, v)]
 		}
 	}
 	return func(key []byte) uint64 {
@@ -130,8 +130,8 @@ func (c keyCopies) headsOf(all []sortedKey, at int) (heads func(key []byte) uint
 	}, at
 }
 
-// sharedPrefix returns how many bytes a and b begin with alike.
-func sharedPrefix(a, b []byte) int {
+// SharedPrefix returns how many bytes a and b begin with alike.
+func SharedPrefix(a, b []byte) int {
 	n, i := min(len(a), len(b)), 0
 	for i+8 <= n && binary.LittleEndian.Uint64(a[i:]) == binary.LittleEndian.Uint64(b[i:]) {
 		i += 8

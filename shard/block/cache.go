@@ -1,0 +1,119 @@
+package block
+
+import (
+	"container/list"
+	"sync"
+	"sync/atomic"
+
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// Cache holds the pieces of indexes that were used last, of any number of blocks, in bounded memory.
+// It is safe for concurrent use. A nil one holds nothing.
+type Cache struct {
+	most    int64
+	readers atomic.Uint64
+	mu      struct {
+		sync.Mutex
+		of   map[cacheKey]*list.Element // of *cacheEntry
+		used list.List                  // the last one first
+		CacheStats
+	}
+}
+
+// CacheStats say how much a Cache holds, and how often it had what was wanted.
+type CacheStats struct{ Bytes, Hits, Misses int64 }
+
+type cacheKey struct {
+	reader uint64
+	off    int64
+}
+
+type cacheEntry struct {
+	key   cacheKey
+	value any
+	bytes int64
+}
+
+// entryBytes is about what an entry takes beside its value.
+const entryBytes = 160
+
+// NewCache returns a cache of so many bytes.
+func NewCache(bytes int64) *Cache {
+	c := &Cache{most: bytes}
+	c.mu.of = map[cacheKey]*list.Element{}
+	return c
+}
+
+// Open opens a block whose index is read through the cache.
+func (c *Cache) Open(fsys vfs.FS, path string) (*Reader, error) {
+	r, err := Open(fsys, path)
+	if err == nil && c != nil {
+		r.cache, r.id = c, c.readers.Add(1)
+	}
+	return r, err
+}
+
+// Stats returns the cache's figures.
+func (c *Cache) Stats() CacheStats {
+	if c == nil {
+		return CacheStats{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.CacheStats
+}
+
+func (c *Cache) get(key cacheKey) any {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at := c.mu.of[key]
+	if at == nil {
+		c.mu.Misses++
+		return nil
+	}
+	c.mu.Hits++
+	c.mu.used.MoveToFront(at)
+	return at.Value.(*cacheEntry).value
+}
+
+// put keeps an entry, unless it would drive out much of the rest.
+func (c *Cache) put(e *cacheEntry) {
+	if c == nil || e.bytes > c.most/4 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.of[e.key] != nil { // two have read it at the same time
+		return
+	}
+	c.mu.of[e.key] = c.mu.used.PushFront(e)
+	for c.mu.Bytes += e.bytes; c.mu.Bytes > c.most; {
+		oldest := c.mu.used.Remove(c.mu.used.Back()).(*cacheEntry)
+		delete(c.mu.of, oldest.key)
+		c.mu.Bytes -= oldest.bytes
+	}
+}
+
+// cached returns what lies at an offset of a block; load reads it, and says how much memory it takes.
+func cached[T any](r *Reader, off int64, load func() (T, int, error)) (T, error) {
+	key := cacheKey{r.id, off}
+	if v, ok := r.cache.get(key).(T); ok {
+		return v, nil
+	}
+	v, size, err := load()
+	if err == nil {
+		r.cache.put(&cacheEntry{key, v, int64(size) + entryBytes})
+	}
+	return v, err
+}
+
+func (r *Reader) cachedSection(p place) ([]byte, error) {
+	return cached(r, p.off, func() ([]byte, int, error) {
+		b, err := readSection(r.f, r.path, p, r.dec)
+		return b, cap(b), err
+	})
+}
