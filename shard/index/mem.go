@@ -15,6 +15,16 @@ type Mem struct {
 	names map[string]*memLabel
 	lists [][]uint32 // of values with more than one series
 	free  []uint32   // positions in lists that are not in use
+	// recent are the parts of the key that was added last, by place. Series come target by target, so
+	// the next has most of them too: they are not looked up again.
+	recent [32]recentLabel
+}
+
+// recentLabel is a part of a key that is one label, and its list.
+type recentLabel struct {
+	part string
+	of   *memLabel
+	list uint32
 }
 
 // memLabel holds the values of one label.
@@ -36,25 +46,54 @@ func NewMem() *Mem { return &Mem{names: map[string]*memLabel{}} }
 // Len returns the number of series.
 func (m *Mem) Len() int { return len(m.all) }
 
+// SeriesByName yields the names of labels, each with the number of series that have it.
+func (m *Mem) SeriesByName(yield func(string, int) bool) {
+	for name, l := range m.names {
+		if !yield(name, l.series) {
+			return
+		}
+	}
+}
+
+// Bytes is about how much memory the index takes.
+func (m *Mem) Bytes() int64 {
+	const id, value, list = 5, 40, 24 // with the room that slices and maps have to grow
+	n := id*len(m.all) + list*len(m.lists)
+	for _, l := range m.names {
+		n += id*l.series + value*len(l.values)
+	}
+	return int64(n)
+}
+
 // Add takes in a series under an identifier that is not in use, best one larger
 // than all before, which is an append to each list. Its canonical key may come in parts, each of
 // whole labels. They are kept.
 func (m *Mem) Add(id uint32, key ...string) {
-	m.all = insert(m.all, id)
-	for _, part := range key {
+	insert(&m.all, id)
+	for i, part := range key {
+		recent := &m.recent[i%len(m.recent)]
+		if recent.of != nil && recent.part == part {
+			recent.of.series++
+			insert(&m.lists[recent.list], id)
+			continue
+		}
 		for rest := model.KeyBytes(part); len(rest) > 0; {
 			name, value, next, ok := model.NextKeyLabel(rest)
 			if !ok {
 				return // not canonical; what could be read is indexed
 			}
 			end := len(part) - len(next)
-			m.addLabel(id, name, part[end-len(value):end])
+			l, had := m.addLabel(id, name, part[end-len(value):end])
+			if had&isList != 0 && len(rest)-len(next) == len(part) {
+				*recent = recentLabel{part, l, uint32(had)}
+			}
 			rest = next
 		}
 	}
 }
 
-func (m *Mem) addLabel(id uint32, name []byte, value string) {
+// addLabel returns the label, and the postings that its value had.
+func (m *Mem) addLabel(id uint32, name []byte, value string) (*memLabel, ref) {
 	l := m.names[string(name)]
 	if l == nil {
 		l = &memLabel{values: map[string]ref{}}
@@ -67,11 +106,13 @@ func (m *Mem) addLabel(id uint32, name []byte, value string) {
 		l.values[value] = ref(id)
 		l.peak = max(l.peak, len(l.values))
 	case r&isList != 0:
-		list := &m.lists[uint32(r)]
-		*list = insert(*list, id)
+		insert(&m.lists[uint32(r)], id)
 	default:
-		l.values[value] = m.newList(insert([]uint32{uint32(r)}, id))
+		ids := []uint32{uint32(r)}
+		insert(&ids, id)
+		l.values[value] = m.newList(ids)
 	}
+	return l, r
 }
 
 func (m *Mem) newList(ids []uint32) ref {
@@ -85,21 +126,19 @@ func (m *Mem) newList(ids []uint32) ref {
 	return isList | ref(len(m.lists)-1)
 }
 
-func insert(ids []uint32, id uint32) []uint32 {
-	if n := len(ids); n == 0 || ids[n-1] < id {
-		return append(ids, id)
+func insert(ids *[]uint32, id uint32) {
+	if n := len(*ids); n == 0 || (*ids)[n-1] < id {
+		*ids = append(*ids, id)
+	} else if i, found := slices.BinarySearch(*ids, id); !found {
+		*ids = slices.Insert(*ids, i, id)
 	}
-	i, found := slices.BinarySearch(ids, id)
-	if found {
-		return ids
-	}
-	return slices.Insert(ids, i, id)
 }
 
 // Remove takes series out. It passes over the whole index once, whatever the
 // number of series: gather them.
 func (m *Mem) Remove(ids []uint32) {
 	gone := sortSet(slices.Clone(ids))
+	clear(m.recent[:])
 	before := len(m.all)
 	m.all = shrink(without(m.all[:0], m.all, gone))
 	if len(m.all) == before {
