@@ -27,7 +27,7 @@ func Check(ctx context.Context, o Options, report func(path string, err error)) 
 		report(path.Join(o.Dir, manifestName), fmt.Errorf("%w: it belongs to shard %d, not %d", ErrManifest, m.Shard, o.ID))
 	}
 	if m.Table != nil {
-		if err := readTable(o.FS, o.Dir, m.Table, func(uint32, string) {}); err != nil {
+		if err := readTable(o.FS, o.Dir, m.Table, func(uint32, []byte) {}); err != nil {
 			report(path.Join(o.Dir, m.Table.Name), err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
@@ -147,13 +146,34 @@ func (s *Shard) due(m move, now time.Time) ([]BlockRef, int64) {
 			wanted = len(group) >= s.opts.MergeAt // see coarser
 		}
 		if m.into == Hot {
-			wanted = len(group) >= s.opts.MergeAt || (len(group) > 1 && last < now.Add(-m.window).UnixMilli()-1)
+			if wanted = len(group) > 1 && last < now.Add(-m.window).UnixMilli()-1; !wanted {
+				group = newestAlike(group)
+				wanted = len(group) >= s.opts.MergeAt
+			}
 		}
 		if wanted && s.roomFor(group, m.into) {
 			return group, start
 		}
 	}
 	return nil, 0
+}
+
+// smallBlock is the size in bytes below which it costs nothing to write a block again.
+const smallBlock = 4 << 20
+
+// newestAlike leaves out a group's oldest blocks while they are large beside the rest. Otherwise a
+// window that is flushed into a hundred times would be written again with each few of them.
+func newestAlike(group []BlockRef) []BlockRef {
+	var rest int64
+	for _, b := range group {
+		rest += b.Bytes
+	}
+	for i, b := range group {
+		if rest -= b.Bytes; b.Bytes <= max(smallBlock, rest/2) {
+			return group[i:]
+		}
+	}
+	return nil
 }
 
 // roomFor tells whether a tier has room for a compacted group. The blocks that it is made of go
@@ -270,7 +290,7 @@ type blockSource struct {
 	s       *Shard
 	cursors []*cursor
 	current []*cursor // at the current key
-	key     string
+	key     []byte
 	pairs   map[string]*selected // series of which not all is kept; nil if there is nothing to deduplicate
 	deletes deletes              // to be done
 	r       seriesReader
@@ -286,12 +306,12 @@ func (f *blockSource) start() error {
 	return nil
 }
 
-func (f *blockSource) next() (string, uint32, bool) {
+func (f *blockSource) next() ([]byte, uint32, bool) {
 	for _, c := range f.current {
 		c.ord++
 		if f.err = c.load(&f.r); f.err != nil {
 			f.err = f.s.suspect(c.b, f.err)
-			return "", 0, false
+			return nil, 0, false
 		}
 	}
 	f.current = f.current[:0]
@@ -311,15 +331,15 @@ func (f *blockSource) next() (string, uint32, bool) {
 		}
 	}
 	if len(f.current) == 0 {
-		return "", 0, false
+		return nil, 0, false
 	}
 	last := f.current[len(f.current)-1]
-	f.key = strings.Clone(string(last.Key))
+	f.key = last.Key
 	return f.key, uint32(last.No), true
 }
 
 func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
-	if x := f.pairs[f.key]; x != nil {
+	if x := f.pairs[string(f.key)]; x != nil {
 		if err := x.gatherDeduped(&f.r); err != nil {
 			return ex, err
 		}
@@ -328,7 +348,7 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 	}
 	f.r.m.reset()
 	f.r.ex = f.r.ex[:0]
-	gone := f.deletes.of(model.KeyBytes(f.key))
+	gone := f.deletes.of(f.key)
 	for _, c := range f.current {
 		had := len(f.r.ex)
 		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64, nil); err != nil {

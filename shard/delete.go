@@ -155,10 +155,11 @@ func (h *head) deleteLocked(d *Delete) {
 
 // fits tells whether the series with a key is one of those.
 func (d *Delete) fits(key []byte) bool {
-	return slices.ContainsFunc(d.Series, func(ms Matchers) bool { return ms.fit(key) })
+	return slices.ContainsFunc(d.Series, func(ms Matchers) bool { return ms.Fit(key) })
 }
 
-func (ms Matchers) fit(key []byte) bool {
+// Fit tells whether all of them match the series with a key.
+func (ms Matchers) Fit(key []byte) bool {
 	for _, m := range ms {
 		v, matches := model.KeyValue(key, m.Name), false
 		switch m.Type { // each read asks this of all its series: a string would be a copy

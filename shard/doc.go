@@ -11,10 +11,11 @@
 //     the payload of a log entry (payload.go).
 //   - Apply brings the operations into the head (head.go, series.go). A series' newest samples are
 //     packed as they come (tail.go), those out of order of time lie apart (ooo.go), and of its key
-//     it has the numbers of the labels (keys.go).
+//     it has the numbers of the labels (keys.go). It is found by key in hashes.go, by number in
+//     numbers.go. When it is idle (idle.go) a log entry drops it, and it leaves with the next flush.
 //   - Flush cuts the head at a log index, writes what it held into blocks, and commits them in the
-//     manifest (flush.go, manifest.go). The manifest is small, a line a block. It is replaced as a
-//     whole by rename: a file that is never appended to has no torn tail.
+//     manifest (freeze.go, flush.go, manifest.go). The manifest is small, a line a block. It is
+//     replaced as a whole by rename: a file that is never appended to has no torn tail.
 //   - Maintain compacts blocks and carries them through the tiers (compact.go).
 //   - Offer, Install and Repair carry state and blocks between replicas (install.go, fetch.go,
 //     repair.go). What is found damaged is in quarantine until then.
@@ -25,7 +26,8 @@
 //     view.go, merge.go). What it shows is fixed in an instant. The series are taken from the head
 //     after that, some at a time. They share its samples, which are only ever appended to, and what
 //     a write is about to change is saved for them (look.go). A series decodes its labels when they
-//     are asked for: to group series by their keys needs none.
+//     are asked for: to group series by their keys needs none. Its samples are read in read.go.
+//     Very many series are selected in pieces (divide.go).
 //   - Changes tells which times have changed since a revision. A cache uses it to see which results
 //     still hold (changes.go).
 //   - Two senders may bring the same series, told apart by a label. A log entry then says up to

@@ -2,175 +2,17 @@ package shard
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"path"
 	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/chunk"
-	"github.com/strandline-db/strandline/shard/model"
 )
-
-// frozenSeries is one series on its way from the head into blocks.
-type frozenSeries struct {
-	key string
-	no  uint32
-	s   *store
-	to  uint64 // the last entry that it may hold
-}
-
-// FrozenHead is the state of the head at one log index, taken by Freeze.
-type FrozenHead struct {
-	applied    uint64 // the last entry that changed the head
-	cut        int64  // samples before it are gone
-	dedups     []Dedup
-	keeps      keeps
-	deletes    deletes
-	purge      uint64
-	epoch      uint64 // of the head
-	nextNo     uint32
-	table      []tableEntry // live series, by number; nil if they are those of the manifest's table
-	numbered   uint64       // of the head
-	series     []frozenSeries
-	samples    int64
-	bytes      int64 // of headMem
-	minT, maxT int64
-}
-
-// freeze closes the active generation at the last applied index and starts a new one.
-func (h *head) freeze() *FrozenHead {
-	c, keys, at := h.freezePacked()
-	s := speller{keys: keys, left: len(at)}
-	for i := range c.table {
-		c.table[i].key = s.key(at[i])
-	}
-	for i := range c.series {
-		c.series[i].key = s.key(at[len(c.table)+i])
-	}
-	return c
-}
-
-// freezePacked is freeze without the keys, those of the table and then those of the series. To spell
-// them takes longer than writes are to wait.
-func (h *head) freezePacked() (_ *FrozenHead, keys packedKeys, at []packedKey) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	c := &FrozenHead{applied: h.mu.applied, epoch: h.mu.epoch, cut: h.mu.cut, dedups: h.mu.dedups, keeps: h.mu.keeps, deletes: h.mu.deletes, purge: h.mu.purge,
-		nextNo: h.mu.nextNo, numbered: h.mu.numbered, samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT}
-	if c.numbered != h.mu.tabled {
-		c.table = make([]tableEntry, 0, h.mu.byNo.live)
-		for s := range h.mu.byNo.all {
-			c.table = append(c.table, tableEntry{no: s.no})
-			at = append(at, s.key)
-		}
-	}
-	for s := range h.mu.byNo.allSeen {
-		if s.active.any() {
-			s.endGeneration(c.applied)
-		} else if s.older == nil {
-			s.idle = min(s.idle, math.MaxUint8-1) + 1
-		}
-		for g := s.older; g != nil; g = g.next {
-			c.series = append(c.series, frozenSeries{no: s.no, s: &g.store, to: g.to})
-			at = append(at, s.key)
-		}
-	}
-	h.mu.samples, h.mem.bytes = 0, 0
-	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
-	return c, h.mu.keys.packedKeys, at
-}
-
-// unfreeze gives up a cut that was not written. Its generations become active again. But a
-// deduplication or a Keep may separate a generation from what came later. Such a one stays frozen,
-// for the next cut.
-func (h *head) unfreeze(c *FrozenHead) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if c.epoch != h.mu.epoch {
-		return
-	}
-	for _, f := range c.series {
-		if f.to == c.applied && !touched(h.mu.dedups[stage(h.mu.dedups, f.to, 0):], f.s.minT) && !h.mu.keeps.touch(f.to, f.s.minT, f.s.maxT) && !h.mu.deletes.touch(f.key, f.to, f.s) {
-			h.reviveLocked(h.mu.byNo.seen(f.no), f.s)
-		}
-	}
-	h.mu.samples += c.samples
-	h.mem.bytes += c.bytes
-	h.mu.minT, h.mu.maxT = min(h.mu.minT, c.minT), max(h.mu.maxT, c.maxT)
-}
-
-// reviveLocked makes a series' last generation, old, active again. What has come since is stored
-// behind it, in the order that its kinds have.
-func (h *head) reviveLocked(s *series, old *store) {
-	at := &s.older
-	for *at != nil && &(*at).store != old {
-		at = &(*at).next
-	}
-	if *at == nil || (*at).next != nil {
-		return
-	}
-	h.saveLocked(s)
-	newer := s.active
-	s.active, *at = *old, nil
-	if s.active.tail.n > 0 { // the last sample is another one now
-		s.seal(&h.mem)
-	}
-	if old.maxT > s.lastT { // the newer ones began anew: see fresh
-		s.lastT, s.hidden = old.maxT, true
-	}
-	var m merger
-	if err := newer.read(&h.mem.dec, &m); err != nil {
-		panic(fmt.Sprintf("shard: a chunk of the head does not decode: %v", err)) // memory is damaged
-	}
-	for i, t := range m.cols.T {
-		st := int64(0)
-		if i < len(m.cols.ST) {
-			st = m.cols.ST[i]
-		}
-		s.active.dropHist(t)
-		s.active.addOutOfOrder(sample{t: t, v: m.cols.V[i], st: st})
-	}
-	if newer.more != nil {
-		s.active.putBack(newer.more)
-	}
-}
-
-// putBack appends newer histograms and exemplars.
-func (a *store) putBack(newer *blobs) {
-	for _, b := range slices.Concat(newer.hist, newer.exemplars) {
-		a.widen(b.t)
-	}
-	if a.more == nil {
-		a.more = newer
-		return
-	}
-	a.more.hist = slices.Concat(a.more.hist, newer.hist)
-	a.more.exemplars = slices.Concat(a.more.exemplars, newer.exemplars)
-	a.more.histMaxT = max(a.more.histMaxT, newer.histMaxT)
-	a.more.histPlaces.forget()
-	a.more.otherPlaces.forget()
-}
-
-// thawLocked drops the frozen generations after their blocks are live.
-func (h *head) thawLocked(c *FrozenHead) {
-	h.mu.tabled = c.numbered
-	numbers := make([]uint32, 0, len(c.series))
-	for _, f := range c.series {
-		s := h.mu.byNo.seen(f.no)
-		h.saveLocked(s)
-		for s.older != nil && s.older.to <= c.applied {
-			s.older = s.older.next
-		}
-		numbers = append(numbers, f.no)
-	}
-	h.purgeLocked(numbers)
-}
 
 // Busy tells whether a flush would have to wait for other changes of the shard's blocks.
 func (s *Shard) Busy() bool { return len(s.maintain) > 0 }
@@ -254,9 +96,7 @@ func (s *Shard) persistLocked(ctx context.Context, c *FrozenHead, m Mark) error 
 }
 
 func (s *Shard) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
-	slices.SortFunc(c.series, func(a, b frozenSeries) int {
-		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.no, b.no), cmp.Compare(a.to, b.to))
-	})
+	c.sortByKey()
 	s.fail("flush-start")
 	added, err := s.writeFrozen(ctx, c)
 	if err != nil {
@@ -264,7 +104,7 @@ func (s *Shard) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 	}
 	next := *s.manifest
 	if c.table != nil {
-		if next.Table, err = writeTable(s.opts.FS, s.opts.Dir, s.tableName(m.Applied), c.table); err != nil {
+		if next.Table, err = writeTable(s.opts.FS, s.opts.Dir, s.tableName(m.Applied), &table{c.keys, c.table}, s.manifest.Table); err != nil {
 			return err
 		}
 	}
@@ -280,8 +120,8 @@ func (s *Shard) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 
 // source yields what one series has inside a block window.
 type source interface {
-	// next moves to the next key; false at the end.
-	next() (key string, no uint32, ok bool)
+	// next moves to the next key, which is valid until the call after; false at the end.
+	next() (key []byte, no uint32, ok bool)
 	// read appends the current series' samples to m, and its exemplars to ex.
 	read(m *merger, ex []blob) ([]blob, error)
 }
@@ -289,34 +129,59 @@ type source interface {
 // frozenSource walks a cut. Series of one key (a number dropped and given anew)
 // follow each other and are read together.
 type frozenSource struct {
-	series []frozenSeries
-	keeps  keeps
-	gone   deletes // of all series
-	at, to int
-	dec    chunk.Decoder
+	series  []frozenSeries
+	of      *FrozenHead
+	key     []byte
+	gone    deletes // of all series
+	at, to  int
+	fetched byte // keeps the compiler from leaving out what fetch reads
+	dec     chunk.Decoder
 }
 
-func (f *frozenSource) next() (string, uint32, bool) {
+func (f *frozenSource) next() ([]byte, uint32, bool) {
 	f.at = f.to
 	if f.at >= len(f.series) {
-		return "", 0, false
+		return nil, 0, false
 	}
-	for f.to = f.at + 1; f.to < len(f.series) && f.series[f.to].key == f.series[f.at].key; f.to++ {
+	if f.at%fetchedAhead == 0 {
+		f.fetch(f.series[f.at:min(f.at+fetchedAhead, len(f.series))])
 	}
-	return f.series[f.at].key, f.series[f.to-1].no, true
+	f.key = f.of.keys.append(f.key[:0], f.series[f.at].key)
+	for f.to = f.at + 1; f.to < len(f.series) && f.series[f.to].rank == 0 && f.of.keys.is(f.series[f.to].key, f.key); f.to++ {
+	}
+	return f.key, f.series[f.to-1].no, true
+}
+
+// fetchedAhead is how many series fetch is given.
+const fetchedAhead = 32
+
+// fetch brings series into the processor's cache. In the order of keys they lie all over the memory, and
+// a short loop waits for many of them at once.
+func (f *frozenSource) fetch(some []frozenSeries) {
+	for _, x := range some {
+		f.fetched += f.of.keys.packed[x.key] + x.tail.n + byte(x.to)
+	}
+	const line = 64
+	for _, x := range some {
+		for _, b := range [...][]byte{x.tail.bytes(), x.sealed} {
+			for i := 0; i < min(len(b), 4*line); i += line {
+				f.fetched += b[i]
+			}
+		}
+	}
 }
 
 func (f *frozenSource) read(m *merger, ex []blob) ([]blob, error) {
-	gone := f.gone.of(model.KeyBytes(f.series[f.at].key))
+	gone := f.gone.of(f.key)
 	for _, x := range f.series[f.at:f.to] {
-		if err := x.s.read(&f.dec, m); err != nil {
+		if err := x.read(&f.dec, m); err != nil {
 			return ex, err
 		}
 		had := len(ex)
-		if x.s.more != nil {
-			ex = append(ex, x.s.more.exemplars...)
+		if x.more != nil {
+			ex = append(ex, x.more.exemplars...)
 		}
-		ex = gone.heed(x.to, m, f.keeps.heed(x.to, m, ex, had), had)
+		ex = gone.heed(x.to, m, f.of.keeps.heed(x.to, m, ex, had), had)
 	}
 	return ex, nil
 }
@@ -329,9 +194,13 @@ const windowsAtOnce = 32
 // deduplication and what came after it go into blocks of their own.
 func (s *Shard) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, error) {
 	parts := make([][]frozenSeries, len(c.dedups)+1)
-	for _, f := range c.series {
-		k := stage(c.dedups, f.to, 0)
-		parts[k] = append(parts[k], f)
+	if len(c.dedups) == 0 {
+		parts[0] = c.series
+	} else {
+		for _, f := range c.series {
+			k := stage(c.dedups, f.to, 0)
+			parts[k] = append(parts[k], f)
+		}
 	}
 	from := s.manifest.Applied + 1
 	var out []BlockRef
@@ -344,7 +213,7 @@ func (s *Shard) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, err
 			to = c.dedups[k].Index
 		}
 		gone := c.deletes.upTo(to) // a deduplication comes before those behind it
-		refs, err := s.writeFrozenPart(ctx, &frozenSource{series: part, keeps: c.keeps, gone: gone},
+		refs, err := s.writeFrozenPart(ctx, &frozenSource{series: part, of: c, gone: gone},
 			blockPlan{tier: Hot, window: s.opts.HotWindow, cut: c.cut, from: min(from, to), to: to, deletedBy: gone.last()}, out)
 		if err != nil {
 			return nil, err
@@ -357,7 +226,7 @@ func (s *Shard) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, err
 func (s *Shard) writeFrozenPart(ctx context.Context, src *frozenSource, plan blockPlan, before []BlockRef) ([]BlockRef, error) {
 	touched := map[int64]bool{}
 	for _, f := range src.series {
-		if err := s.touch(touched, f.s); err != nil {
+		if err := s.touch(touched, &f.store); err != nil {
 			return nil, err
 		}
 	}
@@ -497,7 +366,7 @@ type blockWriter struct {
 var samplesPerChunk = [...]int{Hot: 240, Warm: 480, Cold: 960}
 
 // writeSeries cuts one series at the window bounds and writes its chunks.
-func (s *Shard) writeSeries(ws []*blockWriter, key string, no uint32, m *merger, ex []blob, p blockPlan) error {
+func (s *Shard) writeSeries(ws []*blockWriter, key []byte, no uint32, m *merger, ex []blob, p blockPlan) error {
 	for i, start := range p.starts {
 		lo, hi := s.windowOf(start, p.window)
 		lo = max(lo, p.cut)
@@ -515,7 +384,7 @@ func (s *Shard) writeSeries(ws []*blockWriter, key string, no uint32, m *merger,
 			}
 			ws[i] = w
 		}
-		if err := w.w.StartSeries([]byte(key), uint64(no)); err != nil {
+		if err := w.w.StartSeries(key, uint64(no)); err != nil {
 			return err
 		}
 		if err := s.writeChunks(w.w, &part, exPart, samplesPerChunk[p.tier]); err != nil {

@@ -201,7 +201,7 @@ func FuzzTable(f *testing.F) {
 	if err := fs.MkdirAll("d"); err != nil {
 		f.Fatal(err)
 	}
-	ref, err := writeTable(fs, "d", "t", []tableEntry{{1, "a"}, {7, "b"}})
+	ref, err := writeTable(fs, "d", "t", tableOf(func(add func(uint32, []byte)) { add(1, []byte("a")); add(7, []byte("b")) }), nil)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -210,5 +210,8 @@ func FuzzTable(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(b)
-	f.Fuzz(func(_ *testing.T, b []byte) { _ = decodeTable(bytes.NewReader(b), func(uint32, string) {}) })
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		tableRuns(b)
+		_ = decodeTable(bytes.NewReader(b), func(uint32, []byte) {})
+	})
 }

@@ -22,14 +22,14 @@ type headMem struct {
 	scratch model.Columns
 	sealed  sealedChunks // looked into last
 	bytes   int64        // of sealed samples and those out of order in the active generation, roughly
+	tails   int64        // bytes of its tails
 }
 
 // head is a shard's newest samples. apply is its only writer.
 type head struct {
 	mu struct {
 		sync.RWMutex
-		table    map[uint64]*series // by key hash; chained through clash
-		clash    map[string]*series // keys whose hash was taken
+		byKey    hashes
 		byNo     numbers
 		gone     []uint32 // numbers of series to be purged when nobody looks
 		keys     keys
@@ -47,11 +47,13 @@ type head struct {
 		samples  int64  // not being flushed
 		minT     int64  // of these
 		maxT     int64
+		clocks   dataClocks
+		counted  counted
 		counts   Counts
 		changes  changes
 		watch    watching
 	}
-	seed  maphash.Seed // of series.print
+	seed  maphash.Seed // of printOf
 	mem   headMem
 	looks looks
 	shown atomic.Uint64 // mu.applied, once what it brought has been handed to the watchers, or waits for them
@@ -74,27 +76,24 @@ func newHead() *head {
 }
 
 func (h *head) clearLocked() {
-	h.mu.table = map[uint64]*series{}
-	h.mu.clash = map[string]*series{}
-	h.mu.byNo = numbers{}
+	h.mu.byKey, h.mu.byNo = hashes{}, numbers{}
+	clear(h.mu.counted.series)
 	h.mu.keys, h.mu.postings, h.mu.gone = newKeys(), index.NewMem(), nil
 	h.looks.all = nil // nothing will change what they look at
-	h.mu.nextNo = 1
+	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0
-	h.mu.samples, h.mem.bytes = 0, 0
+	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 }
 
-// setLocked makes the head that of a manifest and its series table.
-func (h *head) setLocked(m *Manifest, table []tableEntry) {
+// setLocked makes the head that of a manifest; fill inserts the series of its table.
+func (h *head) setLocked(m *Manifest, fill func()) {
 	h.clearLocked()
 	h.changeAllLocked()
 	h.mu.epoch++
 	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
 	h.mu.deletes, h.mu.purge = m.Deletes, m.Purge
-	for _, e := range table {
-		h.insertLocked(e.no, model.KeyBytes(e.key))
-	}
+	fill()
 	h.mu.nextNo, h.mu.tabled = max(h.mu.nextNo, m.NextNo), h.mu.numbered
 	if h.anyWatchLocked() {
 		h.rewatchLocked()
@@ -110,20 +109,19 @@ func (h *head) current(c *FrozenHead) bool {
 
 // lookupLocked finds a series by its key; nil if the head does not know it.
 func (h *head) lookupLocked(hash uint64, key []byte) *series {
-	if s := h.mu.table[hash]; s != nil && h.mu.keys.is(s.key, key) {
-		return s
-	}
-	return h.mu.clash[string(key)]
+	return h.mu.byNo.get(h.mu.byKey.find(hash, h.printOf(key), func(no uint32) bool { return h.mu.keys.is(h.mu.byNo.get(no).key, key) }))
 }
 
-// knownLocked is lookupLocked for every series of every write: it goes by two hashes and leaves the
-// keys alone, which lie all over the memory. The second has a secret seed, so that nobody can make
-// keys that are alike in both, and by chance no two will be. What apply does must not depend on it.
-func (h *head) knownLocked(hash uint64, key []byte) *series {
-	if s := h.mu.table[hash]; s != nil && s.print == h.printOf(key) {
-		return s
+// number is lookupLocked for every series of a write: it goes by two hashes and leaves the keys
+// alone, which lie all over the memory. The second has a secret seed, so that nobody can make keys
+// that are alike in both, and by chance no two will be. What apply does must not depend on it.
+func (h *head) number(items []Item) {
+	for i := range items {
+		items[i].print = h.printOf(items[i].Key)
 	}
-	return h.mu.clash[string(key)]
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	h.mu.byKey.findAll(items)
 }
 
 func (h *head) printOf(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, key)) }
@@ -131,13 +129,8 @@ func (h *head) printOf(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, 
 func (h *head) insertLocked(no uint32, key []byte) *series {
 	packed, labels := h.mu.keys.add(key)
 	s := newSeries(no, packed)
-	s.print = h.printOf(key)
-	hash := model.HashKey(key)
-	if _, taken := h.mu.table[hash]; taken {
-		h.mu.clash[string(key)] = s
-	} else {
-		h.mu.table[hash] = s
-	}
+	h.mu.byKey.add(hashSlot{model.HashKey(key), h.printOf(key), no})
+	h.mu.counted.add(key, 1)
 	h.mu.byNo.put(s)
 	h.mu.postings.Add(no, labels...)
 	h.mu.nextNo = max(h.mu.nextNo, no+1)
@@ -161,19 +154,17 @@ func (h *head) removeLocked(numbers []uint32) {
 			h.unmarkLocked(s)
 		}
 		key = h.mu.keys.append(key[:0], s.key)
-		if hash := model.HashKey(key); h.mu.table[hash] == s {
-			delete(h.mu.table, hash)
-		} else {
-			delete(h.mu.clash, string(key))
-		}
+		h.mu.byKey.remove(h.printOf(key), no)
+		h.mu.counted.add(key, -1)
+		h.mu.keys.end(s.key)
 	}
 	h.purgeLocked(numbers)
 }
 
 // purgeLocked forgets series that are neither known by number nor hold samples. While somebody
-// looks it leaves that to a later call.
+// searches the index it leaves that to a later call.
 func (h *head) purgeLocked(numbers []uint32) {
-	if len(h.looks.all) > 0 {
+	if slices.ContainsFunc(h.looks.all, func(l *look) bool { return l.postings != nil }) {
 		h.mu.gone = append(h.mu.gone, numbers...)
 		return
 	}
@@ -192,7 +183,7 @@ func (h *head) purgeLocked(numbers []uint32) {
 	if len(gone) > 0 {
 		h.mu.postings.Remove(gone)
 	}
-	if h.mu.keys.thin() && len(h.mu.watch.leaving) == 0 { // which have keys, too
+	if h.mu.keys.thin() && len(h.mu.watch.leaving)+len(h.looks.all) == 0 { // which have keys, too
 		h.mu.keys = h.mu.keys.renewed(h.mu.byNo.allSeen)
 	}
 }
@@ -297,7 +288,7 @@ func (h *head) cutLocked(t int64) {
 func (h *head) applyWriteLocked(r *reader) Result {
 	var res Result
 	limit, n := r.Uvarint(), r.Uvarint()
-	var t int64
+	t, newest := int64(0), int64(math.MinInt64)
 	for i := 0; i < int(n) && !r.Bad; i++ {
 		s, why := h.resolveLocked(r, limit)
 		if s == nil {
@@ -307,7 +298,9 @@ func (h *head) applyWriteLocked(r *reader) Result {
 		if old := h.applySeriesLocked(r, s, &t); old != (Tally{}) {
 			res.TooOld = append(res.TooOld, Loss{i, old})
 		}
+		newest = max(newest, t)
 	}
+	h.mu.clocks.wrote(n, newest)
 	return res
 }
 
@@ -322,7 +315,7 @@ func (h *head) resolveLocked(r *reader, limit uint64) (*series, Refusal) {
 	if s := h.lookupLocked(model.HashKey(key), key); s != nil {
 		return s, Refusal{}
 	}
-	if limit != 0 && uint64(h.mu.byNo.live) >= limit {
+	if limit != 0 && uint64(h.mu.byNo.live) >= limit || h.mu.nextNo == nobody {
 		return nil, Refusal{}
 	}
 	s := h.insertLocked(h.mu.nextNo, key)
@@ -385,7 +378,7 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 	case overwritten:
 		h.mu.counts.Overwritten++
 	}
-	s.idle = 0 // beside what addFloat has just touched
+	s.idle = idleness{} // beside what addFloat has just touched
 	if out == duplicate {
 		return
 	}
@@ -446,7 +439,7 @@ func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	h.mem.bytes += int64(len(b.data)) + 40
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, b.t), max(h.mu.maxT, b.t)
 	h.mu.samples++
-	s.idle = 0
+	s.idle = idleness{}
 }
 
 // hideFloatLocked prepares a series for a histogram at t, which replaces the float

@@ -185,8 +185,13 @@ func (s *Shard) Install(ctx context.Context, data []byte, m Mark, fetch Fetch) e
 		removed[b.Name] = true
 	}
 	s.fail("install-before-manifest")
+	fill := func() {
+		for no, key := range table.all {
+			s.head.insertLocked(no, key)
+		}
+	}
 	var wake []Sink
-	if err := s.commit(&next, added, removed, func() { s.head.setLocked(&next, table); wake = s.head.showLocked() }); err != nil {
+	if err := s.commit(&next, added, removed, func() { s.head.setLocked(&next, fill); wake = s.head.showLocked() }); err != nil {
 		s.failed = fmt.Errorf("shard %d: install: %w", s.opts.ID, err)
 		return s.failed
 	}
@@ -197,9 +202,9 @@ func (s *Shard) Install(ctx context.Context, data []byte, m Mark, fetch Fetch) e
 
 // installTable brings the series table of an offer here, under a name of ours that the
 // manifest next then has, and returns what it holds.
-func (s *Shard) installTable(ctx context.Context, next *Manifest, raw []byte, fetch Fetch) (table []tableEntry, err error) {
+func (s *Shard) installTable(ctx context.Context, next *Manifest, raw []byte, fetch Fetch) (t *table, err error) {
 	if next.Table == nil {
-		return nil, nil
+		return &table{}, nil
 	}
 	ref := *next.Table
 	ref.Name = s.tableName(next.Applied)
@@ -207,8 +212,8 @@ func (s *Shard) installTable(ctx context.Context, next *Manifest, raw []byte, fe
 		return nil, err
 	}
 	next.Table = &ref
-	err = readTable(s.opts.FS, s.opts.Dir, &ref, func(no uint32, key string) { table = append(table, tableEntry{no, key}) })
-	return table, err
+	t = tableOf(func(add func(uint32, []byte)) { err = readTable(s.opts.FS, s.opts.Dir, &ref, add) })
+	return t, err
 }
 
 // takeTable makes a file of the series table of an offer, durably: of raw, which is what the

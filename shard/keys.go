@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"encoding/binary"
 	"strings"
 
@@ -12,12 +13,16 @@ import (
 type keys struct {
 	packedKeys
 	numbers map[string]uint32 // of the labels
-	uses    []uint32          // by number: series that have the label
+	uses    []labelUses       // by number
+	text    int               // bytes of all labels
 	unused  int               // labels that no series has
 	lost    int               // bytes of packed that no series has
-	found   []uint32          // scratch, as is texts
+	found   []uint32          // the labels of the key that was added last, as are texts
 	texts   []string
 }
+
+// labelUses counts the series that have a label: all in memory, and those that payloads may name.
+type labelUses struct{ held, active uint32 }
 
 // packedKeys are what readers see of them, and share: both are only ever appended to.
 type packedKeys struct {
@@ -32,36 +37,70 @@ func newKeys() keys { return keys{numbers: map[string]uint32{}} }
 
 // add packs the key of a new series, and returns its labels, too, valid until the next call.
 func (k *keys) add(key []byte) (packedKey, []string) {
+	before := k.found
 	k.found, k.texts = k.found[:0], k.texts[:0]
-	for len(key) > 0 {
-		_, _, rest, ok := model.NextKeyLabel(key)
-		if !ok {
-			rest = nil // not canonical; it is kept as it is
+	for i := 0; len(key) > 0; i++ {
+		var n uint32
+		// Series come target by target: most labels are those of the one before.
+		if i < len(before) && bytes.HasPrefix(key, model.KeyBytes(k.labels[before[i]])) {
+			n = before[i]
+		} else {
+			n = k.first(key)
 		}
-		label := key[:len(key)-len(rest)]
-		n, known := k.numbers[string(label)]
-		if !known {
-			n = uint32(len(k.labels))
-			k.labels, k.uses = append(k.labels, string(label)), append(k.uses, 0)
-			k.numbers[k.labels[n]] = n
-			k.unused++
+		if k.uses[n].held++; k.uses[n].held == 1 {
+			k.unused--
 		}
-		k.found, k.texts, key = append(k.found, n), append(k.texts, k.labels[n]), rest
+		k.uses[n].active++
+		k.found = append(k.found, n)
+		k.texts = append(k.texts, k.labels[n])
+		key = key[len(k.labels[n]):]
 	}
 	return k.put(k.found), k.texts
+}
+
+// first returns the number of a key's first label, which gets one if it has none.
+func (k *keys) first(key []byte) uint32 {
+	if _, _, rest, ok := model.NextKeyLabel(key); ok { // what is not canonical is kept as it is
+		key = key[:len(key)-len(rest)]
+	}
+	n, known := k.numbers[string(key)]
+	if !known {
+		n = k.hold(string(key), labelUses{})
+		k.unused++
+	}
+	return n
+}
+
+// hold gives a new label its number.
+func (k *keys) hold(label string, uses labelUses) uint32 {
+	n := uint32(len(k.labels))
+	k.labels, k.uses, k.numbers[label] = append(k.labels, label), append(k.uses, uses), n
+	k.text += len(label)
+	return n
 }
 
 // put packs a key of the labels with these numbers.
 func (k *keys) put(labels []uint32) packedKey {
 	at := packedKey(len(k.packed))
-	k.packed = binary.AppendUvarint(k.packed, uint64(len(labels)))
+	b := binary.AppendUvarint(k.packed, uint64(len(labels)))
 	for _, n := range labels {
-		k.packed = binary.AppendUvarint(k.packed, uint64(n))
-		if k.uses[n]++; k.uses[n] == 1 {
-			k.unused--
-		}
+		b = binary.AppendUvarint(b, uint64(n))
 	}
+	k.packed = b
 	return at
+}
+
+// bytes is about how much memory the keys take.
+func (k *keys) bytes() int64 {
+	const beside = 72 // a label's text: its places in two slices and a map
+	return int64(cap(k.packed) + k.text + beside*len(k.labels))
+}
+
+// end is for the key of a series that is no longer active.
+func (k *keys) end(at packedKey) {
+	for r := k.read(at); r.left > 0; {
+		k.uses[r.next()].active--
+	}
 }
 
 // remove is for the key of a series that has gone.
@@ -69,7 +108,7 @@ func (k *keys) remove(at packedKey) {
 	r := k.read(at)
 	for r.left > 0 {
 		n := r.next()
-		if k.uses[n]--; k.uses[n] == 0 {
+		if k.uses[n].held--; k.uses[n].held == 0 {
 			k.unused++
 		}
 	}
@@ -83,13 +122,10 @@ func (k *keys) thin() bool { return k.unused > 64+len(k.labels)/2 || k.lost > 10
 func (k *keys) renewed(all func(func(*series) bool)) keys {
 	fresh, moved := newKeys(), make([]uint32, len(k.labels))
 	for n, label := range k.labels {
-		if k.uses[n] > 0 {
-			moved[n] = uint32(len(fresh.labels))
-			fresh.numbers[label] = moved[n]
-			fresh.labels = append(fresh.labels, label)
+		if k.uses[n].held > 0 {
+			moved[n] = fresh.hold(label, k.uses[n])
 		}
 	}
-	fresh.uses, fresh.unused = make([]uint32, len(fresh.labels)), len(fresh.labels)
 	for s := range all {
 		k.found = k.found[:0]
 		for r := k.read(s.key); r.left > 0; {

@@ -60,7 +60,9 @@ func TestKeysOfOneHash(t *testing.T) {
 		if got := h.lookupLocked(model.HashKey(key), key); got != want {
 			t.Errorf("found %p, want %p", got, want)
 		}
-		if got := h.knownLocked(model.HashKey(key), key); got != want {
+		items := []Item{{Hash: model.HashKey(key), Key: key}}
+		h.number(items)
+		if got := h.mu.byNo.get(items[0].no); got != want {
 			t.Errorf("a write found %p, want %p", got, want)
 		}
 	}

@@ -15,10 +15,16 @@ type look struct {
 	// The head's series when it began, and some that came later: those from end on.
 	byNo     numbers
 	keys     packedKeys
-	postings *index.Mem
+	postings *index.Mem // nil once it has been searched
 	end      uint32
-	next     uint32                // numbers before it have been taken
-	saved    map[uint32][]headPart // by number, of those that have changed
+	wanted   []uint32               // the numbers that the search has found, less those that are done with
+	saved    map[uint32]savedSeries // by number, of those that have changed
+}
+
+// savedSeries is what a series had when a look began. The series itself may leave the head.
+type savedSeries struct {
+	key   packedKey
+	parts []headPart
 }
 
 // looks are those under way. They come and go while the head's lock is held for reading, and
@@ -49,25 +55,28 @@ func (h *head) endLookLocked(l *look) {
 // saveLocked is called before anything changes what a series has.
 func (h *head) saveLocked(s *series) {
 	for _, l := range h.looks.all {
-		if s.no < l.next || s.no >= l.end {
+		if _, found := slices.BinarySearch(l.wanted, s.no); !found && l.postings == nil || s.no >= l.end {
 			continue
 		}
 		if _, has := l.saved[s.no]; has {
 			continue
 		}
 		if l.saved == nil {
-			l.saved = map[uint32][]headPart{}
+			l.saved = map[uint32]savedSeries{}
 		}
-		l.saved[s.no] = s.appendParts(nil)
+		l.saved[s.no] = savedSeries{s.key, s.appendParts(nil)}
 	}
 }
 
-// partsLocked appends what a series had when the look began.
-func (l *look) partsLocked(dst []headPart, s *series) []headPart {
-	if parts, changed := l.saved[s.no]; changed {
-		return append(dst, parts...)
+// partsLocked appends what a series had when the look began, and returns its key if that is anything.
+func (l *look) partsLocked(dst []headPart, no uint32) ([]headPart, packedKey) {
+	if saved, changed := l.saved[no]; changed {
+		return append(dst, saved.parts...), saved.key
 	}
-	return s.appendParts(dst)
+	if s := l.byNo.seen(no); s != nil {
+		return s.appendParts(dst), s.key
+	}
+	return dst, 0
 }
 
 // takenAtOnce is how many series are taken while writes wait: some tenths of a millisecond.
@@ -77,58 +86,66 @@ const takenAtOnce = 1024
 // does it if nobody has, and fails if that has failed.
 func (sel *Selection) Take(ctx context.Context) error {
 	if sel.look != nil {
-		sel.err = sel.take(ctx)
+		if sel.findInHead(); sel.err == nil {
+			sel.taken, sel.err = sel.take(ctx, sel.found.head)
+		}
 		sel.endLook()
 	}
 	return sel.err
 }
 
-func (sel *Selection) take(ctx context.Context) error {
-	ids, err := index.Select(lookedAt{sel.s.head, sel.look}, sel.matchers)
-	if err != nil {
-		return err
+// findInHead searches the head's index, unless that is done.
+func (sel *Selection) findInHead() {
+	h, l := sel.s.head, sel.look
+	if l == nil || l.postings == nil {
+		return
 	}
-	since, _ := slices.BinarySearch(ids, sel.look.end)
-	known := 0 // series with a number, of which no two are the same
-	for some := range slices.Chunk(ids[:since], takenAtOnce) {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		known += sel.takeSome(some)
-		if err := sel.tooMany(known); err != nil && sel.deletes == nil { // of some all may be gone
-			return err
-		}
-	}
-	return nil
+	ids, err := index.Select(lookedAt{h, l}, sel.matchers)
+	since, _ := slices.BinarySearch(ids, l.end)
+	sel.found.head, sel.err = ids[:since], err
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	l.postings, l.wanted = nil, sel.found.head
 }
 
-// takeSome takes series by number, and returns how many of them have it still.
-func (sel *Selection) takeSome(ids []uint32) (known int) {
+// take takes series by number.
+func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, error) {
+	taken := make([]*selected, 0, len(ids))
+	known := 0 // series with a number, of which no two are the same
 	var room [takenAtOnce]packedKey
-	keys, had := room[:0], len(sel.taken)
-	sel.taken = slices.Grow(sel.taken, len(ids)) // to copy them takes long where there are many
-	known, keys = sel.takeUnnamed(ids, keys)
-	s := speller{keys: sel.look.keys, left: len(keys)}
-	for i, x := range sel.taken[had:] {
-		x.key = s.key(keys[i])
+	for some := range slices.Chunk(ids, takenAtOnce) {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		series, keys, n := sel.takeUnnamed(some, room[:0])
+		s := speller{keys: sel.look.keys, left: len(keys)}
+		for i, at := range keys {
+			series[i].key = s.key(at)
+			taken = append(taken, &series[i])
+		}
+		known += n
+		if err := sel.tooMany(known); err != nil && sel.deletes == nil { // of some all may be gone
+			return nil, err
+		}
 	}
-	return known
+	return taken, nil
 }
 
 // takeUnnamed takes series without their keys, and appends these to keys: to spell them takes
-// longer than writes are to wait.
-func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (known int, _ []packedKey) {
+// longer than writes are to wait. known says how many of them have their numbers still.
+func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []selected, _ []packedKey, known int) {
 	var parts []headPart
 	room := make([]selected, len(ids))
 	h, l := sel.s.head, sel.look
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for i, id := range ids {
-		s, had := l.byNo.seen(id), len(parts)
+		had := len(parts)
 		if cap(parts)-had < 2 { // most series have one
 			parts, had = make([]headPart, 0, len(ids)-i+1), 0
 		}
-		parts = l.partsLocked(parts, s)
+		var key packedKey
+		parts, key = l.partsLocked(parts, id)
 		x, n := &room[len(keys)], had
 		for _, p := range parts[had:] {
 			if lo, hi := sel.keeps.span(p.to, sel.lo, sel.hi); p.maxT >= lo && p.minT <= hi {
@@ -141,7 +158,7 @@ func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (known int, _ 
 		if parts = parts[:n]; n == had {
 			continue
 		}
-		if !s.dropped {
+		if l.byNo.get(id) != nil {
 			known++
 		}
 		if sel.samples || sel.deletes != nil {
@@ -150,10 +167,12 @@ func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (known int, _ 
 			parts = parts[:had]
 		}
 		x.sel = sel
-		sel.taken, keys = append(sel.taken, x), append(keys, s.key)
+		keys = append(keys, key)
 	}
-	l.next = ids[len(ids)-1] + 1
-	return known, keys
+	if sel.pieces == nil { // a piece may be taken again
+		l.wanted = l.wanted[len(ids):]
+	}
+	return room, keys, known
 }
 
 func (sel *Selection) endLook() {
@@ -168,7 +187,7 @@ func (sel *Selection) endLook() {
 }
 
 // lookedAt is the head's index as a look reads it: the lock is held for each list, and not while
-// matchers try the values of a label. Lists are only appended to while there are looks.
+// matchers try the values of a label. Lists are only appended to while a look searches them.
 type lookedAt struct {
 	h *head
 	l *look

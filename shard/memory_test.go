@@ -37,5 +37,7 @@ func TestMemoryOfASeries(t *testing.T) {
 	if used > budget {
 		t.Errorf("a series of %d samples takes %d bytes, more than %d", scrapes, used, budget)
 	}
-	runtime.KeepAlive(h)
+	if told := h.memoryLocked().Total() / series; told < used*9/10 || told > used*11/10 {
+		t.Errorf("the head tells of %d bytes a series, and takes %d", told, used)
+	}
 }

@@ -1,15 +1,24 @@
 package shard
 
 // numbers finds series by number. Numbers ascend from 1 without large gaps, so pages of them serve,
-// which go with the last series on them: numbers are never used again.
+// which go with the last series on them: numbers are never used again. Pages lie in books, which
+// go likewise, so that years of series that came and went leave next to nothing.
 type numbers struct {
-	pages []*numberPage
+	books []*numberBook
 	live  int // that payloads may name
 	held  int // those, and dropped ones until they are flushed: what reads see
 }
 
-// onPage is how many numbers lie on one page.
-const onPage = 128
+// onPage and inBook are how many numbers each has.
+const (
+	onPage = 128
+	inBook = 256 * onPage
+)
+
+type numberBook struct {
+	pages [inBook / onPage]*numberPage
+	held  int
+}
 
 type numberPage struct {
 	at   [onPage]*series
@@ -26,23 +35,30 @@ func (n *numbers) get(no uint32) *series {
 
 // seen returns the series that reads know as no; nil if there is none.
 func (n *numbers) seen(no uint32) *series {
-	if i := int(no / onPage); i < len(n.pages) && n.pages[i] != nil {
-		return n.pages[i].at[no%onPage]
+	if i := int(no / inBook); i < len(n.books) && n.books[i] != nil {
+		if p := n.books[i].pages[no%inBook/onPage]; p != nil {
+			return p.at[no%onPage]
+		}
 	}
 	return nil
 }
 
 // put adds a series under its number, which is free.
 func (n *numbers) put(s *series) {
-	i := int(s.no / onPage)
-	for i >= len(n.pages) {
-		n.pages = append(n.pages, nil)
+	i := int(s.no / inBook)
+	for i >= len(n.books) {
+		n.books = append(n.books, nil)
 	}
-	if n.pages[i] == nil {
-		n.pages[i] = &numberPage{}
+	if n.books[i] == nil {
+		n.books[i] = &numberBook{}
 	}
-	n.pages[i].at[s.no%onPage] = s
-	n.pages[i].held++
+	p := &n.books[i].pages[s.no%inBook/onPage]
+	if *p == nil {
+		*p = &numberPage{}
+	}
+	(*p).at[s.no%onPage] = s
+	(*p).held++
+	n.books[i].held++
 	n.live++
 	n.held++
 }
@@ -55,11 +71,15 @@ func (n *numbers) drop(s *series) {
 
 // forget makes reads forget a series that was dropped.
 func (n *numbers) forget(no uint32) {
-	p := &n.pages[no/onPage]
+	b := &n.books[no/inBook]
+	p := &(*b).pages[no%inBook/onPage]
 	(*p).at[no%onPage] = nil
 	n.held--
 	if (*p).held--; (*p).held == 0 {
 		*p = nil
+	}
+	if (*b).held--; (*b).held == 0 {
+		*b = nil
 	}
 }
 
@@ -74,14 +94,23 @@ func (n *numbers) all(yield func(*series) bool) {
 
 // allSeen yields the series that reads see, in order of number.
 func (n *numbers) allSeen(yield func(*series) bool) {
-	for _, p := range n.pages {
+	for _, b := range n.books {
+		if b != nil && !b.each(yield) {
+			return
+		}
+	}
+}
+
+func (b *numberBook) each(yield func(*series) bool) bool {
+	for _, p := range &b.pages {
 		if p == nil {
 			continue
 		}
-		for _, s := range p.at {
+		for _, s := range &p.at {
 			if s != nil && !yield(s) {
-				return
+				return false
 			}
 		}
 	}
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -16,6 +17,7 @@ type Options struct {
 	WarmDir, ColdDir string
 	FS               vfs.FS // the machine's, if nil
 	Logger           *slog.Logger
+	IndexCache       *block.Cache // for what selections read of blocks' indexes; nil: none
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"slices"
@@ -48,7 +49,7 @@ func Rebuild(o Options, first uint64, nextNo func(applied uint64, least uint32) 
 		}
 		damage, known = append(damage, lost...), false
 	}
-	terr := readTable(o.FS, o.Dir, s.manifest.Table, func(uint32, string) {})
+	terr := readTable(o.FS, o.Dir, s.manifest.Table, func(uint32, []byte) {})
 	if terr != nil && !model.IsDamage(terr) {
 		return nil, terr
 	}
@@ -163,13 +164,18 @@ func (s *Shard) pickTable(tables []string, first uint64) error {
 		return nil
 	}
 	name := tables[at]
-	s.manifest.Applied, _ = tableIndex(name)
+	// Flushes in which no series came or went leave the table as it is: blocks may reach beyond its name.
+	if first > 0 {
+		s.manifest.Applied = min(s.manifest.Applied, first-1)
+	}
+	index, _ := tableIndex(name)
+	s.manifest.Applied = max(s.manifest.Applied, index)
 	size, crc, err := SumFile(context.Background(), s.opts.FS, path.Join(s.opts.Dir, name))
 	if err != nil {
 		return err
 	}
 	s.manifest.Table = &TableRef{Name: name, Size: size, CRC: crc} // its own checksum is read with it
-	err = readTable(s.opts.FS, s.opts.Dir, s.manifest.Table, func(no uint32, _ string) { s.manifest.NextNo = max(s.manifest.NextNo, no+1) })
+	err = readTable(s.opts.FS, s.opts.Dir, s.manifest.Table, func(no uint32, _ []byte) { s.manifest.NextNo = max(s.manifest.NextNo, no+1) })
 	if model.IsDamage(err) {
 		return nil // Rebuild finds it again
 	}
@@ -202,18 +208,18 @@ func (s *Shard) tableOfBlocks() error {
 			return err
 		}
 	}
-	entries := make([]tableEntry, 0, len(byKey))
-	for key, no := range byKey {
-		entries = append(entries, tableEntry{no, key})
-		s.manifest.NextNo = max(s.manifest.NextNo, no+1)
-	}
-	slices.SortFunc(entries, func(a, b tableEntry) int { return cmp.Compare(a.no, b.no) })
+	entries := tableOf(func(add func(uint32, []byte)) {
+		for _, key := range slices.SortedFunc(maps.Keys(byKey), func(a, b string) int { return cmp.Compare(byKey[a], byKey[b]) }) {
+			add(byKey[key], model.KeyBytes(key))
+			s.manifest.NextNo = max(s.manifest.NextNo, byKey[key]+1)
+		}
+	})
 	if t := s.manifest.Table; t != nil {
 		if err := vfs.KeepCopy(s.opts.FS, path.Join(s.opts.Dir, t.Name), damagedSuffix); err != nil {
 			return err
 		}
 	}
-	table, err := writeTable(s.opts.FS, s.opts.Dir, s.tableName(s.manifest.Applied), entries)
+	table, err := writeTable(s.opts.FS, s.opts.Dir, s.tableName(s.manifest.Applied), entries, nil)
 	s.manifest.Table = table
 	return err
 }

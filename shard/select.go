@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/block"
-	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -34,24 +34,28 @@ type blockPart struct {
 // Selection is a shard's answer to a Select; it pins the blocks it reads from. It is made in
 // two steps, of which the first, that fixes what it shows, is quick.
 type Selection struct {
-	Series     []model.KeyedSeries // in no order, until Sort
-	minT, maxT int64               // already clipped to the retention cut
-	dedups     []Dedup             // that may touch the range; nil: none
-	keeps      keeps
-	deletes    deletes // that touch it
-	lo, hi     int64   // what is looked at: the range, or the whole buckets round it
-	matchers   []*labels.Matcher
-	sender     []*labels.Matcher // that only say which senders' series are wanted
-	applied    uint64            // the last entry that it shows
-	s          *Shard
-	v          *view
-	most       int  // series; 0: no limit
-	samples    bool // they are wanted, too
-	renumbered bool // two series of the head may have one key
-	look       *look
-	taken      []*selected      // of the head
-	err        error            // of taking it
-	omitted    *model.Omissions // what is left out of series; nil: nothing may be
+	Series         []model.KeyedSeries // in no order, until Sort
+	minT, maxT     int64               // already clipped to the retention cut
+	dedups         []Dedup             // that may touch the range; nil: none
+	keeps          keeps
+	deletes        deletes // that touch it
+	lo, hi         int64   // what is looked at: the range, or the whole buckets round it
+	matchers       []*labels.Matcher
+	sender         []*labels.Matcher // that only say which senders' series are wanted
+	applied        uint64            // the last entry that it shows
+	s              *Shard
+	v              *view
+	most           int  // series; 0: no limit
+	samples        bool // they are wanted, too
+	renumbered     bool // two series of the head may have one key
+	look           *look
+	found          found
+	searched       bool             // the blocks are
+	pieces         []found          // see Divide
+	taken          []*selected      // of the head
+	err            error            // of taking it
+	omitted        *model.Omissions // what is left out of series; nil: nothing may be
+	omittedIndexes *model.Omissions // and of indexes
 }
 
 // Close unpins the blocks.
@@ -86,11 +90,7 @@ func (h Held) fix(reqs []*model.SelectRequest, samples bool) []*Selection {
 // Select returns the series that match req and may have samples in its range. The
 // caller closes the selection.
 func (s *Shard) Select(ctx context.Context, req *model.SelectRequest) (*Selection, error) {
-	return s.selectKinds(ctx, req, true)
-}
-
-func (s *Shard) selectKinds(ctx context.Context, req *model.SelectRequest, samples bool) (*Selection, error) {
-	sel := s.Hold().fix([]*model.SelectRequest{req}, samples)[0]
+	sel := s.Hold().Fix([]*model.SelectRequest{req})[0]
 	if err := sel.Fill(ctx); err != nil {
 		_ = sel.Close() // the first error is the one that tells
 		return nil, err
@@ -106,37 +106,102 @@ func (sel *Selection) Sort() { model.SortSeries(sel.Series) }
 func (sel *Selection) Applied() uint64 { return sel.applied }
 
 // Fill finds the series: they are there then. It is to be called once.
-func (sel *Selection) Fill(ctx context.Context) error {
+func (sel *Selection) Fill(ctx context.Context) (err error) {
 	if err := sel.Take(ctx); err != nil {
 		return err
 	}
-	samples, indexes := model.OmissionsOf(ctx)
-	sel.omitted = samples
-	f := filling{sel: sel}
-	blocks := slices.DeleteFunc(slices.Clone(sel.v.blocks), func(b *liveBlock) bool { return b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi })
-	f.addHead(len(blocks) == 0 && !sel.renumbered)
-	for _, b := range blocks {
-		if ctx.Err() != nil { // perhaps since another shard has found a block of its own damaged
-			return context.Cause(ctx)
+	if _, err = sel.Find(ctx); err == nil {
+		sel.Series, err = sel.fill(ctx, sel.taken, sel.found.blocks)
+	}
+	sel.taken, sel.found = nil, found{}
+	return err
+}
+
+// found is what matches in the indexes: numbers in the head, and ordinals in blocks.
+type found struct {
+	head   []uint32
+	blocks []foundIn // oldest in the log first
+}
+
+type foundIn struct {
+	b    *liveBlock
+	ords []uint32
+}
+
+// Matches says how often a selection's matchers match. A series may lie in several places, the head and
+// blocks, so there are as many series as in one of them at least, and as in all at most.
+type Matches struct{ MostInOne, All int }
+
+// Find searches the indexes, which takes four bytes for each match. Fill does it if nobody has.
+func (sel *Selection) Find(ctx context.Context) (Matches, error) {
+	if sel.findInHead(); sel.err == nil && !sel.searched {
+		sel.searched, sel.err = true, sel.findInBlocks(ctx)
+	}
+	m := Matches{len(sel.found.head), len(sel.found.head)}
+	for _, in := range sel.found.blocks {
+		m = Matches{max(m.MostInOne, len(in.ords)), m.All + len(in.ords)}
+	}
+	return m, sel.err
+}
+
+func (sel *Selection) findInBlocks(ctx context.Context) error {
+	sel.omitted, sel.omittedIndexes = model.OmissionsOf(ctx)
+	for _, b := range sel.v.blocks {
+		if b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi {
+			continue
 		}
-		if err := f.addBlock(b); err != nil && !sel.s.omit(indexes, b, err) {
-			return fmt.Errorf("shard %d: %w", sel.s.opts.ID, err)
-		}
-		if err := sel.tooMany(f.wanted); err != nil {
+		if err := sel.readIndex(ctx, b, func() error {
+			ords, err := b.r.Select(sel.matchers)
+			if err == nil && len(ords) > 0 {
+				sel.found.blocks = append(sel.found.blocks, foundIn{b, ords})
+			}
+			return err
+		}); err != nil {
 			return err
 		}
 	}
-	sel.groupPairs(f.all)
-	sel.Series = make([]model.KeyedSeries, 0, len(f.all))
-	for _, x := range f.all {
-		if x.wanted && (len(sel.sender) == 0 || matchAll(x.Labels(), sel.sender)) {
-			sel.Series = append(sel.Series, x)
-		}
+	return nil
+}
+
+// readIndex calls read, which reads a block's index, and sees to damage.
+func (sel *Selection) readIndex(ctx context.Context, b *liveBlock, read func() error) (err error) {
+	if ctx.Err() != nil { // perhaps since another shard has found a block of its own damaged
+		return context.Cause(ctx)
 	}
-	if sel.most > 0 && len(sel.Series) > sel.most {
-		return model.TooManySeries(sel.most)
+	if b.r == nil {
+		err = sel.s.inQuarantine(b, *b.bad.Load())
+	} else if err = read(); err != nil {
+		err = sel.s.suspect(b, err)
+	}
+	if err != nil && !sel.s.omit(sel.omittedIndexes, b, err) {
+		return fmt.Errorf("shard %d: %w", sel.s.opts.ID, err)
 	}
 	return nil
+}
+
+// fill makes series of what was taken of the head and found in blocks.
+func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foundIn) ([]model.KeyedSeries, error) {
+	f := filling{sel: sel}
+	f.addHead(taken, len(blocks) == 0 && !sel.renumbered)
+	for _, in := range blocks {
+		if err := sel.readIndex(ctx, in.b, func() error { return f.addBlock(in.b, in.ords) }); err != nil {
+			return nil, err
+		}
+		if err := sel.tooMany(f.wanted); err != nil {
+			return nil, err
+		}
+	}
+	sel.groupPairs(f.all)
+	series := make([]model.KeyedSeries, 0, len(f.all))
+	for _, x := range f.all {
+		if x.wanted && (len(sel.sender) == 0 || matchAll(x.Labels(), sel.sender)) {
+			series = append(series, x)
+		}
+	}
+	if sel.most > 0 && len(series) > sel.most {
+		return nil, model.TooManySeries(sel.most)
+	}
+	return series, nil
 }
 
 // tooMany is the error of more series than were asked for, as soon as that is sure.
@@ -201,9 +266,8 @@ func (f *filling) add(key string) *selected {
 
 // addHead adds what was taken of the head; alone: no two things are of one series, and nothing else
 // will be added.
-func (f *filling) addHead(alone bool) {
-	taken := f.sel.taken
-	f.sel.taken, f.all = nil, taken[:0]
+func (f *filling) addHead(taken []*selected, alone bool) {
+	f.all = taken[:0]
 	if !alone {
 		f.byKey = make(map[string]*selected, len(taken))
 	}
@@ -222,21 +286,14 @@ func (f *filling) addHead(alone bool) {
 	}
 }
 
-func (f *filling) addBlock(b *liveBlock) error {
+func (f *filling) addBlock(b *liveBlock, ords []uint32) error {
 	sel := f.sel
-	if b.r == nil {
-		return sel.s.inQuarantine(b, *b.bad.Load())
-	}
-	ords, err := b.r.Select(sel.matchers)
-	if err != nil {
-		return sel.s.suspect(b, err)
-	}
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
-	scan := b.r.Scan()
+	scan := b.r.CachedScan()
 	for _, ord := range ords {
 		if err := scan.Seek(ord); err != nil {
-			return sel.s.suspect(b, err)
+			return err
 		}
 		if !anyChunk(scan.Chunks, lo, hi) {
 			continue
@@ -255,220 +312,6 @@ func (sel *Selection) omit(b *liveBlock, err error) bool { return sel.s.omit(sel
 
 func anyChunk(metas []block.ChunkMeta, minT, maxT int64) bool {
 	return slices.ContainsFunc(metas, func(m block.ChunkMeta) bool { return m.MaxT >= minT && m.MinT <= maxT })
-}
-
-// Labels implements model.Series.
-func (x *selected) Labels() labels.Labels {
-	if ls := x.labels.Load(); ls != nil {
-		return *ls
-	}
-	ls := model.LabelsOf(x.key)
-	x.labels.Store(&ls)
-	return ls
-}
-
-// Key implements model.KeyedSeries.
-func (x *selected) Key() []byte { return model.KeyBytes(x.key) }
-
-// seriesReader is the scratch of one read.
-type seriesReader struct {
-	dec   chunk.Decoder
-	m     merger
-	ex    []blob
-	metas []block.ChunkMeta
-	ts    []int64
-	st    []int64
-	blobs [][]byte
-	group groupScratch
-	omit  func(*liveBlock, error) bool // whether to go on without what can't be read; nil: never
-
-	windows *model.Windows // in which samples are looked at; nil: all are wanted
-}
-
-// Read implements model.Series.
-func (x *selected) Read(dst *model.Columns) error { return x.read(dst, nil) }
-
-// ReadWindows implements model.WindowedSeries.
-func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error { return x.read(dst, w) }
-
-// read decodes into the columns themselves if they are empty.
-func (x *selected) read(dst *model.Columns, w *model.Windows) error {
-	r, _ := x.sel.s.readers.Get().(*seriesReader)
-	if r == nil {
-		r = &seriesReader{}
-	}
-	if x.sel.omitted != nil {
-		r.omit = x.sel.omit
-	}
-	decoded := r.dec.Decoded
-	defer func() {
-		dst.Bytes += r.dec.Decoded - decoded
-		r.omit = nil
-		x.sel.s.readers.Put(r)
-	}()
-	if len(dst.T) > 0 {
-		return x.readBehind(dst, r)
-	}
-	own := r.m.cols
-	r.m.cols, r.windows = model.Columns{T: dst.T, V: dst.V, ST: dst.ST, N: dst.N}, w
-	err := x.gather(r)
-	c := r.m.cols
-	r.m.cols, r.windows = own, nil
-	if err != nil {
-		c.Reset()
-	}
-	if dst.T, dst.V, dst.ST, dst.N = c.T, c.V, c.ST, c.N; err != nil {
-		return err
-	}
-	return r.appendHistograms(dst)
-}
-
-// readBehind is Read for columns that hold something.
-func (x *selected) readBehind(dst *model.Columns, r *seriesReader) error {
-	if err := x.gather(r); err != nil {
-		return err
-	}
-	c := &r.m.cols
-	if len(c.ST)+len(dst.ST) > 0 {
-		dst.ST = append(padded(dst.ST, len(dst.T)), padded(c.ST, len(c.T))...)
-	}
-	dst.T, dst.V = append(dst.T, c.T...), append(dst.V, c.V...)
-	return r.appendHistograms(dst)
-}
-
-func (r *seriesReader) appendHistograms(dst *model.Columns) error {
-	for _, b := range r.m.hist {
-		h, err := DecodeHistogram(b.data, b.t, b.st)
-		if err != nil {
-			return err
-		}
-		dst.Hist = append(dst.Hist, h)
-	}
-	return nil
-}
-
-// gather merges all that the series' parts say in the selection's range.
-func (x *selected) gather(r *seriesReader) error {
-	if x.group != nil {
-		if err := x.gatherDeduped(r); err != nil {
-			return err
-		}
-		r.m.clipInPlace(x.sel.minT, x.sel.maxT)
-		r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
-		return nil
-	}
-	r.m.reset()
-	r.ex = r.ex[:0]
-	gone := x.sel.deletes.of(model.KeyBytes(x.key))
-	for _, p := range x.blocks {
-		had := len(r.ex)
-		w := r.windows
-		if x.sel.keeps.trim(p.b.ref.ToIndex) || gone.last() >= p.b.ref.ToIndex {
-			w = nil
-		}
-		if err := r.readBlock(p.b, p.list, x.sel.minT, x.sel.maxT, w); err != nil {
-			return x.sel.s.suspect(p.b, err)
-		}
-		r.ex = x.sel.keeps.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
-		r.ex = gone.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
-	}
-	for i := range x.heads {
-		if err := r.readHead(&x.heads[i], x.sel.keeps, gone, x.sel.minT, x.sel.maxT); err != nil {
-			return err
-		}
-	}
-	if !r.mayCondense() {
-		return x.gather(r)
-	}
-	r.m.inOrder = len(x.blocks) == 0 && len(x.heads) == 1 && x.heads[0].outOfOrder == nil
-	r.m.finish()
-	r.m.clipInPlace(x.sel.minT, x.sel.maxT)
-	r.ex = sortExemplars(r.ex)
-	r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
-	return nil
-}
-
-// readHead appends what is left of a generation of the head from minT to maxT, as one source.
-func (r *seriesReader) readHead(p *headPart, ks keeps, gone deletes, minT, maxT int64) error {
-	had := len(r.ex)
-	if err := p.readWithin(&r.dec, &r.m, minT, maxT); err != nil {
-		return err
-	}
-	if p.more != nil {
-		r.ex = append(r.ex, p.more.exemplars...)
-	}
-	r.ex = gone.heed(p.to, &r.m, ks.heed(p.to, &r.m, r.ex, had), had)
-	return nil
-}
-
-// readBlock appends a block's samples of one series whose chunks touch [minT, maxT],
-// as one source; w are the windows in which they are looked at, if all are not wanted.
-func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT int64, w *model.Windows) (err error) {
-	r.m.begin()
-	if r.metas, err = b.r.Chunks(list, r.metas[:0], w != nil); err != nil {
-		return r.orOmit(b, err)
-	}
-	for i := range r.metas {
-		m := &r.metas[i]
-		if m.MaxT < minT || m.MinT > maxT || w != nil && m.MinT >= minT && m.MaxT <= maxT && r.condense(m, w) {
-			continue
-		}
-		data, err := b.r.Chunk(m)
-		if err != nil {
-			if err := r.orOmit(b, err); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := r.decode(m, data); err != nil {
-			return fmt.Errorf("block %s: %w", b.r.Meta().ID, err)
-		}
-	}
-	return nil
-}
-
-// orOmit returns the error unless the read goes on without what can't be read.
-func (r *seriesReader) orOmit(b *liveBlock, err error) error {
-	if r.omit != nil && r.omit(b, err) {
-		return nil
-	}
-	return err
-}
-
-// decode appends what a chunk holds.
-func (r *seriesReader) decode(m *block.ChunkMeta, data []byte) (err error) {
-	if m.Kind != chunk.Floats {
-		return r.readBlobs(m.Kind, data)
-	}
-	c := &r.m.cols
-	had := len(c.T)
-	if c.T, c.V, c.ST, err = r.dec.Floats(data, c.T, c.V, c.ST); err != nil {
-		return err
-	}
-	if n := len(c.T) - had; n != m.Count {
-		return fmt.Errorf("a chunk holds %d samples where the index says %d", n, m.Count)
-	}
-	return nil
-}
-
-func (r *seriesReader) readBlobs(kind chunk.Kind, data []byte) (err error) {
-	clear(r.blobs)
-	data = slices.Clone(data) // the blobs would keep the whole page in memory
-	if r.ts, r.st, r.blobs, err = r.dec.Blobs(data, r.ts[:0], r.st[:0], r.blobs[:0]); err != nil {
-		return err
-	}
-	for i, t := range r.ts {
-		b := blob{t: t, data: r.blobs[i]}
-		if len(r.st) > 0 {
-			b.st = r.st[i]
-		}
-		if kind == chunk.Exemplars {
-			r.ex = append(r.ex, b)
-		} else {
-			r.m.hist = append(r.m.hist, b)
-		}
-	}
-	return nil
 }
 
 // Exemplars returns the matching series that have exemplars in the range.
@@ -537,16 +380,27 @@ func (s *Shard) LabelValues(ctx context.Context, name string, req *model.SelectR
 	return sortedKeys(set), err
 }
 
-// eachKey calls fn with the key of every series that Select would return.
-func (s *Shard) eachKey(ctx context.Context, req *model.SelectRequest, fn func(key []byte)) error {
-	sel, err := s.selectKinds(ctx, req, false)
+// eachKey calls fn with the key of every series that Select would return, once or more.
+func (s *Shard) eachKey(ctx context.Context, req *model.SelectRequest, fn func(key []byte)) (err error) {
+	sel := s.Hold().fix([]*model.SelectRequest{req}, false)[0]
+	defer func() { err = cmp.Or(err, sel.Close()) }()
+	m, err := sel.Find(ctx)
 	if err != nil {
 		return err
 	}
-	for _, x := range sel.Series {
-		fn(x.Key())
+	if sel.pieces = sel.found.chunks(); req.Allows(m.All) != nil { // then series must be counted
+		sel.pieces = []found{sel.found}
 	}
-	return sel.Close()
+	for i := range sel.pieces {
+		series, err := sel.Piece(ctx, i)
+		if err != nil {
+			return err
+		}
+		for _, x := range series {
+			fn(x.Key())
+		}
+	}
+	return nil
 }
 
 func sortedKeys(set map[string]struct{}) []string {

@@ -72,11 +72,10 @@ type series struct {
 	lastV   float64 // the same sample's
 	no      uint32
 	key     packedKey
-	idle    uint8    // flushes since the last sample
+	idle    idleness
 	hidden  bool     // what is at lastT is not lastV alone: it has a start time, or a histogram has replaced it
 	dropped bool     // payloads may not name it any more
 	watched interest // whether someone wants to hear of its samples
-	print   uint32   // of its key: see knownLocked
 	active  store
 	older   *generation // ended and not yet in live blocks, oldest first; usually nil
 }
@@ -127,10 +126,13 @@ func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
 		return out
 	}
 	a.widen(t)
-	if a.tail.n == tailCap {
+	room := a.tail.room
+	if full := a.tail; full.n == tailCap {
 		s.seal(h)
+		a.tail.grow(int(full.len)) // the next samples will take about as much: no garbage on the way
 	}
 	a.tail.add(sample{t: t, st: st, v: v}, sample{t: s.lastT, v: s.lastV})
+	h.tails += (int64(a.tail.room) - int64(room)) * tailRoom
 	s.lastT, s.lastV, s.hidden = t, v, st != 0
 	if replaced {
 		return overwritten
@@ -222,9 +224,10 @@ func (s *series) seal(h *headMem) {
 func appendFramed(dst, b []byte) []byte {
 	need := len(dst) + len(b) + 3
 	if need > cap(dst) {
-		grown := make([]byte, len(dst), need+need/4)
-		copy(grown, dst)
-		dst = grown
+		if need/4 > len(b) { // less would not hold the next
+			need += need / 4
+		}
+		dst = append(slices.Grow([]byte(nil), need), dst...)
 	}
 	n := len(b)
 	for n >= 0x80 {

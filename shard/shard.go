@@ -127,18 +127,20 @@ func (s *Shard) lostManifest() error {
 	return nil
 }
 
-func (s *Shard) loadHead() error {
-	var table []tableEntry
-	if err := readTable(s.opts.FS, s.opts.Dir, s.manifest.Table, func(no uint32, key string) {
-		table = append(table, tableEntry{no, key})
-	}); err != nil {
-		return err
-	}
-	s.head.mu.Lock()
-	defer s.head.mu.Unlock()
-	s.head.setLocked(s.manifest, table)
-	s.head.showLocked()
-	return nil
+// FlushedSeries returns how many series were active at the last flush. It needs no Load.
+func (s *Shard) FlushedSeries() (int, error) {
+	return tableLen(s.opts.FS, s.opts.Dir, s.Manifest().Table)
+}
+
+func (s *Shard) loadHead() (err error) {
+	h := s.head
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.setLocked(s.manifest, func() {
+		err = readTable(s.opts.FS, s.opts.Dir, s.manifest.Table, func(no uint32, key []byte) { h.insertLocked(no, key) })
+	})
+	h.showLocked()
+	return err
 }
 
 func (s *Shard) openBlocks() (err error) {
@@ -168,7 +170,7 @@ func (s *Shard) openBlocks() (err error) {
 
 func (s *Shard) openBlock(ref BlockRef) (*liveBlock, error) {
 	name := path.Join(s.tierDir(ref.Tier), ref.Name)
-	r, err := block.Open(s.opts.FS, name)
+	r, err := s.opts.IndexCache.Open(s.opts.FS, name)
 	if err != nil {
 		return nil, err
 	}
@@ -347,6 +349,12 @@ type Stats struct {
 	Blocks      [3]int   // by tier
 	BlockBytes  [3]int64 // by tier
 	Applied     uint64
+	// Ended series are no longer known, and in memory until their samples are flushed.
+	Ended  int
+	Memory Memory
+	// BlockSamples and IndexBytes, which are a part of BlockBytes, are by tier.
+	BlockSamples, IndexBytes [3]int64
+	TableBytes               int64 // of the series table
 }
 
 // Stats returns the shard's figures.
@@ -354,12 +362,19 @@ func (s *Shard) Stats() Stats {
 	h := s.head
 	h.mu.RLock()
 	st := Stats{Counts: h.mu.counts, Series: h.mu.byNo.live, HeadSamples: h.mu.samples, HeadMinT: h.mu.minT, Cut: h.mu.cut, Deletes: len(h.mu.deletes),
-		HeadBytes: h.mem.bytes, Applied: h.mu.applied}
+		HeadBytes: h.mem.bytes, Applied: h.mu.applied, Ended: max(0, h.mu.byNo.held-h.mu.byNo.live-len(h.mu.gone)), Memory: h.memoryLocked()}
 	h.mu.RUnlock()
+	if t := s.durable.Load().Table; t != nil {
+		st.TableBytes = t.Size
+	}
 	v := s.live.acquire()
 	for _, b := range v.blocks {
 		st.Blocks[b.ref.Tier]++
 		st.BlockBytes[b.ref.Tier] += b.ref.Bytes
+		st.BlockSamples[b.ref.Tier] += b.ref.Samples
+		if b.r != nil {
+			st.IndexBytes[b.ref.Tier] += b.r.IndexBytes()
+		}
 	}
 	if err := v.release(); err != nil {
 		s.opts.Logger.Error("closing a block", "err", err)

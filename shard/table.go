@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
+	"math"
 	"path"
 
 	"github.com/klauspost/compress/zstd"
@@ -22,12 +22,39 @@ import (
 // It is as large as the labels of all series are, so it is written and read in pieces.
 const (
 	tablePiece  = 64 << 10
-	tableWindow = 64 << 20 // of zstd, at most; ours have 4 MiB
+	tableWindow = 64 << 20 // of zstd, at most
 )
+
+// table is a series table in memory.
+type table struct {
+	keys    packedKeys
+	entries []tableEntry // by number
+}
 
 type tableEntry struct {
 	no  uint32
-	key string
+	key packedKey
+}
+
+// tableOf makes a table of what fill adds, in order of number.
+func tableOf(fill func(add func(no uint32, key []byte))) *table {
+	keys, t := newKeys(), &table{}
+	fill(func(no uint32, key []byte) {
+		at, _ := keys.add(key)
+		t.entries = append(t.entries, tableEntry{no, at})
+	})
+	t.keys = keys.packedKeys
+	return t
+}
+
+// all yields the numbers and keys, each valid until the next.
+func (t *table) all(yield func(uint32, []byte) bool) {
+	var key []byte
+	for _, e := range t.entries {
+		if key = t.keys.append(key[:0], e.key); !yield(e.no, key) {
+			return
+		}
+	}
 }
 
 // tableName returns a name for the table at an index. The one in use has another: it stays
@@ -40,57 +67,8 @@ func (s *Shard) tableName(index uint64) string {
 	return name
 }
 
-func writeTable(fsys vfs.FS, dir, name string, entries []tableEntry) (*TableRef, error) {
-	sum := summer{}
-	err := vfs.WriteWith(fsys, path.Join(dir, name), func(w io.Writer) error {
-		sum.w = w
-		return encodeTable(&sum, entries)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &TableRef{Name: name, Size: sum.size, CRC: sum.crc}, nil
-}
-
-// summer counts and sums what is written through it.
-type summer struct {
-	w    io.Writer
-	size int64
-	crc  uint32
-}
-
-// Write implements io.Writer.
-func (s *summer) Write(b []byte) (int, error) {
-	n, err := s.w.Write(b)
-	s.size, s.crc = s.size+int64(n), crc32.Update(s.crc, castagnoli, b[:n])
-	return n, err
-}
-
-func encodeTable(w io.Writer, entries []tableEntry) error {
-	enc, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
-	if err != nil {
-		return err
-	}
-	buf := binary.AppendUvarint(nil, uint64(len(entries)))
-	var prev uint32
-	for _, e := range entries {
-		buf = binary.AppendUvarint(buf, uint64(e.no-prev))
-		buf = binary.AppendUvarint(buf, uint64(len(e.key)))
-		buf = append(buf, e.key...)
-		prev = e.no
-		if len(buf) >= tablePiece {
-			if _, err := enc.Write(buf); err != nil {
-				return errors.Join(err, enc.Close())
-			}
-			buf = buf[:0]
-		}
-	}
-	_, err = enc.Write(buf)
-	return errors.Join(err, enc.Close())
-}
-
-// readTable verifies a table, then calls fn with its entries.
-func readTable(fsys vfs.FS, dir string, ref *TableRef, fn func(no uint32, key string)) (err error) {
+// readTable verifies a table, then calls fn with its entries; a key is valid until fn returns.
+func readTable(fsys vfs.FS, dir string, ref *TableRef, fn func(no uint32, key []byte)) (err error) {
 	if ref == nil {
 		return nil
 	}
@@ -142,8 +120,8 @@ func (ref *TableRef) check(size int64, crc uint32) error {
 	return nil
 }
 
-func decodeTable(r io.Reader, fn func(no uint32, key string)) error {
-	dec, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(tableWindow))
+func decodeTable(r io.Reader, fn func(no uint32, key []byte)) error {
+	dec, err := newTableDecoder(r)
 	if err != nil {
 		return err
 	}
@@ -161,7 +139,7 @@ func decodeTable(r io.Reader, fn func(no uint32, key string)) error {
 			break
 		}
 		no += uint32(step)
-		fn(no, string(key))
+		fn(no, key)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: series table: %w", ErrBadPayload, err)
@@ -181,4 +159,27 @@ func readKey(in *bufio.Reader, dst []byte) ([]byte, error) {
 		}
 	}
 	return dst, err
+}
+
+// tableLen returns how many series a table has, without reading or verifying them.
+func tableLen(fsys vfs.FS, dir string, ref *TableRef) (_ int, err error) {
+	if ref == nil {
+		return 0, nil
+	}
+	f, err := fsys.Open(path.Join(dir, ref.Name))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	dec, err := newTableDecoder(io.NewSectionReader(f, 0, ref.Size))
+	if err != nil {
+		return 0, err
+	}
+	defer dec.Close()
+	n, err := binary.ReadUvarint(bufio.NewReaderSize(dec, 16))
+	return int(min(n, math.MaxInt32)), err
+}
+
+func newTableDecoder(r io.Reader) (*zstd.Decoder, error) {
+	return zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(tableWindow))
 }

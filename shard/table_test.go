@@ -25,36 +25,38 @@ func TestLargeTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := strings.Repeat("k", 1<<20)
-	entries := make([]tableEntry, 1<<10+1)
-	for i := range entries {
-		entries[i] = tableEntry{no: uint32(3*i + 1), key: key}
-	}
-	ref, err := writeTable(fsys, "d", "t.tbl", entries)
+	entries := tableOf(func(add func(uint32, []byte)) {
+		for i := range uint32(1<<10 + 1) {
+			add(3*i+1, model.KeyBytes(key))
+		}
+	})
+	ref, err := writeTable(fsys, "d", "t.tbl", entries, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := 0
-	if err := readTable(fsys, "d", ref, func(no uint32, got string) {
-		if no != entries[n].no || got != key {
+	if err := readTable(fsys, "d", ref, func(no uint32, got []byte) {
+		if no != entries.entries[n].no || string(got) != key {
 			t.Fatalf("series %d is %d with a key of %d bytes", n, no, len(got))
 		}
 		n++
-	}); err != nil || n != len(entries) {
-		t.Fatalf("%d of %d series: %v", n, len(entries), err)
+	}); err != nil || n != len(entries.entries) {
+		t.Fatalf("%d of %d series: %v", n, len(entries.entries), err)
 	}
 }
 
 // TestTableInOnePiece: a table is still what earlier versions inflate at once.
 func TestTableInOnePiece(t *testing.T) {
 	want := binary.AppendUvarint(nil, 20_000)
-	entries := make([]tableEntry, 20_000)
-	for i := range entries {
-		entries[i] = tableEntry{no: uint32(i + 1), key: fmt.Sprintf("series %d", i*i)}
-		want = binary.AppendUvarint(binary.AppendUvarint(want, 1), uint64(len(entries[i].key)))
-		want = append(want, entries[i].key...)
-	}
+	entries := tableOf(func(add func(uint32, []byte)) {
+		for i := range uint32(20_000) {
+			key := fmt.Appendf(nil, "series %d", i*i)
+			add(i+1, key)
+			want = append(binary.AppendUvarint(binary.AppendUvarint(want, 1), uint64(len(key))), key...)
+		}
+	})
 	var file bytes.Buffer
-	if err := encodeTable(&file, entries); err != nil {
+	if err := encodeTable(&file, entries, nil); err != nil {
 		t.Fatal(err)
 	}
 	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
@@ -196,5 +198,47 @@ func TestTableStays(t *testing.T) {
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestTableRuns: of a table only the runs in which series came or went are encoded again, and those that
+// are damaged in the table before. Keys tell here by which table they were encoded.
+func TestTableRuns(t *testing.T) {
+	encode := func(key string, last, without uint32, before []byte) []byte {
+		var file bytes.Buffer
+		if err := encodeTable(&file, tableOf(func(add func(uint32, []byte)) {
+			for no := uint32(1); no <= last; no++ {
+				if no != without {
+					add(no, []byte(key))
+				}
+			}
+		}), tableRuns(before)); err != nil {
+			t.Fatal(err)
+		}
+		return file.Bytes()
+	}
+	const last = 3*runNumbers + 10
+	old := encode("o", last, 0, nil)
+	damaged := slices.Clone(old)
+	damaged[len(damaged)-8] ^= 1
+	for _, c := range []struct {
+		last, without uint32
+		before        []byte
+		runs          string
+	}{
+		{last + 1, 0, old, "ooon"}, {last, runNumbers + 5, old, "onoo"}, {last, runNumbers - 1, old, "nnoo"},
+		{last + 1, last - 1, old, "ooon"}, {last, 0, damaged, "ooon"},
+	} {
+		want := uint32(0)
+		if err := decodeTable(bytes.NewReader(encode("n", c.last, c.without, c.before)), func(no uint32, key []byte) {
+			if want++; want == c.without {
+				want++
+			}
+			if no != want || key[0] != c.runs[no/runNumbers] {
+				t.Fatalf("%s: series %d is %d, %s", c.runs, want, no, key)
+			}
+		}); err != nil || want != c.last {
+			t.Errorf("%s: it ends at %d: %v", c.runs, want, err)
+		}
 	}
 }

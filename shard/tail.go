@@ -67,16 +67,21 @@ func (a *tail) add(x, last sample) {
 		b = binary.AppendVarint(b, x.t-x.st)
 	}
 	b = appendChange(b, x.v, last.v)
-	had, size := a.bytes(), int(a.len)+len(b)
-	if size > cap(had) {
-		a.room = uint8((size + tailRoom - 1) / tailRoom)
-		grown := make([]byte, int(a.room)*tailRoom)
-		copy(grown, had)
-		a.at, had = &grown[0], grown[:a.len]
+	size := int(a.len) + len(b)
+	if size > int(a.room)*tailRoom {
+		a.grow(size)
 	}
-	copy(had[a.len:size], b)
+	copy(a.bytes()[a.len:size], b)
 	a.len = uint16(size)
 	a.n++
+}
+
+// grow makes room for so many bytes in all.
+func (a *tail) grow(size int) {
+	room := (size + tailRoom - 1) / tailRoom
+	grown := make([]byte, room*tailRoom)
+	copy(grown, a.bytes())
+	a.at, a.room = &grown[0], uint8(room)
 }
 
 // stepAfter returns the step that the next sample is expected to take, after the nth took d.
@@ -93,11 +98,9 @@ func appendChange(b []byte, v, last float64) []byte {
 	if diff == 0 {
 		return b
 	}
-	if m, ok := scaled(v, 1); ok {
-		if before, ok := scaled(last, 1); ok {
-			b[0] |= tailWhole
-			return binary.AppendVarint(b, m-before)
-		}
+	if whole(v) && whole(last) {
+		b[0] |= tailWhole
+		return binary.AppendVarint(b, int64(v)-int64(last))
 	}
 	if m, ok := scaled(v, 1000); ok {
 		if before, ok := scaled(last, 1000); ok {
@@ -118,6 +121,11 @@ func appendChange(b []byte, v, last float64) []byte {
 		diff >>= 8
 	}
 	return b
+}
+
+// whole is scaled by 1, which most values are asked: it needs no division.
+func whole(v float64) bool {
+	return math.Abs(v) < 1<<53 && math.Float64bits(float64(int64(v))) == math.Float64bits(v)
 }
 
 // scaled returns v times scale, if that is a whole number from which unscaled makes v again.

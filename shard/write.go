@@ -9,10 +9,10 @@ import (
 
 // Item is one series of a batch on its way to this shard.
 type Item struct {
-	Series int    // position in Batch.Series
-	Hash   uint64 // of Key
-	Key    []byte
-	no     uint32
+	Series    int    // position in Batch.Series
+	Hash      uint64 // of Key
+	Key       []byte
+	no, print uint32
 }
 
 // Limits bound what a write operation may hold.
@@ -53,16 +53,12 @@ func (o *Op) Bytes(l *Limits) []byte { return o.w.finish(l.MaxSeries) }
 // those with a canonical key go with their labels, and the rest are returned for
 // the caller to canonicalise. The result is valid until the next Reset.
 func (s *Shard) Encode(o *Op, b *model.Batch, items []Item, l *Limits) (unknown []Item) {
-	h := s.head
-	h.mu.RLock()
-	for i := range items {
-		it := &items[i]
-		it.no = 0
-		if x := h.knownLocked(it.Hash, it.Key); x != nil {
-			it.no = x.no
-		}
-	}
-	h.mu.RUnlock()
+	s.head.number(items)
+	return o.Add(b, items, l)
+}
+
+// Add is Encode for items that no shard has looked at: all go with their labels.
+func (o *Op) Add(b *model.Batch, items []Item, l *Limits) (unknown []Item) {
 	for i := range items {
 		it := &items[i]
 		if it.no == 0 && model.CheckKey(it.Key) != nil {
@@ -251,17 +247,18 @@ func (o *Op) Outcome(r *Result, l *Limits, res *model.AppendResult) (again []Ite
 	return again
 }
 
-// Idle returns the numbers of series that have brought no sample during the last
-// n flushes.
-func (s *Shard) Idle(n int) []uint32 {
-	h := s.head
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	var out []uint32
-	for x := range h.mu.byNo.all {
-		if int(x.idle) >= n && !x.active.any() && x.older == nil {
-			out = append(out, x.no)
+// New yields the operation's series that the head did not know.
+func (o *Op) New(yield func(Item) bool) {
+	for _, it := range o.items {
+		if it.no == 0 && !yield(it) {
+			return
 		}
 	}
-	return out
+}
+
+// Knows tells whether a series is active here.
+func (s *Shard) Knows(it Item) bool {
+	s.head.mu.RLock()
+	defer s.head.mu.RUnlock()
+	return s.head.lookupLocked(it.Hash, it.Key) != nil
 }

@@ -1,0 +1,98 @@
+package shard
+
+import (
+	"unsafe"
+
+	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// counted says how many active series each of some selectors has. Apply keeps it and never looks at it.
+type counted struct {
+	selectors []Matchers
+	series    []int
+}
+
+func (c *counted) add(key []byte, n int) {
+	for i, ms := range c.selectors {
+		if ms.Fit(key) {
+			c.series[i] += n
+		}
+	}
+}
+
+// CountSelectors has the shard count the active series of these selectors from now on, and of no others.
+func (s *Shard) CountSelectors(selectors []Matchers) {
+	h := s.head
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.counted = counted{selectors, make([]int, len(selectors))}
+	for i, ms := range selectors {
+		ids, _ := index.Select(h.mu.postings, ms) // an index in memory has no errors
+		for _, id := range ids {
+			if h.mu.byNo.get(id) != nil {
+				h.mu.counted.series[i]++
+			}
+		}
+	}
+}
+
+// SeriesOfSelector returns how many active series the selector has that was the i-th of CountSelectors.
+func (s *Shard) SeriesOfSelector(i int) int {
+	s.head.mu.RLock()
+	defer s.head.mu.RUnlock()
+	return s.head.mu.counted.series[i]
+}
+
+// SeriesWith returns how many active series have a label.
+func (s *Shard) SeriesWith(name, value string) int {
+	s.head.mu.RLock()
+	defer s.head.mu.RUnlock()
+	return s.head.seriesWithLocked(name, value)
+}
+
+func (h *head) seriesWithLocked(name, value string) int {
+	var room [128]byte
+	if n, ok := h.mu.keys.numbers[string(model.AppendKeyLabel(room[:0], name, value))]; ok {
+		return int(h.mu.keys.uses[n].active)
+	}
+	return 0
+}
+
+// AddSeriesByValue adds to counts the active series that have each value of a label.
+func (s *Shard) AddSeriesByValue(counts map[string]int, name string) {
+	h := s.head
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	_ = h.mu.postings.ValueNames(name, func(value string) { // an index in memory has no errors
+		if n := h.seriesWithLocked(name, value); n > 0 {
+			counts[value] += n
+		}
+	})
+}
+
+// AddSeriesByLabel adds to counts the series in memory that have a label of each name.
+func (s *Shard) AddSeriesByLabel(counts map[string]int) {
+	s.head.mu.RLock()
+	defer s.head.mu.RUnlock()
+	for name, n := range s.head.mu.postings.SeriesByName {
+		counts[name] += n
+	}
+}
+
+// Memory is about how many bytes the parts of a head take.
+type Memory struct {
+	Series, Labels, Index, Samples int64
+}
+
+// Total adds the parts up.
+func (m Memory) Total() int64 { return m.Series + m.Labels + m.Index + m.Samples }
+
+func (h *head) memoryLocked() Memory {
+	return Memory{
+		Series:  int64(h.mu.byNo.held)*int64(unsafe.Sizeof(series{})+8) + int64(len(h.mu.byKey.slots))*int64(unsafe.Sizeof(hashSlot{})),
+		Labels:  h.mu.keys.bytes(),
+		Index:   h.mu.postings.Bytes(),
+		Samples: h.mem.bytes + h.mem.tails,
+	}
+}

@@ -1,0 +1,143 @@
+package shard
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sort"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// A selection of very many series is not filled whole. After Find it is divided into pieces by ranges
+// of keys, as a sample sort does, and each piece is filled when it is wanted. Until then a series
+// takes the four bytes of its number or ordinal.
+
+// Divisible tells whether the selection can be divided by keys without a label. Senders that are
+// being deduplicated must stay together.
+func (sel *Selection) Divisible(without string) bool {
+	return sel.dedups == nil || sel.dedups[len(sel.dedups)-1].Label == without
+}
+
+// Sample returns the keys of about one in every so many matches.
+func (sel *Selection) Sample(ctx context.Context, every int) (keys [][]byte, err error) {
+	pick := rand.New(rand.NewPCG(uint64(sel.s.opts.ID), 0)) // even steps would fall in with the series of a target
+	at := pick.IntN(every)
+	some := func(ids []uint32) (out []uint32) {
+		for ; at < len(ids); at += 1 + pick.IntN(2*every-1) {
+			out = append(out, ids[at])
+		}
+		at -= len(ids)
+		return out
+	}
+	sample := found{head: some(sel.found.head)}
+	for _, in := range sel.found.blocks {
+		sample.blocks = append(sample.blocks, foundIn{in.b, some(in.ords)})
+	}
+	err = sel.eachFound(ctx, &sample, func(_ *liveBlock, _ uint32, key []byte) { keys = append(keys, bytes.Clone(key)) })
+	return keys, err
+}
+
+// Divide makes a piece of what lies before each of the bounds, which are keys in order of labels, and one
+// of the rest. Keys count without a label, if one is named; labelled tells whether any has it. Writes
+// keep for the selection what they change until it is closed.
+func (sel *Selection) Divide(ctx context.Context, bounds [][]byte, without string) (labelled bool, err error) {
+	sel.pieces = make([]found, len(bounds)+1)
+	var rest []byte
+	at := 0
+	err = sel.eachFound(ctx, &sel.found, func(b *liveBlock, id uint32, key []byte) {
+		if without != "" && model.KeyHas(key, without) {
+			rest = model.AppendKeyWithout(rest[:0], key, without)
+			key, labelled = rest, true
+		}
+		before := func(i int) bool { return i == len(bounds) || model.CompareKeys(key, bounds[i]) < 0 }
+		if !before(at) || at > 0 && before(at-1) { // most go where the one before them went
+			at = sort.Search(len(bounds), before)
+		}
+		sel.pieces[at].add(b, id)
+	})
+	sel.found = found{}
+	return labelled, err
+}
+
+// Piece returns the series of a piece, in no order.
+func (sel *Selection) Piece(ctx context.Context, i int) ([]model.KeyedSeries, error) {
+	taken, err := sel.take(ctx, sel.pieces[i].head)
+	if err != nil {
+		return nil, err
+	}
+	return sel.fill(ctx, taken, sel.pieces[i].blocks)
+}
+
+// add adds a match in a block, or in the head if that is nil. They come in order.
+func (f *found) add(b *liveBlock, id uint32) {
+	if b == nil {
+		f.head = append(f.head, id)
+		return
+	}
+	if n := len(f.blocks); n == 0 || f.blocks[n-1].b != b {
+		f.blocks = append(f.blocks, foundIn{b: b})
+	}
+	in := &f.blocks[len(f.blocks)-1]
+	in.ords = append(in.ords, id)
+}
+
+// chunks returns small pieces that are of one place each, so a series may be in several.
+func (f *found) chunks() (out []found) {
+	for ids := range slices.Chunk(f.head, takenAtOnce) {
+		out = append(out, found{head: ids})
+	}
+	for _, in := range f.blocks {
+		for ords := range slices.Chunk(in.ords, takenAtOnce) {
+			out = append(out, found{blocks: []foundIn{{in.b, ords}}})
+		}
+	}
+	return out
+}
+
+// eachFound calls fn with the matches that may have samples in the range: the block, nil for the head,
+// the ordinal or number there, and the key, which is valid until fn returns.
+func (sel *Selection) eachFound(ctx context.Context, f *found, fn func(b *liveBlock, id uint32, key []byte)) error {
+	held := table{keys: sel.look.keys}
+	for ids := range slices.Chunk(f.head, takenAtOnce) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		held.entries = sel.appendInRange(held.entries[:0], ids)
+		for no, key := range held.all {
+			fn(nil, no, key)
+		}
+	}
+	for _, in := range f.blocks {
+		if err := sel.readIndex(ctx, in.b, func() error {
+			scan := in.b.r.Scan()
+			for _, ord := range in.ords {
+				if err := scan.Seek(ord); err != nil {
+					return err
+				}
+				if anyChunk(scan.Chunks, sel.lo, sel.hi) {
+					fn(in.b, ord, scan.Key)
+				}
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendInRange appends those of the head's series that may have samples in the range.
+func (sel *Selection) appendInRange(dst []tableEntry, ids []uint32) []tableEntry {
+	sel.s.head.mu.RLock()
+	defer sel.s.head.mu.RUnlock()
+	var room [2]headPart
+	for _, no := range ids {
+		parts, key := sel.look.partsLocked(room[:0], no)
+		if slices.ContainsFunc(parts, func(p headPart) bool { return p.maxT >= sel.lo && p.minT <= sel.hi }) {
+			dst = append(dst, tableEntry{no, key})
+		}
+	}
+	return dst
+}

@@ -1,0 +1,89 @@
+package shard
+
+import (
+	"math"
+	"time"
+)
+
+// idleness is what has happened since a series' last sample came. It does not go by that sample's
+// time, so the series of a sender that lags or brings the past are as active as any.
+type idleness struct{ flushes, sweeps uint8 }
+
+// idleSweeps is into how many parts the time is divided after which a series is idle.
+const idleSweeps = 3
+
+func oneMore(n uint8) uint8 { return min(n, math.MaxUint8-1) + 1 }
+
+// dataClocks tell the time by the samples that come. They stand still while nothing is written.
+type dataClocks struct {
+	// present goes by the newest sample. past goes by large writes of older ones, which may bring an
+	// hour in seconds while others write the present. Each is as it was at its last sweep.
+	present, past int64
+	// bulk is the newest time in the last large write since Sweep was called, and bulkSeries its size.
+	bulk       int64
+	bulkSeries uint64
+}
+
+func (c *dataClocks) wrote(series uint64, newest int64) {
+	if 2*series >= c.bulkSeries {
+		c.bulk, c.bulkSeries = newest, max(series, c.bulkSeries)
+	}
+}
+
+// advance moves on a clock that has gone a step, and returns the times between which the newest
+// sample of a series must lie to be aged by that. The past ages nothing that may be of the present.
+func (c *dataClocks) advance(present, step int64) (minT, maxT int64, moved bool) {
+	ofPast := c.bulkSeries > 0 && c.bulk+step < present
+	c.bulkSeries = 0
+	switch {
+	case present >= c.present+step:
+		c.present = present
+		return math.MinInt64, math.MaxInt64, true
+	case ofPast && c.bulk >= c.past+step:
+		c.past = c.bulk
+		return math.MinInt64 + 1, c.bulk, true
+	case ofPast && c.bulk+step < c.past: // an import begins further back
+		c.past = c.bulk
+	}
+	return 0, 0, false
+}
+
+// Sweep ages the series, if the time of the data has gone on by a part of idleAfter since it last did,
+// and tells whether there are Idle ones now. Samples that are ahead of now count as of now.
+func (s *Shard) Sweep(now time.Time, idleAfter time.Duration) (idle bool) {
+	h := s.head
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.purgeLocked(nil) // what a search has held up
+	present := max(h.mu.clocks.present, min(h.mu.maxT, now.UnixMilli()))
+	minT, maxT, moved := h.mu.clocks.advance(present, max(1, idleAfter.Milliseconds()/idleSweeps))
+	if !moved {
+		return false
+	}
+	for x := range h.mu.byNo.all {
+		t := x.lastT
+		if x.active.any() {
+			t = max(t, x.active.maxT)
+		}
+		if t >= minT && t <= maxT {
+			x.idle.sweeps = oneMore(x.idle.sweeps)
+			idle = idle || x.idle.sweeps > idleSweeps
+		}
+	}
+	return idle
+}
+
+// Idle returns, in order, the numbers of series that have brought no sample during the last n
+// flushes, or for the time that Sweep is given.
+func (s *Shard) Idle(n int) []uint32 {
+	h := s.head
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	var out []uint32
+	for x := range h.mu.byNo.all {
+		if int(x.idle.flushes) >= n && !x.active.any() && x.older == nil || x.idle.sweeps > idleSweeps {
+			out = append(out, x.no)
+		}
+	}
+	return out
+}

@@ -1,0 +1,226 @@
+package shard
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Labels implements model.Series.
+func (x *selected) Labels() labels.Labels {
+	if ls := x.labels.Load(); ls != nil {
+		return *ls
+	}
+	ls := model.LabelsOf(x.key)
+	x.labels.Store(&ls)
+	return ls
+}
+
+// Key implements model.KeyedSeries.
+func (x *selected) Key() []byte { return model.KeyBytes(x.key) }
+
+// seriesReader is the scratch of one read.
+type seriesReader struct {
+	dec   chunk.Decoder
+	m     merger
+	ex    []blob
+	metas []block.ChunkMeta
+	ts    []int64
+	st    []int64
+	blobs [][]byte
+	group groupScratch
+	omit  func(*liveBlock, error) bool // whether to go on without what can't be read; nil: never
+
+	windows *model.Windows // in which samples are looked at; nil: all are wanted
+}
+
+// Read implements model.Series.
+func (x *selected) Read(dst *model.Columns) error { return x.read(dst, nil) }
+
+// ReadWindows implements model.WindowedSeries.
+func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error { return x.read(dst, w) }
+
+// read decodes into the columns themselves if they are empty.
+func (x *selected) read(dst *model.Columns, w *model.Windows) error {
+	r, _ := x.sel.s.readers.Get().(*seriesReader)
+	if r == nil {
+		r = &seriesReader{}
+	}
+	if x.sel.omitted != nil {
+		r.omit = x.sel.omit
+	}
+	decoded := r.dec.Decoded
+	defer func() {
+		dst.Bytes += r.dec.Decoded - decoded
+		r.omit = nil
+		x.sel.s.readers.Put(r)
+	}()
+	if len(dst.T) > 0 {
+		return x.readBehind(dst, r)
+	}
+	own := r.m.cols
+	r.m.cols, r.windows = model.Columns{T: dst.T, V: dst.V, ST: dst.ST, N: dst.N}, w
+	err := x.gather(r)
+	c := r.m.cols
+	r.m.cols, r.windows = own, nil
+	if err != nil {
+		c.Reset()
+	}
+	if dst.T, dst.V, dst.ST, dst.N = c.T, c.V, c.ST, c.N; err != nil {
+		return err
+	}
+	return r.appendHistograms(dst)
+}
+
+// readBehind is Read for columns that hold something.
+func (x *selected) readBehind(dst *model.Columns, r *seriesReader) error {
+	if err := x.gather(r); err != nil {
+		return err
+	}
+	c := &r.m.cols
+	if len(c.ST)+len(dst.ST) > 0 {
+		dst.ST = append(padded(dst.ST, len(dst.T)), padded(c.ST, len(c.T))...)
+	}
+	dst.T, dst.V = append(dst.T, c.T...), append(dst.V, c.V...)
+	return r.appendHistograms(dst)
+}
+
+func (r *seriesReader) appendHistograms(dst *model.Columns) error {
+	for _, b := range r.m.hist {
+		h, err := DecodeHistogram(b.data, b.t, b.st)
+		if err != nil {
+			return err
+		}
+		dst.Hist = append(dst.Hist, h)
+	}
+	return nil
+}
+
+// gather merges all that the series' parts say in the selection's range.
+func (x *selected) gather(r *seriesReader) error {
+	if x.group != nil {
+		if err := x.gatherDeduped(r); err != nil {
+			return err
+		}
+		r.m.clipInPlace(x.sel.minT, x.sel.maxT)
+		r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
+		return nil
+	}
+	r.m.reset()
+	r.ex = r.ex[:0]
+	gone := x.sel.deletes.of(model.KeyBytes(x.key))
+	for _, p := range x.blocks {
+		had := len(r.ex)
+		w := r.windows
+		if x.sel.keeps.trim(p.b.ref.ToIndex) || gone.last() >= p.b.ref.ToIndex {
+			w = nil
+		}
+		if err := r.readBlock(p.b, p.list, x.sel.minT, x.sel.maxT, w); err != nil {
+			return x.sel.s.suspect(p.b, err)
+		}
+		r.ex = x.sel.keeps.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
+		r.ex = gone.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
+	}
+	for i := range x.heads {
+		if err := r.readHead(&x.heads[i], x.sel.keeps, gone, x.sel.minT, x.sel.maxT); err != nil {
+			return err
+		}
+	}
+	if !r.mayCondense() {
+		return x.gather(r)
+	}
+	r.m.inOrder = len(x.blocks) == 0 && len(x.heads) == 1 && x.heads[0].outOfOrder == nil
+	r.m.finish()
+	r.m.clipInPlace(x.sel.minT, x.sel.maxT)
+	r.ex = sortExemplars(r.ex)
+	r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
+	return nil
+}
+
+// readHead appends what is left of a generation of the head from minT to maxT, as one source.
+func (r *seriesReader) readHead(p *headPart, ks keeps, gone deletes, minT, maxT int64) error {
+	had := len(r.ex)
+	if err := p.readWithin(&r.dec, &r.m, minT, maxT); err != nil {
+		return err
+	}
+	if p.more != nil {
+		r.ex = append(r.ex, p.more.exemplars...)
+	}
+	r.ex = gone.heed(p.to, &r.m, ks.heed(p.to, &r.m, r.ex, had), had)
+	return nil
+}
+
+// readBlock appends a block's samples of one series whose chunks touch [minT, maxT],
+// as one source; w are the windows in which they are looked at, if all are not wanted.
+func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT int64, w *model.Windows) (err error) {
+	r.m.begin()
+	if r.metas, err = b.r.Chunks(list, r.metas[:0], w != nil); err != nil {
+		return r.orOmit(b, err)
+	}
+	for i := range r.metas {
+		m := &r.metas[i]
+		if m.MaxT < minT || m.MinT > maxT || w != nil && m.MinT >= minT && m.MaxT <= maxT && r.condense(m, w) {
+			continue
+		}
+		data, err := b.r.Chunk(m)
+		if err != nil {
+			if err := r.orOmit(b, err); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := r.decode(m, data); err != nil {
+			return fmt.Errorf("block %s: %w", b.r.Meta().ID, err)
+		}
+	}
+	return nil
+}
+
+// orOmit returns the error unless the read goes on without what can't be read.
+func (r *seriesReader) orOmit(b *liveBlock, err error) error {
+	if r.omit != nil && r.omit(b, err) {
+		return nil
+	}
+	return err
+}
+
+// decode appends what a chunk holds.
+func (r *seriesReader) decode(m *block.ChunkMeta, data []byte) (err error) {
+	if m.Kind != chunk.Floats {
+		return r.readBlobs(m.Kind, data)
+	}
+	c := &r.m.cols
+	had := len(c.T)
+	if c.T, c.V, c.ST, err = r.dec.Floats(data, c.T, c.V, c.ST); err != nil {
+		return err
+	}
+	if n := len(c.T) - had; n != m.Count {
+		return fmt.Errorf("a chunk holds %d samples where the index says %d", n, m.Count)
+	}
+	return nil
+}
+
+func (r *seriesReader) readBlobs(kind chunk.Kind, data []byte) (err error) {
+	clear(r.blobs)
+	data = slices.Clone(data) // the blobs would keep the whole page in memory
+	if r.ts, r.st, r.blobs, err = r.dec.Blobs(data, r.ts[:0], r.st[:0], r.blobs[:0]); err != nil {
+		return err
+	}
+	for i, t := range r.ts {
+		b := blob{t: t, data: r.blobs[i]}
+		if len(r.st) > 0 {
+			b.st = r.st[i]
+		}
+		if kind == chunk.Exemplars {
+			r.ex = append(r.ex, b)
+		} else {
+			r.m.hist = append(r.m.hist, b)
+		}
+	}
+	return nil
+}
