@@ -83,31 +83,68 @@ func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.Appen
 func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	a := db.appenders.Get().(*appender)
 	a.reset()
+	db.routeAll(a, b, &res)
+	lim := db.limits()
+	db.encode(a, b, &lim, &res)
+	refused, done, err := db.admit(ctx, a.ops)
+	if err != nil {
+		return res, err
+	}
+	if len(refused) > 0 {
+		a.without(refused)
+		db.encode(a, b, &lim, &res)
+	}
+	err = db.commitAll(ctx, a, b, &lim, &res)
+	if done(); err == nil && len(refused) > 0 {
+		err = db.storeKnown(ctx, b, refused, lim, &res)
+	}
+	if errors.Is(err, errLarge) {
+		return db.storeHalves(ctx, b)
+	}
+	if err == nil { // or else a is lost to the pool: the commit may still read it
+		db.appenders.Put(a)
+	}
+	return res, err
+}
+
+// routeAll makes the sound series of a batch pending at their shards.
+func (db *DB) routeAll(a *appender, b *model.Batch, res *model.AppendResult) {
 	for i := range b.Series {
 		if err := b.CheckSeries(i); err != nil {
 			res.Rejected = append(res.Rejected, model.Rejection{Series: i, Err: err})
 			continue
 		}
-		key := b.Series[i].Key
-		hash := model.HashKey(key)
-		k := db.place(key, hash)
-		a.items[k] = append(a.items[k], shard.Item{Series: i, Hash: hash, Key: key})
+		db.route(a, b, i)
 	}
-	lim := db.limits()
-	for tries := 0; a.pending(); tries++ {
-		db.encode(a, b, &lim, &res)
-		if err := db.commit(ctx, a, &lim); errors.Is(err, errLarge) {
-			return db.storeHalves(ctx, b)
-		} else if err != nil {
-			return res, err // a is lost to the pool: the commit may still read it
-		}
-		a.countStored(&lim, &res)
-		if tries == 3 && a.pending() {
-			return res, fmt.Errorf("%w: series were dropped as fast as they were sent", model.ErrOverloaded)
-		}
+}
+
+func (db *DB) route(a *appender, b *model.Batch, series int) {
+	key := b.Series[series].Key
+	hash := model.HashKey(key)
+	k := db.place(key, hash)
+	a.items[k] = append(a.items[k], shard.Item{Series: series, Hash: hash, Key: key})
+}
+
+// without takes series out of those that are pending; the rest are to be encoded again.
+func (a *appender) without(refused map[int]error) {
+	for k := range a.items {
+		a.items[k] = slices.DeleteFunc(a.items[k], func(it shard.Item) bool { return refused[it.Series] != nil })
+		a.ops[k].Reset()
 	}
-	db.appenders.Put(a)
-	return res, nil
+}
+
+// commitAll commits what is encoded, and again with their labels the series whose numbers were gone.
+func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *shard.Limits, res *model.AppendResult) error {
+	for range 4 {
+		if err := db.commit(ctx, a, lim); err != nil {
+			return err
+		}
+		if a.countStored(lim, res); !a.pending() {
+			return nil
+		}
+		db.encode(a, b, lim, res)
+	}
+	return fmt.Errorf("%w: series were dropped as fast as they were sent", model.ErrOverloaded)
 }
 
 // errLarge: operations take more than model.MaxBatch. None is committed.

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -14,8 +15,10 @@ import (
 
 const (
 	tick         = time.Second
+	warnTick     = 10 * time.Second
 	maintainTick = time.Minute
-	idleFlushes  = 2 // flushes without a sample after which a series leaves the head
+	idleFlushes  = 2    // flushes without a sample after which a series leaves the head
+	fewEnded     = 4096 // series of a shard that are not worth a flush of their own
 )
 
 // each calls fn at every tick until ctx ends or it fails.
@@ -39,6 +42,8 @@ func (db *DB) each(ctx context.Context, tick time.Duration, fn func(ctx context.
 // of weeks takes hours, in which memory and log must not grow by all that is written.
 func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, maintainTick, db.Maintain) })
+	db.wg.Go(func() { db.each(ctx, tick, db.sweep) })
+	db.wg.Go(func() { db.each(ctx, warnTick, db.limitWarner()) })
 	flushed := make([]time.Time, len(db.shards))
 	for i := range flushed {
 		flushed[i] = db.opts.Clock.Now()
@@ -52,9 +57,9 @@ func (db *DB) background(ctx context.Context) {
 // flushDue flushes the shards that are due, all but those whose blocks are being changed: they
 // are due until they can be flushed, and keep no other waiting.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
-	now, full := db.opts.Clock.Now(), db.headFull()
+	now, full := db.opts.Clock.Now(), db.fullest()
 	for i, s := range db.shards {
-		if !full && now.Sub(flushed[i]) < db.opts.FlushInterval {
+		if !slices.Contains(full, i) && !manyEnded(s) && now.Sub(flushed[i]) < db.opts.FlushInterval {
 			continue
 		}
 		if s.Busy() {
@@ -85,15 +90,61 @@ func (db *DB) roomToFlush(s *shard.Shard) bool {
 	return err != nil || free >= uint64(s.Stats().HeadBytes+db.opts.MinFreeBytes/4)
 }
 
-// headFull tells whether what can be flushed is more than is to stay in memory.
-func (db *DB) headFull() bool {
-	var bytes int64
-	for _, s := range db.shards {
-		if !s.Busy() {
-			bytes += s.Stats().HeadBytes
+// fullest returns the shards that must be flushed for no more to stay in memory than is to. These
+// come to take turns, so that blocks are nearly twice as large as if all were flushed together.
+// Shards that are busy are among them if any is, and don't count.
+func (db *DB) fullest() (full []int) {
+	var busy []int
+	bytes, all := make([]int64, len(db.shards)), int64(0)
+	for i, s := range db.shards {
+		if s.Busy() {
+			busy = append(busy, i)
+		} else {
+			bytes[i] = s.Stats().HeadBytes
+			all += bytes[i]
 		}
 	}
-	return bytes > db.opts.HeadBytes || bytes > db.opts.HeadBytes/4 && db.opts.MemoryShort != nil && db.opts.MemoryShort()
+	most := db.opts.HeadBytes
+	if all > most/4 && db.opts.MemoryShort != nil && db.opts.MemoryShort() {
+		most = 0
+	}
+	if all > most {
+		full = busy
+	}
+	for all > most {
+		i := slices.Index(bytes, slices.Max(bytes))
+		full, all, bytes[i] = append(full, i), all-bytes[i], 0
+	}
+	return full
+}
+
+// manyEnded tells whether enough series that have ended wait for a flush, by which they leave memory.
+func manyEnded(s *shard.Shard) bool {
+	st := s.Stats()
+	return st.Ended > max(fewEnded, st.Series/4)
+}
+
+// sweep has series dropped as soon as they are idle by the time of the data. Replicas age theirs alike,
+// so that a new leader goes on where the old one was.
+func (db *DB) sweep(ctx context.Context) error {
+	var ops []Op
+	for i, s := range db.shards {
+		if s.Sweep(db.opts.Clock.Now(), db.opts.IdleAfter) && db.committer.Leads(i) && db.writable() == nil {
+			ops = appendDrop(ops, i, s.Idle(math.MaxInt)) // not by flushes, of which churn makes many
+		}
+	}
+	if len(ops) > 0 {
+		_ = db.committer.Commit(ctx, ops) // Maintain tries again, and tells if it fails
+	}
+	return nil
+}
+
+// appendDrop appends the operation that drops a shard's idle series, if it has any.
+func appendDrop(ops []Op, i int, idle []uint32) []Op {
+	if len(idle) > 0 {
+		return append(ops, Op{Shard: i, Bytes: shard.AppendDropOp(nil, idle)})
+	}
+	return ops
 }
 
 // checkDisk turns writes off while the disk is nearly full, and on again.
@@ -195,10 +246,7 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 		if t, due := s.DueDedup(now, db.dedupLabel()); due {
 			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDedupOp(nil, t, db.pairLabel)})
 		}
-		if idle := s.Idle(idleFlushes); len(idle) > 0 {
-			slices.Sort(idle)
-			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDropOp(nil, idle)})
-		}
+		ops = appendDrop(ops, i, s.Idle(idleFlushes))
 	}
 	if len(ops) == 0 {
 		return nil

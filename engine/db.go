@@ -8,7 +8,6 @@ import (
 	"math"
 	"path"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -24,20 +24,23 @@ import (
 
 // DB is an open engine. All methods are safe for concurrent use.
 type DB struct {
-	opts      Options
-	dir       string
-	pairLabel string // of the folder; see place
-	lock      io.Closer
-	log       *wal.Log
-	shards    []*shard.Shard
-	meta      *metaStore
-	ages      *ageClock
-	committer Committer
-	applying  sync.RWMutex // held for reading while the local log applies a batch
-	appenders appenders
-	orders    orders
-	feeds     *feed.Feeds
-	collector *collector // nil without a registerer
+	opts       Options
+	dir        string
+	pairLabel  string // of the folder; see place
+	lock       io.Closer
+	log        *wal.Log
+	shards     []*shard.Shard
+	meta       *metaStore
+	ages       *ageClock
+	early      *earlyLog // nil unless it was opened by Start
+	committer  Committer
+	applying   sync.RWMutex // held for reading while the local log applies a batch
+	appenders  appenders
+	orders     orders
+	indexCache *block.Cache
+	limiter    limiter
+	feeds      *feed.Feeds
+	collector  *collector // nil without a registerer
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
 
@@ -61,8 +64,10 @@ type DB struct {
 // Open opens the data folder dir, which it makes if there is none, and replays the
 // log. It is all or nothing, and one process at a time: another that has the folder
 // open gets an error.
-func Open(dir string, o *Options) (_ *DB, err error) {
-	db := &DB{dir: dir, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0))}
+func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
+
+func open(dir string, o *Options, early *earlyLog) (_ *DB, err error) {
+	db := &DB{dir: dir, early: early, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	if o != nil {
 		db.opts = *o
 	}
@@ -72,9 +77,11 @@ func Open(dir string, o *Options) (_ *DB, err error) {
 	}
 	defer func() {
 		if err != nil {
+			early.end()
 			err = errors.Join(err, db.closeFiles())
 		}
 	}()
+	db.indexCache = block.NewCache(db.opts.IndexCacheBytes)
 	fsys := db.opts.FS
 	if err := fsys.MkdirAll(dir); err != nil {
 		return nil, err
@@ -86,6 +93,7 @@ func Open(dir string, o *Options) (_ *DB, err error) {
 		return nil, db.remedy(err)
 	}
 	db.holdRetention()
+	db.SetSeriesLimits(db.opts.SeriesLimits)
 	db.appenders.New = func() any { return db.newAppender() }
 	if err := db.registerMetrics(); err != nil {
 		return nil, err
@@ -137,10 +145,21 @@ func (db *DB) openData() (err error) {
 		return err
 	}
 	db.feeds = feed.New(db.shards)
-	if db.log, err = wal.Open(path.Join(db.dir, "wal"), db.logOptions(db.opts.FS)); err != nil {
+	if err := db.openLog(); err != nil {
 		return err
 	}
 	return db.startCommitter()
+}
+
+// openLog opens the log, unless that is done. Of the shards it needs the manifests alone.
+func (db *DB) openLog() (err error) {
+	if db.log != nil {
+		return nil
+	}
+	if db.log, err = wal.Open(path.Join(db.dir, "wal"), db.logOptions(db.opts.FS)); err != nil {
+		return err
+	}
+	return db.checkLogReaches()
 }
 
 // lockError tells why a data folder could not be locked; what to do if another has it.
@@ -166,12 +185,14 @@ func (db *DB) logOptions(fsys vfs.FS) *wal.Options {
 // startCommitter brings the shards to the end of the log and takes writes from there;
 // with a Replicate option that is its job.
 func (db *DB) startCommitter() (err error) {
-	if err := db.checkLogReaches(); err != nil {
-		return err
-	}
 	if db.opts.Replicate == nil {
 		if err := db.replay(nil); err != nil {
 			return err
+		}
+		if db.early.end() {
+			if err := db.replay(nil); err != nil {
+				return err
+			}
 		}
 		if err := db.log.ClearDoubt(); err != nil { // it was told; there is nobody to ask
 			return err
@@ -217,7 +238,7 @@ func (db *DB) checkLogReaches() error {
 
 func (db *DB) shardOptions(i int) shard.Options {
 	o := shard.Options{
-		ID: i, Dir: path.Join(db.dir, shardPath(i)), FS: db.opts.FS, Logger: db.opts.Logger,
+		ID: i, Dir: path.Join(db.dir, shardPath(i)), FS: db.opts.FS, Logger: db.opts.Logger, IndexCache: db.indexCache,
 		WarmAfter: db.opts.WarmAfter, ColdAfter: db.opts.ColdAfter, Reserve: max(0, db.opts.MinFreeBytes), Failpoint: db.opts.Failpoint,
 	}
 	if db.opts.Replicate != nil {
@@ -237,29 +258,30 @@ func (db *DB) shardOptions(i int) shard.Options {
 	return o
 }
 
-// openShards opens the shards. If one fails, those that are open are closeFiles' all the same.
+// openShards opens the shards. If one fails, those that are open are closeFiles' all the same. Files are
+// synced one shard after another, since what could not be synced for one must not be for the next.
 func (db *DB) openShards() error {
-	open := make([]*shard.Shard, db.opts.Shards)
-	err := db.loadShards(open)
-	db.shards = slices.DeleteFunc(open, func(s *shard.Shard) bool { return s == nil })
-	if err != nil || db.opts.Replicate != nil { // what a replica misses is fetched from other nodes
+	db.shards = make([]*shard.Shard, db.opts.Shards)
+	errs := make([]error, len(db.shards))
+	for i := range db.shards {
+		if db.shards[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.refillable(errs[i]) {
+			return errs[i]
+		}
+	}
+	if err := db.early.begin(db); err != nil {
+		return err
+	}
+	if err := db.loadShards(errs); err != nil || db.opts.Replicate != nil { // what a replica misses is fetched from other nodes
 		return err
 	}
 	return db.checkTiers()
 }
 
-// loadShards syncs files one shard after another, since what could not be synced for one must not be
-// for the next. What is stored is read on all cores.
-func (db *DB) loadShards(open []*shard.Shard) error {
-	errs := make([]error, len(open))
-	for i := range open {
-		if open[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.refillable(errs[i]) {
-			return errs[i]
-		}
-	}
+// loadShards reads what is stored, on all cores. errs are those of preparing each shard.
+func (db *DB) loadShards(errs []error) error {
 	var g errgroup.Group
 	g.SetLimit(runtime.GOMAXPROCS(0))
-	for i, s := range open {
+	for i, s := range db.shards {
 		if s != nil {
 			g.Go(func() error { errs[i] = s.Load(); return nil })
 		}
@@ -267,7 +289,7 @@ func (db *DB) loadShards(open []*shard.Shard) error {
 	_ = g.Wait() // none returns an error
 	for i, err := range errs {
 		if err != nil {
-			if open[i], err = db.openAnew(i, err); err != nil {
+			if db.shards[i], err = db.openAnew(i, err); err != nil {
 				return err
 			}
 		}
@@ -422,7 +444,9 @@ func (db *DB) closeFiles() error {
 		errs = append(errs, db.log.Close())
 	}
 	for _, s := range db.shards {
-		errs = append(errs, s.Close())
+		if s != nil {
+			errs = append(errs, s.Close())
+		}
 	}
 	if db.meta != nil {
 		errs = append(errs, db.meta.close())

@@ -6,11 +6,12 @@
 // Append validates a batch and splits it by the hash of the series' labels. It encodes each part
 // once, as an operation of its shard. A Committer makes the operations durable and applies them in
 // the order of the log. On a single node that is localLog (commit.go), in a cluster cluster.Node.
+// While the shards are still loading, writes can go to the log alone (start.go).
 //
 // # Reading
 //
 // Select reads all shards (model.Reader). Subscribe gives a feed of samples as they are applied
-// (model.Feeder, made by engine/feed).
+// (model.Feeder, made by engine/feed). Reader gives very many series in pieces (stream.go).
 //
 // A reader sees all shards at one instant, and so a batch as a whole or not at all. One lock
 // ensures this, with its roles reversed. Applying a batch takes the read lock. A reader briefly
@@ -21,7 +22,8 @@
 //
 //  1. Numbers of series are never used again. If an operation names one that is gone, that series
 //     is refused, and sent again with its labels.
-//  2. Limits travel in the operation.
+//  2. The limit of all series travels in the operation. Those of metrics and selectors need the
+//     counts of all shards, and are checked before the log (limits.go).
 //  3. The bounds of time are checked before a batch is encoded. The retention cut is checked in
 //     apply.
 //

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"math"
 	"strconv"
 
@@ -35,13 +34,16 @@ func figures() []figure {
 		{"strandline_deleted_samples_dropped_total", "Samples that deletes had removed and that have left the blocks on disk.", c, func(s *Stats) float64 { return float64(s.Deleted) }},
 		{"strandline_metadata_refused_total", "Metadata in the log that was left out because no replica can store a name of its length.", c, func(s *Stats) float64 { return float64(s.MetadataRefused) }},
 		{"strandline_head_series", "Series known to the head.", g, func(s *Stats) float64 { return float64(s.Series) }},
-		{"strandline_head_series_used_ratio", "How much of its part of the limit of series the fullest shard here has used; at 1 it refuses new ones.", g, func(s *Stats) float64 { return s.SeriesUsed }},
 		{"strandline_head_series_limit", "Series that the head may know; +Inf: any number.", g, func(s *Stats) float64 {
 			if s.SeriesLimit == math.MaxInt {
 				return math.Inf(1)
 			}
 			return float64(s.SeriesLimit)
 		}},
+		{"strandline_head_ended_series", "Series that are no longer active, and in memory until the next flush.", g, func(s *Stats) float64 { return float64(s.Ended) }},
+		{"strandline_series_table_bytes", "Bytes on disk of the tables of active series.", g, func(s *Stats) float64 { return float64(s.TableBytes) }},
+		{"strandline_index_cache_hits_total", "Pieces of the blocks' indexes that were found in memory.", c, func(s *Stats) float64 { return float64(s.IndexCache.Hits) }},
+		{"strandline_index_cache_misses_total", "Pieces of the blocks' indexes that were read from disk.", c, func(s *Stats) float64 { return float64(s.IndexCache.Misses) }},
 		{"strandline_head_samples", "Samples in memory, not yet in blocks.", g, func(s *Stats) float64 { return float64(s.HeadSamples) }},
 		{"strandline_head_bytes", "Packed samples in memory, roughly.", g, func(s *Stats) float64 { return float64(s.HeadBytes) }},
 		{"strandline_read_only", "1 while writes are refused because the disk is nearly full.", g, func(s *Stats) float64 {
@@ -79,6 +81,9 @@ func (db *DB) registerMetrics() error {
 		prometheus.NewDesc("strandline_block_bytes", "Bytes of the blocks on disk.", []string{"tier"}, nil),
 		prometheus.NewDesc("strandline_blocks_quarantined", "Blocks that are damaged or missing: what needs them fails.", []string{"shard"}, nil),
 		prometheus.NewDesc("strandline_disk_free_bytes", "Bytes that are free on the disk of a tier.", []string{"tier"}, nil))
+	for _, g := range capacityGauges() {
+		c.descs = append(c.descs, g.desc)
+	}
 	if err := db.opts.Registerer.Register(c); err != nil {
 		return err
 	}
@@ -106,7 +111,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	for i, f := range fs {
 		ch <- prometheus.MustNewConstMetric(c.descs[i], f.kind, f.of(&st))
 	}
-	dirs := []string{c.db.dir, cmp.Or(c.db.opts.WarmDir, c.db.dir), cmp.Or(c.db.opts.ColdDir, c.db.dir)}
+	c.collectCapacity(ch)
+	dirs := c.db.tierDirs()
 	for i, tier := range []string{"hot", "warm", "cold"} {
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)], prometheus.GaugeValue, float64(st.Blocks[i]), tier)
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)+1], prometheus.GaugeValue, float64(st.BlockBytes[i]), tier)

@@ -39,7 +39,7 @@ type Options struct {
 	WarmDir, ColdDir string
 	// FlushInterval is the longest that samples stay in memory. Default: 2 h.
 	FlushInterval time.Duration
-	// HeadBytes bounds the packed samples in memory, roughly; more is flushed early. Default: 256 MiB.
+	// HeadBytes bounds the packed samples in memory, roughly; more is flushed early. Default: 64 MiB.
 	HeadBytes int64
 	// MemoryShort tells whether the process is short of memory. The packed samples are flushed then
 	// once they take a quarter of HeadBytes: what is less is not worth the small blocks. It is
@@ -48,6 +48,15 @@ type Options struct {
 	// MaxSeries bounds the active series. Enforced a shard, so that a new series may be
 	// refused a little before the total is reached. Default: 10 million. Negative: no bound.
 	MaxSeries int
+	// SeriesLimits bound the active series of metrics and selectors; see DB.SetSeriesLimits.
+	SeriesLimits SeriesLimits
+	// IdleAfter is how long a series stays active without a sample, by the time of the samples that
+	// others bring. Then it leaves memory, and is found in blocks. Default: 15 minutes.
+	IdleAfter time.Duration
+	// IndexCacheBytes bounds what is kept in memory of the blocks' indexes. Default: 32 MiB.
+	IndexCacheBytes int64
+	// PieceSeries is about how many series a piece of a model.Stream has. Default: 8,192.
+	PieceSeries int
 	// MaxFuture is how far ahead of the clock a sample may lie. 0: anywhere.
 	MaxFuture time.Duration
 	// MinFreeBytes of disk must stay free: below it writes are refused with
@@ -87,8 +96,11 @@ func (o *Options) EnsureDefaults() {
 	def(&o.WarmAfter, 7*24*time.Hour)
 	def(&o.ColdAfter, 30*24*time.Hour)
 	def(&o.FlushInterval, 2*time.Hour)
-	def(&o.HeadBytes, 256<<20)
+	def(&o.HeadBytes, 64<<20)
 	def(&o.MaxSeries, 10_000_000)
+	def(&o.IdleAfter, 15*time.Minute)
+	def(&o.IndexCacheBytes, 32<<20)
+	def(&o.PieceSeries, 8192)
 	def(&o.MinFreeBytes, 256<<20)
 }
 
@@ -112,6 +124,9 @@ func (o *Options) Validate() error {
 	}
 	if o.RetentionBytes < 0 || o.MaxFuture < 0 || o.SegmentBytes < 0 || o.ScrubRate < 0 {
 		errs = append(errs, errors.New("retention-bytes, max-future, segment-bytes and scrub-rate must not be negative"))
+	}
+	if o.IdleAfter < 0 || o.IndexCacheBytes < 0 || o.PieceSeries < 0 {
+		errs = append(errs, errors.New("series-idle-after, index-cache-bytes and the series of a piece must not be negative"))
 	}
 	return errors.Join(errs...)
 }

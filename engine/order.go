@@ -100,3 +100,10 @@ func (o *orders) dropLocked(at *list.Element) {
 	delete(o.mu.of, x.matchers)
 	o.mu.bytes -= x.bytes
 }
+
+// size returns how many bytes the orders take.
+func (o *orders) size() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return int64(o.mu.bytes)
+}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal"
 )
 
 var (
@@ -97,17 +96,26 @@ func (p *part) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*m
 	}
 	out := make([]*model.Selection, len(reqs))
 	for k := range reqs {
-		all := make([]model.KeyedSeries, 0, series(parts, k))
-		for _, x := range parts {
-			all = append(all, x[k].Series...)
-		}
-		sel := &model.Selection{Series: make([]model.Series, len(all)), Release: p.releaser(parts, k)}
-		for i, at := range p.db.orders.by(reqs[k], all) {
-			sel.Series[i] = all[at]
-		}
-		out[k] = sel
+		out[k] = p.ordered(parts, k, reqs[k])
 	}
 	return out, nil
+}
+
+// ordered joins the filled selections of all shards for the request with a number.
+func (p *part) ordered(parts [][]*shard.Selection, k int, req *model.SelectRequest) *model.Selection {
+	all := make([]model.KeyedSeries, 0, series(parts, k))
+	for _, x := range parts {
+		all = append(all, x[k].Series...)
+	}
+	return &model.Selection{Series: inOrder(all, p.db.orders.by(req, all)), Release: p.releaser(parts, k)}
+}
+
+func inOrder(all []model.KeyedSeries, order []int32) []model.Series {
+	out := make([]model.Series, len(all))
+	for i, at := range order {
+		out[i] = all[at]
+	}
+	return out
 }
 
 // SelectSharded implements model.ShardedReader.
@@ -151,34 +159,40 @@ func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Chan
 // fill returns the selections of each shard for each request.
 func (p *part) fill(ctx context.Context, reqs []*model.SelectRequest) ([][]*shard.Selection, error) {
 	parts := p.fix(reqs)
-	each := func(fn func(context.Context, *shard.Selection) error) error {
-		_, err := fanOut(ctx, p, func(ctx context.Context, i int) (struct{}, error) {
-			for _, x := range parts[i] {
-				if err := fn(ctx, x); err != nil {
-					return struct{}{}, err
-				}
-			}
-			return struct{}{}, nil
-		})
-		return err
-	}
-	// Of all shards first: until then writes keep for the selections what they change.
-	err := each(func(ctx context.Context, x *shard.Selection) error { return x.Take(ctx) })
-	if err == nil {
-		err = each(func(ctx context.Context, x *shard.Selection) error { return x.Fill(ctx) })
-	}
-	for k, req := range reqs {
-		if err == nil {
-			err = req.Allows(series(parts, k))
-		}
-	}
-	if err != nil {
-		for k := range reqs {
-			p.releaser(parts, k)()
-		}
+	if err := p.fillSome(ctx, parts, reqs, func(int) bool { return true }); err != nil {
+		p.releaseAll(parts, reqs)
 		return nil, err
 	}
 	return parts, nil
+}
+
+// fillSome fills the selections for those of the requests whose numbers are wanted.
+func (p *part) fillSome(ctx context.Context, parts [][]*shard.Selection, reqs []*model.SelectRequest, wanted func(k int) bool) error {
+	// Take of all shards first: until then writes keep for the selections what they change.
+	for _, step := range []func(*shard.Selection, context.Context) error{(*shard.Selection).Take, (*shard.Selection).Fill} {
+		if _, err := fanOut(ctx, p, func(ctx context.Context, i int) (_ struct{}, err error) {
+			for k, x := range parts[i] {
+				if err == nil && wanted(k) {
+					err = step(x, ctx)
+				}
+			}
+			return struct{}{}, err
+		}); err != nil {
+			return err
+		}
+	}
+	for k, req := range reqs {
+		if err := req.Allows(series(parts, k)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *part) releaseAll(parts [][]*shard.Selection, reqs []*model.SelectRequest) {
+	for k := range reqs {
+		p.releaser(parts, k)()
+	}
 }
 
 // series counts those of all shards for the request with a number.
@@ -270,60 +284,4 @@ func (db *DB) Metadata(ctx context.Context, metric string) ([]model.Metadata, er
 		return nil, context.Cause(ctx)
 	}
 	return db.meta.get(metric), nil
-}
-
-// Stats are totals over all shards.
-type Stats struct {
-	shard.Stats
-	Shards   int
-	ReadOnly bool
-	// SeriesLimit is how many series the head may know; math.MaxInt: any number.
-	SeriesLimit int
-	// SeriesUsed is how much of its part of that limit the fullest shard has used, from 0 to 1.
-	SeriesUsed float64
-	Feeds      int // open ones
-	Log        wal.Stats
-	// MetadataRefused counts metadata in the log whose name can't be stored.
-	MetadataRefused int64
-	// Withheld is the retention if it waits, nil if it is in force.
-	Withheld *Withheld
-}
-
-// Stats returns the engine's figures at one moment.
-func (db *DB) Stats() Stats {
-	t := Stats{Shards: len(db.shards), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
-	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
-		t.SeriesLimit = math.MaxInt
-	}
-	for i, s := range db.shards {
-		x := s.Stats()
-		if i == 0 {
-			t.HeadMinT, t.Cut = x.HeadMinT, x.Cut
-		}
-		t.add(&x)
-		t.SeriesUsed = max(t.SeriesUsed, float64(x.Series)*float64(t.Shards)/float64(t.SeriesLimit))
-	}
-	return t
-}
-
-func (t *Stats) add(x *shard.Stats) {
-	t.Samples += x.Samples
-	t.Duplicates += x.Duplicates
-	t.Overwritten += x.Overwritten
-	t.TooOld += x.TooOld
-	t.Unchosen += x.Unchosen
-	t.Deleted += x.Deleted
-	t.Deletes = max(t.Deletes, x.Deletes)
-	t.Histograms += x.Histograms
-	t.Counts.Exemplars += x.Counts.Exemplars
-	t.Series += x.Series
-	t.HeadSamples += x.HeadSamples
-	t.HeadBytes += x.HeadBytes
-	t.HeadMinT = min(t.HeadMinT, x.HeadMinT)
-	t.Cut = max(t.Cut, x.Cut)
-	for i := range x.Blocks {
-		t.Blocks[i] += x.Blocks[i]
-		t.BlockBytes[i] += x.BlockBytes[i]
-	}
-	t.Applied += x.Applied
 }

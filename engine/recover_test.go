@@ -9,8 +9,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -299,6 +301,31 @@ func TestRecoverBrokenOff(t *testing.T) {
 		}
 		if !maps.Equal(got, want) || len(got) < 200 {
 			t.Fatalf("after %d operations: %d samples, not %d", n, len(got), len(want))
+		}
+	}
+}
+
+// TestRecoverWithOldTable: a flush in which no series came or went leaves the table as it is, so its name
+// does not tell how far the blocks reach.
+func TestRecoverWithOldTable(t *testing.T) {
+	for _, unflushed := range []int{0, 1} {
+		f := newFixture(t, Options{Shards: 1, SegmentBytes: 8192})
+		for i := range 40 + unflushed {
+			if f.append(pods("m", 0, 50, start.Add(time.Duration(i)*time.Second))); i%10 == 9 {
+				f.flush()
+			}
+		}
+		f.close()
+		if err := os.Remove(filepath.Join(f.dir, shardPath(0), "MANIFEST")); err != nil {
+			t.Fatal(err)
+		}
+		found, err := Recover(t.Context(), f.dir, &f.opts, func([]Finding) bool { return true })
+		if err != nil || slices.ContainsFunc(found, func(x Finding) bool { return x.Lost != "" }) {
+			t.Errorf("%+v, %v", found, err)
+		}
+		f.open()
+		if all, _, err := everything(t, f.DB, false); err != nil || len(all) != 50*(40+unflushed) {
+			t.Errorf("%d samples: %v", len(all), err)
 		}
 	}
 }

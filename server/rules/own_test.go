@@ -32,7 +32,7 @@ const sound = `load 1m
 	strandline_ingest_requests_total{instance="a",protocol="v1",code="204"} 0+600x360
 	strandline_ingest_requests_total{instance="a",protocol="v1",code="503"} 0+6x360
 	strandline_ingest_refused_series_total{instance="a",reason="too_old"} 7x360
-	strandline_head_series_used_ratio{instance="a"} 0.7x360
+	strandline_series_limit_used_ratio{instance="a"} 0.7x360
 	process_resident_memory_bytes{job="strandline",instance="a"} 1e9x360
 	go_gc_gomemlimit_bytes{job="strandline",instance="a"} 2e9x360
 	strandline_queries_total{instance="a",engine="columns"} 0+600x360
@@ -65,7 +65,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineCertificateEnds":   `strandline_certificate_expiry_timestamp_seconds{instance="c",file="f"} 1e6x360`,
 		"StrandlineWritesFail":        `strandline_ingest_requests_total{instance="c",protocol="v2",code="503"} 0+60x360`,
 		"StrandlineSamplesRefused":    `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
-		"StrandlineSeriesLimitNear":   `strandline_head_series_used_ratio{instance="c"} 0.9x360`,
+		"StrandlineSeriesLimitNear":   `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
 		"StrandlineMetricsMissing":    "up{job=\"strandline\",instance=\"c\",node=\"n3\"} 1x300\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x360",
 		"StrandlineMemoryShort":       "process_resident_memory_bytes{job=\"strandline\",instance=\"c\"} 2e9x360\n\tgo_gc_gomemlimit_bytes{job=\"strandline\",instance=\"c\"} 2e9x360",
 		"StrandlineQueriesFail":       "strandline_queries_total{instance=\"c\",engine=\"columns\"} 0+60x360\n\tstrandline_query_failures_total{instance=\"c\",error=\"timeout\"} 0+6x360",

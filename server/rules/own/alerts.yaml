@@ -118,12 +118,12 @@ groups:
       summary: '{{ or $labels.node $labels.instance }} refuses samples for good.'
       description: strandline_ingest_refused_series_total has the reasons, and the server's log names series. See `strandline manual troubleshooting`.
   - alert: StrandlineSeriesLimitNear
-    expr: strandline_head_series_used_ratio > 0.8
+    expr: strandline_series_limit_used_ratio >= 0.8
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: '{{ or $labels.node $labels.instance }} has {{ $value | humanizePercentage }} of the series that max-series allows.'
-      description: New series are refused above it. Look for a label with too many values on the page, under Metrics, or raise max-series.
+      summary: '{{ or $labels.node $labels.instance }} has {{ $value | humanizePercentage }} of the series that {{ $labels.setting }} allows{{ with $labels.of }} {{ . }}{{ end }}.'
+      description: New series are refused above it. Look for a label with too many values on the page, under Metrics, or raise the setting.
   - alert: StrandlineMemoryShort
     expr: process_resident_memory_bytes{job="strandline"} > 0.95 * go_gc_gomemlimit_bytes{job="strandline"}
     for: 15m

@@ -1,0 +1,152 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+)
+
+// Capacity says what the stored series cost, and how long the room for them lasts.
+type Capacity struct {
+	// Series are those in memory, and BytesPerSeries is what one takes there with its newest samples.
+	Series         int              `json:"series"`
+	BytesPerSeries float64          `json:"bytesPerSeries"`
+	MemoryByPart   map[string]int64 `json:"memoryByPart"` // bytes
+	Tiers          [3]TierCapacity  `json:"tiers"`
+	Limits         []LimitUse       `json:"limits"`
+	// Those with the most series, the largest first:
+	ByMetric []SeriesCount `json:"seriesByMetric"`
+	ByJob    []SeriesCount `json:"seriesByJob"`
+	ByLabel  []SeriesCount `json:"seriesByLabel"`
+}
+
+// TierCapacity is that of a tier.
+type TierCapacity struct {
+	Tier           string  `json:"tier"`
+	Bytes          int64   `json:"bytes"`
+	IndexBytes     int64   `json:"indexBytes"` // a part of Bytes
+	Samples        int64   `json:"samples"`
+	BytesPerSample float64 `json:"bytesPerSample"` // 0: it is empty
+	// DaysUntilFull is when writes to its disk will stop, if blocks grow as in the last week. Nil: never,
+	// since the retention makes room in time, or it can't be told yet.
+	DaysUntilFull *float64 `json:"daysUntilFull"`
+}
+
+// SeriesCount is how many series a metric, job or label has.
+type SeriesCount struct {
+	Name   string `json:"name"`
+	Series int    `json:"series"`
+}
+
+// mostCounted is how many of each a Capacity lists.
+const mostCounted = 10
+
+// Capacity returns that of this node. It reads nothing from disk and passes no series.
+func (db *DB) Capacity() *Capacity {
+	st := db.Stats()
+	c := &Capacity{Series: st.Series + st.Ended, Limits: db.LimitUses(),
+		ByMetric: db.seriesByValue(metricName, mostCounted), ByJob: db.seriesByValue("job", mostCounted),
+		MemoryByPart: map[string]int64{"series": st.Memory.Series, "labels": st.Memory.Labels, "index": st.Memory.Index,
+			"samples": st.Memory.Samples, "index_cache": st.IndexCache.Bytes, "order_cache": db.orders.size()}}
+	c.BytesPerSeries = ratio(st.Memory.Total(), int64(c.Series))
+	byLabel := map[string]int{}
+	for _, s := range db.shards {
+		s.AddSeriesByLabel(byLabel)
+	}
+	delete(byLabel, metricName)
+	c.ByLabel = largest(byLabel, mostCounted)
+	growth := db.growth()
+	for t := range c.Tiers {
+		c.Tiers[t] = TierCapacity{Tier: shard.Tier(t).String(), Bytes: st.BlockBytes[t], IndexBytes: st.IndexBytes[t], Samples: st.BlockSamples[t],
+			BytesPerSample: ratio(st.BlockBytes[t], st.BlockSamples[t]), DaysUntilFull: db.daysUntilFull(t, growth, &st)}
+	}
+	return c
+}
+
+func ratio(a, b int64) float64 {
+	if b == 0 {
+		return 0
+	}
+	return float64(a) / float64(b)
+}
+
+func (db *DB) seriesByValue(label string, most int) []SeriesCount {
+	counts := map[string]int{}
+	for _, s := range db.shards {
+		s.AddSeriesByValue(counts, label)
+	}
+	return largest(counts, most)
+}
+
+func largest(counts map[string]int, most int) []SeriesCount {
+	out := make([]SeriesCount, 0, most+1)
+	for name, n := range counts {
+		c := SeriesCount{name, n}
+		i, _ := slices.BinarySearchFunc(out, c, func(a, b SeriesCount) int { return cmp.Or(b.Series-a.Series, strings.Compare(a.Name, b.Name)) })
+		out = slices.Insert(out, i, c)[:min(len(out)+1, most)]
+	}
+	return out
+}
+
+func days(d time.Duration) float64 { return d.Hours() / 24 }
+
+// growth returns how many bytes of blocks a day of the last week has, of shards that have an hour of it.
+// Unlike the free bytes of a disk that is known at a start, and does not swing with the log.
+func (db *DB) growth() (bytes float64) {
+	now := db.opts.Clock.Now()
+	since := now.Add(-7 * 24 * time.Hour).UnixMilli()
+	for _, s := range db.shards {
+		first, last, sum := now.UnixMilli(), since, 0.0
+		for _, b := range s.Manifest().Blocks {
+			if from, to := max(b.MinT, since), min(b.MaxT, now.UnixMilli()); from <= to {
+				first, last = min(first, from), max(last, to)
+				sum += float64(b.Bytes) * float64(to-from+1) / float64(b.MaxT-b.MinT+1)
+			}
+		}
+		if span := time.Duration(last-first) * time.Millisecond; span >= time.Hour {
+			bytes += sum / days(span)
+		}
+	}
+	return bytes
+}
+
+// tierDirs returns the folder of each tier.
+func (db *DB) tierDirs() [3]string {
+	return [3]string{db.dir, cmp.Or(db.opts.WarmDir, db.dir), cmp.Or(db.opts.ColdDir, db.dir)}
+}
+
+// daysUntilFull is TierCapacity.DaysUntilFull. Tiers in different folders are taken to have a disk each.
+func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
+	dirs := db.tierDirs()
+	free, err := db.opts.FS.Free(dirs[tier])
+	if err != nil || growth == 0 {
+		return nil
+	}
+	kept := float64(math.MaxInt32)
+	if db.opts.Retention > 0 {
+		kept = days(db.opts.Retention)
+	}
+	if db.opts.RetentionBytes > 0 {
+		kept = min(kept, float64(db.opts.RetentionBytes)/growth)
+	}
+	// Data moves on a whole window at a time: so it may be older by one.
+	windows := db.shardOptions(0)
+	windows.EnsureDefaults()
+	enters := [3]float64{0, days(db.opts.WarmAfter), days(db.opts.ColdAfter)}
+	leaves := [3]float64{enters[1] + days(windows.WarmWindow), enters[2] + days(windows.ColdWindow), kept}
+	room, toCome, counted := max(0, float64(free)-float64(max(0, db.opts.MinFreeBytes))), 0.0, 0.0
+	for t := range dirs {
+		if dirs[t] == dirs[tier] {
+			toCome += growth*max(0, min(leaves[t], kept)-max(enters[t], counted)) - float64(st.BlockBytes[t])
+			counted = leaves[t]
+		}
+	}
+	if toCome <= room {
+		return nil
+	}
+	return new(room / growth)
+}

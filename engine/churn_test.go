@@ -1,0 +1,79 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// pods is a sample of a metric for each of some pods.
+func pods(metric string, from, to int, at time.Time) *model.Batch {
+	b := &model.Batch{}
+	for i := from; i < to; i++ {
+		b.Add(labels.FromStrings("__name__", metric, "job", "api", "pod", fmt.Sprint("p", i)), at, float64(i))
+	}
+	return b
+}
+
+// TestChurn replaces all series every ten minutes of data time, while the clock stands still. Those that
+// have ended leave memory and table and are still read; those of a sender that lags by days stay.
+func TestChurn(t *testing.T) {
+	t.Run("alone", func(t *testing.T) { churn(t, 0) })
+	t.Run("beside series of the present, which stay", func(t *testing.T) { churn(t, 1) })
+}
+
+func churn(t *testing.T, present int) {
+	const series, rollouts = fewEnded + 1, 10
+	f := newFixture(t, Options{Shards: 1})
+	f.append(pods("present", 0, present, start.Add(-time.Second)))
+	var most Stats
+	for step := range 2 * rollouts {
+		at, first := start.Add(time.Duration(step-3*rollouts)*5*time.Minute), step/2*series
+		f.append(pods("m", first, first+series, at))
+		f.append(pods("lagging", 0, 1, at.Add(-100*time.Hour)))
+		if err := errors.Join(f.sweep(t.Context()), f.flushDue(t.Context(), []time.Time{start})); err != nil {
+			t.Fatal(err)
+		}
+		st := f.Stats()
+		if st.Series+st.Ended > 3*series+2 || step > 1 && st.Series <= 2*series || f.shards[0].SeriesWith(metricName, "lagging")+f.shards[0].SeriesWith(metricName, "present") != 1+present {
+			t.Fatalf("step %d: %d series are active, %d have ended", step, st.Series, st.Ended)
+		}
+		if step == rollouts-1 {
+			most = st
+		}
+	}
+	if st := f.Stats(); st.Memory.Total() > most.Memory.Total()*3/2 || st.TableBytes > most.TableBytes*3/2 {
+		t.Errorf("memory has grown from %+v to %+v, the table from %d to %d", most.Memory, st.Memory, most.TableBytes, st.TableBytes)
+	}
+	f.close()
+	f.open()
+	f.append(pods("m", 0, 1, start))
+	if got := f.readRange(start.UnixMilli(), math.MaxInt64); len(got) != 1 || f.Stats().IndexCache.Misses > 0 {
+		t.Errorf("a query of now finds %d series, and reads of old ones: %+v", len(got), f.Stats().IndexCache)
+	}
+	samples := 0
+	for _, c := range f.read(equalName("m")) {
+		samples += len(c.T)
+	}
+	if want := 2*series*rollouts + 1; samples != want {
+		t.Errorf("%d samples, want %d", samples, want)
+	}
+}
+
+// TestFutureAgesNothing: samples far ahead of the clock don't make others idle.
+func TestFutureAgesNothing(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1})
+	f.append(pods("m", 0, 1, start))
+	for i := range 10 {
+		f.append(pods("ahead", 0, 1, start.AddDate(0, 0, i)))
+		if err := f.sweep(t.Context()); err != nil || f.Stats().Series != 2 {
+			t.Fatalf("%d series: %v", f.Stats().Series, err)
+		}
+	}
+}

@@ -1,0 +1,308 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// SeriesLimits bound the active series beside Options.MaxSeries. A new series above one of them is
+// refused with model.ErrSeriesLimit; one that is active never is.
+type SeriesLimits struct {
+	PerMetric int // of each metric's name; 0: no limit
+	Selectors []SelectorLimit
+}
+
+// SelectorLimit bounds the active series that all of some matchers match.
+type SelectorLimit struct {
+	Matchers []*labels.Matcher
+	Series   int
+}
+
+// Selector returns the matchers as PromQL has them.
+func (l *SelectorLimit) Selector() string {
+	parts := make([]string, len(l.Matchers))
+	for i, m := range l.Matchers {
+		parts[i] = m.String()
+	}
+	return "{" + strings.Join(parts, ", ") + "}"
+}
+
+// limiter decides which new series a write may bring. It does so before the log, where the series of
+// all shards can be counted; apply sees one shard alone.
+type limiter struct {
+	on atomic.Bool // there are limits
+	mu struct {
+		sync.Mutex
+		SeriesLimits
+		pending map[limited]int // series that were let in, of writes under way
+		done    chan struct{}   // closed when the next of these writes is
+	}
+}
+
+// limited is what has a limit: a metric or, if that is "", the selector at a place.
+type limited struct {
+	metric   string
+	selector int
+}
+
+// SetSeriesLimits replaces the limits. Series that are active stay so.
+//
+// With Options.Replicate they hold for the writes that this node takes, by the shards that it has:
+// writes at several nodes at once may pass a limit by what they bring.
+func (db *DB) SetSeriesLimits(limits SeriesLimits) {
+	l := &db.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.SeriesLimits = limits; l.mu.pending == nil {
+		l.mu.pending, l.mu.done = map[limited]int{}, make(chan struct{})
+	}
+	selectors := make([]shard.Matchers, len(limits.Selectors))
+	for i, s := range limits.Selectors {
+		selectors[i] = s.Matchers
+	}
+	for _, s := range db.shards {
+		s.CountSelectors(selectors)
+	}
+	l.on.Store(limits.any())
+}
+
+func (l *SeriesLimits) any() bool { return l.PerMetric > 0 || len(l.Selectors) > 0 }
+
+// of appends what has a limit that a series counts against.
+func (l *SeriesLimits) of(dst []limited, key []byte) []limited {
+	if name := model.KeyValue(key, metricName); l.PerMetric > 0 && name != nil {
+		dst = append(dst, limited{metric: string(name)})
+	}
+	for i := range l.Selectors {
+		if shard.Matchers(l.Selectors[i].Matchers).Fit(key) {
+			dst = append(dst, limited{selector: i})
+		}
+	}
+	return dst
+}
+
+const metricName = "__name__"
+
+// LimitUse says how many active series count against a limit.
+type LimitUse struct {
+	Setting string `json:"setting"`
+	Of      string `json:"of"` // the metric or selector; "": all series, as if all shards were as full as the fullest
+	Series  int    `json:"series"`
+	Limit   int    `json:"limit"`
+}
+
+// Near tells whether 80 % of the limit are reached.
+func (u *LimitUse) Near() bool { return 5*int64(u.Series) >= 4*int64(u.Limit) }
+
+// useLocked counts the series of what has a limit. Shards that lie elsewhere are taken to have as many as
+// the held ones here.
+func (db *DB) useLocked(x limited, held int) LimitUse {
+	u := LimitUse{Setting: "max-series-per-metric", Of: x.metric, Limit: db.limiter.mu.PerMetric}
+	count := func(s *shard.Shard) int { return s.SeriesWith(metricName, x.metric) }
+	if x.metric == "" {
+		l := &db.limiter.mu.Selectors[x.selector]
+		u = LimitUse{Setting: "series-limits", Of: l.Selector(), Limit: l.Series}
+		count = func(s *shard.Shard) int { return s.SeriesOfSelector(x.selector) }
+	}
+	for _, s := range db.shards {
+		u.Series += count(s)
+	}
+	u.Series = u.Series * len(db.shards) / max(1, held)
+	return u
+}
+
+// Holder is what a Committer should be besides if this node may lack replicas of some shards.
+type Holder interface {
+	// Holds returns nil if a shard has a replica here that answers reads. Safe for concurrent use.
+	Holds(shard int) error
+}
+
+func (db *DB) holds(shard int) bool {
+	h, some := db.committer.(Holder)
+	return !some || h.Holds(shard) == nil
+}
+
+func (db *DB) heldShards() (n int) {
+	for i := range db.shards {
+		if db.holds(i) {
+			n++
+		}
+	}
+	return n
+}
+
+// admission is the limiter's verdict on the new series of one write.
+type admission struct {
+	refused map[int]error   // by place in the batch
+	taken   map[limited]int // by the others
+	// contested says that something was refused for series of other writes. These may be the same
+	// ones, or counted twice, or fail.
+	contested bool
+}
+
+// admit returns why new series of encoded operations are refused, by place in the batch. The others
+// have their room until done is called.
+func (db *DB) admit(ctx context.Context, ops []shard.Op) (refused map[int]error, done func(), _ error) {
+	l := &db.limiter
+	for l.on.Load() {
+		l.mu.Lock()
+		a, other := db.judgeLocked(ops), l.mu.done
+		if !a.contested {
+			l.reserveLocked(a.taken, 1)
+			l.mu.Unlock()
+			return a.refused, func() { l.release(a.taken) }, nil
+		}
+		l.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, nil, fmt.Errorf("%w: the write waited for others that bring new series", model.ErrOverloaded)
+		}
+	}
+	return nil, func() {}, nil
+}
+
+func (l *limiter) reserveLocked(series map[limited]int, sign int) {
+	for x, n := range series {
+		if l.mu.pending[x] += sign * n; l.mu.pending[x] == 0 {
+			delete(l.mu.pending, x)
+		}
+	}
+}
+
+func (l *limiter) release(series map[limited]int) {
+	if len(series) == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.reserveLocked(series, -1)
+	close(l.mu.done)
+	l.mu.done = make(chan struct{})
+}
+
+func (db *DB) judgeLocked(ops []shard.Op) admission {
+	a := admission{refused: map[int]error{}, taken: map[limited]int{}}
+	uses, admitted, held := map[limited]LimitUse{}, map[uint64]bool{}, db.heldShards()
+	full := func(x limited) bool {
+		u, counted := uses[x]
+		if !counted {
+			u = db.useLocked(x, held)
+			uses[x] = u
+		}
+		others := db.limiter.mu.pending[x]
+		full := u.Series+(a.taken[x]+others)*len(db.shards)/max(1, held) >= u.Limit
+		a.contested = a.contested || full && others > 0
+		return full
+	}
+	var limits []limited
+	for k := range ops {
+		here := db.holds(k) // if not, all its series look new
+		for it := range ops[k].New {
+			limits = db.limiter.mu.of(limits[:0], it.Key)
+			if len(limits) == 0 || admitted[it.Hash] || db.shards[k].Knows(it) { // by another write, meanwhile
+				continue
+			}
+			if i := slices.IndexFunc(limits, full); i >= 0 {
+				u := uses[limits[i]]
+				a.refused[it.Series] = fmt.Errorf("%w: %d of %.200s (drop labels at the sender, or raise %s)", model.ErrSeriesLimit, u.Limit, u.Of, u.Setting)
+			} else if admitted[it.Hash] = true; here {
+				for _, x := range limits {
+					a.taken[x]++
+				}
+			}
+		}
+	}
+	return a
+}
+
+// storeKnown sees to series that the limiter has refused. In a cluster this node may not have heard of
+// one yet, or lack its shard. So they go to the log with a limit that no new series passes.
+func (db *DB) storeKnown(ctx context.Context, b *model.Batch, refused map[int]error, lim shard.Limits, res *model.AppendResult) error {
+	series := slices.Sorted(maps.Keys(refused))
+	if db.opts.Replicate == nil {
+		for _, i := range series {
+			res.Rejected = append(res.Rejected, model.Rejection{Series: i, Err: refused[i]})
+		}
+		return nil
+	}
+	a, had := db.newAppender(), len(res.Rejected)
+	for _, i := range series {
+		db.route(a, b, i)
+	}
+	lim.MaxSeries = 1
+	db.encode(a, b, &lim, res)
+	err := db.commitAll(ctx, a, b, &lim, res)
+	for i, r := range res.Rejected[had:] {
+		if errors.Is(r.Err, model.ErrSeriesLimit) {
+			res.Rejected[had+i].Err = refused[r.Series]
+		}
+	}
+	return err
+}
+
+// mostLimitedMetrics is of how many metrics LimitUses tells.
+const mostLimitedMetrics = 10
+
+// LimitUses tells how near the limits of series are: that of all, those of the largest metrics, and
+// those of selectors.
+func (db *DB) LimitUses() (out []LimitUse) {
+	held := db.heldShards()
+	if db.opts.MaxSeries > 0 {
+		fullest := 0 // each shard has its part of the limit
+		for _, s := range db.shards {
+			fullest = max(fullest, s.Stats().Series)
+		}
+		out = append(out, LimitUse{Setting: "max-series", Series: fullest * len(db.shards), Limit: db.opts.MaxSeries})
+	}
+	if !db.limiter.on.Load() {
+		return out
+	}
+	largest := db.seriesByValue(metricName, mostLimitedMetrics)
+	db.limiter.mu.Lock()
+	defer db.limiter.mu.Unlock()
+	if db.limiter.mu.PerMetric > 0 {
+		for _, c := range largest {
+			out = append(out, db.useLocked(limited{metric: c.Name}, held))
+		}
+	}
+	for i := range db.limiter.mu.Selectors {
+		u := db.useLocked(limited{selector: i}, held)
+		if k := slices.IndexFunc(out, func(x LimitUse) bool { return x.Of == u.Of }); k >= 0 {
+			out[k].Limit = min(out[k].Limit, u.Limit)
+		} else {
+			out = append(out, u)
+		}
+	}
+	return out
+}
+
+// limitWarner returns what logs the limits that are near, each once an hour.
+func (db *DB) limitWarner() func(context.Context) error {
+	warned := map[string]time.Time{}
+	return func(context.Context) error {
+		now := db.opts.Clock.Now()
+		maps.DeleteFunc(warned, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Hour })
+		for _, u := range db.LimitUses() {
+			if _, told := warned[u.Of]; u.Near() && u.Series > 0 && !told {
+				warned[u.Of] = now
+				db.opts.Logger.Warn("a limit of series is near, above which new ones are refused: drop labels at the sender, or raise the setting",
+					"setting", u.Setting, "of", cmp.Or(u.Of, "all"), "series", u.Series, "limit", u.Limit)
+			}
+		}
+		return nil
+	}
+}

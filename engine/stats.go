@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"math"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/wal"
+)
+
+// Stats are totals over all shards.
+type Stats struct {
+	shard.Stats
+	Shards   int
+	ReadOnly bool
+	// SeriesLimit is how many series the head may know; math.MaxInt: any number.
+	SeriesLimit int
+	Feeds       int // open ones
+	Log         wal.Stats
+	// MetadataRefused counts metadata in the log whose name can't be stored.
+	MetadataRefused int64
+	// Withheld is the retention if it waits, nil if it is in force.
+	Withheld   *Withheld
+	IndexCache block.CacheStats
+}
+
+// Stats returns the engine's figures at one moment.
+func (db *DB) Stats() Stats {
+	t := Stats{Shards: len(db.shards), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
+	t.IndexCache = db.indexCache.Stats()
+	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
+		t.SeriesLimit = math.MaxInt
+	}
+	for i, s := range db.shards {
+		x := s.Stats()
+		if i == 0 {
+			t.HeadMinT, t.Cut = x.HeadMinT, x.Cut
+		}
+		t.add(&x)
+	}
+	return t
+}
+
+func (t *Stats) add(x *shard.Stats) {
+	t.Samples += x.Samples
+	t.Duplicates += x.Duplicates
+	t.Overwritten += x.Overwritten
+	t.TooOld += x.TooOld
+	t.Unchosen += x.Unchosen
+	t.Deleted += x.Deleted
+	t.Deletes = max(t.Deletes, x.Deletes)
+	t.Histograms += x.Histograms
+	t.Counts.Exemplars += x.Counts.Exemplars
+	t.Series += x.Series
+	t.HeadSamples += x.HeadSamples
+	t.HeadBytes += x.HeadBytes
+	t.HeadMinT = min(t.HeadMinT, x.HeadMinT)
+	t.Cut = max(t.Cut, x.Cut)
+	for i := range x.Blocks {
+		t.Blocks[i] += x.Blocks[i]
+		t.BlockBytes[i] += x.BlockBytes[i]
+		t.BlockSamples[i] += x.BlockSamples[i]
+		t.IndexBytes[i] += x.IndexBytes[i]
+	}
+	t.Ended += x.Ended
+	t.TableBytes += x.TableBytes
+	t.Memory.Series += x.Memory.Series
+	t.Memory.Labels += x.Memory.Labels
+	t.Memory.Index += x.Memory.Index
+	t.Memory.Samples += x.Memory.Samples
+	t.Applied += x.Applied
+}

@@ -1,0 +1,121 @@
+package engine
+
+import (
+	"context"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+var _ model.StreamReader = (*part)(nil)
+
+const (
+	// fewestPieces is how many pieces a selection must make to be divided. A smaller one is faster
+	// whole, since its order is remembered.
+	fewestPieces = 16
+	// sampledOfPiece is how many keys are looked at for each piece, to make pieces of about one size.
+	sampledOfPiece = 16
+	// placesOfSeries is in how many blocks a series is taken to lie, where that is not known.
+	placesOfSeries = 8
+)
+
+// Reader returns the engine as a reader that is a model.StreamReader too: a query engine on it holds
+// the groups of an aggregation, and not its series. DB itself is none, so that a type which embeds it
+// and has a SelectAll of its own is not passed by.
+func (db *DB) Reader() model.Reader { return db.whole() }
+
+// SelectStreams implements model.StreamReader.
+func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) (_ []*model.Stream, err error) {
+	parts := p.fix(reqs)
+	defer func() {
+		if err != nil {
+			p.releaseAll(parts, reqs)
+		}
+	}()
+	matches, err := p.find(ctx, parts, len(reqs))
+	if err != nil {
+		return nil, err
+	}
+	out := make([]*model.Stream, len(reqs))
+	for k, req := range reqs {
+		without, m := together, matches[k]
+		if req.Names(together) {
+			without = ""
+		}
+		pieces := max(m.MostInOne, m.All/placesOfSeries) / p.db.opts.PieceSeries
+		if pieces < fewestPieces || req.Allows(m.MostInOne) != nil || // it may be refused before any work is done
+			slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return !x[k].Divisible(without) }) {
+			continue
+		}
+		if out[k], err = p.divide(ctx, parts, k, max(1, m.All/pieces/sampledOfPiece), without); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.fillSome(ctx, parts, reqs, func(k int) bool { return out[k] == nil }); err != nil {
+		return nil, err
+	}
+	for k, req := range reqs {
+		if out[k] == nil {
+			out[k] = p.ordered(parts, k, req).Stream()
+		}
+	}
+	return out, nil
+}
+
+// find returns the matches of each request in all shards.
+func (p *part) find(ctx context.Context, parts [][]*shard.Selection, requests int) ([]shard.Matches, error) {
+	byShard, err := fanOut(ctx, p, func(ctx context.Context, i int) (_ []shard.Matches, err error) {
+		ms := make([]shard.Matches, requests)
+		for k := 0; k < requests && err == nil; k++ {
+			ms[k], err = parts[i][k].Find(ctx)
+		}
+		return ms, err
+	})
+	sum := make([]shard.Matches, requests)
+	for _, ms := range byShard {
+		for k, m := range ms {
+			sum[k].MostInOne += m.MostInOne
+			sum[k].All += m.All
+		}
+	}
+	return sum, err
+}
+
+// divide makes the stream for the request with a number. All shards divide at the same keys, taken
+// from one in every so many matches. So a piece of the whole is that piece of each shard.
+func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every int, without string) (*model.Stream, error) {
+	samples, err := fanOut(ctx, p, func(ctx context.Context, i int) ([][]byte, error) { return parts[i][k].Sample(ctx, every) })
+	if err != nil {
+		return nil, err
+	}
+	bounds := boundsOf(slices.Concat(samples...), without)
+	labelled, err := fanOut(ctx, p, func(ctx context.Context, i int) (bool, error) { return parts[i][k].Divide(ctx, bounds, without) })
+	if err != nil {
+		return nil, err
+	}
+	return &model.Stream{Pieces: len(bounds) + 1, Labelled: slices.Contains(labelled, true), Release: p.releaser(parts, k),
+		Piece: func(ctx context.Context, piece int) ([]model.Series, error) {
+			lists, err := fanOut(ctx, p, func(ctx context.Context, i int) ([]model.KeyedSeries, error) { return parts[i][k].Piece(ctx, piece) })
+			if err != nil {
+				return nil, err
+			}
+			all := slices.Concat(lists...)
+			return inOrder(all, model.Order(all)), nil
+		}}, nil
+}
+
+// boundsOf picks from a sample the keys at which pieces begin.
+func boundsOf(sample [][]byte, without string) [][]byte {
+	if without != "" {
+		for i, key := range sample {
+			sample[i] = model.AppendKeyWithout(nil, key, without)
+		}
+	}
+	slices.SortFunc(sample, model.CompareKeys)
+	var bounds [][]byte
+	for i := sampledOfPiece; i < len(sample); i += sampledOfPiece {
+		bounds = append(bounds, sample[i])
+	}
+	return bounds
+}
