@@ -64,11 +64,28 @@ func (f *Follower) Next(ctx context.Context) (*Result, error) {
 		if f.events = f.sub.Poll(nil); len(f.events) > 0 {
 			continue
 		}
+		f.forget()
 		select {
 		case <-f.woken:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+	}
+}
+
+// forget drops the labels of series that the evaluation has forgotten, if these are most. Only events that
+// were made before could name them, so there must be none left to take.
+func (f *Follower) forget() {
+	s := f.sub
+	s.e.mu.RLock()
+	defer s.e.mu.RUnlock()
+	known := s.e.mu.series.between(0, s.told)
+	if s.fill != nil || s.seq < s.e.mu.ring.head || len(f.series) <= 2*len(known) {
+		return
+	}
+	f.series = make(map[uint32]labels.Labels, len(known))
+	for _, def := range known {
+		f.series[def.ID] = def.Labels
 	}
 }
 

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -82,4 +83,40 @@ func TestFollow(t *testing.T) {
 func (f *fixture) evaluated(at int64) {
 	f.t.Helper()
 	f.until(f.subscribe(Request{Query: `sum by (room) (temperature)`, Backfill: time.Second}), at)
+}
+
+// TestFollowForgets: series that come and go don't pile up in a follower, and those that stay keep their labels.
+func TestFollowForgets(t *testing.T) {
+	const steps, pods = 60, 50
+	f := newFixture(t, &Options{Delay: -1, Ring: 4, Horizon: time.Second})
+	follower, err := f.Follow(t.Context(), Request{Query: `count_values("pod", m)`})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer follower.Close()
+	for step := range steps {
+		now := f.clock.Now().UnixMilli()
+		for i := range pods {
+			f.put(labels.FromStrings("__name__", "m", "i", fmt.Sprint(i)), now+1, float64(min(i, 1)*step*pods+i))
+		}
+		f.clock.Advance(time.Second)
+		for at := int64(0); at <= now; {
+			res, err := follower.Next(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, s := range res.Vector {
+				if !s.Metric.Has("pod") {
+					t.Fatalf("step %d: a series has lost its labels", step)
+				}
+			}
+			at = res.Time.UnixMilli()
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, _ = follower.Next(ended) // it forgets when it would wait
+	}
+	if n := len(follower.series); n > steps*pods*2/3 {
+		t.Errorf("it holds the labels of %d series", n)
+	}
 }
