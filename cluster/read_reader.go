@@ -50,6 +50,12 @@ func Age(ctx context.Context) time.Duration {
 // SelectAll implements model.Reader.
 func (r *clusterReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
 	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, selectAll, func(s *model.Selection) *model.Selection { return s })
+	return joinAll(parts, reqs, err)
+}
+
+// joinAll makes one selection for each request of those that nodes have, or closes all if to get
+// them has failed with err.
+func joinAll(parts [][]*model.Selection, reqs []*model.SelectRequest, err error) ([]*model.Selection, error) {
 	out := make([]*model.Selection, len(reqs))
 	for k, req := range reqs {
 		if out[k] = joinSelections(parts, k); err == nil {
@@ -61,6 +67,29 @@ func (r *clusterReader) SelectAll(ctx context.Context, reqs []*model.SelectReque
 		return nil, err
 	}
 	return out, nil
+}
+
+// SelectStreams implements model.StreamReader. Series come in pieces where all shards are read
+// here. Where they are not, aggregations are done in parts, each over the shards of one node.
+func (r *clusterReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	n := (*Node)(r)
+	here := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
+		return model.SelectStreams(ctx, r, reqs, together)
+	}
+	parts, err := selectEverywhere(ctx, n, reqs, here, (*model.Selection).Stream)
+	if err == nil && len(parts) == 1 {
+		return parts[0], nil
+	}
+	whole := make([][]*model.Selection, len(parts))
+	for i, streams := range parts {
+		for k, s := range streams {
+			sel := &model.Selection{Release: s.Close}
+			if whole[i] = append(whole[i], sel); err == nil {
+				err = s.Each(ctx, reqs[k], func(list []model.Series) { sel.Series = append(sel.Series, list...) })
+			}
+		}
+	}
+	return model.Streams(joinAll(whole, reqs, err))
 }
 
 // SelectSharded implements model.ShardedReader. What other nodes have is of unknown shards.

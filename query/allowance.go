@@ -66,13 +66,33 @@ func (r meteredReader) SelectAll(ctx context.Context, reqs []*model.SelectReques
 	if err != nil || a.Samples == 0 {
 		return sels, err
 	}
-	b := &bill{Allowance: a}
-	b.read.Store(a.spent)
-	b.open.Store(int64(len(sels)))
+	b := newBill(a, len(sels))
 	for i, sel := range sels {
-		sels[i] = b.meter(sel)
+		sels[i] = &model.Selection{Series: b.meter(sel.Series, make([]bool, len(sel.Series))), Release: b.closer(sel.Close)}
 	}
 	return sels, nil
+}
+
+// SelectStreams implements model.StreamReader.
+func (r meteredReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	streams, err := model.SelectStreams(ctx, r.Reader, reqs, together)
+	a := allowanceOf(ctx)
+	if err != nil || a.Samples == 0 {
+		return streams, err
+	}
+	b := newBill(a, len(streams))
+	for k, s := range streams {
+		paid := make([][]bool, s.Pieces) // a piece may be taken again
+		streams[k] = &model.Stream{Pieces: s.Pieces, Labelled: s.Labelled, Release: b.closer(s.Close),
+			Piece: func(ctx context.Context, i int) ([]model.Series, error) {
+				list, err := s.Piece(ctx, i)
+				if len(paid[i]) != len(list) {
+					paid[i] = make([]bool, len(list))
+				}
+				return b.meter(list, paid[i]), err
+			}}
+	}
+	return streams, nil
 }
 
 // bill is what one query has read.
@@ -82,26 +102,38 @@ type bill struct {
 	open atomic.Int64 // selections
 }
 
-// meter returns a selection whose samples go on the bill.
-func (b *bill) meter(sel *model.Selection) *model.Selection {
-	metered, list := make([]meteredSeries, len(sel.Series)), make([]model.Series, len(sel.Series))
-	for i, s := range sel.Series {
-		metered[i] = meteredSeries{Series: s, bill: b}
+func newBill(a Allowance, selections int) *bill {
+	b := &bill{Allowance: a}
+	b.read.Store(a.spent)
+	b.open.Store(int64(selections))
+	return b
+}
+
+// meter returns series whose samples go on the bill, unless they are paid.
+func (b *bill) meter(series []model.Series, paid []bool) []model.Series {
+	metered, list := make([]meteredSeries, len(series)), make([]model.Series, len(series))
+	for i, s := range series {
+		metered[i] = meteredSeries{Series: s, bill: b, paid: &paid[i]}
 		list[i] = &metered[i]
 	}
-	return &model.Selection{Series: list, Release: func() {
-		sel.Close()
+	return list
+}
+
+// closer returns what ends a selection. With the last the bill is told.
+func (b *bill) closer(end func()) func() {
+	return func() {
+		end()
 		if b.open.Add(-1) == 0 {
 			b.tell(b.read.Load())
 		}
-	}}
+	}
 }
 
 // meteredSeries is paid for when it is first read.
 type meteredSeries struct {
 	model.Series
 	bill *bill
-	paid bool
+	paid *bool
 }
 
 // Key implements model.KeyedSeries.
@@ -139,10 +171,10 @@ func (s *meteredSeries) ReadWindows(dst *model.Columns, w *model.Windows) error 
 }
 
 func (s *meteredSeries) pay(samples int) error {
-	if s.paid {
+	if *s.paid {
 		samples = 0
 	}
-	s.paid = true
+	*s.paid = true
 	return s.bill.check(s.bill.read.Add(int64(samples)))
 }
 

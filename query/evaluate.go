@@ -158,25 +158,19 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	return out, err
 }
 
-// checkedReader has a look at the series before anything is worked out.
+// checkedReader has a look at the series before they are worked out.
 type checkedReader struct {
 	model.Reader
 	check func([]model.Series) error
 }
 
-// SelectAll implements model.Reader.
-func (r *checkedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	sels, err := r.Reader.SelectAll(ctx, reqs)
+// SelectStreams implements model.StreamReader.
+func (r *checkedReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	sels, err := model.SelectStreams(ctx, r.Reader, reqs, together)
 	for _, s := range sels {
-		if err == nil {
-			err = r.check(s.Series)
-		}
+		s.Map(func(list []model.Series) ([]model.Series, error) { return list, r.check(list) })
 	}
-	if err != nil {
-		model.CloseAll(sels)
-		return nil, err
-	}
-	return sels, nil
+	return sels, err
 }
 
 // storedLabels returns what gives the labels that a result's series is stored with.

@@ -22,6 +22,7 @@ type PairReader struct {
 
 var (
 	_ model.ShardedReader = (*PairReader)(nil)
+	_ model.StreamReader  = (*PairReader)(nil)
 	_ model.ChangesReader = (*PairReader)(nil)
 )
 
@@ -57,9 +58,7 @@ func (p *PairReader) Switches() uint64 { return p.shared.switches.Load() }
 func (p *PairReader) over(r model.Reader) *PairReader { return &PairReader{r, p.label, p.shared} }
 
 // raw tells whether a request asks for the stored series.
-func (p *PairReader) raw(req *model.SelectRequest) bool {
-	return slices.ContainsFunc(req.Matchers, func(m *labels.Matcher) bool { return m.Name == p.label })
-}
+func (p *PairReader) raw(req *model.SelectRequest) bool { return req.Names(p.label) }
 
 // widen extends a time range to whole buckets, for which the choice is made.
 func widen(minT, maxT int64) (int64, int64) {
@@ -75,14 +74,7 @@ func widen(minT, maxT int64) (int64, int64) {
 
 // SelectAll implements model.Reader.
 func (p *PairReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	has := func(sel *model.Selection) bool {
-		return slices.ContainsFunc(sel.Series, func(s model.Series) bool {
-			if k, ok := s.(model.KeyedSeries); ok { // it need not decode its labels
-				return model.KeyHas(k.Key(), p.label)
-			}
-			return s.Labels().Has(p.label)
-		})
-	}
+	has := func(sel *model.Selection) bool { return p.anyPaired(sel.Series) }
 	sels, paired, err := look(ctx, p, reqs, p.Reader.SelectAll, has)
 	if err != nil {
 		return nil, err
@@ -97,6 +89,43 @@ func (p *PairReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest)
 		}
 	}
 	return sels, nil
+}
+
+// anyPaired tells whether one of the series has the label of the senders.
+func (p *PairReader) anyPaired(list []model.Series) bool {
+	return slices.ContainsFunc(list, func(s model.Series) bool {
+		if k, ok := s.(model.KeyedSeries); ok { // it need not decode its labels
+			return model.KeyHas(k.Key(), p.label)
+		}
+		return s.Labels().Has(p.label)
+	})
+}
+
+// SelectStreams implements model.StreamReader.
+func (p *PairReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	if together != "" { // pieces can keep one label's series together, which is ours
+		return model.Streams(p.SelectAll(ctx, reqs))
+	}
+	ask := func(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Stream, error) {
+		return model.SelectStreams(ctx, p.Reader, reqs, p.label)
+	}
+	has := func(s *model.Stream) bool {
+		if s.Pieces > 1 {
+			return s.Labelled
+		}
+		list, _ := s.Piece(ctx, 0) // whoever takes it gets the error
+		return p.anyPaired(list)
+	}
+	streams, paired, err := look(ctx, p, reqs, ask, has)
+	for k, s := range streams {
+		s.Map(func(list []model.Series) ([]model.Series, error) {
+			if paired[k] {
+				list = p.join(&model.Selection{Series: list}, reqs[k]).Series
+			}
+			return list, reqs[k].Allows(len(list))
+		})
+	}
+	return streams, err
 }
 
 // SelectSharded implements model.ShardedReader.

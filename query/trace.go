@@ -61,14 +61,22 @@ type tracedReader struct {
 	in     *Trace // of which the lookup is the first part
 }
 
-// SelectAll implements model.Reader.
-func (r *tracedReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+// SelectStreams implements model.StreamReader.
+func (r *tracedReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
 	stage, end := r.tracer.Stage("look up series")
 	defer end()
 	r.in.Parts = slices.Insert(r.in.Parts[:len(r.in.Parts)-1], 0, stage)
-	sels, err := r.Reader.SelectAll(ctx, reqs)
+	sels, err := model.SelectStreams(ctx, r.Reader, reqs, together)
 	for _, s := range sels {
-		stage.SeriesOut += int64(len(s.Series))
+		piece, counted := s.Piece, 0 // two selectors may take the same pieces
+		s.Piece = func(ctx context.Context, i int) ([]model.Series, error) {
+			list, err := piece(ctx, i)
+			if i == counted {
+				stage.SeriesOut += int64(len(list))
+				counted++
+			}
+			return list, err
+		}
 	}
 	return sels, err
 }

@@ -10,7 +10,7 @@
 // to Prometheus' engine, over the series that were found for all of the query.
 //
 //	Run -> build (a node for each part of the expression, and the list of its selectors)
-//	    -> model.Reader.SelectAll, once
+//	    -> model.SelectStreams, once; very many series come piece by piece
 //	    -> nodes, which pull series in batches from the nodes below them -> value
 //
 // What is to be left is found out by building and evaluating: each time that something turns up,

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -91,12 +92,15 @@ type evaluation struct {
 
 // selection is the series of a selector.
 type selection struct {
-	of    *parser.VectorSelector
-	req   *model.SelectRequest
-	list  []model.Series
-	tally *tally // nil: Prometheus' engine counts them
-	read  int64  // samples, as the tally counts them
-	bytes int64  // of chunks that were decoded
+	of     *parser.VectorSelector
+	req    *model.SelectRequest
+	stream *model.Stream
+	pieces int            // of it that were taken
+	series int            // in them
+	list   []model.Series // the last of them
+	tally  *tally         // nil: Prometheus' engine counts them
+	read   int64          // samples, as the tally counts them
+	bytes  int64          // of chunks that were decoded
 	// summarized counts those for which others stood, see model.WindowedSeries.
 	summarized int64
 	// counts are those of the part of a trace that the selector belongs to; nil: none.
@@ -168,7 +172,7 @@ func attempt(ctx context.Context, q *Query, left map[parser.Expr]string, drain d
 	if err != nil {
 		return nil, err
 	}
-	defer model.CloseAll(sels)
+	defer model.CloseStreams(sels)
 	err = drain(ev, root, g)
 	var more *leaving
 	if errors.As(err, &more) && more.histograms {
@@ -208,7 +212,7 @@ func gridOf(s *parser.EvalStmt) (grid, error) {
 }
 
 // selectAll looks up the series of all selectors at one instant, each request once.
-func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Selection, error) {
+func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
 	if len(ev.selectors) == 0 {
 		return nil, nil
 	}
@@ -226,17 +230,49 @@ func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Selection, error)
 			reqs = append(reqs, s.req)
 		}
 	}
-	sels, err := ev.q.Reader.SelectAll(ctx, reqs)
+	sels, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
 	if err != nil {
 		return nil, fmt.Errorf("expanding series: %w", err)
 	}
 	for i, s := range ev.selectors {
-		s.list = sels[of[i]].Series
-		if s.tally != nil {
-			s.tally.IncrementSeries(int64(len(s.list)))
+		s.stream = sels[of[i]]
+		if err := s.take(ctx); err != nil { // mostly that is all, which counts even if it is not read
+			model.CloseStreams(sels)
+			return nil, err
 		}
 	}
 	return sels, nil
+}
+
+// more tells whether there are pieces to take.
+func (s *selection) more() bool { return s.pieces < s.stream.Pieces }
+
+// take makes the next piece the one at hand.
+func (s *selection) take(ctx context.Context) (err error) {
+	s.list = nil // it is garbage while the next is made
+	if s.list, err = s.stream.Piece(ctx, s.pieces); err == nil {
+		err = s.req.Allows(s.series + len(s.list))
+	}
+	if err != nil {
+		return cmp.Or(done(ctx), fmt.Errorf("expanding series: %w", err))
+	}
+	s.pieces, s.series = s.pieces+1, s.series+len(s.list)
+	if s.tally != nil {
+		s.tally.IncrementSeries(int64(len(s.list)))
+	}
+	return nil
+}
+
+// whole returns the piece at hand with all that follow.
+func (s *selection) whole(ctx context.Context) ([]model.Series, error) {
+	all := slices.Clip(s.list)
+	for s.more() {
+		if err := s.take(ctx); err != nil {
+			return nil, err
+		}
+		all = append(all, s.list...)
+	}
+	return all, nil
 }
 
 // value pulls all series of the root into the form of Prometheus' engine.

@@ -39,7 +39,11 @@ func (ev *evaluation) leftPart(expr parser.Expr, g grid) node {
 			p.Interval = time.Duration(g.step) * time.Millisecond
 		}
 		for _, s := range selected {
-			p.Selected = append(p.Selected, Selected{s.of, s.req, s.list})
+			all, err := s.whole(ctx)
+			if err != nil {
+				return nil, err
+			}
+			p.Selected = append(p.Selected, Selected{s.of, s.req, all})
 		}
 		defer restoring(expr)()
 		qry, err := ev.q.Prometheus(ctx, p)

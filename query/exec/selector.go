@@ -47,7 +47,7 @@ type selector struct {
 	// prepare, if set, is called before the first series.
 	prepare func(ctx context.Context) error
 
-	at      int // the next series
+	at      int // the next series of the piece at hand
 	workers []*reading
 	vals    []float64
 	out     []series
@@ -141,11 +141,21 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 	}
 	steps := s.when.n
 	size := min(max(batchPoints/max(steps, 1), 4*s.ev.workers), 4096)
-	for s.at < len(s.sel.list) {
+	if s.sel.stream.Pieces == 1 {
+		size = min(size, len(s.sel.list))
+	}
+	for s.at < len(s.sel.list) || s.sel.more() {
+		if s.at == len(s.sel.list) {
+			if err := s.sel.take(ctx); err != nil {
+				return nil, err
+			}
+			s.at = 0
+			continue
+		}
 		batch := s.sel.list[s.at:min(s.at+size, len(s.sel.list))]
 		s.at += len(batch)
 		if s.vals == nil {
-			s.begin(len(batch))
+			s.begin(size)
 		}
 		out := s.out[:len(batch)]
 		for i := range out {

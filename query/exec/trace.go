@@ -148,7 +148,7 @@ func (m *measured) next(ctx context.Context) ([]series, error) {
 func (ev *evaluation) countSelected() {
 	for _, s := range ev.selectors {
 		if s.counts != nil {
-			s.counts.SeriesIn += int64(len(s.list))
+			s.counts.SeriesIn += int64(s.series)
 			s.counts.Samples += s.read
 			s.counts.Summarized += s.summarized
 			s.counts.Bytes += s.bytes

@@ -99,21 +99,22 @@ func (a *API) count(ctx context.Context, minT, maxT int64, sets [][]*labels.Matc
 	for i, ms := range sets {
 		reqs[i] = &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms}
 	}
-	sels, err := a.r.SelectAll(ctx, reqs)
+	sels, err := model.SelectStreams(ctx, a.r, reqs, "")
 	if err != nil {
 		return nil, err
 	}
-	defer model.CloseAll(sels)
+	defer model.CloseStreams(sels)
 	c := &census{labels: map[string]map[string]uint64{}}
 	for i, sel := range sels {
-		for _, s := range sel.Series {
-			ls := s.Labels()
-			if !listed(sets[:i], ls) {
-				c.add(ls)
+		err := sel.Each(ctx, reqs[i], func(list []model.Series) {
+			for _, s := range list {
+				if ls := s.Labels(); !listed(sets[:i], ls) {
+					c.add(ls)
+				}
 			}
-		}
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+		})
+		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+			return nil, err
 		}
 	}
 	return c, nil

@@ -1,0 +1,78 @@
+package query_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	storageengine "github.com/strandline-db/strandline/engine"
+
+	"math/rand/v2"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// TestPieces: series that come in pieces give the bits, counts and errors that they give whole, also
+// those of a pair of senders.
+func TestPieces(t *testing.T) {
+	now, r := time.UnixMilli(1_700_000_000_000), rand.New(rand.NewPCG(1, 1))
+	db, err := storageengine.Open("data", &storageengine.Options{FS: vfs.NewMem(), Clock: clock.NewManual(now), Shards: 3, MinFreeBytes: -1, PieceSeries: 4})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for scrape := range 12 {
+		var b model.Batch
+		for i := 10 * scrape; i < 10*scrape+150; i++ {
+			for _, x := range [][2]string{{"alone", ""}, {"m", "a"}, {"m", "b"}} {
+				ls := labels.FromStrings("__name__", x[0], "by", x[1], "i", fmt.Sprint(i), "job", fmt.Sprint(i%3))
+				b.Add(ls, now.Add(time.Duration(scrape-12)*20*time.Second), math.Exp(40*r.Float64()))
+			}
+		}
+		if _, err = db.Append(t.Context(), &b); err == nil && scrape%5 == 4 {
+			err = db.Flush(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	answer := func(from model.Reader, maxSeries int, expr string) string {
+		e, err := query.New(query.NewPairReader(from, "by"), &query.Options{MaxSeries: maxSeries})
+		if err != nil {
+			t.Fatal(err)
+		}
+		res, err := e.Range(query.Allowance{Samples: 1 << 30}.Context(t.Context()), expr, now.Add(-2*time.Minute), now, time.Minute, query.QueryOptions{Trace: true})
+		if err != nil {
+			return err.Error()
+		}
+		defer res.Close()
+		return fmt.Sprint(res.Value, res.Trace.Counts)
+	}
+	for _, expr := range []string{
+		`count by (job) ({__name__=~".+"})`, `stddev by (job) (rate(m[1m]))`, `stdvar(m{by=~"a|b"})`, `sum(alone) / avg(alone)`,
+		`alone - m`, `topk(3, m)`, `count(histogram_count(m) or alone)`, `stdvar(max_over_time(alone[2m:20s]))`,
+	} {
+		for _, maxSeries := range []int{0, 259, 260} {
+			whole, pieces := answer(db, maxSeries, expr), answer(onlyPieces{db.Reader().(model.StreamReader)}, maxSeries, expr)
+			if refused := "query-max-series"; whole != pieces && !(strings.Contains(whole, refused) && strings.Contains(pieces, refused)) {
+				t.Errorf("%s, %d series:\nwhole  %.300s\npieces %.300s", expr, maxSeries, whole, pieces)
+			}
+		}
+	}
+}
+
+// onlyPieces fails a query if one of the readers above it asks for whole selections.
+type onlyPieces struct{ model.StreamReader }
+
+func (onlyPieces) SelectAll(context.Context, []*model.SelectRequest) ([]*model.Selection, error) {
+	return nil, errors.New("asked for all at once")
+}
