@@ -97,7 +97,7 @@ func (s *Server) receive(ctx *fasthttp.RequestCtx, r route) (held int, err error
 			if !s.o.Memory.TryAcquire(int64(size)) {
 				return held, errNoRoom
 			}
-			body = append(make([]byte, 0, size), body...)
+			body = append(s.room(ctx, size), body...)
 			s.o.Memory.Release(int64(held))
 			held = size
 		}
@@ -117,12 +117,33 @@ func (s *Server) receive(ctx *fasthttp.RequestCtx, r route) (held int, err error
 	return held, readForm(ctx)
 }
 
+// piece is the key of the user value that holds what a request has of Server.pieces.
+type piece struct{}
+
+// room returns memory for a body. That of the usual remote-write is used again: it would be most of a
+// server's garbage.
+func (s *Server) room(ctx *fasthttp.RequestCtx, size int) []byte {
+	if size > firstPiece || size < firstPiece/4 || string(ctx.Path()) != "/api/v1/write" {
+		return make([]byte, 0, size)
+	}
+	p, _ := s.pieces.Get().(*[firstPiece]byte)
+	if p == nil {
+		p = new([firstPiece]byte)
+	}
+	ctx.SetUserValue(piece{}, p)
+	return p[:0:size]
+}
+
 // release lets go of a body, which fasthttp would keep until the answer is sent, and of the form
 // made of a large one, which it would keep as long as the connection.
 func (s *Server) release(ctx *fasthttp.RequestCtx, held int) {
 	forget(ctx)
 	if held > 0 {
 		ctx.Request.ResetBody()
+		if p := ctx.UserValue(piece{}); p != nil {
+			ctx.RemoveUserValue(piece{})
+			s.pieces.Put(p)
+		}
 		if held >= firstPiece {
 			*ctx.PostArgs() = fasthttp.Args{}
 		}

@@ -205,7 +205,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string) {
 	case path == pathReload && s.o.Reload != nil, path == pathQuit && s.o.Quit != nil:
 		s.lifecycle(ctx, path)
 	case h == nil && (path == "/-/ready" || path == "/version" || path == "/federate" || strings.HasPrefix(path, "/api/v1/") || path == "/write" || path == "/api/v2/write"):
-		s.starting(ctx)
+		s.unmounted(ctx, path)
 	case path == pathSession:
 		s.session(ctx)
 	case path == "/api/v1/write":

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,7 +50,9 @@ type Server struct {
 	metrics  *metrics
 	quotas   *quota.Quotas
 	page     *web.Page
-	below    string // path of ExternalURL without the slash at its end
+	below    string                // path of ExternalURL without the slash at its end
+	pieces   sync.Pool             // *[firstPiece]byte
+	early    atomic.Pointer[early] // nil: requests before Mount get 503
 	mounted  atomic.Pointer[handlers]
 	auth     atomic.Pointer[auth.Authenticator] // nil: everyone is admin
 	sessions atomic.Pointer[auth.Sessions]      // nil: there are none yet
@@ -107,10 +110,16 @@ func (q quiet) Printf(format string, args ...any) { q.log.Debug(fmt.Sprintf(form
 
 // Mount gives the server its handlers: it is ready from now on. The first of apis
 // that knows a path answers it.
-func (s *Server) Mount(i Ingest, apis ...API) { s.mounted.Store(&handlers{i, apis}) }
+func (s *Server) Mount(i Ingest, apis ...API) {
+	s.mounted.Store(&handlers{i, apis})
+	s.endEarly()
+}
 
 // Unmount takes the handlers away: new requests get 503. Those that run go on.
-func (s *Server) Unmount() { s.mounted.Store(nil) }
+func (s *Server) Unmount() {
+	s.mounted.Store(nil)
+	s.endEarly()
+}
 
 // SetAuth replaces the access rules; nil makes everyone admin. It fails with
 // ErrOpenListener, and changes nothing, if that would leave an open listener

@@ -1,0 +1,37 @@
+package server
+
+import (
+	"testing"
+	"testing/synctest"
+)
+
+// TestBeforeMount: while the storage opens, writes are taken, the server is not ready, and queries wait.
+func TestBeforeMount(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(*Server)
+		want int
+	}{
+		"opened":   {func(s *Server) { s.Mount(fake{}, fakeAPI{}) }, 200},
+		"stopped":  {(*Server).Unmount, 503},
+		"too long": {func(*Server) {}, 503},
+	} {
+		s, err := New(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			s.MountWrites(fake{})
+			query := make(chan int, 1)
+			go func() { query <- s.as("GET /api/v1/query", nil).StatusCode() }()
+			synctest.Wait()
+			write, ready := s.as("POST /api/v1/write", nil).StatusCode(), s.as("GET /-/ready", nil).StatusCode()
+			if write != 200 || ready != 503 || len(query) > 0 {
+				t.Errorf("%s: write %d, ready %d, %d queries answered", name, write, ready, len(query))
+			}
+			c.then(s)
+			if got := <-query; got != c.want {
+				t.Errorf("%s: the query got %d, want %d", name, got, c.want)
+			}
+		})
+	}
+}
