@@ -1,24 +1,37 @@
 package main
 
 import (
+	"context"
 	"log/slog"
 	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// gcPercent is how much garbage may pile up before a collection, in percent of what is in use. With
-// half of Go's default a server takes a fifth less memory, and no more CPU: most of what it holds has
-// few pointers to follow.
-const gcPercent = 50
+// gcPercent is how much garbage may pile up before a collection, in percent of the bytes in use: half of
+// Go's default, and down to a quarter for a large heap. That is mostly series, which have few pointers to
+// follow and make little garbage.
+func gcPercent(live uint64) int {
+	const enough = 96 << 20
+	return int(min(max(100*enough/(live+1), 25), 50))
+}
 
-// collectGarbage sets that, unless GOGC in the environment says something else.
-func collectGarbage() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+// collectGarbage keeps to that until ctx ends, unless GOGC in the environment says something else.
+func collectGarbage(ctx context.Context) {
+	for set := 0; os.Getenv("GOGC") == ""; {
+		if percent := gcPercent(liveBytes()); percent != set { // to set it stops the world
+			debug.SetGCPercent(percent)
+			set = percent
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(2 * time.Second):
+		}
 	}
 }
 
@@ -42,8 +55,10 @@ func limitMemory(ratio float64, log *slog.Logger) {
 // memoryShort tells whether what is in use takes most of GOMEMLIMIT, as the last collection
 // found it. A quarter is left to what is not on the heap, and to the garbage without which the
 // collector would run all the time.
-func memoryShort() bool {
+func memoryShort() bool { return liveBytes() > uint64(debug.SetMemoryLimit(-1))/4*3 }
+
+func liveBytes() uint64 {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	return live[0].Value.Uint64() > uint64(debug.SetMemoryLimit(-1))/4*3
+	return live[0].Value.Uint64()
 }

@@ -125,6 +125,7 @@ func (n *node) enforce(now *config.Config) error {
 	n.server.SetOrigins(originsOf(now, n.cfg))
 	n.groups, n.objectives, n.origins, n.folder = groups, now.Objectives, liveOrigins(now, n.cfg), now.Dashboards
 	if n.opened {
+		n.db.SetSeriesLimits(seriesLimits(now))
 		n.query.SetSubqueryStep(now.RuleInterval)
 		n.live.api.SetOrigins(n.origins)
 		n.live.api.Recheck() // of those whose token or user is no more

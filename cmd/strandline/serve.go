@@ -92,6 +92,7 @@ type node struct {
 	query        *query.Engine
 	api          *api.API
 	ingest       *ingest.Handler
+	otlp         server.API
 	dash         *dash.Dash
 	changes      *changes.Finder
 	dashboards   *dashboards.Service
@@ -123,8 +124,14 @@ func (n *node) run(signals <-chan os.Signal) error {
 	}
 	defer n.lastTraces()
 	defer watchCertificates(n.reg, n.log, n.cfg.TLSCert, n.cfg.ClusterTLSCert, n.cfg.ClusterTLSCA)()
+	running, stopped := context.WithCancel(context.Background())
+	defer stopped()
+	storage, err := n.startStorage()
+	if err != nil {
+		return errors.Join(err, n.shutdown())
+	}
 	opened := make(chan error, 1)
-	go func() { opened <- n.open() }()
+	go func() { opened <- n.open(storage) }()
 	var look <-chan time.Time
 	for {
 		select {
@@ -134,12 +141,13 @@ func (n *node) run(signals <-chan os.Signal) error {
 			}
 			opened = nil
 			n.opened = true
+			go collectGarbage(running) // not before: most of what a start allocates stays
 			n.rules.manager.Set(n.groups)
 			n.slo.Set(n.objectives)
 			n.live.api.SetOrigins(n.origins)
 			n.dashboards.SetFolder(n.folder)
-			n.server.Mount(n.ingest, n.api, n.ingest.Texts(),
-				otlp.New(n.ingest, n.cfg.OTLPResourceAttributes),
+			n.db.SetSeriesLimits(seriesLimits(n.reloads.inForce()))
+			n.server.Mount(n.ingest, n.api, n.ingest.Texts(), n.otlp,
 				n.rules.handler(), n.rules.alerts, n.slo, n.live.api,
 				n.dash, n.dashboards, n.changes, manualAPI{})
 			if err := n.ready(); err != nil {
@@ -182,7 +190,7 @@ func (n *node) lastTraces() {
 func (n *node) end(reason string, replaying bool, signals <-chan os.Signal) error {
 	n.stopping.Store(true)
 	n.log.Info("stopping", "signal", reason)
-	if replaying { // nothing was written that a flush could save
+	if replaying { // what was written is in the log alone
 		return n.shutdown()
 	}
 	return n.stopUnlessForced(signals)
@@ -214,7 +222,6 @@ func (n *node) listen() (err error) {
 	n.objectives, n.origins, n.folder = n.cfg.Objectives, liveOrigins(n.cfg, n.cfg), n.cfg.Dashboards
 	setLevel(&n.level, n.cfg.LogLevel)
 	n.log = slog.New(tracing.Logs(slog.NewTextHandler(n.out, &slog.HandlerOptions{Level: &n.level})))
-	collectGarbage()
 	limitMemory(n.cfg.AutoMemLimitRatio, n.log)
 	n.failed, n.served, n.orders = make(chan error, 1), make(chan error, 1), make(chan order)
 	n.reg = prometheus.NewRegistry()
@@ -281,18 +288,32 @@ func (n *node) newServer() error {
 	return nil
 }
 
-// open opens the storage, which replays the log, and what stands on it.
-func (n *node) open() error {
-	if n.cfg.ClusterNode == "" {
+// startStorage begins to open the storage. A single node takes writes from here on. One of a cluster
+// says 503 until it is ready, so that senders turn to the others.
+func (n *node) startStorage() (_ *engine.Starting, err error) {
+	single := n.cfg.ClusterNode == ""
+	if single {
 		if err := refuseClusterFolder(n.cfg.Data); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	db, err := engine.Open(n.cfg.Data, engineOptions(n))
+	storage := engine.Start(n.cfg.Data, engineOptions(n))
+	if n.ingest, err = ingest.New(storage, ingestOptions(n)); err != nil {
+		return nil, err
+	}
+	if n.otlp = otlp.New(n.ingest, n.cfg.OTLPResourceAttributes); single {
+		n.server.MountWrites(n.ingest, n.ingest.Texts(), n.otlp)
+	}
+	return storage, nil
+}
+
+// open waits for the storage, which replays the log, and opens what stands on it.
+func (n *node) open(storage *engine.Starting) error {
+	db, err := storage.Wait()
 	if err != nil {
 		return err
 	}
-	reader := model.Reader(db)
+	reader := db.Reader()
 	if n.cluster != nil {
 		reader = n.cluster.Reader()
 	}
@@ -308,10 +329,6 @@ func (n *node) open() error {
 	registerQueries(n.reg, q)
 	if n.cluster != nil {
 		n.cluster.Work(q.Fragment)
-	}
-	n.ingest, err = ingest.New(db, ingestOptions(n))
-	if err != nil {
-		return errors.Join(err, db.Close())
 	}
 	n.db, n.query = db, q
 	n.api = api.New(reader, q, apiOptions(n))

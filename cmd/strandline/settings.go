@@ -112,12 +112,21 @@ func engineOptions(n *node) *engine.Options {
 		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: orNegative(c.Retention), RetentionBytes: c.RetentionBytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir,
 		FlushInterval: c.FlushInterval, HeadBytes: c.HeadBytes, MemoryShort: memoryShort, MaxSeries: orNegative(c.MaxSeries),
+		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: c.IndexCacheBytes,
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		OnFailure: func(err error) { n.failed <- err },
 		Replicate: replicate(n),
 	}
 	armFailpoint(o)
 	return o
+}
+
+func seriesLimits(c *config.Config) engine.SeriesLimits {
+	limits := engine.SeriesLimits{PerMetric: c.MaxSeriesPerMetric}
+	for _, l := range c.SeriesLimits {
+		limits.Selectors = append(limits.Selectors, engine.SelectorLimit(l))
+	}
+	return limits
 }
 
 // replicate returns how to make the engine part of a cluster; nil for a single node.
@@ -187,6 +196,7 @@ func apiOptions(n *node) *api.Options {
 		Replayed:         n.db.Stats().Log.Segments,
 		Notifications:    n.notifications,
 		Blocks:           n.blocks,
+		Capacity:         func() any { return n.db.Capacity() },
 		Gatherer:         n.reg,
 		Consistency:      n.cfg.Consistency,
 		Node:             n.cfg.ClusterNode,

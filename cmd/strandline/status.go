@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -70,6 +71,11 @@ func (n *node) notifications() (list []api.Notification) {
 	if w := stats.Withheld; w != nil && !w.Until.IsZero() {
 		add(fmt.Sprintf("The retention, %s, is much shorter than what is stored: %d samples go at %s. To keep them, set a longer one and start again.",
 			n.cfg.Retention, w.Samples, w.Until.UTC().Format(time.RFC3339)), time.Now())
+	}
+	for _, u := range n.db.LimitUses() {
+		if u.Near() && u.Series > 0 {
+			add(fmt.Sprintf("The active series of %s are above 80 %% of their limit, %d. Drop labels at the sender, or raise %s.", cmp.Or(u.Of, "all metrics"), u.Limit, u.Setting), time.Now())
+		}
 	}
 	return list
 }

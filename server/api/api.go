@@ -88,6 +88,7 @@ func New(r model.Reader, q *query.Engine, opts *Options) *API {
 		"status/runtimeinfo":    {handle: a.runtimeInfo},
 		"status/self_metrics":   {handle: a.selfMetrics},
 		"status/tsdb":           {handle: a.tsdb, reads: true},
+		"status/capacity":       {handle: a.capacity},
 		"status/tsdb/blocks":    {handle: a.blocks},
 		"status/walreplay":      {handle: a.walReplay},
 		"status/active_queries": {handle: a.activeQueries, only: []string{}},

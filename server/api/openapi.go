@@ -74,6 +74,7 @@ var paths = [...]described{
 	{path: "status/runtimeinfo", summary: "The running process", answer: "Object"},
 	{path: "status/self_metrics", summary: "The server's own metrics", params: "metric_name_pattern", answer: "List"},
 	{path: "status/tsdb", summary: "Metrics and labels with the most series", params: "limit start end", answer: "Object"},
+	{path: "status/capacity", summary: "Memory a series, disk a sample, days until a disk is full, limits of series", answer: "Object"},
 	{path: "status/tsdb/blocks", summary: "Blocks on disk", answer: "Object"},
 	{path: "status/walreplay", summary: "How far the log is replayed", answer: "Object"},
 	{path: "status/active_queries", summary: "Queries that run", answer: "Object"},

@@ -45,6 +45,8 @@ type Options struct {
 	Replayed int
 	// Notifications tells what an operator should know of. Nil: nothing.
 	Notifications func() []Notification
+	// Capacity returns the answer of status/capacity, to be encoded as JSON. Nil: it is empty.
+	Capacity func() any
 	// Blocks lists the blocks on this node's disks. Nil: there are none.
 	Blocks func() ([]Block, error)
 	// ExternalLabels tell this server's series from others' where they are read together: in

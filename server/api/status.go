@@ -135,6 +135,13 @@ func (a *API) blocks(context.Context, *form) (*answer, error) {
 	return reflected(map[string][]Block{"blocks": list}), nil
 }
 
+func (a *API) capacity(context.Context, *form) (*answer, error) {
+	if a.opts.Capacity == nil {
+		return reflected(struct{}{}), nil
+	}
+	return reflected(a.opts.Capacity()), nil
+}
+
 // selfMetrics are those of /metrics as JSON.
 func (a *API) selfMetrics(_ context.Context, f *form) (*answer, error) {
 	wanted, err := regexp.Compile("^(?:" + f.get("metric_name_pattern") + ")$")

@@ -37,7 +37,10 @@ type Config struct {
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64
 	WarmDir, ColdDir, BackupDir, BackupSchedule               string
 	BackupKeep                                                int
-	MaxSeries, Shards                                         int
+	SeriesLimits                                              []SeriesLimit
+	SeriesIdleAfter                                           time.Duration
+	IndexCacheBytes                                           int64
+	MaxSeries, MaxSeriesPerMetric, Shards                     int
 
 	QueryTimeout, QueryLookbackDelta                    time.Duration
 	ReplicaLabel                                        string
@@ -166,7 +169,7 @@ func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'
 func (c *Config) InForce(now *Config) *Config {
 	out := *c
 	out.values = maps.Clone(c.values)
-	out.Users, out.Tokens, out.Objectives = now.Users, now.Tokens, now.Objectives
+	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {
 			_ = out.set(&s, now.values[s.Name]) // it was read before

@@ -39,6 +39,7 @@ func (c *Config) parse(data []byte) []error {
 			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: roleOf(m), Limits: limitsOf(m)})
 		}, tokenFault, append(limitKeys(), "name", "sha256", "role")...)
 	}
+	table["series-limits"] = c.seriesLimits
 	table["slo"] = c.objectives
 	return mapping(doc.Content[0], "", table)
 }

@@ -1,0 +1,31 @@
+package config
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+	"go.yaml.in/yaml/v3"
+)
+
+// SeriesLimit bounds the active series of a selector.
+type SeriesLimit struct {
+	Matchers []*labels.Matcher
+	Series   int
+}
+
+// seriesLimits reads the list of series-limits.
+func (c *Config) seriesLimits(n *yaml.Node) []error {
+	var l SeriesLimit
+	read := func(m map[string]string) (err error) {
+		if l.Matchers, err = parser.NewParser(parser.Options{}).ParseMetricSelector(m["selector"]); err != nil {
+			return fmt.Errorf(`selector: %w; want one such as '{job="api"}', in quotes`, err)
+		}
+		if l.Series, err = strconv.Atoi(m["series"]); err != nil || l.Series < 0 {
+			return fmt.Errorf("series: %q is no whole number of 0 or more", m["series"])
+		}
+		return nil
+	}
+	return list(n, "series-limits", func(map[string]string) { c.SeriesLimits = append(c.SeriesLimits, l) }, read, "selector", "series")
+}
