@@ -15,8 +15,9 @@ FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEEDS := 100000
 ROUNDS := 0
-SERIES := 1000000
-SCRAPES := 120
+CASES := small,million,killed,churn
+SERIES := 0
+SCRAPES := 0
 export PATH := $(CACHE)/bin:$(PATH)
 
 .PHONY: help build dist dist-test web screenshots run cluster setup test check race fuzz alerts-test released soak bench bench-series bench-query bench-cluster bench-live microbench
@@ -180,9 +181,9 @@ bench: build setup ## measure the binary beside victoria-metrics and prometheus 
 	go run ./bench ingest
 	go run ./bench replay --serve-args "--head-bytes=4GiB --flush-interval=24h"
 
-bench-series: build ## measure SERIES series of SCRAPES samples beside victoria-metrics: memory, CPU, stop, start
+bench-series: build ## measure many series, and their churn, beside victoria-metrics: memory, CPU, stop, start
 	@command -v victoria-metrics >/dev/null || { echo "make bench-series needs victoria-metrics: apt-get install victoria-metrics"; exit 1; }
-	go run ./bench series --series $(SERIES) --scrapes $(SCRAPES)
+	go run ./bench series --cases $(CASES) --series $(SERIES) --scrapes $(SCRAPES)
 
 bench-query: build setup ## measure queries beside two versions of victoria-metrics, and prometheus
 	@command -v victoria-metrics >/dev/null || { echo "make bench-query needs victoria-metrics: apt-get install victoria-metrics"; exit 1; }

@@ -15,12 +15,13 @@ import (
 
 // FleetOptions shape a synthetic fleet; zero values mean the defaults.
 type FleetOptions struct {
-	Series     int           // series in all; default 100,000
+	Series     int           // series at a time; default 100,000
 	Scrapes    int           // samples a series; default 180
 	Interval   time.Duration // between samples of a series; default 10 s
 	PerRequest int           // samples a request; default 2,000
 	Lanes      int           // connections; default 4
 	Senders    int           // that scrape by turns, each told by its label __replica__; default none
+	Lifetime   int           // scrapes after which all hosts are replaced by new ones; default never
 	Seed       uint64        // default 1
 	End        time.Time     // the last sample's time; default now, rounded down to Interval
 }
@@ -36,6 +37,7 @@ func (o *FleetOptions) EnsureDefaults() {
 	setDefault(&o.PerRequest, 2000)
 	setDefault(&o.Lanes, 4)
 	setDefault(&o.Seed, 1)
+	setDefault(&o.Lifetime, o.Scrapes)
 	if o.End.IsZero() {
 		o.End = time.Now().Truncate(o.Interval)
 	}
@@ -55,17 +57,21 @@ func Fleet(path string, o FleetOptions) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	all := fleetSeries(o.Series, o.Seed)
 	w.info.Name = "fleet"
-	w.info.Series, w.info.Names = len(all), familyNames()
+	w.info.Series, w.info.Names = o.Series, familyNames()
 	w.info.End = o.End.UnixMilli()
 	w.info.Start = w.info.End - int64(o.Scrapes-1)*o.Interval.Milliseconds()
-	replicas, err := senders(all, o.Senders)
-	if err != nil {
-		return Info{}, errors.Join(err, w.Close())
-	}
+	var all []series
+	var replicas [][][]byte
 	var raw, comp []byte
 	for i := range o.Scrapes {
+		if i%o.Lifetime == 0 {
+			rollout, hosts := i/o.Lifetime, (o.Series+perHost-1)/perHost
+			all = fleetSeries(o.Series, rollout*hosts, o.Seed+uint64(rollout))
+			if replicas, err = senders(all, o.Senders); err != nil {
+				return Info{}, errors.Join(err, w.Close())
+			}
+		}
 		ts := w.info.Start + int64(i)*o.Interval.Milliseconds()
 		for from, n := 0, 0; from < len(all); from, n = from+o.PerRequest, n+1 {
 			part := all[from:min(from+o.PerRequest, len(all))]

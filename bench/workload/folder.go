@@ -16,7 +16,7 @@ import (
 // hours.
 func Folder(ctx context.Context, dir string, o FleetOptions) (Info, error) {
 	o.EnsureDefaults()
-	all := fleetSeries(o.Series, o.Seed)
+	all := fleetSeries(o.Series, 0, o.Seed)
 	info := Info{Name: "folder", Series: len(all), Names: familyNames(), End: o.End.UnixMilli()}
 	info.Start = info.End - int64(o.Scrapes-1)*o.Interval.Milliseconds()
 	const width = tsdb.DefaultBlockDuration

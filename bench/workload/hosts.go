@@ -107,11 +107,11 @@ func expand() []combination {
 }
 
 // fleetSeries makes n series over as many hosts as they need.
-func fleetSeries(n int, seed uint64) []series {
+func fleetSeries(n, firstHost int, seed uint64) []series {
 	combos := expand()
 	_, shares := bounds()
 	all := make([]series, 0, n)
-	for host := 0; len(all) < n; host++ {
+	for host := firstHost; len(all) < n; host++ {
 		instance := fmt.Sprintf("host-%05d.example.net:9100", host)
 		common := [][2]string{
 			{"instance", instance}, {"job", "node"}, {"env", []string{"prod", "staging"}[host%8/7]},
