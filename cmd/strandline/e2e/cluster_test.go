@@ -36,6 +36,12 @@ func newTrio(t *testing.T, more func(name string) []string) *trio {
 	return c
 }
 
+// selfScraping are the flags of a node that stores its own metrics, and more. It flushes as seldom as
+// by default: blocks of all shards each second make it too slow to answer on a busy machine.
+func selfScraping(more ...string) []string {
+	return append([]string{"--self-scrape-interval=1s", "--flush-interval=2h", "--head-bytes=256MiB"}, more...)
+}
+
 // place chooses addresses, each another one.
 func (c *trio) place(t *testing.T) {
 	t.Helper()

@@ -71,7 +71,7 @@ func TestPageEndsQuery(t *testing.T) {
 // what to do.
 func TestPageCluster(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, func(string) []string { return []string{"--self-scrape-interval=1s"} })
+	c := newTrio(t, func(string) []string { return selfScraping() })
 	p := newTab(t)
 	p.open(c.nodes[0].base + "/status")
 	const cells = `[...document.querySelectorAll('[aria-label=Servers] tbody tr')].map(r => r.innerText)`

@@ -47,7 +47,7 @@ func TestShippedDashboards(t *testing.T) {
 	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
-		c := newTrio(t, func(string) []string { return []string{"--self-scrape-interval=1s"} })
+		c := newTrio(t, func(string) []string { return selfScraping() })
 		eachGivesData(t, c.nodes[0].base, "cluster")
 	})
 }

@@ -19,7 +19,7 @@ func TestSelfAlerts(t *testing.T) {
 	tls := certificates(t, "n1", "n2", "n3")
 	manager := "http://" + freeAddr(t) // nobody answers there, nor is there anything to tell
 	c := newTrio(t, func(name string) []string {
-		return append(tls(name), "--self-scrape-interval=1s", "--self-alerts", "--alertmanagers", manager,
+		return append(selfScraping(tls(name)...), "--self-alerts", "--alertmanagers", manager,
 			"--backup-dir", t.TempDir(), "--backup-schedule", "@yearly")
 	})
 	// ask returns how many series an expression gives at the first node.
