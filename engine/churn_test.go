@@ -77,3 +77,17 @@ func TestFutureAgesNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestLaggingSendersAgeNothing: senders that lag by different times take turns, and no time passes by that.
+func TestLaggingSendersAgeNothing(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1})
+	f.append(pods("present", 0, 1, start))
+	f.append(pods("seldom", 0, 1, start.Add(-time.Hour)))
+	for i := range 30 {
+		lag := time.Duration(1+i%3) * 10 * time.Minute
+		f.append(pods(fmt.Sprint("sender", i%3), 0, 10, start.Add(time.Duration(i)*time.Second-lag)))
+		if err := f.sweep(t.Context()); err != nil || f.Stats().Ended > 0 {
+			t.Fatalf("%d series have ended after %d s: %v", f.Stats().Ended, i, err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -19,6 +20,7 @@ type dataClocks struct {
 	// present goes by the newest sample. past goes by large writes of older ones, which may bring an
 	// hour in seconds while others write the present. Each is as it was at its last sweep.
 	present, past int64
+	visited       []int64 // where past was at its last sweeps
 	// bulk is the newest time in the last large write since Sweep was called, and bulkSeries its size.
 	bulk       int64
 	bulkSeries uint64
@@ -41,11 +43,24 @@ func (c *dataClocks) advance(present, step int64) (minT, maxT int64, moved bool)
 		return math.MinInt64, math.MaxInt64, true
 	case ofPast && c.bulk >= c.past+step:
 		c.past = c.bulk
-		return math.MinInt64 + 1, c.bulk, true
+		return math.MinInt64 + 1, c.bulk, c.visit(step)
 	case ofPast && c.bulk+step < c.past: // an import begins further back
 		c.past = c.bulk
 	}
 	return 0, 0, false
+}
+
+// mostVisited is how many times of the past are remembered.
+const mostVisited = 32
+
+// visit tells whether past has come to a new time. Senders that lag by different times take it back
+// and forth, and no time passes by that.
+func (c *dataClocks) visit(step int64) bool {
+	if slices.ContainsFunc(c.visited, func(t int64) bool { return t-step < c.past && c.past < t+step }) {
+		return false
+	}
+	c.visited = append(c.visited[max(0, len(c.visited)+1-mostVisited):], c.past)
+	return true
 }
 
 // Sweep ages the series, if the time of the data has gone on by a part of idleAfter since it last did,
