@@ -3,6 +3,7 @@ package quota
 import (
 	"errors"
 	"hash/maphash"
+	"math"
 	"sync"
 	"time"
 
@@ -100,14 +101,14 @@ func (q *Quotas) Begin(c *Caller, reads bool) (done func(samples int), over stri
 		q.refused.WithLabelValues(c.Name, over).Inc()
 		return nil, over
 	}
-	a.requests.left--
+	a.requests.take(1)
 	if reads {
 		a.reads++
 	}
 	return func(samples int) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		a.samples.left -= float64(samples)
+		a.samples.take(float64(samples))
 		if reads {
 			a.reads--
 		}
@@ -173,6 +174,7 @@ func (p *peak) most(now time.Time) (value int64) {
 // bucket holds what may be used now; less than nothing if more was.
 type bucket struct {
 	left float64
+	rate float64   // what was taken a second, averaged over about a minute
 	at   time.Time // zero: never used, and full
 }
 
@@ -182,7 +184,19 @@ func (b *bucket) refill(now time.Time, rate float64) {
 		b.left = full
 	}
 	b.left = min(full, b.left+rate*max(0, now.Sub(b.at)).Seconds())
+	b.rate *= math.Exp(-max(0, now.Sub(b.at)).Minutes())
 	b.at = now
+}
+
+func (b *bucket) take(n float64) {
+	b.left -= n
+	b.rate += n / time.Minute.Seconds()
+}
+
+// used returns how much of a limit a second is used. The bucket alone shows bursts, and stays full for
+// one who is steadily just below the limit.
+func (b *bucket) used(limit float64) float64 {
+	return max((most(limit)-b.left)/most(limit), min(1, math.Floor(100*b.rate/limit)/100)) // whole percent: it comes to 0
 }
 
 // most is how much may be used at once of what has a limit a second.
@@ -201,8 +215,8 @@ func (q *Quotas) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 		l := a.Limits
-		tell(Requests, l.Requests > 0, most(l.Requests)-a.requests.left, most(l.Requests))
-		tell(Samples, l.Samples > 0, most(l.Samples)-a.samples.left, most(l.Samples))
+		tell(Requests, l.Requests > 0, a.requests.used(l.Requests), 1)
+		tell(Samples, l.Samples > 0, a.samples.used(l.Samples), 1)
 		tell(Reads, l.Reads > 0, float64(a.reads), float64(l.Reads))
 		tell(Series, l.Series > 0, float64(a.series.count(now)), float64(l.Series))
 		tell(QuerySamples, l.QuerySamples > 0, float64(min(a.queried.most(now), int64(l.QuerySamples))), float64(l.QuerySamples))

@@ -74,3 +74,15 @@ strandline_quota_used_ratio{limit="max-samples",name="bob"} 0
 		t.Error(err)
 	}
 }
+
+// TestSteadyUse: one who stays just below a limit is seen to be near it.
+func TestSteadyUse(t *testing.T) {
+	var b bucket
+	for second := range int64(600) {
+		b.take(90)
+		b.refill(time.Unix(1+second, 0), 100)
+	}
+	if used := b.used(100); used < 0.88 || used > 0.92 {
+		t.Errorf("90 a second of 100 are told as %.2f", used)
+	}
+}
