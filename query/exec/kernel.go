@@ -113,6 +113,32 @@ func (w *windows) steps(from, to int) *windows {
 	return part
 }
 
+// workAtOnce is how many samples a kernel may look at, over all windows, before it is seen whether the
+// query has ended. One long series with windows that overlap can take minutes.
+const workAtOnce = 1 << 24
+
+// run calls the kernel, for some steps at a time if it may take long.
+func (k kernel) run(ctx context.Context, w *windows, out []float64) error {
+	if int64(len(w.t))*int64(len(out)) <= workAtOnce {
+		k(w, out)
+		return nil
+	}
+	for from, to := 0, 0; to < len(out); from = to {
+		for work := 0; to < len(out) && work < workAtOnce; to++ {
+			work += int(w.hi[to] - w.lo[to])
+		}
+		if err := done(ctx); err != nil {
+			return err
+		}
+		part := w
+		if to-from < len(out) {
+			part = w.steps(from, to)
+		}
+		k(part, out[from:to])
+	}
+	return nil
+}
+
 // fewestSteps is how many steps each worker gets at least, if steps are divided among them.
 const fewestSteps = 64
 
@@ -127,7 +153,9 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, steps int
 			if err := read(r, &all[i]); err != nil {
 				return err
 			}
-			r.kernel(&r.win, all[i].vals)
+			if err := r.kernel.run(ctx, &r.win, all[i].vals); err != nil {
+				return err
+			}
 			told(r, &all[i])
 			return nil
 		})
@@ -138,8 +166,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, steps int
 	err := ev.parallel(ctx, parts*len(all), func(worker, k int) error {
 		i, part := k/parts, k%parts
 		from, to := steps*part/parts, steps*(part+1)/parts
-		workers[worker].kernel(workers[i].win.steps(from, to), all[i].vals[from:to])
-		return nil
+		return workers[worker].kernel.run(ctx, workers[i].win.steps(from, to), all[i].vals[from:to])
 	})
 	for i := range all {
 		told(workers[i], &all[i])
