@@ -71,6 +71,9 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 		}
 		switch err := db.flushShard(ctx, i); {
 		case err == nil:
+			if now.Sub(flushed[i]) < db.opts.FlushInterval {
+				db.flushedEarly.Store(&now)
+			}
 			flushed[i] = now
 		case !errors.Is(err, model.ErrUnavailable):
 			return err
@@ -130,13 +133,22 @@ func (db *DB) sweep(ctx context.Context) error {
 	var ops []Op
 	for i, s := range db.shards {
 		if s.Sweep(db.opts.Clock.Now(), db.opts.IdleAfter) && db.committer.Leads(i) && db.writable() == nil {
-			ops = appendDrop(ops, i, s.Idle(math.MaxInt)) // not by flushes, of which churn makes many
+			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 		}
 	}
 	if len(ops) > 0 {
 		_ = db.committer.Commit(ctx, ops) // Maintain tries again, and tells if it fails
 	}
 	return nil
+}
+
+// flushesUntilIdle returns after how many flushes without a sample a series is idle, even if nothing
+// else is written. Flushes tell the time only while they come at their interval.
+func (db *DB) flushesUntilIdle() int {
+	if at := db.flushedEarly.Load(); at != nil && db.opts.Clock.Now().Sub(*at) < db.opts.IdleAfter {
+		return math.MaxInt
+	}
+	return max(idleFlushes, int(db.opts.IdleAfter/db.opts.FlushInterval)+1)
 }
 
 // appendDrop appends the operation that drops a shard's idle series, if it has any.
@@ -246,7 +258,7 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 		if t, due := s.DueDedup(now, db.dedupLabel()); due {
 			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDedupOp(nil, t, db.pairLabel)})
 		}
-		ops = appendDrop(ops, i, s.Idle(idleFlushes))
+		ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 	}
 	if len(ops) == 0 {
 		return nil

@@ -91,3 +91,22 @@ func TestLaggingSendersAgeNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestFlushesAgeNothingEarly: neither a full head nor a short interval ends a series before its time.
+func TestFlushesAgeNothingEarly(t *testing.T) {
+	for _, o := range []Options{{Shards: 1, HeadBytes: 1}, {Shards: 1, FlushInterval: time.Second}} {
+		f := newFixture(t, o)
+		f.append(pods("seldom", 0, 1, start))
+		for round := range 2 * idleFlushes {
+			for i := range 2 { // out of order, which counts at once
+				f.append(pods("m", 0, 1, start.Add(time.Duration(2*round-i)*time.Second)))
+			}
+			if err := errors.Join(f.flushDue(t.Context(), []time.Time{start.Add(-time.Second)}), f.Maintain(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if st := f.Stats(); st.Series != 2 || st.Blocks[0] != 2*idleFlushes {
+			t.Errorf("%d series after %d flushes", st.Series, st.Blocks[0])
+		}
+	}
+}

@@ -44,21 +44,22 @@ type DB struct {
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
 
-	damage    chan Damage // blocks in quarantine, for a committer that can repair them
-	readOnly  atomic.Bool
-	brimful   atomic.Bool // less than half of what makes it read-only is free
-	failure   atomic.Pointer[error]
-	level     atomic.Int32             // of the folder; see LevelFirst
-	raising   sync.Mutex               // held by the one that raises it
-	withheld  atomic.Pointer[Withheld] // nil: the retention is in force
-	forgotten atomic.Bool              // see forgetNotices
-	flushing  chan struct{}            // a flush of a shard for each core at a time; a disk may hold them up for long
-	backingUp sync.Mutex               // held by the one backup
-	life      context.Context          // until Close
-	stop      context.CancelFunc
-	wg        sync.WaitGroup
-	closed    sync.Once
-	closeErr  error
+	damage       chan Damage // blocks in quarantine, for a committer that can repair them
+	readOnly     atomic.Bool
+	brimful      atomic.Bool // less than half of what makes it read-only is free
+	failure      atomic.Pointer[error]
+	level        atomic.Int32              // of the folder; see LevelFirst
+	raising      sync.Mutex                // held by the one that raises it
+	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
+	withheld     atomic.Pointer[Withheld]  // nil: the retention is in force
+	forgotten    atomic.Bool               // see forgetNotices
+	flushing     chan struct{}             // a flush of a shard for each core at a time; a disk may hold them up for long
+	backingUp    sync.Mutex                // held by the one backup
+	life         context.Context           // until Close
+	stop         context.CancelFunc
+	wg           sync.WaitGroup
+	closed       sync.Once
+	closeErr     error
 }
 
 // Open opens the data folder dir, which it makes if there is none, and replays the
