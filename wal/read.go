@@ -73,7 +73,7 @@ func (l *Log) copyForward() error {
 	l.stMu.RLock()
 	var lagging []StreamID
 	for _, id := range l.st.ids() {
-		if s := l.st.streams[id]; len(s.at) > 0 && s.at[0].seq < middle {
+		if s := l.st.streams[id]; len(s.at) > 0 && s.at[0].seq < middle && !s.exceeds(maxCopy) {
 			lagging = append(lagging, id)
 		}
 	}

@@ -11,6 +11,7 @@ type position struct {
 	index uint64
 	seq   uint64
 	off   uint32
+	size  uint32 // of the data of that entry
 }
 
 // stream is what the log knows of one stream.
@@ -52,7 +53,7 @@ func (st *state) absorb(r *record, seq uint64, off int64) error {
 		}
 		s.last = i
 		if n := len(s.at); n == 0 || s.at[n-1].seq != seq || s.at[n-1].off != uint32(off) {
-			s.at = append(s.at, position{index: i, seq: seq, off: uint32(off)})
+			s.at = append(s.at, position{index: i, seq: seq, off: uint32(off), size: uint32(len(r.entry.Data))})
 		}
 	case kindFront:
 		if s.base = max(s.base, i); s.base > s.last {
@@ -83,6 +84,18 @@ func (s *stream) trim() {
 	if n > 0 {
 		s.at = slices.Clone(s.at[n:])
 	}
+}
+
+// exceeds tells whether the live entries are sure to have more than so many bytes, without reading them.
+func (s *stream) exceeds(bytes int64) bool {
+	for _, p := range s.at {
+		if p.index > s.base {
+			if bytes -= int64(p.size); bytes < 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // missing returns a stream of which live entries lie in no segment that is there.
