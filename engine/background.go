@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -181,7 +182,13 @@ func (db *DB) checkDisk() {
 func (db *DB) Flush(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(cap(db.flushing))
-	for i := range db.shards {
+	// The fullest first: the cores end together, and old segments of the log go meanwhile.
+	order, samples := make([]int, len(db.shards)), make([]int64, len(db.shards))
+	for i, s := range db.shards {
+		order[i], samples[i] = i, s.Stats().HeadSamples
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(samples[b], samples[a]) })
+	for _, i := range order {
 		g.Go(func() error {
 			if err := ctx.Err(); err != nil {
 				return err

@@ -39,7 +39,7 @@ type Options struct {
 	WarmDir, ColdDir string
 	// FlushInterval is the longest that samples stay in memory. Default: 2 h.
 	FlushInterval time.Duration
-	// HeadBytes bounds the packed samples in memory, roughly; more is flushed early. Default: 64 MiB.
+	// HeadBytes bounds the packed samples in memory, roughly; more is flushed early. Default: 48 MiB.
 	HeadBytes int64
 	// MemoryShort tells whether the process is short of memory. The packed samples are flushed then
 	// once they take a quarter of HeadBytes: what is less is not worth the small blocks. It is
@@ -96,7 +96,7 @@ func (o *Options) EnsureDefaults() {
 	def(&o.WarmAfter, 7*24*time.Hour)
 	def(&o.ColdAfter, 30*24*time.Hour)
 	def(&o.FlushInterval, 2*time.Hour)
-	def(&o.HeadBytes, 64<<20)
+	def(&o.HeadBytes, 48<<20)
 	def(&o.MaxSeries, 10_000_000)
 	def(&o.IdleAfter, 15*time.Minute)
 	def(&o.IndexCacheBytes, 32<<20)

@@ -127,9 +127,8 @@ func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
 	}
 	a.widen(t)
 	room := a.tail.room
-	if full := a.tail; full.n == tailCap {
+	if s.tailFull() {
 		s.seal(h)
-		a.tail.grow(int(full.len)) // the next samples will take about as much: no garbage on the way
 	}
 	a.tail.add(sample{t: t, st: st, v: v}, sample{t: s.lastT, v: s.lastV})
 	h.tails += (int64(a.tail.room) - int64(room)) * tailRoom
@@ -205,6 +204,16 @@ func (a *store) inOrder(h *headMem, t int64) (sample, bool) {
 		x.st = c.ST[i]
 	}
 	return x, true
+}
+
+// tailFull tells whether the tail is to be sealed. The first of a generation is up to a half shorter or
+// longer, by the page of the series' number. Otherwise all tails would be at their largest together,
+// and one scrape would seal them all.
+func (s *series) tailFull() bool {
+	if len(s.active.sealed) > 0 {
+		return s.active.tail.n == tailCap
+	}
+	return uint32(s.active.tail.n) == tailCap/2+(s.no/onPage+tailCap/2)%tailCap
 }
 
 // seal moves the full tail into a chunk.

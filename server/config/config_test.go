@@ -32,7 +32,7 @@ func TestDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Retention != 395*24*time.Hour || c.HeadBytes != 64<<20 || c.Listen != "127.0.0.1:9595" || c.Insecure {
+	if c.Retention != 395*24*time.Hour || c.HeadBytes != 48<<20 || c.Listen != "127.0.0.1:9595" || c.Insecure {
 		t.Fatalf("got %+v", c)
 	}
 	for _, s := range Settings() {

@@ -33,12 +33,12 @@ type piece struct {
 
 // appendPostings appends the section of one label's values and their ordinals, both ascending, and
 // returns how long it is inflated, too.
-func appendPostings(dst []byte, values map[string]*[]uint32, enc *zstd.Encoder) (_ []byte, inflated int64) {
+func appendPostings(dst []byte, values map[string]*ordinals, enc *zstd.Encoder) (_ []byte, inflated int64) {
 	var directory, frames []byte
 	sorted, from := slices.Sorted(maps.Keys(values)), ""
 	b := binary.AppendUvarint(nil, uint64(len(values)))
 	for i, v := range sorted {
-		b = appendValue(b, v, *values[v])
+		b = appendValue(b, v, values[v])
 		last := i == len(sorted)-1
 		if last && frames == nil {
 			return appendSection(dst, b, enc), int64(len(b))
@@ -62,14 +62,20 @@ func appendPostings(dst []byte, values map[string]*[]uint32, enc *zstd.Encoder) 
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli)), inflated
 }
 
-func appendValue(b []byte, v string, ids []uint32) []byte {
+// ordinals are those of a value while a block is written, encoded as they will be.
+type ordinals struct {
+	steps   []byte
+	n, last uint32
+}
+
+func (o *ordinals) add(ord uint32) {
+	o.steps = binary.AppendUvarint(o.steps, uint64(ord-o.last))
+	o.n, o.last = o.n+1, ord
+}
+
+func appendValue(b []byte, v string, o *ordinals) []byte {
 	b = append(binary.AppendUvarint(b, uint64(len(v))), v...)
-	b = binary.AppendUvarint(b, uint64(len(ids)))
-	prev := uint32(0)
-	for _, id := range ids {
-		b, prev = binary.AppendUvarint(b, uint64(id-prev)), id
-	}
-	return b
+	return append(binary.AppendUvarint(b, uint64(o.n)), o.steps...)
 }
 
 // piecesOf returns the pieces of a section of postings.

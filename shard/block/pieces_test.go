@@ -61,7 +61,8 @@ func TestPieces(t *testing.T) {
 	// Earlier versions inflate the section at once.
 	want := binary.AppendUvarint(nil, 3000)
 	for i, v := range values {
-		want = appendValue(want, v, []uint32{uint32(i)})
+		want = append(binary.AppendUvarint(want, uint64(len(v))), v...)
+		want = binary.AppendUvarint(append(want, 1), uint64(i))
 	}
 	if got, err := readSection(r.f, r.path, r.postings[0], r.dec); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("as one section: %d bytes, want %d: %v", len(got), len(want), err)

@@ -76,7 +76,7 @@ type Writer struct {
 	inPage      int
 	pageKey     []byte // key before, in the page
 	seriesPages []place
-	postings    map[string]map[string]*[]uint32
+	postings    map[string]map[string]*ordinals
 	written     map[string]*writtenLabel // by what stands for it in a key
 	labels      []*writtenLabel          // of the series begun last
 	finished    bool
@@ -85,12 +85,12 @@ type Writer struct {
 // writtenLabel is a label that some series have.
 type writtenLabel struct {
 	pair, name string
-	ordinals   []uint32
+	ordinals   ordinals
 }
 
 // NewWriter begins a block in a new file at path.
 func NewWriter(fsys vfs.FS, path string, o WriterOptions) (_ *Writer, err error) {
-	w := &Writer{fsys: fsys, path: path, meta: o.Meta, postings: map[string]map[string]*[]uint32{}, written: map[string]*writtenLabel{}}
+	w := &Writer{fsys: fsys, path: path, meta: o.Meta, postings: map[string]map[string]*ordinals{}, written: map[string]*writtenLabel{}}
 	w.meta.Compression = o.Compression
 	w.meta.MinT, w.meta.MaxT = math.MaxInt64, math.MinInt64
 	if w.indexEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault),
@@ -210,10 +210,10 @@ func (w *Writer) endSeries() error {
 	}
 	w.series = b
 	for _, l := range w.labels {
-		if l.ordinals == nil {
+		if l.ordinals.n == 0 {
 			w.index(l)
 		}
-		l.ordinals = append(l.ordinals, uint32(w.meta.Series))
+		l.ordinals.add(uint32(w.meta.Series))
 	}
 	w.meta.Series++
 	w.prevKey = append(w.prevKey[:0], w.key...)
@@ -259,7 +259,7 @@ func (w *Writer) firstLabel(key []byte) *writtenLabel {
 // index puts a label into the postings.
 func (w *Writer) index(l *writtenLabel) {
 	if w.postings[l.name] == nil {
-		w.postings[l.name] = map[string]*[]uint32{}
+		w.postings[l.name] = map[string]*ordinals{}
 	}
 	_, value, _, _ := model.NextKeyLabel(model.KeyBytes(l.pair))
 	w.postings[l.name][l.pair[len(l.pair)-len(value):]] = &l.ordinals
