@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"path"
 	"runtime"
 	"sync"
@@ -315,79 +314,6 @@ func (db *DB) openAnew(i int, why error) (*shard.Shard, error) {
 		return nil, err
 	}
 	return shard.Open(o)
-}
-
-// replayEntry is one log entry on its way to its shard.
-type replayEntry struct {
-	index uint64
-	data  []byte
-}
-
-// replay applies the log above each shard's manifest, shards in parallel. Entries that skip,
-// if there is one, tells of are none of the engine's.
-func (db *DB) replay(skip func(data []byte) bool) error {
-	start := db.opts.Clock.Now()
-	g, ctx := errgroup.WithContext(context.Background())
-	chans := make([]chan replayEntry, len(db.shards))
-	spare := make(chan []byte, 4*len(db.shards)) // buffers to use again
-	for i, s := range db.shards {
-		ch := make(chan replayEntry, 4)
-		chans[i] = ch
-		g.Go(func() error {
-			for e := range ch {
-				_, err := s.Apply(e.index, e.data)
-				select {
-				case spare <- e.data:
-				default:
-				}
-				if err != nil {
-					return fmt.Errorf("replay of shard %d, entry %d: %w", i, e.index, err)
-				}
-			}
-			return nil
-		})
-	}
-	n := 0
-	first := func(s wal.StreamID) uint64 { return db.shards[s].Applied() + 1 }
-	starts := make([]uint64, len(db.shards))
-	for i := range starts {
-		starts[i] = first(wal.StreamID(i))
-	}
-	g.Go(func() error {
-		defer func() {
-			for _, ch := range chans {
-				close(ch)
-			}
-		}()
-		from := func(s wal.StreamID) uint64 {
-			if int(s) >= len(starts) {
-				return math.MaxUint64 // not a shard's
-			}
-			return starts[s]
-		}
-		return db.log.Replay(from, func(e *wal.Entry) error {
-			if e.Type != 0 || skip != nil && skip(e.Data) { // Raft's own, or the cluster's
-				return nil
-			}
-			n++
-			var buf []byte
-			select {
-			case buf = <-spare:
-			default:
-			}
-			select {
-			case chans[e.Stream] <- replayEntry{index: e.Index, data: append(buf[:0], e.Data...)}:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		})
-	})
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	db.opts.Logger.Info("log replayed", "entries", n, "took", db.opts.Clock.Now().Sub(start))
-	return nil
 }
 
 // urgentlyWritable is writable for what may use half of the disk's reserve.
