@@ -37,6 +37,10 @@ func floodBench(ctx context.Context, args []string) (err error) {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
+	path, err := peers.Find(*program)
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "strandline-bench-")
 	if err != nil {
 		return err
@@ -54,7 +58,7 @@ func floodBench(ctx context.Context, args []string) (err error) {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return err
 	}
-	if f.server, err = peers.Start(ctx, peers.Strandline(*program, "--config", config), dir); err != nil {
+	if f.server, err = peers.Start(ctx, peers.Strandline(path, "--config", config), dir); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.server.Kill()) }()
