@@ -185,9 +185,10 @@ bench-series: build ## measure many series, and their churn, beside victoria-met
 	@command -v victoria-metrics >/dev/null || { echo "make bench-series needs victoria-metrics: apt-get install victoria-metrics"; exit 1; }
 	go run ./bench series --cases $(CASES) --series $(SERIES) --scrapes $(SCRAPES)
 
+# The current victoria-metrics lies outside PATH, where it would hide that of the system.
 bench-query: build setup ## measure queries beside two versions of victoria-metrics, and prometheus
 	@command -v victoria-metrics >/dev/null || { echo "make bench-query needs victoria-metrics: apt-get install victoria-metrics"; exit 1; }
-	@[ -x $(CACHE)/bin/victoria-metrics ] || GOBIN=$(CACHE)/bin go install $(VICTORIA)
+	@[ -x $(CACHE)/peers/victoria-metrics ] || GOBIN=$(CACHE)/peers go install $(VICTORIA)
 	go run ./bench query
 
 bench-cluster: build ## measure three nodes: CPU, fsyncs, idle, latency, failing over, catching up

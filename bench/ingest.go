@@ -59,7 +59,7 @@ func ingest(ctx context.Context, args []string) (err error) {
 	fs.DurationVar(&o.settle, "settle", 90*time.Second, "longest wait for background work to end")
 	fs.StringVar(&o.strandline, "strandline", "bin/strandline", "path of the program")
 	fs.StringVar(&o.victoria, "victoria-metrics", "victoria-metrics", "path of the program")
-	fs.StringVar(&o.current, "victoria-metrics-current", "", "path of its current release (default .cache/bin/victoria-metrics)")
+	fs.StringVar(&o.current, "victoria-metrics-current", "", "path of its current release (default .cache/peers/victoria-metrics)")
 	fs.StringVar(&o.prom, "prometheus", "", "path of Prometheus 3.16 (default .cache/bin/prometheus, then PATH)")
 	fs.StringVar(&o.serveArgs, "serve-args", "", "more arguments for strandline serve, divided by spaces")
 	if err := fs.Parse(args); err != nil {
@@ -109,7 +109,7 @@ func (o *ingestOptions) specs() ([]peers.Spec, error) {
 				out = append(out, peers.VictoriaMetrics(path))
 			}
 		case "victoria-metrics-current":
-			if path, err = peers.Find(o.current, ".cache/bin/victoria-metrics"); err == nil {
+			if path, err = peers.Find(o.current, ".cache/peers/victoria-metrics"); err == nil {
 				spec := peers.VictoriaMetrics(path)
 				spec.Name = name
 				out = append(out, spec)

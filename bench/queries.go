@@ -91,7 +91,7 @@ func queryBench(ctx context.Context, args []string) (err error) {
 	fs.StringVar(&o.work, "work", os.TempDir(), "folder for bodies and data")
 	fs.StringVar(&o.strandline, "strandline", "bin/strandline", "path of the program")
 	fs.StringVar(&o.victoria, "victoria-metrics", "victoria-metrics", "path of the program")
-	fs.StringVar(&o.current, "victoria-metrics-current", "", "path of its current release (default .cache/bin/victoria-metrics)")
+	fs.StringVar(&o.current, "victoria-metrics-current", "", "path of its current release (default .cache/peers/victoria-metrics)")
 	fs.StringVar(&o.prom, "prometheus", "", "path of Prometheus 3.16 (default .cache/bin/prometheus, then PATH)")
 	fs.StringVar(&o.serveArgs, "serve-args", "", "more arguments for strandline serve, divided by spaces")
 	fs.IntVar(&o.runs, "runs", 5, "how often each query is asked")
