@@ -75,7 +75,20 @@ func (r *feedRoutes) findUnheard() []int {
 func (r *feedRoutes) heardElsewhere(ctx context.Context, g *group) bool {
 	p := &reading{n: r.n, wanted: Wanted{Level: Leader}}
 	_, err := p.syncAt(ctx, []int{int(g.id)})
-	return err == nil && g.unheard(r.n.ageClock.now())
+	return err == nil && staysUnheard(g)
+}
+
+// staysUnheard gives a leader the time to be heard. It may just have been elected, and a follower
+// knows how fresh it is only from the second heartbeat on.
+func staysUnheard(g *group) bool {
+	ctx, cancel := context.WithTimeout(g.ctx, g.node.opts.livenessTimeout())
+	defer cancel()
+	for g.unheard(g.node.ageClock.now()) {
+		if pause(ctx) != nil {
+			return g.ctx.Err() == nil
+		}
+	}
+	return false
 }
 
 // hearsHolder tells whether there is a connection to another node that holds a shard.
