@@ -37,6 +37,7 @@ type DB struct {
 	appenders  appenders
 	orders     orders
 	indexCache *block.Cache
+	symbols    shard.Symbols
 	limiter    limiter
 	feeds      *feed.Feeds
 	collector  *collector // nil without a registerer
@@ -238,7 +239,7 @@ func (db *DB) checkLogReaches() error {
 
 func (db *DB) shardOptions(i int) shard.Options {
 	o := shard.Options{
-		ID: i, Dir: path.Join(db.dir, shardPath(i)), FS: db.opts.FS, Logger: db.opts.Logger, IndexCache: db.indexCache,
+		ID: i, Dir: path.Join(db.dir, shardPath(i)), FS: db.opts.FS, Logger: db.opts.Logger, IndexCache: db.indexCache, Symbols: &db.symbols,
 		WarmAfter: db.opts.WarmAfter, ColdAfter: db.opts.ColdAfter, Reserve: max(0, db.opts.MinFreeBytes), Failpoint: db.opts.Failpoint,
 	}
 	if db.opts.Replicate != nil {

@@ -27,7 +27,7 @@ type Stats struct {
 // Stats returns the engine's figures at one moment.
 func (db *DB) Stats() Stats {
 	t := Stats{Shards: len(db.shards), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
-	t.IndexCache = db.indexCache.Stats()
+	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt
 	}

@@ -75,7 +75,7 @@ func TestAdmit(t *testing.T) {
 			t.Errorf("%s: refused %v", x.name, refused)
 			continue
 		}
-		h := newHead()
+		h := newHead(&Symbols{})
 		results, err := h.apply(1, append(PayloadHeader(nil), admitted...))
 		if err != nil || len(results) != 1 || len(results[0].Refused) != len(refused) {
 			t.Fatalf("%s: %v %v", x.name, results, err)

@@ -53,7 +53,7 @@ func (s *Shard) SeriesWith(name, value string) int {
 
 func (h *head) seriesWithLocked(name, value string) int {
 	var room [128]byte
-	if n, ok := h.mu.keys.numbers[string(model.AppendKeyLabel(room[:0], name, value))]; ok {
+	if n, ok := h.mu.keys.numbers.find(h.mu.keys.labels, string(model.AppendKeyLabel(room[:0], name, value))); ok {
 		return int(h.mu.keys.uses[n].active)
 	}
 	return 0
@@ -80,7 +80,7 @@ func (s *Shard) AddSeriesByLabel(counts map[string]int) {
 	}
 }
 
-// Memory is about how many bytes the parts of a head take.
+// Memory is about how many bytes the parts of a head take, without Options.Symbols.
 type Memory struct {
 	Series, Labels, Index, Samples int64
 }

@@ -11,8 +11,9 @@
 //     the payload of a log entry (payload.go).
 //   - Apply brings the operations into the head (head.go, series.go). A series' newest samples are
 //     packed as they come (tail.go), those out of order of time lie apart (ooo.go), and of its key
-//     it has the numbers of the labels (keys.go). It is found by key in hashes.go, by number in
-//     numbers.go. When it is idle (idle.go) a log entry drops it, and it leaves with the next flush.
+//     it has the numbers of the labels (keys.go), whose texts all shards share (symbols.go). It is
+//     found by key in hashes.go, by number in numbers.go.
+//     When it is idle (idle.go) a log entry drops it, and it leaves with the next flush.
 //   - Flush cuts the head at a log index, writes what it held into blocks, and commits them in the
 //     manifest (freeze.go, flush.go, manifest.go). The manifest is small, a line a block. It is
 //     replaced as a whole by rename: a file that is never appended to has no torn tail.

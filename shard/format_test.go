@@ -68,7 +68,7 @@ func TestGolden(t *testing.T) {
 			t.Errorf("%s: what is written has changed; give the format a new version", name)
 		}
 	}
-	h := newHead()
+	h := newHead(&Symbols{})
 	if _, err := h.apply(1, samplePayload()); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func FuzzPayload(f *testing.F) {
 	f.Add(AppendDedupOp(samplePayload(), 1_000_000, "__replica__"))
 	f.Add(AppendPurgeOp(append(samplePayload(), sampleDelete()...)))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		_, _ = newHead().apply(1, b)
+		_, _ = newHead(&Symbols{}).apply(1, b)
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 // TestSortByKey has keys of more labels than one rank holds, keys that begin with others, and series that
 // have had several numbers.
 func TestSortByKey(t *testing.T) {
-	rng, h := rand.New(rand.NewPCG(1, 1)), newHead()
+	rng, h := rand.New(rand.NewPCG(1, 1)), newHead(&Symbols{})
 	for range 3000 {
 		var key []byte
 		for i := range 1 + rng.IntN(30) {

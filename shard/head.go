@@ -68,9 +68,9 @@ type Counts struct {
 	Deleted                                  int64 // samples that deletes had removed and compactions dropped
 }
 
-func newHead() *head {
+func newHead(symbols *Symbols) *head {
 	h := &head{seed: maphash.MakeSeed()}
-	h.mu.changes = newChanges()
+	h.mu.changes, h.mu.keys.symbols = newChanges(), symbols
 	h.clearLocked()
 	return h
 }
@@ -78,7 +78,8 @@ func newHead() *head {
 func (h *head) clearLocked() {
 	h.mu.byKey, h.mu.byNo = hashes{}, numbers{}
 	clear(h.mu.counted.series)
-	h.mu.keys, h.mu.postings, h.mu.gone = newKeys(), index.NewMem(), nil
+	h.mu.keys.symbols.release(h.mu.keys.labels)
+	h.mu.keys, h.mu.postings, h.mu.gone = keys{symbols: h.mu.keys.symbols}, index.NewMem(), nil
 	h.looks.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0

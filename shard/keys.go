@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"strings"
+	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -12,12 +13,12 @@ import (
 // label is held once, and of a series the numbers of its labels.
 type keys struct {
 	packedKeys
-	numbers map[string]uint32 // of the labels
-	uses    []labelUses       // by number
-	text    int               // bytes of all labels
-	unused  int               // labels that no series has
-	lost    int               // bytes of packed that no series has
-	found   []uint32          // the labels of the key that was added last, as are texts
+	symbols *Symbols // where the texts of the labels lie
+	numbers labelNumbers
+	uses    []labelUses // by number
+	unused  int         // labels that no series has
+	lost    int         // bytes of packed that no series has
+	found   []uint32    // the labels of the key that was added last, as are texts
 	texts   []string
 }
 
@@ -32,8 +33,6 @@ type packedKeys struct {
 
 // packedKey is where a series' key lies in packedKeys.
 type packedKey uint32
-
-func newKeys() keys { return keys{numbers: map[string]uint32{}} }
 
 // add packs the key of a new series, and returns its labels, too, valid until the next call.
 func (k *keys) add(key []byte) (packedKey, []string) {
@@ -63,9 +62,10 @@ func (k *keys) first(key []byte) uint32 {
 	if _, _, rest, ok := model.NextKeyLabel(key); ok { // what is not canonical is kept as it is
 		key = key[:len(key)-len(rest)]
 	}
-	n, known := k.numbers[string(key)]
+	label := unsafe.String(&key[0], len(key)) // not kept
+	n, known := k.numbers.find(k.labels, label)
 	if !known {
-		n = k.hold(string(key), labelUses{})
+		n = k.hold(k.symbols.hold(label), labelUses{})
 		k.unused++
 	}
 	return n
@@ -74,8 +74,8 @@ func (k *keys) first(key []byte) uint32 {
 // hold gives a new label its number.
 func (k *keys) hold(label string, uses labelUses) uint32 {
 	n := uint32(len(k.labels))
-	k.labels, k.uses, k.numbers[label] = append(k.labels, label), append(k.uses, uses), n
-	k.text += len(label)
+	k.labels, k.uses = append(k.labels, label), append(k.uses, uses)
+	k.numbers.addLast(k.labels)
 	return n
 }
 
@@ -90,10 +90,10 @@ func (k *keys) put(labels []uint32) packedKey {
 	return at
 }
 
-// bytes is about how much memory the keys take.
+// bytes is about how much memory the keys take beside the symbols.
 func (k *keys) bytes() int64 {
-	const beside = 72 // a label's text: its places in two slices and a map
-	return int64(cap(k.packed) + k.text + beside*len(k.labels))
+	const label = 24 // its places in two slices
+	return int64(cap(k.packed) + label*cap(k.labels) + k.numbers.bytes())
 }
 
 // end is for the key of a series that is no longer active.
@@ -120,12 +120,16 @@ func (k *keys) thin() bool { return k.unused > 64+len(k.labels)/2 || k.lost > 10
 
 // renewed returns keys of these series alone, and gives each of them its new one.
 func (k *keys) renewed(all func(func(*series) bool)) keys {
-	fresh, moved := newKeys(), make([]uint32, len(k.labels))
+	fresh, moved := keys{symbols: k.symbols}, make([]uint32, len(k.labels))
+	var unused []string
 	for n, label := range k.labels {
 		if k.uses[n].held > 0 {
 			moved[n] = fresh.hold(label, k.uses[n])
+		} else {
+			unused = append(unused, label)
 		}
 	}
+	k.symbols.release(unused)
 	for s := range all {
 		k.found = k.found[:0]
 		for r := k.read(s.key); r.left > 0; {

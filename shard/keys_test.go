@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/bits"
 	"testing"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -18,7 +19,7 @@ func TestLabelsLeave(t *testing.T) {
 	key := func(i int) []byte {
 		return model.AppendKey(nil, labels.FromStrings("__name__", "m", "path", fmt.Sprint("/", i), "pod", fmt.Sprint("p", i/10)))
 	}
-	h := newHead()
+	h := newHead(&Symbols{})
 	const lasting = 50
 	for i := range 10_000 {
 		s := h.insertLocked(h.mu.nextNo, key(i))
@@ -26,7 +27,7 @@ func TestLabelsLeave(t *testing.T) {
 			h.removeLocked([]uint32{s.no})
 		}
 	}
-	if n := len(h.mu.keys.labels); n > 500 {
+	if n := max(len(h.mu.keys.labels), len(h.mu.keys.symbols.mu.labels)); n > 500 {
 		t.Errorf("%d labels are held for %d series", n, lasting)
 	}
 	spell := speller{keys: h.mu.keys.packedKeys, left: lasting}
@@ -47,13 +48,41 @@ func TestLabelsLeave(t *testing.T) {
 	}
 }
 
+// TestLabelsShared: the heads of a node have one copy of a label, for as long as any of them has it.
+func TestLabelsShared(t *testing.T) {
+	symbols := &Symbols{}
+	headOf := func(pods int) *head {
+		h := newHead(symbols)
+		for i := range pods {
+			h.insertLocked(h.mu.nextNo, model.AppendKey(nil, labels.FromStrings("pod", fmt.Sprint("p", i))))
+		}
+		return h
+	}
+	first, second := headOf(1000), headOf(100)
+	first.clearLocked()
+	if n := len(symbols.mu.labels); n != 100 {
+		t.Errorf("%d labels are held, want 100", n)
+	}
+	third := headOf(100)
+	for n, label := range second.mu.keys.labels {
+		if unsafe.StringData(label) != unsafe.StringData(third.mu.keys.labels[n]) {
+			t.Fatalf("%q is there twice", label)
+		}
+	}
+	second.clearLocked()
+	third.clearLocked()
+	if n := symbols.Bytes(); n != 0 {
+		t.Errorf("%d bytes are left", n)
+	}
+}
+
 // TestKeysOfOneHash drops one of two series whose keys have the same hash: the other is found still.
 func TestKeysOfOneHash(t *testing.T) {
 	a, b := keysOfOneHash()
 	if hash := model.HashKey(a); hash != model.HashKey(b) || bytes.Equal(a, b) {
 		t.Fatal("the keys are not what they should be")
 	}
-	h := newHead()
+	h := newHead(&Symbols{})
 	first, second := h.insertLocked(1, a), h.insertLocked(2, b)
 	find := func(key []byte, want *series) {
 		t.Helper()

@@ -21,7 +21,7 @@ func TestMemoryOfASeries(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	before := heap()
-	h := newHead()
+	h := newHead(&Symbols{})
 	for host := range series / 500 {
 		for i := range 500 {
 			key := model.AppendKey(nil, labels.FromStrings("__name__", fmt.Sprintf("node_metric_%02d_total", i/8), "cpu", fmt.Sprint(i%8), "env", "prod",

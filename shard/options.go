@@ -18,6 +18,7 @@ type Options struct {
 	FS               vfs.FS // the machine's, if nil
 	Logger           *slog.Logger
 	IndexCache       *block.Cache // for what selections read of blocks' indexes; nil: none
+	Symbols          *Symbols     // shared by the shards of a node; nil: this one has its own
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.
@@ -49,6 +50,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Symbols == nil {
+		o.Symbols = &Symbols{}
 	}
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {

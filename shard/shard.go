@@ -58,7 +58,7 @@ func Prepare(o Options) (_ *Shard, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Shard{opts: o, head: newHead(), maintain: newTurn()}
+	s := &Shard{opts: o, head: newHead(o.Symbols), maintain: newTurn()}
 	for _, dir := range []string{o.Dir, o.WarmDir, o.ColdDir} {
 		if err := o.FS.MkdirAll(dir); err != nil {
 			return nil, err

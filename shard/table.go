@@ -38,7 +38,7 @@ type tableEntry struct {
 
 // tableOf makes a table of what fill adds, in order of number.
 func tableOf(fill func(add func(no uint32, key []byte))) *table {
-	keys, t := newKeys(), &table{}
+	keys, t := keys{symbols: &Symbols{}}, &table{}
 	fill(func(no uint32, key []byte) {
 		at, _ := keys.add(key)
 		t.entries = append(t.entries, tableEntry{no, at})
