@@ -305,6 +305,9 @@ func (r *recovery) openShards(tails []tail) error {
 			return err
 		}
 		r.db.shards = append(r.db.shards, s)
+		if err := s.LoadBlocks(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

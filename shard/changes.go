@@ -183,6 +183,6 @@ func (s *Shard) hasLabelLocked(name string, within model.TimeRange) bool {
 	s.live.mu.Lock()
 	defer s.live.mu.Unlock()
 	return slices.ContainsFunc(s.live.mu.current.blocks, func(b *liveBlock) bool {
-		return b.ref.MaxT >= within.MinT && b.ref.MinT <= within.MaxT && b.hasLabel(name)
+		return b.ref.MaxT >= within.MinT && b.ref.MinT <= within.MaxT && (b.r == nil || b.r.MayHave(name))
 	})
 }

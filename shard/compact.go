@@ -276,6 +276,10 @@ type cursor struct {
 
 // load finds the series at hand, or the next that can be read if r may omit any.
 func (c *cursor) load(r *seriesReader) error {
+	if err := c.b.r.Load(); err != nil {
+		c.end = true
+		return r.orOmit(c.b, err)
+	}
 	for ; int(c.ord) < c.b.r.Meta().Series; c.ord++ {
 		if err := c.Seek(c.ord); err == nil || r.orOmit(c.b, err) != nil {
 			return err

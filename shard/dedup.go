@@ -421,7 +421,9 @@ func (h *head) dueDedup(t int64, label string) (wanted, due bool) {
 }
 
 // hasLabel tells whether a block has a series with the label; also if it can't be read.
-func (b *liveBlock) hasLabel(name string) bool { return b.r == nil || b.r.HasName(name) }
+func (b *liveBlock) hasLabel(name string) bool {
+	return b.r == nil || b.r.Load() != nil || b.r.MayHave(name)
+}
 
 // closeGroup returns the blocks that a compaction must look at to deduplicate one of a window's
 // blocks: all that may hold samples of its time. into is the tier of the largest.
@@ -518,6 +520,9 @@ func (f *blockSource) findPairs(cs []Dedup, cut int64) error {
 	g := pairGroups{label: label, byKey: map[string][]*selected{}}
 	byKey := map[string]*selected{}
 	for _, c := range f.cursors {
+		if err := c.b.r.Load(); err != nil {
+			return f.s.suspect(c.b, err)
+		}
 		scan := c.b.r.Scan()
 		for ord := range c.b.r.Meta().Series {
 			if err := scan.Seek(uint32(ord)); err != nil {

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"math"
@@ -36,6 +37,21 @@ func (s *Shard) Missing() (all, missing [3]int) {
 		}
 	}
 	return all, missing
+}
+
+// LoadBlocks reads the tables of contents, which a start leaves alone, and so finds damage in them.
+func (s *Shard) LoadBlocks() error {
+	v := s.live.acquire()
+	var errs []error
+	for _, b := range v.blocks {
+		if b.r == nil {
+			continue
+		}
+		if err := s.suspect(b, b.r.Load()); !model.IsDamage(err) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(append(errs, v.release())...)
 }
 
 // Damaged returns the live blocks that are known to be damaged, with what can be read of them.

@@ -47,6 +47,8 @@ type BlockRef struct {
 	Bytes     int64  `json:"bytes"`
 	FromIndex uint64 `json:"fromIndex"`
 	ToIndex   uint64 `json:"toIndex"`
+	// IndexBytes are those of Bytes that are not chunks; 0 in a manifest of an earlier version.
+	IndexBytes int64 `json:"indexBytes,omitempty"`
 	// DedupedBy is the entry of the last Dedup that is done in the block, and DedupedTo the time that it
 	// reached; 0 if none is.
 	DedupedBy uint64 `json:"chosen,omitempty"`

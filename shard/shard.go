@@ -154,8 +154,9 @@ func (s *Shard) openBlocks() (err error) {
 			}
 		}
 	}()
-	for _, ref := range s.manifest.Blocks {
-		b, err := s.openBlock(ref)
+	s.manifest.Blocks = slices.Clone(s.manifest.Blocks) // they are published
+	for i, ref := range s.manifest.Blocks {
+		b, err := s.openBlock(&s.manifest.Blocks[i])
 		if model.IsDamage(err) || notExist(err) {
 			b, err = s.unreadable(ref, path.Join(s.tierDir(ref.Tier), ref.Name), err), nil
 		}
@@ -168,13 +169,21 @@ func (s *Shard) openBlocks() (err error) {
 	return nil
 }
 
-func (s *Shard) openBlock(ref BlockRef) (*liveBlock, error) {
+// openBlock reads some bytes of a block, whatever its size. Only of one whose IndexBytes are not known
+// yet, as of each that was just written, does it read the table of contents, and fills them in.
+func (s *Shard) openBlock(ref *BlockRef) (*liveBlock, error) {
 	name := path.Join(s.tierDir(ref.Tier), ref.Name)
 	r, err := s.opts.IndexCache.Open(s.opts.FS, name)
 	if err != nil {
 		return nil, err
 	}
-	return &liveBlock{ref: ref, path: name, r: r, remove: s.opts.FS.Remove}, nil
+	if ref.IndexBytes == 0 {
+		if err := r.Load(); err != nil {
+			return nil, errors.Join(err, r.Close())
+		}
+		ref.IndexBytes = r.IndexBytes()
+	}
+	return &liveBlock{ref: *ref, path: name, r: r, remove: s.opts.FS.Remove}, nil
 }
 
 func (s *Shard) tierDir(t Tier) string {
@@ -247,6 +256,15 @@ func (s *Shard) newBlock(p blockPlan) (*blockWriter, error) {
 // what readers see. under runs together with the switch of the view, so that no reader sees samples
 // twice or not at all.
 func (s *Shard) commit(next *Manifest, added []BlockRef, removed map[string]bool, under func()) error {
+	// Opened before the commit: a block that can't be read back must not replace the log.
+	opened := map[string]*liveBlock{}
+	for i := range added {
+		b, err := s.openBlock(&added[i])
+		if err != nil {
+			return err
+		}
+		opened[b.ref.Name] = b
+	}
 	keep := func(b BlockRef) bool { return !removed[b.Name] }
 	next.Blocks = nil
 	for _, b := range s.manifest.Blocks {
@@ -266,15 +284,6 @@ func (s *Shard) commit(next *Manifest, added []BlockRef, removed map[string]bool
 		}
 		return strings.Compare(a.Name, b.Name)
 	})
-	// Opened before the commit: a block that can't be read back must not replace the log.
-	opened := map[string]*liveBlock{}
-	for _, ref := range added {
-		b, err := s.openBlock(ref)
-		if err != nil {
-			return err
-		}
-		opened[ref.Name] = b
-	}
 	if err := writeManifest(s.opts.FS, s.opts.Dir, next); err != nil {
 		return err
 	}
@@ -372,9 +381,7 @@ func (s *Shard) Stats() Stats {
 		st.Blocks[b.ref.Tier]++
 		st.BlockBytes[b.ref.Tier] += b.ref.Bytes
 		st.BlockSamples[b.ref.Tier] += b.ref.Samples
-		if b.r != nil {
-			st.IndexBytes[b.ref.Tier] += b.r.IndexBytes()
-		}
+		st.IndexBytes[b.ref.Tier] += b.ref.IndexBytes
 	}
 	if err := v.release(); err != nil {
 		s.opts.Logger.Error("closing a block", "err", err)

@@ -45,9 +45,9 @@ func NewCache(bytes int64) *Cache {
 	return c
 }
 
-// Open opens a block whose index is read through the cache.
+// Open opens a block whose index is read through the cache. It is not loaded: see Reader.Load.
 func (c *Cache) Open(fsys vfs.FS, path string) (*Reader, error) {
-	r, err := Open(fsys, path)
+	r, err := open(fsys, path)
 	if err == nil && c != nil {
 		r.cache, r.id = c, c.readers.Add(1)
 	}

@@ -42,7 +42,7 @@ func FuzzTOC(f *testing.F) {
 	f.Add([]byte("\x0c{\"series\":1}\x01\x10\x08\x01\x18\x08\x01\x01a\x20\x09"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		r := &Reader{path: "b"}
-		_ = r.parseTOC(b)
+		_ = r.parse(b)
 	})
 }
 

@@ -14,17 +14,28 @@ import (
 // Select returns the ordinals of the matching series, ascending.
 func (r *Reader) Select(ms []*labels.Matcher) ([]uint32, error) { return index.Select(r, ms) }
 
-// HasName reports whether a series has a label of the name.
-func (r *Reader) HasName(name string) bool {
+// MayHave tells whether a series has the label; true while the block is not loaded. It does no I/O.
+func (r *Reader) MayHave(name string) bool {
+	if !r.loaded.Load() {
+		return true
+	}
 	_, ok := slices.BinarySearch(r.names, name)
 	return ok
 }
 
 // Names implements index.Source.
-func (r *Reader) Names() ([]string, error) { return slices.Clone(r.names), nil }
+func (r *Reader) Names() ([]string, error) {
+	if err := r.Load(); err != nil {
+		return nil, err
+	}
+	return slices.Clone(r.names), nil
+}
 
 // All implements index.Source.
 func (r *Reader) All() ([]uint32, error) {
+	if err := r.Load(); err != nil {
+		return nil, err
+	}
 	all := make([]uint32, r.meta.Series)
 	for i := range all {
 		all[i] = uint32(i)
@@ -84,6 +95,9 @@ type valueFunc func(v string, ids func() ([]uint32, error)) (bool, error)
 
 // eachValue calls fn with the values of a label, ascending, that are not less than from.
 func (r *Reader) eachValue(name, from string, fn valueFunc) error {
+	if err := r.Load(); err != nil {
+		return err
+	}
 	i, ok := slices.BinarySearch(r.names, name)
 	if !ok {
 		return nil

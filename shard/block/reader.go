@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -15,23 +16,30 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// Reader reads one block. It keeps the table of contents in memory, and the pages
+// Reader reads one block. It keeps the table of contents in memory once that was needed, and the pages
 // that it read last.
 type Reader struct {
-	f           vfs.File
-	path        string
-	meta        Meta
-	dec         *zstd.Decoder
-	chunkPages  []place
-	seriesPages []place
-	names       []string // sorted
-	postings    []place
+	f    vfs.File
+	path string
+	dec  *zstd.Decoder
+	toc  place
 
-	indexBytes int64
+	contents // set once, before loaded
+	setting  sync.Once
+	loaded   atomic.Bool
 
 	chunkCache, seriesCache pageCache
 	cache                   *Cache // nil: none
 	id                      uint64 // there
+}
+
+// contents is a table of contents, which grows with the block.
+type contents struct {
+	meta        Meta
+	chunkPages  []place
+	seriesPages []place
+	names       []string // sorted
+	postings    []place
 }
 
 // pageCache remembers a few unpacked pages.
@@ -67,7 +75,19 @@ func (c *pageCache) get(n int, load func() ([]byte, error)) ([]byte, error) {
 }
 
 // Open opens a block and reads its table of contents.
-func Open(fsys vfs.FS, path string) (_ *Reader, err error) {
+func Open(fsys vfs.FS, path string) (*Reader, error) {
+	r, err := open(fsys, path)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.Load(); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// open reads header and footer alone.
+func open(fsys vfs.FS, path string) (_ *Reader, err error) {
 	f, err := fsys.Open(path)
 	if err != nil {
 		return nil, err
@@ -85,22 +105,35 @@ func Open(fsys vfs.FS, path string) (_ *Reader, err error) {
 	if err != nil {
 		return nil, err
 	}
-	toc, err := r.findTOC(size)
-	if err != nil {
+	if r.toc, err = r.findTOC(size); err != nil {
 		return nil, err
-	}
-	b, err := readSection(f, path, toc, r.dec)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.parseTOC(b); err != nil {
-		return nil, r.corrupt(toc.off, err)
-	}
-	r.meta.Bytes, r.indexBytes = size, size
-	for _, p := range r.chunkPages {
-		r.indexBytes -= int64(p.len)
 	}
 	return r, nil
+}
+
+// Load reads the table of contents, unless that is done. Methods that can fail see to it themselves.
+func (r *Reader) Load() error {
+	if r.loaded.Load() {
+		return nil
+	}
+	c, err := r.readContents()
+	if err == nil {
+		r.setting.Do(func() { r.contents = *c; r.loaded.Store(true) })
+	}
+	return err
+}
+
+func (r *Reader) readContents() (*contents, error) {
+	b, err := readSection(r.f, r.path, r.toc, r.dec)
+	if err != nil {
+		return nil, err
+	}
+	c := &contents{}
+	if err := c.parse(b); err != nil {
+		return nil, r.corrupt(r.toc.off, err)
+	}
+	c.meta.Bytes = r.toc.off + int64(r.toc.len) + footerSize
+	return c, nil
 }
 
 func (r *Reader) corrupt(off int64, err error) error {
@@ -142,7 +175,7 @@ func (r *Reader) findTOC(size int64) (place, error) {
 	return place{off: int64(off), len: uint32(n)}, nil
 }
 
-func (r *Reader) parseTOC(b []byte) error {
+func (r *contents) parse(b []byte) error {
 	c := cursor{varint.Reader{B: b}}
 	if err := json.Unmarshal(c.Take(c.Uvarint()), &r.meta); err != nil {
 		return err
@@ -162,11 +195,17 @@ func (r *Reader) parseTOC(b []byte) error {
 	return nil
 }
 
-// Meta describes the block.
+// Meta describes a block that is loaded.
 func (r *Reader) Meta() Meta { return r.meta }
 
-// IndexBytes returns how much of the file is not chunks.
-func (r *Reader) IndexBytes() int64 { return r.indexBytes }
+// IndexBytes returns how much of a block that is loaded is not chunks.
+func (r *Reader) IndexBytes() int64 {
+	n := r.meta.Bytes
+	for _, p := range r.chunkPages {
+		n -= int64(p.len)
+	}
+	return n
+}
 
 // Close closes the file. Idempotence is the caller's.
 func (r *Reader) Close() error {

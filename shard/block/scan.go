@@ -36,6 +36,9 @@ func (r *Reader) CachedScan() *Scan { return &Scan{r: r, keep: true} }
 
 // Seek finds series ord.
 func (s *Scan) Seek(ord uint32) error {
+	if err := s.r.Load(); err != nil {
+		return err
+	}
 	n := int(ord) / seriesPerPage
 	if n >= len(s.r.seriesPages) || int(ord) >= s.r.meta.Series {
 		return fmt.Errorf("%s: there is no series %d", s.r.path, ord)

@@ -17,6 +17,9 @@ import (
 // Verify reads everything in the block: every checksum, the order of the series,
 // that postings and series say the same, and, through decode, every chunk.
 func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data []byte) error) error {
+	if err := r.Load(); err != nil {
+		return err
+	}
 	if err := r.VerifySums(ctx, nil); err != nil {
 		return err
 	}
@@ -68,9 +71,13 @@ func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data [
 // a gap, so that no byte goes unchecked. pace, if there is one, is told the size of what is about
 // to be read, and may wait.
 func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) error {
+	c, err := r.readContents() // anew: it is verified too, and a block that nobody reads takes no memory
+	if err != nil {
+		return err
+	}
 	at := int64(headerSize)
 	var buf []byte
-	for _, places := range [][]place{r.merged(), r.postings} {
+	for _, places := range [][]place{c.merged(), c.postings} {
 		for _, p := range places {
 			if p.off != at {
 				return r.corrupt(at, fmt.Errorf("%w: bytes that belong to no section", errFormat))
@@ -95,7 +102,7 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 }
 
 // merged returns chunk and series pages in the order of the file.
-func (r *Reader) merged() []place {
+func (r *contents) merged() []place {
 	var out []place
 	a, b := r.chunkPages, r.seriesPages
 	for len(a)+len(b) > 0 {
