@@ -199,7 +199,7 @@ func (s *Shard) tierDir(t Tier) string {
 // removeStrays deletes our files that the manifest does not name: what a crash
 // left between writing and committing, or between committing and removing.
 func (s *Shard) removeStrays() error {
-	named := map[string]bool{}
+	named := map[string]bool{path.Join(s.opts.Dir, spareName): s.manifest.Table.hasSpare()}
 	for _, b := range s.manifest.Blocks {
 		named[path.Join(s.tierDir(b.Tier), b.Name)] = true
 	}
@@ -294,10 +294,7 @@ func (s *Shard) commit(next *Manifest, added []BlockRef, removed map[string]bool
 	if err := s.show(opened, removed, under); err != nil {
 		return err
 	}
-	if oldTable != nil && (next.Table == nil || oldTable.Name != next.Table.Name) {
-		return s.opts.FS.Remove(path.Join(s.opts.Dir, oldTable.Name))
-	}
-	return nil
+	return s.retireTable(oldTable)
 }
 
 // show swaps the view to what the manifest says.
@@ -363,7 +360,7 @@ type Stats struct {
 	Memory Memory
 	// BlockSamples and IndexBytes, which are a part of BlockBytes, are by tier.
 	BlockSamples, IndexBytes [3]int64
-	TableBytes               int64 // of the series table
+	TableBytes               int64 // of the series table and its spare
 }
 
 // Stats returns the shard's figures.
@@ -374,7 +371,9 @@ func (s *Shard) Stats() Stats {
 		HeadBytes: h.mem.bytes, Applied: h.mu.applied, Ended: max(0, h.mu.byNo.held-h.mu.byNo.live-len(h.mu.gone)), Memory: h.memoryLocked()}
 	h.mu.RUnlock()
 	if t := s.durable.Load().Table; t != nil {
-		st.TableBytes = t.Size
+		if st.TableBytes = t.Size; t.hasSpare() {
+			st.TableBytes *= 2
+		}
 	}
 	v := s.live.acquire()
 	for _, b := range v.blocks {

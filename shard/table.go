@@ -19,7 +19,7 @@ import (
 // The series table maps numbers to keys at the manifest's index, since log entries above it name
 // series by number. FORMAT.md describes its bytes. Its checksum lies in the manifest.
 //
-// It is as large as the labels of all series are, so it is written and read in pieces.
+// It is as large as the labels of all series are, so it is compressed and inflated in pieces.
 const (
 	tablePiece  = 64 << 10
 	tableWindow = 64 << 20 // of zstd, at most

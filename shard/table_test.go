@@ -55,8 +55,8 @@ func TestTableInOnePiece(t *testing.T) {
 			want = append(binary.AppendUvarint(binary.AppendUvarint(want, 1), uint64(len(key))), key...)
 		}
 	})
-	var file bytes.Buffer
-	if err := encodeTable(&file, entries, nil); err != nil {
+	file, err := encodeTable(entries, nil)
+	if err != nil {
 		t.Fatal(err)
 	}
 	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
@@ -64,7 +64,7 @@ func TestTableInOnePiece(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dec.Close()
-	if got, err := dec.DecodeAll(file.Bytes(), nil); err != nil || !bytes.Equal(got, want) {
+	if got, err := dec.DecodeAll(file, nil); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("%d bytes, want %d: %v", len(got), len(want), err)
 	}
 }
@@ -205,17 +205,17 @@ func TestTableStays(t *testing.T) {
 // are damaged in the table before. Keys tell here by which table they were encoded.
 func TestTableRuns(t *testing.T) {
 	encode := func(key string, last, without uint32, before []byte) []byte {
-		var file bytes.Buffer
-		if err := encodeTable(&file, tableOf(func(add func(uint32, []byte)) {
+		file, err := encodeTable(tableOf(func(add func(uint32, []byte)) {
 			for no := uint32(1); no <= last; no++ {
 				if no != without {
 					add(no, []byte(key))
 				}
 			}
-		}), tableRuns(before)); err != nil {
+		}), tableRuns(before))
+		if err != nil {
 			t.Fatal(err)
 		}
-		return file.Bytes()
+		return file
 	}
 	const last = 3*runNumbers + 10
 	old := encode("o", last, 0, nil)
