@@ -116,6 +116,9 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 			err = errors.Join(err, n.Close())
 		}
 	}()
+	if err := n.loadReplicas(); err != nil {
+		return nil, err
+	}
 	if err := n.checkMayGrow(ctx); err != nil {
 		return nil, err
 	}
@@ -130,9 +133,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 		return nil, err
 	}
 	n.peers.reconnect() // with the cluster's id
-	for name, addr := range n.identity.get().Addresses {
-		n.addresses.noteListed(name, addr)
-	}
+	n.noteAddresses()
 	changed, stop := n.replicas.WatchRecords(placement.Prefix)
 	err = n.clusterMap.load()
 	n.wg.Go(func() { n.clusterMap.watch(changed, stop) })

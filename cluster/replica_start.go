@@ -11,6 +11,26 @@ import (
 	"github.com/strandline-db/strandline/wal"
 )
 
+// loadReplicas has the shards loaded. Meanwhile a node that has run before passes writes on to the
+// leaders, as one without replicas does. It does not listen yet, so nobody waits for its shards.
+func (n *Node) loadReplicas() error {
+	if !n.identity.get().Started {
+		return n.replicas.Load(nil)
+	}
+	n.noteAddresses()
+	if err := n.clusterMap.load(); err != nil {
+		return err
+	}
+	return n.replicas.Load(n)
+}
+
+// noteAddresses takes in where the other nodes were when this one entered.
+func (n *Node) noteAddresses() {
+	for name, addr := range n.identity.get().Addresses {
+		n.addresses.noteListed(name, addr)
+	}
+}
+
 // startGroups brings up the groups of which this node has replicas; of a cluster that
 // has just formed, those that follow from its members.
 func (n *Node) startGroups() error {

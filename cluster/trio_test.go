@@ -49,9 +49,10 @@ type trio struct {
 }
 
 type member struct {
-	db   *engine.DB
-	node *Node
-	hang atomic.Pointer[chan struct{}] // syncs of the log wait for it; nil: they don't
+	starting *engine.Starting
+	db       *engine.DB
+	node     *Node
+	hang     atomic.Pointer[chan struct{}] // syncs of the log wait for it; nil: they don't
 }
 
 // sync is what a node's file system does before it syncs a file.
@@ -114,7 +115,10 @@ func (c *trio) startAll() {
 	}
 }
 
-func (c *trio) open(name string) (*member, error) {
+func (c *trio) open(name string) (*member, error) { return c.openWhile(name, func(*member) {}) }
+
+// openWhile calls meanwhile with the node as it starts.
+func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) {
 	m := &member{}
 	o := c.opts
 	o.Name, o.Listen, o.Dir = name, c.peers[name], filepath.Join(c.dir, name)
@@ -149,7 +153,7 @@ func (c *trio) open(name string) (*member, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, 20*time.Second)
 	defer cancel()
 	eo := &engine.Options{
-		Shards: 4, Retention: -1, Logger: o.Logger, FS: vfs.NewFault(o.FS, m.sync), SegmentBytes: 1 << 20,
+		Shards: 4, Retention: -1, Logger: o.Logger, FS: vfs.NewFault(o.FS, m.sync), SegmentBytes: 1 << 20, ReplicateEarly: true,
 		OnFailure: func(err error) { c.t.Errorf("%s failed: %v", name, err) },
 		Replicate: func(r *engine.Replicas) (engine.Committer, error) {
 			n, err := Start(ctx, &o, r)
@@ -160,7 +164,9 @@ func (c *trio) open(name string) (*member, error) {
 	if c.engine != nil {
 		c.engine(name, eo)
 	}
-	db, err := engine.Open(o.Dir, eo)
+	m.starting = engine.Start(o.Dir, eo)
+	meanwhile(m)
+	db, err := m.starting.Wait()
 	m.db = db
 	return m, err
 }
@@ -204,7 +210,11 @@ func (c *trio) writeAt(m *member, from int64, n int) error {
 		b.Series = append(b.Series, bs)
 	}
 	c.note(c.sent, b)
-	res, err := m.db.Append(context.Background(), b)
+	store := m.db.Append
+	if m.db == nil {
+		store = m.starting.Append
+	}
+	res, err := store(context.Background(), b)
 	if err != nil {
 		return err
 	}

@@ -242,15 +242,20 @@ func (db *DB) encode(a *appender, b *model.Batch, lim *shard.Limits, res *model.
 	}
 }
 
-func (db *DB) commit(ctx context.Context, a *appender, lim *shard.Limits) error {
+// seal makes commits of the operations, and returns their bytes.
+func (a *appender) seal(lim *shard.Limits) (size int) {
 	a.commits = a.commits[:0]
-	size := 0
 	for k := range a.ops {
 		if !a.ops[k].Empty() {
 			a.commits = append(a.commits, Op{Shard: k, Bytes: a.ops[k].Bytes(lim)})
 			size += len(a.commits[len(a.commits)-1].Bytes)
 		}
 	}
+	return size
+}
+
+func (db *DB) commit(ctx context.Context, a *appender, lim *shard.Limits) error {
+	size := a.seal(lim)
 	if len(a.commits) == 0 {
 		return nil
 	}

@@ -31,7 +31,9 @@ type DB struct {
 	shards     []*shard.Shard
 	meta       *metaStore
 	ages       *ageClock
-	early      *earlyLog // nil unless it was opened by Start
+	early      *early    // nil unless it was opened by Start
+	earlyLog   *earlyLog // and is a single node
+	loaded     bool      // the shards are
 	committer  Committer
 	applying   sync.RWMutex // held for reading while the local log applies a batch
 	appenders  appenders
@@ -67,7 +69,7 @@ type DB struct {
 // open gets an error.
 func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 
-func open(dir string, o *Options, early *earlyLog) (_ *DB, err error) {
+func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db := &DB{dir: dir, early: early, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	if o != nil {
 		db.opts = *o
@@ -78,7 +80,7 @@ func open(dir string, o *Options, early *earlyLog) (_ *DB, err error) {
 	}
 	defer func() {
 		if err != nil {
-			early.end()
+			db.earlyLog.end()
 			err = errors.Join(err, db.closeFiles())
 		}
 	}()
@@ -145,7 +147,6 @@ func (db *DB) openData() (err error) {
 	if err := db.openShards(); err != nil {
 		return err
 	}
-	db.feeds = feed.New(db.shards)
 	if err := db.openLog(); err != nil {
 		return err
 	}
@@ -190,7 +191,7 @@ func (db *DB) startCommitter() (err error) {
 		if err := db.replay(nil); err != nil {
 			return err
 		}
-		if db.early.end() {
+		if db.earlyLog.end() {
 			if err := db.replay(nil); err != nil {
 				return err
 			}
@@ -269,10 +270,17 @@ func (db *DB) openShards() error {
 			return errs[i]
 		}
 	}
-	if err := db.early.begin(db); err != nil {
-		return err
+	switch {
+	case db.opts.Replicate != nil && db.opts.ReplicateEarly && db.early != nil && errors.Join(errs...) == nil:
+		return nil // see Replicas.Load
+	case db.opts.Replicate != nil: // what a replica misses is fetched from other nodes
+		return db.loadShards(errs)
+	case db.early != nil:
+		if err := db.beginEarlyLog(); err != nil {
+			return err
+		}
 	}
-	if err := db.loadShards(errs); err != nil || db.opts.Replicate != nil { // what a replica misses is fetched from other nodes
+	if err := db.loadShards(errs); err != nil {
 		return err
 	}
 	return db.checkTiers()
@@ -295,6 +303,7 @@ func (db *DB) loadShards(errs []error) error {
 			}
 		}
 	}
+	db.feeds, db.loaded = feed.New(db.shards), true
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,13 +31,7 @@ type SelectorLimit struct {
 }
 
 // Selector returns the matchers as PromQL has them.
-func (l *SelectorLimit) Selector() string {
-	parts := make([]string, len(l.Matchers))
-	for i, m := range l.Matchers {
-		parts[i] = m.String()
-	}
-	return "{" + strings.Join(parts, ", ") + "}"
-}
+func (l *SelectorLimit) Selector() string { return shard.Matchers(l.Matchers).String() }
 
 // limiter decides which new series a write may bring. It does so before the log, where the series of
 // all shards can be counted; apply sees one shard alone.
@@ -92,6 +85,24 @@ func (l *SeriesLimits) of(dst []limited, key []byte) []limited {
 		}
 	}
 	return dst
+}
+
+// count returns how many pending series count against each limit.
+func (l *SeriesLimits) count(a *appender) map[limited]int {
+	if !l.any() {
+		return nil
+	}
+	series := map[limited]int{}
+	var limits []limited
+	for _, items := range a.items {
+		for _, it := range items {
+			limits = l.of(limits[:0], it.Key)
+			for _, x := range limits {
+				series[x]++
+			}
+		}
+	}
+	return series
 }
 
 const metricName = "__name__"

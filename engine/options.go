@@ -75,6 +75,9 @@ type Options struct {
 	// cluster into the engine. Open calls it once, with everything opened and nothing
 	// replayed.
 	Replicate func(*Replicas) (Committer, error)
+	// ReplicateEarly has Start call Replicate before the shards are loaded, so that writes are taken
+	// meanwhile. Replicate must call Replicas.Load then, as cluster.Start does.
+	ReplicateEarly bool
 	// Failpoint is called with a name at each step at which a crash is interesting.
 	// Nil outside tests.
 	Failpoint func(name string)

@@ -14,6 +14,20 @@ import (
 // of each shard.
 type Replicas struct{ db *DB }
 
+// Load loads the shards, unless that is done: see Options.ReplicateEarly. Nothing of a shard may be used
+// before. others, if not nil, commits the writes that come until the engine is open. They name series by
+// their labels, so it needs no replica here.
+func (r *Replicas) Load(others Committer) error {
+	db := r.db
+	if db.loaded {
+		return nil
+	}
+	if db.early != nil && others != nil {
+		db.early.begin(db, db.forwardTo(others))
+	}
+	return db.loadShards(make([]error, len(db.shards)))
+}
+
 // Log returns the log. Stream i is that of shard i.
 func (r *Replicas) Log() *wal.Log { return r.db.log }
 

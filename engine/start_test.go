@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -74,7 +76,7 @@ func TestDoubtfulWritesWait(t *testing.T) {
 	described := pods("m", 0, 1, start)
 	described.Metadata = []model.Metadata{{Metric: "m", Type: "gauge"}}
 	for name, b := range map[string]*model.Batch{"many": pods("m", 8, 11, start), "old": pods("m", 0, 1, start.AddDate(0, 0, -1)), "described": described} {
-		if res, err := s.early.append(b); !errors.Is(err, errNotEarly) {
+		if res, err := s.early.append(t.Context(), b); !errors.Is(err, errNotEarly) {
 			t.Errorf("%s: %+v, %v", name, res, err)
 		}
 	}
@@ -84,5 +86,51 @@ func TestDoubtfulWritesWait(t *testing.T) {
 	}
 	if db, err = s.Wait(); err != nil || db.Close() != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestLimitsWhileStarting: with limits of series a start takes what is certain to keep within them.
+func TestLimitsWhileStarting(t *testing.T) {
+	metric := SeriesLimits{PerMetric: 10}
+	selector := SeriesLimits{Selectors: []SelectorLimit{{[]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, metricName, "m")}, 10}}}
+	for name, c := range map[string]struct {
+		before, after SeriesLimits
+		crashed       bool
+		want          int
+	}{
+		"metric": {metric, metric, false, 4}, "selector": {selector, selector, false, 4},
+		"a new selector, which may fit all": {metric, selector, false, 1}, "after a crash": {metric, metric, true, 0},
+	} {
+		mem := vfs.NewMem()
+		o := memOptions(mem)
+		o.Shards, o.SeriesLimits = 1, c.before
+		db, err := Open("data", o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = db.Append(t.Context(), pods("m", 0, 6, start))
+		_, other := db.Append(t.Context(), pods("other", 0, 3, start))
+		if !c.crashed {
+			err = errors.Join(err, db.Flush(t.Context()))
+		}
+		if err := errors.Join(err, other, db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		o.SeriesLimits = c.after
+		s, load := heldStart(mem, o)
+		<-s.early.begun
+		taken := 0
+		for i := 6; i < 20; i++ {
+			if _, err := s.early.append(t.Context(), pods("m", i, i+1, start)); err == nil {
+				taken++
+			}
+		}
+		load()
+		if res, err := s.Append(t.Context(), pods("m", 0, 20, start)); err != nil || res.Samples != 10 || taken != c.want {
+			t.Errorf("%s: %d series were taken early, want %d; then %d of 10, %v", name, taken, c.want, res.Samples, err)
+		}
+		if db, err = s.Wait(); err != nil || db.Close() != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // TestBeforeMount: while the storage opens, writes are taken, the server is not ready, and queries wait.
@@ -34,4 +36,27 @@ func TestBeforeMount(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestHeldUp: nobody waits for a start that waits for other nodes.
+func TestHeldUp(t *testing.T) {
+	var why atomic.Value
+	why.Store("")
+	s, err := New(&Options{Waits: func() string { return why.Load().(string) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s.MountWrites(fake{})
+		query := make(chan int, 1)
+		go func() { query <- s.as("GET /api/v1/query", nil).StatusCode() }()
+		synctest.Wait()
+		why.Store("waiting for n2")
+		time.Sleep(time.Second)
+		write := s.as("POST /api/v1/write", nil).StatusCode()
+		s.Mount(fake{}, fakeAPI{})
+		if got := <-query; got != 503 || write != 503 {
+			t.Errorf("query %d, write %d, want 503", got, write)
+		}
+	})
 }

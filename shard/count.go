@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"strings"
 	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/index"
@@ -19,6 +20,32 @@ func (c *counted) add(key []byte, n int) {
 			c.series[i] += n
 		}
 	}
+}
+
+// Active says how many series a table has of what may have a limit, so that it need not be read for that.
+type Active struct {
+	LargestMetric int            `json:"largestMetric"`
+	Selectors     map[string]int `json:"selectors,omitempty"` // those of CountSelectors, by their String
+}
+
+func (h *head) activeLocked() *Active {
+	a := &Active{Selectors: map[string]int{}}
+	_ = h.mu.postings.ValueNames("__name__", func(metric string) { // an index in memory has no errors
+		a.LargestMetric = max(a.LargestMetric, h.seriesWithLocked("__name__", metric))
+	})
+	for i, ms := range h.mu.counted.selectors {
+		a.Selectors[ms.String()] = h.mu.counted.series[i]
+	}
+	return a
+}
+
+// String returns the matchers as PromQL has them.
+func (ms Matchers) String() string {
+	parts := make([]string, len(ms))
+	for i, m := range ms {
+		parts[i] = m.String()
+	}
+	return "{" + strings.Join(parts, ", ") + "}"
 }
 
 // CountSelectors has the shard count the active series of these selectors from now on, and of no others.

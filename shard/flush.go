@@ -110,7 +110,7 @@ func (s *Shard) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 	}
 	s.fail("flush-before-manifest")
 	next.NextNo, next.Cut, next.Dedups, next.Keeps = c.nextNo, c.cut, c.dedups, c.keeps
-	next.Deletes, next.Purge = c.deletes, c.purge
+	next.Deletes, next.Purge, next.Active = c.deletes, c.purge, c.active
 	next.setMark(&m)
 	next.Installed = false
 	err = s.commit(&next, added, nil, func() { s.head.thawLocked(c) })

@@ -30,6 +30,7 @@ type FrozenHead struct {
 	keys         packedKeys
 	table        []tableEntry // live series, by number; nil if they are those of the manifest's table
 	numbered     uint64       // of the head
+	active       *Active
 	series       []frozenSeries
 	samples      int64
 	bytes, tails int64 // of headMem
@@ -42,7 +43,7 @@ func (h *head) freeze() *FrozenHead {
 	defer h.mu.Unlock()
 	c := &FrozenHead{applied: h.mu.applied, epoch: h.mu.epoch, cut: h.mu.cut, dedups: h.mu.dedups, keeps: h.mu.keeps, deletes: h.mu.deletes, purge: h.mu.purge,
 		nextNo: h.mu.nextNo, numbered: h.mu.numbered, samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
-		keys: h.mu.keys.packedKeys, tails: h.mem.tails, series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
+		keys: h.mu.keys.packedKeys, tails: h.mem.tails, active: h.activeLocked(), series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
 	if c.numbered != h.mu.tabled {
 		c.table = make([]tableEntry, 0, h.mu.byNo.live)
 	}

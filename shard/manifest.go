@@ -74,6 +74,8 @@ type Manifest struct {
 	NextBlock uint64     `json:"nextBlock"`
 	Table     *TableRef  `json:"table,omitempty"`
 	Blocks    []BlockRef `json:"blocks"`
+	// Active counts the table's series for limits; nil in a manifest of an earlier version.
+	Active *Active `json:"active,omitempty"`
 	// Dedups are deduplications up to Applied: the last, and those that are not done in all blocks.
 	Dedups []Dedup `json:"choices,omitempty"`
 	// Keeps are those made up to Applied which a block must still hear of.

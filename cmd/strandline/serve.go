@@ -288,11 +288,9 @@ func (n *node) newServer() error {
 	return nil
 }
 
-// startStorage begins to open the storage. A single node takes writes from here on. One of a cluster
-// says 503 until it is ready, so that senders turn to the others.
+// startStorage begins to open the storage. Writes are taken from here on.
 func (n *node) startStorage() (_ *engine.Starting, err error) {
-	single := n.cfg.ClusterNode == ""
-	if single {
+	if n.cfg.ClusterNode == "" {
 		if err := refuseClusterFolder(n.cfg.Data); err != nil {
 			return nil, err
 		}
@@ -301,9 +299,8 @@ func (n *node) startStorage() (_ *engine.Starting, err error) {
 	if n.ingest, err = ingest.New(storage, ingestOptions(n)); err != nil {
 		return nil, err
 	}
-	if n.otlp = otlp.New(n.ingest, n.cfg.OTLPResourceAttributes); single {
-		n.server.MountWrites(n.ingest, n.ingest.Texts(), n.otlp)
-	}
+	n.otlp = otlp.New(n.ingest, n.cfg.OTLPResourceAttributes)
+	n.server.MountWrites(n.ingest, n.ingest.Texts(), n.otlp)
 	return storage, nil
 }
 

@@ -115,7 +115,7 @@ func engineOptions(n *node) *engine.Options {
 		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: c.IndexCacheBytes,
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		OnFailure: func(err error) { n.failed <- err },
-		Replicate: replicate(n),
+		Replicate: replicate(n), ReplicateEarly: true,
 	}
 	armFailpoint(o)
 	return o

@@ -1,0 +1,145 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/wal"
+)
+
+// earlyBytes bounds what is written during a start, which it makes longer.
+const earlyBytes = 128 << 20
+
+// earlyLog commits the early writes of a single node. They are acknowledged before apply could refuse
+// a series, so it takes those alone that keep within the limits even if all their series are new.
+type earlyLog struct {
+	db *DB
+	// How many more series the largest metric may have, and each selector.
+	metricRoom   int
+	selectorRoom []int
+	gate         struct {
+		sync.RWMutex // held for reading by each commit
+		ended        bool
+	}
+	mu struct {
+		sync.Mutex
+		next   []uint64 // log index, by shard
+		series []int    // those of the last flush and those that came, by shard
+		came   map[limited]int
+		bytes  int
+	}
+}
+
+// beginEarlyLog has a single node whose shards are prepared take writes.
+func (db *DB) beginEarlyLog() error {
+	if err := db.openLog(); err != nil {
+		return err
+	}
+	e := &earlyLog{db: db, selectorRoom: make([]int, len(db.opts.SeriesLimits.Selectors))}
+	e.mu.came = map[limited]int{}
+	flushed := true
+	for i, s := range db.shards {
+		series, err := s.FlushedSeries()
+		if err != nil {
+			return nil // Load tells what is wrong
+		}
+		last := db.log.Last(wal.StreamID(i))
+		e.mu.next, e.mu.series = append(e.mu.next, last+1), append(e.mu.series, series)
+		flushed = flushed && last <= s.Manifest().Applied
+	}
+	if flushed { // or else the log may hold a flood, which each crash would let grow
+		e.findRoom(&db.opts.SeriesLimits)
+	}
+	db.earlyLog = e
+	db.early.begin(db, e.commit)
+	return nil
+}
+
+// findRoom goes by the manifests. What one has not counted may be all series of its shard.
+func (e *earlyLog) findRoom(limits *SeriesLimits) {
+	e.metricRoom = limits.PerMetric
+	for k, l := range limits.Selectors {
+		e.selectorRoom[k] = l.Series
+	}
+	for i, s := range e.db.shards {
+		active := s.Manifest().Active
+		if active == nil {
+			active = &shard.Active{LargestMetric: e.mu.series[i]}
+		}
+		e.metricRoom -= active.LargestMetric
+		for k := range limits.Selectors {
+			series, counted := active.Selectors[limits.Selectors[k].Selector()]
+			if !counted {
+				series = e.mu.series[i]
+			}
+			e.selectorRoom[k] -= series
+		}
+	}
+}
+
+func (e *earlyLog) room(x limited) int {
+	if x.metric != "" {
+		return e.metricRoom
+	}
+	return e.selectorRoom[x.selector]
+}
+
+// end waits for the commits under way, lets no more in, and tells whether there were any.
+func (e *earlyLog) end() (written bool) {
+	if e == nil {
+		return false
+	}
+	e.gate.Lock()
+	defer e.gate.Unlock()
+	e.gate.ended, e.mu.came = true, nil
+	return e.mu.bytes > 0
+}
+
+func (e *earlyLog) commit(_ context.Context, a *appender, lim shard.Limits) error {
+	e.gate.RLock()
+	defer e.gate.RUnlock()
+	size := a.seal(&shard.Limits{})
+	if e.gate.ended || size == 0 || size+len(a.commits) > maxLogBatch {
+		return errNotEarly
+	}
+	pending, err := e.enter(a, size, lim.MaxSeries)
+	if err == nil {
+		err = pending.Wait()
+	}
+	if err != nil && !errors.Is(err, errNotEarly) {
+		return e.db.fail(err)
+	}
+	return err
+}
+
+// enter gives commits their places in the log, if there is room for their bytes and their series.
+func (e *earlyLog) enter(a *appender, size, maxSeries int) (wal.Pending, error) {
+	brought := e.db.opts.SeriesLimits.count(a)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	fits := e.mu.bytes+size <= earlyBytes
+	for _, c := range a.commits {
+		fits = fits && (maxSeries <= 0 || e.mu.series[c.Shard]+len(a.items[c.Shard]) <= maxSeries)
+	}
+	for x, n := range brought {
+		fits = fits && e.mu.came[x]+n <= e.room(x)
+	}
+	if !fits {
+		return wal.Pending{}, errNotEarly
+	}
+	e.mu.bytes += size
+	for x, n := range brought {
+		e.mu.came[x] += n
+	}
+	entries := make([]wal.Entry, len(a.commits))
+	for i := range a.commits {
+		c := &a.commits[i]
+		c.Index = e.mu.next[c.Shard]
+		entries[i] = wal.Entry{Stream: wal.StreamID(c.Shard), Index: c.Index, Term: 1, Data: JoinPayload(nil, c.Bytes)}
+		e.mu.next[c.Shard]++
+		e.mu.series[c.Shard] += len(a.items[c.Shard])
+	}
+	return e.db.log.Begin(entries)
+}
