@@ -20,10 +20,7 @@ import (
 //
 // A node that is to join has no peers, and enters.
 //
-// Peers that can't come may be left out (Options.Without), if all others say so. Each writes that
-// down before it tells the others, and agrees to nothing else from then on. So of two groups of
-// peers that each are more than half only one can form a cluster. A node that was left out enters
-// when it comes.
+// Peers that can't come may be left out: see member_without.go.
 func (n *Node) form(ctx context.Context) error {
 	defer n.waitsFor("")
 	var logged time.Time
@@ -54,82 +51,68 @@ func (n *Node) tryForm(ctx context.Context, me *self) (waits []string, _ error) 
 	if n.opts.Join != "" {
 		return n.enter(ctx, me, n.opts.Join)
 	}
-	without, err := n.agreeWithout(ctx, me)
+	if err := n.checkAgreed(me); err != nil {
+		return nil, err
+	}
+	formed, unformed, err := n.askPeers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	me.Without = without
-	members := map[string]string{me.Name: me.Incarnation}
-	var formed []self
-	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
-		if name == me.Name {
-			continue
-		}
-		left := slices.Contains(without, name)
-		peer, err := n.hello(ctx, name)
-		if err != nil {
-			if !left {
-				waits = append(waits, n.peers.link(name).Awaited())
-			}
-			continue
-		}
-		if peer.Name != name {
-			return nil, fmt.Errorf("%w: at %s is node %q, not %q: look at cluster-peers", ErrIdentity, n.opts.Peers[name], peer.Name, name)
-		}
-		if peer.Cluster != "" {
-			if len(formed) > 0 && formed[0].Cluster != peer.Cluster {
-				return nil, fmt.Errorf("%w: node %s belongs to cluster %s, node %s to %s: look at cluster-peers, or stop the one that is of an old cluster",
-					ErrIdentity, formed[0].Name, formed[0].Cluster, name, peer.Cluster)
-			}
-			formed = append(formed, peer.self)
-			continue
-		}
-		if left {
-			continue
-		}
-		if !slices.Equal(peer.Without, without) {
-			waits = append(waits, fmt.Sprintf("%s (which leaves out %s, and this node %s: give all the same cluster-without)", name, listed(peer.Without), listed(without)))
-			continue
-		}
-		if mine := n.replicas.PairLabel(); peer.PairLabel != mine {
-			return nil, fmt.Errorf("%w: the folder of node %s places series without the label %q, that of this node without %q: start both with the same replica-label on empty folders",
-				ErrIdentity, name, peer.PairLabel, mine)
-		}
-		members[name] = peer.Incarnation
-	}
-	switch {
-	case len(formed) > 0:
+	if len(formed) > 0 {
 		return n.joinFormed(ctx, me, formed)
-	case len(waits) > 0:
-		return waits, nil
+	}
+	return n.found(me, unformed)
+}
+
+// askPeers returns the other listed nodes that answer: those of a cluster, and the new ones by name.
+func (n *Node) askPeers(ctx context.Context) (formed []self, unformed map[string]helloAnswer, _ error) {
+	unformed = map[string]helloAnswer{}
+	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
+		if name == n.name {
+			continue
+		}
+		switch peer, err := n.hello(ctx, name); {
+		case err != nil: // its link says why
+		case peer.Name != name:
+			return nil, nil, fmt.Errorf("%w: at %s is node %q, not %q: look at cluster-peers", ErrIdentity, n.opts.Peers[name], peer.Name, name)
+		case peer.Cluster == "":
+			unformed[name] = peer
+		case len(formed) > 0 && formed[0].Cluster != peer.Cluster:
+			return nil, nil, fmt.Errorf("%w: node %s belongs to cluster %s, node %s to %s: look at cluster-peers, or stop the one that is of an old cluster",
+				ErrIdentity, formed[0].Name, formed[0].Cluster, name, peer.Cluster)
+		default:
+			formed = append(formed, peer.self)
+		}
+	}
+	return formed, unformed, nil
+}
+
+// found forms a cluster with peers that are new too, or returns what that waits for.
+func (n *Node) found(me *self, unformed map[string]helloAnswer) (waits []string, err error) {
+	without := n.leftOut(me, unformed)
+	members := map[string]string{me.Name: me.Incarnation}
+	var others []self
+	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
+		switch peer, answers := unformed[name]; {
+		case name == me.Name || slices.Contains(without, name):
+		case !answers:
+			waits = append(waits, n.peers.link(name).Awaited())
+		case len(peer.Without) > 0 && !slices.Equal(peer.Without, without):
+			waits = append(waits, fmt.Sprintf("%s (which leaves out %s, and this node %s: give all the same cluster-without)", name, listed(peer.Without), listed(without)))
+		case peer.PairLabel != n.replicas.PairLabel():
+			return nil, fmt.Errorf("%w: the folder of node %s places series without the label %q, that of this node without %q: start both with the same replica-label on empty folders",
+				ErrIdentity, name, peer.PairLabel, n.replicas.PairLabel())
+		default:
+			members[name], others = peer.Incarnation, append(others, peer.self)
+		}
+	}
+	if waits == nil && len(without) > 0 {
+		waits, err = n.agree(me, clusterID(members), without, others)
+	}
+	if waits != nil || err != nil {
+		return waits, err
 	}
 	return nil, n.noteMembers(members)
-}
-
-// agreeWithout returns which peers are left out. What a folder has agreed to it holds to, since
-// others may have formed a cluster by it.
-func (n *Node) agreeWithout(ctx context.Context, me *self) ([]string, error) {
-	wanted := slices.Sorted(slices.Values(n.opts.Without))
-	if slices.Equal(me.Without, wanted) {
-		return wanted, nil
-	}
-	if len(me.Without) > 0 {
-		return nil, fmt.Errorf("%w: this folder has agreed to form a cluster without %s, and can agree to nothing else: set cluster-without to that, or empty the folder",
-			ErrIdentity, listed(me.Without))
-	}
-	for _, name := range wanted {
-		if peer, err := n.hello(ctx, name); err == nil && peer.Name == name {
-			return nil, fmt.Errorf("%w: node %s answers, so that it can't be left out: take it out of cluster-without", ErrIdentity, name)
-		}
-	}
-	return wanted, n.identity.change(func(s *self) { s.Without = wanted })
-}
-
-func listed(names []string) string {
-	if len(names) == 0 {
-		return "nobody"
-	}
-	return strings.Join(names, ", ")
 }
 
 // joinFormed joins the cluster that peers have formed, with this node or with an earlier folder of
@@ -147,6 +130,9 @@ func (n *Node) joinFormed(ctx context.Context, me *self, peers []self) (waits []
 	case earlier == me.Incarnation && slices.ContainsFunc(me.Without, func(name string) bool { return peer.Members[name] != "" }):
 		return nil, fmt.Errorf("%w: cluster %s of node %s has formed with nodes that this folder has agreed to leave out, %s: empty the folder to enter",
 			ErrIdentity, peer.Cluster, peer.Name, listed(me.Without))
+	case earlier == me.Incarnation && me.Founding != "" && me.Founding != peer.Cluster: // a node of an earlier version looks at names alone
+		return nil, fmt.Errorf("%w: node %s has founded cluster %s, and this folder has agreed to %s alone: upgrade that node, and empty both folders",
+			ErrIdentity, peer.Name, peer.Cluster, me.Founding)
 	case earlier == me.Incarnation:
 		if clusterID(peer.Members) != peer.Cluster {
 			return nil, fmt.Errorf("%w: node %s gives cluster id %s, which does not follow from its members", ErrIdentity, peer.Name, peer.Cluster)

@@ -48,8 +48,10 @@ type self struct {
 	// any lets the next one in.
 	Grown bool `json:"grown,omitempty"`
 	// Without are the nodes that this folder has agreed to leave out when the cluster forms; see
-	// member_form.go. They come in later.
-	Without []string `json:"without,omitempty"`
+	// member_without.go. They come in later. Founding is the id of the one cluster for which it has
+	// agreed; earlier versions wrote none.
+	Without  []string `json:"without,omitempty"`
+	Founding string   `json:"founding,omitempty"`
 	// Recovering says that Recover has begun and not ended.
 	Recovering bool `json:"recovering,omitempty"`
 	// Started says that every group has its first configuration. Before that no vote

@@ -5,68 +5,151 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// TestFormWithout: two nodes form a cluster without a third once both have agreed to it, and not
-// before. The third enters when it comes, and gets its replicas.
-func TestFormWithout(t *testing.T) {
+// consent is what an operator sets to leave a node out.
+type consent struct{ without, founding string }
+
+// founders is a trio that has yet to form, in virtual time.
+type founders struct {
+	*trio
+	disks map[string]vfs.FS
+	said  sync.Map // by node: what its last start waited for, or failed with
+}
+
+func withFounders(t *testing.T, test func(*testing.T, *founders)) {
 	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	without := func(names ...string) { c.without = map[string][]string{"n1": names, "n2": names} }
-	tries := func(name, want string) {
-		t.Helper()
-		ctx, cancel := context.WithCancel(context.Background())
-		c.ctx, c.opts.OnWait = ctx, func(why string) {
-			if strings.Contains(why, want) {
-				cancel()
+	synctest.Test(t, func(t *testing.T) {
+		c, began := &founders{disks: map[string]vfs.FS{}}, time.Now()
+		o := Options{CommitTimeout: 2 * time.Second, passed: func() time.Duration { return time.Since(began) }}
+		c.trio = emptyTrio(t, o, func(name string) vfs.FS { return c.disks[name] })
+		c.empty("n1", "n2", "n3")
+		test(t, c)
+	})
+}
+
+// empty stops nodes and gives them empty folders.
+func (c *founders) empty(names ...string) {
+	for _, name := range names {
+		c.stop(name)
+		c.disks[name] = vfs.NewMem()
+	}
+}
+
+// try starts those of some nodes that do not run, in this order, and stops those that keep waiting.
+func (c *founders) try(given func(name string) consent, names ...string) {
+	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second)
+	defer cancel()
+	c.said.Clear()
+	c.ctx, c.adjust = ctx, func(o *Options) {
+		o.Without, o.Founding = strings.Fields(given(o.Name).without), given(o.Name).founding
+		o.OnWait = func(why string) {
+			if why != "" && ctx.Err() == nil {
+				c.said.Store(o.Name, why)
 			}
 		}
-		if m, err := c.open(name); !errors.Is(err, context.Canceled) {
-			t.Fatalf("%s has not waited for %q: %v, %v", name, want, m, err)
+	}
+	var starts []*opening
+	for _, name := range names {
+		if c.nodes[name] == nil {
+			starts = append(starts, c.opening(name))
+			time.Sleep(formWait / 3)
 		}
-		c.ctx, c.opts.OnWait = context.Background(), nil
 	}
-	tries("n1", "n2")
-	without("n2", "n3")
-	if _, err := c.open("n1"); err == nil || !strings.Contains(err.Error(), "more than half") {
-		t.Fatal(err)
+	for _, o := range starts {
+		if err := <-o.ended; err == nil {
+			c.nodes[o.name] = o.m
+		} else if !errors.Is(err, context.DeadlineExceeded) {
+			c.said.Store(o.name, err.Error())
+		}
 	}
-	without("n3")
-	tries("n1", "n2") // alone it can do nothing, but it has agreed
-	without()
-	if _, err := c.open("n1"); !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "without n3") {
-		t.Fatal(err)
+}
+
+func (x consent) toAll(string) consent { return x }
+
+func (c *founders) saidBy(name string) string {
+	why, _ := c.said.Load(name)
+	return fmt.Sprint(why)
+}
+
+// asked returns the id that a node has asked for, if any.
+func (c *founders) asked(name string) string {
+	if m := regexp.MustCompile(`with cluster-founding (\w+)`).FindStringSubmatch(c.saidBy(name)); m != nil {
+		return m[1]
 	}
-	without("n3")
-	var both sync.WaitGroup
-	for _, name := range []string{"n1", "n2"} {
-		both.Go(func() {
-			m, err := c.open(name)
-			if err != nil {
-				t.Error(name, err)
-				return
+	return ""
+}
+
+// stoppedAt fails if a node runs, or has not said why it does not.
+func (c *founders) stoppedAt(name, want string) {
+	c.t.Helper()
+	if c.nodes[name] != nil || !strings.Contains(c.saidBy(name), want) {
+		c.t.Fatalf("%s runs: %t; it said %q, want %q", name, c.nodes[name] != nil, c.saidBy(name), want)
+	}
+}
+
+// agreeFirst has n1 agree to a founding with n2, which is not given the id.
+func (c *founders) agreeFirst() consent {
+	c.t.Helper()
+	c.try(consent{without: "n3"}.toAll, "n1", "n2")
+	c.stoppedAt("n1", "n3 or consent")
+	given := map[string]consent{"n1": {"n3", c.asked("n1")}, "n2": {without: "n3"}}
+	c.try(func(name string) consent { return given[name] }, "n1", "n2")
+	c.stoppedAt("n1", "n2 (which has not agreed yet")
+	return given["n1"]
+}
+
+// TestOneFoundingOnly: a folder that has agreed holds to it, whatever it is given later.
+func TestOneFoundingOnly(t *testing.T) {
+	withFounders(t, func(_ *testing.T, c *founders) {
+		first := c.agreeFirst()
+		c.try(consent{}.toAll, "n1")
+		c.stoppedAt("n1", "has agreed to form a cluster without n3")
+		c.empty("n2")
+		c.try(first.toAll, "n1", "n2")
+		c.stoppedAt("n2", "not made for these folders")
+		c.try(consent{"n3", c.asked("n2")}.toAll, "n1", "n2")
+		c.stoppedAt("n1", "has agreed to found cluster "+first.founding)
+		c.stoppedAt("n2", "n1 (which has not agreed yet")
+	})
+}
+
+// TestAllComeAfterAll: a node that comes before anybody has agreed to leave it out is a founder.
+func TestAllComeAfterAll(t *testing.T) {
+	withFounders(t, func(t *testing.T, c *founders) {
+		given := map[string]consent{"n1": {without: "n3"}, "n2": {without: "n3"}}
+		c.try(func(name string) consent { return given[name] }, "n1", "n2", "n3")
+		for name := range c.peers {
+			if m := c.nodes[name]; m == nil || len(m.node.identity.get().Members) != 3 {
+				t.Errorf("%s is not one of three founders: %s", name, c.saidBy(name))
 			}
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.nodes[name] = m
-		})
-	}
-	both.Wait()
-	if t.Failed() {
-		return
-	}
+		}
+	})
+}
+
+// TestFormWithout: two nodes form a cluster without a third once both have agreed to it, and not
+// before. The third enters when it comes, and gets its replicas. With the settings left over one
+// emptied founder enters again, and two found nothing.
+func TestFormWithout(t *testing.T) { withFounders(t, formWithout) }
+
+func formWithout(_ *testing.T, c *founders) {
+	c.try(consent{without: "n2 n3"}.toAll, "n1")
+	c.stoppedAt("n1", "more than half")
+	given := c.agreeFirst()
+	c.try(given.toAll, "n1", "n2")
 	c.mustWrite("n2", 0, 10)
-	without()
-	c.start("n3")
+	c.try(consent{}.toAll, "n3")
 	c.await("the third with all that it should have", func() error {
 		for name, m := range c.nodes {
 			if err := m.node.Ready(); err != nil {
@@ -78,9 +161,17 @@ func TestFormWithout(t *testing.T) {
 		}
 		return nil
 	})
-	c.stop("n1")
+	c.empty("n1")
 	c.mustWrite("n3", 20, 10)
 	c.checkAll()
+	c.try(given.toAll, "n1")
+	c.mustWrite("n1", 40, 10)
+
+	c.net.isolate(c.peers["n3"], true)
+	c.empty("n1", "n2")
+	c.try(given.toAll, "n1", "n2")
+	c.stoppedAt("n1", "not made for these folders")
+	c.stoppedAt("n2", "not made for these folders")
 }
 
 // TestEmptyMajorityWaits: two nodes that have lost their folders, and reach each other but not the
@@ -108,79 +199,101 @@ func TestEmptyMajorityWaits(t *testing.T) {
 	}
 }
 
-// TestNeverTwoClusters: nodes that start in any order, with lists that leave out this or that node,
-// with links cut and folders lost before anything was written, never form two clusters that take
-// writes.
+// TestNeverTwoClusters: nodes start in any order, with links cut and folders lost, and with any
+// settings that were ever given. The operator consents to what they ask for until a cluster has
+// taken a write. No other takes one from then on, while a folder of the first is left.
 func TestNeverTwoClusters(t *testing.T) {
 	t.Parallel()
-	var formed atomic.Int64
+	var refused atomic.Int64
 	t.Run("seeds", func(t *testing.T) {
-		for seed := range uint64(8) {
+		for seed := range uint64(12) {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				t.Parallel()
-				formed.Add(formInDisorder(t, rand.New(rand.NewPCG(seed, 9))))
+				withFounders(t, func(_ *testing.T, c *founders) {
+					d := &disorder{founders: c, rng: rand.New(rand.NewPCG(seed, 9)), ids: map[string]string{}}
+					for round := range int64(8) {
+						d.startSome()
+						d.writeToAll(round)
+						d.loseSome()
+					}
+					refused.Add(d.refused)
+				})
 			})
 		}
 	})
-	if n := formed.Load(); n == 0 {
-		t.Error("no cluster has formed with any seed")
+	if refused.Load() == 0 {
+		t.Error("no seed has come to an emptied majority that refuses an earlier consent")
 	}
 }
 
-// formInDisorder returns 1 if a cluster took writes at last.
-func formInDisorder(t *testing.T, rng *rand.Rand) (formed int64) {
-	c := emptyTrio(t, Options{CommitTimeout: time.Second}, nil)
-	for round := range 4 {
-		ctx, cancel := context.WithTimeout(context.Background(), 1500*time.Millisecond)
-		c.ctx = ctx
-		c.without = map[string][]string{}
-		var start []string
-		cut := []string{"n1", "n2", "n3"}[rng.IntN(3)]
-		c.net.isolate(c.peers[cut], rng.IntN(2) == 0)
-		for _, name := range []string{"n1", "n2", "n3"} {
-			if c.nodes[name] != nil {
-				continue
-			}
-			start = append(start, name)
-			if other := []string{"n1", "n2", "n3"}[rng.IntN(3)]; other != name && rng.IntN(3) > 0 {
-				c.without[name] = []string{other}
-			}
+// disorder is one run of TestNeverTwoClusters.
+type disorder struct {
+	*founders
+	rng     *rand.Rand
+	ids     map[string]string // that the operator has given, by the node that is left out
+	cluster string            // that has taken a write
+	refused int64             // consents that were given again after that
+}
+
+func (d *disorder) shuffled() []string {
+	names := []string{"n1", "n2", "n3"}
+	d.rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	return names
+}
+
+// startSome starts what does not run. Mostly one node is cut off, and the others leave it out.
+func (d *disorder) startSome() {
+	names, cut := d.shuffled(), d.shuffled()[0]
+	d.net.isolate(d.peers[cut], d.rng.IntN(4) > 0)
+	defer d.net.isolate(d.peers[cut], false)
+	without := map[string]string{}
+	for _, name := range names {
+		other := cut
+		if d.rng.IntN(4) == 0 {
+			other = d.shuffled()[0]
 		}
-		var wg sync.WaitGroup
-		for _, name := range start {
-			wait := time.Duration(rng.IntN(200)) * time.Millisecond
-			wg.Go(func() {
-				time.Sleep(wait)
-				m, err := c.open(name)
-				if err != nil {
-					return
-				}
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				c.nodes[name] = m
-			})
+		if other != name {
+			without[name] = other
 		}
-		wg.Wait()
-		cancel()
-		c.net.isolate(c.peers[cut], false)
-		taking := map[string][]string{}
-		for name, m := range c.nodes {
-			if c.writeAt(m, int64(round)*100, 1) == nil {
-				id := m.node.identity.get().Cluster
-				taking[id] = append(taking[id], name)
-			}
+	}
+	given := func(name string) consent { return consent{without[name], d.ids[without[name]]} }
+	d.try(given, names...)
+	for _, name := range names {
+		if id := d.asked(name); id != "" && d.cluster == "" {
+			d.ids[without[name]] = id
+		} else if strings.Contains(d.saidBy(name), "not made for these folders") {
+			d.refused++
 		}
-		if len(taking) > 1 {
-			t.Fatalf("round %d: clusters that take writes: %v", round, taking)
+	}
+	if d.cluster == "" {
+		d.try(given, names...)
+	}
+}
+
+func (d *disorder) writeToAll(round int64) {
+	for name, m := range d.nodes {
+		id := m.node.identity.get().Cluster
+		if id == d.cluster || d.writeAt(m, round, 1) != nil {
+			continue
 		}
-		formed = int64(len(taking))
-		if len(taking) == 0 && rng.IntN(3) == 0 { // nothing was acknowledged
-			name := []string{"n1", "n2", "n3"}[rng.IntN(3)]
-			c.stop(name)
-			if err := os.RemoveAll(filepath.Join(c.dir, name)); err != nil {
-				t.Fatal(err)
+		if d.cluster != "" {
+			d.t.Fatalf("round %d: %s takes writes for cluster %s, beside %s", round, name, id, d.cluster)
+		}
+		d.cluster = id
+	}
+}
+
+// loseSome empties folders, but for one of the cluster: that of a node that came late, if any did.
+func (d *disorder) loseSome() {
+	names, kept := d.shuffled(), ""
+	for _, name := range names {
+		if m := d.nodes[name]; m != nil {
+			if me := m.node.identity.get(); me.Cluster == d.cluster && (kept == "" || !me.founded()) {
+				kept = name
 			}
 		}
 	}
-	return formed
+	names = slices.DeleteFunc(names, func(name string) bool { return name == kept })
+	if len(d.nodes) == len(d.peers) || d.rng.IntN(4) == 0 {
+		d.empty(names[:1+d.rng.IntN(2)]...)
+	}
 }

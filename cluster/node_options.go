@@ -31,9 +31,12 @@ type Options struct {
 	// Without names peers that can't come, so that the others form the cluster. All of those must
 	// leave out the same. It has no meaning once the cluster has formed.
 	Without []string
-	Join    string // host:port of any node of a cluster that this one is to enter, instead of Peers
-	HTTP    string // where clients reach this node; for status alone
-	Dir     string // of the engine; the node's identity lies in it
+	// Founding is the consent that Without waits for: the id of the cluster that is to form, which
+	// OnWait and the log tell. It fits only the folders that the founders have then.
+	Founding string
+	Join     string // host:port of any node of a cluster that this one is to enter, instead of Peers
+	HTTP     string // where clients reach this node; for status alone
+	Dir      string // of the engine; the node's identity lies in it
 
 	FS      vfs.FS      // the machine's file system
 	Network rpc.Network // TCP

@@ -33,10 +33,10 @@ type trio struct {
 	dir     string
 	net     *memNetwork
 	peers   map[string]string
-	joining map[string]string   // nodes that enter, and at which address
-	without map[string][]string // nodes that a node leaves out when the cluster forms
-	alone   bool                // no node has others on its list
-	old     string              // the node that says nothing of levels
+	joining map[string]string // nodes that enter, and at which address
+	adjust  func(o *Options)  // changes the options of one node; nil: nothing to change
+	alone   bool              // no node has others on its list
+	old     string            // the node that says nothing of levels
 	opts    Options
 	engine  func(name string, o *engine.Options) // nil: nothing to change
 	disk    func(name string) vfs.FS             // nil: the machine's
@@ -125,7 +125,9 @@ func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) 
 	if o.Join = c.joining[name]; o.Join == "" {
 		o.Peers = map[string]string{"n1": c.peers["n1"], "n2": c.peers["n2"], "n3": c.peers["n3"]}
 	}
-	o.Without = c.without[name]
+	if c.adjust != nil {
+		c.adjust(&o)
+	}
 	if c.alone {
 		o.Peers = map[string]string{name: c.peers[name]}
 	}

@@ -149,7 +149,8 @@ func replicate(n *node) func(*engine.Replicas) (engine.Committer, error) {
 
 // clusterOptions returns what the settings say of the cluster, or every fault in it.
 func clusterOptions(c *config.Config) (*cluster.Options, error) {
-	o := &cluster.Options{Name: c.ClusterNode, Listen: c.ClusterListen, Advertise: c.ClusterAdvertise, Join: c.ClusterJoin, Without: c.ClusterWithout,
+	o := &cluster.Options{Name: c.ClusterNode, Listen: c.ClusterListen, Advertise: c.ClusterAdvertise, Join: c.ClusterJoin,
+		Without: c.ClusterWithout, Founding: c.ClusterFounding,
 		Dir: c.Data, Heartbeat: c.ClusterHeartbeat, CommitTimeout: c.ClusterCommitTimeout, FetchRate: c.ClusterFetchRate}
 	var err error
 	if c.ClusterPeers != "" {

@@ -69,6 +69,7 @@ type Config struct {
 
 	ClusterNode, ClusterPeers, ClusterJoin, ClusterListen, ClusterAdvertise, Consistency string
 	ClusterWithout                                                                       []string
+	ClusterFounding                                                                      string
 	ClusterTLSCert, ClusterTLSKey, ClusterTLSCA                                          string
 	ClusterHeartbeat, ClusterCommitTimeout                                               time.Duration
 	ClusterFetchRate                                                                     int64

@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Peers that can't come may be left out when a cluster forms (Options.Without). Their names are not
+// consent enough: to nodes with empty folders the first founding looks the same as the loss of all
+// their folders, while the one that they leave out holds the cluster. So the consent names the
+// folders too.
+//
+//  1. The founders, which are more than half of the peers, find each other. They tell the operator
+//     the id that their cluster would have. It follows from their incarnations.
+//  2. A founder that is given this id (Options.Founding) writes it down, and agrees to nothing else
+//     from then on. So of two groups of founders only one can form a cluster.
+//  3. The cluster forms once all founders say that they have written it down.
+//
+// A folder that was emptied has a new incarnation, so no id that was told before fits it. A node
+// that was left out enters when it comes.
+
+// checkAgreed refuses settings that go against what the folder has agreed to, since others may have
+// formed a cluster by it.
+func (n *Node) checkAgreed(me *self) error {
+	if len(me.Without) == 0 || slices.Equal(me.Without, slices.Sorted(slices.Values(n.opts.Without))) {
+		return nil
+	}
+	return fmt.Errorf("%w: this folder has agreed to form a cluster without %s, and can agree to nothing else: set cluster-without to that, or empty the folder",
+		ErrIdentity, listed(me.Without))
+}
+
+// leftOut returns the peers that are not waited for, sorted. Nobody is left out if all have come
+// before any has agreed to it.
+func (n *Node) leftOut(me *self, unformed map[string]helloAnswer) []string {
+	agreed := len(me.Without) > 0
+	for _, peer := range unformed {
+		agreed = agreed || len(peer.Without) > 0
+	}
+	if !agreed && len(unformed) == len(n.opts.Peers)-1 {
+		return nil
+	}
+	return slices.Sorted(slices.Values(n.opts.Without))
+}
+
+// agree returns what the founding of cluster id by this node and the others still waits for.
+func (n *Node) agree(me *self, id string, without []string, others []self) (waits []string, _ error) {
+	switch {
+	case me.Founding == id:
+	case me.Founding != "":
+		return []string{fmt.Sprintf("the folders with which this one has agreed to found cluster %s (one has been replaced: if no node of that cluster is left, empty this folder too)", me.Founding)}, nil
+	case n.opts.Founding != id:
+		return []string{n.askConsent(id, without)}, nil
+	default:
+		if err := n.identity.change(func(s *self) { s.Without, s.Founding = without, id }); err != nil {
+			return nil, err
+		}
+	}
+	for _, peer := range others {
+		if peer.Founding != id {
+			waits = append(waits, fmt.Sprintf("%s (which has not agreed yet: start it with the same cluster-without and with cluster-founding %s)", peer.Name, id))
+		}
+	}
+	return waits, nil
+}
+
+// askConsent tells the operator what only the operator can decide.
+func (n *Node) askConsent(id string, without []string) string {
+	stale := ""
+	if n.opts.Founding != "" {
+		stale = "the cluster-founding that is set was not made for these folders; "
+	}
+	return fmt.Sprintf("%[1]s or consent to found a new cluster (%[2]sif a cluster has run before, go on from a folder of it with `strandline cluster recover`; if none has, start all others again with cluster-founding %[3]s)",
+		listed(without), stale, id)
+}
+
+func listed(names []string) string {
+	if len(names) == 0 {
+		return "nobody"
+	}
+	return strings.Join(names, ", ")
+}
