@@ -34,7 +34,9 @@ type feeder Node
 type openFeeds struct {
 	mu struct {
 		sync.Mutex
-		open map[*joinedFeed]struct{}
+		open      map[*joinedFeed]struct{}
+		awaited   map[int]uint64 // the last entry, by shard; see feed_applied.go
+		awaitedAt time.Time
 	}
 }
 
@@ -115,6 +117,12 @@ func (f *feeder) Subscribe(ctx context.Context, req *model.FeedRequest) (model.F
 	}
 	n.feeds.add(j)
 	j.wg.Go(func() { j.follow(placed) })
+	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	defer cancel()
+	if err := j.reach(ctx, n.feeds.awaited()); err != nil {
+		j.Close()
+		return nil, err
+	}
 	return j, nil
 }
 

@@ -53,6 +53,7 @@ type Wanted struct {
 	Partial bool
 	// Held wants it of all replicas here that feeds come from, for those who read feeds.
 	// Otherwise a shard whose leader can't be heard here may be read at another node.
+	// Without Partial the feeds themselves come to Applied too, wherever they come from.
 	Held bool
 	// Metadata wants it of the metadata alone, which lies on every node: nothing is read of
 	// shards.
@@ -84,6 +85,9 @@ func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Durati
 	sctx, cancel := n.liveness.whileMajorityAnswers(ctx, n.opts.CommitTimeout, groups)
 	defer cancel()
 	age, err := p.sync(sctx)
+	if err == nil && w.Held && !w.Partial && len(w.Applied) > 0 {
+		err = n.feeds.await(sctx, w.Applied)
+	}
 	p.age.Store(int64(age))
 	return context.WithValue(ctx, readingKey{}, p), age, err
 }

@@ -58,6 +58,7 @@ const (
 	feedRetry         = 200 * time.Millisecond // before a feed looks again for what it lacks
 	feedWait          = time.Second            // a poll that has nothing to tell says so by then
 	feedIdle          = 30 * time.Second       // a feed that nobody polls ends
+	feedAwaited       = 30 * time.Second       // after a wait for a write, in which new feeds must have it
 	feedLeaderTimeout = 3 * time.Second        // without hearing a leader, after which feeds end
 
 	workWait = time.Second      // that an answer waits for a result
