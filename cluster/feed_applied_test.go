@@ -137,3 +137,16 @@ func TestAppliedWithoutReplica(t *testing.T) {
 		})
 	}
 }
+
+// TestFeedsComeBackAtOnce: replicas that hear their leader again serve feeds before the next look
+// at the routes. Otherwise each could send a subscriber to the others.
+func TestFeedsComeBackAtOnce(t *testing.T) {
+	withDetour(t, func(_ *testing.T, d *detour) {
+		for _, m := range d.nodes {
+			m.node.feedRoutes.shards.Store(&[]int{d.shard})
+		}
+		n := d.nodes[d.near].node
+		d.subscribe(n)
+		d.shows(n, 0)
+	})
+}

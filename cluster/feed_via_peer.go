@@ -96,8 +96,14 @@ func (r *feedRoutes) hearsHolder(shard uint64) bool {
 	return slices.ContainsFunc(r.n.clusterMap.holders(shard), func(name string) bool { return name != r.n.name && r.n.peers.link(name).Up() })
 }
 
-// viaPeer tells whether feeds of a shard come from elsewhere although it lies here.
-func (r *feedRoutes) viaPeer(shard int) bool { return slices.Contains(*r.shards.Load(), shard) }
+// viaPeer tells whether feeds of a shard come from elsewhere although it lies here. That ends as
+// soon as its leader is heard: the next look may be seconds away, and no other node may serve them.
+func (r *feedRoutes) viaPeer(shard int) bool {
+	if !slices.Contains(*r.shards.Load(), shard) {
+		return false
+	}
+	return r.n.anyUnheard([]int{shard})
+}
 
 // split is splitShards for feeds.
 func (r *feedRoutes) split() (here, elsewhere []int) {
