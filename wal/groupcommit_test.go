@@ -26,9 +26,10 @@ func TestStreamsShareFsync(t *testing.T) {
 			var wg sync.WaitGroup
 			for i, s := range streams {
 				index[s]++
+				e := Entry{Stream: s, Index: index[s], Term: 1}
 				wg.Go(func() {
 					time.Sleep(time.Duration(i) * time.Millisecond)
-					if err := log.Append([]Entry{{Stream: s, Index: index[s], Term: 1}}); err != nil {
+					if err := log.Append([]Entry{e}); err != nil {
 						t.Error(err)
 					}
 				})
