@@ -192,8 +192,8 @@ func (s *Server) unheard(ctx *fasthttp.RequestCtx, err error) {
 		c.mute.Store(true)
 		return
 	}
-	s.unread(ctx, err)
 	ctx.Response.Header.Set(tracing.HeaderRequest, tracing.Identify(ctx))
+	s.unread(ctx, err)
 }
 
 // hasBody reports whether the request came with a body.

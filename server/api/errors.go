@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -59,7 +60,7 @@ func statusOf(k query.Kind) int {
 func (a *API) respondError(rc *fasthttp.RequestCtx, e *encoder, err *query.Error, text bool) {
 	e.fail(rc, err)
 	if text {
-		e.buf = append(append(e.buf[:0], err.Error()...), '\n')
+		e.buf = append(e.buf[:0], tracing.ErrorText(rc, err.Error())...)
 		rc.SetContentType("text/plain; charset=utf-8")
 		rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
 	}
@@ -72,6 +73,7 @@ func (a *API) respondError(rc *fasthttp.RequestCtx, e *encoder, err *query.Error
 // fail writes the envelope of an error into the encoder, and the answer's head.
 func (e *encoder) fail(rc *fasthttp.RequestCtx, err *query.Error) {
 	e.buf = httpjson.AppendError(e.buf[:0], err.Kind.String(), err.Error())
+	e.buf = httpjson.AppendRequest(e.buf, rc)
 	if err.Trace != nil {
 		e.buf = e.buf[:len(e.buf)-1] // the end of the envelope
 		_ = e.trace(err.Trace)       // it has nothing that can't be encoded

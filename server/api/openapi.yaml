@@ -150,4 +150,5 @@ schemas:
       status: {const: error}
       errorType: {type: string, examples: [bad_data, execution, unavailable]}
       error: {type: string}
+      requestId: {type: string, description: As in the header X-Request-Id and in the log.}
       data: {}

@@ -8,6 +8,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/promjson"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Write answers with v. It is for what is small: v is encoded as a whole.
@@ -22,7 +23,17 @@ func Write(rc *fasthttp.RequestCtx, code int, v any) {
 
 // Error answers that a request failed. kind is one of Prometheus' error types, or like them.
 func Error(rc *fasthttp.RequestCtx, code int, kind, msg string) {
-	send(rc, code, AppendError(nil, kind, msg))
+	send(rc, code, AppendRequest(AppendError(nil, kind, msg), rc))
+}
+
+// AppendRequest adds the id of the request, if it has one, to the envelope with which b ends.
+func AppendRequest(b []byte, rc *fasthttp.RequestCtx) []byte {
+	id := model.RequestOf(rc)
+	if id == "" {
+		return b
+	}
+	b = append(b[:len(b)-1], `,"requestId":`...)
+	return append(promjson.AppendHTML(b, id), '}')
 }
 
 // AppendError appends the envelope of an error to b.

@@ -6,18 +6,22 @@ import (
 	"testing"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
-// TestErrorIsJSON: whatever the message holds, a client reads back the same.
+// TestErrorIsJSON: whatever the message and the request's id hold, a client reads back the same.
 func TestErrorIsJSON(t *testing.T) {
 	const msg = "a \"quoted\" <b>\n\\ é"
 	var rc fasthttp.RequestCtx
+	const id = `"}\`
+	rc.SetUserValue(model.RequestKey{}, id)
 	Error(&rc, 422, "execution", msg)
-	var got struct{ Status, ErrorType, Error string }
+	var got struct{ Status, ErrorType, Error, RequestID string }
 	if err := json.Unmarshal(rc.Response.Body(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if got.Status != "error" || got.ErrorType != "execution" || got.Error != msg || rc.Response.StatusCode() != 422 {
+	if got.Status != "error" || got.ErrorType != "execution" || got.Error != msg || got.RequestID != id || rc.Response.StatusCode() != 422 {
 		t.Errorf("%d %+v", rc.Response.StatusCode(), got)
 	}
 }

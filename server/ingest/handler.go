@@ -134,7 +134,7 @@ func (h *Handler) answer(ctx *fasthttp.RequestCtx, p protocol, code int, text st
 	ctx.SetStatusCode(code)
 	if text != "" {
 		ctx.SetContentType("text/plain; charset=utf-8")
-		ctx.SetBodyString(text + "\n")
+		ctx.SetBodyString(tracing.ErrorText(ctx, text))
 	}
 }
 

@@ -8,13 +8,12 @@ import (
 
 	"github.com/valyala/fasthttp"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // HeaderRequest names the header with a request's id, in requests and in answers.
 const HeaderRequest = "X-Request-Id"
-
-// requestKey is the value of a request, and of contexts made for it, that holds its id.
-type requestKey struct{}
 
 // Identify gives a request an id, by which its answer and what the log says of it are found: the one
 // that the caller gave it, or a new one.
@@ -23,14 +22,20 @@ func Identify(rc *fasthttp.RequestCtx) string {
 	if !visible(id) {
 		id = strconv.FormatUint(rand.Uint64(), 16)
 	}
-	rc.SetUserValue(requestKey{}, id)
+	rc.SetUserValue(model.RequestKey{}, id)
 	return id
 }
 
 // RequestOf returns the id that Identify gave a request.
-func RequestOf(rc *fasthttp.RequestCtx) string {
-	id, _ := rc.UserValue(requestKey{}).(string)
-	return id
+func RequestOf(rc *fasthttp.RequestCtx) string { return model.RequestOf(rc) }
+
+// ErrorText is the line that tells of an error where answers are plain text. The request's id comes
+// first, since senders log only the beginning of an answer, and none of its headers.
+func ErrorText(rc *fasthttp.RequestCtx, msg string) string {
+	if id := RequestOf(rc); id != "" {
+		msg = "request " + id + ": " + msg
+	}
+	return msg + "\n"
 }
 
 func visible(id string) bool {
@@ -39,12 +44,12 @@ func visible(id string) bool {
 			return false
 		}
 	}
-	return id != "" && len(id) <= 128
+	return id != "" && len(id) <= model.MaxRequestID
 }
 
 // Context returns a context with the id of a request, and with its span if it has one.
 func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
-	ctx = context.WithValue(ctx, requestKey{}, rc.UserValue(requestKey{}))
+	ctx = context.WithValue(ctx, model.RequestKey{}, rc.UserValue(model.RequestKey{}))
 	if span, ok := rc.UserValue(spanKey{}).(trace.Span); ok {
 		ctx = trace.ContextWithSpan(ctx, span)
 	}
@@ -58,7 +63,7 @@ type logs struct{ slog.Handler }
 
 // Handle implements slog.Handler.
 func (l logs) Handle(ctx context.Context, r slog.Record) error {
-	if id, ok := ctx.Value(requestKey{}).(string); ok {
+	if id := model.RequestOf(ctx); id != "" {
 		r = r.Clone()
 		r.AddAttrs(slog.String("request", id))
 	}

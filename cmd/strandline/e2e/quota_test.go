@@ -93,7 +93,8 @@ func (c call) expect(t *testing.T, s *strandline, token string, code int, says s
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
-	if res.Header.Get("X-Request-Id") == "" {
+	id := res.Header.Get("X-Request-Id")
+	if id == "" {
 		t.Errorf("%s: the answer has no request id", c.path)
 	}
 	line := ""
@@ -102,5 +103,8 @@ func (c call) expect(t *testing.T, s *strandline, token string, code int, says s
 	}
 	if res.StatusCode != code && (code != 200 || res.StatusCode != 204) || !strings.Contains(line, says) {
 		t.Errorf("%s as %s: %s %q, want %d %q", c.path, token, res.Status, line, code, says)
+	}
+	if code >= 400 && says != "" && !strings.Contains(line, "request "+id+": ") && !strings.Contains(line, `"requestId":"`+id+`"`) {
+		t.Errorf("%s: the error %q does not name the request %s", c.path, line, id)
 	}
 }
