@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -61,7 +61,7 @@ type proposal struct {
 	done  func(index uint64, r engine.Result, err error)
 
 	overtaken func() bool // by a later attempt, or nobody waits for it; nil for another node's
-	span      trace.Span  // of the write that it is a part of; may be nil
+	origin    rpc.Origin  // of the write that it is a part of
 }
 
 // entry is proposals in one log entry.

@@ -5,23 +5,27 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
-// TestAsk: a node asks the metadata's leader, wherever that is.
+// TestAsk: a node asks the metadata's leader, wherever that is, and tells it for which request.
 func TestAsk(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, Options{})
 	for name, m := range c.nodes {
-		m.node.Answer(func(_ context.Context, path, query string) (int, []byte) { return 404, []byte(name + path + query) })
+		m.node.Answer(func(ctx context.Context, path, query string) (int, []byte) {
+			return 404, []byte(name + path + query + model.RequestOf(ctx))
+		})
 	}
 	for name, m := range c.nodes {
 		c.await("an answer at "+name, func() error {
-			status, body, err := m.node.AskMetadataLeader(t.Context(), "/p", "a=b")
+			status, body, err := m.node.AskMetadataLeader(context.WithValue(t.Context(), model.RequestKey{}, " of "+name), "/p", "a=b")
 			if err != nil {
 				return err
 			}
 			leader := c.nodes[string(body[:2])]
-			if status != 404 || string(body[2:]) != "/pa=b" || leader == nil || !leader.node.LeadsMetadata() {
+			if status != 404 || string(body[2:]) != "/pa=b of "+name || leader == nil || !leader.node.LeadsMetadata() {
 				return fmt.Errorf("%d %s", status, body)
 			}
 			return nil

@@ -83,6 +83,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 			go func() { respond(nil, n.doubt.answerStart(from.Name, m.Data)) }()
 		} else {
 			ctx, respond := m.Traced(ctx, n.opts.Tracer, respond)
+			ctx, respond = m.Identified(ctx, n.opts.Logger, from.Name, respond)
 			n.handle(ctx, w, m, respond)
 		}
 	})

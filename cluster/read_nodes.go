@@ -211,7 +211,7 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 				if !errors.Is(err, model.ErrUnavailable) && !errors.Is(err, model.ErrOverloaded) || ectx.Err() != nil {
 					return err
 				}
-				p.n.opts.Logger.Debug("cluster: a read goes to another node", "failed", name, "err", err)
+				p.n.opts.Logger.DebugContext(ctx, "cluster: a read goes to another node", "failed", name, "err", err)
 				p.fail(name, of)
 				unheard.CompareAndSwap(false, errors.Is(err, errUnheard))
 				mu.Lock()

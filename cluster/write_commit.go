@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -54,7 +52,7 @@ func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 // counts.
 type commit struct {
 	n        *Node
-	span     trace.Span
+	origin   rpc.Origin
 	ops      []engine.Op
 	states   []attempt
 	outcomes chan outcome
@@ -81,7 +79,7 @@ type outcome struct {
 }
 
 func newCommit(ctx context.Context, n *Node, ops []engine.Op) *commit {
-	c := &commit{n: n, span: trace.SpanFromContext(ctx), ops: ops, states: make([]attempt, len(ops)), outcomes: make(chan outcome, 4*len(ops))}
+	c := &commit{n: n, origin: rpc.OriginOf(ctx), ops: ops, states: make([]attempt, len(ops)), outcomes: make(chan outcome, 4*len(ops))}
 	c.tryAll()
 	return c
 }
@@ -120,7 +118,7 @@ func (c *commit) try(i int) {
 	s.stamp, s.lead, s.sent = c.n.numbers.above(s.stamp), c.n.leaders.local(id), time.Now()
 	c.checkSoon(i)
 	overtaken := func() bool { return s.number.Load() != number }
-	c.n.forwarder.propose(id, &proposal{stamp: stamp{life: c.n.life, number: s.stamp}, op: c.ops[i].Bytes, span: c.span, overtaken: overtaken, done: func(index uint64, r engine.Result, err error) {
+	c.n.forwarder.propose(id, &proposal{stamp: stamp{life: c.n.life, number: s.stamp}, op: c.ops[i].Bytes, origin: c.origin, overtaken: overtaken, done: func(index uint64, r engine.Result, err error) {
 		c.report(outcome{i, number, index, r, err})
 	}})
 }
@@ -255,7 +253,7 @@ func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
 	for again := false; ; again = true {
 		done := make(chan answer, 1)
 		number = n.numbers.above(number)
-		n.forwarder.propose(uint64(metaStream), &proposal{stamp: stamp{life: n.life, number: number}, op: op, span: trace.SpanFromContext(ctx), overtaken: func() bool { return ctx.Err() != nil }, done: func(index uint64, r engine.Result, err error) { done <- answer{metaOutcome{index, r, again}, err} }})
+		n.forwarder.propose(uint64(metaStream), &proposal{stamp: stamp{life: n.life, number: number}, op: op, origin: rpc.OriginOf(ctx), overtaken: func() bool { return ctx.Err() != nil }, done: func(index uint64, r engine.Result, err error) { done <- answer{metaOutcome{index, r, again}, err} }})
 		select {
 		case a := <-done:
 			if !errors.Is(a.err, model.ErrUnavailable) && !errors.Is(a.err, model.ErrOverloaded) {

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -100,7 +98,7 @@ func (f *forwarder) silent(name string) bool { return f.leaders.peers.link(name)
 // relay proposes, or sends to the leader, what comes from a node that can't reach it.
 func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, respond func([]byte, error)) {
 	p := proposalFor(s, op, respond)
-	p.span = trace.SpanFromContext(ctx)
+	p.origin = rpc.OriginOf(ctx)
 	if g := f.leaders.groups.get(id); g != nil && g.leads() {
 		g.submit(p)
 		return
@@ -121,7 +119,7 @@ func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
 	if plain {
 		m = &rpc.Message{Kind: k.Unstamped(), Group: id, Data: p.op}
 	}
-	end := l.Trace(p.span, m)
+	end := l.Trace(p.origin, m)
 	l.Send(m, nil, func(b []byte, err error) {
 		end(err)
 		if errors.Is(err, rpc.ErrMessage) && !plain {

@@ -144,7 +144,7 @@ func (q *ownQuery) evaluate(ctx context.Context) *promql.Result {
 		q.left = err
 	}
 	q.e.left.Add(1)
-	q.e.opts.Logger.Debug("query evaluated by Prometheus' engine", "query", q.String(), "why", q.left)
+	q.e.opts.Logger.DebugContext(ctx, "query evaluated by Prometheus' engine", "query", q.String(), "why", q.left)
 	stage, end := q.tracer.Stage("evaluate by Prometheus' engine")
 	defer end()
 	stage.Note = strings.TrimPrefix(q.left.Error(), exec.ErrUnsupported.Error()+": ")

@@ -123,7 +123,7 @@ func (s *scattered) scatter(ctx context.Context, p *plan) {
 					for _, x := range same {
 						x.why = why
 					}
-					s.e.opts.Logger.Debug("query: an aggregation is not done in parts", "query", p.text, "unfit", a.Unfit, "err", err)
+					s.e.opts.Logger.DebugContext(ctx, "query: an aggregation is not done in parts", "query", p.text, "unfit", a.Unfit, "err", err)
 					return nil
 				}
 				x.result = a

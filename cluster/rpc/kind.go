@@ -53,6 +53,7 @@ const (
 	KindRelayed         // as KindWrite, for a node that can't reach the leader
 	KindStart           // how far the log of who sends it is; doubt_old_copy.go
 	KindTrace           // which trace the next message belongs to; span.go of this package
+	KindRequest         // which request of a user the next message is for; origin.go of this package
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -366,7 +364,7 @@ func (l *Link) Call(ctx context.Context, k Kind, group uint64, data []byte) ([]b
 // comes when ctx has ended, or with why none does.
 func (l *Link) CallFor(ctx context.Context, frame *[]byte, late func([]byte, error), k Kind, group uint64, data []byte) (_ []byte, err error) {
 	m := &Message{Kind: k, Group: group, Data: data}
-	end := l.Trace(trace.SpanFromContext(ctx), m)
+	end := l.Trace(OriginOf(ctx), m)
 	defer func() { end(err) }()
 	select {
 	case <-l.tried: // a new link is given the time to connect

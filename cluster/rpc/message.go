@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
@@ -19,11 +20,17 @@ type Message struct {
 	Put   func([]byte) []byte // if not nil, appends the data, to be sent without a copy of it
 	Soon  bool                // it goes before frames that wait; see Kind.soon
 	trace []byte              // what KindTrace says of it; nil: it is not traced
+
+	request string // what KindRequest says of it; empty: it is for no request of a user
 }
 
 // append encodes the message. The length of what put brings is known too late for it to
 // take no more bytes than it must: it takes putLength.
 func (m *Message) append(b []byte) []byte {
+	if m.request != "" {
+		b = binary.AppendUvarint(append(b, byte(KindRequest), 0, 0), uint64(len(m.request)))
+		b = append(b, m.request...)
+	}
 	if m.trace != nil {
 		b = (&Message{Kind: KindTrace, Data: m.trace}).append(b)
 	}
@@ -55,18 +62,23 @@ func Room(dst []byte, n int) []byte {
 // EachMessage calls fn for the messages of a frame's body. lent says that the body is a buffer of
 // Buffers, to which the receiver of a large message may give it back.
 func EachMessage(body []byte, lent bool, fn func(*Message)) error {
-	var trace []byte
+	var trace, request []byte
 	for d := (varint.Reader{B: body}); len(d.B) > 0; {
-		m := Message{Kind: Kind(d.Byte()), ID: d.Uvarint(), Group: d.Uvarint()}
-		m.Data = d.Take(d.Uvarint())
+		kind, id, group := Kind(d.Byte()), d.Uvarint(), d.Uvarint()
+		data := d.Take(d.Uvarint())
 		if d.Bad {
 			return ErrMessage
 		}
-		if m.Kind == KindTrace {
-			trace = m.Data
+		switch kind {
+		case KindTrace:
+			trace = data
+			continue
+		case KindRequest:
+			request = data[:min(len(data), model.MaxRequestID)]
 			continue
 		}
-		m.trace, trace = trace, nil
+		m := Message{Kind: kind, ID: id, Group: group, Data: data, trace: trace, request: string(request)}
+		trace, request = nil, nil
 		if lent && len(m.Data) >= largeFrame && len(d.B) == 0 {
 			m.frame = body
 		}

@@ -22,10 +22,15 @@ var tasks = map[Kind]string{
 	KindChange: "change the group", KindVerify: "mark the log",
 }
 
-// Trace begins the span of a request that is about to be sent, if parent is recorded, and has the
-// request tell the peer of it. parent may be nil. end is called with what came of the request.
-func (l *Link) Trace(parent trace.Span, m *Message) (end func(error)) {
-	if parent == nil || !parent.IsRecording() || tasks[m.Kind] == "" {
+// Trace has a request that is about to be sent tell the peer of its origin, and begins its span if
+// that of the origin is recorded. end is called with what came of the request.
+func (l *Link) Trace(o Origin, m *Message) (end func(error)) {
+	if tasks[m.Kind] == "" {
+		return func(error) {}
+	}
+	m.request = o.request
+	parent := o.span
+	if parent == nil || !parent.IsRecording() {
 		return func(error) {}
 	}
 	_, s := parent.TracerProvider().Tracer("strandline/cluster").Start(trace.ContextWithSpan(context.Background(), parent),

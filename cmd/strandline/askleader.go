@@ -9,6 +9,7 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/tracing"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // askLeader answers for the rules from the node that evaluates them, which leads the
@@ -41,7 +42,7 @@ func (a *askLeader) Handle(rc *fasthttp.RequestCtx) bool {
 }
 
 // answer is the other side of Handle: a cluster.Answerer.
-func (a *askLeader) answer(_ context.Context, path, query string) (int, []byte) {
+func (a *askLeader) answer(ctx context.Context, path, query string) (int, []byte) {
 	if !asksLeader(path) {
 		return fasthttp.StatusNotFound, nil
 	}
@@ -49,6 +50,7 @@ func (a *askLeader) answer(_ context.Context, path, query string) (int, []byte) 
 	req.SetRequestURI(path + "?" + query)
 	var rc fasthttp.RequestCtx
 	rc.Init(&req, nil, nil)
+	rc.SetUserValue(model.RequestKey{}, model.RequestOf(ctx))
 	a.api.Handle(&rc)
 	return rc.Response.StatusCode(), rc.Response.Body()
 }

@@ -1,0 +1,45 @@
+package rpc
+
+import (
+	"context"
+	"log/slog"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Origin is for whom a peer is asked. Its zero value is for what a node asks of its own accord.
+//
+// The id of a user's request goes as a message of KindRequest with the number 0, before the message
+// that it belongs to. A node of an earlier version answers that with an error, for which nobody waits.
+// It goes before KindTrace too, which such a node takes to be about the very next message.
+type Origin struct {
+	request string
+	span    trace.Span // may be nil
+}
+
+// OriginOf returns the request and the span that ctx belongs to.
+func OriginOf(ctx context.Context) Origin {
+	id := model.RequestOf(ctx)
+	return Origin{id[:min(len(id), model.MaxRequestID)], trace.SpanFromContext(ctx)}
+}
+
+// Identified returns a context with the id of the user's request for which the node from has sent m,
+// and a respond that logs a failure. That is for debugging: most are mended by another attempt, and
+// the user is told of the others.
+func (m *Message) Identified(ctx context.Context, log *slog.Logger, from string, respond func([]byte, error)) (context.Context, func([]byte, error)) {
+	if m.request == "" {
+		return ctx, respond
+	}
+	named, kind := context.WithValue(ctx, model.RequestKey{}, m.request), m.Kind
+	if !log.Enabled(named, slog.LevelDebug) {
+		return named, respond
+	}
+	return named, func(b []byte, err error) {
+		if err != nil {
+			log.DebugContext(named, "cluster: work for another node has failed", "for", from, "task", tasks[kind], "err", err)
+		}
+		respond(b, err)
+	}
+}
