@@ -77,9 +77,13 @@ func ExampleDB_Write() {
 	fmt.Println(db.Write(ctx, attic, time.Now(), 21.5))
 	err = db.Write(ctx, attic, time.Now().AddDate(-1, 0, 0), 19)
 	fmt.Println(errors.Is(err, model.ErrTooOld))
+
+	// A series needs no metric name, and without Options.MaxFuture no time is too far ahead.
+	fmt.Println(db.Write(ctx, labels.FromStrings("room", "attic"), time.Now().AddDate(100, 0, 0), 25))
 	// Output:
 	// <nil>
 	// true
+	// <nil>
 }
 
 // One series with bad labels does not hold back the rest of its batch.
