@@ -48,11 +48,12 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	if a != nil {
 		took.series, took.samples = a.Cost.Series, a.Cost.SamplesRead
 	}
+	ended := context.Cause(ctx) // before done, which ends it in any case
 	done(took, err)
 	switch {
 	case err == nil:
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
+	case ended != nil:
+		return nil, ended
 	default: // the samples, or the same error, will come when they are asked for
 		a = &partial.Answer{Unfit: err.Error()}
 	}

@@ -1,6 +1,7 @@
 package query_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -259,6 +260,23 @@ type noSelect struct{ *spread }
 
 func (*noSelect) SelectAll(context.Context, []*model.SelectRequest) ([]*model.Selection, error) {
 	return nil, model.ErrUnavailable
+}
+
+// TestFragmentTellsWhy: a node that can't do its part answers with the reason, which traces show.
+func TestFragmentTellsWhy(t *testing.T) {
+	store := querytest.New()
+	load(t, store, 50, 100)
+	far, s := spreadEngine(t, store, 3, &query.Options{MaxSeries: 1})
+	var told atomic.Bool
+	work := s.work
+	s.work = func(ctx context.Context, r model.Reader, request []byte) ([]byte, error) {
+		answer, err := work(ctx, r, request)
+		told.CompareAndSwap(false, bytes.Contains(answer, []byte("query-max-series")))
+		return answer, err
+	}
+	if _, err := far.Instant(t.Context(), "sum(m)", time.Unix(99, 0), query.QueryOptions{}); err == nil || !told.Load() {
+		t.Errorf("a node has named the limit: %t; the query: %v", told.Load(), err)
+	}
 }
 
 // TestScatterLimits: the limits of a query hold over all nodes, what goes past one of them
