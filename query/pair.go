@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -118,12 +119,17 @@ func (p *PairReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequ
 	}
 	streams, paired, err := look(ctx, p, reqs, ask, has)
 	for k, s := range streams {
-		s.Map(func(list []model.Series) ([]model.Series, error) {
+		piece := s.Piece
+		s.Piece = func(ctx context.Context, i int) ([]model.Series, error) {
+			list, err := piece(ctx, i)
+			if err != nil {
+				return nil, asAsked(err, reqs[k])
+			}
 			if paired[k] {
 				list = p.join(&model.Selection{Series: list}, reqs[k]).Series
 			}
 			return list, reqs[k].Allows(len(list))
-		})
+		}
 	}
 	return streams, err
 }
@@ -190,7 +196,7 @@ func look[S interface{ Close() }](ctx context.Context, p *PairReader, reqs []*mo
 	}
 	for {
 		if sels, err = sel(ctx, ask); err != nil {
-			return nil, nil, err
+			return nil, nil, asAsked(err, reqs...)
 		}
 		found := false // a pair may come from one look to the next
 		for k, x := range sels {
@@ -204,6 +210,18 @@ func look[S interface{ Close() }](ctx context.Context, p *PairReader, reqs []*mo
 		}
 		closeAll(sels) // all once more, since they are to be of one instant
 	}
+}
+
+// asAsked makes an error about the limit that look has doubled one about the limit that was set.
+func asAsked(err error, reqs ...*model.SelectRequest) error {
+	if limit, is := errors.AsType[*model.LimitError](err); is && limit.What == "series" {
+		for _, req := range reqs {
+			if limit.Limit == 2*int64(req.MaxSeries) {
+				return model.TooManySeries(req.MaxSeries)
+			}
+		}
+	}
+	return err
 }
 
 // join makes of a selection over whole buckets the one that was asked for.

@@ -61,9 +61,9 @@ func TestPieces(t *testing.T) {
 		`count by (job) ({__name__=~".+"})`, `stddev by (job) (rate(m[1m]))`, `stdvar(m{by=~"a|b"})`, `sum(alone) / avg(alone)`,
 		`alone - m`, `topk(3, m)`, `count(histogram_count(m) or alone)`, `stdvar(max_over_time(alone[2m:20s]))`,
 	} {
-		for _, maxSeries := range []int{0, 259, 260} {
+		for _, maxSeries := range []int{0, 1, 259, 260} {
 			whole, pieces := answer(db, maxSeries, expr), answer(onlyPieces{db.Reader().(model.StreamReader)}, maxSeries, expr)
-			if refused := "query-max-series"; whole != pieces && !(strings.Contains(whole, refused) && strings.Contains(pieces, refused)) {
+			if refused := fmt.Sprintf("limit of %d series", maxSeries); (maxSeries == 1 || whole != pieces) && !(strings.Contains(whole, refused) && strings.Contains(pieces, refused)) {
 				t.Errorf("%s, %d series:\nwhole  %.300s\npieces %.300s", expr, maxSeries, whole, pieces)
 			}
 		}
