@@ -15,7 +15,7 @@ var released = flag.String("released", "", "the program of an earlier version, f
 
 // TestReleased: nodes of an earlier version and of this one make a cluster, under writes and in
 // every order of upgrades, and back. What the earlier one does not understand is refused while it is
-// there, and afterwards it refuses the folder.
+// there, and afterwards it refuses the folder. One that understands all takes the folder back.
 func TestReleased(t *testing.T) {
 	if *released == "" {
 		t.Skip("make released runs it")
@@ -61,8 +61,9 @@ func TestReleased(t *testing.T) {
 	}{{1, program}, {0, *released}, {1, *released}, {2, program}, {0, program}} {
 		change(step.node, step.to)
 	}
-	if out, err := remove(); err == nil || !strings.Contains(out, "n2") || !strings.Contains(out, "upgrade it") {
-		t.Errorf("a delete beside an older version: %v\n%s", err, out)
+	deletes := start(t, *released, "delete", "--help").awaitExit(t) == nil // the first release does not
+	if out, err := remove(); deletes != (err == nil) || !deletes && !(strings.Contains(out, "n2") && strings.Contains(out, "upgrade it")) {
+		t.Errorf("a delete beside an older version, which knows deletes (%t): %v\n%s", deletes, err, out)
 	}
 	change(1, program)
 	if out, err := remove(); err != nil {
@@ -78,7 +79,7 @@ func TestReleased(t *testing.T) {
 
 	c.nodes[2].terminate(t)
 	back := start(t, *released, "check", "data", filepath.Join(c.dir, "n3"))
-	if err := back.awaitExit(t); err == nil || !strings.Contains(string(back.wrote()), "version") {
+	if err := back.awaitExit(t); deletes != (err == nil) || !deletes && !strings.Contains(string(back.wrote()), "version") {
 		t.Errorf("the earlier version with a newer folder: %v\n%s", err, back.wrote())
 	}
 }
