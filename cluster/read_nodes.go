@@ -242,8 +242,8 @@ func (p *reading) fail(name string, of []int) {
 // assign gives each shard to a node that holds it. The first rule that finds one counts:
 //
 //  1. The node that Sync chose.
-//  2. Of those with a connection, the one that has most of the shards, so that few are asked.
-//  3. One without a connection.
+//  2. Of those that answer, the one that has most of the shards, so that few are asked.
+//  3. One without a connection, or that has fallen silent.
 //
 // A node that gives no sign of life is not waited for, if the read can do without it.
 func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) {
@@ -259,7 +259,7 @@ func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) 
 	for name := range score {
 		if p.mu.bad[name] || name == p.n.name || p.mu.lax && p.n.liveness.unresponsive(name) {
 			delete(score, name)
-		} else if p.n.peers.link(name).Up() {
+		} else if p.n.peers.link(name).Answers() {
 			score[name] += len(m.Shards)
 		}
 	}

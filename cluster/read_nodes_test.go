@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strings"
@@ -17,6 +18,37 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
+
+// TestReadsAvoidHungNode: the host of a node that hangs still takes connections. Reads go to one
+// that answers.
+func TestReadsAvoidHungNode(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t, Options{})
+	c.mustWrite("n1", 0, 1)
+	holders := c.nodes["n1"].node.clusterMap.holders(0)
+	hung, sound, n := holders[0], holders[1], c.nodes[holders[2]].node // of equals the first is asked
+	c.stop(hung)
+	ln, err := memHost{c.net, c.peers[hung]}.Listen(c.peers[hung])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			go func() { _, _ = io.Copy(io.Discard, conn) }()
+		}
+	}()
+	c.await("a new connection to the silent node", func() error {
+		l := n.peers.link(hung)
+		if l.Ping(); !l.Up() || l.Answers() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	if byNode, _ := (&reading{n: n}).assign([]int{0}); len(byNode[sound]) != 1 {
+		t.Errorf("%s hangs, and shards are read at %v", hung, byNode)
+	}
+}
 
 // TestElsewhere: a node that holds nothing answers as one that holds everything.
 func TestElsewhere(t *testing.T) {
