@@ -1,8 +1,9 @@
 package shard
 
 import (
-	"fmt"
 	"math"
+	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -58,8 +59,16 @@ func openOn(t *testing.T, fsys vfs.FS) *Shard {
 
 // keyOf is that of the series to which turnOver gives a number.
 func keyOf(no uint32) []byte {
-	return model.AppendKey(nil, labels.FromStrings("__name__", "m", "id", fmt.Sprintf("%x", uint64(no)*0x9e3779b97f4a7c15)))
+	rng := rand.NewPCG(uint64(no), 1)
+	id := strconv.AppendUint(nil, rng.Uint64(), 36)
+	for no >= longKeys && len(id) < 8<<10 {
+		id = strconv.AppendUint(id, rng.Uint64(), 36)
+	}
+	return model.AppendKey(nil, labels.FromStrings("__name__", "m", "id", string(id)))
 }
+
+// longKeys is the number from which on few series make a large table.
+const longKeys = 1 << 20
 
 // turnOver adds so many series, drops others, and flushes.
 func turnOver(t *testing.T, s *Shard, come uint32, gone ...uint32) error {

@@ -16,7 +16,7 @@ import (
 const (
 	spareName  = "spare.tbl"
 	sparePage  = 4 << 10
-	smallTable = 4 * sparePage // up to this size a table has no spare
+	smallTable = 256 << 10 // up to this size a table is written whole, which costs less than a spare's syncs
 )
 
 func (ref *TableRef) hasSpare() bool { return ref != nil && ref.Size > smallTable }

@@ -57,9 +57,11 @@ func TestOnlyChangesWritten(t *testing.T) {
 // TestSpareCrashes fails each step of a flush, and cuts the power there. The table is that of before or
 // after, and the next is right whatever has become of the spare.
 func TestSpareCrashes(t *testing.T) {
-	const series = 2500
+	const series = 60
 	rng, filled := rand.New(rand.NewPCG(1, 1)), vfs.NewMem()
-	must(t, turnOver(t, openOn(t, filled), series))
+	first := openOn(t, filled)
+	first.SkipNumbers(longKeys)
+	must(t, turnOver(t, first, series))
 	spare, err := vfs.ReadFile(filled, "d/"+spareName)
 	must(t, err)
 	spare[100] ^= 1
@@ -73,7 +75,7 @@ func TestSpareCrashes(t *testing.T) {
 			return nil
 		}))
 		left = step
-		done = turnOver(t, s, 3, 2000) == nil
+		done = turnOver(t, s, 3, longKeys+series-2) == nil
 		s = openOn(t, mem.CrashClone(rng, 50))
 		want := series
 		if done || s.Applied() == 2 {

@@ -115,7 +115,7 @@ func layOut(runs []placedRun) []byte {
 		if r.at == 0 || gaps > size/3 {
 			gap = slack
 		}
-		if gap >= gapHead {
+		if gap >= gapHead && size > smallTable {
 			file = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(file, gapMagic), uint32(gap-gapHead))
 			file = append(file, make([]byte, gap-gapHead)...)
 		}
