@@ -12,25 +12,36 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
+// enoughGarbage is how many bytes make a collection worth while.
+const enoughGarbage = 96 << 20
+
 // gcPercent is how much garbage may pile up before a collection, in percent of the bytes in use: half of
 // Go's default, and down to a quarter for a large heap. That is mostly series, which have few pointers to
 // follow and make little garbage.
 func gcPercent(live uint64) int {
-	const enough = 96 << 20
-	return int(min(max(100*enough/(live+1), 25), 50))
+	return int(min(max(100*enoughGarbage/(live+1), 25), 50))
 }
 
-// collectGarbage keeps to that until ctx ends, unless GOGC in the environment says something else.
-func collectGarbage(ctx context.Context) {
+// collectGarbage keeps to that until ctx ends, unless GOGC in the environment says something else. Until
+// opened is closed a large heap may double: most of what such a start allocates stays.
+func collectGarbage(ctx context.Context, opened <-chan struct{}) {
+	pause := 50 * time.Millisecond
 	for set := 0; os.Getenv("GOGC") == ""; {
-		if percent := gcPercent(liveBytes()); percent != set { // to set it stops the world
+		live := liveBytes()
+		percent := gcPercent(live)
+		if opened != nil && live > enoughGarbage {
+			percent = 100
+		}
+		if percent != set { // to set it stops the world
 			debug.SetGCPercent(percent)
 			set = percent
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(2 * time.Second):
+		case <-opened:
+			opened, pause = nil, 2*time.Second
+		case <-time.After(pause):
 		}
 	}
 }

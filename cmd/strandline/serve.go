@@ -126,6 +126,8 @@ func (n *node) run(signals <-chan os.Signal) error {
 	defer watchCertificates(n.reg, n.log, n.cfg.TLSCert, n.cfg.ClusterTLSCert, n.cfg.ClusterTLSCA)()
 	running, stopped := context.WithCancel(context.Background())
 	defer stopped()
+	loaded := make(chan struct{})
+	go collectGarbage(running, loaded)
 	storage, err := n.startStorage()
 	if err != nil {
 		return errors.Join(err, n.shutdown())
@@ -141,7 +143,7 @@ func (n *node) run(signals <-chan os.Signal) error {
 			}
 			opened = nil
 			n.opened = true
-			go collectGarbage(running) // not before: most of what a start allocates stays
+			close(loaded)
 			n.rules.manager.Set(n.groups)
 			n.slo.Set(n.objectives)
 			n.live.api.SetOrigins(n.origins)
