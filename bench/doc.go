@@ -2,7 +2,7 @@
 //
 //	go run ./bench ingest [--quick] [--set FILE] [--save NAME]   CPU, memory, disk and rate of taking writes
 //	go run ./bench replay [--samples N]                          readiness and memory after SIGKILL
-//	go run ./bench series [--series N] [--scrapes N]             many series: memory, CPU, a query over all, stop, start
+//	go run ./bench series [--cases LIST] [--series N]            many series: memory, CPU, a query over all, stop, start
 //	go run ./bench cluster                                       three nodes: CPU, fsyncs, latency, failing over
 //	go run ./bench live [--only realtime,...]                    pushing and polling under ingest
 //	go run ./bench pair                                          disk that a pair of senders takes, before and after merges
