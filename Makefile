@@ -114,7 +114,7 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 # All is compiled first: two jobs would each compile what they share, and starve tests that wait.
 test: setup ## run all tests, after fetching what they need, and every fuzz target for 5 s
 	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
-	@$(MAKE) $(QUEUE) FUZZTIME=5s $(TESTED:%=test/%) web-check $(FUZZED:%=fuzz/%)
+	@$(MAKE) $(QUEUE) FUZZTIME=5s GUIDED='$(OWN_CODE)' $(TESTED:%=test/%) web-check $(FUZZED:%=fuzz/%)
 	@missing=; \
 	command -v prometheus-node-exporter >/dev/null || missing+=' prometheus-node-exporter (apt-get install prometheus-node-exporter)'; \
 	command -v chromium >/dev/null || missing+=' chromium (apt-get install chromium)'; \
@@ -145,16 +145,22 @@ race: ## run all tests under the race detector
 fuzz: ## run every fuzz target for FUZZTIME (default 60s)
 	@$(MAKE) $(QUEUE) $(FUZZED:%=fuzz/%)
 
+# Whose branches guide the fuzzer: those of all code, or in make test ours alone. To compile all libraries
+# again with counters takes longer than its fuzzing does.
+GUIDED := -fuzz .
+OWN_CODE := -gcflags=github.com/strandline-db/strandline/...=-d=libfuzzer
+
 # A package is built for fuzzing once, and its targets run in turn, with one worker.
+# Minimizing is bounded, or one long input takes all the time.
 # Fuzzing by time can end in a bare "context deadline exceeded" when the time runs out
 # inside an input (go.dev/issue/75804): that alone, with no failing input, is a pass.
 fuzz/%:
 	@echo "fuzzing $*"; export $(LAZY_GC); cd $*; name=$(subst /,-,$*); binary=$(CACHE)/fuzz/$$name.test; \
-	go test -c -vet=off -ldflags=-w -tags invariants -fuzz . -o $$binary; \
+	go test -c -vet=off -ldflags=-w -tags invariants $(GUIDED) -o $$binary; \
 	targets=$$($$binary -test.list '^Fuzz'); \
 	for target in $$targets; do \
 		log=$$($$binary -test.run '^$$' -test.fuzz "^$$target\$$" -test.fuzztime $(FUZZTIME) -test.parallel 1 \
-			-test.fuzzcachedir $(CACHE)/corpus/$$name 2>&1) || \
+			-test.fuzzminimizetime 100x -test.fuzzcachedir $(CACHE)/corpus/$$name 2>&1) || \
 			{ grep -q '^    context deadline exceeded$$' <<<"$$log" && ! grep -q 'Failing input' <<<"$$log"; } || \
 			{ echo "fuzz $* $$target"; echo "$$log"; exit 1; }; \
 		echo "fuzz $* $$target: $$(grep execs: <<<"$$log" | tail -1)"; \
