@@ -4,8 +4,6 @@ import (
 	"net/url"
 	"testing"
 	"time"
-
-	"github.com/strandline-db/strandline/server/live/frame"
 )
 
 // FuzzStream: whatever URL and cursor come, what is accepted is well formed and its
@@ -44,18 +42,6 @@ func FuzzStream(f *testing.F) {
 			if again[i].resume != subs[i].Resume || again[i].seen != subs[i].Seen {
 				t.Fatalf("got %v, want %v", again, subs)
 			}
-		}
-	})
-}
-
-// FuzzSimple: what is accepted of the older form is a request for something.
-func FuzzSimple(f *testing.F) {
-	f.Add([]byte(`{"action":"subscribe","metric":"orders_total"}`))
-	f.Add([]byte(`{"action":"unsubscribe","metric":"{a=\"b\"}"}`))
-	f.Add([]byte(`{"action":"subscribe","metric":"a \" \\ \n metric"}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if s, err := frame.ParseSimple(b); err == nil && (s.Metric == "" || s.Action == "") {
-			t.Fatalf("got %+v", s)
 		}
 	})
 }

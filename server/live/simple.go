@@ -13,15 +13,9 @@ import (
 	"github.com/strandline-db/strandline/server/selector"
 )
 
-// maxMetric is the longest metric or selector of the older form: it is in every frame.
-const maxMetric = 1024
-
 // simpleRequest carries out a request of the older form.
 func (c *conn) simpleRequest(ctx context.Context, msg []byte) {
 	r, err := frame.ParseSimple(msg)
-	if err == nil && len(r.Metric) > maxMetric {
-		r.Metric, err = "", fmt.Errorf("%w: the metric is longer than %d bytes", frame.ErrBad, maxMetric)
-	}
 	switch {
 	case err != nil:
 		c.reply(frame.Error, errorFrame(r.Action, quoteID(r.Metric), 0, err, false))

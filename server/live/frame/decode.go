@@ -18,21 +18,33 @@ var (
 	ErrUnknownOp = errors.New("unknown operation")
 )
 
-// maxID is the longest name of a subscription, in bytes.
-const maxID = 256
+// The longest names of subscriptions, in bytes: they are in every frame.
+const (
+	maxID     = 256
+	maxMetric = 1024 // of the older form
+)
+
+// echo returns what an error frame repeats of a field: nothing, if it is longer than most.
+func echo(field string, most int) string {
+	if len(field) > most {
+		return ""
+	}
+	return field
+}
 
 // ParseRequest decodes what a client sent. What it returns beside an error holds the
-// id and the op, as far as they could be read. The errors are ErrBad or ErrUnknownOp.
+// id and the op, as far as they could be read and are not too long. The errors are ErrBad or
+// ErrUnknownOp.
 func ParseRequest(b []byte) (*Request, error) {
 	r := &Request{}
-	if err := strict(b, r, "op, id, query, step, mode, backfill, resume, seen, applied and subs"); err != nil {
-		var partial struct{ Op, ID string }
-		if json.Unmarshal(b, &partial) == nil && len(partial.ID) <= maxID && len(partial.Op) <= maxID {
-			r.Op, r.ID = partial.Op, partial.ID
-		}
-		return r, err
+	err := strict(b, r, "op, id, query, step, mode, backfill, resume, seen, applied and subs")
+	if err == nil {
+		err = r.check()
+	} else if partial := (struct{ Op, ID string }{}); json.Unmarshal(b, &partial) == nil {
+		r.Op, r.ID = partial.Op, partial.ID
 	}
-	return r, r.check()
+	r.Op, r.ID = echo(r.Op, maxID), echo(r.ID, maxID)
+	return r, err
 }
 
 func (r *Request) check() error {
@@ -49,15 +61,12 @@ func (r *Request) check() error {
 		}
 		return nil
 	case OpUnsubscribe:
-		if r.ID == "" {
-			return fmt.Errorf(`%w: "id" is missing`, ErrBad)
+		if err := r.idFault(); err != nil {
+			return fmt.Errorf("%w: %w", ErrBad, err)
 		}
 		return nil
 	case OpSet:
 		return r.checkSet()
-	}
-	if len(r.Op) > maxID {
-		r.Op = ""
 	}
 	return fmt.Errorf(`%w: "op" is subscribe, resume, unsubscribe or set`, ErrUnknownOp)
 }
@@ -81,12 +90,10 @@ func (r *Request) checkSet() error {
 
 // Fault tells what is wrong with the subscription, in words; nil: nothing is.
 func (s *Sub) Fault() error {
+	if err := s.idFault(); err != nil {
+		return err
+	}
 	switch {
-	case s.ID == "":
-		return errors.New(`"id" is missing`)
-	case len(s.ID) > maxID:
-		s.ID = ""
-		return fmt.Errorf(`"id" is longer than %d bytes`, maxID)
 	case s.Query == "":
 		return errors.New(`"query" is missing`)
 	case s.Mode != "" && s.Mode != ModeSamples:
@@ -97,25 +104,42 @@ func (s *Sub) Fault() error {
 	return nil
 }
 
+func (s *Sub) idFault() error {
+	switch {
+	case s.ID == "":
+		return errors.New(`"id" is missing`)
+	case len(s.ID) > maxID:
+		return fmt.Errorf(`"id" is longer than %d bytes`, maxID)
+	}
+	return nil
+}
+
 // Simple is the request of the older form: a metric's name, or a selector.
 type Simple struct {
 	Action string `json:"action"`
 	Metric string `json:"metric"`
 }
 
-// ParseSimple decodes a request of the older form. The errors are ErrBad or ErrUnknownOp.
+// ParseSimple decodes a request of the older form, as ParseRequest does.
 func ParseSimple(b []byte) (Simple, error) {
 	var s Simple
-	if err := strict(b, &s, "action and metric"); err != nil {
-		return s, err
+	err := strict(b, &s, "action and metric")
+	if err == nil {
+		err = s.check()
 	}
+	return Simple{Action: echo(s.Action, maxID), Metric: echo(s.Metric, maxMetric)}, err
+}
+
+func (s Simple) check() error {
 	switch {
 	case s.Action != OpSubscribe && s.Action != OpUnsubscribe:
-		return s, fmt.Errorf(`%w: "action" is subscribe or unsubscribe`, ErrUnknownOp)
+		return fmt.Errorf(`%w: "action" is subscribe or unsubscribe`, ErrUnknownOp)
 	case s.Metric == "":
-		return s, fmt.Errorf(`%w: "metric" is missing`, ErrBad)
+		return fmt.Errorf(`%w: "metric" is missing`, ErrBad)
+	case len(s.Metric) > maxMetric:
+		return fmt.Errorf("%w: the metric is longer than %d bytes", ErrBad, maxMetric)
 	}
-	return s, nil
+	return nil
 }
 
 // strict decodes one JSON object that has no fields but those known.
