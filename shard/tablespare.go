@@ -49,6 +49,12 @@ func (s *Shard) retireTable(old *TableRef) error {
 
 // recycle is vfs.WriteFile, but uses up another file of the folder, if that is there.
 func recycle(fsys vfs.FS, from, name string, content []byte) error {
+	// Tools that save space link equal files: this one may be a backup's too, or the live table.
+	if vfs.Linked(fsys, from) {
+		if err := fsys.Remove(from); err != nil {
+			return err
+		}
+	}
 	had, err := vfs.ReadFile(fsys, from)
 	if err != nil { // all can be written without it
 		return vfs.WriteFile(fsys, name, content)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -51,6 +53,35 @@ func TestOnlyChangesWritten(t *testing.T) {
 	must(t, s.Wipe(t.Context()))
 	if _, err := fsys.Stat("d/" + spareName); !notExist(err) {
 		t.Errorf("the spare of a shard that is wiped: %v", err)
+	}
+}
+
+// TestLinkedTablesStay: a tool that saves space may link equal files, such as the table to its copy in a
+// backup, or to the spare. What has another name is not written over.
+func TestLinkedTablesStay(t *testing.T) {
+	const series = 60
+	t.Chdir(t.TempDir())
+	fsys := vfs.OS{}
+	s := openOn(t, fsys)
+	s.SkipNumbers(longKeys)
+	must(t, turnOver(t, s, series))
+	table := "d/" + s.manifest.Table.Name
+	want, err := vfs.ReadFile(fsys, table)
+	must(t, err)
+	must(t, errors.Join(fsys.Link(table, "backup-of-table"), fsys.Link("d/"+spareName, "backup-of-spare")))
+	for i := 1; i <= 2; i++ {
+		must(t, turnOver(t, s, 1))
+		checkTable(t, s, series+i)
+	}
+	for _, name := range []string{"backup-of-table", "backup-of-spare"} {
+		if got, err := vfs.ReadFile(fsys, name); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s has changed: %v", name, err)
+		}
+	}
+	names, err := fsys.List("d")
+	must(t, err)
+	if tables := slices.DeleteFunc(names, func(n string) bool { return !strings.Contains(n, ".tbl") }); len(tables) != 2 {
+		t.Errorf("want a table and a spare, got %v", tables)
 	}
 }
 

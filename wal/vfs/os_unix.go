@@ -39,3 +39,13 @@ func (OS) Free(dir string) (uint64, error) {
 	}
 	return uint64(st.Bavail) * uint64(st.Bsize), nil
 }
+
+// Linked tells whether a file on a real disk has other names too, which would see what is written to it.
+func Linked(fsys FS, name string) bool {
+	fi, err := fsys.Stat(name)
+	if err != nil {
+		return false
+	}
+	st, ok := fi.Sys().(*syscall.Stat_t)
+	return ok && st.Nlink > 1
+}
