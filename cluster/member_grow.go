@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"
@@ -27,21 +30,58 @@ import (
 
 // checkMayGrow refuses the data of a single node if a cluster runs already that this node is to be
 // part of. Such data can begin a cluster, and not come into one: there would be two, each taking
-// writes. Nodes that are away are not waited for.
+// writes. Nodes that are away are not waited for, so watchAlone goes on looking.
 func (n *Node) checkMayGrow(ctx context.Context) error {
-	if n.identity.get().Cluster != "" || !n.holdsSingleNode() {
-		return nil
-	}
-	if n.opts.Join != "" {
+	me := n.identity.get()
+	begins := me.Cluster == "" && n.holdsSingleNode()
+	if begins && n.opts.Join != "" {
 		return fmt.Errorf("%w: %s holds the data of a single node, which can begin a cluster (cluster-peers) but not enter one (cluster-join): empty it first",
 			ErrIdentity, n.opts.Dir)
 	}
+	if !begins && !me.Alone {
+		return nil
+	}
+	return n.checkNoOtherCluster(ctx)
+}
+
+// watchAlone is the goroutine that stops a cluster which began with this folder once a listed node turns
+// out to have another. That ends when a second node has entered: then one that is set up wrongly must not
+// stop the rest.
+func (n *Node) watchAlone() {
+	for saw := uint64(0); n.identity.get().Alone; {
+		if len(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining)) > 1 {
+			if err := n.identity.change(func(s *self) { s.Alone = false }); err != nil {
+				n.fail(err)
+			}
+			return
+		}
+		if err := n.checkNoOtherCluster(n.ctx); err != nil {
+			n.fail(stopError{err})
+			return
+		}
+		if !n.clusterMap.changed.wait(n.ctx, &saw, aloneEvery) {
+			return
+		}
+	}
+}
+
+// checkNoOtherCluster asks the listed nodes that answer for their cluster.
+func (n *Node) checkNoOtherCluster(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// A node hangs up on one of another cluster, so these links name none.
+	o := n.linkOptions()
+	o.Greet = func(conn net.Conn, name string) error { return greeting{Name: n.name, To: name}.send(conn) }
+	o.Gone = func(string) {}
+	visits, ours := newPeers(ctx, &wg, n.name, o, nil), n.identity.get().Cluster
 	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
 		if name == n.name {
 			continue
 		}
-		if peer, err := n.hello(ctx, name); err == nil && peer.Cluster != "" {
-			return fmt.Errorf("%w: %s holds the data of a single node, which can begin a cluster, but node %s belongs to cluster %s already: empty this folder to enter that one, or, to begin with this one, stop the other nodes and empty theirs",
+		if peer, err := helloOn(ctx, visits.link(name)); err == nil && peer.Cluster != "" && peer.Cluster != ours {
+			return fmt.Errorf("%w: %s holds the data of a single node, which can begin a cluster, but node %s belongs to cluster %s already: move this folder away to enter that one with an empty one, or, to begin with this one, stop the other nodes and empty theirs",
 				ErrIdentity, n.opts.Dir, name, peer.Cluster)
 		}
 	}
@@ -54,7 +94,7 @@ func (n *Node) adoptSingleNode() error {
 		return nil
 	}
 	return n.identity.change(func(s *self) {
-		s.Grown, s.Members = true, map[string]string{s.Name: s.Incarnation}
+		s.Grown, s.Alone, s.Members = true, true, map[string]string{s.Name: s.Incarnation}
 		s.Cluster = clusterID(s.Members)
 	})
 }

@@ -107,6 +107,73 @@ func TestGrowBeside(t *testing.T) {
 	c.checkAll()
 }
 
+// TestGrowUnseen: a host that is set up anew runs alone at first, and then as a node while it is cut off
+// from its cluster. It stops once it reaches that, does not start again, and enters with an empty folder.
+func TestGrowUnseen(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t, Options{})
+	c.stop("n1")
+	c.loseFolder("n1")
+	c.single(false)
+	stopped := make(chan error, 1)
+	c.engine = func(_ string, o *engine.Options) { o.OnFailure = func(err error) { stopped <- err } }
+	c.net.isolate(c.peers["n1"], true)
+	c.start("n1")
+	c.mustWrite("n1", 1000, 1)
+	c.net.isolate(c.peers["n1"], false)
+	theirs := "belongs to cluster " + c.nodes["n2"].node.identity.get().Cluster
+	select {
+	case err := <-stopped:
+		if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), theirs) {
+			t.Fatalf("it stopped with %v", err)
+		}
+	case <-time.After(time.Minute):
+		t.Fatal("it goes on beside the cluster")
+	}
+	if err := c.write("n1", 2000, 1); !errors.Is(err, model.ErrFailed) {
+		t.Errorf("a write after that: %v", err)
+	}
+	c.stop("n1")
+	c.engine = nil
+	if _, err := c.open("n1"); !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), theirs) {
+		t.Fatalf("a second start: %v", err)
+	}
+
+	c.alone = true // as the manual says, to export what it has taken
+	c.start("n1")
+	c.check("n1")
+	c.stop("n1")
+
+	c.alone, c.acked = false, map[string]map[int64]uint64{}
+	c.loseFolder("n1")
+	c.start("n1")
+	c.joined("n1")
+	c.mustWrite("n1", 3000, 10)
+	c.checkAll()
+}
+
+// TestGrownStays: once a second node has entered, a third that is of another cluster keeps none from starting.
+func TestGrownStays(t *testing.T) {
+	t.Parallel()
+	c := emptyTrio(t, Options{}, nil)
+	c.single(true)
+	c.start("n1")
+	c.start("n2")
+	c.await("that the first knows of the second", func() error {
+		if c.nodes["n1"].node.identity.get().Alone {
+			return errors.New("it is alone")
+		}
+		return nil
+	})
+	c.alone = true
+	c.start("n3")
+	c.alone = false
+	c.stop("n1")
+	c.start("n1")
+	c.mustWrite("n1", 5000, 10)
+	c.check("n1")
+}
+
 // TestGrowCrash: the growing breaks off at each of its steps; the folder still serves as
 // a single node's, and the next attempt succeeds.
 func TestGrowCrash(t *testing.T) {

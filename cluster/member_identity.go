@@ -47,6 +47,8 @@ type self struct {
 	// Members, and that the others come into it with empty ones. All nodes know it, so that
 	// any lets the next one in.
 	Grown bool `json:"grown,omitempty"`
+	// Alone says that this is that folder, and that no other node has entered yet.
+	Alone bool `json:"alone,omitempty"`
 	// Without are the nodes that this folder has agreed to leave out when the cluster forms; see
 	// member_without.go. They come in later. Founding is the id of the one cluster for which it has
 	// agreed; earlier versions wrote none.
@@ -185,10 +187,15 @@ type greeting struct {
 	startsSaid
 }
 
-// sendGreeting opens a connection: preface, length (2 bytes), greeting as JSON.
+// sendGreeting greets as this node of its cluster.
 func (id *identity) sendGreeting(conn net.Conn, address, to string, said startsSaid) error {
 	s := id.get()
-	b, err := json.Marshal(greeting{s.Name, s.Cluster, address, to, said})
+	return greeting{s.Name, s.Cluster, address, to, said}.send(conn)
+}
+
+// send opens a connection: preface, length (2 bytes), greeting as JSON.
+func (g greeting) send(conn net.Conn) error {
+	b, err := json.Marshal(g)
 	if err != nil {
 		return err
 	}

@@ -160,6 +160,7 @@ func (n *Node) renewIdentity() error {
 		s.Incarnation = hex.EncodeToString(random[:])
 		s.Members = map[string]string{s.Name: s.Incarnation}
 		s.Cluster, s.Grown, s.Recovering, s.Started = clusterID(s.Members), true, true, false
+		s.Alone = false // what is left of the old cluster must not stop this one
 		s.Addresses, s.Floors, s.Lost, s.Groups = nil, nil, nil, groups
 	})
 }

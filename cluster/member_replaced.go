@@ -83,22 +83,16 @@ func (n *Node) retireIfReplaced(was *placement.NodeRecord) bool {
 		n.toldRemoved.Store(true)
 		return true
 	case was.Incarnation != "" && was.Incarnation != me.Incarnation:
-		n.fail(&replacedError{n.name, was.Incarnation, me.Incarnation})
+		n.fail(stopError{fmt.Errorf("%w: the cluster knows node %s by another folder since (%s, this one is %s): empty this folder to take the node back in",
+			ErrIdentity, n.name, was.Incarnation, me.Incarnation)})
 		return true
 	}
 	return false
 }
 
-// replacedError stops a node as a failure of its storage does, and says why: the disk is
+// stopError stops a node as a failure of its storage does, and says why: the disk is
 // in order.
-type replacedError struct{ name, by, this string }
+type stopError struct{ error }
 
-func (e *replacedError) Error() string {
-	return fmt.Sprintf("%v: the cluster knows node %s by another folder since (%s, this one is %s): empty this folder to take the node back in",
-		ErrIdentity, e.name, e.by, e.this)
-}
-
-// Is makes it both of what callers ask for.
-func (e *replacedError) Is(target error) bool {
-	return target == ErrIdentity || target == model.ErrFailed
-}
+// Unwrap makes it both of what callers ask for.
+func (e stopError) Unwrap() []error { return []error{e.error, model.ErrFailed} }

@@ -209,6 +209,7 @@ func (n *Node) runAll() {
 		func() { n.liveness.run(n.ctx) },      // notices nodes that do not answer
 		n.feedRoutes.run,                      // has feeds come via a peer
 		n.keepRegistered,                      // keeps true what the map says of this node
+		n.watchAlone,                          // stops a cluster that began beside another
 		n.reconcileReplicas,                   // starts and stops replicas as the map says
 		n.coordinate,                          // carries out moves, while this node leads the metadata
 		n.repairBlocks,                        // brings damaged blocks back

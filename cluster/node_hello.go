@@ -21,13 +21,18 @@ type helloAnswer struct {
 }
 
 // hello asks a node, which may be this one, who it is.
-func (n *Node) hello(ctx context.Context, to string) (s helloAnswer, err error) {
+func (n *Node) hello(ctx context.Context, to string) (helloAnswer, error) {
 	if to == n.name {
 		return n.sayHello(to), nil
 	}
+	return helloOn(ctx, n.peers.link(to))
+}
+
+// helloOn asks the node at the other end of a link.
+func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, helloWait)
 	defer cancel()
-	b, err := n.peers.link(to).Call(ctx, rpc.KindHello, 0, nil)
+	b, err := l.Call(ctx, rpc.KindHello, 0, nil)
 	if err != nil {
 		return s, err
 	}

@@ -69,6 +69,7 @@ const (
 const (
 	formWait    = 200 * time.Millisecond // between rounds of asking
 	helloWait   = time.Second            // for who a node is
+	aloneEvery  = time.Second            // the first of a cluster looks whether the others have one
 	prefaceWait = 5 * time.Second        // for what a node says first on a connection
 	tellEvery   = 10 * time.Second       // the others are told how far the log is
 	askWait     = 5 * time.Second        // for the metadata's leader to answer a client's request
