@@ -132,7 +132,9 @@ func (o *Options) Validate() error {
 		errs = append(errs, fmt.Errorf("cluster-advertise: other nodes can't dial %s: give an address of this host", o.Advertise))
 	}
 	for _, name := range o.Without {
-		if _, listed := o.Peers[name]; !listed || name == o.Name {
+		if name == o.Name {
+			errs = append(errs, fmt.Errorf("cluster-without: %q is this node: start it without the setting, and it enters the cluster of the others", name))
+		} else if _, listed := o.Peers[name]; !listed {
 			errs = append(errs, fmt.Errorf("cluster-without: %q is no other node of cluster-peers", name))
 		}
 	}
