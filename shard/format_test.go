@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
@@ -174,11 +175,34 @@ func TestManifestNames(t *testing.T) {
 	}
 }
 
+// FuzzManifest takes its input for a file, and for the JSON behind a right checksum, which the fuzzer
+// would never hit upon.
 func FuzzManifest(f *testing.F) {
-	if b, err := encodeManifest(sampleManifest()); err == nil {
-		f.Add(b)
+	b, err := encodeManifest(sampleManifest())
+	if err != nil {
+		f.Fatal(err)
 	}
-	f.Fuzz(func(_ *testing.T, b []byte) { _, _ = decodeManifest("m", b) })
+	f.Add(b)
+	f.Add(b[manifestHead:])
+	f.Add([]byte(`{"deletes":[{"index":1,"maxT":5,"series":[[["a","=~","b+"]]]},null]}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_, _ = decodeManifest("m", b)
+		m, err := decodeManifest("m", frameManifest(b))
+		if err != nil {
+			if !errors.Is(err, ErrManifest) {
+				t.Fatal(err)
+			}
+			return
+		}
+		m.Deletes.of(nil)
+		again, err := encodeManifest(m)
+		if err == nil {
+			_, err = decodeManifest("m", again)
+		}
+		if err != nil {
+			t.Fatalf("written again: %v", err)
+		}
+	})
 }
 
 func FuzzHistogram(f *testing.F) {
@@ -196,6 +220,7 @@ func FuzzHistogram(f *testing.F) {
 	})
 }
 
+// FuzzTable takes its input for a file, and for what that holds before it is compressed.
 func FuzzTable(f *testing.F) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("d"); err != nil {
@@ -210,8 +235,18 @@ func FuzzTable(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(b)
-	f.Fuzz(func(_ *testing.T, b []byte) {
+	f.Add([]byte("\x02\x01\x01a\x06\x01b"))
+	enc, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
 		tableRuns(b)
 		_ = decodeTable(bytes.NewReader(b), func(uint32, []byte) {})
+		size := 0
+		err := decodeTable(bytes.NewReader(enc.EncodeAll(b, nil)), func(_ uint32, key []byte) { size += 2 + len(key) })
+		if size > len(b) || err != nil && !errors.Is(err, ErrBadPayload) {
+			t.Fatalf("series of %d bytes from %d: %v", size, len(b), err)
+		}
 	})
 }

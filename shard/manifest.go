@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -120,12 +121,17 @@ func encodeManifest(m *Manifest) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return frameManifest(body), nil
+}
+
+// frameManifest puts the header, with its checksum, before a manifest's JSON.
+func frameManifest(body []byte) []byte {
 	b := append([]byte(nil), manifestMagic...)
 	b = binary.LittleEndian.AppendUint32(b, manifestVersion)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
 	crc := crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, body)
 	b = binary.LittleEndian.AppendUint32(b, crc)
-	return append(b, body...), nil
+	return append(b, body...)
 }
 
 func decodeManifest(name string, b []byte) (*Manifest, error) {
@@ -154,6 +160,9 @@ func decodeManifest(name string, b []byte) (*Manifest, error) {
 	m := &Manifest{}
 	if err := json.Unmarshal(b[manifestHead:], m); err != nil {
 		return nil, bad(manifestHead, "%v", err)
+	}
+	if slices.Contains(m.Deletes, nil) {
+		return nil, bad(manifestHead, "a delete is null")
 	}
 	for _, n := range m.names() {
 		if n != path.Base(n) || n == "." || n == ".." || n == "/" {
