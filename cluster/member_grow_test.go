@@ -139,7 +139,7 @@ func TestGrowUnseen(t *testing.T) {
 		t.Fatalf("a second start: %v", err)
 	}
 
-	c.alone = true // as the manual says, to export what it has taken
+	c.alone = true // what it has taken is still there
 	c.start("n1")
 	c.check("n1")
 	c.stop("n1")
