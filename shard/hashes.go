@@ -57,6 +57,32 @@ func (t *hashes) add(s hashSlot) {
 	t.place(s)
 }
 
+// slotList gathers the series of a new table, in pieces so that none is copied as it grows.
+type slotList [][]hashSlot
+
+func (l *slotList) add(s hashSlot) {
+	const piece = 1024
+	if n := len(*l); n == 0 || len((*l)[n-1]) == piece {
+		*l = append(*l, make([]hashSlot, 0, piece))
+	}
+	last := &(*l)[len(*l)-1]
+	*last = append(*last, s)
+}
+
+// table makes it at its final size. In so short a loop the processor waits for many slots at once.
+func (l slotList) table() (t hashes) {
+	for _, piece := range l {
+		t.used += len(piece)
+	}
+	t.resize(t.used * 8 / 5)
+	for _, piece := range l {
+		for _, s := range piece {
+			t.place(s)
+		}
+	}
+	return t
+}
+
 func (t *hashes) place(s hashSlot) {
 	i := t.home(s.print)
 	for t.slots[i].no != 0 {
@@ -68,6 +94,8 @@ func (t *hashes) place(s hashSlot) {
 func (t *hashes) resize(slots int) {
 	old := t.slots
 	t.slots = make([]hashSlot, slots+8)
+	// Fresh memory that is read before it is written faults twice, and the second time stops all cores.
+	clear(t.slots)
 	for _, s := range old {
 		if s.no != 0 {
 			t.place(s)

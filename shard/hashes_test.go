@@ -35,3 +35,27 @@ func TestHashes(t *testing.T) {
 		t.Errorf("%d slots are left for %d series", len(table.slots), len(in))
 	}
 }
+
+// TestHashesAtOnce: a table that is made of a list finds its series, and goes on as any other.
+func TestHashesAtOnce(t *testing.T) {
+	slot := func(no uint32) hashSlot { return hashSlot{uint64(no), no * 2654435761, no} }
+	for _, n := range []uint32{0, 1, 1024, 1025, 5000} {
+		var list slotList
+		for no := uint32(1); no <= n; no++ {
+			list.add(slot(no))
+		}
+		table := list.table()
+		for no := n + 1; no <= 2*n+20; no++ {
+			table.add(slot(no))
+		}
+		for no := uint32(1); no <= 2*n+20; no++ {
+			if got := table.find(slot(no).hash, slot(no).print, nil); got != no {
+				t.Fatalf("of %d at once: series %d is found as %d", n, no, got)
+			}
+			table.remove(slot(no).print, no)
+		}
+		if table.used != 0 {
+			t.Errorf("of %d at once: %d are left", n, table.used)
+		}
+	}
+}

@@ -87,14 +87,19 @@ func (h *head) clearLocked() {
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 }
 
-// setLocked makes the head that of a manifest; fill inserts the series of its table.
-func (h *head) setLocked(m *Manifest, fill func()) {
+// setLocked makes the head that of a manifest; fill adds the series of its table.
+func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))) {
 	h.clearLocked()
 	h.changeAllLocked()
 	h.mu.epoch++
 	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
 	h.mu.deletes, h.mu.purge = m.Deletes, m.Purge
-	fill()
+	var slots slotList
+	fill(func(no uint32, key []byte) {
+		h.numberLocked(no, key)
+		slots.add(h.slotOf(no, key))
+	})
+	h.mu.byKey = slots.table()
 	h.mu.nextNo, h.mu.tabled = max(h.mu.nextNo, m.NextNo), h.mu.numbered
 	if h.anyWatchLocked() {
 		h.rewatchLocked()
@@ -127,10 +132,19 @@ func (h *head) number(items []Item) {
 
 func (h *head) printOf(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, key)) }
 
+func (h *head) slotOf(no uint32, key []byte) hashSlot {
+	return hashSlot{model.HashKey(key), h.printOf(key), no}
+}
+
 func (h *head) insertLocked(no uint32, key []byte) *series {
+	h.mu.byKey.add(h.slotOf(no, key))
+	return h.numberLocked(no, key)
+}
+
+// numberLocked is insertLocked, but that the series is not found by its key yet.
+func (h *head) numberLocked(no uint32, key []byte) *series {
 	packed, labels := h.mu.keys.add(key)
 	s := newSeries(no, packed)
-	h.mu.byKey.add(hashSlot{model.HashKey(key), h.printOf(key), no})
 	h.mu.counted.add(key, 1)
 	h.mu.byNo.put(s)
 	h.mu.postings.Add(no, labels...)

@@ -185,9 +185,9 @@ func (s *Shard) Install(ctx context.Context, data []byte, m Mark, fetch Fetch) e
 		removed[b.Name] = true
 	}
 	s.fail("install-before-manifest")
-	fill := func() {
+	fill := func(add func(uint32, []byte)) {
 		for no, key := range table.all {
-			s.head.insertLocked(no, key)
+			add(no, key)
 		}
 	}
 	var wake []Sink

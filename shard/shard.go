@@ -136,8 +136,8 @@ func (s *Shard) loadHead() (err error) {
 	h := s.head
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.setLocked(s.manifest, func() {
-		err = readTable(s.opts.FS, s.opts.Dir, s.manifest.Table, func(no uint32, key []byte) { h.insertLocked(no, key) })
+	h.setLocked(s.manifest, func(add func(uint32, []byte)) {
+		err = readTable(s.opts.FS, s.opts.Dir, s.manifest.Table, add)
 	})
 	h.showLocked()
 	return err

@@ -21,7 +21,7 @@ func (s *Shard) Wipe(ctx context.Context) error {
 	for _, b := range s.manifest.Blocks {
 		removed[b.Name] = true
 	}
-	if err := s.commit(&next, nil, removed, func() { s.head.setLocked(&next, func() {}) }); err != nil {
+	if err := s.commit(&next, nil, removed, func() { s.head.setLocked(&next, func(func(uint32, []byte)) {}) }); err != nil {
 		s.failed = fmt.Errorf("shard %d: wipe: %w", s.opts.ID, err)
 		return s.failed
 	}
