@@ -45,7 +45,7 @@ dist: ## build what is released into bin/dist: static binaries, packages, images
 	@cd $(DIST) && sha256sum * >SHA256SUMS
 
 # The namespaces take the mounts and ports of the tests with them when they end.
-dist-test: dist ## make dist twice, compare, install and run the results; needs root, on Debian
+dist-test: dist ## make dist twice, compare, install and run the results; needs root and rpm, on Debian
 	@$(MAKE) --no-print-directory dist DIST=$(CACHE)/dist
 	diff $(DIST)/SHA256SUMS $(CACHE)/dist/SHA256SUMS
 	@rm -r $(CACHE)/dist
