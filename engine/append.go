@@ -39,17 +39,17 @@ type appenders struct{ sync.Pool }
 // maxTime bounds timestamps, so that arithmetic on them can't overflow.
 const maxTime = math.MaxInt64 / 4
 
-// Append stores a batch durably: when it returns without an error, every sample
-// that is not named in the result's Rejected survives a crash of the machine. A
-// rejected series does not hold back the rest; the result's Err tells of those. An error
-// (model.ErrOverloaded, ErrReadOnly, ErrFailed, ErrClosed) means that it is not known what
-// was stored; sending the batch again is harmless.
+// Append stores a batch durably. If it returns no error, every sample that is not listed in the
+// result's Rejected field survives a machine crash. A rejected series does not affect the rest of
+// the batch; use the result's Err method to check for rejections. After an error
+// (model.ErrOverloaded, ErrReadOnly, ErrFailed or ErrClosed), any part of the batch may have been
+// stored, and it is safe to retry.
 //
-// A batch that takes more than model.MaxBatch in the log is stored in parts, one after
-// another, which a reader may see.
+// A batch that encodes to more than model.MaxBatch bytes is stored in consecutive parts, so a
+// reader may see only some of them.
 //
-// The batch and what it points to must not change until Append returns, and may be
-// reused then. Safe for concurrent use.
+// The batch and the memory it refers to must not be modified until Append returns, and may be
+// reused afterwards. Append is safe for concurrent use.
 func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	if err := db.writable(); err != nil {
 		return res, err
@@ -57,8 +57,8 @@ func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResul
 	return db.AppendUrgent(ctx, b)
 }
 
-// AppendUrgent is Append for the little that must be stored when the disk is nearly full, such as
-// the metrics that tell of it. It may use half of Options.MinFreeBytes.
+// AppendUrgent is like Append, for small batches that must be stored even when the disk is nearly
+// full, such as the metrics that report free space. It may use half of Options.MinFreeBytes.
 func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	if err := db.urgentlyWritable(); err != nil || b == nil {
 		return res, err

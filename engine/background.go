@@ -152,8 +152,8 @@ func appendDrop(ops []Op, i int, idle []uint32) []Op {
 	return ops
 }
 
-// Flush writes what is in memory into blocks, a shard on each core, and lets go of the log
-// that they make superfluous. After ErrNoSpace, the remaining samples are still in the WAL.
+// Flush writes the head to blocks, one shard per CPU core, and truncates the WAL. After ErrNoSpace,
+// the remaining samples are still in the WAL.
 func (db *DB) Flush(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(cap(db.flushing))
@@ -194,9 +194,9 @@ func (db *DB) flushShard(ctx context.Context, i int) error {
 	return err
 }
 
-// Maintain does the background work that is due by the clock: retention, dropping
-// idle series from memory, compacting blocks and moving them through the tiers. The
-// engine calls it every minute; tests and tools may.
+// Maintain runs the background work that is due: it applies retention, evicts idle series from
+// memory, compacts blocks and moves them between tiers. The engine calls it every minute. Tests and
+// tools may also call it.
 func (db *DB) Maintain(ctx context.Context) error {
 	if err := db.proposeUpkeep(ctx); err != nil && ctx.Err() == nil {
 		// Due again the next time. A committer that has failed has told; another node's failure,

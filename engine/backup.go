@@ -16,46 +16,50 @@ import (
 )
 
 var (
-	// ErrBackup: a folder is no sound backup.
+	// ErrBackup means that a directory is not a valid backup.
 	ErrBackup = errors.New("invalid backup")
-	// ErrBackupRuns: one backup at a time, of an engine and into a folder.
+	// ErrBackupRuns means that this engine is already making a backup, or that another backup is
+	// being written to the same directory.
 	ErrBackupRuns = errors.New("a backup is in progress; retry when it has finished")
-	// ErrBackupExists: there is one by this name.
+	// ErrBackupExists means that a backup with this name already exists.
 	ErrBackupExists = errors.New("a backup with this name already exists")
-	// ErrBackupName: the name can't be one.
+	// ErrBackupName means that a backup name is invalid.
 	ErrBackupName = errors.New("a backup name must consist of 1 to 100 letters, digits, dots, dashes and underscores, start with a letter or digit, and not end in .tmp")
 )
 
 var backupNames = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
 
-// BackupOptions are those of one backup.
+// BackupOptions configure one backup.
 type BackupOptions struct {
 	// Dir is the directory that contains the backups, each in its own subdirectory.
 	Dir string
 	// Store is the ID of the cluster on whose behalf the backup is made. It must be valid in a file
 	// name. Default: the ID of the data directory.
 	Store string
-	// Sync returns once this engine holds everything that was acknowledged before.
-	// Nil: it always does.
+	// Sync blocks until this engine has applied every write that was acknowledged before the call.
+	// If nil, the engine is assumed to be up to date.
 	Sync func(context.Context) error
-	// Holds fails if the engine's replica of a shard is not one to be trusted. Nil: all are.
+	// Holds returns an error if the local replica of a shard cannot be used for the backup. If nil,
+	// all local replicas are used.
 	Holds func(shard int) error
-	// Elsewhere has a shard copied that Holds refuses. It calls copy with what another replica
-	// offers (Offer.Data) and with how to read its blocks. If that fails it tries the next replica,
-	// and it returns once a copy has not failed. The offer holds everything that was acknowledged
-	// before. Nil: what Holds refuses can't be backed up.
+	// Elsewhere copies a shard that Holds rejected from another node. It calls copy with another
+	// replica's Offer.Data and a function that reads its blocks, and tries the next replica until a
+	// call succeeds. The offer must contain every write that was acknowledged before the call. If
+	// nil, the backup fails when Holds rejects a shard.
 	Elsewhere func(ctx context.Context, shard int, copy func(data []byte, fetch Fetch) error) error
-	// SkipHead leaves out what this engine has only in memory and in its log.
+	// SkipHead omits data that is only in memory and in the WAL.
 	SkipHead bool
-	// Skip tells of records, by their key, that they stay behind. Nil: none.
+	// Skip reports whether to omit the record with the given key. If nil, all records are included.
 	Skip func(key string) bool
 }
 
-// Backup makes a backup in the folder name below o.Dir while the engine goes on. In it is every
-// write that was acknowledged before the call; of each shard everything up to one entry of its log
-// and nothing behind it; and all records at one revision. It fails with ErrBackupRuns,
-// ErrBackupName, ErrBackupExists, model.ErrUnavailable or what Sync and Holds say, and then leaves
-// nothing but the folder. What a crash leaves ends in .tmp, and the next backup removes it.
+// Backup writes a backup to the subdirectory name of o.Dir while the engine keeps running. The
+// backup contains every write that was acknowledged before the call. Each shard is copied as of one
+// log index, and all records as of one revision.
+//
+// It fails with ErrBackupRuns, ErrBackupName, ErrBackupExists, model.ErrUnavailable, or an error
+// from o.Sync or o.Holds, and then leaves no partial backup. After a crash, a directory with the
+// suffix .tmp remains until the next backup removes it.
 func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Backup, err error) {
 	if err := checkBackupName(name); err != nil {
 		return nil, err

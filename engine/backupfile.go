@@ -27,17 +27,17 @@ const (
 // Backup describes a backup.
 type Backup struct {
 	Name string    `json:"name"`
-	Made time.Time `json:"made"` // when it began
+	Made time.Time `json:"made"` // start time
 	// Store is the ID of the store or cluster that made the backup. Early versions did not record it.
 	Store       string `json:"store,omitempty"`
 	Shards      int    `json:"shards"`
 	HashVersion int    `json:"hashVersion"`
-	// Indexes are, by shard, the last log entry that is in it: all up to it are, and
-	// none behind it. Each shard has a log of its own.
+	// Indexes holds, for each shard, the index of the last log entry in the backup. Each shard has
+	// its own sequence of indexes.
 	Indexes []uint64 `json:"indexes"`
-	// Revision is that of the records.
+	// Revision is the revision of the records in the backup.
 	Revision uint64             `json:"revision"`
-	Files    []shard.CopiedFile `json:"files"` // all others
+	Files    []shard.CopiedFile `json:"files"` // all files except this description
 }
 
 // Bytes returns the size of all files.
@@ -102,7 +102,7 @@ func decodeBackup(name string, b []byte) (*Backup, error) {
 	return x, nil
 }
 
-// ReadBackup reads what a backup says of itself, and none of its other files.
+// ReadBackup reads the description of a backup. It does not verify the backup's other files.
 func ReadBackup(fsys vfs.FS, dir string) (*Backup, error) {
 	name := path.Join(dir, backupName)
 	b, err := vfs.ReadFile(fsys, name)

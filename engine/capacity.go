@@ -10,33 +10,36 @@ import (
 	"github.com/strandline-db/strandline/shard"
 )
 
-// Capacity says what the stored series cost, and how long the room for them lasts.
+// Capacity describes the memory and disk usage of the stored series, and estimates when the disks
+// will be full.
 type Capacity struct {
-	// Series are those in memory, and BytesPerSeries is what one takes there with its newest samples.
+	// Series is the number of series in memory. BytesPerSeries is the memory used per series,
+	// including its most recent samples.
 	Series         int              `json:"series"`
 	BytesPerSeries float64          `json:"bytesPerSeries"`
 	MemoryByPart   map[string]int64 `json:"memoryByPart"` // bytes
 	Tiers          [3]TierCapacity  `json:"tiers"`
 	Limits         []LimitUse       `json:"limits"`
-	// Those with the most series, the largest first:
+	// The following lists are sorted by series count, in descending order.
 	ByMetric []SeriesCount `json:"seriesByMetric"`
 	ByJob    []SeriesCount `json:"seriesByJob"`
 	ByLabel  []SeriesCount `json:"seriesByLabel"`
 }
 
-// TierCapacity is that of a tier.
+// TierCapacity describes the disk usage of one tier.
 type TierCapacity struct {
 	Tier           string  `json:"tier"`
 	Bytes          int64   `json:"bytes"`
-	IndexBytes     int64   `json:"indexBytes"` // a part of Bytes
+	IndexBytes     int64   `json:"indexBytes"` // included in Bytes
 	Samples        int64   `json:"samples"`
-	BytesPerSample float64 `json:"bytesPerSample"` // 0: it is empty
-	// DaysUntilFull is when writes to its disk will stop, if blocks grow as in the last week. Nil: never,
-	// since the retention makes room in time, or it can't be told yet.
+	BytesPerSample float64 `json:"bytesPerSample"` // 0 if the tier is empty
+	// DaysUntilFull estimates when writes to the tier's disk will stop, based on the growth of the
+	// last week. It is nil if retention will free space in time, or if there is not enough data for
+	// an estimate.
 	DaysUntilFull *float64 `json:"daysUntilFull"`
 }
 
-// SeriesCount is how many series a metric, job or label has.
+// SeriesCount is the number of series of a metric, job or label.
 type SeriesCount struct {
 	Name   string `json:"name"`
 	Series int    `json:"series"`
@@ -45,7 +48,7 @@ type SeriesCount struct {
 // mostCounted is how many of each a Capacity lists.
 const mostCounted = 10
 
-// Capacity returns that of this node. It reads nothing from disk and passes no series.
+// Capacity returns the capacity of this node. It does not read from disk or iterate over series.
 func (db *DB) Capacity() *Capacity {
 	st := db.Stats()
 	c := &Capacity{Series: st.Series + st.Ended, Limits: db.LimitUses(),

@@ -14,11 +14,11 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// Check verifies, offline, every checksum and cross reference in a data folder and reports each
-// fault with the path of its file. It finds all for which Open fails, since it opens the folder as
-// Open does, in a view of it in which nothing is changed. With o.Replicate the log is a cluster's,
-// and is not replayed; the function is not called. Its own error says that it could not look, as
-// when a server has the folder open.
+// Check verifies every checksum and cross-reference in a data directory offline, and reports each
+// problem with the path of its file. It opens a read-only view of the directory in the same way as
+// Open, so it finds every problem that would make Open fail. If o.Replicate is set, the WAL is
+// treated as a cluster node's and is not replayed; the function itself is not called. Check returns
+// an error only if it could not run, for example because a server is using the directory.
 func Check(dir string, o *Options, report func(path string, err error)) (err error) {
 	db := &DB{dir: dir}
 	if o != nil {

@@ -15,9 +15,9 @@ import (
 // Op is one operation for one shard, and, once committed, its result.
 type Op struct {
 	Shard  int
-	Bytes  []byte // must stay unchanged until the commit is done
+	Bytes  []byte // must not be modified until the commit completes
 	Result Result
-	Index  uint64 // of the log entry that it lies in
+	Index  uint64 // index of the log entry that contains the operation
 }
 
 // Result says what became of an operation, Refusal and Loss of a series in it.
@@ -27,29 +27,28 @@ type (
 	Loss    = shard.Loss
 )
 
-// Committer makes changes durable, applies them in the order of the log, and
-// returns once both are done. Safe for concurrent use.
+// Committer makes changes durable, applies them in log order, and returns when both are done.
+// Implementations must be safe for concurrent use.
 //
-// There are two: the local log here, and the Raft groups of a cluster.
+// A standalone engine commits to its WAL, and a cluster commits to its Raft groups.
 type Committer interface {
-	// Commit commits operations. An error (model.ErrOverloaded, ErrUnavailable,
-	// ErrFailed, ErrClosed) or the end of ctx leaves the outcome unknown, and the
-	// operations' bytes must not be touched again.
+	// Commit commits operations. If it fails (model.ErrOverloaded, ErrUnavailable, ErrFailed or
+	// ErrClosed) or ctx is canceled, the outcome is unknown, and the caller must not reuse the
+	// operations' bytes.
 	Commit(ctx context.Context, ops []Op) error
-	// Describe stores metadata of metrics.
+	// Describe stores metric metadata.
 	Describe(ctx context.Context, mds []model.Metadata) error
-	// ChangeRecords changes records, which this node then shows. An error is
-	// model.ErrConflict or one of Commit's.
+	// ChangeRecords changes records. The change is visible on this node when it returns. It fails
+	// with model.ErrConflict or the errors of Commit.
 	ChangeRecords(ctx context.Context, c *model.RecordChange) error
-	// Flush brings what a shard holds in memory into blocks and lets go of the log
-	// that they make superfluous.
+	// Flush writes a shard's head to blocks and truncates its log.
 	Flush(ctx context.Context, shard int) error
-	// Leads reports whether this node is the one that proposes a shard's upkeep.
+	// Leads reports whether this node proposes a shard's maintenance operations.
 	Leads(shard int) bool
-	// Time returns the time by which upkeep is proposed, where it is now by this node's
-	// clock: what upkeep removes is gone on all nodes.
+	// Time returns the time on which to base maintenance operations, given this node's clock
+	// reading. It may differ from now, because these operations remove data on all nodes.
 	Time(ctx context.Context, now time.Time) time.Time
-	// Close answers what waits, then stops. Idempotent.
+	// Close completes pending calls and stops the Committer. It is idempotent.
 	Close() error
 }
 

@@ -347,8 +347,8 @@ func (db *DB) fail(cause error) error {
 	return cause
 }
 
-// Close stops background work and closes the files. What is in memory stays in the
-// log and is replayed by the next Open; call Flush before for a fast one. Idempotent.
+// Close stops background work and closes all files. Samples in the head remain in the WAL and are
+// replayed by the next Open; call Flush first for a faster startup. Close is idempotent.
 func (db *DB) Close() error {
 	db.closed.Do(func() {
 		db.stop()

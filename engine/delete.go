@@ -12,9 +12,9 @@ import (
 )
 
 var (
-	// ErrBadDelete: what is to be deleted can't be said in the log.
+	// ErrBadDelete means that a delete request is invalid or cannot be encoded as a log entry.
 	ErrBadDelete = errors.New("invalid delete request")
-	// ErrDeletes: what earlier deletes have removed is still in too many places on disk.
+	// ErrDeletes means that too many earlier deletes have not been purged from disk yet.
 	ErrDeletes = errors.New("too many deletions are pending; send POST /api/v1/admin/tsdb/clean_tombstones and retry when it has completed")
 )
 
@@ -24,10 +24,11 @@ const (
 	maxSelectors = 64
 )
 
-// Delete removes the samples from minT to maxT (milliseconds, inclusive) of all series that one of
-// the selectors fits, with their exemplars, as far as they are stored by now. It is durable when
-// Delete returns, and reads no longer show them. They leave the disk with the next compactions; see
-// Purge. The error is ErrBadDelete, ErrDeletes or one of Commit's. To delete again is harmless.
+// Delete removes the samples and exemplars from minT to maxT (milliseconds, inclusive) of all
+// series that match any of the selectors. Samples written later are not affected. When Delete
+// returns, the delete is durable and reads no longer return the samples. Later compactions free the
+// disk space; see Purge. It fails with ErrBadDelete, ErrDeletes or the errors of Committer.Commit,
+// and is safe to retry.
 func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, maxT int64) error {
 	if len(selectors) == 0 || minT > maxT {
 		return nil
@@ -74,9 +75,10 @@ func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) er
 	return sync(ctx)
 }
 
-// Purge has what deletes have removed leave the disk now, and the blocks' indexes with it. In a
-// cluster each node does so in its background work, and Purge waits for this one. sync returns once
-// this engine holds everything that was acknowledged before; nil: it always does.
+// Purge immediately removes deleted samples from the blocks and their indexes. In a cluster, each
+// node purges in the background, and Purge waits only for this node. sync must block until this
+// engine has applied every write that was acknowledged before the call; it may be nil if the engine
+// is always up to date.
 func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) error {
 	if db.level.Load() < LevelDeletes {
 		return nil // nothing was ever deleted
@@ -146,7 +148,7 @@ func (db *DB) orderAll(ctx context.Context, op []byte) error {
 	return db.committer.Commit(ctx, ops)
 }
 
-// SampleBytes returns how many bytes a sample takes on this disk on average; 0 if there is none.
+// SampleBytes returns the average number of bytes per sample on disk, or 0 if there are no samples.
 func (db *DB) SampleBytes() float64 {
 	var bytes, samples int64
 	for _, s := range db.shards {

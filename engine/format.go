@@ -104,11 +104,12 @@ func (db *DB) place(key []byte, hash uint64) int {
 	return model.ShardOf(hash, len(db.shards))
 }
 
-// PairLabel returns the label that the folder leaves out when it places series; "": none.
+// PairLabel returns the HA replica label that is ignored when series are assigned to shards, or ""
+// if there is none.
 func (r *Replicas) PairLabel() string { return r.db.pairLabel }
 
-// AdoptPairLabel makes the label that of the cluster which this folder, that must be
-// empty, enters. It is for a Committer that has not started.
+// AdoptPairLabel sets the HA replica label of an empty data directory to that of the cluster it is
+// joining. Only a Committer that has not started yet may call it.
 func (r *Replicas) AdoptPairLabel(label string) error {
 	if r.db.pairLabel == label {
 		return nil

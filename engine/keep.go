@@ -9,13 +9,13 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// ErrDamaged is that of KeepShard if a block is known to be damaged.
+// ErrDamaged is returned by KeepShard if a block is known to be corrupt.
 var ErrDamaged = shard.ErrDamaged
 
-// KeepShard makes dir the data folder of a single node that holds what the replica of shard i has
-// made durable, and no other shard. Blocks are linked where the file system can, so that they take
-// room only once the replica has let go of them. It fails with ErrDamaged, or
-// a model.CorruptionError, if a block is damaged. dir must not be there yet.
+// KeepShard creates a standalone data directory in dir, which must not exist, that contains only
+// the durable data of shard i. Blocks are hard-linked where possible, so they use no extra space
+// until the replica deletes them. It fails with ErrDamaged or a model.CorruptionError if a block is
+// corrupt.
 func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 	return r.keep(dir, func(dir string) (err error) {
 		o, err := r.db.shards[i].Offer(ctx)
@@ -28,7 +28,7 @@ func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 	})
 }
 
-// KeepMeta is KeepShard for the metadata of metrics and the records.
+// KeepMeta is like KeepShard, for metric metadata and records.
 func (r *Replicas) KeepMeta(dir string) error {
 	return r.keep(dir, func(dir string) error {
 		m, err := openMeta(r.db.opts.FS, dir)

@@ -7,22 +7,23 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Levels of what a log may hold. A new kind of operation, or a new meaning of one, gets the next
-// level. It is proposed only after requireLevel. By then the folder of any node that would read it
-// opens only with binaries that understand it.
+// Feature levels of log entries. Each new operation type, or new meaning of an existing one, gets
+// the next level. It is proposed only after requireLevel has succeeded, which ensures that older
+// binaries cannot open the data directory of any node that might read it.
 const (
-	LevelFirst    = 0 // what every version understands
-	LevelLowerCut = 1 // a retention cut may be lowered
+	LevelFirst    = 0 // supported by every version
+	LevelLowerCut = 1 // the retention cutoff may be lowered
 	LevelDeletes  = 2 // samples may be deleted
 
-	LevelNewest = LevelDeletes // that this binary understands
+	LevelNewest = LevelDeletes // highest level that this binary supports
 )
 
-// Leveler is what a Committer should be besides. Without it nothing above LevelFirst is proposed.
+// Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
+// proposed.
 type Leveler interface {
-	// RequireLevel returns nil once every node that reads this log, now or later,
-	// understands entries of a level. It is cheap from then on. Before that the error, one of
-	// Commit's, names who is in the way. Safe for concurrent use.
+	// RequireLevel returns nil once every current and future reader of this log supports the level.
+	// Later calls are cheap. Until then, it returns one of the errors of Commit, naming the node
+	// that lacks support. It is safe for concurrent use.
 	RequireLevel(ctx context.Context, level int) error
 }
 
@@ -60,9 +61,10 @@ func (db *DB) raiseLevel(level int) error {
 	return nil
 }
 
-// Level returns the level of log entries without which no binary opens this folder.
+// Level returns the feature level that a binary must support to open this data directory.
 func (r *Replicas) Level() int { return int(r.db.level.Load()) }
 
-// RaiseLevel raises that level durably; it never falls. The error is model.ErrUnavailable if this
-// binary does not understand it, or that of a disk which is full or has failed.
+// RaiseLevel durably raises the feature level, which never decreases. It fails with
+// model.ErrUnavailable if this binary does not support the level, and also if the disk is full or
+// has failed.
 func (r *Replicas) RaiseLevel(level int) error { return r.db.raiseLevel(level) }

@@ -17,20 +17,20 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// SeriesLimits bound the active series beside Options.MaxSeries. A new series above one of them is
-// refused with model.ErrSeriesLimit; one that is active never is.
+// SeriesLimits limit active series in addition to Options.MaxSeries. A new series that exceeds a
+// limit is rejected with model.ErrSeriesLimit. Active series are never rejected.
 type SeriesLimits struct {
-	PerMetric int // of each metric's name; 0: no limit
+	PerMetric int // per metric name; 0: no limit
 	Selectors []SelectorLimit
 }
 
-// SelectorLimit bounds the active series that all of some matchers match.
+// SelectorLimit limits the number of active series that match a selector.
 type SelectorLimit struct {
 	Matchers []*labels.Matcher
 	Series   int
 }
 
-// Selector returns the matchers as PromQL has them.
+// Selector returns the matchers in PromQL syntax.
 func (l *SelectorLimit) Selector() string { return shard.Matchers(l.Matchers).String() }
 
 // limiter decides which new series a write may bring. It does so before the log, where the series of
@@ -51,10 +51,11 @@ type limited struct {
 	selector int
 }
 
-// SetSeriesLimits replaces the limits. Series that are active stay so.
+// SetSeriesLimits replaces the limits. Active series remain active.
 //
-// With Options.Replicate they hold for the writes that this node takes, by the shards that it has:
-// writes at several nodes at once may pass a limit by what they bring.
+// With Options.Replicate, the limits apply to the writes that this node receives and are based on
+// its local shards. Concurrent writes to several nodes can therefore exceed a limit by the number
+// of new series that they contain.
 func (db *DB) SetSeriesLimits(limits SeriesLimits) {
 	l := &db.limiter
 	l.mu.Lock()
@@ -107,15 +108,15 @@ func (l *SeriesLimits) count(a *appender) map[limited]int {
 
 const metricName = "__name__"
 
-// LimitUse says how many active series count against a limit.
+// LimitUse reports how many active series count against a limit.
 type LimitUse struct {
 	Setting string `json:"setting"`
-	Of      string `json:"of"` // the metric or selector; "": all series, as if all shards were as full as the fullest
+	Of      string `json:"of"` // metric or selector; "": all series, extrapolated from the fullest shard
 	Series  int    `json:"series"`
 	Limit   int    `json:"limit"`
 }
 
-// Near tells whether 80 % of the limit are reached.
+// Near reports whether at least 80% of the limit is used.
 func (u *LimitUse) Near() bool { return 5*int64(u.Series) >= 4*int64(u.Limit) }
 
 // useLocked counts the series of what has a limit. Shards that lie elsewhere are taken to have as many as
@@ -135,9 +136,10 @@ func (db *DB) useLocked(x limited, held int) LimitUse {
 	return u
 }
 
-// Holder is what a Committer should be besides if this node may lack replicas of some shards.
+// Holder is an optional interface of a Committer whose node may lack replicas of some shards.
 type Holder interface {
-	// Holds returns nil if a shard has a replica here that answers reads. Safe for concurrent use.
+	// Holds returns nil if this node has a replica of the shard that can serve reads. It is safe
+	// for concurrent use.
 	Holds(shard int) error
 }
 
@@ -268,8 +270,9 @@ func (db *DB) storeKnown(ctx context.Context, b *model.Batch, refused map[int]er
 // mostLimitedMetrics is of how many metrics LimitUses tells.
 const mostLimitedMetrics = 10
 
-// LimitUses tells how near the limits of series are: that of all, those of the largest metrics, and
-// those of selectors. Options.SeriesBytes is reported as the number of series that fit in it.
+// LimitUses returns the usage of the total series limit, of the per-metric limit for the largest
+// metrics, and of each selector limit. Options.SeriesBytes is reported as the number of series that
+// fit in it.
 func (db *DB) LimitUses() (out []LimitUse) {
 	held := db.heldShards()
 	if db.opts.MaxSeries > 0 {

@@ -292,7 +292,7 @@ func (m *metaStore) list(prefix string) []model.Record {
 	return out
 }
 
-// MetaImage is everything in a metaStore, for another replica.
+// MetaImage is a snapshot of all metric metadata and records, for transfer to another replica.
 type MetaImage struct {
 	Metadata []model.Metadata `json:"metadata"`
 	Records  []model.Record   `json:"records"`

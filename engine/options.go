@@ -17,20 +17,21 @@ import (
 // maxShards is the maximum number of shards of a store.
 const maxShards = 1024
 
-// Options configure an engine. A nil *Options, and any zero field, means the default.
+// Options configure an engine. A nil *Options or a zero field selects the default.
 type Options struct {
-	FS         vfs.FS      // the machine's file system
-	Clock      clock.Clock // the machine's clock
+	FS         vfs.FS      // default: the operating system's file system
+	Clock      clock.Clock // default: the system clock
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // nil: no metrics
 
-	// Shards is how many hash partitions a new data folder gets. It is fixed at
-	// creation: a folder that exists keeps its own. Default: 8.
+	// Shards is the number of hash partitions in a new data directory. An existing directory keeps
+	// the number it was created with. Default: 8.
 	Shards int
-	// PairLabel is the label by which a pair of senders of the same series is told apart.
-	// A new data folder leaves it out when it places series, and so keeps what belongs
-	// together in one shard; a folder that exists keeps its own. If that is the same, what is
-	// older than WarmAfter is stored once, as package pair chooses. Empty: no label is special.
+	// PairLabel is the label that distinguishes the replicas of an HA pair. A new data directory
+	// ignores it when assigning series to shards, so that both replicas of a series are in the same
+	// shard. An existing directory keeps the label it was created with. If the two are equal,
+	// samples older than WarmAfter are deduplicated on disk, as described in package pair. Default:
+	// none.
 	PairLabel string
 	// Retention is how long samples are kept. Default: 395 days. Negative: for ever. One that is
 	// much shorter than what is stored takes effect after an hour; see Stats.Withheld.
@@ -48,60 +49,64 @@ type Options struct {
 	BackupDir string
 	// NodeName is the name of the cluster node. It identifies the owner of a directory in errors.
 	NodeName string
-	// FlushInterval is the longest that samples stay in memory. Default: 2 h.
+	// FlushInterval is the maximum time that samples stay in the head. Default: 2 hours.
 	FlushInterval time.Duration
-	// HeadBytes bounds the packed samples in memory, roughly; more is flushed early. Default: 48 MiB.
+	// HeadBytes is the approximate maximum size of the compressed samples in memory. Exceeding it
+	// triggers an early flush. Default: 48 MiB.
 	HeadBytes int64
-	// MemoryShort tells whether the process is short of memory. The packed samples are flushed then
-	// once they take a quarter of HeadBytes: what is less is not worth the small blocks. It is
-	// called every second, and concurrently by writes if SeriesBytes is set. Nil: memory is never short.
+	// MemoryShort reports whether the process is low on memory. If it is, the head is flushed as
+	// soon as it reaches a quarter of HeadBytes; flushing less would create blocks that are too
+	// small. It is called every second, and concurrently by writes if SeriesBytes is set. If nil,
+	// memory is never considered low.
 	MemoryShort func() bool
-	// MaxSeries bounds the active series. Enforced a shard, so that a new series may be
-	// refused a little before the total is reached. Default: 10 million. Negative: no bound.
+	// MaxSeries is the maximum number of active series. It is enforced per shard, so a new series
+	// may be rejected slightly before the total is reached. Default: 10 million. Negative: no
+	// limit.
 	MaxSeries int
 	// SeriesBytes limits the memory of the series in the head, without their samples. A new series is
 	// rejected with model.ErrSeriesLimit above the limit, and above half of it while MemoryShort
 	// reports true. Active series are never rejected. 0: no limit.
 	SeriesBytes int64
-	// SeriesLimits bound the active series of metrics and selectors; see DB.SetSeriesLimits.
+	// SeriesLimits limit the active series per metric and per selector. See DB.SetSeriesLimits.
 	SeriesLimits SeriesLimits
-	// IdleAfter is how long a series stays active without a sample, by the time of the samples that
-	// others bring. Then it leaves memory, and is found in blocks. Default: 15 minutes.
+	// IdleAfter is how long a series stays active without a new sample, measured by the timestamps
+	// of other series' samples. An idle series is evicted from memory and read from blocks.
+	// Default: 15 minutes.
 	IdleAfter time.Duration
-	// IndexCacheBytes bounds what is kept in memory of the blocks' indexes. Default: 32 MiB.
+	// IndexCacheBytes is the maximum size of the block index cache. Default: 32 MiB.
 	IndexCacheBytes int64
 	// MaxOpenFiles is the maximum number of block files that are open for reading and flushing.
 	// Other blocks are opened on demand. Default: 512.
 	MaxOpenFiles int
-	// PieceSeries is about how many series a piece of a model.Stream has. Default: 8,192.
+	// PieceSeries is the approximate number of series per piece of a model.Stream. Default: 8,192.
 	PieceSeries int
-	// MaxFuture is how far ahead of the clock a sample may lie. 0: anywhere.
+	// MaxFuture is how far in the future a sample's timestamp may be. 0: no limit.
 	MaxFuture time.Duration
-	// MinFreeBytes of disk must stay free: below it writes are refused with
-	// model.ErrReadOnly until there is room again. Default: 256 MiB. Negative: unchecked.
+	// MinFreeBytes is the minimum free disk space. Below it, writes are rejected with
+	// model.ErrReadOnly until space is freed. Default: 256 MiB. Negative: no minimum.
 	MinFreeBytes int64
-	// ScrubRate is how many bytes of blocks a second are read in the background to verify
-	// their checksums. 0: none.
+	// ScrubRate is the rate, in bytes per second, at which blocks are read in the background to
+	// verify their checksums. 0 disables scrubbing.
 	ScrubRate int64
-	// SegmentBytes is the size of a log segment. Default: the log's own.
+	// SegmentBytes is the size of a WAL segment. Default: that of package wal.
 	SegmentBytes int64
-	// OnFailure is called once, from a goroutine of the engine, when a log write or a
-	// change of files has failed. The engine answers model.ErrFailed from then on; the
-	// process should end and be started again.
+	// OnFailure is called once, from one of the engine's goroutines, if a WAL write or a file
+	// update fails. From then on, the engine returns model.ErrFailed, and the process should be
+	// restarted.
 	OnFailure func(error)
-	// Replicate, if set, makes the Committer in place of the local log: the way of a
-	// cluster into the engine. Open calls it once, with everything opened and nothing
-	// replayed.
+	// Replicate, if set, creates the Committer that replaces the standalone one. A cluster uses it
+	// to attach to the engine. Open calls it once, after opening all files and before replaying the
+	// WAL.
 	Replicate func(*Replicas) (Committer, error)
-	// ReplicateEarly has Start call Replicate before the shards are loaded, so that writes are taken
-	// meanwhile. Replicate must call Replicas.Load then, as cluster.Start does.
+	// ReplicateEarly makes Start call Replicate before the shards are loaded, so that writes are
+	// accepted while they load. Replicate must then call Replicas.Load, as cluster.Start does.
 	ReplicateEarly bool
-	// Failpoint is called with a name at each step at which a crash is interesting.
-	// Nil outside tests.
+	// Failpoint is called with the name of each step at which tests can inject a crash. It is nil
+	// outside tests.
 	Failpoint func(name string)
 }
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -132,7 +137,7 @@ func def[T int | int64 | time.Duration](v *T, d T) {
 	}
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options in one error.
 func (o *Options) Validate() error {
 	var errs []error
 	if o.Shards < 1 || o.Shards > maxShards {

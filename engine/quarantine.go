@@ -11,13 +11,15 @@ import (
 	"github.com/strandline-db/strandline/shard"
 )
 
-// Remains says what can still be read of a damaged block.
+// Remains describes the data that can still be read from a corrupt block.
 type Remains = shard.Remains
 
 var (
-	// ErrBlockName: a block is named by its shard and its file: 3/0000000000000007.blk.
+	// ErrBlockName means that a block name is not of the form shard/file, such as
+	// 3/0000000000000007.blk.
 	ErrBlockName = errors.New("a block must be specified by shard and file name, such as 3/0000000000000007.blk")
-	// ErrReplicated: what is damaged in a replica comes back from another one.
+	// ErrReplicated means that a corrupt block cannot be discarded, because it is repaired from
+	// another replica.
 	ErrReplicated = errors.New("cannot discard a block on a cluster node; corrupt blocks are restored from another replica automatically")
 )
 
@@ -39,7 +41,7 @@ func (db *DB) block(name string) (*shard.Shard, string, error) {
 	return db.shards[i], file, nil
 }
 
-// Damaged returns the blocks in quarantine, with what can be read of them.
+// Damaged returns the quarantined blocks and what can still be read from each.
 func (db *DB) Damaged(ctx context.Context) ([]Remains, error) {
 	out := []Remains{}
 	for _, s := range db.shards {
@@ -52,7 +54,7 @@ func (db *DB) Damaged(ctx context.Context) ([]Remains, error) {
 	return out, nil
 }
 
-// Remains reads a block, named as in ErrBlockName, and tells what can be read of it.
+// Remains reports what can still be read from a block. See ErrBlockName for the format of its name.
 func (db *DB) Remains(ctx context.Context, name string) (*Remains, error) {
 	s, file, err := db.block(name)
 	if err != nil {
@@ -61,8 +63,9 @@ func (db *DB) Remains(ctx context.Context, name string) (*Remains, error) {
 	return s.Remains(ctx, file)
 }
 
-// GiveUp replaces a damaged block, named as in ErrBlockName, by one of what can still be read of
-// it. Its file is put aside. It fails with ErrReplicated in a cluster.
+// GiveUp replaces a corrupt block with a new block that contains its readable data, and keeps the
+// corrupt file under another name. See ErrBlockName for the format of the block's name. In a
+// cluster, it fails with ErrReplicated.
 func (db *DB) GiveUp(ctx context.Context, name string) (*Remains, error) {
 	if db.opts.Replicate != nil {
 		return nil, ErrReplicated

@@ -56,14 +56,14 @@ func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (
 	return out, g.Wait()
 }
 
-// Select returns the series that match req and may have samples in its range, sorted by
-// labels. The caller closes the selection when it has read it.
+// Select returns the series that match req and may have samples in its time range, sorted by
+// labels. The caller must close the selection.
 func (db *DB) Select(ctx context.Context, req *model.SelectRequest) (*model.Selection, error) {
 	return model.Select(ctx, db, req)
 }
 
-// SelectAll implements model.Reader. All shards are seen at one instant, at which each batch is
-// there as a whole or not at all; with Options.Replicate only each shard is.
+// SelectAll implements model.Reader. It reads all shards at one instant, so it sees either all of a
+// batch or none of it. With Options.Replicate, this holds only per shard.
 func (db *DB) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
 	return db.whole().SelectAll(ctx, reqs)
 }

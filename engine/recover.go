@@ -16,30 +16,31 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// Finding is something that Recover found damaged or missing, and what is lost by it.
+// Finding describes a corrupt or missing file that Recover found, and the data that is lost as a
+// result.
 type Finding struct {
 	What error
-	Lost string // empty: nothing
+	Lost string // empty if no data is lost
 }
 
 var (
-	// ErrDeclined: a recovery was not confirmed, and nothing was changed.
+	// ErrDeclined means that a recovery was not confirmed. Nothing was changed.
 	ErrDeclined = errors.New("not confirmed; nothing was changed")
-	// ErrHalfRecovered: Recover has begun and not ended.
+	// ErrHalfRecovered means that Recover was interrupted and must be run again.
 	ErrHalfRecovered = errors.New("recovery of this data directory was interrupted; run `strandline recover` again")
 )
 
 // recoveringName is a file that is there while Recover changes a folder.
 const recoveringName = "RECOVERING"
 
-// Recover mends the folder of a single node in which files are damaged or missing, so that it
-// opens. It keeps all that can be read and is certain. Damaged files are kept under names that end
-// in .damaged.
+// Recover repairs a standalone data directory that has corrupt or missing files, so that it can be
+// opened. It keeps all data that can be read and verified. Corrupt files are kept with the suffix
+// .damaged.
 //
-// confirm sees first what is damaged and what is lost by it. If it returns false, nothing is
-// changed. Without damage it is not called, and found is empty.
+// Recover first calls confirm with its findings, and changes nothing if confirm returns false. If
+// there is no corruption, confirm is not called and found is empty.
 //
-// A Recover that broke off is to be run again. Until then the folder does not open.
+// If Recover is interrupted, the directory cannot be opened until Recover is run again.
 func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding) bool) (found []Finding, err error) {
 	db := &DB{dir: dir}
 	if o != nil {

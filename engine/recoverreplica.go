@@ -13,10 +13,10 @@ import (
 // errReplicaRecovered ends the opening of a replica's folder when all is done.
 var errReplicaRecovered = errors.New("recovered")
 
-// RecoverReplica is Recover for the folder of a cluster's node that is the last with its data. It
-// mends all files but the log, of which the part before any damage is kept, opens the folder, and
-// calls then, which brings the shards to the end of the log. Over a vfs.Overlay it tells what it
-// would do.
+// RecoverReplica is like Recover, for a cluster node that has the last copy of the data. It repairs
+// all files except the WAL, which is kept up to the first corruption. It then opens the directory
+// and calls then, which must apply the rest of the log to the shards. Use a vfs.Overlay for a dry
+// run.
 func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Replicas) error) (found []Finding, err error) {
 	o.EnsureDefaults()
 	base := o

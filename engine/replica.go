@@ -10,13 +10,12 @@ import (
 	"github.com/strandline-db/strandline/wal"
 )
 
-// Replicas is what a replicated Committer works on: the log, and this node's replica
-// of each shard.
+// Replicas gives a replicated Committer access to the WAL and to this node's replica of each shard.
 type Replicas struct{ db *DB }
 
-// Load loads the shards, unless that is done: see Options.ReplicateEarly. Nothing of a shard may be used
-// before. others, if not nil, commits the writes that come until the engine is open. They name series by
-// their labels, so it needs no replica here.
+// Load loads the shards if they are not loaded yet; see Options.ReplicateEarly. No shard may be
+// used before Load returns. If others is not nil, it commits the writes that arrive until the
+// engine is open. These writes identify series by their labels, so they need no local replica.
 func (r *Replicas) Load(others Committer) error {
 	db := r.db
 	if db.loaded {
@@ -28,7 +27,7 @@ func (r *Replicas) Load(others Committer) error {
 	return db.loadShards(make([]error, len(db.shards)))
 }
 
-// Log returns the log. Stream i is that of shard i.
+// Log returns the WAL. Stream i belongs to shard i.
 func (r *Replicas) Log() *wal.Log { return r.db.log }
 
 // Len returns the number of shards.
@@ -39,24 +38,24 @@ func (r *Replicas) Shard(i int) *Replica {
 	return &Replica{s: r.db.shards[i], log: r.db.log, id: wal.StreamID(i)}
 }
 
-// Fail stops the engine for good, as a failed fsync does.
+// Fail stops the engine permanently, as a failed fsync does.
 func (r *Replicas) Fail(err error) { _ = r.db.fail(err) }
 
-// ReadOnly tells whether the disk is nearly full.
+// ReadOnly reports whether the disk is nearly full.
 func (r *Replicas) ReadOnly() bool { return r.db.readOnly.Load() }
 
-// Now returns the time by this node's clock.
+// Now returns the current time on this node's clock.
 func (r *Replicas) Now() time.Time { return r.db.opts.Clock.Now() }
 
-// ScrubRate is how many bytes a second are read in the background to find damage; 0: none.
+// ScrubRate returns Options.ScrubRate.
 func (r *Replicas) ScrubRate() int64 { return r.db.opts.ScrubRate }
 
-// Damaged gives the blocks that are found damaged, each once.
+// Damaged returns a channel that receives each corrupt block once, when it is detected.
 func (r *Replicas) Damaged() <-chan Damage { return r.db.damage }
 
-// StoreMetadata stores metadata of metrics durably, as an entry of the log has it. Known ones
-// are skipped. So are those whose name no replica of any version can store, which earlier
-// versions let into the log; whatever else is in the log is stored.
+// StoreMetadata durably stores the metric metadata of a log entry. It skips metadata that is
+// already stored, and metadata whose name is too long for any version to store, which older logs
+// may contain.
 func (r *Replicas) StoreMetadata(mds []model.Metadata) error {
 	fresh := r.db.meta.fresh(mds, func(_ int, md *model.Metadata) error {
 		err := md.CheckName()
@@ -72,7 +71,7 @@ func (r *Replicas) StoreMetadata(mds []model.Metadata) error {
 	return r.db.meta.put(fresh)
 }
 
-// Reader reads the replicas here of some shards.
+// Reader returns a reader of the local replicas of the given shards.
 func (r *Replicas) Reader(shards []int) model.Reader {
 	p := &part{db: r.db}
 	for _, i := range shards {
@@ -81,7 +80,7 @@ func (r *Replicas) Reader(shards []int) model.Reader {
 	return p
 }
 
-// Subscribe is DB.Subscribe for the replicas here of some shards.
+// Subscribe is like DB.Subscribe, for the local replicas of the given shards.
 func (r *Replicas) Subscribe(ctx context.Context, shards []int, req *model.FeedRequest) (model.Feed, error) {
 	f, err := r.db.feeds.SubscribeTo(ctx, shards, req)
 	if err != nil {
@@ -97,7 +96,7 @@ type Replica struct {
 	id  wal.StreamID
 }
 
-// ErrSuperseded is that of Persist after an Install.
+// ErrSuperseded is returned by Persist if Install has replaced the replica's state since Freeze.
 var ErrSuperseded = shard.ErrSuperseded
 
 // Cut and Mark are those of a flush in two steps; see Freeze and Persist.
@@ -108,48 +107,50 @@ type (
 	TermStart = shard.TermStart
 )
 
-// Apply applies one committed log entry. Entries come in order of index, each once,
-// from one goroutine.
+// Apply applies one committed log entry. It must be called from one goroutine, once per entry, in
+// index order.
 func (r *Replica) Apply(index uint64, payload []byte) ([]Result, error) {
 	return r.s.Apply(index, payload)
 }
 
-// Freeze cuts the head at the last applied entry, quickly. Persist or Unfreeze follows.
+// Freeze quickly takes a checkpoint of the head at the last applied entry. The caller must then
+// call Persist or Unfreeze.
 func (r *Replica) Freeze() *Cut { return r.s.Freeze() }
 
-// Unfreeze puts back what Freeze took.
+// Unfreeze returns the data of a checkpoint to the head.
 func (r *Replica) Unfreeze(c *Cut) { r.s.Unfreeze(c) }
 
-// Persist makes a cut durable as blocks and a manifest that records m.
+// Persist writes a checkpoint to blocks, and a manifest that records m.
 func (r *Replica) Persist(ctx context.Context, c *Cut, m Mark) error { return r.s.Persist(ctx, c, m) }
 
-// Sound tells whether no block is known to be damaged.
+// Sound reports whether the replica has no block that is known to be corrupt.
 func (r *Replica) Sound() bool { return r.s.Sound() }
 
-// Offer is what another replica needs; see Install.
+// Offer is a snapshot of a replica's durable state that another replica can install. See Install.
 type Offer = shard.Offer
 
-// OfferedTerms returns Mark.Terms of the replica that made an offer, of the offer's data.
+// OfferedTerms returns the Mark.Terms that are stored in an offer's data.
 func OfferedTerms(data []byte) ([]TermStart, error) { return shard.OfferedTerms(data) }
 
-// Fetch reads pieces of another replica's blocks; see Install.
+// Fetch reads part of another replica's block. See Install.
 type Fetch = shard.Fetch
 
 // Applied returns the last entry that was applied.
 func (r *Replica) Applied() uint64 { return r.s.Applied() }
 
-// Offer makes an offer of the durable state, to be released.
+// Offer returns a snapshot of the durable state. The caller must release it.
 func (r *Replica) Offer(ctx context.Context) (*Offer, error) { return r.s.Offer(ctx) }
 
-// OfferSound is Offer for Repair: damaged blocks are in it by name alone.
+// OfferSound is like Offer, for use with Repair. It includes only the names of corrupt blocks.
 func (r *Replica) OfferSound(ctx context.Context) (*Offer, error) { return r.s.OfferSound(ctx) }
 
-// ReadBlock appends to dst a piece of a block that an open offer names.
+// ReadBlock appends part of a block to dst. The block must belong to an offer that has not been
+// released.
 func (r *Replica) ReadBlock(dst []byte, name string, off int64, n int) ([]byte, error) {
 	return r.s.ReadBlock(dst, name, off, n)
 }
 
-// Install makes this replica equal to another's offer and lets its log go on behind m.
+// Install replaces this replica's state with another replica's offer. Its log continues after m.
 func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.Fetch) error {
 	if err := r.s.Install(ctx, data, m, fetch); err != nil {
 		return err
@@ -157,24 +158,24 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 	return r.log.Reset(r.id, m.Applied)
 }
 
-// ErrBehind is that of Repair when one of the replicas must first come further.
+// ErrBehind is returned by Repair if one of the two replicas must catch up first.
 var ErrBehind = shard.ErrBehind
 
-// Repair replaces a damaged block by blocks of another replica's offer.
+// Repair replaces a corrupt block with blocks from another replica's offer.
 func (r *Replica) Repair(ctx context.Context, block string, data []byte, fetch shard.Fetch) error {
 	return r.s.Repair(ctx, block, data, fetch)
 }
 
-// Hash returns a hash of everything the replica holds, and the entry it has come to.
+// Hash returns a hash of all of the replica's data, and the index of the last applied entry.
 func (r *Replica) Hash(ctx context.Context) (index, sum uint64, err error) { return r.s.Hash(ctx) }
 
-// BeginHash fixes, quickly, what finish hashes, which is to be called once.
+// BeginHash quickly takes a snapshot of the replica. The caller must call finish once to hash it.
 func (r *Replica) BeginHash() (finish func(context.Context) (index, sum uint64, err error)) {
 	return r.s.BeginHash()
 }
 
-// BeginHashOf is BeginHash for the samples of a range of time, in milliseconds, inclusive. take is
-// to be called soon if finish must wait.
+// BeginHashOf is like BeginHash, for the samples in a time range (milliseconds, inclusive). If the
+// call of finish will be delayed, call take soon.
 func (r *Replica) BeginHashOf(minT, maxT int64) (take func(context.Context) error, finish func(context.Context) (index, sum uint64, err error)) {
 	return r.s.BeginHashOf(minT, maxT)
 }
@@ -182,7 +183,7 @@ func (r *Replica) BeginHashOf(minT, maxT int64) (take func(context.Context) erro
 // Wipe makes the replica empty and deletes its files. The caller resets the log.
 func (r *Replica) Wipe(ctx context.Context) error { return r.s.Wipe(ctx) }
 
-// Bytes returns how much the replica takes, on disk and in memory.
+// Bytes returns the size of the replica on disk and in memory.
 func (r *Replica) Bytes() int64 {
 	s := r.s.Stats()
 	n := s.HeadBytes
@@ -192,11 +193,10 @@ func (r *Replica) Bytes() int64 {
 	return n
 }
 
-// Manifest returns the durable state; the caller must not change what it points to.
+// Manifest returns the durable state. The caller must not modify the data it refers to.
 func (r *Replica) Manifest() Manifest { return r.s.Manifest() }
 
-// JoinPayload makes the content of one log entry from operations: first nil, then
-// one operation after another.
+// JoinPayload appends an operation to the payload of a log entry. Start with a nil payload.
 func JoinPayload(dst []byte, op []byte) []byte {
 	if len(dst) == 0 {
 		dst = shard.PayloadHeader(dst)
@@ -204,11 +204,11 @@ func JoinPayload(dst []byte, op []byte) []byte {
 	return append(dst, op...)
 }
 
-// Admit checks an operation that another node has made; see package shard. The places of the
-// series that are left out of it are those of a Refusal.
+// Admit validates an operation from another node; see package shard. Series that it removes from
+// the operation are identified by position, as in a Refusal.
 func Admit(op []byte) (admitted []byte, refused []int) { return shard.Admit(op) }
 
-// AdmitMetadata does the same for one of the metadata's group, which is in JSON.
+// AdmitMetadata is like Admit, for a JSON-encoded operation of the metadata group.
 func AdmitMetadata(op []byte) (admitted []byte, refused []int) {
 	var mds []model.Metadata
 	if len(op) <= model.MaxMetricName || op[0] != '[' || json.Unmarshal(op, &mds) != nil {
@@ -232,7 +232,7 @@ func AdmitMetadata(op []byte) (admitted []byte, refused []int) {
 	return admitted, refused
 }
 
-// AppendHistogram encodes a histogram as a shard's log does, without its times.
+// AppendHistogram encodes a histogram in the format of a shard's log, without its timestamps.
 func AppendHistogram(dst []byte, h *model.HistogramSample) []byte {
 	return shard.AppendHistogram(dst, h)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// VerifyBackup reads all of a backup and reports each fault with the path of its file:
-// sizes and checksums of files, and everything that Check looks at. Its own error says
-// that there is no backup or that it could not look.
+// VerifyBackup reads an entire backup, verifies the size and checksum of each file and everything
+// that Check verifies, and reports each problem with the path of its file. It returns an error only
+// if there is no backup or the verification could not run.
 func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path string, err error)) (*Backup, error) {
 	b, err := ReadBackup(fsys, dir)
 	if err != nil {
@@ -67,9 +67,9 @@ func compareFile(name string, f *shard.CopiedFile, size int64, crc uint32) error
 const restoringName = "RESTORING"
 
 var (
-	// ErrHalfRestored: a restore into the data folder began and did not end.
+	// ErrHalfRestored means that a restore into the data directory was interrupted.
 	ErrHalfRestored = errors.New("a restore into this directory was interrupted; run it again, or empty the directory")
-	// ErrNotEmpty: a restore needs an empty folder.
+	// ErrNotEmpty means that the target directory of a restore is not empty.
 	ErrNotEmpty = errors.New("the directory is not empty")
 )
 
@@ -84,10 +84,11 @@ func refuseHalfRestored(fsys vfs.FS, dir string) error {
 	return fmt.Errorf("data directory %s: %w", dir, err)
 }
 
-// Restore makes dir, which must be empty or not there, the data folder of a single node
-// from the backup in from, with all tiers below it. Each file is verified as it is copied.
-// After an error nothing is left; after a crash the folder can't be opened, and another
-// Restore begins anew. It fails with ErrBackup, a model.CorruptionError or ErrNotEmpty.
+// Restore creates a standalone data directory in dir from the backup in from. dir must be empty or
+// not exist, and will contain all tiers. Each file is verified as it is copied.
+//
+// Restore fails with ErrBackup, a model.CorruptionError or ErrNotEmpty, and then leaves no files
+// behind. After a crash, the directory cannot be opened until Restore is run again.
 func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err error) {
 	b, err := ReadBackup(fsys, from)
 	if err != nil {

@@ -13,7 +13,7 @@ const (
 	scrubBurst = 1 << 20
 )
 
-// Damage is a block that was found damaged and is in quarantine.
+// Damage describes a corrupt block that is in quarantine.
 type Damage struct {
 	Shard int
 	Block string

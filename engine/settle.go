@@ -7,13 +7,14 @@ import (
 	"github.com/strandline-db/strandline/wal"
 )
 
-// Settle brings everything that the log holds of the shards into blocks and manifests, with a mark
-// of the caller's making. The log begins anew behind it. That is the way of a single node's folder
-// into a cluster, and of a lost cluster's into a new one.
+// Settle applies all shard entries in the WAL, writes the result to blocks and manifests with a
+// mark that the caller provides, and restarts each log after that mark. It is used to convert a
+// standalone data directory into a cluster node's, and to bootstrap a new cluster from a surviving
+// node.
 //
-// Each shard is whole at every step, so that it can be begun again after a crash. It is for a
-// Committer that has not started. skip tells of the entries that the caller has put into the log
-// for itself: they change nothing here.
+// Each shard is consistent after every step, so Settle can be repeated after a crash. Only a
+// Committer that has not started yet may call it. skip identifies the caller's own log entries,
+// which are not applied.
 func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark func(Mark) Mark) error {
 	db := r.db
 	if err := db.replay(skip); err != nil {

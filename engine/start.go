@@ -9,7 +9,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Starting is an engine that takes writes while it opens. Safe for concurrent use.
+// Starting is an engine that accepts writes while it opens. It is safe for concurrent use.
 type Starting struct {
 	early  early
 	opened chan struct{} // closed once db and err are set
@@ -17,7 +17,7 @@ type Starting struct {
 	err    error
 }
 
-// Start is Open in the background. The caller must Wait, and close the DB.
+// Start runs Open in the background. The caller must call Wait, and close the DB that it returns.
 func Start(dir string, o *Options) *Starting {
 	s := &Starting{opened: make(chan struct{}), early: early{begun: make(chan struct{})}}
 	go func() {
@@ -27,16 +27,16 @@ func Start(dir string, o *Options) *Starting {
 	return s
 }
 
-// Wait returns what Open would. The DB has all that Append has stored.
+// Wait returns the result of Open. The DB contains everything that Append has stored.
 func (s *Starting) Wait() (*DB, error) {
 	<-s.opened
 	return s.db, s.err
 }
 
-// Append is that of DB, before Wait has returned and after. While series are loaded and the log is
-// replayed it needs neither: the batch goes to the log with its labels, and is replayed last. With
-// Options.ReplicateEarly it goes to the other replicas; with Options.Replicate alone it waits for the DB.
-// So does a batch of which something might be refused.
+// Append is like DB.Append, and may be called before or after Wait returns. While the shards load
+// and the WAL is replayed, the batch is written to the WAL with its labels and replayed last. With
+// Options.ReplicateEarly, it is sent to the other replicas instead. Append waits until the DB is
+// open if only Options.Replicate is set, or if part of the batch might be rejected.
 func (s *Starting) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	for begun := s.early.begun; ; begun = nil {
 		select {

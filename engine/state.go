@@ -7,11 +7,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// ChangeRecords changes small records together, durably: all of them or, with
-// model.ErrConflict, none. In a cluster they are the same on all nodes, and this node
-// shows the change when it is answered. After a lost leadership a change may meet its
-// own first attempt, and be told of a conflict: look before trying again. Safe for
-// concurrent use.
+// ChangeRecords changes records atomically and durably. If a guard fails, it changes nothing and
+// returns model.ErrConflict. In a cluster, records are replicated to all nodes, and the change is
+// visible on this node when the call returns. After a leader failover, a change can conflict with
+// its own first attempt, so read the records before you retry. It is safe for concurrent use.
 func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -25,8 +24,8 @@ func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
 // Records returns the records whose keys begin with prefix, sorted by key.
 func (db *DB) Records(prefix string) []model.Record { return db.meta.list(prefix) }
 
-// WatchRecords tells of changes to records whose keys begin with prefix: after one the
-// channel has a message, however many there were. stop ends it.
+// WatchRecords returns a channel that receives a value after records whose keys begin with prefix
+// have changed. Notifications are coalesced. Call stop to cancel the watch.
 func (db *DB) WatchRecords(prefix string) (changed <-chan struct{}, stop func()) {
 	return db.meta.watch(prefix)
 }
@@ -39,8 +38,8 @@ func conflict(c *model.RecordChange, failed []int) error {
 	return fmt.Errorf("%w: %q", model.ErrConflict, c.Guards[failed[0]].Key)
 }
 
-// Conflict returns the error of a change that was answered by a Result of
-// Replicas.ChangeRecords; nil if it was done.
+// Conflict returns the error in a Result of Replicas.ChangeRecords, or nil if the change was
+// applied.
 func Conflict(c *model.RecordChange, r *Result) error {
 	if len(r.Refused) == 0 {
 		return nil
@@ -59,9 +58,9 @@ func (l *localLog) ChangeRecords(_ context.Context, c *model.RecordChange) error
 	return conflict(c, failed[0])
 }
 
-// ChangeRecords applies the changes of one entry of the metadata's log, once: what an
-// entry did before a restart it does not do again. There is a result for each change,
-// and a refusal in it for each guard that failed, by position; see Conflict.
+// ChangeRecords applies the changes in one entry of the metadata log. An entry that was applied
+// before a restart is not applied again. It returns one result per change, which identifies each
+// failed guard by its position; see Conflict.
 func (r *Replicas) ChangeRecords(index uint64, changes []model.RecordChange) ([]Result, error) {
 	if r.ReadOnly() {
 		_ = r.db.claimSpace(0) // a committed entry must be applied in any case
@@ -82,7 +81,7 @@ func (r *Replicas) ChangeRecords(index uint64, changes []model.RecordChange) ([]
 // Records returns the records whose keys begin with prefix, sorted by key.
 func (r *Replicas) Records(prefix string) []model.Record { return r.db.meta.list(prefix) }
 
-// WatchRecords is that of DB.
+// WatchRecords is like DB.WatchRecords.
 func (r *Replicas) WatchRecords(prefix string) (<-chan struct{}, func()) {
 	return r.db.meta.watch(prefix)
 }
@@ -90,8 +89,8 @@ func (r *Replicas) WatchRecords(prefix string) (<-chan struct{}, func()) {
 // MetaImage returns all metadata and records, for InstallMeta on another node.
 func (r *Replicas) MetaImage() MetaImage { return r.db.meta.image() }
 
-// Revision is how far changes of records have come here; it grows with each, and is durable.
+// Revision returns the durable revision of this node's records. It increases with each change.
 func (r *Replicas) Revision() uint64 { return r.db.meta.revision() }
 
-// InstallMeta makes this node's metadata and records those of another's image.
+// InstallMeta replaces this node's metadata and records with another node's MetaImage.
 func (r *Replicas) InstallMeta(i *MetaImage) error { return r.db.meta.install(i) }

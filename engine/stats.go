@@ -15,18 +15,18 @@ type Stats struct {
 	ReadOnly bool
 	// TierFull reports, by tier, whether there is too little free space. It is updated every 10 seconds.
 	TierFull [3]bool
-	// SeriesLimit is how many series the head may know; math.MaxInt: any number.
+	// SeriesLimit is the maximum number of series in the head, or math.MaxInt if there is no limit.
 	SeriesLimit int
-	Feeds       int // open ones
+	Feeds       int // number of open feeds
 	Log         wal.Stats
-	// MetadataRefused counts metadata in the log whose name can't be stored.
+	// MetadataRefused counts metadata in the log that was skipped because its name is too long.
 	MetadataRefused int64
 	// Withheld is the retention if it waits, nil if it is in force.
 	Withheld   *Withheld
 	IndexCache block.CacheStats
 }
 
-// Stats returns the engine's figures at one moment.
+// Stats returns a snapshot of the engine's statistics.
 func (db *DB) Stats() Stats {
 	t := Stats{Shards: len(db.shards), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
 	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()

@@ -20,9 +20,9 @@ const (
 	placesOfSeries = 8
 )
 
-// Reader returns the engine as a reader that is a model.StreamReader too: a query engine on it holds
-// the groups of an aggregation, and not its series. DB itself is none, so that a type which embeds it
-// and has a SelectAll of its own is not passed by.
+// Reader returns a reader that also implements model.StreamReader, so that an aggregation holds
+// only its groups in memory rather than all input series. DB itself does not implement that
+// interface, because streaming would bypass a type that embeds DB and overrides SelectAll.
 func (db *DB) Reader() model.Reader { return db.whole() }
 
 // SelectStreams implements model.StreamReader.

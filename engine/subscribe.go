@@ -8,10 +8,10 @@ import (
 
 var _ model.Feeder = (*DB)(nil)
 
-// Subscribe implements model.Feeder: a feed of the samples of matching series as they
-// are applied, in a cluster also of those that other nodes took in. It ends with ctx,
-// with Close, and with the engine (model.ErrClosed). Errors: *model.LimitError,
-// model.ErrClosed, or that of ctx.
+// Subscribe implements model.Feeder. It returns a feed of the samples of matching series as they
+// are applied, including, in a cluster, samples that other nodes received. The feed ends when ctx
+// is canceled, or when the feed or the engine is closed. Subscribe fails with a *model.LimitError,
+// model.ErrClosed or the error of ctx.
 func (db *DB) Subscribe(ctx context.Context, req *model.FeedRequest) (model.Feed, error) {
 	f, err := db.feeds.Subscribe(ctx, req)
 	if err != nil {

@@ -9,13 +9,13 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Write stores one sample durably. The error says also if it was refused, and why: errors.Is
-// tells model.ErrTooOld, ErrTooNew, ErrBadLabels and the like from those of Append, after which
-// the sample may be sent again. Many samples are cheaper in a model.Batch.
+// Write stores one sample durably. It returns an error if the sample is rejected; use errors.Is to
+// distinguish model.ErrTooOld, ErrTooNew, ErrBadLabels and similar errors from the retryable errors
+// of Append. To store many samples efficiently, use Append with a model.Batch.
 //
-// Like Append it takes any set of labels that is not empty: a metric name is a demand of the
-// server's protocols, not of the storage. A sample may lie anywhere in the future unless
-// Options.MaxFuture is set, as in the server.
+// Like Append, Write accepts any non-empty label set: only the server's protocols require a metric
+// name. Timestamps may be arbitrarily far in the future unless Options.MaxFuture is set, as it is
+// in the server.
 func (db *DB) Write(ctx context.Context, ls labels.Labels, t time.Time, v float64) error {
 	var b model.Batch
 	b.Add(ls, t, v)
