@@ -10,24 +10,24 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// Batch is a set of samples on its way into the engine, grouped by series, in
-// flat columns that are reused from request to request. All byte slices in it
-// may alias the request's body: the engine copies what outlives Append.
+// Batch is a set of samples to be written, grouped by series. It stores them in flat columns that
+// are reused between requests. Its byte slices may alias the request body, because the engine
+// copies everything that it keeps after Append returns.
 //
-// The same series may appear more than once; later entries are later writes.
+// A series may appear more than once. Later entries count as later writes.
 type Batch struct {
 	Series []BatchSeries
-	// T and V are the float samples of all series: milliseconds since 1970, and values.
+	// T and V are the timestamps (Unix milliseconds) and values of the float samples of all series.
 	T []int64
 	V []float64
-	// ST holds start timestamps beside T (0: none), or is empty when no sample has one.
+	// ST holds a start timestamp (or 0) for each element of T. It is empty if no sample has one.
 	ST        []int64
 	Hist      []HistogramSample
 	Exemplars []Exemplar
 	Metadata  []Metadata
 }
 
-// Add adds one sample. Samples of one series may follow each other or not.
+// Add adds one sample. The samples of a series need not be added consecutively.
 func (b *Batch) Add(ls labels.Labels, t time.Time, v float64) {
 	n := len(b.T)
 	b.T, b.V = append(b.T, t.UnixMilli()), append(b.V, v)
@@ -39,7 +39,7 @@ func (b *Batch) Add(ls labels.Labels, t time.Time, v float64) {
 
 // BatchSeries is one series of a Batch: its key and its half-open ranges in the columns.
 type BatchSeries struct {
-	Key        []byte // label bytes as on the 1.0 wire; need not be canonical
+	Key        []byte // labels encoded as in remote write 1.0; need not be canonical
 	From, To   int    // in T, V and ST
 	HFrom, HTo int    // in Hist
 	EFrom, ETo int    // in Exemplars
@@ -53,7 +53,7 @@ type HistogramSample struct {
 	FH    *histogram.FloatHistogram
 }
 
-// Exemplar is a sample of the traffic behind a series' value.
+// Exemplar is an example observation that contributed to a series, usually with a trace ID.
 type Exemplar struct {
 	T     int64 // milliseconds
 	Value float64
@@ -70,8 +70,8 @@ type Metadata struct {
 	Unit   string
 }
 
-// Reset empties the batch and keeps its memory. Pointers are cleared, so that a
-// pooled batch holds no request's memory alive.
+// Reset empties the batch and keeps its buffers. It clears all pointers, so that a pooled batch
+// does not keep a request's memory alive.
 func (b *Batch) Reset() {
 	clear(b.Series)
 	clear(b.Hist)
@@ -81,19 +81,20 @@ func (b *Batch) Reset() {
 	b.Hist, b.Exemplars, b.Metadata = b.Hist[:0], b.Exemplars[:0], b.Metadata[:0]
 }
 
-// AppendResult tells what became of a batch. What is counted as written is durable.
+// AppendResult is the outcome of appending a batch. Everything counted as written is durable.
 type AppendResult struct {
 	Samples, Histograms, Exemplars int // written, duplicates included
-	// Rejected lists the series entries of which samples were not written, each once and in
-	// order; the rest of the batch is stored all the same. Exemplars may be left out silently.
+	// Rejected lists, once each and in order, the series entries that had samples rejected. The
+	// rest of the batch is stored. Exemplars may be dropped without being listed.
 	Rejected []Rejection
 	// Undescribed lists the metadata that was not stored.
 	Undescribed []MetadataRejection
-	// Applied is where in the logs the batch lies: a reader that has come to there sees it.
+	// Applied is the position of the batch in the shards' logs. A reader that has reached it sees
+	// the batch.
 	Applied Applied
 }
 
-// Applied says up to which log entry each shard has been applied.
+// Applied holds the index of the last applied log entry of each shard.
 type Applied []ShardIndex
 
 // ShardIndex is an index of one shard's log.
@@ -102,7 +103,7 @@ type ShardIndex struct {
 	Index uint64
 }
 
-// Append writes it as text: "shard:index" joined by commas.
+// Append appends the text form, a comma-separated list of "shard:index" pairs.
 func (a Applied) Append(dst []byte) []byte {
 	for i, x := range a {
 		if i > 0 {
@@ -128,20 +129,20 @@ func ParseApplied(s string) (a Applied, err error) {
 	return a, nil
 }
 
-// Rejection says why something of Batch.Series[Series] was not written.
+// Rejection is the reason why samples of Batch.Series[Series] were not written.
 type Rejection struct {
 	Series int
 	Err    error // wraps ErrBadLabels, ErrBadSample, ErrTooOld, ErrTooNew or ErrSeriesLimit
 }
 
-// MetadataRejection says why Batch.Metadata[Metadata] was not stored.
+// MetadataRejection is the reason why Batch.Metadata[Metadata] was not stored.
 type MetadataRejection struct {
 	Metadata int
 	Err      error // wraps ErrBadMetadata
 }
 
-// Err says what of the batch was refused, and why; nil if nothing was. errors.Is finds the
-// reason of each refusal in it.
+// Err returns an error that describes the rejected parts of the batch, or nil if there are none.
+// Use errors.Is to test for the reason of any rejection.
 func (r AppendResult) Err() error {
 	if len(r.Rejected)+len(r.Undescribed) == 0 {
 		return nil
@@ -180,8 +181,8 @@ func (e *refusedError) Unwrap() []error {
 	return all
 }
 
-// CheckSeries reports what makes no sense of Series[i]: ranges that are not ones of the columns,
-// or a histogram that is none. The error wraps ErrBadSample.
+// CheckSeries returns an error that wraps ErrBadSample if Series[i] has a range outside the columns
+// or an invalid histogram.
 func (b *Batch) CheckSeries(i int) error {
 	s := &b.Series[i]
 	within := func(from, to, n int) bool { return 0 <= from && from <= to && to <= n }

@@ -7,35 +7,36 @@ import "context"
 // ChangesReader, use Wrap.
 type ChangesReader interface {
 	Reader
-	// Changes returns what reads with ctx may show otherwise than they did at a revision; nil if
-	// that can't be told, as when some of the data lies elsewhere. It is safe for concurrent use,
-	// and cheap.
+	// Changes returns the changes since a revision that are visible to reads with ctx. It returns
+	// nil if they are unknown, for example because some shards are remote. It is cheap and safe for
+	// concurrent use.
 	//
-	// A read shows what there was when it began, or later. So what is computed by it holds for the
-	// revision of before, and for as long as nothing changes after that which it has looked at.
+	// A read returns data that is at least as recent as its start. A result is therefore valid for
+	// a revision obtained before the read, and remains valid until the data that it read changes.
 	Changes(ctx context.Context, req *ChangesRequest) *Changes
 }
 
-// ChangesRequest says which changes are of interest.
+// ChangesRequest specifies which changes to report.
 type ChangesRequest struct {
-	Since  Revision  // nil: all has changed
-	Within TimeRange // of samples; others may be left out of account
+	Since  Revision  // nil: report everything as changed
+	Within TimeRange // changes to samples outside this range may be omitted
 	Label  string    // see Changes.Labelled; "": none
 }
 
-// Changes are what has changed of a Reader.
+// Changes describes the changes to a Reader's data.
 type Changes struct {
 	Revision Revision
-	// Times are when samples have come, changed or gone.
+	// Times are the time ranges in which samples were added, changed or deleted.
 	Times []TimeRange
-	// Labelled is false if no series with samples within the time has the label.
+	// Labelled is false if no series with samples in the requested range has the requested label.
 	Labelled bool
 }
 
-// Revision counts the changes of each shard. It means nothing to another process, or Reader.
+// Revision counts the changes to each shard. It is valid only for the Reader and process that
+// returned it.
 type Revision []uint64
 
-// Since reports whether r is x or later, in all shards.
+// Since reports whether r is equal to or later than x in all shards.
 func (r Revision) Since(x Revision) bool {
 	for i := range x {
 		if i >= len(r) || r[i] < x[i] {

@@ -7,47 +7,47 @@ import (
 	"syscall"
 )
 
-// Errors that a caller can tell apart with errors.Is. Each names its HTTP
-// meaning, which the server maps.
+// Errors that callers can test for with errors.Is. Each comment gives the HTTP status code that the
+// server returns for the error.
 var (
-	// ErrBadLabels: a series' labels are malformed. 400; the sender must not retry.
+	// ErrBadLabels means that a series has malformed labels. 400; the sender must not retry.
 	ErrBadLabels = errors.New("bad labels")
-	// ErrBadSample: a sample can't be stored as sent (broken histogram). 400.
+	// ErrBadSample means that a sample is invalid, such as a malformed histogram. 400.
 	ErrBadSample = errors.New("bad sample")
-	// ErrBadMetadata: a metric's name or description is too long. 400.
+	// ErrBadMetadata means that a metric's name or description is too long. 400.
 	ErrBadMetadata = errors.New("bad metadata")
-	// ErrTooOld: a sample lies before the retention. 400.
+	// ErrTooOld means that a sample is older than the retention period. 400.
 	ErrTooOld = errors.New("sample is older than the retention")
-	// ErrTooNew: a sample lies further in the future than is allowed. 400.
+	// ErrTooNew means that a sample is too far in the future. 400.
 	ErrTooNew = errors.New("sample is too far in the future")
-	// ErrSeriesLimit: a new series would exceed the limit of active series. 400, so
-	// that a sender drops the newcomer instead of holding back its known series.
+	// ErrSeriesLimit means that a new series would exceed a limit on active series. 400, so that
+	// the sender drops the new series instead of delaying its existing ones with retries.
 	ErrSeriesLimit = errors.New("limit of active series reached")
-	// ErrOverloaded: queues are full. 503 with Retry-After.
+	// ErrOverloaded means that a queue is full. 503 with Retry-After.
 	ErrOverloaded = errors.New("overloaded, try again")
-	// ErrUnavailable: no leader, or no majority of the replicas, could be reached. What
-	// was asked may or may not have been done; asking again is harmless.
+	// ErrUnavailable means that no leader or no quorum was reachable. The request may or may not
+	// have taken effect, and is safe to retry.
 	ErrUnavailable = errors.New("not enough replicas can be reached, try again")
-	// ErrReadOnly: the disk is full or nearly so. 503 with Retry-After.
+	// ErrReadOnly means that the disk is full or nearly full. 503 with Retry-After.
 	ErrReadOnly = errors.New("storage is read-only")
-	// ErrClosed: the engine is closed or closing. 503.
+	// ErrClosed means that the engine is closed or closing. 503.
 	ErrClosed = errors.New("storage is closed")
-	// ErrFailed: an fsync or a log write failed; the process must be restarted. 503.
+	// ErrFailed means that an fsync or a WAL write failed, and the process must be restarted. 503.
 	ErrFailed = errors.New("storage has failed and must be restarted")
-	// ErrVersion: a newer version has written a file in a format that this one does not know.
-	// Nothing is wrong with the file.
+	// ErrVersion means that a file was written by a newer version in an unsupported format. The
+	// file is not corrupt.
 	ErrVersion = errors.New("the format requires a newer version of strandline")
-	// ErrLimit: a query went past a limit; wrapped by *LimitError. 422.
+	// ErrLimit means that a query exceeded a limit. *LimitError wraps it. 422.
 	ErrLimit = errors.New("query limit exceeded")
 )
 
-// LimitError says which limit a query, or what Whose names, went past.
+// LimitError describes a limit that was exceeded.
 type LimitError struct {
 	What   string // "series", "samples", "concurrent queries", "response bytes"
 	Limit  int64
 	Flag   string // the setting that raises it
-	Whose  string // "": query
-	Remedy string // what helps besides the setting; "": narrow the selection
+	Whose  string // what exceeded the limit; default: the query
+	Remedy string // alternative to raising the limit; default: narrow the selection
 }
 
 func (e *LimitError) Error() string {
@@ -58,11 +58,11 @@ func (e *LimitError) Error() string {
 // Unwrap makes errors.Is(err, ErrLimit) true.
 func (e *LimitError) Unwrap() error { return ErrLimit }
 
-// CorruptionError names the place of damage in a file.
+// CorruptionError reports the location of corrupt data in a file.
 type CorruptionError struct {
 	Path   string
 	Offset int64
-	Err    error // what is wrong there
+	Err    error // the cause
 }
 
 func (e *CorruptionError) Error() string {
@@ -72,8 +72,8 @@ func (e *CorruptionError) Error() string {
 // Unwrap returns the cause.
 func (e *CorruptionError) Unwrap() error { return e.Err }
 
-// IsDamage reports whether what was read is damaged: its checksums say so, or the disk can't read
-// it.
+// IsDamage reports whether err indicates corruption: a checksum mismatch or an unreadable disk
+// sector.
 func IsDamage(err error) bool {
 	var damage *CorruptionError
 	return errors.As(err, &damage) && !errors.Is(err, ErrVersion) || errors.Is(err, syscall.EIO)

@@ -6,73 +6,76 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 )
 
-// Feeder tells of samples as they are applied. Safe for concurrent use.
+// Feeder delivers samples as they are applied. It is safe for concurrent use.
 type Feeder interface {
-	// Subscribe returns a feed of the samples that are applied to matching series from now on,
-	// whether the series exist already or not. It ends when ctx does. Nothing falls between it and
-	// a Select:
+	// Subscribe returns a feed of the samples that are subsequently applied to matching series,
+	// including series that do not exist yet. The feed ends when ctx is canceled. There is no gap
+	// between the feed and Select:
 	//
-	//  1. What was applied before is in every Select that begins after Subscribe has returned.
-	//  2. What is applied later has been given to the feed before a Select shows it.
+	//   - A sample applied earlier is visible to every Select that starts after Subscribe returns.
+	//   - A sample applied later is added to the feed before it is visible to Select.
 	Subscribe(ctx context.Context, req *FeedRequest) (Feed, error)
 }
 
-// FeedRequest names series and how a feed of them is to be held. Zero means default.
+// FeedRequest selects the series of a feed and configures its buffer. Zero values select the
+// defaults.
 type FeedRequest struct {
-	// Matchers must all hold. Empty means every series.
+	// Matchers must all match. An empty list matches every series.
 	Matchers []*labels.Matcher
-	// MaxSeries is the most series that may match, then and later; more is a
-	// *LimitError. 0: no limit.
+	// MaxSeries is the maximum number of matching series over the life of the feed. Exceeding it
+	// causes a *LimitError. 0: no limit.
 	MaxSeries int
-	// Buffer is how many samples wait for a reader at most; what goes past it is lost to
-	// the feed and counted. Default: 65536.
+	// Buffer is the maximum number of unread samples. Further samples are dropped from the feed and
+	// counted in FeedBatch.Lost. Default: 65536.
 	Buffer int
-	// Wake, if set, is called once WakeAt samples wait (0: one), or when the feed has
-	// lost something or failed; then not again before the next Poll. It runs on the
-	// goroutine that applies, without a lock, and must return at once. Where WakeAt is
-	// large, thousands, it may come as much as two thousand samples of each shard late.
+	// Wake, if set, is called when WakeAt samples are buffered (default: 1), or when the feed drops
+	// samples or fails. It is not called again before the next Poll. It runs on the goroutine that
+	// applies writes, with no lock held, and must not block. If WakeAt is in the thousands, the
+	// call may be late by up to 2,000 samples per shard.
 	Wake   func()
 	WakeAt int
 }
 
-// Feed is one subscription to applied samples, for one goroutine at a time; Close may
-// be called from any. Nothing that its reader does or fails to do holds up whoever applies.
+// Feed is a subscription to applied samples. Only Close is safe for concurrent use. A slow reader
+// never blocks writes.
 type Feed interface {
-	// Poll fills dst with what came since the last call, without waiting. What one log
-	// entry of a shard brought is never torn apart. The error is the feed's end: a
-	// *LimitError, ErrClosed, or that of the context.
+	// Poll fills dst with the samples applied since the last call, without blocking. The samples of
+	// one log entry are never split across calls. An error ends the feed; it is a *LimitError,
+	// ErrClosed or the error of the context.
 	Poll(dst *FeedBatch) error
-	// Next waits until there is something to Poll, as Wake does, or until ctx ends.
+	// Next is like Poll, but first blocks until Wake would be called or ctx is canceled.
 	Next(ctx context.Context, dst *FeedBatch) error
-	// Close ends the feed and gives everything back. Idempotent.
+	// Close ends the feed and releases its resources. It is idempotent.
 	Close()
 }
 
-// FeedBatch is a piece of a feed. Its memory belongs to the reader, who may pass it
-// to the next Poll; labels and histograms are immutable and may be kept.
+// FeedBatch is the result of one Poll. The reader owns its memory and may pass it to the next Poll.
+// Labels and histograms are immutable and may be retained.
 type FeedBatch struct {
-	// Series are those that have samples here for the first time. A series that left the
-	// storage's memory and came back is told again, under a new number.
+	// Series lists the series that appear in the feed for the first time. A series that was evicted
+	// from memory and becomes active again is listed again with a new number.
 	Series []FeedSeries
-	// Samples are in order of application, series by series; timestamps may repeat (the
-	// later sample replaces the earlier) and go back. Retries of a stored sample don't show.
+	// Samples are in the order in which they were applied to each series. Timestamps may be out of
+	// order or repeat, in which case the later sample replaces the earlier one. Retries of a stored
+	// sample are omitted.
 	Samples []FeedSample
-	// Applied says how far the feed has come: all that matches up to there has been given.
+	// Applied is the position of the feed. All matching samples up to it have been delivered.
 	Applied Applied
-	// Lost counts samples that were dropped behind these because nobody came for them.
+	// Lost is the number of samples after these that were dropped because the buffer was full.
 	Lost int64
-	// Reset says that what was applied and delivered before may hold no longer: another
-	// replica's state was installed. After a Lost or a Reset a reader that keeps state
-	// begins anew with a Select, which shows all that these Samples tell.
+	// Reset means that samples delivered earlier may no longer be valid, because another replica's
+	// state was installed. After Lost or Reset, a reader that keeps state must rebuild it with a
+	// Select, whose result includes this batch's Samples.
 	Reset bool
-	// Lacks: some shards can't be followed for now, or what is followed may itself be behind.
-	// What is applied there meanwhile comes late, or is lost; then a Reset will tell.
+	// Lacks means that some shards are temporarily unavailable or may be lagging. Their samples
+	// arrive late, or are lost; a loss is reported by a later Reset.
 	Lacks bool
-	// Cut: samples before it, in milliseconds, are gone; math.MinInt64 if nothing was cut.
+	// Cut is the retention cutoff in milliseconds, or math.MinInt64 if there is none. Earlier
+	// samples have been removed.
 	Cut int64
 }
 
-// FeedSeries gives a series its number in one feed.
+// FeedSeries assigns a number to a series within one feed.
 type FeedSeries struct {
 	ID     uint32
 	Labels labels.Labels
@@ -86,7 +89,7 @@ type FeedSample struct {
 	Hist   *HistogramSample
 }
 
-// Empty reports whether there is nothing in the batch that a reader must act on.
+// Empty reports whether the batch contains nothing that a reader must process.
 func (b *FeedBatch) Empty() bool {
 	return len(b.Samples) == 0 && len(b.Series) == 0 && b.Lost == 0 && !b.Reset
 }

@@ -2,35 +2,36 @@ package model
 
 import "context"
 
-// Bounds of what is asked and answered of one fragment, in bytes.
+// Size limits, in bytes, for the request and the response of one fragment.
 const (
 	MaxFragmentRequest = 128 << 10
 	MaxFragmentAnswer  = 32 << 20
 )
 
-// Scatterer is a Reader whose data lies at several nodes, which can be asked to work on
-// what they hold, so that results travel and not samples. What is asked and answered is
-// for its callers to say. Safe for concurrent use.
+// Scatterer is a Reader whose data is spread over several nodes. It can run a computation on the
+// nodes that store the data, so that only results cross the network. Callers define the format of
+// requests and responses. It is safe for concurrent use.
 type Scatterer interface {
 	Reader
-	// Elsewhere reports whether some of the data lies at other nodes at present. If not,
-	// there is nothing to be won by Scatter.
+	// Elsewhere reports whether some of the data is currently on other nodes. If not, Scatter has
+	// no benefit.
 	Elsewhere() bool
-	// Scatter has a request worked on by nodes that hold all data between them, and returns their
-	// answers. Each works on shards that no other is asked for, as fresh as a Select with ctx would
-	// be. The work ends with ctx. Any failure is an error: the caller may still Select.
+	// Scatter sends a request to a set of nodes that covers every shard exactly once, and returns
+	// their responses. The read consistency is that of a Select with ctx, and canceling ctx cancels
+	// the work. If any node fails, Scatter returns an error, and the caller can fall back to
+	// Select.
 	Scatter(ctx context.Context, request []byte) ([][]byte, error)
 }
 
-// Placed is a Reader of a part of the data that knows how series were placed in it.
+// Placed is a Reader of one partition of the data that reports how series are partitioned.
 type Placed interface {
 	Reader
-	// PairLabel is the label that placement leaves out: series that differ in it alone are
-	// all in one part. "": there is none.
+	// PairLabel returns the label that partitioning ignores, or "" if there is none. Series that
+	// differ only in this label are in the same partition.
 	PairLabel() string
 }
 
-// FragmentFunc works on a request of Scatter over what r reads, which is a part of the
-// data. It must be safe for concurrent use and return soon after ctx has ended. The
-// error is ErrOverloaded or ErrUnavailable if another node may be asked instead.
+// FragmentFunc evaluates a Scatter request on r, which reads one partition of the data. It must be
+// safe for concurrent use and return promptly when ctx is canceled. It returns ErrOverloaded or
+// ErrUnavailable if the request can be retried on another node.
 type FragmentFunc func(ctx context.Context, r Reader, request []byte) ([]byte, error)

@@ -24,11 +24,11 @@ import (
 // Only canonical keys are stored: names are sorted and unique, no name or value is empty, every
 // length is a minimal varint, and all text is valid UTF-8.
 
-// HashVersion names the function behind HashKey. It is recorded in each data
-// folder, since the shard of a series follows from it.
+// HashVersion identifies the hash function of HashKey. Each data directory records it, because it
+// determines the shard of a series.
 const HashVersion = 1
 
-// PairHashVersion is that of folders which place series by PairHash.
+// PairHashVersion is the hash version of data directories that assign series to shards by PairHash.
 const PairHashVersion = 2
 
 // HashKey hashes a canonical key (xxHash64, seed 0).
@@ -40,8 +40,8 @@ func ShardOf(hash uint64, n int) int {
 	return int((hash >> 32) * uint64(n) >> 32)
 }
 
-// PairHash hashes a canonical key, whose HashKey is given, without the label called
-// name: series that differ in nothing else have the same.
+// PairHash hashes a canonical key without the label called name, given the key's HashKey. Series
+// that differ only in that label have the same hash.
 func PairHash(key []byte, hash uint64, name string) uint64 {
 	from, to := keySpan(key, name)
 	if from == to {
@@ -54,7 +54,7 @@ func PairHash(key []byte, hash uint64, name string) uint64 {
 	return d.Sum64()
 }
 
-// KeyHas tells whether a canonical key has a label called name, which is not empty.
+// KeyHas reports whether a canonical key has the label called name, which must not be empty.
 func KeyHas(key []byte, name string) bool {
 	from, to := keySpan(key, name)
 	return from < to
@@ -152,8 +152,7 @@ func keyField(b []byte, tag byte) (field, rest []byte, ok bool) {
 	return b[1+w : 1+w+int(n)], b[1+w+int(n):], true
 }
 
-// CheckKey reports whether key is canonical and why not. The error wraps
-// ErrBadLabels.
+// CheckKey returns an error that wraps ErrBadLabels if key is not canonical.
 func CheckKey(key []byte) error {
 	var prev []byte
 	for rest := key; len(rest) > 0; {
@@ -178,10 +177,10 @@ func CheckKey(key []byte) error {
 	return nil
 }
 
-// CanonicalKey appends to dst the canonical form of the labels in raw, which may
-// be unsorted, carry empty values (these are dropped, as Prometheus does) or
-// use protobuf freedoms that CheckKey refuses. It fails with ErrBadLabels on
-// malformed bytes, an empty or repeated name, no label, or invalid UTF-8.
+// CanonicalKey appends the canonical form of the labels in raw to dst. The input may be unsorted,
+// have empty values (which are dropped, as in Prometheus) or use valid protobuf encodings that
+// CheckKey rejects. It fails with ErrBadLabels for malformed bytes, an empty or duplicate name, an
+// empty label set, or invalid UTF-8.
 func CanonicalKey(dst, raw []byte) ([]byte, error) {
 	type pair struct{ name, value string }
 	var pairs []pair
@@ -231,16 +230,17 @@ func looseField(b []byte, tag byte) (field, rest []byte, ok bool) {
 	return b[1+w : 1+w+int(n)], b[1+w+int(n):], true
 }
 
-// KeyLabels decodes a canonical key into labels of their own. Names and values of 16 MiB and
-// more, which earlier versions let in, are cut short: see labelText.
+// KeyLabels decodes a canonical key into labels that do not alias it. Names and values of 16 MiB or
+// more, which older data may contain, are truncated; see labelText.
 func KeyLabels(key []byte) labels.Labels { return LabelsOf(string(key)) }
 
-// LabelsOf is KeyLabels of a key that the labels may keep in memory.
+// LabelsOf is like KeyLabels, but the labels may retain the key's memory.
 func LabelsOf(key string) labels.Labels {
 	return keyLabels(key, len(key) > maxLabelText) // what is cut short may have another place
 }
 
-// UnsortedKeyLabels is KeyLabels for a key whose labels are in any order, as those of an exemplar.
+// UnsortedKeyLabels is like KeyLabels, for a key whose labels are in any order, such as an
+// exemplar's.
 func UnsortedKeyLabels(key []byte) labels.Labels { return keyLabels(string(key), true) }
 
 func keyLabels(key string, anyOrder bool) labels.Labels {
@@ -259,7 +259,7 @@ func keyLabels(key string, anyOrder bool) labels.Labels {
 	return b.Labels()
 }
 
-// KeyBytes returns a key as the other functions take it, without a copy: it must not be changed.
+// KeyBytes converts a key to a byte slice without copying. The result must not be modified.
 func KeyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }
 
 // CompareKeys orders canonical keys as labels.Compare orders their labels.

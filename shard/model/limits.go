@@ -9,30 +9,30 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// What is stored goes into libraries and formats that take only so much at a time. What is more
-// makes them panic, stops the node, or gives a file that can't be read again. So there are limits
-// to what is let in, counted as it is stored. Each lies below the one that it protects, and above
-// what metrics are known to bring.
+// Size limits for stored data, measured in its stored form. The underlying libraries and file
+// formats have hard limits, and exceeding one would cause a panic, stop the node or produce an
+// unreadable file. Each limit here is below the hard limit that it protects, and well above the
+// needs of real metrics.
 const (
-	// MaxLabels is the most bytes of the labels of a series, or of an exemplar, as a key. It
-	// protects two limits. labels.Labels panics at a name or value of 16 MiB. A reader takes
-	// sections of a block up to 1 GiB, and one may hold the labels of 960 exemplars, or of 64
-	// series.
+	// MaxLabels is the maximum size in bytes of the key of a series or an exemplar. It protects two
+	// limits: labels.Labels panics on a name or value of 16 MiB, and a block section, which may
+	// hold the labels of 960 exemplars or 64 series, is limited to 1 GiB.
 	MaxLabels = 1 << 20
-	// MaxHistogram is the most bytes of a native histogram: a section may hold 480 of them.
+	// MaxHistogram is the maximum size in bytes of a native histogram. A block section may hold 480
+	// of them.
 	MaxHistogram = 1 << 20
-	// MaxMetricName is the most bytes of the name in a Metadata: bbolt takes no longer key. A
-	// replica that finds a longer one in the log leaves it out, so this must stay as it is.
+	// MaxMetricName is the maximum size in bytes of the name in a Metadata, which is bbolt's
+	// maximum key size. Replicas skip longer names in the log, so this value must never change.
 	MaxMetricName = 32 << 10
-	// MaxDescription is the most bytes of type, help and unit in a Metadata together. All that is
-	// known of all metrics goes to a new replica in one message, of 256 MiB at most.
+	// MaxDescription is the maximum total size in bytes of the type, help and unit in a Metadata.
+	// All metadata is sent to a new replica in one message of at most 256 MiB.
 	MaxDescription = 64 << 10
-	// MaxBatch is the most bytes of the operations that one write to the log takes of a Batch; a
-	// larger one is stored in parts. The log writes 128 MiB at a time, and a message between nodes
-	// has 256 MiB at most; others share both.
+	// MaxBatch is the maximum size in bytes of the operations that are committed together. A larger
+	// Batch is stored in parts. A WAL write is limited to 128 MiB and a message between nodes to
+	// 256 MiB, and both are shared with other batches.
 	MaxBatch = 64 << 20
-	// MaxRecordKey and MaxRecordValue are those of a Record, and MaxRecordChange that of all
-	// keys and values that change together, which are one entry of the log.
+	// MaxRecordKey and MaxRecordValue limit the size of a Record. MaxRecordChange limits the total
+	// size of the keys and values in one change, which is a single log entry.
 	MaxRecordKey    = 512
 	MaxRecordValue  = 256 << 10
 	MaxRecordChange = 32 << 20
@@ -51,7 +51,7 @@ func labelText(b []byte) string {
 	return fmt.Sprintf("%s... (%d bytes, xxHash64 %016x)", strings.ToValidUTF8(string(b[:shown]), ""), len(b), xxhash.Sum64(b))
 }
 
-// Check reports what can't be stored of the metadata; the error wraps ErrBadMetadata.
+// Check returns an error that wraps ErrBadMetadata if the metadata cannot be stored.
 func (m *Metadata) Check() error {
 	if n := len(m.Type) + len(m.Help) + len(m.Unit); n > MaxDescription {
 		return fmt.Errorf("%w: type, help and unit total %d bytes; the maximum is %d", ErrBadMetadata, n, MaxDescription)
@@ -59,7 +59,7 @@ func (m *Metadata) Check() error {
 	return m.CheckName()
 }
 
-// CheckName is Check for the name alone.
+// CheckName is like Check, but checks only the name.
 func (m *Metadata) CheckName() error {
 	if n := len(m.Metric); n > MaxMetricName {
 		return fmt.Errorf("%w: the metric name is %d bytes long; the maximum is %d", ErrBadMetadata, n, MaxMetricName)
@@ -67,10 +67,10 @@ func (m *Metadata) CheckName() error {
 	return nil
 }
 
-// Size returns how many bytes the texts have.
+// Size returns the total size of the strings in bytes.
 func (m *Metadata) Size() int { return len(m.Metric) + len(m.Type) + len(m.Help) + len(m.Unit) }
 
-// Valid returns the metadata with valid UTF-8 alone, as it is stored.
+// Valid returns the metadata as it is stored, with only valid UTF-8.
 func (m Metadata) Valid() Metadata {
 	for _, s := range []*string{&m.Metric, &m.Type, &m.Help, &m.Unit} {
 		*s = strings.ToValidUTF8(*s, string(utf8.RuneError))

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Omissions gathers what a read has left out because it is damaged. Nil stands for a read
-// that may leave out nothing. Safe for concurrent use.
+// Omissions records the corrupt data that a read has skipped. A nil *Omissions means that the read
+// must not skip anything. It is safe for concurrent use.
 type Omissions struct {
 	mu      sync.Mutex
 	byShard map[int]*omission
@@ -31,13 +31,15 @@ type leave struct {
 	samplesOnly bool // an index that is damaged fails the read: another replica may have it
 }
 
-// AllowOmissions returns a context for reads that leave out what is damaged; Omitted tells what.
+// AllowOmissions returns a context in which reads skip corrupt data. Omitted reports what they
+// skipped.
 func AllowOmissions(ctx context.Context) context.Context {
 	return context.WithValue(ctx, omissionsKey{}, leave{Omissions: &Omissions{}})
 }
 
-// OmitSamplesOnly returns a context for reads that can go elsewhere if they fail at once. A damaged
-// index fails them. Samples that are found damaged later are left out, if ctx allows it.
+// OmitSamplesOnly returns a context for reads that can be retried on another replica if they fail
+// early. A corrupt index makes them fail. Corrupt samples that are found later are skipped if ctx
+// allows it.
 func OmitSamplesOnly(ctx context.Context) context.Context {
 	l, _ := ctx.Value(omissionsKey{}).(leave)
 	if l.Omissions == nil {
@@ -46,13 +48,13 @@ func OmitSamplesOnly(ctx context.Context) context.Context {
 	return context.WithValue(ctx, omissionsKey{}, leave{l.Omissions, true})
 }
 
-// OmitNothing returns a context for reads that fail for all that is damaged.
+// OmitNothing returns a context in which reads fail on any corruption.
 func OmitNothing(ctx context.Context) context.Context {
 	return context.WithValue(ctx, omissionsKey{}, leave{})
 }
 
-// OmissionsOf returns where a read with ctx notes what it leaves out of series that it has
-// selected, and of indexes; nil where it must fail.
+// OmissionsOf returns the Omissions in which a read with ctx records skipped samples and skipped
+// indexes. Each is nil if the read must fail instead.
 func OmissionsOf(ctx context.Context) (samples, indexes *Omissions) {
 	l, _ := ctx.Value(omissionsKey{}).(leave)
 	if l.samplesOnly {
@@ -61,7 +63,7 @@ func OmissionsOf(ctx context.Context) (samples, indexes *Omissions) {
 	return l.Omissions, l.Omissions
 }
 
-// Add notes a block of a shard that holds samples of a time, in milliseconds.
+// Add records a skipped block of a shard, with its time range in milliseconds.
 func (o *Omissions) Add(shard int, block string, minT, maxT int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -77,7 +79,8 @@ func (o *Omissions) Add(shard int, block string, minT, maxT int64) {
 	x.minT, x.maxT = min(x.minT, minT), max(x.maxT, maxT)
 }
 
-// Omitted tells what reads with a context of AllowOmissions have left out, a text a shard.
+// Omitted describes the data that was skipped by reads with a context from AllowOmissions, with one
+// string per shard.
 func Omitted(ctx context.Context) (texts []string) {
 	o, _ := OmissionsOf(ctx)
 	if o == nil {
@@ -92,10 +95,11 @@ func Omitted(ctx context.Context) (texts []string) {
 	return texts
 }
 
-// Span writes a range of times in milliseconds for people.
+// Span formats a time range, given in milliseconds, for use in messages.
 func Span(minT, maxT int64) string { return date(minT) + " and " + date(maxT) }
 
 func date(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339) }
 
-// Moment writes a time in milliseconds for people, and for those who look for it in what they sent.
+// Moment formats a timestamp, given in milliseconds, for use in messages. The result is readable
+// and also lets a sender find the timestamp in its own data.
 func Moment(t int64) string { return fmt.Sprintf("%s (%d)", date(t), t) }

@@ -2,11 +2,11 @@ package model
 
 import "context"
 
-// RequestKey is the key under which a context holds, as a string, the id of the user's request that
-// is being served. A cluster hands it on to the nodes that work for the request.
+// RequestKey is the context key for the ID of the current client request, which is a string. A
+// cluster propagates it to the other nodes that serve the request.
 type RequestKey struct{}
 
-// MaxRequestID is the most bytes of a request's id.
+// MaxRequestID is the maximum length of a request ID in bytes.
 const MaxRequestID = 128
 
 // RequestOf returns the id of the request that ctx belongs to, or "".

@@ -2,13 +2,13 @@ package model
 
 import "context"
 
-// KeyedSeries is a Series that has its labels as they are stored, too. To group by the key
-// costs nothing, where Labels may build them at each call. Both may be called at any time
-// until the selection is closed, by several goroutines.
+// KeyedSeries is a Series that also exposes its labels in their stored form. Key is free, whereas
+// Labels may decode the labels on each call. Both may be called concurrently until the selection is
+// closed.
 type KeyedSeries interface {
 	Series
-	// Key returns the canonical key of the labels (see AppendKey). It belongs to the storage
-	// and must not be changed, nor looked at after the selection is closed.
+	// Key returns the canonical key of the labels (see AppendKey). The storage owns it: it must not
+	// be modified, or used after the selection is closed.
 	Key() []byte
 }
 
@@ -16,28 +16,28 @@ type KeyedSeries interface {
 // function SelectSharded works with any Reader. To wrap a ShardedReader, use Wrap.
 type ShardedReader interface {
 	Reader
-	// SelectSharded is SelectAll in all but the form of the answer. It is safe for concurrent
-	// use. The caller closes the selections.
+	// SelectSharded is like SelectAll, but groups the result by shard. It is safe for concurrent
+	// use. The caller must close the selections.
 	SelectSharded(ctx context.Context, reqs []*SelectRequest) ([]*ShardedSelection, error)
 }
 
-// ShardedSelection is a Selection by shard.
+// ShardedSelection is a Selection grouped by shard.
 type ShardedSelection struct {
 	Shards []ShardSeries
-	// Release, if set, unpins. It is called once, by Close.
+	// Release, if set, releases the pinned data. Close calls it once.
 	Release func()
 }
 
-// ShardSeries are the selected series of one shard, or of several together. No two of a
-// selection have the same labels.
+// ShardSeries are the selected series of one or more shards. Label sets are unique within a
+// selection.
 type ShardSeries struct {
-	// Shard is the number of the shard, and Applied the last entry of its log that the selection
-	// shows. At the same entry the same request gives the same, at whatever node. Shard is -1, and
-	// Applied 0, where that is not known.
+	// Shard is the shard's number, and Applied is the index of the last log entry that the
+	// selection reflects. At the same index, a request has the same result on every node. If they
+	// are unknown, Shard is -1 and Applied is 0.
 	Shard   int
 	Applied uint64
-	// Series are in no order that means something, but one in which they are cheap to read.
-	// They may be read as those of a Selection.
+	// Series are in an unspecified order that is efficient to read. They are read like those of a
+	// Selection.
 	Series []KeyedSeries
 }
 
@@ -50,7 +50,7 @@ func (s *ShardedSelection) Len() int {
 	return n
 }
 
-// Close releases what the selection pins, as that of Selection does.
+// Close releases the data that the selection pins, like Selection.Close.
 func (s *ShardedSelection) Close() {
 	if s.Release != nil {
 		s.Release()

@@ -9,7 +9,7 @@ import (
 // fewSeries are sorted by their keys alone.
 const fewSeries = 16
 
-// SortSeries puts series in order of their labels.
+// SortSeries sorts series by their labels.
 func SortSeries(list []KeyedSeries) {
 	if len(list) <= fewSeries {
 		slices.SortFunc(list, func(a, b KeyedSeries) int { return CompareKeys(a.Key(), b.Key()) })
@@ -21,10 +21,10 @@ func SortSeries(list []KeyedSeries) {
 	}
 }
 
-// Order returns the places of series in the order of their labels.
+// Order returns the indexes of series, sorted by their labels.
 //
-// Most of the time goes into waiting for keys, which lie all over the memory. So they are copied
-// next to each other first.
+// It first copies the keys into contiguous memory, because cache misses otherwise dominate the
+// cost.
 func Order(list []KeyedSeries) []int32 {
 	keys, size := make([][]byte, len(list)), 0
 	for i, s := range list {
@@ -130,7 +130,7 @@ func (c keyCopies) headsOf(all []sortedKey, at int) (heads func(key []byte) uint
 	}, at
 }
 
-// SharedPrefix returns how many bytes a and b begin with alike.
+// SharedPrefix returns the length of the common prefix of a and b.
 func SharedPrefix(a, b []byte) int {
 	n, i := min(len(a), len(b)), 0
 	for i+8 <= n && binary.LittleEndian.Uint64(a[i:]) == binary.LittleEndian.Uint64(b[i:]) {

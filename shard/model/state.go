@@ -5,43 +5,44 @@ import (
 	"fmt"
 )
 
-// Errors of small records.
+// Errors returned for record changes.
 var (
-	// ErrConflict: a guard did not hold, and nothing was changed.
+	// ErrConflict means that a guard failed. Nothing was changed.
 	ErrConflict = errors.New("the record was modified concurrently")
-	// ErrBadRecord: a key is empty or too long, or a value, or the whole change, too large.
+	// ErrBadRecord means that a key is empty, or that a key, a value or the whole change is too
+	// large.
 	ErrBadRecord = errors.New("bad record")
 )
 
-// Record is one of the few small structured things that are kept beside the series:
-// rules, subscriptions, the cluster's map. In a cluster all nodes have the same.
+// Record is a small key-value entry that is stored in addition to the series, such as a rule, a
+// subscription or the cluster map. In a cluster, records are replicated to all nodes.
 type Record struct {
 	Key   string `json:"key"`
 	Value []byte `json:"value"` // never nil
-	// Rev is the revision that wrote it: larger than that of every change before.
+	// Rev is the revision that last wrote the record. Revisions increase with every change.
 	Rev uint64 `json:"rev"`
 }
 
-// Guard is a condition of a change: the record must have this revision.
+// Guard is a precondition of a change: the record must have this revision.
 type Guard struct {
 	Key string `json:"key"`
-	Rev uint64 `json:"rev"` // 0: there must be none
+	Rev uint64 `json:"rev"` // 0: the record must not exist
 }
 
-// Change is what becomes of one record.
+// Change writes or deletes one record.
 type Change struct {
 	Key    string `json:"key"`
 	Value  []byte `json:"value,omitempty"`
 	Delete bool   `json:"delete,omitempty"`
 }
 
-// RecordChange changes records together: all or, if a guard does not hold, none.
+// RecordChange changes records atomically. If a guard fails, nothing is changed.
 type RecordChange struct {
 	Guards  []Guard  `json:"guards,omitempty"`
 	Changes []Change `json:"changes"`
 }
 
-// Validate reports keys and values out of bounds; the error wraps ErrBadRecord.
+// Validate returns an error that wraps ErrBadRecord if a key or value has an invalid size.
 func (c *RecordChange) Validate() error {
 	size := 0
 	for _, g := range c.Guards {

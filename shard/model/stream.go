@@ -12,28 +12,31 @@ import (
 // StreamReader, use Wrap.
 type StreamReader interface {
 	Reader
-	// SelectStreams is SelectAll in all but the form of the answer. Series that differ only in
-	// the label called together lie in one piece, and pieces are in order of the other labels. That
-	// is not so if together is "", or for a request that names the label. The caller closes the
-	// streams.
+	// SelectStreams is like SelectAll, but returns streams. Series that differ only in the label
+	// called together are in the same piece, and pieces are ordered by the remaining labels. This
+	// does not apply if together is "" or if the request has a matcher on that label. The caller
+	// must close the streams.
 	SelectStreams(ctx context.Context, reqs []*SelectRequest, together string) ([]*Stream, error)
 }
 
-// Stream is a Selection in pieces, all of one instant. It is for one goroutine at a time.
+// Stream is a Selection that is read in pieces (batches of series), all from the same snapshot. It
+// is not safe for concurrent use.
 type Stream struct {
-	// Pieces is how many there are, 1 at least.
+	// Pieces is the number of pieces, which is at least 1.
 	Pieces int
-	// Piece returns the series of one, sorted by labels; there may be none. They come before those of
-	// the next, and can be read until the stream is closed. A piece may be asked for again. Whoever
-	// takes several counts their series against the request's MaxSeries, as Each does.
+	// Piece returns the series of piece i, which may be empty. They are sorted by labels, precede
+	// those of the next piece, and remain readable until the stream is closed. A piece may be
+	// requested more than once. A caller that reads several pieces must enforce the request's
+	// MaxSeries on their total, as Each does.
 	Piece func(ctx context.Context, i int) ([]Series, error)
-	// Labelled says, of a stream of several pieces, that a series may have the label called together.
+	// Labelled reports, for a stream of several pieces, that a series may have the label called
+	// together.
 	Labelled bool
-	// Release, if set, unpins. It is called once, by Close.
+	// Release, if set, releases the pinned data. Close calls it once.
 	Release func()
 }
 
-// Close releases what the stream pins, as that of Selection does.
+// Close releases the data that the stream pins, like Selection.Close.
 func (s *Stream) Close() {
 	if s.Release != nil {
 		s.Release()
@@ -41,7 +44,7 @@ func (s *Stream) Close() {
 	}
 }
 
-// CloseStreams closes those of the streams that are not nil.
+// CloseStreams closes all streams that are not nil.
 func CloseStreams(all []*Stream) {
 	for _, s := range all {
 		if s != nil {
@@ -50,7 +53,7 @@ func CloseStreams(all []*Stream) {
 	}
 }
 
-// Each calls fn with each piece of the stream that answers req.
+// Each calls fn for each piece of the stream, which must be the result of req.
 func (s *Stream) Each(ctx context.Context, req *SelectRequest, fn func([]Series)) error {
 	series := 0
 	for i := range s.Pieces {
@@ -66,7 +69,7 @@ func (s *Stream) Each(ctx context.Context, req *SelectRequest, fn func([]Series)
 	return nil
 }
 
-// Map has each piece pass through fn when it is asked for.
+// Map applies fn to each piece when the piece is read.
 func (s *Stream) Map(fn func([]Series) ([]Series, error)) {
 	piece := s.Piece
 	s.Piece = func(ctx context.Context, i int) ([]Series, error) {
@@ -78,7 +81,8 @@ func (s *Stream) Map(fn func([]Series) ([]Series, error)) {
 	}
 }
 
-// SelectStreams asks a reader for streams if it has them, and for whole selections if not.
+// SelectStreams returns streams if the reader is a StreamReader, and falls back to SelectAll
+// otherwise.
 func SelectStreams(ctx context.Context, r Reader, reqs []*SelectRequest, together string) ([]*Stream, error) {
 	if s, ok := r.(StreamReader); ok {
 		return s.SelectStreams(ctx, reqs, together)
@@ -86,7 +90,7 @@ func SelectStreams(ctx context.Context, r Reader, reqs []*SelectRequest, togethe
 	return Streams(r.SelectAll(ctx, reqs))
 }
 
-// Streams makes streams of one piece of what SelectAll returns.
+// Streams converts each selection that SelectAll returns into a stream of one piece.
 func Streams(sels []*Selection, err error) ([]*Stream, error) {
 	if err != nil {
 		return nil, err
@@ -98,12 +102,12 @@ func Streams(sels []*Selection, err error) ([]*Stream, error) {
 	return out, nil
 }
 
-// Stream returns the selection as one piece. It takes the place of s, which is not to be closed.
+// Stream converts the selection into a stream of one piece. The result takes ownership of s.
 func (s *Selection) Stream() *Stream {
 	return &Stream{Pieces: 1, Release: s.Close, Piece: func(context.Context, int) ([]Series, error) { return s.Series, nil }}
 }
 
-// Names tells whether one of the matchers is of a label.
+// Names reports whether any of the matchers refers to the given label.
 func (r *SelectRequest) Names(label string) bool {
 	return slices.ContainsFunc(r.Matchers, func(m *labels.Matcher) bool { return m.Name == label })
 }
