@@ -14,27 +14,27 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Source says what a query is for.
+// Source identifies what started a query.
 type Source string
 
 // The sources of queries.
 const (
-	SourceQuery    Source = "query"    // somebody asks
-	SourceRule     Source = "rule"     // a rule or an alert is evaluated
-	SourceLive     Source = "live"     // somebody follows an expression
-	SourceFragment Source = "fragment" // another node asks for its part of a query
+	SourceQuery    Source = "query"    // an API request
+	SourceRule     Source = "rule"     // a rule or alert evaluation
+	SourceLive     Source = "live"     // a live query
+	SourceFragment Source = "fragment" // part of a query from another node
 )
 
-// ActiveQuery is a query that runs or waits for its turn.
+// ActiveQuery is a running or queued query.
 type ActiveQuery struct {
 	ID      uint64
 	Expr    string
 	Client  string
 	Source  Source
 	Since   time.Time
-	Running bool // false: waits
+	Running bool // false: queued
 
-	// Start, End and Step are the times that are asked for. Step 0: one instant.
+	// Start, End and Step are the requested time range. Step is 0 for an instant query.
 	Start, End time.Time
 	Step       time.Duration
 }
@@ -157,17 +157,17 @@ func (a *active) list(out []ActiveQuery) []ActiveQuery {
 	return out
 }
 
-// Active lists the queries that run or wait, and the fragments of those of other nodes,
-// oldest first.
+// Active lists the running and queued queries, including fragments of other nodes' queries, oldest
+// first.
 func (e *Engine) Active() []ActiveQuery {
 	out := e.fragments.list(e.active.list([]ActiveQuery{}))
 	slices.SortFunc(out, func(x, y ActiveQuery) int { return cmp.Compare(x.ID, y.ID) })
 	return out
 }
 
-// Kill ends the query with that ID as if its client had left, and its fragments at all nodes with
-// it; false: there is none. A fragment can't be ended by itself: the samples would be read instead,
-// at a higher cost.
+// Kill cancels the query with the given ID and its fragments on all nodes, as if its client had
+// disconnected. It returns false if there is no such query. A fragment cannot be killed
+// individually, because its query would fall back to reading the samples, which costs more.
 func (e *Engine) Kill(id uint64) bool {
 	a := e.active
 	a.mu.Lock()

@@ -7,26 +7,28 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Allowance bounds how many samples each query of one caller may read from the storage, at all nodes
-// together. What the cache answers is not read. The zero value bounds nothing.
+// Allowance limits the number of samples that each query of one caller may read from storage,
+// across all nodes. Results served from the cache do not count. The zero value sets no limit.
 type Allowance struct {
 	Samples int64
-	Setting string // that raises Samples, for the error
-	Meter   Meter  // nil: nobody is told
-	Workers int    // goroutines that evaluate a query at the node that is asked; 0: one a processor
+	Setting string // name of the setting that raises Samples, for error messages
+	Meter   Meter  // optional
+	Workers int    // goroutines that evaluate a query on the receiving node; 0: one per CPU
 
 	spent int64 // by the query's fragments
 }
 
-// Meter is told what queries use of an Allowance. It must be comparable, and safe for concurrent use.
+// Meter records how much of an Allowance queries use. It must be comparable and safe for concurrent
+// use.
 type Meter interface {
-	// Queried tells how many samples a query has read. If these are more than allowed, it has failed.
+	// Queried reports how many samples a query has read. If the number exceeds the allowance, the
+	// query has failed.
 	Queried(samples int64)
 }
 
 type allowanceKey struct{}
 
-// Context returns a context in which queries keep to the allowance.
+// Context returns a context whose queries are limited by the allowance.
 func (a Allowance) Context(ctx context.Context) context.Context {
 	if a == (Allowance{}) {
 		return ctx

@@ -49,14 +49,14 @@ type kept struct {
 	*answer
 }
 
-// CacheStats tell what became of the steps of range queries.
+// CacheStats are the statistics of the range query cache.
 type CacheStats struct {
-	Hits, Misses int64 // steps that were in the cache, and that had to be computed
-	Whole        int64 // queries of which all steps were there
-	Bytes        int64 // held now
+	Hits, Misses int64 // steps that were served from the cache, and steps that were computed
+	Whole        int64 // queries that were served entirely from the cache
+	Bytes        int64 // current size
 }
 
-// CacheStats returns the figures of the cache; they are zero without one.
+// CacheStats returns the cache statistics, which are zero if the cache is disabled.
 func (e *Engine) CacheStats() CacheStats {
 	c := e.cache
 	if c == nil {

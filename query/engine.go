@@ -35,42 +35,42 @@ type Engine struct {
 	failures    [NotFound + 1]atomic.Int64
 }
 
-// QueryOptions are the wishes of one request. Zero values mean the engine's settings.
+// QueryOptions configure one query. Zero values select the engine's settings.
 type QueryOptions struct {
 	Timeout  time.Duration // shortens the engine's timeout, never extends it
 	Lookback time.Duration
-	// Limit cuts a vector or matrix to its first series; 0: no limit.
+	// Limit is the maximum number of series in a vector or matrix result. 0: no limit.
 	Limit int
-	// Stats asks for figures per step, if the engine has PerStepStats.
+	// Stats requests per-step statistics. It requires Options.PerStepStats.
 	Stats bool
 	// StartTimestamps overrides Options.StartTimestamps when set.
 	StartTimestamps *bool
-	// Client says who asks, for the list of active queries and the log.
+	// Client identifies the caller in the list of active queries and in the server log.
 	Client string
-	// Source says what the query is for. Default: SourceQuery.
+	// Source identifies what started the query. Default: SourceQuery.
 	Source Source
-	// NoCache has all steps of a range query computed, as Stats does, whatever the cache knows.
+	// NoCache computes every step of a range query, even if it is cached. Stats implies it.
 	NoCache bool
-	// Trace asks for Result.Trace.
+	// Trace requests Result.Trace.
 	Trace bool
 }
 
-// Result is the answer to a query. Its memory is reused after Close.
+// Result is the result of a query. Its memory is reused after Close.
 type Result struct {
 	*promql.Result
-	// Truncated says that QueryOptions.Limit cut the answer.
+	// Truncated reports that series were omitted because of QueryOptions.Limit.
 	Truncated bool
 	Stats     *stats.Statistics
-	// Trace is the tree of what was done, if it was asked for.
+	// Trace is the execution tree, if QueryOptions.Trace is set.
 	Trace *Trace
 
 	query promql.Query
 }
 
-// Close gives the result's memory back; the value must not be read after.
+// Close releases the result's memory. The value must not be read afterwards.
 func (r *Result) Close() { r.query.Close() }
 
-// New returns an engine over r. The options are completed in place.
+// New returns an engine that reads from r. It sets the defaults in the options in place.
 func New(r model.Reader, opts *Options) (*Engine, error) {
 	if r == nil {
 		return nil, ErrNoReader
@@ -115,14 +115,14 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	}, nil
 }
 
-// SetSubqueryStep changes Options.SubqueryStep for the queries that begin from now on.
+// SetSubqueryStep changes Options.SubqueryStep for subsequent queries.
 func (e *Engine) SetSubqueryStep(step time.Duration) { e.ng.subqueryStep.Store(step.Milliseconds()) }
 
-// Failures counts the queries that failed in a way.
+// Failures returns the number of queries that failed with an error of kind k.
 func (e *Engine) Failures(k Kind) int64 { return e.failures[k].Load() }
 
-// Evaluated counts the queries that were evaluated on columns, and those that were left to
-// Prometheus' engine, whole or in part.
+// Evaluated returns the number of queries that the columnar executor evaluated, and the number that
+// fell back to the Prometheus engine, entirely or in part.
 func (e *Engine) Evaluated() (columns, prometheus int64) {
 	return e.ng.columnarQueries.Load(), e.ng.fallbackQueries.Load()
 }
@@ -158,13 +158,13 @@ func (e *Engine) replicaLabel() string {
 // Parser returns the engine's parser.
 func (e *Engine) Parser() parser.Parser { return e.parser }
 
-// Options returns the options in force.
+// Options returns the options in effect.
 func (e *Engine) Options() Options { return *e.opts }
 
 // Queryable returns the storage as the engine sees it, limits included.
 func (e *Engine) Queryable() *Queryable { return e.q }
 
-// Upstream returns the engine as a promql.QueryEngine, for code that is written against Prometheus.
+// Upstream returns the engine as a promql.QueryEngine, for code that uses Prometheus' interfaces.
 // Queries made through it are neither queued nor listed as active.
 func (e *Engine) Upstream() promql.QueryEngine { return e.ng }
 
@@ -314,7 +314,7 @@ func (r *Result) truncate(limit int) {
 	}
 }
 
-// Notes returns the result's warnings and infos as text, at most max of each.
+// Notes returns the result's warnings and info annotations as text, at most max of each.
 func Notes(expr string, a annotations.Annotations, max int) (warnings, infos []string) {
 	return a.AsStrings(expr, max, max)
 }

@@ -8,17 +8,17 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// ErrNoReader: New was given no storage.
+// ErrNoReader is returned by New if the reader is nil.
 var ErrNoReader = errors.New("query: a reader is required")
 
-// ErrKilled is the cause of the end of a query that Kill ended.
+// ErrKilled is the cancellation cause of a query that Kill canceled.
 var ErrKilled = errors.New("query was killed")
 
 // ErrTooExpensive is wrapped by the errors for PromQL and regular expressions that exceed a fixed
 // limit on their size or complexity.
 var ErrTooExpensive = errors.New("the request is too expensive")
 
-// Kind says whose fault a failed query is, in the words of the HTTP API.
+// Kind classifies a query error. It corresponds to the errorType of the HTTP API.
 type Kind uint8
 
 // The kinds, with their status codes in the HTTP API.
@@ -28,7 +28,7 @@ const (
 	Canceled                // 499
 	Timeout                 // 503
 	Internal                // 500
-	Unavailable             // 503, worth a retry
+	Unavailable             // 503, retryable
 	Conflict                // 409
 	NotFound                // 404
 )
@@ -55,11 +55,11 @@ func (k Kind) String() string {
 	}
 }
 
-// Error is a failed query: the cause, whose text it shows, and its kind.
+// Error is a query error with its kind. Its message is that of its cause.
 type Error struct {
 	Kind Kind
 	Err  error
-	// Trace is what was done until then, if QueryOptions.Trace asked for it.
+	// Trace is the execution tree up to the failure, if QueryOptions.Trace is set.
 	Trace *Trace
 }
 
@@ -68,8 +68,8 @@ func (e *Error) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// KindOf sorts any error of the engine or the storage into a kind. Unknown
-// errors are Execution, as in Prometheus.
+// KindOf returns the kind of an engine or storage error. Unknown errors are Execution, as in
+// Prometheus.
 func KindOf(err error) Kind {
 	var typed *Error
 	if errors.As(err, &typed) {

@@ -26,9 +26,9 @@ var errUnfit = errors.New("cannot push down the aggregation")
 
 var _ model.FragmentFunc = (*Engine)(nil).Fragment
 
-// Fragment implements model.FragmentFunc: it works out an aggregation over the series of
-// r, for this engine or that of another node. Fragments have turns of their own, as many
-// as queries have, so that nodes whose queries wait for each other's fragments get on.
+// Fragment implements model.FragmentFunc. It computes a partial aggregation over the series of r,
+// for this engine or another node's. Fragments have their own concurrency limit, equal to that of
+// queries, so that nodes whose queries wait for each other's fragments cannot deadlock.
 func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (_ []byte, why error) {
 	req, err := partial.ParseRequest(request)
 	if err != nil {

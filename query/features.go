@@ -22,10 +22,11 @@ var features = map[string]func(*Options) *bool{
 // always are features that Prometheus has had on for good since some version.
 var always = []string{"promql-duration-expr", "promql-extended-range-selectors", "promql-at-modifier", "promql-negative-offset"}
 
-// CheckFeature returns an error that names all features if there is none of this name.
+// CheckFeature returns an error that lists the valid features if there is no feature with this
+// name.
 func CheckFeature(name string) error { return (&Options{}).Enable(name) }
 
-// Enable turns on features by Prometheus' names.
+// Enable enables features by their Prometheus names.
 func (o *Options) Enable(names ...string) error {
 	for _, name := range names {
 		field := features[name]

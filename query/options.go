@@ -12,48 +12,48 @@ import (
 
 const defaultMaxSamples = 50_000_000
 
-// Options configure an Engine. Nil and zero values mean the defaults named here.
+// Options configure an Engine. A nil *Options or a zero field selects the default.
 type Options struct {
-	// Timeout ends a query, time in the queue included. Default 2m.
+	// Timeout is the maximum duration of a query, including its time in the queue. Default: 2m.
 	Timeout time.Duration
-	// MaxSamples bounds the samples that a query holds in memory at a time, in the
-	// engine and (counted apart) in decoded columns. Default 50,000,000.
+	// MaxSamples is the maximum number of samples that a query holds in memory. It applies
+	// separately to the engine and to decoded columns. Default: 50,000,000.
 	MaxSamples int
-	// MaxSeries bounds the series of one selector. 0: no limit.
+	// MaxSeries is the maximum number of series per selector. 0: no limit.
 	MaxSeries int
-	// MaxConcurrent is how many queries run at once. Default 20.
+	// MaxConcurrent is the maximum number of queries that run concurrently. Default: 20.
 	MaxConcurrent int
-	// MaxQueued is how many more may wait for a turn; one more is refused at once
-	// with model.ErrOverloaded. Default 10 times MaxConcurrent; negative: none.
+	// MaxQueued is the maximum number of queued queries. Further queries are rejected immediately
+	// with model.ErrOverloaded. Default: 10 times MaxConcurrent. Negative: no queue.
 	MaxQueued int
-	// LookbackDelta is how old the newest sample may be to count at an instant. Default 5m.
+	// LookbackDelta is the maximum age of the sample that an instant selector returns. Default: 5m.
 	LookbackDelta time.Duration
-	// SubqueryStep is the step of a subquery that names none. Default 1m.
+	// SubqueryStep is the step of a subquery that does not specify one. Default: 1m.
 	SubqueryStep time.Duration
-	// CacheBytes bounds the memory in which the answers of range queries are kept, so that the same
-	// query over a range that has moved on computes its new steps alone. Results share that memory:
-	// nobody may change them. It needs a reader that is a model.ChangesReader. 0: nothing is kept.
+	// CacheBytes is the maximum size of the range query cache. When a query is repeated over a
+	// later range, only its new steps are computed. Results share memory with the cache and must
+	// not be modified. The cache requires a model.ChangesReader. 0 disables it.
 	CacheBytes int64
-	// SlowQuery is the duration from which a query is logged. Default 10s; negative: never.
+	// SlowQuery is the duration above which a query is logged. Default: 10s. Negative: never.
 	SlowQuery time.Duration
-	// Logger gets slow queries and engine faults. Default: none.
+	// Logger receives slow queries and internal errors. Default: none.
 	Logger *slog.Logger
-	// Clock measures queries for the list of active ones and the slow log. Default
-	// the machine's. Timeouts always go by the machine's clock.
+	// Clock times queries for the list of active queries and the slow query log. Timeouts always
+	// use the system clock. Default: the system clock.
 	Clock clock.Clock
 
 	// The rest is off by default, as in Prometheus, where feature flags turn it on.
 
 	ExperimentalFunctions bool // promql-experimental-functions
 	BinopFillModifiers    bool // promql-binop-fill-modifiers
-	UnquotedUTF8Names     bool // unquoted names beyond ASCII
+	UnquotedUTF8Names     bool // allow non-ASCII names without quotes
 	DelayedNameRemoval    bool // promql-delayed-name-removal
-	StartTimestamps       bool // rate() and kin use start timestamps
+	StartTimestamps       bool // rate() and related functions use start timestamps
 	PerStepStats          bool // promql-per-step-stats, for stats=all
 }
 
-// EnsureDefaults fills in what is zero. It works on a nil receiver and returns
-// the options to use.
+// EnsureDefaults sets zero fields to their defaults and returns the options to use. The receiver
+// may be nil.
 func (o *Options) EnsureDefaults() *Options {
 	if o == nil {
 		o = &Options{}
@@ -70,7 +70,7 @@ func (o *Options) EnsureDefaults() *Options {
 	return o
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options in one error.
 func (o *Options) Validate() error {
 	var errs []error
 	check := func(ok bool, name string, v any) {

@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
-// PairReader shows the series of a pair of senders as one; see NewPairReader.
+// PairReader deduplicates the series of an HA pair. See NewPairReader.
 type PairReader struct {
 	model.Reader
 	label  string
@@ -39,20 +39,18 @@ type pairScratch struct {
 	merged  model.Columns
 }
 
-// NewPairReader returns a reader of r in which series that differ in one label only, by
-// which a pair of senders is told apart, are one series without the label, its samples
-// chosen by package pair. A request whose matchers name the label sees the series as
-// they are stored.
+// NewPairReader returns a reader that merges the series of r that differ only in the given replica
+// label. A merged series lacks that label, and package pair chooses its samples. A request that has
+// a matcher on the label sees the series as they are stored.
 func NewPairReader(r model.Reader, label string) *PairReader {
 	return &PairReader{r, label, &pairShared{pool: sync.Pool{New: func() any { return &pairScratch{} }}}}
 }
 
-// Dropped counts the samples that reads decoded and did not show, since another sender's
-// were chosen. A sample counts each time that it is read.
+// Dropped returns the number of samples that reads decoded but omitted in favor of another
+// replica's. A sample is counted each time it is read.
 func (p *PairReader) Dropped() uint64 { return p.shared.dropped.Load() }
 
-// Switches counts how often samples that were read went on with another sender's than the
-// one before.
+// Switches returns the number of times that reads switched from one replica to another.
 func (p *PairReader) Switches() uint64 { return p.shared.switches.Load() }
 
 // over is the same for another reader.
@@ -160,8 +158,8 @@ func (p *PairReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequ
 	return sels, nil
 }
 
-// Changes implements model.ChangesReader. Where there are pairs, a sample may change which sender
-// is chosen for all of its bucket.
+// Changes implements model.ChangesReader. For an HA pair, one sample can change which replica is
+// chosen for its entire time bucket.
 func (p *PairReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
 	whole := *req
 	whole.Within.MinT, whole.Within.MaxT = widen(req.Within.MinT, req.Within.MaxT)
@@ -367,7 +365,7 @@ func (p *PairReader) LabelNames(ctx context.Context, req *model.SelectRequest) (
 	return slices.DeleteFunc(names, func(n string) bool { return n == p.label }), nil
 }
 
-// Exemplars implements model.Reader: those of all senders.
+// Exemplars implements model.Reader. It returns the exemplars of all replicas.
 func (p *PairReader) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
 	list, err := p.Reader.Exemplars(ctx, req)
 	if err != nil || p.raw(req) {

@@ -17,10 +17,10 @@ import (
 // times and values, so that one wide query does not stay in memory for ever.
 const pooledColumnsMax = 1 << 20
 
-// Limits bound what one querier may read. 0: no limit.
+// Limits restrict what one querier may read. 0 means no limit.
 type Limits struct {
-	MaxSeries  int   // of one Select
-	MaxSamples int64 // decoded and held at a time
+	MaxSeries  int   // per Select
+	MaxSamples int64 // decoded samples held in memory
 }
 
 // Queryable reads a model.Reader through Prometheus' storage interfaces. It is

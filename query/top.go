@@ -16,26 +16,26 @@ const (
 	maxTopText = 2 << 10
 )
 
-// TopQuery is what all queries of one expression have taken together.
+// TopQuery is the total cost of all queries with the same expression.
 type TopQuery struct {
-	Expr            string // its beginning, if it is very long
+	Expr            string // truncated if it is very long
 	Source          Source
 	Count           int64
-	Took            time.Duration // without waiting for a turn
-	Series, Samples int64         // read
+	Took            time.Duration // excluding time in the queue
+	Series, Samples int64         // totals read from storage
 }
 
-// TopOrder says by what expressions are the costliest.
+// TopOrder is the cost measure by which Top sorts expressions.
 type TopOrder string
 
-// The orders.
+// The sort orders.
 const (
 	TopByTime    TopOrder = "time"
 	TopBySamples TopOrder = "samples"
 	TopByCount   TopOrder = "count"
 )
 
-// TopOrders lists the orders there are.
+// TopOrders lists all sort orders.
 func TopOrders() []TopOrder { return []TopOrder{TopByTime, TopBySamples, TopByCount} }
 
 func (o TopOrder) of(q *TopQuery) int64 {
@@ -131,8 +131,8 @@ func (all costs) sorted(by TopOrder) []*TopQuery {
 	})
 }
 
-// Top returns the n expressions that have cost most since a time, one to two hours ago or the
-// start of the engine, the costliest first.
+// Top returns the n most expensive expressions in descending order, and the start of the period
+// that they cover. The period starts one to two hours ago, or when the engine started.
 func (e *Engine) Top(by TopOrder, n int) (list []TopQuery, since time.Time) {
 	t, all := e.active.top, costs{}
 	t.mu.Lock()

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Trace is what was done for a query, or a part of it.
+// Trace is the execution tree of a query, or a subtree of it.
 type Trace = exec.Trace
 
 // tracing is the trace of a query in the making.

@@ -18,13 +18,13 @@ const maxUsageBytes = 16 << 20
 // usageEntry is about what a name takes beside its bytes.
 const usageEntry = 128
 
-// Usage tells when a metric was last read, and how often, by people and by rules.
+// Usage records when and how often a metric was read by queries and by rules.
 type Usage struct {
 	Queries, Rules           int64
 	LastQueried, LastByRules time.Time // zero: never
 }
 
-// Last is when the metric was read by anyone.
+// Last returns the most recent time that a query or rule read the metric.
 func (u Usage) Last() time.Time {
 	if u.LastByRules.After(u.LastQueried) {
 		return u.LastByRules
@@ -113,13 +113,13 @@ func (u *usage) forgetLocked() {
 	}
 }
 
-// Used counts a read of the metrics that an expression names, for those who read the storage
-// without a query. What Instant and Range evaluate is counted by them.
+// Used records a read of the metrics in an expression. It is for callers that read the storage
+// directly; Instant and Range record their own reads.
 func (e *Engine) Used(expr parser.Expr, src Source) { e.usage.add(expr, src, e.opts.Clock.Now()) }
 
-// UsageOf tells how each metric was read since a time, the start of the engine, in the order of
-// names, and how often selectors named none. Of very many metrics those read longest ago are
-// forgotten.
+// UsageOf returns the usage of each metric since the engine started, sorted by name. It also
+// returns the start time and the number of selectors that had no metric name. If there are too many
+// metrics, the least recently read are dropped.
 func (e *Engine) UsageOf(names []string) (list []Usage, unnamed Usage, since time.Time) {
 	e.usage.mu.Lock()
 	defer e.usage.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // certCheck is how often the files of a certificate are looked at, at most.
 const certCheck = 5 * time.Second
 
-// Certificate is a certificate from files, read again when they change. Safe for
+// Certificate is a TLS certificate that is reloaded when its files change. It is safe for
 // concurrent use.
 type Certificate struct {
 	certFile, keyFile string
@@ -33,8 +33,8 @@ type stamp struct {
 	size     int64
 }
 
-// LoadCertificate reads the PEM files of a chain and its key. A nil logger
-// discards, a nil clock is the machine's.
+// LoadCertificate reads a certificate chain and its key from PEM files. A nil logger discards
+// messages, and a nil clock selects the system clock.
 func LoadCertificate(certFile, keyFile string, log *slog.Logger, c clock.Clock) (*Certificate, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -46,7 +46,7 @@ func LoadCertificate(certFile, keyFile string, log *slog.Logger, c clock.Clock) 
 	return r, r.Reload()
 }
 
-// Reload reads the files now. On an error the certificate stays as it was.
+// Reload reads the files immediately. On error, the previous certificate remains in use.
 func (r *Certificate) Reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -72,7 +72,7 @@ func (r *Certificate) look() (s [2]stamp) {
 	return s
 }
 
-// TLS returns the configuration of a listener that shows this certificate.
+// TLS returns a listener configuration that presents this certificate.
 func (r *Certificate) TLS() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: r.get}
 }

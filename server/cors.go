@@ -7,15 +7,15 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Origins are the pages of other sites that may read answers in a browser.
+// Origins are the CORS origins whose pages may read responses.
 type Origins struct {
-	// Read are those that may ask what only reads; nil: none.
+	// Read matches the origins that may use read-only endpoints. Nil allows none.
 	Read *regexp.Regexp
-	// Live are those that may open live queries, as server/live has them.
+	// Live lists the origins that may open live queries, in the format of package server/live.
 	Live []string
 }
 
-// SetOrigins replaces the origins, for the requests that come. Safe for concurrent use.
+// SetOrigins replaces the allowed origins for subsequent requests. It is safe for concurrent use.
 func (s *Server) SetOrigins(o Origins) { s.origins.Store(&o) }
 
 // crossOrigin tells a browser whether a page of another site may read the answer, and reports

@@ -2,10 +2,10 @@ package server
 
 import "errors"
 
-// Errors of this package.
+// Errors returned by this package.
 var (
-	// ErrBadOptions: an option can't be used.
+	// ErrBadOptions means that an option is invalid.
 	ErrBadOptions = errors.New("invalid server options")
-	// ErrOpenListener: listening beyond loopback without TLS and authentication.
+	// ErrOpenListener means that a non-loopback listener would lack TLS or authentication.
 	ErrOpenListener = errors.New("refusing to listen beyond loopback without TLS and authentication: configure both, listen on 127.0.0.1, or pass --insecure")
 )

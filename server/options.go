@@ -16,40 +16,43 @@ import (
 	"github.com/strandline-db/strandline/server/tracing"
 )
 
-// Options of a Server. Nil and zero values mean the defaults named here.
+// Options configure a Server. A nil *Options or a zero field selects the default.
 type Options struct {
 	Auth *auth.Authenticator // nil: everyone is admin
 	TLS  *tls.Config         // nil: plain HTTP
 	// Insecure permits listening beyond loopback without TLS and Auth.
 	Insecure bool
-	// Hosts are the names, besides localhost and addresses, by which requests may name this
-	// server. Empty: any.
+	// Hosts are the names that the Host header may contain, in addition to localhost and IP
+	// addresses. If it is empty, any name is allowed.
 	Hosts []string
-	// ExternalURL is that of this server as browsers reach it, perhaps by a proxy: its origin is
-	// the server's own too, and requests may begin with its path. Nil: that of the request.
+	// ExternalURL is the URL at which browsers reach this server, possibly through a proxy. Its
+	// origin is treated as the server's own, and request paths may start with its path. If it is
+	// nil, the URL of each request is used.
 	ExternalURL *url.URL
-	// Ready returns nil when a mounted server may get traffic. Nil: it always may.
+	// Ready returns nil if the mounted server is ready for traffic. If it is nil, the server is
+	// always ready.
 	Ready func() error
-	// Waits says what the start waits for of a server that is not mounted yet; empty if for
-	// nothing in particular. Nil: it never does.
+	// Waits describes what startup is waiting for before the server is mounted, or returns "" if it
+	// is not blocked. It is optional.
 	Waits func() string
-	// Reload reads the settings again, and Quit begins to stop the process, for admins who ask by
-	// HTTP. The context ends when the server stops. Nil: there is no such path.
+	// Reload reloads the settings and Quit starts a shutdown, when an administrator requests it
+	// over HTTP. The context is canceled when the server stops. If either is nil, its endpoint does
+	// not exist.
 	Reload, Quit func(context.Context) error
-	// Metrics answers /metrics. Nil: there is none.
+	// Metrics serves /metrics. If it is nil, the endpoint does not exist.
 	Metrics fasthttp.RequestHandler
-	// Registerer gets the server's own metrics. Nil: they are not exposed.
+	// Registerer registers the server's own metrics. If it is nil, they are not exposed.
 	Registerer    prometheus.Registerer
 	Logger, Audit *slog.Logger // nil: discard
-	// Tracer records requests for a collector of traces. Nil: none are.
+	// Tracer records request traces for a collector. If it is nil, tracing is disabled.
 	Tracer   *tracing.Tracer
 	MaxBody  int // bytes; default 32 MiB
 	MaxConns int // default 4096
-	// Memory bounds the bodies of all requests together, in bytes. Default: eight times MaxBody.
+	// Memory limits the total size of in-flight request bodies, in bytes. Default: 8 times MaxBody.
 	Memory *semaphore.Weighted
 }
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -68,7 +71,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports every fault at once, each wrapping ErrBadOptions.
+// Validate reports all invalid options in one error that wraps ErrBadOptions.
 func (o *Options) Validate() error {
 	var errs []error
 	if o.MaxBody < 0 {

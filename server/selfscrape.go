@@ -17,27 +17,27 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// Appender stores batches. It is called by one goroutine; the batch is the
-// caller's again when Append returns.
+// Appender stores batches. It is called from one goroutine, and must not retain the batch after
+// Append returns.
 type Appender interface {
 	Append(context.Context, *model.Batch) (model.AppendResult, error)
 }
 
-// SelfScrape stores what a gatherer gives, as a Prometheus that scrapes it would.
+// SelfScrape periodically stores the metrics of a gatherer, as a Prometheus scrape would.
 type SelfScrape struct {
 	Gatherer prometheus.Gatherer
 	Appender Appender
-	Interval time.Duration // more than 0
-	Instance string        // value of the label instance
-	Node     string        // value of the label node; "": there is none
-	// Down returns the nodes for which this one is to say that they are down, by name with their
-	// values of instance. Nil: none.
+	Interval time.Duration // must be positive
+	Instance string        // value of the instance label
+	Node     string        // value of the node label; "" omits it
+	// Down returns the nodes that this node must report as down, as a map from node name to
+	// instance label. It is optional.
 	Down   func() map[string]string
-	Clock  clock.Clock  // nil: the machine's
+	Clock  clock.Clock  // nil: the system clock
 	Logger *slog.Logger // nil: discard
 }
 
-// Run scrapes at once and then at each interval, until ctx ends.
+// Run scrapes immediately and then at each interval, until ctx is canceled.
 func (s *SelfScrape) Run(ctx context.Context) {
 	c, log := s.Clock, s.Logger
 	if c == nil {

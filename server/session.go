@@ -17,8 +17,8 @@ const pathSession = "/api/v1/session"
 // storeTimeout is how long it may take to store what becomes of a session.
 const storeTimeout = 15 * time.Second
 
-// SetSessions gives the server the sessions of people who sign in on its page; until then nobody
-// can. Safe for concurrent use.
+// SetSessions sets the store of web UI sessions. Signing in is not possible until it is called. It
+// is safe for concurrent use.
 func (s *Server) SetSessions(k *auth.Sessions) { s.sessions.Store(k) }
 
 // cookieOf names the cookie of a session. Cookies don't know ports, so that the servers of a host

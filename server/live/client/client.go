@@ -21,7 +21,7 @@ const maxFrame = 64 << 20
 // writeTimeout is how long a message to the server may take.
 const writeTimeout = 5 * time.Second
 
-// Client is a connection to a server, or to one node after another of a cluster.
+// Client is a connection to a server. Given several nodes of a cluster, it fails over between them.
 type Client struct {
 	opts    *Options
 	targets []target
@@ -40,8 +40,8 @@ type Client struct {
 	sending sync.Mutex // for one writer at a time
 }
 
-// New returns a client of the server at one of the URLs (http or https), which it
-// connects to in the background. Errors are ErrBadOptions.
+// New returns a client that connects to one of the URLs (http or https) in the background. Errors
+// wrap ErrBadOptions.
 func New(urls []string, o *Options) (*Client, error) {
 	c := &Client{opts: o.EnsureDefaults(), retry: make(chan struct{}, 1)}
 	if err := c.opts.Validate(); err != nil {
@@ -64,8 +64,8 @@ func New(urls []string, o *Options) (*Client, error) {
 	return c, nil
 }
 
-// Close ends all subscriptions with ErrClosed. It joins every goroutine and may be
-// called again.
+// Close ends all subscriptions with ErrClosed and waits for the client's goroutines. It is
+// idempotent.
 func (c *Client) Close() error {
 	c.cancel(ErrClosed)
 	c.done.Wait()
@@ -283,22 +283,23 @@ func (c *Client) forget(s *Subscription, tell bool) {
 	}
 }
 
-// Query says what to subscribe to.
+// Query describes a subscription.
 type Query struct {
 	Expr string
-	// Step is the distance of the updates. 0: the server's default, 1s.
+	// Step is the interval between updates. 0 selects the server's default of 1s.
 	Step time.Duration
-	// Backfill is how far back the updates begin; 0: with the next step.
+	// Backfill is how far in the past the updates start. With 0, they start at the next step.
 	Backfill time.Duration
-	// Samples passes on a plain selector's samples as they are stored, in place of steps. After a
-	// reconnect, some that were stored before it began may be among them. Of a series and time the
-	// last that comes is what is stored; one value does not come twice, unless another lies between.
+	// Samples delivers the raw samples of a plain selector as they are stored, instead of one
+	// result per step. After a reconnect, they may include samples that were stored before the
+	// subscription began. For each series and timestamp, the last value delivered is the stored
+	// one. The same value is not delivered twice in a row.
 	Samples bool
 }
 
-// Subscribe begins a subscription. It does not wait for the server: what that says of
-// the expression comes from Next. The error is ErrBadOptions for what no server takes, or why
-// the client has ended.
+// Subscribe starts a subscription without waiting for the server, so errors in the expression are
+// returned by Next. It fails with ErrBadOptions if the query is invalid for any server, or with the
+// error that stopped the client.
 func (c *Client) Subscribe(q Query) (*Subscription, error) {
 	if q.Expr == "" || q.Step < 0 || q.Backfill < 0 {
 		return nil, fmt.Errorf("%w: query %q, step %s, backfill %s", ErrBadOptions, q.Expr, q.Step, q.Backfill)

@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// Errors of this package, for errors.Is.
+// Errors that callers can test for with errors.Is.
 var (
-	// ErrBadOptions: a URL or an option can't be used.
+	// ErrBadOptions means that a URL or an option is invalid.
 	ErrBadOptions = errors.New("invalid live client options")
-	// ErrClosed: the client or the subscription was closed.
+	// ErrClosed means that the client or the subscription was closed.
 	ErrClosed = errors.New("live client is closed")
-	// ErrRefused: the server will not have this client; trying again is of no use.
+	// ErrRefused means that the server rejected the client. Retrying does not help.
 	ErrRefused = errors.New("the server rejected the connection")
 )
 
-// Error is what a server says of a subscription or a step.
+// Error is an error that the server reported for a subscription or a step.
 type Error struct {
 	Type    string // as in the HTTP API: bad_data, execution, timeout, unavailable, internal; or limit
 	Message string

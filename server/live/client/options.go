@@ -13,23 +13,23 @@ import (
 	"time"
 )
 
-// Options of a Client. Nil and zero values mean the defaults named here.
+// Options configure a Client. A nil *Options or a zero field selects the default.
 type Options struct {
-	// User and Password, or Token (a bearer token), or those in a URL.
+	// Set either User and Password, or Token (a bearer token). A URL may also contain credentials.
 	User, Password, Token string
-	TLS                   *tls.Config // of https URLs. Default: the system's
-	// MinBackoff and MaxBackoff bound the wait before connecting again. Defaults 100ms and 10s.
+	TLS                   *tls.Config // for https URLs; default: the system's configuration
+	// MinBackoff and MaxBackoff limit the delay before a reconnect. Defaults: 100ms and 10s.
 	MinBackoff, MaxBackoff time.Duration
-	// Timeout is how long a connect may take, and how long a server may be silent: it
-	// sends a heartbeat every 5s. Default 20s.
+	// Timeout limits both the time to connect and the time between messages from the server, which
+	// sends a heartbeat every 5s. Default: 20s.
 	Timeout time.Duration
-	// Buffer is how many updates of a subscription wait for their reader. Default 1024.
+	// Buffer is the maximum number of unread updates per subscription. Default: 1024.
 	Buffer int
 	Logger *slog.Logger // default: discard
 }
 
-// EnsureDefaults fills in what is zero. It works on a nil receiver and returns the
-// options to use.
+// EnsureDefaults sets zero fields to their defaults and returns the options to use. The receiver
+// may be nil.
 func (o *Options) EnsureDefaults() *Options {
 	if o == nil {
 		o = &Options{}
@@ -42,7 +42,7 @@ func (o *Options) EnsureDefaults() *Options {
 	return o
 }
 
-// Validate reports every fault at once, each wrapping ErrBadOptions.
+// Validate reports all invalid options in one error that wraps ErrBadOptions.
 func (o *Options) Validate() error {
 	var errs []error
 	if o.MinBackoff < 0 || o.MaxBackoff < o.MinBackoff {

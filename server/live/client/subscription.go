@@ -16,23 +16,24 @@ import (
 // maxRevs is how many corrected steps are remembered, to know a repetition.
 const maxRevs = 4096
 
-// Update is something new of a subscription: a step (or samples), series that have
-// ended, a gap, or a step that failed.
+// Update is one event of a subscription: the result of a step, raw samples, series that became
+// stale, a gap, or a failed step.
 type Update struct {
 	Time time.Time
-	// Rev is 0 for the first result of a step; a correction of it has a higher one.
+	// Rev is 0 for the first result of a step, and increases with each correction.
 	Rev     uint32
 	Samples []Sample
-	Stale   []map[string]string // series that ended at Time
-	Dropped *Dropped            // what is missing before this
-	Err     error               // an *Error: the step could not be evaluated; others follow
+	Stale   []map[string]string // series that became stale at Time
+	Dropped *Dropped            // a gap before this update
+	Err     error               // an *Error if the step failed; the subscription continues
 }
 
 // Sample is the value of one series.
 type Sample struct {
 	Labels map[string]string
 	Value  float64
-	// Histogram, if set, stands for the value: an object as in Prometheus' HTTP API.
+	// Histogram, if set, replaces the value. It is a JSON object in the format of the Prometheus
+	// HTTP API.
 	Histogram json.RawMessage
 }
 
@@ -64,8 +65,8 @@ type Subscription struct {
 	}
 }
 
-// Next waits for the next update. The error is that of ctx, ErrClosed, ErrRefused, or
-// an *Error with which the server has ended the subscription.
+// Next waits for the next update. It fails with the error of ctx, ErrClosed, ErrRefused, or an
+// *Error if the server ended the subscription.
 func (s *Subscription) Next(ctx context.Context) (Update, error) {
 	for {
 		if u, ok, err := s.pop(); ok || err != nil {
@@ -79,7 +80,7 @@ func (s *Subscription) Next(ctx context.Context) (Update, error) {
 	}
 }
 
-// All gives the updates until there is an error, which comes last.
+// All iterates over the updates. If an error occurs, it is yielded last.
 func (s *Subscription) All(ctx context.Context) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
 		for {
@@ -108,7 +109,7 @@ func (s *Subscription) pop() (u Update, ok bool, err error) {
 	return u, false, s.mu.err
 }
 
-// Close ends the subscription; Next then gives ErrClosed. It may be called again.
+// Close ends the subscription, after which Next returns ErrClosed. It is idempotent.
 func (s *Subscription) Close() {
 	s.c.forget(s, true)
 	s.end(ErrClosed)
