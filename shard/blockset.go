@@ -134,6 +134,7 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 	next.Blocks = append(next.Blocks, added...)
 	next.NextBlock = bs.manifest.NextBlock
 	next.Dedups, next.Keeps, next.Deletes = next.dedupsLeft(), next.Keeps.left(next.Blocks), next.Deletes.left(next.Blocks)
+	next.Retention = next.Retention.left(next.Blocks)
 	slices.SortStableFunc(next.Blocks, func(a, b BlockRef) int {
 		switch {
 		case a.ToIndex < b.ToIndex:
@@ -178,6 +179,7 @@ func (bs *blockSet) show(opened map[string]*liveBlock, removed map[string]bool, 
 	}
 	bs.head.mu.keeps = bs.manifest.Keeps.join(bs.head.mu.keeps.after(bs.manifest.Applied))
 	bs.head.mu.deletes = bs.manifest.Deletes.join(bs.head.mu.deletes.after(bs.manifest.Applied))
+	bs.head.mu.retention = bs.head.mu.retention.rebased(bs.manifest)
 	old := bs.live.swap(next)
 	bs.head.mu.Unlock()
 	return errors.Join(now.release(), old.release())

@@ -32,7 +32,8 @@ type compactor struct {
 //  1. It removes blocks beyond the retention cut.
 //  2. It compacts small hot blocks.
 //  3. It moves windows that are old enough from hot to warm, and from warm to cold.
-//  4. It drops what deletes have removed from blocks that hold much of it.
+//  4. It rewrites blocks in which the series of a retention rule have expired.
+//  5. It drops what deletes have removed from blocks that hold much of it.
 //
 // Each step replaces the manifest once, so a crash between two steps leaves nothing to repair. When
 // a flush is due, what is left waits for the next time.
@@ -87,6 +88,9 @@ func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
 				return nil
 			}
 		}
+	}
+	if err := c.runRetention(ctx); err != nil {
+		return err
 	}
 	return c.runDeletes(ctx)
 }
@@ -373,7 +377,8 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64, nil); err != nil {
 			return ex, f.blocks.suspect(c.b, err)
 		}
-		f.r.ex = f.blocks.manifest.Keeps.heed(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
+		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, f.key, c.b.ref.MinT)
+		f.r.ex = ks.heed(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
 		f.r.ex = gone.heed(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
 	}
 	*m, f.r.m = f.r.m, *m // the other is reset before it is read into

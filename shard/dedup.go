@@ -182,7 +182,7 @@ func (sel *Selection) groupPairs(all []*selected) {
 	}
 	g.each(func(members []*selected) {
 		if slices.ContainsFunc(members, func(x *selected) bool { return x.pending(sel.dedups, sel.deletes) }) {
-			group := &pairGroup{blocks: sel.q.blocks, members: members, dedups: sel.dedups, keeps: sel.keeps, deletes: sel.deletes, minT: sel.lo, maxT: sel.hi}
+			group := &pairGroup{blocks: sel.q.blocks, members: members, dedups: sel.dedups, keeps: sel.keepsOf(members[0].Key()), deletes: sel.deletes, minT: sel.lo, maxT: sel.hi}
 			for _, x := range members {
 				x.group = group
 			}
@@ -542,7 +542,8 @@ func (f *blockSource) findPairs(cs []Dedup, cut int64) error {
 	}
 	f.pairs = map[string]*selected{}
 	g.each(func(members []*selected) {
-		group := &pairGroup{blocks: f.blocks, members: members, dedups: cs, keeps: f.blocks.manifest.Keeps, deletes: f.deletes, minT: cut, maxT: math.MaxInt64}
+		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, members[0].Key(), math.MinInt64)
+		group := &pairGroup{blocks: f.blocks, members: members, dedups: cs, keeps: ks, deletes: f.deletes, minT: cut, maxT: math.MaxInt64}
 		for _, x := range members {
 			x.group = group
 			f.pairs[x.key] = x

@@ -119,6 +119,7 @@ type pairWorld struct {
 	replicas []*pairReplica
 	now      int64 // milliseconds
 	cut      int64
+	rules    Cutoffs
 	deduped  int64
 	sent     []*model.Batch
 	op       Op
@@ -187,18 +188,18 @@ func (w *pairWorld) encode(b *model.Batch) []byte {
 	w.op.Reset()
 	w.replicas[0].Encode(&w.op, b, items, &lim)
 	for _, s := range b.Series {
-		in := w.model[string(s.Key)]
+		in, cut := w.model[string(s.Key)], w.cutoffOf(string(s.Key))
 		if in == nil {
 			in = map[int64]pairSample{}
 			w.model[string(s.Key)] = in
 		}
 		for i := s.From; i < s.To; i++ {
-			if b.T[i] >= w.cut {
+			if b.T[i] >= cut {
 				in[b.T[i]] = pairSample{bits: math.Float64bits(b.V[i]), st: uint64(b.ST[i])}
 			}
 		}
 		for _, h := range b.Hist[s.HFrom:s.HTo] {
-			if h.T >= w.cut {
+			if h.T >= cut {
 				in[h.T] = pairSample{hist: true, bits: h.H.ZeroCount - 2}
 			}
 		}

@@ -72,16 +72,22 @@ var matchTypes = []labels.MatchType{labels.MatchEqual, labels.MatchNotEqual, lab
 // AppendDeleteOp appends an operation that removes the samples from minT to maxT (milliseconds) of
 // all series that one of the matchers fits. CheckDeleteOp tells whether replicas will take it.
 func AppendDeleteOp(dst []byte, series []Matchers, minT, maxT int64) []byte {
-	text := func(s string) { dst = append(binary.AppendUvarint(dst, uint64(len(s))), s...) }
 	dst = binary.AppendVarint(binary.AppendVarint(append(dst, opDelete), minT), maxT)
 	dst = binary.AppendUvarint(dst, uint64(len(series)))
 	for _, ms := range series {
-		dst = binary.AppendUvarint(dst, uint64(len(ms)))
-		for _, m := range ms {
-			dst = append(dst, byte(slices.Index(matchTypes, m.Type)))
-			text(m.Name)
-			text(m.Value)
-		}
+		dst = appendMatchers(dst, ms)
+	}
+	return dst
+}
+
+// appendMatchers appends the encoding of a matcher set in a log entry.
+func appendMatchers(dst []byte, ms Matchers) []byte {
+	text := func(s string) { dst = append(binary.AppendUvarint(dst, uint64(len(s))), s...) }
+	dst = binary.AppendUvarint(dst, uint64(len(ms)))
+	for _, m := range ms {
+		dst = append(dst, byte(slices.Index(matchTypes, m.Type)))
+		text(m.Name)
+		text(m.Value)
 	}
 	return dst
 }
@@ -107,13 +113,18 @@ func CheckDeleteOp(op []byte) error {
 func (r *reader) deletion() *Delete {
 	d := &Delete{MinT: r.Varint(), MaxT: r.Varint()}
 	for range r.Count() {
-		ms := make(Matchers, 0, 1)
-		for range r.Count() {
-			ms = append(ms, r.matcher())
-		}
-		d.Series = append(d.Series, ms)
+		d.Series = append(d.Series, r.matchers())
 	}
 	return d
+}
+
+// matchers is the inverse of appendMatchers.
+func (r *reader) matchers() Matchers {
+	ms := make(Matchers, 0, 1)
+	for range r.Count() {
+		ms = append(ms, r.matcher())
+	}
+	return ms
 }
 
 func (r *reader) matcher() *labels.Matcher {
@@ -300,9 +311,9 @@ func (ds deletes) touch(key string, to uint64, s *store) bool {
 // gone.
 func (f *filling) anyLeft(x *selected) bool {
 	sel := f.sel
-	gone := sel.deletes.of(model.KeyBytes(x.key))
+	ks, gone := sel.keepsOf(x.Key()), sel.deletes.of(x.Key())
 	return slices.ContainsFunc(x.heads, func(p headPart) bool {
-		minT, maxT := sel.keeps.span(p.to, max(p.minT, sel.minT), min(p.maxT, sel.maxT))
+		minT, maxT := ks.span(p.to, max(p.minT, sel.minT), min(p.maxT, sel.maxT))
 		return minT <= maxT && !gone.covers(p.to, minT, maxT)
 	})
 }
@@ -310,6 +321,7 @@ func (f *filling) anyLeft(x *selected) bool {
 // anyChunkLeft tells whether some of a block's series from minT to maxT is not gone.
 func (sel *Selection) anyChunkLeft(b *liveBlock, at *block.Scan, minT, maxT int64) bool {
 	gone := sel.deletes.of(at.Key)
+	minT, maxT = sel.retention.narrow(nil, at.Key, max(minT, b.ref.MinT)).span(b.ref.ToIndex, minT, maxT)
 	return slices.ContainsFunc(at.Chunks, func(m block.ChunkMeta) bool {
 		lo, hi := max(m.MinT, minT), min(m.MaxT, maxT)
 		return lo <= hi && !gone.covers(b.ref.ToIndex, lo, hi)

@@ -61,8 +61,9 @@
 //     (liveBlock.release in view.go). This step frees the space, unless a backup has a hard link to
 //     the file.
 //
-// Retention (keep.go) and HA deduplication (dedup.go) work in the same way: a log entry hides the
-// samples on every replica, and each replica removes them from disk on its own schedule.
+// Retention (keep.go), retention rules (retention.go, expire.go) and HA deduplication (dedup.go) work
+// in the same way: a log entry hides the samples on every replica, and each replica removes them from
+// disk on its own schedule.
 //
 // # Replication and recovery
 //

@@ -16,7 +16,7 @@ var (
 	// It wraps model.ErrUnavailable.
 	ErrNoSpace error = noSpaceError{}
 	// errDropped: a sample is from before the retention cut.
-	errDropped = fmt.Errorf("%w: its timestamp is before the retention cutoff; see the retention and retention-bytes settings", model.ErrTooOld)
+	errDropped = fmt.Errorf("%w: its timestamp is before the retention cutoff; see the retention, retention-rules and retention-bytes settings", model.ErrTooOld)
 )
 
 // noSpaceError wraps model.ErrUnavailable without its message, which is about replicas.

@@ -128,7 +128,7 @@ func (fl *flusher) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 	}
 	fl.opts.fail("flush-before-manifest")
 	next.NextNo, next.Cut, next.Dedups, next.Keeps = c.nextNo, c.cut, c.dedups, c.keeps
-	next.Deletes, next.Purge, next.Active = c.deletes, c.purge, c.active
+	next.Deletes, next.Purge, next.Active, next.Retention = c.deletes, c.purge, c.active, c.retention
 	next.setMark(&m)
 	next.Installed = false
 	err = fl.blocks.commit(&next, added, nil, func() { fl.head.thawLocked(c) })
@@ -191,7 +191,7 @@ func (f *frozenSource) read(m *merger, ex []blob) ([]blob, error) {
 		if x.more != nil {
 			ex = append(ex, x.more.exemplars...)
 		}
-		ex = gone.heed(x.to, m, f.of.keeps.heed(x.to, m, ex, had), had)
+		ex = gone.heed(x.to, m, f.of.retention.narrow(f.of.keeps, f.key, x.minT).heed(x.to, m, ex, had), had)
 	}
 	return ex, nil
 }

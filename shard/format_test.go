@@ -53,7 +53,15 @@ func TestGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	retained, r := sampleManifest(), newReader(sampleRetention()[1:])
+	retained.Cut, retained.Blocks[0].RetainedBy, retained.Blocks[0].ExpiredRules = r.Varint(), 2, 1
+	retained.Retention = &Retention{Index: 17, Rules: r.cutoffs(), Former: []FormerRules{{17, Cutoffs{{T: 0}}}}}
+	manifestRules, err := encodeManifest(retained)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, b := range map[string][]byte{"manifest.v1.golden": manifest, "payload.v1.golden": samplePayload(),
+		"manifest-rules.v1.golden": manifestRules, "payload-rules.v1.golden": append(PayloadHeader(nil), sampleRetention()...),
 		"manifest-deletes.v1.golden": manifestDeletes, "payload-deletes.v1.golden": AppendPurgeOp(append(PayloadHeader(nil), sampleDelete()...))} {
 		file := filepath.Join("testdata", name)
 		if *rewrite {

@@ -53,6 +53,8 @@ type head struct {
 		counts   Counts
 		changes  changes
 		watch    watching
+
+		retention *Retention
 	}
 	seed  maphash.Seed // of printOf
 	mem   headMem
@@ -85,6 +87,7 @@ func (h *head) clearLocked() {
 	h.looks.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0
+	h.mu.retention = nil
 	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	h.publishUsageLocked()
@@ -96,7 +99,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.changeAllLocked()
 	h.mu.epoch++
 	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
-	h.mu.deletes, h.mu.purge = m.Deletes, m.Purge
+	h.mu.deletes, h.mu.purge, h.mu.retention = m.Deletes, m.Purge, m.Retention
 	var slots slotList
 	fill(func(no uint32, key []byte) {
 		h.numberLocked(no, key)
@@ -277,6 +280,10 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 			d.Index = idx
 			last = append(last, func() { h.deleteLocked(d) })
 			out = append(out, Result{})
+		case opRetention:
+			cut, rules := r.Varint(), r.cutoffs()
+			last = append(last, func() { h.retainLocked(idx, cut, rules) })
+			out = append(out, Result{})
 		case opPurge:
 			h.mu.purge = idx
 			out = append(out, Result{})
@@ -310,13 +317,14 @@ func (h *head) applyWriteLocked(r *reader) Result {
 	var res Result
 	limit, n := r.Uvarint(), r.Uvarint()
 	t, newest := int64(0), int64(math.MinInt64)
+	cut := writeCutoff{t: max(h.mu.cut, h.mu.retention.Current().Latest())}
 	for i := 0; i < int(n) && !r.Bad; i++ {
 		s, why := h.resolveLocked(r, limit)
 		if s == nil {
 			why.Series = i
 			res.Refused = append(res.Refused, why)
 		}
-		if old := h.applySeriesLocked(r, s, &t); old != (Tally{}) {
+		if old := h.applySeriesLocked(r, s, &t, cut); old != (Tally{}) {
 			res.TooOld = append(res.TooOld, Loss{i, old})
 		}
 		newest = max(newest, t)
@@ -348,7 +356,7 @@ func (h *head) resolveLocked(r *reader, limit uint64) (*series, Refusal) {
 
 // applySeriesLocked consumes one series' samples and stores them, if s is not nil. It counts
 // what is too old.
-func (h *head) applySeriesLocked(r *reader, s *series, t *int64) (old Tally) {
+func (h *head) applySeriesLocked(r *reader, s *series, t *int64, cut writeCutoff) (old Tally) {
 	c := r.Uvarint()
 	for k := c >> 3; k > 0 && !r.Bad; k-- {
 		*t += r.Varint()
@@ -358,17 +366,17 @@ func (h *head) applySeriesLocked(r *reader, s *series, t *int64) (old Tally) {
 		}
 		switch {
 		case s == nil || r.Bad:
-		case *t < h.mu.cut:
+		case *t < cut.t && h.belowCutoffLocked(s, *t, &cut):
 			old.Samples++
 		default:
 			h.addFloatLocked(s, *t, v, st)
 		}
 	}
 	if c&4 != 0 {
-		old.Histograms = h.applyBlobsLocked(r, s, t, false)
+		old.Histograms = h.applyBlobsLocked(r, s, t, cut, false)
 	}
 	if c&2 != 0 {
-		old.Exemplars = h.applyBlobsLocked(r, s, t, true)
+		old.Exemplars = h.applyBlobsLocked(r, s, t, cut, true)
 	}
 	h.mu.counts.TooOld += int64(old.Samples + old.Histograms + old.Exemplars)
 	return old
@@ -409,14 +417,14 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 	}
 }
 
-func (h *head) applyBlobsLocked(r *reader, s *series, t *int64, exemplars bool) (old int) {
+func (h *head) applyBlobsLocked(r *reader, s *series, t *int64, cut writeCutoff, exemplars bool) (old int) {
 	for k := r.Uvarint(); k > 0 && !r.Bad; k-- {
 		*t += r.Varint()
 		st := r.Varint()
 		data := r.Bytes()
 		switch {
 		case s == nil || r.Bad:
-		case *t < h.mu.cut:
+		case *t < cut.t && h.belowCutoffLocked(s, *t, &cut):
 			old++
 		default:
 			h.addBlobLocked(s, blob{t: *t, st: st, data: bytes.Clone(data)}, exemplars)

@@ -65,12 +65,6 @@ func (ks keeps) touch(to uint64, minT, maxT int64) bool {
 	return lo > minT || hi < maxT
 }
 
-// trim reports whether some of what entries up to to have brought may be gone.
-func (ks keeps) trim(to uint64) bool {
-	lo, hi := ks.span(to, math.MinInt64, math.MaxInt64)
-	return lo != math.MinInt64 || hi != math.MaxInt64
-}
-
 // heed drops what is gone from the source that m has read last, which entries up to to have
 // brought, and from its exemplars, those of ex behind the first had.
 func (ks keeps) heed(to uint64, m *merger, ex []blob, had int) []blob {

@@ -124,7 +124,7 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 			taken = append(taken, &series[i])
 		}
 		known += n
-		if err := sel.tooMany(known); err != nil && sel.deletes == nil { // of some all may be gone
+		if err := sel.tooMany(known); err != nil && !sel.hidesSeries() { // of some all may be gone
 			return nil, err
 		}
 	}
@@ -161,7 +161,7 @@ func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []selected,
 		if l.byNo.get(id) != nil {
 			known++
 		}
-		if sel.samples || sel.deletes != nil {
+		if sel.samples || sel.hidesSeries() {
 			x.heads = parts[had:n:n]
 		} else {
 			parts = parts[:had]

@@ -56,6 +56,10 @@ type BlockRef struct {
 	DedupedTo int64  `json:"chosenT,omitempty"`
 	// DeletedBy is the entry of the last Delete that is done in the block; 0 if none is.
 	DeletedBy uint64 `json:"deleted,omitempty"`
+	// RetainedBy is Retention.Index when the block was last found to need no rewrite for retention
+	// rules. ExpiredRules is the number of rules whose cutoff had passed the block then.
+	RetainedBy   uint64 `json:"retained,omitempty"`
+	ExpiredRules int    `json:"expiredRules,omitempty"`
 }
 
 // TableRef names the file that holds the series table.
@@ -85,6 +89,8 @@ type Manifest struct {
 	// entry that wants them done soon.
 	Deletes deletes `json:"deletes,omitempty"`
 	Purge   uint64  `json:"purge,omitempty"`
+	// Retention is the state of the retention rules at Applied; nil if there has never been a rule.
+	Retention *Retention `json:"retention,omitempty"`
 	// Configuration is the Raft configuration at Applied and ConfigurationIndex that of
 	// its entry; empty on a single node.
 	Configuration      []byte `json:"configuration,omitempty"`

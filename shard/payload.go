@@ -29,6 +29,8 @@ import (
 //	           of the series that a set fits is gone; see Delete
 //	set:       uvarint n, n times: byte kind (0 =, 1 !=, 2 =~, 3 !~), then name and value, each behind its uvarint length
 //	op purge:  'Z' what deletes have removed so far leaves the disk soon
+//	op retention: 'R' varint cut, cutoffs: replaces the retention rules and sets the cutoff; see Retention
+//	cutoffs:   uvarint n, n times: set, varint t
 const payloadVersion = 1
 
 const (
@@ -39,6 +41,8 @@ const (
 	opKeep   = 'K'
 	opDelete = 'X'
 	opPurge  = 'Z'
+
+	opRetention = 'R'
 )
 
 // writeOp builds one write operation. Its buffers are reused.

@@ -122,13 +122,15 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
 }
 
 // Unflushed reports whether a delete, and whether a purge of deletes, has been applied since the last
-// flush. Neither frees disk space before the next one.
+// flush. Neither frees disk space before the next one. The regular advance of the retention rules
+// counts as a delete, and a larger change as a purge.
 func (s *Shard) Unflushed() (deleted, purged bool) {
-	applied := s.blocks.durable.Load().Applied
+	m := s.blocks.durable.Load()
 	h := s.head
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.mu.deletes.last() > applied, len(h.mu.deletes) > 0 && h.mu.purge > applied
+	return h.mu.deletes.last() > m.Applied || h.mu.retention.changedSince(m.Retention, 0),
+		len(h.mu.deletes) > 0 && h.mu.purge > m.Applied || h.mu.retention.changedSince(m.Retention, s.opts.HotWindow)
 }
 
 // Purge drops what deletes have removed from the blocks, as far as a purge that was flushed wants it.

@@ -113,21 +113,21 @@ func (x *selected) gather(r *seriesReader) error {
 	}
 	r.m.reset()
 	r.ex = r.ex[:0]
-	gone := x.sel.deletes.of(model.KeyBytes(x.key))
+	ks, gone := x.sel.keepsOf(x.Key()), x.sel.deletes.of(x.Key())
 	for _, p := range x.blocks {
 		had := len(r.ex)
 		w := r.windows
-		if x.sel.keeps.trim(p.b.ref.ToIndex) || gone.last() >= p.b.ref.ToIndex {
+		if ks.touch(p.b.ref.ToIndex, p.b.ref.MinT, p.b.ref.MaxT) || gone.last() >= p.b.ref.ToIndex {
 			w = nil
 		}
 		if err := r.readBlock(p.b, p.list, x.sel.minT, x.sel.maxT, w); err != nil {
 			return x.sel.q.blocks.suspect(p.b, err)
 		}
-		r.ex = x.sel.keeps.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
+		r.ex = ks.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
 		r.ex = gone.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
 	}
 	for i := range x.heads {
-		if err := r.readHead(&x.heads[i], x.sel.keeps, gone, x.sel.minT, x.sel.maxT); err != nil {
+		if err := r.readHead(&x.heads[i], ks, gone, x.sel.minT, x.sel.maxT); err != nil {
 			return err
 		}
 	}

@@ -100,6 +100,7 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 	next := *s.blocks.manifest
 	// The other's blocks must hear of what this replica may have forgotten, since it was done here.
 	next.Dedups, next.Keeps, next.Deletes = joinDedups(next.Dedups, from.Dedups), next.Keeps.join(from.Keeps), next.Deletes.join(from.Deletes)
+	next.Retention = next.Retention.withFormer(next.Retention.former(), from.Retention.former())
 	var wake []Sink
 	if err := s.blocks.commit(&next, added, removed, func() {
 		s.head.mu.dedups = joinDedups(s.head.mu.dedups, from.Dedups)
@@ -131,6 +132,10 @@ func (bs *blockSet) exchange(broken *BlockRef, from *Manifest) (want []BlockRef,
 	dedups := len(bs.manifest.Dedups)+len(from.Dedups) > 0
 	if dedups && lastDedup(bs.manifest) != lastDedup(from) {
 		return nil, nil, fmt.Errorf("%w: the last deduplication is at log index %d on this replica and %d on the other", ErrBehind, lastDedup(bs.manifest).Index, lastDedup(from).Index)
+	}
+	// Otherwise, one replica's rules could uncover expired samples in the other's blocks, or drop newer ones.
+	if here, there := bs.manifest.Retention.index(), from.Retention.index(); here != there {
+		return nil, nil, fmt.Errorf("%w: the retention rules last changed at log index %d on this replica and %d on the other", ErrBehind, here, there)
 	}
 	for grown := dedups; grown; {
 		grown = false

@@ -49,8 +49,9 @@ type Selection struct {
 	minT, maxT     int64               // already clipped to the retention cut
 	dedups         []Dedup             // that may touch the range; nil: none
 	keeps          keeps
-	deletes        deletes // that touch it
-	lo, hi         int64   // what is looked at: the range, or the whole buckets round it
+	deletes        deletes    // that touch it
+	retention      *Retention // nil if no rule touches the range; see keepsOf
+	lo, hi         int64      // what is looked at: the range, or the whole buckets round it
 	matchers       []*labels.Matcher
 	sender         []*labels.Matcher // that only say which senders' series are wanted
 	applied        uint64            // the last entry that it shows
@@ -235,7 +236,7 @@ func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 	if sel.lo, sel.hi = sel.minT, sel.maxT; samples {
 		sel.widenForDedup(h.mu.dedups, h.mu.cut)
 	}
-	sel.deletes = h.mu.deletes.within(sel.lo, sel.hi)
+	sel.deletes, sel.retention = h.mu.deletes.within(sel.lo, sel.hi), h.mu.retention.from(sel.lo)
 	return sel
 }
 
@@ -285,7 +286,7 @@ func (f *filling) addHead(taken []*selected, alone bool) {
 		f.byKey = make(map[string]*selected, len(taken))
 	}
 	for _, x := range taken {
-		wanted := x.wanted && (f.sel.deletes == nil || f.anyLeft(x))
+		wanted := x.wanted && (!f.sel.hidesSeries() || f.anyLeft(x))
 		x.wanted = false
 		if y := f.byKey[x.key]; y != nil { // it has had another number
 			y.heads = append(y.heads, x.heads...)
@@ -313,7 +314,7 @@ func (f *filling) addBlock(b *liveBlock, ords []uint32) error {
 		}
 		x := f.get(scan.Key)
 		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List})
-		if anyChunk(scan.Chunks, minT, maxT) && (sel.deletes == nil || sel.anyChunkLeft(b, scan, minT, maxT)) {
+		if anyChunk(scan.Chunks, minT, maxT) && (!sel.hidesSeries() || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)
 		}
 	}

@@ -54,6 +54,9 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 			r.Bytes()
 		case opDelete:
 			r.deletion()
+		case opRetention:
+			r.Varint()
+			r.cutoffs()
 		case opPurge:
 		default:
 			r.Fail()

@@ -40,6 +40,8 @@ type News struct {
 	Series []model.FeedSeries
 	Reset  bool  // the shard's content was replaced
 	Cut    int64 // samples before it are gone; math.MinInt64: none
+	// Expired is model.FeedBatch.Expired.
+	Expired int64
 }
 
 // chain is the samples of one watch among all that were gathered.

@@ -3,6 +3,7 @@ package shard
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -20,6 +21,28 @@ type Limits struct {
 	MinT, MaxT int64 // milliseconds, inclusive; samples outside are left out and reported
 	MaxSeries  int   // active series in this shard; 0: no limit. Travels in the operation
 	SeriesErr  error // reported for a new series that Apply rejects; nil: one that names MaxSeries
+
+	rules  *Cutoffs // see SetRules
+	latest int64    // of the rules
+}
+
+// SetRules raises MinT for each series to its cutoff.
+func (l *Limits) SetRules(rules Cutoffs) { l.rules, l.latest = &rules, rules.Latest() }
+
+// of returns the limits of one series. It evaluates the rules only if the series has old samples.
+func (l *Limits) of(b *model.Batch, it *Item) *Limits {
+	if l.rules == nil {
+		return l
+	}
+	bs := &b.Series[it.Series]
+	if !slices.ContainsFunc(b.T[bs.From:bs.To], func(t int64) bool { return t < l.latest }) &&
+		!slices.ContainsFunc(b.Hist[bs.HFrom:bs.HTo], func(h model.HistogramSample) bool { return h.T < l.latest }) &&
+		!slices.ContainsFunc(b.Exemplars[bs.EFrom:bs.ETo], func(e model.Exemplar) bool { return e.T < l.latest }) {
+		return l
+	}
+	own := *l
+	own.MinT = max(l.MinT, l.rules.Of(it.Key))
+	return &own
 }
 
 // Op builds the write operation of one request for one shard. Reusable.
@@ -66,7 +89,7 @@ func (o *Op) Add(b *model.Batch, items []Item, l *Limits) (unknown []Item) {
 			o.moved = append(o.moved, *it)
 			continue
 		}
-		o.add(b, it, l)
+		o.add(b, it, l.of(b, it))
 	}
 	return o.moved
 }
@@ -209,7 +232,11 @@ func anyNonZero(xs []int64) bool {
 // reason says why a sample at t, outside the limits, is not stored.
 func (l *Limits) reason(t int64) error {
 	if t < l.MinT {
-		return fmt.Errorf("%w: %s is before %s; see the retention setting", model.ErrTooOld, model.Moment(t), model.Moment(l.MinT))
+		setting := "the retention setting"
+		if l.rules != nil {
+			setting = "the retention-rules and retention settings"
+		}
+		return fmt.Errorf("%w: %s is before %s; see %s", model.ErrTooOld, model.Moment(t), model.Moment(l.MinT), setting)
 	}
 	return fmt.Errorf("%w: %s is after %s; check the sender's clock or raise max-future", model.ErrTooNew, model.Moment(t), model.Moment(l.MaxT))
 }

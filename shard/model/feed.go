@@ -73,6 +73,9 @@ type FeedBatch struct {
 	// Cut is the retention cutoff in milliseconds, or math.MinInt64 if there is none. Earlier
 	// samples have been removed.
 	Cut int64
+	// Expired, unless it is 0, reports that retention rules have removed the samples of some series
+	// before this time, in milliseconds. A reader that holds such samples treats it like Reset.
+	Expired int64
 }
 
 // FeedSeries assigns a number to a series within one feed.
