@@ -348,7 +348,7 @@ func (j *joinedFeed) take(x *remotePart, in *model.FeedBatch) error {
 	}
 	b.Lost += in.Lost
 	b.Reset = b.Reset || in.Reset
-	b.Cut = max(b.Cut, in.Cut)
+	b.Cut, b.Expired = max(b.Cut, in.Cut), max(b.Expired, in.Expired)
 	x.applied = in.Applied
 	wake := len(b.Samples) >= j.req.WakeAt || b.Lost > 0 || b.Reset
 	j.mu.Unlock()
@@ -403,7 +403,7 @@ func (j *joinedFeed) pollHereLocked(dst *model.FeedBatch) error {
 	}
 	dst.Lost += l.batch.Lost
 	dst.Reset = dst.Reset || l.batch.Reset
-	dst.Cut = max(dst.Cut, l.batch.Cut)
+	dst.Cut, dst.Expired = max(dst.Cut, l.batch.Cut), max(dst.Expired, l.batch.Expired)
 	dst.Applied = append(dst.Applied, l.batch.Applied...)
 	dst.Lacks = dst.Lacks || j.n.anyUnheard(l.here)
 	return nil

@@ -50,12 +50,31 @@ func putFeedBatch(dst []byte, b *model.FeedBatch, room int) []byte {
 	}
 	dst = append(putUvarints(dst, uint64(n)), samples...)
 	dst = binary.AppendVarint(dst, b.Cut)
-	dst = putBool(putUvarints(dst, uint64(b.Lost)+uint64(len(b.Samples)-n)), b.Reset)
+	dst = appendFeedFlags(putUvarints(dst, uint64(b.Lost)+uint64(len(b.Samples)-n)), b)
 	dst = putUvarints(dst, uint64(len(b.Applied)))
 	for _, a := range b.Applied {
 		dst = putUvarints(dst, uint64(a.Shard), a.Index)
 	}
 	return dst
+}
+
+// Flags of an encoded feed batch.
+const (
+	feedReset = 1 << iota
+	// feedExpired is followed by FeedBatch.Expired. Only retention rules set that, so every node
+	// supports engine.LevelRules.
+	feedExpired
+)
+
+func appendFeedFlags(dst []byte, b *model.FeedBatch) []byte {
+	var flags byte
+	if b.Reset {
+		flags = feedReset
+	}
+	if b.Expired == 0 {
+		return append(dst, flags)
+	}
+	return binary.AppendVarint(append(dst, flags|feedExpired), b.Expired)
 }
 
 func (d *decoder) feedBatch(b *model.FeedBatch) {
@@ -85,7 +104,10 @@ func (d *decoder) feedBatch(b *model.FeedBatch) {
 		d.Bad = true
 		return
 	}
-	b.Lost, b.Reset = int64(lost), d.bool()
+	flags := d.Byte()
+	if b.Lost, b.Reset = int64(lost), flags&feedReset != 0; flags&feedExpired != 0 {
+		b.Expired = d.Varint()
+	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		b.Applied = append(b.Applied, model.ShardIndex{Shard: d.count(), Index: d.Uvarint()})
 	}

@@ -15,7 +15,7 @@ func sampleFeedBatch() *model.FeedBatch {
 	h := &histogram.Histogram{Schema: 1, Count: 3, Sum: 2.5, PositiveSpans: []histogram.Span{{Offset: 0, Length: 2}}, PositiveBuckets: []int64{1, 1}}
 	return &model.FeedBatch{Series: []model.FeedSeries{{ID: 7, Labels: labels.FromStrings("a", "b")}},
 		Samples: []model.FeedSample{{Series: 7, T: 5, ST: 1, V: -2.5}, {Series: 7, T: -9, Hist: &model.HistogramSample{T: -9, ST: 0, H: h}}},
-		Applied: model.Applied{{Shard: 3, Index: 9}}, Lost: 4, Reset: true, Cut: math.MinInt64}
+		Applied: model.Applied{{Shard: 3, Index: 9}}, Lost: 4, Reset: true, Cut: math.MinInt64, Expired: 77}
 }
 
 // TestFeedBatch: a batch comes over as it was; what has no room is lost, and counted.
@@ -47,7 +47,7 @@ func FuzzFeedBatch(f *testing.F) {
 			return
 		}
 		again := decode(putFeedBatch(nil, &x, math.MaxInt))
-		if again.feedBatch(&y); again.end() != nil || len(y.Samples) != len(x.Samples) || len(y.Series) != len(x.Series) || y.Lost != x.Lost || y.Cut != x.Cut || y.Reset != x.Reset {
+		if again.feedBatch(&y); again.end() != nil || len(y.Samples) != len(x.Samples) || len(y.Series) != len(x.Series) || y.Lost != x.Lost || y.Cut != x.Cut || y.Reset != x.Reset || y.Expired != x.Expired {
 			t.Fatalf("%+v, want %+v", y, x)
 		}
 	})

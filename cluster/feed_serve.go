@@ -135,7 +135,7 @@ func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		case f.leaderSilent(x.shards):
 			return nil, errUnheard
 		}
-		if last || nudge > x.told || !x.batch.Empty() || x.batch.Cut > noCut {
+		if last || nudge > x.told || !x.batch.Empty() || x.batch.Cut > noCut || x.batch.Expired != 0 {
 			x.told = nudge
 			return putFeedBatch(putUvarints(putBool(nil, false), nudge), &x.batch, maxFeedBytes), nil
 		}

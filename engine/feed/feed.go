@@ -163,7 +163,7 @@ func (f *Feed) Take(d *shard.Delta) bool {
 	if n := d.News(); n != nil {
 		b.Series = append(b.Series, n.Series...)
 		b.Reset = b.Reset || n.Reset
-		b.Cut = max(b.Cut, n.Cut)
+		b.Cut, b.Expired = max(b.Cut, n.Cut), max(b.Expired, n.Expired)
 	}
 	if b.Lost > 0 || len(b.Samples)+d.Len() > f.buffer {
 		b.Lost += int64(d.Len())

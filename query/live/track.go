@@ -90,7 +90,7 @@ func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 		if err != nil {
 			return always, k.fail(err)
 		}
-		if k.batch.Reset || k.batch.Cut > math.MinInt64 {
+		if k.batch.Reset || k.batch.Cut > math.MinInt64 || k.batch.Expired != 0 {
 			changed = always
 		}
 		k.announced += len(k.batch.Series)
