@@ -216,8 +216,12 @@ func (a *appender) pending() bool {
 func (db *DB) limits() shard.Limits {
 	now := db.opts.Clock.Now()
 	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: db.seriesErr}
-	if db.opts.Retention > 0 && db.withheld.Load() == nil {
-		lim.MinT = max(lim.MinT, db.ages.now(now).Add(-db.opts.Retention).UnixMilli())
+	if p := db.policy.Load(); db.withheld.Load() == nil {
+		if len(p.rules) > 0 {
+			lim.SetRules(p.exact(db.ages.now(now)))
+		} else if p.fallback > 0 {
+			lim.MinT = max(lim.MinT, db.ages.now(now).Add(-p.fallback).UnixMilli())
+		}
 	}
 	if db.opts.MaxFuture > 0 {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())

@@ -198,11 +198,7 @@ func (db *DB) flushShard(ctx context.Context, i int) error {
 // memory, compacts blocks and moves them between tiers. The engine calls it every minute. Tests and
 // tools may also call it.
 func (db *DB) Maintain(ctx context.Context) error {
-	if err := db.proposeUpkeep(ctx); err != nil && ctx.Err() == nil {
-		// Due again the next time. A committer that has failed has told; another node's failure,
-		// to which a shard's lead may just have gone, is none of ours.
-		db.opts.Logger.Warn("failed to commit maintenance operations such as retention cutoffs", "err", err)
-	}
+	db.tryUpkeep(ctx)
 	if f := db.failure.Load(); f != nil {
 		return *f
 	}
@@ -216,10 +212,20 @@ func (db *DB) Maintain(ctx context.Context) error {
 	return nil
 }
 
+// tryUpkeep calls proposeUpkeep and logs a failure, after which the same work is due in the next run.
+// A failure of the local log is reported by the committer.
+func (db *DB) tryUpkeep(ctx context.Context) {
+	if err := db.proposeUpkeep(ctx); err != nil && ctx.Err() == nil {
+		db.opts.Logger.Warn("failed to commit maintenance operations such as retention cutoffs", "err", err)
+	}
+}
+
 // proposeUpkeep puts into the log what changes the shards' contents: retention cuts,
 // deduplication, and the dropping of idle series. In read-only mode, it proposes
 // only retention cutoffs, because they free disk space.
 func (db *DB) proposeUpkeep(ctx context.Context) error {
+	db.proposing.Lock()
+	defer db.proposing.Unlock()
 	full := db.writable() != nil
 	if db.failure.Load() != nil {
 		return nil
@@ -230,12 +236,17 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	}
 	db.heedRetention(ctx, now, full)
 	kept := db.retained(now)
+	rules := db.ruleOps(ctx, now, kept.minT)
 	var ops []Op
 	for i, s := range db.shards {
 		if !db.committer.Leads(i) {
 			continue
 		}
-		if op := db.retain(ctx, i, kept, now); op != nil {
+		op := rules[i] // sets the cutoff too
+		if op == nil {
+			op = db.retain(ctx, i, kept, now)
+		}
+		if op != nil {
 			ops = append(ops, Op{Shard: i, Bytes: op})
 		}
 		if full {

@@ -130,8 +130,8 @@ func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
 		return nil
 	}
 	kept := float64(math.MaxInt32)
-	if db.opts.Retention > 0 {
-		kept = days(db.opts.Retention)
+	if longest := db.policy.Load().longest(); longest > 0 {
+		kept = days(longest)
 	}
 	if db.opts.RetentionBytes > 0 {
 		kept = min(kept, float64(db.opts.RetentionBytes)/growth)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,11 +57,13 @@ type DB struct {
 	level        atomic.Int32              // of the folder; see LevelFirst
 	raising      sync.Mutex                // held by the one that raises it
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
-	withheld     atomic.Pointer[Withheld]  // nil: the retention is in force
-	forgotten    atomic.Bool               // see forgetNotices
-	flushing     chan struct{}             // a flush of a shard for each core at a time; a disk may hold them up for long
-	backingUp    sync.Mutex                // held by the one backup
-	life         context.Context           // until Close
+	policy       atomic.Pointer[retentionPolicy]
+	proposing    sync.Mutex               // held during upkeep, and to replace the policy
+	withheld     atomic.Pointer[Withheld] // nil: the retention is in force
+	forgotten    atomic.Bool              // see forgetNotices
+	flushing     chan struct{}            // a flush of a shard for each core at a time; a disk may hold them up for long
+	backingUp    sync.Mutex               // held by the one backup
+	life         context.Context          // until Close
 	stop         context.CancelFunc
 	wg           sync.WaitGroup
 	closed       sync.Once
@@ -87,6 +90,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 			err = errors.Join(err, db.closeFiles())
 		}
 	}()
+	db.policy.Store(&retentionPolicy{slices.Clone(db.opts.RetentionRules), db.opts.Retention})
 	db.indexCache = db.opts.newBlockCache()
 	db.seriesErr = seriesLimitError(&db.opts)
 	if db.claim, err = claimDirs(dir, &db.opts, false, "is another strandline running on it?"); err != nil {
@@ -104,7 +108,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	db.life, db.stop = ctx, cancel
 	db.checkDisk()
-	db.lowerCutoffAtStart(ctx)
+	db.upkeepAtStart(ctx)
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
 	return db, nil
@@ -113,6 +117,9 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 // openFiles opens what lies in the folder, and replays the log.
 func (db *DB) openFiles() error {
 	if err := db.loadFiles(); err != nil {
+		return err
+	}
+	if err := db.CheckRetentionRules(db.opts.RetentionRules); err != nil { // against the directory's replica label
 		return err
 	}
 	if err := db.claim.mark(); err != nil {

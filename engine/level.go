@@ -14,8 +14,9 @@ const (
 	LevelFirst    = 0 // supported by every version
 	LevelLowerCut = 1 // the retention cutoff may be lowered
 	LevelDeletes  = 2 // samples may be deleted
+	LevelRules    = 3 // retention rules and downsampling
 
-	LevelNewest = LevelDeletes // highest level that this binary supports
+	LevelNewest = LevelRules // highest level that this binary supports
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is

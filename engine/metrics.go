@@ -58,6 +58,12 @@ func figures() []figure {
 			}
 			return float64(s.Withheld.Samples)
 		}},
+		{"strandline_retention_rules_pending", "Whether the retention rules in effect differ from those that this node is configured with.", g, func(s *Stats) float64 {
+			if s.RulesPending {
+				return 1
+			}
+			return 0
+		}},
 		{"strandline_feeds", "Number of open sample feeds.", g, func(s *Stats) float64 { return float64(s.Feeds) }},
 		{"strandline_log_fsyncs_total", "Total number of WAL fsyncs.", c, func(s *Stats) float64 { return float64(s.Log.Fsyncs) }},
 		{"strandline_log_fsync_seconds_total", "Total time spent in WAL fsyncs, in seconds.", c, func(s *Stats) float64 { return s.Log.SyncTime.Seconds() }},

@@ -4,49 +4,63 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// What a retention removes is gone for good, and one that is much shorter than what is stored may be
-// a slip: 6m are minutes. So it is given notice of in the log, and takes effect after that. All
-// nodes of a cluster count from the record of who saw it first.
+// Retention deletes samples permanently, and a retention that is much shorter than the age of the
+// stored data may be a mistake: 6m is six minutes. Such a change is therefore logged, and takes effect
+// after a grace period. So does any change of the retention rules that has the same effect. A record
+// marks the start of the grace period for all nodes of a cluster.
 const (
 	notice        = time.Hour
-	noticeRecords = "retention/" // and the retention in milliseconds; each has a noticed
+	noticeRecords = "retention/" // see noticeKey; the value of each record is a noticed
 )
 
-// noticed is since when a retention is known to be much shorter than what is stored.
+// noticed is the start of a grace period.
 type noticed struct {
-	Since int64 `json:"since"` // milliseconds since 1970
+	Since int64 `json:"since"` // Unix milliseconds
 }
 
-// Withheld is a retention that is much shorter than what is stored, and not in force yet.
+// Withheld describes a change of the retention or of the retention rules that would delete much data,
+// and is waiting for the end of its grace period.
 type Withheld struct {
-	Until   time.Time // when it takes effect; zero: an hour from the next upkeep
-	Samples int64     // that go then, of those that are stored here
+	Until   time.Time // when it takes effect; zero if the next maintenance run will decide
+	Samples int64     // the number of samples on this node that it will delete
 }
 
-// tooShort reports whether the retention would remove much more than what grows old as time passes.
-func (db *DB) tooShort(now time.Time) bool {
-	if db.opts.Retention <= 0 {
-		return false
-	}
-	oldest := int64(math.MaxInt64)
-	for _, s := range db.shards {
+// mayBeTooShort reports whether the policy may delete much more than normal aging does. It reads no
+// series, so with retention rules it can only rule that out.
+func (db *DB) mayBeTooShort(now time.Time) bool {
+	overdue := db.policy.Load().overdue(now)
+	return slices.ContainsFunc(db.shards, func(s *shard.Shard) bool {
 		st := s.Stats()
-		oldest = min(oldest, max(st.HeadMinT, st.Cut))
+		oldest := st.HeadMinT
 		for _, b := range s.Blocks() {
 			if b.MaxT >= st.Cut {
-				oldest = min(oldest, max(b.MinT, st.Cut))
+				oldest = min(oldest, b.MinT)
 			}
 		}
+		return max(oldest, st.Cut) < overdue.Latest() && !s.RetentionRules().AtLeast(st.Cut).Covers(overdue)
+	})
+}
+
+// tooShort reports whether the policy needs a grace period. It compares the policy with the stored
+// series, so it makes no difference whether a rule was added, removed, moved or changed.
+func (db *DB) tooShort(ctx context.Context, now time.Time) bool {
+	if !db.mayBeTooShort(now) {
+		return false
 	}
-	return oldest < now.Add(-db.opts.Retention-db.retentionSlack()).UnixMilli()
+	if end, _ := db.noticeEnd(); !end.IsZero() || !db.usesRules() {
+		return true
+	}
+	samples, err := db.countExpired(ctx, db.policy.Load().overdue(now))
+	return samples > 0 || err != nil
 }
 
 // noticeEnd returns when the retention takes effect, by the record, and that. Without one the time
@@ -61,14 +75,19 @@ func (db *DB) noticeEnd() (time.Time, model.Record) {
 	return time.Time{}, model.Record{Key: db.noticeKey()}
 }
 
+// noticeKey returns the key of the record for the current policy. Removing all rules has a key of its
+// own, so that an earlier grace period for the same retention does not count for it.
 func (db *DB) noticeKey() string {
+	if db.usesRules() {
+		return noticeRecords + "rules-" + db.policy.Load().id()
+	}
 	return noticeRecords + strconv.FormatInt(db.opts.Retention.Milliseconds(), 10)
 }
 
 // holdRetention withholds the retention of an engine that opens until the first upkeep, if it may have to.
 func (db *DB) holdRetention() {
 	now := db.ages.now(db.opts.Clock.Now())
-	if end, _ := db.noticeEnd(); now.Before(end) || end.IsZero() && db.tooShort(now) {
+	if end, _ := db.noticeEnd(); now.Before(end) || end.IsZero() && db.mayBeTooShort(now) {
 		db.withheld.Store(&Withheld{Until: end})
 	}
 }
@@ -76,7 +95,7 @@ func (db *DB) holdRetention() {
 // heedRetention gives notice of a retention that is too short, and puts it into force after that, or
 // at once where room is needed.
 func (db *DB) heedRetention(ctx context.Context, now time.Time, full bool) {
-	tooShort := db.tooShort(now)
+	tooShort := db.tooShort(ctx, now)
 	if full && tooShort {
 		db.endNotice(ctx, now)
 	}
@@ -107,11 +126,15 @@ func (db *DB) heedRetention(ctx context.Context, now time.Time, full bool) {
 	if was := db.withheld.Load(); was != nil && was.Until.Equal(end) && was.Samples > 0 {
 		return
 	}
-	samples, err := db.countBefore(ctx, now.Add(-db.opts.Retention).UnixMilli())
+	samples, err := db.countExpired(ctx, db.policy.Load().exact(now))
 	db.withheld.Store(&Withheld{Until: end, Samples: samples})
 	log = log.With("samples", samples, "at", end.UTC())
 	if err != nil {
 		log = log.With("not_all_counted", err)
+	}
+	if db.usesRules() {
+		log.Warn("the changed retention rules delete stored data and take effect after a grace period; to keep the samples, restore the previous retention-rules and reload")
+		return
 	}
 	log.Warn("the retention is much shorter than the age of the stored data and takes effect after a grace period; to keep the samples, restart with a longer retention")
 }
@@ -135,16 +158,17 @@ func (db *DB) recordNotice(ctx context.Context, old model.Record, since time.Tim
 	return db.committer.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: old.Key, Rev: old.Rev}}, Changes: []model.Change{{Key: old.Key, Value: value}}})
 }
 
-// forgetNotices removes, once, the notices of shorter retentions: who sets one again gets another
-// hour. Nodes whose settings differ must not go on removing each other's.
+// forgetNotices removes the records of other policies, so that returning to one of them starts a new
+// grace period. It does so once per policy, because nodes whose settings differ must not keep removing
+// each other's records. Without rules, the records of longer retentions are harmless and stay.
 func (db *DB) forgetNotices(ctx context.Context) {
 	if db.forgotten.Load() || db.writable() != nil {
 		return
 	}
-	c := &model.RecordChange{}
+	c, own, rules := &model.RecordChange{}, db.noticeKey(), len(db.policy.Load().rules) > 0
 	for _, r := range db.Records(noticeRecords) {
 		ms, err := strconv.ParseInt(strings.TrimPrefix(r.Key, noticeRecords), 10, 64)
-		if err != nil || db.opts.Retention <= 0 || ms < db.opts.Retention.Milliseconds() {
+		if r.Key != own && (rules || err != nil || db.opts.Retention <= 0 || ms < db.opts.Retention.Milliseconds()) {
 			c.Changes = append(c.Changes, model.Change{Key: r.Key, Delete: true})
 		}
 	}
@@ -156,42 +180,14 @@ func (db *DB) forgetNotices(ctx context.Context) {
 	db.forgotten.Store(true)
 }
 
-// countBefore counts the samples that are stored here from before a time, shard by shard: all series
-// of one are enough to hold.
-func (db *DB) countBefore(ctx context.Context, t int64) (n int64, err error) {
+// countExpired counts the samples on this node that are before their cutoff. It skips corrupt blocks.
+func (db *DB) countExpired(ctx context.Context, cs shard.Cutoffs) (n int64, err error) {
 	for i := range db.shards {
-		counted, err := db.countIn(ctx, i, t)
-		if n += counted; err != nil {
-			return n, err
-		}
-	}
-	return n, nil
-}
-
-func (db *DB) countIn(ctx context.Context, shard int, t int64) (n int64, err error) {
-	sels, err := (&part{db, db.shards[shard : shard+1]}).SelectAll(model.AllowOmissions(ctx), []*model.SelectRequest{{MinT: math.MinInt64 / 4, MaxT: t - 1}})
-	if err != nil {
-		return 0, err
-	}
-	defer model.CloseAll(sels)
-	whole := &model.Windows{First: t, Width: math.MaxInt64 / 2, Count: 1, Need: model.NeedEnds}
-	var c model.Columns
-	for _, s := range sels[0].Series {
-		c.Reset()
-		if w, ok := s.(model.WindowedSeries); ok {
-			err = w.ReadWindows(&c, whole)
-		} else {
-			err = s.Read(&c)
-		}
-		if err != nil {
-			return n, err
-		}
-		n += int64(len(c.Hist))
-		if len(c.N) == 0 {
-			n += int64(len(c.T))
-		}
-		for _, stands := range c.N {
-			n += int64(stands)
+		for rule := range cs {
+			_, samples, err := countBefore(model.AllowOmissions(ctx), &part{db, db.shards[i : i+1]}, cs, rule)
+			if n += samples; err != nil {
+				return n, err
+			}
 		}
 	}
 	return n, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -36,6 +37,9 @@ type Options struct {
 	// Retention is how long samples are kept. Default: 395 days. Negative: for ever. One that is
 	// much shorter than what is stored takes effect after an hour; see Stats.Withheld.
 	Retention time.Duration
+	// RetentionRules override Retention for matching series; the first matching rule applies. Their
+	// first use makes the data directory unreadable for versions without them. See DB.SetRetentionRules.
+	RetentionRules []model.RetentionRule
 	// RetentionBytes bounds the blocks on disk: samples more than a day ahead of the clock go
 	// first, then the oldest. 0: no bound.
 	RetentionBytes int64
@@ -161,7 +165,7 @@ func (o *Options) Validate() error {
 	if o.SeriesBytes < 0 {
 		errs = append(errs, fmt.Errorf("SeriesBytes is %d; it must not be negative", o.SeriesBytes))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, model.ValidateRetentionRules(o.RetentionRules, o.PairLabel))...)
 }
 
 // newBlockCache returns the cache through which blocks are read. It gets three quarters of MaxOpenFiles.

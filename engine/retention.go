@@ -29,8 +29,8 @@ type span struct{ minT, maxT int64 }
 // each step is a log entry.
 func (db *DB) retained(now time.Time) span {
 	kept := span{math.MinInt64, math.MaxInt64}
-	if db.opts.Retention > 0 && db.withheld.Load() == nil {
-		kept.minT = now.Add(-db.opts.Retention).Truncate(time.Hour).UnixMilli()
+	if longest := db.policy.Load().longest(); longest > 0 && db.withheld.Load() == nil {
+		kept.minT = now.Add(-longest).Truncate(time.Hour).UnixMilli()
 	}
 	if db.opts.RetentionBytes > 0 {
 		var blocks []shard.BlockRef
@@ -78,11 +78,11 @@ func (k *span) fit(blocks []shard.BlockRef, now, limit int64) {
 // there is none to propose.
 func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byte {
 	s := db.shards[i]
-	cut := s.Stats().Cut
+	cut, longest := s.Stats().Cut, db.policy.Load().longest()
 	log := db.opts.Logger.With("shard", i, "clock", now.UTC())
 	// Lowering the cutoff deletes nothing, so it does not wait until the clock is trusted.
 	lost := cut > db.ages.latest().Add(cutMargin).UnixMilli() ||
-		db.ages.rewound() && db.opts.Retention > 0 && cut > kept.minT+db.retentionSlack().Milliseconds()
+		db.ages.rewound() && longest > 0 && cut > kept.minT+slackOf(longest).Milliseconds()
 	ahead := db.ages.trusted() && slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.MaxT > kept.maxT })
 	if lost || ahead {
 		err := db.requireLevel(ctx, LevelLowerCut)
@@ -105,14 +105,12 @@ func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byt
 	return nil
 }
 
-// retentionSlack is how far the cutoff can move before the move counts as more than normal aging.
-func (db *DB) retentionSlack() time.Duration { return max(leap, db.opts.Retention/10) }
-
-// lowerCutoffAtStart runs upkeep immediately if the cutoff is ahead of the clock, because senders
-// discard samples that are rejected as too old. In a cluster, the leaders' upkeep lowers it.
-func (db *DB) lowerCutoffAtStart(ctx context.Context) {
-	if db.opts.Replicate == nil && db.Stats().Cut > db.opts.Clock.Now().Add(cutMargin).UnixMilli() {
-		_ = db.proposeUpkeep(ctx) // Maintain retries, and logs a failure
+// upkeepAtStart runs upkeep immediately if the cutoff is ahead of the clock or the retention rules have
+// changed, because senders discard samples that are rejected as too old. In a cluster, the leaders'
+// regular upkeep does this.
+func (db *DB) upkeepAtStart(ctx context.Context) {
+	if st := db.Stats(); db.opts.Replicate == nil && (st.RulesPending || st.Cut > db.opts.Clock.Now().Add(cutMargin).UnixMilli()) {
+		db.tryUpkeep(ctx)
 	}
 }
 

@@ -83,7 +83,7 @@ type early struct {
 func (e *early) begin(db *DB, commit func(context.Context, *appender, shard.Limits) error) {
 	e.db, e.cut, e.commit = db, -maxTime, commit
 	for _, s := range db.shards {
-		e.cut = max(e.cut, s.Manifest().Cut)
+		e.cut = max(e.cut, s.Manifest().Cut, s.Manifest().Retention.Current().Latest())
 	}
 	db.checkDisk()
 	close(e.begun)

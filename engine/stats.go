@@ -24,6 +24,9 @@ type Stats struct {
 	// Withheld is the retention if it waits, nil if it is in force.
 	Withheld   *Withheld
 	IndexCache block.CacheStats
+	// RulesPending reports that the retention rules in effect differ from the configured ones: during
+	// a grace period, until all nodes support rules, or because a shard's leader has other rules.
+	RulesPending bool
 }
 
 // Stats returns a snapshot of the engine's statistics.
@@ -33,6 +36,7 @@ func (db *DB) Stats() Stats {
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt
 	}
+	t.RulesPending = db.rulesPending()
 	for i := range t.TierFull {
 		t.TierFull[i] = db.tierFull[i].Load()
 	}

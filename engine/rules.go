@@ -1,0 +1,314 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// retentionPolicy is the retention that this node is configured with. It is immutable. The rules in
+// effect are those in each shard's log, which its leader derives from its own policy.
+type retentionPolicy struct {
+	rules    []model.RetentionRule
+	fallback time.Duration // for series that match no rule; negative: forever
+}
+
+// keep returns the retention of rule i, or the fallback for i == len(p.rules). Negative: forever.
+func (p *retentionPolicy) keep(i int) time.Duration {
+	if i < len(p.rules) && p.rules[i].Keep != 0 {
+		return p.rules[i].Keep
+	}
+	return p.fallback
+}
+
+// longest returns the maximum retention of any series. Negative: forever.
+func (p *retentionPolicy) longest() (d time.Duration) {
+	for i := range len(p.rules) + 1 {
+		if p.keep(i) < 0 {
+			return -1
+		}
+		d = max(d, p.keep(i))
+	}
+	return d
+}
+
+// slack returns the minimum slack of all limited retentions.
+func (p *retentionPolicy) slack() time.Duration {
+	shortest := p.fallback
+	for i := range p.rules {
+		if keep := p.keep(i); keep > 0 && (shortest < 0 || keep < shortest) {
+			shortest = keep
+		}
+	}
+	return slackOf(shortest)
+}
+
+// slackOf returns how far the cutoff of a retention can move before that counts as more than normal aging.
+func slackOf(keep time.Duration) time.Duration { return max(leap, keep/10) }
+
+// cutoffs returns a cutoff for each rule, and a last one for all other series. oldest returns the
+// time from which samples are kept under a limited retention.
+func (p *retentionPolicy) cutoffs(oldest func(keep time.Duration) time.Time) shard.Cutoffs {
+	cs := make(shard.Cutoffs, len(p.rules)+1)
+	for i := range cs {
+		if cs[i].T = math.MinInt64; p.keep(i) > 0 {
+			cs[i].T = oldest(p.keep(i)).UnixMilli()
+		}
+		if i < len(p.rules) {
+			cs[i].Match = p.rules[i].Matchers
+		}
+	}
+	return cs
+}
+
+// exact returns the cutoffs at a time, to the millisecond.
+func (p *retentionPolicy) exact(now time.Time) shard.Cutoffs {
+	return p.cutoffs(func(keep time.Duration) time.Time { return now.Add(-keep) })
+}
+
+// hourly returns the cutoffs that go into the log. They move once per hour.
+func (p *retentionPolicy) hourly(now time.Time) shard.Cutoffs {
+	return p.cutoffs(func(keep time.Duration) time.Time { return now.Add(-keep).Truncate(time.Hour) })
+}
+
+// overdue returns the cutoffs before which normal aging would have left no samples.
+func (p *retentionPolicy) overdue(now time.Time) shard.Cutoffs {
+	return p.cutoffs(func(keep time.Duration) time.Time { return now.Add(-keep).Add(-slackOf(keep)) })
+}
+
+// target returns the rules that the shards should have. Without rules, their cutoff is sufficient.
+func (p *retentionPolicy) target(now time.Time) shard.Cutoffs {
+	if len(p.rules) == 0 {
+		return nil
+	}
+	return p.hourly(now)
+}
+
+// id returns a string that is equal for equal policies, on every node.
+func (p *retentionPolicy) id() string {
+	text := fmt.Appendln(nil, int64(p.fallback))
+	for i := range p.rules {
+		text = fmt.Appendln(text, p.rules[i].Selector(), int64(p.keep(i)), int64(p.rules[i].DownsampleAfter))
+	}
+	return fmt.Sprintf("%.12x", sha256.Sum256(text))
+}
+
+// CheckRetentionRules returns the error that SetRetentionRules would return, and changes nothing.
+func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
+	if err := model.ValidateRetentionRules(rules, db.opts.PairLabel); err != nil {
+		return err
+	}
+	return model.ValidateRetentionRules(rules, db.pairLabel)
+}
+
+// SetRetentionRules replaces Options.RetentionRules. If a rule is invalid, it returns an error and
+// changes nothing. The caller must not modify the matchers afterwards.
+//
+// The rules are applied before it returns, to the shards that this node leads, unless they must wait
+// for the grace period (see Stats.Withheld) or for other nodes. Background maintenance applies them
+// later in that case. See Stats.RulesPending.
+func (db *DB) SetRetentionRules(ctx context.Context, rules []model.RetentionRule) error {
+	if err := db.CheckRetentionRules(rules); err != nil {
+		return err
+	}
+	if db.life.Err() != nil {
+		return model.ErrClosed
+	}
+	if db.replacePolicy(&retentionPolicy{slices.Clone(rules), db.opts.Retention}) {
+		db.tryUpkeep(ctx)
+	}
+	return nil
+}
+
+// replacePolicy sets the policy, and reports whether it has changed.
+func (db *DB) replacePolicy(p *retentionPolicy) bool {
+	db.proposing.Lock()
+	defer db.proposing.Unlock()
+	if p.id() == db.policy.Load().id() {
+		return false
+	}
+	db.withheld.Store(&Withheld{}) // until the next upkeep has examined the new policy
+	db.policy.Store(p)
+	db.forgotten.Store(false)
+	return true
+}
+
+// usesRules reports whether retention rules are configured, or in effect in a local shard.
+func (db *DB) usesRules() bool {
+	return len(db.policy.Load().rules) > 0 || slices.ContainsFunc(db.shards, func(s *shard.Shard) bool { return len(s.RetentionRules()) > 0 })
+}
+
+// rulesPending reports whether the rules of a local replica differ from the configured ones.
+func (db *DB) rulesPending() bool {
+	if !db.usesRules() {
+		return false
+	}
+	target, margin := db.policy.Load().target(db.ages.now(db.opts.Clock.Now())), leap.Milliseconds()
+	near := func(a, b shard.Cutoff) bool { return a.T <= b.T+margin && b.T <= a.T+margin }
+	for i, s := range db.shards {
+		if current := s.RetentionRules(); db.holds(i) && !(current.SameMatchers(target) && slices.EqualFunc(current, target, near)) {
+			return true
+		}
+	}
+	return false
+}
+
+// ruleOps returns, by shard, the operations that bring the retention rules up to date in the shards
+// that this node leads. cut is the cutoff for all series.
+func (db *DB) ruleOps(ctx context.Context, now time.Time, cut int64) map[int][]byte {
+	if db.withheld.Load() != nil {
+		return nil
+	}
+	target, ops := db.policy.Load().target(now), map[int][]byte{}
+	for i, s := range db.shards {
+		if !db.committer.Leads(i) {
+			continue
+		}
+		if op := ruleOp(s.RetentionRules(), s.Stats().Cut, target, cut); op != nil {
+			ops[i] = op
+		}
+	}
+	if len(ops) == 0 {
+		return nil
+	}
+	if err := db.requireLevel(ctx, LevelRules); err != nil {
+		db.opts.Logger.Warn("the retention rules cannot be applied yet; all series are kept for the longest configured retention", "err", err)
+		return nil
+	}
+	return ops
+}
+
+// ruleOp returns the operation that takes a shard from its current rules and cutoff to the target, or
+// nil if the rules are up to date.
+func ruleOp(current shard.Cutoffs, currentCut int64, target shard.Cutoffs, cut int64) []byte {
+	if !current.SameMatchers(target) {
+		return shard.AppendRetentionOp(nil, cut, target)
+	}
+	// Moving a cutoff back can cost a rewrite of blocks, which a leader with a slower clock must not cause.
+	target = slices.Clone(target)
+	for i, c := range current {
+		if c.T <= target[i].T+leap.Milliseconds() {
+			target[i].T = max(target[i].T, c.T)
+		}
+	}
+	switch {
+	case !target.Covers(current):
+		return shard.AppendRetentionOp(nil, cut, target)
+	case !current.Covers(target):
+		return shard.AppendRetentionOp(nil, max(cut, currentCut), target)
+	}
+	return nil
+}
+
+// ErrBadRule is returned by PreviewRetention for an invalid retention rule.
+var ErrBadRule = errors.New("invalid retention rule")
+
+// RetentionEffect is the result of a dry run for one retention rule.
+type RetentionEffect struct {
+	// Rule is the rule, with Keep set to its effective retention. The last effect is that of the
+	// default retention, and has no matchers.
+	Rule model.RetentionRule
+	// Cutoff is the time before which samples would be removed, in milliseconds; math.MinInt64 if
+	// they are kept forever.
+	Cutoff int64
+	// Matched is the number of stored series to which the rule applies.
+	Matched int
+	// Series is the number of series that would lose samples, and Samples the number of these samples.
+	Series  int
+	Samples int64
+	// Bytes estimates the disk space of the samples in one replica, from the average size of a sample.
+	Bytes int64
+}
+
+// PreviewRetention counts what retention rules would remove now, and changes nothing. retention is
+// like Options.Retention, except that 0 selects the configured value. r is the DB itself, or in a
+// cluster a reader of all shards. Samples that have already expired are not counted.
+func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention time.Duration, rules []model.RetentionRule) ([]RetentionEffect, error) {
+	if err := db.CheckRetentionRules(rules); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrBadRule, err)
+	}
+	def(&retention, db.opts.Retention)
+	p := &retentionPolicy{rules, retention}
+	cs := p.hourly(db.ages.now(db.opts.Clock.Now()))
+	effects, sampleBytes := make([]RetentionEffect, len(cs)), db.SampleBytes()
+	for i := range effects {
+		e := &effects[i]
+		if i < len(rules) {
+			e.Rule = rules[i]
+		}
+		e.Rule.Keep, e.Cutoff = p.keep(i), cs[i].T
+		err := eachSeriesOfRule(ctx, r, cs, i, maxTime, func(model.Series) error { e.Matched++; return nil })
+		if err == nil {
+			e.Series, e.Samples, err = countBefore(ctx, r, cs, i)
+		}
+		if err != nil {
+			return nil, err
+		}
+		e.Bytes = int64(float64(e.Samples) * sampleBytes)
+	}
+	return effects, nil
+}
+
+// countBefore counts the samples before the cutoff of rule i, and the series that have them.
+func countBefore(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int) (series int, samples int64, err error) {
+	if cs[i].T == math.MinInt64 {
+		return 0, 0, nil
+	}
+	whole := &model.Windows{First: cs[i].T, Width: math.MaxInt64 / 2, Count: 1, Need: model.NeedEnds}
+	var c model.Columns
+	err = eachSeriesOfRule(ctx, r, cs, i, cs[i].T-1, func(s model.Series) (err error) {
+		c.Reset()
+		if w, ok := s.(model.WindowedSeries); ok {
+			err = w.ReadWindows(&c, whole)
+		} else {
+			err = s.Read(&c)
+		}
+		n := int64(len(c.Hist))
+		if len(c.N) == 0 {
+			n += int64(len(c.T))
+		}
+		for _, represented := range c.N {
+			n += int64(represented)
+		}
+		if samples += n; n > 0 {
+			series++
+		}
+		return err
+	})
+	return series, samples, err
+}
+
+// eachSeriesOfRule calls fn with the series that rule i applies to and that have samples up to maxT.
+func eachSeriesOfRule(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, maxT int64, fn func(model.Series) error) error {
+	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{{MinT: -maxTime, MaxT: maxT, Matchers: cs[i].Match}}, "")
+	if err != nil {
+		return err
+	}
+	defer model.CloseStreams(streams)
+	var key []byte
+	for k := range streams[0].Pieces {
+		series, err := streams[0].Piece(ctx, k)
+		if err != nil {
+			return err
+		}
+		for _, s := range series {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if key = model.AppendKey(key[:0], s.Labels()); cs[:i].Find(key) >= 0 {
+				continue
+			}
+			if err := fn(s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
