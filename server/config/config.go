@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/slo"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Config is every setting's value. See Settings for their meaning.
@@ -38,6 +39,7 @@ type Config struct {
 	WarmDir, ColdDir, BackupDir, BackupSchedule               string
 	BackupKeep                                                int
 	SeriesLimits                                              []SeriesLimit
+	RetentionRules                                            []model.RetentionRule
 	SeriesIdleAfter                                           time.Duration
 	IndexCacheBytes                                           int64
 	MaxSeries, MaxSeriesPerMetric, Shards                     int
@@ -77,7 +79,8 @@ type Config struct {
 
 	Objectives []slo.Objective
 
-	values map[string]string // as written, by name; no secrets
+	values         map[string]string // as written, by name; no secrets
+	retentionLines []int             // the line of each retention rule in the file
 }
 
 // Load reads the settings: flags go before the YAML file, the file before the
@@ -147,7 +150,7 @@ func (c *Config) relations() (errs []error) {
 	if _, err := auth.New(&auth.Options{Users: c.Users, Tokens: c.Tokens}); err != nil {
 		errs = append(errs, fmt.Errorf("users and tokens: %w: %w", ErrBadValue, err))
 	}
-	return errs
+	return append(errs, c.checkRetentionRules()...)
 }
 
 // Values returns every setting as it was written, by name, without users and tokens.
@@ -172,6 +175,7 @@ func (c *Config) InForce(now *Config) *Config {
 	out := *c
 	out.values = maps.Clone(c.values)
 	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
+	out.RetentionRules = now.RetentionRules
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {
 			_ = out.set(&s, now.values[s.Name]) // it was read before

@@ -40,6 +40,7 @@ func (c *Config) parse(data []byte) []error {
 		}, tokenFault, append(limitKeys(), "name", "sha256", "role")...)
 	}
 	table["series-limits"] = c.seriesLimits
+	table["retention-rules"] = c.retentionRules
 	table["slo"] = c.objectives
 	return mapping(doc.Content[0], "", table)
 }

@@ -31,7 +31,7 @@ func engineOptions(env *environment) *engine.Options {
 	c, memory := env.cfg, debug.SetMemoryLimit(-1)
 	o := &engine.Options{
 		Logger: env.log, Registerer: env.reg,
-		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: orNegative(c.Retention), RetentionBytes: c.RetentionBytes,
+		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: orNegative(c.Retention), RetentionRules: c.RetentionRules, RetentionBytes: c.RetentionBytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
 		FlushInterval: c.FlushInterval, HeadBytes: c.HeadBytes, MemoryShort: memoryShort, MaxSeries: orNegative(maxSeries(c, memory)), SeriesBytes: seriesBytes(memory),
 		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: c.IndexCacheBytes,

@@ -33,6 +33,9 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 func (in *instance) reload() error {
 	env := in.env
 	next, err := loadSettings(in.config.Settings)
+	if err == nil && in.services != nil { // the data directory may have another replica label than the settings
+		err = in.services.store.db.CheckRetentionRules(next.RetentionRules)
+	}
 	if err == nil {
 		err = in.front.apply(next.Config, env.cfg)
 	}

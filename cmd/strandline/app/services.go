@@ -20,6 +20,7 @@ import (
 
 // services are the components that need the open storage.
 type services struct {
+	env        *environment
 	store      *storage
 	query      *query.Engine
 	api        *api.API
@@ -34,7 +35,7 @@ type services struct {
 
 // startServices starts all services. It takes ownership of store, and closes it if it fails.
 func startServices(env *environment, front *frontend, store *storage) (_ *services, err error) {
-	s, c := &services{store: store}, env.cfg
+	s, c := &services{env: env, store: store}, env.cfg
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())
@@ -91,6 +92,7 @@ func (s *services) mount(front *frontend) {
 // apply applies the reloadable settings, at startup and after each reload.
 func (s *services) apply(c *settings, initial *config.Config) {
 	s.store.db.SetSeriesLimits(seriesLimits(c.Config))
+	s.setRetentionRules(c.RetentionRules)
 	s.query.SetSubqueryStep(c.RuleInterval)
 	s.live.api.SetOrigins(liveOrigins(c.Config, initial))
 	s.live.api.Recheck() // disconnects clients whose user or token was removed

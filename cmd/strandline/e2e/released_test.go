@@ -4,9 +4,11 @@ import (
 	"context"
 	"flag"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -81,5 +83,119 @@ func TestReleased(t *testing.T) {
 	back := start(t, *released, "check", "data", filepath.Join(c.dir, "n3"))
 	if err := back.awaitExit(t); deletes != (err == nil) || !deletes && !strings.Contains(string(back.wrote()), "version") {
 		t.Errorf("the earlier version with a newer folder: %v\n%s", err, back.wrote())
+	}
+}
+
+// rulesFile writes a configuration file with a retention rule that keeps the ledger of writer 99 for a year.
+func rulesFile(t *testing.T) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "strandline.yml")
+	if err := os.WriteFile(file, []byte("retention-rules:\n- {match: 'ledger{writer=\"99\"}', keep: 1y}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// rejectsNewerFormat checks that the released version does not start on a directory, and says why.
+func rejectsNewerFormat(t *testing.T, dir string) {
+	t.Helper()
+	back := start(t, *released, "serve", "--data", dir, "--listen", freeAddr(t))
+	if err := back.awaitExit(t); err == nil || !strings.Contains(string(back.wrote()), "newer version") {
+		t.Errorf("the released version with a directory that has used retention rules: %v\n%s", err, back.wrote())
+	}
+}
+
+// TestReleasedRollbackWithRules checks that a standalone server can be rolled back until a retention
+// rule takes effect, which a rule that deletes data does only after its grace period.
+func TestReleasedRollbackWithRules(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	dir, file, l := t.TempDir(), rulesFile(t), newLedger()
+	s := serve(t, dir)
+	old := time.Now().AddDate(-2, 0, 0).UnixMilli()
+	body, done := l.request(99, 10, old)
+	if status, text, err := post(t.Context(), http.DefaultClient, s.base, v1, body); err != nil || status != http.StatusNoContent {
+		t.Fatalf("%v %d %s", err, status, text)
+	}
+	done()
+	s.terminate(t)
+	s = serve(t, dir, "--config", file)
+	if n := metric(t, s, "strandline_retention_withheld_samples"); n != "10" {
+		t.Errorf("%s samples are withheld, want 10", n)
+	}
+	s.terminate(t)
+
+	addr := freeAddr(t)
+	s = &strandline{child: start(t, *released, "serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"), base: "http://" + addr}
+	awaitReady(t, s.child, s.base+"/-/ready")
+	l.check(t, s.base, old, old+1)
+	s.terminate(t)
+
+	dir = t.TempDir()
+	serve(t, dir, "--config", file).terminate(t)
+	rejectsNewerFormat(t, dir)
+}
+
+// TestReleasedClusterWithRules checks that retention rules wait for a node of the released version,
+// and that the other nodes can be rolled back until then.
+func TestReleasedClusterWithRules(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	file := filepath.Join(t.TempDir(), "strandline.yml")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	c.more = func(name string) []string {
+		if c.programs[name[1]-'1'] != program {
+			return nil
+		}
+		return []string{"--config", file}
+	}
+	c.place(t)
+	c.form(t)
+	change := func(i int, to string) {
+		t.Helper()
+		c.nodes[i].terminate(t)
+		c.programs[i] = to
+		c.launch(t, i)
+		c.await(t, i)
+	}
+	l, now := newLedger(), time.Now().UnixMilli()
+	body, done := l.request(99, 100, now)
+	if status, text, err := post(t.Context(), http.DefaultClient, c.nodes[0].base, v1, body); err != nil || status != http.StatusNoContent {
+		t.Fatalf("%v %d %s", err, status, text)
+	}
+	done()
+	if err := os.Rename(rulesFile(t), file); err != nil {
+		t.Fatal(err)
+	}
+	c.nodes[0].signal(syscall.SIGHUP)
+	c.nodes[1].signal(syscall.SIGHUP)
+	awaitMaintenance(t, "the warning about n3", func() bool {
+		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "node n3 runs an older version")
+	})
+	change(0, *released)
+	l.check(t, c.nodes[0].base, now, now+1)
+	change(0, program)
+	change(2, program)
+	for _, n := range c.nodes {
+		awaitMaintenance(t, "the rules", func() bool { return metric(t, n, "strandline_retention_rules_pending") == "0" })
+		l.check(t, n.base, now, now+1)
+	}
+	c.sameHashes(t)
+	c.nodes[2].terminate(t)
+	rejectsNewerFormat(t, filepath.Join(c.dir, "n3"))
+}
+
+// awaitMaintenance waits for a result of background maintenance, which runs once per minute.
+func awaitMaintenance(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(5 * time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
 	}
 }
