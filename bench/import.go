@@ -71,7 +71,7 @@ func newMigration(spec peers.Spec, vmctl string) (migration, error) {
 	if spec.Name == strandlineName {
 		return migration{spec, func(source, base string) []string { return []string{spec.Binary, "import", source, "--server", base} }}, nil
 	}
-	if !strings.HasPrefix(spec.Name, "VictoriaMetrics") {
+	if !strings.HasPrefix(spec.Name, victoriaName) {
 		return migration{}, fmt.Errorf("cannot migrate to %s", spec.Name)
 	}
 	vmctl, err := peers.Find(vmctl)
@@ -86,9 +86,6 @@ func newMigration(spec peers.Spec, vmctl string) (migration, error) {
 
 // run starts the server, runs the command against it, and reports one table row.
 func (m *migration) run(ctx context.Context, out *report, source, dir string, info workload.Info) (err error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
 	p, err := peers.Start(ctx, m.spec, dir)
 	if err != nil {
 		return err

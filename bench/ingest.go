@@ -119,14 +119,6 @@ func (o *ingestOptions) bodies(path string) (workload.Info, error) {
 
 // measure runs one server, alone, through the whole workload.
 func measure(ctx context.Context, s peers.Spec, path string, info workload.Info, dir string, settle time.Duration) (_ row, err error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return row{}, err
-	}
-	f, err := workload.Open(path, lanes)
-	if err != nil {
-		return row{}, err
-	}
-	defer f.Close()
 	p, err := peers.Start(ctx, s, dir)
 	if err != nil {
 		return row{}, err
@@ -140,7 +132,7 @@ func measure(ctx context.Context, s peers.Spec, path string, info workload.Info,
 	if err != nil {
 		return row{}, err
 	}
-	sent, err := load.Send(ctx, p.Base, f, lanes)
+	sent, err := sendFile(ctx, p, path)
 	if err != nil {
 		return row{}, err
 	}
@@ -174,6 +166,16 @@ func measure(ctx context.Context, s peers.Spec, path string, info workload.Info,
 	r.CPUStop = r.CPUSettled + max(0, (total-checked).Seconds())/millions
 	r.BytesStopped = float64(stopped) / float64(sent.Samples)
 	return r, errors.Join(err, os.RemoveAll(dir))
+}
+
+// sendFile sends all bodies of a workload to a server.
+func sendFile(ctx context.Context, p *peers.Process, path string) (load.Result, error) {
+	f, err := workload.Open(path, lanes)
+	if err != nil {
+		return load.Result{}, err
+	}
+	r, err := load.Send(ctx, p.Base, f, lanes)
+	return r, errors.Join(err, f.Close())
 }
 
 // visible counts what queries see, one metric name at a time, since count_over_time drops the name.

@@ -1,19 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/strandline-db/strandline/bench/load"
+	"github.com/prometheus/common/model"
+
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
 )
@@ -24,12 +25,13 @@ type shapes struct {
 	fleet workload.FleetOptions
 	span  time.Duration // of a range query; it ends with the data
 	step  time.Duration
+	steps map[string]time.Duration // for queries with another step
 	exprs []string
 }
 
 // dashboards are what panels and alerts ask of a fleet.
 var dashboards = shapes{
-	name: "Dashboards and alerts", span: 15 * time.Minute, step: 15 * time.Second,
+	name: "Dashboards and alerts", span: 30 * time.Minute, step: 15 * time.Second,
 	exprs: []string{
 		`sum(rate(http_requests_total[5m]))`,
 		`sum by (code) (rate(http_requests_total[5m]))`,
@@ -52,11 +54,16 @@ var dashboards = shapes{
 	},
 }
 
-// longWindows ask for hours to a day at each step.
+// hourlyMax reads every sample exactly once, so sliding windows save no work.
+const hourlyMax = `max by (region) (max_over_time(node_thermal_celsius[1h]))`
+
+// longWindows have windows of an hour to a day.
 var longWindows = shapes{
 	name: "Windows of an hour to a day", span: 18 * time.Hour, step: 10 * time.Minute,
 	fleet: workload.FleetOptions{Series: 1500, Scrapes: 11_520, Interval: 15 * time.Second},
+	steps: map[string]time.Duration{hourlyMax: time.Hour},
 	exprs: []string{
+		hourlyMax,
 		`sum(rate(http_requests_total{code="500"}[6h])) / sum(rate(http_requests_total[6h]))`,
 		`sum by (code) (increase(http_requests_total[1d]))`,
 		`rate(http_requests_total[1h])`,
@@ -175,21 +182,13 @@ func (o *queryOptions) measure(ctx context.Context, s shapes, specs []peers.Spec
 	return query(servers, info)
 }
 
-// filled starts a server and gives it the bodies.
+// filled starts a server and sends it the workload.
 func filled(ctx context.Context, spec peers.Spec, path, dir string) (*peers.Process, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	f, err := workload.Open(path, lanes)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
 	p, err := peers.Start(ctx, spec, dir)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := load.Send(ctx, p.Base, f, lanes); err != nil {
+	if _, err := sendFile(ctx, p, path); err != nil {
 		return nil, errors.Join(err, p.Kill())
 	}
 	return p, p.Settle(ctx, 90*time.Second)
@@ -223,7 +222,11 @@ func (o *queryOptions) table(ctx context.Context, out *report, servers []*peers.
 	out.table(columns...)
 	comparisons, memory := make([]comparison, len(servers)), make([]int64, len(servers))
 	for _, expr := range s.exprs {
-		out.printf("| `%s` |", expr)
+		out.printf("| `%s`", expr)
+		if step, ok := s.steps[expr]; ok {
+			out.printf(", step %v", model.Duration(step))
+		}
+		out.printf(" |")
 		costs := make([]cost, len(servers))
 		for i, p := range servers {
 			var err error
@@ -257,27 +260,35 @@ func ratio(a, b time.Duration) float64 {
 	return float64(max(a, least)) / float64(max(b, least))
 }
 
-// run returns the median latency and the mean CPU time of a query, after one warm-up run.
+// run measures a range query that ends with the data.
 func (o *queryOptions) run(ctx context.Context, p *peers.Process, expr string, s shapes, info workload.Info) (cost, error) {
-	end := info.End / 1000
-	u := fmt.Sprintf("%s/api/v1/query_range?query=%s&start=%d&end=%d&step=%d%s", p.Base, url.QueryEscape(expr),
-		end-int64(s.span.Seconds()), end, int64(s.step.Seconds()), p.Query)
+	r := request{expr: expr, end: time.UnixMilli(info.End), span: s.span, step: cmp.Or(s.steps[expr], s.step)}
+	c, err := measureRequest(ctx, p, r.path(), o.runs)
+	if err != nil {
+		return cost{}, fmt.Errorf("%s: %w", expr, err)
+	}
+	return c, nil
+}
+
+// measureRequest returns the median latency and the mean CPU time of a request, after one warm-up run.
+func measureRequest(ctx context.Context, p *peers.Process, path string, runs int) (cost, error) {
+	u := p.Base + path + p.Query
 	held := p.ForgetPeak()
 	if _, err := get(ctx, u); err != nil {
-		return cost{}, fmt.Errorf("%s: %s: %w", p.Name, expr, err)
+		return cost{}, fmt.Errorf("%s: %w", p.Name, err)
 	}
 	before, _ := p.CPU()
 	var walls []time.Duration
-	for range o.runs {
+	for range runs {
 		took, err := get(ctx, u)
 		if err != nil {
-			return cost{}, fmt.Errorf("%s: %s: %w", p.Name, expr, err)
+			return cost{}, fmt.Errorf("%s: %w", p.Name, err)
 		}
 		walls = append(walls, took)
 	}
 	after, _ := p.CPU()
 	slices.Sort(walls)
-	return cost{walls[len(walls)/2], (after - before) / time.Duration(o.runs), p.PeakAnon() - held}, nil
+	return cost{walls[len(walls)/2], (after - before) / time.Duration(runs), p.PeakAnon() - held}, nil
 }
 
 // get returns how long an answer took, to its last byte.

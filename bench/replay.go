@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
 )
@@ -68,16 +67,11 @@ func replay(ctx context.Context, out *report, args []string) (err error) {
 
 // fillAndKill returns the peak of anonymous memory while the server took the workload.
 func fillAndKill(ctx context.Context, spec peers.Spec, dir, bodies string) (int64, error) {
-	f, err := workload.Open(bodies, lanes)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
 	p, err := peers.Start(ctx, spec, dir)
 	if err != nil {
 		return 0, err
 	}
-	_, err = load.Send(ctx, p.Base, f, lanes)
+	_, err = sendFile(ctx, p, bodies)
 	peak := p.PeakAnon()
 	return peak, errors.Join(err, p.Kill())
 }

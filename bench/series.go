@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
 )
@@ -137,14 +136,6 @@ func (c seriesCase) run(ctx context.Context, out *report, specs []peers.Spec, wo
 
 // measure runs one server, alone: through the bodies, a query, a stop and a start.
 func (c seriesCase) measure(ctx context.Context, s peers.Spec, bodies string, info workload.Info, dir string) (r seriesRow, err error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return r, err
-	}
-	f, err := workload.Open(bodies, lanes)
-	if err != nil {
-		return r, err
-	}
-	defer f.Close()
 	p, err := peers.Start(ctx, s, dir)
 	if err != nil {
 		return r, err
@@ -155,7 +146,7 @@ func (c seriesCase) measure(ctx context.Context, s peers.Spec, bodies string, in
 		}
 	}()
 	r.server = s.Name
-	if err := r.ingest(ctx, p, f); err != nil {
+	if err := r.ingest(ctx, p, bodies); err != nil {
 		return r, err
 	}
 	if err := r.query(ctx, p, info); err != nil {
@@ -203,12 +194,12 @@ func indexBytes(ctx context.Context, p *peers.Process) (sum int64, _ error) {
 	return sum, err
 }
 
-func (r *seriesRow) ingest(ctx context.Context, p *peers.Process, f *workload.File) error {
+func (r *seriesRow) ingest(ctx context.Context, p *peers.Process, bodies string) error {
 	from, err := p.CPU()
 	if err != nil {
 		return err
 	}
-	sent, err := load.Send(ctx, p.Base, f, lanes)
+	sent, err := sendFile(ctx, p, bodies)
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,11 @@ import (
 	"github.com/strandline-db/strandline/bench/peers"
 )
 
-// strandlineName is the name of Strandline in reports. The names of its peers include their versions.
-const strandlineName = "Strandline"
+// The names of servers in reports. A peer's name is followed by its version.
+const (
+	strandlineName = "Strandline"
+	victoriaName   = "VictoriaMetrics"
+)
 
 // serverFlags selects the servers to compare and locates their binaries. The peers are not looked
 // up in PATH, because distributions ship other versions than those that the Makefile pins.
@@ -39,7 +42,7 @@ func (f *serverFlags) specs(victoriaArgs ...string) ([]peers.Spec, error) {
 			spec.Name = strandlineName
 		case "victoria-metrics":
 			spec = peers.VictoriaMetrics(f.victoria, victoriaArgs...)
-			spec.Name = "VictoriaMetrics"
+			spec.Name = victoriaName
 		case "prometheus":
 			spec = peers.Prometheus(f.prometheus)
 			spec.Name = "Prometheus"

@@ -32,8 +32,11 @@ type Process struct {
 	peak    atomic.Int64
 }
 
-// Start runs the server in dir and waits until it is ready, polling every 2 ms.
+// Start runs the server in dir, which it creates if necessary, and waits until the server is ready.
 func Start(ctx context.Context, s Spec, dir string) (_ *Process, err error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
 	addr := s.Addr
 	if addr == "" {
 		if addr, err = FreeAddr(); err != nil {

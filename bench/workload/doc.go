@@ -1,11 +1,10 @@
-// Package workload makes the remote-write bodies that every server under measurement is sent.
+// Package workload generates the remote write requests that benchmarks send.
 //
-// A workload is written once to a body file and then streamed from it, so that making samples costs
-// the servers no CPU while they are measured, and so that every server gets the very same bytes.
-// Two sources exist: Fleet, a synthetic fleet of hosts that depends on its seed alone, and Set, a
-// recording of real exporters multiplied over hosts. Bodies carry a lane: all samples of one series
-// are in one lane, in order of time, so that a sender with one connection a lane never reorders a
-// series.
+// A workload is written to a file once and then streamed from it, so that generating samples uses no
+// CPU time during a measurement, and every server receives the same bytes. Fleet simulates many hosts
+// for a short time, History a few targets for months or years, and Set multiplies a recording of real
+// exporters. Each request body belongs to a lane. All samples of a series are in one lane, in time
+// order, so a sender with one connection per lane never reorders a series.
 //
-// A Writer belongs to one goroutine. A File may be read by many at once.
+// A Writer is not safe for concurrent use. A File is.
 package workload

@@ -108,12 +108,19 @@ func senders(all []series, n int) ([][][]byte, error) {
 
 // appendSeries appends one timeseries field with one sample, of prometheus.WriteRequest.
 func appendSeries(dst, labels []byte, value float64, ts int64) []byte {
-	sample := 1 + 8 + 1 + protowire.SizeVarint(uint64(ts))
+	sample := sampleSize(ts)
 	dst = protowire.AppendTag(dst, 1, protowire.BytesType)
 	dst = protowire.AppendVarint(dst, uint64(len(labels)+1+protowire.SizeVarint(uint64(sample))+sample))
-	dst = append(dst, labels...)
+	return appendSample(append(dst, labels...), value, ts)
+}
+
+// sampleSize returns the encoded size of a prometheus.Sample.
+func sampleSize(ts int64) int { return 1 + 8 + 1 + protowire.SizeVarint(uint64(ts)) }
+
+// appendSample appends one samples field of prometheus.TimeSeries.
+func appendSample(dst []byte, value float64, ts int64) []byte {
 	dst = protowire.AppendTag(dst, 2, protowire.BytesType)
-	dst = protowire.AppendVarint(dst, uint64(sample))
+	dst = protowire.AppendVarint(dst, uint64(sampleSize(ts)))
 	dst = protowire.AppendTag(dst, 1, protowire.Fixed64Type)
 	dst = protowire.AppendFixed64(dst, math.Float64bits(value))
 	dst = protowire.AppendTag(dst, 2, protowire.VarintType)

@@ -85,10 +85,10 @@ type combination struct {
 	values []string
 }
 
-// expand lists every combination of the families' label values, cut to perHost.
-func expand() []combination {
+// combinations lists every combination of the families' label values.
+func combinations(families []family) []combination {
 	var out []combination
-	for _, f := range families() {
+	for _, f := range families {
 		n := 1
 		for _, l := range f.labels {
 			n *= len(l.values)
@@ -103,12 +103,13 @@ func expand() []combination {
 			out = append(out, c)
 		}
 	}
-	return out[:min(perHost, len(out))]
+	return out
 }
 
 // fleetSeries makes n series over as many hosts as they need.
 func fleetSeries(n, firstHost int, seed uint64) []series {
-	combos := expand()
+	combos := combinations(families())
+	combos = combos[:min(perHost, len(combos))]
 	_, shares := bounds()
 	all := make([]series, 0, n)
 	for host := firstHost; len(all) < n; host++ {
