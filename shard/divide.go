@@ -83,19 +83,6 @@ func (f *found) add(b *liveBlock, id uint32) {
 	in.ords = append(in.ords, id)
 }
 
-// chunks returns small pieces that are of one place each, so a series may be in several.
-func (f *found) chunks() (out []found) {
-	for ids := range slices.Chunk(f.head, takenAtOnce) {
-		out = append(out, found{head: ids})
-	}
-	for _, in := range f.blocks {
-		for ords := range slices.Chunk(in.ords, takenAtOnce) {
-			out = append(out, found{blocks: []foundIn{{in.b, ords}}})
-		}
-	}
-	return out
-}
-
 // eachFound calls fn with the matches that may have samples in the range: the block, nil for the head,
 // the ordinal or number there, and the key, which is valid until fn returns.
 func (sel *Selection) eachFound(ctx context.Context, f *found, fn func(b *liveBlock, id uint32, key []byte)) error {

@@ -100,12 +100,17 @@ func (sel *Selection) findInHead(ctx context.Context) {
 	if l == nil || l.postings == nil {
 		return
 	}
-	ids, err := index.Select(index.Cancelable(ctx, lookedAt{h, l}), sel.matchers)
-	since, _ := slices.BinarySearch(ids, l.end)
-	sel.found.head, sel.err = ids[:since], err
+	sel.found.head, sel.err = sel.searchHead(ctx)
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	l.postings, l.wanted = nil, sel.found.head
+}
+
+// searchHead returns the numbers of the matching series that existed when the selection began.
+func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
+	ids, err := index.Select(index.Cancelable(ctx, lookedAt{sel.q.head, sel.look}), sel.matchers)
+	end, _ := slices.BinarySearch(ids, sel.look.end)
+	return ids[:end], err
 }
 
 // take takes series by number.

@@ -1,0 +1,119 @@
+package shard
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/pair"
+)
+
+// writeSamples applies one entry with a sample for each of some series.
+func (w *pairWorld) writeSamples(series int, sample func(i int) (labels.Labels, int64)) {
+	b := &model.Batch{}
+	for i := range series {
+		ls, t := sample(i)
+		b.T, b.V, b.ST = append(b.T, t), append(b.V, 1), append(b.ST, 0)
+		b.Series = append(b.Series, model.BatchSeries{Key: model.AppendKey(nil, ls), From: i, To: i + 1})
+	}
+	w.apply(w.encode(b))
+}
+
+// TestLabelsMatchSelect compares label queries with the labels of the selected series. Most series
+// are short-lived, so the first series of a value is often outside the range, deleted or expired.
+func TestLabelsMatchSelect(t *testing.T) {
+	for seed := range seedCount(4) {
+		w := newPairWorld(t, seed, 1)
+		r, rng := w.replicas[0], w.rng
+		someTime := func() int64 { return w.now - rng.Int64N(8*pair.Bucket) }
+		matcher := func() *labels.Matcher {
+			return labels.MustNewMatcher(matchTypes[rng.IntN(4)], []string{"__name__", "pod", "rare0"}[rng.IntN(3)], fmt.Sprint("v", rng.IntN(4)))
+		}
+		for range 40 {
+			w.now += pair.Bucket / 2
+			switch rng.IntN(10) {
+			case 0, 1:
+				w.must2(r.Flush(t.Context()))
+			case 2:
+				w.must(r.Maintain(t.Context(), time.UnixMilli(w.now)))
+			case 3, 4:
+				w.apply(AppendDeleteOp(nil, []Matchers{{matcher()}}, someTime()-4*pair.Bucket, someTime()))
+			case 5:
+				w.apply(AppendCutOp(nil, pair.Floor(someTime()-2*pair.Bucket)))
+			default:
+				w.writeSamples(100, func(int) (labels.Labels, int64) {
+					return labels.FromStrings("__name__", fmt.Sprint("v", rng.IntN(20)), "pod", fmt.Sprint("v", rng.IntN(100)),
+						fmt.Sprint("rare", rng.IntN(30)), fmt.Sprint("v", rng.IntN(2))), someTime()
+				})
+			}
+			for range 10 {
+				req := &model.SelectRequest{MinT: someTime() - pair.Bucket}
+				req.MaxT = req.MinT + rng.Int64N([]int64{1, 10}[rng.IntN(2)]*pair.Bucket)
+				for range rng.IntN(3) {
+					req.Matchers = append(req.Matchers, matcher())
+				}
+				w.compareLabels(r, req, []string{"__name__", "pod", "rare1", "none"}[rng.IntN(4)])
+			}
+		}
+	}
+}
+
+func (w *pairWorld) compareLabels(r *pairReplica, req *model.SelectRequest, name string) {
+	w.t.Helper()
+	sel, err := r.Select(w.t.Context(), req)
+	w.must(err)
+	var wantNames, wantValues []string
+	for _, s := range sel.Series {
+		s.Labels().Range(func(l labels.Label) {
+			if wantNames = append(wantNames, l.Name); l.Name == name {
+				wantValues = append(wantValues, l.Value)
+			}
+		})
+	}
+	w.must(sel.Close())
+	slices.Sort(wantNames)
+	slices.Sort(wantValues)
+	if got, err := r.LabelNames(w.t.Context(), req); err != nil || !slices.Equal(got, slices.Compact(wantNames)) {
+		w.t.Fatalf("%+v: got names %v, %v, want %v", req, got, err, wantNames)
+	}
+	if got, err := r.LabelValues(w.t.Context(), name, req); err != nil || !slices.Equal(got, slices.Compact(wantValues)) {
+		w.t.Fatalf("%+v: got values of %s %v, %v, want %v", req, name, got, err, wantValues)
+	}
+}
+
+func TestLabelsAreReadFromPostings(t *testing.T) {
+	w := newPairWorld(t, 0, 1)
+	r, cache := w.replicas[0], block.NewCache(32<<20)
+	w.must(r.Close())
+	r.opts.IndexCache = cache
+	w.open(r)
+	for range 4 {
+		w.now += 2 * pair.Bucket
+		w.writeSamples(5000, func(i int) (labels.Labels, int64) {
+			return labels.FromStrings("__name__", fmt.Sprint("m", i%2), "pod", fmt.Sprint(i)), w.now
+		})
+		w.must2(r.Flush(t.Context()))
+	}
+	all := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}
+	pages := func() int64 { return int64(cache.Stats().Hits + cache.Stats().Misses) }
+	names, err := r.LabelNames(t.Context(), all)
+	w.must(err)
+	values, err := r.LabelValues(t.Context(), "__name__", all)
+	w.must(err)
+	forLabels := pages()
+	sel, err := r.Select(t.Context(), all)
+	w.must(err)
+	w.must(sel.Close())
+	if got := fmt.Sprint(names, values); got != "[__name__ pod] [m0 m1]" {
+		t.Errorf("got %s", got)
+	}
+	if forSelect := pages() - forLabels; forLabels*5 > forSelect {
+		t.Errorf("label queries read %d index pages, and selecting all series %d", forLabels, forSelect)
+	}
+}
