@@ -11,7 +11,7 @@ export const beforeName = (before: number): string => compareOffsets.find(b => b
  * for a quarter of its range, and reaches ahead of it: what came then is known.
  */
 export function spanBefore(span: Span, before: number): { span: Span, step: number } {
-  const step = stepOf(span.range)
+  const step = stepOf(span)
   if (span.end !== null) return { span: { range: span.range, end: span.end - before }, step }
   const hold = Math.max(step, Math.ceil(span.range / 4))
   const end = Math.ceil(Date.now() / 1000 / hold + 0.1) * hold

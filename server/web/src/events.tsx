@@ -67,7 +67,7 @@ export function useEvents(wanted: boolean, span: Span): { events: Event[], error
       return undefined
     }
     const abort = new AbortController()
-    const step = stepOf(span.range)
+    const step = stepOf(span)
     const ask = async (): Promise<void> => {
       const end = Math.floor((span.end ?? Date.now() / 1000) / step) * step
       const start = end - Math.floor(span.range / step) * step

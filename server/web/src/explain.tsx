@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import { short } from './format'
 import { errorMessage } from './server'
 import { useSession } from './session'
-import { stepOf, type Span } from './span'
+import { alignedRange, stepOf, type Span } from './span'
 
 /** What was done for a query: see the manual's page queries. */
 interface Trace { name: string, seconds: number, seriesIn?: number, seriesOut?: number, samples?: number, bytes?: number, engine?: string, note?: string, parts?: Trace[] }
@@ -21,10 +21,12 @@ export function Explain({ query, span }: { query: string, span: Span }): JSX.Ele
   const [error, fail] = useState('')
   useEffect(() => {
     const abort = new AbortController()
-    const end = span.end ?? Date.now() / 1000
+    const to = span.end ?? Date.now() / 1000
+    const step = stepOf(span)
+    const [start, end] = alignedRange(to - span.range, to, step) // the same steps as in the graph
     set(null)
     fail('')
-    server.answer('query_range', { query, start: String(end - span.range), end: String(end), step: String(stepOf(span.range)), trace: '1', nocache: '1' }, abort.signal, true)
+    server.answer('query_range', { query, start: String(start), end: String(end), step: String(step), trace: '1', nocache: '1' }, abort.signal, true)
       .then(a => set(a.trace as Trace), (e: unknown) => {
         if (!abort.signal.aborted) fail(errorMessage(e))
       })

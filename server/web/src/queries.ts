@@ -3,7 +3,7 @@ import { assemble, mostSeries, Result, type Frame, type Labels, type Sample, typ
 import { errorMessage } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
-import { stepOf, type Span } from './span'
+import { alignedRange, stepOf, type Span } from './span'
 
 /** One query, and how it fares. */
 export interface Pane {
@@ -67,7 +67,7 @@ export class Queries {
   }
 
   /** Shows the results of these queries from now on. Without a step of its own it is that of the span. */
-  show(queries: string[], span: Span, step = stepOf(span.range)): void {
+  show(queries: string[], span: Span, step = stepOf(span)): void {
     this.span = span
     this.step = step
     const old = this.panes
@@ -149,8 +149,7 @@ export class Queries {
   /** Asks for the steps from one time to another, both inclusive, and keeps those that are not there yet. */
   private async fetch(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
     const { result } = pane
-    const first = Math.ceil(Math.max(from, to - 11_000 * result.step) / result.step) * result.step
-    const last = Math.floor(to / result.step) * result.step
+    const [first, last] = alignedRange(Math.max(from, to - 11_000 * result.step), to, result.step)
     if (last < first) return
     const begun = performance.now()
     try {

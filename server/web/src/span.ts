@@ -33,7 +33,26 @@ export function zoomed(from: Span, newest: number, start: number, end: number): 
 
 const steps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 21600, 43200, 86400]
 
-/** The distance of the points of a range: a round one, at most so many of them. */
-export function stepOf(range: number, points = 800): number {
-  return steps.find(s => range / s <= points) ?? Math.ceil(range / points / 86400) * 86400
+const longRange = 7 * 86400
+const coldAge = 30 * 86400 // the default of cold-after
+
+/**
+ * Rounds the step of a long range up, so that the server can use rollups. Their resolution is 30
+ * minutes, or an hour in the cold tier.
+ */
+export function rollupStep(span: Span, step: number): number {
+  if (span.range < longRange && step < 1800) return step
+  const age = span.range + (span.end === null ? 0 : Date.now() / 1000 - span.end)
+  const grid = age > coldAge ? 3600 : 1800
+  return Math.ceil(step / grid) * grid
 }
+
+/** Returns a round step that gives at most the specified number of points, and is at least minStep. */
+export function stepOf(span: Span, points = 800, minStep = 0): number {
+  const step = steps.find(s => span.range / s <= points) ?? Math.ceil(span.range / points / 86400) * 86400
+  return rollupStep(span, Math.max(step, minStep))
+}
+
+/** Returns the first and the last multiple of step in a time range. */
+export const alignedRange = (from: number, to: number, step: number): [number, number] =>
+  [Math.ceil(from / step) * step, Math.floor(to / step) * step]

@@ -4,7 +4,7 @@ import { matcher } from '../complete'
 import { duration, plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
-import { stepOf, type Span } from '../span'
+import { rollupStep, stepOf, type Span } from '../span'
 import { idOf } from './rules'
 
 interface Matrix { result: { metric: Labels, values: [number, string][] }[] }
@@ -36,7 +36,7 @@ const edges = (span: Span, step: number): { start: number, end: number } => {
 
 /** The history of all alerts. */
 export function useHistory(span: Span): History & { error: JSX.Element } {
-  const step = Math.max(15, Math.ceil(span.range / parts / 15) * 15)
+  const step = rollupStep(span, Math.max(15, Math.ceil(span.range / parts / 15) * 15))
   const { start, end } = edges(span, step)
   const polled = usePolled<Matrix>('query_range', {
     query: `max_over_time(ALERTS{alertstate="firing"}[${step}s])`, start: String(start + step), end: String(end), step: String(step), limit: String(most),
@@ -62,7 +62,7 @@ const maxPeriods = 20
 
 /** Lists when one alert fired, at the best resolution that the time range allows. */
 export function FiringPeriods({ labels, span }: { labels: Labels, span: Span }): JSX.Element {
-  const step = stepOf(span.range)
+  const step = stepOf(span)
   const { start, end } = edges(span, step)
   const matchers = Object.entries(labels).map(([n, v]) => matcher(n, '=', v))
   const polled = usePolled<Matrix>('query_range', { query: `max_over_time(ALERTS{${[...matchers, 'alertstate="firing"'].join(',')}}[${step}s])`, start: String(start + step), end: String(end), step: String(step) }, 0)

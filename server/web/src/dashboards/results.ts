@@ -29,7 +29,7 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
 
   const { span, opened } = board
   const interval = Math.max(board.interval, ...(panel.queries ?? []).map(q => secondsOr(q.interval, 0)))
-  const step = Math.max(interval, stepOf(span.range, Math.max(50, pixels)))
+  const step = stepOf(span, Math.max(50, pixels), interval)
   const scope = useMemo(() => withTimes(board.scope, span, step, interval, opened), [board.scope, span.range, span.end, step, interval, opened])
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : fill(q.expr, scope))
