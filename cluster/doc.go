@@ -1,116 +1,114 @@
-// Package cluster replicates an engine over several nodes.
+// Package cluster replicates an engine across several nodes.
 //
-// Each shard is a Raft group (hashicorp/raft). It has three replicas if there are as many nodes.
-// The metadata is one more group, of which every node has a replica. A Node is this process' part
-// in all of that. The engine knows it as its Committer.
+// Each shard is a Raft group (hashicorp/raft) with up to three replicas. One more group holds the
+// metadata, and has a replica on every node. A [Node] is this process's member of the cluster, and
+// serves as the engine's Committer.
 //
-// # Where to look
+// # Files
 //
-// File names begin with their subject. A test lies beside the file that it is named after. A Node
-// is put together of types with one job each. Those that others build on are named here.
+// File names start with their subject, and tests are named after the file that they test.
 //
-//	prefix    what it holds
-//	node_     start and stop, options, status; peers (ways to other nodes), liveness (who answers)
-//	member_   which nodes there are: identity, forming, entering, clusterMap, recovery
-//	group_    one Raft group: state machine, snapshots, messages; membership (its members)
-//	leader_   leaders (who leads a group), how one is missed, and how leadership is handed over
-//	write_    the way of a write to the log: Commit, forwarder, proposalQueue
-//	read_     how fresh a read is (readIndex), which nodes it asks (reading), how samples travel
-//	feed_     feeds of applied samples to subscribers, joined from several nodes
-//	replica_  which replicas run on this node (groups): starting, rejoining, leaving, backups
-//	move_     plans that move replicas between nodes, and their coordinator
-//	repair_   damaged blocks, lost shards, replicas that differ or have diverged
-//	doubt_    a log that may lack acknowledged entries, or a folder that is an older copy
+//	prefix        contents
+//	node_         startup, shutdown, options and status; connections (peers) and liveness
+//	member_       cluster membership: identity, bootstrap, joining, clusterMap, disaster recovery
+//	group_        one Raft group: state machine, snapshots, messages and membership
+//	leader_       leader lookup (leaders), failure detection and leadership transfer
+//	write_        the write path: Commit, forwarder and proposalQueue
+//	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
+//	feed_         feeds of applied samples, merged from several nodes
+//	replica_      local replicas (groups): starting, rejoining, removal and backups
+//	move_         plans that move replicas between nodes, and their coordinator
+//	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
+//	logrecovery   rejoining after WAL data was lost or the data directory was rolled back
 //
-// errors.go has the errors, timing.go all waits and periods. In tests, trio_ is three nodes in one
-// process, and sim_ runs three nodes on virtual time over a network and disks that fail by a seed.
+// errors.go defines the errors, and timing.go all timeouts and intervals. In tests, trio_ runs three
+// nodes in one process, and sim_ runs them in virtual time with seeded network and disk faults.
 //
-// Three packages stand alone below this one:
+// There are three subpackages:
 //
-//   - placement says where shards lie and which moves bring them where they should be.
-//   - raftlog keeps the groups' logs in the node's write-ahead log.
+//   - placement assigns shards to nodes and plans moves.
+//   - raftlog stores the Raft logs in the node's WAL.
 //   - rpc carries messages between nodes.
 //
-// # A write
+// # Write path
 //
-//  1. Node.Commit takes operations for many shards at any node (write_commit.go).
-//  2. The forwarder brings each operation to the leader of its group (write_forward.go).
-//  3. The leader's proposalQueue joins what waits into one log entry a group (write_rounds.go).
-//  4. Raft stores the entry in the leader's log, and sends it to the followers at the same time
-//     (raftlog.Store, group_transport.go). The leader counts itself towards the
-//     majority only once its own log is synced (ownFirst).
-//  5. Once a majority has synced the entry, it is committed: the write is durable.
-//  6. The leader applies it to its shard and answers (group_fsm.go, group.answerEntries). The other
-//     replicas apply the same entries in the same order.
+//  1. Node.Commit accepts operations for any shards on any node (write_commit.go).
+//  2. The forwarder sends each operation to its group's leader (write_forward.go).
+//  3. The leader's proposalQueue combines pending operations into one log entry per group
+//     (write_rounds.go).
+//  4. Raft writes the entry to the leader's log and concurrently sends it to the followers
+//     (raftlog.Store, group_transport.go). The leader counts towards the quorum only after its own
+//     log is synced (ownFirst).
+//  5. When a quorum has synced the entry, it is committed and the write is durable.
+//  6. The leader applies the entry to its shard and responds (group_fsm.go, group.answerEntries). The
+//     other replicas apply the same entries in the same order.
 //
-// Operations, entries and answers that go the same way at the same time share a frame.
+// Concurrent operations, entries and responses for the same node share a frame.
 //
-// An operation that is not answered is tried again, perhaps another way. Attempts are numbered. A
-// leader refuses one if it has taken a later one (write_fence.go).
+// An operation that gets no response is retried, possibly through another node. Attempts are
+// numbered, and a leader rejects an attempt if it has accepted a later one (write_fence.go).
 //
-// # A read
+// # Read path
 //
-//	Node.Sync -> replicas here, and rpc.Link -> nodes that hold the other shards
-//	Reader    -> the same replicas and nodes
+// Node.Sync selects a local or remote replica of each shard, and waits until it satisfies the
+// requested consistency. The reader then reads from the same replicas. If a result can be computed
+// per shard, the nodes return partial results instead of samples (read_work.go).
 //
-// Sync brings the replicas to what the read wants, and the reader then reads there. Results travel
-// instead of samples where a shard alone is enough to compute them (read_work.go).
+// A shard is read from another node if:
 //
-// A read goes to another node if
-//
-//  1. no replica of the shard is here,
-//  2. the replica here cannot reach its leader (read_via_peer.go),
-//  3. the replica here is recovering from a restart (read_recovery.go), or
+//  1. there is no local replica,
+//  2. the local replica cannot reach its leader (read_via_peer.go),
+//  3. the local replica is recovering from a restart (read_recovery.go), or
 //  4. the index of one of its blocks is corrupt.
 //
-// A node may be slow or lost while it is asked. rpc.Link finds out who is silent, and reading.each
-// (read_nodes.go) asks the next replica:
+// A remote node may be slow or fail during a read. rpc.Link detects unresponsive nodes, and
+// reading.each (read_nodes.go) fails over to the next replica:
 //
-//  1. One that is slow, but still gives signs of life, is waited for: until the replicas are as fresh
-//     as the read wants for Options.CommitTimeout, and after that for the query's timeout.
-//  2. One that says nothing for rpc.SilenceTimeout is lost, and the next replica is asked.
-//  3. If no replica is left, a partial read leaves the shard out, and any other fails.
-//  4. If the node is lost after its series were selected, the read fails: a read is of one instant.
-//     So it does if damage shows only in the samples. The block is repaired meanwhile.
+//  1. A slow node that is still reachable gets Options.CommitTimeout to reach the requested
+//     consistency, and then the query's timeout to return the data.
+//  2. If a node sends nothing for rpc.SilenceTimeout, the next replica is tried.
+//  3. If no replica is left, a read that allows partial results omits the shard. Other reads fail.
+//  4. If the node fails after its series were selected, the read fails, because it must come from one
+//     snapshot. It also fails if corruption is found only when the samples are read. The block is
+//     repaired in the background.
 //
-// Feeds work alike. FeedReader reads each shard where its feed comes from, so that nothing falls
-// between the two.
+// Feeds work in the same way. FeedReader reads each shard from the node that supplies its feed, so
+// there is no gap between the read and the feed.
 //
 // # Nodes and shards
 //
-// The cluster's map says which nodes there are and where each shard lies. It consists of records of
-// the metadata. Each node starts and stops replicas as the map says. The node that leads the
-// metadata also coordinates: it carries out the plan of moves, one phase after another, and writes
-// each phase down before it begins.
+// The cluster map lists the nodes and the placement of each shard. It is stored as metadata records,
+// and each node starts and stops replicas to match it. The leader of the metadata group is also the
+// coordinator. It executes the plan of moves, and records each phase before starting it.
 //
-// Raft and the links know nodes by name. An address is looked up when a node is dialled.
+// Raft and the links identify nodes by name. An address is looked up each time a node is dialed.
 //
 // # Invariants
 //
-// Of the log:
+// Raft log:
 //
-//  1. A majority has an entry on disk before anybody is told that it is committed. The leader
-//     counts only once its own log is synced (raftlog.Store.WaitSynced).
-//  2. A node never votes twice in a term. Its Raft id is its name and its incarnation, a random
-//     number in the data folder: a node that lost its folder is another one to Raft.
-//  3. A node that may have forgotten entries or votes takes no part until the others have told what
-//     it must not vote against (doubt.go).
-//  4. An entry that was applied is never overwritten. A replica that has applied another one than
-//     the leader is kept aside and fetched anew (repair_diverged.go).
-//  5. A kind of log entry is proposed only when every node understands it (member_level.go).
+//  1. An entry is reported as committed only after a quorum has it on disk. The leader counts only
+//     after its own log is synced (raftlog.Store.WaitSynced).
+//  2. A node never votes twice in a term. Its Raft ID consists of its name and its incarnation, a
+//     random number in the data directory, so a node that loses its directory is a new Raft member.
+//  3. A node that may have lost entries or votes does not take part until the other nodes have
+//     reported their terms and log positions (logrecovery.go).
+//  4. An applied entry is never overwritten. A replica that has applied a different entry than the
+//     leader is set aside and re-replicated (repair_diverged.go).
+//  5. A type of log entry is proposed only when every node supports it (member_level.go).
 //
-// Of snapshots:
+// Snapshots:
 //
-//  6. A group's snapshot is the shard's manifest. A flush is a Raft snapshot. A replica that is too
-//     far behind gets the manifest, and fetches the blocks.
+//  6. A group's Raft snapshot is the shard's manifest, so each flush is a snapshot. A replica that is
+//     too far behind receives the manifest and then fetches the blocks.
 //
-// Of the code:
+// Code:
 //
-//  7. Nothing here knows what an operation means.
-//  8. Files are those of engine and wal, and the network is an interface: so tests can make both
-//     fail.
-//  9. What waits does so on channels and timers, never for a mutex that another goroutine holds
-//     while it waits. On virtual time that would be a standstill.
+//  7. Operations are opaque to this package.
+//  8. Files are accessed only through engine and wal, and the network is an interface, so that tests
+//     can inject faults into both.
+//  9. Goroutines block only on channels and timers, never on a mutex whose holder is blocked. That
+//     would stop the clock in tests that use virtual time.
 //
 // All exported methods are safe for concurrent use.
 package cluster

@@ -91,7 +91,7 @@ var (
 	errOverruled = errors.New("the end of the Raft log conflicts with the snapshot and must be truncated first")
 )
 
-// Doubt of a log.
+// Log recovery.
 var (
 	// errBelowFloor: a log lacks entries that this node acknowledged.
 	errBelowFloor = fmt.Errorf("%w: the Raft log may lack acknowledged entries", model.ErrUnavailable)

@@ -39,7 +39,7 @@ type transport struct {
 	announce  func(index uint64, to raft.ServerAddress)
 	fresh     freshness
 	pipelines pipelines
-	floor     atomic.Pointer[raftlog.Position] // see doubt.go; nil: none
+	floor     atomic.Pointer[raftlog.Position] // see logrecovery.go; nil: none
 }
 
 var (

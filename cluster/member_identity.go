@@ -59,7 +59,7 @@ type self struct {
 	// Started says that every group has its first configuration. Before that no vote
 	// was given and nothing acknowledged.
 	Started bool `json:"started,omitempty"`
-	// Floors, by group: see doubt.go.
+	// Floors, by group: see logrecovery.go.
 	Floors map[uint64]raftlog.Position `json:"floors,omitempty"`
 	// Lost says up to which entry the shards are empty that were damaged beyond use.
 	Lost map[uint64]uint64 `json:"lost,omitempty"`

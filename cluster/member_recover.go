@@ -20,7 +20,7 @@ import (
 // Survivor is what Recover finds in a folder.
 type Survivor struct {
 	Node, Cluster string
-	Doubt         string // why the end of the log may be missing; empty if nothing says so
+	Doubt         string // why the end of the WAL may be missing; empty if it is complete
 	Damage        []engine.Finding
 	Groups        []SurvivingGroup
 }
@@ -115,15 +115,15 @@ func (n *Node) beginAnew() error {
 // survivor reads what there is.
 func (n *Node) survivor() (*Survivor, error) {
 	me := n.identity.get()
-	doubt, err := n.replicas.Log().Doubt()
+	loss, err := n.replicas.Log().Doubt()
 	if err != nil {
 		return nil, err
 	}
-	t, err := newDoubt(n).readTails()
+	t, err := newLogRecovery(n).readTails()
 	if err != nil {
 		return nil, err
 	}
-	out := &Survivor{Node: me.Name, Cluster: me.Cluster, Doubt: doubt.Why}
+	out := &Survivor{Node: me.Name, Cluster: me.Cluster, Doubt: loss.Why}
 	for id := range n.allGroups() {
 		g := SurvivingGroup{Group: groupName(id)}
 		state, tail := me.Groups[id], t.groups[id]

@@ -36,13 +36,13 @@ type Node struct {
 	once   sync.Once // of Close
 
 	// Who this node is.
-	name     string
-	raftID   raft.ServerID
-	addr     string // at which the others reach this node
-	identity *identity
-	life     uint64 // of this start: what Sync has brought about ends with it
-	starts   *starts
-	doubt    *doubt
+	name        string
+	raftID      raft.ServerID
+	addr        string // at which the others reach this node
+	identity    *identity
+	life        uint64 // of this start: what Sync has brought about ends with it
+	starts      *starts
+	logRecovery *logRecovery
 
 	// How far its start is, and its end.
 	waits       atomic.Pointer[string] // what the start waits for; see waitsFor
@@ -140,7 +140,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err != nil {
 		return nil, err
 	}
-	if err := n.doubt.resolve(ctx); err != nil {
+	if err := n.logRecovery.resolve(ctx); err != nil {
 		return nil, err
 	}
 	if err := n.dropLost(); err != nil {
@@ -170,7 +170,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	n.metrics = newMetrics(n)
 	n.name, n.addr, n.life = n.opts.Name, n.opts.Advertise, rand.Uint64()|1
-	n.doubt = newDoubt(n)
+	n.logRecovery = newLogRecovery(n)
 
 	n.addresses = newAddressBook(n.opts.Peers)
 	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
@@ -214,8 +214,8 @@ func (n *Node) runAll() {
 		n.coordinate,                          // carries out moves, while this node leads the metadata
 		n.repairBlocks,                        // brings damaged blocks back
 		n.compareReplicas,                     // has replicas compared that should be equal
-		n.doubt.clearFloors,                   // ends what is left of a doubt
-		n.doubt.watchStarts,                   // notices that this folder is an older copy
+		n.logRecovery.clearFloors,             // removes the vote floors of log recovery
+		n.logRecovery.watchStarts,             // detects a rollback of the data directory
 	} {
 		n.wg.Go(run)
 	}

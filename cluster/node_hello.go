@@ -14,7 +14,7 @@ type helloAnswer struct {
 	Waits     string `json:"waits,omitempty"` // what the start waits for
 	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds; 0: from a node of an earlier version
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
-	// Known is what the node remembers of the one that asks; see doubt_old_copy.go.
+	// Known is what the node remembers of the one that asks; see logrecovery_rollback.go.
 	Known *lastStart `json:"known,omitempty"`
 	// Connected are the nodes that it has a connection to; a node of an earlier version names none.
 	Connected []string `json:"connected,omitempty"`

@@ -59,7 +59,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 	var old error
 	if from.Cluster != "" && from.Address != "" && n.identity.admits(&from) == nil {
 		n.addresses.noteSaid(from.Name, from.Address)
-		old = n.doubt.checkStarts(&from)
+		old = n.logRecovery.checkStarts(&from)
 	}
 	w.Stranger = func() bool { return n.identity.admits(&from) != nil }
 	w.TellLife()
@@ -80,7 +80,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 				w.Close() // it greets anew
 			}
 		} else if m.Kind == rpc.KindStart {
-			go func() { respond(nil, n.doubt.answerStart(from.Name, m.Data)) }()
+			go func() { respond(nil, n.logRecovery.answerStart(from.Name, m.Data)) }()
 		} else {
 			ctx, respond := m.Traced(ctx, n.opts.Tracer, respond)
 			ctx, respond = m.Identified(ctx, n.opts.Logger, from.Name, respond)
@@ -109,7 +109,7 @@ func orElsewhere(respond func([]byte, error)) func([]byte, error) {
 // once, when it is done. It must not block: it runs on the connection's reader.
 func (n *Node) handle(ctx context.Context, from *rpc.Wire, m *rpc.Message, respond func([]byte, error)) {
 	if m.Kind == rpc.KindTails {
-		go func() { respond(n.doubt.answerTails()) }()
+		go func() { respond(n.logRecovery.answerTails()) }()
 		return
 	}
 	if !n.started.Load() || n.starts.old.Load() {

@@ -13,7 +13,7 @@ import (
 // begins empty. Or it may have lost the beginning of its log, and what is left does not follow on
 // its state. Then
 //
-//  1. the end of its log becomes a floor (doubt.go), so that its vote stays the same,
+//  1. the end of its log becomes a floor (logrecovery.go), so that its vote stays the same,
 //  2. the log is dropped, so that Raft brings the leader's entries or state, and
 //  3. other nodes answer reads of it until that is here.
 

@@ -427,7 +427,7 @@ func (c *trio) opened(o *opening) {
 	c.nodes[o.name] = o.m
 }
 
-// waits has the starts of nodes say what they wait for as nodes in doubt.
+// waits makes starting nodes report what their log recovery is waiting for.
 func (c *trio) waits() <-chan string {
 	said := make(chan string, 64)
 	c.opts.OnWait = func(why string) {

@@ -1,11 +1,10 @@
-// Package placement says where shards lie in a cluster, and how they get there.
+// Package placement assigns the shards of a cluster to nodes, and plans the moves between them.
 //
-//   - Map is what all nodes know of the cluster: its nodes, where each shard has replicas, and the
-//     plan under way. It is read from records of the metadata.
-//   - Rendezvous says where shards should lie, by the names of the nodes alone.
-//   - Propose compares the two, and returns the moves that bring one to the other.
+//   - Map is the state that all nodes share: the nodes, the replicas of each shard, and the plan in
+//     progress. It is read from metadata records.
+//   - Rendezvous computes the desired placement from the node names.
+//   - Propose compares the current and desired placements, and returns the necessary moves.
 //
-// The package only computes. It neither waits nor talks to anybody: package cluster replicates the
-// records and carries out the moves. A Map is immutable once it is shared; nothing else here has
-// state.
+// The package performs no I/O: package cluster replicates the records and executes the moves. A Map
+// is immutable once it is shared, and there is no other state.
 package placement

@@ -1,18 +1,18 @@
-// Package raftlog keeps the logs of a node's Raft groups: a Store is what hashicorp/raft knows as
-// LogStore and StableStore, over one stream of the node's write-ahead log (package wal).
+// Package raftlog stores the Raft logs of a node. A Store implements the LogStore and StableStore
+// interfaces of hashicorp/raft on one stream of the node's WAL (package wal).
 //
-// It adds what Raft by itself does not keep:
+// It also provides what hashicorp/raft does not:
 //
-//   - A leader's entries may go out to the followers before they are durable here. WaitSynced tells
-//     when they are. See unsynced.go.
-//   - History remembers which members and which leaders' terms the end of the log names.
-//     See history.go and terms.go.
-//   - What a flush of the state covers is gone from the log, and yet an answer is needed when a
-//     leader refers to it. See Store.GetLog and Store.Rebase.
-//   - A vote that was lost, or can't be trusted, is spent: SpendVote.
+//   - A leader can send entries to its followers before they are durable locally. WaitSynced blocks
+//     until they are. See unsynced.go.
+//   - History tracks the configurations and leader terms at the end of the log. See history.go and
+//     terms.go.
+//   - A flush removes entries from the log, but a leader may still refer to them. See Store.GetLog
+//     and Store.Rebase.
+//   - SpendVote marks a term's vote as used when the real vote was lost or cannot be trusted.
 //
-// Cached is a Store that has its newest entries in memory.
+// Cached is a Store that keeps its newest entries in memory.
 //
-// Raft calls a Store from several goroutines, and writes from one at a time. The other methods are
+// Raft calls a Store from several goroutines, but only one writes at a time. All other methods are
 // safe for concurrent use.
 package raftlog

@@ -2,18 +2,18 @@
 //
 //	Link -> Wire -> frame -> Wire.Read -> Responder -> frame -> Wire -> Link
 //
-// What there is:
+// The main types are:
 //
-//   - A Link is the connection to one node on which our requests go. It connects again by itself,
-//     and notices a node that has fallen silent.
-//   - A Wire is one connection, of either side. It gathers messages into frames; wire.go says how
-//     these look.
-//   - A Kind says what a message is about. What it holds is for package cluster to know.
-//   - Network is how connections are made: TCP, or MutualTLS over it.
+//   - Link, the outgoing connection to one node. It reconnects automatically and detects an
+//     unresponsive peer.
+//   - Wire, either end of a connection. It batches messages into frames, whose format is described
+//     in wire.go.
+//   - Kind, the type of a message. Package cluster defines the payloads.
+//   - Network, which creates connections: TCP, or MutualTLS on top of it.
 //
-// An answer may come long after its request, and in any order. What waits when a connection ends
-// fails with ErrDown, which says nothing of whether the request was carried out.
+// Responses may arrive in any order, long after their requests. When a connection closes, pending
+// requests fail with ErrDown; they may or may not have been executed.
 //
-// All methods of Link and Wire are safe for concurrent use; Run, Write and Read are for one
-// goroutine each.
+// The methods of Link and Wire are safe for concurrent use, except that Run, Write and Read must
+// each be called by only one goroutine.
 package rpc

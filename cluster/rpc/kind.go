@@ -48,10 +48,10 @@ const (
 	KindRelay           // as KindPropose, for a node that can't reach the leader
 	KindAnnounce        // a KindAppend without entries: what is committed; group_announce.go
 	KindNode            // what the map says of a node; member_replaced.go
-	KindTails           // how far a node's logs go; doubt.go
+	KindTails           // a node's last log positions; logrecovery.go
 	KindWrite           // a write; write_fence.go
 	KindRelayed         // as KindWrite, for a node that can't reach the leader
-	KindStart           // how far the log of who sends it is; doubt_old_copy.go
+	KindStart           // the sender's WAL position; logrecovery_rollback.go
 	KindTrace           // which trace the next message belongs to; span.go of this package
 	KindRequest         // which request of a user the next message is for; origin.go of this package
 )

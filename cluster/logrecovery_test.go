@@ -121,8 +121,8 @@ func TestLostTail(t *testing.T) {
 	}
 }
 
-// TestDoubtOnAll: three nodes whose last batches are all damaged come back by themselves.
-func TestDoubtOnAll(t *testing.T) {
+// TestLogRecoveryOnAllNodes: three nodes whose last batches are all damaged come back by themselves.
+func TestLogRecoveryOnAllNodes(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, Options{})
 	c.mustWrite("n1", 0, 20)
@@ -190,7 +190,7 @@ func TestPowerCutOnAll(t *testing.T) {
 	}
 }
 
-// TestWhoMustAnswer: a node in doubt must hear all members of the newest configuration that is
+// TestWhoMustAnswer: a recovering node must hear all members of the newest configuration that is
 // known to be committed and of those behind it, and nobody else.
 func TestWhoMustAnswer(t *testing.T) {
 	// members are a configuration: one without a vote ends in "-".
@@ -211,7 +211,7 @@ func TestWhoMustAnswer(t *testing.T) {
 	}
 	lost := func(id raft.ServerID, cs ...raftlog.Configuration) *tails {
 		x := sure(id, cs...)
-		x.doubts = true
+		x.recovering = true
 		return x
 	}
 	left := func(id raft.ServerID) *tails { return &tails{id: id, groups: map[uint64]tail{}} }
@@ -241,7 +241,7 @@ func TestWhoMustAnswer(t *testing.T) {
 		{"with a vote perhaps", lost("a", three), all(sure("b", coming, again)), "a b c", "c@2"},
 		{"with a vote, heard", lost("a", three), all(sure("b", again), sure("c@2", coming, again)), "a b c", ""},
 		{"the one that is back knows most", lost("a", three), all(sure("c@2", again)), "a b c", "b"},
-		{"one that doubts its log knows of none who may have come", lost("a", without), all(lost("b", without)), "a b c", "c"},
+		{"a recovering peer may have missed a new member", lost("a", without), all(lost("b", without)), "a b c", "c"},
 		{"nor does it know that one is gone", lost("a", three), all(lost("b", without)), "a b", ""},
 
 		{"members unknown", lost("a"), nil, "a", "any member of shard 7"},
@@ -256,7 +256,7 @@ func TestWhoMustAnswer(t *testing.T) {
 			heard[h.id] = h
 		}
 		holders := func(uint64) []string { return strings.Fields(x.holders) }
-		if got := strings.Join(stillToAnswer(x.mine, heard, holders), " "); got != x.missing {
+		if got := strings.Join(missingReports(x.mine, heard, holders), " "); got != x.missing {
 			t.Errorf("%s: waits for %q, want %q", x.name, got, x.missing)
 		}
 	}
@@ -268,7 +268,7 @@ func FuzzTails(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if x, err := parseTails(b); err == nil {
-			stillToAnswer(x, map[raft.ServerID]*tails{"other": x}, func(uint64) []string { return nil })
+			missingReports(x, map[raft.ServerID]*tails{"other": x}, func(uint64) []string { return nil })
 		}
 	})
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// TestDoubtAfterRemoval: a node in doubt does not wait for a voter that was taken out of the
+// TestLogRecoveryAfterRemoval: a recovering node does not wait for a voter that was taken out of the
 // groups, which it has forgotten itself.
-func TestDoubtAfterRemoval(t *testing.T) {
+func TestLogRecoveryAfterRemoval(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, Options{})
 	c.mustWrite("n1", 0, 20)
@@ -36,9 +36,9 @@ func TestDoubtAfterRemoval(t *testing.T) {
 	c.checkAll()
 }
 
-// TestDoubtAfterNewFolder: a node in doubt asks the new folder of a node and not the one that
+// TestLogRecoveryAfterNewDirectory: a recovering node asks the new folder of a node and not the one that
 // was lost, and does not go on without it: the two may have been the majority.
-func TestDoubtAfterNewFolder(t *testing.T) {
+func TestLogRecoveryAfterNewDirectory(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, Options{CommitTimeout: 2 * time.Second})
 	said := c.waits()
@@ -72,7 +72,7 @@ func TestDoubtAfterNewFolder(t *testing.T) {
 }
 
 // TestTwoLosses: of three nodes one lost its folder and another its log: nothing tells what the
-// two had acknowledged. The one in doubt says for whom it waits and what to do, and so does the
+// two had acknowledged. The recovering node says for whom it waits and what to do, and so does the
 // third of it; the folder of either becomes a new cluster.
 func TestTwoLosses(t *testing.T) {
 	t.Parallel()
@@ -118,8 +118,8 @@ func TestTwoLosses(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if doubts := found.Doubt != ""; doubts != (furthest == "n2") {
-				t.Errorf("doubt of %s: %q", furthest, found.Doubt)
+			if incomplete := found.Doubt != ""; incomplete != (furthest == "n2") {
+				t.Errorf("reported WAL loss of %s: %q", furthest, found.Doubt)
 			}
 			for _, name := range []string{"n1", "n2", "n3"} {
 				if name != furthest {

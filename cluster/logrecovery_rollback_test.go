@@ -91,7 +91,7 @@ func TestSnapshotPutBack(t *testing.T) {
 	c.mustWrite("n1", 50, 10)
 	c.checkAll()
 	n := c.nodes["n3"].node
-	told := n.doubt.tellLogEnd(0)
+	told := n.logRecovery.announceLogEnd(0)
 	c.await("n1 to know it", func() error {
 		if was := c.nodes["n1"].node.starts.remembered("n3"); was == nil || was.End < told {
 			return fmt.Errorf("%+v, want %d", was, told)
@@ -146,7 +146,7 @@ func TestLateGreeting(t *testing.T) {
 	said := late.Starts[len(late.Starts)-1]
 	c.mustWrite("n1", 0, 10)
 	c.await("n2 to know that the log went on", func() error {
-		n.doubt.tellLogEnd(0)
+		n.logRecovery.announceLogEnd(0)
 		if was := other.starts.remembered("n1"); was == nil || was.End <= said.End {
 			return fmt.Errorf("%+v, was %+v", was, said)
 		}
@@ -227,7 +227,7 @@ func TestLacks(t *testing.T) {
 	}
 }
 
-// TestStartsKept: the list stays short, and starts that fell out of it, or that a doubt has done
+// TestStartsKept: the list stays short, and starts that fell out of it, or that a recovery has done
 // with, make no older copy of the folder.
 func TestStartsKept(t *testing.T) {
 	fs := vfs.NewMem()
@@ -246,8 +246,8 @@ func TestStartsKept(t *testing.T) {
 			if !s.learnRemembered("n2", later) {
 				t.Error("a later start is not told")
 			}
-			if err := s.endDoubt(); err != nil || s.learnRemembered("n2", later) {
-				t.Error("the doubt would come back", err)
+			if err := s.endRecovery(); err != nil || s.learnRemembered("n2", later) {
+				t.Error("log recovery would be triggered again", err)
 			}
 		}
 		own := s.known()
