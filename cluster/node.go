@@ -23,8 +23,8 @@ import (
 // metaStream is the log stream, and the number, of the metadata's group.
 const metaStream wal.StreamID = 1 << 16
 
-// Node is a member of a cluster: the engine's Committer. It is put together of parts with one job
-// each. A part's type, and the file in which it lies, say what it does.
+// Node is a member of a cluster, and the engine's Committer. Each of its components is documented
+// with its type.
 type Node struct {
 	opts     Options
 	replicas *engine.Replicas
@@ -95,9 +95,8 @@ type Node struct {
 
 var _ engine.Committer = (*Node)(nil)
 
-// Start makes this process a node: it returns once the cluster has formed and all
-// groups run, which may take as long as the other nodes do. Pass it, bound to its
-// options, as the engine's Replicate.
+// Start starts a node. It returns when the cluster has bootstrapped and all groups are running, so
+// it may wait indefinitely for other nodes. Call it from engine.Options.Replicate.
 func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err error) {
 	n, err := newNode(ctx, o, r)
 	if err != nil {
@@ -269,8 +268,8 @@ func (n *Node) Leads(shard int) bool {
 	return g != nil && g.leads()
 }
 
-// LeadsMetadata tells whether this node leads the metadata's group: of what one node
-// shall do for all, it is the one.
+// LeadsMetadata reports whether this node leads the metadata group. That node performs the tasks
+// that must run on only one node of the cluster.
 func (n *Node) LeadsMetadata() bool {
 	g := n.groups.get(uint64(metaStream))
 	return g != nil && g.leads()

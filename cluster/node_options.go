@@ -24,41 +24,43 @@ import (
 type Options struct {
 	Name      string // of this node
 	Listen    string // host:port for the other nodes
-	Advertise string // host:port at which they reach it. Default: that of Peers, or Listen
-	// Peers are the nodes that form the cluster, this one included: name to host:port.
-	// Once it has formed, they are merely where the others may be.
+	Advertise string // host:port that other nodes dial. Default: this node's address in Peers, or Listen
+	// Peers maps the names of the nodes that bootstrap the cluster, including this one, to
+	// host:port. After the bootstrap, the addresses are only hints.
 	Peers map[string]string
-	// Without names peers that can't come, so that the others form the cluster. All of those must
-	// leave out the same. It has no meaning once the cluster has formed.
+	// Without lists unavailable peers, so that the others can bootstrap without them. All other
+	// peers must use the same list. It is ignored after the bootstrap.
 	Without []string
-	// Founding is the consent that Without waits for: the id of the cluster that is to form, which
-	// OnWait and the log tell. It fits only the folders that the founders have then.
+	// Founding confirms a bootstrap with Without. It is the bootstrap ID that OnWait and the server
+	// log report, and is valid only for the founding nodes' current data directories.
 	Founding string
-	Join     string // host:port of any node of a cluster that this one is to enter, instead of Peers
-	HTTP     string // where clients reach this node; for status alone
-	Dir      string // of the engine; the node's identity lies in it
+	Join     string // host:port of any node of a cluster to join, instead of Peers
+	HTTP     string // client address of this node; used only in the status
+	Dir      string // the engine's data directory, which also stores the node's identity
 
-	FS      vfs.FS      // the machine's file system
-	Network rpc.Network // TCP
+	FS      vfs.FS      // default: the operating system's file system
+	Network rpc.Network // default: TCP
 	Logger  *slog.Logger
-	// Tracer records moves, and what this node does for requests that others trace. Nil: nothing does.
+	// Tracer records shard moves, and this node's part of requests that other nodes trace. If it is
+	// nil, tracing is disabled.
 	Tracer trace.Tracer
 
-	// Heartbeat is after what silence of the leader a follower stands for election.
-	// Default: 500 ms.
+	// Heartbeat is how long a follower waits for the leader before it starts an election. Default:
+	// 500ms.
 	Heartbeat time.Duration
-	// CommitTimeout is how long a write may look for a leader and a majority before it
-	// fails with model.ErrUnavailable. Default: 5 s.
+	// CommitTimeout is how long a write waits for a leader and a quorum before it fails with
+	// model.ErrUnavailable. Default: 5s.
 	CommitTimeout time.Duration
-	// TrailingLogs is how many entries of a group's log stay behind a flush, for
-	// replicas that were away. Default: 1024.
+	// TrailingLogs is the number of Raft log entries per group that are kept after a flush, so that
+	// lagging replicas can catch up. Default: 1024.
 	TrailingLogs uint64
-	// FetchRate bounds the bytes a second of blocks fetched from other nodes. 0: unlimited.
+	// FetchRate is the maximum rate, in bytes per second, at which blocks are fetched from other
+	// nodes. 0: no limit.
 	FetchRate int64
-	// OnWait is told what Start waits for and what to do if that does not come, and "" when
-	// it waits no longer. It must not block. Nil: nobody asks.
+	// OnWait, if set, is called with a description of what Start is waiting for and how to resolve
+	// it, and with "" when the wait ends. It must not block.
 	OnWait func(why string)
-	// Registerer takes the node's metrics. Nil: none.
+	// Registerer, if set, registers the node's metrics.
 	Registerer prometheus.Registerer
 
 	recovering   bool          // see Recover
@@ -70,7 +72,7 @@ type Options struct {
 	onPhase func(*Node, *placement.Move) // tests hear of a move before its next phase is written down
 }
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -106,7 +108,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options in one error.
 func (o *Options) Validate() error {
 	var errs []error
 	if o.Name == "" || strings.ContainsAny(o.Name, "@=,:/ ") {
@@ -158,8 +160,8 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// MayForm fails if no cluster should be formed of the peers. A node of one that has formed does not
-// mind: it may have become as small.
+// MayForm returns an error if the peers should not bootstrap a cluster. It does not apply to a node
+// of an existing cluster, which may have shrunk to that size.
 func (o *Options) MayForm() error {
 	if len(o.Peers) == 2 {
 		return errors.New("cluster-peers: a cluster of two nodes cannot tolerate a failure; bootstrap with three nodes, or with one and add more; to join a running cluster, set cluster-join")
@@ -167,7 +169,7 @@ func (o *Options) MayForm() error {
 	return nil
 }
 
-// ParsePeers reads a list like "n1=host:port,n2=host:port".
+// ParsePeers parses a list such as "n1=host:port,n2=host:port".
 func ParsePeers(s string) (map[string]string, error) {
 	peers := map[string]string{}
 	for _, part := range strings.Split(s, ",") {

@@ -15,18 +15,18 @@ const doubtName = "DOUBT"
 
 const sector = 512 // what a disk writes whole or not at all
 
-// Doubt says why acknowledged records may be missing; Why is empty if nothing says so.
+// Doubt describes a possible loss of acknowledged entries. Why is empty if no loss is suspected.
 type Doubt struct {
 	Why  string
-	Tail bool // no more than the last batch is, which may have been under way
+	Tail bool // only the last batch, which may have been in flight, is affected
 }
 
 // tailOnly is the second line of DOUBT if Doubt.Tail.
 const tailOnly = "\nno more than this"
 
-// Doubt returns why acknowledged records may be missing. It lasts until ClearDoubt, over
-// restarts. A single node can only tell of it; a replica must not vote before it knows
-// what it lacks.
+// Doubt reports whether acknowledged entries may be missing, and why. The state persists across
+// restarts until ClearDoubt is called. A standalone server can only report it, whereas a replica
+// must not vote until it knows which entries it lacks.
 func (l *Log) Doubt() (Doubt, error) {
 	b, err := vfs.ReadFile(l.fs, path.Join(l.dir, doubtName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -36,8 +36,8 @@ func (l *Log) Doubt() (Doubt, error) {
 	return Doubt{why, tail}, err
 }
 
-// SetDoubt notes durably that acknowledged records may be missing: the owner has found that
-// the log lacks what it had. It counts as damage.
+// SetDoubt durably records that acknowledged entries may be missing, because the caller has found
+// that the log is incomplete. This is treated like corruption.
 func (l *Log) SetDoubt(why string) error {
 	l.countDamage()
 	return l.setDoubt(why)
@@ -68,7 +68,7 @@ func (l *Log) doubtTail(why string) error {
 	return l.setDoubt(why + tailOnly)
 }
 
-// ClearDoubt ends the doubt. Durable on return.
+// ClearDoubt durably clears the state that Doubt reports.
 func (l *Log) ClearDoubt() error {
 	switch err := l.fs.Remove(path.Join(l.dir, doubtName)); {
 	case errors.Is(err, fs.ErrNotExist):

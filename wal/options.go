@@ -8,28 +8,27 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// Options configure a log. A nil *Options, and any zero field, means the default.
+// Options configure a log. A nil *Options or a zero field selects the default.
 type Options struct {
-	FS          vfs.FS // the machine's
+	FS          vfs.FS // default: the operating system's file system
 	SegmentSize int64  // bytes preallocated for a segment. Default: 64 MiB
 	Logger      *slog.Logger
-	// Pace makes more writers share an fsync, in logs with many independent appenders. 0: each
-	// writer writes at once. Otherwise
+	// Pace lets more writers share an fsync in a log with many independent writers. With 0, every
+	// writer writes immediately. Otherwise:
 	//
-	//  1. a writer gives way to other callers before it writes,
-	//  2. it waits, a Pace at most, for streams that have lately been written together with its
-	//     own, and
-	//  3. while writes come without end, an fsync begins only each Pace.
+	//   - A writer yields to other callers before it writes.
+	//   - It waits up to Pace for streams that were recently written together with its own.
+	//   - Under continuous load, at most one fsync starts per Pace.
 	Pace time.Duration
-	// Quarantine lets a damaged log be opened without what lies behind the damage, in doubt.
-	// It is for owners that can get the rest from elsewhere. Without it Open fails.
+	// Quarantine lets a corrupt log open without the data that follows the corruption; see
+	// Log.Doubt. It is for callers that can fetch that data from a replica. Without it, Open fails.
 	Quarantine bool
-	// Failpoint is called with a name at each step at which a crash is interesting.
-	// Nil outside tests.
+	// Failpoint is called with the name of each step at which tests can inject a crash. It is nil
+	// outside tests.
 	Failpoint func(name string)
 }
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -45,7 +44,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate reports what is wrong with the options.
+// Validate reports invalid options.
 func (o *Options) Validate() error {
 	if o.SegmentSize < 4096 || o.SegmentSize > 1<<31 {
 		return fmt.Errorf("wal: the segment size of %d bytes is not between 4 KiB and 2 GiB", o.SegmentSize)

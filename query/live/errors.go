@@ -8,11 +8,11 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// ErrNil: New lacks a part to work with.
+// ErrNil is returned by New if a required argument is nil.
 var ErrNil = errors.New("live: a feeder, a reader and an engine are required")
 
-// ErrClosed ends the subscriptions of a hub that closes. It is model.ErrClosed: the
-// client reconnects elsewhere.
+// ErrClosed ends all subscriptions when the hub closes. It equals model.ErrClosed, so that clients
+// reconnect to another node.
 var ErrClosed = model.ErrClosed
 
 // badData is a request that can't be served, for ever.

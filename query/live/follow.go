@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 )
 
-// Follower gives the results of a live query one by one, for a program that has a goroutine for
-// them. It is for one goroutine at a time.
+// Follower is a blocking interface to a live query, for a program that dedicates a goroutine to it.
+// It is not safe for concurrent use.
 type Follower struct {
 	sub    *Subscription
 	woken  chan struct{}
@@ -19,18 +19,20 @@ type Follower struct {
 	missed Dropped
 }
 
-// Result is what a live query gives at one time.
+// Result is the value of a live query at one timestamp.
 type Result struct {
 	Time   time.Time
-	Vector promql.Vector // in no certain order; histograms in it must not be changed
-	// Corrected says that samples came late: the result takes the place of the one given before
-	// for the same time.
+	Vector promql.Vector // unordered; its histograms must not be modified
+	// Corrected means that late samples changed the result. It replaces the earlier result for the
+	// same timestamp.
 	Corrected bool
-	// Missed is what was not delivered before this result, since Next was not called for long.
+	// Missed describes the results that were dropped before this one because the caller was too
+	// slow.
 	Missed Dropped
 }
 
-// Follow subscribes as Subscribe does; Request.Wake is the follower's own. The caller closes it.
+// Follow is like Subscribe, but returns a Follower and ignores Request.Wake. The caller must close
+// it.
 func (h *Hub) Follow(ctx context.Context, req Request) (*Follower, error) {
 	f := &Follower{woken: make(chan struct{}, 1), series: map[uint32]labels.Labels{}}
 	req.Wake = func() {
@@ -47,8 +49,8 @@ func (h *Hub) Follow(ctx context.Context, req Request) (*Follower, error) {
 	return f, nil
 }
 
-// Next waits for the next result. An evaluation that failed is an error after which Next goes on.
-// Only ErrClosed, once the hub or the follower is closed, and the error of ctx end it.
+// Next waits for the next result. If an evaluation fails, Next returns its error and can be called
+// again. Only ErrClosed, after the hub or the follower is closed, and the error of ctx are final.
 func (f *Follower) Next(ctx context.Context) (*Result, error) {
 	for {
 		for len(f.events) > 0 {
@@ -115,5 +117,5 @@ func (f *Follower) result(step *Step) *Result {
 	return res
 }
 
-// Close ends the subscription. Idempotent.
+// Close ends the subscription. It is idempotent.
 func (f *Follower) Close() { f.sub.Close() }

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Hub evaluates live queries, one evaluation for each distinct query and step. Safe
-// for concurrent use.
+// Hub evaluates live queries. Subscriptions with the same query and step share one evaluation. It
+// is safe for concurrent use.
 type Hub struct {
 	opts   *Options
 	feeder model.Feeder
@@ -35,8 +35,8 @@ type evalKey struct {
 	allowance query.Allowance
 }
 
-// New returns a hub. f and r are of one storage, and q queries it. The options are
-// completed in place.
+// New returns a hub. f, r and q must all read the same storage. It sets the defaults in the options
+// in place.
 func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, error) {
 	if f == nil || r == nil || q == nil {
 		return nil, ErrNil
@@ -52,7 +52,7 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 	return h, nil
 }
 
-// Close ends all subscriptions with ErrClosed and joins every goroutine. Idempotent.
+// Close ends all subscriptions with ErrClosed and waits for the hub's goroutines. It is idempotent.
 func (h *Hub) Close() error {
 	h.mu.Lock()
 	h.mu.closed = true
@@ -67,10 +67,9 @@ func (h *Hub) Close() error {
 	return nil
 }
 
-// Subscribe starts a subscription, which the caller closes. ctx bounds the call, not
-// the subscription. A request that can't be served for ever is a *query.Error of kind
-// BadData; a limit wraps *model.LimitError and, where others may make room,
-// model.ErrOverloaded.
+// Subscribe starts a subscription, which the caller must close. ctx applies only to the call, not
+// to the subscription. An invalid request fails with a *query.Error of kind BadData. If a limit is
+// exceeded, the error wraps *model.LimitError, and also model.ErrOverloaded if a retry may succeed.
 func (h *Hub) Subscribe(ctx context.Context, req Request) (*Subscription, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
@@ -151,14 +150,14 @@ func (h *Hub) check(req *Request) error {
 // maxTime bounds times, so that arithmetic on them can't overflow: the year 9999.
 const maxTime = 253_402_300_799_999
 
-// Stats are figures of a hub.
+// Stats are the statistics of a hub.
 type Stats struct {
 	Queries     int // distinct evaluations
-	Incremental int // of them
+	Incremental int // evaluations that are incremental
 	Subscribers int
 }
 
-// Stats returns the figures of this moment.
+// Stats returns the current statistics.
 func (h *Hub) Stats() (s Stats) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -10,47 +10,48 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// Options configure a Hub. Nil and zero values mean the defaults named here.
+// Options configure a Hub. A nil *Options or a zero field selects the default.
 type Options struct {
-	Step    time.Duration // of a request that names none. Default 1s
-	MinStep time.Duration // the least. Default 100ms
-	// Delay is how long after its time a step is closed, which gives samples on their
-	// way time to arrive. Default 500ms; negative: none.
+	Step    time.Duration // step of a request that does not specify one. Default: 1s
+	MinStep time.Duration // minimum step. Default: 100ms
+	// Delay is how long after its timestamp a step is evaluated, so that samples in flight can
+	// arrive. Default: 500ms. Negative: no delay.
 	Delay time.Duration
-	// Horizon is for how long after its time a step is sent again when later samples
-	// change it. Default 1m; negative: never.
+	// Horizon is how long after its timestamp a step is still corrected when late samples change
+	// it. Default: 1m. Negative: no corrections.
 	Horizon time.Duration
-	// MaxBackfill bounds how far back a subscription may start. Default 24h.
+	// MaxBackfill is the maximum duration of a backfill. Default: 24h.
 	MaxBackfill time.Duration
-	// MaxBackfillSteps bounds the same in steps. Default 11,000.
+	// MaxBackfillSteps is the maximum number of steps in a backfill. Default: 11,000.
 	MaxBackfillSteps int
-	// MaxSeries bounds the series of one step, and those that an evaluation reads. Default 10,000.
+	// MaxSeries is the maximum number of series that a step returns or an evaluation reads.
+	// Default: 10,000.
 	MaxSeries int
-	// MaxQueries bounds the distinct evaluations. Default 1,000.
+	// MaxQueries is the maximum number of distinct evaluations. Default: 1,000.
 	MaxQueries int
-	// MaxSubscribers bounds the subscriptions of one evaluation. Default 20,000.
+	// MaxSubscribers is the maximum number of subscriptions per evaluation. Default: 20,000.
 	MaxSubscribers int
-	// MaxSamples bounds what an incremental evaluation keeps in memory; a query that
-	// needs more is stepped. Default 1,000,000, which is 16 MiB.
+	// MaxSamples is the maximum number of samples that an incremental evaluation keeps in memory. A
+	// query that needs more uses ModeStepped. Default: 1,000,000, which is 16 MiB.
 	MaxSamples int
-	// ReplicaLabel is that of query.NewPairReader, if the query engine reads through one:
-	// what has the label is not evaluated from the samples as they come. Empty: none.
+	// ReplicaLabel is the label of the query engine's query.PairReader, if it has one. Series with
+	// this label are not evaluated incrementally.
 	ReplicaLabel string
-	// Ring is how many events an evaluation keeps for slow subscribers, and RingValues
-	// how many values there may be in them. Defaults 256 and 200,000.
+	// Ring is the maximum number of events that an evaluation keeps for slow subscribers, and
+	// RingValues is the maximum number of values in those events. Defaults: 256 and 200,000.
 	Ring, RingValues int
-	// Linger is for how long an evaluation goes on without subscribers. Default 10s.
+	// Linger is how long an evaluation continues after its last subscriber has left. Default: 10s.
 	Linger time.Duration
-	// Workers is how many evaluations that work in memory run at a time, and QueryWorkers
-	// how many that read the storage: all that are stepped, incremental ones where they must,
-	// and backfills. Defaults 2 and 4.
+	// Workers is the maximum number of concurrent in-memory evaluations. QueryWorkers is the
+	// maximum number that concurrently read the storage: stepped evaluations, backfills, and
+	// incremental evaluations that need stored data. Defaults: 2 and 4.
 	Workers, QueryWorkers int
 	Logger                *slog.Logger // Default: none
-	Clock                 clock.Clock  // Default: the machine's
+	Clock                 clock.Clock  // Default: the system clock
 }
 
-// EnsureDefaults fills in what is zero. It works on a nil receiver and returns
-// the options to use.
+// EnsureDefaults sets zero fields to their defaults and returns the options to use. The receiver
+// may be nil.
 func (o *Options) EnsureDefaults() *Options {
 	if o == nil {
 		o = &Options{}
@@ -75,7 +76,7 @@ func (o *Options) EnsureDefaults() *Options {
 	return o
 }
 
-// Validate reports every fault at once.
+// Validate reports all invalid options in one error.
 func (o *Options) Validate() error {
 	var errs []error
 	check := func(ok bool, name string, v any) {

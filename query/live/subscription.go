@@ -32,8 +32,7 @@ func weightOf(d *SeriesDef) int {
 	return n
 }
 
-// Subscription is a cursor into the events of an evaluation. It is for one goroutine
-// at a time.
+// Subscription is a cursor into the events of an evaluation. It is not safe for concurrent use.
 type Subscription struct {
 	e       *evaluation
 	wake    func()
@@ -74,9 +73,9 @@ func (s *Subscription) Info() Info {
 	return Info{Query: s.e.plan.text, Step: time.Duration(s.e.key.step) * time.Millisecond, Mode: s.e.mode()}
 }
 
-// Since returns what to resume after, as Request.After, so that nothing is lost of what Poll has
-// not given so far. That is the newest step given. In samples mode it is the moment up to which
-// Poll has given all.
+// Since returns the value of Request.After that resumes this subscription without losing events. It
+// is the newest step that Poll has returned or, in samples mode, the time up to which Poll has
+// returned all samples.
 func (s *Subscription) Since() int64 { return s.since }
 
 // Err returns why the subscription has ended, or nil.
@@ -87,11 +86,11 @@ func (s *Subscription) Err() error {
 	return nil
 }
 
-// Close ends the subscription and gives everything back. Idempotent.
+// Close ends the subscription and releases its resources. It is idempotent.
 func (s *Subscription) Close() { s.e.unsubscribe(s, ErrClosed) }
 
-// Poll appends what there is, in order, and never blocks. A call gives some 16 KiB of
-// frames, or one step that is larger; Wake is called again only after a Poll that gave none.
+// Poll appends the pending events in order, and never blocks. One call returns about 16 KiB of
+// frames, or a single larger step. Wake is called again only after a Poll has returned no events.
 func (s *Subscription) Poll(dst []Event) []Event {
 	if s.Err() != nil {
 		return dst

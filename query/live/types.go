@@ -10,36 +10,40 @@ import (
 	"github.com/strandline-db/strandline/query"
 )
 
-// Request asks for a subscription.
+// Request describes a subscription.
 type Request struct {
-	Query string // PromQL that gives a vector or a scalar
-	// Step is the distance of the steps, which lie on multiples of it since 1970.
-	// 0: Options.Step. At least Options.MinStep.
+	Query string // PromQL expression that returns a vector or a scalar
+	// Step is the interval between steps, which are aligned to the Unix epoch. It must be at least
+	// Options.MinStep. Default: Options.Step.
 	Step time.Duration
-	// Samples asks for a plain selector's samples as they are applied, in place of steps.
+	// Samples requests the raw samples of a plain selector as they are applied, instead of steps.
 	Samples bool
-	// Backfill is how far back to start; 0: with the next step. At most Options.MaxBackfill.
+	// Backfill is how far in the past to start, at most Options.MaxBackfill. With 0, the
+	// subscription starts at the next step.
 	Backfill time.Duration
-	// After resumes: the step, in Unix milliseconds, after which to go on; 0: none. It goes before
-	// Backfill. What lies beyond Options.MaxBackfill is told as dropped. The steps that may have
-	// been corrected since, those of Options.Horizon up to After, come first, each with a revision
-	// of its own. In samples mode it is a moment by the server's clock: what was applied after it
-	// comes, and with it again all else of Options.Horizon and some seconds before it, for nobody
-	// knows when a sample was applied.
+	// After, if not 0, resumes a subscription after this step (Unix milliseconds), and takes
+	// precedence over Backfill. Steps older than Options.MaxBackfill are reported as dropped. The
+	// steps within Options.Horizon before After may have been corrected, so they are resent first
+	// with new revisions.
+	//
+	// In samples mode, After is a time on the server's clock. The subscription receives the samples
+	// that were applied after it. Because that time is not stored with a sample, it also receives
+	// again the samples from Options.Horizon, plus a few seconds, before After.
 	After int64
-	// Seen is the greatest sum of time and revision, in milliseconds, of the corrections that the
-	// client has from anywhere. What it is sent after After has greater ones, even if the clock of
-	// this process is behind, by a minute at most. 0: none.
+	// Seen is the highest value of timestamp plus revision, in milliseconds, among the corrections
+	// that the client has received from any node, or 0. Resent steps get higher values, even if
+	// this process's clock is up to a minute behind.
 	Seen int64
-	// MaxSeries is the most series of a step; more is a *model.LimitError. 0: Options.MaxSeries,
-	// which also bounds it.
+	// MaxSeries is the maximum number of series per step. Exceeding it causes a *model.LimitError.
+	// Options.MaxSeries is both the default and the upper bound.
 	MaxSeries int
-	// Allowance bounds each read of the storage for it. Only those with the same share an evaluation.
+	// Allowance limits each storage read of the query. Only subscriptions with the same allowance
+	// share an evaluation.
 	Allowance query.Allowance
-	// Wake is called when Poll will give something after it gave nothing. It is called
-	// without a lock and must return at once; nil: never.
+	// Wake, if set, is called when events become available after a Poll that returned none. It is
+	// called with no lock held, and must not block.
 	Wake   func()
-	Client string // who asks, for the list of active queries and the log
+	Client string // identifies the caller in the list of active queries and the server log
 }
 
 // Info describes a subscription.
@@ -49,14 +53,14 @@ type Info struct {
 	Mode  string // ModeSamples, ModeIncremental or ModeStepped
 }
 
-// How a query is evaluated.
+// Evaluation modes.
 const (
-	ModeSamples     = "samples"     // not at all: samples are passed on as they are applied
-	ModeIncremental = "incremental" // from the samples as they are applied
-	ModeStepped     = "stepped"     // by an instant query a step
+	ModeSamples     = "samples"     // raw samples are forwarded as they are applied
+	ModeIncremental = "incremental" // results are updated from samples as they are applied
+	ModeStepped     = "stepped"     // one instant query per step
 )
 
-// Kind says what an Event tells.
+// Kind is the type of an Event.
 type Kind uint8
 
 // The kinds of events.
@@ -65,11 +69,11 @@ const (
 	DataKind                    // Step
 	StaleKind                   // Stale, T: series that ended at T
 	DroppedKind                 // Dropped: steps or samples that are not delivered
-	ErrorKind                   // Err, T: the evaluation failed; the subscription lives on
+	ErrorKind                   // Err, T: the evaluation failed; the subscription continues
 )
 
-// Event is one thing that a subscription tells. What it points to is shared with
-// other subscriptions and must not be changed.
+// Event is one message of a subscription. The data that it refers to is shared with other
+// subscriptions and must not be modified.
 type Event struct {
 	Kind    Kind
 	Series  []SeriesDef
@@ -80,13 +84,13 @@ type Event struct {
 	Err     error // typed as in package query
 }
 
-// SeriesDef gives a label set its number, which is never used again within a query.
+// SeriesDef assigns a number to a label set. Numbers are never reused within a query.
 type SeriesDef struct {
 	ID     uint32
 	Labels labels.Labels
 }
 
-// Dropped says what was not delivered.
+// Dropped describes steps or samples that were not delivered.
 type Dropped struct {
 	Count    int64 // steps, or samples in samples mode; 0: not known
 	From, To int64 // Unix milliseconds, both inclusive; in samples mode when they were applied
@@ -95,8 +99,8 @@ type Dropped struct {
 // Step is the result of a query at one time. It is immutable.
 type Step struct {
 	T int64 // Unix milliseconds
-	// Rev is 0 first. A correction of the step has a higher one: the milliseconds from T
-	// to the moment of the correction, so that it grows also across restarts.
+	// Rev is 0 for the first result. For a correction, it is the number of milliseconds from T to
+	// the time of the correction, so that it also increases across restarts.
 	Rev    uint32
 	Values []Value // in order of series number
 	failed bool    // it stands for a failure in the evaluation's own books
@@ -117,14 +121,14 @@ type Value struct {
 	H      *histogram.FloatHistogram
 }
 
-// Encoded returns enc(s), which whoever comes first computes for all. Safe for
-// concurrent use; enc must be the same for all callers.
+// Encoded returns enc(s), which is computed once and cached. It is safe for concurrent use, and all
+// callers must pass the same enc.
 func (s *Step) Encoded(enc func(*Step) []byte) []byte {
 	s.enc.once.Do(func() { s.enc.b = enc(s) })
 	return s.enc.b
 }
 
-// Packed is Encoded for a second form.
+// Packed is like Encoded, for a second encoding.
 func (s *Step) Packed(pack func(*Step) []byte) []byte {
 	s.packed.once.Do(func() { s.packed.b = pack(s) })
 	return s.packed.b
