@@ -1,9 +1,9 @@
-// Package liveload loads a server as live clients do. It sends a steady stream of samples, on time
-// and not as fast as it goes, and reads over many lean connections.
+// Package liveload simulates live query clients. It writes samples at a fixed rate, and reads the
+// results over many lightweight connections.
 //
-// It takes as little as it can of the cores that it shares with the server. It checks all that it
-// reads. When it could not keep up it says so, and the run is void.
+// It minimizes its CPU usage, because it shares the machine with the server, and verifies
+// everything that it reads. If it cannot keep up, it reports the run as invalid.
 //
-// A Stream and a set of connections belong to one measurement. Their goroutines end with the
-// context.
+// A Stream and a set of connections belong to one measurement. Their goroutines exit when the
+// context is canceled.
 package liveload

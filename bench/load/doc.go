@@ -1,4 +1,4 @@
-// Package load sends a workload to a server: one connection and one goroutine a lane, each body
-// only after the one before it was answered. It reuses one buffer a lane, so that it takes little
-// of the CPU it shares with the server, and reports what it took.
+// Package load sends a workload to a server. Each lane has one connection and one goroutine, and
+// sends a request only after the previous response. It reuses one buffer per lane to minimize its
+// CPU usage, and reports that usage.
 package load

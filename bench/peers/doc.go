@@ -1,7 +1,6 @@
-// Package peers runs a server under measurement as a child process and reads what it costs from
-// /proc: CPU time, anonymous memory and, after a graceful stop, the size of its folder. It knows
-// how strandline, VictoriaMetrics and Prometheus are started, fed, asked and stopped; all run with
-// their default settings.
+// Package peers runs Strandline, VictoriaMetrics or Prometheus as a child process for a benchmark,
+// with default settings. It reads the CPU time and anonymous memory of the process from /proc, and
+// measures its data directory after a graceful shutdown.
 //
-// A Process belongs to one goroutine; its memory sampler is joined by Stop and Kill.
+// A Process is not safe for concurrent use. Stop and Kill wait for its memory sampler to exit.
 package peers

@@ -1,5 +1,5 @@
-// Package httpjson answers HTTP requests in JSON. Errors come in the envelope of Prometheus' API.
-// Its functions keep nothing and are safe for concurrent use.
+// Package httpjson writes JSON responses. Errors use the envelope of the Prometheus HTTP API. Its
+// functions retain no data and are safe for concurrent use.
 package httpjson
 
 import (

@@ -1,8 +1,8 @@
-// Package tracing tells an OpenTelemetry collector how requests are served.
+// Package tracing exports request traces to an OpenTelemetry collector.
 //
-// A request begins a span, which continues the caller's if the header traceparent names one. It goes
-// along in the contexts that handlers make (Context), and packages below add theirs to it with
-// OpenTelemetry's own API. Without a Tracer nothing is recorded, and that API does nothing.
+// Each request starts a span, which continues the caller's trace if there is a traceparent header.
+// Handlers propagate the span in their contexts (Context), and lower packages add child spans with
+// the OpenTelemetry API. Without a Tracer, nothing is recorded.
 package tracing
 
 import (

@@ -1,5 +1,5 @@
-// Package clock is the interface behind which time sits, so that tests can move
-// it. It is a leaf that any package may import.
+// Package clock abstracts time, so that tests can control it. It imports no other package of the
+// project.
 package clock
 
 import (

@@ -1,5 +1,5 @@
-// Package varint reads records of varints, fixed numbers and byte strings, as encoding/binary's
-// Append functions write them. The decoders of the log, blocks and wire formats are built on it.
+// Package varint decodes varints, fixed-size numbers and byte strings, as written by the Append
+// functions of encoding/binary. The decoders for the WAL, blocks and wire formats use it.
 package varint
 
 import (

@@ -1,18 +1,18 @@
-// Package vfs is the file system under Strandline's durable files. It has the interface and three
-// implementations:
+// Package vfs is the file system interface for Strandline's durable files. The main implementations
+// are:
 //
-//   - OS is the machine's own.
-//   - MemFS is in memory, and forgets what was not synced when its power is cut.
-//   - FaultFS fails on request.
+//   - OS, the operating system's file system.
+//   - MemFS, an in-memory file system that loses unsynced data in a simulated power failure.
+//   - FaultFS, which injects errors.
 //
-// What a caller may rely on after a power cut is what MemFS models:
+// MemFS models the guarantees that callers may rely on after a power failure:
 //
-//  1. Bytes are safe once File.Sync has returned, and names once SyncDir has.
-//  2. Anything later may be there or not, in any combination. The units are a sector of 512 bytes
-//     and one operation on a directory.
-//  3. A sector itself is written whole or not at all.
+//  1. File contents are durable once File.Sync has returned, and file names once SyncDir has.
+//  2. Any subset of the later changes may survive. The units are a 512-byte sector and one
+//     directory operation.
+//  3. A sector is written atomically.
 //
-// Small files of JSON, which are replaced whole, carry a checksum (Seal).
+// Seal adds a checksum to small JSON files that are replaced as a whole.
 //
-// The package is a leaf: it imports nothing of the project. Buffers passed to it are not kept.
+// The package imports no other package of the project, and does not retain buffers passed to it.
 package vfs

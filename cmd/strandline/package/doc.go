@@ -1,3 +1,3 @@
-// Package dist holds what `make dist` makes packages and images from. Its tests install them into
-// roots of their own and run them there.
+// Package dist contains the sources of the packages and images that `make dist` builds. Its tests
+// install and run them in isolated root directories.
 package dist

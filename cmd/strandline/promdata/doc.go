@@ -1,10 +1,9 @@
-// Package promdata reads the data folder of a Prometheus, or a snapshot of one: its blocks, then the
-// log of what is in no block yet. It writes nothing there, and refuses a folder that a running
-// Prometheus has.
+// Package promdata reads a Prometheus data directory or snapshot: first its blocks, and then its
+// WAL. It never writes to the directory, and rejects one that a running Prometheus has locked.
 //
-// A block is read in parts of some hours each, so that a long one is not begun anew after a break and
-// the samples arrive about in their order. What is damaged is left out and told: a chunk, a series, or
-// the rest of a log's segment, in whose place the head's chunks are read.
+// A block is read in parts of a few hours, so that an interrupted import can resume inside a large
+// block and samples arrive roughly in time order. Corrupt data is skipped and reported: a chunk, a
+// series, or the rest of a WAL segment. In the last case, the head chunks are read instead.
 //
-// A Folder's parts are read one at a time.
+// The parts of a Folder must be read one at a time.
 package promdata

@@ -1,6 +1,5 @@
-// Package apifuzz fuzzes the query API's handlers. It stands apart from their other
-// tests because those pull in all of upstream's web API, which takes minutes to
-// instrument.
+// Package apifuzz fuzzes the handlers of the query API. It is a separate package because their
+// other tests import the Prometheus web API, which takes minutes to instrument.
 package apifuzz
 
 import (

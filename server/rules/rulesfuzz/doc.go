@@ -1,4 +1,3 @@
-// Package rulesfuzz holds the fuzz target of rule files, apart from the other tests of
-// package rules: those import upstream's rule manager, and building all of that for
-// fuzzing takes minutes. It has no other code.
+// Package rulesfuzz contains only the fuzz target for rule files. The tests of package rules import
+// the Prometheus rule manager, which takes minutes to build for fuzzing.
 package rulesfuzz
