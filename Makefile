@@ -28,7 +28,8 @@ export PATH := $(CACHE)/bin:$(PATH)
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
 
-# Without cgo the binary is static: it runs on any Linux, and in an image that holds nothing else.
+# Without cgo, the binary is static and runs on any Linux system, including an empty container
+# image.
 BUILD := CGO_ENABLED=0 go build -trimpath -buildvcs=false
 
 build: ## build bin/strandline
@@ -37,8 +38,8 @@ build: ## build bin/strandline
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST := bin/dist
 
-# The same commit and the same Go give the same bytes.
-dist: ## build what is released into bin/dist: static binaries, packages, images, checksums
+# The build is reproducible for a given commit and Go version.
+dist: ## build the release artifacts in bin/dist: static binaries, packages, images and checksums
 	@rm -rf $(DIST); mkdir -p $(DIST)
 	@for p in $(PLATFORMS); do \
 		echo "building $(DIST)/strandline-$${p/\//-}"; \
@@ -47,15 +48,15 @@ dist: ## build what is released into bin/dist: static binaries, packages, images
 	@NFPM=$(NFPM) DIST=$(DIST) cmd/strandline/package/packages.sh '$(VERSION)'
 	@cd $(DIST) && sha256sum * >SHA256SUMS
 
-# The namespaces take the mounts and ports of the tests with them when they end.
-dist-test: dist ## make dist twice, compare, install and run the results; needs root and rpm, on Debian
+# The tests run in their own namespaces, so that they leave no mounts or ports behind.
+dist-test: dist ## verify that dist is reproducible, then install and run its artifacts; requires Debian, root and rpm
 	@$(MAKE) --no-print-directory dist DIST=$(CACHE)/dist
 	diff $(DIST)/SHA256SUMS $(CACHE)/dist/SHA256SUMS
 	@rm -r $(CACHE)/dist
 	go test -count=1 -v -exec 'unshare --mount --net' ./cmd/strandline/package -args -dist $(abspath $(DIST))
 
 WEB := server/web
-# node_modules is as the lock file says.
+# Installs the npm dependencies if the lock file has changed.
 MODULES := [ $(WEB)/node_modules/.package-lock.json -nt $(WEB)/package-lock.json ] || npm --prefix $(WEB) ci --no-audit --no-fund
 
 web: ## rebuild the web UI after changing its sources; requires Node
@@ -76,7 +77,8 @@ run: build ## build, then serve on ./data at 127.0.0.1:9595
 
 CLUSTER := n1=127.0.0.1:9701,n2=127.0.0.1:9702,n3=127.0.0.1:9703
 
-# Ctrl-C reaches the nodes by itself. sed outlives it: a node that can't log would end without a flush.
+# The nodes receive Ctrl-C directly. sed ignores it, because a node that cannot log would exit
+# without flushing.
 cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9601 to 9603
 	@nodes=; trap 'wait; exit' INT; trap 'kill $$nodes 2>/dev/null; wait; exit 1' TERM; \
 	for i in 1 2 3; do \
@@ -84,20 +86,21 @@ cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9
 		nodes+=" $$!"; \
 	done; \
 	until curl -fs 127.0.0.1:9601/-/ready >/dev/null; do for p in $$nodes; do kill -0 $$p 2>/dev/null || kill $$$$; done; sleep 0.2; done; \
-	set -- $$nodes; printf '%s\n' '' 'Three nodes are up; any of them takes reads and writes:' \
-		'  curl -s 127.0.0.1:9601/api/v1/cluster/status | jq   # who leads what' \
+	set -- $$nodes; printf '%s\n' '' 'Three nodes are running. Any of them accepts writes and queries:' \
+		'  curl -s 127.0.0.1:9601/api/v1/cluster/status | jq   # show the nodes and shard leaders' \
 		"  curl -s '127.0.0.1:9602/api/v1/query?query=up'" \
 		"  curl -s '127.0.0.1:9603/api/v1/query?query=up&consistency=linearizable'" \
-		"  kill -9 $$2   # lose n2; the others go on" '' \
-		'and start it again:' \
+		"  kill -9 $$2   # kill n2; the cluster stays available" '' \
+		'To restart n2:' \
 		"  ./bin/strandline serve --data ./data/n2 --listen 127.0.0.1:9602 --cluster-node n2 --cluster-peers '$(CLUSTER)'" ''; \
 	wait
 
-# Compiler, linker and most tests have small heaps and much garbage: this saves up to half of their CPU.
+# The compiler, the linker and most tests allocate heavily on small heaps. This saves up to half of
+# their CPU time.
 LAZY_GC := GOGC=400
 
-# Prometheus is built without service discovery, whose SDKs of clouds take long to compile.
-setup: ## fetch the programs that the tests run beside us, where that is possible
+# Prometheus is built without service discovery, because the cloud SDKs are slow to compile.
+setup: ## build Prometheus and promtool for the tests; as root, also install the other test tools
 	@mkdir -p $(CACHE)/bin
 	@missing=; for p in prometheus-node-exporter chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
 		command -v $${p%:*} >/dev/null || missing+=" $${p#*:}"; done; \
@@ -106,8 +109,8 @@ setup: ## fetch the programs that the tests run beside us, where that is possibl
 	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] || \
 		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w $(PROMETHEUS) $(PROMTOOL) || true
 
-# Packages wait in one queue, the longest first, so that no core is idle at the end. One that fails
-# does not stop the others.
+# The slowest packages are tested first, so that no core is idle at the end. A failure does not stop
+# the other packages.
 QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
 WEB_TESTS := web-check
 LONGEST := cmd/strandline/e2e cluster engine
@@ -115,7 +118,8 @@ TESTED = $(LONGEST) $(filter-out $(LONGEST),$(shell go list -e -find -tags invar
 FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
-# All is compiled first: two jobs would each compile what they share, and starve tests that wait.
+# Compile everything first. Parallel jobs would otherwise compile shared packages twice and starve
+# running tests.
 test: setup ## run all tests, deterministically; as root, it first installs the packages that they need
 	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
 	@$(MAKE) $(QUEUE) $(TESTED:%=test/%) $(WEB_TESTS)
@@ -125,14 +129,14 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 	command -v vmagent >/dev/null || missing+=' vmagent (apt-get install victoria-metrics)'; \
 	[ -x $(CACHE)/bin/prometheus ] || missing+=' prometheus (GOBIN=$(CACHE)/bin go install $(PROMETHEUS))'; \
 	[ -x $(CACHE)/bin/promtool ] || missing+=' promtool (GOBIN=$(CACHE)/bin go install $(PROMTOOL))'; \
-	if [ -n "$$missing" ]; then echo "Left out the tests that need:$$missing"; [ "$${CI:-}" != true ]; fi
+	if [ -n "$$missing" ]; then echo "Skipped the tests that require:$$missing"; [ "$${CI:-}" != true ]; fi
 
-# -count=1: the end-to-end tests build the binary themselves, which a cached result would not see.
-# -parallel: they and those of cluster mostly wait, for elections and heartbeats.
+# -count=1: the end-to-end tests build the binary themselves, so the test cache would miss changes.
+# -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
 test/%:
 	@echo "testing $*"; $(LAZY_GC) go test -count=1 -tags invariants -timeout 14m -parallel 4 ./$*
 
-# These start servers or weigh their memory: garbage is collected as it is for users.
+# These tests start servers or measure memory, so they use the default GC settings.
 test/cmd/strandline test/cmd/strandline/e2e test/server test/server/live: LAZY_GC :=
 
 # The suites of these packages are too slow to repeat after every edit of a dependency, so `make quick`
@@ -147,7 +151,7 @@ quick: ## run the short tests, using the test cache; installs nothing
 
 check: api-check ## formatting, vet, staticcheck, import direction, API compatibility; the web UI if Node is installed
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$out" ] || { echo "gofmt: $$out"; exit 1; }
-	$(LAZY_GC) go vet -stdmethods=false -tags invariants ./...  # stdmethods takes a chunkenc.Iterator's Seek for an io.Seeker's
+	$(LAZY_GC) go vet -stdmethods=false -tags invariants ./...  # stdmethods mistakes chunkenc.Iterator.Seek for io.Seeker
 	$(LAZY_GC) go run $(STATICCHECK) -tags invariants ./...
 	$(LAZY_GC) go test -tags invariants -run TestImportDirection ./cmd/strandline
 	@$(MAKE) --no-print-directory web-check
@@ -160,10 +164,10 @@ race: ## run all tests under the race detector
 fuzz: ## fuzz every target with random input for FUZZTIME (default 60s)
 	@$(MAKE) $(QUEUE) $(FUZZED:%=fuzz/%)
 
-# A package is built for fuzzing once, and its targets run in turn, with one worker.
-# Minimizing is bounded, or one long input takes all the time.
-# Fuzzing by time can end in a bare "context deadline exceeded" when the time runs out
-# inside an input (go.dev/issue/75804): that alone, with no failing input, is a pass.
+# Each package is built once, and its targets run sequentially with one worker. Minimization is
+# limited, so that one large input cannot use all the time. When the time expires during an input,
+# Go can report "context deadline exceeded" (go.dev/issue/75804). Without a failing input, that is a
+# pass.
 fuzz/%:
 	@echo "fuzzing $*"; export $(LAZY_GC); cd $*; name=$(subst /,-,$*); binary=$(CACHE)/fuzz/$$name.test; \
 	go test -c -vet=off -ldflags=-w -tags invariants -fuzz . -o $$binary; \
@@ -176,7 +180,7 @@ fuzz/%:
 		echo "fuzz $* $$target: $$(grep execs: <<<"$$log" | tail -1)"; \
 	done
 
-alerts-test: setup ## make the fault of each alert about the servers, and see it fire and end; needs root
+alerts-test: setup ## trigger each built-in alert and verify that it fires and resolves; requires root
 	go test -count=1 -tags invariants -timeout 20m -parallel 6 -v ./cmd/strandline/e2e -run TestProvokedAlerts -args -provoke
 
 RELEASED := b1dddc9
@@ -201,12 +205,12 @@ api-check: $(RELEASED_API) ## fail if the exported Go API has changed incompatib
 	[ -z "$$changes" ] || { echo "Incompatible API changes since $(RELEASED):"; echo "$$changes"; exit 1; }; \
 	echo "The API is compatible with $(RELEASED)."
 
-released: ## run nodes of an earlier version, RELEASED, in a cluster with those of this one
+released: ## test a cluster that mixes this version with an earlier one (RELEASED)
 	@rm -rf $(CACHE)/released; mkdir -p $(CACHE)/released/source; git archive $(RELEASED) | tar -x -C $(CACHE)/released/source
 	cd $(CACHE)/released/source && go build -o ../strandline ./cmd/strandline; rm -rf $(abspath $(CACHE))/released/source
 	go test -count=1 -v ./cmd/strandline/e2e -run TestReleased -args -released $(abspath $(CACHE))/released/strandline
 
-soak: setup ## run the fault tests at full size: some hours
+soak: setup ## run the fault tests at full size; takes several hours
 	RAPID_SEED=0 RAPID_CHECKS=$$(($(SEEDS) / 10)) go test -count=1 -tags invariants -timeout 12h ./query ./shard/chunk ./shard/index
 	go test -count=1 -tags invariants -timeout 12h -run TestSimulation ./cluster -args -seeds $(SEEDS)
 	go test -count=1 -tags invariants -timeout 12h -run 'TestScatter|TestPlaces' ./query -args -seeds $$(($(SEEDS) / 100))

@@ -8,8 +8,8 @@ priority: optional
 maintainer: The Strandline project
 description: |-
   Time-series database for metrics
-  Takes Prometheus remote-write, keeps every acknowledged sample in its own storage engine, answers
-  PromQL over Prometheus' HTTP API, and pushes live results as data arrives.
+  Long-term storage for Prometheus metrics. It accepts remote write, syncs every write to disk,
+  serves PromQL through the Prometheus HTTP API, and pushes live query results as data arrives.
 homepage: https://github.com/strandline-db/strandline
 license: Apache-2.0
 contents:

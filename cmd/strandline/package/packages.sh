@@ -1,6 +1,6 @@
 #!/bin/bash
-# Makes packages and images of the binaries in the folder $DIST, whose version is $1, with the
-# program $NFPM. `make dist` runs it.
+# Builds packages and images from the binaries in $DIST, using the nfpm module $NFPM. $1 is the
+# version. `make dist` runs this script.
 set -euo pipefail
 
 host=$DIST/strandline-$(go env GOHOSTOS)-$(go env GOHOSTARCH)
@@ -9,8 +9,8 @@ trap 'rm -rf "$GENERATED"' EXIT
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # the time stamp of every file
 export GENERATED SOURCE_DATE_EPOCH
 
-# A package's version begins with a digit, and says which of two is newer: without a tag, by the
-# time of the commit.
+# A package version must start with a digit and increase over time. Without a tag, use the commit
+# time.
 case $1 in
 v[0-9]*) PACKAGE_VERSION=$(sed -E 's/^v//; s/-([0-9]+)-g([0-9a-f]+)/+\1.\2/; s/-/~/g' <<<"$1") ;;
 *) PACKAGE_VERSION=0.0.$(TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S)+${1//-/.} ;;

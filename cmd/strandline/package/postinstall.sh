@@ -1,5 +1,6 @@
 #!/bin/sh
-# A server that runs goes on with the new version; one that does not is left to be set up first.
+# Restart a running server with the new version. A stopped server is not started, so that it can be
+# configured first.
 set -e
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload

@@ -1,4 +1,4 @@
 #!/bin/sh
-# The data and the user it belongs to stay.
+# The data directory and the strandline user are kept.
 set -e
 if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi

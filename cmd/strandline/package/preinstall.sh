@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the user that the server runs as; files of the package belong to it.
+# Create the user that runs the server and owns the package's directories.
 set -e
 getent group strandline >/dev/null || groupadd --system strandline
 getent passwd strandline >/dev/null || useradd --system --gid strandline --no-create-home \

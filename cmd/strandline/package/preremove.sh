@@ -1,6 +1,5 @@
 #!/bin/sh
-# Stops the server for good, unless a new version takes its place: then Debian says "upgrade",
-# and RPM 1.
+# Stop and disable the server, except during an upgrade (argument "upgrade" on Debian, 1 with RPM).
 set -e
 case "$1" in
 *upgrade | 1) ;;

@@ -1,11 +1,11 @@
 # Settings of the Strandline server. `strandline manual configuration` lists all of them.
-# After a change: strandline check config /etc/strandline/strandline.yml, then
-# systemctl reload strandline, or restart where the manual does not say "reload".
+# After a change, run `strandline check config /etc/strandline/strandline.yml`, and then `systemctl
+# reload strandline`. Settings that are not reloadable require a restart.
 
 data: /var/lib/strandline
 listen: 127.0.0.1:9595
 
-# To be reached by others the server needs TLS, and users or tokens:
+# To accept remote connections, configure TLS and at least one user or token:
 #
 # listen: 0.0.0.0:9595
 # tls-cert: /etc/strandline/cert.pem

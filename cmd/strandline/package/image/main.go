@@ -29,9 +29,9 @@ const user = 65532
 func main() {
 	o := &options{}
 	flag.StringVar(&o.binary, "binary", "", "static binary for Linux")
-	flag.StringVar(&o.arch, "arch", "", "architecture of the binary, as Go names it")
+	flag.StringVar(&o.arch, "arch", "", "architecture of the binary, as a GOARCH value")
 	flag.StringVar(&o.tag, "tag", "", "name and tag of the image, such as strandline:v1.2.3")
-	flag.Int64Var(&o.created, "created", 0, "time stamp of all files, in seconds since 1970")
+	flag.Int64Var(&o.created, "created", 0, "timestamp of all files, in Unix seconds")
 	flag.StringVar(&o.out, "out", "", "file to write")
 	flag.Parse()
 	if err := o.write(); err != nil {

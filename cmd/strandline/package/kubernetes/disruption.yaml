@@ -1,4 +1,4 @@
-# A majority of the nodes must run.
+# Keep a quorum of nodes running.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-# Three nodes of Strandline on Kubernetes: see `strandline manual kubernetes`.
+# A three-node Strandline cluster. See `strandline manual kubernetes`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

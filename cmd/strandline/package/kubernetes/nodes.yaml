@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: strandline-nodes
   replicas: 3
-  # A cluster forms once all its nodes are there, so none may wait for another.
+  # Bootstrapping requires all nodes, so the pods must start in parallel.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: strandline}
@@ -14,7 +14,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: strandline}
     spec:
-      # A stop writes what is in memory into blocks, and hands over what the node leads.
+      # Shutdown flushes the head to blocks and transfers leadership.
       terminationGracePeriodSeconds: 300
       automountServiceAccountToken: false
       securityContext:
@@ -49,7 +49,7 @@ spec:
         ports:
         - {name: http, containerPort: 9595}
         - {name: cluster, containerPort: 9701}
-        # A node that replays its log, or waits for others, lives. So only readiness tells of that.
+        # A node that is replaying its WAL or waiting for its peers is live, but not ready.
         livenessProbe:
           httpGet: {path: /-/healthy, port: http}
           periodSeconds: 10
@@ -69,7 +69,7 @@ spec:
         - {name: data, mountPath: /var/lib/strandline}
         - {name: config, mountPath: /etc/strandline}
         - {name: certs, mountPath: /etc/strandline-certs, readOnly: true}
-        - {name: tmp, mountPath: /tmp} # damaged metadata is salvaged there
+        - {name: tmp, mountPath: /tmp} # used to recover corrupt metadata
       volumes:
       - name: tmp
         emptyDir: {}

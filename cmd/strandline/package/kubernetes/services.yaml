@@ -1,4 +1,4 @@
-# For Prometheus, Grafana and people: any node takes writes and reads.
+# For Prometheus, Grafana and users. Any node accepts writes and queries.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ spec:
   ports:
   - {name: http, port: 9595, targetPort: http}
 ---
-# For the nodes among themselves. They must find each other before any is ready.
+# For traffic between nodes, which must discover each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
