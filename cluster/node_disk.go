@@ -27,7 +27,11 @@ func (n *Node) watchDisk() {
 		}
 		if now := hung > stallDrop; now != warned {
 			warned = now
-			n.opts.Logger.Warn("cluster: WAL disk stall state changed", "hangs", now)
+			msg := "cluster: the WAL disk is responding again"
+			if now {
+				msg = "cluster: a WAL write is blocked; the node will exit unless the disk responds soon"
+			}
+			n.opts.Logger.Warn(msg, "hangs", now)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (o *peerHandles[T]) add(id uint64, owner *rpc.Wire, x T) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.mu.open) >= o.most {
-		return fmt.Errorf("%w: %d %s are open for other nodes", model.ErrOverloaded, o.most, o.what)
+		return fmt.Errorf("%w: this node has reached its limit of %d open %s for other nodes", model.ErrOverloaded, o.most, o.what)
 	}
 	if _, used := o.mu.open[id]; id == 0 || used {
 		return rpc.ErrMessage

@@ -35,7 +35,7 @@ func (p boundedParser) ParseExpr(text string) (parser.Expr, error) {
 	expr, err := p.Parser.ParseExpr(text)
 	if err != nil {
 		if strings.Contains(err.Error(), "enabled") {
-			err = fmt.Errorf("%w; the setting promql-features turns on what is experimental", err)
+			err = fmt.Errorf("%w; enable experimental features with the promql-features setting", err)
 		}
 		return expr, err
 	}

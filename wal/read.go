@@ -143,7 +143,7 @@ func (l *Log) Get(s StreamID, index uint64) (Entry, error) {
 func (l *Log) get(s *stream, id StreamID, index uint64) (out Entry, err error) {
 	p, ok := s.locate(index)
 	if !ok {
-		return out, fmt.Errorf("%w: stream %d has entries %d to %d, not %d", ErrNotFound, id, s.base+1, s.last, index)
+		return out, fmt.Errorf("%w: stream %d contains entries %d to %d, but entry %d was requested", ErrNotFound, id, s.base+1, s.last, index)
 	}
 	r, err := openSegment(l.fs, l.dir, p.seq, nil)
 	if err != nil {

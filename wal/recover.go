@@ -121,7 +121,7 @@ func (l *Log) recoverSegment(seq uint64, first, last bool) (err error) {
 			return err
 		}
 		if number != l.number+1 && !(first && !begun) {
-			return &CorruptionError{Path: r.path, Offset: off, Err: fmt.Errorf("batch %d follows batch %d", number, l.number)}
+			return &CorruptionError{Path: r.path, Offset: off, Err: fmt.Errorf("unexpected sequence number: batch %d follows batch %d", number, l.number)}
 		}
 		l.number, begun, newest = number, true, off
 		if err := eachRecord(body, func(rec *record) error { return l.st.absorb(rec, seq, off) }); err != nil {

@@ -72,10 +72,10 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 	}
 	fmt.Fprintf(w, "cluster %s as seen by node %s; %s\n\n", s.Cluster, s.Node, age)
 	if s.Level > 0 {
-		fmt.Fprintf(w, "the Raft log may contain entries of level %d: nodes whose version supports only a lower level are rejected\n\n", s.Level)
+		fmt.Fprintf(w, "the cluster uses feature level %d; nodes that support only a lower level are rejected\n\n", s.Level)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tLEVEL\tANSWERS\tREPLICAS\tLEADS\tBYTES")
+	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tLEVEL\tREACHABLE\tREPLICAS\tGROUPS LED\tBYTES")
 	for _, n := range s.Nodes {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%v\t%d\t%d\t%d\n", n.Name, n.Address, n.HTTP, n.State, n.Level, n.Answers, n.Replicas, n.Leads, n.Bytes)
 	}

@@ -83,7 +83,7 @@ func (f *compareFlags) run(ctx context.Context, files []string, out, errOut io.W
 		return e.Encode(c)
 	}}[f.format]
 	if !ok {
-		return fmt.Errorf("unknown format: want table or json, got %q", f.format)
+		return fmt.Errorf("unknown format: expected table or json, got %q", f.format)
 	}
 	if err := f.prepare(time.Now()); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (f *compareFlags) prepare(now time.Time) error {
 	}
 	step, err := model.ParseDuration(f.step)
 	if err != nil || step == 0 {
-		return fmt.Errorf("--step: want a duration such as 1m, got %q", f.step)
+		return fmt.Errorf("--step: expected a duration such as 1m, got %q", f.step)
 	}
 	ms := time.Duration(step).Milliseconds()
 	f.end = time.UnixMilli(f.end.UnixMilli() / ms * ms) // VictoriaMetrics would do it by itself

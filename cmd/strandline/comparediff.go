@@ -130,13 +130,13 @@ func writeCompared(w io.Writer, c *compared) error {
 		for _, d := range q.Differences {
 			switch d.Kind {
 			case kindError:
-				fmt.Fprintf(w, "    error    here: %s\n             there: %s\n", d.Got, d.Want)
+				fmt.Fprintf(w, "    error    this server:  %s\n             other server: %s\n", d.Got, d.Want)
 			case kindMissing:
-				fmt.Fprintf(w, "    missing  %s: %d points, the first %s at %s\n", d.Series, d.Points, d.Want, d.Time)
+				fmt.Fprintf(w, "    missing  %s: %d points only on the other server; first: %s at %s\n", d.Series, d.Points, d.Want, d.Time)
 			case kindMore:
-				fmt.Fprintf(w, "    more     %s: %d points, the first %s at %s\n", d.Series, d.Points, d.Got, d.Time)
+				fmt.Fprintf(w, "    extra    %s: %d points only on this server; first: %s at %s\n", d.Series, d.Points, d.Got, d.Time)
 			default:
-				fmt.Fprintf(w, "    value    %s: %d of %d points, the first at %s: %s, there %s\n", d.Series, d.Points, d.Of, d.Time, orNone(d.Got), orNone(d.Want))
+				fmt.Fprintf(w, "    value    %s: %d of %d points differ; first at %s: %s on this server, %s on the other\n", d.Series, d.Points, d.Of, d.Time, orNone(d.Got), orNone(d.Want))
 			}
 		}
 	}
@@ -147,7 +147,7 @@ func writeCompared(w io.Writer, c *compared) error {
 
 func orNone(value string) string {
 	if value == "" {
-		return "nothing"
+		return "no value"
 	}
 	return value
 }

@@ -50,7 +50,7 @@ func TestImportAsSaved(t *testing.T) {
 		out, err := exec.Command(binary, append([]string{"import", "--server", server}, args...)...).CombinedOutput()
 		return fmt.Sprint(string(out), err)
 	}
-	if got := run(filepath.Join(dir, "old.txt")); !strings.Contains(got, "2 samples stored") || !strings.Contains(got, "refused 1 samples") || !strings.Contains(got, "older than the retention") || !strings.Contains(got, "exit status 1") {
+	if got := run(filepath.Join(dir, "old.txt")); !strings.Contains(got, "2 samples stored") || !strings.Contains(got, "rejected 1 of the samples") || !strings.Contains(got, "older than the retention") || !strings.Contains(got, "exit status 1") {
 		t.Error(got)
 	}
 	if got := run(filepath.Join(dir, "zipped")); got != "1 samples stored\n<nil>" {

@@ -61,7 +61,7 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 func readRequest(body []byte) (*prompb.ReadRequest, error) {
 	n, err := snappy.DecodedLen(body)
 	if err == nil && n > min(maxReadRequest, maxSnappyRatio*len(body)) {
-		err = fmt.Errorf("snappy: %d bytes that decompress to %d bytes are not allowed", len(body), n)
+		err = fmt.Errorf("snappy: the request is too large or too highly compressed (%d bytes, %d after decompression)", len(body), n)
 	}
 	if err != nil {
 		return nil, err

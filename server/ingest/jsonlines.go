@@ -263,7 +263,7 @@ func quoteNumbers(text []byte) []byte {
 
 func (l *jsonLine) addTo(out *textBatch) error {
 	if len(l.Values) != len(l.Timestamps) || (len(l.Starts) > 0 && len(l.Starts) != len(l.Timestamps)) {
-		return fmt.Errorf("%w: %d values, %d timestamps, %d start timestamps", ErrMalformed, len(l.Values), len(l.Timestamps), len(l.Starts))
+		return fmt.Errorf("%w: the arrays differ in length: %d values, %d timestamps, %d start timestamps", ErrMalformed, len(l.Values), len(l.Timestamps), len(l.Starts))
 	}
 	if l.Metric[metricName] == "" {
 		return fmt.Errorf("%w: the metric name is missing", ErrMalformed)

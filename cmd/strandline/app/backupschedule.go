@@ -166,7 +166,7 @@ func (s *schedule) prune(o *engine.BackupOptions, newest time.Time) error {
 	}
 	for _, name := range own[:max(0, len(own)-s.cfg.BackupKeep)] {
 		if err := s.store.db.RemoveBackup(name, o); errors.Is(err, engine.ErrWrongDirectory) {
-			s.log.Warn("an old scheduled backup was kept", "err", err)
+			s.log.Warn("an old scheduled backup was not removed because it cannot be verified as this server's own", "err", err)
 		} else if err != nil {
 			return err
 		} else {

@@ -110,7 +110,7 @@ func TestImportPrometheus(t *testing.T) {
 	}
 	check("remote read", "--from", addr)
 	compareWith(t, "http://"+addr, at)
-	if out, err := run(t, "import", data); err == nil || !strings.Contains(out, "a running Prometheus has this folder") {
+	if out, err := run(t, "import", data); err == nil || !strings.Contains(out, "the data directory is locked by a running Prometheus") {
 		t.Errorf("the folder of a running Prometheus: %v\n%s", err, out)
 	}
 	res, err := http.Post("http://"+addr+"/api/v1/admin/tsdb/snapshot", "", nil)

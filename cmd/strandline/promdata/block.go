@@ -87,7 +87,7 @@ func (d *damage) err(what string) error {
 	if d.places == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w %s: %d pieces are left out; the first: %w", transfer.ErrDamaged, what, d.places, d.first)
+	return fmt.Errorf("%w all of %s (corrupt sections skipped: %d); first error: %w", transfer.ErrDamaged, what, d.places, d.first)
 }
 
 func (b *block) read(ctx context.Context, minT, maxT int64, emit func(*model.Batch) error, done func(int64)) (err error) {
@@ -101,7 +101,7 @@ func (b *block) read(ctx context.Context, minT, maxT int64, emit func(*model.Bat
 			error
 			Addr() uintptr
 		}:
-			r.damage.add(fmt.Errorf("the disk does not read it: %w", fault))
+			r.damage.add(fmt.Errorf("disk read error: %w", fault))
 			err = r.damage.err("block " + b.dir)
 		default:
 			panic(fault)
@@ -116,7 +116,7 @@ func (b *block) read(ctx context.Context, minT, maxT int64, emit func(*model.Bat
 	}
 	defer r.chunks.Close()
 	if r.deleted, _, err = tombstones.ReadTombstones(b.dir); err != nil {
-		return fmt.Errorf("%w block %s: what was deleted of it can't be told: %w", transfer.ErrDamaged, b.dir, err)
+		return fmt.Errorf("%w block %s: invalid tombstones, so its deleted samples are unknown: %w", transfer.ErrDamaged, b.dir, err)
 	}
 	if b.o.BlockLabels {
 		r.more = labels.FromMap(b.Thanos.Labels)

@@ -19,8 +19,8 @@ import (
 
 // Errors of Open.
 var (
-	ErrInUse  = errors.New("a running Prometheus has this folder")
-	ErrNoData = errors.New("there are neither blocks nor a log of a Prometheus in it")
+	ErrInUse  = errors.New("the data directory is locked by a running Prometheus")
+	ErrNoData = errors.New("the directory contains no Prometheus blocks or WAL")
 )
 
 // Options say what is read of a folder.
@@ -93,7 +93,7 @@ func Open(dir string, o *Options) (*Folder, error) {
 	}
 	f := &Folder{dir: dir, o: o, log: hasLog(dir)}
 	if !is(dir) {
-		return nil, fmt.Errorf("%w: name the folder of --storage.tsdb.path, or a snapshot", ErrNoData)
+		return nil, fmt.Errorf("%w: specify the --storage.tsdb.path directory or a snapshot", ErrNoData)
 	}
 	if f.lock, err = lock(filepath.Join(dir, "lock")); err != nil {
 		return nil, err
@@ -120,10 +120,10 @@ func (f *Folder) add(dir string) {
 		err = json.Unmarshal(text, &b.meta)
 	}
 	if err == nil && b.Version != 1 {
-		err = fmt.Errorf("it has version %d, and 1 is known", b.Version)
+		err = fmt.Errorf("unsupported meta.json version %d; only version 1 is supported", b.Version)
 	}
 	if err == nil && b.Thanos.Downsample.Resolution > 0 {
-		err = errors.New("it is downsampled: import the raw blocks")
+		err = errors.New("downsampled blocks are not supported; import the raw blocks instead")
 	}
 	if err == nil {
 		b.size, err = dirSize(filepath.Join(dir, "chunks"))

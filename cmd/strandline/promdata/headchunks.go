@@ -24,7 +24,7 @@ const (
 
 var (
 	castagnoli   = crc32.MakeTable(crc32.Castagnoli)
-	errHeadChunk = errors.New("a chunk of the head has a wrong checksum or length")
+	errHeadChunk = errors.New("a head chunk has an invalid checksum or length")
 )
 
 // headChunk is one chunk of the head.

@@ -109,7 +109,7 @@ func (l *log) size() (size int64) {
 func (l *log) read(ctx context.Context, emit func(*model.Batch) error, done func(int64)) error {
 	files, err := l.segments()
 	if err != nil {
-		return fmt.Errorf("%w log %s: %w", transfer.ErrDamaged, l.dir, err)
+		return fmt.Errorf("%w all of the WAL in %s: %w", transfer.ErrDamaged, l.dir, err)
 	}
 	l.decoder = record.NewDecoder(nil, slog.New(slog.DiscardHandler))
 	l.keys, l.deleted, l.told = map[chunks.HeadSeriesRef][]byte{}, map[chunks.HeadSeriesRef]tombstones.Intervals{}, map[string]bool{}
@@ -142,7 +142,7 @@ func (l *log) read(ctx context.Context, emit func(*model.Batch) error, done func
 	if err := l.flush(); err != nil {
 		return err
 	}
-	return l.damage.err("log " + l.dir)
+	return l.damage.err("the WAL in " + l.dir)
 }
 
 // replay gives each record of a segment to take, as far as the segment can be read.

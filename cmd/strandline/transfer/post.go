@@ -75,7 +75,7 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 	if res.StatusCode/100 == 2 {
 		// A redirect turns the POST into a GET without a body, typically of a login page.
 		if res.Request.Method != http.MethodPost || strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") && len(text) > 0 {
-			return false, 0, fmt.Errorf("%s is not a remote write endpoint: the request ended at a web page or a redirect; check --server and the credentials", res.Request.URL.Redacted())
+			return false, 0, fmt.Errorf("%s is not a remote write endpoint: it returned a web page or a redirect; check --server and the credentials", res.Request.URL.Redacted())
 		}
 		s.mu.stored += r.samples
 		return false, 0, nil

@@ -11,8 +11,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// ErrDamaged: something of a part can't be read. The rest of it was emitted.
-var ErrDamaged = errors.New("damaged")
+// ErrDamaged means that some of a part's data is unreadable. The rest of it was emitted.
+var ErrDamaged = errors.New("cannot read")
 
 // ErrIncomplete means that a source did not deliver everything that it reports to have. What it
 // delivered was emitted.

@@ -25,8 +25,8 @@ const (
 	maxReasons = 5
 )
 
-// ErrRefused: the server did not store all samples.
-var ErrRefused = errors.New("the server refused")
+// ErrRefused means that the server rejected some of the samples.
+var ErrRefused = errors.New("the server rejected")
 
 // Options configure a Sender.
 type Options struct {
@@ -114,7 +114,7 @@ func (s *Sender) Refusals() error {
 	if len(s.mu.reasons) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w %d samples, and stored the others; the first reasons:\n%s", ErrRefused, s.mu.refused, strings.Join(s.mu.reasons, "\n"))
+	return fmt.Errorf("%w %d of the samples and stored the rest; first errors:\n%s", ErrRefused, s.mu.refused, strings.Join(s.mu.reasons, "\n"))
 }
 
 func (s *Sender) rejections() int {

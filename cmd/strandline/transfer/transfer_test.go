@@ -157,7 +157,7 @@ func TestRefusedInPart(t *testing.T) {
 	defer r.Sender.Close()
 	require.NoError(t, r.Do(t.Context(), []Part{{Name: "x", Read: numbers(0, 2)}}))
 	require.Equal(t, 4, r.Sender.Stored())
-	require.ErrorContains(t, r.Sender.Refusals(), "6 samples")
+	require.ErrorContains(t, r.Sender.Refusals(), "rejected 6 of the samples")
 }
 
 func TestRetryAfter(t *testing.T) {
