@@ -121,7 +121,7 @@ func TestLostTail(t *testing.T) {
 	}
 }
 
-// TestLogRecoveryOnAllNodes: three nodes whose last batches are all damaged come back by themselves.
+// TestLogRecoveryOnAllNodes: three nodes whose last batches are all corrupt recover automatically.
 func TestLogRecoveryOnAllNodes(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, Options{})
@@ -190,7 +190,7 @@ func TestPowerCutOnAll(t *testing.T) {
 	}
 }
 
-// TestWhoMustAnswer: a recovering node must hear all members of the newest configuration that is
+// TestWhoMustAnswer: a recovering node must reach all members of the newest configuration that is
 // known to be committed and of those behind it, and nobody else.
 func TestWhoMustAnswer(t *testing.T) {
 	// members are a configuration: one without a vote ends in "-".

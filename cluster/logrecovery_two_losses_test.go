@@ -36,7 +36,7 @@ func TestLogRecoveryAfterRemoval(t *testing.T) {
 	c.checkAll()
 }
 
-// TestLogRecoveryAfterNewDirectory: a recovering node asks the new folder of a node and not the one that
+// TestLogRecoveryAfterNewDirectory: a recovering node asks the new directory of a node and not the one that
 // was lost, and does not go on without it: the two may have been the majority.
 func TestLogRecoveryAfterNewDirectory(t *testing.T) {
 	t.Parallel()

@@ -31,7 +31,7 @@ func TestManualTellsWhatTheUnitSays(t *testing.T) {
 	text := strings.Join(strings.Fields(string(page)), " ")
 	for setting, told := range map[string]string{
 		"LimitNOFILE=65536":         "may have 65,536 files open",
-		"TimeoutStopSec=5min":       "may take five minutes",
+		"TimeoutStopSec=5min":       "can take up to five minutes",
 		"StateDirectory=strandline": "`/var/lib/strandline`",
 		"LogsDirectory=strandline":  "`/var/log/strandline`",
 		"ProtectSystem=strict":      "`systemctl edit strandline`",
