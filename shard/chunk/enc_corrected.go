@@ -19,20 +19,28 @@ func (corrected) size(e *Encoder, vs []float64, _ int) int {
 		return noFit
 	}
 	e.facts.exp = exp
-	p := pow10[exp]
 	e.ints, e.steps = resize(e.ints, len(vs)), resize(e.steps, len(vs))
-	x := int64(0)
-	for i, v := range vs {
-		// What is no number of use stays at the decimal before; its steps make it good.
-		if math.Abs(v) < exactInts/p {
-			x = scaled(v, p)
-		}
-		e.ints[i] = x
-		e.steps[i] = orderedOf(v) - orderedOf(descale(x, p))
-	}
+	correct(e.ints, e.steps, vs, pow10[exp])
 	e.plan[0] = e.planInts(e.ints, plainColumn, 0)
 	e.plan[1] = e.planInts(e.steps, plainColumn, 1)
 	return 1 + e.plan[0].size + e.plan[1].size
+}
+
+// correct computes the nearest multiples of 1/p, and the corrections that restore the values.
+func correct(xs, corrections []int64, vs []float64, p float64) {
+	x := int64(0)
+	for i, v := range vs {
+		if math.Abs(v) < exactInts/p { // otherwise, the correction covers the whole difference
+			x = scaled(v, p)
+		}
+		xs[i], corrections[i] = x, orderedOf(v)-orderedOf(descale(x, p))
+	}
+}
+
+func applyCorrections(vs []float64, corrections []int64) {
+	for i, c := range corrections[:len(vs)] {
+		vs[i] = math.Float64frombits(uint64(orderedBits(orderedOf(vs[i]) + c)))
+	}
 }
 
 // blurredExponent finds the smallest exponent at which a few values are close to
@@ -91,10 +99,7 @@ func (corrected) decode(d *Decoder, b []byte, dst []float64) error {
 	if err != nil {
 		return err
 	}
-	steps = steps[:len(dst)]
-	for i, s := range steps {
-		dst[i] = math.Float64frombits(uint64(orderedBits(orderedOf(dst[i]) + s)))
-	}
+	applyCorrections(dst, steps)
 	return nil
 }
 
