@@ -30,7 +30,8 @@ type Capacity struct {
 type TierCapacity struct {
 	Tier           string  `json:"tier"`
 	Bytes          int64   `json:"bytes"`
-	IndexBytes     int64   `json:"indexBytes"` // included in Bytes
+	IndexBytes     int64   `json:"indexBytes"`  // included in Bytes
+	RollupBytes    int64   `json:"rollupBytes"` // included in IndexBytes
 	Samples        int64   `json:"samples"`
 	BytesPerSample float64 `json:"bytesPerSample"` // 0 if the tier is empty
 	// DaysUntilFull estimates when writes to the tier's disk will stop, based on the growth of the
@@ -64,8 +65,8 @@ func (db *DB) Capacity() *Capacity {
 	c.ByLabel = largest(byLabel, mostCounted)
 	growth := db.growth()
 	for t := range c.Tiers {
-		c.Tiers[t] = TierCapacity{Tier: shard.Tier(t).String(), Bytes: st.BlockBytes[t], IndexBytes: st.IndexBytes[t], Samples: st.BlockSamples[t],
-			BytesPerSample: ratio(st.BlockBytes[t], st.BlockSamples[t]), DaysUntilFull: db.daysUntilFull(t, growth, &st)}
+		c.Tiers[t] = TierCapacity{Tier: shard.Tier(t).String(), Bytes: st.BlockBytes[t], IndexBytes: st.IndexBytes[t], RollupBytes: st.RollupBytes[t],
+			Samples: st.BlockSamples[t], BytesPerSample: ratio(st.BlockBytes[t], st.BlockSamples[t]), DaysUntilFull: db.daysUntilFull(t, growth, &st)}
 	}
 	return c
 }

@@ -30,6 +30,7 @@ func capacityGauges() []capacityGauge {
 			func(c *Capacity, set func(float64, ...string)) { set(c.BytesPerSeries) }),
 		gauge("strandline_block_samples", "Number of samples in the blocks on disk.", byTier(func(t *TierCapacity) float64 { return float64(t.Samples) }), "tier"),
 		gauge("strandline_block_index_bytes", "Size of the block indexes on disk, in bytes.", byTier(func(t *TierCapacity) float64 { return float64(t.IndexBytes) }), "tier"),
+		gauge("strandline_block_rollup_bytes", "Size of the rollups on disk, in bytes. They are included in the size of the indexes.", byTier(func(t *TierCapacity) float64 { return float64(t.RollupBytes) }), "tier"),
 		gauge("strandline_block_bytes_per_sample", "Disk space per sample in bytes, including the index; 0 if the tier has no samples.", byTier(func(t *TierCapacity) float64 { return t.BytesPerSample }), "tier"),
 		gauge("strandline_disk_full_in_seconds", "Estimated time until the disk of a tier is full, based on block growth over the last week; +Inf if never or not yet known.", byTier(func(t *TierCapacity) float64 {
 			if t.DaysUntilFull == nil {

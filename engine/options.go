@@ -45,6 +45,9 @@ type Options struct {
 	RetentionBytes int64
 	// WarmAfter and ColdAfter are the ages at which data moves on. Defaults: 7 and 30 days.
 	WarmAfter, ColdAfter time.Duration
+	// DisableRollups stops the engine from building and reading rollups. Results do not change, but
+	// queries over long ranges are slower.
+	DisableRollups bool
 	// WarmDir and ColdDir place these tiers in other directories, which no other store may use.
 	// Default: inside the data directory.
 	WarmDir, ColdDir string

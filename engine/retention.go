@@ -35,7 +35,7 @@ func (db *DB) retained(now time.Time) span {
 	if db.opts.RetentionBytes > 0 {
 		var blocks []shard.BlockRef
 		for _, s := range db.shards {
-			blocks = append(blocks, s.Blocks()...)
+			blocks = append(blocks, s.BlocksOnDisk()...)
 		}
 		kept.fit(blocks, now.UnixMilli(), db.opts.RetentionBytes)
 	}

@@ -70,6 +70,7 @@ func (t *Stats) add(x *shard.Stats) {
 		t.BlockBytes[i] += x.BlockBytes[i]
 		t.BlockSamples[i] += x.BlockSamples[i]
 		t.IndexBytes[i] += x.IndexBytes[i]
+		t.RollupBytes[i] += x.RollupBytes[i]
 	}
 	t.Ended += x.Ended
 	t.TableBytes += x.TableBytes

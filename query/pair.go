@@ -331,6 +331,23 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	return nil
 }
 
+// ReadWindows implements model.WindowedSeries.
+func (s *pairSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
+	// The senders were selected for a wider range, which only the windows limit.
+	within := w.First-w.Width >= max(s.minT, math.MinInt64+1)-1 && w.First+int64(w.Count-1)*w.Step <= s.maxT
+	if x, ok := s.of[0].(model.WindowedSeries); ok && within && len(s.of) == 1 {
+		return x.ReadWindows(dst, w)
+	}
+	if x, ok := s.of[0].(model.MergeableSeries); ok && within {
+		if merged, err := x.ReadMerged(dst, w, s.of); merged.OK || err != nil {
+			s.p.shared.dropped.Add(uint64(merged.Dropped))
+			s.p.shared.switches.Add(uint64(merged.Switches))
+			return err
+		}
+	}
+	return s.Read(dst)
+}
+
 // appendRange appends what of src lies between two times, both inclusive.
 func appendRange(dst, src *model.Columns, minT, maxT int64) {
 	i, _ := slices.BinarySearch(src.T, minT)

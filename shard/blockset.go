@@ -73,9 +73,7 @@ func (bs *blockSet) openBlocks() (err error) {
 	defer func() {
 		if err != nil {
 			for _, b := range open {
-				if b.r != nil {
-					err = errors.Join(err, b.r.Close())
-				}
+				err = errors.Join(err, b.close())
 			}
 		}
 	}()
@@ -88,7 +86,11 @@ func (bs *blockSet) openBlocks() (err error) {
 		if err != nil {
 			return err
 		}
-		open = append(open, b)
+		if open = append(open, b); b.r != nil {
+			if err := bs.openRollups(b); err != nil {
+				return err
+			}
+		}
 	}
 	bs.live.mu.current = newView(open)
 	return nil

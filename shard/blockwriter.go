@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/rollup"
 )
 
 // blockWriter encodes series into new blocks for flushes and compactions. The caller must hold
@@ -174,17 +175,32 @@ func (bw *blockWriter) writeSeries(ws []*pendingBlock, key []byte, no uint32, m 
 		if err := w.w.StartSeries(key, uint64(no)); err != nil {
 			return err
 		}
-		if err := bw.writeChunks(w.w, &part, exPart, samplesPerChunk[p.tier]); err != nil {
+		if err := bw.writeChunks(w.w, &part, exPart, p.tier); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (bw *blockWriter) writeChunks(w *block.Writer, m *merger, ex []blob, size int) error {
-	c := &m.cols
-	for i := 0; i < len(c.T); i += size {
-		j := min(i+size, len(c.T))
+// chunkLen returns how many samples go into the next chunk: about size, and if possible up to a line
+// of the grid. Aligned windows then divide fewer chunks, and chunks divide no buckets of the rollup.
+func chunkLen(ts []int64, size int, grid int64) int {
+	slack := size / 8
+	if len(ts) <= size+slack {
+		return len(ts)
+	}
+	if t := ts[size+slack]; -farTime < t && t < farTime {
+		if n := countUpTo(ts[:size+slack], rollup.Line(t, grid)-grid); n >= size/2 {
+			return n
+		}
+	}
+	return size
+}
+
+func (bw *blockWriter) writeChunks(w *block.Writer, m *merger, ex []blob, tier Tier) error {
+	c, size := &m.cols, samplesPerChunk[tier]
+	for i, j := 0, 0; i < len(c.T); i = j {
+		j = i + chunkLen(c.T[i:], size, rollupGrid(tier))
 		var st []int64
 		if len(c.ST) > 0 {
 			st = c.ST[i:j]

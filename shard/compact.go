@@ -34,6 +34,7 @@ type compactor struct {
 //  3. It moves windows that are old enough from hot to warm, and from warm to cold.
 //  4. It rewrites blocks in which the series of a retention rule have expired.
 //  5. It drops what deletes have removed from blocks that hold much of it.
+//  6. It builds missing rollups.
 //
 // Each step replaces the manifest once, so a crash between two steps leaves nothing to repair. When
 // a flush is due, what is left waits for the next time.
@@ -92,7 +93,10 @@ func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
 	if err := c.runRetention(ctx); err != nil {
 		return err
 	}
-	return c.runDeletes(ctx)
+	if err := c.runDeletes(ctx); err != nil {
+		return err
+	}
+	return c.buildRollups(ctx)
 }
 
 // spoiled tells whether a compaction failed because one of its blocks is damaged. That block is in
@@ -177,11 +181,41 @@ func (c *compactor) due(m move, now time.Time) ([]BlockRef, int64) {
 				wanted = len(group) >= c.opts.MergeAt
 			}
 		}
+		if wanted && m.into != Hot {
+			group = c.withoutLarge(group, m.into)
+			wanted = len(group) > 1 || group[0].Tier < m.into
+		}
 		if wanted && c.roomFor(group, m.into) {
 			return group, start
 		}
 	}
 	return nil, 0
+}
+
+// A warm or cold block with more than lateFloor samples is merged with late samples only when they
+// amount to 1/lateShare of it. Until then, they form smaller blocks in the same tier.
+const (
+	lateShare = 8
+	lateFloor = 10_000
+)
+
+// withoutLarge omits the oldest blocks of a group while they are already in the target tier and are
+// much larger than the rest. A pending deduplication needs all blocks of the window.
+func (c *compactor) withoutLarge(group []BlockRef, into Tier) []BlockRef {
+	var rest int64
+	for _, b := range group {
+		if b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
+			return group
+		}
+		rest += b.Samples
+	}
+	for ; len(group) > 1; group = group[1:] {
+		b := &group[0]
+		if rest -= b.Samples; b.Tier != into || b.Samples <= max(lateFloor, rest*lateShare) {
+			break
+		}
+	}
+	return group
 }
 
 // smallBlock is the size in bytes below which it costs nothing to write a block again.
@@ -374,12 +408,12 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 	gone := f.deletes.of(f.key)
 	for _, c := range f.current {
 		had := len(f.r.ex)
-		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64, nil); err != nil {
+		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64); err != nil {
 			return ex, f.blocks.suspect(c.b, err)
 		}
 		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, f.key, c.b.ref.MinT)
-		f.r.ex = ks.heed(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
-		f.r.ex = gone.heed(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
+		f.r.ex = ks.filter(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
+		f.r.ex = gone.filter(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
 	}
 	*m, f.r.m = f.r.m, *m // the other is reset before it is read into
 	return append(ex, f.r.ex...), nil

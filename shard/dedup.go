@@ -227,7 +227,7 @@ func (x *selected) gatherDeduped(r *seriesReader) error {
 		newest, came := int64(math.MinInt64), false
 		for i, y := range g.members {
 			m := r.group.members[i]
-			cut := y.heedStage(r, m, k, gone[i], y == x)
+			cut := y.filterStage(r, m, k, gone[i], y == x)
 			any, err := y.gatherStage(r, m, k, gone[i].upTo(cs[k].Index), y == x)
 			if err != nil {
 				return err
@@ -248,7 +248,7 @@ func (x *selected) gatherDeduped(r *seriesReader) error {
 	}
 	at := slices.Index(g.members, x)
 	m := r.group.members[at]
-	x.heedStage(r, m, len(cs), gone[at], true)
+	x.filterStage(r, m, len(cs), gone[at], true)
 	if _, err := x.gatherStage(r, m, len(cs), gone[at], true); err != nil {
 		return err
 	}
@@ -261,9 +261,9 @@ func (x *selected) gatherDeduped(r *seriesReader) error {
 	return nil
 }
 
-// heedStage drops from m, which has what the Dedups before the k-th have left, what deletes between
+// filterStage drops from m, which has what the Dedups before the k-th have left, what deletes between
 // the last of them and the k-th removed.
-func (x *selected) heedStage(r *seriesReader, m *merger, k int, gone deletes, exemplars bool) (any bool) {
+func (x *selected) filterStage(r *seriesReader, m *merger, k int, gone deletes, exemplars bool) (any bool) {
 	cs := x.group.dedups
 	if k == 0 || len(gone) == 0 {
 		return false
@@ -272,9 +272,9 @@ func (x *selected) heedStage(r *seriesReader, m *merger, k int, gone deletes, ex
 		gone = gone.upTo(cs[k].Index)
 	}
 	if exemplars {
-		r.ex = gone.heed(0, m, r.ex, 0)
+		r.ex = gone.filter(0, m, r.ex, 0)
 	} else {
-		gone.heed(0, m, nil, 0)
+		gone.filter(0, m, nil, 0)
 	}
 	return len(gone) > 0
 }
@@ -291,12 +291,12 @@ func (x *selected) gatherStage(r *seriesReader, m *merger, k int, gone deletes, 
 		}
 		any = true
 		before := len(r.ex)
-		if err = r.readBlock(p.b, p.list, g.minT, g.maxT, nil); err != nil {
+		if err = r.readBlock(p.b, p.list, g.minT, g.maxT); err != nil {
 			err = g.blocks.suspect(p.b, err)
 			break
 		}
-		r.ex = g.keeps.heed(p.b.ref.ToIndex, &r.m, r.ex, before)
-		r.ex = gone.heed(p.b.ref.ToIndex, &r.m, r.ex, before)
+		r.ex = g.keeps.filter(p.b.ref.ToIndex, &r.m, r.ex, before)
+		r.ex = gone.filter(p.b.ref.ToIndex, &r.m, r.ex, before)
 	}
 	for i := range x.heads {
 		p := &x.heads[i]

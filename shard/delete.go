@@ -273,9 +273,15 @@ func (ds deletes) covers(to uint64, minT, maxT int64) bool {
 	return slices.ContainsFunc(ds, func(d *Delete) bool { return d.Index >= to && d.MinT <= minT && d.MaxT >= maxT })
 }
 
-// heed drops what is gone from the source that m has read last, which entries up to to have
-// brought, and from its exemplars, those of ex behind the first had. The deletes are of its series.
-func (ds deletes) heed(to uint64, m *merger, ex []blob, had int) []blob {
+// overlap reports whether any delete affects a time range of a source whose last log index is to.
+func (ds deletes) overlap(to uint64, minT, maxT int64) bool {
+	return slices.ContainsFunc(ds, func(d *Delete) bool { return d.Index >= to && d.MinT <= maxT && d.MaxT >= minT })
+}
+
+// filter removes deleted samples from the source that was most recently added to m, and from the
+// exemplars in ex[had:]. to is the last log index in that source; only later deletes apply. The
+// deletes must be those of the source's series.
+func (ds deletes) filter(to uint64, m *merger, ex []blob, had int) []blob {
 	if len(ds) > 0 {
 		ds = ds.after(max(to, 1) - 1)
 	}

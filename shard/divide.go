@@ -86,8 +86,8 @@ func (f *found) add(b *liveBlock, id uint32) {
 // eachFound calls fn with the matches that may have samples in the range: the block, nil for the head,
 // the ordinal or number there, and the key, which is valid until fn returns.
 func (sel *Selection) eachFound(ctx context.Context, f *found, fn func(b *liveBlock, id uint32, key []byte)) error {
-	held := table{keys: sel.look.keys}
-	for ids := range slices.Chunk(f.head, takenAtOnce) {
+	held := table{keys: sel.snapshot.keys}
+	for ids := range slices.Chunk(f.head, takeBatch) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -121,7 +121,7 @@ func (sel *Selection) appendInRange(dst []tableEntry, ids []uint32) []tableEntry
 	defer sel.q.head.mu.RUnlock()
 	var room [2]headPart
 	for _, no := range ids {
-		parts, key := sel.look.partsLocked(room[:0], no)
+		parts, key := sel.snapshot.partsLocked(room[:0], no)
 		if slices.ContainsFunc(parts, func(p headPart) bool { return p.maxT >= sel.lo && p.minT <= sel.hi }) {
 			dst = append(dst, tableEntry{no, key})
 		}

@@ -30,16 +30,20 @@
 //  3. [Shard.Flush] freezes the head at a log index, writes it to blocks and atomically replaces
 //     the manifest (freeze.go, flush.go, manifest.go). The log can then be truncated to that index.
 //  4. [Shard.Maintain] removes expired blocks, compacts small ones and moves old ones to the next
-//     tier (compact.go).
+//     tier (compact.go). It then builds the rollups of new blocks (rollups.go).
 //
 // # Read path
 //
-//  1. [Shard.Select] takes a snapshot of the head (look.go) and, atomically with it, a reference to
+//  1. [Shard.Select] takes a snapshot of the head (snapshot.go) and, atomically with it, a reference to
 //     the current list of blocks, called a view (view.go). Later changes do not affect the result.
 //  2. It searches the indexes of both and joins the matches by series (select.go). Very large
 //     selections are processed in batches (divide.go).
-//  3. Reading a series decodes its chunks, filters out deleted samples and merges the rest
+//  3. Read decodes the chunks of a series, filters out deleted samples and merges the rest
 //     (read.go, merge.go).
+//  4. ReadWindows, which PromQL queries use, visits the chunks in time order instead, and returns
+//     only what the query's windows need (readwindows.go). It skips a chunk, or uses its statistics
+//     or its rollup (rollups.go), whenever that is exact. Only overlapping chunks are merged
+//     (overlaps.go).
 //
 // # How a delete frees disk space
 //

@@ -191,7 +191,7 @@ func (f *frozenSource) read(m *merger, ex []blob) ([]blob, error) {
 		if x.more != nil {
 			ex = append(ex, x.more.exemplars...)
 		}
-		ex = gone.heed(x.to, m, f.of.retention.narrow(f.of.keeps, f.key, x.minT).heed(x.to, m, ex, had), had)
+		ex = gone.filter(x.to, m, f.of.retention.narrow(f.of.keeps, f.key, x.minT).filter(x.to, m, ex, had), had)
 	}
 	return ex, nil
 }

@@ -56,12 +56,12 @@ type head struct {
 
 		retention *Retention
 	}
-	seed  maphash.Seed // of printOf
-	mem   headMem
-	looks looks
-	shown atomic.Uint64                        // mu.applied, once what it brought has been handed to the watchers, or waits for them
-	waits atomic.Bool                          // something does: see HandOver
-	usage struct{ series, bytes atomic.Int64 } // see SeriesUsage
+	seed      maphash.Seed // of printOf
+	mem       headMem
+	snapshots headSnapshots
+	shown     atomic.Uint64                        // mu.applied, once what it brought has been handed to the watchers, or waits for them
+	waits     atomic.Bool                          // something does: see HandOver
+	usage     struct{ series, bytes atomic.Int64 } // see SeriesUsage
 }
 
 // Counts are totals since the shard was opened.
@@ -84,7 +84,7 @@ func (h *head) clearLocked() {
 	clear(h.mu.counted.series)
 	h.mu.keys.symbols.release(h.mu.keys.labels)
 	h.mu.keys, h.mu.postings, h.mu.gone = keys{symbols: h.mu.keys.symbols}, index.NewMem(), nil
-	h.looks.all = nil // nothing will change what they look at
+	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0
 	h.mu.retention = nil
@@ -186,7 +186,7 @@ func (h *head) removeLocked(numbers []uint32) {
 // purgeLocked forgets series that are neither known by number nor hold samples. While somebody
 // searches the index it leaves that to a later call.
 func (h *head) purgeLocked(numbers []uint32) {
-	if slices.ContainsFunc(h.looks.all, func(l *look) bool { return l.postings != nil }) {
+	if slices.ContainsFunc(h.snapshots.all, func(l *headSnapshot) bool { return l.postings != nil }) {
 		h.mu.gone = append(h.mu.gone, numbers...)
 		return
 	}
@@ -205,7 +205,7 @@ func (h *head) purgeLocked(numbers []uint32) {
 	if len(gone) > 0 {
 		h.mu.postings.Remove(gone)
 	}
-	if h.mu.keys.thin() && len(h.mu.watch.leaving)+len(h.looks.all) == 0 { // which have keys, too
+	if h.mu.keys.thin() && len(h.mu.watch.leaving)+len(h.snapshots.all) == 0 { // which have keys, too
 		h.mu.keys = h.mu.keys.renewed(h.mu.byNo.allSeen)
 	}
 	h.publishUsageLocked()
@@ -397,7 +397,7 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 	h.mu.counts.Samples++
 	h.mu.samples++
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, t), max(h.mu.maxT, t)
-	if len(h.looks.all) > 0 {
+	if len(h.snapshots.all) > 0 {
 		h.saveLocked(s)
 	}
 	out := s.addFloat(&h.mem, t, v, st)

@@ -65,9 +65,9 @@ func (ks keeps) touch(to uint64, minT, maxT int64) bool {
 	return lo > minT || hi < maxT
 }
 
-// heed drops what is gone from the source that m has read last, which entries up to to have
-// brought, and from its exemplars, those of ex behind the first had.
-func (ks keeps) heed(to uint64, m *merger, ex []blob, had int) []blob {
+// filter removes expired samples from the source that was most recently added to m, and from the
+// exemplars in ex[had:]. to is the last log index in that source.
+func (ks keeps) filter(to uint64, m *merger, ex []blob, had int) []blob {
 	lo, hi := ks.span(to, math.MinInt64, math.MaxInt64)
 	if lo == math.MinInt64 && hi == math.MaxInt64 {
 		return ex

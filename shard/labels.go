@@ -114,7 +114,7 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 	if err := (labelSearch{sel, c, nil, matches}).run(ctx); err != nil {
 		return err
 	}
-	sel.endLook()
+	sel.endSnapshot()
 	if _, err := sel.Find(ctx); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (s labelSearch) run(ctx context.Context) error {
 	if s.block != nil {
 		series = s.block.r.Meta().Series
 	} else {
-		series = s.sel.look.byNo.held
+		series = s.sel.snapshot.byNo.held
 	}
 	if len(s.matches) == 0 || len(s.matches) < series/postingsPerSeries {
 		return s.check(ctx, s.matches)
@@ -179,7 +179,7 @@ func (s labelSearch) candidates(ctx context.Context, limit int) (ids []uint32, l
 		}
 	}
 	if s.block == nil {
-		err = s.c.missing(index.Cancelable(ctx, lookedAt{s.sel.q.head, s.sel.look}), take)
+		err = s.c.missing(index.Cancelable(ctx, snapshotIndex{s.sel.q.head, s.sel.snapshot}), take)
 	} else {
 		err = s.sel.readIndex(ctx, s.block, func() error { return s.c.missing(index.Cancelable(ctx, s.block.r), take) })
 	}
@@ -189,7 +189,7 @@ func (s labelSearch) candidates(ctx context.Context, limit int) (ids []uint32, l
 
 // check adds the labels of those series that Select would return.
 func (s labelSearch) check(ctx context.Context, ids []uint32) error {
-	for batch := range slices.Chunk(ids, takenAtOnce) {
+	for batch := range slices.Chunk(ids, takeBatch) {
 		s.sel.pieces = []found{{head: batch}}
 		if s.block != nil {
 			s.sel.pieces[0] = found{blocks: []foundIn{{s.block, batch}}}

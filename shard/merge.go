@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -16,8 +17,8 @@ type merger struct {
 	spare       model.Columns // scratch
 	hist        []blob
 	starts      []sourceStart
-	inOrder     bool // the floats are known to be in order of time, one a timestamp
-	perm        []int
+	inOrder     bool  // the floats are known to be in order of time, one a timestamp
+	bounds      []int // of sorted runs, in sortFloats
 	overwritten int64 // values that finish dropped for a different one
 	deduped     int64 // samples that deduplication dropped
 	deleted     int64 // samples that deletes dropped
@@ -109,28 +110,70 @@ func increasing(ts []int64) bool {
 	return true
 }
 
+// sortFloats merges the sorted runs in the columns, and keeps the last sample of each timestamp. Runs
+// are copied in bulk except where they overlap.
 func (m *merger) sortFloats() {
 	c := &m.cols
-	m.perm = m.perm[:0]
-	for i := range c.T {
-		m.perm = append(m.perm, i)
+	m.bounds = append(m.bounds[:0], 0)
+	for i := 1; i < len(c.T); i++ {
+		if c.T[i] < c.T[i-1] {
+			m.bounds = append(m.bounds, i)
+		}
 	}
-	slices.SortStableFunc(m.perm, func(a, b int) int { return cmp.Compare(c.T[a], c.T[b]) })
-	out := m.spare
-	out.Reset()
-	for k, i := range m.perm {
-		if k+1 < len(m.perm) && c.T[m.perm[k+1]] == c.T[i] {
-			if math.Float64bits(c.V[m.perm[k+1]]) != math.Float64bits(c.V[i]) {
+	for m.bounds = append(m.bounds, len(c.T)); len(m.bounds) > 2; m.spare, *c = *c, m.spare {
+		m.spare.Reset()
+		bounds, last := m.bounds, len(m.bounds)-1
+		m.bounds = bounds[:1]
+		for i := 0; i < last; i += 2 {
+			end := bounds[min(i+2, last)]
+			mergeRuns(&m.spare, c, bounds[i], bounds[i+1], end)
+			m.bounds = append(m.bounds, end)
+		}
+	}
+	k := 0
+	for i, t := range c.T {
+		if i+1 < len(c.T) && c.T[i+1] == t {
+			if math.Float64bits(c.V[i+1]) != math.Float64bits(c.V[i]) {
 				m.overwritten++
 			}
 			continue
 		}
-		out.T, out.V = append(out.T, c.T[i]), append(out.V, c.V[i])
-		if len(c.ST) > 0 {
-			out.ST = append(out.ST, c.ST[i])
+		if c.T[k], c.V[k] = t, c.V[i]; len(c.ST) > 0 {
+			c.ST[k] = c.ST[i]
+		}
+		k++
+	}
+	c.T, c.V, c.ST = c.T[:k], c.V[:k], c.ST[:min(k, len(c.ST))]
+}
+
+// mergeRuns appends the stable merge of the runs src[a:mid] and src[mid:end] to dst.
+func mergeRuns(dst, src *model.Columns, a, mid, end int) {
+	take := func(from, to int) int {
+		if dst.T, dst.V = append(dst.T, src.T[from:to]...), append(dst.V, src.V[from:to]...); len(src.ST) > 0 {
+			dst.ST = append(dst.ST, src.ST[from:to]...)
+		}
+		return to
+	}
+	b := mid
+	for a < mid && b < end {
+		if src.T[a] <= src.T[b] {
+			a = take(a, a+countUpTo(src.T[a:mid], src.T[b]))
+		} else {
+			b = take(b, b+countUpTo(src.T[b:end], src.T[a]-1))
 		}
 	}
-	m.spare, *c = *c, out
+	take(a, mid)
+	take(b, end)
+}
+
+// countUpTo returns the number of sorted timestamps up to t, in time logarithmic in the result.
+func countUpTo(ts []int64, t int64) int {
+	n := 1
+	for n < len(ts) && ts[n] <= t {
+		n *= 2
+	}
+	from := n / 2
+	return from + sort.Search(min(n, len(ts))-from, func(i int) bool { return ts[from+i] > t })
 }
 
 // sortBlobs orders blobs by time and keeps the last of each timestamp. dropped
@@ -222,9 +265,6 @@ func (m *merger) clip(minT, maxT int64) {
 	if len(c.ST) > 0 {
 		c.ST = c.ST[lo:hi]
 	}
-	if len(c.N) > 0 {
-		c.N = c.N[lo:hi]
-	}
 	m.hist = clipBlobs(m.hist, minT, maxT)
 }
 
@@ -233,7 +273,7 @@ func (m *merger) clipInPlace(minT, maxT int64) {
 	c, all := &m.cols, m.cols
 	if m.clip(minT, maxT); len(c.T) < len(all.T) {
 		c.T, c.V = all.T[:copy(all.T, c.T)], all.V[:copy(all.V, c.V)]
-		c.ST, c.N = all.ST[:copy(all.ST, c.ST)], all.N[:copy(all.N, c.N)]
+		c.ST = all.ST[:copy(all.ST, c.ST)]
 	}
 }
 

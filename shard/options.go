@@ -29,6 +29,8 @@ type Options struct {
 	WarmAfter, ColdAfter time.Duration
 	// MergeAt is how many hot blocks of one window make a compaction worth while. Default: 8.
 	MergeAt int
+	// DisableRollups stops the shard from building and reading rollup files. Results are the same.
+	DisableRollups bool
 	// FlushFiles is the maximum number of blocks that a flush writes at a time. Default and
 	// maximum: 32.
 	FlushFiles int

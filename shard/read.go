@@ -24,54 +24,54 @@ func (x *selected) Labels() labels.Labels {
 // Key implements model.KeyedSeries.
 func (x *selected) Key() []byte { return model.KeyBytes(x.key) }
 
-// seriesReader is the scratch of one read.
+// seriesReader holds the buffers of one read.
 type seriesReader struct {
-	dec   chunk.Decoder
-	m     merger
-	ex    []blob
-	metas []block.ChunkMeta
-	ts    []int64
-	st    []int64
-	blobs [][]byte
-	group groupScratch
-	omit  func(*liveBlock, error) bool // whether to go on without what can't be read; nil: never
-
-	windows *model.Windows // in which samples are looked at; nil: all are wanted
+	dec      chunk.Decoder
+	m        merger
+	ex       []blob
+	metas    []block.ChunkMeta
+	ts       []int64
+	st       []int64
+	blobs    [][]byte
+	group    groupScratch
+	windowed windowReader
+	omit     func(*liveBlock, error) bool // reports whether to skip unreadable data; nil means never
 }
 
-// Read implements model.Series.
-func (x *selected) Read(dst *model.Columns) error { return x.read(dst, nil) }
-
-// ReadWindows implements model.WindowedSeries.
-func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error { return x.read(dst, w) }
-
-// read decodes into the columns themselves if they are empty.
-func (x *selected) read(dst *model.Columns, w *model.Windows) error {
-	r, _ := x.sel.q.readers.Get().(*seriesReader)
+// reader returns buffers for one read, which ends with release.
+func (sel *Selection) reader() *seriesReader {
+	r, _ := sel.q.readers.Get().(*seriesReader)
 	if r == nil {
 		r = &seriesReader{}
 	}
-	if x.sel.omitted != nil {
-		r.omit = x.sel.omit
+	if r.dec.Decoded = 0; sel.omitted != nil {
+		r.omit = sel.omit
 	}
-	decoded := r.dec.Decoded
-	defer func() {
-		dst.Bytes += r.dec.Decoded - decoded
-		r.omit = nil
-		x.sel.q.readers.Put(r)
-	}()
+	return r
+}
+
+func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
+	dst.Bytes += r.dec.Decoded
+	r.omit = nil
+	sel.q.readers.Put(r)
+}
+
+// Read implements model.Series. It decodes directly into the columns if they are empty.
+func (x *selected) Read(dst *model.Columns) error {
+	r := x.sel.reader()
+	defer x.sel.release(r, dst)
 	if len(dst.T) > 0 {
 		return x.readBehind(dst, r)
 	}
 	own := r.m.cols
-	r.m.cols, r.windows = model.Columns{T: dst.T, V: dst.V, ST: dst.ST, N: dst.N}, w
+	r.m.cols = model.Columns{T: dst.T, V: dst.V, ST: dst.ST}
 	err := x.gather(r)
 	c := r.m.cols
-	r.m.cols, r.windows = own, nil
+	r.m.cols = own
 	if err != nil {
 		c.Reset()
 	}
-	if dst.T, dst.V, dst.ST, dst.N = c.T, c.V, c.ST, c.N; err != nil {
+	if dst.T, dst.V, dst.ST = c.T, c.V, c.ST; err != nil {
 		return err
 	}
 	return r.appendHistograms(dst)
@@ -116,29 +116,30 @@ func (x *selected) gather(r *seriesReader) error {
 	ks, gone := x.sel.keepsOf(x.Key()), x.sel.deletes.of(x.Key())
 	for _, p := range x.blocks {
 		had := len(r.ex)
-		w := r.windows
-		if ks.touch(p.b.ref.ToIndex, p.b.ref.MinT, p.b.ref.MaxT) || gone.last() >= p.b.ref.ToIndex {
-			w = nil
-		}
-		if err := r.readBlock(p.b, p.list, x.sel.minT, x.sel.maxT, w); err != nil {
+		if err := r.readBlock(p.b, p.list, x.sel.minT, x.sel.maxT); err != nil {
 			return x.sel.q.blocks.suspect(p.b, err)
 		}
-		r.ex = ks.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
-		r.ex = gone.heed(p.b.ref.ToIndex, &r.m, r.ex, had)
+		r.ex = ks.filter(p.b.ref.ToIndex, &r.m, r.ex, had)
+		r.ex = gone.filter(p.b.ref.ToIndex, &r.m, r.ex, had)
 	}
+	if err := x.gatherHead(r, ks, gone); err != nil {
+		return err
+	}
+	r.m.finish()
+	r.m.clipInPlace(x.sel.minT, x.sel.maxT)
+	r.ex = sortExemplars(r.ex)
+	r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
+	return nil
+}
+
+// gatherHead adds the head's generations to r.m.
+func (x *selected) gatherHead(r *seriesReader, ks keeps, gone deletes) error {
+	r.m.inOrder = len(r.m.starts) == 0 && len(x.heads) == 1 && x.heads[0].outOfOrder == nil
 	for i := range x.heads {
 		if err := r.readHead(&x.heads[i], ks, gone, x.sel.minT, x.sel.maxT); err != nil {
 			return err
 		}
 	}
-	if !r.mayCondense() {
-		return x.gather(r)
-	}
-	r.m.inOrder = len(x.blocks) == 0 && len(x.heads) == 1 && x.heads[0].outOfOrder == nil
-	r.m.finish()
-	r.m.clipInPlace(x.sel.minT, x.sel.maxT)
-	r.ex = sortExemplars(r.ex)
-	r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
 	return nil
 }
 
@@ -151,20 +152,19 @@ func (r *seriesReader) readHead(p *headPart, ks keeps, gone deletes, minT, maxT 
 	if p.more != nil {
 		r.ex = append(r.ex, p.more.exemplars...)
 	}
-	r.ex = gone.heed(p.to, &r.m, ks.heed(p.to, &r.m, r.ex, had), had)
+	r.ex = gone.filter(p.to, &r.m, ks.filter(p.to, &r.m, r.ex, had), had)
 	return nil
 }
 
-// readBlock appends a block's samples of one series whose chunks touch [minT, maxT],
-// as one source; w are the windows in which they are looked at, if all are not wanted.
-func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT int64, w *model.Windows) (err error) {
+// readBlock adds the chunks of a series that overlap [minT, maxT] to r.m, as one source.
+func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT int64) (err error) {
 	r.m.begin()
-	if r.metas, err = b.r.Chunks(list, r.metas[:0], w != nil); err != nil {
+	if r.metas, err = b.r.Chunks(list, r.metas[:0], false); err != nil {
 		return r.orOmit(b, err)
 	}
 	for i := range r.metas {
 		m := &r.metas[i]
-		if m.MaxT < minT || m.MinT > maxT || w != nil && m.MinT >= minT && m.MaxT <= maxT && r.condense(m, w) {
+		if m.MaxT < minT || m.MinT > maxT {
 			continue
 		}
 		data, err := b.r.Chunk(m)

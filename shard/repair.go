@@ -40,15 +40,18 @@ func (bs *blockSet) scrubBlock(ctx context.Context, name string, pace func(bytes
 	if err := v.release(); err != nil {
 		return errors.Join(err, b.release())
 	}
-	err = bs.suspect(b, b.r.VerifySums(ctx, func(bytes int) error {
+	step := func(bytes int) error {
 		if b.dead.Load() {
 			return errRemoved
 		}
 		if pace == nil {
-			return nil
+			return ctx.Err()
 		}
 		return pace(bytes)
-	}))
+	}
+	if err = bs.suspect(b, b.r.VerifySums(ctx, step)); err == nil {
+		err = bs.scrubRollups(b, step)
+	}
 	if b.bad.Load() != nil || errors.Is(err, errRemoved) {
 		err = nil
 	}
@@ -183,7 +186,7 @@ func Quarantine(o Options) error {
 		}
 		slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 		for _, name := range names {
-			if name != manifestName && !strings.HasSuffix(name, blockSuffix) && !strings.HasSuffix(name, ".tbl") {
+			if name != manifestName && !strings.HasSuffix(name, blockSuffix) && !strings.HasSuffix(name, ".tbl") || strings.HasSuffix(name, rollupSuffix) {
 				continue
 			}
 			if err := o.FS.Rename(path.Join(dir, name), path.Join(dir, name+damagedSuffix)); err != nil {

@@ -40,6 +40,7 @@ type selected struct {
 type blockPart struct {
 	b    *liveBlock
 	list block.ChunkList
+	ord  uint32
 }
 
 // Selection is a shard's answer to a Select; it pins the blocks it reads from. It is made in
@@ -60,7 +61,7 @@ type Selection struct {
 	most           int  // series; 0: no limit
 	samples        bool // they are wanted, too
 	renumbered     bool // two series of the head may have one key
-	look           *look
+	snapshot       *headSnapshot
 	found          found
 	searched       bool             // the blocks are
 	pieces         []found          // see Divide
@@ -72,7 +73,7 @@ type Selection struct {
 
 // Close unpins the blocks.
 func (s *Selection) Close() error {
-	s.endLook()
+	s.endSnapshot()
 	return s.v.release()
 }
 
@@ -226,13 +227,12 @@ func (sel *Selection) tooMany(series int) error {
 	return nil
 }
 
-// fixLocked begins to look at the head and takes, in the same instant, the view of the blocks
-// that goes with it.
+// fixLocked takes a snapshot of the head and, atomically with it, the view of the blocks.
 func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 	h := q.head
 	sel := &Selection{q: q, minT: max(req.MinT, h.mu.cut), maxT: req.MaxT, matchers: req.Matchers, most: req.MaxSeries,
 		samples: samples, applied: h.mu.applied, keeps: h.mu.keeps, v: q.blocks.live.acquire(),
-		renumbered: h.mu.byNo.held > h.mu.byNo.live, look: h.lookLocked()}
+		renumbered: h.mu.byNo.held > h.mu.byNo.live, snapshot: h.snapshotLocked()}
 	if sel.lo, sel.hi = sel.minT, sel.maxT; samples {
 		sel.widenForDedup(h.mu.dedups, h.mu.cut)
 	}
@@ -313,7 +313,7 @@ func (f *filling) addBlock(b *liveBlock, ords []uint32) error {
 			continue
 		}
 		x := f.get(scan.Key)
-		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List})
+		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List, ord: ord})
 		if anyChunk(scan.Chunks, minT, maxT) && (!sel.hidesSeries() || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)
 		}

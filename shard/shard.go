@@ -134,7 +134,8 @@ type Stats struct {
 	Memory Memory
 	// BlockSamples and IndexBytes, which are a part of BlockBytes, are by tier.
 	BlockSamples, IndexBytes [3]int64
-	TableBytes               int64 // of the series table and its spare
+	TableBytes               int64    // of the series table and its spare
+	RollupBytes              [3]int64 // by tier; part of BlockBytes and IndexBytes
 }
 
 // Stats returns the shard's figures.
@@ -149,17 +150,36 @@ func (s *Shard) Stats() Stats {
 			st.TableBytes *= 2
 		}
 	}
+	s.eachBlock(func(b BlockRef, rollupBytes int64) {
+		st.Blocks[b.Tier]++
+		st.BlockBytes[b.Tier] += b.Bytes
+		st.BlockSamples[b.Tier] += b.Samples
+		st.IndexBytes[b.Tier] += b.IndexBytes
+		st.RollupBytes[b.Tier] += rollupBytes
+	})
+	return st
+}
+
+// BlocksOnDisk is Blocks with the size of each block's rollups added to Bytes and IndexBytes.
+func (s *Shard) BlocksOnDisk() (blocks []BlockRef) {
+	s.eachBlock(func(b BlockRef, _ int64) { blocks = append(blocks, b) })
+	return blocks
+}
+
+func (s *Shard) eachBlock(fn func(withRollups BlockRef, rollupBytes int64)) {
 	v := s.blocks.live.acquire()
 	for _, b := range v.blocks {
-		st.Blocks[b.ref.Tier]++
-		st.BlockBytes[b.ref.Tier] += b.ref.Bytes
-		st.BlockSamples[b.ref.Tier] += b.ref.Samples
-		st.IndexBytes[b.ref.Tier] += b.ref.IndexBytes
+		ref, rollupBytes := b.ref, int64(0)
+		if file := b.rollups.Load(); file != nil {
+			rollupBytes = file.Bytes
+		}
+		ref.Bytes += rollupBytes
+		ref.IndexBytes += rollupBytes
+		fn(ref, rollupBytes)
 	}
 	if err := v.release(); err != nil {
 		s.opts.Logger.Error("failed to close a block", "err", err)
 	}
-	return st
 }
 
 // Close closes the shard's files. The caller has flushed it, or the log has what

@@ -8,8 +8,8 @@ import (
 
 // These patterns match the names of the files that a shard creates. It deletes no other files.
 var (
-	// strayBlock matches blocks and the temporary files of writing and fetching them.
-	strayBlock = regexp.MustCompile(`^[0-9a-f]{16}\.(blk|blk\.tmp|fetched\.tmp)$`)
+	// strayBlock matches blocks, their rollups, and the temporary files of writing and fetching them.
+	strayBlock = regexp.MustCompile(`^[0-9a-f]{16}\.((blk|rollup\.tbl)(\.tmp)?|fetched\.tmp)$`)
 	// strayState matches series tables and the temporary files in the shard's main directory.
 	strayState = regexp.MustCompile(`^((series-[0-9a-f]{16}[^.]*|spare)\.tbl(\.tmp)?|MANIFEST\.tmp)$`)
 	// superseded matches fetched blocks that were never used, and quarantined files.
@@ -24,7 +24,7 @@ var (
 func (bs *blockSet) removeStrays() error {
 	listed := map[string]bool{spareName: bs.manifest.Table.hasSpare()}
 	for _, name := range bs.manifest.names() {
-		listed[name] = true
+		listed[name], listed[rollupName(name)] = true, true
 	}
 	_, missing := bs.missing()
 	incomplete := slices.Max(missing[:]) > 0

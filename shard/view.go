@@ -15,9 +15,11 @@ type liveBlock struct {
 	ref  BlockRef
 	path string
 	r    *block.Reader // nil: it can't be opened, and bad says why
-	refs atomic.Int64
-	bad  atomic.Pointer[error] // it is damaged; see suspect
-	dead atomic.Bool           // no manifest names it any more
+	// rollups is nil while the block has no usable rollup file.
+	rollups atomic.Pointer[block.Rollups]
+	refs    atomic.Int64
+	bad     atomic.Pointer[error] // it is damaged; see suspect
+	dead    atomic.Bool           // no manifest names it any more
 	// The last Delete that was looked for in it, and how many samples are gone. Guarded by Shard.maintain.
 	looked uint64
 	gone   int64
@@ -28,12 +30,22 @@ func (b *liveBlock) release() error {
 	if b.refs.Add(-1) > 0 {
 		return nil
 	}
-	var err error
-	if b.r != nil {
-		err = b.r.Close()
-	}
-	if b.dead.Load() {
+	err := b.close()
+	if b.dead.Load() { // rollups first, so that a crash leaves none without their block
+		if rerr := b.remove(rollupName(b.path)); !notExist(rerr) {
+			err = errors.Join(err, rerr)
+		}
 		err = errors.Join(err, b.remove(b.path))
+	}
+	return err
+}
+
+func (b *liveBlock) close() (err error) {
+	if file := b.rollups.Swap(nil); file != nil {
+		err = file.Close()
+	}
+	if b.r != nil {
+		err = errors.Join(err, b.r.Close())
 	}
 	return err
 }

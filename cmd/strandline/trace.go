@@ -17,7 +17,7 @@ func writeTrace(w io.Writer, t *query.Trace) error {
 		return err
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(tw, "TIME\tSERIES IN\tOUT\tSAMPLES\tSUMMARIZED\tBYTES\t  WHAT")
+	fmt.Fprintln(tw, "TIME\tSERIES IN\tOUT\tSAMPLES\tSUMMARIZED\tROLLED UP\tBYTES\t  WHAT")
 	writePart(tw, t, "  ")
 	return tw.Flush()
 }
@@ -31,7 +31,7 @@ func writePart(w io.Writer, t *query.Trace, indent string) {
 		what += " (" + t.Note + ")"
 	}
 	fmt.Fprintf(w, "%.3fms", t.Seconds*1000)
-	for _, n := range []int64{t.SeriesIn, t.SeriesOut, t.Samples, t.Summarized, t.Bytes} {
+	for _, n := range []int64{t.SeriesIn, t.SeriesOut, t.Samples, t.Summarized, t.RolledUp, t.Bytes} {
 		if n == 0 {
 			fmt.Fprint(w, "\t")
 		} else {

@@ -55,7 +55,7 @@ func (ev *evaluation) instant(vs *parser.VectorSelector, g grid, k kernel) (node
 	if err != nil {
 		return nil, err
 	}
-	s.stale = true
+	s.stale, s.need = true, model.NeedLast
 	return s, nil
 }
 
@@ -158,7 +158,7 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 		return nil, err
 	}
 	if need := needs[name]; sel != nil && need != 0 {
-		sel.windows = &model.Windows{First: sel.when.first, Step: sel.when.step, Width: sel.width, Count: sel.when.n, Need: need}
+		sel.need = need
 	}
 	if len(args.nodes) > 0 {
 		n = &prepared{node: n, prepare: func(ctx context.Context) error { return args.evaluate(ctx, g) }}

@@ -22,7 +22,8 @@
 //
 // # Files
 //
-//   - selector.go reads series. kernel.go finds the window of each step and distributes the work
+//   - selector.go reads series, long ones in batches. It passes the windows to the storage, which
+//     can then use rollups instead of samples (model.WindowedSeries). kernel.go finds the window of each step and distributes the work
 //     across CPU cores. range.go and range_*.go implement the range functions.
 //   - aggregate.go accumulates series into groups as they arrive. topk and quantile need all series
 //     of a group and buffer them (held.go, quantile.go).

@@ -92,17 +92,15 @@ type evaluation struct {
 
 // selection is the series of a selector.
 type selection struct {
-	of     *parser.VectorSelector
-	req    *model.SelectRequest
-	stream *model.Stream
-	pieces int            // of it that were taken
-	series int            // in them
-	list   []model.Series // the last of them
-	tally  *tally         // nil: Prometheus' engine counts them
-	read   int64          // samples, as the tally counts them
-	bytes  int64          // of chunks that were decoded
-	// summarized counts those for which others stood, see model.WindowedSeries.
-	summarized int64
+	of      *parser.VectorSelector
+	req     *model.SelectRequest
+	stream  *model.Stream
+	pieces  int            // of it that were taken
+	series  int            // in them
+	list    []model.Series // the last of them
+	tally   *tally         // nil: Prometheus' engine counts them
+	read    int64          // samples, as the tally counts them
+	sources sources
 	// counts are those of the part of a trace that the selector belongs to; nil: none.
 	counts *Counts
 }

@@ -142,9 +142,9 @@ func (k kernel) run(ctx context.Context, w *windows, out []float64) error {
 // fewestSteps is how many steps each worker gets at least, if steps are divided among them.
 const fewestSteps = 64
 
-// compute has the workers compute series at so many steps: read gets the samples of one and room for
-// its values, and told is called after. Each worker takes whole series, unless there are so few
-// that it takes some steps of one.
+// compute evaluates series in parallel. read loads the samples of one, and told is called when its
+// values are complete. Each worker takes whole series, unless there are so few that workers divide the
+// steps among them. steps is the number of steps, or 0 to prevent that.
 func (ev *evaluation) compute(ctx context.Context, workers []*reading, steps int, all []series, read func(*reading, *series) error, told func(*reading, *series)) error {
 	parts := min(len(workers)/len(all), steps/fewestSteps)
 	if parts < 2 {
@@ -153,7 +153,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, steps int
 			if err := read(r, &all[i]); err != nil {
 				return err
 			}
-			if err := r.kernel.run(ctx, &r.win, all[i].vals); err != nil {
+			if err := r.kernel.run(ctx, &r.win, all[i].vals[r.win.from:]); err != nil {
 				return err
 			}
 			told(r, &all[i])

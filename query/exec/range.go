@@ -41,13 +41,15 @@ var rangeFunctions = map[string]func(width time.Duration) func() kernel{
 	},
 }
 
-// needs says which range functions can do without some samples, and what they need of the others.
+// needs specifies what range functions require of the samples in a window. The others need all.
 var needs = map[string]model.Need{
-	"rate": model.NeedCounter, "increase": model.NeedCounter, "delta": model.NeedEnds,
+	"rate": model.NeedCounter, "increase": model.NeedCounter, "resets": model.NeedCounter, "delta": model.NeedEnds,
+	"irate": model.NeedLastTwo, "idelta": model.NeedLastTwo,
 	"count_over_time": model.NeedEnds, "present_over_time": model.NeedEnds, "absent_over_time": model.NeedEnds,
 	"first_over_time": model.NeedEnds, "last_over_time": model.NeedEnds,
 	"ts_of_first_over_time": model.NeedEnds, "ts_of_last_over_time": model.NeedEnds,
 	"min_over_time": model.NeedLeast, "max_over_time": model.NeedMost,
+	"sum_over_time": model.NeedSum, "avg_over_time": model.NeedSum,
 }
 
 // keepsName reports whether a range function gives samples as they are, name included.

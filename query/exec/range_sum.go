@@ -24,7 +24,7 @@ func (s *sums) sum(w *windows, out []float64) {
 		}
 		return
 	}
-	compensated(w, out, func(sum, c float64, _ int32) float64 {
+	compensated(w, out, func(sum, c float64, _ int64) float64 {
 		if math.IsInf(sum, 0) {
 			return sum
 		}
@@ -37,7 +37,7 @@ func (s *sums) avg(w *windows, out []float64) {
 		s.exactAvg(w, out)
 		return
 	}
-	compensated(w, out, func(sum, c float64, n int32) float64 {
+	compensated(w, out, func(sum, c float64, n int64) float64 {
 		count := float64(n)
 		return sum/count + c/count
 	})
@@ -56,7 +56,7 @@ func (s *sums) exactAvg(w *windows, out []float64) {
 	}
 	for i, sum := range out {
 		lo, hi := w.lo[i], w.hi[i]
-		count := float64(hi - lo)
+		count := float64(w.count(lo, hi))
 		switch {
 		case lo == hi:
 			out[i] = absent
@@ -102,7 +102,7 @@ func plain(w *windows, out []float64) {
 }
 
 // compensated adds up every window as Prometheus does.
-func compensated(w *windows, out []float64, finish func(sum, c float64, n int32) float64) {
+func compensated(w *windows, out []float64, finish func(sum, c float64, n int64) float64) {
 	i := 0
 	for ; i+4 <= len(out); i += 4 {
 		n, v0, v1, v2, v3 := w.four(i)
@@ -125,7 +125,7 @@ func compensated(w *windows, out []float64, finish func(sum, c float64, n int32)
 }
 
 // finishWindow adds what is left of a window of which n samples are in the sum.
-func finishWindow(w *windows, i int, n int32, sum, c float64, finish func(sum, c float64, n int32) float64) float64 {
+func finishWindow(w *windows, i int, n int32, sum, c float64, finish func(sum, c float64, n int64) float64) float64 {
 	lo, hi := w.lo[i], w.hi[i]
 	if lo == hi {
 		return absent
@@ -139,7 +139,7 @@ func finishWindow(w *windows, i int, n int32, sum, c float64, finish func(sum, c
 			sum, c = kahansum.Inc(v, sum, c)
 		}
 	}
-	return finish(sum, c, hi-lo)
+	return finish(sum, c, w.count(lo, hi))
 }
 
 // meanOf is avg_over_time of one window, whose sum may overflow.

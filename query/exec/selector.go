@@ -2,6 +2,8 @@ package exec
 
 import (
 	"context"
+	"slices"
+	"sort"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -14,6 +16,9 @@ import (
 // batchPoints is about how many points a batch of series has. It bounds the memory of a query
 // over many series that become few.
 const batchPoints = 1 << 16
+
+// batchSamples is the number of samples of one series after which the steps so far are computed.
+const batchSamples = 1 << 14
 
 // when says which time a selector looks at, for each step of a grid.
 type when struct {
@@ -41,9 +46,8 @@ type selector struct {
 	width  int64 // milliseconds of samples that each step looks at
 	stale  bool  // the kernel is to see stale markers
 	kernel func() kernel
-	metric string // of all series; "": there may be several
-	// windows are those in which the samples are looked at, if the kernel needs not all of them.
-	windows *model.Windows
+	metric string     // of all series; "": there may be several
+	need   model.Need // of the kernel
 	// prepare, if set, is called before the first series.
 	prepare func(ctx context.Context) error
 
@@ -63,8 +67,9 @@ type reading struct {
 	// lastSamples and lastRead are those of the series before, if it is counted.
 	lastSamples, lastRead int64
 	counted               bool
-	summarized            int64
-	bytes                 int64 // decoded
+	sources               sources
+	windows               model.Windows
+	drainAt               int // length of cols at which the next batch of steps is computed
 }
 
 // newSelector returns the node of a selector over the samples that lie less than width before
@@ -75,7 +80,7 @@ func (ev *evaluation) newSelector(vs *parser.VectorSelector, g grid, width int64
 	}
 	w := lookedAt(g, vs.Timestamp, vs.OriginalOffset)
 	sel := &selection{of: vs, req: ev.request(vs, ev.inside, width), tally: ev.tally}
-	s := &selector{ev: ev, sel: sel, when: w, width: width, kernel: newKernel, metric: oneMetric(vs.LabelMatchers)}
+	s := &selector{ev: ev, sel: sel, when: w, width: width, kernel: newKernel, need: model.NeedAll, metric: oneMetric(vs.LabelMatchers)}
 	ev.selectors = append(ev.selectors, s.sel)
 	return s, nil
 }
@@ -155,13 +160,13 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 		batch := s.sel.list[s.at:min(s.at+size, len(s.sel.list))]
 		s.at += len(batch)
 		if s.vals == nil {
-			s.begin(size)
+			s.begin(ctx, size)
 		}
 		out := s.out[:len(batch)]
 		for i := range out {
 			out[i] = series{src: batch[i], vals: s.vals[i*steps : (i+1)*steps : (i+1)*steps]}
 		}
-		err := s.ev.compute(ctx, s.workers, steps, out, s.read, s.count)
+		err := s.ev.compute(ctx, s.workers, s.sharedSteps(), out, s.read, s.count)
 		s.tell()
 		if err != nil {
 			return nil, err
@@ -175,7 +180,7 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 }
 
 // begin gets the memory for batches of so many series.
-func (s *selector) begin(size int) {
+func (s *selector) begin(ctx context.Context, size int) {
 	m, counts := s.ev.q.Memory, 1
 	if s.sel.tally.StepTrackingEnabled() {
 		counts = s.when.n
@@ -185,6 +190,10 @@ func (s *selector) begin(size int) {
 	for i := range s.workers {
 		r := m.reading()
 		r.kernel, r.samples, r.read = s.kernel(), make([]int64, counts), make([]int64, counts)
+		r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
+		if s.long() {
+			r.cols.Drain = func() error { return s.drain(ctx, r) }
+		}
 		s.workers[i] = r
 	}
 }
@@ -207,41 +216,84 @@ func (s *selector) tell() {
 			s.sel.tally.IncrementSamplesReadAtStep(i, r.read[i])
 			s.sel.read += r.read[i]
 		}
-		s.sel.summarized += r.summarized
-		s.sel.bytes += r.bytes
-		r.summarized, r.bytes = 0, 0
+		s.sel.sources.add(r.sources)
+		r.sources = sources{}
 		clear(r.samples)
 		clear(r.read)
 	}
 }
 
-// read gets the samples of one series.
-func (s *selector) read(r *reading, out *series) error {
-	r.cols.Reset()
-	if err := s.load(&r.cols, out.src); err != nil {
+// read loads the samples of one series and locates the windows. For a long series, it also computes
+// all steps before r.win.from.
+func (s *selector) read(r *reading, out *series) (err error) {
+	c := &r.cols
+	c.Reset()
+	r.win.src, r.win.from, r.drainAt = out, 0, batchSamples
+	if x, ok := out.src.(model.WindowedSeries); ok {
+		err = x.ReadWindows(c, &r.windows)
+	} else {
+		err = out.src.Read(c)
+	}
+	if err != nil {
 		return err
 	}
-	if len(r.cols.Hist) > 0 {
+	if len(c.Hist) > 0 {
 		return &fallbackError{exprs: []parser.Expr{s.sel.of}, reason: nativeHistograms, histograms: true}
 	}
-	r.bytes += r.cols.Bytes
-	w := &r.win
-	w.t, w.v, w.n, w.src = r.cols.T, r.cols.V, r.cols.N, out
-	if !s.stale {
-		w.dropStale()
-	}
-	w.addUp()
-	r.summarized += w.count(0, int32(len(w.t))) - int64(len(w.t))
-	w.locate(s.when, s.width)
+	r.sources.add(sources{c.Summarized, c.RolledUp, c.Bytes})
+	s.locate(r, s.when.n)
 	return nil
 }
 
-// load reads what the kernel needs of a series.
-func (s *selector) load(cols *model.Columns, src model.Series) error {
-	if x, ok := src.(model.WindowedSeries); ok && s.windows != nil {
-		return x.ReadWindows(cols, s.windows)
+// locate finds the windows of the steps from r.win.from to before to.
+func (s *selector) locate(r *reading, to int) {
+	c, w := &r.cols, &r.win
+	if w.t, w.v, w.n = c.T, c.V, c.N; !s.stale {
+		w.dropStale()
+		c.T, c.V, c.N = w.t, w.v, w.n
 	}
-	return src.Read(cols)
+	w.addUp()
+	w.locate(when{first: s.when.at(w.from), step: s.when.step, n: to - w.from}, s.width)
+}
+
+// long reports whether series are processed in batches, so that memory does not grow with the range.
+func (s *selector) long() bool {
+	span := s.when.last() - s.when.first
+	return span > (24*time.Hour).Milliseconds() && span/4 > s.width
+}
+
+// sharedSteps returns the number of steps that workers can divide among them. That requires holding
+// the whole series.
+func (s *selector) sharedSteps() int {
+	if s.long() {
+		return 0
+	}
+	return s.when.n
+}
+
+// drain computes the steps whose windows are complete, and drops the samples that only they need.
+func (s *selector) drain(ctx context.Context, r *reading) error {
+	c, w := &r.cols, &r.win
+	if len(c.T) < r.drainAt {
+		return nil
+	}
+	if err := done(ctx); err != nil {
+		return err
+	}
+	newest := c.T[len(c.T)-1]
+	if to := sort.Search(s.when.n-1, func(i int) bool { return s.when.at(i) > newest }); to > w.from {
+		s.locate(r, to)
+		if err := r.kernel.run(ctx, w, w.src.vals[w.from:to]); err != nil {
+			return err
+		}
+		s.count(r, w.src)
+		n, _ := slices.BinarySearch(c.T, s.when.at(to)-s.width+1)
+		c.Drained += w.count(0, int32(n))
+		c.T, c.V, c.N = slices.Delete(c.T, 0, n), slices.Delete(c.V, 0, n), slices.Delete(c.N, 0, min(n, len(c.N)))
+		w.from = to
+	}
+	r.drainAt = max(batchSamples, 2*len(c.T))
+	return nil
 }
 
 // count adds what Prometheus' statistics count: an instant selector has one sample a step, a range
@@ -255,18 +307,22 @@ func (s *selector) count(r *reading, out *series) {
 		r.read[0] += r.lastRead
 		return
 	}
+	if w.from > 0 {
+		n, _ := slices.BinarySearch(w.t, s.when.at(w.from-1)+1)
+		seen = int32(n)
+	}
 	for i, hi := range r.win.hi {
 		n, fresh := int64(0), int64(0)
 		switch lo := r.win.lo[i]; {
 		case !s.stale:
 			n, fresh = w.count(lo, hi), w.count(max(seen, lo), hi)
 			seen = hi
-		case !isAbsent(out.vals[i]):
+		case !isAbsent(out.vals[w.from+i]):
 			n, fresh = 1, 1
 		}
 		if byStep {
-			r.samples[i] += n
-			r.read[i] += fresh
+			r.samples[w.from+i] += n
+			r.read[w.from+i] += fresh
 		} else {
 			samples += n
 			read += fresh

@@ -31,11 +31,21 @@ type Counts struct {
 	SeriesIn  int64 `json:"seriesIn,omitempty"` // from the parts below, or from the storage
 	SeriesOut int64 `json:"seriesOut,omitempty"`
 	Samples   int64 `json:"samples,omitempty"` // that the part itself read from the storage
-	// Summarized are those of Samples that were not decoded, since statistics of their chunk told
-	// all that was wanted.
+	// Summarized and RolledUp count the samples that were read from chunk statistics and from rollups,
+	// instead of being decoded. They can include samples just outside the windows.
 	Summarized int64 `json:"summarized,omitempty"`
-	// Bytes is how long the chunks were that were decoded for Samples. The newest samples are in none.
+	RolledUp   int64 `json:"rolledUp,omitempty"`
+	// Bytes is the size of the chunks and rollups that were decoded. The newest samples are in neither.
 	Bytes int64 `json:"bytes,omitempty"`
+}
+
+// sources counts how a selector's samples were read, as Counts does.
+type sources struct{ summarized, rolledUp, bytes int64 }
+
+func (s *sources) add(x sources) {
+	s.summarized += x.summarized
+	s.rolledUp += x.rolledUp
+	s.bytes += x.bytes
 }
 
 // Tracer notes what is done for a query. Nil: nobody wants to know. For one goroutine.
@@ -160,8 +170,9 @@ func (ev *evaluation) countSelected() {
 		if s.counts != nil {
 			s.counts.SeriesIn += int64(s.series)
 			s.counts.Samples += s.read
-			s.counts.Summarized += s.summarized
-			s.counts.Bytes += s.bytes
+			s.counts.Summarized += s.sources.summarized
+			s.counts.RolledUp += s.sources.rolledUp
+			s.counts.Bytes += s.sources.bytes
 		}
 	}
 }

@@ -107,17 +107,23 @@ func (c *Cache) put(e *cacheEntry) {
 	}
 }
 
-// cached returns what lies at an offset of a block; load reads it, and says how much memory it takes.
-func cached[T any](r *Reader, off int64, load func() (T, int, error)) (T, error) {
-	key := cacheKey{r.id, off}
-	if v, ok := r.cache.get(key).(T); ok {
+// load returns a cached value. Otherwise it calls read, which returns the value and its size in bytes.
+func (c *Cache) load(key cacheKey, read func() (any, int, error)) (any, error) {
+	if v := c.get(key); v != nil {
 		return v, nil
 	}
-	v, size, err := load()
+	v, size, err := read()
 	if err == nil {
-		r.cache.put(&cacheEntry{key, v, int64(size) + entryBytes})
+		c.put(&cacheEntry{key, v, int64(size) + entryBytes})
 	}
 	return v, err
+}
+
+// cached is Cache.load for the data at an offset of a block.
+func cached[T any](r *Reader, off int64, read func() (T, int, error)) (T, error) {
+	v, err := r.cache.load(cacheKey{r.id, off}, func() (any, int, error) { return read() })
+	t, _ := v.(T)
+	return t, err
 }
 
 func (r *Reader) cachedSection(p place) ([]byte, error) {

@@ -1,7 +1,9 @@
 package block
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"testing"
 
@@ -85,6 +87,42 @@ func FuzzPostings(f *testing.F) {
 			if int64(x) >= int64(series) || (i > 0 && ids[i-1] >= x) {
 				t.Fatalf("ids %v of %d series", ids, series)
 			}
+		}
+	})
+}
+
+// FuzzRollups feeds whole rollup files.
+func FuzzRollups(f *testing.F) {
+	fs := vfs.NewMem()
+	putFile(f, fs, "b", seedBlock(f))
+	r, err := Open(fs, "b")
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Cleanup(func() { _ = r.Close() })
+	var good bytes.Buffer
+	w := NewRollupWriter(&good, r)
+	for ord := range r.Meta().Series {
+		err = errors.Join(err, w.Add(make([]byte, ord)))
+	}
+	if err := errors.Join(err, w.Finish(1000)); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(good.Bytes())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		putFile(t, fs, "r", b)
+		x, err := r.OpenRollups(fs, "r")
+		if err == nil {
+			ord := 0
+			err = errors.Join(x.Verify(func(size int) error {
+				if ord++; size != ord-1 {
+					t.Fatalf("record %d has %d bytes", ord-1, size)
+				}
+				return nil
+			}), x.Close())
+		}
+		if err != nil && bytes.Equal(b, good.Bytes()) {
+			t.Fatal(err)
 		}
 	})
 }

@@ -108,18 +108,26 @@ type Columns struct {
 	// ST holds start timestamps beside T (0: none); empty when the series has none.
 	ST   []int64
 	Hist []HistogramSample
-	// N says for how many floats each stands, itself included; empty: each for itself. Only
-	// WindowedSeries fills it in.
+	// N is the number of floats that each entry of T represents, including itself. It is empty if
+	// that is always 1. Only ReadWindows sets it.
 	N []int32
-	// Bytes is how long the chunks were that have been decoded for this.
+	// Bytes is the size of the chunks and rollups that were decoded.
 	Bytes int64
+	// Summarized and RolledUp count the samples that were read from chunk statistics and from
+	// rollups, instead of being decoded.
+	Summarized, RolledUp int64
+
+	// Drain, if set, lets the caller process a long series in batches. ReadWindows may call it whenever
+	// the columns are complete up to their last timestamp. It may remove entries from the front of T,
+	// V and N, and must then add the number of samples that they represent to Drained.
+	Drain   func() error
+	Drained int64
 }
 
-// Reset empties the columns and keeps their memory.
+// Reset empties the columns. It keeps their memory and Drain.
 func (c *Columns) Reset() {
 	clear(c.Hist)
-	c.T, c.V, c.ST, c.Hist, c.N = c.T[:0], c.V[:0], c.ST[:0], c.Hist[:0], c.N[:0]
-	c.Bytes = 0
+	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Drain: c.Drain}
 }
 
 // SeriesExemplars are the exemplars of one series, in order of time.

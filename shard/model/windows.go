@@ -1,41 +1,61 @@
 package model
 
-// Windows are the stretches of time in which the samples of a series are looked at. The first ends
-// at First, each other Step after the one before. A window begins Width before its end, which
-// belongs to it, while its beginning does not. All are in milliseconds.
+// Windows are the time ranges in which a query examines the samples of a series. The first window
+// ends at First, and each of the others ends Step later than the previous one. A window starts Width
+// before its end, and includes its end but not its start. All times are in milliseconds.
 type Windows struct {
 	First, Step, Width int64
 	Count              int
 	Need               Need
 }
 
-// Need says what is wanted of the floats in a window.
+// Need specifies what a query requires of the float samples in each window.
 type Need uint8
 
-// The needs. All include how many there are, and when the first and the last are.
+// Every need includes the number of samples. All but NeedLast and NeedAll ignore stale markers.
 const (
-	NeedEnds    Need = iota + 1 // the first and the last value
-	NeedCounter                 // these, and each value that is less than the one before it
-	NeedLeast                   // the smallest value
-	NeedMost                    // the largest
+	NeedEnds    Need = iota + 1 // the first and the last sample
+	NeedCounter                 // the same, and both sides of every decrease
+	NeedLeast                   // the minimum, and the first and last timestamp
+	NeedMost                    // the maximum, and the first and last timestamp
+	NeedLast                    // only the last sample, which may be a stale marker; the count is approximate
+	NeedLastTwo                 // the last two samples
+	NeedSum                     // the sum, which is computed in advance only if no rounding can occur
+	NeedAll                     // every sample
 )
 
-// WindowedSeries is a Series that need not give all samples to those who look at them in windows.
+// WindowedSeries is a Series that can skip the samples that a query does not need.
 type WindowedSeries interface {
 	Series
-	// ReadWindows is Read for empty columns. Where no window begins or ends between some floats, it
-	// may give two in their place, at the times of the first and the last. These have the values of
-	// the ends if the ends are needed, or else twice the value that is. dst.N tells.
+	// ReadWindows is Read for empty columns. It may omit samples that are in no window. It may also
+	// replace consecutive floats that are in the same windows with fewer entries that satisfy w.Need,
+	// in which case dst.N contains the number of samples that each entry represents. Start timestamps
+	// may be omitted. See also Columns.Drain.
 	ReadWindows(dst *Columns, w *Windows) error
 }
 
-// Divide reports whether a window begins or ends between two times.
+// MergeableSeries is a WindowedSeries that can deduplicate itself with the series of other HA senders
+// without decoding the time ranges in which only one sender has samples.
+type MergeableSeries interface {
+	WindowedSeries
+	// ReadMerged is ReadWindows for the samples that package pair selects from senders. These are in
+	// the order of the replica label and include the receiver. If the result is not OK, dst is
+	// unchanged, and the caller must read and merge the series.
+	ReadMerged(dst *Columns, w *Windows, senders []Series) (Merged, error)
+}
+
+// Merged is the outcome of ReadMerged.
+type Merged struct {
+	OK                bool
+	Dropped, Switches int // as in pair.Outcome, for the samples that were decoded
+}
+
+// Divide reports whether a window starts or ends between two timestamps.
 func (w *Windows) Divide(minT, maxT int64) bool {
 	return w.bound(w.First, minT, maxT) || w.bound(w.First-w.Width, minT, maxT)
 }
 
-// bound reports whether one of the times at first, first+Step and so on is from minT to before
-// maxT.
+// bound reports whether one of first, first+Step and so on is in [minT, maxT).
 func (w *Windows) bound(first, minT, maxT int64) bool {
 	if first >= minT {
 		return first < maxT

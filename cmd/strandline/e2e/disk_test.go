@@ -186,7 +186,7 @@ func TestFailpoints(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 0))
 	hit := 0
 	for _, name := range failpoints(t) {
-		if strings.HasPrefix(name, "install-") || strings.HasPrefix(name, "repair-") || name == "wal-quarantine" || strings.HasPrefix(name, "merge-") && !*soak {
+		if strings.HasPrefix(name, "install-") || strings.HasPrefix(name, "repair-") || name == "wal-quarantine" || name == "rollups-before-finish" || strings.HasPrefix(name, "merge-") && !*soak {
 			continue
 		}
 		hit++

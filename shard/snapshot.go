@@ -8,53 +8,53 @@ import (
 	"github.com/strandline-db/strandline/shard/index"
 )
 
-// look is a selection on its way: what it shows is fixed, but it has yet to take that from the
-// head. Whatever changes a series meanwhile saves here first what it had. So writes wait while
-// some series are taken, and never for all of them.
-type look struct {
-	// The head's series when it began, and some that came later: those from end on.
+// headSnapshot is the state of the head at one instant, from which a selection has yet to copy its
+// series. A write saves the old state of a series here before it changes it. Writes therefore wait
+// only while a batch of series is copied, never for the whole selection.
+type headSnapshot struct {
+	// The head's series at that instant. Those numbered from end were added later.
 	byNo     numbers
 	keys     packedKeys
 	postings *index.Mem // nil once it has been searched
 	end      uint32
-	wanted   []uint32               // the numbers that the search has found, less those that are done with
-	saved    map[uint32]savedSeries // by number, of those that have changed
+	wanted   []uint32               // numbers of the matching series that have not been copied yet
+	saved    map[uint32]savedSeries // series that have changed, by number
 }
 
-// savedSeries is what a series had when a look began. The series itself may leave the head.
+// savedSeries is the state of a series when a snapshot was taken. The series may since have been evicted.
 type savedSeries struct {
 	key   packedKey
 	parts []headPart
 }
 
-// looks are those under way. They come and go while the head's lock is held for reading, and
-// this one, and are looked at while it is held for writing.
-type looks struct {
+// headSnapshots are the open snapshots. Adding or removing one requires this mutex and the head's read
+// lock. Reading the list requires only the head's write lock.
+type headSnapshots struct {
 	sync.Mutex
-	all []*look
+	all []*headSnapshot
 }
 
-// lookLocked begins a look.
-func (h *head) lookLocked() *look {
-	l := &look{byNo: h.mu.byNo, keys: h.mu.keys.packedKeys, postings: h.mu.postings, end: h.mu.nextNo}
-	h.looks.Lock()
-	defer h.looks.Unlock()
-	h.looks.all = append(h.looks.all, l)
+// snapshotLocked opens a snapshot.
+func (h *head) snapshotLocked() *headSnapshot {
+	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.packedKeys, postings: h.mu.postings, end: h.mu.nextNo}
+	h.snapshots.Lock()
+	defer h.snapshots.Unlock()
+	h.snapshots.all = append(h.snapshots.all, l)
 	return l
 }
 
-// endLookLocked ends a look, if it has not ended.
-func (h *head) endLookLocked(l *look) {
-	h.looks.Lock()
-	defer h.looks.Unlock()
-	if i := slices.Index(h.looks.all, l); i >= 0 {
-		h.looks.all = slices.Delete(h.looks.all, i, i+1)
+// endSnapshotLocked closes a snapshot. It is idempotent.
+func (h *head) endSnapshotLocked(l *headSnapshot) {
+	h.snapshots.Lock()
+	defer h.snapshots.Unlock()
+	if i := slices.Index(h.snapshots.all, l); i >= 0 {
+		h.snapshots.all = slices.Delete(h.snapshots.all, i, i+1)
 	}
 }
 
-// saveLocked is called before anything changes what a series has.
+// saveLocked must be called before a series is changed.
 func (h *head) saveLocked(s *series) {
-	for _, l := range h.looks.all {
+	for _, l := range h.snapshots.all {
 		if _, found := slices.BinarySearch(l.wanted, s.no); !found && l.postings == nil || s.no >= l.end {
 			continue
 		}
@@ -68,8 +68,9 @@ func (h *head) saveLocked(s *series) {
 	}
 }
 
-// partsLocked appends what a series had when the look began, and returns its key if that is anything.
-func (l *look) partsLocked(dst []headPart, no uint32) ([]headPart, packedKey) {
+// partsLocked appends the generations that a series had in the snapshot. It returns the key, or 0 if
+// there was no such series.
+func (l *headSnapshot) partsLocked(dst []headPart, no uint32) ([]headPart, packedKey) {
 	if saved, changed := l.saved[no]; changed {
 		return append(dst, saved.parts...), saved.key
 	}
@@ -79,24 +80,24 @@ func (l *look) partsLocked(dst []headPart, no uint32) ([]headPart, packedKey) {
 	return dst, 0
 }
 
-// takenAtOnce is how many series are taken while writes wait: some tenths of a millisecond.
-const takenAtOnce = 1024
+// takeBatch is the number of series that are copied while writes wait. That takes less than 1 ms.
+const takeBatch = 1024
 
-// Take takes the head's part, after which writes have no more to do with the selection. Fill
-// does it if nobody has, and fails if that has failed.
+// Take copies the matching series from the head, after which the selection adds no work to writes.
+// Fill calls it if necessary, and returns its error.
 func (sel *Selection) Take(ctx context.Context) error {
-	if sel.look != nil {
+	if sel.snapshot != nil {
 		if sel.findInHead(ctx); sel.err == nil {
 			sel.taken, sel.err = sel.take(ctx, sel.found.head)
 		}
-		sel.endLook()
+		sel.endSnapshot()
 	}
 	return sel.err
 }
 
-// findInHead searches the head's index, unless that is done.
+// findInHead searches the head's index. It is idempotent.
 func (sel *Selection) findInHead(ctx context.Context) {
-	h, l := sel.q.head, sel.look
+	h, l := sel.q.head, sel.snapshot
 	if l == nil || l.postings == nil {
 		return
 	}
@@ -108,40 +109,40 @@ func (sel *Selection) findInHead(ctx context.Context) {
 
 // searchHead returns the numbers of the matching series that existed when the selection began.
 func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
-	ids, err := index.Select(index.Cancelable(ctx, lookedAt{sel.q.head, sel.look}), sel.matchers)
-	end, _ := slices.BinarySearch(ids, sel.look.end)
+	ids, err := index.Select(index.Cancelable(ctx, snapshotIndex{sel.q.head, sel.snapshot}), sel.matchers)
+	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	return ids[:end], err
 }
 
-// take takes series by number.
+// take copies series by number.
 func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, error) {
 	taken := make([]*selected, 0, len(ids))
-	known := 0 // series with a number, of which no two are the same
-	var room [takenAtOnce]packedKey
-	for some := range slices.Chunk(ids, takenAtOnce) {
+	known := 0 // series that still have a number, and are therefore distinct
+	var room [takeBatch]packedKey
+	for some := range slices.Chunk(ids, takeBatch) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 		series, keys, n := sel.takeUnnamed(some, room[:0])
-		s := speller{keys: sel.look.keys, left: len(keys)}
+		s := speller{keys: sel.snapshot.keys, left: len(keys)}
 		for i, at := range keys {
 			series[i].key = s.key(at)
 			taken = append(taken, &series[i])
 		}
 		known += n
-		if err := sel.tooMany(known); err != nil && !sel.hidesSeries() { // of some all may be gone
+		if err := sel.tooMany(known); err != nil && !sel.hidesSeries() { // some may have no visible samples
 			return nil, err
 		}
 	}
 	return taken, nil
 }
 
-// takeUnnamed takes series without their keys, and appends these to keys: to spell them takes
-// longer than writes are to wait. known says how many of them have their numbers still.
+// takeUnnamed copies series and appends their packed keys to keys, because unpacking them would
+// block writes for too long. known is the number of series that still have their number.
 func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []selected, _ []packedKey, known int) {
 	var parts []headPart
 	room := make([]selected, len(ids))
-	h, l := sel.q.head, sel.look
+	h, l := sel.q.head, sel.snapshot
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for i, id := range ids {
@@ -180,49 +181,49 @@ func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []selected,
 	return room, keys, known
 }
 
-func (sel *Selection) endLook() {
-	if sel.look == nil {
+func (sel *Selection) endSnapshot() {
+	if sel.snapshot == nil {
 		return
 	}
 	h := sel.q.head
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	h.endLookLocked(sel.look)
-	sel.look = nil
+	h.endSnapshotLocked(sel.snapshot)
+	sel.snapshot = nil
 }
 
-// lookedAt is the head's index as a look reads it: the lock is held for each list, and not while
-// matchers try the values of a label. Lists are only appended to while a look searches them.
-type lookedAt struct {
+// snapshotIndex is the head's index as a snapshot reads it. The lock is held to read each postings
+// list, but not to evaluate matchers. Lists are append-only while a snapshot searches them.
+type snapshotIndex struct {
 	h *head
-	l *look
+	l *headSnapshot
 }
 
 // lockedFor calls fn with the index while the head's lock is held.
-func lockedFor[T any](x lookedAt, fn func(*index.Mem) (T, error)) (T, error) {
+func lockedFor[T any](x snapshotIndex, fn func(*index.Mem) (T, error)) (T, error) {
 	x.h.mu.RLock()
 	defer x.h.mu.RUnlock()
 	return fn(x.l.postings)
 }
 
 // Names implements index.Source.
-func (x lookedAt) Names() ([]string, error) { return lockedFor(x, (*index.Mem).Names) }
+func (x snapshotIndex) Names() ([]string, error) { return lockedFor(x, (*index.Mem).Names) }
 
 // All implements index.Source.
-func (x lookedAt) All() ([]uint32, error) { return lockedFor(x, (*index.Mem).All) }
+func (x snapshotIndex) All() ([]uint32, error) { return lockedFor(x, (*index.Mem).All) }
 
 // Postings implements index.Source.
-func (x lookedAt) Postings(name, value string) ([]uint32, error) {
+func (x snapshotIndex) Postings(name, value string) ([]uint32, error) {
 	return lockedFor(x, func(m *index.Mem) ([]uint32, error) { return m.Postings(name, value) })
 }
 
 // Has implements index.Source.
-func (x lookedAt) Has(name string) ([]uint32, error) {
+func (x snapshotIndex) Has(name string) ([]uint32, error) {
 	return lockedFor(x, func(m *index.Mem) ([]uint32, error) { return m.Has(name) })
 }
 
 // Values implements index.Source.
-func (x lookedAt) Values(name, prefix string, keep func(string) bool, emit func(string, []uint32) error) error {
+func (x snapshotIndex) Values(name, prefix string, keep func(string) bool, emit func(string, []uint32) error) error {
 	values, err := lockedFor(x, func(m *index.Mem) ([]string, error) {
 		var out []string
 		err := m.Values(name, prefix, nil, func(v string, _ []uint32) error { out = append(out, v); return nil })
@@ -234,7 +235,7 @@ func (x lookedAt) Values(name, prefix string, keep func(string) bool, emit func(
 	if keep != nil {
 		values = slices.DeleteFunc(values, func(v string) bool { return !keep(v) })
 	}
-	for some := range slices.Chunk(values, takenAtOnce) {
+	for some := range slices.Chunk(values, takeBatch) {
 		lists, err := lockedFor(x, func(m *index.Mem) ([][]uint32, error) {
 			lists := make([][]uint32, len(some))
 			for i, v := range some {
@@ -255,6 +256,6 @@ func (x lookedAt) Values(name, prefix string, keep func(string) bool, emit func(
 }
 
 // ValueNames implements index.Source.
-func (x lookedAt) ValueNames(name string, fn func(string)) error {
+func (x snapshotIndex) ValueNames(name string, fn func(string)) error {
 	return x.Values(name, "", nil, func(v string, _ []uint32) error { fn(v); return nil })
 }

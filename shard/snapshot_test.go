@@ -15,9 +15,9 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// TestLooksAtAnInstant: what a selection shows was fixed when it began, whatever is written,
+// TestHeadSnapshotIsConsistent: what a selection shows was fixed when it began, whatever is written,
 // flushed, merged, chosen, put back or installed before it takes its series.
-func TestLooksAtAnInstant(t *testing.T) {
+func TestHeadSnapshotIsConsistent(t *testing.T) {
 	ctx := context.Background()
 	for seed := range seedCount(25) {
 		w := newPairWorld(t, seed, 2)
@@ -59,8 +59,8 @@ func TestLooksAtAnInstant(t *testing.T) {
 			}
 		}
 		for _, r := range w.replicas {
-			if n := len(r.head.looks.all); n > 0 {
-				t.Errorf("%d looks have not ended", n)
+			if n := len(r.head.snapshots.all); n > 0 {
+				t.Errorf("%d snapshots are still open", n)
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func mustButGone(w *pairWorld, err error) {
 // not at all, in more series than are taken at once. Each entry has a sample for every series,
 // one that replaces an earlier, and a new series.
 func TestReadersBesideWrites(t *testing.T) {
-	const series, entries = takenAtOnce + 100, 150
+	const series, entries = takeBatch + 100, 150
 	s, err := Open(Options{Dir: "s", FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,200 @@
+package block
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/varint"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// A rollup file has one record per series of a block. See FORMAT.md.
+const (
+	rollupMagic      = "SLRU"
+	rollupVersion    = 1
+	rollupFooterSize = 36
+	offsetsPerPage   = 512
+)
+
+var errOtherBlock = errors.New("the rollups belong to a different block")
+
+// RollupWriter writes the rollup file of a block.
+type RollupWriter struct {
+	w       io.Writer
+	block   *Reader
+	offsets []uint64 // of each record, and of the end of the last
+	buf     []byte
+}
+
+// NewRollupWriter starts the rollup file of a loaded block.
+func NewRollupWriter(w io.Writer, block *Reader) *RollupWriter {
+	return &RollupWriter{w: w, block: block, offsets: []uint64{0}}
+}
+
+// Add writes the record of the next series. Every series must have one, which may be empty.
+func (w *RollupWriter) Add(record []byte) error {
+	ord := len(w.offsets) - 1
+	w.buf = appendSection(w.buf[:0], append(binary.AppendUvarint(nil, uint64(ord)), record...), nil)
+	w.offsets = append(w.offsets, w.offsets[ord]+uint64(len(w.buf)))
+	_, err := w.w.Write(w.buf)
+	return err
+}
+
+// Finish writes the offsets and the footer. grid is the grid of the rollups, in milliseconds.
+func (w *RollupWriter) Finish(grid int64) error {
+	series := len(w.offsets) - 1
+	if series != w.block.meta.Series {
+		return fmt.Errorf("%s: got rollups for %d of %d series", w.block.path, series, w.block.meta.Series)
+	}
+	identity, err := w.block.identity()
+	if err != nil {
+		return err
+	}
+	var out []byte
+	for first := 0; first < series; first += offsetsPerPage {
+		w.buf = w.buf[:0]
+		for _, off := range w.offsets[first : min(first+offsetsPerPage, series)+1] {
+			w.buf = binary.LittleEndian.AppendUint64(w.buf, off)
+		}
+		out = appendSection(out, w.buf, nil)
+	}
+	start := len(out)
+	out = binary.LittleEndian.AppendUint32(append(out, rollupMagic...), rollupVersion)
+	out = binary.LittleEndian.AppendUint64(out, w.offsets[series])
+	out = binary.LittleEndian.AppendUint32(out, uint32(series))
+	out = binary.LittleEndian.AppendUint32(out, uint32(grid))
+	out = binary.LittleEndian.AppendUint64(out, identity)
+	_, err = w.w.Write(binary.LittleEndian.AppendUint32(out, crc32.Checksum(out[start:], castagnoli)))
+	return err
+}
+
+// identity returns the low 32 bits of the TOC's offset, and the TOC's checksum.
+func (r *Reader) identity() (uint64, error) {
+	var crc [crc32.Size]byte
+	_, err := r.f.ReadAt(crc[:], r.toc.off+int64(r.toc.len)-crc32.Size)
+	return uint64(uint32(r.toc.off)) | uint64(binary.LittleEndian.Uint32(crc[:]))<<32, err
+}
+
+// Rollups reads the rollup file of a block. It is safe for concurrent use.
+type Rollups struct {
+	Grid  int64 // milliseconds
+	Bytes int64 // size of the file
+
+	f       readFile
+	path    string
+	cache   *Cache
+	id      uint64 // in the cache
+	offsets int64  // position of the first page of offsets
+	series  uint32
+}
+
+// OpenRollups opens the block's rollup file. It shares the block's cache and limit on open files. A
+// file that was written for a different block is reported as corrupt.
+func (r *Reader) OpenRollups(fsys vfs.FS, path string) (*Rollups, error) {
+	x := &Rollups{path: path, cache: r.cache}
+	var files *filePool
+	if r.cache != nil {
+		files, x.id = r.cache.files, r.cache.readers.Add(1)
+	}
+	var err error
+	if x.f, err = files.open(fsys, path); err != nil {
+		return nil, err
+	}
+	if err := x.readFooter(r); err != nil {
+		return nil, errors.Join(err, x.Close())
+	}
+	return x, nil
+}
+
+func (x *Rollups) corrupt(off int64, err error) error {
+	return &model.CorruptionError{Path: x.path, Offset: off, Err: err}
+}
+
+func (x *Rollups) readFooter(block *Reader) (err error) {
+	if x.Bytes, err = x.f.Size(); err != nil {
+		return err
+	}
+	at := x.Bytes - rollupFooterSize
+	if at < 0 {
+		return x.corrupt(0, io.ErrUnexpectedEOF)
+	}
+	var foot [rollupFooterSize]byte
+	if _, err := x.f.ReadAt(foot[:], at); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	identity, err := block.identity()
+	if err != nil {
+		return err
+	}
+	le := binary.LittleEndian
+	x.offsets, x.series, x.Grid = int64(le.Uint64(foot[8:])), le.Uint32(foot[16:]), int64(le.Uint32(foot[20:]))
+	switch {
+	case string(foot[:4]) != rollupMagic:
+		return x.corrupt(at, errMagic)
+	case crc32.Checksum(foot[:32], castagnoli) != le.Uint32(foot[32:]):
+		return x.corrupt(at, errChecksum)
+	case le.Uint32(foot[4:]) != rollupVersion:
+		return x.corrupt(at, errVersion)
+	case le.Uint64(foot[24:]) != identity:
+		return x.corrupt(at, errOtherBlock)
+	case x.offsets < 0 || x.offsets > at || x.Grid == 0:
+		return x.corrupt(at, errFormat)
+	}
+	return nil
+}
+
+// Record returns the record of a series. It reads into *buf, which it replaces if it is too small.
+func (x *Rollups) Record(ord uint32, buf *[]byte) ([]byte, error) {
+	if ord >= x.series {
+		return nil, x.corrupt(x.offsets, errFormat)
+	}
+	first := ord / offsetsPerPage * offsetsPerPage
+	page := place{
+		off: x.offsets + int64(ord/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
+		len: 8*(min(x.series-first, offsetsPerPage)+1) + sectionFixed,
+	}
+	offsets, err := x.cache.load(cacheKey{x.id, page.off}, func() (any, int, error) {
+		b, err := readPacked(x.f, x.path, page, nil)
+		return b, cap(b), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	entry := offsets.([]byte)[1+8*(ord-first):]
+	start, end := binary.LittleEndian.Uint64(entry), binary.LittleEndian.Uint64(entry[8:])
+	if start > end || end > uint64(x.offsets) || end-start > maxSection {
+		return nil, x.corrupt(page.off, errFormat)
+	}
+	b, err := readPacked(x.f, x.path, place{int64(start), uint32(end - start)}, *buf)
+	if err != nil {
+		return nil, err
+	}
+	*buf = b
+	r := varint.Reader{B: b}
+	if r.Byte() != sectionRaw || r.Uvarint() != uint64(ord) || r.Bad {
+		return nil, x.corrupt(int64(start), errFormat)
+	}
+	return r.B, nil
+}
+
+// Verify checks all checksums. It calls read with the size of each record, and stops if that fails.
+func (x *Rollups) Verify(read func(bytes int) error) error {
+	var buf []byte
+	for ord := range x.series {
+		b, err := x.Record(ord, &buf)
+		if err == nil {
+			err = read(len(b))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close closes the file. Concurrent and later reads fail.
+func (x *Rollups) Close() error { return x.f.Close() }

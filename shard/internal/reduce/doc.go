@@ -1,0 +1,8 @@
+// Package reduce turns the samples of a series into the few entries that a query needs from each of
+// its windows, as model.WindowedSeries specifies.
+//
+// The starts and ends of all windows divide time into cells, so all samples of a cell are in the same
+// windows. A [Reducer] receives decoded samples, rollups and chunk statistics in time order, and
+// emits about two entries per cell. Its output therefore depends on the number of steps rather than
+// on the length of the series. A Reducer is not safe for concurrent use.
+package reduce

@@ -1,0 +1,270 @@
+package shard
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/reduce"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/pair"
+)
+
+// ReadWindows implements model.WindowedSeries.
+func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error {
+	if len(x.blocks) > 0 {
+		if out, err := readWindows(dst, w, []*selected{x}); out.OK || err != nil {
+			return err
+		}
+	}
+	return x.Read(dst)
+}
+
+// ReadMerged implements model.MergeableSeries.
+func (x *selected) ReadMerged(dst *model.Columns, w *model.Windows, senders []model.Series) (model.Merged, error) {
+	all := make([]*selected, len(senders))
+	for i, s := range senders {
+		if all[i], _ = s.(*selected); all[i] == nil {
+			return model.Merged{}, nil
+		}
+	}
+	return readWindows(dst, w, all)
+}
+
+// errNotFloats means that a series has native histograms, which windowReader does not handle.
+var errNotFloats = errors.New("the series has native histograms")
+
+// readWindows reads one series, or the senders of an HA pair, unless they require gather.
+func readWindows(dst *model.Columns, w *model.Windows, senders []*selected) (model.Merged, error) {
+	if !reduce.Supports(w) || slices.ContainsFunc(senders, (*selected).needsGather) {
+		return model.Merged{}, nil
+	}
+	sel := senders[0].sel
+	s := sel.reader()
+	defer sel.release(s, dst)
+	r := &s.windowed
+	r.s, r.dst, r.senders = s, dst, senders
+	defer r.clear()
+	err := r.read(w)
+	if errors.Is(err, reduce.ErrInexact) {
+		all := *w
+		all.Need = model.NeedAll
+		dst.Reset()
+		err = r.read(&all)
+	}
+	if errors.Is(err, errNotFloats) {
+		return model.Merged{}, nil
+	}
+	if err != nil {
+		dst.Reset()
+	}
+	return model.Merged{OK: true, Dropped: r.pending.outcome.Dropped, Switches: r.pending.outcome.Switches}, err
+}
+
+// needsGather reports whether the stored samples must be transformed in ways that only gather implements.
+func (x *selected) needsGather() bool { return x.group != nil }
+
+// windowReader passes the chunks of a series to a reducer in time order. For each chunk, it uses the
+// cheapest source that is exact: nothing if the chunk is in no window, then its statistics, then its
+// rollup, and finally its samples. Only chunks that overlap other samples are merged.
+type windowReader struct {
+	s       *seriesReader
+	dst     *model.Columns
+	senders []*selected
+
+	reducer reduce.Reducer
+	parts   []windowPart
+	order   []chunkRef // by start time
+	pending overlaps
+	rollups rollupReader
+}
+
+// windowPart is one series in one block.
+type windowPart struct {
+	blockPart
+	sender     int
+	first      int   // index of its first chunk in seriesReader.metas
+	minT, maxT int64 // samples outside this range must not be returned
+	deletes    deletes
+}
+
+// chunkRef has indexes in windowReader.parts and seriesReader.metas.
+type chunkRef struct{ part, meta int32 }
+
+// clear drops all references to the selection.
+func (r *windowReader) clear() {
+	clear(r.parts)
+	r.s, r.dst, r.senders, r.rollups.part = nil, nil, nil, nil
+	r.reducer.Release()
+}
+
+func (r *windowReader) read(w *model.Windows) error {
+	r.reducer.Reset(r.dst, w)
+	r.pending.reset(len(r.senders))
+	r.parts, r.order, r.s.metas, r.rollups.part = r.parts[:0], r.order[:0], r.s.metas[:0], nil
+	for sender, x := range r.senders {
+		if err := r.list(sender, x); err != nil {
+			return err
+		}
+	}
+	metas := r.s.metas
+	byTime := func(a, b chunkRef) int { return cmp.Compare(metas[a.meta].MinT, metas[b.meta].MinT) }
+	if !slices.IsSortedFunc(r.order, byTime) {
+		slices.SortFunc(r.order, byTime)
+	}
+	for i := range r.order {
+		if err := r.readChunk(r.order[i:]); err != nil {
+			return err
+		}
+	}
+	if err := r.pending.flush(&r.reducer, math.MaxInt64); err != nil {
+		return err
+	}
+	return r.reducer.Finish()
+}
+
+// widen returns the time range in which other senders affect the samples of a time range.
+func (r *windowReader) widen(minT, maxT int64) (int64, int64) {
+	if len(r.senders) == 1 {
+		return minT, maxT
+	}
+	t := wholeBuckets(minT, maxT)
+	return t.MinT, t.MaxT
+}
+
+// list finds the chunks of a series that are in any window, and decodes its head.
+func (r *windowReader) list(sender int, x *selected) (err error) {
+	sel, ks, gone := x.sel, x.sel.keepsOf(x.Key()), x.sel.deletes.of(x.Key())
+	from, to := r.widen(r.reducer.Span())
+	first := len(r.parts)
+	for _, bp := range x.blocks {
+		p := windowPart{blockPart: bp, sender: sender, deletes: gone}
+		// The reducer ignores samples outside the windows, so such bounds need not be enforced.
+		if p.minT, p.maxT = ks.span(bp.b.ref.ToIndex, sel.minT, sel.maxT); p.minT <= from {
+			p.minT = math.MinInt64
+		}
+		if p.maxT >= to {
+			p.maxT = math.MaxInt64
+		}
+		r.parts = append(r.parts, p)
+	}
+	slices.SortFunc(r.parts[first:], func(a, b windowPart) int { return cmp.Compare(a.b.ref.MinT, b.b.ref.MinT) })
+	for i := first; i < len(r.parts); i++ {
+		if err := r.listChunks(i); err != nil {
+			return sel.q.blocks.suspect(r.parts[i].b, err)
+		}
+	}
+	m := &r.s.m
+	m.reset()
+	r.s.ex = r.s.ex[:0]
+	if err := x.gatherHead(r.s, ks, gone); err != nil {
+		return err
+	}
+	m.finish()
+	if m.clipInPlace(sel.minT, sel.maxT); len(m.hist) > 0 {
+		return errNotFloats
+	}
+	r.pending.add(sender, math.MaxInt, m.cols.T, m.cols.V)
+	return nil
+}
+
+func (r *windowReader) listChunks(part int) (err error) {
+	p, s := &r.parts[part], r.s
+	p.first = len(s.metas)
+	if s.metas, err = p.b.r.Chunks(p.list, s.metas, true); err != nil {
+		s.metas = s.metas[:p.first]
+		return s.orOmit(p.b, err)
+	}
+	for i := p.first; i < len(s.metas); i++ {
+		m := &s.metas[i]
+		if m.Kind == chunk.Exemplars || m.MaxT < p.minT || m.MinT > p.maxT || !r.reducer.Touches(r.widen(m.MinT, m.MaxT)) {
+			continue
+		}
+		if m.Kind != chunk.Floats {
+			return errNotFloats
+		}
+		r.order = append(r.order, chunkRef{int32(part), int32(i)})
+	}
+	return nil
+}
+
+// readChunk processes the first of the remaining chunks.
+func (r *windowReader) readChunk(rest []chunkRef) error {
+	p, m := &r.parts[rest[0].part], &r.s.metas[rest[0].meta]
+	alone := !r.overlapped(rest)
+	complete := m.MinT // no later chunk affects the samples before it
+	if !alone && len(r.senders) > 1 && complete > math.MinInt64+pair.Bucket {
+		complete = pair.Floor(complete)
+	}
+	if complete > math.MinInt64 {
+		if err := r.pending.flush(&r.reducer, complete-1); err != nil {
+			return err
+		}
+	}
+	whole := p.minT <= m.MinT && m.MaxT <= p.maxT && !p.deletes.overlap(p.b.ref.ToIndex, m.MinT, m.MaxT)
+	if alone && whole && (r.reducer.AddStats(m.MinT, m.MaxT, &m.Stats) || r.addRollup(p, int(rest[0].meta)-p.first, m)) {
+		return nil
+	}
+	c, err := r.decode(p, m, whole)
+	if err != nil {
+		return r.senders[p.sender].sel.q.blocks.suspect(p.b, err)
+	}
+	if alone {
+		return r.reducer.Add(c.T, c.V, &m.Stats)
+	}
+	rank := slices.IndexFunc(r.senders[p.sender].blocks, func(b blockPart) bool { return b.b == p.b })
+	r.pending.add(p.sender, rank, c.T, c.V)
+	return nil
+}
+
+// overlapped reports whether the first of the remaining chunks must be merged with other samples.
+func (r *windowReader) overlapped(rest []chunkRef) bool {
+	sender, m := r.parts[rest[0].part].sender, &r.s.metas[rest[0].meta]
+	from, to := r.widen(m.MinT, m.MaxT)
+	for _, next := range rest[1:] {
+		t := r.s.metas[next.meta].MinT
+		if t > to {
+			break
+		}
+		if t <= m.MaxT || r.parts[next.part].sender != sender {
+			return true
+		}
+	}
+	return r.pending.any(sender, model.TimeRange{MinT: m.MinT, MaxT: m.MaxT}, model.TimeRange{MinT: from, MaxT: to})
+}
+
+// decode returns the visible samples of a chunk, which are valid until the next call.
+func (r *windowReader) decode(p *windowPart, m *block.ChunkMeta, whole bool) (*model.Columns, error) {
+	s := r.s
+	s.m.reset()
+	s.m.begin()
+	data, err := p.b.r.Chunk(m)
+	if err != nil {
+		return &s.m.cols, s.orOmit(p.b, err)
+	}
+	if err := s.decode(m, data); err != nil {
+		return nil, fmt.Errorf("block %s: %w", p.b.r.Meta().ID, err)
+	}
+	if !whole {
+		p.deletes.filter(p.b.ref.ToIndex, &s.m, nil, 0)
+		s.m.drop(func(t int64) bool { return t < p.minT || t > p.maxT })
+	}
+	return &s.m.cols, nil
+}
+
+// addRollup adds the chunk with an index in its part from the block's rollups, if that is exact.
+func (r *windowReader) addRollup(p *windowPart, index int, m *block.ChunkMeta) bool {
+	file := p.b.rollups.Load()
+	if file == nil || !r.reducer.Aligned(m.MinT, m.MaxT, file.Grid) {
+		return false
+	}
+	s, from, to, err := r.rollups.chunk(file, p, index, m, r.reducer.NeedsBuckets(&m.Stats), &r.dst.Bytes)
+	if err != nil {
+		r.senders[p.sender].sel.q.blocks.discardRollups(p.b, file, err)
+	}
+	return from < to && r.reducer.AddRollup(s, from, to, &m.Stats)
+}
