@@ -92,6 +92,64 @@ func (d *decoder) columns(c *model.Columns) (more bool) {
 	return d.bool()
 }
 
+// A read request can end with windows: first, step and width as varints, then count and need as
+// uvarints. Older nodes reject it. Each piece of the response then starts with:
+//
+//	uvarint bytes decoded, samples from statistics, samples from rollups; 0 except in the first piece
+//	uvarint number of counts (0, or one per float), each: uvarint samples that the float represents
+
+// putWindows appends w, unless it is zero, which requests all samples.
+func putWindows(dst []byte, w model.Windows) []byte {
+	if w == (model.Windows{}) {
+		return dst
+	}
+	dst = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, w.First), w.Step), w.Width)
+	return putUvarints(dst, uint64(w.Count), uint64(w.Need))
+}
+
+func (d *decoder) windows() model.Windows {
+	if len(d.B) == 0 {
+		return model.Windows{}
+	}
+	w := model.Windows{First: d.Varint(), Step: d.Varint(), Width: d.Varint(), Count: d.count()}
+	need := d.Uvarint()
+	if w.Need = model.Need(need); need < uint64(model.NeedEnds) || need > uint64(model.NeedAll) {
+		d.Bad = true
+	}
+	return w
+}
+
+// putWindowCounts encodes the start of the piece from at to next.
+func putWindowCounts(dst []byte, c *model.Columns, at, next pieceOf) []byte {
+	if at == (pieceOf{}) {
+		dst = putUvarints(dst, uint64(c.Bytes), uint64(c.Summarized), uint64(c.RolledUp))
+	} else {
+		dst = putUvarints(dst, 0, 0, 0)
+	}
+	counts := c.N[min(at.floats, len(c.N)):min(next.floats, len(c.N))]
+	dst = putUvarints(dst, uint64(len(counts)))
+	for _, n := range counts {
+		dst = putUvarints(dst, uint64(n))
+	}
+	return dst
+}
+
+// piece appends a piece of the response to a read with these windows to c.
+func (d *decoder) piece(c *model.Columns, w model.Windows) (more bool) {
+	if w == (model.Windows{}) {
+		return d.columns(c)
+	}
+	c.Bytes += int64(d.Uvarint())
+	c.Summarized += int64(d.Uvarint())
+	c.RolledUp += int64(d.Uvarint())
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		c.N = append(c.N, int32(d.count()))
+	}
+	more = d.columns(c)
+	d.Bad = d.Bad || len(c.N) > 0 && len(c.N) != len(c.T)
+	return more
+}
+
 // putSelect encodes what to read of which shards.
 func putSelect(dst []byte, shards []int, reqs ...*model.SelectRequest) []byte {
 	dst = putShards(dst, shards)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -31,12 +32,20 @@ type remoteSelection struct {
 	id     uint64
 	total  int           // series
 	asking chan struct{} // holds a token while a request is under way
-	mu     struct {
+	// rawOnly is set once the node has rejected a read with windows, because it runs an older version.
+	rawOnly atomic.Bool
+	mu      struct {
 		sync.Mutex
-		pieces map[int][]byte // whole series that nobody has read yet
-		order  []int
+		pieces map[seriesRead][]byte // complete series that have not been read yet
+		order  []seriesRead
 		bytes  int
 	}
+}
+
+// seriesRead identifies the result of reading one series of a selection.
+type seriesRead struct {
+	series  int
+	windows model.Windows // zero: all samples
 }
 
 // selectAt opens selections of shards at a node, which sees them at one instant. One of an
@@ -108,7 +117,7 @@ func openedSelections(l *rpc.Link, d *decoder, n int) (all []*remoteSelection) {
 	}
 	for range n {
 		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.count(), asking: make(chan struct{}, 1)}
-		if r.mu.pieces = map[int][]byte{}; !d.Bad {
+		if r.mu.pieces = map[seriesRead][]byte{}; !d.Bad {
 			all = append(all, r)
 		}
 	}
@@ -151,7 +160,22 @@ type remoteSeries struct {
 func (s *remoteSeries) Labels() labels.Labels { return s.labels }
 
 // Read implements model.Series.
-func (s *remoteSeries) Read(dst *model.Columns) error {
+func (s *remoteSeries) Read(dst *model.Columns) error { return s.read(dst, model.Windows{}) }
+
+// ReadWindows implements model.WindowedSeries. The other node reduces the samples, so it can use its
+// rollups and sends only a few entries per step.
+func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
+	if !s.r.rawOnly.Load() {
+		if err := s.read(dst, *w); !errors.Is(err, rpc.ErrMessage) {
+			return err
+		}
+		s.r.rawOnly.Store(true)
+		dst.Reset()
+	}
+	return s.Read(dst)
+}
+
+func (s *remoteSeries) read(dst *model.Columns, w model.Windows) error {
 	r := s.r
 	select {
 	case r.asking <- struct{}{}:
@@ -159,32 +183,32 @@ func (s *remoteSeries) Read(dst *model.Columns) error {
 	case <-r.ctx.Done():
 		return context.Cause(r.ctx)
 	}
-	if b := r.take(s.i); b != nil {
+	if b := r.take(seriesRead{s.i, w}); b != nil {
 		d := decode(b)
-		d.columns(dst)
+		d.piece(dst, w)
 		return d.end()
 	}
 	floats, hists := len(dst.T), len(dst.Hist)
 	for {
 		req := putUvarints(putBool(putUvarints(nil, r.id), false), uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
-		b, err := r.link.Call(r.ctx, rpc.KindRead, 0, req)
+		b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putWindows(req, w))
 		if err != nil {
 			return err
 		}
 		answer := decode(b)
 		d := decode(answer.Bytes())
-		more := d.columns(dst)
+		more := d.piece(dst, w)
 		if err := d.end(); err != nil || answer.Bad {
 			return rpc.ErrMessage
 		}
 		if !more {
-			return r.keep(answer, s.i+1)
+			return r.keep(answer, seriesRead{s.i + 1, w})
 		}
 	}
 }
 
 // take hands out a series that came with another.
-func (r *remoteSelection) take(i int) []byte {
+func (r *remoteSelection) take(i seriesRead) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.mu.pieces[i]
@@ -194,10 +218,10 @@ func (r *remoteSelection) take(i int) []byte {
 }
 
 // keep puts aside the whole series, from a number on, that the rest of an answer holds.
-func (r *remoteSelection) keep(d *decoder, i int) error {
+func (r *remoteSelection) keep(d *decoder, i seriesRead) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for ; len(d.B) > 0 && !d.Bad; i++ {
+	for ; len(d.B) > 0 && !d.Bad; i.series++ {
 		piece := d.Bytes()
 		if len(piece) == 0 || piece[len(piece)-1] != 0 {
 			break // it goes on in another, and is asked for when it is read

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -43,9 +44,9 @@ func newLocalReads(life uint64, replicas *engine.Replicas, holdsAll func([]int) 
 type selection struct {
 	busy  sync.Mutex // one request at a time
 	sel   *model.Selection
-	last  int           // the series in cols
-	cols  model.Columns // of that
-	piece []byte        // scratch
+	last  seriesRead // the read whose result is in cols
+	cols  model.Columns
+	piece []byte // scratch
 }
 
 func (x *selection) close() {
@@ -93,7 +94,7 @@ func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []by
 // lendSelections makes selections ones that another node has open here, all or none.
 func (l *localReads) lendSelections(from *rpc.Wire, sels []*model.Selection) (open []*selection, ids []uint64, err error) {
 	for i, sel := range sels {
-		x, id := &selection{sel: sel, last: -1}, rand.Uint64()|1
+		x, id := &selection{sel: sel, last: seriesRead{series: -1}}, rand.Uint64()|1
 		if err = l.selections.add(id, from, x); err != nil {
 			model.CloseAll(sels[i:])
 			break
@@ -127,7 +128,7 @@ func (x *selection) keys(dst []byte, from, end int) []byte {
 func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	d := decode(data)
 	id, keys, i := d.Uvarint(), d.bool(), d.count()
-	at := pieceOf{d.count(), d.count()}
+	at, w := pieceOf{d.count(), d.count()}, d.windows()
 	if err := d.end(); err != nil {
 		return nil, err
 	}
@@ -141,25 +142,43 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 		return x.keys(nil, i, pieceBytes), nil
 	}
 	var out []byte
-	for ; i < len(x.sel.Series) && len(out) < pieceBytes; i, at = i+1, (pieceOf{}) {
-		if x.last != i {
-			x.cols.Reset()
-			x.last = -1
-			if err := x.sel.Series[i].Read(&x.cols); err != nil {
-				return nil, err
-			}
-			x.last = i
+	// A read with windows returns little, so the decoded bytes count too. That limits the duration.
+	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < pieceBytes; i, at = i+1, (pieceOf{}) {
+		if err := x.load(seriesRead{i, w}); err != nil {
+			return nil, err
 		}
-		if at.floats > len(x.cols.T) || at.hists > len(x.cols.Hist) {
+		if decoded += int(x.cols.Bytes); at.floats > len(x.cols.T) || at.hists > len(x.cols.Hist) {
 			return nil, rpc.ErrMessage
 		}
-		piece, _, more := putColumns(x.piece[:0], &x.cols, at, pieceBytes-len(out))
+		piece, next, more := putColumns(x.piece[:0], &x.cols, at, pieceBytes-len(out))
+		if w != (model.Windows{}) {
+			piece = slices.Insert(piece, 0, putWindowCounts(nil, &x.cols, at, next)...)
+		}
 		x.piece, out = piece, putBytes(out, piece)
 		if more {
 			break
 		}
 	}
 	return out, nil
+}
+
+// load reads a series into x.cols, unless it is already there.
+func (x *selection) load(read seriesRead) (err error) {
+	if x.last == read {
+		return nil
+	}
+	x.cols.Reset()
+	x.last.series = -1
+	s := x.sel.Series[read.series]
+	if windowed, ok := s.(model.WindowedSeries); ok && read.windows != (model.Windows{}) {
+		err = windowed.ReadWindows(&x.cols, &read.windows)
+	} else {
+		err = s.Read(&x.cols)
+	}
+	if err == nil {
+		x.last = read
+	}
+	return err
 }
 
 // answerNames answers for labels and exemplars of shards that lie here.

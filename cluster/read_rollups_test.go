@@ -1,0 +1,146 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func rolledUp(trace *query.Trace) int64 {
+	n := trace.RolledUp
+	for _, p := range trace.Parts {
+		n += rolledUp(p)
+	}
+	return n
+}
+
+// rawReader returns series that have no method other than those of model.Series.
+func rawReader(r model.Reader) model.Reader {
+	return model.Wrap(r, model.Middleware{Select: func(ctx context.Context, reqs []*model.SelectRequest, next model.SelectFunc) ([]*model.Stream, error) {
+		streams, err := next(ctx, reqs)
+		for _, s := range streams {
+			s.Map(func(list []model.Series) (raw []model.Series, _ error) {
+				for _, x := range list {
+					raw = append(raw, struct{ model.Series }{x})
+				}
+				return raw, nil
+			})
+		}
+		return streams, err
+	}})
+}
+
+// TestRemoteRollups queries a node that holds no shards. The nodes that do must use their rollups,
+// with and without push-down, and the results must equal those from raw samples.
+func TestRemoteRollups(t *testing.T) {
+	t.Parallel()
+	const series, samples, days = 6, 3 * 24 * 120, 3
+	c := newTrio(t, Options{})
+	b := &model.Batch{}
+	for s := range series {
+		from := len(b.T)
+		for i := range samples {
+			b.T, b.V = append(b.T, int64(i*30_000+s*1001)), append(b.V, float64(i%(1000+s)*3+i%3))
+		}
+		key := model.AppendKey(nil, labels.FromStrings("__name__", "long", "s", fmt.Sprint(s)))
+		b.Series = append(b.Series, model.BatchSeries{Key: key, From: from, To: len(b.T)})
+	}
+	if res, err := c.nodes["n1"].db.Append(t.Context(), b); err != nil || res.Samples != len(b.T) {
+		t.Fatalf("stored %d samples: %v", res.Samples, err)
+	}
+	for name, m := range c.nodes {
+		_, _, err := m.node.Sync(t.Context(), Wanted{Level: Linearizable})
+		if err == nil {
+			err = m.db.Flush(t.Context())
+		}
+		if err == nil {
+			err = m.db.Maintain(t.Context())
+		}
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+	}
+	c.join("n4", "n1")
+	engines := c.working()
+	raw, err := query.New(rawReader(c.nodes["n1"].db), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, _, err := c.nodes["n4"].node.Sync(t.Context(), Wanted{Level: Linearizable})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, expr := range []string{
+		`long`, `rate(long[2h30s])`, `avg_over_time(long[2h]) / delta(long[2h])`, `min_over_time(long[2h]) / max_over_time(long[2h])`,
+		`max(rate(long[2h30s]))`, `sum(long)`,
+	} {
+		var results [2]*query.Result
+		for i, e := range []*query.Engine{engines["n4"], raw} {
+			if results[i], err = e.Range(ctx, expr, time.Unix(3600, 0), time.Unix(days*86400, 0), 2*time.Hour, query.QueryOptions{Trace: true}); err != nil {
+				t.Fatalf("%s: %v", expr, err)
+			}
+			defer results[i].Close()
+		}
+		if got, want := results[0].String(), results[1].String(); got != want || want == "" {
+			t.Errorf("%s:\ngot  %s\nwant %s", expr, got, want)
+		}
+		if got, ref := rolledUp(results[0].Trace), rolledUp(results[1].Trace); got < series*samples*3/4 || ref > 0 {
+			t.Errorf("%s: %d samples came from rollups, and %d for the reference", expr, got, ref)
+		}
+	}
+}
+
+// readWindowsFrom starts a windowed read of the only series of a selection at the other end of x.
+func readWindowsFrom(t *testing.T, x *asked, dst *model.Columns, w model.Windows) <-chan error {
+	r := &remoteSelection{link: x.n.peers.bulk("n1"), ctx: t.Context(), id: 7, total: 1, asking: make(chan struct{}, 1)}
+	done := make(chan error, 1)
+	go func() { done <- (&remoteSeries{r: r}).ReadWindows(dst, &w) }()
+	return done
+}
+
+func TestReadWindowsFromOlderNode(t *testing.T) {
+	x, want := newAsked(t), model.Columns{T: []int64{1, 2}, V: []float64{3, 4}}
+	var got model.Columns
+	done := readWindowsFrom(t, x, &got, model.Windows{First: 2, Width: 5, Count: 1, Need: model.NeedLast})
+	m := <-x.got
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
+	m = <-x.got
+	if released := putUvarints(putBool(putUvarints(nil, 7), false), 0, 0, 0); !slices.Equal(m.Data, released) {
+		t.Fatalf("the second request is %v, want %v", m.Data, released)
+	}
+	piece, _, _ := putColumns(nil, &want, pieceOf{}, pieceBytes)
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putBytes(nil, piece)})
+	if err := <-done; err != nil || !slices.Equal(got.T, want.T) || !slices.Equal(got.V, want.V) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestWindowedSeriesInSeveralPieces(t *testing.T) {
+	want := model.Columns{Bytes: 1, Summarized: 2, RolledUp: 3}
+	for i := range 100 {
+		want.T, want.V, want.N = append(want.T, int64(i)), append(want.V, float64(i)), append(want.N, int32(1+i*i))
+	}
+	w := model.Windows{First: -5, Step: 7, Width: 9, Count: 11, Need: model.NeedSum}
+	if got := decode(putWindows(nil, w)).windows(); got != w {
+		t.Errorf("got %+v, want %+v", got, w)
+	}
+	var got model.Columns
+	for at, more := (pieceOf{}), true; more; {
+		piece, next, _ := putColumns(nil, &want, at, 200)
+		d := decode(append(putWindowCounts(nil, &want, at, next), piece...))
+		if at, more = next, d.piece(&got, w); d.end() != nil {
+			t.Fatal(d.end())
+		}
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
