@@ -155,6 +155,9 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	}
 	s := res.Stats
 	out := &partial.Answer{Groups: fold.Groups(), Cost: partial.Cost{Series: s.TotalSeries, Samples: s.TotalSamples, SamplesRead: s.SamplesRead, Peak: int64(s.PeakSamples)}}
+	if req.Trace {
+		out.Cost.Sources = partial.Sources{Summarized: res.Summarized, RolledUp: res.RolledUp, Bytes: res.Bytes}
+	}
 	out.Notes, err = notesOf(res.Notes, req.Text)
 	return out, err
 }

@@ -158,7 +158,8 @@ func (s *scattered) trace(p *plan) []*Trace {
 			continue
 		}
 		c := x.result.Cost
-		list[i].Counts = exec.Counts{SeriesIn: c.Series, SeriesOut: int64(len(x.result.Groups)), Samples: c.SamplesRead}
+		list[i].Counts = exec.Counts{SeriesIn: c.Series, SeriesOut: int64(len(x.result.Groups)), Samples: c.SamplesRead,
+			Summarized: c.Sources.Summarized, RolledUp: c.Sources.RolledUp, Bytes: c.Sources.Bytes}
 	}
 	return list
 }
@@ -193,12 +194,16 @@ func (s *scattered) gather(ctx context.Context, req *partial.Request) (result *p
 	if err := allowed.check(s.spent.Load()); err != nil {
 		return none, err
 	}
-	req.Allowance = allowed.Samples
+	req.Allowance, req.Trace = allowed.Samples, s.tracer != nil
 	b := req.Append(nil)
 	if len(b) > model.MaxFragmentRequest {
 		return none, errUnfit
 	}
 	all, err := s.e.scatterer.Scatter(ctx, b)
+	if err != nil && req.Trace && ctx.Err() == nil { // an older node rejects the request
+		req.Trace = false
+		all, err = s.e.scatterer.Scatter(ctx, req.Append(nil))
+	}
 	if err != nil {
 		return none, err
 	}

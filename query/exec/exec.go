@@ -71,6 +71,8 @@ type Result struct {
 	// Stats are those of Prometheus' engine, but for the peak, which counts the points that are
 	// really held.
 	Stats *stats.QuerySamples
+	// Summarized, RolledUp and Bytes are the totals of all selectors. See Counts.
+	Summarized, RolledUp, Bytes int64
 }
 
 // evaluation is what the nodes of one query share.
@@ -181,6 +183,9 @@ func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, dr
 	}
 	ev.countSelected()
 	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(fallbacks) > 0, Stats: ev.tally.sum()}
+	for _, s := range ev.selectors {
+		r.Summarized, r.RolledUp, r.Bytes = r.Summarized+s.sources.summarized, r.RolledUp+s.sources.rolledUp, r.Bytes+s.sources.bytes
+	}
 	r.Stats.UpdatePeak(int(ev.peak))
 	return r, err
 }

@@ -35,7 +35,13 @@ type Cost struct {
 	Series, Samples, SamplesRead, Peak int64
 	// Metered are the samples that count against Request.Allowance; 0 if there is none.
 	Metered int64
+	// Sources is zero unless Request.Trace is set.
+	Sources Sources
 }
+
+// Sources counts the samples that were read from chunk statistics and from rollups, and the bytes
+// that were decoded.
+type Sources struct{ Summarized, RolledUp, Bytes int64 }
 
 // Add adds another node's cost. Peaks are not at the same place: the higher counts.
 func (c *Cost) Add(o Cost) {
@@ -43,7 +49,19 @@ func (c *Cost) Add(o Cost) {
 	c.Samples += o.Samples
 	c.SamplesRead += o.SamplesRead
 	c.Metered += o.Metered
+	c.Sources.Summarized += o.Sources.Summarized
+	c.Sources.RolledUp += o.Sources.RolledUp
+	c.Sources.Bytes += o.Sources.Bytes
 	c.Peak = max(c.Peak, o.Peak)
+}
+
+// fields returns the counts at the start of a response.
+func (c *Cost) fields(traced bool) []*int64 {
+	fields := []*int64{&c.Series, &c.Samples, &c.SamplesRead, &c.Peak}
+	if traced {
+		fields = append(fields, &c.Sources.Summarized, &c.Sources.RolledUp, &c.Sources.Bytes)
+	}
+	return fields
 }
 
 // Note is an annotation as text: alone, and with its place in the query.
@@ -70,12 +88,13 @@ func (op Op) values() bool { return op <= Max }
 
 // Append encodes the answer to a request for op.
 func (a *Answer) Append(dst []byte, op Op) []byte {
-	dst = putString(append(dst, version), a.Unfit)
+	traced := a.Unfit == "" && a.Cost.Sources != Sources{}
+	dst = putString(putVersion(dst, traced), a.Unfit)
 	if a.Unfit != "" {
 		return dst
 	}
-	for _, v := range []int64{a.Cost.Series, a.Cost.Samples, a.Cost.SamplesRead, a.Cost.Peak} {
-		dst = putUvarint(dst, uint64(v))
+	for _, v := range a.Cost.fields(traced) {
+		dst = putUvarint(dst, uint64(*v))
 	}
 	dst = putUvarint(dst, uint64(len(a.Notes)))
 	for _, n := range a.Notes {
@@ -104,14 +123,15 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 // than maxPoints points. The error is ErrMalformed.
 func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	d := &decoder{varint.Reader{B: b}}
-	if v := d.Byte(); v != version {
-		return nil, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
+	traced, err := d.version()
+	if err != nil {
+		return nil, err
 	}
 	a := &Answer{Unfit: d.string()}
 	if a.Unfit != "" {
 		return a, d.end()
 	}
-	for _, v := range []*int64{&a.Cost.Series, &a.Cost.Samples, &a.Cost.SamplesRead, &a.Cost.Peak} {
+	for _, v := range a.Cost.fields(traced) {
 		*v = int64(d.Uvarint())
 	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {

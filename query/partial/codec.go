@@ -3,6 +3,7 @@ package partial
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -12,8 +13,27 @@ import (
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
-// version is the first byte of requests and answers.
-const version = 1
+// The first byte of a message is its version. Messages use the lowest version that can express them.
+const (
+	version       = 1
+	tracedVersion = 2 // adds Request.Trace and Cost.Sources
+)
+
+func putVersion(dst []byte, traced bool) []byte {
+	if traced {
+		return append(dst, tracedVersion)
+	}
+	return append(dst, version)
+}
+
+// version reads the first byte, and reports whether it is tracedVersion.
+func (d *decoder) version() (traced bool, _ error) {
+	v := d.Byte()
+	if v != version && v != tracedVersion {
+		return false, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
+	}
+	return v == tracedVersion, nil
+}
 
 // ErrMalformed: bytes are no request or answer, or of another version.
 var ErrMalformed = errors.New("malformed fragment")

@@ -45,6 +45,18 @@ func TestCodec(t *testing.T) {
 			t.Error("more points than allowed")
 		}
 	}
+	r := sampleRequest(Sum)
+	traced := fold(r, []float64{1})
+	if r.Append(nil)[0] != 1 || traced.Append(nil, Sum)[0] != 1 {
+		t.Error("messages without a trace must have version 1")
+	}
+	r.Trace, traced.Cost.Sources = true, Sources{1, 2, 3}
+	if got, err := ParseRequest(r.Append(nil)); err != nil || !reflect.DeepEqual(got, r) {
+		t.Errorf("%+v, want %+v, %v", got, r, err)
+	}
+	if got, err := ParseAnswer(traced.Append(nil, Sum), Sum, r.Steps(), 1000); err != nil || !reflect.DeepEqual(got, traced) {
+		t.Errorf("%+v, want %+v, %v", got, traced, err)
+	}
 	a := &Answer{Unfit: "why"}
 	if got, err := ParseAnswer(a.Append(nil, Sum), Sum, 1, 1); err != nil || got.Unfit != "why" {
 		t.Errorf("%+v, %v", got, err)

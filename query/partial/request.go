@@ -59,6 +59,8 @@ type Request struct {
 	MaxSeries int
 	// Allowance is the most samples that a node may read. 0: no limit.
 	Allowance int64
+	// Trace requests Cost.Sources. Older nodes reject such a request.
+	Trace bool
 }
 
 // String returns the aggregation as PromQL.
@@ -86,7 +88,7 @@ func Plain(t time.Time) bool { return t.UnixNano()/int64(time.Millisecond) == t.
 
 // Append encodes the request.
 func (r *Request) Append(dst []byte) []byte {
-	dst = append(dst, version, byte(r.Op))
+	dst = append(putVersion(dst, r.Trace), byte(r.Op))
 	dst = putBools(dst, r.Without, r.Once, r.StartTimestamps)
 	dst = putUvarint(dst, uint64(len(r.Grouping)))
 	for _, name := range r.Grouping {
@@ -101,10 +103,11 @@ func (r *Request) Append(dst []byte) []byte {
 // ParseRequest decodes a request. The error is ErrMalformed.
 func ParseRequest(b []byte) (*Request, error) {
 	d := &decoder{varint.Reader{B: b}}
-	if v := d.Byte(); v != version {
-		return nil, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
+	traced, err := d.version()
+	if err != nil {
+		return nil, err
 	}
-	r := &Request{Op: Op(d.Byte())}
+	r := &Request{Op: Op(d.Byte()), Trace: traced}
 	r.Without, r.Once, r.StartTimestamps = d.bools()
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		r.Grouping = append(r.Grouping, d.string())
