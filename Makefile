@@ -214,6 +214,7 @@ soak: setup ## run the fault tests at full size; takes several hours
 	RAPID_SEED=0 RAPID_CHECKS=$$(($(SEEDS) / 10)) go test -count=1 -tags invariants -timeout 12h ./query ./shard/chunk ./shard/index
 	go test -count=1 -tags invariants -timeout 12h -run TestSimulation ./cluster -args -seeds $(SEEDS)
 	go test -count=1 -tags invariants -timeout 12h -run 'TestScatter|TestPlaces' ./query -args -seeds $$(($(SEEDS) / 100))
+	go test -count=1 -tags invariants -timeout 12h -run TestMonthsAgainstPrometheus ./query -args -seeds $$(($(SEEDS) / 200))
 	go test -count=1 -tags invariants -timeout 12h -run TestAgainstPrometheus ./query/exec -args -expressions $(SEEDS)
 	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v ./cmd/strandline/e2e -run 'TestKillUnderIngest|TestPowerCut|TestFailpoints|TestClusterFaults|TestPartitions|TestLinks|TestLinearizable|TestBlackout|TestRejoin|TestLive|TestLaggards' -args -soak -rounds $(ROUNDS)
 

@@ -135,7 +135,7 @@ func (s *scraper) fault(t, end int64) int64 {
 	}
 	reset := func() float64 { s.v = float64(r.IntN(3)); return s.v }
 	skip := func(t, end int64) int64 { return t + max(0, end-t)/s.interval*s.interval }
-	switch r.IntN(10) {
+	switch r.IntN(11) {
 	case 0: // a restart
 		reset()
 	case 1: // a crash loop
@@ -160,7 +160,9 @@ func (s *scraper) fault(t, end int64) int64 {
 		t, s.interval = s.period(t, min(end, t+20*minuteMs), s.next), interval
 	case 8: // the scraper restarts with another offset
 		return t + r.Int64N(s.interval)
-	case 9: // a slow decline
+	case 9: // a NaN hides a reset
+		return s.period(t, end, sometimes(1+r.IntN(100), func() float64 { reset(); return math.NaN() }))
+	case 10: // a slow decline
 		return s.period(t, end, func() float64 { s.v = max(0, s.v-float64(r.IntN(20)/19)); return s.v })
 	}
 	return t
@@ -200,6 +202,7 @@ func scrapeAll(r *rand.Rand, from, to int64) (all []*rawSeries) {
 	slow := func() int64 { return pick[int64](r, 60, 60, 77, 120, 300) }
 	add("steady_total", integerCounter, 30, false, "")
 	add("steady_gauge", integerGauge, 60, false, "")
+	add("steady_up", mostlyOne, 60, false, "")
 	add("ha_steady_total", integerCounter, 60, false, "a", "b")
 	add("ha_requests_total", floatCounter, 120, true, "a", "b")
 	add("ha_gauge", integerGauge, 120, true, "a", "b")

@@ -154,7 +154,7 @@ func (h *history) queryEngine(db *engine.DB, cacheBytes int64) *query.Engine {
 }
 
 // TestMonthsAgainstPrometheus compares random queries over months of faulty data with Prometheus'
-// engine, bit for bit. With even seeds, HA pairs are deduplicated on disk.
+// engine, bit for bit, with and without rollups. With even seeds, HA pairs are deduplicated on disk.
 func TestMonthsAgainstPrometheus(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -162,7 +162,9 @@ func TestMonthsAgainstPrometheus(t *testing.T) {
 			if seed%2 == 0 {
 				options.PairLabel = replicaLabel
 			}
-			h := newHistory(t, rand.New(rand.NewPCG(seed, 0)), options)
+			withoutRollups := options
+			withoutRollups.DisableRollups = true
+			h := newHistory(t, rand.New(rand.NewPCG(seed, 0)), options, withoutRollups)
 			stats := h.dbs[0].Stats()
 			if slices.Contains(stats.BlockBytes[:], 0) || stats.HeadSamples == 0 || (stats.Unchosen > 0) != (options.PairLabel != "") {
 				t.Fatalf("the tiers have %v bytes, the head has %d samples, and deduplication dropped %d", stats.BlockBytes, stats.HeadSamples, stats.Unchosen)
@@ -175,9 +177,9 @@ func TestMonthsAgainstPrometheus(t *testing.T) {
 // compareWhileChanging runs queries in each state that late samples and deletes go through.
 func (h *history) compareWhileChanging() {
 	const queriesPerState = 100
-	plain, cached := h.queryEngine(h.dbs[0], 0), h.queryEngine(h.dbs[0], 64<<20)
+	plain, cached, raw := h.queryEngine(h.dbs[0], 0), h.queryEngine(h.dbs[0], 64<<20), h.queryEngine(h.dbs[1], 0)
 	var earlier []rangeQuery
-	points := 0
+	points, fromRollups := 0, 0
 	for _, state := range []struct {
 		name  string
 		enter func()
@@ -194,11 +196,16 @@ func (h *history) compareWhileChanging() {
 			earlier = append(earlier, q)
 			want := ref.want(h.t, q)
 			points += want.TotalSamples()
-			checkExact(h.t, state.name, plain, q, want)
+			if _, rolledUp := totalCounts(checkExact(h.t, state.name, plain, q, want)); rolledUp > 0 {
+				fromRollups++
+			}
+			if _, rolledUp := totalCounts(checkExact(h.t, state.name+", without rollups", raw, q, want)); rolledUp > 0 {
+				h.t.Errorf("%+v: rollups were used although they are disabled", q)
+			}
 			checkExact(h.t, state.name+", with the cache", cached, q, want)
 		}
 	}
-	if points < 10*len(earlier) {
-		h.t.Errorf("%d queries returned only %d points", len(earlier), points)
+	if points < 10*len(earlier) || fromRollups < len(earlier)/10 {
+		h.t.Errorf("%d queries returned only %d points, and only %d used rollups", len(earlier), points, fromRollups)
 	}
 }
