@@ -314,6 +314,7 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	}
 	for i, of := range s.of {
 		x.parts[i].Reset()
+		x.parts[i].Context = dst.Context
 		if err := of.Read(x.parts[i]); err != nil {
 			return err
 		}

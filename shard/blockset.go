@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -100,7 +101,7 @@ func (bs *blockSet) openBlocks() (err error) {
 // yet, as of each that was just written, does it read the table of contents, and fills them in.
 func (bs *blockSet) openBlock(ref *BlockRef) (*liveBlock, error) {
 	name := path.Join(bs.opts.tierDir(ref.Tier), ref.Name)
-	r, err := bs.opts.IndexCache.Open(bs.opts.FS, name)
+	r, err := bs.opts.IndexCache.OpenIn(context.Background(), bs.opts.storage(), name) // a commit cannot be canceled
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func (bs *blockSet) openBlock(ref *BlockRef) (*liveBlock, error) {
 		}
 		ref.IndexBytes = r.IndexBytes()
 	}
-	return &liveBlock{ref: *ref, path: name, r: r, remove: bs.opts.FS.Remove}, nil
+	return &liveBlock{ref: *ref, path: name, r: r, storage: bs.opts.storage()}, nil
 }
 
 // commit makes next the shard's state, with blocks added and removed: first the durable one, then
@@ -260,7 +261,7 @@ func (bs *blockSet) omit(o *model.Omissions, b *liveBlock, err error) bool {
 
 // unreadable stands for a block that can't be opened: reads that need it fail.
 func (bs *blockSet) unreadable(ref BlockRef, name string, err error) *liveBlock {
-	b := &liveBlock{ref: ref, path: name, remove: bs.opts.removeIfThere}
+	b := &liveBlock{ref: ref, path: name, storage: bs.opts.storage()}
 	if !model.IsDamage(err) { // there is no such file
 		err = &model.CorruptionError{Path: name, Err: err}
 	}

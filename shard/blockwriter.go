@@ -86,11 +86,11 @@ func (bw *blockWriter) writeBlocks(ctx context.Context, src source, p blockPlan)
 		lost.Unchosen += m.deduped
 		lost.Deleted += m.deleted
 		ex = sortExemplars(ex)
-		if err := bw.writeSeries(ws, key, no, &m, ex, p); err != nil {
+		if err := bw.writeSeries(ctx, ws, key, no, &m, ex, p); err != nil {
 			return nil, lost, err
 		}
 	}
-	refs, err := bw.finishBlocks(ws, p)
+	refs, err := bw.finishBlocks(ctx, ws, p)
 	return refs, lost, err
 }
 
@@ -99,8 +99,8 @@ type pendingBlock struct {
 	name string
 }
 
-// newBlock starts a block file under a temporary name.
-func (bw *blockWriter) newBlock(p blockPlan) (*pendingBlock, error) {
+// newBlock starts a block file.
+func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock, error) {
 	name := fmt.Sprintf("%016x%s", bw.blocks.manifest.NextBlock, blockSuffix)
 	bw.blocks.manifest.NextBlock++
 	level := 0
@@ -110,7 +110,7 @@ func (bw *blockWriter) newBlock(p blockPlan) (*pendingBlock, error) {
 	case Cold:
 		level = 3
 	}
-	w, err := block.NewWriter(bw.opts.FS, path.Join(bw.opts.tierDir(p.tier), name+tmpSuffix), block.WriterOptions{
+	w, err := block.Create(ctx, bw.opts.storage(), path.Join(bw.opts.tierDir(p.tier), name), block.WriterOptions{
 		Meta: block.Meta{
 			ID: strings.TrimSuffix(name, blockSuffix), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
 			FromIndex: p.from, ToIndex: p.to,
@@ -123,9 +123,8 @@ func (bw *blockWriter) newBlock(p blockPlan) (*pendingBlock, error) {
 	return &pendingBlock{w: w, name: name}, nil
 }
 
-func (bw *blockWriter) finishBlocks(ws []*pendingBlock, p blockPlan) ([]BlockRef, error) {
+func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p blockPlan) ([]BlockRef, error) {
 	var out []BlockRef
-	dir := bw.opts.tierDir(p.tier)
 	for _, w := range ws {
 		if w == nil {
 			continue
@@ -133,9 +132,6 @@ func (bw *blockWriter) finishBlocks(ws []*pendingBlock, p blockPlan) ([]BlockRef
 		bw.opts.fail("block-before-finish")
 		meta, err := w.w.Finish()
 		if err != nil {
-			return nil, err
-		}
-		if err := bw.opts.FS.Rename(path.Join(dir, w.name+tmpSuffix), path.Join(dir, w.name)); err != nil {
 			return nil, err
 		}
 		out = append(out, BlockRef{
@@ -146,7 +142,7 @@ func (bw *blockWriter) finishBlocks(ws []*pendingBlock, p blockPlan) ([]BlockRef
 	if len(out) == 0 {
 		return nil, nil
 	}
-	return out, bw.opts.FS.SyncDir(dir)
+	return out, bw.opts.storage().Sync(ctx, bw.opts.tierDir(p.tier))
 }
 
 // samplesPerChunk is how many samples a chunk holds in each tier: long chunks pack
@@ -154,7 +150,7 @@ func (bw *blockWriter) finishBlocks(ws []*pendingBlock, p blockPlan) ([]BlockRef
 var samplesPerChunk = [...]int{Hot: 240, Warm: 480, Cold: 960}
 
 // writeSeries cuts one series at the window bounds and writes its chunks.
-func (bw *blockWriter) writeSeries(ws []*pendingBlock, key []byte, no uint32, m *merger, ex []blob, p blockPlan) error {
+func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key []byte, no uint32, m *merger, ex []blob, p blockPlan) error {
 	for i, start := range p.starts {
 		lo, hi := bw.opts.windowOf(start, p.window)
 		lo = max(lo, p.cut)
@@ -167,7 +163,7 @@ func (bw *blockWriter) writeSeries(ws []*pendingBlock, key []byte, no uint32, m 
 		w := ws[i]
 		if w == nil {
 			var err error
-			if w, err = bw.newBlock(p); err != nil {
+			if w, err = bw.newBlock(ctx, p); err != nil {
 				return err
 			}
 			ws[i] = w

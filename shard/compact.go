@@ -294,6 +294,7 @@ func (c *compactor) rewrite(ctx context.Context, src *blockSource, plan blockPla
 	if err := c.claimSpace(Hot, 0); err != nil { // for the manifest
 		return err
 	}
+	src.r.ctx = ctx
 	if err := src.start(); err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func (sel *Selection) eachFound(ctx context.Context, f *found, fn func(b *liveBl
 	}
 	for _, in := range f.blocks {
 		if err := sel.readIndex(ctx, in.b, func() error {
-			scan := in.b.r.Scan()
+			scan := in.b.r.WithContext(ctx).Scan()
 			for _, ord := range in.ords {
 				if err := scan.Seek(ord); err != nil {
 					return err

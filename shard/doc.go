@@ -21,6 +21,8 @@
 //   - flusher and compactor produce blocks (flush.go, compact.go) with a blockWriter (blockwriter.go).
 //   - fetcher copies blocks from another replica (fetch.go).
 //
+// Block files are written, read and removed through the interface in internal/storage.
+//
 // # Write path
 //
 //  1. [Shard.Encode] turns part of a batch into an operation (write.go). The payload of a log entry

@@ -146,7 +146,7 @@ func (s *Shard) GiveUp(ctx context.Context, name string) (_ *Remains, err error)
 	if err != nil {
 		return nil, err
 	}
-	b.remove = s.blocks.putAside
+	b.putAside = s.blocks.putAside
 	next := *s.blocks.manifest
 	if err := s.blocks.commit(&next, added, map[string]bool{name: true}, s.head.changeAllLocked); err != nil {
 		s.blocks.failed = fmt.Errorf("shard %d: failed to discard a corrupt block: %w", s.opts.ID, err)

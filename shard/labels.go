@@ -181,7 +181,7 @@ func (s labelSearch) candidates(ctx context.Context, limit int) (ids []uint32, l
 	if s.block == nil {
 		err = s.c.missing(index.Cancelable(ctx, snapshotIndex{s.sel.q.head, s.sel.snapshot}), take)
 	} else {
-		err = s.sel.readIndex(ctx, s.block, func() error { return s.c.missing(index.Cancelable(ctx, s.block.r), take) })
+		err = s.sel.readIndex(ctx, s.block, func() error { return s.c.missing(index.Cancelable(ctx, s.block.r.WithContext(ctx)), take) })
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids), lists, err

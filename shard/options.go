@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -113,6 +114,9 @@ func (o *Options) Validate() error {
 	}
 	return errors.Join(errs...)
 }
+
+// storage returns the storage of block and rollup files.
+func (o *Options) storage() storage.Storage { return o.IndexCache.Local(o.FS) }
 
 func (o *Options) tierDir(t Tier) string {
 	switch t {

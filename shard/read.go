@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -26,6 +28,7 @@ func (x *selected) Key() []byte { return model.KeyBytes(x.key) }
 
 // seriesReader holds the buffers of one read.
 type seriesReader struct {
+	ctx      context.Context // of block reads; nil means that they cannot be canceled
 	dec      chunk.Decoder
 	m        merger
 	ex       []blob
@@ -39,12 +42,12 @@ type seriesReader struct {
 }
 
 // reader returns buffers for one read, which ends with release.
-func (sel *Selection) reader() *seriesReader {
+func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	r, _ := sel.q.readers.Get().(*seriesReader)
 	if r == nil {
 		r = &seriesReader{}
 	}
-	if r.dec.Decoded = 0; sel.omitted != nil {
+	if r.ctx, r.dec.Decoded = cmp.Or(dst.Context, context.Background()), 0; sel.omitted != nil {
 		r.omit = sel.omit
 	}
 	return r
@@ -52,13 +55,18 @@ func (sel *Selection) reader() *seriesReader {
 
 func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
 	dst.Bytes += r.dec.Decoded
-	r.omit = nil
+	r.ctx, r.omit = nil, nil
 	sel.q.readers.Put(r)
+}
+
+// block returns the reader of a block for this read.
+func (r *seriesReader) block(b *liveBlock) *block.Reader {
+	return b.r.WithContext(cmp.Or(r.ctx, context.Background()))
 }
 
 // Read implements model.Series. It decodes directly into the columns if they are empty.
 func (x *selected) Read(dst *model.Columns) error {
-	r := x.sel.reader()
+	r := x.sel.reader(dst)
 	defer x.sel.release(r, dst)
 	if len(dst.T) > 0 {
 		return x.readBehind(dst, r)
@@ -159,7 +167,7 @@ func (r *seriesReader) readHead(p *headPart, ks keeps, gone deletes, minT, maxT 
 // readBlock adds the chunks of a series that overlap [minT, maxT] to r.m, as one source.
 func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT int64) (err error) {
 	r.m.begin()
-	if r.metas, err = b.r.Chunks(list, r.metas[:0], false); err != nil {
+	if r.metas, err = r.block(b).Chunks(list, r.metas[:0], false); err != nil {
 		return r.orOmit(b, err)
 	}
 	for i := range r.metas {
@@ -167,7 +175,7 @@ func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT 
 		if m.MaxT < minT || m.MinT > maxT {
 			continue
 		}
-		data, err := b.r.Chunk(m)
+		data, err := r.block(b).Chunk(m)
 		if err != nil {
 			if err := r.orOmit(b, err); err != nil {
 				return err

@@ -44,7 +44,7 @@ func readWindows(dst *model.Columns, w *model.Windows, senders []*selected) (mod
 		return model.Merged{}, nil
 	}
 	sel := senders[0].sel
-	s := sel.reader()
+	s := sel.reader(dst)
 	defer sel.release(s, dst)
 	r := &s.windowed
 	r.s, r.dst, r.senders = s, dst, senders
@@ -175,7 +175,7 @@ func (r *windowReader) list(sender int, x *selected) (err error) {
 func (r *windowReader) listChunks(part int) (err error) {
 	p, s := &r.parts[part], r.s
 	p.first = len(s.metas)
-	if s.metas, err = p.b.r.Chunks(p.list, s.metas, true); err != nil {
+	if s.metas, err = s.block(p.b).Chunks(p.list, s.metas, true); err != nil {
 		s.metas = s.metas[:p.first]
 		return s.orOmit(p.b, err)
 	}
@@ -242,7 +242,7 @@ func (r *windowReader) decode(p *windowPart, m *block.ChunkMeta, whole bool) (*m
 	s := r.s
 	s.m.reset()
 	s.m.begin()
-	data, err := p.b.r.Chunk(m)
+	data, err := s.block(p.b).Chunk(m)
 	if err != nil {
 		return &s.m.cols, s.orOmit(p.b, err)
 	}
@@ -262,9 +262,9 @@ func (r *windowReader) addRollup(p *windowPart, index int, m *block.ChunkMeta) b
 	if file == nil || !r.reducer.Aligned(m.MinT, m.MaxT, file.Grid) {
 		return false
 	}
-	s, from, to, err := r.rollups.chunk(file, p, index, m, r.reducer.NeedsBuckets(&m.Stats), &r.dst.Bytes)
+	s, from, to, err := r.rollups.chunk(r.s.ctx, file, p, index, m, r.reducer.NeedsBuckets(&m.Stats), &r.dst.Bytes)
 	if err != nil {
-		r.senders[p.sender].sel.q.blocks.discardRollups(p.b, file, err)
+		r.senders[p.sender].sel.q.blocks.discardRollups(r.s.ctx, p.b, file, err)
 	}
 	return from < to && r.reducer.AddRollup(s, from, to, &m.Stats)
 }

@@ -50,7 +50,7 @@ func (bs *blockSet) scrubBlock(ctx context.Context, name string, pace func(bytes
 		return pace(bytes)
 	}
 	if err = bs.suspect(b, b.r.VerifySums(ctx, step)); err == nil {
-		err = bs.scrubRollups(b, step)
+		err = bs.scrubRollups(ctx, b, step)
 	}
 	if b.bad.Load() != nil || errors.Is(err, errRemoved) {
 		err = nil

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"math"
 	"slices"
 	"strings"
@@ -17,7 +16,6 @@ import (
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
-	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // The rollups of a block are an index in a file next to it. The file is not part of the manifest,
@@ -56,7 +54,7 @@ func (bs *blockSet) openRollups(b *liveBlock) error {
 	if bs.opts.DisableRollups {
 		return nil
 	}
-	file, err := b.r.OpenRollups(bs.opts.FS, rollupName(b.path))
+	file, err := b.r.OpenRollups(bs.opts.storage(), rollupName(b.path))
 	switch {
 	case err == nil:
 		b.rollups.Store(file)
@@ -68,9 +66,10 @@ func (bs *blockSet) openRollups(b *liveBlock) error {
 	return nil
 }
 
-// discardRollups stops using a file that cannot be read. The next Maintain replaces it.
-func (bs *blockSet) discardRollups(b *liveBlock, file *block.Rollups, cause error) {
-	if b.rollups.CompareAndSwap(file, nil) {
+// discardRollups stops using a file that cannot be read, unless the read was canceled. The next
+// Maintain replaces the file.
+func (bs *blockSet) discardRollups(ctx context.Context, b *liveBlock, file *block.Rollups, cause error) {
+	if ctx.Err() == nil && b.rollups.CompareAndSwap(file, nil) {
 		bs.logBadRollups(b, errors.Join(cause, file.Close()))
 	}
 }
@@ -81,13 +80,13 @@ func (bs *blockSet) logBadRollups(b *liveBlock, err error) {
 }
 
 // scrubRollups verifies the checksums of a block's rollup file. It fails only if pace does.
-func (bs *blockSet) scrubRollups(b *liveBlock, pace func(bytes int) error) (paceErr error) {
+func (bs *blockSet) scrubRollups(ctx context.Context, b *liveBlock, pace func(bytes int) error) (paceErr error) {
 	file := b.rollups.Load()
 	if file == nil {
 		return nil
 	}
-	if err := file.Verify(func(n int) error { paceErr = pace(n); return paceErr }); err != nil && paceErr == nil {
-		bs.discardRollups(b, file, err)
+	if err := file.Verify(ctx, func(n int) error { paceErr = pace(n); return paceErr }); err != nil && paceErr == nil {
+		bs.discardRollups(ctx, b, file, err)
 	}
 	return paceErr
 }
@@ -122,17 +121,20 @@ func (c *compactor) buildRollups(ctx context.Context) (err error) {
 }
 
 func (c *compactor) writeRollups(ctx context.Context, b *liveBlock) error {
-	name, rb := rollupName(b.path), rollupBuilder{grid: rollupGrid(b.ref.Tier)}
-	err := vfs.WriteWith(c.opts.FS, name, func(w io.Writer) error {
-		buffered := bufio.NewWriterSize(w, 256<<10)
-		if err := rb.write(ctx, block.NewRollupWriter(buffered, b.r), b.r); err != nil {
-			return err
-		}
-		c.opts.fail("rollups-before-finish")
-		return buffered.Flush()
-	})
+	f, err := b.storage.Create(ctx, rollupName(b.path))
 	if err != nil {
-		return errors.Join(err, c.opts.removeIfThere(name+tmpSuffix))
+		return err
+	}
+	rb, r, buffered := rollupBuilder{grid: rollupGrid(b.ref.Tier)}, b.r.WithContext(ctx), bufio.NewWriterSize(f, 256<<10)
+	if err = rb.write(block.NewRollupWriter(buffered, r), r); err == nil {
+		err = buffered.Flush()
+	}
+	if err == nil {
+		c.opts.fail("rollups-before-finish")
+		err = f.Finish() // the name need not be durable
+	}
+	if err != nil {
+		return errors.Join(err, f.Abort())
 	}
 	return c.blocks.openRollups(b)
 }
@@ -148,12 +150,9 @@ type rollupBuilder struct {
 	record, segment []byte
 }
 
-func (rb *rollupBuilder) write(ctx context.Context, w *block.RollupWriter, r *block.Reader) error {
+func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
 	scan := r.Scan()
 	for ord := range uint32(r.Meta().Series) {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
 		if err := scan.Seek(ord); err != nil {
 			return err
 		}
@@ -221,10 +220,10 @@ type rollupReader struct {
 
 // chunk returns the samples s.T[from:to] that were kept from a chunk. The range is empty if the chunk
 // has no rollup. The size of the data that was decoded is added to bytes.
-func (r *rollupReader) chunk(file *block.Rollups, p *windowPart, index int, m *block.ChunkMeta, buckets bool, bytes *int64) (s *rollup.Series, from, to int, err error) {
+func (r *rollupReader) chunk(ctx context.Context, file *block.Rollups, p *windowPart, index int, m *block.ChunkMeta, buckets bool, bytes *int64) (s *rollup.Series, from, to int, err error) {
 	if r.part != p {
 		r.part, r.end, r.rest = nil, 0, varint.Reader{}
-		if r.rest.B, err = file.Record(p.ord, &r.buf); err != nil {
+		if r.rest.B, err = file.Record(ctx, p.ord, &r.buf); err != nil {
 			return nil, 0, 0, err
 		}
 		r.part = p

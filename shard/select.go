@@ -166,7 +166,7 @@ func (sel *Selection) findInBlocks(ctx context.Context) error {
 			continue
 		}
 		if err := sel.readIndex(ctx, b, func() error {
-			ords, err := index.Select(index.Cancelable(ctx, b.r), sel.matchers)
+			ords, err := index.Select(index.Cancelable(ctx, b.r.WithContext(ctx)), sel.matchers)
 			if err == nil && len(ords) > 0 {
 				sel.found.blocks = append(sel.found.blocks, foundIn{b, ords})
 			}
@@ -199,7 +199,7 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 	f := filling{sel: sel}
 	f.addHead(taken, len(blocks) == 0 && !sel.renumbered)
 	for _, in := range blocks {
-		if err := sel.readIndex(ctx, in.b, func() error { return f.addBlock(in.b, in.ords) }); err != nil {
+		if err := sel.readIndex(ctx, in.b, func() error { return f.addBlock(ctx, in.b, in.ords) }); err != nil {
 			return nil, err
 		}
 		if err := sel.tooMany(f.wanted); err != nil {
@@ -300,11 +300,11 @@ func (f *filling) addHead(taken []*selected, alone bool) {
 	}
 }
 
-func (f *filling) addBlock(b *liveBlock, ords []uint32) error {
+func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) error {
 	sel := f.sel
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
-	scan := b.r.CachedScan()
+	scan := b.r.WithContext(ctx).CachedScan()
 	for _, ord := range ords {
 		if err := scan.Seek(ord); err != nil {
 			return err
@@ -342,7 +342,7 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (_ []mo
 		}
 	}()
 	var out []model.SeriesExemplars
-	r := seriesReader{omit: sel.omit}
+	r := seriesReader{ctx: ctx, omit: sel.omit}
 	for _, x := range sel.Series {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)

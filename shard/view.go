@@ -1,11 +1,13 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -21,9 +23,11 @@ type liveBlock struct {
 	bad     atomic.Pointer[error] // it is damaged; see suspect
 	dead    atomic.Bool           // no manifest names it any more
 	// The last Delete that was looked for in it, and how many samples are gone. Guarded by Shard.maintain.
-	looked uint64
-	gone   int64
-	remove func(path string) error
+	looked  uint64
+	gone    int64
+	storage storage.Storage
+	// putAside, if set, disposes of the file of a dead block instead of removing it.
+	putAside func(path string) error
 }
 
 func (b *liveBlock) release() error {
@@ -31,13 +35,21 @@ func (b *liveBlock) release() error {
 		return nil
 	}
 	err := b.close()
-	if b.dead.Load() { // rollups first, so that a crash leaves none without their block
-		if rerr := b.remove(rollupName(b.path)); !notExist(rerr) {
-			err = errors.Join(err, rerr)
-		}
-		err = errors.Join(err, b.remove(b.path))
+	if !b.dead.Load() {
+		return err
 	}
-	return err
+	err = errors.Join(err, b.remove(rollupName(b.path))) // first, so that it never outlives the block
+	if b.putAside != nil {
+		return errors.Join(err, b.putAside(b.path))
+	}
+	return errors.Join(err, b.remove(b.path))
+}
+
+func (b *liveBlock) remove(name string) error {
+	if err := b.storage.Remove(context.Background(), name); !notExist(err) {
+		return err
+	}
+	return nil
 }
 
 func (b *liveBlock) close() (err error) {

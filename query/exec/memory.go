@@ -40,7 +40,7 @@ func (m *Memory) keep(workers []*reading, vals []float64) {
 	for _, r := range workers {
 		if cap(r.cols.T)+cap(r.cols.Hist) <= keptSamples {
 			r.cols.Reset()
-			r.cols.Drain, r.kernel, r.win = nil, nil, windows{lo: r.win.lo, hi: r.win.hi, located: r.win.located, before: r.win.before}
+			r.cols.Context, r.cols.Drain, r.kernel, r.win = nil, nil, nil, windows{lo: r.win.lo, hi: r.win.hi, located: r.win.located, before: r.win.before}
 			m.readings.Put(r)
 		}
 	}

@@ -191,7 +191,7 @@ func (s *selector) begin(ctx context.Context, size int) {
 		r := m.reading()
 		r.kernel, r.samples, r.read = s.kernel(), make([]int64, counts), make([]int64, counts)
 		r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
-		if s.long() {
+		if r.cols.Context = ctx; s.long() {
 			r.cols.Drain = func() error { return s.drain(ctx, r) }
 		}
 		s.workers[i] = r

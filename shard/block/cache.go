@@ -2,9 +2,11 @@ package block
 
 import (
 	"container/list"
+	"context"
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -12,7 +14,7 @@ import (
 // It is safe for concurrent use. A nil one holds nothing.
 type Cache struct {
 	most    int64
-	files   *filePool // nil: every reader keeps its file open
+	files   *storage.Pool // nil: every reader keeps its file open
 	readers atomic.Uint64
 	mu      struct {
 		sync.Mutex
@@ -48,19 +50,27 @@ func NewCache(bytes int64) *Cache {
 
 // LimitOpenFiles limits the file descriptors that the cache's readers hold together. It must be
 // called before Open.
-func (c *Cache) LimitOpenFiles(n int) { c.files = newFilePool(n) }
+func (c *Cache) LimitOpenFiles(n int) { c.files = storage.NewPool(n) }
 
-// Open opens a block whose index is read through the cache. It is not loaded: see Reader.Load.
-// The file must not be renamed or removed before the reader is closed.
-func (c *Cache) Open(fsys vfs.FS, path string) (*Reader, error) {
+// Local returns the storage for the files of a file system, within the cache's limit on open files.
+func (c *Cache) Local(fsys vfs.FS) storage.Storage {
 	if c == nil {
-		return open(nil, fsys, path)
+		return storage.Local{FS: fsys}
 	}
-	r, err := open(c.files, fsys, path)
-	if err == nil {
-		r.cache, r.id = c, c.readers.Add(1)
+	return storage.Local{FS: fsys, Pool: c.files}
+}
+
+// Open is OpenIn for a file system.
+func (c *Cache) Open(fsys vfs.FS, path string) (*Reader, error) {
+	return c.OpenIn(context.Background(), c.Local(fsys), path)
+}
+
+// newID returns the number under which the contents of one file are cached.
+func (c *Cache) newID() uint64 {
+	if c == nil {
+		return 0
 	}
-	return r, err
+	return c.readers.Add(1)
 }
 
 // Stats returns the cache's figures.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/varint"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -43,7 +44,7 @@ func FuzzTOC(f *testing.F) {
 	f.Add([]byte("\x02{}\x00\x00\x00"))
 	f.Add([]byte("\x0c{\"series\":1}\x01\x10\x08\x01\x18\x08\x01\x01a\x20\x09"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		r := &Reader{path: "b"}
+		r := &Reader{state: &state{path: "b"}}
 		_ = r.parse(b)
 	})
 }
@@ -111,10 +112,10 @@ func FuzzRollups(f *testing.F) {
 	f.Add(good.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		putFile(t, fs, "r", b)
-		x, err := r.OpenRollups(fs, "r")
+		x, err := r.OpenRollups(storage.Local{FS: fs}, "r")
 		if err == nil {
 			ord := 0
-			err = errors.Join(x.Verify(func(size int) error {
+			err = errors.Join(x.Verify(t.Context(), func(size int) error {
 				if ord++; size != ord-1 {
 					t.Fatalf("record %d has %d bytes", ord-1, size)
 				}

@@ -1,6 +1,7 @@
 package block
 
 import (
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -11,15 +12,35 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// Reader reads one block. It keeps the table of contents in memory once that was needed, and the pages
-// that it read last.
+// Reader reads one block. It keeps the table of contents in memory once that is loaded, as well as the
+// most recently read pages. It is safe for concurrent use.
 type Reader struct {
-	f    readFile
+	f boundFile
+	*state
+}
+
+// boundFile is a file and the context of its reads.
+type boundFile struct {
+	storage.Readable
+	ctx context.Context
+}
+
+// ReadAt implements io.ReaderAt.
+func (f boundFile) ReadAt(b []byte, off int64) (int, error) { return f.Readable.ReadAt(f.ctx, b, off) }
+
+// WithContext returns a Reader of the same open block whose reads use ctx. Only r must be closed.
+func (r *Reader) WithContext(ctx context.Context) *Reader {
+	return &Reader{boundFile{r.f.Readable, ctx}, r.state}
+}
+
+// state is shared by all Readers of an open block.
+type state struct {
 	path string
 	dec  *zstd.Decoder
 	toc  place
@@ -76,7 +97,7 @@ func (c *pageCache) get(n int, load func() ([]byte, error)) ([]byte, error) {
 
 // Open opens a block and reads its table of contents.
 func Open(fsys vfs.FS, path string) (*Reader, error) {
-	r, err := open(nil, fsys, path)
+	r, err := (*Cache)(nil).Open(fsys, path)
 	if err != nil {
 		return nil, err
 	}
@@ -86,13 +107,14 @@ func Open(fsys vfs.FS, path string) (*Reader, error) {
 	return r, nil
 }
 
-// open reads only the header and the footer. files may be nil.
-func open(files *filePool, fsys vfs.FS, path string) (_ *Reader, err error) {
-	f, err := files.open(fsys, path)
+// OpenIn opens a block whose index is read through the cache. It reads only the header and the footer;
+// see Reader.Load. The file must not be renamed or removed before the reader is closed.
+func (c *Cache) OpenIn(ctx context.Context, s storage.Storage, path string) (_ *Reader, err error) {
+	f, err := s.Open(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{f: f, path: path}
+	r := &Reader{boundFile{f, context.Background()}, &state{path: path, cache: c, id: c.newID()}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
@@ -101,11 +123,7 @@ func open(files *filePool, fsys vfs.FS, path string) (_ *Reader, err error) {
 	if r.dec, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecoderLowmem(true)); err != nil {
 		return nil, err
 	}
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	if r.toc, err = r.findTOC(size); err != nil {
+	if r.toc, err = r.WithContext(ctx).findTOC(f.Size()); err != nil {
 		return nil, err
 	}
 	return r, nil

@@ -1,15 +1,16 @@
 package block
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
-	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // A rollup file has one record per series of a block. See FORMAT.md.
@@ -84,7 +85,7 @@ type Rollups struct {
 	Grid  int64 // milliseconds
 	Bytes int64 // size of the file
 
-	f       readFile
+	f       storage.Readable
 	path    string
 	cache   *Cache
 	id      uint64 // in the cache
@@ -92,18 +93,14 @@ type Rollups struct {
 	series  uint32
 }
 
-// OpenRollups opens the block's rollup file. It shares the block's cache and limit on open files. A
-// file that was written for a different block is reported as corrupt.
-func (r *Reader) OpenRollups(fsys vfs.FS, path string) (*Rollups, error) {
-	x := &Rollups{path: path, cache: r.cache}
-	var files *filePool
-	if r.cache != nil {
-		files, x.id = r.cache.files, r.cache.readers.Add(1)
-	}
-	var err error
-	if x.f, err = files.open(fsys, path); err != nil {
+// OpenRollups opens the block's rollup file, which shares the block's cache. A file that was written
+// for a different block is reported as corrupt.
+func (r *Reader) OpenRollups(s storage.Storage, path string) (*Rollups, error) {
+	f, err := s.Open(r.f.ctx, path)
+	if err != nil {
 		return nil, err
 	}
+	x := &Rollups{Bytes: f.Size(), f: f, path: path, cache: r.cache, id: r.cache.newID()}
 	if err := x.readFooter(r); err != nil {
 		return nil, errors.Join(err, x.Close())
 	}
@@ -114,16 +111,13 @@ func (x *Rollups) corrupt(off int64, err error) error {
 	return &model.CorruptionError{Path: x.path, Offset: off, Err: err}
 }
 
-func (x *Rollups) readFooter(block *Reader) (err error) {
-	if x.Bytes, err = x.f.Size(); err != nil {
-		return err
-	}
+func (x *Rollups) readFooter(block *Reader) error {
 	at := x.Bytes - rollupFooterSize
 	if at < 0 {
 		return x.corrupt(0, io.ErrUnexpectedEOF)
 	}
 	var foot [rollupFooterSize]byte
-	if _, err := x.f.ReadAt(foot[:], at); err != nil && !errors.Is(err, io.EOF) {
+	if _, err := x.f.ReadAt(block.f.ctx, foot[:], at); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	identity, err := block.identity()
@@ -148,7 +142,7 @@ func (x *Rollups) readFooter(block *Reader) (err error) {
 }
 
 // Record returns the record of a series. It reads into *buf, which it replaces if it is too small.
-func (x *Rollups) Record(ord uint32, buf *[]byte) ([]byte, error) {
+func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) ([]byte, error) {
 	if ord >= x.series {
 		return nil, x.corrupt(x.offsets, errFormat)
 	}
@@ -158,7 +152,7 @@ func (x *Rollups) Record(ord uint32, buf *[]byte) ([]byte, error) {
 		len: 8*(min(x.series-first, offsetsPerPage)+1) + sectionFixed,
 	}
 	offsets, err := x.cache.load(cacheKey{x.id, page.off}, func() (any, int, error) {
-		b, err := readPacked(x.f, x.path, page, nil)
+		b, err := readPacked(boundFile{x.f, ctx}, x.path, page, nil)
 		return b, cap(b), err
 	})
 	if err != nil {
@@ -169,7 +163,7 @@ func (x *Rollups) Record(ord uint32, buf *[]byte) ([]byte, error) {
 	if start > end || end > uint64(x.offsets) || end-start > maxSection {
 		return nil, x.corrupt(page.off, errFormat)
 	}
-	b, err := readPacked(x.f, x.path, place{int64(start), uint32(end - start)}, *buf)
+	b, err := readPacked(boundFile{x.f, ctx}, x.path, place{int64(start), uint32(end - start)}, *buf)
 	if err != nil {
 		return nil, err
 	}
@@ -182,10 +176,10 @@ func (x *Rollups) Record(ord uint32, buf *[]byte) ([]byte, error) {
 }
 
 // Verify checks all checksums. It calls read with the size of each record, and stops if that fails.
-func (x *Rollups) Verify(read func(bytes int) error) error {
+func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) error {
 	var buf []byte
 	for ord := range x.series {
-		b, err := x.Record(ord, &buf)
+		b, err := x.Record(ctx, ord, &buf)
 		if err == nil {
 			err = read(len(b))
 		}

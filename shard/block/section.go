@@ -62,7 +62,7 @@ func appendSection(dst, b []byte, enc *zstd.Encoder) []byte {
 }
 
 // readSection reads, verifies and unpacks the section at p.
-func readSection(f readFile, path string, p place, dec *zstd.Decoder) ([]byte, error) {
+func readSection(f boundFile, path string, p place, dec *zstd.Decoder) ([]byte, error) {
 	body, err := readPacked(f, path, p, nil)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func readSection(f readFile, path string, p place, dec *zstd.Decoder) ([]byte, e
 
 // readPacked reads and verifies the section at p: its flag and its bytes as stored. It
 // uses buf if that is large enough.
-func readPacked(f readFile, path string, p place, buf []byte) ([]byte, error) {
+func readPacked(f boundFile, path string, p place, buf []byte) ([]byte, error) {
 	bad := func(err error) error { return &model.CorruptionError{Path: path, Offset: p.off, Err: err} }
 	if p.len < sectionFixed || p.len > maxSection {
 		return nil, bad(errFormat)

@@ -17,6 +17,7 @@ import (
 // Verify reads everything in the block: every checksum, the order of the series,
 // that postings and series say the same, and, through decode, every chunk.
 func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data []byte) error) error {
+	r = r.WithContext(ctx)
 	if err := r.Load(); err != nil {
 		return err
 	}
@@ -71,7 +72,8 @@ func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data [
 // a gap, so that no byte goes unchecked. pace, if there is one, is told the size of what is about
 // to be read, and may wait.
 func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) error {
-	c, err := r.readContents() // anew: it is verified too, and a block that nobody reads takes no memory
+	r = r.WithContext(ctx)
+	c, err := r.readContents() // verifies it again, and keeps nothing in memory
 	if err != nil {
 		return err
 	}
@@ -81,9 +83,6 @@ func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) err
 		for _, p := range places {
 			if p.off != at {
 				return r.corrupt(at, fmt.Errorf("%w: unexpected bytes between sections", errFormat))
-			}
-			if err := ctx.Err(); err != nil {
-				return context.Cause(ctx)
 			}
 			if pace != nil {
 				if err := pace(int(p.len)); err != nil {

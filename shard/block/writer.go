@@ -2,6 +2,7 @@ package block
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -54,8 +56,7 @@ type WriterOptions struct {
 
 // Writer writes one block.
 type Writer struct {
-	f    vfs.File
-	fsys vfs.FS
+	f    storage.Writable
 	path string
 	off  int64
 	meta Meta
@@ -79,7 +80,6 @@ type Writer struct {
 	postings    map[string]map[string]*ordinals
 	written     map[string]*writtenLabel // by what stands for it in a key
 	labels      []*writtenLabel          // of the series begun last
-	finished    bool
 }
 
 // writtenLabel is a label that some series have.
@@ -88,9 +88,14 @@ type writtenLabel struct {
 	ordinals   ordinals
 }
 
-// NewWriter begins a block in a new file at path.
-func NewWriter(fsys vfs.FS, path string, o WriterOptions) (_ *Writer, err error) {
-	w := &Writer{fsys: fsys, path: path, meta: o.Meta, postings: map[string]map[string]*ordinals{}, written: map[string]*writtenLabel{}}
+// NewWriter is Create for a file system.
+func NewWriter(fsys vfs.FS, path string, o WriterOptions) (*Writer, error) {
+	return Create(context.Background(), storage.Local{FS: fsys}, path, o)
+}
+
+// Create starts a block, which appears at path when it is finished.
+func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions) (_ *Writer, err error) {
+	w := &Writer{path: path, meta: o.Meta, postings: map[string]map[string]*ordinals{}, written: map[string]*writtenLabel{}}
 	w.meta.Compression = o.Compression
 	w.meta.MinT, w.meta.MaxT = math.MaxInt64, math.MinInt64
 	if w.indexEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault),
@@ -103,20 +108,20 @@ func NewWriter(fsys vfs.FS, path string, o WriterOptions) (_ *Writer, err error)
 			return nil, err
 		}
 	}
-	if w.f, err = fsys.Create(path); err != nil {
+	if w.f, err = s.Create(ctx, path); err != nil {
 		return nil, err
 	}
 	head := make([]byte, headerSize)
 	copy(head, magic)
 	binary.LittleEndian.PutUint32(head[4:], version)
 	if err := w.write(head); err != nil {
-		return nil, errors.Join(err, w.f.Close())
+		return nil, errors.Join(err, w.f.Abort())
 	}
 	return w, nil
 }
 
 func (w *Writer) write(b []byte) error {
-	_, err := w.f.WriteAt(b, w.off)
+	_, err := w.f.Write(b)
 	w.off += int64(len(b))
 	return err
 }
@@ -275,8 +280,7 @@ func (w *Writer) endSeriesPage() error {
 	return err
 }
 
-// Finish writes the index, syncs and closes the file. The caller renames it and
-// syncs the folder.
+// Finish writes the index and makes the contents durable. The caller must sync the directory.
 func (w *Writer) Finish() (Meta, error) {
 	if err := w.finish(); err != nil {
 		return Meta{}, err
@@ -319,11 +323,7 @@ func (w *Writer) finish() error {
 	if err := w.write(foot); err != nil {
 		return err
 	}
-	if err := w.f.Sync(); err != nil {
-		return err
-	}
-	w.finished = true
-	return w.f.Close()
+	return w.f.Finish()
 }
 
 func (w *Writer) toc(names []string, places []place) ([]byte, error) {
@@ -347,10 +347,4 @@ func (w *Writer) toc(names []string, places []place) ([]byte, error) {
 }
 
 // Abort closes and removes an unfinished file. After Finish it does nothing.
-func (w *Writer) Abort() error {
-	if w.finished {
-		return nil
-	}
-	w.finished = true
-	return errors.Join(w.f.Close(), w.fsys.Remove(w.path))
-}
+func (w *Writer) Abort() error { return w.f.Abort() }

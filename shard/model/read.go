@@ -117,6 +117,8 @@ type Columns struct {
 	// rollups, instead of being decoded.
 	Summarized, RolledUp int64
 
+	// Context, if set, can cancel the I/O of a read into these columns.
+	Context context.Context
 	// Drain, if set, lets the caller process a long series in batches. ReadWindows may call it whenever
 	// the columns are complete up to their last timestamp. It may remove entries from the front of T,
 	// V and N, and must then add the number of samples that they represent to Drained.
@@ -124,10 +126,10 @@ type Columns struct {
 	Drained int64
 }
 
-// Reset empties the columns. It keeps their memory and Drain.
+// Reset empties the columns. It keeps their memory, Context and Drain.
 func (c *Columns) Reset() {
 	clear(c.Hist)
-	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Drain: c.Drain}
+	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Context: c.Context, Drain: c.Drain}
 }
 
 // SeriesExemplars are the exemplars of one series, in order of time.

@@ -1,4 +1,4 @@
-package block
+package storage
 
 import (
 	"container/list"
@@ -10,17 +10,10 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// readFile is the part of vfs.File that a Reader uses.
-type readFile interface {
-	ReadAt(b []byte, off int64) (int, error)
-	Size() (int64, error)
-	Close() error
-}
-
-// filePool limits the file descriptors of any number of readers. At the limit, it closes the least
+// Pool limits the file descriptors of any number of readers. At the limit, it closes the least
 // recently used file, which is reopened by its next read. A descriptor is held for one system call
 // at a time, so waiting for one cannot deadlock. It is safe for concurrent use.
-type filePool struct {
+type Pool struct {
 	limit int
 	mu    struct {
 		sync.Mutex
@@ -30,15 +23,16 @@ type filePool struct {
 	}
 }
 
-func newFilePool(limit int) *filePool {
-	p := &filePool{limit: max(1, limit)}
+// NewPool returns a pool that keeps at most limit files open.
+func NewPool(limit int) *Pool {
+	p := &Pool{limit: max(1, limit)}
 	p.mu.changed.L = &p.mu
 	return p
 }
 
-// pooledFile is an immutable file whose descriptor belongs to a filePool.
+// pooledFile is an immutable file whose descriptor belongs to a Pool.
 type pooledFile struct {
-	pool *filePool
+	pool *Pool
 	fsys vfs.FS
 	path string
 
@@ -51,7 +45,7 @@ type pooledFile struct {
 }
 
 // open opens a file. A nil pool has no limit.
-func (p *filePool) open(fsys vfs.FS, path string) (readFile, error) {
+func (p *Pool) open(fsys vfs.FS, path string) (file, error) {
 	if p == nil {
 		return fsys.Open(path)
 	}
@@ -100,7 +94,7 @@ func (f *pooledFile) openLocked() error {
 	if evicted != nil {
 		_ = evicted.Close() // read-only, so no data can be lost
 	}
-	file, err := f.fsys.Open(f.path)
+	opened, err := f.fsys.Open(f.path)
 	p.mu.Lock()
 	f.opening = false
 	p.mu.changed.Broadcast()
@@ -108,7 +102,7 @@ func (f *pooledFile) openLocked() error {
 		p.mu.open--
 		return err
 	}
-	f.f = file
+	f.f = opened
 	return nil
 }
 
@@ -143,7 +137,7 @@ func (f *pooledFile) use(fn func(vfs.File) error) error {
 	return fn(file)
 }
 
-// ReadAt implements readFile.
+// ReadAt implements file.
 func (f *pooledFile) ReadAt(b []byte, off int64) (n int, err error) {
 	err = f.use(func(file vfs.File) (err error) {
 		n, err = file.ReadAt(b, off)
@@ -152,7 +146,7 @@ func (f *pooledFile) ReadAt(b []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Size implements readFile.
+// Size implements file.
 func (f *pooledFile) Size() (size int64, err error) {
 	err = f.use(func(file vfs.File) (err error) {
 		size, err = file.Size()
@@ -161,7 +155,7 @@ func (f *pooledFile) Size() (size int64, err error) {
 	return size, err
 }
 
-// Close implements readFile. It waits for reads in progress.
+// Close implements file. It waits for reads in progress.
 func (f *pooledFile) Close() error {
 	p := f.pool
 	p.mu.Lock()
