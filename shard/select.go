@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -186,6 +187,9 @@ func (sel *Selection) readIndex(ctx context.Context, b *liveBlock, read func() e
 	if b.r == nil {
 		err = sel.q.blocks.inQuarantine(b, *b.bad.Load())
 	} else if err = read(); err != nil {
+		if errors.Is(err, context.Cause(ctx)) { // which may be the corruption of a different block
+			return err
+		}
 		err = sel.q.blocks.suspect(b, err)
 	}
 	if err != nil && !sel.q.blocks.omit(sel.omittedIndexes, b, err) {
