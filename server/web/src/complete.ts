@@ -16,11 +16,14 @@ export function loosely(typed: string): string {
   return parts.length === 0 ? '.+' : `(?i).*${parts.join('.*')}.*`
 }
 
-/** Completes PromQL as one types: the server is asked for the names that fit, never for all. */
+/** Completes PromQL while the user types. It requests only the matching names from the server. */
 export class Completer {
   constructor(private readonly server: Server, private readonly span: () => { start: number, end: number }) {}
 
   async promQL(context: CompletionContext): Promise<CompletionResult | null> {
+    // A closing parenthesis often ends the query. If operators were suggested there, Enter would insert one instead of
+    // running the query.
+    if (!context.explicit && context.matchBefore(/\)$/)) return null
     const abort = new AbortController()
     context.addEventListener('abort', () => abort.abort())
     const typed = context.matchBefore(/["'`][^"'`\n]*$/)?.text.slice(1) ?? context.matchBefore(/[\w:.]*$/)?.text ?? ''
