@@ -18,14 +18,14 @@ type refusal struct {
 	name       string // of the caller, if it is known
 }
 
-// judge tells from a request's head alone whether it may be served, and who asks; it answers
-// nothing.
-func (s *Server) judge(h *fasthttp.RequestHeader, r route) (id auth.Identity, why *refusal) {
+// authorize identifies the caller and decides from the request headers whether the request is allowed.
+// It does not write a response.
+func (s *Server) authorize(h *fasthttp.RequestHeader, r route) (id auth.Identity, why *refusal) {
 	if !s.addressed(h, r) {
 		return id, &refusal{code: fasthttp.StatusMisdirectedRequest, kind: "forbidden",
 			text: "host name is not allowed; add it to the hosts setting if this server should be reachable by that name"}
 	}
-	if !s.harmless(h, r) {
+	if !s.passesCSRF(h, r) {
 		return id, &refusal{code: fasthttp.StatusForbidden, kind: "forbidden",
 			text: "cross-origin requests are not allowed; behind a proxy, forward the Host header"}
 	}

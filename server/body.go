@@ -73,8 +73,8 @@ func (s *Server) wants(h *fasthttp.RequestHeader, n int) bool {
 	if err := u.Parse(h.Host(), h.RequestURI()); err != nil {
 		return false
 	}
-	r := routeOf(string(h.Method()), string(u.Path()))
-	id, why := s.judge(h, r)
+	r := s.routeOf(string(h.Method()), string(u.Path()))
+	id, why := s.authorize(h, r)
 	return why == nil && r.role != "" && n <= s.o.MaxBody && s.quotas.Over(id.Caller(), r.reads()) == ""
 }
 

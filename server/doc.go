@@ -1,12 +1,13 @@
-// Package server assembles the HTTP server: routes and their required roles, limits and TLS
+// Package server assembles the HTTP server: routing, authorization, limits and TLS
 // certificates. It rejects a configuration that listens beyond loopback without TLS and
 // authentication. The write and read handlers are installed once storage is open; until then the
 // server responds with 503. Package web contains the web UI, where users sign in for a session (see
 // SetSessions). SelfScrape stores the process's own metrics.
 //
-// A request is authorized from its headers (judge) before its body is read into memory (receive). All
-// request bodies share one memory limit, which also covers long URLs: the connection buffers most of a
-// long query string (firstLine) before fasthttp reads the headers.
+// The route table, api.Routes, gives each request its required role and its handler. A request is
+// authorized from its headers (authorize) before its body is read into memory (receive). All request
+// bodies share one memory limit, which also covers long URLs: the connection buffers most of a long
+// query string (firstLine) before fasthttp reads the headers.
 //
 // No request data is retained after its handler returns. A Server is safe for concurrent use. It
 // starts only the goroutines of its listener, which Shutdown stops.

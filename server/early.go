@@ -16,11 +16,16 @@ type early struct {
 	over chan struct{} // closed by Mount or Unmount
 }
 
-// MountWrites gives the server, before Mount, the handlers that take samples. It is not ready by that.
-// Other requests that need the storage wait for Mount from now on, instead of getting 503 at once.
-// But all get it while Options.Waits names something.
+// MountWriteServices installs the ingestion handlers while the storage is still opening. It does not
+// make the server ready. Other requests that need the storage then wait for MountServices instead of
+// failing immediately. While Options.Waits returns a reason, all of them fail with 503.
+func (s *Server) MountWriteServices(i Ingest, services Services) {
+	s.early.Store(&early{handlers{ingest: i, services: services}, make(chan struct{})})
+}
+
+// MountWrites is like MountWriteServices, but selects the handler of a request as Mount does.
 func (s *Server) MountWrites(i Ingest, apis ...API) {
-	s.early.Store(&early{handlers{i, apis}, make(chan struct{})})
+	s.early.Store(&early{handlers{ingest: i, apis: apis}, make(chan struct{})})
 }
 
 func (s *Server) endEarly() {
@@ -30,14 +35,11 @@ func (s *Server) endEarly() {
 }
 
 // unmounted answers a request that needs the storage, of a server that had none when it came.
-func (s *Server) unmounted(ctx *fasthttp.RequestCtx, path string) {
+func (s *Server) unmounted(ctx *fasthttp.RequestCtx, path string, r route) {
 	switch e := s.early.Load(); {
 	case e == nil, path == "/-/ready", strings.HasPrefix(path, "/api/v1/status/"), strings.HasPrefix(path, "/api/v1/cluster/"): // they ask how things stand
 	case s.heldUp():
-	case path == "/api/v1/write":
-		e.ingest.Handle(ctx)
-		return
-	case e.handle(ctx):
+	case e.handle(ctx, r):
 		return
 	default:
 		s.awaitMount(e)
@@ -46,7 +48,7 @@ func (s *Server) unmounted(ctx *fasthttp.RequestCtx, path string) {
 		s.starting(ctx)
 		return
 	}
-	s.dispatch(ctx, path)
+	s.dispatch(ctx, path, r)
 }
 
 // heldUp tells whether the start waits for something outside, such as other nodes. That may take for ever.

@@ -46,11 +46,11 @@ func (s *Server) own(origin []byte, h *fasthttp.RequestHeader) bool {
 	return auth.OwnOrigin(string(origin), string(h.Host())) || u != nil && string(origin) == auth.CanonicalOrigin(u)
 }
 
-// harmless reports whether no page of another site makes a browser change something here. The
-// browser sends the user's credentials along, and where there are none it reaches what
-// listens on loopback. What only reads is for browsers to keep from the page; live queries
-// have an allow-list of their own.
-func (s *Server) harmless(h *fasthttp.RequestHeader, r route) bool {
+// passesCSRF reports whether the request passes the cross-site request forgery check: a request that
+// can change state must not come from another origin. The check also applies without authentication,
+// because a browser can reach a server on loopback. Browsers protect the responses of reads with CORS,
+// and live queries have their own list of allowed origins.
+func (s *Server) passesCSRF(h *fasthttp.RequestHeader, r route) bool {
 	origin := h.Peek("Origin")
 	return len(origin) == 0 || r.role != auth.Admin && r.role != auth.Write || h.IsGet() || h.IsHead() || h.IsOptions() || s.own(origin, h)
 }

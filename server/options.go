@@ -22,6 +22,9 @@ type Options struct {
 	TLS  *tls.Config         // nil: plain HTTP
 	// Insecure permits listening beyond loopback without TLS and Auth.
 	Insecure bool
+	// ListedRoutesOnly makes the server respond with 404, before authentication, to every path that
+	// is not in the route table (api.Routes). Leave it false to serve additional paths with Mount.
+	ListedRoutesOnly bool
 	// Hosts are the names that the Host header may contain, in addition to localhost and IP
 	// addresses. If it is empty, any name is allowed.
 	Hosts []string

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"runtime/debug"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"github.com/valyala/fasthttp/pprofhandler"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/otlphttp"
@@ -17,86 +19,53 @@ import (
 	"github.com/strandline-db/strandline/server/web"
 )
 
-// route is what is known of a request's path.
+// route is the part of an api.Route that the server needs for a request.
 type route struct {
-	name string    // in metrics: few, whatever is asked for
-	role auth.Role // "": everybody
+	name    string      // see api.Route.Group
+	role    auth.Role   // empty if no credentials are required
+	service api.Service // empty if the path is not in the route table
 }
 
-// Names of routes: those whose answers go on until someone leaves, those of probes, the page, and
-// paths that nobody has.
+// Values of route.name that the server treats specially.
 const (
-	routeLive   = "live"
-	routeHealth = "health"
+	routeLive   = "live"   // responses continue until the client disconnects
+	routeHealth = "health" // exempt from the Host check
 	routePage   = "page"
-	routeOther  = "other"
+	routeOther  = "other" // not in the route table
 )
 
-// routes are all paths, and who may ask for them. The first that fits counts; one that ends in a
-// slash stands for all below it. Below /api/v1/ what is not listed only reads, by POST too: a route
-// that changes something lies below /api/v1/admin/, where other sites' pages can't reach it, or has
-// a line of its own. All other paths are for admin. Routes of the HTTP API itself are those of
-// server/api.
-var routes = [...]struct {
-	path, name string
-	get, other auth.Role // by method
-}{
-	// Who subscribes makes this server evaluate for ever, and connect to where they say.
-	{"/api/v1/alerts/subscribe", "alerts", auth.Read, auth.Admin},
-	{"/api/v1/alerts/subscribe/", "alerts", auth.Read, auth.Admin},
-	{"/api/v1/dashboards/import", "dashboards", auth.Read, auth.Read}, // it answers, and saves nothing
-	{"/api/v1/dashboards", "dashboards", auth.Read, auth.Admin},
-	{"/api/v1/dashboards/", "dashboards", auth.Read, auth.Admin},
-	{"/-/healthy", routeHealth, "", ""},
-	{"/-/ready", routeHealth, "", ""},
-	{"/health", routeHealth, "", ""}, // for those who write to VictoriaMetrics, and the next to InfluxDB
-	{"/ping", routeHealth, "", ""},
-	{pathSession, "session", "", ""}, // which looks for itself who asks
-	{pathReload, "admin", auth.Admin, auth.Admin},
-	{pathQuit, "admin", auth.Admin, auth.Admin},
-	{"/metrics", "metrics", auth.Read, auth.Read},
-	{"/version", "api", auth.Read, auth.Read},
-	{"/federate", "api", auth.Read, auth.Read},
-	{"/api/v1/write", "write", auth.Write, auth.Write},
-	{"/write", "write", auth.Write, auth.Write}, // as InfluxDB has it, and the next
-	{"/api/v2/write", "write", auth.Write, auth.Write},
-	{"/api/v1/otlp/", "write", auth.Write, auth.Write},
-	{"/api/v1/import", "write", auth.Write, auth.Write},
-	{"/api/v1/import/", "write", auth.Write, auth.Write},
-	{"/api/v1/admin/", "admin", auth.Admin, auth.Admin},
-	{"/api/v1/query", "query", auth.Read, auth.Read},
-	{"/api/v1/query_range", "query_range", auth.Read, auth.Read},
-	{"/api/v1/metrics/realtime", "dashboard", auth.Read, auth.Read},
-	{"/api/v1/metrics/historical", "dashboard", auth.Read, auth.Read},
-	{"/api/v1/live", routeLive, auth.Read, auth.Read},
-	{"/api/v1/live/sse", routeLive, auth.Read, auth.Read},
-	{"/api/v1/metrics/stream", routeLive, auth.Read, auth.Read},
-	{"/api/v1/", "api", auth.Read, auth.Read},
-	{"/debug/pprof/", "pprof", auth.Admin, auth.Admin},
-	// The page itself tells nothing: its scripts ask the API, with what credentials the user gives.
-	{"/licences.txt", routePage, "", ""},
-	{"/assets/", routePage, "", ""},
+// routeOf looks a request up in the route table, api.Routes.
+func (s *Server) routeOf(method, path string) route {
+	switch r := s.router.Find(method, path); {
+	case r != nil && r.Role == api.Public:
+		return route{r.Group, "", r.Service}
+	case r != nil:
+		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service} // a row without a role is not public
+	case web.IsView(path):
+		return route{routePage, "", api.ServiceUI}
+	case s.o.ListedRoutesOnly:
+		return route{name: routeOther}
+	}
+	return unlistedRoute(path)
 }
 
-// routeOf places a path.
-func routeOf(method, path string) route {
-	for i := range routes {
-		r := &routes[i]
-		if path != r.path && (r.path[len(r.path)-1] != '/' || !strings.HasPrefix(path, r.path)) {
-			continue
-		}
-		if method == fasthttp.MethodGet {
-			return route{r.name, r.get}
-		}
-		return route{r.name, r.other}
+// unlistedRoute returns the role for a path that an embedder's handler adds. See Server.Mount.
+func unlistedRoute(path string) route {
+	switch {
+	case strings.HasPrefix(path, "/api/v1/otlp/"), strings.HasPrefix(path, "/api/v1/import/"):
+		return route{name: "write", role: auth.Write}
+	case strings.HasPrefix(path, "/api/v1/admin/"):
+		return route{name: "admin", role: auth.Admin}
+	case strings.HasPrefix(path, api.Prefix):
+		return route{name: "api", role: auth.Read}
 	}
-	if path == "/query" && method == fasthttp.MethodPost { // of writers to InfluxDB; by GET it is a view
-		return route{"write", auth.Write}
-	}
-	if web.IsView(path) {
-		return route{name: routePage}
-	}
-	return route{routeOther, auth.Admin}
+	return route{name: routeOther, role: auth.Admin}
+}
+
+// needsMount reports whether a request for path cannot be served until the handlers are mounted.
+func (r route) needsMount(path string) bool {
+	builtIn := r.service == api.ServiceServer || r.service == api.ServiceUI
+	return r.name != routeOther && !builtIn || path == "/-/ready" || path == pathSession
 }
 
 // reads reports whether data is asked for, for a while.
@@ -104,7 +73,7 @@ func (r route) reads() bool { return r.role == auth.Read && r.name != routeLive 
 
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
-	r := routeOf(string(ctx.Method()), path)
+	r := s.routeOf(string(ctx.Method()), path)
 	request := tracing.Identify(ctx)
 	defer s.o.Tracer.Start(ctx, r.name)()
 	defer func() {
@@ -127,7 +96,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if s.crossOrigin(ctx, r) {
 		return
 	}
-	id, why := s.judge(&ctx.Request.Header, r)
+	id, why := s.authorize(&ctx.Request.Header, r)
 	if why != nil && why.code == fasthttp.StatusUnauthorized && s.mounted.Load() == nil {
 		s.starting(ctx) // the storage will tell who has signed in
 		return
@@ -180,7 +149,7 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 		return
 	}
 	defer release()
-	s.dispatch(ctx, path)
+	s.dispatch(ctx, path, r)
 }
 
 // caller is the key of the user value that holds who asks, on routes that go on.
@@ -197,22 +166,25 @@ func (s *Server) Access(ctx *fasthttp.RequestCtx) func() bool {
 	}
 }
 
-func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string) {
-	look := ctx.IsGet() || ctx.IsHead()
+// dispatch calls the handler of an authorized request.
+func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string, r route) {
+	isGet := ctx.IsGet() || ctx.IsHead()
 	h := s.mounted.Load()
 	switch {
-	case (path == "/-/healthy" || path == "/health") && look:
+	case r.service == "" && s.o.ListedRoutesOnly:
+		notFound(ctx)
+	case (path == "/-/healthy" || path == "/health") && isGet:
 		ctx.SetBodyString("healthy\n")
-	case path == "/ping" && look:
+	case path == "/ping" && isGet:
 		ctx.SetStatusCode(fasthttp.StatusNoContent)
-	case path == "/metrics" && look && s.o.Metrics != nil:
+	case path == "/metrics" && isGet && s.o.Metrics != nil:
 		s.o.Metrics(ctx)
-	case strings.HasPrefix(path, "/debug/pprof/") && look:
+	case strings.HasPrefix(path, "/debug/pprof/") && isGet:
 		if path == "/debug/pprof/" { // whose list is under any name but this
 			ctx.URI().SetPath(path + "index")
 		}
 		pprofhandler.PprofHandler(ctx)
-	case path == "/-/ready" && look && h != nil:
+	case path == "/-/ready" && isGet && h != nil:
 		if err := s.ready(); err != nil {
 			httpjson.Error(ctx, 503, "unavailable", "not ready: "+err.Error())
 			ctx.Response.Header.Set("Retry-After", "1")
@@ -221,17 +193,19 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string) {
 		ctx.SetBodyString("ready\n")
 	case path == pathReload && s.o.Reload != nil, path == pathQuit && s.o.Quit != nil:
 		s.lifecycle(ctx, path)
-	case h == nil && (path == "/-/ready" || path == "/version" || path == "/federate" || strings.HasPrefix(path, "/api/v1/") || path == "/write" || path == "/api/v2/write"):
-		s.unmounted(ctx, path)
+	case h == nil && r.needsMount(path):
+		s.unmounted(ctx, path, r)
 	case path == pathSession:
 		s.session(ctx)
-	case path == "/api/v1/write":
-		h.ingest.Handle(ctx)
-	case h != nil && h.handle(ctx):
-	case look && s.page.Handle(ctx):
+	case h != nil && h.handle(ctx, r):
+	case isGet && s.page.Handle(ctx):
 	default:
-		httpjson.Error(ctx, 404, "not_found", "no such path")
+		notFound(ctx)
 	}
+}
+
+func notFound(ctx *fasthttp.RequestCtx) {
+	httpjson.Error(ctx, fasthttp.StatusNotFound, "not_found", "no such path")
 }
 
 func (s *Server) ready() error {

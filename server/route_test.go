@@ -1,40 +1,125 @@
 package server
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/valyala/fasthttp"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
 )
 
-// TestRoutesAreDescribed: the description of the API has all paths that need a role.
-func TestRoutesAreDescribed(t *testing.T) {
-	ctx := &fasthttp.RequestCtx{}
-	ctx.Request.SetRequestURI("/api/v1/openapi.yaml")
-	api.New(nil, nil, &api.Options{}).Handle(ctx)
-	var doc struct{ Paths map[string]any }
-	if err := yaml.Unmarshal(ctx.Response.Body(), &doc); err != nil {
+// serverWithRoles returns a server that has one token per role. The token is the name of the role.
+func serverWithRoles(t *testing.T, listedOnly bool) *Server {
+	t.Helper()
+	var tokens []auth.Token
+	for _, r := range []auth.Role{auth.Read, auth.Write, auth.Admin} {
+		sum := sha256.Sum256([]byte(r))
+		tokens = append(tokens, auth.Token{Name: string(r), Hash: hex.EncodeToString(sum[:]), Role: r})
+	}
+	a, err := auth.New(&auth.Options{Tokens: tokens})
+	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range routes {
-		found := false
-		for path := range doc.Paths {
-			found = found || path == r.path || strings.HasSuffix(r.path, "/") && strings.HasPrefix(path, r.path)
-		}
-		if !found && r.name != routePage {
-			t.Errorf("%s is not described", r.path)
+	s, err := New(&Options{Auth: a, ListedRoutesOnly: listedOnly})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// statusByRole returns the status codes of a request without credentials and as read, write and admin.
+func (s *Server) statusByRole(request string) (codes [4]int) {
+	for i, token := range []string{"", "read", "write", "admin"} {
+		codes[i] = s.as(request, map[string]string{"Authorization": "Bearer " + token}).StatusCode()
+	}
+	return codes
+}
+
+// everyPath handles all requests, and responds with its value.
+type everyPath string
+
+func (e everyPath) Handle(ctx *fasthttp.RequestCtx) bool {
+	ctx.SetBodyString(string(e))
+	return true
+}
+
+func TestRoutesKeepReleasedRoles(t *testing.T) {
+	text, err := os.ReadFile("testdata/released-roles.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := serverWithRoles(t, true)
+	for _, line := range strings.Split(strings.TrimSpace(string(text)), "\n")[1:] {
+		f := strings.Fields(line)
+		for method, want := range map[string]string{"GET": f[2], "HEAD": f[3], "POST": f[3], "PUT": f[3], "DELETE": f[3], "OPTIONS": f[3], "PATCH": f[3]} {
+			if r := s.routeOf(method, f[0]); r.name != f[1] || string(cmp.Or(r.role, api.Public)) != want {
+				t.Errorf("%s %s: got %+v, want the label %s and the role %s", method, f[0], r, f[1], want)
+			}
 		}
 	}
 }
 
-// TestQueryOfInflux: one path is a view of the page for all, and takes statements of writers.
-func TestQueryOfInflux(t *testing.T) {
-	for method, want := range map[string]route{"GET": {name: routePage}, "HEAD": {name: routePage}, "POST": {"write", "write"}} {
-		if got := routeOf(method, "/query"); got != want {
-			t.Errorf("%s: got %v", method, got)
+// TestQueryPathIsShared checks that /query is both a public view and an InfluxDB write route.
+func TestQueryPathIsShared(t *testing.T) {
+	s, view := serverWithRoles(t, true), route{routePage, "", api.ServiceUI}
+	for method, want := range map[string]route{"GET": view, "HEAD": view, "POST": {"write", auth.Write, api.ServiceTextIngest}} {
+		if got := s.routeOf(method, "/query"); got != want {
+			t.Errorf("%s: got %v, want %v", method, got, want)
+		}
+	}
+}
+
+func TestUnlistedPathIsNotFound(t *testing.T) {
+	for state, mount := range map[string]func(*Server){
+		"starting":      func(*Server) {},
+		"MountWrites":   func(s *Server) { s.MountWrites(fake{}, everyPath("")) },
+		"Mount":         func(s *Server) { s.Mount(fake{}, everyPath("")) },
+		"MountServices": func(s *Server) { s.MountServices(fake{}, Services{api.ServiceAPI: everyPath(""), "": everyPath("")}) },
+	} {
+		s := serverWithRoles(t, true)
+		mount(s)
+		for _, path := range []string{"/x", "/api/v1/", "/api/v1/x", "/api/v1/query/", "/api/v1/admin/x", "/api/v1/import/x", "/api/v1/otlp/v1/logs",
+			"/api/v1/label/a/b/values", "/api/v1/label/values", "/api/v1/dashboardsx"} {
+			for _, method := range []string{"GET ", "POST "} {
+				if got := s.statusByRole(method + path); got != [4]int{404, 404, 404, 404} {
+					t.Errorf("%s: %s%s: got %v", state, method, path, got)
+				}
+			}
+		}
+	}
+}
+
+func TestServiceReceivesOnlyItsRoutes(t *testing.T) {
+	s := serverWithRoles(t, true)
+	s.MountServices(fake{}, Services{api.ServiceAPI: everyPath("api"), api.ServiceRules: everyPath("rules")})
+	for path, want := range map[string]string{"/api/v1/label/job/values": "api", "/api/v1/alerts": "rules", "/api/v1/slo": "no such path", "/health": "healthy"} {
+		if got := string(s.as("GET "+path, map[string]string{"Authorization": "Bearer read"}).Body()); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+}
+
+func TestMountServesAdditionalPaths(t *testing.T) {
+	s := serverWithRoles(t, false)
+	if got := s.as("POST /api/v1/import/x", map[string]string{"Authorization": "Bearer write"}).StatusCode(); got != 503 {
+		t.Errorf("before Mount: got %d, want 503", got)
+	}
+	s.Mount(fake{}, everyPath(""))
+	for path, want := range map[string][4]int{
+		"/api/v1/x":        {401, 200, 403, 200},
+		"/api/v1/import/x": {401, 403, 200, 200},
+		"/api/v1/otlp/x":   {401, 403, 200, 200},
+		"/api/v1/admin/x":  {401, 403, 403, 200},
+		"/x":               {401, 403, 403, 200},
+	} {
+		if got := s.statusByRole("POST " + path); got != want {
+			t.Errorf("%s: got %v, want %v", path, got, want)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/web"
@@ -28,26 +29,34 @@ type API interface {
 	Handle(*fasthttp.RequestCtx) bool
 }
 
-// handlers are what a storage brings.
+// Services has the handler for each service of the route table. It omits api.ServiceRemoteWrite,
+// which is an Ingest, and the services that are built into the Server.
+type Services map[api.Service]API
+
+// handlers are the mounted handlers.
 type handlers struct {
-	ingest Ingest
-	apis   []API
+	ingest   Ingest
+	services Services
+	apis     []API // tried in order if no service handles the request
 }
 
-// handle asks one after the other, and reports whether one knew the path.
-func (h *handlers) handle(ctx *fasthttp.RequestCtx) bool {
-	for _, a := range h.apis {
-		if a.Handle(ctx) {
-			return true
-		}
+// handle serves the request and returns true if a handler knows its path.
+func (h *handlers) handle(ctx *fasthttp.RequestCtx, r route) bool {
+	if r.service == api.ServiceRemoteWrite {
+		h.ingest.Handle(ctx)
+		return true
 	}
-	return false
+	if service := h.services[r.service]; service != nil && r.service != "" {
+		return service.Handle(ctx)
+	}
+	return slices.ContainsFunc(h.apis, func(a API) bool { return a.Handle(ctx) })
 }
 
 // Server is the HTTP server.
 type Server struct {
 	o        Options
 	http     *fasthttp.Server
+	router   *api.Router
 	metrics  *metrics
 	quotas   *quota.Quotas
 	work     *semaphore.Weighted // see reserveWork
@@ -65,7 +74,7 @@ type Server struct {
 
 // New checks the options and builds a Server, which answers 503 until Mount.
 func New(o *Options) (*Server, error) {
-	s := &Server{work: semaphore.NewWeighted(workMemory)}
+	s := &Server{router: api.NewRouter(), work: semaphore.NewWeighted(workMemory)}
 	if o != nil {
 		s.o = *o
 	}
@@ -111,10 +120,22 @@ type quiet struct{ log *slog.Logger }
 // Printf implements fasthttp.Logger.
 func (q quiet) Printf(format string, args ...any) { q.log.Debug(fmt.Sprintf(format, args...)) }
 
-// Mount gives the server its handlers: it is ready from now on. The first of apis
-// that knows a path answers it.
+// MountServices installs the handlers of the route table and makes the server ready. A service
+// receives only the requests that the table assigns to it. The caller must not modify services.
+func (s *Server) MountServices(i Ingest, services Services) {
+	s.mounted.Store(&handlers{ingest: i, services: services})
+	s.endEarly()
+}
+
+// Mount is like MountServices, but offers each request to apis in order, until one handles it. Unless
+// Options.ListedRoutesOnly is set, they can also serve paths that are not in the route table. The role
+// for such a path depends on its prefix, whatever the method:
+//
+//   - write for /api/v1/otlp/ and /api/v1/import/
+//   - admin for /api/v1/admin/ and for paths outside /api/v1/
+//   - read for the rest of /api/v1/
 func (s *Server) Mount(i Ingest, apis ...API) {
-	s.mounted.Store(&handlers{i, apis})
+	s.mounted.Store(&handlers{ingest: i, apis: apis})
 	s.endEarly()
 }
 

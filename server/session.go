@@ -53,7 +53,7 @@ func (s *Server) session(ctx *fasthttp.RequestCtx) {
 	switch {
 	case h.IsGet() || h.IsHead():
 		id, _ := s.identify(h, route{}) // an error: it is nobody
-		tellWho(ctx, id)
+		writeIdentity(ctx, id)
 	case !h.IsPost() && !h.IsDelete():
 		httpjson.Error(ctx, fasthttp.StatusMethodNotAllowed, "bad_data", "only GET, POST and DELETE requests are allowed")
 		ctx.Response.Header.Set("Allow", "GET, POST, DELETE")
@@ -69,11 +69,18 @@ func (s *Server) session(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// tellWho says what the caller may do: nobody, nothing.
-func tellWho(ctx *fasthttp.RequestCtx, id auth.Identity) {
-	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success", "data": map[string]any{
-		"name": id.Name, "roles": id.Role.Covered(), "signedIn": id.InSession(),
-	}})
+type sessionResponse struct {
+	Name     string      `json:"name"`
+	Roles    []auth.Role `json:"roles"`
+	SignedIn bool        `json:"signedIn"`
+}
+
+// Schemas returns the response types of the routes that a Server handles itself, for api.Options.Schemas.
+func Schemas() map[string]any { return map[string]any{"Session": sessionResponse{}} }
+
+// writeIdentity responds with the caller's name and roles, which are empty for an unknown caller.
+func writeIdentity(ctx *fasthttp.RequestCtx, id auth.Identity) {
+	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success", "data": sessionResponse{id.Name, id.Role.Covered(), id.InSession()}})
 }
 
 // signIn gives a new session for a secret, whatever cookie came along.
@@ -96,7 +103,7 @@ func (s *Server) signIn(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *auth
 	}
 	s.setCookie(ctx, cookieOf(k, s.secure(h)), token, auth.SessionLife)
 	s.o.Audit.InfoContext(ctx, "signed in", "name", id.Name, "remote", ctx.RemoteAddr().String())
-	tellWho(ctx, id)
+	writeIdentity(ctx, id)
 }
 
 // signOut ends the session. The browser forgets it in any case.
@@ -105,7 +112,7 @@ func (s *Server) signOut(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *aut
 	s.setCookie(ctx, cookieOf(k, s.secure(h)), "", -time.Second)
 	id, err := s.signedIn(a, h)
 	if err != nil { // it is over
-		tellWho(ctx, auth.Identity{})
+		writeIdentity(ctx, auth.Identity{})
 		return
 	}
 	store, cancel := context.WithTimeout(context.Background(), storeTimeout)
@@ -115,7 +122,7 @@ func (s *Server) signOut(ctx *fasthttp.RequestCtx, a *auth.Authenticator, k *aut
 		return
 	}
 	s.o.Audit.InfoContext(ctx, "signed out", "name", id.Name, "remote", ctx.RemoteAddr().String())
-	tellWho(ctx, auth.Identity{})
+	writeIdentity(ctx, auth.Identity{})
 }
 
 // secure reports whether a page came by HTTPS, perhaps from a proxy that speaks it for us.

@@ -17,7 +17,7 @@ func (s *Server) strip(h *fasthttp.RequestHeader) {
 		return
 	}
 	path, _, _ := bytes.Cut(h.RequestURI(), []byte("?"))
-	if routeOf(string(h.Method()), string(path)).name == routeOther {
+	if s.routeOf(string(h.Method()), string(path)).name == routeOther {
 		h.SetRequestURI("/" + string(bytes.TrimLeft(rest, "/")))
 	}
 }

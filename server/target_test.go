@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/api"
 )
 
 // told knows every path below /api/v1/ and keeps what the last request was to it.
@@ -71,23 +73,23 @@ func TestOneHostAndPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	api := &told{}
-	s.Mount(fake{}, api)
+	handler := &told{}
+	s.Mount(fake{}, handler)
 	addr := listening(t, s)
 	paths := []string{"/x"}
-	for _, r := range routes {
-		if strings.HasSuffix(r.path, "/") {
-			r.path += "x"
+	for _, r := range api.Routes() {
+		if strings.HasSuffix(r.Path, "/") {
+			r.Path += "x"
 		}
-		paths = append(paths, r.path)
+		paths = append(paths, strings.NewReplacer("{", "", "}", "").Replace(r.Path))
 	}
 	for _, path := range paths {
 		for _, method := range []string{"GET", "POST"} {
 			ask := func(format, head string) int {
-				api.last.Store(nil)
+				handler.last.Store(nil)
 				line := strings.ReplaceAll(format, "PATH", path)
 				code := exchange(t, addr, fmt.Sprintf("%s %s\r\nConnection: close\r\n%s\r\n", method, line, head))
-				if got := api.last.Load(); got != nil && *got != "here.example "+path {
+				if got := handler.last.Load(); got != nil && *got != "here.example "+path {
 					t.Errorf("%s %s, %q: taken for %s", method, line, head, *got)
 				}
 				return code
@@ -98,14 +100,14 @@ func TestOneHostAndPath(t *testing.T) {
 					t.Errorf("%s %s of %s: got %d, want %d", method, line, path, got, own)
 				}
 			}
-			changes := method == "POST" && routeOf(method, path).role != "read" && routeOf(method, path).role != ""
+			changes := method == "POST" && s.routeOf(method, path).role != "read" && s.routeOf(method, path).role != ""
 			for _, line := range []string{"//evil.examplePATH?x=:// HTTP/1.1", "//evil.examplePATH HTTP/1.0", "http://evil.examplePATH HTTP/1.1", "PATH HTTP/1.1"} {
 				got := ask(line, "Host: here.example\r\nOrigin: https://evil.example\r\n")
 				if changes && got != 403 && got != 421 {
 					t.Errorf("%s %s of a page elsewhere, %s: got %d", method, line, path, got)
 				}
 			}
-			closed := routeOf(method, path).name != routeHealth
+			closed := s.routeOf(method, path).name != routeHealth
 			for _, line := range []string{"//here.examplePATH?x=:// HTTP/1.0", "http://here.examplePATH HTTP/1.0", "http://here.examplePATH HTTP/1.1"} {
 				for _, host := range []string{"", "Host: evil.example\r\n"} {
 					if host == "" && strings.HasSuffix(line, "1.1") {
@@ -144,19 +146,19 @@ func TestBelowAPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		api := &told{}
-		s.Mount(fake{}, api)
+		handler := &told{}
+		s.Mount(fake{}, handler)
 		base := "http://" + listening(t, s)
 		client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 		for path, want := range asked {
-			api.last.Store(nil)
+			handler.last.Store(nil)
 			res, err := client.Get(base + path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			_ = res.Body.Close() // nothing of it is read
 			got := strings.TrimSpace(fmt.Sprint(res.StatusCode, " ", res.Header.Get("Location")))
-			if p := api.last.Load(); p != nil {
+			if p := handler.last.Load(); p != nil {
 				_, got, _ = strings.Cut(*p, " ")
 			}
 			if got != want {

@@ -47,6 +47,24 @@ type view struct {
 	LastError  string            `json:"lastError,omitempty"`
 }
 
+type subscriptionList struct {
+	Subscriptions []view `json:"subscriptions"`
+}
+
+type deletedSubscription struct {
+	ID string `json:"id"`
+}
+
+type circuitList struct {
+	Circuits []webhook.Circuit `json:"circuits"`
+	Delivers bool              `json:"delivers"` // whether this node sends the webhooks
+}
+
+// Schemas returns the response types of a Service, for api.Options.Schemas.
+func Schemas() map[string]any {
+	return map[string]any{"Subscription": view{}, "Subscriptions": subscriptionList{}, "DeletedSubscription": deletedSubscription{}, "Circuits": circuitList{}}
+}
+
 // Handle answers the request if its path is one of the service's; false: it is not.
 func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
 	path := string(rc.Path())
@@ -90,7 +108,7 @@ func (s *Service) list(rc *fasthttp.RequestCtx) {
 			views = append(views, s.show(sub))
 		}
 	}
-	succeed(rc, fasthttp.StatusOK, map[string]any{"subscriptions": views})
+	succeed(rc, fasthttp.StatusOK, subscriptionList{views})
 }
 
 func (s *Service) get(rc *fasthttp.RequestCtx, id string) {
@@ -125,7 +143,7 @@ func (s *Service) delete(ctx context.Context, rc *fasthttp.RequestCtx, id string
 		fail(rc, err)
 		return
 	}
-	succeed(rc, fasthttp.StatusOK, map[string]string{"id": id})
+	succeed(rc, fasthttp.StatusOK, deletedSubscription{id})
 }
 
 func (s *Service) show(sub *Subscription) view {
@@ -161,7 +179,7 @@ func (s *Service) circuits(rc *fasthttp.RequestCtx) {
 		rc.Response.Header.Set("Allow", "GET")
 		return
 	}
-	succeed(rc, fasthttp.StatusOK, map[string]any{"delivers": s.leads(), "circuits": s.hooks.Circuits()})
+	succeed(rc, fasthttp.StatusOK, circuitList{s.hooks.Circuits(), s.leads()})
 }
 
 func succeed(rc *fasthttp.RequestCtx, code int, data any) {

@@ -53,7 +53,7 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	if !dry {
 		return nil, a.opts.Delete(ctx, d)
 	}
-	if ctx, err = a.sync(ctx, f, route{raw: true}); err != nil {
+	if ctx, err = a.sync(ctx, f, &spec{noWarnings: true}); err != nil {
 		return nil, err
 	}
 	if err := a.readers.Acquire(ctx, 1); err != nil {
@@ -74,6 +74,10 @@ func (a *API) cleanTombstones(ctx context.Context, _ *form) (*answer, error) {
 	return nil, a.opts.Purge(ctx)
 }
 
+type snapshotName struct {
+	Name string `json:"name"`
+}
+
 func (a *API) snapshot(ctx context.Context, f *form) (*answer, error) {
 	if a.opts.Snapshot == nil {
 		return nil, badData(errNoSnapshots)
@@ -86,9 +90,7 @@ func (a *API) snapshot(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return plain(struct {
-		Name string `json:"name"`
-	}{name})
+	return plain(snapshotName{name})
 }
 
 // flag returns a parameter that is true or false; false if it is not given.

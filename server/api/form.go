@@ -56,12 +56,8 @@ func (f *form) all(name string) []string {
 	return out
 }
 
-// known refuses parameters that are not among names, if these are not nil: one that is
-// misspelt must not be as if it was not there.
+// known returns an error if the request has a parameter that is not in names.
 func (f *form) known(names []string) error {
-	if names == nil {
-		return nil
-	}
 	lists := []*fasthttp.Args{f.rc.QueryArgs()}
 	if f.hasBody() {
 		lists = append(lists, f.rc.PostArgs())

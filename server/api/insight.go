@@ -31,6 +31,11 @@ type activeQuery struct {
 	Step    float64      `json:"step"` // seconds; 0: one instant
 }
 
+type activeQueryList struct {
+	Node    string        `json:"node,omitempty"`
+	Queries []activeQuery `json:"queries"`
+}
+
 func (a *API) activeQueries(context.Context, *form) (*answer, error) {
 	list, now := []activeQuery{}, a.opts.Clock.Now()
 	for _, q := range a.q.Active() {
@@ -41,10 +46,7 @@ func (a *API) activeQueries(context.Context, *form) (*answer, error) {
 		}
 		list = append(list, x)
 	}
-	return reflected(struct {
-		Node    string        `json:"node,omitempty"`
-		Queries []activeQuery `json:"queries"`
-	}{a.opts.Node, list}), nil
+	return reflected(activeQueryList{a.opts.Node, list}), nil
 }
 
 // rfc3339 writes times of any year, of which time.Time refuses some as JSON.
@@ -73,6 +75,12 @@ type topQuery struct {
 	Samples int64        `json:"samples"`
 }
 
+type topQueryList struct {
+	Node    string     `json:"node,omitempty"`
+	Since   time.Time  `json:"since"`
+	Queries []topQuery `json:"queries"`
+}
+
 func (a *API) topQueries(_ context.Context, f *form) (*answer, error) {
 	by := query.TopOrder(cmp.Or(f.get("by"), string(query.TopByTime)))
 	if !slices.Contains(query.TopOrders(), by) {
@@ -87,11 +95,7 @@ func (a *API) topQueries(_ context.Context, f *form) (*answer, error) {
 	for i, q := range found {
 		list[i] = topQuery{q.Expr, q.Source, q.Count, q.Took.Seconds(), q.Series, q.Samples}
 	}
-	return reflected(struct {
-		Node    string     `json:"node,omitempty"`
-		Since   time.Time  `json:"since"`
-		Queries []topQuery `json:"queries"`
-	}{a.opts.Node, since.UTC(), list}), nil
+	return reflected(topQueryList{a.opts.Node, since.UTC(), list}), nil
 }
 
 // reads tell how often, and when last, something was read.
@@ -116,6 +120,13 @@ func readsOf(u query.Usage) reads {
 type metricUsage struct {
 	Metric string `json:"metric"`
 	reads
+}
+
+type metricUsageList struct {
+	Node    string        `json:"node,omitempty"`
+	Since   time.Time     `json:"since"`
+	Unnamed reads         `json:"unnamed"`
+	Metrics []metricUsage `json:"metrics"`
 }
 
 // metricUsage lists the metrics that are stored, those first that nobody has read for longest.
@@ -145,11 +156,6 @@ func (a *API) metricUsage(ctx context.Context, f *form) (*answer, error) {
 	for i, k := range order {
 		list[i] = metricUsage{names[k], readsOf(usage[k])}
 	}
-	ans.data = reflected(struct {
-		Node    string        `json:"node,omitempty"`
-		Since   time.Time     `json:"since"`
-		Unnamed reads         `json:"unnamed"`
-		Metrics []metricUsage `json:"metrics"`
-	}{a.opts.Node, since.UTC(), readsOf(unnamed), list}).data
+	ans.data = reflected(metricUsageList{a.opts.Node, since.UTC(), readsOf(unnamed), list}).data
 	return ans, nil
 }

@@ -67,7 +67,8 @@ func (a *API) labelNames(ctx context.Context, f *form) (*answer, error) {
 	})
 }
 
-func (a *API) labelValues(ctx context.Context, name string, f *form) (*answer, error) {
+func (a *API) labelValues(ctx context.Context, f *form) (*answer, error) {
+	name := strings.TrimSuffix(strings.TrimPrefix(string(f.rc.Path()), Prefix+"label/"), "/values")
 	if strings.HasPrefix(name, "U__") {
 		name = prommodel.UnescapeName(name, prommodel.ValueEncodingEscaping)
 	}

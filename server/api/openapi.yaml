@@ -1,96 +1,95 @@
-# What openapi.go puts together with the paths: their parameters by name, and the parts of answers.
+# Parts of the OpenAPI document: the parameters that routes.go lists by name, and the schemas of
+# responses that are encoded without reflection. All other schemas are derived from Go types.
 parameters:
-  agg: {enum: [avg, sum, min, max, rate], description: What is made of the samples of each window}
-  applied: {type: string, description: "Token of a write (X-Strandline-Applied): results begin with what it brought"}
-  backfill: {$ref: "#/components/schemas/Duration", description: How much of the past comes first}
-  batch_size: {type: integer, minimum: 1, description: Most results in a line of the answer}
-  block: {type: string, description: The block that is given up}
-  by: {type: string, description: What the queries are ordered by}
-  case_sensitive: {type: boolean, default: true}
-  confirm: {type: string, description: Confirmation of what is lost}
-  consistency: {enum: [stale, leader, linearizable], description: What a read sees in a cluster}
-  db: {type: string, description: Becomes a label of each series}
-  drained: {type: string, description: Nodes that are to hold nothing}
-  dry_run: {type: boolean, description: Change nothing}
+  agg: {enum: [avg, sum, min, max, rate], description: How to aggregate the samples in each window}
+  applied: {type: string, description: "X-Strandline-Applied token of a write that the first results must include"}
+  backfill: {$ref: "#/components/schemas/Duration", description: Amount of history to send before live results}
+  batch_size: {type: integer, minimum: 1, description: Maximum number of results per line of the response}
+  block: {type: string, description: "Corrupt block, such as 3/0000000000000007.blk; if omitted, all corrupt blocks are listed"}
+  by: {enum: [time, samples, count], default: time, description: Sort key}
+  case_sensitive: {type: boolean, default: true, description: Whether search terms are case-sensitive}
+  confirm: {type: boolean, description: Permanently discard the unreadable samples of the block}
+  consistency: {enum: [stale, leader, linearizable], description: Read consistency in a cluster}
+  db: {type: string, description: Value of the db label that is added to each series}
+  drained: {type: boolean, description: Plan to drain the node instead of adding it}
+  dry_run: {type: boolean, description: Count the matching samples without deleting them}
   end: {$ref: "#/components/schemas/Time", description: End of the time range}
-  exclude_alerts: {type: boolean, description: Leave out the active alerts}
-  extra_label: {type: string, description: "A label for each series, as name=value"}
-  "file[]": {type: array, items: {type: string}, description: Only rules of these files}
-  force: {type: boolean, description: Though the node does not answer}
-  format: {type: string, description: Of the text}
-  from: {type: string, description: The node that has the replica}
-  fuzz_alg: {type: string, description: How similarity is measured}
-  fuzz_threshold: {type: integer, minimum: 0, maximum: 100, description: Least similarity}
-  granularity: {$ref: "#/components/schemas/Duration", description: Length of a window}
-  group_limit: {type: integer, minimum: 1, description: Most groups in an answer}
-  group_next_token: {type: string, description: Where the answer before ended}
-  id: {type: string}
-  include_metadata: {type: boolean, default: false, description: With type, help and unit}
-  include_score: {type: boolean, default: false, description: With the similarity of each}
-  label: {type: string, description: Name of the label}
-  labels: {type: string, description: Labels of the target}
-  last_event_id: {type: string, description: As the header Last-Event-ID}
-  lastEventId: {type: string, description: As the header Last-Event-ID}
-  limit: {type: integer, minimum: 0, description: "Most to answer with; 0: all"}
-  limit_per_metric: {type: integer, description: Most descriptions of a metric}
-  lookback_delta: {$ref: "#/components/schemas/Duration", description: How old a sample may be that an instant selector takes}
-  "match[]": {type: array, items: {type: string}, description: Selectors of series; one must fit}
-  match_target: {type: string, description: Selector of targets}
+  exclude_alerts: {type: boolean, description: Omit the active alerts of each rule}
+  extra_label: {type: string, description: "Label to add to each series, as name=value; can be repeated"}
+  "file[]": {type: array, items: {type: string}, description: Return only the rules in these files}
+  force: {type: boolean, description: Remove a permanently lost node and discard its replicas}
+  format: {type: string, description: "Data format: json, yaml or grafana for dashboards, and jsonl for exports; imports detect it if omitted"}
+  from: {type: string, description: Node that has the replica}
+  fuzz_alg: {enum: [subsequence, jarowinkler], description: Fuzzy matching algorithm}
+  fuzz_threshold: {type: integer, minimum: 0, maximum: 100, description: "Minimum similarity of a fuzzy match, from 0 to 100"}
+  granularity: {$ref: "#/components/schemas/Duration", description: Length of each window}
+  group_limit: {type: integer, minimum: 1, description: Maximum number of rule groups per response}
+  group_next_token: {type: string, description: Pagination token from groupNextToken of the previous response}
+  id: {type: string, description: Query ID from /api/v1/status/active_queries}
+  include_metadata: {type: boolean, default: false, description: "Include the type, help and unit of each metric"}
+  include_score: {type: boolean, default: false, description: Include the similarity score of each result}
+  label: {type: string, description: Label name}
+  labels: {type: string, description: "Labels of the target, as a JSON object"}
+  last_event_id: {type: string, description: Alternative to the Last-Event-ID header}
+  lastEventId: {type: string, description: Alternative to the Last-Event-ID header}
+  limit: {type: integer, minimum: 0, description: Maximum number of results}
+  limit_per_metric: {type: integer, description: Maximum number of metadata entries per metric}
+  lookback_delta: {$ref: "#/components/schemas/Duration", description: Maximum age of the sample that an instant selector returns}
+  "match[]": {type: array, items: {type: string}, description: Series selectors; a series must match at least one}
+  match_target: {type: string, description: Label selector for targets}
   max_rows_per_line: {type: integer, description: Maximum number of samples per line; lines never have more than 100000}
-  max_staleness: {$ref: "#/components/schemas/Duration", description: How old the data may be at the level stale}
-  metric: {type: string, description: Name of the metric}
-  metric_name_pattern: {type: string, description: Regular expression for names}
-  metrics: {type: string, description: "Selectors, divided by commas"}
-  mode: {type: string, description: How results come}
-  name: {type: string}
-  nocache: {type: boolean, description: Evaluate anew what was answered before}
-  node: {type: string, description: Name of a node}
-  open: {type: boolean, description: With the window that has not ended}
-  partial: {type: boolean, description: Answer with what can be read if some can't}
+  max_staleness: {$ref: "#/components/schemas/Duration", description: Maximum age of the data with consistency=stale}
+  metric: {type: string, description: Metric name}
+  metric_name_pattern: {type: string, description: Regular expression that metric names must match}
+  metrics: {type: string, description: Comma-separated metric names or selectors}
+  mode: {type: string, description: Set to samples to receive each sample of a selector instead of evaluated steps}
+  name: {type: string, description: Name of the backup}
+  nocache: {type: boolean, description: Bypass the query cache}
+  node: {type: string, description: Node name}
+  open: {type: boolean, description: "Include the current, incomplete window"}
+  partial: {type: boolean, description: Return a partial result instead of an error if some data is corrupt or unreachable}
   period: {$ref: "#/components/schemas/Duration", description: Length of the time range}
-  plan: {type: string, description: The plan that was shown}
-  precision: {enum: [ns, u, µ, us, ms, s, m, h], description: Of times}
-  query: {type: string, description: A PromQL expression}
-  reduce: {type: string, description: What is made of several series}
-  reduce_mem_usage: {type: string, description: Means nothing here}
-  "rule_group[]": {type: array, items: {type: string}, description: Only these groups}
-  "rule_name[]": {type: array, items: {type: string}, description: Only rules of these names}
+  plan: {type: string, description: Plan ID from /api/v1/admin/cluster/plan}
+  precision: {enum: [ns, u, µ, us, ms, s, m, h], description: Unit of the timestamps}
+  q: {type: string, description: A CREATE DATABASE statement}
+  query: {type: string, description: PromQL expression}
+  reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
+  reduce_mem_usage: {type: string, description: Ignored; accepted for compatibility with VictoriaMetrics}
+  "rule_group[]": {type: array, items: {type: string}, description: Return only these rule groups}
+  "rule_name[]": {type: array, items: {type: string}, description: Return only the rules with these names}
   scrapePool: {type: string, description: Name of a scrape pool}
-  "search[]": {type: array, items: {type: string}, description: What a name is to contain or resemble}
-  shard: {type: integer, description: Number of the shard}
-  skip_head: {type: boolean, description: Without what is in memory}
-  sort_by: {enum: [alpha, score]}
-  sort_dir: {enum: [asc, dsc]}
-  start: {$ref: "#/components/schemas/Time", description: Beginning of the time range}
-  state: {type: string, description: Only targets of this state}
-  stats: {type: string, description: "With statistics: true, or all for each step"}
-  step: {$ref: "#/components/schemas/Duration", description: Time between two results}
-  time: {$ref: "#/components/schemas/Time", description: "When it is evaluated; default: now"}
-  timeout: {$ref: "#/components/schemas/Duration", description: Longest time for the evaluation}
-  timestamp: {type: integer, description: "Of samples without a time, in milliseconds"}
-  to: {type: string, description: The node that gets the replica}
-  trace: {type: boolean, description: With how the query was evaluated}
-  type: {enum: [alert, record], description: Only rules of this kind}
-  version: {type: string, description: The version that is replaced}
+  "search[]": {type: array, items: {type: string}, description: Search terms that a result must contain or resemble}
+  shard: {type: integer, description: Shard number}
+  skip_head: {type: boolean, description: Omit samples that have not been flushed to blocks}
+  sort_by: {enum: [alpha, score], description: Sort key}
+  sort_dir: {enum: [asc, dsc], description: Sort direction for sort_by=alpha}
+  start: {$ref: "#/components/schemas/Time", description: Start of the time range}
+  state: {type: string, description: Return only the targets in this state}
+  stats: {type: string, description: "Include query statistics: true, or all for per-step statistics"}
+  step: {$ref: "#/components/schemas/Duration", description: Time between evaluations}
+  time: {$ref: "#/components/schemas/Time", description: Evaluation time; defaults to the current time}
+  timeout: {$ref: "#/components/schemas/Duration", description: Evaluation timeout}
+  timestamp: {type: integer, description: "Timestamp for samples that have none, in Unix milliseconds"}
+  to: {type: string, description: Node that receives the replica}
+  trace: {type: boolean, description: Include the execution trace of the query}
+  type: {enum: [alert, record], description: Return only the rules of this type}
+  version: {type: string, description: Version of the stored dashboard that is replaced or deleted}
 
 schemas:
-  Time: {description: Seconds since 1970 or RFC 3339, type: [string, number], examples: ["2026-01-02T15:04:05Z", 1767366245.5]}
-  Duration: {description: Seconds or units, type: [string, number], examples: [1h30m, 15]}
+  Time: {description: Unix time in seconds or RFC 3339, type: [string, number], examples: ["2026-01-02T15:04:05Z", 1767366245.5]}
+  Duration: {description: Number of seconds or a Prometheus duration, type: [string, number], examples: [1h30m, 15]}
   Labels: {type: object, additionalProperties: {type: string}}
   Strings: {type: array, items: {type: string}}
-  Object: {type: object}
-  List: {type: array, items: {type: object}}
-  Text: {type: string}
   Sample:
-    description: Seconds since 1970 and the value
+    description: Unix time in seconds and the value
     type: array
     prefixItems: [{type: number}, {type: string}]
     minItems: 2
     maxItems: 2
   HistogramSample:
-    description: Seconds since 1970 and a native histogram
+    description: Unix time in seconds and a native histogram
     type: array
-    prefixItems: [{type: number}, {type: object}]
+    prefixItems: [{type: number}, {$ref: "#/components/schemas/Histogram"}]
     minItems: 2
     maxItems: 2
   VectorSeries:
@@ -117,7 +116,7 @@ schemas:
           - {type: array, items: {$ref: "#/components/schemas/VectorSeries"}}
           - {type: array, items: {$ref: "#/components/schemas/MatrixSeries"}}
           - {$ref: "#/components/schemas/Sample"}
-      stats: {type: object}
+      stats: {$ref: "#/components/schemas/QueryStats"}
   Series: {type: array, items: {$ref: "#/components/schemas/Labels"}}
   Exemplars:
     type: array
@@ -143,6 +142,110 @@ schemas:
           type: {type: string}
           help: {type: string}
           unit: {type: string}
+  Histogram:
+    type: object
+    required: [count, sum]
+    properties:
+      count: {type: string}
+      sum: {type: string}
+      buckets:
+        type: array
+        items:
+          description: Boundary rule, lower bound, upper bound and count
+          type: array
+          prefixItems: [{type: integer}, {type: string}, {type: string}, {type: string}]
+  SyntaxNode:
+    description: Node of a PromQL syntax tree. Its other fields depend on the type, as in Prometheus.
+    type: object
+    required: [type]
+    properties:
+      type: {enum: [aggregation, binaryExpr, call, durationExpr, matrixSelector, numberLiteral, parenExpr, stringLiteral, subquery, unaryExpr, vectorSelector]}
+    additionalProperties: true
+  MetricFamilies:
+    type: array
+    items:
+      description: An io.prometheus.client.MetricFamily message in the JSON encoding of Protocol Buffers
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        help: {type: string}
+        type: {enum: [COUNTER, GAUGE, SUMMARY, UNTYPED, HISTOGRAM, GAUGE_HISTOGRAM]}
+        unit: {type: string}
+        metric: {type: array, items: {type: object}}
+  InfluxResults:
+    type: object
+    required: [results]
+    properties:
+      results: {type: array, items: {type: object, properties: {statement_id: {type: integer}}}}
+  Value:
+    description: A number, one of the strings NaN, +Inf and -Inf, or null if there is no float value
+    type: [number, string, "null"]
+  HistogramTotals:
+    type: object
+    required: [count, sum]
+    properties:
+      count: {$ref: "#/components/schemas/Value"}
+      sum: {$ref: "#/components/schemas/Value"}
+  Points:
+    type: array
+    items:
+      type: object
+      required: [timestamp, value]
+      properties:
+        timestamp: {type: string, format: date-time}
+        value: {$ref: "#/components/schemas/Value"}
+        histogram: {$ref: "#/components/schemas/HistogramTotals"}
+        open: {type: boolean}
+  RealtimeValues:
+    type: object
+    required: [timestamp, health, metrics]
+    properties:
+      timestamp: {type: string, format: date-time}
+      health:
+        type: object
+        required: [status, uptime_seconds]
+        properties:
+          status: {enum: [ok, degraded]}
+          reason: {type: string}
+          uptime_seconds: {type: number}
+      metrics:
+        type: object
+        additionalProperties:
+          type: object
+          required: [timestamp, value, series]
+          properties:
+            timestamp: {type: [string, "null"], format: date-time}
+            value: {$ref: "#/components/schemas/Value"}
+            series:
+              type: array
+              items:
+                type: object
+                required: [labels, timestamp, value]
+                properties:
+                  labels: {$ref: "#/components/schemas/Labels"}
+                  timestamp: {type: string, format: date-time}
+                  value: {$ref: "#/components/schemas/Value"}
+                  histogram: {$ref: "#/components/schemas/HistogramTotals"}
+      warnings: {$ref: "#/components/schemas/Strings"}
+  HistoricalValues:
+    type: object
+    required: [metric, agg, reduce, granularity_seconds, data, series]
+    properties:
+      metric: {type: string}
+      agg: {type: string}
+      reduce: {type: string}
+      granularity_seconds: {type: number}
+      data: {$ref: "#/components/schemas/Points"}
+      series:
+        type: array
+        items:
+          type: object
+          required: [labels, data]
+          properties:
+            labels: {$ref: "#/components/schemas/Labels"}
+            data: {$ref: "#/components/schemas/Points"}
+      warnings: {$ref: "#/components/schemas/Strings"}
   Error:
     type: object
     required: [status, errorType, error]
@@ -150,5 +253,5 @@ schemas:
       status: {const: error}
       errorType: {type: string, examples: [bad_data, execution, unavailable]}
       error: {type: string}
-      requestId: {type: string, description: As in the header X-Request-Id and in the log.}
+      requestId: {type: string, description: Same as in the X-Request-Id header and the server log}
       data: {}

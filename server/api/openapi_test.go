@@ -1,16 +1,19 @@
 package api
 
 import (
-	"strings"
+	"encoding/json"
 	"testing"
+	"time"
 
 	"github.com/pb33f/libopenapi"
 	validator "github.com/pb33f/libopenapi-validator"
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 )
 
-// TestOpenAPI: the description is valid, has each route of the table and no other that would be this
-// package's, and knows each parameter.
+// TestOpenAPI checks that the document is valid and describes every parameter.
 func TestOpenAPI(t *testing.T) {
 	a := New(nil, nil, &Options{})
 	text, err := a.openAPIText()
@@ -33,32 +36,44 @@ func TestOpenAPI(t *testing.T) {
 			}
 		}
 	}
-	var parts struct{ Parameters map[string]any }
+	var parts struct {
+		Parameters map[string]struct{ Description string }
+	}
 	if err := yaml.Unmarshal(openAPIParts, &parts); err != nil {
 		t.Fatal(err)
 	}
-	told := map[string]bool{}
-	for _, p := range paths {
-		r, ours := a.routes[p.path]
-		if ours == (p.methods != "") {
-			t.Errorf("%s: its methods are told twice, or nowhere", p.path)
-		}
-		if r.only != nil && p.params != "" {
-			t.Errorf("%s: its parameters are told twice", p.path)
-		}
-		if told[p.path] {
-			t.Errorf("%s is there twice", p.path)
-		}
-		told[p.path] = true
-		for _, name := range append(strings.Fields(p.params), r.only...) {
-			if parts.Parameters[strings.TrimSuffix(name, "!")] == nil {
-				t.Errorf("%s: nothing is told of the parameter %s", p.path, name)
+	for _, r := range Routes() {
+		names, _ := r.spec.parameters()
+		for _, name := range names {
+			if parts.Parameters[name].Description == "" {
+				t.Errorf("%s: openapi.yaml does not describe the parameter %s", r.Path, name)
 			}
 		}
 	}
-	for path := range a.routes {
-		if !told[path] {
-			t.Errorf("%s is missing", path)
-		}
+}
+
+func TestSchemaOf(t *testing.T) {
+	type Embedded struct {
+		Count uint8 `json:"count"`
 	}
+	type value struct {
+		Embedded
+		Time     time.Time      `json:"time,omitzero"`
+		Duration model.Duration `json:"duration"`
+		Labels   labels.Labels  `json:"labels"`
+		Ratio    *float64       `json:"ratio"`
+		Children []value        `json:"children,omitempty"`
+		Flags    map[string]bool
+		Skipped  int `json:"-"`
+	}
+	got, err := json.Marshal(schemaOf(value{}))
+	require.NoError(t, err)
+	require.JSONEq(t, `{"type": "object", "required": ["count", "duration", "labels", "ratio", "Flags"], "properties": {
+		"count": {"type": "integer"},
+		"time": {"type": "string", "format": "date-time"},
+		"duration": {"type": "string"},
+		"labels": {"$ref": "#/components/schemas/Labels"},
+		"ratio": {"type": ["number", "null"]},
+		"children": {"type": "array", "items": {"description": "Same structure as the enclosing value"}},
+		"Flags": {"type": ["object", "null"], "additionalProperties": {"type": "boolean"}}}}`, string(got))
 }

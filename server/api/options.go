@@ -84,6 +84,10 @@ type Options struct {
 	// Recover tells what can be read of a damaged block, or of all if none is named, and gives up
 	// the rest of the one that is named if that is confirmed.
 	Recover func(ctx context.Context, block string, confirmed bool) (any, error)
+	// Schemas has a value of each response type that is defined outside this package, under the name
+	// that the route table uses for it. The OpenAPI document derives its schemas from these types and
+	// leaves the response untyped if a name is missing.
+	Schemas map[string]any
 	// Logger gets faults of answering. Default: none.
 	Logger *slog.Logger
 	// Clock tells the default evaluation time. Default the machine's.

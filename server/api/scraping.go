@@ -13,8 +13,12 @@ import (
 
 // Nothing is scraped here: whoever asks for targets is told so in the form that clients expect.
 
+type scrapePoolList struct {
+	Pools []string `json:"scrapePools"`
+}
+
 func (a *API) scrapePools(context.Context, *form) (*answer, error) {
-	return reflected(map[string][]string{"scrapePools": {}}), nil
+	return reflected(scrapePoolList{[]string{}}), nil
 }
 
 // scrapePool refuses each name of a pool.
@@ -32,12 +36,14 @@ func (a *API) scrapePoolConfig(_ context.Context, f *form) (*answer, error) {
 	return nil, scrapePool(name)
 }
 
+type targetList struct {
+	Active  []struct{}     `json:"activeTargets"`
+	Dropped []struct{}     `json:"droppedTargets"`
+	Counts  map[string]int `json:"droppedTargetCounts"`
+}
+
 func (a *API) targets(_ context.Context, f *form) (*answer, error) {
-	out := struct {
-		Active  []struct{}     `json:"activeTargets"`
-		Dropped []struct{}     `json:"droppedTargets"`
-		Counts  map[string]int `json:"droppedTargetCounts"`
-	}{[]struct{}{}, []struct{}{}, nil}
+	out := targetList{[]struct{}{}, []struct{}{}, nil}
 	switch strings.ToLower(f.get("state")) {
 	case "", "any", "dropped":
 		out.Counts = map[string]int{}

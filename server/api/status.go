@@ -28,8 +28,12 @@ func (a *API) version(context.Context, *form) (*answer, error) {
 	return &answer{kind: "application/json", data: func(e *encoder) error { return e.line(a.opts.Version) }}, nil
 }
 
+type configText struct {
+	YAML string `json:"yaml"`
+}
+
 func (a *API) config(context.Context, *form) (*answer, error) {
-	return reflected(map[string]string{"yaml": a.opts.Config()}), nil
+	return reflected(configText{a.opts.Config()}), nil
 }
 
 func (a *API) flags(context.Context, *form) (*answer, error) {
@@ -122,6 +126,10 @@ type BlockStats struct {
 	Samples int64 `json:"numSamples,omitempty"`
 }
 
+type blockList struct {
+	Blocks []Block `json:"blocks"`
+}
+
 func (a *API) blocks(context.Context, *form) (*answer, error) {
 	list := []Block{}
 	if a.opts.Blocks != nil {
@@ -131,7 +139,7 @@ func (a *API) blocks(context.Context, *form) (*answer, error) {
 		}
 		list = append(list, found...)
 	}
-	return reflected(map[string][]Block{"blocks": list}), nil
+	return reflected(blockList{list}), nil
 }
 
 func (a *API) capacity(context.Context, *form) (*answer, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"path"
 	"strconv"
 	"time"
 
@@ -36,12 +37,12 @@ func (a *API) Fresh(ctx context.Context, rc *fasthttp.RequestCtx) (context.Conte
 
 // sync waits until the data, or the metadata alone, is as fresh as the request asks for, and
 // returns the context to read it with.
-func (a *API) sync(ctx context.Context, f *form, rt route) (context.Context, error) {
+func (a *API) sync(ctx context.Context, f *form, s *spec) (context.Context, error) {
 	w, err := a.freshness(f)
 	if err != nil {
 		return ctx, err
 	}
-	w.Metadata, w.NoWarnings = rt.meta, rt.raw
+	w.Metadata, w.NoWarnings = s.metadataOnly, s.noWarnings
 	return a.await(ctx, f.rc, w)
 }
 
@@ -122,18 +123,16 @@ func (a *API) hashes(ctx context.Context, _ *form) (*answer, error) {
 	return plain(v)
 }
 
-// administer serves one change of the cluster, or the look at a plan for one.
-func (a *API) administer(what string) handler {
-	return func(ctx context.Context, f *form) (*answer, error) {
-		if a.opts.Administer == nil {
-			return nil, badData(errNoCluster)
-		}
-		v, err := a.opts.Administer(ctx, what, f.get)
-		if err != nil {
-			return nil, err
-		}
-		return plain(v)
+// administer serves the cluster action that the last segment of the path names.
+func (a *API) administer(ctx context.Context, f *form) (*answer, error) {
+	if a.opts.Administer == nil {
+		return nil, badData(errNoCluster)
 	}
+	v, err := a.opts.Administer(ctx, path.Base(string(f.rc.Path())), f.get)
+	if err != nil {
+		return nil, err
+	}
+	return plain(v)
 }
 
 // errNoBackups: an operator must say where they may lie.

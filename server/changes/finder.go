@@ -40,6 +40,13 @@ func New(r model.Reader, p parser.Parser, timeout time.Duration, maxSeries int) 
 	return &Finder{r: r, parser: p, timeout: timeout, maxSeries: maxSeries, turn: make(chan struct{}, 1)}
 }
 
+type changeList struct {
+	Changes []Change `json:"changes"`
+}
+
+// Schemas returns the response type of a Finder, for api.Options.Schemas.
+func Schemas() map[string]any { return map[string]any{"Changes": changeList{}} }
+
 // Handle answers the request if its path is the endpoint's; false: it is not.
 func (f *Finder) Handle(rc *fasthttp.RequestCtx) bool {
 	if string(rc.Path()) != Path {
@@ -54,7 +61,7 @@ func (f *Finder) Handle(rc *fasthttp.RequestCtx) bool {
 		api.Fail(rc, err)
 		return true
 	}
-	httpjson.Write(rc, fasthttp.StatusOK, map[string]any{"status": "success", "data": map[string]any{"changes": found}})
+	httpjson.Write(rc, fasthttp.StatusOK, map[string]any{"status": "success", "data": changeList{found}})
 	return true
 }
 

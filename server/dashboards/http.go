@@ -37,6 +37,27 @@ type Note struct {
 	Text  string `json:"text"`
 }
 
+type listResponse struct {
+	Dashboards []entry `json:"dashboards"`
+}
+
+type getResponse struct {
+	Dashboard *Dashboard `json:"dashboard"`
+	ID        string     `json:"id"`
+	Source    string     `json:"source"`
+	Version   string     `json:"version"`
+}
+
+type changeResponse struct {
+	ID      string `json:"id"`
+	Version string `json:"version,omitempty"` // empty after a deletion
+}
+
+// Schemas returns the response types of a Service, for api.Options.Schemas.
+func Schemas() map[string]any {
+	return map[string]any{"Dashboards": listResponse{}, "Dashboard": getResponse{}, "ChangedDashboard": changeResponse{}, "ImportedDashboard": Imported{}}
+}
+
 // Handle answers the request if its path is one of the service's; false: it is not.
 func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
 	rest, ok := strings.CutPrefix(string(rc.Path()), path)
@@ -80,7 +101,7 @@ func (s *Service) answerList(rc *fasthttp.RequestCtx) {
 	if list == nil {
 		list = []entry{}
 	}
-	succeed(rc, map[string]any{"dashboards": list}, err)
+	succeed(rc, listResponse{list}, err)
 }
 
 func (s *Service) answerGet(rc *fasthttp.RequestCtx, id string) error {
@@ -106,7 +127,7 @@ func (s *Service) answerGet(rc *fasthttp.RequestCtx, id string) error {
 	if format == "grafana" {
 		return s.answerGrafana(rc, e.ID, d)
 	}
-	succeed(rc, map[string]any{"id": e.ID, "source": e.Source, "version": e.Version, "dashboard": d}, nil)
+	succeed(rc, getResponse{d, e.ID, e.Source, e.Version}, nil)
 	return nil
 }
 
@@ -159,7 +180,7 @@ func (s *Service) answerPut(ctx context.Context, rc *fasthttp.RequestCtx, id str
 	if err != nil {
 		return err
 	}
-	succeed(rc, map[string]string{"id": id, "version": version}, nil)
+	succeed(rc, changeResponse{id, version}, nil)
 	return nil
 }
 
@@ -167,7 +188,7 @@ func (s *Service) answerDelete(ctx context.Context, rc *fasthttp.RequestCtx, id 
 	if err := s.remove(ctx, id, string(rc.QueryArgs().Peek("version"))); err != nil {
 		return err
 	}
-	succeed(rc, map[string]string{"id": id}, nil)
+	succeed(rc, changeResponse{ID: id}, nil)
 	return nil
 }
 

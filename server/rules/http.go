@@ -67,6 +67,11 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 	return true
 }
 
+// Schemas returns the response types of an API, for api.Options.Schemas.
+func Schemas() map[string]any {
+	return map[string]any{"RuleGroups": ruleGroupsJSON{}, "Alerts": activeAlertsJSON{}, "Alertmanagers": alertmanagersJSON{}}
+}
+
 // alertJSON and those below are Prometheus' JSON.
 type alertJSON struct {
 	Labels          labels.Labels `json:"labels"`
@@ -77,15 +82,38 @@ type alertJSON struct {
 	Value           string        `json:"value"`
 }
 
+type activeAlertsJSON struct {
+	Alerts []alertJSON `json:"alerts"`
+}
+
+type alertmanagerJSON struct {
+	URL string `json:"url"`
+}
+
+type alertmanagersJSON struct {
+	Active  []alertmanagerJSON `json:"activeAlertmanagers"`
+	Dropped []alertmanagerJSON `json:"droppedAlertmanagers"`
+}
+
+type ruleGroupsJSON struct {
+	Groups    []groupJSON `json:"groups"`
+	NextToken string      `json:"groupNextToken,omitempty"`
+}
+
 type groupJSON struct {
 	Name           string    `json:"name"`
 	File           string    `json:"file"`
-	Rules          []any     `json:"rules"`
+	Rules          ruleList  `json:"rules"`
 	Interval       float64   `json:"interval"`
 	Limit          int       `json:"limit"`
 	EvaluationTime float64   `json:"evaluationTime"`
 	LastEvaluation time.Time `json:"lastEvaluation"`
 }
+
+type ruleList []any
+
+// ElementTypes lists the types in a ruleList, for the OpenAPI document.
+func (ruleList) ElementTypes() []any { return []any{alertingJSON{}, recordingJSON{}} }
 
 type alertingJSON struct {
 	State          string        `json:"state"`
@@ -132,18 +160,15 @@ func (a *API) alerts() any {
 			}
 		}
 	}
-	return map[string]any{"alerts": list}
+	return activeAlertsJSON{list}
 }
 
 func (a *API) alertmanagers() any {
-	type target struct {
-		URL string `json:"url"`
-	}
-	active := []target{}
+	active := []alertmanagerJSON{}
 	for _, u := range a.receivers() {
-		active = append(active, target{u})
+		active = append(active, alertmanagerJSON{u})
 	}
-	return map[string]any{"activeAlertmanagers": active, "droppedAlertmanagers": []target{}}
+	return alertmanagersJSON{active, []alertmanagerJSON{}}
 }
 
 // filter is what a request for rules wants.
@@ -215,10 +240,7 @@ func (a *API) rules(args *fasthttp.Args) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := struct {
-		Groups    []groupJSON `json:"groups"`
-		NextToken string      `json:"groupNextToken,omitempty"`
-	}{Groups: []groupJSON{}}
+	out := ruleGroupsJSON{Groups: []groupJSON{}}
 	found := f.limit == 0 || f.token == ""
 	for _, g := range a.m.list() {
 		token := pageToken(g.spec)
@@ -254,7 +276,7 @@ func pageToken(s *GroupSpec) string {
 func (f *filter) group(g *group) groupJSON {
 	took, at := g.timing()
 	j := groupJSON{Name: g.spec.Name, File: g.spec.File, Interval: g.spec.Interval.Seconds(), Limit: g.spec.Limit,
-		Rules: []any{}, EvaluationTime: took.Seconds(), LastEvaluation: at}
+		Rules: ruleList{}, EvaluationTime: took.Seconds(), LastEvaluation: at}
 	for _, r := range g.rules {
 		if !wants(f.names, r.spec.Name) || !f.matches(r.spec.Labels) {
 			continue

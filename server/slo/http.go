@@ -82,6 +82,14 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 	return true
 }
 
+type statusList struct {
+	Objectives []Status  `json:"objectives"`
+	Time       time.Time `json:"time"`
+}
+
+// Schemas returns the response type of an API, for api.Options.Schemas.
+func Schemas() map[string]any { return map[string]any{"SLOs": statusList{}} }
+
 // answer computes the state of all objectives at one moment.
 func (a *API) answer(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.o.Timeout)
@@ -98,5 +106,5 @@ func (a *API) answer(ctx context.Context) ([]byte, error) {
 			list = append(list, a.status(ctx, &objectives[i], recorded.of(&objectives[i]), now))
 		}
 	}
-	return json.Marshal(map[string]any{"status": "success", "data": map[string]any{"time": now.UTC(), "objectives": list}})
+	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, now.UTC()}})
 }

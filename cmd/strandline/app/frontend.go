@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/ingest"
@@ -65,7 +66,7 @@ func listen(env *environment, requests lifecycleRequests) (_ *frontend, err erro
 func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err error) {
 	c := env.cfg
 	o := &server.Options{
-		Memory: f.bodies, ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts,
+		Memory: f.bodies, ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
 		Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(c.MaxConnections, maxOpenFiles()),
 		Ready: env.health.ready, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
@@ -108,7 +109,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 		return err
 	}
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
-	f.server.MountWrites(f.ingest, f.ingest.Texts(), f.otlp)
+	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})
 	return nil
 }
 

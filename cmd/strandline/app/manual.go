@@ -11,6 +11,11 @@ import (
 // manualAPI serves all pages of the manual to the web UI.
 type manualAPI struct{}
 
+type manualPage struct {
+	Name string `json:"name"`
+	Text string `json:"text"`
+}
+
 // Handle implements server.API.
 func (manualAPI) Handle(ctx *fasthttp.RequestCtx) bool {
 	if string(ctx.Path()) != "/api/v1/manual" {
@@ -20,14 +25,10 @@ func (manualAPI) Handle(ctx *fasthttp.RequestCtx) bool {
 		api.NotAllowed(ctx, "GET, HEAD")
 		return true
 	}
-	type page struct {
-		Name string `json:"name"`
-		Text string `json:"text"`
-	}
-	var all []page
+	var all []manualPage
 	for _, name := range manual.Names() {
 		text, _ := manual.Page(name) // listed pages exist
-		all = append(all, page{name, string(text)})
+		all = append(all, manualPage{name, string(text)})
 	}
 	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"status": "success", "data": all})
 	return true

@@ -110,6 +110,7 @@ func apiOptions(env *environment, store *storage) *api.Options {
 		Gatherer:         env.reg,
 		Consistency:      env.cfg.Consistency,
 		Node:             env.cfg.ClusterNode,
+		Schemas:          responseSchemas(),
 	}
 	o.Recover = store.recover
 	o.Delete, o.TryDelete, o.Purge, o.Snapshot = store.delete, store.previewDelete, store.purge, store.snapshot

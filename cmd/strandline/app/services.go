@@ -3,10 +3,14 @@ package app
 import (
 	"context"
 	"errors"
+	"maps"
 
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/changes"
@@ -14,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server/dash"
 	"github.com/strandline-db/strandline/server/dashboards"
 	"github.com/strandline-db/strandline/server/dashboards/grafana"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -82,11 +87,35 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	return s, nil
 }
 
-// mount makes the endpoints of all services available.
+// mount connects the services to their routes, which api.Routes lists.
 func (s *services) mount(front *frontend) {
-	front.server.Mount(front.ingest, s.api, front.ingest.Texts(), front.otlp,
-		s.rules.handler(), s.rules.alerts, s.slo, s.live.api,
-		s.dash, s.dashboards, s.changes, manualAPI{})
+	front.server.MountServices(front.ingest, server.Services{
+		api.ServiceAPI:           s.api,
+		api.ServiceTextIngest:    front.ingest.Texts(),
+		api.ServiceOTLP:          front.otlp,
+		api.ServiceRules:         s.rules.handler(),
+		api.ServiceSubscriptions: s.rules.alerts,
+		api.ServiceSLO:           s.slo,
+		api.ServiceLive:          s.live.api,
+		api.ServiceValues:        s.dash,
+		api.ServiceDashboards:    s.dashboards,
+		api.ServiceChanges:       s.changes,
+		api.ServiceManual:        manualAPI{},
+	})
+}
+
+// responseSchemas returns the response types that the route table refers to by name, because
+// package api cannot import them.
+func responseSchemas() map[string]any {
+	all := map[string]any{
+		"Backup": engine.Backup{}, "Capacity": engine.Capacity{}, "CorruptBlocks": []engine.Remains{},
+		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ShardHashes": []cluster.Hash{},
+		"ManualPages": []manualPage{},
+	}
+	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {
+		maps.Copy(all, more)
+	}
+	return all
 }
 
 // apply applies the reloadable settings, at startup and after each reload.

@@ -43,6 +43,7 @@ func worstParameters() []worstInput {
 	add(http.MethodGet, http.StatusBadRequest, "cluster/status")
 	add(http.MethodGet, http.StatusOK, "status/self_metrics", "metric_name_pattern")
 	add(http.MethodPost, http.StatusBadRequest, "read dashboards/import admin/tsdb/delete_series")
+	add(http.MethodPost, http.StatusBadRequest, "/query", "q")
 	add(http.MethodPost, http.StatusBadRequest, "admin/kill_query", "id")
 	add(http.MethodPost, http.StatusBadRequest, "admin/backup", "name")
 	add(http.MethodPost, http.StatusBadRequest, "admin/tsdb/snapshot", "skip_head")

@@ -1,0 +1,169 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/strandline-db/strandline/server/auth"
+)
+
+// Public is the role of a route that requires no credentials.
+const Public auth.Role = "public"
+
+// Service identifies the component that handles a route.
+type Service string
+
+// The services, with the types that implement them.
+const (
+	ServiceAPI           Service = "api"           // API
+	ServiceRemoteWrite   Service = "remote write"  // ingest.Handler
+	ServiceTextIngest    Service = "text ingest"   // ingest.Texts
+	ServiceOTLP          Service = "otlp"          // otlp.Handler
+	ServiceRules         Service = "rules"         // rules.API
+	ServiceSubscriptions Service = "subscriptions" // alerts.Service
+	ServiceSLO           Service = "slo"           // slo.API
+	ServiceLive          Service = "live"          // live.Server
+	ServiceValues        Service = "values"        // dash.Dash
+	ServiceDashboards    Service = "dashboards"    // dashboards.Service
+	ServiceChanges       Service = "changes"       // changes.Finder
+	ServiceManual        Service = "manual"        // provided by the program
+	ServiceServer        Service = "server"        // built into server.Server
+	ServiceUI            Service = "ui"            // built into server.Server
+)
+
+// Route is a row of the table that [Routes] returns.
+type Route struct {
+	// Path may contain one {placeholder}. In the middle of the path it matches one segment. At the
+	// end it matches any remainder, as does a trailing slash.
+	Path    string
+	Methods []string
+	Role    auth.Role // required of the caller, or Public
+	Service Service
+	Group   string // the route label of the HTTP metrics and the name of the trace span
+	Section string // the OpenAPI tag and the heading in the manual
+	Summary string // empty if the route is omitted from the documentation
+
+	handler handler // nil unless Service is ServiceAPI
+	spec    spec
+}
+
+// handler returns the response to a request, or an error. If both are nil, the status is 204.
+type handler func(a *API, ctx context.Context, f *form) (*answer, error)
+
+// spec has the optional columns of the route table.
+type spec struct {
+	group string // see Route.Group; default "api"
+
+	// params are the parameter names, separated by spaces. Required ones end in "!". openapi.yaml
+	// describes each name.
+	params string
+	body   string // media type of a request body that is not a form
+
+	// data is a value of the Go type that the handler encodes, or a ref. It is sent in the Prometheus
+	// envelope unless content is set.
+	data        any
+	content     string // media type of a response without the envelope
+	status      int    // default: 200 if data or content is set, otherwise 204
+	orNoContent bool   // the status can also be 204
+
+	// The remaining fields apply only to ServiceAPI.
+	strict       bool // parameters that are not listed are rejected
+	reads        bool // the handler reads stored data, and so accepts consistencyParams
+	metadataOnly bool // the handler reads only metric metadata
+	textErrors   bool // errors are plain text, as in Prometheus
+	noWarnings   bool // the response format cannot carry warnings
+}
+
+const consistencyParams = "consistency max_staleness partial"
+
+// Media types.
+const (
+	jsonType  = "application/json"
+	yamlType  = "application/yaml"
+	protobuf  = "application/x-protobuf"
+	plainText = "text/plain"
+)
+
+// handle returns a route that a method of API handles.
+func handle(methods, path string, role auth.Role, h handler, summary string, s spec) Route {
+	r := delegate(methods, path, role, ServiceAPI, summary, s)
+	r.handler = h
+	return r
+}
+
+// delegate returns a route that another service handles.
+func delegate(methods, path string, role auth.Role, service Service, summary string, s spec) Route {
+	return Route{Path: path, Methods: strings.Fields(methods), Role: role, Service: service, Group: cmp.Or(s.group, "api"), Summary: summary, spec: s}
+}
+
+func section(name string, routes []Route) []Route {
+	for i := range routes {
+		routes[i].Section = name
+	}
+	return routes
+}
+
+// parameters returns the names of all parameters, and of those that are required.
+func (s *spec) parameters() (all, required []string) {
+	for name := range strings.FieldsSeq(s.params) {
+		name, isRequired := strings.CutSuffix(name, "!")
+		if all = append(all, name); isRequired {
+			required = append(required, name)
+		}
+	}
+	if s.reads && s.body == "" {
+		all = append(all, strings.Fields(consistencyParams)...)
+	}
+	return all, required
+}
+
+// Router finds requests in the route table. It is safe for concurrent use.
+type Router struct {
+	byPath   map[string][]*Route
+	patterns []pattern
+}
+
+// pattern is a path with a placeholder or a trailing slash.
+type pattern struct{ path, prefix, suffix string }
+
+// NewRouter returns a Router for [Routes].
+func NewRouter() *Router {
+	r := &Router{byPath: map[string][]*Route{}}
+	for _, route := range Routes() {
+		prefix, rest, hasPlaceholder := strings.Cut(route.Path, "{")
+		if r.byPath[route.Path] == nil && (hasPlaceholder || strings.HasSuffix(prefix, "/")) {
+			_, suffix, _ := strings.Cut(rest, "}")
+			r.patterns = append(r.patterns, pattern{route.Path, prefix, suffix})
+		}
+		r.byPath[route.Path] = append(r.byPath[route.Path], &route)
+	}
+	return r
+}
+
+// Find returns the route of a request, or nil if its path is not in the table. If no row of the path
+// lists the method, it returns the last row. The caller must not modify the route.
+func (r *Router) Find(method, path string) *Route {
+	rows := r.byPath[path]
+	for i := 0; rows == nil && i < len(r.patterns); i++ {
+		if p := &r.patterns[i]; p.matches(path) {
+			rows = r.byPath[p.path]
+		}
+	}
+	for i, row := range rows {
+		if i == len(rows)-1 || slices.Contains(row.Methods, method) {
+			return row
+		}
+	}
+	return nil
+}
+
+func (p *pattern) matches(path string) bool {
+	rest, ok := strings.CutPrefix(path, p.prefix)
+	if !ok || p.suffix == "" {
+		return ok
+	}
+	segment, ok := strings.CutSuffix(rest, p.suffix)
+	return ok && segment != "" && !strings.Contains(segment, "/")
+}

@@ -1,0 +1,278 @@
+package api
+
+import (
+	"slices"
+
+	"github.com/strandline-db/strandline/server/auth"
+)
+
+// Routes returns the route table: every path that the server serves, with its methods, role,
+// handler and documentation. Authorization, dispatch, the OpenAPI document and the manual's HTTP API
+// reference are all derived from it. To add a route, add a row and run
+//
+//	go test ./cmd/strandline/app -run TestReferencePages -rewrite
+//
+// A route that changes state must require the admin or write role, because only those routes are
+// protected against cross-site requests. A path has several rows if its methods differ in role or
+// response. A method that no row lists uses the path's last row, whose handler rejects it.
+func Routes() []Route {
+	return slices.Concat(
+		section("Queries", queryRoutes()),
+		section("Ingestion", ingestionRoutes()),
+		section("Live queries and metric values", liveRoutes()),
+		section("Rules and alerts", alertRoutes()),
+		section("Web UI and dashboards", uiRoutes()),
+		section("Status", statusRoutes()),
+		section("Administration", adminRoutes()),
+		section("Cluster", clusterRoutes()),
+		section("Health and lifecycle", processRoutes()),
+		section("Scraping", scrapeRoutes()),
+	)
+}
+
+func queryRoutes() []Route {
+	const (
+		evaluation = "timeout limit lookback_delta stats trace"
+		search     = "search[] match[] start end limit batch_size sort_by sort_dir include_score case_sensitive fuzz_threshold fuzz_alg"
+	)
+	return []Route{
+		handle("GET POST", "/api/v1/query", auth.Read, (*API).query, "Evaluate an instant query",
+			spec{group: "query", params: "query! time " + evaluation, reads: true, data: ref("QueryResult")}),
+		handle("GET POST", "/api/v1/query_range", auth.Read, (*API).queryRange, "Evaluate a range query",
+			spec{group: "query_range", params: "query! start! end! step! " + evaluation + " nocache", reads: true, data: ref("QueryResult")}),
+		handle("GET POST", "/api/v1/query_exemplars", auth.Read, (*API).exemplars, "Query exemplars",
+			spec{params: "query! start end", reads: true, data: ref("Exemplars")}),
+		handle("GET POST", "/api/v1/format_query", auth.Read, (*API).formatQuery, "Format an expression",
+			spec{params: "query!", data: ""}),
+		handle("GET POST", "/api/v1/parse_query", auth.Read, (*API).parseQuery, "Parse an expression into a syntax tree",
+			spec{params: "query!", data: ref("SyntaxNode")}),
+		handle("GET POST", "/api/v1/labels", auth.Read, (*API).labelNames, "List label names",
+			spec{params: "start end match[] limit", reads: true, data: ref("Strings")}),
+		handle("GET", "/api/v1/label/{name}/values", auth.Read, (*API).labelValues, "List the values of a label",
+			spec{params: "start end match[] limit", reads: true, data: ref("Strings")}),
+		handle("GET POST", "/api/v1/series", auth.Read, (*API).series, "Find series by label matchers",
+			spec{params: "match[]! start end limit", reads: true, data: ref("Series")}),
+		handle("GET", "/api/v1/metadata", auth.Read, (*API).metadata, "Get metric metadata (type, help and unit)",
+			spec{params: "metric limit limit_per_metric", reads: true, metadataOnly: true, data: ref("Metadata")}),
+		handle("GET POST", "/api/v1/search/metric_names", auth.Read, (*API).searchMetricNames, "Search metric names",
+			spec{params: search + " include_metadata", reads: true, content: "application/x-ndjson"}),
+		handle("GET POST", "/api/v1/search/label_names", auth.Read, (*API).searchLabelNames, "Search label names",
+			spec{params: search, reads: true, content: "application/x-ndjson"}),
+		handle("GET POST", "/api/v1/search/label_values", auth.Read, (*API).searchLabelValues, "Search label values",
+			spec{params: "label! " + search, reads: true, content: "application/x-ndjson"}),
+		delegate("GET", "/api/v1/changes", auth.Read, ServiceChanges, "Find metrics whose behavior changed during a time range",
+			spec{params: "start! end! limit match[]", data: ref("Changes")}),
+		handle("POST", "/api/v1/read", auth.Read, (*API).remoteRead, "Read samples with Prometheus remote read",
+			spec{body: protobuf, reads: true, textErrors: true, noWarnings: true, content: protobuf}),
+		handle("GET POST", "/api/v1/export", auth.Read, (*API).export, "Export samples and exemplars as JSON lines",
+			spec{params: "match[]! start end format max_rows_per_line reduce_mem_usage", strict: true, reads: true, noWarnings: true, content: "application/stream+json"}),
+		handle("GET", "/federate", auth.Read, (*API).federate, "Federate the latest samples to another Prometheus server",
+			spec{params: "match[]!", reads: true, textErrors: true, noWarnings: true, content: plainText}),
+	}
+}
+
+func ingestionRoutes() []Route {
+	return []Route{
+		delegate("POST", "/api/v1/write", auth.Write, ServiceRemoteWrite, "Ingest samples with Prometheus remote write 1.0 or 2.0",
+			spec{group: "write", body: protobuf}),
+		delegate("POST", "/api/v1/otlp/v1/metrics", auth.Write, ServiceOTLP, "Ingest OpenTelemetry (OTLP) metrics",
+			spec{group: "write", body: protobuf, content: protobuf}),
+		delegate("POST PUT", "/api/v1/import", auth.Write, ServiceTextIngest, "Import samples in a text format",
+			spec{group: "write", params: "format extra_label timestamp", body: plainText}),
+		delegate("POST PUT", "/api/v1/import/prometheus", auth.Write, ServiceTextIngest, "Alias of /api/v1/import",
+			spec{group: "write", params: "format extra_label timestamp", body: plainText}),
+		delegate("POST PUT", "/write", auth.Write, ServiceTextIngest, "Ingest line protocol (InfluxDB 1 API)",
+			spec{group: "write", params: "db precision extra_label", body: plainText}),
+		delegate("POST PUT", "/api/v2/write", auth.Write, ServiceTextIngest, "Ingest line protocol (InfluxDB 2 API)",
+			spec{group: "write", params: "precision extra_label", body: plainText}),
+		delegate("POST", "/query", auth.Write, ServiceTextIngest, "Accept CREATE DATABASE from InfluxDB clients, without any effect",
+			spec{group: "write", params: "q!", content: jsonType, data: ref("InfluxResults")}),
+	}
+}
+
+func liveRoutes() []Route {
+	return []Route{
+		delegate("GET", "/api/v1/live", auth.Read, ServiceLive, "Stream live queries over WebSocket",
+			spec{group: "live", status: 101}),
+		delegate("GET", "/api/v1/live/sse", auth.Read, ServiceLive, "Stream live queries as server-sent events",
+			spec{group: "live", params: "query! step backfill mode applied last_event_id lastEventId", content: "text/event-stream"}),
+		delegate("GET", "/api/v1/metrics/stream", auth.Read, ServiceLive, "Stream live metrics over WebSocket (legacy protocol)",
+			spec{group: "live", status: 101}),
+		delegate("GET", "/api/v1/metrics/realtime", auth.Read, ServiceValues, "Get the latest values as plain JSON",
+			spec{group: "dashboard", params: "metrics! reduce partial", content: jsonType, data: ref("RealtimeValues")}),
+		delegate("GET", "/api/v1/metrics/historical", auth.Read, ServiceValues, "Get values over a time range as plain JSON",
+			spec{group: "dashboard", params: "metric! period granularity agg reduce end open partial", content: jsonType, data: ref("HistoricalValues")}),
+	}
+}
+
+func alertRoutes() []Route {
+	return []Route{
+		delegate("GET", "/api/v1/rules", auth.Read, ServiceRules, "List rules and their state",
+			spec{params: "type rule_name[] rule_group[] file[] exclude_alerts match[] group_limit group_next_token", data: ref("RuleGroups")}),
+		delegate("GET", "/api/v1/alerts", auth.Read, ServiceRules, "List active alerts from alerting rules",
+			spec{data: ref("Alerts")}),
+		delegate("GET", "/api/v1/alertmanagers", auth.Read, ServiceRules, "List the configured Alertmanagers",
+			spec{data: ref("Alertmanagers")}),
+		delegate("GET", "/api/v1/alerts/subscribe", auth.Read, ServiceSubscriptions, "List alert subscriptions",
+			spec{group: "alerts", data: ref("Subscriptions")}),
+		delegate("POST", "/api/v1/alerts/subscribe", auth.Admin, ServiceSubscriptions, "Create an alert subscription",
+			spec{group: "alerts", body: jsonType, status: 201, data: ref("Subscription")}),
+		delegate("GET", "/api/v1/alerts/subscribe/{id}", auth.Read, ServiceSubscriptions, "Get an alert subscription",
+			spec{group: "alerts", data: ref("Subscription")}),
+		delegate("DELETE", "/api/v1/alerts/subscribe/{id}", auth.Admin, ServiceSubscriptions, "Delete an alert subscription",
+			spec{group: "alerts", data: ref("DeletedSubscription")}),
+		delegate("GET", "/api/v1/health/circuits", auth.Read, ServiceSubscriptions, "List webhook targets and the state of their circuit breakers",
+			spec{data: ref("Circuits")}),
+		delegate("GET", "/api/v1/slo", auth.Read, ServiceSLO, "Get the status of all SLOs",
+			spec{data: ref("SLOs")}),
+	}
+}
+
+// uiRoutes omits the views of the web UI, which are public and are listed by web.IsView. The view
+// /query is an exception because it shares its path with an InfluxDB route.
+func uiRoutes() []Route {
+	const formats = ". With format=yaml or format=grafana, the response is a file in that format instead"
+	return []Route{
+		delegate("GET", "/api/v1/dashboards", auth.Read, ServiceDashboards, "List dashboards",
+			spec{group: "dashboards", data: ref("Dashboards")}),
+		delegate("", "/api/v1/dashboards", auth.Admin, ServiceDashboards, "", spec{group: "dashboards"}),
+		delegate("POST", "/api/v1/dashboards/import", auth.Read, ServiceDashboards, "Parse a Strandline or Grafana dashboard without saving it"+formats,
+			spec{group: "dashboards", params: "format", body: yamlType, data: ref("ImportedDashboard")}),
+		delegate("GET", "/api/v1/dashboards/{id}", auth.Read, ServiceDashboards, "Get a dashboard"+formats,
+			spec{group: "dashboards", params: "format", data: ref("Dashboard")}),
+		delegate("PUT", "/api/v1/dashboards/{id}", auth.Admin, ServiceDashboards, "Save a dashboard",
+			spec{group: "dashboards", params: "version", body: yamlType, data: ref("ChangedDashboard")}),
+		delegate("DELETE", "/api/v1/dashboards/{id}", auth.Admin, ServiceDashboards, "Delete a dashboard",
+			spec{group: "dashboards", params: "version", data: ref("ChangedDashboard")}),
+		delegate("GET", "/api/v1/manual", auth.Read, ServiceManual, "Get the pages of the manual",
+			spec{data: ref("ManualPages")}),
+		delegate("GET POST DELETE", "/api/v1/session", Public, ServiceServer, "Get the caller's name and roles. The web UI signs in with POST and signs out with DELETE",
+			spec{group: "session", data: ref("Session")}),
+		delegate("GET", "/query", Public, ServiceUI, "Open the query view of the web UI", spec{group: "page", content: "text/html"}),
+		delegate("GET", "/licences.txt", Public, ServiceUI, "", spec{group: "page"}),
+		delegate("GET", "/assets/", Public, ServiceUI, "", spec{group: "page"}),
+	}
+}
+
+func statusRoutes() []Route {
+	return []Route{
+		handle("GET", "/api/v1/status/buildinfo", auth.Read, (*API).buildInfo, "Get version information",
+			spec{data: BuildInfo{}}),
+		handle("GET", "/version", auth.Read, (*API).version, "Get version information, without the response envelope",
+			spec{content: jsonType, data: BuildInfo{}}),
+		handle("GET", "/api/v1/status/config", auth.Read, (*API).config, "Get the configuration as YAML",
+			spec{data: configText{}}),
+		handle("GET", "/api/v1/status/flags", auth.Read, (*API).flags, "Get the value of each setting",
+			spec{data: ref("Labels")}),
+		handle("GET", "/api/v1/status/runtimeinfo", auth.Read, (*API).runtimeInfo, "Get runtime information",
+			spec{data: RuntimeInfo{}}),
+		handle("GET", "/api/v1/status/self_metrics", auth.Read, (*API).selfMetrics, "Get the server's own metrics as JSON",
+			spec{params: "metric_name_pattern", data: ref("MetricFamilies")}),
+		handle("GET", "/api/v1/status/tsdb", auth.Read, (*API).tsdb, "Get cardinality statistics",
+			spec{params: "limit start end match[]", reads: true, data: cardinality{}}),
+		handle("GET", "/api/v1/status/capacity", auth.Read, (*API).capacity, "Get memory per series, disk space per sample, days until a disk is full, and series limits",
+			spec{data: ref("Capacity")}),
+		handle("GET", "/api/v1/status/tsdb/blocks", auth.Read, (*API).blocks, "List blocks on disk",
+			spec{data: blockList{}}),
+		handle("GET", "/api/v1/status/walreplay", auth.Read, (*API).walReplay, "Get WAL replay progress",
+			spec{data: ReplayStatus{}}),
+		handle("GET", "/api/v1/status/active_queries", auth.Read, (*API).activeQueries, "List active queries",
+			spec{strict: true, data: activeQueryList{}}),
+		handle("GET", "/api/v1/status/top_queries", auth.Read, (*API).topQueries, "List the most expensive queries",
+			spec{params: "by limit", strict: true, data: topQueryList{}}),
+		handle("GET", "/api/v1/status/metric_usage", auth.Read, (*API).metricUsage, "List metrics and their query counts, least recently queried first",
+			spec{params: "limit", strict: true, reads: true, data: metricUsageList{}}),
+		handle("GET", "/api/v1/features", auth.Read, (*API).features, "List supported features by category",
+			spec{data: map[string]map[string]bool{}}),
+		handle("GET", "/api/v1/notifications", auth.Read, (*API).notifications, "List active notifications for operators",
+			spec{data: []Notification{}}),
+		handle("GET", "/api/v1/notifications/live", auth.Read, (*API).notificationsLive, "Not supported: poll /api/v1/notifications instead",
+			spec{}),
+		handle("GET", "/api/v1/openapi.yaml", auth.Read, (*API).openAPI, "Get the OpenAPI document",
+			spec{content: yamlType}),
+	}
+}
+
+func adminRoutes() []Route {
+	return []Route{
+		handle("POST", "/api/v1/admin/kill_query", auth.Admin, (*API).killQuery, "Cancel a running query",
+			spec{group: "admin", params: "id!", strict: true, data: struct{}{}}),
+		handle("POST", "/api/v1/admin/backup", auth.Admin, (*API).backup, "Create a backup",
+			spec{group: "admin", params: "name!", strict: true, data: ref("Backup")}),
+		handle("POST PUT", "/api/v1/admin/tsdb/snapshot", auth.Admin, (*API).snapshot, "Create a snapshot (a backup with a generated name)",
+			spec{group: "admin", params: "skip_head", strict: true, data: snapshotName{}}),
+		handle("POST PUT", "/api/v1/admin/tsdb/delete_series", auth.Admin, (*API).deleteSeries, "Delete samples, or count them in a dry run",
+			spec{group: "admin", params: "match[]! start end dry_run " + consistencyParams, strict: true, data: Deleted{}, orNoContent: true}),
+		handle("POST PUT", "/api/v1/admin/tsdb/clean_tombstones", auth.Admin, (*API).cleanTombstones, "Free the disk space used by deleted samples",
+			spec{group: "admin"}),
+		handle("POST", "/api/v1/admin/recover", auth.Admin, (*API).recover, "List corrupt blocks, or discard one",
+			spec{group: "admin", params: "block confirm", strict: true, data: ref("CorruptBlocks")}),
+	}
+}
+
+func clusterRoutes() []Route {
+	action := func(params string, data any) spec {
+		return spec{group: "admin", params: params, strict: true, data: data}
+	}
+	plan, empty := ref("ClusterPlan"), struct{}{}
+	return []Route{
+		handle("GET POST", "/api/v1/cluster/status", auth.Read, (*API).cluster, "Get cluster status: nodes, shards and replica moves",
+			spec{strict: true, data: ref("ClusterStatus")}),
+		handle("GET POST", "/api/v1/admin/cluster/hash", auth.Admin, (*API).hashes, "Get a hash of each local replica, to compare it with other nodes",
+			spec{group: "admin", strict: true, reads: true, data: ref("ShardHashes")}),
+		handle("GET POST", "/api/v1/admin/cluster/plan", auth.Admin, (*API).administer, "Plan the replica moves that would balance the cluster",
+			action("node drained", plan)),
+		handle("POST", "/api/v1/admin/cluster/rebalance", auth.Admin, (*API).administer, "Start the replica moves of a plan",
+			action("plan", plan)),
+		handle("POST", "/api/v1/admin/cluster/drain", auth.Admin, (*API).administer, "Move all replicas off a node",
+			action("node! plan", plan)),
+		handle("POST", "/api/v1/admin/cluster/add", auth.Admin, (*API).administer, "Allow a drained node to receive replicas again",
+			action("node! plan", plan)),
+		handle("POST", "/api/v1/admin/cluster/remove", auth.Admin, (*API).administer, "Remove a node",
+			action("node! force", empty)),
+		handle("POST", "/api/v1/admin/cluster/move", auth.Admin, (*API).administer, "Move a replica",
+			action("shard! from! to!", empty)),
+		handle("POST", "/api/v1/admin/cluster/transfer-leader", auth.Admin, (*API).administer, "Transfer leadership of a shard to another node",
+			action("shard! node", empty)),
+		handle("POST", "/api/v1/admin/cluster/pause", auth.Admin, (*API).administer, "Pause replica moves", action("", empty)),
+		handle("POST", "/api/v1/admin/cluster/resume", auth.Admin, (*API).administer, "Resume replica moves", action("", empty)),
+		handle("POST", "/api/v1/admin/cluster/cancel", auth.Admin, (*API).administer, "Cancel replica moves", action("", empty)),
+	}
+}
+
+func processRoutes() []Route {
+	return []Route{
+		delegate("GET", "/-/healthy", Public, ServiceServer, "Health check: responds with 200 while the process is running",
+			spec{group: "health", content: plainText}),
+		delegate("GET", "/-/ready", Public, ServiceServer, "Readiness check: responds with 200 after WAL replay, and with 503 during startup and shutdown",
+			spec{group: "health", content: plainText}),
+		delegate("GET", "/health", Public, ServiceServer, "Alias of /-/healthy for VictoriaMetrics clients",
+			spec{group: "health", content: plainText}),
+		delegate("GET", "/ping", Public, ServiceServer, "Health check for InfluxDB clients",
+			spec{group: "health"}),
+		delegate("GET", "/metrics", auth.Read, ServiceServer, "Get the server's own metrics",
+			spec{group: "metrics", content: plainText}),
+		delegate("POST PUT", "/-/reload", auth.Admin, ServiceServer, "Reload the configuration and report any errors in it",
+			spec{group: "admin", content: plainText}),
+		delegate("POST PUT", "/-/quit", auth.Admin, ServiceServer, "Shut the server down gracefully, like SIGTERM",
+			spec{group: "admin", content: plainText}),
+		delegate("GET", "/debug/pprof/", auth.Admin, ServiceServer, "List Go runtime profiles, which are served below this path",
+			spec{group: "pprof", content: "text/html"}),
+	}
+}
+
+// scrapeRoutes exist for clients of Prometheus. Strandline does not scrape.
+func scrapeRoutes() []Route {
+	return []Route{
+		handle("GET", "/api/v1/targets", auth.Read, (*API).targets, "List scrape targets (always empty)",
+			spec{params: "scrapePool state", data: targetList{}}),
+		handle("GET", "/api/v1/targets/metadata", auth.Read, (*API).targetMetadata, "List target metadata (always empty)",
+			spec{params: "match_target metric limit", data: []struct{}{}}),
+		handle("GET", "/api/v1/targets/relabel_steps", auth.Read, (*API).relabelSteps, "Get the relabeling steps of a target (always fails, because there are no scrape pools)",
+			spec{params: "scrapePool! labels!", status: 400}),
+		handle("GET", "/api/v1/scrape_pools", auth.Read, (*API).scrapePools, "List scrape pools (always empty)",
+			spec{data: scrapePoolList{}}),
+		handle("GET", "/api/v1/scrape_pools/config", auth.Read, (*API).scrapePoolConfig, "Get the configuration of a scrape pool (always fails, because there are none)",
+			spec{params: "scrapePool!", status: 400}),
+	}
+}
