@@ -9,6 +9,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -39,6 +41,8 @@ type Config struct {
 	// collector. It also returns without closing the storage after a failure or during WAL replay;
 	// this is safe because every acknowledged write is in the WAL.
 	OwnsProcess bool
+
+	registry *prometheus.Registry // receives the server's metrics; tests set it to inspect them
 }
 
 func (c *Config) ensureDefaults() {
@@ -54,6 +58,9 @@ func (c *Config) ensureDefaults() {
 	if c.OnStopping == nil {
 		c.OnStopping = func() {}
 	}
+	if c.registry == nil {
+		c.registry = prometheus.NewRegistry()
+	}
 	c.Version = cmp.Or(c.Version, "dev")
 }
 
@@ -68,7 +75,7 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
-	env := newEnvironment(initial.Config, c.Log, c.Version)
+	env := newEnvironment(initial.Config, c.Log, c.Version, c.registry)
 	opened := make(chan struct{})
 	if c.OwnsProcess {
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)

@@ -18,12 +18,18 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// testConfig returns the configuration of a small server on dir. extra has names and values of flags.
-func testConfig(t *testing.T, dir string, extra ...string) Config {
+// testFlags returns the flags of a small server on dir. extra has names and values of more flags.
+func testFlags(dir string, extra ...string) map[string]string {
 	flags := map[string]string{"data": dir, "listen": "127.0.0.1:0", "shards": "2"}
 	for i := 0; i < len(extra); i += 2 {
 		flags[extra[i]] = extra[i+1]
 	}
+	return flags
+}
+
+// testConfig returns the configuration of a server with testFlags.
+func testConfig(t *testing.T, dir string, extra ...string) Config {
+	flags := testFlags(dir, extra...)
 	return Config{Log: t.Output(), Settings: func() (*config.Config, error) { return config.Load(nil, flags) }}
 }
 
@@ -119,7 +125,7 @@ func newTestInstance(t *testing.T, log io.Writer) *instance {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := newEnvironment(s.Config, log, "test")
+	env := newEnvironment(s.Config, log, "test", c.registry)
 	return &instance{config: c, env: env, settings: s, front: &frontend{}, startup: &startup{}}
 }
 

@@ -28,8 +28,8 @@ type environment struct {
 	health  health
 }
 
-func newEnvironment(c *config.Config, log io.Writer, version string) *environment {
-	e := &environment{cfg: c, version: version, reg: prometheus.NewRegistry()}
+func newEnvironment(c *config.Config, log io.Writer, version string, reg *prometheus.Registry) *environment {
+	e := &environment{cfg: c, version: version, reg: reg}
 	setLevel(&e.level, c.LogLevel)
 	e.log = slog.New(tracing.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: &e.level})))
 	e.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

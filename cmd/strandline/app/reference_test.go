@@ -1,0 +1,165 @@
+package app
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/api"
+)
+
+var rewrite = flag.Bool("rewrite", false, "regenerate the reference pages of the manual")
+
+// TestReferencePages checks the generated parts of the manual's HTTP API and metrics references.
+func TestReferencePages(t *testing.T) {
+	f := startFixture(t)
+	checkPage(t, "http-api", apiReference(f.openAPI()))
+	checkPage(t, "metrics", metricsReference(t, f, startClusterFixture(t)))
+}
+
+// checkPage compares a page of the manual, from its first section to its end, with want. The
+// introduction before the first section is not generated.
+func checkPage(t *testing.T, name, want string) {
+	file := "../manual/" + name + ".md"
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	introduction, _, _ := strings.Cut(string(text), "\n## ")
+	if *rewrite {
+		require.NoError(t, os.WriteFile(file, []byte(introduction+want), 0o644))
+	} else if string(text) != introduction+want {
+		t.Errorf("%s is outdated; run: go test ./cmd/strandline/app -run TestReferencePages -rewrite", file)
+	}
+}
+
+func apiReference(doc *openAPI) string {
+	var b strings.Builder
+	section, parameters := "", map[string]schema{}
+	for _, r := range api.Routes() {
+		if r.Summary == "" {
+			continue
+		}
+		if r.Section != section {
+			section = r.Section
+			fmt.Fprintf(&b, "\n## %s\n", section)
+		}
+		op := doc.Paths[r.Path][strings.ToLower(r.Methods[0])]
+		role := "`" + string(r.Role) + "`"
+		if r.Role == api.Public {
+			role = "none"
+		}
+		fmt.Fprintf(&b, "\n### `%s %s`\n\n%s.\n\n- Role: %s\n", strings.Join(r.Methods, ", "), r.Path, r.Summary, role)
+		if names := op.listParameters(parameters); len(names) > 0 {
+			fmt.Fprintf(&b, "- Parameters: %s\n", strings.Join(names, ", "))
+		}
+		for mediaType := range op.RequestBody.Content {
+			if mediaType != formType {
+				fmt.Fprintf(&b, "- Request body: `%s`\n", mediaType)
+			}
+		}
+		for _, status := range slices.Sorted(maps.Keys(op.Responses)) {
+			if status != "default" {
+				fmt.Fprintf(&b, "- Response: %s%s\n", status, doc.describe(op.Responses[status]))
+			}
+		}
+	}
+	b.WriteString("\n## Parameters\n\n| Name | Type | Description |\n|---|---|---|\n")
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		s := parameters[name]
+		fmt.Fprintf(&b, "| `%s` | %s | %s. |\n", name, parameterType(s), s["description"])
+	}
+	return b.String()
+}
+
+const formType = "application/x-www-form-urlencoded"
+
+// listParameters formats the names of the parameters, required ones first, and adds their schemas to all.
+func (op *operation) listParameters(all map[string]schema) []string {
+	var required, optional []string
+	add := func(name string, s schema, isRequired bool) {
+		if all[name] = s; isRequired {
+			required = append(required, "`"+name+"` (required)")
+		} else {
+			optional = append(optional, "`"+name+"`")
+		}
+	}
+	for _, p := range op.Parameters {
+		if p.In == "query" {
+			add(p.Name, p.Schema, p.Required)
+		}
+	}
+	form := op.RequestBody.Content[formType].Schema
+	fields, _ := form["properties"].(schema)
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		add(name, fields[name].(schema), isRequired(form, name))
+	}
+	return append(required, optional...)
+}
+
+func isRequired(s schema, field string) bool {
+	required, _ := s["required"].([]any)
+	return slices.Contains(required, any(field))
+}
+
+func parameterType(s schema) string {
+	if name, ok := s["$ref"].(string); ok {
+		return strings.ToLower(path.Base(name))
+	}
+	if values, ok := s["enum"].([]any); ok {
+		return "`" + strings.ReplaceAll(strings.Trim(fmt.Sprint(values), "[]"), " ", "`, `") + "`"
+	}
+	return strings.Replace(s["type"].(string), "array", "string, repeatable", 1)
+}
+
+// describe formats the body of a response.
+func (doc *openAPI) describe(response content) string {
+	for mediaType, body := range response.Content {
+		fields, _ := body.Schema["properties"].(schema)
+		switch {
+		case body.Schema == nil:
+			return " with `" + mediaType + "`"
+		case fields["status"] != nil:
+			return " with `data` of the form `" + doc.outline(fields["data"].(schema), 2) + "`"
+		}
+		return " with JSON of the form `" + doc.outline(body.Schema, 2) + "`"
+	}
+	return ""
+}
+
+// outline formats the field names of a schema, down to depth levels of objects.
+func (doc *openAPI) outline(s schema, depth int) string {
+	if name, ok := s["$ref"].(string); ok {
+		return doc.outline(doc.Components.Schemas[path.Base(name)].(schema), depth)
+	}
+	if items, ok := s["items"].(schema); ok {
+		return "[" + doc.outline(items, depth) + "]"
+	}
+	if values, ok := s["additionalProperties"].(schema); ok {
+		return "{*: " + doc.outline(values, depth) + "}"
+	}
+	fields, isObject := s["properties"].(schema)
+	switch name, isScalar := s["type"].(string); {
+	case !isObject && isScalar:
+		return name
+	case !isObject, depth == 0:
+		return "..."
+	}
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		inner := doc.outline(fields[name].(schema), depth-1)
+		if !isRequired(s, name) {
+			name += "?"
+		}
+		if depth > 1 && strings.ContainsAny(inner, "[{") {
+			name += ": " + inner
+		}
+		list = append(list, name)
+	}
+	return "{" + strings.Join(list, ", ") + "}"
+}
