@@ -231,7 +231,7 @@ func clusterRoutes() []Route {
 		handle("POST", "/api/v1/admin/cluster/remove", auth.Admin, (*API).administer, "Remove a node",
 			action("node! force", empty)),
 		handle("POST", "/api/v1/admin/cluster/move", auth.Admin, (*API).administer, "Move a replica",
-			action("shard! from! to!", empty)),
+			action("shard! from to", empty)),
 		handle("POST", "/api/v1/admin/cluster/transfer-leader", auth.Admin, (*API).administer, "Transfer leadership of a shard to another node",
 			action("shard! node", empty)),
 		handle("POST", "/api/v1/admin/cluster/pause", auth.Admin, (*API).administer, "Pause replica moves", action("", empty)),
