@@ -34,8 +34,8 @@ type Options struct {
 	// samples older than WarmAfter are deduplicated on disk, as described in package pair. Default:
 	// none.
 	PairLabel string
-	// Retention is how long samples are kept. Default: 395 days. Negative: for ever. One that is
-	// much shorter than what is stored takes effect after an hour; see Stats.Withheld.
+	// Retention is how long samples are kept. A retention much shorter than the age of the stored
+	// data takes effect after one hour; see Stats.Withheld. Default: 395 days. Negative: forever.
 	Retention time.Duration
 	// RetentionRules override Retention for matching series; the first matching rule applies. Their
 	// first use makes the data directory unreadable for versions without them. See DB.SetRetentionRules.
@@ -43,7 +43,8 @@ type Options struct {
 	// RetentionBytes bounds the blocks on disk: samples more than a day ahead of the clock go
 	// first, then the oldest. 0: no bound.
 	RetentionBytes int64
-	// WarmAfter and ColdAfter are the ages at which data moves on. Defaults: 7 and 30 days.
+	// WarmAfter and ColdAfter are the ages at which data moves to the warm and cold tiers.
+	// Defaults: 7 and 30 days.
 	WarmAfter, ColdAfter time.Duration
 	// DisableRollups stops the engine from building and reading rollups. Results do not change, but
 	// queries over long ranges are slower.

@@ -21,7 +21,8 @@ type Stats struct {
 	Log         wal.Stats
 	// MetadataRefused counts metadata in the log that was skipped because its name is too long.
 	MetadataRefused int64
-	// Withheld is the retention if it waits, nil if it is in force.
+	// Withheld describes a retention change that is in its grace period, or is nil if there is
+	// none.
 	Withheld   *Withheld
 	IndexCache block.CacheStats
 	// RulesPending reports that the retention rules in effect differ from the configured ones: during

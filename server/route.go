@@ -155,9 +155,9 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 // caller is the key of the user value that holds who asks, on routes that go on.
 type caller struct{}
 
-// Access returns a function that tells whether who sent the request to a live route may
-// still do so, under the access rules of that moment. The function outlives the request
-// and is safe for concurrent use.
+// Access returns a function that reports whether the client of a live query request is still
+// authorized under the current access rules. The function may outlive the request and is safe for
+// concurrent use.
 func (s *Server) Access(ctx *fasthttp.RequestCtx) func() bool {
 	id, _ := ctx.UserValue(caller{}).(auth.Identity)
 	return func() bool {

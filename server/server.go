@@ -20,11 +20,10 @@ import (
 	"github.com/strandline-db/strandline/server/web"
 )
 
-// Ingest takes remote-write requests. Handle is called concurrently.
+// Ingest handles remote write requests. Handle is called concurrently.
 type Ingest interface{ Handle(*fasthttp.RequestCtx) }
 
-// API answers some paths; Handle reports false for a path it does not
-// know. It is called concurrently.
+// API handles a set of paths. Handle returns false for any other path, and is called concurrently.
 type API interface {
 	Handle(*fasthttp.RequestCtx) bool
 }
@@ -72,7 +71,7 @@ type Server struct {
 	exposed  atomic.Bool                        // listening beyond loopback, and not allowed to without protection
 }
 
-// New checks the options and builds a Server, which answers 503 until Mount.
+// New validates the options and returns a Server, which responds with 503 until it is mounted.
 func New(o *Options) (*Server, error) {
 	s := &Server{router: api.NewRouter(), work: semaphore.NewWeighted(workMemory)}
 	if o != nil {
@@ -139,16 +138,15 @@ func (s *Server) Mount(i Ingest, apis ...API) {
 	s.endEarly()
 }
 
-// Unmount takes the handlers away: new requests get 503. Those that run go on.
+// Unmount removes the handlers. New requests get 503, and in-flight requests continue.
 func (s *Server) Unmount() {
 	s.mounted.Store(nil)
 	s.endEarly()
 }
 
-// SetAuth replaces the access rules; nil makes everyone admin. It fails with
-// ErrOpenListener, and changes nothing, if that would leave an open listener
-// unprotected. Connections that go on are for their handlers to look at: see Access. Safe
-// for concurrent use.
+// SetAuth replaces the access rules. With nil, every client has the admin role. If that would leave
+// a non-loopback listener unprotected, it changes nothing and returns ErrOpenListener. Handlers of
+// long-lived connections must recheck their access; see Access. It is safe for concurrent use.
 func (s *Server) SetAuth(a *auth.Authenticator) error {
 	if a == nil && s.exposed.Load() {
 		return ErrOpenListener
@@ -157,14 +155,14 @@ func (s *Server) SetAuth(a *auth.Authenticator) error {
 	return nil
 }
 
-// SetHosts replaces Options.Hosts, for the requests that come. Safe for concurrent use.
+// SetHosts replaces Options.Hosts for subsequent requests. It is safe for concurrent use.
 func (s *Server) SetHosts(names []string) {
 	names = slices.Clone(names)
 	s.hosts.Store(&names)
 }
 
-// Permit returns ErrOpenListener when addr is open to others and nothing protects
-// it. Serve asks it too; calling it before spares a start.
+// Permit returns ErrOpenListener if addr is not a loopback address and is unprotected. Serve makes
+// the same check; call Permit first to fail before an expensive startup.
 func (s *Server) Permit(addr net.Addr) error {
 	tcp, ok := addr.(*net.TCPAddr)
 	if ok && !tcp.IP.IsLoopback() && !s.o.Insecure {
@@ -176,7 +174,8 @@ func (s *Server) Permit(addr net.Addr) error {
 	return nil
 }
 
-// Serve answers on ln until Shutdown. It fails with ErrOpenListener where Permit does.
+// Serve handles requests on ln until Shutdown is called. It returns ErrOpenListener if Permit
+// rejects the address.
 func (s *Server) Serve(ln net.Listener) error {
 	if err := s.Permit(ln.Addr()); err != nil {
 		return err
@@ -184,5 +183,5 @@ func (s *Server) Serve(ln net.Listener) error {
 	return s.http.Serve(newPatient(ln, &s.o))
 }
 
-// Shutdown stops listening and waits for running requests until ctx ends.
+// Shutdown closes the listener and waits for in-flight requests until ctx is canceled.
 func (s *Server) Shutdown(ctx context.Context) error { return s.http.ShutdownWithContext(ctx) }
