@@ -262,9 +262,13 @@ func (r *windowReader) addRollup(p *windowPart, index int, m *block.ChunkMeta) b
 	if file == nil || !r.reducer.Aligned(m.MinT, m.MaxT, file.Grid) {
 		return false
 	}
-	s, from, to, err := r.rollups.chunk(r.s.ctx, file, p, index, m, r.reducer.NeedsBuckets(&m.Stats), &r.dst.Bytes)
+	added, err := false, r.rollups.seek(r.s.ctx, file, p, index)
+	if err == nil {
+		added, err = r.rollups.add(&r.reducer, m, &r.dst.Bytes)
+	}
 	if err != nil {
+		r.rollups.part = nil
 		r.senders[p.sender].sel.q.blocks.discardRollups(r.s.ctx, p.b, file, err)
 	}
-	return from < to && r.reducer.AddRollup(s, from, to, &m.Stats)
+	return added
 }

@@ -4,18 +4,14 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
-	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/wal/varint"
 )
 
 // The rollups of a block are an index in a file next to it. The file is not part of the manifest,
@@ -32,9 +28,6 @@ const (
 	// rollupBudget is the number of samples after which one call of Maintain builds no more rollups,
 	// so that a backlog does not delay the compactions of other shards.
 	rollupBudget = 250_000_000
-
-	// segmentSamples is the number of kept samples after which a record starts a new segment.
-	segmentSamples = 2048
 )
 
 // rollupGrid returns the grid of a tier in milliseconds. Older data is viewed at larger steps.
@@ -125,7 +118,7 @@ func (c *compactor) writeRollups(ctx context.Context, b *liveBlock) error {
 	if err != nil {
 		return err
 	}
-	rb, r, buffered := rollupBuilder{grid: rollupGrid(b.ref.Tier)}, b.r.WithContext(ctx), bufio.NewWriterSize(f, 256<<10)
+	rb, r, buffered := rollupBuilder{table: rollup.TableWriter{Grid: rollupGrid(b.ref.Tier)}}, b.r.WithContext(ctx), bufio.NewWriterSize(f, 256<<10)
 	if err = rb.write(block.NewRollupWriter(buffered, r), r); err == nil {
 		err = buffered.Flush()
 	}
@@ -137,124 +130,4 @@ func (c *compactor) writeRollups(ctx context.Context, b *liveBlock) error {
 		return errors.Join(err, f.Abort())
 	}
 	return c.blocks.openRollups(b)
-}
-
-// rollupBuilder encodes the records of a rollup file. Each chunk is summarized separately, so that
-// a reader can choose between the rollup and the samples chunk by chunk.
-type rollupBuilder struct {
-	grid            int64
-	s               seriesReader
-	series          rollup.Series
-	codec           rollup.Codec
-	chunks, samples int // in series
-	record, segment []byte
-}
-
-func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
-	scan := r.Scan()
-	for ord := range uint32(r.Meta().Series) {
-		if err := scan.Seek(ord); err != nil {
-			return err
-		}
-		if err := rb.encode(r, scan.Chunks); err != nil {
-			return err
-		}
-		if err := w.Add(rb.record); err != nil {
-			return err
-		}
-	}
-	return w.Finish(rb.grid)
-}
-
-func (rb *rollupBuilder) encode(r *block.Reader, metas []block.ChunkMeta) error {
-	rb.record = rb.record[:0]
-	for i := 0; i < len(metas) && metas[i].Kind == chunk.Floats; i++ {
-		rb.s.m.reset()
-		data, err := r.Chunk(&metas[i])
-		if err == nil {
-			err = rb.s.decode(&metas[i], data)
-		}
-		if err != nil {
-			return err
-		}
-		rb.series.Append(rb.s.m.cols.T, rb.s.m.cols.V, rollup.Options{Grid: rb.grid})
-		rb.chunks, rb.samples = rb.chunks+1, rb.samples+metas[i].Count
-		if len(rb.series.T) >= segmentSamples {
-			rb.endSegment()
-		}
-	}
-	if rb.chunks > 0 {
-		rb.endSegment()
-	}
-	return nil
-}
-
-// endSegment appends a segment to the record. It is empty if a rollup would save little.
-func (rb *rollupBuilder) endSegment() {
-	rb.segment = rb.segment[:0]
-	if kept := len(rb.series.T); kept <= rollup.MaxSamples && kept*3 <= rb.samples {
-		rb.segment = rb.codec.Encode(rb.segment, &rb.series, rb.grid)
-	}
-	rb.record = binary.AppendUvarint(binary.AppendUvarint(rb.record, uint64(rb.chunks)), uint64(len(rb.segment)))
-	rb.record = append(rb.record, rb.segment...)
-	rb.series.Reset()
-	rb.chunks, rb.samples = 0, 0
-}
-
-var errRollupMismatch = errors.New("a rollup does not match its chunk")
-
-// rollupReader finds the rollups of chunks, which must be requested in order within each part. It
-// keeps the last segment decoded.
-type rollupReader struct {
-	part    *windowPart
-	buf     []byte
-	rest    varint.Reader // the segments after the current one
-	end     uint64        // index of the first chunk after the current segment
-	segment []byte
-	decoded bool
-	buckets bool // series has its buckets
-	series  rollup.Series
-	next    int // index in series after the last chunk
-	codec   rollup.Codec
-}
-
-// chunk returns the samples s.T[from:to] that were kept from a chunk. The range is empty if the chunk
-// has no rollup. The size of the data that was decoded is added to bytes.
-func (r *rollupReader) chunk(ctx context.Context, file *block.Rollups, p *windowPart, index int, m *block.ChunkMeta, buckets bool, bytes *int64) (s *rollup.Series, from, to int, err error) {
-	if r.part != p {
-		r.part, r.end, r.rest = nil, 0, varint.Reader{}
-		if r.rest.B, err = file.Record(ctx, p.ord, &r.buf); err != nil {
-			return nil, 0, 0, err
-		}
-		r.part = p
-	}
-	for r.end <= uint64(index) && !r.rest.Bad {
-		r.end += r.rest.Uvarint()
-		r.segment, r.decoded = r.rest.Bytes(), false
-	}
-	if r.rest.Bad {
-		return nil, 0, 0, errRollupMismatch
-	}
-	if len(r.segment) == 0 {
-		return nil, 0, 0, nil
-	}
-	s = &r.series
-	if !r.decoded || buckets && !r.buckets {
-		if _, err := r.codec.Decode(s, r.segment, buckets); err != nil {
-			return nil, 0, 0, err
-		}
-		r.decoded, r.buckets, r.next = true, buckets, 0
-		*bytes += int64(len(r.segment))
-	}
-	if from = r.next; from == len(s.T) || s.T[from] != m.MinT {
-		from, _ = slices.BinarySearch(s.T, m.MinT)
-	}
-	count := 0
-	for to = from; to < len(s.T) && s.T[to] <= m.MaxT; to++ {
-		count += int(s.N[to])
-	}
-	if r.next = to; count != m.Count || s.T[from] != m.MinT || math.Float64bits(s.V[to-1]) != math.Float64bits(m.Stats.Last) {
-		return nil, 0, 0, errRollupMismatch
-	}
-	return s, from, to, nil
 }

@@ -41,6 +41,12 @@ func (w *pairWorld) writeKinds(sender string, from, to int64) {
 		s := model.BatchSeries{Key: key, From: len(b.T)}
 		for t := from + int64(kind)*7000; t < to; t += 30_000 {
 			v := []float64{float64(t % (7 * hourMillis) / 1000), float64(w.rng.IntN(1000)), float64(w.rng.IntN(1000)) / 100, float64(min(1, t%(5*hourMillis)/200_000))}[kind]
+			if kind%2 == 1 && t/dayMillis%2 == 1 && w.rng.IntN(50) == 0 { // gaps, and buckets with few samples
+				t += 30_000 * w.rng.Int64N(80)
+				if t >= to {
+					break
+				}
+			}
 			if w.rng.IntN(2000) == 0 {
 				v = math.Float64frombits(value.StaleNaN)
 			}
@@ -83,7 +89,7 @@ func evaluate(c *model.Columns, w *model.Windows) (out [][5]float64) {
 		}
 		out = append(out, map[model.Need][5]float64{
 			model.NeedEnds: {count, first, firstT, last, lastT}, model.NeedCounter: {count, first, firstT, last, resets},
-			model.NeedLeast: {count, least}, model.NeedMost: {count, most}, model.NeedLast: {last, lastT},
+			model.NeedMin: {count, least}, model.NeedMax: {count, most}, model.NeedLast: {last, lastT},
 			model.NeedLastTwo: {count, second, last, lastT}, model.NeedSum: {count, sum}, model.NeedAll: {count, sum, resets, most},
 		}[w.Need])
 	}
@@ -125,6 +131,7 @@ func (w *pairWorld) compareWindows(r *pairReplica, win model.Windows) (total mod
 }
 
 func TestReadWindowsMatchesRead(t *testing.T) {
+	needs := []model.Need{model.NeedAll, model.NeedEnds, model.NeedCounter, model.NeedMin, model.NeedMax, model.NeedLast, model.NeedLastTwo, model.NeedSum}
 	var rolledUp, summarized [model.NeedAll + 1]int64
 	for seed := range uint64(4) {
 		w, r := newDaysWorld(t, seed)
@@ -148,7 +155,7 @@ func TestReadWindowsMatchesRead(t *testing.T) {
 		w.checkWhole(r)
 		for i := range 160 {
 			step := []int64{20 * 60_000, hourMillis / 2, hourMillis, 3 * hourMillis, dayMillis}[w.rng.IntN(5)]
-			win := model.Windows{Need: model.Need(1 + i%8), Step: step, Count: 1 + w.rng.IntN(int(5*dayMillis/step)),
+			win := model.Windows{Need: needs[i%len(needs)], Step: step, Count: 1 + w.rng.IntN(int(5*dayMillis/step)),
 				First: w.rng.Int64N(48)*hourMillis + w.rng.Int64N(3)/2*w.rng.Int64N(hourMillis),
 				Width: []int64{step, step + 30_000, step + 60_000, 300_000, 130_000, 2 * step}[w.rng.IntN(6)]}
 			c := w.compareWindows(r, win)
@@ -156,7 +163,7 @@ func TestReadWindowsMatchesRead(t *testing.T) {
 			summarized[win.Need] += c.Summarized
 		}
 	}
-	for need := model.NeedEnds; need < model.NeedAll; need++ {
+	for _, need := range needs[1:] {
 		if rolledUp[need] == 0 || summarized[need] == 0 && need != model.NeedLastTwo {
 			t.Errorf("need %d read %d samples from rollups and %d from statistics", need, rolledUp[need], summarized[need])
 		}
@@ -178,7 +185,7 @@ func rollupFiles(w *pairWorld, r *pairReplica) (files []string) {
 
 // hourly covers the first two days.
 func hourly() model.Windows {
-	return model.Windows{First: hourMillis, Step: hourMillis, Width: hourMillis, Count: 48, Need: model.NeedMost}
+	return model.Windows{First: hourMillis, Step: hourMillis, Width: hourMillis, Count: 48, Need: model.NeedMax}
 }
 
 // A rollup file that is missing, corrupt or from another block changes no result and is rebuilt.
@@ -188,7 +195,7 @@ func TestBadRollupsAreRebuilt(t *testing.T) {
 	w.now = 10 * dayMillis
 	w.maintain(r)
 	all, files := w.compareWindows(r, hourly()).RolledUp, rollupFiles(w, r)
-	if all < 4*5000 || len(files) != 2 {
+	if all < 3*5000 || len(files) != 2 {
 		t.Fatalf("read %d samples from the rollups in %v", all, files)
 	}
 	good, err := vfs.ReadFile(r.fs, files[0])

@@ -308,17 +308,22 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 	sel := f.sel
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
+	visible := model.TimeRange{MinT: minT, MaxT: maxT} // for all series
+	if sel.hidesSeries() {
+		visible = model.TimeRange{MinT: 0, MaxT: -1}
+	}
 	scan := b.r.WithContext(ctx).CachedScan()
 	for _, ord := range ords {
-		if err := scan.Seek(ord); err != nil {
+		within, err := scan.SeekWithin(ord, visible.MinT, visible.MaxT)
+		if err != nil {
 			return err
 		}
-		if !anyChunk(scan.Chunks, lo, hi) {
+		if !within && !anyChunk(scan.Chunks, lo, hi) {
 			continue
 		}
 		x := f.get(scan.Key)
 		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List, ord: ord})
-		if anyChunk(scan.Chunks, minT, maxT) && (!sel.hidesSeries() || sel.anyChunkLeft(b, scan, minT, maxT)) {
+		if within || anyChunk(scan.Chunks, minT, maxT) && (!sel.hidesSeries() || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)
 		}
 	}

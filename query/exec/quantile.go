@@ -2,6 +2,7 @@ package exec
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 	"sort"
 
@@ -61,6 +62,50 @@ func interpolated(q float64, vals []float64) float64 {
 	return vals[int(lower)]*(1-weight) + vals[int(upper)]*weight
 }
 
+// selectQuantile is quantile for a q in [0, 1] and values without -0. It reorders the values, and
+// takes linear time on average (C. A. R. Hoare, "Algorithm 65: Find", 1961).
+func selectQuantile(q float64, vals []float64) float64 {
+	k := int(q * float64(len(vals)-1))
+	lo, hi := 0, len(vals) // the values before lo and from hi on are on the correct side of k
+	for tries := 2 * bits.Len(uint(hi)); hi-lo > 16 && tries > 0; tries-- {
+		part := vals[lo:hi]
+		a, b, c := part[len(part)/4], part[len(part)/2], part[len(part)*3/4]
+		pivot := max(min(a, b), min(max(a, b), c))
+		if math.IsNaN(pivot) {
+			break
+		}
+		if less := lo + partition(part, pivot); k < less {
+			hi = less
+		} else if less > lo {
+			lo = less
+		} else if equal := lo + partition(part, math.Nextafter(pivot, math.Inf(1))); k >= equal {
+			lo = equal
+		} else {
+			hi = equal
+			break
+		}
+	}
+	slices.Sort(vals[lo:hi])
+	if k+1 == hi && hi < len(vals) {
+		vals[hi] = slices.Min(vals[hi:])
+	}
+	return interpolated(q, vals)
+}
+
+// partition moves NaNs and the values below a pivot to the front, and returns their number. It has no
+// branches that depend on the values.
+func partition(vals []float64, pivot float64) (n int) {
+	for i, v := range vals {
+		vals[i], vals[n] = vals[n], v
+		less := 1
+		if v >= pivot {
+			less = 0
+		}
+		n += less
+	}
+	return n
+}
+
 // quantileOverTime keeps the window's values sorted while it goes forward: a sample is put in
 // its place when it enters, and taken out when it leaves.
 func (ev *evaluation) quantileOverTime(arg parser.Expr, args *scalarArgs) func() kernel {
@@ -80,6 +125,12 @@ func (ev *evaluation) quantileOverTime(arg parser.Expr, args *scalarArgs) func()
 				if v, is := outOfRange(q); is {
 					ev.note(annotations.New().Add(annotations.NewInvalidQuantileWarning(q, arg.PositionRange())))
 					out[i] = v
+					continue
+				}
+				if next := i + 1; slide && (next == len(out) || 2*(w.lo[next]-lo+w.hi[next]-hi) >= w.hi[next]-w.lo[next]) && (lo >= to || 2*(lo-from+hi-to) >= hi-lo) {
+					// Neither this window nor the next can reuse a sorted one.
+					sorted = append(sorted[:0], w.v[lo:hi]...)
+					out[i], from, to = selectQuantile(q, sorted), 0, 0
 					continue
 				}
 				if !slide || lo >= to || 2*(lo-from+hi-to) >= hi-lo { // less work anew

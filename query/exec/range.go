@@ -48,7 +48,7 @@ var needs = map[string]model.Need{
 	"count_over_time": model.NeedEnds, "present_over_time": model.NeedEnds, "absent_over_time": model.NeedEnds,
 	"first_over_time": model.NeedEnds, "last_over_time": model.NeedEnds,
 	"ts_of_first_over_time": model.NeedEnds, "ts_of_last_over_time": model.NeedEnds,
-	"min_over_time": model.NeedLeast, "max_over_time": model.NeedMost,
+	"min_over_time": model.NeedMin, "max_over_time": model.NeedMax,
 	"sum_over_time": model.NeedSum, "avg_over_time": model.NeedSum,
 }
 

@@ -22,7 +22,8 @@ type Scan struct {
 	page  int  // number + 1 of the page that is read
 	bytes int  // its length
 	rest  cursor
-	next  uint32 // the ordinal at which rest begins
+	next  uint32        // the ordinal at which rest begins
+	lists []listSummary // of the page's series; nil if they must be decoded to skip them
 }
 
 // ChunkList is the place of the list of a series' chunks.
@@ -34,8 +35,75 @@ func (r *Reader) Scan() *Scan { return &Scan{r: r} }
 // CachedScan begins a scan of series that will be looked at again.
 func (r *Reader) CachedScan() *Scan { return &Scan{r: r, keep: true} }
 
+// listSummary lets a scan skip the chunk list of a series without decoding it.
+type listSummary struct {
+	minT, maxT int64
+	end        uint32 // offset in the page
+}
+
+// longPage is the size in bytes from which the summaries of a series page are worth caching.
+const longPage = 100 * seriesPerPage
+
 // Seek finds series ord.
 func (s *Scan) Seek(ord uint32) error {
+	_, err := s.SeekWithin(ord, 0, -1)
+	return err
+}
+
+// SeekWithin is Seek, but may report that all chunks of the series are within [minT, maxT] instead of
+// filling in Chunks. That is much faster for series with many chunks.
+func (s *Scan) SeekWithin(ord uint32, minT, maxT int64) (within bool, _ error) {
+	if err := s.openPage(ord); err != nil {
+		return false, err
+	}
+	c, n := &s.rest, ord/seriesPerPage
+	for ; s.next < ord && !c.Bad; s.next++ {
+		s.Key, _ = c.key(s.Key, 0)
+		s.skipList()
+	}
+	s.Key, s.No = c.key(s.Key, 0)
+	s.List, s.Chunks = ChunkList{n, uint32(s.bytes - len(c.B))}, s.Chunks[:0]
+	if i := int(ord % seriesPerPage); i < len(s.lists) && s.lists[i].minT >= minT && s.lists[i].maxT <= maxT && s.lists[i].minT <= s.lists[i].maxT {
+		within = true
+		s.skipList()
+	} else {
+		s.Chunks = c.chunks(s.Chunks, false)
+	}
+	if s.next++; c.Bad {
+		s.page = 0
+		return false, s.r.corrupt(s.r.seriesPages[n].off, errFormat)
+	}
+	return within, nil
+}
+
+func (s *Scan) skipList() {
+	if i := int(s.next % seriesPerPage); i < len(s.lists) {
+		s.rest.Take(uint64(int(s.lists[i].end) - (s.bytes - len(s.rest.B))))
+	} else {
+		s.rest.skipChunks()
+	}
+}
+
+// summarize returns the summaries of a page's series, up to the first that is malformed.
+func summarize(page []byte) (lists []listSummary) {
+	var key []byte
+	var metas []ChunkMeta
+	for c := (cursor{varint.Reader{B: page}}); len(c.B) > 0 && len(lists) < seriesPerPage; {
+		key, _ = c.key(key, 0)
+		if metas = c.chunks(metas[:0], false); c.Bad {
+			break
+		}
+		l := listSummary{math.MaxInt64, math.MinInt64, uint32(len(page) - len(c.B))}
+		for i := range metas {
+			l.minT, l.maxT = min(l.minT, metas[i].MinT), max(l.maxT, metas[i].MaxT)
+		}
+		lists = append(lists, l)
+	}
+	return lists
+}
+
+// openPage positions the scan at or before series ord in its page.
+func (s *Scan) openPage(ord uint32) error {
 	if err := s.r.Load(); err != nil {
 		return err
 	}
@@ -43,28 +111,21 @@ func (s *Scan) Seek(ord uint32) error {
 	if n >= len(s.r.seriesPages) || int(ord) >= s.r.meta.Series {
 		return fmt.Errorf("%s: series %d does not exist", s.r.path, ord)
 	}
-	if s.page != n+1 || s.next > ord {
-		page, err := s.r.seriesPage(n, s.keep)
-		if err != nil {
-			return err
-		}
-		s.page, s.bytes, s.rest = n+1, len(page), cursor{varint.Reader{B: page}}
-		s.next, s.Key = uint32(n*seriesPerPage), s.Key[:0]
+	if s.page == n+1 && s.next <= ord {
+		return nil
 	}
-	c := &s.rest
-	for ; s.next < ord && !c.Bad; s.next++ {
-		s.Key, _ = c.key(s.Key, 0)
-		c.skipChunks()
+	page, err := s.r.seriesPage(n, s.keep)
+	if err != nil {
+		return err
 	}
-	s.Key, s.No = c.key(s.Key, 0)
-	s.List = ChunkList{uint32(n), uint32(s.bytes - len(c.B))}
-	s.Chunks = c.chunks(s.Chunks[:0], false)
-	s.next++
-	if c.Bad {
-		s.page = 0
-		return s.r.corrupt(s.r.seriesPages[n].off, errFormat)
+	s.page, s.bytes, s.rest = n+1, len(page), cursor{varint.Reader{B: page}}
+	s.next, s.Key, s.lists = uint32(n*seriesPerPage), s.Key[:0], nil
+	if s.keep && s.r.cache != nil && len(page) >= longPage {
+		s.lists, err = cached(s.r, s.r.seriesPages[n].off+1, func() ([]listSummary, int, error) { // no section starts there
+			return summarize(page), 24 * seriesPerPage, nil
+		})
 	}
-	return nil
+	return err
 }
 
 // Chunks appends the chunks of a list that a Scan found to metas; stats: with their statistics.

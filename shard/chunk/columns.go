@@ -32,7 +32,7 @@ type Scaled struct {
 	Corrections []int64
 }
 
-// Scale converts 1 to MaxSamples floats, reusing the memory of dst.
+// Scale converts 1 to 65,535 floats, reusing the memory of dst.
 func (e *Encoder) Scale(dst *Scaled, vs []float64) {
 	dst.Ints, dst.Corrections = resize(dst.Ints, len(vs)), resize(dst.Corrections, len(vs))
 	exp, ok := e.scale(vs)
@@ -51,8 +51,8 @@ func (e *Encoder) Scale(dst *Scaled, vs []float64) {
 	}
 }
 
-// Floats is the inverse of Encoder.Scale. dst must be as long as s.Ints and s.Corrections. The result
-// is false if the exponent is invalid.
+// Floats is the inverse of Encoder.Scale. dst must be as long as s.Ints. Corrections that are all 0
+// may be omitted. The result is false if the exponent is invalid.
 func (s *Scaled) Floats(dst []float64) bool {
 	xs := s.Ints[:len(dst)]
 	switch {
@@ -72,6 +72,8 @@ func (s *Scaled) Floats(dst []float64) bool {
 			dst[i] = descale(x, p)
 		}
 	}
-	applyCorrections(dst, s.Corrections)
+	if len(s.Corrections) > 0 {
+		applyCorrections(dst, s.Corrections)
+	}
 	return true
 }

@@ -16,8 +16,10 @@ type Need uint8
 const (
 	NeedEnds    Need = iota + 1 // the first and the last sample
 	NeedCounter                 // the same, and both sides of every decrease
-	NeedLeast                   // the minimum, and the first and last timestamp
-	NeedMost                    // the maximum, and the first and last timestamp
+	NeedLeast                   // NeedMin, and the first and last timestamp; served from raw samples
+	NeedMost                    // NeedMax, and the first and last timestamp; served from raw samples
+	NeedMin                     // the minimum
+	NeedMax                     // the maximum
 	NeedLast                    // only the last sample, which may be a stale marker; the count is approximate
 	NeedLastTwo                 // the last two samples
 	NeedSum                     // the sum, which is computed in advance only if no rounding can occur

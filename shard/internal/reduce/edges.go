@@ -37,10 +37,11 @@ func (e edges) beforeLine(grid int64) int64 {
 	return rollup.Line(e.first, grid) - e.first
 }
 
-// Supports reports whether the times of w are small enough for a Reducer to compute with.
+// Supports reports whether a Reducer implements the need of w, and can compute with its times.
 func Supports(w *model.Windows) bool {
 	const limit = 1 << 60
 	return w.Count > 0 && w.Need >= model.NeedEnds && w.Need <= model.NeedAll &&
+		w.Need != model.NeedLeast && w.Need != model.NeedMost &&
 		-limit < w.First && w.First < limit && w.Width > 0 && w.Width < 4*limit &&
 		w.Step >= 0 && w.Step < limit/int64(w.Count)
 }

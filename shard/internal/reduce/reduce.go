@@ -46,7 +46,7 @@ func (r *Reducer) Reset(dst *model.Columns, w *model.Windows) {
 // Release drops the reference to the columns.
 func (r *Reducer) Release() { r.dst = nil }
 
-// NeedsBuckets reports whether AddRollup examines the buckets of the rollup of a chunk.
+// NeedsBuckets reports whether AddSeries examines the buckets of the rollup of a chunk.
 func (r *Reducer) NeedsBuckets(s *chunk.Stats) bool {
 	return r.need == model.NeedSum || r.need == model.NeedCounter && s.Resets > 0
 }
@@ -76,9 +76,9 @@ func (r *Reducer) AddStats(minT, maxT int64, s *chunk.Stats) bool {
 		if s.Resets > 0 {
 			return false
 		}
-	case model.NeedLeast:
+	case model.NeedMin:
 		first, last = s.Min, s.Min
-	case model.NeedMost:
+	case model.NeedMax:
 		first, last = s.Max, s.Max
 	case model.NeedSum: // statistics prove that values are integers only if they are constant
 		if s.Min != s.Max || s.Min == 0 || !r.integers([]float64{s.Min}) {
@@ -88,7 +88,7 @@ func (r *Reducer) AddStats(minT, maxT int64, s *chunk.Stats) bool {
 	default:
 		return false
 	}
-	if first == 0 && (r.need == model.NeedLeast || r.need == model.NeedMost) {
+	if first == 0 && (r.need == model.NeedMin || r.need == model.NeedMax) {
 		return false // the sign of the first zero is unknown
 	}
 	r.pad()
@@ -98,9 +98,9 @@ func (r *Reducer) AddStats(minT, maxT int64, s *chunk.Stats) bool {
 	return true
 }
 
-// AddRollup adds the samples s.T[from:to], which are the rollup of a chunk for which Aligned is true.
+// AddSeries adds the samples s.T[from:to], which are the rollup of a chunk for which Aligned is true.
 // It returns false, and adds nothing, if the rollup is not exact for the need. It may modify the samples.
-func (r *Reducer) AddRollup(s *rollup.Series, from, to int, stats *chunk.Stats) bool {
+func (r *Reducer) AddSeries(s *rollup.Series, from, to int, stats *chunk.Stats) bool {
 	t, v, n := s.T[from:to], s.V[from:to], s.N[from:to]
 	if r.NeedsBuckets(stats) {
 		first, _ := slices.BinarySearchFunc(s.Buckets, int32(from+1), func(b rollup.Bucket, i int32) int { return int(b.End - i) })
@@ -227,10 +227,8 @@ func (r *Reducer) addCell(t []int64, v []float64, count int32, resets bool) {
 			sum += x
 		}
 		r.emit(t[last], sum, count)
-	case r.need == model.NeedLeast || r.need == model.NeedMost:
-		x := extreme(v, r.need == model.NeedMost)
-		r.emit(t[0], x, 1)
-		r.emit(t[last], x, count-1)
+	case r.need == model.NeedMin || r.need == model.NeedMax:
+		r.emit(t[last], extreme(v, r.need == model.NeedMax), count)
 	default:
 		r.emit(t[0], v[0], 1)
 		if resets && r.need == model.NeedCounter {

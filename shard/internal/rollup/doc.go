@@ -15,5 +15,8 @@
 // rollup as in the raw data. That includes Grafana's $__rate_interval, which is the step plus one
 // scrape interval. Metric names and types are never consulted.
 //
-// FORMAT.md describes the encoding. The types of this package are not safe for concurrent use.
+// A [Series] is the general form of a rollup. A [Table] holds the same information for buckets without
+// counter resets and NaNs, in columns that a query can decode selectively.
+//
+// FORMAT.md describes the encodings. The types of this package are not safe for concurrent use.
 package rollup
