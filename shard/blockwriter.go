@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/internal/rollup"
@@ -22,6 +24,8 @@ type blockWriter struct {
 	blocks *blockSet
 	enc    chunk.Encoder
 	buf    []byte
+
+	intervalCodec rollup.Codec
 }
 
 // source yields what one series has inside a block window.
@@ -41,6 +45,7 @@ type blockPlan struct {
 	from, to  uint64  // log indexes covered
 	deduped   Dedup   // the last that is done in the blocks
 	deletedBy uint64  // the last Delete that is
+	verify    bool    // read the blocks back, because they replace raw samples that are about to be dropped
 }
 
 // inPlaceOf plans blocks for the samples of one, of the same tier and place in the log.
@@ -97,6 +102,7 @@ func (bw *blockWriter) writeBlocks(ctx context.Context, src source, p blockPlan)
 type pendingBlock struct {
 	w    *block.Writer
 	name string
+	hash *xxhash.Digest // of the series, if the plan requires verification
 }
 
 // newBlock starts a block file.
@@ -120,7 +126,7 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 	if err != nil {
 		return nil, err
 	}
-	return &pendingBlock{w: w, name: name}, nil
+	return &pendingBlock{w: w, name: name, hash: xxhash.New()}, nil
 }
 
 func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p blockPlan) ([]BlockRef, error) {
@@ -133,6 +139,11 @@ func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p b
 		meta, err := w.w.Finish()
 		if err != nil {
 			return nil, err
+		}
+		if p.verify {
+			if err := bw.verifyBlock(ctx, path.Join(bw.opts.tierDir(p.tier), w.name), w.hash); err != nil {
+				return nil, fmt.Errorf("failed to verify a downsampled block; the raw samples are kept: %w", err)
+			}
 		}
 		out = append(out, BlockRef{
 			Name: w.name, Tier: p.tier, MinT: meta.MinT, MaxT: meta.MaxT, Samples: meta.Samples, Bytes: meta.Bytes,
@@ -157,7 +168,7 @@ func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key 
 		part := *m
 		part.clip(lo, hi)
 		exPart := clipBlobs(ex, lo, hi)
-		if len(part.cols.T)+len(part.hist)+len(exPart) == 0 {
+		if len(part.cols.T)+len(part.hist)+len(part.intervals)+len(exPart) == 0 {
 			continue
 		}
 		w := ws[i]
@@ -167,6 +178,9 @@ func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key 
 				return err
 			}
 			ws[i] = w
+		}
+		if p.verify {
+			bw.buf = hashSeries(w.hash, bw.buf, key, &part, exPart)
 		}
 		if err := w.w.StartSeries(key, uint64(no)); err != nil {
 			return err
@@ -210,7 +224,10 @@ func (bw *blockWriter) writeChunks(w *block.Writer, m *merger, ex []blob, tier T
 	if err := bw.writeBlobs(w, chunk.Blobs, m.hist, size/2); err != nil {
 		return err
 	}
-	return bw.writeBlobs(w, chunk.Exemplars, ex, size)
+	if err := bw.writeBlobs(w, chunk.Exemplars, ex, size); err != nil {
+		return err
+	}
+	return bw.writeIntervals(w, m.intervals)
 }
 
 func (bw *blockWriter) writeBlobs(w *block.Writer, kind chunk.Kind, bs []blob, size int) error {

@@ -164,7 +164,20 @@ func (s *Shard) Changes(since uint64, req *model.ChangesRequest, c *model.Change
 	h := s.head
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	c.Times = h.mu.changes.since(since, req.Within, c.Times)
+	// A change of downsampled data affects the estimates of its whole interval.
+	downsampled := downsampledTo(h.mu.dedups)
+	widen := func(r model.TimeRange) model.TimeRange {
+		if r.MinT >= downsampled {
+			return r
+		}
+		whole := wholeIntervals(r.MinT, r.MaxT)
+		return model.TimeRange{MinT: whole.MinT, MaxT: max(r.MaxT, min(whole.MaxT, downsampled-1))}
+	}
+	had := len(c.Times)
+	c.Times = h.mu.changes.since(since, widen(req.Within), c.Times)
+	for i := had; i < len(c.Times); i++ {
+		c.Times[i] = widen(c.Times[i])
+	}
 	c.Labelled = c.Labelled || req.Label != "" && s.querier.hasLabelLocked(req.Label, req.Within)
 	return h.mu.changes.revision
 }

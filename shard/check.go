@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/rollup"
 )
 
 // Check verifies a closed shard's files and reports each fault.
@@ -62,6 +63,10 @@ func describes(o Options, ref *BlockRef, meta block.Meta) error {
 // decodable returns a check that a chunk's bytes decode.
 func decodable(kind chunk.Kind, data []byte) error {
 	var d chunk.Decoder
+	if kind == chunk.Downsampled {
+		_, err := new(rollup.Codec).DecodeIntervals(nil, data)
+		return err
+	}
 	if kind == chunk.Floats {
 		_, _, _, err := d.Floats(data, nil, nil, nil)
 		return err

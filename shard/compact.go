@@ -244,7 +244,7 @@ func newestAlike(group []BlockRef) []BlockRef {
 func (c *compactor) mustWait(group []BlockRef, into Tier) bool {
 	made := c.head.lastDedup()
 	return slices.ContainsFunc(group, func(b BlockRef) bool {
-		if into != Hot && made.Index > c.blocks.manifest.Applied && b.MinT < made.T {
+		if into != Hot && made.Index > c.blocks.manifest.Applied && b.MinT < made.reach() {
 			return true
 		}
 		if !b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
@@ -267,26 +267,40 @@ func (c *compactor) compact(ctx context.Context, m move, group []BlockRef, start
 
 func (c *compactor) compactView(ctx context.Context, v *view, m move, group []BlockRef, start int64) error {
 	c.opts.fail("merge-start")
-	src, removed := &blockSource{blocks: c.blocks, deletes: c.blocks.manifest.Deletes}, map[string]bool{}
+	src, err := c.groupSource(v, group)
+	if err != nil {
+		return err
+	}
 	plan := blockPlan{tier: m.into, window: m.window, starts: []int64{start}, cut: c.blocks.manifest.Cut, from: group[0].FromIndex}
-	for _, b := range v.blocks {
-		if slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name }) {
-			src.cursors = append(src.cursors, &cursor{b: b, Scan: b.r.Scan()})
-			removed[b.ref.Name] = true
-			plan.from, plan.to = min(plan.from, b.ref.FromIndex), max(plan.to, b.ref.ToIndex)
-		}
+	removed := map[string]bool{}
+	for _, b := range group {
+		removed[b.Name] = true
+		plan.from, plan.to = min(plan.from, b.FromIndex), max(plan.to, b.ToIndex)
+		plan.verify = plan.verify || b.awaitsDownsampling(src.dedups)
 	}
-	plan.deduped, plan.deletedBy = lastDedup(c.blocks.manifest), src.deletes.last()
-	if slices.ContainsFunc(group, func(b BlockRef) bool { return b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) }) {
-		if err := src.findPairs(c.blocks.manifest.Dedups, c.blocks.manifest.Cut); err != nil {
-			return err
-		}
-	}
+	plan.deduped = lastDedup(c.blocks.manifest)
+	plan.deletedBy = max(src.deletes.last(), lastDownsampling(c.blocks.manifest.Dedups).Index)
 	if err := c.rewrite(ctx, src, plan, removed); err != nil {
 		return err
 	}
 	c.opts.Logger.Debug("compacted blocks", "shard", c.opts.ID, "tier", m.into.String(), "blocks", len(group))
 	return nil
+}
+
+// groupSource returns a source that merges a group of blocks and applies all pending changes.
+func (c *compactor) groupSource(v *view, group []BlockRef) (*blockSource, error) {
+	m := c.blocks.manifest
+	src := &blockSource{blocks: c.blocks, deletes: m.Deletes}
+	for _, b := range v.blocks {
+		if slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name }) {
+			src.cursors = append(src.cursors, &cursor{b: b, Scan: b.r.Scan()})
+		}
+	}
+	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
+		return src, nil
+	}
+	src.dedups = m.Dedups
+	return src, src.findPairs()
 }
 
 // rewrite replaces blocks by what the source reads of them.
@@ -350,6 +364,7 @@ type blockSource struct {
 	current []*cursor // at the current key
 	key     []byte
 	pairs   map[string]*selected // series of which not all is kept; nil if there is nothing to deduplicate
+	dedups  []Dedup              // nil if none is pending
 	deletes deletes              // to be done
 	r       seriesReader
 	err     error // of next
@@ -397,7 +412,7 @@ func (f *blockSource) next() ([]byte, uint32, bool) {
 }
 
 func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
-	if x := f.pairs[string(f.key)]; x != nil {
+	if x := f.grouped(); x != nil {
 		if err := x.gatherDeduped(&f.r); err != nil {
 			return ex, err
 		}
@@ -414,7 +429,7 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 		}
 		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, f.key, c.b.ref.MinT)
 		f.r.ex = ks.filter(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
-		f.r.ex = gone.filter(c.b.ref.ToIndex, &f.r.m, f.r.ex, had)
+		f.r.ex = gone.filter(c.b.ref.pendingFrom(), &f.r.m, f.r.ex, had)
 	}
 	*m, f.r.m = f.r.m, *m // the other is reset before it is read into
 	return append(ex, f.r.ex...), nil

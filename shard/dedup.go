@@ -2,7 +2,6 @@ package shard
 
 import (
 	"cmp"
-	"context"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
@@ -24,10 +24,36 @@ import (
 //     reads leaves them out.
 //  3. So what came before a Dedup and what came after it must stay apart. A generation of the head
 //     ends at a Dedup that touches it. Blocks are joined across one only once it is done.
+//
+// Downsampling has the same requirements, so it is an optional second step of a Dedup. An entry that
+// only downsamples has a T of math.MinInt64, and the Label of the previous entry.
 type Dedup struct {
 	Index uint64 `json:"index"` // of the log entry
 	T     int64  `json:"t"`     // milliseconds, a multiple of pair.Bucket
 	Label string `json:"label"`
+
+	Downsample *Downsampling `json:"downsample,omitempty"`
+}
+
+// reach returns the time before which the entry may change samples.
+func (c *Dedup) reach() int64 { return max(c.T, c.rules().Latest()) }
+
+// dedupedTo returns the time of the last entry that deduplicates, or math.MinInt64.
+func dedupedTo(cs []Dedup) int64 {
+	for _, c := range slices.Backward(cs) {
+		if c.T > math.MinInt64 {
+			return c.T
+		}
+	}
+	return math.MinInt64
+}
+
+// latestOf returns the last entry, or the zero value.
+func latestOf(cs []Dedup) Dedup {
+	if len(cs) == 0 {
+		return Dedup{}
+	}
+	return cs[len(cs)-1]
 }
 
 // AppendDedupOp appends an operation that deduplicates the series of senders, told apart by label,
@@ -41,7 +67,7 @@ func AppendDedupOp(dst []byte, t int64, label string) []byte {
 // One that does not reach beyond the last, or goes by another label, has no effect.
 func (h *head) dedupLocked(c Dedup) {
 	c.T = floorTo(c.T, pair.Bucket)
-	if n := len(h.mu.dedups); c.Label == "" || n > 0 && (c.T <= h.mu.dedups[n-1].T || c.Label != h.mu.dedups[n-1].Label || c.Index <= h.mu.dedups[n-1].Index) {
+	if last := latestOf(h.mu.dedups); c.Label == "" || c.T <= dedupedTo(h.mu.dedups) || last.Label != "" && c.Label != last.Label || c.Index <= last.Index {
 		return
 	}
 	h.chooseLocked(c)
@@ -50,12 +76,13 @@ func (h *head) dedupLocked(c Dedup) {
 // chooseLocked makes a Dedup the last.
 func (h *head) chooseLocked(c Dedup) {
 	h.mu.dedups = append(slices.Clip(h.mu.dedups), c) // readers have the old ones
-	h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: c.T - 1})
+	t := c.reach()
+	h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: t - 1})
 	for s := range h.mu.byNo.allSeen {
-		if s.lastT < c.T {
+		if s.lastT < t {
 			s.hidden = true // the sample at lastT may be gone: a retry of it brings something
 		}
-		if s.active.any() && s.active.minT < c.T {
+		if s.active.any() && s.active.minT < t {
 			s.endGeneration(c.Index)
 		}
 	}
@@ -74,43 +101,45 @@ func stage(cs []Dedup, to, chosen uint64) int {
 	return i
 }
 
-// pending reports whether a block may hold what a Dedup has dropped, as far as can be told from the
-// block alone.
+// pending reports whether a block may contain samples that a Dedup has dropped.
 func (b *BlockRef) pending(cs []Dedup, ds deletes) bool {
+	return b.awaitsDedup(cs, ds) || b.awaitsDownsampling(cs)
+}
+
+// awaitsDedup is pending for the deduplication step only.
+func (b *BlockRef) awaitsDedup(cs []Dedup, ds deletes) bool {
 	if b.DedupedBy > 0 && b.ToIndex <= b.DedupedBy && b.MaxT < b.DedupedTo &&
 		!slices.ContainsFunc(ds.after(b.DedupedBy), func(d *Delete) bool { return d.reaches(b) }) {
 		return false // all of it was deduplicated together, and to do so again changes nothing
 	}
-	return touched(cs[stage(cs, b.ToIndex, b.DedupedBy):], b.MinT)
+	return b.MinT < dedupedTo(cs[stage(cs, b.ToIndex, b.DedupedBy):])
 }
 
-// dedupsLeft returns the last Dedup, and those before it while one is not done in some block.
+// dedupsLeft returns all entries while a block is pending, and otherwise the last one of each kind.
 func (m *Manifest) dedupsLeft() []Dedup {
 	n := len(m.Dedups)
 	if n < 2 || slices.ContainsFunc(m.Blocks, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
 		return m.Dedups
 	}
-	return m.Dedups[n-1:]
+	return slices.DeleteFunc(slices.Clone(m.Dedups), func(c Dedup) bool {
+		later := m.Dedups[stage(m.Dedups, 0, c.Index):]
+		return (c.T == math.MinInt64 || dedupedTo(later) > math.MinInt64) && (c.Downsample == nil || downsampledTo(later) > math.MinInt64)
+	})
 }
 
 // joinDedups returns those of both, in order of their entries.
 func joinDedups(a, b []Dedup) []Dedup {
 	all := slices.Concat(a, b)
 	slices.SortFunc(all, func(x, y Dedup) int { return cmp.Compare(x.Index, y.Index) })
-	return slices.Compact(all)
+	return slices.CompactFunc(all, func(x, y Dedup) bool { return x.Index == y.Index })
 }
 
 // lastDedup returns the last Dedup that a manifest covers.
-func lastDedup(m *Manifest) Dedup {
-	if n := len(m.Dedups); n > 0 {
-		return m.Dedups[n-1]
-	}
-	return Dedup{}
-}
+func lastDedup(m *Manifest) Dedup { return latestOf(m.Dedups) }
 
 // touched reports whether one of cs reaches a time from minT on.
 func touched(cs []Dedup, minT int64) bool {
-	return slices.ContainsFunc(cs, func(c Dedup) bool { return minT < c.T })
+	return slices.ContainsFunc(cs, func(c Dedup) bool { return minT < c.reach() })
 }
 
 // pairGroup is what differs in the label of the senders only.
@@ -150,13 +179,16 @@ func (g *pairGroups) each(fn func(members []*selected)) {
 // widenForDedup prepares a selection whose range a Dedup may touch: it then looks at the series of
 // all senders, and at whole buckets.
 func (sel *Selection) widenForDedup(cs []Dedup, cut int64) {
-	if len(cs) == 0 || sel.minT >= cs[len(cs)-1].T {
+	if sel.minT < downsampledTo(cs) {
+		whole := wholeIntervals(sel.lo, sel.hi)
+		sel.lo, sel.hi = max(whole.MinT, cut), whole.MaxT
+	} else if sel.minT >= dedupedTo(cs) {
 		return
 	}
 	label := cs[len(cs)-1].Label
 	all := make([]*labels.Matcher, 0, len(sel.matchers))
 	for _, m := range sel.matchers {
-		if m.Name == label {
+		if m.Name == label && label != "" {
 			sel.sender = append(sel.sender, m)
 		} else {
 			all = append(all, m)
@@ -171,29 +203,46 @@ func (sel *Selection) widenForDedup(cs []Dedup, cut int64) {
 	}
 }
 
-// groupPairs finds the groups of series of which not all may be shown that is there.
+// groupPairs finds the series that gatherDeduped must read: HA pairs with a pending entry, and, as
+// groups of one, the other series that are downsampled or about to be.
 func (sel *Selection) groupPairs(all []*selected) {
 	if sel.dedups == nil {
 		return
 	}
-	g := pairGroups{label: sel.dedups[len(sel.dedups)-1].Label, byKey: map[string][]*selected{}}
-	for _, x := range all {
-		g.add(x)
-	}
-	g.each(func(members []*selected) {
-		if slices.ContainsFunc(members, func(x *selected) bool { return x.pending(sel.dedups, sel.deletes) }) {
-			group := &pairGroup{blocks: sel.q.blocks, members: members, dedups: sel.dedups, keeps: sel.keepsOf(members[0].Key()), deletes: sel.deletes, minT: sel.lo, maxT: sel.hi}
-			for _, x := range members {
-				x.group = group
-			}
+	group := func(members []*selected) {
+		group := sel.newGroup(members)
+		for _, x := range members {
+			x.group = group
 		}
-	})
+	}
+	if label := latestOf(sel.dedups).Label; label != "" {
+		g := pairGroups{label: label, byKey: map[string][]*selected{}}
+		for _, x := range all {
+			g.add(x)
+		}
+		g.each(func(members []*selected) {
+			if slices.ContainsFunc(members, func(x *selected) bool {
+				return x.awaitsDedup(sel.dedups, sel.deletes) || x.awaitsDownsampling(sel.dedups)
+			}) {
+				group(members)
+			}
+		})
+	}
+	for _, x := range all {
+		if x.group == nil && (x.downsampled || x.awaitsDownsampling(sel.dedups)) {
+			group([]*selected{x})
+		}
+	}
 }
 
-// pending reports whether a Dedup is not done in one of the series' parts.
-func (x *selected) pending(cs []Dedup, ds deletes) bool {
-	return slices.ContainsFunc(x.blocks, func(p blockPart) bool { return p.b.ref.pending(cs, ds) }) ||
-		slices.ContainsFunc(x.heads, func(p headPart) bool { return touched(cs[stage(cs, p.to, 0):], p.minT) })
+func (sel *Selection) newGroup(members []*selected) *pairGroup {
+	return &pairGroup{blocks: sel.q.blocks, members: members, dedups: sel.dedups, keeps: sel.keepsOf(members[0].Key()), deletes: sel.deletes, minT: sel.lo, maxT: sel.hi}
+}
+
+// awaitsDedup reports whether a deduplication is pending for a part of the series.
+func (x *selected) awaitsDedup(cs []Dedup, ds deletes) bool {
+	return slices.ContainsFunc(x.blocks, func(p blockPart) bool { return p.b.ref.awaitsDedup(cs, ds) }) ||
+		slices.ContainsFunc(x.heads, func(p headPart) bool { return p.minT < dedupedTo(cs[stage(cs, p.to, 0):]) })
 }
 
 // groupScratch is the scratch of reading a group.
@@ -201,6 +250,11 @@ type groupScratch struct {
 	members []*merger
 	parts   []*model.Columns
 	chooser pair.Chooser
+
+	merged      merger // the samples of one interval
+	spreader    rollup.Spreader
+	codec       rollup.Codec
+	downsampled bool // a read has replaced raw samples with intervals
 }
 
 func (g *groupScratch) reset(n int) {
@@ -239,10 +293,13 @@ func (x *selected) gatherDeduped(r *seriesReader) error {
 			}
 			newest = max(newest, m.newest())
 		}
-		if came || newest >= done {
+		if (came || newest >= done) && len(g.members) > 1 {
 			if err := r.group.choose(len(g.members), cs[k].T); err != nil {
 				return err
 			}
+		}
+		if cs[k].Downsample != nil && newest > math.MinInt64 {
+			r.group.downsampleStage(g.members, &cs[k])
 		}
 		done = cs[k].T
 	}
@@ -296,7 +353,7 @@ func (x *selected) gatherStage(r *seriesReader, m *merger, k int, gone deletes, 
 			break
 		}
 		r.ex = g.keeps.filter(p.b.ref.ToIndex, &r.m, r.ex, before)
-		r.ex = gone.filter(p.b.ref.ToIndex, &r.m, r.ex, before)
+		r.ex = gone.filter(p.b.ref.pendingFrom(), &r.m, r.ex, before)
 	}
 	for i := range x.heads {
 		p := &x.heads[i]
@@ -331,6 +388,7 @@ func (m *merger) newest() int64 {
 // choose drops from the first n members, which are finished, what is not chosen of the
 // time before t.
 func (g *groupScratch) choose(n int, t int64) error {
+	dropCovered(g.members[:n], t)
 	for i, m := range g.members[:n] {
 		p, c := g.parts[i], &m.cols
 		k, _ := slices.BinarySearch(c.T, t)
@@ -399,18 +457,14 @@ func (s *Shard) DueDedup(now time.Time, label string) (t int64, due bool) {
 func (h *head) lastDedup() Dedup {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if n := len(h.mu.dedups); n > 0 {
-		return h.mu.dedups[n-1]
-	}
-	return Dedup{}
+	return latestOf(h.mu.dedups)
 }
 
 // dueDedup reports whether a Dedup would have an effect, and whether the head has reason for it.
 func (h *head) dueDedup(t int64, label string) (wanted, due bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	n := len(h.mu.dedups)
-	if n > 0 && (t <= h.mu.dedups[n-1].T || h.mu.dedups[n-1].Label != label) {
+	if last := latestOf(h.mu.dedups); t <= dedupedTo(h.mu.dedups) || last.Label != "" && last.Label != label {
 		return false, false
 	}
 	if h.mu.minT >= t {
@@ -423,131 +477,4 @@ func (h *head) dueDedup(t int64, label string) (wanted, due bool) {
 // hasLabel tells whether a block has a series with the label; also if it can't be read.
 func (b *liveBlock) hasLabel(name string) bool {
 	return b.r == nil || b.r.Load() != nil || b.r.MayHave(name)
-}
-
-// closeGroup returns the blocks that a compaction must look at to deduplicate one of a window's
-// blocks: all that may hold samples of its time. into is the tier of the largest.
-func (c *compactor) closeGroup(b *BlockRef) (into Tier, group []BlockRef, start int64) {
-	for _, m := range c.opts.moves() {
-		start = c.opts.windowStart(b.MinT, m.window)
-		group = group[:0]
-		largest := Hot
-		for _, x := range c.blocks.manifest.Blocks {
-			if x.Tier <= m.into && c.opts.windowStart(x.MinT, m.window) == start {
-				group, largest = append(group, x), max(largest, x.Tier)
-			}
-		}
-		if largest == m.into {
-			return m.into, group, start
-		}
-	}
-	return Hot, group, start
-}
-
-// runDedups deduplicates, window by window, what no compaction into another tier has.
-func (c *compactor) runDedups(ctx context.Context) error {
-	for ctx.Err() == nil && !c.awaited.Load() {
-		group, into, start := c.dueDedup()
-		if len(group) == 0 {
-			return nil
-		}
-		if err := c.runDedup(ctx, group, into, start); err != nil && !c.spoiled(group, err) {
-			return err
-		}
-	}
-	return context.Cause(ctx)
-}
-
-func (c *compactor) dueDedup() (group []BlockRef, into Tier, start int64) {
-	bad := c.blocks.quarantined()
-	for i := range c.blocks.manifest.Blocks {
-		b := &c.blocks.manifest.Blocks[i]
-		if !b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
-			continue
-		}
-		into, group, start = c.closeGroup(b)
-		if !slices.ContainsFunc(group, func(x BlockRef) bool { return bad[x.Name] }) && c.roomFor(group, into) {
-			return group, into, start
-		}
-	}
-	return nil, Hot, 0
-}
-
-func (c *compactor) runDedup(ctx context.Context, group []BlockRef, into Tier, start int64) error {
-	label := lastDedup(c.blocks.manifest).Label
-	v := c.blocks.live.acquire()
-	anyPair := slices.ContainsFunc(v.blocks, func(b *liveBlock) bool {
-		return b.hasLabel(label) && slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name })
-	})
-	if err := v.release(); err != nil {
-		return err
-	}
-	if !anyPair {
-		return c.noteDeduped(group)
-	}
-	return c.compact(ctx, c.opts.moveInto(into), group, start)
-}
-
-// noteDeduped records that blocks hold nothing to deduplicate.
-func (c *compactor) noteDeduped(group []BlockRef) error {
-	last, names := lastDedup(c.blocks.manifest), map[string]bool{}
-	for _, b := range group {
-		names[b.Name] = true
-	}
-	return c.note(names, func(b *BlockRef) { b.DedupedBy, b.DedupedTo = last.Index, last.T })
-}
-
-// note changes what the manifest says of some blocks.
-func (c *compactor) note(names map[string]bool, change func(*BlockRef)) error {
-	if err := c.claimSpace(Hot, 0); err != nil {
-		return err
-	}
-	noted := *c.blocks.manifest
-	noted.Blocks = slices.Clone(noted.Blocks)
-	for i := range noted.Blocks {
-		if names[noted.Blocks[i].Name] {
-			change(&noted.Blocks[i])
-		}
-	}
-	c.blocks.manifest = &noted
-	next := noted
-	return c.blocks.commit(&next, nil, nil, nil)
-}
-
-// findPairs finds the series of the cursors' blocks that the compaction must deduplicate.
-func (f *blockSource) findPairs(cs []Dedup, cut int64) error {
-	label := cs[len(cs)-1].Label
-	if !slices.ContainsFunc(f.cursors, func(c *cursor) bool { return c.b.hasLabel(label) }) {
-		return nil
-	}
-	g := pairGroups{label: label, byKey: map[string][]*selected{}}
-	byKey := map[string]*selected{}
-	for _, c := range f.cursors {
-		if err := c.b.r.Load(); err != nil {
-			return f.blocks.suspect(c.b, err)
-		}
-		scan := c.b.r.Scan()
-		for ord := range c.b.r.Meta().Series {
-			if err := scan.Seek(uint32(ord)); err != nil {
-				return f.blocks.suspect(c.b, err)
-			}
-			x := byKey[string(scan.Key)]
-			if x == nil {
-				x = &selected{key: string(scan.Key)}
-				byKey[x.key] = x
-				g.add(x)
-			}
-			x.blocks = append(x.blocks, blockPart{b: c.b, list: scan.List})
-		}
-	}
-	f.pairs = map[string]*selected{}
-	g.each(func(members []*selected) {
-		ks := f.blocks.manifest.Retention.narrow(f.blocks.manifest.Keeps, members[0].Key(), math.MinInt64)
-		group := &pairGroup{blocks: f.blocks, members: members, dedups: cs, keeps: ks, deletes: f.deletes, minT: cut, maxT: math.MaxInt64}
-		for _, x := range members {
-			x.group = group
-			f.pairs[x.key] = x
-		}
-	})
-	return nil
 }

@@ -159,8 +159,11 @@ func (h *head) deleteLocked(d *Delete) {
 			}
 		}
 	}
-	if n := len(h.mu.dedups); n > 0 && d.MinT < h.mu.dedups[n-1].T && d.Index > h.mu.dedups[n-1].Index {
-		h.chooseLocked(Dedup{Index: d.Index, T: h.mu.dedups[n-1].T, Label: h.mu.dedups[n-1].Label})
+	if t, last := dedupedTo(h.mu.dedups), latestOf(h.mu.dedups); d.MinT < t && d.Index > last.Index {
+		h.chooseLocked(Dedup{Index: d.Index, T: t, Label: last.Label})
+	} else if d.MinT < t && d.Index == last.Index && last.T < t { // a downsampling in the same entry
+		h.mu.dedups, last.T = h.mu.dedups[:len(h.mu.dedups)-1], t
+		h.chooseLocked(last)
 	}
 	if h.anyWatchLocked() {
 		h.resetWatchesLocked()
@@ -289,11 +292,15 @@ func (ds deletes) filter(to uint64, m *merger, ex []blob, had int) []blob {
 		return ex
 	}
 	gone := func(t int64) bool { return slices.ContainsFunc(ds, func(d *Delete) bool { return d.has(t) }) }
-	n := len(m.cols.T) + len(m.hist)
+	n := len(m.cols.T) + len(m.hist) + m.intervals.samples()
 	m.drop(gone)
-	m.deleted += int64(n - len(m.cols.T) - len(m.hist))
+	m.deleted += int64(n - len(m.cols.T) - len(m.hist) - m.intervals.samples())
 	return dropBlobs(ex, had, gone)
 }
+
+// pendingFrom returns the log index of the first delete that may not have been applied to a block.
+// An earlier one must not be repeated, because it could remove estimates of a later downsampling.
+func (b *BlockRef) pendingFrom() uint64 { return max(b.ToIndex, b.DeletedBy+1) }
 
 // wholeBuckets returns the buckets that a span of time touches.
 func wholeBuckets(minT, maxT int64) model.TimeRange {

@@ -17,7 +17,8 @@ import (
 // Divisible tells whether the selection can be divided by keys without a label. Senders that are
 // being deduplicated must stay together.
 func (sel *Selection) Divisible(without string) bool {
-	return sel.dedups == nil || sel.dedups[len(sel.dedups)-1].Label == without
+	label := latestOf(sel.dedups).Label
+	return label == "" || label == without
 }
 
 // Sample returns the keys of about one in every so many matches.

@@ -9,7 +9,8 @@
 //
 //	log entry --Apply--> head --Flush--> hot block --Maintain--> warm --> cold --> removed
 //
-// FORMAT.md describes the files and log entries, and DEDUP.md describes HA deduplication.
+// FORMAT.md describes the files and log entries, DEDUP.md describes HA deduplication, and
+// DOWNSAMPLING.md describes downsampling.
 //
 // # Structure
 //

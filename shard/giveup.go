@@ -86,7 +86,7 @@ func (s *Shard) Remains(ctx context.Context, name string) (_ *Remains, err error
 		if ex, err = src.read(&m, ex[:0]); err != nil {
 			return nil, err
 		}
-		out.Kept += int64(len(m.cols.T) + len(m.hist) + len(ex))
+		out.Kept += int64(len(m.cols.T) + len(m.hist) + m.intervals.samples() + len(ex))
 	}
 	return out, context.Cause(ctx)
 }

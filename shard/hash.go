@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -52,18 +54,27 @@ func hashSelection(ctx context.Context, sel *Selection) (index, sum uint64, err 
 		if err := series.gather(&r); err != nil {
 			return 0, 0, err
 		}
-		if len(r.m.cols.T)+len(r.m.hist)+len(r.ex) == 0 {
-			continue
+		// An interval belongs to the range that contains its first sample.
+		r.m.intervals = slices.DeleteFunc(r.m.intervals, func(iv rollup.Interval) bool { return iv.T[0] < sel.minT || iv.T[0] > sel.maxT })
+		if len(r.m.cols.T)+len(r.m.hist)+len(r.m.intervals)+len(r.ex) > 0 {
+			buf = hashSeries(d, buf, series.Key(), &r.m, r.ex)
 		}
-		buf = append(binary.AppendUvarint(buf[:0], uint64(len(series.key))), series.key...)
-		buf = appendHashed(buf, &r)
-		_, _ = d.Write(buf) // never fails
 	}
 	return sel.applied, d.Sum64(), nil
 }
 
-func appendHashed(dst []byte, r *seriesReader) []byte {
-	c := &r.m.cols
+// hashSeries adds the stored data of a series to a hash. It returns buf, which it uses as scratch.
+func hashSeries(d *xxhash.Digest, buf, key []byte, m *merger, ex []blob) []byte {
+	buf = appendHashed(append(binary.AppendUvarint(buf[:0], uint64(len(key))), key...), m, ex)
+	for i := range m.intervals {
+		buf = m.intervals[i].AppendCanonical(buf)
+	}
+	_, _ = d.Write(buf) // never fails
+	return buf
+}
+
+func appendHashed(dst []byte, m *merger, ex []blob) []byte {
+	c := &m.cols
 	for i, t := range c.T {
 		st := int64(0)
 		if i < len(c.ST) {
@@ -73,7 +84,7 @@ func appendHashed(dst []byte, r *seriesReader) []byte {
 		dst = binary.LittleEndian.AppendUint64(dst, math.Float64bits(c.V[i]))
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(st))
 	}
-	for k, blobs := range [][]blob{r.m.hist, r.ex} {
+	for k, blobs := range [][]blob{m.hist, ex} {
 		dst = append(dst, byte(k))
 		for i, b := range blobs {
 			if k == 1 && i+1 < len(blobs) && blobs[i+1].t == b.t {

@@ -284,6 +284,10 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 			cut, rules := r.Varint(), r.cutoffs()
 			last = append(last, func() { h.retainLocked(idx, cut, rules) })
 			out = append(out, Result{})
+		case opDownsample:
+			rules, label := r.downsampling()
+			last = append(last, func() { h.downsampleLocked(idx, rules, label) })
+			out = append(out, Result{})
 		case opPurge:
 			h.mu.purge = idx
 			out = append(out, Result{})
@@ -305,7 +309,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 
 // cutLocked drops the samples before t.
 func (h *head) cutLocked(t int64) {
-	if t > h.mu.cut {
+	if t = h.alignLocked(t); t > h.mu.cut {
 		h.mu.cut = t
 		// Of a pair it is chosen anew from what is left of a bucket.
 		h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: pair.Floor(min(t, math.MaxInt64-pair.Bucket)) + pair.Bucket})

@@ -30,7 +30,7 @@ func AppendKeepOp(dst []byte, cut, maxT int64) []byte {
 // keepLocked sets the cut and keeps k, at the end of its entry: all that the entry brought
 // comes before it.
 func (h *head) keepLocked(k Keep, cut int64) {
-	k.MinT, h.mu.cut = h.mu.cut, cut
+	k.MinT, k.MaxT, h.mu.cut = h.mu.cut, h.alignEndLocked(k.MaxT), h.alignLocked(cut)
 	h.mu.keeps = append(slices.Clip(h.mu.keeps), k) // readers have the old ones
 	h.mu.changes.set(allTime)
 	for s := range h.mu.byNo.allSeen {
@@ -103,11 +103,18 @@ func (ks keeps) after(index uint64) keeps {
 
 // drop drops from the last source the samples of times that are gone.
 func (m *merger) drop(gone func(t int64) bool) {
-	from, c := m.starts[len(m.starts)-1], &m.cols
+	from := m.starts[len(m.starts)-1]
+	m.dropFloats(from.floats, gone)
+	m.hist = dropBlobs(m.hist, from.hist, gone)
+	m.intervals = m.intervals.drop(from.intervals, gone)
+}
+
+// dropFloats removes the raw floats from index k on whose timestamps are gone.
+func (m *merger) dropFloats(k int, gone func(t int64) bool) {
+	c := &m.cols
 	if len(c.ST) > 0 {
 		c.ST = padded(c.ST, len(c.T))
 	}
-	k := from.floats
 	for i := k; i < len(c.T); i++ {
 		if gone(c.T[i]) {
 			continue
@@ -119,7 +126,6 @@ func (m *merger) drop(gone func(t int64) bool) {
 		k++
 	}
 	c.T, c.V, c.ST = c.T[:k], c.V[:k], c.ST[:min(k, len(c.ST))]
-	m.hist = dropBlobs(m.hist, from.hist, gone)
 }
 
 func dropBlobs(bs []blob, from int, gone func(t int64) bool) []blob {

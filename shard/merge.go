@@ -16,6 +16,7 @@ type merger struct {
 	cols        model.Columns // floats in the order of their sources
 	spare       model.Columns // scratch
 	hist        []blob
+	intervals   intervals
 	starts      []sourceStart
 	inOrder     bool  // the floats are known to be in order of time, one a timestamp
 	bounds      []int // of sorted runs, in sortFloats
@@ -25,12 +26,13 @@ type merger struct {
 }
 
 // sourceStart is where the samples of one source begin.
-type sourceStart struct{ floats, hist int }
+type sourceStart struct{ floats, hist, intervals int }
 
 func (m *merger) reset() {
 	m.cols.Reset()
 	clear(m.hist)
-	m.hist = m.hist[:0]
+	clear(m.intervals)
+	m.hist, m.intervals = m.hist[:0], m.intervals[:0]
 	m.starts, m.inOrder = m.starts[:0], false
 	m.overwritten, m.deduped, m.deleted = 0, 0, 0
 }
@@ -39,7 +41,7 @@ func (m *merger) reset() {
 // float of the same timestamp (store sees to that in the head; a block has only
 // one of them).
 func (m *merger) begin() {
-	m.starts = append(m.starts, sourceStart{len(m.cols.T), len(m.hist)})
+	m.starts = append(m.starts, sourceStart{len(m.cols.T), len(m.hist), len(m.intervals)})
 }
 
 func (m *merger) float(t int64, v float64, st int64) {
@@ -75,6 +77,7 @@ func (m *merger) finish() {
 	var dropped int64
 	m.hist, dropped = sortBlobs(m.hist)
 	m.overwritten += dropped
+	m.intervals = m.intervals.sorted()
 	if newest != nil {
 		m.dropOlderKind(newest)
 	}
@@ -85,7 +88,7 @@ func (m *merger) finish() {
 func (m *merger) histNewest() map[int64]bool {
 	newest := make(map[int64]bool, len(m.hist))
 	for i, from := range m.starts {
-		to := sourceStart{len(m.cols.T), len(m.hist)}
+		to := sourceStart{floats: len(m.cols.T), hist: len(m.hist)}
 		if i+1 < len(m.starts) {
 			to = m.starts[i+1]
 		}
@@ -265,7 +268,7 @@ func (m *merger) clip(minT, maxT int64) {
 	if len(c.ST) > 0 {
 		c.ST = c.ST[lo:hi]
 	}
-	m.hist = clipBlobs(m.hist, minT, maxT)
+	m.hist, m.intervals = clipBlobs(m.hist, minT, maxT), m.intervals.within(minT, maxT)
 }
 
 // clipInPlace is clip for who has the columns alone: they keep all their room.

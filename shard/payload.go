@@ -30,6 +30,7 @@ import (
 //	set:       uvarint n, n times: byte kind (0 =, 1 !=, 2 =~, 3 !~), then name and value, each behind its uvarint length
 //	op purge:  'Z' what deletes have removed so far leaves the disk soon
 //	op retention: 'R' varint cut, cutoffs: replaces the retention rules and sets the cutoff; see Retention
+//	op downsample: 'S' byte version, uvarint length, label, cutoffs: see Downsampling
 //	cutoffs:   uvarint n, n times: set, varint t
 const payloadVersion = 1
 
@@ -42,7 +43,8 @@ const (
 	opDelete = 'X'
 	opPurge  = 'Z'
 
-	opRetention = 'R'
+	opRetention  = 'R'
+	opDownsample = 'S'
 )
 
 // writeOp builds one write operation. Its buffers are reused.

@@ -123,14 +123,15 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
 
 // Unflushed reports whether a delete, and whether a purge of deletes, has been applied since the last
 // flush. Neither frees disk space before the next one. The regular advance of the retention rules
-// counts as a delete, and a larger change as a purge.
+// counts as a delete, and a larger change or a downsampling as a purge.
 func (s *Shard) Unflushed() (deleted, purged bool) {
 	m := s.blocks.durable.Load()
 	h := s.head
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.mu.deletes.last() > m.Applied || h.mu.retention.changedSince(m.Retention, 0),
-		len(h.mu.deletes) > 0 && h.mu.purge > m.Applied || h.mu.retention.changedSince(m.Retention, s.opts.HotWindow)
+		len(h.mu.deletes) > 0 && h.mu.purge > m.Applied || h.mu.retention.changedSince(m.Retention, s.opts.HotWindow) ||
+			lastDownsampling(h.mu.dedups).Index > m.Applied
 }
 
 // Purge drops what deletes have removed from the blocks, as far as a purge that was flushed wants it.

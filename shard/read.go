@@ -39,13 +39,15 @@ type seriesReader struct {
 	group    groupScratch
 	windowed windowReader
 	omit     func(*liveBlock, error) bool // reports whether to skip unreadable data; nil means never
+
+	estimates bool // gather replaces downsampled intervals with samples
 }
 
 // reader returns buffers for one read, which ends with release.
 func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	r, _ := sel.q.readers.Get().(*seriesReader)
 	if r == nil {
-		r = &seriesReader{}
+		r = &seriesReader{estimates: true}
 	}
 	if r.ctx, r.dec.Decoded = cmp.Or(dst.Context, context.Background()), 0; sel.omitted != nil {
 		r.omit = sel.omit
@@ -82,6 +84,7 @@ func (x *selected) Read(dst *model.Columns) error {
 	if dst.T, dst.V, dst.ST = c.T, c.V, c.ST; err != nil {
 		return err
 	}
+	dst.AddEstimates(0, c.Estimates)
 	return r.appendHistograms(dst)
 }
 
@@ -90,11 +93,9 @@ func (x *selected) readBehind(dst *model.Columns, r *seriesReader) error {
 	if err := x.gather(r); err != nil {
 		return err
 	}
-	c := &r.m.cols
-	if len(c.ST)+len(dst.ST) > 0 {
-		dst.ST = append(padded(dst.ST, len(dst.T)), padded(c.ST, len(c.T))...)
-	}
-	dst.T, dst.V = append(dst.T, c.T...), append(dst.V, c.V...)
+	had := len(dst.T)
+	appendFloats(dst, &r.m.cols)
+	dst.AddEstimates(had, r.m.cols.Estimates)
 	return r.appendHistograms(dst)
 }
 
@@ -114,6 +115,9 @@ func (x *selected) gather(r *seriesReader) error {
 	if x.group != nil {
 		if err := x.gatherDeduped(r); err != nil {
 			return err
+		}
+		if r.estimates {
+			x.estimate(r, x.sel.minT, x.sel.maxT)
 		}
 		r.m.clipInPlace(x.sel.minT, x.sel.maxT)
 		r.ex = clipBlobs(r.ex, x.sel.minT, x.sel.maxT)
@@ -199,6 +203,9 @@ func (r *seriesReader) orOmit(b *liveBlock, err error) error {
 
 // decode appends what a chunk holds.
 func (r *seriesReader) decode(m *block.ChunkMeta, data []byte) (err error) {
+	if m.Kind == chunk.Downsampled {
+		return r.readIntervals(m, data)
+	}
 	if m.Kind != chunk.Floats {
 		return r.readBlobs(m.Kind, data)
 	}

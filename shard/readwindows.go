@@ -40,15 +40,15 @@ var errNotFloats = errors.New("the series has native histograms")
 
 // readWindows reads one series, or the senders of an HA pair, unless they require gather.
 func readWindows(dst *model.Columns, w *model.Windows, senders []*selected) (model.Merged, error) {
-	if !reduce.Supports(w) || slices.ContainsFunc(senders, (*selected).needsGather) {
-		return model.Merged{}, nil
-	}
 	sel := senders[0].sel
 	s := sel.reader(dst)
 	defer sel.release(s, dst)
 	r := &s.windowed
 	r.s, r.dst, r.senders = s, dst, senders
 	defer r.clear()
+	if !reduce.Supports(w) || slices.ContainsFunc(senders, (*selected).needsGather) && !r.splitDownsampled() {
+		return model.Merged{}, nil
+	}
 	err := r.read(w)
 	if errors.Is(err, reduce.ErrInexact) {
 		all := *w
@@ -56,11 +56,11 @@ func readWindows(dst *model.Columns, w *model.Windows, senders []*selected) (mod
 		dst.Reset()
 		err = r.read(&all)
 	}
-	if errors.Is(err, errNotFloats) {
-		return model.Merged{}, nil
-	}
 	if err != nil {
 		dst.Reset()
+	}
+	if errors.Is(err, errNotFloats) {
+		return model.Merged{}, nil
 	}
 	return model.Merged{OK: true, Dropped: r.pending.outcome.Dropped, Switches: r.pending.outcome.Switches}, err
 }
@@ -81,6 +81,8 @@ type windowReader struct {
 	order   []chunkRef // by start time
 	pending overlaps
 	rollups rollupReader
+
+	intervals intervalReader
 }
 
 // windowPart is one series in one block.
@@ -98,6 +100,7 @@ type chunkRef struct{ part, meta int32 }
 // clear drops all references to the selection.
 func (r *windowReader) clear() {
 	clear(r.parts)
+	r.intervals.senders = nil
 	r.s, r.dst, r.senders, r.rollups.part = nil, nil, nil, nil
 	r.reducer.Release()
 }
@@ -110,6 +113,9 @@ func (r *windowReader) read(w *model.Windows) error {
 		if err := r.list(sender, x); err != nil {
 			return err
 		}
+	}
+	if err := r.readDownsampled(); err != nil {
+		return err
 	}
 	metas := r.s.metas
 	byTime := func(a, b chunkRef) int { return cmp.Compare(metas[a.meta].MinT, metas[b.meta].MinT) }

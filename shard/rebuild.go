@@ -148,6 +148,9 @@ func (rb *rebuilder) refOf(tier Tier, name string) (_ *BlockRef, err error) {
 	if meta.Shard != rb.opts.ID {
 		return nil, &model.CorruptionError{Path: file, Err: fmt.Errorf("%w: the block belongs to shard %d", ErrManifest, meta.Shard)}
 	}
+	if err := rb.blocks.manifest.recoverDownsampling(r); err != nil {
+		return nil, err
+	}
 	return &BlockRef{Name: name, Tier: tier, MinT: meta.MinT, MaxT: meta.MaxT, Samples: meta.Samples, Bytes: meta.Bytes,
 		FromIndex: meta.FromIndex, ToIndex: meta.ToIndex}, nil
 }

@@ -133,8 +133,8 @@ func (bs *blockSet) exchange(broken *BlockRef, from *Manifest) (want []BlockRef,
 	inside := func(b *BlockRef) bool { return b.MaxT >= minT && b.MinT <= maxT }
 	removed = map[string]bool{broken.Name: true}
 	dedups := len(bs.manifest.Dedups)+len(from.Dedups) > 0
-	if dedups && lastDedup(bs.manifest) != lastDedup(from) {
-		return nil, nil, fmt.Errorf("%w: the last deduplication is at log index %d on this replica and %d on the other", ErrBehind, lastDedup(bs.manifest).Index, lastDedup(from).Index)
+	if dedups && lastDedup(bs.manifest).Index != lastDedup(from).Index {
+		return nil, nil, fmt.Errorf("%w: the last deduplication or downsampling is at log index %d on this replica and %d on the other", ErrBehind, lastDedup(bs.manifest).Index, lastDedup(from).Index)
 	}
 	// Otherwise, one replica's rules could uncover expired samples in the other's blocks, or drop newer ones.
 	if here, there := bs.manifest.Retention.index(), from.Retention.index(); here != there {

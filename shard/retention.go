@@ -68,6 +68,10 @@ func (r *Retention) former() []FormerRules {
 
 // retainLocked applies a retention operation at the end of its entry.
 func (h *head) retainLocked(index uint64, cut int64, rules Cutoffs) {
+	cut = h.alignLocked(cut)
+	for i := range rules {
+		rules[i].T = h.alignLocked(rules[i].T)
+	}
 	old := h.mu.retention
 	next := &Retention{Index: old.index(), Rules: rules, Former: old.former()}
 	if cut >= h.mu.cut && rules.Covers(old.Current()) {

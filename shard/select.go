@@ -35,7 +35,9 @@ type selected struct {
 	heads  []headPart
 	sel    *Selection
 	wanted bool       // it matches, and has something in the selection's range
-	group  *pairGroup // set if it is not deduplicated on disk yet
+	group  *pairGroup // set if gatherDeduped must read it; see groupPairs
+
+	downsampled bool // a block has downsampled data in the range
 }
 
 type blockPart struct {
@@ -323,6 +325,7 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 		}
 		x := f.get(scan.Key)
 		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List, ord: ord})
+		x.downsampled = x.downsampled || hasIntervals(scan.Chunks, lo, hi)
 		if within || anyChunk(scan.Chunks, minT, maxT) && (!sel.hidesSeries() || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)
 		}

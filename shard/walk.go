@@ -57,6 +57,8 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 		case opRetention:
 			r.Varint()
 			r.cutoffs()
+		case opDownsample:
+			r.downsampling()
 		case opPurge:
 		default:
 			r.Fail()

@@ -51,7 +51,8 @@ func (s *Scan) Seek(ord uint32) error {
 }
 
 // SeekWithin is Seek, but may report that all chunks of the series are within [minT, maxT] instead of
-// filling in Chunks. That is much faster for series with many chunks.
+// filling in Chunks. That is much faster for series with many chunks. It always fills in Chunks for
+// a series with downsampled data.
 func (s *Scan) SeekWithin(ord uint32, minT, maxT int64) (within bool, _ error) {
 	if err := s.openPage(ord); err != nil {
 		return false, err
@@ -96,6 +97,9 @@ func summarize(page []byte) (lists []listSummary) {
 		l := listSummary{math.MaxInt64, math.MinInt64, uint32(len(page) - len(c.B))}
 		for i := range metas {
 			l.minT, l.maxT = min(l.minT, metas[i].MinT), max(l.maxT, metas[i].MaxT)
+		}
+		if n := len(metas); n > 0 && metas[n-1].Kind == chunk.Downsampled {
+			l.minT, l.maxT = 0, -1
 		}
 		lists = append(lists, l)
 	}

@@ -8,6 +8,8 @@ const (
 	Floats    Kind = 1 // float64 samples
 	Blobs     Kind = 2 // native histograms, each an opaque self-describing byte string
 	Exemplars Kind = 3 // exemplars, each an opaque self-describing byte string
+
+	Downsampled Kind = 4 // what remains of downsampled floats; see ../internal/rollup/FORMAT.md
 )
 
 // MaxSamples is the most samples that a chunk may hold.

@@ -124,12 +124,19 @@ type Columns struct {
 	// V and N, and must then add the number of samples that they represent to Drained.
 	Drain   func() error
 	Drained int64
+
+	// Fill is set by the caller. It selects what a read returns in place of downsampled samples.
+	Fill Fill
+	// Estimates are the time ranges of the read in which downsampling has dropped samples. ReadWindows
+	// may list only the last one, and one of a gauge.
+	Estimates []Estimate
 }
 
-// Reset empties the columns. It keeps their memory, Context and Drain.
+// Reset empties the columns. It keeps their memory, Context, Drain and Fill.
 func (c *Columns) Reset() {
 	clear(c.Hist)
-	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Context: c.Context, Drain: c.Drain}
+	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Context: c.Context, Drain: c.Drain,
+		Fill: c.Fill, Estimates: c.Estimates[:0]}
 }
 
 // SeriesExemplars are the exemplars of one series, in order of time.

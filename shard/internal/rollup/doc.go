@@ -18,5 +18,8 @@
 // A [Series] is the general form of a rollup. A [Table] holds the same information for buckets without
 // counter resets and NaNs, in columns that a query can decode selectively.
 //
+// An [Interval] is a rollup that has replaced the raw samples, and a [Spreader] estimates the samples
+// that it has dropped. See ../../DOWNSAMPLING.md.
+//
 // FORMAT.md describes the encodings. The types of this package are not safe for concurrent use.
 package rollup

@@ -49,11 +49,14 @@ type at struct {
 
 // Merge appends the chosen samples to dst, in order of time, and counts. parts are the senders'
 // samples, in order of the replica label's value, each in order of time.
+//
+// If parts have estimates, Merge may remove samples from them.
 func (c *Chooser) Merge(dst *model.Columns, parts []*model.Columns) Outcome {
 	var out Outcome
 	for _, p := range parts {
 		out.Dropped += len(p.T) + len(p.Hist)
 	}
+	dst.Estimates = append(dst.Estimates, resolveEstimates(parts)...)
 	last := -1
 	c.choose(parts, func(x at) {
 		p := parts[x.sender]

@@ -1,0 +1,283 @@
+package rollup
+
+import (
+	"math"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Spreader estimates the samples that downsampling has dropped. The zero value is ready for use.
+//
+// In each part of an interval, before and after L-Recent, the estimates have the same count and sum as
+// the dropped samples, and lie between the real minimum and maximum. Unless the interval is a gauge,
+// they also lie between their real neighbors and never decrease. A function of an aligned window
+// therefore has the same result for the estimates as for the dropped samples.
+type Spreader struct {
+	real  []realSample
+	spans []span
+}
+
+// realSample is a kept or late sample.
+type realSample struct {
+	t, st int64
+	v     float64
+	// anchor replaces v in estimates. It differs from v only for a late sample that is NaN or unusual.
+	anchor float64
+	n      int     // the number of estimates that follow
+	base   float64 // the kept value to which Excess relates them
+}
+
+// span is a run whose values are being computed. Until the last step, they are offsets from lo.
+type span struct {
+	v        []float64
+	from, to float64 // the anchors
+	lo, hi   float64 // the bounds of the values
+	base     float64
+}
+
+// Append appends the real and estimated samples of an interval to dst, and the ranges of the estimates
+// to dst.Estimates. dst.ST must be empty or as long as dst.T.
+//
+// late contains the samples that were written to the interval after it was downsampled. Each one
+// replaces the kept sample with its timestamp, or otherwise the nearest estimate of its run, so a
+// retry is not counted twice.
+func (s *Spreader) Append(dst *model.Columns, iv *Interval, late *model.Columns) {
+	excess := s.merge(iv, late)
+	first, withST := len(dst.T), iv.ST != 0 || len(late.ST)+len(dst.ST) > 0
+	for withST && len(dst.ST) < first {
+		dst.ST = append(dst.ST, 0)
+	}
+	for i, x := range s.real {
+		dst.T, dst.V = append(dst.T, x.t), append(append(dst.V, x.v), make([]float64, x.n)...)
+		if x.n > 0 {
+			next := s.real[i+1].t
+			dst.T = run{x.t, next, x.n}.appendTimes(dst.T)
+			dst.Estimates = append(dst.Estimates, model.Estimate{MinT: x.t + 1, MaxT: next - 1, Last: x.anchor, Gauge: iv.Flags&Gauge != 0})
+		}
+		for st := x.st; withST && len(dst.ST) < len(dst.T); st = iv.ST {
+			dst.ST = append(dst.ST, st)
+		}
+	}
+	for part := range excess {
+		whole := s.findSpans(dst.V[first:], iv, part)
+		s.distribute(excess[part], iv.Flags&Gauge == 0, whole)
+	}
+}
+
+// merge fills s.real, and returns the excess that remains for the estimates.
+func (s *Spreader) merge(iv *Interval, late *model.Columns) (excess [2]float64) {
+	s.real, excess = s.real[:0], iv.Excess
+	k := 0
+	add := func(fallback float64) {
+		x := realSample{t: late.T[k], v: late.V[k], anchor: late.V[k]}
+		if math.IsNaN(x.v) || unusual(x.v) {
+			x.anchor = fallback
+		}
+		if k < len(late.ST) {
+			x.st = late.ST[k]
+		}
+		s.real, k = append(s.real, x), k+1
+	}
+	for i, t := range iv.T {
+		for k < len(late.T) && late.T[k] < t {
+			add(iv.V[i])
+		}
+		if k < len(late.T) && late.T[k] == t {
+			add(iv.V[i])
+		} else {
+			s.real = append(s.real, realSample{t: t, st: iv.ST, v: iv.V[i], anchor: iv.V[i]})
+		}
+		r := iv.runAfter(i)
+		if r.n == 0 {
+			continue
+		}
+		from := len(s.real) - 1
+		for k < len(late.T) && late.T[k] <= r.latest() {
+			add(s.real[len(s.real)-1].anchor)
+		}
+		excess[r.part()] -= split(r, s.real[from:], iv.V[i])
+	}
+	for k < len(late.T) {
+		add(0)
+	}
+	return excess
+}
+
+// split divides the estimates of a run among its first sample and the late samples in it. It returns
+// the share of the excess that the late samples account for.
+func split(r run, samples []realSample, base float64) (excess float64) {
+	late := len(samples) - 1
+	rank := 0 // of the previous sample, if the first is 0 and the dropped ones are 1 to r.n
+	for j := range samples {
+		x := &samples[j]
+		next, room := r.n+1, r.latest()-x.t
+		if j < late {
+			t := samples[j+1].t
+			nearest := int(math.Round(float64(t-r.after) / float64(r.before-r.after) * float64(r.n+1)))
+			nearest = max(nearest, r.n-int(r.latest()-t)) // the remaining estimates must fit
+			next, room = max(rank+1, min(nearest, r.n-(late-j-1))), t-x.t-1
+		}
+		x.n, x.base = max(0, min(next-rank-1, int(room))), base
+		if j > 0 && j <= r.n && !math.IsNaN(base) {
+			excess += x.anchor - base
+		}
+		rank = next
+	}
+	return excess
+}
+
+// findSpans fills s.spans with the runs of one part of the interval, whose values start at v. It
+// reports whether they are integers.
+func (s *Spreader) findSpans(v []float64, iv *Interval, part int) (whole bool) {
+	since := iv.Start() + [...]int64{0, IntervalLength - Recent}[part]
+	least, most := math.Inf(1), math.Inf(-1)
+	for _, x := range s.real {
+		if x.t > since && !math.IsNaN(x.anchor) {
+			least, most = min(least, x.anchor), max(most, x.anchor)
+		}
+	}
+	s.spans, whole = s.spans[:0], iv.Flags&Integers != 0
+	for i, x := range s.real {
+		values := v[1 : 1+x.n]
+		if v = v[1+x.n:]; x.n == 0 || (run{after: x.t}).part() != part {
+			continue
+		}
+		p := span{v: values, from: x.anchor, to: s.real[i+1].anchor, lo: least, hi: most, base: x.base}
+		if math.IsNaN(p.base) || math.IsNaN(p.from) || math.IsNaN(p.to) {
+			for k := range values {
+				values[k] = math.NaN()
+			}
+			continue
+		}
+		if iv.Flags&Gauge == 0 {
+			p.to = max(p.from, p.to) // only a late sample can be lower: it is one reset, not many
+			p.lo, p.hi = p.from, p.to
+		}
+		s.spans, whole = append(s.spans, p), whole && p.lo == math.Trunc(p.lo) && p.hi == math.Trunc(p.hi)
+	}
+	return whole
+}
+
+// distribute computes the values of s.spans. It starts from straight lines between the real samples,
+// and corrects their sum as far as the bounds allow.
+func (s *Spreader) distribute(excess float64, counter, whole bool) {
+	target, capacity := excess, 0.0 // sums of offsets
+	for _, p := range s.spans {
+		n := float64(len(p.v))
+		target, capacity = target-n*(p.lo-p.base), capacity+n*(p.hi-p.lo)
+		start, slope := p.from-p.lo, (p.to-p.from)/(n+1)
+		for i := range p.v {
+			p.v[i] = start + slope*float64(i+1)
+		}
+	}
+	if target = min(target, capacity); !(target > 0) {
+		target = 0
+	}
+	missing := target - s.sum()
+	if counter {
+		missing = s.bend(missing)
+	}
+	s.stretch(missing, target, capacity)
+	if whole {
+		s.round(math.Round(target), counter)
+	}
+	for _, p := range s.spans {
+		floor := p.lo
+		for i, offset := range p.v {
+			v := p.lo + offset
+			if v < floor { // rounding errors must not cause a counter reset
+				v = floor
+			} else if v > p.hi {
+				v = p.hi
+			}
+			if p.v[i] = v; counter {
+				floor = v
+			}
+		}
+	}
+}
+
+func (s *Spreader) sum() (sum float64) {
+	for _, p := range s.spans {
+		for _, v := range p.v {
+			sum += v
+		}
+	}
+	return sum
+}
+
+// bend turns lines into parabolas, so that the rate changes steadily and stays positive. It returns
+// the part of missing that this cannot add to the sum.
+func (s *Spreader) bend(missing float64) float64 {
+	var most float64
+	for _, p := range s.spans {
+		n := float64(len(p.v))
+		most += (p.hi - p.lo) * n * (n + 2) / (6 * (n + 1)) // the sum of x(1-x)
+	}
+	if most == 0 {
+		return missing
+	}
+	curvature := max(-1, min(1, missing/most))
+	for _, p := range s.spans {
+		height, step := curvature*(p.hi-p.lo), 1/float64(len(p.v)+1)
+		for i := range p.v {
+			x := step * float64(i+1)
+			p.v[i] += height * x * (1 - x)
+		}
+	}
+	if math.Abs(missing) <= most {
+		return 0
+	}
+	return missing - curvature*most
+}
+
+// stretch adds missing to the sum by moving all values the same fraction of the way to a bound.
+func (s *Spreader) stretch(missing, target, capacity float64) {
+	if missing == 0 {
+		return
+	}
+	sum := target - missing
+	for _, p := range s.spans {
+		bound, fraction := 0.0, -missing/sum
+		if missing > 0 {
+			bound, fraction = p.hi-p.lo, missing/(capacity-sum)
+		}
+		if !(fraction < 1) {
+			fraction = 1
+		}
+		for i, v := range p.v {
+			p.v[i] = v + fraction*(bound-v)
+		}
+	}
+}
+
+// round makes the offsets integers that add up to target.
+func (s *Spreader) round(target float64, counter bool) {
+	for _, p := range s.spans {
+		floor := 0.0
+		for i, v := range p.v {
+			if p.v[i] = max(floor, min(math.Floor(v+0.5), p.hi-p.lo)); counter {
+				floor = p.v[i]
+			}
+			target -= p.v[i]
+		}
+	}
+	// Raising the last values first, and lowering the first ones, keeps a counter in order.
+	for before := 0.0; target != 0 && target != before; {
+		before = target
+		for _, p := range s.spans {
+			for i := len(p.v) - 1; i >= 0 && target > 0; i-- {
+				if p.v[i] < p.hi-p.lo {
+					p.v[i]++
+					target--
+				}
+			}
+			for i := 0; i < len(p.v) && target < 0; i++ {
+				if p.v[i] > 0 {
+					p.v[i]--
+					target++
+				}
+			}
+		}
+	}
+}
