@@ -12,12 +12,20 @@ import (
 
 // A piece of a series between nodes:
 //
-//	uvarint floats, flag: start times follow
+//	uvarint floats, byte flags: 1 if start times follow, 2 if estimates do
 //	floats times: varint t minus the previous t, value as 8 bytes, [varint start time]
 //	uvarint histograms, each: varint t minus the previous t, varint start time, bytes
+//	if estimates, which only the last piece has: uvarint n, n times: varint MinT minus the previous MaxT,
+//	  varint MaxT minus MinT, Last as 8 bytes, flag Gauge, varint Before minus the previous Before
 //	flag: the series goes on in the next piece
 //
 // Times start from 0. The bytes of a histogram are those of a shard's log.
+
+// Flags of a piece. Estimates exist only once every node supports engine.LevelRules.
+const (
+	pieceStarts = 1 << iota
+	pieceEstimates
+)
 
 // pieceOf is where a piece of a series begins.
 type pieceOf struct{ floats, hists int }
@@ -30,6 +38,7 @@ func putColumns(dst []byte, c *model.Columns, at pieceOf, room int) (_ []byte, n
 	floats := min(len(c.T)-at.floats, max(1, room/each))
 	hasST := len(c.ST) > 0
 	dst = putBool(putUvarints(dst, uint64(floats)), hasST)
+	flags := len(dst) - 1
 	prev := int64(0)
 	for i := at.floats; i < at.floats+floats; i++ {
 		dst = binary.AppendVarint(dst, c.T[i]-prev)
@@ -55,12 +64,39 @@ func putColumns(dst []byte, c *model.Columns, at pieceOf, room int) (_ []byte, n
 	}
 	dst = append(putUvarints(dst, uint64(n)), hists...)
 	more = next.floats < len(c.T) || next.hists < len(c.Hist)
+	if !more && len(c.Estimates) > 0 {
+		dst[flags] |= pieceEstimates
+		dst = putEstimates(dst, c.Estimates)
+	}
 	return putBool(dst, more), next, more
+}
+
+func putEstimates(dst []byte, list []model.Estimate) []byte {
+	dst = putUvarints(dst, uint64(len(list)))
+	var prev model.Estimate
+	for _, e := range list {
+		dst = binary.AppendVarint(binary.AppendVarint(dst, e.MinT-prev.MaxT), e.MaxT-e.MinT)
+		dst = putBool(binary.LittleEndian.AppendUint64(dst, math.Float64bits(e.Last)), e.Gauge)
+		dst, prev = binary.AppendVarint(dst, e.Before-prev.Before), e
+	}
+	return dst
+}
+
+func (d *decoder) estimates(list []model.Estimate) []model.Estimate {
+	var e model.Estimate
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		e.MinT = e.MaxT + d.Varint()
+		e.MaxT, e.Last, e.Gauge = e.MinT+d.Varint(), d.Float(), d.bool()
+		e.Before += d.Varint()
+		list = append(list, e)
+	}
+	return list
 }
 
 // columns appends a piece to c.
 func (d *decoder) columns(c *model.Columns) (more bool) {
-	n, hasST := d.Uvarint(), d.bool()
+	n, flags := d.Uvarint(), d.Byte()
+	hasST := flags&pieceStarts != 0
 	if n > uint64(len(d.B)/9) {
 		d.Bad = true
 		return false
@@ -89,34 +125,37 @@ func (d *decoder) columns(c *model.Columns) (more bool) {
 		}
 		c.Hist = append(c.Hist, h)
 	}
+	if flags&pieceEstimates != 0 {
+		c.Estimates = d.estimates(c.Estimates)
+	}
 	return d.bool()
 }
 
-// A read request can end with windows: first, step and width as varints, then count and need as
+// A read request can end with windows: first, step and width as varints, then count, need and fill as
 // uvarints. Older nodes reject it. Each piece of the response then starts with:
 //
 //	uvarint bytes decoded, samples from statistics, samples from rollups; 0 except in the first piece
 //	uvarint number of counts (0, or one per float), each: uvarint samples that the float represents
 
-// putWindows appends w, unless it is zero, which requests all samples.
-func putWindows(dst []byte, w model.Windows) []byte {
+// putWindows appends w and fill, unless w is zero, which requests all samples as for model.FillSpread.
+func putWindows(dst []byte, w model.Windows, fill model.Fill) []byte {
 	if w == (model.Windows{}) {
 		return dst
 	}
 	dst = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, w.First), w.Step), w.Width)
-	return putUvarints(dst, uint64(w.Count), uint64(w.Need))
+	return putUvarints(dst, uint64(w.Count), uint64(w.Need), uint64(fill))
 }
 
-func (d *decoder) windows() model.Windows {
+func (d *decoder) windows() (model.Windows, model.Fill) {
 	if len(d.B) == 0 {
-		return model.Windows{}
+		return model.Windows{}, model.FillSpread
 	}
 	w := model.Windows{First: d.Varint(), Step: d.Varint(), Width: d.Varint(), Count: d.count()}
-	need := d.Uvarint()
-	if w.Need = model.Need(need); need < uint64(model.NeedEnds) || need > uint64(model.NeedAll) {
+	need, fill := d.Uvarint(), d.Uvarint()
+	if w.Need = model.Need(need); need < uint64(model.NeedEnds) || need > uint64(model.NeedAll) || fill > uint64(model.FillHold) {
 		d.Bad = true
 	}
-	return w
+	return w, model.Fill(fill)
 }
 
 // putWindowCounts encodes the start of the piece from at to next.

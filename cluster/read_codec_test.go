@@ -15,6 +15,7 @@ import (
 func sampleColumns() *model.Columns {
 	h := &histogram.Histogram{Schema: 1, Count: 3, Sum: 2.5, PositiveSpans: []histogram.Span{{Offset: 0, Length: 2}}, PositiveBuckets: []int64{1, 1}}
 	return &model.Columns{T: []int64{-5, 0, 1 << 50}, V: []float64{math.Copysign(0, -1), math.Float64frombits(0x7ff0000000000002), 3}, ST: []int64{0, 1, 2},
+		Estimates: []model.Estimate{{MinT: -4, MaxT: 6, Last: 2.5, Gauge: true, Before: 30}, {MinT: 8, MaxT: 8, Before: 60}},
 		Hist: []model.HistogramSample{{T: 7, ST: 3, H: h}, {T: 9, FH: h.ToFloat(nil)}}}
 }
 
@@ -22,7 +23,7 @@ func sampleColumns() *model.Columns {
 func TestColumnsInPieces(t *testing.T) {
 	want := sampleColumns()
 	for room := range 200 {
-		got, at := &model.Columns{}, pieceOf{}
+		got, at := &model.Columns{Fill: model.FillSpread}, pieceOf{}
 		for more := true; more; {
 			var b []byte
 			b, at, more = putColumns(nil, want, at, room)
@@ -31,7 +32,8 @@ func TestColumnsInPieces(t *testing.T) {
 				t.Fatalf("room %d at %+v: more is %v, want %v; %v", room, at, m, more, d.end())
 			}
 		}
-		if len(got.T) != 3 || len(got.Hist) != 2 || !reflect.DeepEqual(got.T, want.T) || !reflect.DeepEqual(got.ST, want.ST) || !reflect.DeepEqual(got.Hist, want.Hist) {
+		if len(got.T) != 3 || len(got.Hist) != 2 || !reflect.DeepEqual(got.T, want.T) || !reflect.DeepEqual(got.ST, want.ST) || !reflect.DeepEqual(got.Hist, want.Hist) ||
+			!slices.Equal(got.Estimates, want.Estimates) {
 			t.Fatalf("room %d: %+v", room, got)
 		}
 		for i, v := range got.V {

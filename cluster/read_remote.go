@@ -46,6 +46,7 @@ type remoteSelection struct {
 type seriesRead struct {
 	series  int
 	windows model.Windows // zero: all samples
+	fill    model.Fill
 }
 
 // selectAt opens selections of shards at a node, which sees them at one instant. One of an
@@ -160,13 +161,20 @@ type remoteSeries struct {
 func (s *remoteSeries) Labels() labels.Labels { return s.labels }
 
 // Read implements model.Series.
-func (s *remoteSeries) Read(dst *model.Columns) error { return s.read(dst, model.Windows{}) }
+func (s *remoteSeries) Read(dst *model.Columns) error {
+	floats, estimates := len(dst.T), len(dst.Estimates)
+	err := s.read(dst, model.Windows{}, model.FillSpread)
+	if err == nil {
+		dst.ApplyFill(floats, dst.Estimates[estimates:])
+	}
+	return err
+}
 
 // ReadWindows implements model.WindowedSeries. The other node reduces the samples, so it can use its
 // rollups and sends only a few entries per step.
 func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	if !s.r.rawOnly.Load() {
-		if err := s.read(dst, *w); !errors.Is(err, rpc.ErrMessage) {
+		if err := s.read(dst, *w, dst.Fill); !errors.Is(err, rpc.ErrMessage) {
 			return err
 		}
 		s.r.rawOnly.Store(true)
@@ -175,7 +183,7 @@ func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	return s.Read(dst)
 }
 
-func (s *remoteSeries) read(dst *model.Columns, w model.Windows) error {
+func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill) error {
 	r := s.r
 	select {
 	case r.asking <- struct{}{}:
@@ -183,7 +191,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows) error {
 	case <-r.ctx.Done():
 		return context.Cause(r.ctx)
 	}
-	if b := r.take(seriesRead{s.i, w}); b != nil {
+	if b := r.take(seriesRead{s.i, w, fill}); b != nil {
 		d := decode(b)
 		d.piece(dst, w)
 		return d.end()
@@ -191,7 +199,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows) error {
 	floats, hists := len(dst.T), len(dst.Hist)
 	for {
 		req := putUvarints(putBool(putUvarints(nil, r.id), false), uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
-		b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putWindows(req, w))
+		b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putWindows(req, w, fill))
 		if err != nil {
 			return err
 		}
@@ -202,7 +210,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows) error {
 			return rpc.ErrMessage
 		}
 		if !more {
-			return r.keep(answer, seriesRead{s.i + 1, w})
+			return r.keep(answer, seriesRead{s.i + 1, w, fill})
 		}
 	}
 }

@@ -129,7 +129,7 @@ func TestWindowedSeriesInSeveralPieces(t *testing.T) {
 		want.T, want.V, want.N = append(want.T, int64(i)), append(want.V, float64(i)), append(want.N, int32(1+i*i))
 	}
 	w := model.Windows{First: -5, Step: 7, Width: 9, Count: 11, Need: model.NeedSum}
-	if got := decode(putWindows(nil, w)).windows(); got != w {
+	if got, fill := decode(putWindows(nil, w, model.FillHold)).windows(); got != w || fill != model.FillHold {
 		t.Errorf("got %+v, want %+v", got, w)
 	}
 	var got model.Columns

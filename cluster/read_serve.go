@@ -128,7 +128,8 @@ func (x *selection) keys(dst []byte, from, end int) []byte {
 func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	d := decode(data)
 	id, keys, i := d.Uvarint(), d.bool(), d.count()
-	at, w := pieceOf{d.count(), d.count()}, d.windows()
+	at := pieceOf{d.count(), d.count()}
+	w, fill := d.windows()
 	if err := d.end(); err != nil {
 		return nil, err
 	}
@@ -144,7 +145,7 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	var out []byte
 	// A read with windows returns little, so the decoded bytes count too. That limits the duration.
 	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < pieceBytes; i, at = i+1, (pieceOf{}) {
-		if err := x.load(seriesRead{i, w}); err != nil {
+		if err := x.load(seriesRead{i, w, fill}); err != nil {
 			return nil, err
 		}
 		if decoded += int(x.cols.Bytes); at.floats > len(x.cols.T) || at.hists > len(x.cols.Hist) {
@@ -168,7 +169,7 @@ func (x *selection) load(read seriesRead) (err error) {
 		return nil
 	}
 	x.cols.Reset()
-	x.last.series = -1
+	x.last.series, x.cols.Fill = -1, read.fill
 	s := x.sel.Series[read.series]
 	if windowed, ok := s.(model.WindowedSeries); ok && read.windows != (model.Windows{}) {
 		err = windowed.ReadWindows(&x.cols, &read.windows)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -169,6 +170,8 @@ type answer struct {
 	load     load
 	span     int64 // how long a range somebody may ask for, in milliseconds
 	bytes    int64
+
+	downsampled *downsampled.Summary // not in notes, because it applies only to the older steps
 }
 
 // answerOverhead is what an answer takes beside its series, with its places in the cache.

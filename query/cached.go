@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -191,7 +192,11 @@ func (r *cachedRange) known(a *answer) *promql.Result {
 }
 
 func (r *cachedRange) result(a *answer) *promql.Result {
-	return &promql.Result{Value: a.matrix(r.asked), Warnings: maps.Clone(a.notes)}
+	notes := maps.Clone(a.notes)
+	if d := a.downsampled; d != nil && r.asked.first-r.window.back < d.Before {
+		notes = d.Annotate(notes)
+	}
+	return &promql.Result{Value: a.matrix(r.asked), Warnings: notes}
 }
 
 // compute evaluates the steps that are missing, and keeps them with the others. Nil: samples came
@@ -266,7 +271,9 @@ func (r *cachedRange) part(ctx context.Context, q *dispatchedQuery, res *promql.
 			return nil
 		}
 	}
-	for _, note := range res.Warnings {
+	notes := maps.Clone(res.Warnings)
+	maps.DeleteFunc(notes, func(_ string, note error) bool { return errors.Is(note, downsampled.ErrNote) })
+	for _, note := range notes {
 		// Others may count how often they were merged.
 		if !errors.Is(note, annotations.PossibleNonCounterInfo) {
 			return nil
@@ -275,7 +282,7 @@ func (r *cachedRange) part(ctx context.Context, q *dispatchedQuery, res *promql.
 	if r.window.ordered && (q.fallbackReason != nil || q.partialFallback) || r.e.ng.subqueryStep.Load() != r.key.subqueryStep {
 		return nil // the order is not known, or the step has been set anew meanwhile
 	}
-	a := &answer{steps: at, window: r.window, series: m, notes: res.Warnings, order: q.order, load: load{steps: r.grid.count(at)}}
+	a := &answer{steps: at, window: r.window, series: m, notes: notes, downsampled: q.downsampled, order: q.order, load: load{steps: r.grid.count(at)}}
 	if s := q.Stats().Samples; s != nil {
 		a.load.peak, a.load.series = int64(s.PeakSamples), s.TotalSeries
 	}
@@ -296,11 +303,11 @@ func (r *cachedRange) keep(ctx context.Context, x *extension, parts []*answer) (
 	var fresh []steps
 	var pieces []piece
 	for _, p := range parts {
-		a.load = a.load.with(p.load)
+		a.load, a.downsampled = a.load.with(p.load), a.downsampled.Merge(p.downsampled)
 		fresh, pieces = append(fresh, p.steps), append(pieces, piece{p.steps, p})
 	}
 	if x.have != nil && a.goesWith(x.have) {
-		a.load = a.load.with(x.have.load)
+		a.load, a.downsampled = a.load.with(x.have.load), a.downsampled.Merge(x.have.downsampled)
 		a.reach(r.grid, x)
 	}
 	c := r.changes(ctx, x.revision, a.steps)

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/util/stats"
 
 	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -118,6 +119,8 @@ type dispatchedQuery struct {
 	cached          *cachedRange // nil if the cache is not used
 	cacheHit        bool         // all steps came from the cache
 	order           uint64       // see exec.Result
+
+	downsampled *downsampled.Summary // of the steps that were evaluated
 }
 
 // Exec implements promql.Query.
@@ -144,6 +147,15 @@ func (q *dispatchedQuery) addStats(x *dispatchedQuery) {
 
 // evaluate computes all steps, without the cache.
 func (q *dispatchedQuery) evaluate(ctx context.Context) *promql.Result {
+	ctx, recorder := downsampled.Record(ctx)
+	res := q.runEngine(ctx)
+	q.downsampled = recorder.Summary()
+	res.Warnings = q.downsampled.Annotate(res.Warnings)
+	return res
+}
+
+// runEngine evaluates the query with the columnar engine if possible, and otherwise with Prometheus'.
+func (q *dispatchedQuery) runEngine(ctx context.Context) *promql.Result {
 	stmt, ok := q.Statement().(*parser.EvalStmt)
 	if !ok {
 		return q.Query.Exec(ctx)

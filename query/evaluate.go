@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -89,6 +90,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 	if a, err := e.fold(ctx, from, req, alone); !errors.Is(err, exec.ErrUnsupported) {
 		return a, err
 	}
+	ctx, recorder := downsampled.Record(ctx)
 	q := &querier{Queryable: from}
 	defer q.Close()
 	fold := partial.NewFold(req, e.opts.MaxSamples)
@@ -115,7 +117,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 	}
 	var err error
 	out.Groups = fold.Groups()
-	out.Notes, err = notesOf(notes, req.Text)
+	out.Notes, err = notesOf(recorder.Summary().Annotate(notes), req.Text)
 	return out, err
 }
 
@@ -136,6 +138,7 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 		return (&batches{req: req, alone: alone, fold: fold}).check(list)
 	})
 	stored := storedLabels(req)
+	ctx, recorder := downsampled.Record(ctx)
 	res, err := exec.Each(ctx, q, func(ls labels.Labels, vals []float64) error {
 		p := fold.Series(ls, stored(ls))
 		if p != nil {
@@ -158,7 +161,7 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	if req.Trace {
 		out.Cost.Sources = partial.Sources{Summarized: res.Summarized, RolledUp: res.RolledUp, Bytes: res.Bytes}
 	}
-	out.Notes, err = notesOf(res.Notes, req.Text)
+	out.Notes, err = notesOf(recorder.Summary().Annotate(res.Notes), req.Text)
 	return out, err
 }
 
@@ -304,7 +307,7 @@ func (b *batch) Select(_ context.Context, sorted bool, hints *storage.SelectHint
 	}
 	from := x.next
 	x.next = min(from+x.size, len(x.list))
-	return &seriesSet{list: x.list[from:x.next], prior: x.prior}
+	return &seriesSet{list: x.list[from:x.next], prior: x.prior, use: useOf(x.ctx, hints)}
 }
 
 // Close implements storage.LabelQuerier: what is selected stays for the next batch.

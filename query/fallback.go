@@ -48,8 +48,8 @@ type preselectedQuerier struct {
 }
 
 // Select implements storage.Querier. Each matcher pointer belongs to exactly one selector.
-func (q *preselectedQuerier) Select(ctx context.Context, _ bool, _ *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
+func (q *preselectedQuerier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	i := slices.IndexFunc(q.selected, func(s exec.Selected) bool { return s.Selector.LabelMatchers[0] == ms[0] })
 	s := q.selected[i]
-	return &seriesSet{list: s.Series, prior: &prior{q: q.querier, ctx: ctx, req: s.Request}}
+	return &seriesSet{list: s.Series, prior: &prior{q: q.querier, ctx: ctx, req: s.Request}, use: useOf(ctx, hints)}
 }

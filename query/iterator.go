@@ -1,11 +1,15 @@
 package query
 
 import (
+	"context"
 	"math"
 	"sort"
 
 	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -14,6 +18,26 @@ type series struct {
 	model.Series
 	q     *querier
 	prior *prior
+	use   use
+}
+
+// use describes what the samples of a selector are read for. The zero value reads only real samples.
+type use struct {
+	function string // as in package downsampled
+	recorder *downsampled.Recorder
+}
+
+// useOf returns the use of a selector. Only the evaluation of a query reads estimates: remote read
+// passes hints too, but must return real samples.
+func useOf(ctx context.Context, hints *storage.SelectHints) use {
+	switch r := downsampled.RecorderOf(ctx); {
+	case r == nil || hints == nil:
+		return use{}
+	case hints.Range == 0:
+		return use{downsampled.Instant, r}
+	default:
+		return use{hints.Func, r}
+	}
 }
 
 // Iterator implements storage.Series. It takes over the memory of it if that
@@ -60,7 +84,9 @@ func (it *iterator) load() bool {
 	it.q.release(it.held)
 	it.held = 0
 	it.cols.Reset()
+	it.cols.Fill = downsampled.Fill(it.src.use.function)
 	if it.err = it.src.Read(it.cols); it.err == nil {
+		it.src.use.recorder.Read(it.src.use.function, it.cols.Estimates)
 		it.held = int64(len(it.cols.T) + len(it.cols.Hist))
 		it.err = it.q.hold(it.held)
 	}

@@ -315,20 +315,22 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	for i, of := range s.of {
 		x.parts[i].Reset()
 		x.parts[i].Context = dst.Context
+		x.parts[i].Fill = model.FillSpread // so that senders are compared by their original samples
 		if err := of.Read(x.parts[i]); err != nil {
 			return err
 		}
 		dst.Bytes += x.parts[i].Bytes
 	}
-	if len(s.of) == 1 {
-		appendRange(dst, x.parts[0], s.minT, s.maxT)
-		return nil
+	merged, had := x.parts[0], len(dst.T)
+	if len(s.of) > 1 {
+		merged = &x.merged
+		merged.Reset()
+		o := x.chooser.Merge(merged, x.parts[:len(s.of)])
+		s.p.shared.dropped.Add(uint64(o.Dropped))
+		s.p.shared.switches.Add(uint64(o.Switches))
 	}
-	x.merged.Reset()
-	o := x.chooser.Merge(&x.merged, x.parts[:len(s.of)])
-	s.p.shared.dropped.Add(uint64(o.Dropped))
-	s.p.shared.switches.Add(uint64(o.Switches))
-	appendRange(dst, &x.merged, s.minT, s.maxT)
+	appendRange(dst, merged, s.minT, s.maxT)
+	dst.AddEstimates(had, model.EstimatesWithin(merged.Estimates, s.minT, s.maxT))
 	return nil
 }
 

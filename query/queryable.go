@@ -67,7 +67,7 @@ type querier struct {
 // the first of a query's sets is: all at once, so that what a query names twice is the same.
 func (q *querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	req := &model.SelectRequest{MinT: q.mint, MaxT: q.maxt, Matchers: ms, MaxSeries: q.limits.MaxSeries}
-	s := &seriesSet{prior: &prior{q: q, ctx: ctx, req: req}, pending: true}
+	s := &seriesSet{prior: &prior{q: q, ctx: ctx, req: req}, pending: true, use: useOf(ctx, hints)}
 	if hints != nil {
 		req.MinT, req.MaxT, s.limit = hints.Start, hints.End, hints.Limit
 	}
@@ -184,6 +184,7 @@ func (q *querier) release(n int64) { q.samples.Add(-n) }
 // seriesSet is what a Select has found, or is to find.
 type seriesSet struct {
 	prior   *prior
+	use     use
 	limit   int  // series; 0: none
 	pending bool // nobody has asked for the series
 	list    []model.Series
@@ -209,7 +210,7 @@ func (s *seriesSet) Next() bool {
 
 // At implements storage.SeriesSet.
 func (s *seriesSet) At() storage.Series {
-	return &series{Series: s.list[s.next-1], q: s.prior.q, prior: s.prior}
+	return &series{Series: s.list[s.next-1], q: s.prior.q, prior: s.prior, use: s.use}
 }
 
 // Err implements storage.SeriesSet.

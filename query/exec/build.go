@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser/posrange"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -55,7 +57,7 @@ func (ev *evaluation) instant(vs *parser.VectorSelector, g grid, k kernel) (node
 	if err != nil {
 		return nil, err
 	}
-	s.stale, s.need = true, model.NeedLast
+	s.stale, s.need, s.function = true, model.NeedLast, downsampled.Instant
 	return s, nil
 }
 
@@ -157,8 +159,8 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 	if err != nil {
 		return nil, err
 	}
-	if need := needs[name]; sel != nil && need != 0 {
-		sel.need = need
+	if sel != nil {
+		sel.need, sel.function = cmp.Or(needs[name], sel.need), name
 	}
 	if len(args.nodes) > 0 {
 		n = &prepared{node: n, prepare: func(ctx context.Context) error { return args.evaluate(ctx, g) }}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -48,6 +49,9 @@ type selector struct {
 	kernel func() kernel
 	metric string     // of all series; "": there may be several
 	need   model.Need // of the kernel
+	// function is the one that reads the samples, and recorder notes those that are estimates.
+	function string
+	recorder *downsampled.Recorder
 	// prepare, if set, is called before the first series.
 	prepare func(ctx context.Context) error
 
@@ -186,11 +190,12 @@ func (s *selector) begin(ctx context.Context, size int) {
 		counts = s.when.n
 	}
 	s.vals, s.out = m.vals(size*s.when.n), make([]series, size)
-	s.workers = make([]*reading, s.ev.workers)
+	s.workers, s.recorder = make([]*reading, s.ev.workers), downsampled.RecorderOf(ctx)
 	for i := range s.workers {
 		r := m.reading()
 		r.kernel, r.samples, r.read = s.kernel(), make([]int64, counts), make([]int64, counts)
 		r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
+		r.cols.Fill = downsampled.Fill(s.function)
 		if r.cols.Context = ctx; s.long() {
 			r.cols.Drain = func() error { return s.drain(ctx, r) }
 		}
@@ -240,6 +245,7 @@ func (s *selector) read(r *reading, out *series) (err error) {
 	if len(c.Hist) > 0 {
 		return &fallbackError{exprs: []parser.Expr{s.sel.of}, reason: nativeHistograms, histograms: true}
 	}
+	s.recorder.Read(s.function, c.Estimates)
 	r.sources.add(sources{c.Summarized, c.RolledUp, c.Bytes})
 	s.locate(r, s.when.n)
 	return nil

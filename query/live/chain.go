@@ -9,6 +9,8 @@ import (
 
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // chain is an expression that can be computed from the samples as they come: a plain
@@ -17,6 +19,7 @@ type chain struct {
 	matchers []*labels.Matcher
 	window   int64                // ms: the range, or the lookback without a function
 	fn       *exec.WindowFunction // nil: the newest sample counts
+	fill     model.Fill
 	keepName bool
 	aggs     []agg
 }
@@ -53,10 +56,10 @@ func chainOf(expr parser.Expr, lookback int64) *chain {
 			if c.fn = exec.NewWindowFunction(e.Func.Name, m.Range); c.fn == nil {
 				return nil
 			}
-			c.keepName, c.window = c.fn.KeepsName, m.Range.Milliseconds()
+			c.keepName, c.window, c.fill = c.fn.KeepsName, m.Range.Milliseconds(), downsampled.Fill(e.Func.Name)
 			expr = m.VectorSelector
 		case *parser.VectorSelector:
-			c.keepName, c.window = true, lookback
+			c.keepName, c.window, c.fill = true, lookback, downsampled.Fill(downsampled.Instant)
 		}
 		break
 	}

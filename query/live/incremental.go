@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -29,6 +30,8 @@ type incremental struct {
 	living int // windows that hold any
 	cols   model.Columns
 	buf    scratch
+	// estimatedTo is the end of the downsampled data that was read, or math.MinInt64.
+	estimatedTo int64
 	// engineSteps counts the steps in a row that the query engine had to be asked for.
 	engineSteps int
 	needsEngine bool // the query engine must be asked for a step
@@ -105,7 +108,7 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 	}
 	s.learnSeries()
 	expired := s.batch.Expired != 0 && s.batch.Expired > oldest
-	if s.incomplete = s.incomplete || s.batch.Lost > 0 || s.batch.Reset || expired; s.incomplete {
+	if s.incomplete = s.incomplete || s.batch.Lost > 0 || s.batch.Reset || expired || s.changesEstimates(oldest); s.incomplete {
 		return always, s.seed(ctx, oldest)
 	}
 	last := s.e.next - s.e.key.step // the newest step that is out
@@ -134,6 +137,13 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 		return changed, errTooMuch
 	}
 	return changed, nil
+}
+
+// changesEstimates reports whether the batch has a late sample for downsampled data in the window.
+// Such a sample replaces an estimate and changes others, so the series must be read again.
+func (s *incremental) changesEstimates(oldest int64) bool {
+	from := model.DownsampleStart(oldest)
+	return from < s.estimatedTo && slices.ContainsFunc(s.batch.Samples, func(x model.FeedSample) bool { return x.T >= from && x.T < s.estimatedTo })
 }
 
 func (s *incremental) size() int { return s.total + seriesCost*len(s.byKey) }
@@ -172,12 +182,15 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 	for _, w := range s.byKey {
 		w.load(&model.Columns{})
 	}
-	s.total = 0
+	s.total, s.estimatedTo, s.cols.Fill = 0, math.MinInt64, s.chain.fill
 	for _, x := range sel.Series {
 		s.cols.Reset()
 		if err := x.Read(&s.cols); err != nil {
 			s.close()
 			return err
+		}
+		if n := len(s.cols.Estimates); n > 0 {
+			s.estimatedTo = max(s.estimatedTo, s.cols.Estimates[n-1].Before)
 		}
 		w := s.window(x.Labels())
 		w.load(&s.cols)

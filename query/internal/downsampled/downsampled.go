@@ -1,0 +1,121 @@
+package downsampled
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Instant is the function name for an instant vector selector. For a range selector that is not the
+// argument of a function, the name is empty.
+const Instant = "instant selector"
+
+// Fill returns what a function reads in place of dropped samples.
+func Fill(function string) model.Fill {
+	switch function {
+	case "":
+		return model.FillNone
+	case Instant, "last_over_time", "first_over_time": // an interpolated state or code is meaningless
+		return model.FillHold
+	}
+	return model.FillSpread
+}
+
+// ErrNote is wrapped by every annotation of this package.
+var ErrNote = errors.New("downsampled data")
+
+// warning returns the warning for a function that has read estimates, or "" if there is none.
+func warning(function string, estimates []model.Estimate) string {
+	switch function {
+	case "quantile_over_time", "stddev_over_time", "stdvar_over_time", "mad_over_time", "changes", "double_exponential_smoothing":
+		return function + " depends on the individual samples, so its result can be far from the original one"
+	case "rate", "increase", "irate", "resets":
+		if slices.ContainsFunc(estimates, func(e model.Estimate) bool { return e.Gauge }) {
+			return "a series decreases as often as a gauge, and not every decrease was kept, so the result of " + function + " can be far from the original one"
+		}
+	}
+	return ""
+}
+
+// Summary describes the downsampled data that a query has read. A nil Summary means none.
+type Summary struct {
+	Before   int64 // milliseconds; see model.Estimate
+	warnings []string
+}
+
+// Merge returns the summary of two evaluations.
+func (s *Summary) Merge(other *Summary) *Summary {
+	if s == nil {
+		return other
+	}
+	if other == nil {
+		return s
+	}
+	all := slices.Concat(s.warnings, other.warnings)
+	slices.Sort(all)
+	return &Summary{max(s.Before, other.Before), slices.Compact(all)}
+}
+
+// Annotate adds the annotations to notes, which may be nil, and returns the result.
+func (s *Summary) Annotate(notes annotations.Annotations) annotations.Annotations {
+	if s == nil {
+		return notes
+	}
+	notes.Add(fmt.Errorf("%w: %w: samples before %s have a resolution of %s, and values in between are estimated", annotations.PromQLInfo, ErrNote,
+		time.UnixMilli(s.Before).UTC().Format(time.RFC3339), commonmodel.Duration(model.DownsampleInterval*time.Millisecond)))
+	for _, text := range s.warnings {
+		notes.Add(fmt.Errorf("%w: %w: %s", annotations.PromQLWarning, ErrNote, text))
+	}
+	return notes
+}
+
+// Recorder collects the Summary of an evaluation. A nil Recorder ignores all reads.
+type Recorder struct {
+	mu struct {
+		sync.Mutex
+		summary *Summary
+	}
+}
+
+type contextKey struct{}
+
+// Record returns a context with a new Recorder.
+func Record(ctx context.Context) (context.Context, *Recorder) {
+	r := &Recorder{}
+	return context.WithValue(ctx, contextKey{}, r), r
+}
+
+// RecorderOf returns the Recorder of a context, or nil outside the evaluation of a query.
+func RecorderOf(ctx context.Context) *Recorder {
+	r, _ := ctx.Value(contextKey{}).(*Recorder)
+	return r
+}
+
+// Read records the estimates that a function has read from one series.
+func (r *Recorder) Read(function string, estimates []model.Estimate) {
+	if r == nil || len(estimates) == 0 {
+		return
+	}
+	s := &Summary{Before: estimates[len(estimates)-1].Before}
+	if text := warning(function, estimates); text != "" {
+		s.warnings = []string{text}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.summary = r.mu.summary.Merge(s)
+}
+
+// Summary returns what has been read so far.
+func (r *Recorder) Summary() *Summary {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.summary
+}
