@@ -255,6 +255,9 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 		if t, due := s.DueDedup(now, db.dedupLabel()); due {
 			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDedupOp(nil, t, db.pairLabel)})
 		}
+		if op := db.downsampleOp(ctx, s, now); op != nil {
+			ops = append(ops, Op{Shard: i, Bytes: op})
+		}
 		ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 	}
 	if len(ops) == 0 {

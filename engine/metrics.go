@@ -52,7 +52,7 @@ func figures() []figure {
 			}
 			return 0
 		}},
-		{"strandline_retention_withheld_samples", "Number of samples on this node that will be deleted when a pending, much shorter retention takes effect.", g, func(s *Stats) float64 {
+		{"strandline_retention_withheld_samples", "Number of samples on this node that will be deleted or downsampled when a pending change of the retention takes effect.", g, func(s *Stats) float64 {
 			if s.Withheld == nil {
 				return 0
 			}

@@ -31,7 +31,7 @@ type noticed struct {
 // and is waiting for the end of its grace period.
 type Withheld struct {
 	Until   time.Time // when it takes effect; zero if the next maintenance run will decide
-	Samples int64     // the number of samples on this node that it will delete
+	Samples int64     // the number of samples on this node that it will delete or downsample
 }
 
 // mayBeTooShort reports whether the policy may delete much more than normal aging does. It reads no
@@ -39,15 +39,20 @@ type Withheld struct {
 func (db *DB) mayBeTooShort(now time.Time) bool {
 	overdue := db.policy.Load().overdue(now)
 	return slices.ContainsFunc(db.shards, func(s *shard.Shard) bool {
-		st := s.Stats()
-		oldest := st.HeadMinT
-		for _, b := range s.Blocks() {
-			if b.MaxT >= st.Cut {
-				oldest = min(oldest, b.MinT)
-			}
-		}
-		return max(oldest, st.Cut) < overdue.Latest() && !s.RetentionRules().AtLeast(st.Cut).Covers(overdue)
+		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || db.mayDownsampleAbruptly(s, now)
 	})
+}
+
+// oldestSample returns a lower bound for the timestamps in a shard.
+func oldestSample(s *shard.Shard) int64 {
+	st := s.Stats()
+	oldest := st.HeadMinT
+	for _, b := range s.Blocks() {
+		if b.MaxT >= st.Cut {
+			oldest = min(oldest, b.MinT)
+		}
+	}
+	return max(oldest, st.Cut)
 }
 
 // tooShort reports whether the policy needs a grace period. It compares the policy with the stored
@@ -59,7 +64,7 @@ func (db *DB) tooShort(ctx context.Context, now time.Time) bool {
 	if end, _ := db.noticeEnd(); !end.IsZero() || !db.usesRules() {
 		return true
 	}
-	samples, err := db.countExpired(ctx, db.policy.Load().overdue(now))
+	samples, err := db.countAffected(ctx, now, db.policy.Load().overdue(now))
 	return samples > 0 || err != nil
 }
 
@@ -126,14 +131,14 @@ func (db *DB) heedRetention(ctx context.Context, now time.Time, full bool) {
 	if was := db.withheld.Load(); was != nil && was.Until.Equal(end) && was.Samples > 0 {
 		return
 	}
-	samples, err := db.countExpired(ctx, db.policy.Load().exact(now))
+	samples, err := db.countAffected(ctx, now, db.policy.Load().exact(now))
 	db.withheld.Store(&Withheld{Until: end, Samples: samples})
 	log = log.With("samples", samples, "at", end.UTC())
 	if err != nil {
 		log = log.With("not_all_counted", err)
 	}
 	if db.usesRules() {
-		log.Warn("the changed retention rules delete stored data and take effect after a grace period; to keep the samples, restore the previous retention-rules and reload")
+		log.Warn("the changed retention rules delete or downsample stored data and take effect after a grace period; to keep the samples, restore the previous retention-rules and reload")
 		return
 	}
 	log.Warn("the retention is much shorter than the age of the stored data and takes effect after a grace period; to keep the samples, restart with a longer retention")
@@ -180,9 +185,14 @@ func (db *DB) forgetNotices(ctx context.Context) {
 	db.forgotten.Store(true)
 }
 
-// countExpired counts the samples on this node that are before their cutoff. It skips corrupt blocks.
-func (db *DB) countExpired(ctx context.Context, cs shard.Cutoffs) (n int64, err error) {
+// countAffected counts the samples on this node that are before their cutoff, or that are downsampled
+// abruptly. It skips corrupt blocks.
+func (db *DB) countAffected(ctx context.Context, now time.Time, cs shard.Cutoffs) (n int64, err error) {
 	for i := range db.shards {
+		samples, err := db.countAbruptDownsampling(model.AllowOmissions(ctx), i, now, cs)
+		if n += samples; err != nil {
+			return n, err
+		}
 		for rule := range cs {
 			_, samples, err := countBefore(model.AllowOmissions(ctx), &part{db, db.shards[i : i+1]}, cs, rule)
 			if n += samples; err != nil {

@@ -225,6 +225,9 @@ type RetentionEffect struct {
 	Samples int64
 	// Bytes estimates the disk space of the samples in one replica, from the average size of a sample.
 	Bytes int64
+	// Downsampled counts the remaining float samples that are older than Rule.DownsampleAfter and not
+	// downsampled yet. Most of them would be dropped.
+	Downsampled int64
 }
 
 // PreviewRetention counts what retention rules would remove now, and changes nothing. retention is
@@ -236,7 +239,8 @@ func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention ti
 	}
 	def(&retention, db.opts.Retention)
 	p := &retentionPolicy{rules, retention}
-	cs := p.hourly(db.ages.now(db.opts.Clock.Now()))
+	now := db.ages.now(db.opts.Clock.Now())
+	cs, downsampling := p.hourly(now), p.downsamplingAt(now)
 	effects, sampleBytes := make([]RetentionEffect, len(cs)), db.SampleBytes()
 	for i := range effects {
 		e := &effects[i]
@@ -247,6 +251,9 @@ func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention ti
 		err := eachSeriesOfRule(ctx, r, cs, i, maxTime, func(model.Series) error { e.Matched++; return nil })
 		if err == nil {
 			e.Series, e.Samples, err = countBefore(ctx, r, cs, i)
+		}
+		if err == nil && i < len(downsampling) {
+			e.Downsampled, err = countRaw(ctx, r, downsampling, i, e.Cutoff, nil)
 		}
 		if err != nil {
 			return nil, err
@@ -261,28 +268,36 @@ func countBefore(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int) (
 	if cs[i].T == math.MinInt64 {
 		return 0, 0, nil
 	}
-	whole := &model.Windows{First: cs[i].T, Width: math.MaxInt64 / 2, Count: 1, Need: model.NeedEnds}
 	var c model.Columns
-	err = eachSeriesOfRule(ctx, r, cs, i, cs[i].T-1, func(s model.Series) (err error) {
-		c.Reset()
-		if w, ok := s.(model.WindowedSeries); ok {
-			err = w.ReadWindows(&c, whole)
-		} else {
-			err = s.Read(&c)
-		}
-		n := int64(len(c.Hist))
-		if len(c.N) == 0 {
-			n += int64(len(c.T))
-		}
-		for _, represented := range c.N {
-			n += int64(represented)
-		}
+	err = eachSeriesOfRule(ctx, r, cs, i, cs[i].T-1, func(s model.Series) error {
+		err := readCounts(&c, s, -maxTime, cs[i].T-1)
+		n := int64(len(c.Hist)) + countFloats(&c, 0)
 		if samples += n; n > 0 {
 			series++
 		}
 		return err
 	})
 	return series, samples, err
+}
+
+// readCounts reads as little of a series as is needed to count its samples in a time range.
+func readCounts(c *model.Columns, s model.Series, minT, maxT int64) error {
+	c.Reset()
+	if w, ok := s.(model.WindowedSeries); ok {
+		return w.ReadWindows(c, &model.Windows{First: maxT, Width: maxT - minT + 1, Count: 1, Need: model.NeedEnds})
+	}
+	return s.Read(c)
+}
+
+// countFloats returns the number of samples that the entries from an index on represent.
+func countFloats(c *model.Columns, from int) (n int64) {
+	if len(c.N) == 0 {
+		return int64(len(c.T) - from)
+	}
+	for _, represented := range c.N[from:] {
+		n += int64(represented)
+	}
+	return n
 }
 
 // eachSeriesOfRule calls fn with the series that rule i applies to and that have samples up to maxT.
