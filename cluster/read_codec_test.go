@@ -16,7 +16,7 @@ func sampleColumns() *model.Columns {
 	h := &histogram.Histogram{Schema: 1, Count: 3, Sum: 2.5, PositiveSpans: []histogram.Span{{Offset: 0, Length: 2}}, PositiveBuckets: []int64{1, 1}}
 	return &model.Columns{T: []int64{-5, 0, 1 << 50}, V: []float64{math.Copysign(0, -1), math.Float64frombits(0x7ff0000000000002), 3}, ST: []int64{0, 1, 2},
 		Estimates: []model.Estimate{{MinT: -4, MaxT: 6, Last: 2.5, Gauge: true, Before: 30}, {MinT: 8, MaxT: 8, Before: 60}},
-		Hist: []model.HistogramSample{{T: 7, ST: 3, H: h}, {T: 9, FH: h.ToFloat(nil)}}}
+		Hist:      []model.HistogramSample{{T: 7, ST: 3, H: h}, {T: 9, FH: h.ToFloat(nil)}}}
 }
 
 // TestColumnsInPieces: a series comes over in pieces of any size bit for bit.
