@@ -52,7 +52,8 @@ func (s *Server) own(origin []byte, h *fasthttp.RequestHeader) bool {
 // and live queries have their own list of allowed origins.
 func (s *Server) passesCSRF(h *fasthttp.RequestHeader, r route) bool {
 	origin := h.Peek("Origin")
-	return len(origin) == 0 || r.role != auth.Admin && r.role != auth.Write || h.IsGet() || h.IsHead() || h.IsOptions() || s.own(origin, h)
+	protected := r.role == auth.Admin || r.role == auth.Write || r.name == routeOther // unknown paths too, for the audit log
+	return len(origin) == 0 || !protected || h.IsGet() || h.IsHead() || h.IsOptions() || s.own(origin, h)
 }
 
 // ownPage reports whether a page of this very server asks. That a session's cookie came tells

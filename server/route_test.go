@@ -95,6 +95,13 @@ func TestUnlistedPathIsNotFound(t *testing.T) {
 	}
 }
 
+func TestCrossSitePostToUnlistedPathIsDenied(t *testing.T) {
+	res := serverWithRoles(t, true).as("POST /x", map[string]string{"Origin": "https://other.example"})
+	if res.StatusCode() != 403 {
+		t.Errorf("got %d, want 403", res.StatusCode())
+	}
+}
+
 func TestServiceReceivesOnlyItsRoutes(t *testing.T) {
 	s := serverWithRoles(t, true)
 	s.MountServices(fake{}, Services{api.ServiceAPI: everyPath("api"), api.ServiceRules: everyPath("rules")})

@@ -166,13 +166,18 @@ func (g *guarded) roles(t *testing.T) {
 		{"GET /api/v1/admin/cluster/plan", " admin", 403},
 		{"GET /debug/pprof/", " admin", 403},
 		{"GET /debug/pprof/cmdline", " admin", 403},
-		{"GET /nothing", " admin", 403},
-		{"GET /api/v1/nothing", " read admin", 403},
 	} {
 		g.asEach(t, c.route, c.let, c.others)
 	}
 	for _, path := range adminPosts {
 		g.asEach(t, "POST /api/v1/"+path, " admin", 403)
+	}
+	for _, path := range []string{"/nothing", "/api/v1/nothing", "/api/v1/admin/nothing"} {
+		for _, role := range []string{"", "read", "write", "admin", "other"} {
+			if got := g.ask("GET", path, role, "", ""); got != http.StatusNotFound {
+				t.Errorf("%s as %q: got %d, want 404", path, role, got)
+			}
+		}
 	}
 }
 
