@@ -47,7 +47,7 @@ type seriesReader struct {
 func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	r, _ := sel.q.readers.Get().(*seriesReader)
 	if r == nil {
-		r = &seriesReader{estimates: true}
+		r = &seriesReader{dec: chunk.Decoder{Shared: &chunk.SharedTimes{}}, estimates: true}
 	}
 	if r.ctx, r.dec.Decoded = cmp.Or(dst.Context, context.Background()), 0; sel.omitted != nil {
 		r.omit = sel.omit

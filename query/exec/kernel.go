@@ -72,30 +72,47 @@ func (w *windows) dropStale() {
 	}
 }
 
-// locate finds the windows' samples: both ends only go forward.
+// locate finds the samples of each window. Both bounds only advance.
 func (w *windows) locate(at when, width int64) {
-	if w.again = at == w.when && width == w.width && slices.Equal(w.t, w.located); w.again {
-		return // mostly: all series of a target have the times of its scrapes
+	// The series of a target have the same timestamps, so the previous result often applies. Comparing
+	// them is slower than searching if there are many samples per step.
+	few := len(w.t) <= 8*at.n
+	if w.again = few && at == w.when && width == w.width && slices.Equal(w.t, w.located); w.again {
+		return
 	}
-	w.when, w.width, w.located = at, width, append(w.located[:0], w.t...)
+	if w.when, w.width = at, width; few {
+		w.located = append(w.located[:0], w.t...)
+	} else {
+		w.located = append(w.located[:0], 1, 0) // equal to no series
+	}
 	if cap(w.lo) < at.n {
 		w.lo, w.hi = make([]int32, at.n), make([]int32, at.n)
 	}
 	w.lo, w.hi = w.lo[:at.n], w.hi[:at.n]
-	lo, hi := 0, 0
-	for i := range w.hi {
-		end := at.at(i)
-		if at.step > width { // most samples lie between the windows
-			hi += sort.Search(len(w.t)-hi, func(k int) bool { return w.t[hi+k] > end-width })
-			lo = hi
+	advance(w.hi, w.t, at.first, at.step)
+	advance(w.lo, w.t, at.first-width, at.step)
+}
+
+// advance sets counts[i] to the number of timestamps up to first+i*step. It guesses that each step has
+// as many samples as the one before.
+func advance(counts []int32, ts []int64, first, step int64) {
+	n, stride := 0, 0
+	for i := range counts {
+		end, prev := first+int64(i)*step, n
+		n = min(n+stride, len(ts))
+		for tries := 0; ; tries++ {
+			if tries == 4 {
+				n = prev + sort.Search(len(ts)-prev, func(k int) bool { return ts[prev+k] > end })
+				break
+			} else if n < len(ts) && ts[n] <= end {
+				n++
+			} else if n > prev && ts[n-1] > end {
+				n--
+			} else {
+				break
+			}
 		}
-		for hi < len(w.t) && w.t[hi] <= end {
-			hi++
-		}
-		for lo < hi && w.t[lo] <= end-width {
-			lo++
-		}
-		w.lo[i], w.hi[i] = int32(lo), int32(hi)
+		counts[i], stride = int32(n), n-prev
 	}
 }
 

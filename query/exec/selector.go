@@ -254,7 +254,7 @@ func (s *selector) read(r *reading, out *series) (err error) {
 // locate finds the windows of the steps from r.win.from to before to.
 func (s *selector) locate(r *reading, to int) {
 	c, w := &r.cols, &r.win
-	if w.t, w.v, w.n = c.T, c.V, c.N; !s.stale {
+	if w.t, w.v, w.n = c.T, c.V, c.N; !s.stale && !c.NoStaleMarkers {
 		w.dropStale()
 		c.T, c.V, c.N = w.t, w.v, w.n
 	}

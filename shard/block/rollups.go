@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
@@ -19,6 +20,8 @@ const (
 	rollupVersion    = 1
 	rollupFooterSize = 36
 	offsetsPerPage   = 512
+	// Records up to this size are cached, because reading them costs more than decoding them.
+	cachedRecord = 4 << 10
 )
 
 var errOtherBlock = errors.New("the rollups belong to a different block")
@@ -141,8 +144,22 @@ func (x *Rollups) readFooter(block *Reader) error {
 	return nil
 }
 
-// Record returns the record of a series. It reads into *buf, which it replaces if it is too small.
+// Record returns the record of a series, which must not be modified. It may read into *buf, which it
+// replaces if it is too small.
 func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) ([]byte, error) {
+	key := cacheKey{x.id, ^int64(ord)} // negative, unlike offsets
+	if b, ok := x.cache.get(key).([]byte); ok {
+		return b, nil
+	}
+	b, err := x.read(ctx, ord, buf, x.cache)
+	if err == nil && x.cache != nil && len(b) <= cachedRecord {
+		x.cache.put(&cacheEntry{key, slices.Clone(b), int64(len(b)) + entryBytes})
+	}
+	return b, err
+}
+
+// read reads a record from the file. cache, which may be nil, is used for its offset.
+func (x *Rollups) read(ctx context.Context, ord uint32, buf *[]byte, cache *Cache) ([]byte, error) {
 	if ord >= x.series {
 		return nil, x.corrupt(x.offsets, errFormat)
 	}
@@ -151,7 +168,7 @@ func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) ([]byte, 
 		off: x.offsets + int64(ord/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
 		len: 8*(min(x.series-first, offsetsPerPage)+1) + sectionFixed,
 	}
-	offsets, err := x.cache.load(cacheKey{x.id, page.off}, func() (any, int, error) {
+	offsets, err := cache.load(cacheKey{x.id, page.off}, func() (any, int, error) {
 		b, err := readPacked(boundFile{x.f, ctx}, x.path, page, nil)
 		return b, cap(b), err
 	})
@@ -178,8 +195,9 @@ func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) ([]byte, 
 // Verify checks all checksums. It calls read with the size of each record, and stops if that fails.
 func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) error {
 	var buf []byte
+	offsets := NewCache(64 << 10) // empty, so that every page is read
 	for ord := range x.series {
-		b, err := x.Record(ctx, ord, &buf)
+		b, err := x.read(ctx, ord, &buf, offsets)
 		if err == nil {
 			err = read(len(b))
 		}

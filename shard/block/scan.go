@@ -170,25 +170,24 @@ func (c *cursor) chunks(metas []ChunkMeta, stats bool) []ChunkMeta {
 	var prevT int64
 	var prevPage uint64
 	for n := c.Count(); n > 0 && !c.Bad; n-- {
-		var m ChunkMeta
-		if k := c.Take(1); len(k) == 1 {
-			m.Kind = chunk.Kind(k[0])
+		var u [6]uint64
+		b, at := c.B, 1 // after the kind
+		for i := range u {
+			u[i], at = varint.UvarintAt(b, at)
 		}
-		m.MinT = prevT + c.Varint()
-		m.MaxT = m.MinT + int64(c.Uvarint())
-		count := c.Uvarint()
-		prevPage += c.Uvarint()
-		off, size := c.Uvarint(), c.Uvarint()
-		if m.MaxT < m.MinT || count == 0 || count > math.MaxInt32 || prevPage > math.MaxUint32 || off > maxSection || size > maxSection {
-			c.Bad = true
+		minT := prevT + (int64(u[0]>>1) ^ -int64(u[0]&1))
+		maxT, count, off, size := minT+int64(u[1]), u[2], u[4], u[5]
+		prevT, prevPage = maxT, prevPage+u[3]
+		if at > len(b) || maxT < minT || count == 0 || count > math.MaxInt32 || prevPage > math.MaxUint32 || off > maxSection || size > maxSection {
+			c.Fail()
 			break
 		}
-		m.Count, m.page, m.off, m.len = int(count), uint32(prevPage), uint32(off), uint32(size)
-		if m.Kind == chunk.Floats {
-			c.stats(&m, stats)
+		metas = append(metas, ChunkMeta{})
+		m := &metas[len(metas)-1]
+		m.Kind, m.MinT, m.MaxT, m.Count, m.page, m.off, m.len = chunk.Kind(b[0]), minT, maxT, int(count), uint32(prevPage), uint32(off), uint32(size)
+		if c.B = b[at:]; m.Kind == chunk.Floats {
+			c.stats(m, stats)
 		}
-		prevT = m.MaxT
-		metas = append(metas, m)
 	}
 	return metas
 }

@@ -8,7 +8,7 @@ func (e *Encoder) Ints(dst []byte, xs []int64) []byte {
 	if len(xs) == 0 {
 		return dst
 	}
-	return e.appendInts(dst, e.planInts(xs, plainColumn, 0), 0)
+	return e.appendInts(dst, e.planInts(xs, otherColumn, 0), 0)
 }
 
 // Ints fills dst from the column that Encoder.Ints wrote at the start of b, and returns the rest of b.

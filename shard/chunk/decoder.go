@@ -12,6 +12,8 @@ type Decoder struct {
 	Base int64
 	// Decoded adds up the length of all chunks that were decoded.
 	Decoded int64
+	// Shared, if set, avoids decoding the same timestamps again. Base must then not change.
+	Shared *SharedTimes
 
 	head    intHead
 	u, tmp  []uint64
@@ -103,14 +105,18 @@ func (d *Decoder) Timestamps(b []byte, ts []int64) ([]int64, error) {
 // timestamps decodes the head of a chunk up to the timestamps, and returns what follows
 // and whether that begins with start timestamps.
 func (d *Decoder) timestamps(b []byte, ts []int64) (out []int64, rest []byte, starts bool, err error) {
-	n, b, ok := readUvarint(b)
-	if !ok || n == 0 || n > MaxSamples || len(b) == 0 {
+	n, column, ok := readUvarint(b)
+	if !ok || n == 0 || n > MaxSamples || len(column) == 0 {
 		return nil, nil, false, ErrCorrupt
 	}
-	had := len(ts)
+	had, mode := len(ts), column[0]
+	if shared, size := d.Shared.find(b); shared != nil {
+		return append(ts, shared...), b[size:], mode&hasStarts != 0, nil
+	}
 	out = slices.Grow(ts, int(n))[:had+int(n)]
-	mode := b[0]
-	rest, err = d.ints(mode, b[1:], out[had:], d.Base)
+	if rest, err = d.ints(mode, column[1:], out[had:], d.Base); err == nil {
+		d.Shared.add(b[:len(b)-len(rest)], out[had:])
+	}
 	return out, rest, mode&hasStarts != 0, err
 }
 

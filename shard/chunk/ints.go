@@ -15,6 +15,7 @@ type columnKind uint8
 const (
 	plainColumn columnKind = iota
 	timeColumn             // timestamps of samples
+	otherColumn            // of another format; often a constant with occasional deviations
 )
 
 // intPlan says how a column will be written and in how many bytes.
@@ -118,7 +119,7 @@ func pickTransforms(pr *intProfile, n int, kind columnKind) (transform, transfor
 	switch {
 	case kind == timeColumn && pr.falls == 0:
 		return delta{}, line{}
-	case pr.falls > n/8:
+	case pr.falls > n/8 || kind == otherColumn && !rarelyFalls:
 		return deltaZig{}, frame{}
 	case rarelyFalls:
 		return delta{}, deltaOfDelta{}

@@ -3,6 +3,8 @@ package chunk
 import (
 	"encoding/binary"
 	"math"
+
+	"github.com/strandline-db/strandline/wal/varint"
 )
 
 // StatsOf computes the statistics of the values of one chunk. The sum is compensated (A.
@@ -132,7 +134,7 @@ func ReadStats(b []byte) (Stats, []byte, error) {
 	if flags > allFlags {
 		return Stats{}, nil, ErrCorrupt
 	}
-	r := statsReader{b: b[2:], flags: flags, ok: true}
+	r := statsReader{b: b, at: 2, flags: flags}
 	var s Stats
 	s.Count = r.count(MaxSamples)
 	if flags&someNaNs != 0 {
@@ -146,10 +148,10 @@ func ReadStats(b []byte) (Stats, []byte, error) {
 	s.Min = r.number(minForm, 7, s.First, s.Last)
 	s.Max = r.number(maxForm, 7, s.First, s.Last)
 	s.Sum = r.number(sumForm, 3, float64(s.Count)*s.First, 0)
-	if !r.ok {
+	if r.at > len(b) {
 		return Stats{}, nil, ErrCorrupt
 	}
-	return s, r.b, nil
+	return s, b[r.at:], nil
 }
 
 // SkipStats splits statistics off b without decoding them. It fails with ErrCorrupt.
@@ -190,52 +192,40 @@ func skipVarint(b []byte, at int) int {
 	return at + 1
 }
 
-// statsReader reads numbers until one fails; then ok is false.
+// statsReader reads numbers. After an error, at is greater than len(b).
 type statsReader struct {
 	b     []byte
+	at    int
 	flags uint16
-	ok    bool
 }
 
 func (r *statsReader) count(limit int) int {
-	u, rest, ok := readUvarint(r.b)
-	if !ok || u > uint64(limit) {
-		r.ok = false
+	var u uint64
+	if u, r.at = varint.UvarintAt(r.b, r.at); u > uint64(limit) {
+		r.at = len(r.b) + 1
 		return 0
 	}
-	r.b = rest
 	return int(u)
 }
 
 func (r *statsReader) number(shift int, mask uint16, first, last float64) float64 {
-	form := r.flags >> shift & mask
-	if form == formFirst && shift != firstForm {
+	var u uint64
+	switch form := r.flags >> shift & mask; {
+	case form == formInteger:
+		u, r.at = varint.UvarintAt(r.b, r.at)
+		return float64(unzigzag(u))
+	case form == formFirst && shift != firstForm:
 		return first
-	}
-	if form == formLast {
+	case form == formLast:
 		return last
+	case form == formDecimal && r.at < len(r.b) && int(r.b[r.at]) <= maxExponent:
+		p := pow10[r.b[r.at]]
+		u, r.at = varint.UvarintAt(r.b, r.at+1)
+		return descale(unzigzag(u), p)
+	case form == formFloat && r.at+8 <= len(r.b):
+		r.at += 8
+		return math.Float64frombits(binary.LittleEndian.Uint64(r.b[r.at-8:]))
 	}
-	if form == formFloat {
-		if len(r.b) < 8 {
-			r.ok = false
-			return 0
-		}
-		v := math.Float64frombits(binary.LittleEndian.Uint64(r.b))
-		r.b = r.b[8:]
-		return v
-	}
-	p := pow10[0]
-	if form == formDecimal && len(r.b) > 0 && int(r.b[0]) <= maxExponent {
-		p, r.b = pow10[r.b[0]], r.b[1:]
-	} else if form != formInteger {
-		r.ok = false
-		return 0
-	}
-	x, rest, ok := readZigzag(r.b)
-	if !ok {
-		r.ok = false
-		return 0
-	}
-	r.b = rest
-	return descale(x, p)
+	r.at = len(r.b) + 1
+	return 0
 }

@@ -111,6 +111,8 @@ type Columns struct {
 	// N is the number of floats that each entry of T represents, including itself. It is empty if
 	// that is always 1. Only ReadWindows sets it.
 	N []int32
+	// NoStaleMarkers reports that ReadWindows has removed all stale markers.
+	NoStaleMarkers bool
 	// Bytes is the size of the chunks and rollups that were decoded.
 	Bytes int64
 	// Summarized and RolledUp count the samples that were read from chunk statistics and from

@@ -12,7 +12,7 @@ type Windows struct {
 // Need specifies what a query requires of the float samples in each window.
 type Need uint8
 
-// Every need includes the number of samples. All but NeedLast and NeedAll ignore stale markers.
+// Every need includes the number of samples. All but NeedLast ignore stale markers.
 const (
 	NeedEnds    Need = iota + 1 // the first and the last sample
 	NeedCounter                 // the same, and both sides of every decrease

@@ -5,6 +5,7 @@ package varint
 import (
 	"encoding/binary"
 	"math"
+	"math/bits"
 )
 
 // Reader reads from the front of B. The first fault sets Bad, and every later call returns zero. So
@@ -35,13 +36,32 @@ func (r *Reader) Uvarint() uint64 {
 		r.B = r.B[1:]
 		return uint64(v)
 	}
-	v, n := binary.Uvarint(r.B)
-	if n <= 0 {
+	v, at := UvarintAt(r.B, 0)
+	if at > len(r.B) {
 		r.Fail()
 		return 0
 	}
-	r.B = r.B[n:]
+	r.B = r.B[at:]
 	return v
+}
+
+// UvarintAt decodes the unsigned number at b[at:] and returns the offset after it. If there is no
+// valid number, that offset is greater than len(b). A decoder can therefore check a series of calls once.
+func UvarintAt(b []byte, at int) (v uint64, next int) {
+	if at+8 <= len(b) { // up to 56 bits, without a branch that depends on the length
+		w := binary.LittleEndian.Uint64(b[at:])
+		if ends := ^w & 0x8080808080808080; ends != 0 {
+			w &= (ends ^ (ends - 1)) & 0x7f7f7f7f7f7f7f7f
+			w = w&0x007f007f007f007f | w>>1&0x3f803f803f803f80
+			w = w&0x00003fff00003fff | w>>2&0x0fffc0000fffc000
+			return w&0x000000000fffffff | w>>4&0x00fffffff0000000, at + bits.TrailingZeros64(ends)>>3 + 1
+		}
+	}
+	v, n := binary.Uvarint(b[min(at, len(b)):])
+	if n <= 0 {
+		return 0, len(b) + 1
+	}
+	return v, at + n
 }
 
 // Varint reads a signed number.

@@ -33,3 +33,19 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+func TestUvarintAt(t *testing.T) {
+	for shift := range 64 {
+		for _, want := range []uint64{1 << shift, 1<<shift - 1, 0xa5c3f00f1e2d3c4b >> shift} {
+			b := binary.AppendUvarint([]byte{0xff}, want)
+			for _, rest := range []string{"", "\xff\xff\xff\xff\xff\xff\xff\xff\xff"} {
+				if got, next := UvarintAt(append(b, rest...), 1); got != want || next != len(b) {
+					t.Fatalf("%x followed by %x: got %d and offset %d, want %d", b, rest, got, next, want)
+				}
+			}
+			if _, next := UvarintAt(b[:len(b)-1], 1); next < len(b) {
+				t.Fatalf("%x: accepted a truncated number", b)
+			}
+		}
+	}
+}

@@ -37,6 +37,7 @@ type Reducer struct {
 
 // Reset starts a series. dst must be empty, and Supports(w) must be true.
 func (r *Reducer) Reset(dst *model.Columns, w *model.Windows) {
+	dst.NoStaleMarkers = w.Need != model.NeedLast
 	ends := edges{w.First, w.First + int64(w.Count-1)*w.Step, max(w.Step, 1)}
 	starts := edges{ends.first - w.Width, ends.last - w.Width, ends.step}
 	*r = Reducer{dst: dst, need: w.Need, width: w.Width, starts: starts, ends: ends,
@@ -157,7 +158,7 @@ func (r *Reducer) runSums(s *rollup.Series, i int, buckets []rollup.Bucket) []fl
 
 // Add adds decoded samples, which it may modify. stats describes them or a superset, and may be nil.
 func (r *Reducer) Add(t []int64, v []float64, stats *chunk.Stats) error {
-	if r.need != model.NeedLast && r.need != model.NeedAll && (stats == nil || stats.NaNs > 0) {
+	if r.need != model.NeedLast && (stats == nil || stats.NaNs > 0) {
 		t, v, _ = dropStale(t, v, nil)
 	}
 	if len(t) == 0 {

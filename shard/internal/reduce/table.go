@@ -120,7 +120,7 @@ func (s *tableScan) addFirstOf(role rollup.Role, row int, line int64) {
 	if role == rollup.Last {
 		s.addFirst(s.times[row], s.values[row])
 	} else if s.ends && s.inside {
-		s.addFirst(line-s.table.Ages(role)[row], s.table.Values(role)[row])
+		s.addFirst(line+s.table.Offsets(role)[row], s.table.Values(role)[row])
 	}
 }
 
@@ -139,7 +139,7 @@ func (s *tableScan) secondLast(row int) (int64, float64) {
 	if s.counts[row] == 1 && row > 0 {
 		return s.times[row-1], s.values[row-1]
 	}
-	return rollup.Line(s.times[row], s.table.Grid) - s.table.Ages(rollup.Last + 1)[row], s.table.Values(rollup.Last + 1)[row]
+	return rollup.Line(s.times[row], s.table.Grid) + s.table.Offsets(rollup.Last + 1)[row], s.table.Values(rollup.Last + 1)[row]
 }
 
 // close emits one entry for the remaining samples of the current cell.
@@ -199,7 +199,7 @@ func (s *tableScan) tail(row int, age int64) (first rollup.Role, count int64, x 
 		return rollup.RecentFirst, count, x
 	}
 	first, count, x = rollup.Last, 1, s.values[row]
-	for ; count < min(int64(t.Depth), s.counts[row]) && t.Ages(first + 1)[row] < age; count++ {
+	for ; count < min(int64(t.Depth), s.counts[row]) && t.Offsets(first + 1)[row] > -age; count++ {
 		switch first++; s.need {
 		case model.NeedMin:
 			x = min(x, t.Values(first)[row])

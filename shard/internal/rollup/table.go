@@ -12,6 +12,12 @@ const (
 	maxDepth     = 64
 )
 
+// The forms of a column. They are part of the format.
+const (
+	plain    = iota
+	centered // distances from a typical value
+)
+
 // Role identifies a value that a Table stores for every bucket. Roles are part of the format.
 type Role uint8
 
@@ -134,8 +140,19 @@ func (t *Table) decode(buf []int64, b []byte) []int64 {
 	t.Decoded += int64(len(b))
 	if len(b) == 0 {
 		clear(buf)
-	} else if rest, err := t.dec.Ints(b, buf); err != nil || len(rest) > 0 {
+		return buf
+	}
+	r, typical := columns{Reader: varint.Reader{B: b[1:]}, dec: &t.dec}, int64(0)
+	if b[0] == centered {
+		typical = r.Varint()
+	}
+	if buf = r.ints(buf, int64(t.Rows)); r.Bad || len(r.B) > 0 || b[0] > centered {
 		t.err = chunk.ErrCorrupt
+	}
+	if b[0] == centered {
+		for i, x := range buf {
+			buf[i] = typical + (int64(uint64(x)>>1) ^ -(x & 1))
+		}
 	}
 	return buf
 }
@@ -161,8 +178,8 @@ func (t *Table) Times() []int64 {
 	return c.decoded
 }
 
-// Ages returns the time from each sample of a role other than Last to the end of its bucket.
-func (t *Table) Ages(r Role) []int64 {
+// Offsets returns the timestamps of a role other than Last, minus the end of their bucket.
+func (t *Table) Offsets(r Role) []int64 {
 	c := &t.roles[r].times
 	if len(c.decoded) == 0 {
 		c.decoded = t.decode(c.decoded, c.encoded)

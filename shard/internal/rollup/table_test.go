@@ -49,7 +49,7 @@ func checkTable(t *testing.T, encoded []byte, ts []int64, vs []float64) {
 			indexes[Last+Role(k)] = max(n-1-k, 0)
 		}
 		for role, i := range indexes {
-			got, want = append(got, float64(line-tb.Ages(role)[row]), tb.Values(role)[row]), append(want, float64(ts[i]), vs[i])
+			got, want = append(got, float64(line+tb.Offsets(role)[row]), tb.Values(role)[row]), append(want, float64(ts[i]), vs[i])
 		}
 		if !slices.Equal(got, want) || n-upTo(ts, line-Tail) > tb.Depth {
 			t.Fatalf("row %d, depth %d:\n got %v\nwant %v", row, tb.Depth, got, want)
@@ -113,7 +113,7 @@ func FuzzTable(f *testing.F) {
 			lengths = append(lengths, len(tb.Ints(i)))
 		}
 		for role := range Last + Role(tb.Depth) {
-			lengths = append(lengths, len(tb.Values(role)), len(tb.Ages(role)))
+			lengths = append(lengths, len(tb.Values(role)), len(tb.Offsets(role)))
 		}
 		if slices.Min(lengths) != tb.Rows || slices.Max(lengths) != tb.Rows {
 			t.Fatalf("a table of %d rows has columns of lengths %v", tb.Rows, lengths)

@@ -17,11 +17,11 @@ type TableWriter struct {
 	values [numRoles][]float64
 	ints   [numInts][]int64
 
-	enc    chunk.Encoder
-	scaled chunk.Scaled
-	all    []float64
-	column []int64
-	body   []byte
+	enc               chunk.Encoder
+	scaled            chunk.Scaled
+	all               []float64
+	column, distances []int64
+	body              []byte
 }
 
 // Rows returns the number of rows.
@@ -155,7 +155,7 @@ func (w *TableWriter) Encode(dst []byte) []byte {
 			if role == Last {
 				w.column = append(w.column, t-int64(i)*w.Grid)
 			} else {
-				w.column = append(w.column, Line(t, w.Grid)-t)
+				w.column = append(w.column, t-Line(t, w.Grid))
 			}
 		}
 		dst = w.appendColumn(dst, w.column)
@@ -163,10 +163,27 @@ func (w *TableWriter) Encode(dst []byte) []byte {
 	return dst
 }
 
-// appendColumn appends a column with its length in bytes, which is 0 if all values are.
+// appendColumn appends a column in the smaller of its two forms, after its length in bytes. The
+// length is 0 if all values are.
 func (w *TableWriter) appendColumn(dst []byte, column []int64) []byte {
-	if w.body = w.body[:0]; slices.ContainsFunc(column, func(x int64) bool { return x != 0 }) {
-		w.body = w.enc.Ints(w.body, column)
+	if !slices.ContainsFunc(column, func(x int64) bool { return x != 0 }) {
+		return append(dst, 0)
 	}
-	return append(binary.AppendUvarint(dst, uint64(len(w.body))), w.body...)
+	w.body = w.enc.Ints(append(w.body[:0], plain), column)
+	// Most times and counts are one value, except for jitter, gaps and partial buckets.
+	n, plainLen := len(column), len(w.body)
+	some := [...]int64{column[n/6], column[n*2/6], column[n/2], column[n*4/6], column[n*5/6]}
+	slices.Sort(some[:])
+	if typical := some[2]; plainLen > 8 && (typical == some[1] || typical == some[3]) {
+		w.distances = w.distances[:0]
+		for _, x := range column {
+			w.distances = append(w.distances, (x-typical)<<1^(x-typical)>>63)
+		}
+		w.body = w.enc.Ints(binary.AppendVarint(append(w.body, centered), typical), w.distances)
+	}
+	body := w.body[:plainLen]
+	if other := w.body[plainLen:]; len(other) > 0 && len(other) < plainLen {
+		body = other
+	}
+	return append(binary.AppendUvarint(dst, uint64(len(body))), body...)
 }

@@ -1,0 +1,55 @@
+package chunk
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+const (
+	// sharedCapacity is the number of timestamps at which a SharedTimes starts over.
+	sharedCapacity = 1 << 19
+	// minSharedBytes is the size of the smallest column that is worth sharing. Smaller ones have no
+	// jitter or few samples, and are decoded as fast as they are copied.
+	minSharedBytes = 24
+)
+
+// SharedTimes remembers recently decoded timestamp columns, in up to about 5 MiB. All series of a
+// scrape target have the same timestamps, so a Decoder that has one decodes them only once. The zero
+// value is ready for use.
+type SharedTimes struct {
+	columns map[uint64]sharedColumn // by the first 8 bytes of a chunk, which cover its count and start
+	encoded []byte
+	decoded []int64
+}
+
+// sharedColumn has the offsets of a column in SharedTimes.encoded and decoded.
+type sharedColumn struct{ from, to, first, end int32 }
+
+// find returns the timestamps of a chunk and the size of their encoding, or nil.
+func (s *SharedTimes) find(chunk []byte) (ts []int64, size int) {
+	if s == nil || len(chunk) < minSharedBytes {
+		return nil, 0
+	}
+	c, ok := s.columns[binary.LittleEndian.Uint64(chunk)]
+	if !ok || !bytes.HasPrefix(chunk, s.encoded[c.from:c.to]) {
+		return nil, 0
+	}
+	return s.decoded[c.first:c.end], int(c.to - c.from)
+}
+
+// add remembers the timestamps that were decoded from the start of a chunk.
+func (s *SharedTimes) add(encoded []byte, ts []int64) {
+	if s == nil || len(encoded) < minSharedBytes {
+		return
+	}
+	if s.columns == nil || len(s.decoded)+len(ts) > sharedCapacity || len(s.encoded) > 2*sharedCapacity {
+		s.columns, s.encoded, s.decoded = map[uint64]sharedColumn{}, s.encoded[:0], s.decoded[:0]
+	}
+	if len(s.decoded)+len(ts) > cap(s.decoded) { // grow in few steps, and never beyond the capacity
+		s.decoded = append(make([]int64, 0, min(max(8*cap(s.decoded), 2*MaxSamples), sharedCapacity)), s.decoded...)
+	}
+	c := sharedColumn{from: int32(len(s.encoded)), first: int32(len(s.decoded))}
+	s.encoded, s.decoded = append(s.encoded, encoded...), append(s.decoded, ts...)
+	c.to, c.end = int32(len(s.encoded)), int32(len(s.decoded))
+	s.columns[binary.LittleEndian.Uint64(encoded)] = c
+}
