@@ -88,11 +88,11 @@ func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byt
 		err := db.requireLevel(ctx, LevelLowerCut)
 		switch {
 		case err != nil && lost:
-			log.Warn("the retention cutoff is too late for the clock and cannot be lowered yet; samples before it are rejected as too old", "cut", utc(cut), "err", err)
+			log.Warn("the retention cutoff is later than the current time allows and cannot be lowered yet; samples before it are rejected as too old", "cut", utc(cut), "err", err)
 		case err != nil:
 			log.Warn("the blocks exceed retention-bytes, but samples far in the future cannot be deleted yet", "err", err)
 		case lost:
-			log.Warn("the retention cutoff is too late for the clock; lowering it", "cut", utc(cut), "to", utc(kept.minT))
+			log.Warn("the retention cutoff is later than the current time allows; lowering it", "cut", utc(cut), "to", utc(kept.minT))
 			return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64)
 		default:
 			log.Warn("deleting samples far in the future because the blocks exceed retention-bytes", "from", utc(kept.maxT+1))

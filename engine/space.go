@@ -52,7 +52,12 @@ func (db *DB) checkDisk() {
 	db.brimful.Store(free < uint64(db.opts.MinFreeBytes)/2)
 	full := free < uint64(db.opts.MinFreeBytes)
 	if was := db.readOnly.Swap(full); was != full {
-		db.opts.Logger.Warn("read-only mode changed because of free disk space", "read_only", full, "free_bytes", free, "wanted_bytes", db.opts.MinFreeBytes)
+		log := db.opts.Logger.With("read_only", full, "free_bytes", free, "wanted_bytes", db.opts.MinFreeBytes)
+		if full {
+			log.Warn("free disk space is below min-free-bytes; rejecting writes")
+		} else {
+			log.Warn("free disk space is above min-free-bytes again; accepting writes")
+		}
 	}
 	if free >= uint64(db.opts.MinFreeBytes+db.opts.ballastBytes()) {
 		db.allocateBallast()
