@@ -227,7 +227,7 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	db.proposing.Lock()
 	defer db.proposing.Unlock()
 	full := db.writable() != nil
-	if db.failure.Load() != nil {
+	if db.failure.Load() != nil || db.opts.Passive {
 		return nil
 	}
 	now, err := db.upkeepTime(ctx)

@@ -40,6 +40,10 @@ type Options struct {
 	// RetentionRules override Retention for matching series; the first matching rule applies. Their
 	// first use makes the data directory unreadable for versions without them. See DB.SetRetentionRules.
 	RetentionRules []model.RetentionRule
+	// Passive is for tools that open a server's directory without its settings. The engine then leaves
+	// the retention cutoff, the retention rules and their grace period as they are, and starts no
+	// deduplication.
+	Passive bool
 	// RetentionBytes bounds the blocks on disk: samples more than a day ahead of the clock go
 	// first, then the oldest. 0: no bound.
 	RetentionBytes int64

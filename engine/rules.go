@@ -242,6 +242,10 @@ func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention ti
 	now := db.ages.now(db.opts.Clock.Now())
 	cs, downsampling := p.hourly(now), p.downsamplingAt(now)
 	effects, sampleBytes := make([]RetentionEffect, len(cs)), db.SampleBytes()
+	if sampleBytes == 0 { // there are no blocks yet
+		st := db.Stats()
+		sampleBytes = ratio(st.Memory.Samples, st.HeadSamples)
+	}
 	for i := range effects {
 		e := &effects[i]
 		if i < len(rules) {

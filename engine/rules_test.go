@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"path"
 	"reflect"
 	"strings"
 	"testing"
@@ -259,6 +260,53 @@ func TestInvalidRules(t *testing.T) {
 	if _, err := Open(w.dir, &w.opts); err == nil || !strings.Contains(err.Error(), "replica label") {
 		t.Errorf("Open returned %v", err)
 	}
+}
+
+// TestPassiveKeepsRules opens a directory as a tool does, without the server's settings.
+func TestPassiveKeepsRules(t *testing.T) {
+	w := newRuleWorld(t, -1, keepRule("a", 5*oneDay))
+	w.fill(10)
+	applied := w.Stats().Applied
+	w.opts.Passive, w.opts.Retention = true, time.Hour
+	w.restart()
+	w.after(time.Minute)
+	w.after(2 * notice)
+	w.has(5, 10, 10)
+	if got := w.Stats().Applied; got != applied {
+		t.Errorf("%d entries were added to the log", got-applied)
+	}
+}
+
+// TestRuleFreesFullDisk adds the first rule in read-only mode, where it has no grace period.
+func TestRuleFreesFullDisk(t *testing.T) {
+	w := newRuleWorld(t, -1)
+	w.fill(10)
+	w.opts.MinFreeBytes = roomWanted
+	w.mem.SetFree(roomWanted / 2)
+	w.restart()
+	w.set(keepRule("a|b", oneDay))
+	w.must(w.flushDue(t.Context(), []time.Time{start, start}))
+	w.after(time.Minute)
+	w.has(1, 1, 10)
+	if st := w.Stats(); !st.ReadOnly || st.BlockSamples != [3]int64{12} {
+		t.Errorf("read-only: %t; %v samples are on disk, want 12", st.ReadOnly, st.BlockSamples)
+	}
+}
+
+// TestRulesAfterRebuild loses the manifests. Their blocks must be readable, and the rules apply again.
+func TestRulesAfterRebuild(t *testing.T) {
+	w := newRuleWorld(t, 20*oneDay, keepRule("a", -1), keepRule("b", 10*oneDay))
+	w.fill(60)
+	w.after(3 * oneDay)
+	w.close()
+	for i := range w.shards {
+		w.must(w.mem.Remove(path.Join(w.dir, shardPath(i), "MANIFEST")))
+	}
+	_, err := Recover(t.Context(), w.dir, &w.opts, func([]Finding) bool { return true })
+	w.must(err)
+	w.open()
+	w.after(notice)
+	w.has(60, 7, 17)
 }
 
 func TestPreviewRetention(t *testing.T) {

@@ -54,7 +54,7 @@ func runExport(ctx context.Context, f *exportFlags, w io.Writer) (err error) {
 	if err := requireStore(f.data); err != nil {
 		return err
 	}
-	f.engine.Retention = -1 // a tool that reads drops nothing
+	f.engine.Passive = true
 	db, err := engine.Open(f.data, &f.engine)
 	if err != nil {
 		return err

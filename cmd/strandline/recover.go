@@ -121,7 +121,7 @@ func writeFindings(w io.Writer, found []engine.Finding) {
 
 // blockOf gives up a block of a stopped server's folder.
 func (f *recoverFlags) blockOf(cmd *cobra.Command, r *blockRecovery) (err error) {
-	f.engine.Retention = -1
+	f.engine.Passive = true
 	db, err := engine.Open(f.dir, &f.engine)
 	if err != nil {
 		return err
