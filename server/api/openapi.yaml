@@ -55,8 +55,10 @@ parameters:
   query: {type: string, description: PromQL expression}
   reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
   reduce_mem_usage: {type: string, description: Ignored; accepted for compatibility with VictoriaMetrics}
+  retention: {type: string, description: "Retention of the series that match no rule, such as 90d, or 0 for no limit; if omitted, the configured value"}
   "rule_group[]": {type: array, items: {type: string}, description: Return only these rule groups}
   "rule_name[]": {type: array, items: {type: string}, description: Return only the rules with these names}
+  rules: {type: string, description: "Retention rules as a YAML list, or [] for none; if omitted, the configured rules"}
   scrapePool: {type: string, description: Name of a scrape pool}
   "search[]": {type: array, items: {type: string}, description: Search terms that a result must contain or resemble}
   shard: {type: integer, description: Shard number}

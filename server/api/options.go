@@ -79,6 +79,8 @@ type Options struct {
 	Delete    func(context.Context, *Deletion) error
 	TryDelete func(context.Context, *Deletion) (*Deleted, error)
 	Purge     func(context.Context) error
+	// TryRetention counts what retention rules would remove. Nil: the dry run is disabled.
+	TryRetention func(context.Context, *RetentionProposal) (*RetentionPreview, error)
 	// Snapshot makes a backup and returns its name, without what is only in memory if skipHead.
 	Snapshot func(ctx context.Context, skipHead bool) (name string, err error)
 	// Recover tells what can be read of a damaged block, or of all if none is named, and gives up

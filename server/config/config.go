@@ -164,6 +164,9 @@ func (c *Config) YAML() string {
 			fmt.Fprintf(&b, "%s: %s\n", s.Name, quote(v))
 		}
 	}
+	if len(c.RetentionRules) > 0 {
+		b.WriteString("retention-rules:\n" + c.RetentionRulesYAML())
+	}
 	return b.String()
 }
 

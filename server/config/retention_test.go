@@ -16,8 +16,15 @@ func TestRetentionRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if c, err = Load([]byte(c.InForce(c).YAML()), nil); err != nil {
+		t.Fatal(err)
+	}
+	rules, err := c.ParseRetentionRules(c.RetentionRulesYAML())
+	if err != nil {
+		t.Fatal(err)
+	}
 	var got string
-	for _, r := range c.InForce(c).RetentionRules {
+	for _, r := range rules {
 		got += fmt.Sprintln(r.Selector(), r.Keep, r.DownsampleAfter)
 	}
 	const want = `{__name__=~"slo:.*"} -1ns 0s
@@ -31,9 +38,11 @@ func TestRetentionRules(t *testing.T) {
 }
 
 func TestInvalidRetentionRules(t *testing.T) {
+	expensive := `{match: 'a{b=~"` + strings.Repeat("a{1000}", 40) + `"}', keep: 1d}`
 	for rule, want := range map[string]string{
 		`{match: 'a{', keep: 1d}`:                       "expected a quoted selector",
 		`{match: {job="a"}, keep: 1d}`:                  "expected a single value",
+		expensive:                                       "counted repetitions",
 		`{match: a}`:                                    "keep is missing",
 		`{keep: 1d}`:                                    "match is missing",
 		`{match: a, keep: -1d}`:                         "keep: ",

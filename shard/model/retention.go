@@ -21,6 +21,9 @@ const (
 	MaxRetentionSelector = 4096
 )
 
+// ErrTooManyRules is returned for a list of more than MaxRetentionRules rules.
+var ErrTooManyRules = fmt.Errorf("there are more than %d rules; combine selectors with regular expressions", MaxRetentionRules)
+
 // RetentionRule sets how long the samples of matching series are kept. In a list of rules, only the
 // first one that matches a series applies to it.
 type RetentionRule struct {
@@ -44,7 +47,7 @@ func (r *RetentionRule) Selector() string {
 // Validate checks a rule that follows the earlier ones in its list. replicaLabel may be empty.
 func (r *RetentionRule) Validate(earlier []RetentionRule, replicaLabel string) error {
 	if len(earlier) >= MaxRetentionRules {
-		return fmt.Errorf("there are more than %d rules; combine selectors with regular expressions", MaxRetentionRules)
+		return ErrTooManyRules
 	}
 	for _, m := range r.Matchers {
 		switch {

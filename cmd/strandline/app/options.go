@@ -114,6 +114,9 @@ func apiOptions(env *environment, store *storage) *api.Options {
 	}
 	o.Recover = store.recover
 	o.Delete, o.TryDelete, o.Purge, o.Snapshot = store.delete, store.previewDelete, store.purge, store.snapshot
+	o.TryRetention = func(ctx context.Context, p *api.RetentionProposal) (*api.RetentionPreview, error) {
+		return store.previewRetention(ctx, env.reloads.current(), p)
+	}
 	if env.cfg.BackupDir != "" {
 		o.Backup = store.backup
 	}

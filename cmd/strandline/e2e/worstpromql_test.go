@@ -100,6 +100,10 @@ func worstSelectors() []worstInput {
 		postForm("many matchers", "series", 400, url.Values{"match[]": {"{" + strings.Repeat(`a!="b",`, 200_000) + `c="d"}`}}),
 		postForm("repetitions", "admin/tsdb/delete_series", 400, url.Values{"match[]": {expensive}}),
 		postForm("overlapping selectors", "admin/tsdb/delete_series", 200, url.Values{"match[]": numbered(`stored{i!="%d"}`, 500), "dry_run": {"true"}}),
+		postForm("repetitions", "admin/retention/dry_run", 400, retentionRules(expensive)),
+		postForm("several", "admin/retention/dry_run", 400, retentionRules(several...)),
+		postForm("many rules", "admin/retention/dry_run", 400, url.Values{"rules": {"[" + strings.Repeat("a,", 250_000) + "]"}}),
+		postForm("overlapping rules", "admin/retention/dry_run", 200, retentionRules(numbered(`stored{i!="%d"}`, 100)...)),
 		postForm("long fuzzy term", "search/label_values", 400, url.Values{"label": {"instance"}, "fuzz_alg": {"jarowinkler"},
 			"fuzz_threshold": {"1"}, "search[]": {strings.Repeat("é", 300_000)}}),
 		postForm("allowed fuzzy terms", "search/label_values", 200, url.Values{"label": {"instance"}, "fuzz_alg": {"jarowinkler"},
@@ -209,4 +213,9 @@ func worstRemoteReads(t *testing.T) []worstInput {
 		input("several expensive queries", 400, queries(100, strings.Repeat(`\S`, 300))),
 		input("overlapping queries", 200, queries(200, ".+")),
 	}
+}
+
+// retentionRules returns the form of a retention dry run with a rule for each selector.
+func retentionRules(selectors ...string) url.Values {
+	return url.Values{"rules": {"- {keep: 1ms, match: '" + strings.Join(selectors, "'}\n- {keep: 1ms, match: '") + "'}"}}
 }

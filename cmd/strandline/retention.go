@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/vbauerster/mpb/v8/decor"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/textfile"
+)
+
+// retentionFlags are the flags of the retention command.
+type retentionFlags struct {
+	queryFlags
+	file, retention string
+}
+
+func newRetention() *cobra.Command {
+	var f retentionFlags
+	cmd := &cobra.Command{
+		Use:   "retention",
+		Short: "Show what each retention rule would remove, without changing anything",
+		Long: `Show the series, samples and bytes that each retention rule would remove from a running server or its
+cluster. This is a dry run. It evaluates the server's own settings, or those given by --config and --retention.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return runRetention(cmd, &f) },
+	}
+	f.clusterFlags(cmd)
+	cmd.Flags().StringVar(&f.file, "config", "", "configuration file with the retention-rules, and optionally the retention, to evaluate")
+	cmd.Flags().StringVar(&f.retention, "retention", "", "retention of the series that match no rule (default: that of --config, or of the server)")
+	return cmd
+}
+
+// form returns the parameters of the request. Of a configuration file, which may contain secrets, it
+// includes only the retention settings.
+func (f *retentionFlags) form() (url.Values, error) {
+	if f.file == "" {
+		return url.Values{"retention": {f.retention}}, nil
+	}
+	data, err := textfile.Read(f.file)
+	if err != nil {
+		return nil, err
+	}
+	c, err := config.Load(data, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.file, err)
+	}
+	var given struct{ Retention string } // if the file has none, the server may have a flag for it
+	if err := yaml.Unmarshal(data, &given); err != nil {
+		return nil, fmt.Errorf("%s: %w", f.file, err)
+	}
+	return url.Values{"retention": {cmp.Or(f.retention, given.Retention)}, "rules": {c.RetentionRulesYAML()}}, nil
+}
+
+func runRetention(cmd *cobra.Command, f *retentionFlags) error {
+	form, err := f.form()
+	if err != nil {
+		return err
+	}
+	a, err := f.ask(cmd.Context(), "/api/v1/admin/retention/dry_run", form)
+	if err != nil {
+		return err
+	}
+	if f.format == "json" {
+		return writeJSON(cmd.OutOrStdout(), a)
+	}
+	var p api.RetentionPreview
+	if err := json.Unmarshal(a.Data, &p); err != nil {
+		return err
+	}
+	return writeRetention(cmd.OutOrStdout(), &p)
+}
+
+func writeRetention(w io.Writer, p *api.RetentionPreview) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "RULE\tKEEP\tMATCHED\tSERIES\tSAMPLES\tBYTES")
+	for _, r := range p.Rules {
+		if r.Keep == "0" {
+			r.Keep = "forever"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t% .1f\n", cmp.Or(r.Match, "(all other series)"), r.Keep, r.MatchedSeries, r.Series, r.Samples, decor.SizeB1024(r.Bytes))
+	}
+	return t.Flush()
+}

@@ -1,0 +1,50 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// RetentionProposal is the input of a retention dry run, in the syntax of the settings. An empty
+// field selects the server's own setting.
+type RetentionProposal struct {
+	Retention string // a duration
+	Rules     string // a YAML list
+}
+
+// RetentionPreview is the result of a retention dry run.
+type RetentionPreview struct {
+	// Rules are in their configured order. The last element is the default retention.
+	Rules []RulePreview `json:"rules"`
+}
+
+// RulePreview is what one retention rule would remove.
+type RulePreview struct {
+	Match           string     `json:"match"` // empty for the default retention
+	Keep            string     `json:"keep"`  // "0": forever
+	DownsampleAfter string     `json:"downsampleAfter,omitempty"`
+	Cutoff          *time.Time `json:"cutoff,omitempty"` // samples before it would be removed
+	MatchedSeries   int        `json:"matchedSeries"`    // stored series that the rule applies to
+	Series          int        `json:"series"`           // series that would lose samples
+	Samples         int64      `json:"samples"`
+	Bytes           int64      `json:"bytes"` // estimated, for one replica
+}
+
+var errNoRetention = errors.New("the retention dry run is not enabled on this server")
+
+// retentionDryRun counts what the configured or the proposed retention rules would remove.
+func (a *API) retentionDryRun(ctx context.Context, f *form) (*answer, error) {
+	if a.opts.TryRetention == nil {
+		return nil, badData(errNoRetention)
+	}
+	if err := a.readers.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer a.readers.Release(1)
+	v, err := a.opts.TryRetention(ctx, &RetentionProposal{Retention: f.get("retention"), Rules: f.get("rules")})
+	if err != nil {
+		return nil, err
+	}
+	return plain(v)
+}
