@@ -7,6 +7,7 @@ import { ago } from '../parts'
 import { PollStatus, usePolled } from '../polled'
 import { Nodes } from './nodes'
 import { Quotas, useQuotas } from './quotas'
+import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion, type Runtime, type Settings } from './settings'
 import { Moves, Shards } from './shards'
@@ -64,6 +65,7 @@ export function Cluster(): JSX.Element {
     {status.data && <Shards status={status.data} />}
     <TopQueries by={address.searchParams.get('by') ?? ''} order={by => show('by', by === 'time' ? '' : by)} />
     <Quotas quotas={health.quotas} />
+    {settings.data && <Retention retention={settings.data['retention'] ?? ''} />}
     {settings.data && <LimitsAndSettings settings={settings.data} search={address.searchParams.get('settings') ?? ''} find={text => show('settings', text, 'typing')} />}
   </Page>
 }

@@ -46,7 +46,7 @@ function serverProblems({ readOnly, corrupt, withheld, quotas, free, full, reloa
     })
   }
   const expiring = Math.max(0, ...withheld.values())
-  if (expiring > 0) found.push({ what: `The retention period is much shorter than the stored history. ${plural(expiring, 'sample')} will be deleted within an hour.`, remedy: 'To keep the data, increase the retention setting and restart the server.' })
+  if (expiring > 0) found.push({ what: `The retention period or a retention rule is much shorter than the stored history. ${plural(expiring, 'sample')} will be deleted within an hour.`, remedy: 'To keep the data, restore the previous retention-rules and reload, or increase the retention setting and restart.', manual: manualLink('retention', 'grace-period') })
   for (const [node, left] of full) {
     if (left < diskWarningTime && !readOnly.get(node)) found.push({ what: `The disk${at(node)} will be full in about ${span(left)} at the growth rate of the last 24 hours (${short(free.get(node) ?? null, 'bytes')} free).`, remedy: 'Add disk space or shorten the retention period.' })
   }
