@@ -39,8 +39,8 @@ cluster. This is a dry run. It evaluates the server's own settings, or those giv
 	return cmd
 }
 
-// form returns the parameters of the request. Of a configuration file, which may contain secrets, it
-// includes only the retention settings.
+// form returns the parameters of the request. It includes only the retention settings of a
+// configuration file, because the file may contain secrets.
 func (f *retentionFlags) form() (url.Values, error) {
 	if f.file == "" {
 		return url.Values{"retention": {f.retention}}, nil
