@@ -58,7 +58,7 @@ func TestRetentionCommand(t *testing.T) {
 	p.expect(`count_over_time(dev[5y])`, time.Now(), "4")
 	for path, want := range map[string]string{
 		"/metrics":              "strandline_retention_rules_pending 1",
-		"/api/v1/notifications": "will delete 3 samples",
+		"/api/v1/notifications": "will delete or downsample 3 samples",
 		"/api/v1/status/config": `retention-rules:\n- {match: '{__name__=\"slo\"}', keep: 0s}`,
 		"/api/v1/admin/retention/dry_run?rules=" + url.QueryEscape("- {match: a, keep: 1d}\n- {match: b}"): `"bad_data","error":"invalid parameter \"rules\": line 2`,
 		"/api/v1/admin/retention/dry_run?retention=soon":                                                   `"bad_data"`,
