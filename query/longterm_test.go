@@ -86,6 +86,12 @@ func (h *history) reference(e *query.Engine) reference {
 // want returns the correct result of a query.
 func (ref reference) want(t *testing.T, q rangeQuery) promql.Matrix {
 	t.Helper()
+	m, _ := ref.evaluate(t, q)
+	return m
+}
+
+func (ref reference) evaluate(t *testing.T, q rangeQuery) (_ promql.Matrix, samplesRead int64) {
+	t.Helper()
 	var qry promql.Query
 	var err error
 	if q.step == 0 {
@@ -100,7 +106,7 @@ func (ref reference) want(t *testing.T, q rangeQuery) promql.Matrix {
 	if res.Err != nil {
 		t.Fatalf("%+v: Prometheus: %v", q, res.Err)
 	}
-	return sortedMatrix(&query.Result{Result: res})
+	return sortedMatrix(&query.Result{Result: res}), qry.Stats().Samples.SamplesRead
 }
 
 func sortedMatrix(res *query.Result) promql.Matrix {
@@ -194,9 +200,13 @@ func (h *history) compareWhileChanging() {
 				q.start, q.end = q.start+shift, q.end+shift
 			}
 			earlier = append(earlier, q)
-			want := ref.want(h.t, q)
+			want, samplesRead := ref.evaluate(h.t, q)
 			points += want.TotalSamples()
-			if _, rolledUp := totalCounts(checkExact(h.t, state.name, plain, q, want)); rolledUp > 0 {
+			trace := checkExact(h.t, state.name, plain, q, want)
+			if trace.Samples != samplesRead {
+				h.t.Errorf("%s: %+v: the statistics report %d samples, want %d", state.name, q, trace.Samples, samplesRead)
+			}
+			if _, rolledUp := totalCounts(trace); rolledUp > 0 {
 				fromRollups++
 			}
 			if _, rolledUp := totalCounts(checkExact(h.t, state.name+", without rollups", raw, q, want)); rolledUp > 0 {
