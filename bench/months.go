@@ -42,8 +42,9 @@ func monthsBench(ctx context.Context, out *report, args []string) (err error) {
 		return err
 	}
 	// Self-scraping is off in VictoriaMetrics by default. Both servers must hold the same series.
-	o.serveArgs = "--retention=5y --self-scrape-interval=0s " + o.serveArgs
-	specs, err := o.specs("-retentionPeriod=5y")
+	retention := fmt.Sprintf("%dd", historyRetention/day)
+	o.serveArgs = "--retention=" + retention + " --self-scrape-interval=0s " + o.serveArgs
+	specs, err := o.specs("-retentionPeriod=" + retention)
 	if err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func monthsBench(ctx context.Context, out *report, args []string) (err error) {
 	return nil
 }
 
-func monthsParts() []string { return []string{"latency", "labels", "disk", "memory"} }
+func monthsParts() []string { return []string{"latency", "labels", "disk", "memory", "downsampling"} }
 
 // choose validates the flags that select measurements and queries.
 func (o *monthsOptions) choose(parts, pattern string) error {
@@ -128,7 +129,12 @@ func (o *monthsOptions) measure(ctx context.Context, out *report, h history, spe
 		}
 	}
 	if o.has("memory") && h.span > quarter {
-		return o.memory(ctx, out, &h, specs[0])
+		if err := o.memory(ctx, out, &h, specs[0]); err != nil {
+			return err
+		}
+	}
+	if o.has("downsampling") && specs[0].Name == strandlineName {
+		return o.downsampling(ctx, out, &h, specs[0])
 	}
 	return nil
 }

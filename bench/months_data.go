@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	day             = 24 * time.Hour
-	quarter         = 90 * day
-	historyInterval = 30 * time.Second
+	day              = 24 * time.Hour
+	quarter          = 90 * day
+	historyInterval  = 30 * time.Second
+	historyRetention = 5 * 365 * day
 )
 
 // history is a data set of the months benchmark.
@@ -110,6 +111,8 @@ func (h *history) serverDir(spec peers.Spec) string {
 	return filepath.Join(h.dir, strings.ToLower(name))
 }
 
+func (h *history) dataDir(spec peers.Spec) string { return filepath.Join(h.serverDir(spec), "data") }
+
 // serve runs the servers on the data while fn runs. It stops them gracefully, so that they flush.
 func (h *history) serve(ctx context.Context, specs []peers.Spec, fn func([]*peers.Process) error) (err error) {
 	var servers []*peers.Process
@@ -154,17 +157,35 @@ func awaitMaintenance(ctx context.Context, servers []*peers.Process) error {
 	return nil
 }
 
-// reportDisk reports the size of the data directories. The servers must be stopped.
+// diskUsage returns the size of a stopped server's data directory, with and without its WAL. The last
+// WAL segment remains after a shutdown, and its size does not depend on the amount of stored data.
+func (h *history) diskUsage(spec peers.Spec) (total, withoutWAL int64, err error) {
+	if total, err = peers.DirBytes(h.dataDir(spec)); err != nil {
+		return 0, 0, err
+	}
+	wal, err := peers.DirBytes(filepath.Join(h.dataDir(spec), "wal"))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return total, total - wal, err
+}
+
 func (h *history) reportDisk(out *report, specs []peers.Spec) error {
-	out.printf("\n### Disk usage\n")
-	out.table("Server", "MiB", "Bytes per sample", specs[0].Name+" relative to it")
-	sizes := make([]int64, len(specs))
+	out.printf("\n### Disk usage\n\nThe data directory after shutdown, including indexes and rollups.\n")
+	out.table("Server", "Total (MiB)", "Without the WAL (MiB)", "Bytes per sample, without the WAL")
+	totals, sizes := make([]int64, len(specs)), make([]int64, len(specs))
 	for i, spec := range specs {
 		var err error
-		if sizes[i], err = peers.DirBytes(filepath.Join(h.serverDir(spec), "data")); err != nil {
+		if totals[i], sizes[i], err = h.diskUsage(spec); err != nil {
 			return err
 		}
-		out.printf("| %s | %.1f | %.3f | %.2f |\n", spec.Name, mib(sizes[i]), float64(sizes[i])/float64(h.info.Samples), float64(sizes[0])/float64(sizes[i]))
+		out.printf("| %s | %.1f | %.1f | %.3f |\n", spec.Name, mib(totals[i]), mib(sizes[i]), float64(sizes[i])/float64(h.info.Samples))
+	}
+	if len(specs) > 1 {
+		out.table(specs[0].Name+" relative to", "Total", "Without the WAL")
+	}
+	for i, spec := range specs[1:] {
+		out.printf("| %s | %.2f | %.2f |\n", spec.Name, float64(totals[0])/float64(totals[i+1]), float64(sizes[0])/float64(sizes[i+1]))
 	}
 	return nil
 }

@@ -23,6 +23,16 @@ type Spec struct {
 	args   func(dir, addr string) ([]string, error)
 }
 
+// WithArgs returns the same server with additional command-line arguments.
+func (s Spec) WithArgs(extra ...string) Spec {
+	base := s.args
+	s.args = func(dir, addr string) ([]string, error) {
+		args, err := base(dir, addr)
+		return append(args, extra...), err
+	}
+	return s
+}
+
 // Strandline runs the built binary, with extra appended to its arguments.
 func Strandline(binary string, extra ...string) Spec {
 	return Spec{Name: "strandline", Binary: binary, Ready: "/-/ready", Query: "&nocache=1", args: func(dir, addr string) ([]string, error) {
