@@ -96,10 +96,9 @@ func rulesFile(t *testing.T) string {
 	return file
 }
 
-// rejectsNewerFormat checks that the released version does not start on a directory, and says why.
-func rejectsNewerFormat(t *testing.T, dir string) {
+// rejectsNewerFormat checks that the released version exits and reports the format as the reason.
+func rejectsNewerFormat(t *testing.T, back *child) {
 	t.Helper()
-	back := start(t, *released, "serve", "--data", dir, "--listen", freeAddr(t))
 	if err := back.awaitExit(t); err == nil || !strings.Contains(string(back.wrote()), "newer version") {
 		t.Errorf("the released version with a directory that has used retention rules: %v\n%s", err, back.wrote())
 	}
@@ -134,7 +133,7 @@ func TestReleasedRollbackWithRules(t *testing.T) {
 
 	dir = t.TempDir()
 	serve(t, dir, "--config", file).terminate(t)
-	rejectsNewerFormat(t, dir)
+	rejectsNewerFormat(t, start(t, *released, "serve", "--data", dir, "--listen", addr))
 }
 
 // TestReleasedClusterWithRules checks that retention rules wait for a node of the released version,
@@ -187,7 +186,9 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	}
 	c.sameHashes(t)
 	c.nodes[2].terminate(t)
-	rejectsNewerFormat(t, filepath.Join(c.dir, "n3"))
+	c.programs[2] = *released
+	c.launch(t, 2)
+	rejectsNewerFormat(t, c.nodes[2].child)
 }
 
 // awaitMaintenance waits for a result of background maintenance, which runs once per minute.
