@@ -182,6 +182,7 @@ func (bs *blockSet) show(opened map[string]*liveBlock, removed map[string]bool, 
 	}
 	bs.head.mu.keeps = bs.manifest.Keeps.join(bs.head.mu.keeps.after(bs.manifest.Applied))
 	bs.head.mu.deletes = bs.manifest.Deletes.join(bs.head.mu.deletes.after(bs.manifest.Applied))
+	bs.head.mu.dedups = joinDedups(bs.manifest.Dedups, bs.head.mu.dedups[stage(bs.head.mu.dedups, 0, bs.manifest.Applied):])
 	bs.head.mu.retention = bs.head.mu.retention.rebased(bs.manifest)
 	old := bs.live.swap(next)
 	bs.head.mu.Unlock()

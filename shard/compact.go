@@ -283,6 +283,10 @@ func (c *compactor) compactView(ctx context.Context, v *view, m move, group []Bl
 	if err := c.rewrite(ctx, src, plan, removed); err != nil {
 		return err
 	}
+	if src.r.group.downsampled {
+		_, end := c.opts.windowOf(start, m.window)
+		c.opts.Logger.Info("downsampled a block", "shard", c.opts.ID, "tier", m.into.String(), "samples_between", model.Span(start, end))
+	}
 	c.opts.Logger.Debug("compacted blocks", "shard", c.opts.ID, "tier", m.into.String(), "blocks", len(group))
 	return nil
 }

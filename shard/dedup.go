@@ -221,9 +221,12 @@ func (sel *Selection) groupPairs(all []*selected) {
 			g.add(x)
 		}
 		g.each(func(members []*selected) {
-			if slices.ContainsFunc(members, func(x *selected) bool {
-				return x.awaitsDedup(sel.dedups, sel.deletes) || x.awaitsDownsampling(sel.dedups)
-			}) {
+			if slices.ContainsFunc(members, func(x *selected) bool { return x.awaitsDownsampling(sel.dedups) }) {
+				for _, x := range members { // any sender may get the samples that another has in the range
+					x.wanted = true
+				}
+				group(members)
+			} else if slices.ContainsFunc(members, func(x *selected) bool { return x.awaitsDedup(sel.dedups, sel.deletes) }) {
 				group(members)
 			}
 		})

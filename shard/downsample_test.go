@@ -196,9 +196,17 @@ func (w *downsampleWorld) write(from, to int64) []byte {
 	return w.encode(b)
 }
 
+// aligned returns the retention cutoff that takes effect for a proposed one.
+func (w *downsampleWorld) aligned(t int64) int64 {
+	if t < w.latest && t > math.MinInt64 {
+		return rollup.Line(t, halfHour)
+	}
+	return t
+}
+
 func (w *downsampleWorld) step() {
 	past := w.now - w.rng.Int64N(12*halfHour)
-	switch w.rng.IntN(14) {
+	switch w.rng.IntN(15) {
 	case 0:
 		w.apply(w.write(past, past+w.rng.Int64N(2*halfHour)))
 	case 1:
@@ -228,11 +236,15 @@ func (w *downsampleWorld) step() {
 	case 8:
 		cut := floorTo(w.now-14*halfHour, halfHour/3)
 		w.apply(AppendCutOp(nil, cut))
-		if cut < w.latest {
-			cut = rollup.Line(cut, halfHour)
-		}
-		w.cut = max(w.cut, cut)
+		w.cut = max(w.cut, w.aligned(cut))
 		w.remove(nil, func(t int64) bool { return t < w.cut })
+	case 9: // a retention rule that is lifted again, so that the model needs no cutoff per series
+		match, t := seriesNumber(w.rng.IntN(4)), floorTo(past-4*halfHour, halfHour/3)
+		w.apply(AppendRetentionOp(nil, w.cut, Cutoffs{{Match: match, T: t}}))
+		w.apply(AppendRetentionOp(nil, w.cut, nil))
+		t, w.cut = w.aligned(t), w.aligned(w.cut)
+		w.remove(match, func(at int64) bool { return at < t })
+		w.remove(nil, func(at int64) bool { return at < w.cut })
 	default:
 		last := w.now
 		w.now += w.rng.Int64N(3 * halfHour)
@@ -408,5 +420,33 @@ func TestRebuildKeepsDownsampledData(t *testing.T) {
 	w.open(r)
 	if w.check(r, true); w.estimated == 0 {
 		t.Error("no read returned estimates")
+	}
+}
+
+// TestDownsampledSamplesChangeTheirSender reads a range in which the sender that gets the interval has
+// no raw samples, before and after the compaction.
+func TestDownsampledSamplesChangeTheirSender(t *testing.T) {
+	w := newDownsampleWorld(t, 1, 1)
+	r, start := w.replicas[0], w.now
+	b := &model.Batch{}
+	for i, sender := range []string{"a", "b"} {
+		from := len(b.T)
+		for at := start + int64(i)*20*60_000; at < start+int64(2+i)*10*60_000; at += 60_000 {
+			b.T, b.V, b.ST = append(b.T, at), append(b.V, float64(at)), append(b.ST, 0)
+		}
+		b.Series = append(b.Series, model.BatchSeries{Key: senderKey(sender), From: from, To: len(b.T)})
+	}
+	w.apply(w.encode(b), w.downsample(Cutoffs{{T: start + halfHour}}, senderLabel))
+	for range 2 {
+		sel, err := r.Select(t.Context(), &model.SelectRequest{MinT: start + 21*60_000, MaxT: start + halfHour})
+		w.must(err)
+		c := model.Columns{Fill: model.FillSpread}
+		for _, s := range sel.Series {
+			w.must(s.Read(&c))
+		}
+		if w.must(sel.Close()); len(c.T) != 9 {
+			t.Errorf("read %d samples, want 9", len(c.T))
+		}
+		w.settle(r)
 	}
 }

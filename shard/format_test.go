@@ -157,6 +157,7 @@ func TestNumbersAreNeverUsedAgain(t *testing.T) {
 func FuzzPayload(f *testing.F) {
 	f.Add(samplePayload())
 	f.Add(AppendDedupOp(samplePayload(), 1_000_000, "__replica__"))
+	f.Add(AppendDownsampleOp(samplePayload(), Cutoffs{{Match: seriesNumber(1), T: math.MinInt64}, {T: 5 * halfHour}}, "__replica__"))
 	f.Add(AppendPurgeOp(append(samplePayload(), sampleDelete()...)))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		_, _ = newHead(&Symbols{}).apply(1, b)

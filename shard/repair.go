@@ -106,7 +106,6 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 	next.Retention = next.Retention.withFormer(next.Retention.former(), from.Retention.former())
 	var wake []Sink
 	if err := s.blocks.commit(&next, added, removed, func() {
-		s.head.mu.dedups = joinDedups(s.head.mu.dedups, from.Dedups)
 		s.head.changeAllLocked()
 		s.head.resetWatchesLocked()
 		wake = s.head.showLocked()
