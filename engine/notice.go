@@ -123,7 +123,9 @@ func (db *DB) heedRetention(ctx context.Context, now time.Time, full bool) {
 	}
 	log := db.opts.Logger.With("retention", db.opts.Retention)
 	if !now.Before(end) {
-		if db.withheld.Swap(nil) != nil {
+		if was := db.withheld.Swap(nil); was != nil && db.usesRules() {
+			log.Warn("the changed retention rules are taking effect; deleting or downsampling older samples")
+		} else if was != nil {
 			log.Warn("the shorter retention is taking effect; deleting older samples")
 		}
 		return
