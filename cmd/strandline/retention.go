@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -81,12 +82,21 @@ func runRetention(cmd *cobra.Command, f *retentionFlags) error {
 
 func writeRetention(w io.Writer, p *api.RetentionPreview) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "RULE\tKEEP\tMATCHED\tSERIES\tSAMPLES\tBYTES")
+	downsamples := slices.ContainsFunc(p.Rules, func(r api.RulePreview) bool { return r.DownsampleAfter != "" })
+	endRow := func(after, samples any) {
+		if downsamples {
+			fmt.Fprintf(t, "\t%v\t%v", after, samples)
+		}
+		fmt.Fprintln(t)
+	}
+	fmt.Fprint(t, "RULE\tKEEP\tMATCHED\tSERIES\tSAMPLES\tBYTES")
+	endRow("DOWNSAMPLE-AFTER", "DOWNSAMPLED")
 	for _, r := range p.Rules {
 		if r.Keep == "0" {
 			r.Keep = "forever"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t% .1f\n", cmp.Or(r.Match, "(all other series)"), r.Keep, r.MatchedSeries, r.Series, r.Samples, decor.SizeB1024(r.Bytes))
+		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t% .1f", cmp.Or(r.Match, "(all other series)"), r.Keep, r.MatchedSeries, r.Series, r.Samples, decor.SizeB1024(r.Bytes))
+		endRow(cmp.Or(r.DownsampleAfter, "never"), r.Downsampled)
 	}
 	return t.Flush()
 }

@@ -51,6 +51,8 @@ func TestRetentionCommand(t *testing.T) {
 	preview("(all other series) forever 3 0 0 0.0 b")
 	preview(effects+"forever 1 0 0 0.0 b", "--config", file)
 	preview(effects+"30d 1 1 2 N b", "--config", file, "--retention", "30d")
+	put("retention-rules: [{match: dev, keep: 1y, downsample-after: 5d}]\n")
+	preview(`DOWNSAMPLE-AFTER DOWNSAMPLED {__name__="dev"} 1y 1 1 1 N b 5d 2 (all other series) forever 2 0 0 0.0 b never 0`, "--config", file)
 
 	reload(rules, "config reloaded")
 	reload(rules+"- {match: other, keep: soon}\n", "line 5: retention-rules")

@@ -29,6 +29,8 @@ type RulePreview struct {
 	Series          int        `json:"series"`           // series that would lose samples
 	Samples         int64      `json:"samples"`
 	Bytes           int64      `json:"bytes"` // estimated, for one replica
+
+	Downsampled int64 `json:"downsampled,omitempty"` // other samples, which would be downsampled
 }
 
 var errNoRetention = errors.New("the retention dry run is not enabled on this server")

@@ -45,7 +45,7 @@ func (s *storage) previewRetention(ctx context.Context, current *config.Config, 
 	}
 	out := &api.RetentionPreview{}
 	for i, e := range effects {
-		r := api.RulePreview{Keep: "0", MatchedSeries: e.Matched, Series: e.Series, Samples: e.Samples, Bytes: e.Bytes}
+		r := api.RulePreview{Keep: "0", MatchedSeries: e.Matched, Series: e.Series, Samples: e.Samples, Bytes: e.Bytes, Downsampled: e.Downsampled}
 		if i < len(rules) {
 			r.Match = e.Rule.Selector()
 		}

@@ -6,7 +6,7 @@ import { manualLink } from '../manual'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 
-interface RulePreview { match: string, keep: string, matchedSeries: number, series: number, samples: number, bytes: number }
+interface RulePreview { match: string, keep: string, matchedSeries: number, series: number, samples: number, bytes: number, downsampleAfter?: string, downsampled?: number }
 
 const example = `- {match: '{env="dev"}', keep: 7d}`
 
@@ -30,6 +30,7 @@ export function Retention({ retention }: { retention: string }): JSX.Element {
       ({ data, warnings = [] }) => show({ rules: (data as { rules: RulePreview[] }).rules, warnings }),
       (error: unknown) => signal.aborted || show({ error: errorMessage(error) }))
   }
+  const downsamples = result.rules?.some(r => r.downsampleAfter !== undefined) === true
   return <section class="retention" aria-label="Retention dry run">
     <h2>Retention dry run</h2>
     <p class="note">
@@ -46,12 +47,13 @@ export function Retention({ retention }: { retention: string }): JSX.Element {
     {result.error !== undefined && <p class="error" role="alert">{result.error}</p>}
     {result.warnings?.map(w => <p key={w} class="note warning">{w}</p>)}
     {result.rules && <div class="wide-table" tabIndex={0} role="region" aria-label="Dry run result"><table>
-      <thead><tr><th scope="col">Rule</th><th scope="col">Keep</th>{['Matched series', 'Affected series', 'Samples removed', 'Estimated size'].map(h => <th key={h} scope="col" class="number">{h}</th>)}</tr></thead>
+      <thead><tr><th scope="col">Rule</th><th scope="col">Keep</th>{['Matched series', 'Affected series', 'Samples removed', 'Estimated size', ...downsamples ? ['Samples downsampled'] : []].map(h => <th key={h} scope="col" class="number">{h}</th>)}</tr></thead>
       <tbody>{result.rules.map(r => <tr key={r.match}>
         <th scope="row">{r.match === '' ? 'All other series' : <code>{r.match}</code>}</th>
         <td class="word">{r.keep === '0' ? 'forever' : r.keep}</td>
         {[r.matchedSeries, r.series, r.samples].map((n, i) => <td key={i} class="number">{n.toLocaleString('en')}</td>)}
         <td class="number">{short(r.bytes, 'bytes')}</td>
+        {downsamples && <td class="number">{(r.downsampled ?? 0).toLocaleString('en')}</td>}
       </tr>)}</tbody>
     </table></div>}
   </section>
