@@ -194,9 +194,11 @@ func TestRulesRewriteOnce(t *testing.T) {
 func TestRepairAcrossRuleChange(t *testing.T) {
 	w := newPairWorld(t, 4, 2)
 	r, other := w.replicas[0], w.replicas[1]
-	w.apply(w.encode(classes(w.now, 80)), w.retain(w.cut, class("0", w.now+pair.Bucket)))
+	w.apply(w.encode(classes(w.now, 80)))
 	w.settle(r)
 	w.settle(other)
+	w.apply(w.retain(w.cut, class("0", w.now+pair.Bucket)))
+	w.settle(other) // the expired samples stay in its block
 	w.apply(w.retain(w.cut))
 	w.settle(r)
 	for i := range 16 {
