@@ -89,7 +89,7 @@ type windowReader struct {
 type windowPart struct {
 	blockPart
 	sender     int
-	first      int   // index of its first chunk in seriesReader.metas
+	first, end int   // range of its chunks in seriesReader.metas
 	minT, maxT int64 // samples outside this range must not be returned
 	deletes    deletes
 }
@@ -126,6 +126,10 @@ func (r *windowReader) read(w *model.Windows) error {
 		if err := r.readChunk(r.order[i:]); err != nil {
 			return err
 		}
+	}
+	for i := range r.parts { // otherwise, memory would grow with the number of blocks
+		p := &r.parts[i]
+		p.b.r.ReleasePages(metas[p.first:p.end])
 	}
 	if err := r.pending.flush(&r.reducer, math.MaxInt64); err != nil {
 		return err
@@ -180,12 +184,13 @@ func (r *windowReader) list(sender int, x *selected) (err error) {
 
 func (r *windowReader) listChunks(part int) (err error) {
 	p, s := &r.parts[part], r.s
-	p.first = len(s.metas)
+	p.first, p.end = len(s.metas), len(s.metas)
 	if s.metas, err = s.block(p.b).Chunks(p.list, s.metas, true); err != nil {
 		s.metas = s.metas[:p.first]
 		return s.orOmit(p.b, err)
 	}
-	for i := p.first; i < len(s.metas); i++ {
+	p.end = len(s.metas)
+	for i := p.first; i < p.end; i++ {
 		m := &s.metas[i]
 		if m.Kind == chunk.Exemplars || m.MaxT < p.minT || m.MinT > p.maxT || !r.reducer.Touches(r.widen(m.MinT, m.MaxT)) {
 			continue

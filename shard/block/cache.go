@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -16,7 +18,9 @@ type Cache struct {
 	most    int64
 	files   *storage.Pool // nil: every reader keeps its file open
 	readers atomic.Uint64
-	mu      struct {
+	// sharedDecoder serves all readers, because a decoder retains its buffers and its last input.
+	sharedDecoder func() (*zstd.Decoder, error)
+	mu            struct {
 		sync.Mutex
 		of   map[cacheKey]*list.Element // of *cacheEntry
 		used list.List                  // the last one first
@@ -43,7 +47,7 @@ const entryBytes = 160
 
 // NewCache returns a cache of so many bytes.
 func NewCache(bytes int64) *Cache {
-	c := &Cache{most: bytes}
+	c := &Cache{most: bytes, sharedDecoder: sync.OnceValues(newDecoder)}
 	c.mu.of = map[cacheKey]*list.Element{}
 	return c
 }
@@ -63,6 +67,18 @@ func (c *Cache) Local(fsys vfs.FS) storage.Storage {
 // Open is OpenIn for a file system.
 func (c *Cache) Open(fsys vfs.FS, path string) (*Reader, error) {
 	return c.OpenIn(context.Background(), c.Local(fsys), path)
+}
+
+// newDecoder returns a decoder for DecodeAll. It starts no goroutines, so it need not be closed.
+func newDecoder() (*zstd.Decoder, error) {
+	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecoderLowmem(true))
+}
+
+func (c *Cache) decoder() (*zstd.Decoder, error) {
+	if c == nil {
+		return newDecoder()
+	}
+	return c.sharedDecoder()
 }
 
 // newID returns the number under which the contents of one file are cached.

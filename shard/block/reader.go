@@ -95,6 +95,17 @@ func (c *pageCache) get(n int, load func() ([]byte, error)) ([]byte, error) {
 	return b, nil
 }
 
+// drop removes the pages from first to last.
+func (c *pageCache) drop(first, last int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, p := range c.pages {
+		if first < p.n && p.n <= last+1 {
+			c.pages[i] = cachedPage{}
+		}
+	}
+}
+
 // Open opens a block and reads its table of contents.
 func Open(fsys vfs.FS, path string) (*Reader, error) {
 	r, err := (*Cache)(nil).Open(fsys, path)
@@ -120,7 +131,7 @@ func (c *Cache) OpenIn(ctx context.Context, s storage.Storage, path string) (_ *
 			err = errors.Join(err, r.Close())
 		}
 	}()
-	if r.dec, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecoderLowmem(true)); err != nil {
+	if r.dec, err = c.decoder(); err != nil {
 		return nil, err
 	}
 	if r.toc, err = r.WithContext(ctx).findTOC(f.Size()); err != nil {
@@ -226,12 +237,7 @@ func (r *Reader) IndexBytes() int64 {
 }
 
 // Close closes the file. Idempotence is the caller's.
-func (r *Reader) Close() error {
-	if r.dec != nil {
-		r.dec.Close()
-	}
-	return r.f.Close()
-}
+func (r *Reader) Close() error { return r.f.Close() }
 
 // Series appends the key of series ord to key and its chunks, with statistics, to metas.
 func (r *Reader) Series(ord uint32, key []byte, metas []ChunkMeta) (_ []byte, no uint64, _ []ChunkMeta, err error) {
@@ -258,4 +264,16 @@ func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) {
 		return nil, r.corrupt(p.off, errFormat)
 	}
 	return page[m.off:end:end], nil
+}
+
+// ReleasePages frees the cached pages of a series that has been read, unless its chunks are smaller
+// than a page. In that case, the next series is likely to need the same page.
+func (r *Reader) ReleasePages(chunks []ChunkMeta) {
+	size := 0
+	for i := range chunks {
+		if size += int(chunks[i].len); size >= chunkPageSize {
+			r.chunkCache.drop(int(chunks[0].page), int(chunks[len(chunks)-1].page))
+			return
+		}
+	}
 }
