@@ -239,3 +239,19 @@ func checkOnlyRealSamples(h *history, e *query.Engine) {
 		}
 	}
 }
+
+// TestCacheFollowsEstimates changes one sample of an interval, which changes the estimates of steps
+// whose windows do not contain it.
+func TestCacheFollowsEstimates(t *testing.T) {
+	h := newDailyHistory(t)
+	h.downsample(24 * time.Hour)
+	plain, cached := h.queryEngine(h.dbs[0], 0), h.queryEngine(h.dbs[0], 64<<20)
+	at := h.start + dayMs
+	q := rangeQuery{"avg_over_time(load[1m])", at + 15*minuteMs, at + hourMs, minuteMs}
+	before, _, _ := h.run(cached, q)
+	h.write(h.series[0], []rawSample{{t: at + 2*minuteMs, v: 50}})
+	want, _, _ := h.run(plain, q)
+	if checkExact(t, "cached", cached, q, want); sameMatrix(before, want, true) || cached.CacheStats().Hits == 0 {
+		t.Errorf("the late sample changed no estimate, or the cache was not used: %+v", cached.CacheStats())
+	}
+}
