@@ -54,10 +54,11 @@ func (n *Node) repairBlock(d *engine.Damage) bool {
 // repairFromAny asks one voter after another.
 func (n *Node) repairFromAny(g *group, block string) error {
 	err := fmt.Errorf("%w: there is no other replica", model.ErrUnavailable)
-	upTo := uint64(0)
-	for _, b := range n.replicas.Shard(int(g.id)).Manifest().Blocks {
+	manifest := n.replicas.Shard(int(g.id)).Manifest()
+	upTo := manifest.LastDelete
+	for _, b := range manifest.Blocks {
 		if b.Name == block {
-			upTo = b.ToIndex
+			upTo = max(upTo, b.ToIndex)
 		}
 	}
 	for _, s := range g.voters() {

@@ -136,6 +136,10 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 	}
 	next.Blocks = append(next.Blocks, added...)
 	next.NextBlock = bs.manifest.NextBlock
+	next.LastDelete = max(next.LastDelete, next.Deletes.last())
+	if n := len(next.Keeps); n > 0 {
+		next.LastDelete = max(next.LastDelete, next.Keeps[n-1].Index)
+	}
 	next.Dedups, next.Keeps, next.Deletes = next.dedupsLeft(), next.Keeps.left(next.Blocks), next.Deletes.left(next.Blocks)
 	next.Retention = next.Retention.left(next.Blocks)
 	slices.SortStableFunc(next.Blocks, func(a, b BlockRef) int {

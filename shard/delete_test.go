@@ -229,6 +229,28 @@ func TestDeletesCrash(t *testing.T) {
 	}
 }
 
+// A replica that has purged and forgotten a delete must not take blocks from one that has not flushed it.
+func TestRepairKeepsSamplesDeleted(t *testing.T) {
+	w := newPairWorld(t, 4, 2)
+	r, other := w.replicas[0], w.replicas[1]
+	w.apply(w.encode(scrapes(w.now, 35)))
+	w.must2(r.Flush(t.Context()))
+	w.must2(other.Flush(t.Context()))
+	w.apply(w.delete(one(senderLabel, "a"), w.now, math.MaxInt64), AppendPurgeOp(nil))
+	w.must2(r.Flush(t.Context()))
+	w.purge(r)
+	for i := range 8 {
+		if i == 4 {
+			w.must2(other.Flush(t.Context()))
+		}
+		w.borrow(r, other)
+		w.checkWhole(r)
+	}
+	if w.repairs == 0 {
+		t.Error("no block was repaired")
+	}
+}
+
 // sampleDelete has a matcher of each kind.
 func sampleDelete() []byte {
 	series := []Matchers{{}, one("__name__", "m")[0]}

@@ -91,6 +91,9 @@ type Manifest struct {
 	Purge   uint64  `json:"purge,omitempty"`
 	// Retention is the state of the retention rules at Applied; nil if there has never been a rule.
 	Retention *Retention `json:"retention,omitempty"`
+	// LastDelete is the log index of the last Delete or Keep, even if it has been applied to all blocks.
+	// A repair must not use blocks from before that index without it.
+	LastDelete uint64 `json:"lastDelete,omitempty"`
 	// Configuration is the Raft configuration at Applied and ConfigurationIndex that of
 	// its entry; empty on a single node.
 	Configuration      []byte `json:"configuration,omitempty"`

@@ -91,6 +91,9 @@ func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetc
 	case from.Applied < broken.ToIndex || s.Applied() < from.Applied:
 		return fmt.Errorf("%w: the snapshot is at log index %d, the block ends at index %d, and this replica has applied index %d", ErrBehind, from.Applied, broken.ToIndex, s.Applied())
 	}
+	if last := s.blocks.manifest.LastDelete; from.Applied < last { // its blocks would restore the samples
+		return fmt.Errorf("%w: the snapshot is at log index %d, before the deletion at index %d", ErrBehind, from.Applied, last)
+	}
 	want, removed, err := s.blocks.exchange(broken, from)
 	if err != nil {
 		return err
