@@ -12,6 +12,7 @@ parameters:
   consistency: {enum: [stale, leader, linearizable], description: Read consistency in a cluster}
   db: {type: string, description: Value of the db label that is added to each series}
   drained: {type: boolean, description: Plan to drain the node instead of adding it}
+  dashboard: {type: string, description: Dashboard ID}
   dry_run: {type: boolean, description: Count the matching samples without deleting them}
   end: {$ref: "#/components/schemas/Time", description: End of the time range}
   exclude_alerts: {type: boolean, description: Omit the active alerts of each rule}
@@ -75,7 +76,7 @@ parameters:
   to: {type: string, description: Node that receives the replica}
   trace: {type: boolean, description: Include the execution trace of the query}
   type: {enum: [alert, record], description: Return only the rules of this type}
-  version: {type: string, description: Version of the stored dashboard that is replaced or deleted}
+  version: {type: string, description: Version of the stored dashboard}
 
 schemas:
   Time: {description: Unix time in seconds or RFC 3339, type: [string, number], examples: ["2026-01-02T15:04:05Z", 1767366245.5]}

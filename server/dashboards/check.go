@@ -22,12 +22,16 @@ const (
 // variableName is what a variable may be called: what begins with two underscores is the page's.
 var variableName = regexp.MustCompile(`^(_?[A-Za-z0-9]\w*)$`)
 
+// adHocFilter matches "label|operator|value", the form that Grafana uses in URLs.
+var adHocFilter = regexp.MustCompile(`^[^|]+\|(=|!=|=~|!~)\|`)
+
 // check finds what is wrong beyond keys and kinds of values.
 func (d *Dashboard) check(f *faults) {
 	if d.Title == "" {
 		f.of(d, `title is missing: add "title: ..."`)
 	}
 	checkLinks(f, d.Links)
+	d.checkAnnotations(f)
 	known := map[string]bool{}
 	for i := range d.Variables {
 		v := &d.Variables[i]
@@ -64,19 +68,27 @@ func (v *Variable) check(f *faults) {
 		f.of(&v.Name, "name: %q is not a valid variable name: use letters, digits and _, and do not start with __", v.Name)
 	}
 	kinds := 0
-	for _, is := range []bool{v.Label != "" || v.Query != "", len(v.Values) > 0, len(v.Intervals) > 0, v.Constant != nil} {
+	for _, is := range []bool{v.Label != "" || v.Query != "", len(v.Values) > 0, len(v.Intervals) > 0, v.Constant != nil, v.Textbox != nil, v.Filters} {
 		if is {
 			kinds++
 		}
 	}
 	if kinds != 1 {
-		f.of(v, "variable %q: set exactly one of label, query, values, intervals and constant as the source of its values", v.Name)
+		f.of(v, "variable %q: set exactly one of label, query, values, intervals, constant, textbox and filters as the source of its values", v.Name)
 	}
 	if v.Match != "" && (v.Label == "" || v.Query != "") {
 		f.of(&v.Match, "variable %q: match can only be used together with \"label\"", v.Name)
 	}
 	if v.AllValue != "" && !v.All {
 		f.of(&v.AllValue, "variable %q: allValue requires the All option: add \"all: true\"", v.Name)
+	}
+	if (v.Textbox != nil || v.Filters) && (v.Multi || v.All) {
+		f.of(v, "variable %q: multi and all do not apply to textbox and filters: remove them", v.Name)
+	}
+	for i, s := range v.Default {
+		if v.Filters && !adHocFilter.MatchString(s) {
+			f.of(&v.Default[i], "variable %q: %.60q is not a filter: use label|operator|value, such as job|=|api", v.Name, s)
+		}
 	}
 	for i, s := range v.Intervals {
 		if _, err := model.ParseDuration(s); err != nil && s != "auto" {

@@ -15,11 +15,12 @@ type Dashboard struct {
 	Interval    model.Duration `yaml:"interval,omitempty" json:"interval,omitempty"`
 	Links       []Link         `yaml:"links,omitempty" json:"links,omitempty"`
 	Variables   []Variable     `yaml:"variables,omitempty" json:"variables,omitempty"`
+	Annotations []Annotation   `yaml:"annotations,omitempty" json:"annotations,omitempty"`
 	Rows        []Row          `yaml:"rows,omitempty" json:"rows,omitempty"`
 }
 
-// Variable is a value that the user chooses. One of Label, Query, Values, Intervals and Constant
-// says where its values are from; Query may have a Label.
+// Variable is a value that the user chooses. One of Label, Query, Values, Intervals, Constant, Textbox
+// and Filters specifies its type. Query can be combined with Label.
 type Variable struct {
 	Name      string            `yaml:"name" json:"name"`
 	Title     string            `yaml:"title,omitempty" json:"title,omitempty"`
@@ -29,6 +30,8 @@ type Variable struct {
 	Values    []string          `yaml:"values,omitempty,flow" json:"values,omitempty"`
 	Intervals []string          `yaml:"intervals,omitempty,flow" json:"intervals,omitempty"`
 	Constant  *string           `yaml:"constant,omitempty" json:"constant,omitempty"`
+	Textbox   *string           `yaml:"textbox,omitempty" json:"textbox,omitempty"`
+	Filters   bool              `yaml:"filters,omitempty" json:"filters,omitempty"`
 	Texts     map[string]string `yaml:"texts,omitempty" json:"texts,omitempty"`
 	Regex     string            `yaml:"regex,omitempty" json:"regex,omitempty"`
 	Multi     bool              `yaml:"multi,omitempty" json:"multi,omitempty"`

@@ -3,7 +3,9 @@
 // which Parse validates strictly and cmd/strandline/manual/dashboard-format.md describes.
 //
 // The package serves /api/v1/dashboards. Saved dashboards are records in a Store, which is replicated
-// to every node of a cluster. Files are checked on each request, so changes take effect immediately.
+// to every node of a cluster. A save or deletion moves the previous version to a bounded history in the
+// same Store, served at /api/v1/dashboard_versions.
+// Files are checked on each request, so changes take effect immediately.
 //
 // A Service is safe for concurrent use. It starts no goroutines and retains no request data after a
 // handler returns.

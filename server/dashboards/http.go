@@ -55,11 +55,16 @@ type changeResponse struct {
 
 // Schemas returns the response types of a Service, for api.Options.Schemas.
 func Schemas() map[string]any {
-	return map[string]any{"Dashboards": listResponse{}, "Dashboard": getResponse{}, "ChangedDashboard": changeResponse{}, "ImportedDashboard": Imported{}}
+	return map[string]any{"Dashboards": listResponse{}, "Dashboard": getResponse{}, "ChangedDashboard": changeResponse{}, "ImportedDashboard": Imported{},
+		"DashboardVersions": historyResponse{}}
 }
 
 // Handle answers the request if its path is one of the service's; false: it is not.
 func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
+	if string(rc.Path()) == historyPath {
+		s.handleHistory(rc)
+		return true
+	}
 	rest, ok := strings.CutPrefix(string(rc.Path()), path)
 	if !ok || rest != "" && rest[0] != '/' {
 		return false
@@ -240,7 +245,7 @@ func kind(err error) error {
 		is   error
 		kind query.Kind
 	}{
-		{ErrBadDashboard, query.BadData}, {ErrBadID, query.BadData}, {ErrFormat, query.BadData}, {ErrNotFound, query.NotFound},
+		{ErrBadDashboard, query.BadData}, {ErrBadID, query.BadData}, {ErrFormat, query.BadData}, {ErrNotFound, query.NotFound}, {errNoVersion, query.NotFound},
 		{ErrChanged, query.Conflict}, {ErrExists, query.Conflict}, {ErrFile, query.Conflict}, {ErrShipped, query.Conflict},
 		{model.ErrReadOnly, query.Unavailable},
 	} {

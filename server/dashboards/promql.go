@@ -11,7 +11,7 @@ import (
 
 var variable = regexp.MustCompile(`\$(?:\{(\w+)(?::\w+)?\}|(\w+))`)
 
-// CheckQueries parses the PromQL of all panels, with one of its values in the place of each variable.
+// CheckQueries parses the PromQL of all panels and annotations, with one of its values in the place of each variable.
 // The error names the panels.
 func (d *Dashboard) CheckQueries(p parser.Parser) error {
 	values := map[string]string{}
@@ -25,16 +25,26 @@ func (d *Dashboard) CheckQueries(p parser.Parser) error {
 		values[d.Variables[i].Name] = d.Variables[i].example()
 	}
 	var errs []error
+	check := func(kind, name, text string) {
+		expr, err := Fill(text, values)
+		if err == nil {
+			_, err = p.ParseExpr(expr)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s %q: %w in %s", kind, name, err, expr))
+		}
+	}
+	for _, a := range d.Annotations {
+		if a.Alerts {
+			check("annotation", a.Name, "ALERTS"+a.Match)
+		} else {
+			check("annotation", a.Name, a.Query)
+		}
+	}
 	for _, r := range d.Rows {
 		for _, panel := range r.Panels {
 			for _, q := range panel.Queries {
-				expr, err := Fill(q.Expr, values)
-				if err == nil {
-					_, err = p.ParseExpr(expr)
-				}
-				if err != nil {
-					errs = append(errs, fmt.Errorf("panel %q: %w in %s", panel.Title, err, expr))
-				}
+				check("panel", panel.Title, q.Expr)
 			}
 		}
 	}
@@ -63,6 +73,8 @@ func (v *Variable) example() string {
 	switch {
 	case v.Constant != nil:
 		value = *v.Constant
+	case v.Textbox != nil && *v.Textbox != "":
+		value = *v.Textbox
 	case len(v.Values) > 0:
 		value = v.Values[0]
 	case len(v.Intervals) > 0:

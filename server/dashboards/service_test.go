@@ -56,15 +56,22 @@ type answer struct {
 		ID, Source, Version string
 		Dashboard           *Dashboard
 		Dashboards          []entry
+		Versions            []pastVersion
 	}
 }
 
 // ask sends a request and wants an answer with this code.
 func (f *fixture) ask(code int, method, path, body string) *answer {
 	f.Helper()
+	return f.request(code, method, "/api/v1/dashboards"+path, body)
+}
+
+// request is like ask, with an absolute path.
+func (f *fixture) request(code int, method, path, body string) *answer {
+	f.Helper()
 	var rc fasthttp.RequestCtx
 	rc.Request.Header.SetMethod(method)
-	rc.Request.SetRequestURI("/api/v1/dashboards" + path)
+	rc.Request.SetRequestURI(path)
 	rc.Request.SetBodyString(body)
 	if !f.s.Handle(&rc) {
 		f.Fatalf("%s %s is not answered", method, path)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -29,18 +30,20 @@ const (
 // prefix begins the keys of dashboards.
 const prefix = "dashboards/"
 
-// record returns the one of an id.
-func (s *Service) record(id string) (model.Record, bool) {
-	for _, r := range s.o.Store.Records(prefix + id) {
-		if r.Key == prefix+id {
+// record returns the record of a stored dashboard.
+func (s *Service) record(id string) (model.Record, bool) { return s.recordAt(prefix + id) }
+
+func (s *Service) recordAt(key string) (model.Record, bool) {
+	for _, r := range s.o.Store.Records(key) {
+		if r.Key == key {
 			return r, true
 		}
 	}
 	return model.Record{}, false
 }
 
-// put stores a text where the record has the revision rev; 0: where there is none. It returns the new
-// revision. The store alone judges the old one: this node may lag behind.
+// put stores a dashboard if its record has the revision rev, or does not exist if rev is 0. It returns
+// the new revision.
 func (s *Service) put(ctx context.Context, id string, rev uint64, text []byte) (uint64, error) {
 	value, err := pack(text)
 	if err != nil {
@@ -49,13 +52,12 @@ func (s *Service) put(ctx context.Context, id string, rev uint64, text []byte) (
 	if rev == 0 && len(s.o.Store.Records(prefix)) >= maxStored {
 		return 0, ErrTooMany
 	}
-	key := prefix + id
-	err = s.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: key, Rev: rev}}, Changes: []model.Change{{Key: key, Value: value}}})
+	err = s.replace(ctx, id, rev, model.Change{Key: prefix + id, Value: value})
 	if err != nil && !errors.Is(err, model.ErrConflict) {
 		return 0, err
 	}
 	now, _ := s.record(id)
-	if bytes.Equal(now.Value, value) { // after a conflict too: it was our own change, whose answer was lost
+	if sameText(now.Value, value) { // also after a conflict, which a retry has with its own first attempt
 		return now.Rev, nil
 	}
 	if rev == 0 {
@@ -66,23 +68,67 @@ func (s *Service) put(ctx context.Context, id string, rev uint64, text []byte) (
 
 // delete deletes the record if it has the revision rev.
 func (s *Service) delete(ctx context.Context, id string, rev uint64) error {
-	key := prefix + id
-	err := s.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: key, Rev: rev}}, Changes: []model.Change{{Key: key, Delete: true}}})
+	err := s.replace(ctx, id, rev, model.Change{Key: prefix + id, Delete: true})
 	if !errors.Is(err, model.ErrConflict) {
 		return err
 	}
 	if _, there := s.record(id); there {
 		return ErrChanged
 	}
-	return nil // it is our own change, whose answer was lost
+	return nil // a retry conflicted with its own first attempt
 }
 
+// replace applies a change to a dashboard's record if that has the revision rev, and atomically moves
+// the previous version to the history.
+func (s *Service) replace(ctx context.Context, id string, rev uint64, change model.Change) error {
+	guards := []model.Guard{{Key: change.Key, Rev: rev}}
+	old, _ := s.record(id)
+	if rev != 0 && old.Rev != rev {
+		// This node may lag behind. A change without effect makes it catch up: while the guard holds,
+		// the revision is not in the history.
+		barrier := []model.Change{{Key: historyKey(id, rev), Delete: true}}
+		if err := s.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: guards, Changes: barrier}); err != nil {
+			return err
+		}
+		if old, _ = s.record(id); old.Rev != rev {
+			return model.ErrConflict
+		}
+	}
+	changes := []model.Change{change}
+	if rev != 0 && !sameText(old.Value, change.Value) {
+		archived, err := s.archive(id, &old)
+		if err != nil {
+			return err
+		}
+		changes = append(changes, archived...)
+	}
+	return s.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: guards, Changes: changes})
+}
+
+// sameText reports whether two record values contain the same dashboard text.
+func sameText(a, b []byte) bool {
+	textA, errA := unpack(a)
+	textB, errB := unpack(b)
+	return errA == nil && errB == nil && bytes.Equal(textA, textB)
+}
+
+// savedAt returns the Unix time at which a record value was saved, or 0 if it is unknown.
+func savedAt(value []byte) int64 {
+	r, err := gzip.NewReader(bytes.NewReader(value))
+	if err != nil || r.ModTime.IsZero() {
+		return 0
+	}
+	return r.ModTime.Unix()
+}
+
+// pack compresses a dashboard, with the current time in the gzip header.
 func pack(text []byte) ([]byte, error) {
 	var b bytes.Buffer
 	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	if err != nil {
 		return nil, err
 	}
+	w.ModTime = time.Now()
 	if _, err := w.Write(text); err != nil {
 		return nil, err
 	}

@@ -200,6 +200,8 @@ func (c *responseChecker) checkChanges(f *fixture) {
 	version := field(c.check(f, "PUT /api/v1/dashboards/test", dashboard, 200), "version")
 	c.check(f, "GET /api/v1/dashboards/test", "", 200)
 	c.check(f, "DELETE /api/v1/dashboards/test?version="+version, "", 200)
+	c.check(f, "GET /api/v1/dashboard_versions?dashboard=test&version="+version, "", 200)
+	c.check(f, "DELETE /api/v1/dashboard_versions?dashboard=test", "", 200)
 
 	for _, target := range []string{"session", "admin/backup?name=test", "admin/tsdb/snapshot", "admin/recover", "admin/retention/dry_run?retention=1d", "admin/tsdb/delete_series?match[]=m&dry_run=true"} {
 		c.check(f, "POST /api/v1/"+target, "", 200)

@@ -160,6 +160,7 @@ func (g *guarded) roles(t *testing.T) {
 		{"GET /api/v1/dashboards", " read admin", 403},
 		{"GET /api/v1/dashboards/go", " read admin", 403},
 		{"POST /api/v1/dashboards/import", " read admin", 403},
+		{"GET /api/v1/dashboard_versions", " admin", 403},
 		{"PUT /api/v1/dashboards/x", " admin", 403},
 		{"DELETE /api/v1/dashboards/x", " admin", 403},
 		{"GET /api/v1/admin/cluster/hash", " admin", 403},

@@ -101,6 +101,11 @@ func TestStoredDashboard(t *testing.T) {
 	if out, err := run(t, "dashboard", "import", file, "--id", "mine", "--server", c.nodes[0].base); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	for _, args := range [][]string{{"import", file, "--id", "deleted"}, {"delete", "deleted"}} {
+		if out, err := run(t, append([]string{"dashboard"}, append(args, "--server", c.nodes[1].base)...)...); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
 	want, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -108,6 +113,13 @@ func TestStoredDashboard(t *testing.T) {
 	check := func() {
 		t.Helper()
 		for _, n := range c.nodes {
+			await(t, "the deleted dashboard in the history of each node", func() error {
+				text, err := get(t.Context(), n.base+"/api/v1/dashboard_versions")
+				if err == nil && !strings.Contains(text, `"id":"deleted"`) {
+					err = errors.New(text)
+				}
+				return err
+			})
 			await(t, "the dashboard at each node", func() error {
 				text, err := get(t.Context(), n.base+"/api/v1/dashboards/mine?format=yaml")
 				if err == nil && text != string(want) {

@@ -20,6 +20,7 @@ func worstDashboards() []worstInput {
 	aliased := "title: &a " + long[:60_000] + "\ntags: " + list("*a", 60_000)
 	add("aliased string", "json", 400, aliased)
 	inputs = append(inputs, worstInput{name: "dashboards/{id} aliased string", method: http.MethodPut, path: "/api/v1/dashboards/a", body: []byte(aliased), status: 400})
+	inputs = append(inputs, worstInput{name: "dashboard_versions", method: http.MethodGet, path: "/api/v1/dashboard_versions?dashboard=" + long[:2000], status: 200})
 	add("aliased unknown keys", "json", 400, "title: &a {"+each("k%d: 1", 20_000)+"}\nrows: "+list("*a", 100_000))
 	add("recursive alias", "json", 400, "title: a\nrows: &a [{panels: *a}]")
 	add("deep YAML", "json", 400, strings.Repeat("[", 1_000_000))

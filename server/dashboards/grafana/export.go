@@ -58,7 +58,7 @@ func (x *exporter) dashboard(id string) object {
 	}
 	out := object{"title": x.d.Title, "description": x.d.Description, "tags": append([]string{}, x.d.Tags...), "id": nil, "version": 0,
 		"schemaVersion": schema, "editable": true, "graphTooltip": 1, "refresh": "30s", "timezone": "browser",
-		"time": object{"from": "now-" + from, "to": "now"}, "timepicker": object{}, "annotations": object{"list": []any{}},
+		"time": object{"from": "now-" + from, "to": "now"}, "timepicker": object{}, "annotations": object{"list": x.annotations()},
 		"links": x.dashboardLinks(), "templating": object{"list": variables}, "panels": x.rows()}
 	put(out, uid(id), "uid")
 	return out

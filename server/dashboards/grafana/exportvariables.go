@@ -18,6 +18,10 @@ func (x *exporter) variable(v *dashboards.Variable) object {
 	switch {
 	case v.Constant != nil:
 		out["type"], out["query"], out["hide"] = "constant", *v.Constant, 2
+	case v.Textbox != nil:
+		out["type"], out["query"], out["current"] = "textbox", *v.Textbox, object{"text": *v.Textbox, "value": *v.Textbox}
+	case v.Filters:
+		out["type"], out["datasource"], out["filters"], out["current"] = "adhoc", x.asked(), exportFilters(v.Default), object{}
 	case len(v.Intervals) > 0:
 		listed := slices.DeleteFunc(slices.Clone(v.Intervals), func(s string) bool { return s == "auto" })
 		out["type"], out["query"], out["refresh"] = "interval", strings.Join(listed, ","), 2

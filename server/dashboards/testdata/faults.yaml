@@ -144,7 +144,7 @@ rows:
     max: 4
     decimals: 20
 # f.yaml:3: name: "a b" is not a valid variable name: use letters, digits and _, and do not start with __
-# f.yaml:5: variable "job": set exactly one of label, query, values, intervals and constant as the source of its values
+# f.yaml:5: variable "job": set exactly one of label, query, values, intervals, constant, textbox and filters as the source of its values
 # f.yaml:8: duplicate variable "job": rename one of them
 # f.yaml:11: variable "w": "5 min" is not a duration: use a value such as 5m, or auto
 # f.yaml:12: variable "w": allValue requires the All option: add "all: true"
