@@ -159,10 +159,17 @@ func (p *tab) enter(text string) {
 	p.press("Enter", 13, "\r")
 }
 
-// fill types into what has the focus.
+// keyPause is the time between two keystrokes.
+const keyPause = 15 * time.Millisecond
+
+// fill types text into the focused element key by key, with pauses, so that key handlers and
+// autocompletion run as they do for a person.
 func (p *tab) fill(text string) {
 	p.t.Helper()
-	p.call("Input.insertText", map[string]any{"text": text})
+	for _, r := range text {
+		p.press(string(r), 0, string(r))
+		time.Sleep(keyPause)
+	}
 }
 
 // press presses a key, which has a number and perhaps a character.

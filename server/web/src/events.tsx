@@ -1,36 +1,20 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { alertSource, begins, without, type Event, type EventSource } from './eventsource'
 import { plural, time } from './format'
-import { compare, keyOf, type Labels } from './result'
+import { compare, keyOf } from './result'
 import { errorMessage } from './server'
 import { useSession } from './session'
 import { stepOf, type Span } from './span'
 import { Name } from './tables'
 
-/** Something that began at a time. */
-export interface Event { at: number, what: string, labels: Labels, bad: boolean, others?: number }
-
-interface Found { metric: Labels, values: [number, string][] }
-
 const maxEvents = 100
-
-/** The first value of each series, and those after a gap: something began then. */
-function begins({ values }: Found, start: number, step: number): number[] {
-  return values.map(v => v[0]).filter((t, i) => t - (values[i - 1]?.[0] ?? start) > 1.5 * step)
-}
-
-const without = (labels: Labels, ...names: string[]): Labels => Object.fromEntries(Object.entries(labels).filter(([n]) => !names.includes(n)))
 
 /** Labels that change with the version. */
 const ofBuilds = ['version', 'revision', 'branch', 'goversion', 'tags', 'commit', 'build_date']
 
-/** What to ask for, and what its results mean. */
-const sources: { query: (step: number) => string, read: (all: Found[], start: number, step: number) => Event[] }[] = [
-  {
-    query: step => `ALERTS{alertstate="firing"} or last_over_time(ALERTS{alertstate="firing"}[${step}s])`, // also between two steps
-    read: (all, start, step) => all.flatMap(s => begins(s, start, step).map(at =>
-      ({ at, what: `alert ${s.metric.alertname ?? ''}`, labels: without(s.metric, '__name__', 'alertname', 'alertstate'), bad: true }))),
-  },
+const builtInSources: EventSource[] = [
+  alertSource('ALERTS{alertstate="firing"}'),
   {
     query: step => `process_start_time_seconds - last_over_time(process_start_time_seconds[1h] offset ${step}s) != 0`, // it may have been away
     read: (all, start, step) => all.flatMap(s => begins(s, start - 2 * step, step).map(at => ({ at, what: 'restart', labels: s.metric, bad: false }))),
@@ -39,7 +23,7 @@ const sources: { query: (step: number) => string, read: (all: Found[], start: nu
     query: () => '{__name__=~".+_build_info"}',
     read: (all, start, step) => all.flatMap(s => {
       const own = keyOf(without(s.metric, ...ofBuilds))
-      const before = (t: number): boolean => all.some(o => o !== s && (o.values[0]?.[0] ?? t) < t && keyOf(without(o.metric, ...ofBuilds)) === own)
+      const before = (t: number): boolean => all.some(o => o !== s && (o.values?.[0]?.[0] ?? t) < t && keyOf(without(o.metric, ...ofBuilds)) === own)
       return begins(s, start, step).filter(before).map(at =>
         ({ at, what: `version ${s.metric.version ?? ''}`, labels: without(s.metric, '__name__', ...ofBuilds), bad: false }))
     }),
@@ -58,7 +42,7 @@ function joined(events: Event[]): Event[] {
 }
 
 /** Asks for alerts that began, restarts and new versions, the newest first; anew each quarter of a minute while it is live. */
-export function useEvents(wanted: boolean, span: Span): { events: Event[], error: string } {
+export function useEvents(wanted: boolean, span: Span, sources = builtInSources): { events: Event[], error: string } {
   const { server } = useSession()
   const [found, set] = useState<{ events: Event[], error: string }>({ events: [], error: '' })
   useEffect(() => {
@@ -86,7 +70,7 @@ export function useEvents(wanted: boolean, span: Span): { events: Event[], error
       clearInterval(timer)
       abort.abort()
     }
-  }, [wanted, span.range, span.end])
+  }, [wanted, span.range, span.end, sources])
   return found
 }
 

@@ -24,6 +24,8 @@ interface Matrix { result: { metric: Labels, values?: [number, string][], histog
 
 const leastWait = 5 // seconds between two requests for what is not pushed
 
+const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query can exceed the 64 KiB limit of a live message
+
 const mostSteps = 3000 // that a live result may gather; a range has up to 800
 
 const backfillPause = 500 // ms between two pictures of a backfill, which drawing would slow down
@@ -108,6 +110,11 @@ export class Queries {
     if (end !== null) {
       pane.stop = () => abort.abort()
       void this.fetch(pane, end - range, end, abort.signal)
+      return pane
+    }
+    if (query.length > maxLiveQuery) {
+      pane.stop = () => abort.abort()
+      void this.poll(pane, range, abort.signal)
       return pane
     }
     const unsubscribe = this.session.live.subscribe({

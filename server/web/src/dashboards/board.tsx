@@ -5,17 +5,21 @@ import { Page } from '../page'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { parseSpan, putSpan, zoomed, type Span } from '../span'
-import { dependents, scopeOf } from './choices'
+import { AnnotationControls, Markers, useAnnotations } from './annotations'
+import { dependents, maxValues } from './choices'
 import { Controls } from './controls'
 import { Check, Field, Pick } from './fields'
 import { Health } from './health'
 import { Links } from './links'
-import { add, draftOf, fresh, keep, put, type Draft } from './drafts'
-import { EditBar } from './editbar'
+import { add, fresh, put } from './drafts'
+import { EditBar, EditButtons } from './editbar'
 import type { Dashboard, Read, Row, Variable } from './model'
 import { countOf, PanelView } from './panel'
 import { place } from './place'
 import type { Board } from './results'
+import { useScope } from './scope'
+import { ExitKiosk, Share } from './share'
+import { useDraft, type Editing } from './undo'
 import { secondsOr, tell, type Scope, type Value } from './variables'
 
 /** The dashboard that the address names. */
@@ -23,11 +27,8 @@ export function BoardView({ id }: { id: string }): JSX.Element {
   const session = useSession()
   const [read, set] = useState<Read | null>(null)
   const [error, fail] = useState('')
-  const [draft, setDraft] = useState(() => draftOf(id))
-  const edit = (d: Draft | null): void => {
-    keep(id, d)
-    setDraft(d)
-  }
+  const editing = useDraft(id)
+  const { draft } = editing
   const drafted = draft !== null
   useEffect(() => {
     if (drafted) return undefined
@@ -41,7 +42,7 @@ export function BoardView({ id }: { id: string }): JSX.Element {
     return () => abort.abort()
   }, [id, session.denied, drafted])
   const shown = draft ?? read
-  if (shown) return <Shown id={id} read={read} draft={draft} dashboard={shown.dashboard} edit={edit} />
+  if (shown) return <Shown id={id} read={read} dashboard={shown.dashboard} editing={editing} />
   return <Page>{error !== '' && !session.denied && <p class="error" role="alert">{error} <a href={`${base}dashboards`}>All dashboards</a></p>}</Page>
 }
 
@@ -57,35 +58,22 @@ function useView(dashboard: Dashboard): { p: URLSearchParams, span: Span, link: 
   return { p, span, link, show: (change, way) => go(link(change), way) }
 }
 
-interface ShownProps { id: string, read: Read | null, draft: Draft | null, dashboard: Dashboard, edit: (d: Draft | null) => void }
+interface ShownProps { id: string, read: Read | null, dashboard: Dashboard, editing: Editing }
 
-function Shown({ id, read, draft, dashboard, edit }: ShownProps): JSX.Element {
+function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
+  const { draft, edit } = editing
   const { variables = [], rows = [] } = dashboard
   const session = useSession()
   const { p, span, link, show } = useView(dashboard)
-  const [scope, setScope] = useState<Scope | null>(null)
-  const [error, fail] = useState('')
+  const { scope, error } = useScope(variables, name => p.getAll(`var-${name}`), span)
   const newest = useRef(0)
-  const chosen = (name: string): string[] => p.getAll(`var-${name}`)
-  const key = JSON.stringify([variables.map(v => chosen(v.name)), span.end, span.range])
-  useEffect(() => {
-    const abort = new AbortController()
-    scopeOf(session.server, variables, chosen, span, abort.signal).then(s => {
-      setScope(s)
-      fail('')
-    }, (e: unknown) => {
-      if (abort.signal.aborted) return
-      session.judge(e)
-      fail(errorMessage(e))
-    })
-    return () => abort.abort()
-  }, [dashboard, key, session.denied])
   useLayoutEffect(() => {
     document.title = `${dashboard.title} – Strandline`
   }, [dashboard])
 
   const move = (to: Span, way?: Way): void => show(q => putSpan(q, to), way)
   const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 15), opened: Math.floor(Date.now() / 1000) }, [scope, span.range, span.end, dashboard])
+  const annotations = useAnnotations(dashboard.annotations ?? [], p.getAll('annotation'), board)
   const live = session.live.state.is === 'live' || session.live.state.is === 'catching up'
   const choose = (name: string, values: string[]): void => show(q => {
     q.delete(`var-${name}`)
@@ -104,16 +92,22 @@ function Shown({ id, read, draft, dashboard, edit }: ShownProps): JSX.Element {
     <div class="title">
       <h1><a href={`${base}dashboards`}>Dashboards</a> / {panel === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))}>{dashboard.title}</a>}</h1>
       {scope && dashboard.links && <Links links={dashboard.links} scope={scope} />}
-      {!draft && <EditBar id={id} read={read} draft={null} edit={edit} change={change} />}
+      {!draft && (p.has('kiosk') ? <ExitKiosk to={link(q => q.delete('kiosk'))} /> : <span class="acts-of-board">
+        <Share id={id} span={span} newest={() => newest.current} />
+        <button class="quiet" onClick={() => show(q => q.set('kiosk', '1'))}>Kiosk mode</button>
+        {read && session.may('admin') && <EditButtons read={read} edit={edit} />}
+      </span>)}
     </div>
-    {draft && <EditBar id={id} read={read} draft={draft} edit={edit} change={change} />}
+    {draft && <EditBar {...editing} read={read} draft={draft} change={change} />}
     {span.end === null && <Health newest={() => newest.current} />}
     {dashboard.description && <p class="note">{dashboard.description}</p>}
-    {scope && variables.some(v => !v.hidden && v.constant === undefined) && <div class="variables">
+    {scope && <div class="variables">
       <Controls variables={variables} scope={scope} span={span} choose={choose} />
+      <AnnotationControls of={annotations} toggle={name => show(q => flip(q, 'annotation', name))} />
     </div>}
+    {scope && <LimitNotices rows={rows} scope={scope} />}
     {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
-    {board && rows.flatMap((row, i) => copies(row.repeat, board.scope).map(({ suffix, scope }) =>
+    <Markers value={annotations.markers}>{board && rows.flatMap((row, i) => copies(row.repeat, board.scope).map(({ suffix, scope }) =>
       <RowView key={`${i}${suffix}`} row={row} id={`${i}${suffix}`} board={scope === board.scope ? board : { ...board, scope }} only={panel}
         open={p.getAll('row').includes(`${i}${suffix}`) === (row.collapsed === true)} tables={p.getAll('table')}
         {...draft ? { change: (f: (r: Row) => void) => change(d => d.rows?.[i] && f(d.rows[i])), remove: () => change(d => d.rows?.splice(i, 1)), variables } : {}}
@@ -125,7 +119,7 @@ function Shown({ id, read, draft, dashboard, edit }: ShownProps): JSX.Element {
           if (full !== undefined) q.delete('panel')
           if (full) q.set('panel', id)
           if (table !== undefined) flip(q, 'table', id)
-        })} />))}
+        })} />))}</Markers>
     {rows.length === 0 && <p class="note">This dashboard has no panels yet.{draft ? ' Click Add panel to create one.' : session.may('admin') && ' Click Edit to add one.'}</p>}
   </Page>
 }
@@ -138,11 +132,22 @@ function flip(p: URLSearchParams, name: string, value: string): void {
   for (const v of was ? others : [...others, value]) p.append(name, v)
 }
 
+const maxRepeats = 1000
+
+/** Warns about variables with more values than queries and repeats can use. */
+function LimitNotices({ rows, scope }: { rows: Row[], scope: Scope }): JSX.Element {
+  const repeated = new Set(rows.flatMap(r => [r, ...r.panels ?? []]).map(x => x.repeat))
+  return <>{[...scope].map(([name, v]) => <>
+    {v.truncated && v.pattern === undefined && <p class="note warning" role="alert">Variable {name} has more than {maxValues.toLocaleString('en')} values, so All may omit series. Narrow its selector, or set a custom all value such as <code>.+</code>.</p>}
+    {repeated.has(name) && v.values.length > maxRepeats && <p class="note warning">Repeating only the first {maxRepeats.toLocaleString('en')} values of variable {name}. Select fewer values.</p>}
+  </>)}</>
+}
+
 /** The scopes of something that is repeated by a variable: one for each value. */
 function copies(repeat: string | undefined, scope: Scope): { suffix: string, scope: Scope }[] {
   const value = scope.get(repeat ?? '')
   if (repeat === undefined || !value) return [{ suffix: '', scope }]
-  return value.values.map((v, i) => {
+  return value.values.slice(0, maxRepeats).map((v, i) => {
     const alone: Value = { values: [v], shown: [value.all ? v : value.shown[i] ?? v], data: value.data === true }
     return { suffix: `:${v}`, scope: new Map([...scope, [repeat, alone]]) }
   })

@@ -3,35 +3,32 @@ import type { Labels } from '../result'
 import type { Server } from '../server'
 import type { Span } from '../span'
 import type { Variable } from './model'
+import { narrow, parseFilter } from './selectors'
 import { everything, fill, uses, type Scope, type Value } from './variables'
 
-const most = 1000 // values that are asked for and offered
+/** The maximum number of values that are requested for a variable. */
+export const maxValues = 10_000
+
+const maxGetLength = 2000 // of a selector; URLs are limited in size, and the label values API does not accept POST
 
 const fromData = (v: Variable): boolean => v.label !== undefined || v.query !== undefined
 
-/** Adds a matcher to a selector. */
-function narrow(selector: string, m: string): string {
-  const s = selector.trim()
-  if (!s.endsWith('}')) return `${s}{${m}}`
-  const body = s.slice(0, -1).trimEnd()
-  return `${body}${/[{,]$/.test(body) ? '' : ','}${m}}`
-}
-
-/** The values that a variable may have, as data has them: those that fit what is typed, if there are many. */
-export async function choices(server: Pick<Server, 'ask'>, v: Variable, scope: Scope, span: Span, typed = '', signal?: AbortSignal): Promise<string[]> {
-  if (!fromData(v)) return v.values ?? v.intervals ?? [v.constant ?? '']
+/** Returns the options of a variable. The server filters label values by the typed text. */
+export async function choices(server: Pick<Server, 'answer'>, v: Variable, scope: Scope, span: Span, typed = '', signal?: AbortSignal): Promise<{ values: string[], truncated: boolean }> {
+  if (!fromData(v)) return { values: v.values ?? v.intervals ?? [v.constant ?? v.textbox ?? ''], truncated: false }
   const end = span.end ?? Math.ceil(Date.now() / 1000)
-  let found: string[]
-  if (v.query !== undefined) {
-    const { result } = await server.ask('query', { query: fill(v.query, scope), time: String(end) }, signal) as { result: { metric: Labels, value?: [number, string] }[] }
-    found = result.flatMap(s => (v.label === undefined ? s.value?.[1] : s.metric[v.label]) ?? [])
-  } else {
-    const label = v.label ?? ''
-    let match = v.match === undefined ? '' : fill(v.match, scope)
-    if (typed !== '') match = narrow(match, matcher(label, '=~', loosely(typed)))
-    found = await server.ask(`label/${encodeURIComponent(label)}/values`, { start: String(end - span.range), end: String(end), limit: String(most), ...match === '' ? {} : { 'match[]': match } }, signal) as string[]
+  const evaluate = async (query: string): Promise<string[]> => {
+    const { result } = (await server.answer('query', { query, time: String(end) }, signal, true)).data as { result: { metric: Labels, value?: [number, string] }[] }
+    return result.flatMap(s => (v.label === undefined ? s.value?.[1] : s.metric[v.label]) ?? [])
   }
-  return sorted(picked(found, v, scope))
+  const label = v.label ?? ''
+  let match = v.match === undefined ? '' : fill(v.match, scope)
+  if (typed !== '') match = narrow(match, matcher(label, '=~', loosely(typed)))
+  if (v.query !== undefined) return { values: sorted(picked(await evaluate(fill(v.query, scope)), v, scope)), truncated: false }
+  const params = { start: String(end - span.range), end: String(end), limit: String(maxValues + 1), ...match === '' ? {} : { 'match[]': match } }
+  const found = match.length > maxGetLength ? await evaluate(`group by (${JSON.stringify(label)}) (last_over_time(${match}[${span.range}s]))`)
+    : (await server.answer(`label/${encodeURIComponent(label)}/values`, params, signal)).data as string[]
+  return { values: sorted(picked(found.slice(0, maxValues), v, scope)), truncated: found.length > maxValues }
 }
 
 /** Keeps the values that the variable's expression finds something in. */
@@ -50,25 +47,32 @@ const sorted = (values: string[]): string[] => [...new Set(values)].sort((a, b) 
 /** What the page shows for a value. */
 export const textOf = (v: Variable, value: string): string => value === everything ? 'All' : v.texts?.[value] ?? value
 
-/** What is chosen for each variable, in the address or by default. */
-export async function scopeOf(server: Pick<Server, 'ask'>, variables: Variable[], chosen: (name: string) => string[], span: Span, signal: AbortSignal): Promise<Scope> {
+/** Resolves each variable from the URL or its default. A default selection in previous is kept while it exists in the data. */
+export async function scopeOf(server: Pick<Server, 'answer'>, variables: Variable[], chosen: (name: string) => string[], span: Span, signal: AbortSignal, previous?: Scope): Promise<Scope> {
   const scope = new Map<string, Value>()
   for (const v of variables) {
-    let values = v.constant === undefined ? chosen(v.name) : []
-    if (values.length === 0 && v.default && fromData(v) && !v.default.includes(everything)) {
-      const found = await choices(server, v, scope, span, '', signal)
-      values = v.default.filter(x => found.includes(x))
-    } else if (values.length === 0) values = v.default ?? []
-    if (values.length === 0 && v.all) values = [everything]
-    const all = values.includes(everything)
-    const pattern = all && v.allValue ? fill(v.allValue, scope) : undefined
-    if (all || values.length === 0) {
-      const found = await choices(server, v, scope, span, '', signal)
-      values = all ? found : found.slice(0, 1)
+    const inURL = v.constant === undefined ? chosen(v.name) : []
+    const wanted = inURL.length > 0 ? inURL : v.default ?? []
+    const selection = (values: string[]): Value => ({ values, shown: values.map(x => textOf(v, x)), data: fromData(v), all: false })
+    if (v.filters) scope.set(v.name, { ...selection(wanted.filter(parseFilter)), filters: true })
+    else if (wanted.length > 0 && !wanted.includes(everything) && (inURL.length > 0 || !fromData(v))) scope.set(v.name, selection(wanted))
+    else {
+      const { values, truncated } = await choices(server, v, scope, span, '', signal)
+      const defaults = wanted.filter(x => truncated || values.includes(x))
+      if (wanted.includes(everything) || defaults.length === 0 && v.all) scope.set(v.name, allOf(v, values, truncated, scope))
+      else if (defaults.length > 0) scope.set(v.name, selection(defaults))
+      else scope.set(v.name, selection([...previous?.get(v.name)?.values.filter(x => values.includes(x)) ?? [], ...values].slice(0, 1)))
     }
-    scope.set(v.name, { values, shown: all ? ['All'] : values.map(x => textOf(v, x)), data: fromData(v), all, ...pattern === undefined ? {} : { pattern } })
   }
   return scope
+}
+
+/** Returns the value of a variable that is set to All. Without values it has no origin, so that it matches series without the label. */
+function allOf(v: Variable, values: string[], truncated: boolean, scope: Scope): Value {
+  const value: Value = { values, shown: ['All'], data: fromData(v), all: true, truncated }
+  if (v.allValue) value.pattern = fill(v.allValue, scope)
+  else if (v.label !== undefined && v.query === undefined && !v.regex && values.length > 0) value.origin = { label: v.label, match: v.match ?? '' }
+  return value
 }
 
 /** Returns the variables that depend on the named one, directly or indirectly. A variable can only refer to earlier ones. */

@@ -4,6 +4,8 @@ import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { Span } from '../span'
 import { choices, textOf } from './choices'
+import { Field } from './fields'
+import { Filters } from './filters'
 import { Menu } from './menu'
 import type { Variable } from './model'
 import { everything, type Scope } from './variables'
@@ -20,13 +22,15 @@ const named = 2 // values that the button names
 /** The drop-down menus for the variables of a dashboard. */
 export function Controls({ variables, scope, span, choose }: Props): JSX.Element {
   return <>{variables.filter(v => !v.hidden && v.constant === undefined).map(v => {
-    const { shown = [] } = scope.get(v.name) ?? {}
+    const { shown = [], values = [] } = scope.get(v.name) ?? {}
     const text = shown.length === 0 ? 'None' : shown.slice(0, named).join(', ') + (shown.length > named ? ` and ${shown.length - named} more` : '')
     const title = v.title ?? v.name
+    if (v.filters) return <Filters key={v.name} title={title} filters={values} choose={filters => choose(v.name, filters)} />
+    if (v.textbox !== undefined) return <Field key={v.name} label={title} value={values[0]} set={typed => choose(v.name, [typed])} />
     return <Menu key={v.name} stays title={`${title}: ${shown.join(', ')}`} text={<><span class="what">{title}</span> <span class="value">{text}</span> <span aria-hidden="true">▾</span></>}>
-      {close => <Values variable={v} scope={scope} span={span} choose={values => {
+      {close => <Values variable={v} scope={scope} span={span} choose={selected => {
         if (!v.multi) close()
-        choose(v.name, values)
+        choose(v.name, selected)
       }} />}
     </Menu>
   })}</>
@@ -40,7 +44,7 @@ function Values({ variable: v, scope, span, choose }: { variable: Variable, scop
   const [error, fail] = useState('')
   useEffect(() => {
     const abort = new AbortController()
-    choices(session.server, v, scope, span, typed, abort.signal).then(values => {
+    choices(session.server, v, scope, span, typed, abort.signal).then(({ values }) => {
       set(values)
       fail('')
     }, (e: unknown) => abort.signal.aborted || fail(errorMessage(e)))
@@ -66,6 +70,6 @@ function Values({ variable: v, scope, span, choose }: { variable: Variable, scop
       <input type={v.multi ? 'checkbox' : 'radio'} name={`var-${v.name}`} checked={now.includes(x)} onChange={e => pick(x, e.currentTarget.checked)} />
       <span>{textOf(v, x)}</span>
     </label>)}
-    {all.length > 200 && <p class="note">{all.length - 200} more. Type to filter the list.</p>}
+    {all.length > 200 && <p class="note">Showing the first 200 values. Type to filter the list.</p>}
   </div>
 }

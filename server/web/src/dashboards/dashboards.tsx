@@ -3,6 +3,7 @@ import { useAddress } from '../address'
 import { BoardView } from './board'
 import { List } from './list'
 import './style.css'
+import './controls.css'
 
 /** The list of dashboards, or the one that the address names. */
 export function Dashboards(): JSX.Element {

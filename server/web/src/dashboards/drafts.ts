@@ -4,6 +4,8 @@ import { columns, place, settle, type Place } from './place'
 /** A dashboard that is being changed. This tab keeps it until it is saved, also over a reload. */
 export interface Draft extends Omit<Read, 'source'> {
   notes?: Taken['notes'] // what could not be taken over from a file
+  unnamed?: boolean // the ID is temporary, and the first save derives one from the title
+  restores?: boolean // the draft is an earlier version
 }
 
 const key = (id: string): string => `strandline dashboard ${id}`

@@ -1,18 +1,20 @@
 import { useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { base, go } from '../address'
+import { go, useAddress } from '../address'
 import { plural } from '../format'
-import { errorMessage, ServerError } from '../server'
+import { errorMessage, ServerError, type Server } from '../server'
 import { useSession } from '../session'
 import { add, fresh, idOf, keep, type Draft } from './drafts'
+import { Field } from './fields'
+import { Menu } from './menu'
 import type { Dashboard, Read } from './model'
 import { Settings } from './settings'
+import type { Editing } from './undo'
+import { Versions } from './versions'
 
-interface Props {
-  id: string
-  read: Read | null // as the server has it; none: it is new
-  draft: Draft | null // as it is being changed
-  edit: (d: Draft | null) => void
+interface Props extends Editing {
+  read: Read | null // the saved dashboard; null if it was not loaded or is new
+  draft: Draft
   change: (f: (d: Dashboard) => void) => void
 }
 
@@ -25,7 +27,7 @@ export function begin(draft: Draft): void {
 }
 
 /** Saves a dashboard: over what was read, or as a new one. */
-const save = async (server: ReturnType<typeof useSession>['server'], { id, version, dashboard }: Draft): Promise<void> => {
+const save = async (server: Server, { id, version, dashboard }: Draft): Promise<void> => {
   await server.change('PUT', `dashboards/${encodeURIComponent(id)}${version === '' ? '' : `?version=${encodeURIComponent(version)}`}`, dashboard)
 }
 
@@ -38,8 +40,51 @@ function download(name: string, file: Blob): void {
   URL.revokeObjectURL(a.href)
 }
 
-/** The buttons that export, edit, save and delete a dashboard. */
-export function EditBar({ id, read, draft, edit, change }: Props): JSX.Element {
+/** The buttons that start editing a saved dashboard or one of its earlier versions. */
+export function EditButtons({ read, edit }: { read: Read, edit: (d: Draft) => void }): JSX.Element {
+  const { id, source, dashboard } = read
+  if (source === 'file') return <button onClick={() => begin({ ...read, id: `${id}-copy`, version: '' })}>Edit a copy</button>
+  const version = source === 'stored' ? read.version : ''
+  return <>
+    {source === 'stored' && <Menu stays text="Version history">{() => <Versions id={id} current={version} open={edit} />}</Menu>}
+    <button onClick={() => edit({ id, version, dashboard })}>Edit</button>
+  </>
+}
+
+/** Returns the URL of the current view, with another dashboard ID, and with all panels or only one. */
+function viewOf(id: string, panel?: string): string {
+  const p = new URLSearchParams(location.search)
+  p.set('id', id)
+  if (panel === undefined) p.delete('panel')
+  else p.set('panel', panel)
+  return `dashboards?${p.toString()}`
+}
+
+/** Saves a draft and returns its ID. A new dashboard is named after its title. */
+async function saveNamed(server: Server, draft: Draft): Promise<string> {
+  const id = draft.unnamed ? draft.id.replace('new', idOf(draft.dashboard.title).slice(0, 50)) : draft.id
+  await save(server, { ...draft, id })
+  return id
+}
+
+/** The buttons that add to a draft, and that undo and redo changes. */
+function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, redo }: Props): JSX.Element {
+  return <>
+    {useAddress().searchParams.has('panel') && <button onClick={() => go(viewOf(id))}>Back to dashboard</button>}
+    <button onClick={() => {
+      change(d => add(d, fresh))
+      go(viewOf(id, `${Math.max(0, rows.length - 1)}.${rows.at(-1)?.panels?.length ?? 0}`))
+    }}>Add panel</button>
+    <button onClick={() => change(d => (d.rows ??= []).push({ title: 'New row' }))}>Add row</button>
+    <button disabled={!undo} title="Ctrl-Z" onClick={undo}>Undo</button>
+    <button disabled={!redo} title="Ctrl-Shift-Z" onClick={redo}>Redo</button>
+  </>
+}
+
+/** The toolbar of a dashboard that is being edited. */
+export function EditBar(props: Props): JSX.Element {
+  const { read, draft, edit, change } = props
+  const { id } = draft
   const session = useSession()
   const [error, fail] = useState('')
   const [conflict, set] = useState(false)
@@ -55,41 +100,29 @@ export function EditBar({ id, read, draft, edit, change }: Props): JSX.Element {
     })
   }
   const path = `dashboards/${encodeURIComponent(id)}`
-  if (!draft) return <span class="acts-of-board">
-    <a href={`${base}api/v1/${path}?format=yaml`} download={`${id}.yaml`}>Export YAML</a>
-    <a href={`${base}api/v1/${path}?format=grafana`} download={`${id}.json`}>Export for Grafana</a>
-    {may && read && <button onClick={() => read.source === 'file' ? begin({ ...read, id: `${id}-copy`, version: '' }) : edit({ id, version: read.source === 'stored' ? read.version : '', dashboard: read.dashboard })}>{read.source === 'file' ? 'Edit a copy' : 'Edit'}</button>}
-  </span>
-
+  const finish = (savedAs: string): void => {
+    edit(null)
+    go(viewOf(savedAs), 'replace')
+  }
   const overwrite = async (): Promise<void> => {
     const { version } = await session.server.ask(path) as Read
     await save(session.server, { ...draft, version })
   }
   const copy = (): void => {
     const other = { ...draft, id: `${idOf(draft.dashboard.title)}-${Date.now().toString(36)}`, version: '' }
-    run(save(session.server, other), () => {
-      edit(null)
-      go(`dashboards?id=${encodeURIComponent(other.id)}`)
-    })
+    run(save(session.server, other), () => finish(other.id))
   }
   return <section class="editbar" aria-label="Edit dashboard">
     <div class="fields">
-      <b>Unsaved changes</b>
-      <button disabled={!may} onClick={() => run(save(session.server, draft), () => edit(null))}>Save</button>
-      <button onClick={() => run(session.server.file('dashboards/import?format=yaml', draft.dashboard).then(f => download(`${id}.yaml`, f)), () => undefined)}>Export YAML</button>
+      <Field label="Dashboard title" size={20} value={draft.dashboard.title} set={text => text.trim() !== '' && change(d => d.title = text)} />
+      <DraftButtons {...props} />
+      <button aria-expanded={settings} onClick={() => showSettings(!settings)}>Settings and variables</button>
+      <button class="primary" disabled={!may} onClick={() => run(saveNamed(session.server, draft).then(finish), () => undefined)}>{draft.restores ? 'Restore this version' : 'Save'}</button>
       <button onClick={() => {
         edit(null)
-        if (!read && draft.version === '') go('dashboards')
+        go(!read && draft.version === '' ? 'dashboards' : viewOf(id), 'replace')
       }}>Discard changes</button>
-      <button aria-expanded={settings} onClick={() => showSettings(!settings)}>Settings and variables</button>
-      <button onClick={() => {
-        change(d => add(d, fresh))
-        const { rows = [] } = draft.dashboard
-        const p = new URLSearchParams(location.search)
-        p.set('panel', `${Math.max(0, rows.length - 1)}.${rows.at(-1)?.panels?.length ?? 0}`)
-        go(`dashboards?${p.toString()}`)
-      }}>Add panel</button>
-      <button onClick={() => change(d => (d.rows ??= []).push({ title: 'New row' }))}>Add row</button>
+      <button onClick={() => run(session.server.file('dashboards/import?format=yaml', draft.dashboard).then(f => download(`${id}.yaml`, f)), () => undefined)}>Export YAML</button>
       {draft.version !== '' && may && <button class="danger" onClick={() => run(session.server.change('DELETE', `${path}?version=${encodeURIComponent(draft.version)}`), () => {
         edit(null)
         go('dashboards')

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
 
 interface Props {
   label: string
@@ -10,11 +11,16 @@ interface Props {
   type?: 'text' | 'number'
 }
 
-/** A field whose text counts once one has left it. */
+/** A field that applies its text on Enter or blur. */
 export function Field({ label, value = '', set, size = 12, placeholder = '', list, type = 'text' }: Props): JSX.Element {
   const id = list ? `list-${label.replace(/\W/g, '')}` : undefined
+  const [typed, setTyped] = useState<string | null>(null) // survives the renders that live data causes
   return <label><span class="what">{label}</span>
-    <input type={type} step="any" {...type === 'number' ? { style: { width: `${size + 5}ch` } } : { size }} placeholder={placeholder} value={value} autocomplete="off" onChange={e => set(e.currentTarget.value)} {...id ? { list: id } : {}} />
+    <input type={type} step="any" {...type === 'number' ? { style: { width: `${size + 5}ch` } } : { size }} placeholder={placeholder} value={typed ?? value} autocomplete="off"
+      onInput={e => setTyped(e.currentTarget.value)} onChange={e => {
+        setTyped(null)
+        set(e.currentTarget.value)
+      }} {...id ? { list: id } : {}} />
     {list && <datalist id={id}>{list.map(x => <option key={x} value={x} />)}</datalist>}
   </label>
 }

@@ -1,4 +1,4 @@
-import { useMemo, useRef, useState } from 'preact/hooks'
+import { useContext, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { go, useAddress } from '../address'
 import { Colours, colourCount, look } from '../colours'
@@ -6,6 +6,7 @@ import { exact, short, time } from '../format'
 import { Graph, type Plan, type Pointed } from '../graph'
 import { howToPick, pick, shownOf } from '../picked'
 import type { Frame } from '../result'
+import { Markers } from './annotations'
 import { paint, shown, type Line } from './looks'
 import type { Panel } from './model'
 import { tell, type Scope } from './variables'
@@ -46,6 +47,7 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
   const slots = useMemo(() => apart(colours.assign(lines), lines), [lines])
   const rows = useMemo(() => shownOf(lines, picked), [lines, picked])
   const plan: Plan = {
+    times: useContext(Markers),
     min: panel.min, max: panel.max, decimals: panel.decimals, together, ...panel.axisLabel ? { label: tell(panel.axisLabel, scope) } : {},
     marks: (panel.thresholds ?? []).flatMap(t => t.value === undefined ? [] : [{ value: t.value, colour: paint(t.color) }]),
   }

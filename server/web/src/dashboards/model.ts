@@ -7,8 +7,11 @@ export interface Dashboard {
   interval?: string
   links?: Link[]
   variables?: Variable[]
+  annotations?: Annotation[]
   rows?: Row[]
 }
+
+export interface Annotation { name: string, alerts?: boolean, match?: string, query?: string, valueAsTime?: boolean, text?: string, color?: string, disabled?: boolean }
 
 export interface Variable {
   name: string
@@ -19,6 +22,8 @@ export interface Variable {
   values?: string[]
   intervals?: string[]
   constant?: string
+  textbox?: string
+  filters?: boolean
   texts?: Record<string, string>
   regex?: string
   multi?: boolean

@@ -21,7 +21,7 @@ import { PanelForm } from './panelform'
 import type { Place } from './place'
 import { useResults, type Board } from './results'
 import { TablePanel } from './tablepanel'
-import { fill, tell, type Scope } from './variables'
+import { queryOf, tell, type Scope } from './variables'
 
 interface Props {
   panel: Panel
@@ -69,7 +69,7 @@ export function PanelView(props: Props): JSX.Element {
   const { queries, scope } = useResults(panel, board, pixels, near)
   const title = tell(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
-  const explore = linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => fill(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
+  const explore = linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
   useEffect(() => props.tell(newest), [newest])
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}

@@ -4,7 +4,7 @@ import { mostSeries } from '../result'
 import { useSession } from '../session'
 import { stepOf, type Span } from '../span'
 import type { Panel } from './model'
-import { fill, secondsOr, withTimes, type Scope } from './variables'
+import { queryOf, secondsOr, withTimes, type Scope } from './variables'
 
 /** What all panels of a dashboard share. */
 export interface Board {
@@ -32,7 +32,7 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   const step = stepOf(span, Math.max(50, pixels), interval)
   const scope = useMemo(() => withTimes(board.scope, span, step, interval, opened), [board.scope, span.range, span.end, step, interval, opened])
   const now = instant(panel)
-  const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : fill(q.expr, scope))
+  const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step // a long window moves slowly
   useLayoutEffect(() => {
     if (near) queries.show(exprs, now ? { range: every, end: span.end } : span, every)

@@ -63,11 +63,13 @@ describe('built-in variables', () => {
 })
 
 describe('selection', () => {
+  const pods = (n: number): string[] => Array.from({ length: n }, (_, i) => `p${i}`)
+
   /** Resolves variables against a server that returns label values by selector. */
-  async function resolve(variables: Variable[], inURL: Record<string, string[]> = {}): Promise<Scope> {
-    const values: Record<string, string[]> = { 'up': ['node10', 'node2', 'db1'], 'up{job="node2"}': ['host:9100'] }
-    const server = { ask: (_: string, params: Params) => Promise.resolve(values[String(params['match[]'])] ?? []) }
-    return scopeOf(server, variables, name => inURL[name] ?? [], { range: 3600, end: null }, new AbortController().signal)
+  async function resolve(variables: Variable[], inURL: Record<string, string[]> = {}, previous?: Scope): Promise<Scope> {
+    const values: Record<string, string[]> = { 'up': ['node10', 'node2', 'db1'], 'up{job="node2"}': ['host:9100'], many: pods(1500), huge: pods(20_000) }
+    const server = { answer: (_: string, params: Params) => Promise.resolve({ data: values[String(params['match[]'])]?.slice(0, Number(params.limit)) ?? [] }) }
+    return scopeOf(server, variables, name => inURL[name] ?? [], { range: 3600, end: null }, new AbortController().signal, previous)
   }
   const job: Variable = { name: 'job', label: 'job', match: 'up' }
 
@@ -79,6 +81,20 @@ describe('selection', () => {
     ['the capture group of regex', { regex: 'node(\\d+)' }, [everything], ['2', '10']],
   ])('uses %s', async (_, options, inURL, want) => {
     expect((await resolve([{ ...job, ...options }], { job: inURL })).get('job')?.values).toEqual(want)
+  })
+
+  test('All lists every value, and reports if it cannot', async () => {
+    const all = await resolve(['many', 'huge'].map(match => ({ name: match, label: 'pod', match, all: true })))
+    expect(fill('other{pod=~"$many"}', all)).toBe(`other{pod=~"(${pods(1500).join('|')})"}`)
+    expect([all.get('many')?.truncated, all.get('huge')?.truncated]).toEqual([false, true])
+  })
+
+  test('All without values matches series without the label', async () => {
+    expect(fill('none{job=~"$job"}', await resolve([{ ...job, match: 'none', all: true }]))).toBe('none{job=~""}')
+  })
+
+  test.each([['node2', 'node2'], ['removed', 'db1']])('a refresh turns the default selection %s into %s', async (before, want) => {
+    expect(fill('$job', await resolve([job], {}, new Map([['job', fromData(before)]])))).toBe(want)
   })
 
   test('the URL cannot override a constant', async () => {

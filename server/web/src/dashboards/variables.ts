@@ -1,5 +1,6 @@
 import { duration, seconds } from '../format'
 import type { Span } from '../span'
+import { widenAll, withFilters, type Origin } from './selectors'
 
 /** What a variable stands for. */
 export interface Value {
@@ -8,6 +9,9 @@ export interface Value {
   data?: boolean // they came from data: texts, and no patterns
   all?: boolean // they are all that there are
   pattern?: string // stands for all values
+  origin?: Origin // set if the values are all values of a label
+  truncated?: boolean // All has more values than are listed
+  filters?: boolean // the values are ad hoc filters
 }
 
 export type Scope = ReadonlyMap<string, Value>
@@ -19,7 +23,8 @@ const named = /\$(?:\{(\w+)(?::(\w+))?\}|(\w+))/y
 const special = /[\\.+*?()[\]{}^$|]/g
 
 /** Substitutes variables in a PromQL query. See "Variables in queries" in the manual page dashboard-format.md. */
-export function fill(query: string, scope: Scope): string {
+export function fill(template: string, scope: Scope): string {
+  const query = widenAll(template, name => scope.get(name)?.origin)
   let out = ''
   let quote = '' // the one that is open
   let compares = false // texts, and no patterns
@@ -49,6 +54,10 @@ export function fill(query: string, scope: Scope): string {
   }
   return out
 }
+
+/** Returns the query that a panel or annotation runs: its expression with variables and ad hoc filters. */
+export const queryOf = (expr: string, scope: Scope): string =>
+  withFilters(fill(expr, scope), [...scope.values()].flatMap(v => v.filters ? v.values : []))
 
 const outside = (v: Value): string => v.pattern ?? v.values.join(',')
 

@@ -1,0 +1,46 @@
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { JSX } from 'preact'
+import { base, go } from '../address'
+import { putSpan, type Span } from '../span'
+import { Check } from './fields'
+import { Menu } from './menu'
+
+/** Offers a link to the current view of a dashboard, and the dashboard as a file. newest returns the time of the newest data. */
+export function Share({ id, span, newest }: { id: string, span: Span, newest: () => number }): JSX.Element {
+  const file = `${base}api/v1/dashboards/${encodeURIComponent(id)}?format=`
+  return <Menu stays text="Share">{() => <>
+    <ShareLink span={span} newest={newest} />
+    <a href={`${file}yaml`} download={`${id}.yaml`}>Export YAML</a>
+    <a href={`${file}grafana`} download={`${id}.json`}>Export for Grafana</a>
+  </>}</Menu>
+}
+
+function ShareLink({ span, newest }: { span: Span, newest: () => number }): JSX.Element {
+  const [end, setEnd] = useState<number | null>(null)
+  const [copied, setCopied] = useState({ url: '', text: '' })
+  const field = useRef<HTMLInputElement>(null)
+  const p = new URLSearchParams(location.search)
+  if (end !== null) putSpan(p, { ...span, end })
+  const url = `${location.origin}${base}dashboards?${p.toString()}`
+  const copy = async (): Promise<void> => {
+    field.current?.select()
+    await navigator.clipboard.writeText(url) // unavailable without HTTPS
+  }
+  return <div class="edit share">
+    <input ref={field} readOnly aria-label="Link to this dashboard" size={32} value={url} onFocus={e => e.currentTarget.select()} />
+    {span.end === null && <Check label="Lock time range" value={end !== null} set={on => setEnd(on ? Math.ceil(newest() || Date.now() / 1000) : null)} />}
+    <button onClick={() => void copy().then(() => setCopied({ url, text: 'Copied' }), () => setCopied({ url, text: 'Press Ctrl-C to copy' }))}>{copied.url === url ? copied.text : 'Copy link'}</button>
+  </div>
+}
+
+/** The link that leaves kiosk mode, as does Escape. The style sheet hides the controls while it is on the page. */
+export function ExitKiosk({ to }: { to: string }): JSX.Element {
+  useLayoutEffect(() => {
+    const keys = (e: KeyboardEvent): void => {
+      if (e.key === 'Escape' && !e.defaultPrevented) go(to)
+    }
+    addEventListener('keydown', keys)
+    return () => removeEventListener('keydown', keys)
+  }, [to])
+  return <a class="kiosk" href={base + to}>Exit kiosk mode (Esc)</a>
+}
