@@ -28,6 +28,21 @@ variables:
   intervals: [auto, 5m]
 - name: cluster
   constant: ""
+- name: search
+  textbox: api
+- name: Filters
+  filters: true
+  default: [env|=|prod]
+annotations:
+- name: Alerts
+  alerts: true
+  match: '{severity="page"}'
+  disabled: true
+- name: Restarts
+  query: process_start_time_seconds * 1000
+  valueAsTime: true
+  text: '{{instance}} restarted'
+  color: orange
 rows:
 - title: Traffic
   collapsed: true

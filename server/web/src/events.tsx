@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { alertSource, begins, without, type Event, type EventSource } from './eventsource'
+import { alertSource, begins, without, type Event, type EventSource, type Found } from './eventsource'
 import { plural, time } from './format'
 import { compare, keyOf } from './result'
 import { errorMessage } from './server'

@@ -3,7 +3,7 @@ import type { Labels } from './result'
 /** An event that is marked on a graph. */
 export interface Event { at: number, what: string, labels: Labels, bad: boolean, others?: number, color?: string }
 
-interface Found { metric: Labels, values?: [number, string][] }
+export interface Found { metric: Labels, values?: [number, string][] }
 
 /** A range query, and the conversion of its result to events. */
 export interface EventSource { query: (step: number) => string, read: (all: Found[], start: number, step: number) => Event[] }
