@@ -34,6 +34,7 @@ func adapt(d *dashboards.Dashboard) (*exporter, error) {
 		x.source += "_"
 	}
 	x.adaptLinks("", x.d.Links)
+	x.adaptAnnotations()
 	for i := range x.d.Rows {
 		for j := range x.d.Rows[i].Panels {
 			x.adaptPanel(&x.d.Rows[i].Panels[j])

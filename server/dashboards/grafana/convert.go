@@ -132,14 +132,7 @@ func (c *converter) dashboard(d object) {
 	out.Range = c.timeRange(d)
 	c.variables(variablesOf(d))
 	c.dashboardLinks(d)
-	for _, a := range append(objectsAt(d, "annotations", "list"), objectsAt(d, "annotations")...) {
-		if spec := objectAt(a, "spec"); spec != nil {
-			a = spec
-		}
-		if name := textAt(a, "name"); name != "" && !flagAt(a, "builtIn") && textAt(a, "type") != "dashboard" {
-			c.note("", "annotations %q are omitted", name)
-		}
-	}
+	c.annotations(d)
 	for _, s := range c.sections(d) {
 		c.row(s)
 	}

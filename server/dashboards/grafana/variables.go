@@ -54,8 +54,8 @@ func (c *converter) variables(list []object) {
 		if x.All {
 			x.AllValue = c.text(textAt(v, "allValue"))
 		}
-		if kind == "adhoc" || kind == "groupby" {
-			c.note("", "ad hoc filters %q are omitted", cmp.Or(x.Title, name))
+		if kind == "groupby" {
+			c.note("", "group by variable %q is omitted", cmp.Or(x.Title, name))
 			continue
 		}
 		if c.known[name] || !variableName.MatchString(name) || !c.values(&x, v, kind) {
@@ -98,13 +98,20 @@ func (c *converter) values(x *dashboards.Variable, v object, kind string) bool {
 		}
 		x.Multi, x.All, x.AllValue = false, false, ""
 		return len(x.Intervals) > 0
-	case "constant", "textbox", "text":
+	case "constant":
 		value := cmp.Or(query, current)
 		x.Constant = &value
-		x.Hidden = false // a constant always is
-		if kind != "constant" {
-			c.note("", "text box variable %q is not editable: its value is always %q", x.Name, value)
+		x.Hidden = false // a constant is never displayed
+	case "textbox", "text":
+		value := cmp.Or(current, query)
+		x.Textbox, x.Multi, x.All, x.AllValue = &value, false, false, ""
+	case "adhoc":
+		x.Filters, x.Multi, x.All, x.AllValue = true, false, false, ""
+		if !asksPrometheus(c.sourceOf(v)) {
+			return false
 		}
+		x.Default = c.importFilters(x.Name, v)
+		delete(v, "filters") // importFilters reports those that it omits
 	case "switch":
 		x.Values = []string{cmp.Or(textAt(v, "enabledValue"), "true"), cmp.Or(textAt(v, "disabledValue"), "false")}
 	default:
@@ -147,6 +154,9 @@ func choices(query string, v object) (values []string, texts map[string]string) 
 
 // defaultOf returns what is chosen at first. What was chosen of data is there for its author alone.
 func defaultOf(x *dashboards.Variable, v object) []string {
+	if x.Filters || x.Textbox != nil {
+		return x.Default
+	}
 	chosen := textsAt(v, "current", "value")
 	if slices.Contains(chosen, "$__all") || x.Constant != nil {
 		return nil // so it is without saying

@@ -1,6 +1,5 @@
 # old-shop
-# : ad hoc filters "filters" are omitted
-# : annotations "Deploys" are omitted
+# : variable "filters": the filter "n" > is omitted because it is not a label matcher
 # Load: the panel's alert is omitted: add it to a rule file
 # Help: HTML markup is removed; only the text is imported
 # Alerts: the panel is omitted: it has no PromQL query
@@ -25,6 +24,12 @@ variables:
 - name: top
   query: topk(3, sum by (handler) (rate(http_requests_total[5m])))
   label: handler
+- name: filters
+  filters: true
+  default: [env|=~|a|b]
+annotations:
+- name: Deploys
+  query: changes(version[1m])
 rows:
 - title: Load of ${host}
   repeat: host

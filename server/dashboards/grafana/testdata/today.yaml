@@ -1,6 +1,5 @@
 # today_1
 # : the time range starting at "now/d" is not imported: the default time range is the last hour
-# : text box variable "search" is not editable: its value is always "abc"
 # Requests: query E is omitted: its data source is __expr__
 # Requests: overrides for fields matched byType "number" are omitted
 # Gone: the library panel is omitted because the file does not contain it; export the dashboard for sharing externally to include it
@@ -28,7 +27,7 @@ variables:
   query: count by (version) (build_info)
   label: version
 - name: search
-  constant: abc
+  textbox: abc
 rows:
 - panels:
   - title: Up

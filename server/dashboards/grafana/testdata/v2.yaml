@@ -1,5 +1,4 @@
 # new-shop
-# : text box variable "word" is not editable: its value is always ""
 # : tabs are converted to rows
 # Hello: the panel is always shown: its condition is omitted
 # Shared: the library panel is omitted because the file does not contain it; export the dashboard for sharing externally to include it
@@ -22,7 +21,7 @@ variables:
 - name: cluster
   constant: eu
 - name: word
-  constant: ""
+  textbox: ""
 rows:
 - title: First
 - title: Traffic
