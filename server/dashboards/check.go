@@ -19,6 +19,12 @@ const (
 	maxHeight = 200
 )
 
+// Upper limits of Panel.MaxPoints and Panel.StepFactor.
+const (
+	MaxPoints     = 2000
+	MaxStepFactor = 100
+)
+
 // variableName is what a variable may be called: what begins with two underscores is the page's.
 var variableName = regexp.MustCompile(`^(_?[A-Za-z0-9]\w*)$`)
 
@@ -49,6 +55,7 @@ func (d *Dashboard) check(f *faults) {
 			p := &r.Panels[j]
 			p.check(f)
 			checkRepeat(f, &p.Repeat, known)
+			p.checkStep(f, known)
 		}
 		panels += len(r.Panels)
 	}
@@ -101,8 +108,12 @@ func (p *Panel) check(f *faults) {
 	if p.Type == "" {
 		f.of(p, "panel %q: type is missing: add one, such as \"type: graph\"", p.Title)
 	}
-	checkWord(f, "type", &p.Type, "graph", "number", "gauge", "table", "bar", "heatmap", "text")
-	checkWord(f, "calculation", &p.Calculation, "last", "first", "min", "max", "avg", "sum", "difference", "name")
+	checkWord(f, "type", &p.Type, "graph", "number", "gauge", "table", "bar", "heatmap", "timeline", "text")
+	reducers := []string{"last", "lastNotNull", "first", "min", "max", "avg", "sum", "difference", "range", "delta", "count"}
+	for i := range p.LegendValues {
+		checkWord(f, "legendValues", &p.LegendValues[i], reducers...)
+	}
+	checkWord(f, "calculation", &p.Calculation, append(reducers, "name")...)
 	checkWord(f, "legend", &p.Legend, "bottom", "right", "none")
 	p.checkPlace(f)
 	p.Looks.check(f)
@@ -135,6 +146,25 @@ func (p *Panel) check(f *faults) {
 	}
 }
 
+// checkStep validates the options that determine the step. variables contains the defined names.
+func (p *Panel) checkStep(f *faults, variables map[string]bool) {
+	name, isVariable := strings.CutPrefix(p.MinStep, "$")
+	if _, err := model.ParseDuration(p.MinStep); err != nil && p.MinStep != "" && (!isVariable || !variables[name]) {
+		f.of(&p.MinStep, "minStep: %.60q is neither a duration nor a variable: use a value such as 1m or $interval", p.MinStep)
+	}
+	if p.MaxPoints < 0 || p.MaxPoints > MaxPoints {
+		f.of(&p.MaxPoints, "maxPoints: %d is out of range: use 1 to %d", p.MaxPoints, MaxPoints)
+	}
+	if p.StepFactor < 0 || p.StepFactor > MaxStepFactor {
+		f.of(&p.StepFactor, "stepFactor: %d is out of range: use 1 to %d", p.StepFactor, MaxStepFactor)
+	}
+	for i := range p.Queries {
+		if name := &p.Queries[i].IntervalVariable; *name != "" && !variables[*name] {
+			f.of(name, "intervalVariable: unknown variable %.60q: use a name defined under \"variables\"", *name)
+		}
+	}
+}
+
 func (p *Panel) checkPlace(f *faults) {
 	if p.Width < 0 || p.Width > Columns {
 		f.of(&p.Width, "width: %d is out of range: use 1 to %d grid columns", p.Width, Columns)
@@ -157,6 +187,8 @@ func (p *Panel) checkPlace(f *faults) {
 
 func (l *Looks) check(f *faults) {
 	checkWord(f, "stack", &l.Stack, "normal", "percent", "none")
+	checkWord(f, "scale", &l.Scale, "linear", "log")
+	checkWord(f, "draw", &l.Draw, "lines", "bars", "points")
 	checkColor(f, &l.Color)
 	if l.Decimals != nil && (*l.Decimals < 0 || *l.Decimals > 15) {
 		f.of(l.Decimals, "decimals: %d is out of range: use 0 to 15", *l.Decimals)

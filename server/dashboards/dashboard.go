@@ -61,6 +61,15 @@ type Panel struct {
 	Repeat          string           `yaml:"repeat,omitempty" json:"repeat,omitempty"`
 	Calculation     string           `yaml:"calculation,omitempty" json:"calculation,omitempty"`
 	Legend          string           `yaml:"legend,omitempty" json:"legend,omitempty"`
+	LegendValues    []string         `yaml:"legendValues,omitempty,flow" json:"legendValues,omitempty"`
+	SortBy          string           `yaml:"sortBy,omitempty" json:"sortBy,omitempty"`
+	SortDesc        bool             `yaml:"sortDesc,omitempty" json:"sortDesc,omitempty"`
+	Label           string           `yaml:"label,omitempty" json:"label,omitempty"`
+	NoSparkline     bool             `yaml:"noSparkline,omitempty" json:"noSparkline,omitempty"`
+	Range           model.Duration   `yaml:"range,omitempty" json:"range,omitempty"`
+	MinStep         string           `yaml:"minStep,omitempty" json:"minStep,omitempty"`
+	MaxPoints       int              `yaml:"maxPoints,omitempty" json:"maxPoints,omitempty"`
+	StepFactor      int              `yaml:"stepFactor,omitempty" json:"stepFactor,omitempty"`
 	AxisLabel       string           `yaml:"axisLabel,omitempty" json:"axisLabel,omitempty"`
 	Looks           `yaml:",inline"` // of all series
 	Text            string           `yaml:"text,omitempty" json:"text,omitempty"`
@@ -72,12 +81,13 @@ type Panel struct {
 
 // Query is PromQL, and how its series are named.
 type Query struct {
-	Name     string         `yaml:"name,omitempty" json:"name,omitempty"`
-	Expr     string         `yaml:"expr" json:"expr"`
-	Legend   string         `yaml:"legend,omitempty" json:"legend,omitempty"`
-	Instant  bool           `yaml:"instant,omitempty" json:"instant,omitempty"`
-	Hidden   bool           `yaml:"hidden,omitempty" json:"hidden,omitempty"`
-	Interval model.Duration `yaml:"interval,omitempty" json:"interval,omitempty"`
+	Name             string         `yaml:"name,omitempty" json:"name,omitempty"`
+	Expr             string         `yaml:"expr" json:"expr"`
+	Legend           string         `yaml:"legend,omitempty" json:"legend,omitempty"`
+	Instant          bool           `yaml:"instant,omitempty" json:"instant,omitempty"`
+	Hidden           bool           `yaml:"hidden,omitempty" json:"hidden,omitempty"`
+	Interval         model.Duration `yaml:"interval,omitempty" json:"interval,omitempty"`
+	IntervalVariable string         `yaml:"intervalVariable,omitempty" json:"intervalVariable,omitempty"`
 }
 
 // Looks say how values are shown.
@@ -87,6 +97,8 @@ type Looks struct {
 	Min        *float64    `yaml:"min,omitempty" json:"min,omitempty"`
 	Max        *float64    `yaml:"max,omitempty" json:"max,omitempty"`
 	Stack      string      `yaml:"stack,omitempty" json:"stack,omitempty"`
+	Scale      string      `yaml:"scale,omitempty" json:"scale,omitempty"`
+	Draw       string      `yaml:"draw,omitempty" json:"draw,omitempty"`
 	Color      string      `yaml:"color,omitempty" json:"color,omitempty"`
 	Thresholds []Threshold `yaml:"thresholds,omitempty" json:"thresholds,omitempty"`
 	Mappings   []Mapping   `yaml:"mappings,omitempty" json:"mappings,omitempty"`

@@ -14,16 +14,7 @@ var variable = regexp.MustCompile(`\$(?:\{(\w+)(?::\w+)?\}|(\w+))`)
 // CheckQueries parses the PromQL of all panels and annotations, with one of its values in the place of each variable.
 // The error names the panels.
 func (d *Dashboard) CheckQueries(p parser.Parser) error {
-	values := map[string]string{}
-	for _, name := range []string{"interval", "rate_interval", "range"} {
-		values["__"+name] = "1m"
-	}
-	for _, name := range []string{"interval_ms", "range_s", "range_ms", "from", "to"} {
-		values["__"+name] = "60"
-	}
-	for i := range d.Variables {
-		values[d.Variables[i].Name] = d.Variables[i].example()
-	}
+	values := d.ExampleValues("x")
 	var errs []error
 	check := func(kind, name, text string) {
 		expr, err := Fill(text, values)
@@ -51,6 +42,22 @@ func (d *Dashboard) CheckQueries(p parser.Parser) error {
 	return errors.Join(errs...)
 }
 
+// ExampleValues returns a value for each variable, including the built-in ones. Variables whose
+// values come from data get the value unknown.
+func (d *Dashboard) ExampleValues(unknown string) map[string]string {
+	values := map[string]string{}
+	for _, name := range []string{"interval", "rate_interval", "range"} {
+		values["__"+name] = "1m"
+	}
+	for _, name := range []string{"interval_ms", "range_s", "range_ms", "from", "to"} {
+		values["__"+name] = "60"
+	}
+	for i := range d.Variables {
+		values[d.Variables[i].Name] = d.Variables[i].example(unknown)
+	}
+	return values
+}
+
 // Fill puts values in the place of variables. What has digits alone is a group of label_replace.
 func Fill(expr string, values map[string]string) (filled string, err error) {
 	filled = variable.ReplaceAllStringFunc(expr, func(s string) string {
@@ -68,8 +75,8 @@ func Fill(expr string, values map[string]string) (filled string, err error) {
 }
 
 // example returns a value that may stand in the place of a variable, inside quotes too.
-func (v *Variable) example() string {
-	value := "x"
+func (v *Variable) example(unknown string) string {
+	value := unknown
 	switch {
 	case v.Constant != nil:
 		value = *v.Constant
@@ -81,7 +88,7 @@ func (v *Variable) example() string {
 		value = "5m"
 	}
 	if strings.ContainsAny(value, "\\\"'`") {
-		return "x"
+		return unknown
 	}
 	return value
 }

@@ -23,7 +23,8 @@ type converter struct {
 	panels  map[string]object // by id, as others may show their queries
 	shared  map[string]object // library panels, by uid
 	known   map[string]bool   // variables, by name
-	left    int               // bytes that panels may still take
+	rules   map[string][]optionRule
+	left    int // bytes that panels may still take
 }
 
 // Convert reads a dashboard of Grafana. The error wraps dashboards.ErrBadDashboard.
@@ -34,12 +35,11 @@ func Convert(data []byte) (*dashboards.Imported, error) {
 	}
 	c := &converter{out: &dashboards.Imported{Dashboard: &dashboards.Dashboard{}},
 		inputs: map[string]string{}, sources: map[string]string{}, panels: map[string]object{}, shared: map[string]object{},
-		known: map[string]bool{}, noteList: newNoteList(), budget: budget{work: maxSize}, left: 2 * maxSize}
+		known: map[string]bool{}, rules: parseOptionRules(), noteList: newNoteList(), budget: budget{work: maxSize}, left: 2 * maxSize}
 	c.dashboard(d)
 	if err := c.err(); err != nil {
 		return nil, err
 	}
-	c.out.Notes = c.notes
 	// What is imported must be what can be saved.
 	text, err := json.Marshal(c.out.Dashboard)
 	if err != nil {
@@ -48,6 +48,8 @@ func Convert(data []byte) (*dashboards.Imported, error) {
 	if _, err = dashboards.Parse("", text); err != nil {
 		return nil, err
 	}
+	c.reportInvalidQueries()
+	c.out.Notes = c.notes
 	return c.out, nil
 }
 
@@ -130,6 +132,7 @@ func (c *converter) dashboard(d object) {
 	}
 	c.out.ID = idOf(textAt(d, "uid"), out.Title)
 	out.Range = c.timeRange(d)
+	c.reportOptions("dashboard", "dashboard options", d)
 	c.variables(variablesOf(d))
 	c.dashboardLinks(d)
 	c.annotations(d)

@@ -8,6 +8,7 @@
 // copy of the dashboard (adapt.go), so that the rest maps directly and survives a round trip through
 // Convert.
 //
-// Both functions return notes on anything that they could not convert. The package has no state and is
-// safe for concurrent use.
+// Both functions return notes on anything that they could not convert. Convert reports every option
+// that options.txt does not list.
+// The package has no state and is safe for concurrent use.
 package grafana

@@ -28,6 +28,9 @@ func back(t *testing.T, d *dashboards.Dashboard) (*dashboards.Dashboard, []dashb
 	if err != nil {
 		t.Fatalf("%v\n%s", err, data)
 	}
+	out.Notes = slices.DeleteFunc(out.Notes, func(n dashboards.Note) bool { // these describe the input, which is preserved
+		return n.Text == differentSteps || strings.HasPrefix(n.Text, "instant queries run") || strings.Contains(n.Text, "not valid PromQL")
+	})
 	if out.ID != "id" || len(out.Notes) > 0 {
 		t.Errorf("%s is not as it was: %v", out.ID, out.Notes)
 	}
@@ -110,12 +113,10 @@ func normalPanel(p *dashboards.Panel, interval model.Duration) {
 		if p.Type == "heatmap" {
 			q.Legend = cmp.Or(q.Legend, "{{le}}")
 		}
-		switch p.Type {
-		case "table":
-			q.Instant = false // it always is
-		case "gauge", "bar", "number":
-			q.Instant = q.Instant || p.Type != "number" && p.Calculation == "" || p.Calculation == "name" // no more is seen
-		}
+		q.Instant = q.Instant && p.Type != "table" // implied by the panel type
+	}
+	if p.Type == "bar" {
+		p.SortBy = "" // Grafana has only the query order
 	}
 	refs := nameQueries(p.Queries) // a name that says nothing is none
 	for i := range p.Overrides {

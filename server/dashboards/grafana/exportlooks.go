@@ -2,6 +2,7 @@ package grafana
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/strandline-db/strandline/server/dashboards"
 )
@@ -38,6 +39,12 @@ func properties(p *dashboards.Panel, l *dashboards.Looks) object {
 	}
 	if p.Type == "graph" && l.Stack != "" {
 		out["custom.stacking"] = object{"mode": l.Stack, "group": "A"}
+	}
+	if p.Type == "graph" && l.Scale != "" {
+		out["custom.scaleDistribution"] = object{"type": l.Scale, "log": 10}
+	}
+	if p.Type == "graph" && l.Draw != "" {
+		out["custom.drawStyle"] = strings.Replace(l.Draw, "lines", "line", 1)
 	}
 	return out
 }

@@ -30,6 +30,11 @@ func (x *exporter) panel(p *dashboards.Panel) object {
 		return out
 	}
 	out["datasource"] = x.asked()
+	put(out, p.MinStep, "interval")
+	put(out, span(p.Range), "timeFrom")
+	if p.MaxPoints > 0 {
+		out["maxDataPoints"] = p.MaxPoints
+	}
 	targets, overrides := []any{}, []any{}
 	for i := range p.Queries {
 		targets = append(targets, x.target(p, &p.Queries[i], dashboards.QueryName(i)))
@@ -60,30 +65,33 @@ func (x *exporter) target(p *dashboards.Panel, q *dashboards.Query, name string)
 	if q.Hidden {
 		out["hide"] = true
 	}
+	if p.Label != "" {
+		out["format"] = "table"
+	}
+	if p.StepFactor > 1 {
+		out["intervalFactor"] = p.StepFactor
+	}
+	if q.IntervalVariable != "" {
+		out["interval"] = "$" + q.IntervalVariable
+	}
 	put(out, span(q.Interval), "interval")
 	return out
 }
 
 // panelOptions writes what only some types have.
 func panelOptions(p *dashboards.Panel) object {
-	calculation := "lastNotNull"
-	for _, theirs := range []string{"firstNotNull", "min", "max", "mean", "sum", "diff"} {
-		if calculations[theirs] == p.Calculation && p.Calculation != "" {
-			calculation = theirs
-		}
+	reduce := object{"calcs": []string{cmp.Or(reducers[p.Calculation].id, "last")}, "fields": "", "values": false}
+	if p.Label != "" {
+		reduce["fields"] = "/^" + p.Label + "$/"
 	}
-	reduce := object{"calcs": []string{calculation}, "fields": "", "values": false}
 	switch p.Type {
 	case "graph":
-		place := "bottom"
-		if p.Legend == "right" {
-			place = "right"
-		}
-		return object{"legend": object{"showLegend": p.Legend != "none", "displayMode": "list", "placement": place, "calcs": []any{}},
-			"tooltip": object{"mode": "multi", "sort": "desc"}}
+		return object{"legend": legendOf(p), "tooltip": object{"mode": "multi", "sort": "desc"}}
+	case "timeline":
+		return object{"mergeValues": true, "showValue": "auto", "rowHeight": 0.9, "alignValue": "left"}
 	case "number":
 		spark, text := "area", "auto"
-		if !slices.ContainsFunc(p.Queries, func(q dashboards.Query) bool { return !q.Instant }) {
+		if p.NoSparkline || !slices.ContainsFunc(p.Queries, func(q dashboards.Query) bool { return !q.Instant }) {
 			spark = "none"
 		}
 		if p.Calculation == "name" {
@@ -98,7 +106,11 @@ func panelOptions(p *dashboards.Panel) object {
 		return object{"reduceOptions": reduce, "orientation": "horizontal", "displayMode": "basic", "valueMode": "color", "showUnfilled": true,
 			"namePlacement": "auto", "sizing": "auto", "minVizWidth": 8, "minVizHeight": 16, "maxVizHeight": 300}
 	case "table":
-		return object{"showHeader": true, "cellHeight": "sm", "frameIndex": 0}
+		out := object{"showHeader": true, "cellHeight": "sm", "frameIndex": 0}
+		if p.SortBy != "" {
+			out["sortBy"] = []any{object{"displayName": p.SortBy, "desc": p.SortDesc}}
+		}
+		return out
 	case "heatmap":
 		axis := object{"axisPlacement": "left"}
 		put(axis, unitOf(p.Unit), "unit")
@@ -106,6 +118,23 @@ func panelOptions(p *dashboards.Panel) object {
 			"showValue": "never", "exemplars": object{"color": "rgba(255,0,255,0.7)"}, "tooltip": object{"mode": "single"}, "legend": object{"show": true}}
 	}
 	return object{"mode": "markdown", "content": p.Text}
+}
+
+// legendOf returns the legend options of a graph.
+func legendOf(p *dashboards.Panel) object {
+	out := object{"showLegend": p.Legend != "none", "displayMode": "list", "placement": "bottom"}
+	if p.Legend == "right" {
+		out["placement"] = "right"
+	}
+	calcs := []any{}
+	for _, calculation := range p.LegendValues {
+		calcs, out["displayMode"] = append(calcs, reducers[calculation].id), "table"
+	}
+	if p.SortBy != "" {
+		out["sortBy"], out["sortDesc"] = cmp.Or(reducers[p.SortBy].title, "Name"), p.SortDesc
+	}
+	out["calcs"] = calcs
+	return out
 }
 
 // defaults writes how all series of a panel look.

@@ -212,7 +212,7 @@ func panelOf(element object) object {
 			"options": options, "disabled": at(t, "spec", "disabled")})
 	}
 	p["targets"], p["transformations"] = targets, steps
-	for _, key := range []string{"interval", "timeFrom", "timeShift"} {
+	for _, key := range keys(objectAt(data, "queryOptions")) {
 		put(p, at(data, "queryOptions", key), key)
 	}
 	return p

@@ -86,6 +86,8 @@ func graph(p object) {
 	field(p, p["decimals"], "decimals")
 	field(p, axes[0]["format"], "unit")
 	field(p, axes[0]["label"], "custom", "axisLabel")
+	field(p, scaleOf(axes[0]), "custom", "scaleDistribution")
+	field(p, drawStyleOf(p), "custom", "drawStyle")
 	if flagAt(p, "stack") {
 		mode := "normal"
 		if flagAt(p, "percentage") {
@@ -94,6 +96,13 @@ func graph(p object) {
 		field(p, mode, "custom", "stacking", "mode")
 	}
 	if l := objectAt(p, "legend"); l != nil {
+		var calcs []any
+		for _, calc := range []string{"min", "max", "avg", "current", "total"} {
+			if flagAt(l, "values") && flagAt(l, calc) {
+				calcs = append(calcs, calc)
+			}
+		}
+		put(p, object{"calcs": calcs, "sortBy": l["sort"], "sortDesc": l["sortDesc"]}, "options", "legend")
 		put(p, flagAt(l, "show") || l["show"] == nil, "options", "legend", "showLegend")
 		if flagAt(l, "rightSide") {
 			put(p, "right", "options", "legend", "placement")
@@ -105,10 +114,11 @@ func graph(p object) {
 		override(p, "byName", name, object{"color": fixed(textAt(colors, name))})
 	}
 	for _, o := range objectsAt(p, "seriesOverrides") {
-		x := object{"custom.transform": o["transform"], "color": fixed(textAt(o, "color"))}
+		x := object{"custom.transform": o["transform"], "custom.drawStyle": drawStyleOf(o), "color": fixed(textAt(o, "color"))}
 		if textAt(o, "yaxis") == "2" {
 			x["custom.axisPlacement"], x["unit"] = "right", axes[1]["format"]
 			x["min"], x["max"] = axes[1]["min"], axes[1]["max"]
+			x["decimals"], x["custom.scaleDistribution"], x["custom.axisLabel"] = axes[1]["decimals"], scaleOf(axes[1]), axes[1]["label"]
 		}
 		if o["hiddenSeries"] != nil && flagAt(o, "hiddenSeries") {
 			x["custom.hideFrom"] = object{"viz": true}
@@ -117,6 +127,41 @@ func graph(p object) {
 			x["custom.stacking"] = object{"mode": "none"}
 		}
 		override(p, "byName", textAt(o, "alias"), x)
+	}
+}
+
+// scaleOf returns the scale distribution of an old graph's axis.
+func scaleOf(axis object) object {
+	if intAt(axis, 1, 1024, 1, "logBase") > 1 {
+		return object{"type": "log"}
+	}
+	return object{"type": "linear"}
+}
+
+// drawStyleOf returns the draw style of an old graph or series override, or "" if it draws lines.
+func drawStyleOf(o object) string {
+	switch {
+	case flagAt(o, "bars"):
+		return "bars"
+	case flagAt(o, "points") && textAt(o, "lines") == "false":
+		return "points"
+	}
+	return ""
+}
+
+// reportLegacy reports the options of old panel types that modernise can convert only in part.
+func (c *converter) reportLegacy(p object) {
+	name := cmp.Or(c.text(textAt(p, "title")), textAt(p, "type"))
+	axes := append(objectsAt(p, "yaxes"), object{}, object{})
+	if slices.ContainsFunc(objectsAt(p, "seriesOverrides"), func(o object) bool { return textAt(o, "yaxis") == "2" }) {
+		for _, key := range []string{"min", "max"} {
+			if numberAt(axes[0], key) != nil && numberAt(axes[1], key) == nil {
+				c.note(name, "the right axis has no %s, so it uses that of the left axis: set one in the override", key)
+			}
+		}
+	}
+	if postfix := strings.TrimSpace(textAt(p, "postfix")); postfix != "" && !slices.Contains([]string{"", "none", "short"}, textAt(p, "format")) {
+		c.note(name, "the postfix %q is omitted: the panel shows its unit instead", postfix)
 	}
 }
 
@@ -146,6 +191,7 @@ func singlestat(p object) {
 		field(p, at(p, "gauge", "minValue"), "min")
 		field(p, at(p, "gauge", "maxValue"), "max")
 	}
+	put(p, p["tableColumn"], "options", "reduceOptions", "fields")
 	put(p, p["valueName"], "options", "reduceOptions", "calcs")
 	if !flagAt(p, "sparkline", "show") {
 		put(p, "none", "options", "graphMode")

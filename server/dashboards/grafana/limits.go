@@ -77,7 +77,7 @@ func newNoteList() noteList {
 
 // note records something that is omitted or displayed differently. The panel may be empty.
 func (l *noteList) note(panel, format string, args ...any) {
-	if len(l.notes) == maxNotes {
+	if len(l.notes) > maxNotes {
 		return
 	}
 	for i, arg := range args {
@@ -85,10 +85,20 @@ func (l *noteList) note(panel, format string, args ...any) {
 			args[i] = short(s)
 		}
 	}
-	if n := (dashboards.Note{Panel: short(panel), Text: fmt.Sprintf(format, args...)}); !l.noted[n] {
-		l.noted[n] = true
-		l.notes = append(l.notes, n)
+	l.add(panel, fmt.Sprintf(format, args...))
+}
+
+// add records a note whose length the caller has limited.
+func (l *noteList) add(panel, text string) {
+	n := dashboards.Note{Panel: short(panel), Text: text}
+	if len(l.notes) > maxNotes || l.noted[n] {
+		return
 	}
+	if len(l.notes) == maxNotes {
+		n = dashboards.Note{Text: "further notes are omitted"}
+	}
+	l.noted[n] = true
+	l.notes = append(l.notes, n)
 }
 
 // exportWork estimates the part of an export that grows with the product of two lists.

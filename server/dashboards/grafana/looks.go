@@ -17,6 +17,12 @@ func (c *converter) looks(l *dashboards.Looks, p *dashboards.Panel, f, base obje
 	var no, yes string
 	l.Unit, no, yes = unit(textAt(f, "unit"))
 	l.Mappings = mappings(f)
+	for _, m := range objectsAt(f, "mappings") {
+		pattern := textAt(m, "options", "pattern")
+		if strings.Contains(textAt(m, "options", "result", "text"), "$") && len(whole(pattern)) > len(pattern)-len("//") && slashed.MatchString(pattern) {
+			c.note(panel, "the regex mapping %s replaces the whole value, not only the matching part: anchor it with ^ and $", pattern)
+		}
+	}
 	if len(l.Mappings) == 0 && no != "" {
 		zero := "0"
 		l.Mappings = []dashboards.Mapping{{Value: &zero, Text: no}, {Regex: ".+", Text: yes}}
@@ -30,10 +36,19 @@ func (c *converter) looks(l *dashboards.Looks, p *dashboards.Panel, f, base obje
 	}
 	l.Min, l.Max = numberAt(f, "min"), numberAt(f, "max")
 	if l.Min != nil && l.Max != nil && *l.Min >= *l.Max {
+		c.note(panel, "min and max are omitted: min is not less than max")
 		l.Min, l.Max = nil, nil
 	}
 	if p.Type == "graph" {
 		l.Stack = stack(objectAt(f, "custom", "stacking"), objectAt(base, "custom", "stacking"))
+		l.Scale = map[string]string{"linear": "linear", "log": "log"}[textAt(f, "custom", "scaleDistribution", "type")]
+		l.Draw = map[string]string{"line": "lines", "bars": "bars", "points": "points"}[textAt(f, "custom", "drawStyle")]
+		if l.Scale == "linear" && textAt(base, "custom", "scaleDistribution", "type") != "log" {
+			l.Scale = ""
+		}
+		if l.Draw == "lines" && cmp.Or(textAt(base, "custom", "drawStyle"), "line") == "line" {
+			l.Draw = ""
+		}
 	}
 	if textAt(f, "color", "mode") == "fixed" {
 		l.Color = color(textAt(f, "color", "fixedColor"))

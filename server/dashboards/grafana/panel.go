@@ -5,18 +5,17 @@ import (
 	"html"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/strandline-db/strandline/server/dashboards"
 )
 
 // types are ours of the panels that are taken over.
 var types = map[string]string{"timeseries": "graph", "stat": "number", "gauge": "gauge", "bargauge": "bar", "table": "table",
-	"heatmap": "heatmap", "text": "text"}
+	"heatmap": "heatmap", "state-timeline": "timeline", "text": "text"}
 
 // similar are ours of panels that look otherwise, but show the same numbers.
 var similar = map[string]string{"barchart": "bar", "piechart": "bar", "grafana-piechart-panel": "bar", "histogram": "bar",
-	"grafana-polystat-panel": "number", "briangann-gauge-panel": "gauge", "flant-statusmap-panel": "heatmap"}
+	"grafana-polystat-panel": "number", "briangann-gauge-panel": "gauge", "status-history": "timeline", "flant-statusmap-panel": "heatmap"}
 
 // panel converts one; false: it is left out.
 func (c *converter) panel(p object) (dashboards.Panel, bool) {
@@ -24,6 +23,7 @@ func (c *converter) panel(p object) (dashboards.Panel, bool) {
 	if !ok || len(p) == 0 {
 		return dashboards.Panel{}, false
 	}
+	c.reportLegacy(p)
 	modernise(p)
 	kind := textAt(p, "type")
 	out := dashboards.Panel{Title: c.text(textAt(p, "title")), Description: c.text(textAt(p, "description")), Type: types[kind]}
@@ -43,6 +43,7 @@ func (c *converter) panel(p object) (dashboards.Panel, bool) {
 	out.Width, out.Height = max(1, min(gridAt(p, "w", 12), dashboards.Columns)), max(1, min(gridAt(p, "h", 8), 200))
 	c.position(&out, p, name)
 	out.Links = c.links(name, objectsAt(p, "links"))
+	c.reportPanel(p, out.Type, name)
 	if out.Type == "text" {
 		out.Text = c.markdown(p, name)
 		return out, out.Text+out.Title != ""
@@ -60,26 +61,12 @@ func (c *converter) panel(p object) (dashboards.Panel, bool) {
 	}
 	c.transformations(&out, p, refs, name)
 	c.overrides(&out, p, refs, name)
-	c.ownTime(&out, p, name)
+	c.tableSort(&out, p, refs, name)
+	c.timeOptions(&out, p, name)
 	if p["alert"] != nil {
 		c.note(name, "the panel's alert is omitted: add it to a rule file")
 	}
 	return out, true
-}
-
-// ownTime tells of a panel that showed another time than its dashboard, unless that changes nothing:
-// the last value is that of any range, and so is nearly the mean of one that is short.
-func (c *converter) ownTime(out *dashboards.Panel, p object, name string) {
-	from, shift := textAt(p, "timeFrom"), textAt(p, "timeShift")
-	if d := interval(from); out.Calculation == "avg" && d > 0 && time.Duration(d) <= 5*time.Minute {
-		out.Calculation = ""
-	}
-	if from != "" && (out.Type == "graph" || out.Type == "heatmap" || out.Calculation != "") {
-		c.note(name, "the panel's relative time of %s is omitted: it uses the dashboard's time range", from)
-	}
-	if shift != "" {
-		c.note(name, "the panel's time shift of %s is omitted: add \"offset %s\" to its queries", shift, shift)
-	}
 }
 
 // fromLibrary returns the panel that a library panel stands for, in its place; false: it is not in
@@ -126,48 +113,6 @@ func (c *converter) position(out *dashboards.Panel, p object, name string) {
 	}
 	left, top := min(gridAt(p, "x", 0), dashboards.Columns-out.Width), gridAt(p, "y", 0)
 	out.Left, out.Top = &left, &top
-}
-
-// calculations are ours of Grafana's reducers.
-var calculations = map[string]string{"": "", "last": "", "lastNotNull": "", "current": "", "first": "first", "firstNotNull": "first",
-	"min": "min", "max": "max", "mean": "avg", "avg": "avg", "sum": "sum", "total": "sum", "range": "difference", "delta": "difference",
-	"diff": "difference", "name": "name"}
-
-// options reads what only some types have.
-func (c *converter) options(out *dashboards.Panel, p object, name string) {
-	o := objectAt(p, "options")
-	switch out.Type {
-	case "graph":
-		switch l := objectAt(o, "legend"); {
-		case l != nil && (l["showLegend"] != nil && !flagAt(l, "showLegend") || textAt(l, "displayMode") == "hidden"):
-			out.Legend = "none"
-		case textAt(l, "placement") == "right":
-			out.Legend = "right"
-		}
-		out.AxisLabel = c.text(textAt(p, "fieldConfig", "defaults", "custom", "axisLabel"))
-	case "number", "gauge", "bar":
-		calc := ""
-		if calcs := textsAt(o, "reduceOptions", "calcs"); len(calcs) > 0 {
-			calc = calcs[0]
-		}
-		if textAt(o, "textMode") == "name" {
-			calc = "name"
-		}
-		ours, ok := calculations[calc]
-		if !ok {
-			c.note(name, "the panel shows the last value instead of %q", calc)
-		}
-		out.Calculation = ours
-		if ours == "" && (out.Type != "number" || textAt(o, "graphMode") == "none") || ours == "name" {
-			for i := range out.Queries {
-				out.Queries[i].Instant = true // no spark line is to be drawn
-			}
-		}
-	case "table":
-		for i := range out.Queries {
-			out.Queries[i].Instant = false // it always is
-		}
-	}
 }
 
 // fromHTML lists the replacements for HTML in a text, in order. As in a browser, an unclosed comment,

@@ -8,7 +8,7 @@ import (
 )
 
 // sizes are columns and lines of panels that do not say them.
-var sizes = map[string][2]int{"graph": {12, 8}, "number": {4, 4}, "gauge": {4, 4}, "bar": {12, 8}, "table": {24, 8}, "heatmap": {12, 8}, "text": {24, 3}}
+var sizes = map[string][2]int{"graph": {12, 8}, "number": {4, 4}, "gauge": {4, 4}, "bar": {12, 8}, "table": {24, 8}, "heatmap": {12, 8}, "timeline": {12, 8}, "text": {24, 3}}
 
 // maxFollow bounds the panels of a row that are placed on trial.
 const maxFollow = 200

@@ -32,7 +32,7 @@ func (c *converter) queries(p object, panel string) (out []dashboards.Query, ref
 		}
 		q := dashboards.Query{Name: textAt(t, "refId"), Expr: strings.TrimSpace(c.expr(textAt(t, "expr"), panel)), Legend: c.legend(textAt(t, "legendFormat")),
 			Hidden: flagAt(t, "hide"), Instant: flagAt(t, "instant") && !flagAt(t, "range")}
-		q.Interval = interval(cmp.Or(textAt(t, "interval"), textAt(p, "interval")))
+		q.Interval, q.IntervalVariable = interval(textAt(t, "interval")), c.intervalVariable(textAt(t, "interval"), panel)
 		if q.Expr != "" {
 			out = append(out, q)
 		}
@@ -92,7 +92,7 @@ func asksPrometheus(source string) bool {
 
 func interval(s string) model.Duration {
 	d, err := model.ParseDuration(strings.TrimPrefix(short(s), ">"))
-	if err != nil { // empty, or a variable: the default is right then
+	if err != nil {
 		return 0
 	}
 	return d
@@ -130,6 +130,14 @@ var ours = []string{"__interval", "__interval_ms", "__rate_interval", "__range",
 
 // expr takes over a query.
 func (c *converter) expr(s, panel string) string {
+	if !c.charge(len(s) / 4) {
+		return ""
+	}
+	for _, m := range braces.FindAllStringSubmatch(s, -1) {
+		if !slices.Contains([]string{"", "regex", "pipe", "csv", "raw"}, m[2]) {
+			c.note(panel, "the variable format in %s is omitted: check the query", m[0])
+		}
+	}
 	s = c.text(s)
 	for _, m := range builtin.FindAllStringSubmatch(s, -1) {
 		if !slices.Contains(ours, m[1]) {

@@ -50,6 +50,12 @@ func (c *converter) transformations(out *dashboards.Panel, p object, refs map[st
 		x := dashboards.Transformation{Type: id}
 		switch {
 		case out.Type != "table":
+		case id == "sortBy" && len(objectsAt(o, "sort")) == 1:
+			by := objectsAt(o, "sort")[0]
+			if name := column(out, refs, textAt(by, "field")); name != "" {
+				out.SortBy, out.SortDesc = name, flagAt(by, "desc")
+				continue
+			}
 		case id == "merge":
 			out.Transformations = append(out.Transformations, x)
 			continue
@@ -176,6 +182,7 @@ func (c *converter) overrides(out *dashboards.Panel, p object, refs map[string]s
 	}
 	for _, o := range objectsAt(p, "fieldConfig", "overrides") {
 		if o["__systemRef"] != nil { // what somebody had hidden by clicks in the legend
+			c.note(panel, "the series that were hidden by clicking the legend are shown")
 			continue
 		}
 		// Each name gets a copy of the properties, whose strings may be shared with other overrides.
@@ -249,7 +256,7 @@ func (c *converter) override(p *dashboards.Panel, o, defaults object, panel stri
 func isEmpty(x *dashboards.Override) bool {
 	l := &x.Looks
 	return x.Title == "" && x.Axis == "" && !x.Negate && x.Hidden == nil && len(x.Links) == 0 && l.Unit == "" && l.Decimals == nil && l.Min == nil && l.Max == nil &&
-		l.Stack == "" && l.Color == "" && len(l.Thresholds) == 0 && len(l.Mappings) == 0
+		l.Stack == "" && l.Scale == "" && l.Draw == "" && l.Color == "" && len(l.Thresholds) == 0 && len(l.Mappings) == 0
 }
 
 // whole returns a regular expression that fits the whole text, as one does in Grafana unless it stands

@@ -62,6 +62,11 @@ func (c *converter) variables(list []object) {
 			c.note("", "variable %q of type %q is omitted: queries that use it show no data until you remove it from them", name, kind)
 			continue
 		}
+		if !flagAt(v, "auto") { // these apply only to the auto interval
+			delete(v, "auto_count")
+			delete(v, "auto_min")
+		}
+		c.reportOptions("variable", "options of variable "+short(name), v)
 		x.Default = defaultOf(&x, v)
 		c.known[name] = true
 		out.Variables = append(out.Variables, x)
@@ -152,7 +157,7 @@ func choices(query string, v object) (values []string, texts map[string]string) 
 	return values, texts
 }
 
-// defaultOf returns what is chosen at first. What was chosen of data is there for its author alone.
+// defaultOf returns the initially selected values.
 func defaultOf(x *dashboards.Variable, v object) []string {
 	if x.Filters || x.Textbox != nil {
 		return x.Default
@@ -162,7 +167,7 @@ func defaultOf(x *dashboards.Variable, v object) []string {
 		return nil // so it is without saying
 	}
 	if x.Label != "" || x.Query != "" {
-		return nil
+		return chosen // the web UI ignores values that do not exist
 	}
 	there := map[string]bool{}
 	for _, s := range slices.Concat(x.Values, x.Intervals) {

@@ -56,12 +56,20 @@ rows:
     left: 0
     top: 1
     legend: right
+    legendValues: [min, avg]
+    sortBy: avg
+    sortDesc: true
+    range: 1d
+    minStep: $window
+    maxPoints: 100
     axisLabel: out (-) / in (+)
     unit: requests/s
     decimals: 0
     min: 0
     max: 1.5
     stack: normal
+    scale: log
+    draw: bars
     color: green
     thresholds:
     - {color: green}
@@ -95,6 +103,8 @@ rows:
       min: 0
       max: 1
       stack: percent
+      scale: linear
+      draw: points
       color: blue
       thresholds:
       - {value: 1, color: red}
@@ -110,8 +120,12 @@ rows:
   - type: number
     repeat: region
     calculation: max
+    label: version
+    noSparkline: true
+    stepFactor: 2
     queries:
     - expr: up
+      intervalVariable: window
   - type: text
     text: |
       # Hello

@@ -151,7 +151,7 @@ rows:
 # f.yaml:15: variable "m": match can only be used together with "label"
 # f.yaml:17: repeat: unknown variable "nope": use a name defined under "variables"
 # f.yaml:19: panel "CPU": set both left and top, or neither
-# f.yaml:20: type: unknown value "timeseries": use one of graph, number, gauge, table, bar, heatmap, text
+# f.yaml:20: type: unknown value "timeseries": use one of graph, number, gauge, table, bar, heatmap, timeline, text
 # f.yaml:21: width: 25 is out of range: use 1 to 24 grid columns
 # f.yaml:22: height: -1 is out of range: use 1 to 200
 # f.yaml:26: panel "Two": does not fit in the 24 grid columns: reduce left (which starts at 0) or width

@@ -1,5 +1,6 @@
 # old-shop
 # : variable "filters": the filter "n" > is omitted because it is not a label matcher
+# Load: the queries specify different steps: all of them use the largest
 # Load: the panel's alert is omitted: add it to a rule file
 # Help: HTML markup is removed; only the text is imported
 # Alerts: the panel is omitted: it has no PromQL query
@@ -39,6 +40,7 @@ rows:
     width: 16
     height: 7
     legend: right
+    stepFactor: 2
     axisLabel: load
     unit: number
     min: 0
@@ -50,6 +52,7 @@ rows:
       legend: one
     - expr: avg_over_time(node_load1{instance=~"$host"}[$step])
       legend: '{{instance}}'
+      intervalVariable: step
     overrides:
     - name: one
       color: red
@@ -79,10 +82,11 @@ rows:
   - type: number
     width: 8
     height: 7
+    calculation: lastNotNull
+    noSparkline: true
     unit: nodes
     queries:
     - expr: count(up)
-      instant: true
 - panels:
   - title: Hosts
     type: table

@@ -1,7 +1,9 @@
 # today_1
 # : the time range starting at "now/d" is not imported: the default time range is the last hour
 # Requests: query E is omitted: its data source is __expr__
+# Requests: options not applied: query.expression=$A*2, query.type=math, override.custom.lineStyle.fill=dash
 # Requests: overrides for fields matched byType "number" are omitted
+# Requests: the series that were hidden by clicking the legend are shown
 # Gone: the library panel is omitted because the file does not contain it; export the dashboard for sharing externally to include it
 # Pods: transformation "sortBy" is omitted
 # By code: a panel of type "piechart" is shown as a bar
@@ -35,6 +37,8 @@ rows:
     width: 4
     height: 3
     repeat: pod
+    calculation: lastNotNull
+    noSparkline: true
     mappings:
     - {value: "0", text: down, color: red}
     - {value: "1", text: up, color: green}
@@ -43,7 +47,6 @@ rows:
     - {empty: true, text: –}
     queries:
     - expr: up{pod="$pod"}
-      instant: true
   - title: Version
     type: number
     width: 4
@@ -52,7 +55,6 @@ rows:
     queries:
     - expr: build_info
       legend: '{{version}}'
-      instant: true
 - title: Traffic
   panels:
   - title: Requests
@@ -138,9 +140,11 @@ rows:
     type: bar
     width: 12
     height: 8
+    calculation: lastNotNull
+    sortBy: query
+    range: 1d
     queries:
     - expr: sum by (code) (increase(http_requests_total[$__range]))
-      instant: true
   - title: The same
     type: graph
     width: 12

@@ -33,11 +33,11 @@ rows:
     width: 16
     height: 9
     legend: right
+    minStep: 30s
     unit: requests/s
     queries:
     - expr: rate(http_requests_total{job=~"$job", code=~"$code"}[$__rate_interval])
       legend: '{{code}}'
-      interval: 30s
   - title: Jobs
     type: table
     width: 8

@@ -1,0 +1,79 @@
+package grafana
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// convertPanel imports one panel, and returns it as JSON together with the notes.
+func convertPanel(t *testing.T, fields string) (panel, notes string) {
+	t.Helper()
+	out, err := Convert([]byte(`{"title": "x", "templating": {"list": [{"name": "step", "type": "interval", "query": "1m,5m"},
+		{"name": "window", "type": "query", "query": "label_values(window)"}]},
+		"panels": [{"title": "p", "type": "timeseries", "targets": [{"expr": "up"}], ` + fields + `}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range out.Notes {
+		notes += n.Text + "\n"
+	}
+	return asJSON(t, out.Dashboard.Rows[0].Panels[0]), notes
+}
+
+func TestOptionsApplied(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"interval": "2m", "maxDataPoints": 50, "timeFrom": "24h"`: `"range":"1d","minStep":"2m","maxPoints":50`,
+		`"interval": "${step}"`:                                              `"minStep":"$step"`,
+		`"targets": [{"expr": "up", "interval": "$step"}]`:                   `"intervalVariable":"step"`,
+		`"targets": [{"expr": "rate(up[$window])", "intervalFactor": 2}]`:    `"stepFactor":2`,
+		`"type": "state-timeline"`:                                           `"type":"timeline"`,
+		`"type": "gauge"`:                                                    `"calculation":"lastNotNull","queries":[{"expr":"up"}]`,
+		`"type": "stat", "options": {"reduceOptions": {"calcs": ["range"]}}`: `"calculation":"range"`,
+		`"type": "stat", "options": {"reduceOptions": {"calcs": ["delta"]}}`: `"calculation":"delta"`,
+
+		`"type": "stat", "targets": [{"expr": "up", "format": "table"}], "options": {"reduceOptions": {"fields": "/^job$/"}}`:          `"label":"job"`,
+		`"type": "table", "targets": [{"expr": "up", "instant": true}], "options": {"sortBy": [{"displayName": "job", "desc": true}]}`: `"sortBy":"job","sortDesc":true`,
+
+		`"options": {"legend": {"calcs": ["mean", "max"], "sortBy": "Mean"}}`:                                  `"legendValues":["avg","max"],"sortBy":"avg"`,
+		`"fieldConfig": {"defaults": {"custom": {"drawStyle": "bars", "scaleDistribution": {"type": "log"}}}}`: `"scale":"log","draw":"bars"`,
+		`"type": "graph", "bars": true, "yaxes": [{"logBase": 2}], "legend": {"values": true, "max": true}`:    `"legendValues":["max"],"scale":"log","draw":"bars"`,
+	} {
+		if panel, notes := convertPanel(t, fields); !strings.Contains(panel, want) || notes != "" {
+			t.Errorf("%s: got %s with notes %q, want %s", fields, panel, notes, want)
+		}
+	}
+}
+
+func TestOptionsReported(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"future": {"nested": [{"option": 3}]}`:                         "future.nested.option=3",
+		`"targets": [{"expr": "up", "future": true}]`:                   "query.future=true",
+		`"fieldConfig": {"defaults": {"custom": {"spanNulls": true}}}`:  "defaults.custom.spanNulls=true",
+		`"type": "table", "options": {"showHeader": false}`:             "options.showHeader=false",
+		`"type": "bargauge", "options": {"legend": {"calcs": ["max"]}}`: "options.legend.calcs=max",
+		`"type": "table"`: "run as instant queries",
+		`"options": {"legend": {"calcs": ["p95"]}}`:                         `legend value "p95"`,
+		`"interval": "$missing"`:                                            `minimum interval "$missing"`,
+		`"targets": [{"expr": "sum(up"}]`:                                   "query A is not valid PromQL",
+		`"targets": [{"expr": "up{job=\"$missing\"}"}]`:                     "unknown variable $missing",
+		`"targets": [{"expr": "up", "interval": "5m"}, {"expr": "up"}]`:     differentSteps,
+		`"type": "stat", "options": {"reduceOptions": {"fields": "/a|b/"}}`: "field selection",
+
+		`"fieldConfig": {"overrides": [{"properties": [{"id": "custom.transform", "value": "constant"}]}]}`: "override.custom.transform=constant",
+	} {
+		if _, notes := convertPanel(t, fields); !strings.Contains(notes, want) {
+			t.Errorf("%s: got notes %q, want %q", fields, notes, want)
+		}
+	}
+}
+
+func TestReportIsBounded(t *testing.T) {
+	var fields []string
+	for i := range 10 * maxReported {
+		fields = append(fields, fmt.Sprintf(`"option%d": %q`, i, strings.Repeat("x", 1000)))
+	}
+	if _, notes := convertPanel(t, strings.Join(fields, ",")); len(notes) > 4<<10 || !strings.HasSuffix(notes, ", and more\n") {
+		t.Errorf("got notes %q", notes)
+	}
+}
