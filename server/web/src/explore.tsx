@@ -5,12 +5,14 @@ import { beforeName, compareOffsets, beside, spanBefore } from './before'
 import { Changed } from './changed'
 import { Colours } from './colours'
 import { Completer } from './complete'
+import { downloadCSV, selector, timeTable } from './csv'
 import { SaveView } from './dashboards/save'
 import { Events, useEvents } from './events'
 import { Graph, type Plan, type Pointed } from './graph'
 import { Heatmap } from './heatmap'
 import { heats } from './histogram'
 import { openIncident } from './incident'
+import { exploreLimit } from './limit'
 import { Page } from './page'
 import { shownOf } from './picked'
 import { Queries } from './queries'
@@ -28,8 +30,6 @@ const examples = [
   ['Memory usage', 'process_resident_memory_bytes'],
   ['Requests per second by route', 'sum by (route) (rate(strandline_http_request_duration_seconds_count[1m]))'],
 ] as const
-
-const mostLines = 1000 // of a query
 
 const tabs = [['graph', 'Graph'], ['table', 'Table'], ['heatmap', 'Heatmap']] as const
 
@@ -54,7 +54,7 @@ export function Explore(): JSX.Element {
       const end = now.current.end ?? Math.ceil(Date.now() / 1000)
       return { start: end - Math.max(3600, now.current.range), end }
     }
-    const make = (): Queries => new Queries(session, () => redraw(n => n + 1), mostLines)
+    const make = (): Queries => new Queries(session, () => redraw(n => n + 1), exploreLimit)
     return { queries: make(), earlier: make(), completer: new Completer(session.server, span), colours: new Colours() }
   }, [])
   useEffect(() => () => {
@@ -111,6 +111,7 @@ export function Explore(): JSX.Element {
       </select>}
       {!empty && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
+      {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
       {!empty && view.end !== null && <button class="quiet" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
       {!empty && <span class="tabs" role="group" aria-label="View">
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}

@@ -36,7 +36,12 @@ const inTimes = (size: number): Scale[] => times.map(([n, name]) => [n / size, n
 const behind = (unit: string, scales = thousands): Scale[] => scales.map(([n, name]) => [n, name + unit])
 const ofThousand = (unit: string): Scale[] => thousands.map(([n, name]) => [n, ` ${name}${unit}`])
 
+/** Defines a unit for each multiple in a list of scales, such as KiB and MiB. */
+const multiples = (all: Scale[]): Record<Unit, Scale[]> =>
+  Object.fromEntries(all.slice(0, -1).map(([size, unit]) => [unit.trim(), all.map(([n, name]): Scale => [n / size, name])]))
+
 const scales: Record<Unit, Scale[]> = {
+  ...multiples(bytes), ...multiples(behind('/s', bytes)), ...multiples(ofThousand('B')), ...multiples(ofThousand('B/s')), ...multiples(ofThousand('bit/s')),
   '': thousands, number: thousands,
   seconds: times, milliseconds: inTimes(1e-3), microseconds: inTimes(1e-6), nanoseconds: inTimes(1e-9), minutes: inTimes(60), hours: inTimes(3600), days: inTimes(86400),
   bytes, 'bytes/s': behind('/s', bytes), 'decimal bytes': ofThousand('B'), 'decimal bytes/s': ofThousand('B/s'), bits: ofThousand('b'), 'bits/s': ofThousand('b/s'),

@@ -6,7 +6,7 @@ import { short, time, type Unit } from './format'
 import { line } from './line'
 import { Plot, type Moves, type Parts } from './plot'
 import type { Frame, Row } from './result'
-import { drawable, heights, sides } from './stack'
+import { drawable, heights, isLog, limitsOf, plotted, sides, type Side } from './stack'
 
 interface Props extends Moves {
   frame: Frame
@@ -19,8 +19,6 @@ interface Props extends Moves {
 
 /** What a panel of a dashboard has beyond lines over time. */
 export interface Plan {
-  min?: number | undefined
-  max?: number | undefined
   decimals?: number | undefined
   label?: string | undefined // beside the axis
   marks: { value: number, colour: string }[] // lines across
@@ -125,8 +123,53 @@ export function Graph(props: Props): JSX.Element {
   return <Plot {...props} drawn={rows} together={plan?.together}
     parts={colour => parts(props, now, colour)}
     shape={JSON.stringify([rows.map(r => [slots.get(r.id) ?? 0, r.unit, r.looks, r.then !== undefined]), widthOf(frame, rows), plan])}
-    data={() => [frame.times, ...heights(rows).map(h => h.values), ...rows.flatMap(r => r.then ? [r.then.map(drawable)] : [])]}
+    data={() => [frame.times, ...plotted(rows), ...rows.flatMap(r => r.then ? [r.then.map(drawable)] : [])]}
     label={`Graph of ${rows.length} series until ${time(frame.end)}; the table view lists the values.`} />
+}
+
+/** Returns up to about eight powers of ten within a range, or its ends if it contains fewer than two. */
+function decades(min: number, max: number): number[] {
+  const [first, last] = [Math.ceil(Math.log10(min)), Math.floor(Math.log10(max))]
+  if (!(last > first)) return [min, max]
+  const stride = Math.ceil((last - first) / 8)
+  return Array.from({ length: Math.floor((last - first) / stride) + 1 }, (_, i) => 10 ** (first + i * stride))
+}
+
+/** Returns the scale of an axis: the range of its data, unless its series specify limits. */
+function scaleOf(side: Side, plan: Plan | undefined): uPlot.Scale {
+  const log = isLog(side)
+  const [lower, upper] = limitsOf(side).map(v => log && v !== undefined && v <= 0 ? undefined : v)
+  const fromZero = side.rows.some(r => r.looks?.stack !== undefined || r.looks?.draw === 'bars')
+  const range = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
+    const include = [...fromZero ? [0] : [], ...plan?.whole ? plan.marks.map(m => m.value) : []]
+    const [min, max] = log ? [10 ** Math.floor(Math.log10(least ?? 1)), 10 ** (Math.floor(Math.log10(most ?? 1)) + 1)]
+      : height(least === null ? null : Math.min(least, ...include), most === null ? null : Math.max(most, ...include))
+    const [from, to] = [lower ?? min ?? 0, upper ?? max ?? 1]
+    return from < to ? [from, to] : [min, max]
+  }
+  // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- uPlot's enum has no values at run time
+  return log ? { range, distr: 3 } : { range }
+}
+
+/** Returns the options that draw a row as bars, points, an area or a line. */
+function styleOf({ looks }: Row, stroke: string, dash: number[], log: boolean): uPlot.Series {
+  const fill = (alpha: number): string => stroke.replace(/^rgb\((.*)\)$/, `rgba($1, ${alpha})`)
+  const base = log ? {} : { fillTo: 0 }
+  const bars = looks?.draw === 'bars' && uPlot.paths.bars?.({ size: [0.8, 64] })
+  if (bars) return { paths: bars, fill: fill(0.7), width: 0, ...base, points: { show: false } }
+  if (looks?.draw === 'points') return { paths: () => null, points: { show: true, size: 4, fill: stroke } }
+  if (looks?.stack) return { fill: fill(0.3), ...base }
+  if (looks?.bound) return looks.bound === 'upper' ? { fill: fill(0.2) } : {} // a band requires uPlot's own paths
+  return { paths: (u, i) => line(u, i, dash, log) }
+}
+
+/** Returns the filled areas between stacked rows, and between the bounds of an envelope. */
+function bandsOf(rows: Row[]): uPlot.Band[] {
+  if (!rows.some(r => r.looks?.stack !== undefined || r.looks?.bound)) return []
+  return heights(rows).flatMap((h, i): uPlot.Band[] => {
+    const on = rows[i]?.looks?.bound === 'upper' && rows[i + 1]?.looks?.bound === 'lower' ? i + 1 : h.on
+    return on === null ? [] : [{ series: [i + 1, on + 1], dir: rows[i]?.looks?.below ? 1 : -1 }]
+  })
 }
 
 /** What lines need beyond a graph's time axis. */
@@ -134,13 +177,7 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
   const axes = sides(rows)
   const scales = new Map(axes.flatMap((a, i) => a.rows.map(r => [r, `y${i}`])))
   const scale = (r: Row): string => scales.get(r) ?? 'y0'
-  const range = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
-    const stacked = rows.some(r => r.looks?.stack)
-    const marks = plan?.whole && least !== null ? plan.marks.map(m => m.value) : []
-    const [min, max] = height(least === null ? null : Math.min(...stacked ? [0] : [], least, ...marks), most === null ? null : Math.max(most, ...marks))
-    const [from, to] = [plan?.min ?? min ?? 0, plan?.max ?? max ?? 1]
-    return from < to ? [from, to] : [min, max]
-  }
+  const logRows = new Set(axes.filter(isLog).flatMap(a => a.rows))
   const moments = (plan?.times ?? []).map(t => ({ ...t, colour: colour(t.colour) })).sort((a, b) => a.at - b.at)
   const lines = [
     ...(plan?.marks ?? []).map(m => ({ scale: 'y0' as const, at: m.value, colour: colour(m.colour) })),
@@ -148,25 +185,25 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
   ]
   return {
     padding: [moments.length > 0 ? 16 : 12, axes.length > 1 ? 0 : plan ? 20 : 32, 0, 0],
-    scales: Object.fromEntries(axes.map((_, i) => [`y${i}`, { range }])),
-    axes: axes.map(({ unit, label }, i): uPlot.Axis => ({
+    scales: Object.fromEntries(axes.map((side, i) => [`y${i}`, scaleOf(side, plan)])),
+    axes: axes.map(({ unit, label, rows: own }, i): uPlot.Axis => ({
       // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- uPlot's enum has no values at run time
       scale: `y${i}`, side: i === 0 ? 3 : 1, grid: { show: i === 0 }, space: (_u, _axis, _min, _max, size) => Math.max(24, size / 8),
       ...label !== '' || i === 0 && plan?.label ? { label: i === 0 && plan?.label ? plan.label : label, labelSize: 16, labelGap: 0, labelFont: '12px system-ui' } : {},
       size: (_, texts: string[] | null) => 16 + 7 * Math.max(3, ...(texts ?? []).map(v => v.length)),
       values: (_, at) => rows.length === 0 ? at.map(() => '') : values(at, unit, plan?.decimals),
-      ...unit.startsWith('bytes') ? { incrs: powers } : {},
+      ...own.some(r => r.looks?.log) ? { splits: (_u, _axis, min, max) => decades(min, max), filter: (_, at) => at } : /^(bytes|.iB)/.test(unit) ? { incrs: powers } : {},
     })),
     series: [{}, ...rows.map(r => {
       const { colour: usual, dash } = look(slots.get(r.id) ?? 0)
       const stroke = colour(r.looks?.colour ?? usual)
       return {
         scale: scale(r), stroke, width: widthOf(frame, rows), dash, points: { show: () => false, filter: lonely, size: 4, fill: stroke },
-        ...r.looks?.stack ? { fill: stroke.replace(/^rgb\((.*)\)$/, 'rgba($1, .3)'), fillTo: 0 } : { paths: (u: uPlot, i: number) => line(u, i, dash) },
+        ...styleOf(r, stroke, dash, logRows.has(r)),
       }
     }), ...rows.filter(r => r.then).map(r => (
       { scale: scale(r), stroke: colour(look(slots.get(r.id) ?? 0).colour), width: 1, alpha: 0.45, paths: (u: uPlot, i: number) => line(u, i, []), points: { show: false } }))],
-    bands: !rows.some(r => r.looks?.stack) ? [] : heights(rows).flatMap((h, i) => h.on === null ? [] : [{ series: [i + 1, h.on + 1], dir: rows[i]?.looks?.below ? 1 : -1 }]),
+    bands: bandsOf(rows),
     hooks: {
       setCursor: [u => {
         const index = u.cursor.idx ?? null

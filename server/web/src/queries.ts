@@ -1,5 +1,6 @@
 import type { Unit } from './format'
-import { assemble, mostSeries, Result, type Frame, type Labels, type Sample, type Series } from './result'
+import { limit } from './limit'
+import { assemble, Result, type Frame, type Labels, type Sample, type Series } from './result'
 import { errorMessage } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
@@ -30,6 +31,9 @@ const mostSteps = 3000 // that a live result may gather; a range has up to 800
 
 const backfillPause = 500 // ms between two pictures of a backfill, which drawing would slow down
 
+/** Reports whether every step of a query changes when its range moves. A live query evaluates each step separately. */
+const dependsOnRange = (query: string): boolean => /@\s*(start|end)\s*\(/.test(query)
+
 const nothing: Frame = { start: 0, end: 0, step: 1, times: [], rows: [], histograms: [] }
 
 /** How long the server took for the request that began then: what the page was busy with does not count. */
@@ -51,7 +55,8 @@ export class Queries {
   private pause = 0
   private readonly leave: () => void
 
-  constructor(private readonly session: Session, private readonly changed: () => void, private readonly most = mostSeries) {
+  /** The frame contains the maxLines highest series of each query. */
+  constructor(private readonly session: Session, private readonly changed: () => void, private readonly maxLines = Infinity) {
     let refused = session.denied
     this.leave = session.listen(() => {
       if (refused && !session.denied) this.again()
@@ -98,7 +103,7 @@ export class Queries {
   }
 
   private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, this.most), ready: false, error: '', hint: null, warnings: [], asked: Date.now(), took: null, stop: () => undefined }
+    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step), ready: false, error: '', hint: null, warnings: [], asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
     askUnits(this.session.server, query, this.session.units).then(more => {
       if (!more) return
@@ -112,7 +117,7 @@ export class Queries {
       void this.fetch(pane, end - range, end, abort.signal)
       return pane
     }
-    if (query.length > maxLiveQuery) {
+    if (query.length > maxLiveQuery || dependsOnRange(query)) {
       pane.stop = () => abort.abort()
       void this.poll(pane, range, abort.signal)
       return pane
@@ -159,6 +164,7 @@ export class Queries {
     const [first, last] = alignedRange(Math.max(from, to - 11_000 * result.step), to, result.step)
     if (last < first) return
     const begun = performance.now()
+    const replace = dependsOnRange(pane.query)
     try {
       const answer = await this.session.server.answer('query_range', { query: pane.query, start: String(first), end: String(last), step: String(result.step) }, signal, true)
       const matrix = answer.data as Matrix
@@ -169,7 +175,7 @@ export class Queries {
         const series = result.intern(metric)
         for (const [t, v] of [...values, ...histograms]) steps.get(t)?.push([series, v])
       }
-      for (const [t, values] of steps) if (!result.steps.has(Math.round(t * 1000))) result.put(t, values)
+      for (const [t, values] of steps) if (replace || !result.steps.has(Math.round(t * 1000))) result.put(t, values)
       pane.took = tookSince(begun)
       this.came(pane)
     } catch (e) {
@@ -182,12 +188,15 @@ export class Queries {
   /** Asks again and again for a live query that the server does not follow. */
   private async poll(pane: Pane, range: number, signal: AbortSignal): Promise<void> {
     const { result } = pane
-    this.session.polls(1)
-    signal.addEventListener('abort', () => this.session.polls(-1))
+    const wholeRange = dependsOnRange(pane.query)
+    if (!wholeRange) { // it exceeds a limit of live queries
+      this.session.polls(1)
+      signal.addEventListener('abort', () => this.session.polls(-1))
+    }
     result.begun = Date.now() / 1000 - range
     while (!signal.aborted) {
       const now = Date.now() / 1000 - 1 // a step is closed a little after its time
-      if (!document.hidden) await this.fetch(pane, Math.max(now - range, result.newest + result.step), now, signal)
+      if (!document.hidden) await this.fetch(pane, wholeRange ? now - range : Math.max(now - range, result.newest + result.step), now, signal)
       await new Promise(after => setTimeout(after, 1000 * Math.max(leastWait, result.step)))
     }
   }
@@ -219,6 +228,7 @@ export class Queries {
     const start = to - range
     if (end === null) for (const p of ready) p.result.trim(start)
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step)
+    this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest').top
     if (end !== null || this.session.live.state.is === 'live') for (const p of ready) this.explain(p)
   }
 

@@ -4,6 +4,7 @@ import type { Completer } from './complete'
 import { Editor } from './editor'
 import { Explain } from './explain'
 import { plural } from './format'
+import { exploreLimit } from './limit'
 import type { Pane } from './queries'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
@@ -64,7 +65,7 @@ function Notes({ pane, denied, ask }: { pane: Pane | undefined, denied: boolean,
   return <>
     {pane.hint && <p class="note">{pane.hint.text} {pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}</p>}
     {pane.warnings.map(w => <p key={w} class="note warning">{w}</p>)}
-    {total > pane.result.most && <p class="note">Showing {pane.result.most.toLocaleString('en')} of {plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${pane.query})`)}>show the top 20</button></p>}
+    {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${pane.query})`)}>show the top 20</button></p>}
     {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${pane.query})`)}>Show the 99th percentile</button></p>}
   </>
 }

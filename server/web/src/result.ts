@@ -2,13 +2,13 @@ import type { Unit } from './format'
 
 export type Labels = Readonly<Record<string, string>>
 
-/** The most series of a query that a graph keeps and draws. */
-export const mostSeries = 100
+/** The maximum number of series that are kept per query, which bounds memory. Views draw only some of them: see limit.ts. */
+const maxSeries = 10_000
 
 export interface Series {
   key: string
   labels: Labels
-  kept: boolean // of the mostSeries
+  kept: boolean // within maxSeries
   last: number // time of its newest value
 }
 
@@ -46,7 +46,7 @@ export class Result {
   begun = Infinity // what a live query was asked to begin with
   private kept = 0
 
-  constructor(readonly step: number, readonly most = mostSeries) {}
+  constructor(readonly step: number, readonly most = maxSeries) {}
 
   intern(labels: Labels): Series {
     const key = keyOf(labels)
@@ -127,6 +127,11 @@ export interface Looks {
   right?: boolean // has its axis there
   below?: boolean // zero: for pairs such as sent and received
   stack?: 'normal' | 'percent' | undefined
+  draw?: 'lines' | 'bars' | 'points' | undefined
+  bound?: 'upper' | 'lower' | undefined // of an envelope, whose area is filled
+  log?: boolean // its axis is logarithmic
+  min?: number | undefined // the limits of its axis
+  max?: number | undefined
 }
 
 /** What is drawn: rows over the same times. */
@@ -167,7 +172,8 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
   return { start, end, step, times, rows, histograms }
 }
 
-function summarize(r: Row): void {
+/** Sets the last, minimum, maximum and average value of a row. */
+export function summarize(r: Row): void {
   let n = 0
   let sum = 0
   for (const v of r.values) {

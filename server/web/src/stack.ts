@@ -8,7 +8,7 @@ const allDrawable = (r: Row): boolean => r.min !== -Infinity && r.max !== Infini
 export const unitOn = (r: Row): Unit => r.looks?.stack === 'percent' ? 'ratio' : r.unit
 
 /** An axis: its unit stands at each value, or once beside it, if it is a text of the user's own. */
-interface Side { unit: Unit, label: string, rows: Row[] }
+export interface Side { unit: Unit, label: string, rows: Row[] }
 
 /** The axes of a graph, the left one first. Where none is asked for, two units have one each. */
 export function sides(rows: Row[]): Side[] {
@@ -21,6 +21,21 @@ export function sides(rows: Row[]): Side[] {
     const unit = others.length === 0 ? first : ''
     return own(unit) ? { unit: '', label: unit, rows } : { unit, label: '', rows }
   })
+}
+
+/** Reports whether an axis is logarithmic. */
+export const isLog = (side: Side): boolean => side.rows.some(r => r.looks?.log)
+
+/** Returns the limits that the series of an axis specify. If they differ, the axis covers all of them. */
+export function limitsOf({ rows }: Side): [number | undefined, number | undefined] {
+  const [mins, maxes] = [rows.flatMap(r => r.looks?.min ?? []), rows.flatMap(r => r.looks?.max ?? [])]
+  return [mins.length > 0 ? Math.min(...mins) : undefined, maxes.length > 0 ? Math.max(...maxes) : undefined]
+}
+
+/** Returns the values to draw for each row. A logarithmic axis cannot show values that are not positive. */
+export function plotted(rows: Row[]): (number | null)[][] {
+  const log = new Set(sides(rows).filter(isLog).flatMap(s => s.rows))
+  return heights(rows).map(({ values }, i) => rows[i] && log.has(rows[i]) ? values.map(v => v !== null && v > 0 ? v : null) : values)
 }
 
 /** What is drawn of a row: its values, and the row that it stands on. */
@@ -45,7 +60,8 @@ export function heights(rows: Row[]): Height[] {
     const values = r.values.map((v, i) => {
       const own = drawable(v)
       const base = below?.values[i] ?? null
-      if (own === null) return base
+      // A gap has no height while other series have values, so that the areas above it are filled.
+      if (own === null) return base ?? (rows.some(x => x.looks?.stack && drawable(x.values[i] ?? null) !== null) ? 0 : null)
       return (base ?? 0) + sign * (total ? own / (total[i] || 1) : own)
     })
     tops.set(pile(r), { on: at, values })

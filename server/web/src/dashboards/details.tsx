@@ -128,6 +128,8 @@ export function Overrides({ panel, change }: { panel: Panel, change: Change<Pane
       <Colour value={o.color} none="Automatic" set={c => one(x => put(x, 'color', c))} />
       <Pick label="Hidden" value={o.hidden === undefined ? undefined : o.hidden ? 'yes' : 'no'} none="Default" of={['yes', 'no'] as const} set={to => one(x => put(x, 'hidden', to === '' ? undefined : to === 'yes'))} />
       {graph && <>
+        <Pick label="Style" value={o.draw} none="Default" of={['lines', 'bars', 'points'] as const} set={to => one(x => put(x, 'draw', to))} />
+        <Pick label="Scale" value={o.scale} none="Default" of={['linear', 'log'] as const} set={to => one(x => put(x, 'scale', to))} />
         <Pick label="Stacking" value={o.stack} none="Default" of={['normal', 'percent', 'none'] as const} set={to => one(x => put(x, 'stack', to))} />
         <Check label="Right axis" value={o.axis === 'right'} set={on => one(x => put(x, 'axis', on ? 'right' : undefined))} />
         <Check label="Negative Y" value={o.negate} set={on => one(x => put(x, 'negate', on || undefined))} />

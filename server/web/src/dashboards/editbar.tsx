@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { go, useAddress } from '../address'
+import { download } from '../download'
 import { plural } from '../format'
 import { errorMessage, ServerError, type Server } from '../server'
 import { useSession } from '../session'
@@ -29,15 +30,6 @@ export function begin(draft: Draft): void {
 /** Saves a dashboard: over what was read, or as a new one. */
 const save = async (server: Server, { id, version, dashboard }: Draft): Promise<void> => {
   await server.change('PUT', `dashboards/${encodeURIComponent(id)}${version === '' ? '' : `?version=${encodeURIComponent(version)}`}`, dashboard)
-}
-
-/** Has the browser keep a file. */
-function download(name: string, file: Blob): void {
-  const a = document.createElement('a')
-  a.href = URL.createObjectURL(file)
-  a.download = name
-  a.click()
-  URL.revokeObjectURL(a.href)
 }
 
 /** The buttons that start editing a saved dashboard or one of its earlier versions. */

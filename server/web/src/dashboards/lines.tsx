@@ -7,6 +7,7 @@ import { Graph, type Plan, type Pointed } from '../graph'
 import { howToPick, pick, shownOf } from '../picked'
 import type { Frame } from '../result'
 import { Markers } from './annotations'
+import { LegendTable } from './legend'
 import { paint, shown, type Line } from './looks'
 import type { Panel } from './model'
 import { tell, type Scope } from './variables'
@@ -48,7 +49,7 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
   const rows = useMemo(() => shownOf(lines, picked), [lines, picked])
   const plan: Plan = {
     times: useContext(Markers),
-    min: panel.min, max: panel.max, decimals: panel.decimals, together, ...panel.axisLabel ? { label: tell(panel.axisLabel, scope) } : {},
+    decimals: panel.decimals, together, ...panel.axisLabel ? { label: tell(panel.axisLabel, scope) } : {},
     marks: (panel.thresholds ?? []).flatMap(t => t.value === undefined ? [] : [{ value: t.value, colour: paint(t.color) }]),
   }
   const choose = (l: Line, click: MouseEvent): void => {
@@ -58,15 +59,15 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
     else p.set(`series-${id}`, next)
     go(`dashboards?${p.toString()}`)
   }
+  const entry = (l: Line): JSX.Element => <button aria-pressed={rows.includes(l)} title={`${l.name}\n${howToPick}`} onClick={e => choose(l, e)}>
+    <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span>{!panel.legendValues && <b title={exact(l.last)}>{shown(l.last, l.show, l.unit).text}</b>}
+  </button>
   const legend = panel.legend ?? 'bottom'
   return <div class={`plot ${legend}`}>
     <Graph frame={frame} rows={rows} slots={slots} old={old} zoom={zoom} back={back} plan={plan} point={(index, at) => point(index === null || !at ? null : { index, at })} />
     {at && at.index < frame.times.length && <Beside at={at.at} index={at.index} frame={frame} lines={rows} slots={slots} />}
-    {legend !== 'none' && <ul class="key" aria-label="Legend">{lines.map(l => <li key={l.id}>
-      <button aria-pressed={rows.includes(l)} title={`${l.name}\n${howToPick}`} onClick={e => choose(l, e)}>
-        <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span><b title={exact(l.last)}>{shown(l.last, l.show, l.unit).text}</b>
-      </button>
-    </li>)}</ul>}
+    {legend !== 'none' && (panel.legendValues ? <LegendTable panel={panel} lines={lines} entry={entry} />
+    : <ul class="key" aria-label="Legend">{lines.map(l => <li key={l.id}>{entry(l)}</li>)}</ul>)}
   </div>
 }
 

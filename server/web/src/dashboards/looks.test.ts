@@ -15,7 +15,7 @@ function series(...values: (string | null)[]): Row {
 
 describe('reducers', () => {
   test.each<[Calculation, number]>([
-    ['last', 3], ['first', 4], ['min', -2], ['max', 7], ['avg', 3], ['sum', 12], ['difference', -1],
+    ['last', 3], ['first', 4], ['min', -2], ['max', 7], ['avg', 3], ['sum', 12], ['difference', -1], ['range', 9], ['count', 4], ['lastNotNull', 3],
   ])('%s is %s, ignoring gaps and NaN', (reducer, want) => {
     expect(calculate(series(null, 'NaN', '4', '-2', null, '7', '3', null), reducer)).toBe(want)
   })
@@ -30,6 +30,14 @@ describe('reducers', () => {
 
   test.each<Calculation>(['first', 'min', 'max', 'avg', 'sum', 'difference'])('%s has no value if all samples are NaN', reducer => {
     expect(calculate(series('NaN', 'NaN'), reducer)).toBeNull()
+  })
+
+  test('lastNotNull skips a trailing NaN', () => {
+    expect(calculate(series('1', 'NaN'), 'lastNotNull')).toBe(1)
+  })
+
+  test('delta counts the increase across a counter reset', () => {
+    expect(calculate(series('10', '30', '5', '15'), 'delta')).toBe(35)
   })
 
   test('the difference of one sample is 0', () => {
@@ -60,4 +68,8 @@ describe('value mappings and thresholds', () => {
   ])('%s is shown as %s', (value, text, colour) => {
     expect(shown(value, options)).toEqual({ text, colour })
   })
+})
+
+test('a regex mapping substitutes its groups', () => {
+  expect(shown('node1:9100', { mappings: [{ regex: '(.*):\\d+', text: 'host $1' }] }).text).toBe('host node1')
 })

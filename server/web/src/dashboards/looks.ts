@@ -18,7 +18,7 @@ export const ofLabels = (text: string, labels: Labels): string =>
 
 /** The looks of something with this name, from the panel's own and its overrides. */
 export function looksOf(panel: Panel, name: string, query: string): Show & Pick<Override, 'axis' | 'negate'> {
-  const own: Looks = Object.fromEntries((['unit', 'decimals', 'min', 'max', 'stack', 'color', 'thresholds', 'mappings'] as const).flatMap(k => panel[k] === undefined ? [] : [[k, panel[k]]]))
+  const own: Looks = Object.fromEntries((['unit', 'decimals', 'min', 'max', 'stack', 'scale', 'draw', 'color', 'thresholds', 'mappings'] as const).flatMap(k => panel[k] === undefined ? [] : [[k, panel[k]]]))
   let out: Show & Pick<Override, 'axis' | 'negate'> = own
   for (const { query: ofQuery, name: ofName, regex, ...looks } of panel.overrides ?? []) {
     if (ofQuery !== undefined ? ofQuery === query : regex !== undefined ? whole(regex).test(name) : ofName === name) out = { ...out, ...looks }
@@ -46,16 +46,24 @@ export function linesOf(panel: Panel, frame: Frame, scope: Scope): Line[] {
     const metric = one === undefined && differ.includes('__name__') || text === '' ? r.labels.__name__ : undefined
     return [metric, text].filter(Boolean).join(' ')
   }
+  const counts = new Map<number, number>()
+  for (const r of frame.rows) counts.set(r.query, (counts.get(r.query) ?? 0) + 1)
   return frame.rows.flatMap(r => {
     const query = queries[r.query]
     if (!query) return []
     const template = query.legend ?? ''
     const name = (template === '' ? own(r) : tell(ofLabels(template, r.labels), scope)) || (query.name ?? (panel.title ? tell(panel.title, scope) : query.expr))
+    // No label distinguishes a single series, so its legend lists all of them. Overrides match the short name.
+    const labels = template === '' && panel.type !== 'number' && counts.get(r.query) === 1 && differ.every(n => n === '__name__' || r.labels[n] === undefined)
+      ? Object.entries(r.labels).flatMap(([n, v]) => n === '__name__' ? [] : [`${n}=${v}`]) : []
     const show = looksOf(panel, name, nameOf(query, r.query))
     if (show.hidden) return []
     return [{
-      ...r, name: show.title === undefined ? name : tell(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
-      looks: { colour: show.color === undefined ? undefined : paint(show.color), right: show.axis === 'right', below: show.negate === true, stack: show.stack === 'none' ? undefined : show.stack },
+      ...r, name: show.title === undefined ? [name, ...labels].join(' ') : tell(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
+      looks: {
+        colour: show.color === undefined ? undefined : paint(show.color), right: show.axis === 'right', below: show.negate === true, stack: show.stack === 'none' ? undefined : show.stack,
+        draw: show.draw, log: show.scale === 'log', min: show.min, max: show.max,
+      },
     }]
   })
 }
@@ -65,9 +73,20 @@ export function calculate(r: Row, how: Calculation = 'last'): number | null {
   if (how === 'name') return r.last
   if (how === 'last' || how === 'min' || how === 'max' || how === 'avg') return r[how]
   const there = r.values.filter(v => v !== null && !Number.isNaN(v)) as number[]
-  const first = there[0] ?? null
-  if (how === 'sum') return there.length === 0 ? null : there.reduce((a, b) => a + b, 0)
-  return how === 'first' || first === null ? first : (there.at(-1) ?? first) - first
+  const [first, last] = [there[0], there.at(-1)]
+  if (how === 'count') return there.length
+  if (first === undefined || last === undefined) return null
+  switch (how) {
+    case 'first': return first
+    case 'lastNotNull': return last
+    case 'sum': return there.reduce((a, b) => a + b, 0)
+    case 'difference': return last - first
+    case 'range': return (r.max ?? 0) - (r.min ?? 0)
+    case 'delta': return there.reduce((sum, v, i) => { // a decrease is a counter reset
+      const before = there[i - 1] ?? v
+      return sum + (v >= before ? v - before : v)
+    }, 0)
+  }
 }
 
 /** A value as it is shown: the text, and the name of its colour in the style sheet. */
@@ -77,7 +96,8 @@ export interface Shown { text: string, colour?: string }
 export function shown(v: number | string | null, looks: Looks, unit: Unit = looks.unit ?? ''): Shown {
   const mapped = looks.mappings?.find(m => fits(m, v))
   const colour = mapped?.color ?? (typeof v === 'number' ? levelOf(v, looks) : undefined)
-  return { text: mapped?.text ?? (typeof v === 'string' ? v : short(v, unit, looks.decimals)), ...colour === undefined ? {} : { colour: paint(colour) } }
+  const text = mapped?.regex !== undefined && mapped.text !== undefined ? String(v).replace(whole(mapped.regex), mapped.text) : mapped?.text
+  return { text: text ?? (typeof v === 'string' ? v : short(v, unit, looks.decimals)), ...colour === undefined ? {} : { colour: paint(colour) } }
 }
 
 function fits(m: Mapping, v: number | string | null): boolean {
@@ -92,10 +112,8 @@ function fits(m: Mapping, v: number | string | null): boolean {
 export const levelOf = (v: number, { thresholds = [] }: Looks): string | undefined =>
   thresholds.findLast(t => v >= (t.value ?? -Infinity))?.color
 
-/** The ends of a gauge or bar. */
-export function endsOf(lines: Line[], value: (l: Line) => number | null): [number, number] {
-  const values = lines.map(value).filter(v => v !== null && Number.isFinite(v)) as number[]
-  const { show, unit = '' } = lines[0] ?? { show: {} }
-  const most = show.max ?? (unit === 'ratio' ? 1 : unit === 'percent' ? 100 : Math.max(...values, 0))
-  return [show.min ?? Math.min(0, ...values), most]
+/** Returns the range of a gauge. Without limits, it is 0 to 100, extended to include the values of all gauges unless they are percentages. */
+export function gaugeRange({ show, unit }: Line, values: number[]): [number, number] {
+  const all = unit === 'ratio' ? [0, 1] : unit === 'percent' ? [0, 100] : [0, 100, ...values]
+  return [show.min ?? Math.min(...all), show.max ?? Math.max(...all)]
 }

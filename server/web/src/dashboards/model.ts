@@ -35,7 +35,7 @@ export interface Variable {
 
 export interface Row { title?: string, collapsed?: boolean, repeat?: string, panels?: Panel[] }
 
-export const kinds = ['graph', 'number', 'gauge', 'bar', 'table', 'heatmap', 'text'] as const
+export const kinds = ['graph', 'number', 'gauge', 'bar', 'table', 'heatmap', 'timeline', 'text'] as const
 export type Kind = typeof kinds[number]
 
 export interface Panel extends Looks {
@@ -49,6 +49,15 @@ export interface Panel extends Looks {
   repeat?: string
   calculation?: Calculation
   legend?: 'bottom' | 'right' | 'none'
+  legendValues?: Calculation[]
+  sortBy?: string
+  sortDesc?: boolean
+  label?: string
+  noSparkline?: boolean
+  range?: string
+  minStep?: string
+  maxPoints?: number
+  stepFactor?: number
   axisLabel?: string
   text?: string
   links?: Link[]
@@ -57,10 +66,14 @@ export interface Panel extends Looks {
   overrides?: Override[]
 }
 
-export const calculations = ['last', 'first', 'min', 'max', 'avg', 'sum', 'difference', 'name'] as const
+export const calculations = ['last', 'lastNotNull', 'first', 'min', 'max', 'avg', 'sum', 'difference', 'range', 'delta', 'count', 'name'] as const
 export type Calculation = typeof calculations[number]
 
-export interface Query { name?: string, expr: string, legend?: string, instant?: boolean, hidden?: boolean, interval?: string }
+export const calculationTitles: Record<Calculation, string> = {
+  last: 'Last', lastNotNull: 'Last *', first: 'First', min: 'Min', max: 'Max', avg: 'Mean', sum: 'Total', difference: 'Difference', range: 'Range', delta: 'Delta', count: 'Count', name: 'Name',
+}
+
+export interface Query { name?: string, expr: string, legend?: string, instant?: boolean, hidden?: boolean, interval?: string, intervalVariable?: string }
 
 export const colours = ['green', 'yellow', 'orange', 'red', 'blue', 'purple', 'grey'] as const
 
@@ -70,6 +83,8 @@ export interface Looks {
   min?: number
   max?: number
   stack?: 'normal' | 'percent' | 'none'
+  scale?: 'linear' | 'log'
+  draw?: 'lines' | 'bars' | 'points'
   color?: string
   thresholds?: Threshold[]
   mappings?: Mapping[]

@@ -1,20 +1,21 @@
 import type { JSX } from 'preact'
 import { exact } from '../format'
-import { calculate, paint, shown, type Line } from './looks'
+import { calculate, gaugeRange, paint, shown, type Line } from './looks'
 import type { Panel } from './model'
+import { compareValues } from './order'
 import { Spark } from '../spark'
 
 interface Props { panel: Panel, lines: Line[] }
 
 /** One number a series, with what it was before as a line. */
 export function Numbers({ panel, lines }: Props): JSX.Element {
-  const spark = panel.calculation !== 'name' && (panel.queries ?? []).some(q => !q.instant)
+  const spark = panel.calculation !== 'name' && panel.label === undefined && !panel.noSparkline && (panel.queries ?? []).some(q => !q.instant)
   return <div class={lines.length === 1 ? 'numbers' : 'several'} tabIndex={lines.length === 1 ? -1 : 0}>{lines.map(l => {
     const v = calculate(l, panel.calculation)
-    const { text, colour } = panel.calculation === 'name' ? { text: l.name } : shown(v, l.show, l.unit)
+    const { text, colour } = panel.calculation === 'name' ? { text: l.name } : shown(panel.label === undefined ? v : l.labels[panel.label] ?? null, l.show, l.unit)
     return <div key={l.id} class="one" style={colour ? { color: `var(${colour})` } : {}}>
       {lines.length > 1 && panel.calculation !== 'name' && <span class="name" title={l.name}>{l.name}</span>}
-      <b title={panel.calculation === 'name' ? text : exact(v)}>{text}</b>
+      <b title={panel.calculation === 'name' || panel.label !== undefined ? text : exact(v)}>{text}</b>
       {spark && <Spark values={l.values} />}
     </div>
   })}</div>
@@ -33,9 +34,10 @@ const arc = (from: number, to: number, r: number): string => {
 
 /** One arc a series, between the ends that the panel gives. */
 export function Gauges({ panel, lines }: Props): JSX.Element {
+  const values = lines.flatMap(l => calculate(l, panel.calculation) ?? []).filter(Number.isFinite)
   return <div class="numbers gauges" tabIndex={lines.length === 1 ? -1 : 0}>{lines.map(l => {
     const v = calculate(l, panel.calculation)
-    const [from, to] = [l.show.min ?? 0, l.show.max ?? (l.unit === 'ratio' ? 1 : 100)]
+    const [from, to] = gaugeRange(l, values)
     const { text, colour = '--series-0' } = shown(v, l.show, l.unit)
     const levels = (l.show.thresholds ?? []).map(t => ({ at: share(t.value ?? from, from, to), colour: paint(t.color) }))
     return <div key={l.id} class="one gauge">
@@ -53,9 +55,10 @@ export function Gauges({ panel, lines }: Props): JSX.Element {
   })}</div>
 }
 
-/** One bar a series, the longest first. */
+/** One bar a series, the longest first unless the panel keeps the query order. */
 export function Bars({ panel, lines }: Props): JSX.Element {
-  const all = lines.map(l => ({ l, v: calculate(l, panel.calculation) })).sort((a, b) => (b.v ?? -Infinity) - (a.v ?? -Infinity))
+  const all = lines.map(l => ({ l, v: calculate(l, panel.calculation) }))
+  if (panel.sortBy !== 'query') all.sort((a, b) => compareValues(b.v, a.v))
   const there = all.flatMap(({ v }) => v !== null && Number.isFinite(v) ? [v] : [])
   return <div class="bars" tabIndex={0} role="list" aria-label="Bar chart">{all.map(({ l, v }) => {
     const [from, to] = [l.show.min ?? Math.min(0, ...there), l.show.max ?? Math.max(0, ...there)]

@@ -1,26 +1,32 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { base } from '../address'
+import { base, go, useAddress } from '../address'
+import { downloadCSV, timeTable, type Cell } from '../csv'
 import { plural, time } from '../format'
 import { Heatmap } from '../heatmap'
 import { heats } from '../histogram'
+import { envelope, limit, rankings, type Ranking } from '../limit'
 import type { Pane, Queries } from '../queries'
+import type { Frame } from '../result'
 import { unitOfBuckets } from '../suggest'
 import { Values } from '../tables'
 import { linkTo, parseView } from '../view'
+import { tableOf } from './columns'
 import { Lines } from './lines'
 import { Links } from './links'
-import { linesOf } from './looks'
+import { linesOf, shown } from './looks'
 import { Markdown } from './markdown'
 import { Menu } from './menu'
 import { add, arrange } from './drafts'
 import { Grips } from './grips'
 import type { Panel, Row, Variable } from './model'
 import { Bars, Gauges, Numbers } from './numbers'
+import { inQueryOrder } from './order'
 import { PanelForm } from './panelform'
 import type { Place } from './place'
 import { useResults, type Board } from './results'
 import { TablePanel } from './tablepanel'
+import { Timeline } from './timeline'
 import { queryOf, tell, type Scope } from './variables'
 
 interface Props {
@@ -76,11 +82,13 @@ export function PanelView(props: Props): JSX.Element {
     style={{ gridColumn: `${place.left + 1} / span ${place.width}`, gridRow: `${place.top + 1} / span ${place.height}` }}>
     <header>
       <h3 title={title}>{title}</h3>
+      {panel.range && board.span.end === null && <span class="name">Last {panel.range}</span>}
       {panel.links && <span class="links"><Links links={panel.links} scope={scope} /></span>}
       <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown text={tell(panel.description ?? '', scope)} />}</Menu>}
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>
         {panel.type !== 'text' && <a href={base + explore}>Open in Explore</a>}
         {panel.type !== 'text' && panel.type !== 'table' && <a href={base + link({ table: !table })}>{table ? 'Show visualization' : 'Show as table'}</a>}
+        {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => downloadCSV(name, cellsOf(panel, queries.frame, scope))}>Download CSV</button>}
         <a href={base + link({ full: !full })}>{full ? 'Back to all panels' : 'View full width'}</a>
         <Copy url={location.origin + base + link({ full: true })} />
         {edit && <>
@@ -95,6 +103,13 @@ export function PanelView(props: Props): JSX.Element {
   </section>
   if (!edit || !full) return picture
   return <>{picture}<PanelForm panel={panel} variables={props.variables ?? []} errors={queries.panes.map(p => p.error)} change={f => edit((r, at) => r.panels?.[at] && f(r.panels[at]))} /></>
+}
+
+/** Returns all of a panel's data, including the series that it does not draw. */
+function cellsOf(panel: Panel, frame: Frame, scope: Scope): Cell[][] {
+  if (panel.type !== 'table') return timeTable(frame.times, linesOf(panel, frame, scope))
+  const { columns, lines } = tableOf(panel, inQueryOrder(panel, frame.rows))
+  return [columns.map(c => c.name), ...lines.map(l => columns.map(c => l.cells.get(c.key) ?? null))]
 }
 
 /** Puts a copy of a panel behind it. */
@@ -114,19 +129,29 @@ function Copy({ url }: { url: string }): JSX.Element {
   }}>{state}</button>
 }
 
+/** The number of series per query that a panel shows, for the types that show more than 100. */
+const seriesLimits: Partial<Record<Panel['type'], number>> = { bar: 1000, table: Infinity, heatmap: Infinity }
+
 /** The content of a panel: its visualization, its values, or the reason why there is no data. */
 function Body({ panel, id, board, table, zoom, back, queries, scope, name }: Props & { queries: Queries, scope: Scope, name: string }): JSX.Element {
   const { frame, old, panes } = queries
-  const lines = useMemo(() => linesOf(panel, frame, scope), [panel, frame, scope])
+  const address = useAddress().searchParams
+  const ranking = rankings.find(r => r === address.get(`rank-${id}`)) ?? 'highest'
+  const all = useMemo(() => linesOf(panel, frame, scope), [panel, frame, scope])
+  const { lines, drawn } = useMemo(() => {
+    const { top, rest } = limit(all, seriesLimits[panel.type] ?? 100, ranking)
+    return { drawn: top.length, lines: panel.type !== 'graph' ? inQueryOrder(panel, top) : rest.length === 0 ? top : [...rest.flatMap(group => envelope(group)), ...top] }
+  }, [all, ranking])
   const asked = panes.filter(p => p.query.trim() !== '')
   const failed = asked.filter(p => p.error !== '')
   const notes = <Notes failed={failed} />
-  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : asked.some(p => p.ready) ? <NoData panes={asked} /> : <span class="note waits">Loading…</span>}</div>
+  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : asked.some(p => p.ready) ? <NoData panel={panel} panes={asked} /> : <span class="note waits">Loading…</span>}</div>
   const common = { frame, old, zoom, back, together: 'board' }
   const dim = old ? 'body old' : 'body'
   return <>
     {failed.length > 0 && notes}
     <TruncationNotice panes={asked} />
+    {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
     <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !asked.some(p => p.ready && p.result.backfills(frame.end - frame.start))} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />
     : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} />
@@ -134,6 +159,7 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name }: Pro
     : <div class={dim}>
       {panel.type === 'number' ? <Numbers panel={panel} lines={lines} />
       : panel.type === 'gauge' ? <Gauges panel={panel} lines={lines} />
+      : panel.type === 'timeline' ? <Timeline frame={frame} lines={lines} zoom={zoom} />
       : panel.type === 'bar' ? <Bars panel={panel} lines={lines} />
       : <TablePanel panel={panel} frame={frame} scope={scope} />}
     </div>}
@@ -145,7 +171,14 @@ function Notes({ failed }: { failed: Pane[] }): JSX.Element {
   return <>{failed.map((p, i) => <p key={i} class="error" role="alert" title={p.query}>{p.error}</p>)}</>
 }
 
-/** Warns that a panel shows only some of its series. */
+/** States how many series a panel shows, and lets the user choose which. */
+function RankingNotice({ drawn, total, ranking, choose }: { drawn: number, total: number, ranking: Ranking, choose: (ranking: string) => void }): JSX.Element {
+  return <p class="note ranking">Showing {drawn.toLocaleString('en')} of {plural(total, 'series', 'series')}: <select aria-label="Series to show" value={ranking} onChange={e => choose(e.currentTarget.value)}>
+    {rankings.map(r => <option key={r} value={r}>{r}</option>)}
+  </select></p>
+}
+
+/** Warns that a query returned more series than the browser keeps. */
 function TruncationNotice({ panes }: { panes: Pane[] }): JSX.Element | null {
   let [kept, all] = [0, 0]
   for (const { result } of panes) {
@@ -153,10 +186,14 @@ function TruncationNotice({ panes }: { panes: Pane[] }): JSX.Element | null {
     kept += result.histograms ? total : Math.min(total, result.most)
     all += total
   }
-  return kept === all ? null : <p class="note warning">Showing {kept.toLocaleString('en')} of {plural(all, 'series', 'series')}. Narrow the query to see the others.</p>
+  return kept === all ? null : <p class="note warning">Only the first {kept.toLocaleString('en')} of {plural(all, 'series', 'series')} were loaded. Narrow the query to include the others.</p>
 }
 
-function NoData({ panes }: { panes: Pane[] }): JSX.Element {
+function NoData({ panel, panes }: { panel: Panel, panes: Pane[] }): JSX.Element {
+  if (panel.mappings?.some(m => m.empty && m.text)) {
+    const { text, colour } = shown(null, panel)
+    return <div class="one" title="No data" style={colour ? { color: `var(${colour})` } : {}}><b>{text}</b></div>
+  }
   const hint = panes.find(p => p.hint)?.hint
   return <p class="note">{hint?.text ?? 'No data in this time range.'} {hint?.instead.map(x => x.name).join(', ')}</p>
 }

@@ -6,10 +6,11 @@ import { useSession } from '../session'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
 import { put } from './drafts'
 import { Check, Field, Pick } from './fields'
-import { calculations, kinds, nameOf, type Panel, type Query, type Variable } from './model'
+import { calculations, calculationTitles, kinds, nameOf, type Panel, type Query, type Variable } from './model'
 import { sizeOf } from './place'
 
 const units = ['bytes', 'bytes/s', 'decimal bytes', 'bits/s', 'seconds', 'milliseconds', 'ratio', 'percent', 'number', 'integer', 'date', 'requests/s']
+const legendValues = ['min', 'avg', 'max', 'last', 'sum'] as const
 const numbered = ['number', 'gauge', 'bar']
 
 interface Props {
@@ -22,7 +23,7 @@ interface Props {
 /** The editor for all options of a panel. */
 export function PanelForm({ panel, variables, errors, change }: Props): JSX.Element {
   const set = <K extends keyof Panel>(name: K) => (value: Panel[K] | ''): void => change(p => put(p, name, value))
-  const numeric = (name: 'decimals' | 'min' | 'max' | 'width' | 'height') => (text: string): void => change(p => put(p, name, text === '' ? undefined : Number(text)))
+  const numeric = (name: 'decimals' | 'min' | 'max' | 'width' | 'height' | 'maxPoints') => (text: string): void => change(p => put(p, name, text === '' ? undefined : Number(text)))
   const [width, height] = sizeOf(panel)
   return <form class="edit" aria-label="Panel" onSubmit={e => e.preventDefault()}>
     <div class="fields">
@@ -37,9 +38,20 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
     {panel.type !== 'text' && <div class="fields">
       {numbered.includes(panel.type) && <Pick label="Calculation" value={panel.calculation} none="last" of={calculations.slice(1)} set={set('calculation')} />}
       {panel.type === 'graph' && <>
+        <Pick label="Style" value={panel.draw} none="lines" of={['bars', 'points'] as const} set={set('draw')} />
+        <Pick label="Scale" value={panel.scale} none="linear" of={['log'] as const} set={set('scale')} />
         <Pick label="Stacking" value={panel.stack} none="off" of={['normal', 'percent'] as const} set={set('stack')} />
         <Pick label="Legend" value={panel.legend} none="bottom" of={['right', 'none'] as const} set={set('legend')} />
         <Field label="Axis label" value={panel.axisLabel} set={set('axisLabel')} />
+      </>}
+      {panel.type === 'number' && <>
+        <Field label="Show label" placeholder="version" value={panel.label} set={set('label')} />
+        <Check label="Sparkline" value={!panel.noSparkline} set={on => set('noSparkline')(on ? undefined : true)} />
+      </>}
+      {panel.type === 'bar' && <Pick label="Sort by" value={panel.sortBy} none="value" of={['query']} set={set('sortBy')} />}
+      {panel.type === 'table' && <>
+        <Field label="Sort by" placeholder="Column" value={panel.sortBy} set={set('sortBy')} />
+        <Check label="Descending" value={panel.sortDesc} set={on => set('sortDesc')(on || undefined)} />
       </>}
       <Field label="Decimals" type="number" size={3} value={panel.decimals} set={numeric('decimals')} />
       <Field label="Min" type="number" size={6} value={panel.min} set={numeric('min')} />
@@ -49,6 +61,15 @@ export function PanelForm({ panel, variables, errors, change }: Props): JSX.Elem
         delete p.left
         delete p.top
       })} />}
+    </div>}
+    {panel.type === 'graph' && <div class="fields" role="group" aria-label="Legend values"><span class="what">Legend values</span>
+      {[...new Set([...legendValues, ...panel.legendValues ?? []])].map(c => <Check key={c} label={calculationTitles[c]} value={panel.legendValues?.includes(c)}
+        set={on => set('legendValues')([...(panel.legendValues ?? []).filter(x => x !== c), ...on ? [c] : []])} />)}
+    </div>}
+    {panel.type !== 'text' && <div class="fields">
+      <Field label="Min interval" size={8} placeholder="1m" value={panel.minStep} set={set('minStep')} />
+      <Field label="Max data points" type="number" size={4} value={panel.maxPoints} set={numeric('maxPoints')} />
+      <Field label="Relative time" size={8} placeholder="24h" value={panel.range} set={set('range')} />
     </div>}
     <Field label="Description" size={64} value={panel.description} set={set('description')} />
     {panel.type !== 'text' && <>

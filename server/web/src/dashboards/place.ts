@@ -5,7 +5,7 @@ export const columns = 24
 /** Where a panel stands in its row: columns and lines, from 0. */
 export interface Place { left: number, top: number, width: number, height: number }
 
-const sizes: Record<Kind, [number, number]> = { graph: [12, 8], number: [4, 4], gauge: [4, 4], bar: [12, 8], table: [24, 8], heatmap: [12, 8], text: [24, 3] }
+const sizes: Record<Kind, [number, number]> = { graph: [12, 8], number: [4, 4], gauge: [4, 4], bar: [12, 8], table: [24, 8], heatmap: [12, 8], timeline: [12, 8], text: [24, 3] }
 
 export const sizeOf = (p: Panel): [width: number, height: number] => [p.width ?? sizes[p.type][0], p.height ?? sizes[p.type][1]]
 

@@ -1,10 +1,10 @@
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import { Queries } from '../queries'
-import { mostSeries } from '../result'
 import { useSession } from '../session'
-import { stepOf, type Span } from '../span'
+import type { Span } from '../span'
 import type { Panel } from './model'
-import { queryOf, secondsOr, withTimes, type Scope } from './variables'
+import { timingOf } from './timing'
+import { queryOf, withTimes, type Scope } from './variables'
 
 /** What all panels of a dashboard share. */
 export interface Board {
@@ -14,26 +14,21 @@ export interface Board {
   scope: Scope
 }
 
-const mostLines = 1000 // of a table or of bars
-
 const instant = (p: Panel): boolean => p.type === 'table' || (p.queries ?? []).every(q => q.instant)
 
 /** The results of a panel's queries: live, or of a time that is past. They are asked for while the panel is near the screen. */
 export function useResults(panel: Panel, board: Board, pixels: number, near: boolean): { queries: Queries, scope: Scope } {
   const session = useSession()
   const [, redraw] = useState(0)
-  const { type } = panel
-  const many = type === 'table' || type === 'bar' || type === 'heatmap'
-  const queries = useMemo(() => new Queries(session, () => redraw(n => n + 1), many ? mostLines : mostSeries), [many])
+  const queries = useMemo(() => new Queries(session, () => redraw(n => n + 1)), [])
   useEffect(() => () => queries.close(), [queries])
 
-  const { span, opened } = board
-  const interval = Math.max(board.interval, ...(panel.queries ?? []).map(q => secondsOr(q.interval, 0)))
-  const step = stepOf(span, Math.max(50, pixels), interval)
+  const { opened } = board
+  const { span, step, interval } = timingOf(panel, board.span, board.interval, pixels, board.scope)
   const scope = useMemo(() => withTimes(board.scope, span, step, interval, opened), [board.scope, span.range, span.end, step, interval, opened])
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
-  const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step // a long window moves slowly
+  const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly
   useLayoutEffect(() => {
     if (near) queries.show(exprs, now ? { range: every, end: span.end } : span, every)
     else queries.show([], span, every)

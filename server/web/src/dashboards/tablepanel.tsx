@@ -6,27 +6,27 @@ import { tableOf, type Column, type Line } from './columns'
 import { Links } from './links'
 import { shown } from './looks'
 import type { Panel } from './model'
+import { inQueryOrder, isSorted, natural } from './order'
 import { tell, type Scope } from './variables'
 
 const maxRows = 500
 
-const order = new Intl.Collator('en', { numeric: true })
-
 function compareCells(a: string | number | null | undefined, b: string | number | null | undefined): number {
   if (typeof a === 'number' && typeof b === 'number') return a - b || Number(Number.isNaN(b)) - Number(Number.isNaN(a))
-  return order.compare(String(a ?? ''), String(b ?? ''))
+  return natural.compare(String(a ?? ''), String(b ?? ''))
 }
 
 /** Shows the latest values of a panel's queries in a table that can be sorted and filtered. */
 export function TablePanel({ panel, frame, scope }: { panel: Panel, frame: Frame, scope: Scope }): JSX.Element {
   const [by, sort] = useState<{ key: string, down: boolean } | null>(null)
   const [filter, setFilter] = useState('')
-  const { columns, lines } = useMemo(() => tableOf(panel, frame.rows), [panel, frame])
+  const { columns, lines } = useMemo(() => tableOf(panel, inQueryOrder(panel, frame.rows)), [panel, frame])
   const wanted = filter.toLowerCase()
   const found = wanted === '' ? [...lines] : lines.filter(l => columns.some(c => String(l.cells.get(c.key) ?? '').toLowerCase().includes(wanted)))
-  const first = columns[0]?.key ?? ''
-  const { key, down } = by ?? { key: first, down: false }
-  found.sort((a, b) => (down ? -1 : 1) * compareCells(a.cells.get(key), b.cells.get(key)))
+  const initial = columns.find(c => c.name === panel.sortBy) ?? columns.find(c => c.key === panel.sortBy)
+  const byQuery = isSorted(panel.queries?.find(q => !q.hidden)?.expr ?? '')
+  const { key, down } = by ?? (initial ? { key: initial.key, down: panel.sortDesc ?? false } : { key: byQuery ? undefined : columns[0]?.key, down: false })
+  if (key !== undefined) found.sort((a, b) => (down ? -1 : 1) * compareCells(a.cells.get(key), b.cells.get(key)))
   return <div class="cells" tabIndex={0} role="region" aria-label={`Rows of ${tell(panel.title ?? 'the table', scope)}`}>
     {lines.length > 20 && <div class="shared"><span>{plural(lines.length, 'row')}{found.length > maxRows && `, showing the first ${maxRows}. Use the filter to find others.`}</span>
       <input type="search" aria-label="Filter rows" placeholder="Filter" value={filter} onInput={e => setFilter(e.currentTarget.value)} /></div>}

@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest'
+import { selector, timeTable, toCSV } from './csv'
+
+test.each([
+  ['=1+1', "'=1+1"], ['+a', "'+a"], ['-a', "'-a"], ['@a', "'@a"], [' =a', "' =a"], ['a;=b', `"a;'=b"`],
+  ['a,"b"', '"a,""b"""'], ['a\nb', '"a\nb"'], ['a=b', 'a=b'], [-1.5, '-1.5'], [-Infinity, "'-Inf"], [NaN, 'NaN'], [null, ''],
+])('the cell %j is written as %j', (cell, want) => {
+  expect(toCSV([[cell]])).toBe(`${want}\r\n`)
+})
+
+test('series become columns', () => {
+  expect(toCSV(timeTable([0, 60], [{ name: selector({ __name__: 'up', job: 'a' }), values: [0.1, null] }])))
+    .toBe('Time,"up{job=""a""}"\r\n1970-01-01T00:00:00.000Z,0.1\r\n1970-01-01T00:01:00.000Z,\r\n')
+})

@@ -1,0 +1,34 @@
+import { useState } from 'preact/hooks'
+import type { JSX } from 'preact'
+import { exact } from '../format'
+import { calculate, shown, type Line } from './looks'
+import { calculationTitles, type Calculation, type Panel } from './model'
+import { compareValues, natural } from './order'
+
+interface Props {
+  panel: Panel
+  lines: Line[]
+  entry: (line: Line) => JSX.Element // the button that names and selects a series
+}
+
+/** A legend with one sortable column per calculation. */
+export function LegendTable({ panel, lines, entry }: Props): JSX.Element {
+  const [chosen, choose] = useState<{ by: Calculation, down: boolean } | null>(null)
+  const calculations = panel.legendValues ?? []
+  const columns: Calculation[] = ['name', ...calculations]
+  const { by, down } = chosen ?? { by: columns.find(c => c === panel.sortBy), down: panel.sortDesc ?? false }
+  const rows = lines.map(line => ({ line, values: calculations.map(c => calculate(line, c)) }))
+  if (by !== undefined) {
+    const at = calculations.indexOf(by)
+    rows.sort((a, b) => (down ? -1 : 1) * (at < 0 ? natural.compare(a.line.name, b.line.name) : compareValues(a.values[at] ?? null, b.values[at] ?? null)))
+  }
+  return <div class="key tabular"><table aria-label="Legend">
+    <thead><tr>{columns.map(c => <th key={c} scope="col" aria-sort={c !== by ? 'none' : down ? 'descending' : 'ascending'}>
+      <button onClick={() => choose({ by: c, down: c === by ? !down : c !== 'name' })}>{calculationTitles[c]}{c === by && (down ? ' ↓' : ' ↑')}</button>
+    </th>)}</tr></thead>
+    <tbody>{rows.map(({ line, values }) => <tr key={line.id}>
+      <th scope="row">{entry(line)}</th>
+      {values.map((v, i) => <td key={i} title={exact(v)}>{calculations[i] === 'count' ? v : shown(v, line.show, line.unit).text}</td>)}
+    </tr>)}</tbody>
+  </table></div>
+}

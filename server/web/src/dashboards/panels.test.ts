@@ -1,0 +1,77 @@
+import { expect, test } from 'vitest'
+import { short } from '../format'
+import { envelope, limit, type Ranking } from '../limit'
+import { assemble, Result, type Frame } from '../result'
+import { limitsOf, plotted, sides } from '../stack'
+import { gaugeRange, linesOf, type Line } from './looks'
+import type { Panel } from './model'
+import { inQueryOrder } from './order'
+import { periodsOf } from './timeline'
+import { timingOf } from './timing'
+
+/** Builds a frame with one series per pod and a step of one second. */
+function frameOf(pods: Record<string, (number | null)[]>): Frame {
+  const result = new Result(1)
+  const steps = Object.values(pods)[0]?.length ?? 0
+  for (let t = 0; t < steps; t++) result.put(t, Object.entries(pods).flatMap(([pod, v]) => v[t] === null ? [] : [[result.intern({ pod }), String(v[t])]]))
+  return assemble([result], () => '', 0, steps - 1, 1)
+}
+
+const panelOf = (options: Partial<Panel>): Panel => ({ type: 'graph', queries: [{ expr: 'x' }], ...options })
+const lines = (frame: Frame, options: Partial<Panel> = {}): Line[] => linesOf(panelOf(options), frame, new Map())
+const pods = frameOf({ a: [NaN, NaN], b: [0, 1], c: [2, 50], d: [90, 91] })
+
+test.each<[Ranking, string]>([['highest', 'd'], ['lowest', 'b'], ['most changed', 'c']])('the %s series is %s', (ranking, want) => {
+  expect(limit(lines(pods), 1, ranking).top.map(l => l.name)).toEqual([want])
+})
+
+test('omitted series become a range, or a sum if they are stacked', () => {
+  const rest = (options: Partial<Panel>): unknown => limit(lines(pods, options), 1, 'highest').rest.flatMap(g => envelope(g)).map(l => [l.name, l.values])
+  expect(rest({})).toEqual([['Max of 3 other series', [2, 50]], ['Min of 3 other series', [0, 1]]])
+  expect(rest({ stack: 'normal' })).toEqual([['Sum of 3 other series', [2, 51]]])
+})
+
+test('a single series keeps its labels', () => {
+  expect(lines(frameOf({ a: [1] }), { title: 'Load' })[0]?.name).toBe('Load pod=a')
+})
+
+test.each([['sort_desc(x)', 'dcba'], ['bottomk(4, x)', 'abcd'], ['sort_by_label_desc(x, "pod")', 'dcba'], ['x', 'abcd']])('%s is in the order %s', (expr, want) => {
+  expect(inQueryOrder(panelOf({ queries: [{ expr }] }), lines(pods).reverse()).map(l => l.name).join('')).toBe(want)
+})
+
+test('each axis has its own limits', () => {
+  expect(sides(lines(pods, { min: 0, max: 100, overrides: [{ name: 'd', axis: 'right', max: 1e4 }] })).map(limitsOf)).toEqual([[0, 100], [0, 1e4]])
+})
+
+test('a logarithmic axis omits zero', () => {
+  expect(plotted(lines(pods, { scale: 'log' }))[1]).toEqual([null, 1])
+})
+
+test('a gap in a stacked series has no height, and a gap in all of them stays a gap', () => {
+  expect(plotted(lines(frameOf({ a: [1, null, null], b: [2, 2, null] }), { stack: 'normal' }))).toEqual([[1, 0, null], [3, 2, null]])
+})
+
+test('a gauge without a maximum includes all values', () => {
+  expect(lines(frameOf({ a: [300] })).map(l => gaugeRange(l, [300, 9000]))).toEqual([[0, 9000]])
+})
+
+test('multiples of bytes are scaled', () => {
+  expect([short(16384000, 'KiB'), short(0.5, 'GB'), short(2048, 'MiB/s')]).toEqual(['15.6 GiB', '500 MB', '2 GiB/s'])
+})
+
+test('a timeline merges values within a threshold, but not across a gap', () => {
+  const frame = frameOf({ a: [1, 2, null, 3, 20, 30] })
+  const periods = lines(frame, { thresholds: [{ color: 'green' }, { value: 10, color: 'red' }] }).flatMap(l => periodsOf(l, frame))
+  expect(periods.map(p => [p.text, p.from, p.to])).toEqual([['< 10', 0, 2], ['< 10', 3, 4], ['≥ 10', 4, 5]])
+})
+
+test.each<[Partial<Panel>, number, number, number]>([
+  [{}, 3600, 15, 15],
+  [{ minStep: '2m' }, 3600, 120, 15],
+  [{ minStep: '$step' }, 3600, 300, 15],
+  [{ queries: [{ expr: 'x', intervalVariable: 'step' }] }, 3600, 300, 300],
+  [{ range: '1d', maxPoints: 100 }, 86400, 900, 15],
+])('%j has a range of %d, a step of %d and an interval of %d', (options, range, step, interval) => {
+  const scope = new Map([['step', { values: ['5m'], shown: ['5m'] }]])
+  expect(timingOf(panelOf(options), { range: 3600, end: null }, 15, 600, scope)).toEqual({ span: { range, end: null }, step, interval })
+})

@@ -1,0 +1,42 @@
+import { plural } from './format'
+import { summarize, type Row } from './result'
+
+/** The maximum number of series per query that Explore draws. */
+export const exploreLimit = 1000
+
+export const rankings = ['highest', 'lowest', 'most changed'] as const
+export type Ranking = typeof rankings[number]
+
+/** Scores a series: a higher score is more important. Peaks count rather than averages, so that a short spike is not missed. */
+function score({ min, max }: Row, ranking: Ranking): number {
+  if (min === null || max === null) return -Infinity
+  return ranking === 'highest' ? max : ranking === 'lowest' ? -min : max - min || 0
+}
+
+/** Keeps the top series of each query, in their original order. The others are returned in one group per query. */
+export function limit<R extends Row>(rows: R[], count: number, ranking: Ranking): { top: R[], rest: R[][] } {
+  if (rows.length <= count) return { top: rows, rest: [] }
+  const rest = [...new Set(rows.map(r => r.query))]
+    .map(query => rows.filter(r => r.query === query).sort((a, b) => score(b, ranking) - score(a, ranking) || 0).slice(count))
+    .filter(group => group.length > 0)
+  const omitted = new Set(rest.flat())
+  return { top: omitted.size === 0 ? rows : rows.filter(r => !omitted.has(r)), rest }
+}
+
+/** Summarizes omitted series as their maximum and minimum, or as their sum if they are stacked, so that the total stays correct. */
+export function envelope<R extends Row>(group: R[]): (R & { name: string })[] {
+  const [first] = group
+  if (!first) return []
+  const combine = (what: string, f: (a: number, b: number) => number, bound?: 'upper' | 'lower'): R & { name: string } => {
+    const values = first.values.map((): number | null => null)
+    for (const r of group) r.values.forEach((v, i) => {
+      const before = values[i] ?? null
+      if (v !== null && !Number.isNaN(v)) values[i] = before === null ? v : f(before, v)
+    })
+    const name = `${what} of ${plural(group.length, 'other series', 'other series')}`
+    const row = { ...first, id: `${first.query}${what}`, name, labels: {}, values, last: null, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
+    summarize(row)
+    return row
+  }
+  return first.looks?.stack ? [combine('Sum', (a, b) => a + b)] : [combine('Max', Math.max, 'upper'), combine('Min', Math.min, 'lower')]
+}
