@@ -108,7 +108,9 @@ func normalPanel(p *dashboards.Panel, interval model.Duration) {
 	}
 	for i := range p.Queries {
 		q := &p.Queries[i]
-		q.Interval = cmp.Or(q.Interval, interval)
+		if q.Interval = cmp.Or(q.Interval, interval); q.IntervalVariable != "" {
+			q.Interval = 0 // the variable replaces it
+		}
 		q.Name = cmp.Or(q.Name, dashboards.QueryName(i))
 		if p.Type == "heatmap" {
 			q.Legend = cmp.Or(q.Legend, "{{le}}")
