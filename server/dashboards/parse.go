@@ -48,6 +48,12 @@ func Parse(file string, data []byte) (*Dashboard, error) {
 	}
 	top := doc.Content[0]
 	if isGrafana(top) {
+		var syntax *json.SyntaxError
+		if top.Style == yaml.FlowStyle && errors.As(json.Unmarshal(data, new(any)), &syntax) {
+			line := 1 + bytes.Count(data[:syntax.Offset], []byte("\n"))
+			d.say(place{line, ""}, "this Grafana dashboard is not valid JSON: %v", syntax)
+			return nil, d.err()
+		}
 		d.say(place{}, "this is a Grafana dashboard: convert it with `strandline dashboard import FILE --output NAME.yaml`")
 		return nil, d.err()
 	}

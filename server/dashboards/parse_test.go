@@ -222,3 +222,10 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestInvalidGrafanaJSON(t *testing.T) {
+	_, err := Parse("f.json", []byte("{\"schemaVersion\": 39,\n\"panels\": [],}"))
+	if err == nil || !strings.Contains(err.Error(), "f.json:2: this Grafana dashboard is not valid JSON") {
+		t.Errorf("got %v", err)
+	}
+}
