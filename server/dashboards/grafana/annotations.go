@@ -32,6 +32,7 @@ func (c *converter) annotations(d object) {
 			text := strings.TrimSpace(textAt(a, "titleFormat") + " " + textAt(a, "textFormat"))
 			out.Annotations = append(out.Annotations, dashboards.Annotation{Name: name, Query: c.expr(expr, ""), Text: c.text(text),
 				Color: color(textAt(a, "iconColor")), Disabled: !flagAt(a, "enable"), ValueAsTime: flagAt(a, "useValueForTime") || textAt(a, "useValueForTime") == "on"})
+			c.reportOptions("annotation", "options of annotation "+short(name), a)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (c *converter) report(panel, subject string, r *optionReport) {
 	}
 }
 
-// reportOptions reports the unapplied options of a dashboard or variable.
+// reportOptions reports the unapplied options of a dashboard, variable or annotation.
 func (c *converter) reportOptions(kind, subject string, o object) {
 	r := &optionReport{rules: c.rules}
 	r.add(kind, o)

@@ -1,5 +1,6 @@
 # old-shop
 # : variable "filters": the filter "n" > is omitted because it is not a label matcher
+# : options of annotation Deploys not applied: annotation.step=5m
 # Load: the queries specify different steps: all of them use the largest
 # Load: the panel's alert is omitted: add it to a rule file
 # Help: HTML markup is removed; only the text is imported
