@@ -1,9 +1,9 @@
-// Package alertmanager sends alerts to Alertmanagers using version 2 of their API.
+// Package alertmanager sends alerts to Alertmanagers and manages their silences, using version 2 of their API.
 //
 // Alerts are queued per Alertmanager and posted in batches. A failed request is retried a few times
 // with increasing backoff. The queues are not persisted: the caller resends an alert as long as it
 // fires, and an Alertmanager that receives no update resolves the alert at its end time.
 //
-// A Sender is safe for concurrent use. It does not follow redirects, ignores proxy environment
-// variables, and never logs a body or a password.
+// A Sender is safe for concurrent use. It ignores proxy environment variables and never logs a body
+// or a password. It follows 307 and 308 redirects for alerts, and no redirects for silences.
 package alertmanager

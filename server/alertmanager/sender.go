@@ -285,20 +285,29 @@ func (t *target) try(ctx context.Context, batch []Alert) error {
 	}
 }
 
-// post reports whether another attempt may help.
-func (t *target) post(ctx context.Context, body []byte) (again bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.url, bytes.NewReader(body))
+// newRequest returns a request with the configured credentials.
+func (s *Sender) newRequest(ctx context.Context, method, url string, body []byte) (*http.Request, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "strandline")
-	if t.s.o.User != "" {
-		password, err := textfile.Secret(t.s.o.PasswordFile)
+	if s.o.User != "" {
+		password, err := textfile.Secret(s.o.PasswordFile)
 		if err != nil {
-			return true, err
+			return nil, err
 		}
-		req.SetBasicAuth(t.s.o.User, password)
+		req.SetBasicAuth(s.o.User, password)
+	}
+	return req, nil
+}
+
+// post reports whether another attempt may help.
+func (t *target) post(ctx context.Context, body []byte) (again bool, err error) {
+	req, err := t.s.newRequest(ctx, http.MethodPost, t.url, body)
+	if err != nil {
+		return true, err // the password file may be in the middle of an update
 	}
 	resp, err := t.s.client.Do(req)
 	if err != nil {

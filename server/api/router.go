@@ -22,6 +22,7 @@ const (
 	ServiceTextIngest    Service = "text ingest"   // ingest.Texts
 	ServiceOTLP          Service = "otlp"          // otlp.Handler
 	ServiceRules         Service = "rules"         // rules.API
+	ServiceSilences      Service = "silences"      // alertmanager.SilenceAPI
 	ServiceSubscriptions Service = "subscriptions" // alerts.Service
 	ServiceSLO           Service = "slo"           // slo.API
 	ServiceLive          Service = "live"          // live.Server

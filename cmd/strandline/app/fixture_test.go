@@ -38,13 +38,19 @@ slo: [{name: test, target: 99, good: good_total, total: all_total}]
 type fixture struct {
 	t        *testing.T
 	url      string
-	receiver string // URL that accepts alerts and webhooks
+	receiver string // URL that accepts alerts, silences and webhooks
 	registry *prometheus.Registry
 }
 
 // startFixture starts a fixture. extra has names and values of additional flags.
 func startFixture(t *testing.T, extra ...string) *fixture {
-	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			fmt.Fprint(w, `[{"id": "1", "status": {"state": "active"}, "matchers": [{"name": "a", "value": "b", "isEqual": true}]}]`)
+		} else {
+			fmt.Fprint(w, `{"silenceID": "1"}`)
+		}
+	}))
 	t.Cleanup(receiver.Close)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte(fixtureRules), 0o600))

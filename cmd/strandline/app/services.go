@@ -10,6 +10,7 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
+	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/alerts"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
@@ -94,6 +95,7 @@ func (s *services) mount(front *frontend) {
 		api.ServiceTextIngest:    front.ingest.Texts(),
 		api.ServiceOTLP:          front.otlp,
 		api.ServiceRules:         s.rules.handler(),
+		api.ServiceSilences:      alertmanager.NewSilenceAPI(s.rules.sender, s.env.externalLabels),
 		api.ServiceSubscriptions: s.rules.alerts,
 		api.ServiceSLO:           s.slo,
 		api.ServiceLive:          s.live.api,
@@ -112,7 +114,7 @@ func responseSchemas() map[string]any {
 		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ShardHashes": []cluster.Hash{},
 		"ManualPages": []manualPage{},
 	}
-	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {
+	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), alertmanager.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {
 		maps.Copy(all, more)
 	}
 	return all

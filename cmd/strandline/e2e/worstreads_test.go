@@ -28,11 +28,13 @@ func worstParameters() []worstInput {
 			inputs = append(inputs, worstInput{name: path[1:] + " long parameters", method: method, path: path + query, status: status})
 		}
 	}
-	add(http.MethodGet, http.StatusOK, `alerts alertmanagers alerts/subscribe health/circuits slo dashboards manual session
+	add(http.MethodGet, http.StatusOK, `alerts alertmanagers silences alerts/subscribe health/circuits slo dashboards manual session
 		scrape_pools features notifications openapi.yaml status/buildinfo status/config status/flags
 		status/runtimeinfo status/capacity status/tsdb/blocks status/walreplay status/active_queries status/top_queries
 		status/metric_usage /version /metrics /-/healthy /-/ready /health /debug/pprof/`)
 	add(http.MethodGet, http.StatusOK, "metadata targets", "metric", "state")
+	add(http.MethodPost, http.StatusBadRequest, "silences")
+	add(http.MethodDelete, http.StatusNotFound, "silences/unknown")
 	add(http.MethodGet, http.StatusNoContent, "notifications/live /ping")
 	add(http.MethodGet, http.StatusNotFound, "alerts/subscribe/unknown dashboards/unknown")
 	add(http.MethodGet, http.StatusBadRequest, "scrape_pools/config targets/relabel_steps", "scrapePool", "labels")

@@ -1,0 +1,145 @@
+package alertmanager
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/valyala/fasthttp"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/strandline-db/strandline/server/httpjson"
+)
+
+const (
+	silencesPath   = "/api/v1/silences"
+	maxSilenceSize = 64 << 10 // bytes of a request body
+)
+
+// SilenceAPI serves /api/v1/silences by calling the Alertmanagers of a Sender. It stores nothing and
+// is safe for concurrent use.
+type SilenceAPI struct {
+	sender         *Sender
+	externalLabels func() labels.Labels
+	listing        singleflight.Group // concurrent readers share one request per Alertmanager
+}
+
+// NewSilenceAPI returns a SilenceAPI. externalLabels returns the labels that are added to alerts
+// before they are sent, which silences can also match.
+func NewSilenceAPI(s *Sender, externalLabels func() labels.Labels) *SilenceAPI {
+	return &SilenceAPI{sender: s, externalLabels: externalLabels}
+}
+
+type silenceList struct {
+	Alertmanagers  []silenceSource `json:"alertmanagers"`
+	ExternalLabels labels.Labels   `json:"externalLabels"`
+}
+
+type changedSilences struct {
+	IDs []string `json:"ids"`
+}
+
+// Schemas returns the response types of a SilenceAPI, for api.Options.Schemas.
+func Schemas() map[string]any {
+	return map[string]any{"Silences": silenceList{}, "ChangedSilences": changedSilences{}}
+}
+
+// Handle serves the request and returns true if the path belongs to the API.
+func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
+	id, hasID := strings.CutPrefix(string(rc.Path()), silencesPath+"/")
+	switch {
+	case !hasID && id != silencesPath:
+		return false
+	case rc.IsOptions():
+		rc.SetStatusCode(fasthttp.StatusNoContent)
+	case hasID && rc.IsDelete():
+		a.expire(rc, id)
+	case !hasID && rc.IsPost():
+		a.create(rc)
+	case !hasID && rc.IsGet():
+		sources, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(), nil })
+		succeed(rc, fasthttp.StatusOK, silenceList{sources.([]silenceSource), a.externalLabels()})
+	default:
+		allow := "GET, POST, OPTIONS"
+		if hasID {
+			allow = "DELETE, OPTIONS"
+		}
+		rc.Error("Method Not Allowed\n", fasthttp.StatusMethodNotAllowed)
+		rc.Response.Header.Set("Allow", allow)
+	}
+	return true
+}
+
+func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
+	one, err := parseSilence(rc.PostBody(), a.sender.o.Clock.Now())
+	if err == nil && len(a.sender.targets) == 0 {
+		err = errors.New("no Alertmanager is configured; add one to the alertmanagers setting")
+	}
+	if err != nil {
+		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", "invalid silence: "+err.Error())
+		return
+	}
+	ids, err := a.sender.createSilence(one)
+	a.listing.Forget("")
+	switch {
+	case err == nil:
+		succeed(rc, fasthttp.StatusCreated, changedSilences{ids})
+	case len(ids) == 0:
+		httpjson.Error(rc, fasthttp.StatusBadGateway, "unavailable", "failed to create the silence: "+err.Error())
+	default:
+		httpjson.Error(rc, fasthttp.StatusBadGateway, "unavailable", "the silence was created in only some Alertmanagers: "+err.Error())
+	}
+}
+
+func (a *SilenceAPI) expire(rc *fasthttp.RequestCtx, id string) {
+	err := a.sender.expireSilence(id)
+	a.listing.Forget("")
+	switch {
+	case err == nil:
+		succeed(rc, fasthttp.StatusOK, changedSilences{[]string{id}})
+	case errors.Is(err, errNoSilence):
+		httpjson.Error(rc, fasthttp.StatusNotFound, "not_found", err.Error())
+	default:
+		httpjson.Error(rc, fasthttp.StatusBadGateway, "unavailable", "failed to expire the silence: "+err.Error())
+	}
+}
+
+// parseSilence decodes a request for a silence that starts now.
+func parseSilence(body []byte, now time.Time) (silence, error) {
+	if len(body) > maxSilenceSize {
+		return silence{}, fmt.Errorf("the request body must not exceed %d KiB", maxSilenceSize>>10)
+	}
+	var req struct {
+		Labels             map[string]string
+		Duration           model.Duration
+		CreatedBy, Comment string
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	switch err := d.Decode(&req); {
+	case err != nil:
+		return silence{}, err
+	case !slices.ContainsFunc(slices.Collect(maps.Values(req.Labels)), func(v string) bool { return v != "" }):
+		return silence{}, errors.New("labels must contain at least one non-empty value")
+	case req.Duration <= 0:
+		return silence{}, errors.New("duration must be positive, such as 2h")
+	case strings.TrimSpace(req.CreatedBy) == "" || strings.TrimSpace(req.Comment) == "":
+		return silence{}, errors.New("createdBy and comment are required")
+	}
+	one := silence{StartsAt: now, EndsAt: now.Add(time.Duration(req.Duration)), CreatedBy: req.CreatedBy, Comment: req.Comment}
+	for _, name := range slices.Sorted(maps.Keys(req.Labels)) {
+		one.Matchers = append(one.Matchers, matcher{Name: name, Value: req.Labels[name]})
+	}
+	return one, nil
+}
+
+func succeed(rc *fasthttp.RequestCtx, code int, data any) {
+	httpjson.Write(rc, code, map[string]any{"status": "success", "data": data})
+}
