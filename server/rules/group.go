@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"log/slog"
+	"net/url"
 	"strconv"
 	"sync"
 	"time"
@@ -115,14 +116,27 @@ func (g *group) tell(r *rule, ts time.Time) {
 	external := g.o.ExternalLabels()
 	for _, a := range due {
 		n := alertmanager.Alert{Labels: Told(a.Labels, external), Annotations: a.Annotations, StartsAt: a.FiredAt, EndsAt: a.ValidUntil}
-		// The page opens what is measured, around that time.
-		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10)
+		// The web UI graphs the alert's own series around the time when it started firing.
+		n.GeneratorURL = link + "&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10) + seriesParam(a.Labels, r.spec.Labels)
 		if !a.ResolvedAt.IsZero() {
 			n.EndsAt = a.ResolvedAt
 		}
 		out = append(out, n)
 	}
 	g.o.Notifier.Send(out)
+}
+
+// seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits
+// the labels that the rule added, because the series does not have them.
+func seriesParam(alert, rule labels.Labels) string {
+	b := labels.NewBuilder(alert).Del(labels.AlertName)
+	rule.Range(func(l labels.Label) { b.Del(l.Name) })
+	own := b.Labels()
+	text, err := own.MarshalJSON()
+	if err != nil || own.IsEmpty() {
+		return ""
+	}
+	return "&series=" + url.QueryEscape(string(text))
 }
 
 // markGone writes stale markers for series of rules that are no more.

@@ -264,7 +264,8 @@ func newOurs(t *testing.T) *ours {
 
 func (o *ours) Send(list []alertmanager.Alert) {
 	for _, a := range list {
-		o.told = append(o.told, describe(a.Labels, a.Annotations, a.GeneratorURL, 0, a.StartsAt, a.EndsAt))
+		link, _, _ := strings.Cut(a.GeneratorURL, "&series=") // Prometheus has no equivalent; see TestSeriesParam
+		o.told = append(o.told, describe(a.Labels, a.Annotations, link, 0, a.StartsAt, a.EndsAt))
 	}
 }
 
