@@ -102,7 +102,7 @@ LAZY_GC := GOGC=400
 # Prometheus is built without service discovery, because the cloud SDKs are slow to compile.
 setup: ## build Prometheus and promtool for the tests; as root, also install the other test tools
 	@mkdir -p $(CACHE)/bin
-	@missing=; for p in prometheus-node-exporter chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
+	@missing=; for p in prometheus-node-exporter prometheus-alertmanager chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
 		command -v $${p%:*} >/dev/null || missing+=" $${p#*:}"; done; \
 	if [ -n "$$missing" ] && [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
@@ -125,6 +125,7 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 	@$(MAKE) $(QUEUE) $(TESTED:%=test/%) $(WEB_TESTS)
 	@missing=; \
 	command -v prometheus-node-exporter >/dev/null || missing+=' prometheus-node-exporter (apt-get install prometheus-node-exporter)'; \
+	command -v prometheus-alertmanager >/dev/null || missing+=' prometheus-alertmanager (apt-get install prometheus-alertmanager)'; \
 	command -v chromium >/dev/null || missing+=' chromium (apt-get install chromium)'; \
 	command -v vmagent >/dev/null || missing+=' vmagent (apt-get install victoria-metrics)'; \
 	[ -x $(CACHE)/bin/prometheus ] || missing+=' prometheus (GOBIN=$(CACHE)/bin go install $(PROMETHEUS))'; \

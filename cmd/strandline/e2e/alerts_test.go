@@ -30,7 +30,11 @@ type receiver struct {
 
 func newReceiver(t *testing.T) *receiver {
 	r := &receiver{}
-	r.Server = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.URL.Path == "/api/v2/silences" {
+			_, _ = io.WriteString(w, "[]")
+			return
+		}
 		body, err := io.ReadAll(req.Body)
 		if err != nil {
 			return

@@ -45,7 +45,7 @@ func TestPageAlerts(t *testing.T) {
 	p.read(row + `.focus()`)
 	p.press("Enter", 13, "\r")
 	p.await("the details", `document.querySelector('.details').innerText.includes('Fired once')`)
-	if got := p.read(`[...document.querySelectorAll('.details a')].map(a => a.href).join(' ')`); !strings.Contains(got, "https://example.com/runbook ") || !strings.Contains(got, r.URL+"/#/silences/new?filter=") {
+	if got := p.read(`[...document.querySelectorAll('.details a')].map(a => a.href).join(' ')`); !strings.Contains(got, "https://example.com/runbook ") {
 		t.Errorf("the details lead to %s", got)
 	}
 	if got := p.read(`document.querySelectorAll('img').length`); got != "0" {

@@ -231,7 +231,7 @@ func TestPageBrowse(t *testing.T) {
 	p.read(`document.querySelector('.metrics a').click()`)
 	p.await("its label", `document.querySelector('.metric tbody').innerText.includes(`+quote(evil)+`) && document.querySelector('.metric h1').innerText === 'harm'`)
 	p.read(`[...document.querySelectorAll('.tabs button')].find(b => b.innerText === 'Cardinality').click()`)
-	p.await("the cardinality statistics", `document.querySelector('.sizes').innerText.includes('harm') && document.querySelector('.sizes').innerText.includes('new')`)
+	p.await("the cardinality statistics", `document.querySelector('.breadcrumbs').innerText.includes('harm') && /text.*new/.test(document.querySelector('.growth').innerText)`)
 	p.open(s.base + "/graph?g0.expr=sum(harm)")
 	p.await("the unit of its metadata", `document.querySelector('.legend tbody')?.innerText.includes('42 s')`)
 	if got := p.read(`document.querySelectorAll('img').length + faults.join()`); got != "0" {

@@ -28,7 +28,11 @@ var views = []struct{ name, path, ready string }{
 	{"heatmap", "graph?g0.expr=sum%20by%20(le)%20(rate(http_request_duration_seconds_bucket%5B5m%5D))&g0.range_input=1h&g0.tab=heatmap", `document.querySelectorAll('.legend tbody tr').length === 8`},
 	{"metrics", "browse?q=http", `document.querySelectorAll('.metrics .spark').length >= 2 || innerWidth < 640 && document.querySelectorAll('.metrics tbody tr').length > 2`},
 	{"metric", "browse?metric=http_requests_total", `document.querySelectorAll('.metric tbody tr').length === 3`},
-	{"sizes", "browse?show=size", `document.querySelectorAll('.sizes table').length === 4`},
+	{"sizes", "browse?show=size&range=1h", `document.querySelectorAll('.sizes table').length === 4 && document.querySelectorAll('.legend tbody tr').length === 5`},
+	{"cardinality-labels", "browse?show=size&range=1h&filter=__name__%3Dlogins", `document.querySelectorAll('.growth tbody tr').length === 2 && document.querySelector('.u-over') !== null`},
+	{"cardinality-values", "browse?show=size&range=1h&filter=__name__%3Dlogins&label=service", `document.querySelectorAll('.legend tbody tr').length === 2`},
+	{"create-alert", "graph?g0.expr=sum%20by%20(service)%20(rate(http_requests_total%5B5m%5D))%20%3E%20120", `document.querySelector('.backtest table') !== null || document.querySelector('[title^="Create alert"][aria-expanded=false]')?.click()`},
+	{"silence", "alerts?search=busy", `document.querySelector('.details form') !== null || (document.querySelector('.details p:last-child button') ?? document.querySelector('.row[aria-expanded=false]'))?.click()`},
 	{"dashboards", "dashboards", `document.querySelectorAll('.dashboards li').length > 5`},
 	{"dashboard", "dashboards?id=shop", `document.querySelectorAll('.panel b').length > 8 && ` + state + ` === 'live'`},
 	{"panel", "dashboards?id=shop&panel=1.0", `document.querySelectorAll('.key li').length === 5`},
@@ -77,8 +81,9 @@ func TestScreenshots(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	_, alertmanager := startAlertmanager(t)
 	s := serve(t, t.TempDir(), "--self-scrape-interval=1s", "--dashboards", "testdata/dashboards", "--rule-files", rules, "--config", config,
-		"--alertmanagers", newReceiver(t).URL)
+		"--alertmanagers", alertmanager)
 	now := time.Now()
 	if status, text := sendV1(t, s.base, shop(now)); status/100 != 2 {
 		t.Fatal(status, text)
@@ -156,7 +161,7 @@ const (
 // shop makes two hours of what a shop's services would tell: requests and how long they took. It goes on
 // for as long as the pictures may take.
 func shop(now time.Time) *prompb.WriteRequest {
-	req := &prompb.WriteRequest{}
+	req := &prompb.WriteRequest{Timeseries: cardinalityJump(now)}
 	series := func(name string, value func(x float64) float64, ls ...string) {
 		ts := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: name}}}
 		for i := 0; i < len(ls); i += 2 {

@@ -1,6 +1,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { go, unzoom, useAddress, type Way } from './address'
+import { CreateAlert } from './alerts/create'
 import { beforeName, compareOffsets, beside, spanBefore } from './before'
 import { Changed } from './changed'
 import { Colours } from './colours'
@@ -112,6 +113,7 @@ export function Explore(): JSX.Element {
       {!empty && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
       {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
+      {!empty && <CreateAlert queries={view.queries} />}
       {!empty && view.end !== null && <button class="quiet" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
       {!empty && <span class="tabs" role="group" aria-label="View">
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}

@@ -4,7 +4,7 @@ import { duration, time } from './format'
 import type { Labels } from './result'
 import { linkTo, parseView } from './view'
 
-const signs: Record<string, string> = { firing: '▲', page: '▲', error: '⚠', failing: '⚠', pending: '◔', ticket: '△', inactive: '–', unknown: '–', no_data: '–', over: '✓', ok: '✓' }
+const signs: Record<string, string> = { firing: '▲', page: '▲', error: '⚠', failing: '⚠', pending: '◔', ticket: '△', inactive: '–', unknown: '–', no_data: '–', over: '✓', silenced: '⊘', ok: '✓' }
 
 /** Returns the display name of a state. URLs identify resolved alerts as "over". */
 export const stateName = (state: string): string => state === 'over' ? 'resolved' : state
@@ -21,11 +21,11 @@ export const graphOf = (query: string, range = 3600): string =>
   base + linkTo({ ...parseView(new URLSearchParams()), queries: [query], range })
 
 /** The address of the incident for which an alert fires: what it measures, around the time when that began. */
-const incidentOf = (query: string, since: number): string => `${base}graph?${new URLSearchParams({ 'g0.expr': query, 'g0.tab': '1', since: String(since) }).toString()}`
+const incidentOf = (query: string, since: number, series: Labels): string => `${base}graph?${new URLSearchParams({ 'g0.expr': query, 'g0.tab': '1', since: String(since), ...Object.keys(series).length > 0 && { series: JSON.stringify(series) } }).toString()}`
 
 /** An expression that opens in Explore; that of an alert around the time when its condition began to hold. */
-export const Expression = ({ query, range, since }: { query: string, range?: number, since?: number | null }): JSX.Element =>
-  <a class="expression" title="Open in Explore" href={since ? incidentOf(query, since) : graphOf(query, range)}><code>{query}</code></a>
+export const Expression = ({ query, range, since, series = {} }: { query: string, range?: number, since?: number | null, series?: Labels }): JSX.Element =>
+  <a class="expression" title="Open in Explore" href={since ? incidentOf(query, since, series) : graphOf(query, range)}><code>{query}</code></a>
 
 /** How long ago something was, as one reads it at a glance: its largest unit. */
 export function ago(t: number): string {

@@ -3,18 +3,29 @@ import type { Row } from './result'
 
 /**
  * The series that were picked in a legend, as an address holds them: hashes with dots between, of
- * those that are shown or, after a minus, of those that are hidden. "": all are shown.
+ * those that are shown or, after a minus, of those that are hidden. "": all are shown. An alert's link
+ * uses a JSON object of labels instead.
  */
 export type Picked = string
 
 const mark = (r: Row): string => hash(r.id).toString(36)
+
+/** Returns the rows whose labels do not contradict the JSON object. The operands of a rule can have fewer labels than its alerts. */
+function withLabels<R extends Row>(rows: R[], json: string): R[] {
+  try {
+    const wanted = Object.entries(JSON.parse(json) as Record<string, unknown>)
+    return rows.filter(r => wanted.every(([name, value]) => (r.labels[name] ?? value) === value))
+  } catch { // the link was truncated
+    return rows
+  }
+}
 
 /** The rows to show. Where none of those picked is there, as after a change of the query, it is all. */
 export function shownOf<R extends Row>(rows: R[], picked: Picked): R[] {
   if (picked === '') return rows
   const hides = picked.startsWith('-')
   const marks = new Set(picked.slice(hides ? 1 : 0).split('.'))
-  const shown = rows.filter(r => marks.has(mark(r)) !== hides)
+  const shown = picked.startsWith('{') ? withLabels(rows, picked) : rows.filter(r => marks.has(mark(r)) !== hides)
   return shown.length > 0 ? shown : rows
 }
 

@@ -1,13 +1,14 @@
-import type { JSX } from 'preact'
+import type { ComponentChildren, JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { duration, exact, plural, short, time } from '../format'
-import { PollStatus, usePolled } from '../polled'
+import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
 import { Rows } from '../rows'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
-import { active, alerting, idOf, own, states, type Alert, type Group, type Groups, type Placed } from './rules'
-import { silence, useManagers } from './silences'
+import { active, alerting, idOf, own, ruleOf, seriesLabels, states, type Alert, type Group, type Groups, type Placed } from './rules'
+import { AlertSilences } from './silenceform'
+import { silencer, type Silences } from './silences'
 import { searched, type Show, type View } from './state'
 
 interface Vector { result: { metric: Labels, value: [number, string] }[] }
@@ -24,12 +25,6 @@ function useThen(end: number | null, rules: Map<string, Placed[]>): Alert[] {
       began: since.get(idOf(metric)) ?? null, ended: null, from: ruleOf(own(metric), rules),
     }))
   }, [fired.data, began.data, rules])
-}
-
-/** The rule that an alert is of, by its name; of several the one whose labels it has. */
-function ruleOf(labels: Labels, rules: Map<string, Placed[]>): Placed | null {
-  const named = rules.get(labels.alertname ?? '') ?? []
-  return named.find(({ rule }) => Object.entries(rule.labels ?? {}).every(([n, v]) => labels[n] === v)) ?? named[0] ?? null
 }
 
 /** Adds those that fired within the range and are over. */
@@ -58,11 +53,11 @@ function linesOf(alerts: Alert[], group: string, within: string[]): Line[] {
 const counts = (alerts: Alert[]): { name: string, count: number }[] => states.map(name => ({ name, count: alerts.filter(a => a.state === name).length }))
 
 /** Lists firing and pending alerts, and alerts that resolved within the time range. */
-export function Active({ view, show }: { view: View, show: Show }): JSX.Element {
+export function Active({ view, show, silences }: { view: View, show: Show, silences: Polled<Silences> }): JSX.Element {
   const polled = usePolled<Groups>('rules', { type: 'alert' }, view.end === null ? 5000 : 0)
   const groups: Group[] = polled.data?.groups ?? []
   const rules = useMemo(() => alerting(groups), [polled.data])
-  const history = useHistory(view)
+  const history = useHistory(view, rules)
   const then = useThen(view.end, rules)
   const now = useMemo(() => active(groups), [polled.data])
   const all = useMemo(() => withPast(view.end === null ? now : then, history, rules), [now, then, view.end, history.periods, rules])
@@ -71,15 +66,18 @@ export function Active({ view, show }: { view: View, show: Show }): JSX.Element 
     return all.filter(a => matches(a.labels, ...Object.values(a.annotations)))
   }, [all, view.search])
   const { shared, differ } = useMemo(() => compare(all.map(a => a.labels)), [all])
-  const managers = useManagers()
-  const shown = view.state === '' ? found : found.filter(a => a.state === view.state)
+  const managers = silences.data?.alertmanagers ?? []
+  const silencesOf = useMemo(() => silencer(silences.data), [silences.data])
+  // Alertmanager reports the current silences, which do not apply to a time in the past.
+  const silenced = useMemo(() => new Set(view.end === null ? found.filter(a => a.state !== 'over' && silencesOf(a.labels).by.length > 0) : []), [found, silencesOf, view.end])
+  const shown = found.filter(a => view.state === '' || (view.state === 'silenced' ? silenced.has(a) : a.state === view.state))
   const lines = linesOf(shown, view.group, view.within)
   const names = differ.filter(n => n !== 'alertname')
 
   const draw = (line: Line, open: boolean): JSX.Element => 'alert' in line
     ? <button class={`row alert ${line.alert.state}`} aria-expanded={open} onClick={() => show({ open: open ? '' : line.alert.id })}>
         <State is={line.alert.state} />
-        <span class="name"><b>{line.alert.labels.alertname}</b> <Marks labels={line.alert.labels} names={names} /></span>
+        <span class="name">{silenced.has(line.alert) && <span class="badge">{silencesOf(line.alert.labels).partial ? 'partly silenced' : 'silenced'}</span>}<b>{line.alert.labels.alertname}</b> <Marks labels={line.alert.labels} names={names} /></span>
         <span class="value" title={exact(line.alert.value)}>{line.alert.value === null ? '' : short(line.alert.value, line.alert.unit)}</span>
         <span class="since"><Since t={line.alert.ended ?? line.alert.began} /></span>
         <Strip history={history} list={history.periods.get(line.alert.id)?.list ?? []} />
@@ -92,20 +90,24 @@ export function Active({ view, show }: { view: View, show: Show }): JSX.Element 
   return <>
     <PollStatus on={polled} />
     {history.error}
+    {managers.map(m => m.error !== undefined && !m.unreachable && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
+    {silences.data && managers.length === 0 && rules.size > 0 && <p class="note warning">No Alertmanager is configured, so these alerts send no notifications and cannot be silenced. Add one to the <code>alertmanagers</code> setting.</p>}
     {all.length > 0 && <div class="filters">
       <input type="search" aria-label="Search alerts" placeholder="Filter by text or label=value" value={view.search} onInput={e => show({ search: e.currentTarget.value }, 'typing')} />
-      <Choice label="State" of={counts(found)} chosen={view.state} choose={state => show({ state })} />
+      <Choice label="State" of={[...counts(found), ...managers.length > 0 ? [{ name: 'silenced', count: silenced.size }] : []]} chosen={view.state} choose={state => show({ state })} />
       <label>Group by <select value={view.group} onChange={e => show({ group: e.currentTarget.value, within: [] })}>
         <option value="">None</option>
         {[...new Set([...differ, ...view.group === '' ? [] : [view.group]])].map(n => <option key={n} value={n}>{n}</option>)}
       </select></label>
-      {managers.map(m => <a key={m} href={`${m}/#/silences`} target="_blank" rel="noreferrer">Silences{managers.length > 1 && ` (${new URL(m).host})`}</a>)}
+      {managers.map(({ url }) => <a key={url} href={`${url}/#/silences`} target="_blank" rel="noreferrer">Open Alertmanager{managers.length > 1 && ` (${new URL(url).host})`}</a>)}
     </div>}
     {shared.length > 0 && all.length > 1 && <p class="note">Common labels: <Marks labels={Object.fromEntries(shared)} names={shared.map(s => s[0])} /></p>}
     {polled.data && all.length === 0 && <NoAlerts rules={[...rules.values()].flat().length} view={view} />}
     {all.length > 0 && lines.length === 0 && <p class="note">No alerts match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button> <button onClick={() => show({ tab: 'rules', state: '' })}>Search rules instead</button></p>}
     <Rows label="Alerts" rows={lines} keyOf={l => 'alert' in l ? l.alert.id : `group ${l.group}`} draw={draw} open={view.open}
-      details={l => 'alert' in l ? <Details alert={l.alert} view={view} managers={managers} /> : <></>} />
+      details={l => 'alert' in l ? <Details alert={l.alert} view={view}>
+        <AlertSilences labels={l.alert.labels} active={now} silenced={silencesOf(l.alert.labels)} silences={silences} />
+      </Details> : <></>} />
   </>
 }
 
@@ -114,16 +116,16 @@ function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }
 
-function Details({ alert: { labels, annotations, value, began, from }, view, managers }: { alert: Alert, view: View, managers: string[] }): JSX.Element {
+function Details({ alert: { labels, annotations, value, began, from }, view, children }: { alert: Alert, view: View, children: ComponentChildren }): JSX.Element {
   return <>
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
     {value !== null && <p><i>Value:</i> {exact(value)}</p>}
     {from
-      ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} />{' '}
+      ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} />{' '}
           {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file})</p>
       : <p>The rule for this alert no longer exists.</p>}
-    <FiringPeriods labels={labels} span={view} />
-    {managers.map(m => <p key={m}><a href={silence(m, labels)} target="_blank" rel="noreferrer">Silence in {managers.length > 1 ? new URL(m).host : 'Alertmanager'}</a></p>)}
+    <FiringPeriods labels={labels} span={view} pending={from?.rule.duration ?? 0} />
+    {children}
   </>
 }

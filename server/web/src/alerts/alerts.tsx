@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { base, useAddress } from '../address'
+import { Problems, useOverview, useSilences } from '../cluster/health'
 import { Page } from '../page'
 import { Active } from './active'
 import { Objectives } from './objectives'
@@ -12,11 +13,14 @@ import { RuleList } from './rulelist'
 export function Alerts(): JSX.Element {
   const view = parseView(useAddress())
   const show = showFrom(view)
+  const silences = useSilences()
+  const { found } = useOverview(silences)
   useEffect(() => { document.title = `${tabs[view.tab]} – Strandline` }, [view.tab])
   return <Page {...view.tab === 'alerts' ? { span: view, go: show } : {}}>
     <nav class="tabs" aria-label="Alerts">{(Object.keys(tabs) as Tab[]).map(t =>
       <a key={t} aria-current={t === view.tab ? 'page' : undefined} href={base + linkTo({ ...view, tab: t, state: '', search: '', open: '', group: '', within: [] })}>{tabs[t]}</a>)}</nav>
-    {view.tab === 'alerts' && <Active view={view} show={show} />}
+    <Problems found={found} />
+    {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
     {view.tab === 'rules' && <RuleList view={view} show={show} />}
     {view.tab === 'objectives' && <Objectives />}
     {view.tab === 'subscriptions' && <Subscriptions view={view} show={show} />}

@@ -72,7 +72,16 @@ export function alerting(groups: Group[]): Map<string, Placed[]> {
   return found
 }
 
-/** What fires or pends now. */
+/** Finds the rule of an alert by name. If several rules have that name, it prefers one whose labels match. */
+export function ruleOf(labels: Labels, rules: Map<string, Placed[]>): Placed | null {
+  const named = rules.get(labels.alertname ?? '') ?? []
+  return named.find(({ rule }) => Object.entries(rule.labels ?? {}).every(([n, v]) => labels[n] === v)) ?? named[0] ?? null
+}
+
+/** Returns the labels of an alert that come from its series rather than from the rule. */
+export const seriesLabels = (labels: Labels, rule: Rule): Labels => Object.fromEntries(Object.entries(labels).filter(([n]) => n !== 'alertname' && rule.labels?.[n] === undefined))
+
+/** Returns the firing and pending alerts. */
 export function active(groups: Group[]): Alert[] {
   return groups.flatMap(group => group.rules.flatMap(rule => {
     if (!rule.alerts?.length) return []

@@ -1,14 +1,43 @@
-import { usePolled } from '../polled'
 import type { Labels } from '../result'
 
-/** The pages of the Alertmanagers that are told, which hold the silences. */
-export function useManagers(): string[] {
-  const { data } = usePolled<{ activeAlertmanagers: { url: string }[] }>('alertmanagers', {}, 0)
-  return (data?.activeAlertmanagers ?? []).map(m => m.url.replace(/\/api\/v2\/alerts\/?$/, '').replace(/\/$/, '')).filter(u => /^https?:/.test(u))
+export interface Matcher { name: string, value: string, isRegex: boolean, isEqual?: boolean }
+export interface Silence { id: string, matchers: Matcher[], endsAt: string, createdBy: string, comment: string }
+
+/** The response of /api/v1/silences. */
+export interface Silences {
+  alertmanagers: { url: string, silences: Silence[], error?: string, unreachable: boolean }[]
+  externalLabels: Labels
 }
 
-/** The form for a new silence of what has these labels. */
-export function silence(manager: string, labels: Labels): string {
-  const filter = Object.entries(labels).map(([n, v]) => `${n}=${JSON.stringify(v)}`).join(',')
-  return `${manager}/#/silences/new?filter=${encodeURIComponent(`{${filter}}`)}`
+/** Compiles an anchored RE2 pattern. A pattern that JavaScript does not support gives null. */
+function compile(pattern: string): RegExp | null {
+  const [, flags = '', rest = ''] = /^(?:\(\?([is]+)\))?(.*)$/s.exec(pattern) ?? []
+  try {
+    return new RegExp(`^(?:${rest})$`, flags)
+  } catch {
+    return null
+  }
 }
+
+function predicate({ name, value, isRegex, isEqual = true }: Matcher): (labels: Labels) => boolean {
+  if (!isRegex) return labels => ((labels[name] ?? '') === value) === isEqual
+  const pattern = compile(value)
+  return labels => pattern?.test(labels[name] ?? '') === isEqual
+}
+
+/** The silences that match an alert. partial means that some Alertmanager still sends notifications for it. */
+export interface Silenced { by: Silence[], partial: boolean }
+
+/** Returns a function that finds the silences of an alert. */
+export function silencer(all: Silences | null): (labels: Labels) => Silenced {
+  const sources = (all?.alertmanagers ?? []).filter(m => m.error === undefined).map(m => m.silences.map(silence => ({ silence, tests: silence.matchers.map(predicate) })))
+  return own => {
+    const labels = { ...all?.externalLabels, ...own }
+    const found = sources.map(list => list.filter(s => s.tests.every(matches => matches(labels))).map(s => s.silence))
+    const by = [...new Map(found.flat().map(s => [s.id, s])).values()]
+    return { by, partial: by.length > 0 && found.some(list => list.length === 0) }
+  }
+}
+
+export const matcherText = ({ name, value, isRegex, isEqual = true }: Matcher): string =>
+  `${name}${isRegex ? isEqual ? '=~' : '!~' : isEqual ? '=' : '!='}${JSON.stringify(value)}`

@@ -4,8 +4,9 @@ import { base, go, useAddress } from '../address'
 import { Page } from '../page'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
+import { parseSpan, type Span } from '../span'
 import { Cardinality } from './cardinality'
-import { browseLink } from './link'
+import { browseLink, spanLink } from './link'
 import { Metric } from './metric'
 import { Preview, type Found } from './preview'
 import './style.css'
@@ -19,25 +20,27 @@ const maxResults = 100
 export function Browse(): JSX.Element {
   const p = useAddress().searchParams
   const [typed, metric, show] = [p.get('q') ?? '', p.get('metric') ?? '', p.get('show') ?? '']
+  const cardinality = show === 'size'
+  const span = parseSpan(p, 86400)
   useEffect(() => {
-    document.title = `${metric || 'Metrics'} – Strandline`
-  }, [metric])
-  return <Page>
+    document.title = `${cardinality ? 'Cardinality' : metric || 'Metrics'} – Strandline`
+  }, [metric, cardinality])
+  return <Page {...cardinality && { span, go: (s: Span) => go(spanLink(p, s)) }}>
     <div class="tools">
-      <Search typed={typed} search={q => go(browseLink(p, { q, metric: '', show: '' }), 'typing')} />
+      <Search typed={typed} hint={cardinality ? 'Filter metrics, labels or values' : 'Search metrics by name or help text'} search={q => go(browseLink(p, { q, metric: '' }), 'typing')} />
       <span class="tabs" role="group" aria-label="View">
-        <button aria-pressed={show === ''} onClick={() => go(browseLink(p, { show: '' }))}>Metrics</button>
-        <button aria-pressed={show === 'size'} onClick={() => go(browseLink(p, { show: 'size', metric: '' }))}>Cardinality</button>
+        <button aria-pressed={show === ''} onClick={() => go(browseLink(p, { show: '', filter: '', label: '' }))}>Metrics</button>
+        <button aria-pressed={cardinality} onClick={() => go(browseLink(p, { show: 'size', metric: '', label: '', filter: metric && `__name__=${metric}`, ...metric !== '' && { q: '' } }))}>Cardinality</button>
       </span>
     </div>
-    {show === 'size' ? <Cardinality /> : metric !== '' ? <Metric key={metric} name={metric} /> : <Results typed={typed} at={p} />}
+    {cardinality ? <Cardinality params={p} span={span} /> : metric !== '' ? <Metric key={metric} name={metric} /> : <Results typed={typed} at={p} />}
   </Page>
 }
 
-function Search({ typed, search }: { typed: string, search: (q: string) => void }): JSX.Element {
+function Search({ typed, hint, search }: { typed: string, hint: string, search: (q: string) => void }): JSX.Element {
   const field = useRef<HTMLInputElement>(null)
   useEffect(() => field.current?.focus(), [])
-  return <input ref={field} class="search" type="search" placeholder="Search metrics by name or help text" aria-label="Search metrics" value={typed} onInput={e => search(e.currentTarget.value)} />
+  return <input ref={field} class="search" type="search" placeholder={hint} aria-label={hint} value={typed} onInput={e => search(e.currentTarget.value)} />
 }
 
 function Results({ typed, at }: { typed: string, at: URLSearchParams }): JSX.Element {

@@ -1,15 +1,24 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { ComponentChildren, JSX } from 'preact'
-import { base } from '../address'
-import { plural, short, time } from '../format'
-import { number, type Labels } from '../result'
-import { errorMessage } from '../server'
+import { base, go, unzoom } from '../address'
+import { Colours } from '../colours'
+import { duration, plural, short, time } from '../format'
+import { Graph } from '../graph'
+import { graphOf } from '../parts'
+import { shownOf } from '../picked'
+import { PollStatus, usePolled } from '../polled'
+import { Queries } from '../queries'
+import { errorMessage, type Server } from '../server'
 import { useSession } from '../session'
-import { browseLink } from './link'
+import { useSettled } from '../settled'
+import { stepOf, zoomed, type Span } from '../span'
+import { Legend } from '../tables'
+import { containing, countBy, Growth, maxRows, oneOf, selectorOf, type Count, type Filter } from './growth'
+import { browseLink, spanLink } from './link'
 
 interface Size { name: string, value: number }
 
-/** As status/tsdb answers. */
+/** The response of status/tsdb. */
 interface Sizes {
   headStats: { numSeries: number, numLabelPairs: number }
   seriesCountByMetricName: Size[]
@@ -18,60 +27,156 @@ interface Sizes {
   seriesCountByLabelValuePair: Size[]
 }
 
-/** As status/metric_usage answers; those that nobody reads come first. */
+/** The response of status/metric_usage. Unused metrics come first. */
 interface Usage { since: string, metrics: { metric: string, queries: number, rules: number }[] }
 
-const link = (metric: string): string => base + browseLink(new URLSearchParams(), { metric })
+/** A position in the drill-down. With a label it lists that label's values; with a metric, its labels; otherwise, metrics. */
+interface Scope { filters: Filter[], label: string }
+type Level = 'Metric' | 'Label' | 'Value'
+type Link = (scope: Scope) => string
 
-/** Shows the metrics and labels with the highest cardinality, their growth over 24 hours, and unused metrics. */
-export function Cardinality(): JSX.Element {
-  const { server } = useSession()
-  const [sizes, set] = useState<Sizes | null>(null)
-  const [before, compare] = useState<ReadonlyMap<string, number> | null>(null)
-  const [usage, use] = useState<Usage | null>(null)
-  const [error, fail] = useState('')
-  useEffect(() => {
-    const abort = new AbortController()
-    const load = async (): Promise<void> => {
-      const now = await server.ask('status/tsdb', { limit: '20' }, abort.signal) as Sizes
-      set(now)
-      use(await server.ask('status/metric_usage', { limit: '200' }, abort.signal) as Usage)
-      const names = now.seriesCountByMetricName.map(s => s.name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')
-      if (names === '') return
-      const old = await server.ask('query', { query: `count by (__name__) ({__name__=~${JSON.stringify(names)}} offset 1d)` }, abort.signal) as { result: { metric: Labels, value: [number, string] }[] }
-      compare(new Map(old.result.map(r => [r.metric.__name__ ?? '', number(r.value[1])])))
-    }
-    load().catch((e: unknown) => {
-      if (!abort.signal.aborted) fail(errorMessage(e))
-    })
-    return () => abort.abort()
-  }, [])
-  if (error !== '') return <p class="error" role="alert">{error}</p>
-  if (!sizes) return <p class="note">Loading…</p>
-  const all = sizes.headStats.numSeries
-  const share = (n: number): string => all > 0 ? short(n / all, 'ratio') : ''
-  const unread = usage?.metrics.filter(m => m.queries + m.rules === 0) ?? []
+const levelOf = ({ filters, label }: Scope): Level => label !== '' ? 'Value' : filters.some(f => f[0] === '__name__') ? 'Label' : 'Metric'
+const splitPair = (pair: string): Filter => {
+  const [name = '', value = ''] = pair.split(/=(.*)/s)
+  return [name, value]
+}
+const hasWords = (search: string) => ({ name }: { name: string }): boolean => search.toLowerCase().split(/\s+/).every(word => name.toLowerCase().includes(word))
+const growth = (c: Count): number => c.now - c.then
+const maxLines = 5
+
+interface Loaded { counts: Count[], sizes: Sizes | null }
+
+async function load(server: Server, scope: Scope, search: string, span: Span, signal: AbortSignal): Promise<Loaded> {
+  const { filters, label } = scope
+  const counter = new Growth(server, span, signal)
+  if (label !== '') return { counts: await counter.values(filters, label, search), sizes: null }
+  const stats = async (...more: string[]): Promise<Sizes> => await server.ask('status/tsdb', {
+    limit: '200', ...span.end !== null && { start: String(span.end - 7200), end: String(span.end) },
+    ...filters.length + more.length > 0 && { 'match[]': selectorOf(filters, ...more) },
+  }, signal) as Sizes
+  const top = (list: Size[]): string[] => list.slice(0, maxRows).map(s => s.name)
+  const sizes = await stats()
+  if (levelOf(scope) === 'Label') return { counts: await counter.labels(filters, top(sizes.labelValueCountByLabelName.filter(s => s.name !== '__name__').filter(hasWords(search)))), sizes: null }
+  const matching = search.trim() === '' ? sizes : await stats(...containing('__name__', search))
+  return { counts: await counter.metrics(filters, top(matching.seriesCountByMetricName)), sizes }
+}
+
+/** Shows series counts and their growth, with a drill-down from metric to label to value. */
+export function Cardinality({ params, span }: { params: URLSearchParams, span: Span }): JSX.Element {
+  const scope = { filters: params.getAll('filter').map(splitPair), label: params.get('label') ?? '' }
+  const link: Link = ({ filters, label }) => {
+    const next = new URLSearchParams(params)
+    next.delete('filter')
+    for (const f of filters) next.append('filter', f.join('='))
+    return base + browseLink(next, { label, q: '' })
+  }
+  const { filters, label } = scope
   return <>
-    <p>{plural(all, 'series', 'series')} in memory, with {plural(sizes.headStats.numLabelPairs, 'label-value pair')}.</p>
-    <div class="sizes">
-      <Top title="Top metrics by series count" columns={['Series', 'Share', '24h change']}>{sizes.seriesCountByMetricName.map(s =>
-        <tr key={s.name}><th scope="row"><a href={link(s.name)}>{s.name}</a></th><td>{s.value.toLocaleString('en')}</td><td>{share(s.value)}</td><td>{before && <Growth now={s.value} then={before.get(s.name) ?? 0} />}</td></tr>)}</Top>
-      <Top title="Top labels by value count" columns={['Values']}>{sizes.labelValueCountByLabelName.map(s => <tr key={s.name}><th scope="row">{s.name}</th><td>{s.value.toLocaleString('en')}</td></tr>)}</Top>
-      <Top title="Top label-value pairs by series count" columns={['Series', 'Share']}>{sizes.seriesCountByLabelValuePair.map(s => <tr key={s.name}><th scope="row">{s.name}</th><td>{s.value.toLocaleString('en')}</td><td>{share(s.value)}</td></tr>)}</Top>
-      <Top title="Top labels by memory usage" columns={['Size']}>{sizes.memoryInBytesByLabelName.map(s => <tr key={s.name}><th scope="row">{s.name}</th><td>{short(s.value, 'bytes')}</td></tr>)}</Top>
-    </div>
-    {usage && <details><summary>{unread.length === 0 ? 'All metrics have been queried' : `${unread.length === usage.metrics.length ? 'At least ' : ''}${plural(unread.length, 'metric has', 'metrics have')} not been queried`} since {time(Date.parse(usage.since) / 1000)}</summary>
-      <ul class="unread">{unread.map(m => <li key={m.metric}><a href={link(m.metric)}>{m.metric}</a></li>)}</ul>
-    </details>}
+    {(filters.length > 0 || label !== '') && <nav class="breadcrumbs" aria-label="Drill-down">
+      <a href={link({ filters: [], label: '' })}>All metrics</a>
+      {filters.map(([n, v], i) => <a key={i} href={link({ filters: filters.slice(0, i + 1), label: '' })}>{n === '__name__' ? v : `${n}=${JSON.stringify(v)}`}</a>)}
+      {label !== '' && <b>{label}</b>}
+      {filters.length > 0 && <a class="aside" href={graphOf(selectorOf(filters))}>Open in Explore</a>}
+    </nav>}
+    <Breakdown key={JSON.stringify(scope)} scope={scope} params={params} span={span} link={link} />
   </>
 }
 
-function Growth({ now, then }: { now: number, then: number }): JSX.Element {
-  if (then === 0) return <span class="note">new</span>
-  const by = now / then - 1
-  return <span title={`${then.toLocaleString('en')} series 24 hours ago`}>{Math.abs(by) < 0.005 ? 'no change' : `${by > 0 ? '+' : '−'}${short(Math.abs(by), 'ratio')}`}</span>
+function Breakdown({ scope, params, span, link }: { scope: Scope, params: URLSearchParams, span: Span, link: Link }): JSX.Element {
+  const { server } = useSession()
+  const search = useSettled(params.get('q') ?? '')
+  const [{ loaded, error, stale }, set] = useState<{ loaded?: Loaded, error?: string, stale?: boolean }>({})
+  useEffect(() => {
+    const abort = new AbortController()
+    set(old => ({ ...old, stale: true }))
+    load(server, scope, search, span, abort.signal).then(l => set({ loaded: l }), (e: unknown) => abort.signal.aborted || set({ error: errorMessage(e) }))
+    return () => abort.abort()
+  }, [search, span.range, span.end])
+  if (error !== undefined) return <p class="error" role="alert">{error} Use the search box to narrow the selection.</p>
+  if (!loaded) return <p class="note">Loading…</p>
+
+  const { filters, label } = scope
+  const level = levelOf(scope)
+  const bySize = params.get('sort') === 'count'
+  const counts = loaded.counts.toSorted((a, b) => (bySize ? 0 : growth(b) - growth(a)) || b.now - a.now || (a.name < b.name ? -1 : 1))
+  const by = label || '__name__'
+  const query = level === 'Label' ? `count(${selectorOf(filters)})` : countBy(by, selectorOf(filters, oneOf(by, counts.slice(0, maxLines).map(c => c.name))))
+  const next = (name: string): Scope => level === 'Label' ? { filters, label: name } : { filters: [...filters, [by, name]], label: '' }
+  const sorter = (text: string, active: boolean, sort: string): JSX.Element => <th scope="col" class="number" aria-sort={active ? 'descending' : 'none'}>
+    <button onClick={() => go(browseLink(params, { sort }))}>{text}{active && ' ↓'}</button>
+  </th>
+  return <>
+    {counts.length > 0 && <>
+      <h2>Active series <i>{level !== 'Label' && counts.length > maxLines && `for the first ${maxLines} rows of the table. `}Drag across a jump to compare before and after.</i></h2>
+      <SeriesCount query={query} span={span} params={params} />
+    </>}
+    <div class={stale ? 'sizes old' : 'sizes'}>
+      {counts.length === 0
+        ? <p class="note">{search.trim() === '' ? 'No active series.' : `No ${level.toLowerCase()} matches “${search}”.`}</p>
+        : <table class="growth">
+            <caption>{{ Metric: 'The largest metrics. Select one to see its labels.', Label: 'A label that gained values is the likely cause of a jump. Select a label such as job or service to see where the series come from.', Value: `The largest and fastest-growing values of ${label}. Select one to see where it is used.` }[level]}</caption>
+            <thead><tr><th scope="col">{level}</th>{sorter(level === 'Label' ? 'Values' : 'Series', bySize, 'count')}{sorter(`Change in ${duration(span.range)}`, !bySize, '')}</tr></thead>
+            <tbody>{counts.map(c => <tr key={c.name}>
+              <th scope="row"><a href={link(next(c.name))}>{c.name}</a></th><td>{c.now.toLocaleString('en')}</td><td><Change count={c} /></td>
+            </tr>)}</tbody>
+          </table>}
+      {loaded.sizes && <TopLabels sizes={loaded.sizes} search={search} filters={filters} link={link} />}
+    </div>
+    {level === 'Metric' && filters.length === 0 && <Unused search={search} />}
+  </>
 }
 
-function Top({ title, columns, children }: { title: string, columns: string[], children: ComponentChildren }): JSX.Element {
-  return <table><thead><tr><th scope="col">{title}</th>{columns.map(c => <th key={c} scope="col" class="number">{c}</th>)}</tr></thead><tbody>{children}</tbody></table>
+function Change({ count }: { count: Count }): JSX.Element {
+  const by = growth(count)
+  if (by === 0) return <i>no change</i>
+  return <>{by > 0 ? '+' : '−'}{Math.abs(by).toLocaleString('en')} <i>({count.then === 0 ? 'new' : `from ${count.then.toLocaleString('en')}`})</i></>
+}
+
+/** Graphs series counts. Zooming changes the time range that the table compares. */
+function SeriesCount({ query, span, params }: { query: string, span: Span, params: URLSearchParams }): JSX.Element {
+  const session = useSession()
+  const [, redraw] = useState(0)
+  const [picked, choose] = useState('')
+  const [pointed, point] = useState<number | null>(null)
+  const { queries, colours } = useMemo(() => ({ queries: new Queries(session, () => redraw(n => n + 1)), colours: new Colours() }), [])
+  useEffect(() => () => queries.close(), [])
+  useEffect(() => queries.show([query], span, stepOf(span, 150)), [query, span.range, span.end])
+  const frame = useMemo(() => ({ ...queries.frame, rows: queries.frame.rows.map(r => ({ ...r, unit: 'integer' })) }), [queries.frame])
+  const slots = useMemo(() => colours.assign(frame.rows), [frame])
+  const rows = useMemo(() => shownOf(frame.rows, picked), [frame, picked])
+  const error = queries.panes[0]?.error ?? ''
+  return <div class="series-count">
+    {error !== '' && <p class="error" role="alert">{error}</p>}
+    <Graph frame={frame} rows={rows} slots={slots} old={queries.old} back={unzoom} point={i => point(i)} zoom={(start, end) => go(spanLink(params, zoomed(span, frame.end, start, end)), 'zoom')} />
+    {frame.rows.length > 1 && <Legend frame={frame} queries={[query]} slots={slots} picked={picked} pointed={pointed} before="" choose={choose} />}
+  </div>
+}
+
+function TopLabels({ sizes, search, filters, link }: { sizes: Sizes, search: string, filters: Filter[], link: Link }): JSX.Element {
+  const all = sizes.headStats.numSeries
+  const rows = (list: Size[], scope: (name: string) => Scope, text: (n: number) => string): JSX.Element[] =>
+    list.filter(s => !s.name.startsWith('__name__')).filter(hasWords(search)).slice(0, 10).map(s => <tr key={s.name}><th scope="row"><a href={link(scope(s.name))}>{s.name}</a></th><td>{text(s.value)}</td></tr>)
+  const values = (label: string): Scope => ({ filters, label })
+  return <div class="top-labels">
+    <p class="note">{plural(all, 'series', 'series')} with {plural(sizes.headStats.numLabelPairs, 'label-value pair')} in the last 2 hours of the time range.</p>
+    <Top title="Top labels by value count" column="Values">{rows(sizes.labelValueCountByLabelName, values, n => n.toLocaleString('en'))}</Top>
+    <Top title="Top label-value pairs by series count" column="Series">
+      {rows(sizes.seriesCountByLabelValuePair, pair => ({ filters: [...filters, splitPair(pair)], label: '' }), n => `${n.toLocaleString('en')} (${short(n / all, 'ratio')})`)}
+    </Top>
+    <Top title="Top labels by memory usage" column="Size">{rows(sizes.memoryInBytesByLabelName, values, n => short(n, 'bytes'))}</Top>
+  </div>
+}
+
+function Top({ title, column, children }: { title: string, column: string, children: ComponentChildren[] }): JSX.Element | null {
+  return children.length === 0 ? null : <table><thead><tr><th scope="col">{title}</th><th scope="col" class="number">{column}</th></tr></thead><tbody>{children}</tbody></table>
+}
+
+function Unused({ search }: { search: string }): JSX.Element {
+  const polled = usePolled<Usage>('status/metric_usage', { limit: '200' }, 0)
+  const usage = polled.data
+  if (!usage) return <PollStatus on={polled} />
+  const unused = usage.metrics.filter(m => m.queries + m.rules === 0).map(m => ({ name: m.metric }))
+  return <details><summary>{unused.length === 0 ? 'All metrics have been queried' : `${unused.length === usage.metrics.length ? 'At least ' : ''}${plural(unused.length, 'metric has', 'metrics have')} not been queried`} since {time(Date.parse(usage.since) / 1000)}</summary>
+    <ul class="unread">{unused.filter(hasWords(search)).map(({ name }) => <li key={name}><a href={base + browseLink(new URLSearchParams(), { metric: name })}>{name}</a></li>)}</ul>
+  </details>
 }

@@ -11,6 +11,10 @@ export interface Health {
   readOnly: ReadonlyMap<string, number>
   corrupt: ReadonlyMap<string, number> // blocks
   withheld: ReadonlyMap<string, number> // samples that a shortened retention is about to delete; replicas report the same samples
+  backupSucceeded: ReadonlyMap<string, number> // 0 if the last scheduled backup failed
+  corruptWAL: ReadonlyMap<string, number>
+  unreachable: { url: string, error?: string }[] // Alertmanagers
+  losses: Problem[]
   quotas: Quota[]
   free: ReadonlyMap<string, number> // bytes of disk
   full: ReadonlyMap<string, number> // seconds until the disk is full
@@ -22,7 +26,7 @@ const diskWarningTime = 14 * 86400 // seconds; report a disk that will be full w
 const at = (node: string): string => node === '' ? '' : ` on ${node}`
 
 /** Returns all current problems, most severe first. */
-export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...serverProblems(health, status !== null), ...status ? moveProblems(status) : []]
+export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...lossProblems(health), ...serverProblems(health, status !== null), ...status ? moveProblems(status) : []]
 
 function clusterProblems({ nodes, groups }: Status): Problem[] {
   const found: Problem[] = []
@@ -34,6 +38,13 @@ function clusterProblems({ nodes, groups }: Status): Problem[] {
   }
   for (const g of groups) for (const m of g.members ?? []) if (m.note) found.push({ what: `Replica of ${g.group} on ${m.address}: ${m.note}`, remedy: '' })
   return found
+}
+
+function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL }: Health): Problem[] {
+  const found: Problem[] = unreachable.map(m => ({ what: `Alertmanager ${m.url} is unreachable, so it receives no alerts.`, remedy: 'Check the alertmanagers setting, and that Alertmanager is running. The error is:', command: m.error ?? '' }))
+  for (const [node, ok] of backupSucceeded) if (ok === 0) found.push({ what: `The last scheduled backup${at(node)} failed.`, remedy: 'Check the backup-dir setting and the free space on its disk. The server log shows the cause.', manual: manualLink('backup', 'scheduled-backups') })
+  for (const [node, n] of corruptWAL) if (n > 0) found.push({ what: `WAL corruption was detected${at(node)} at startup.`, remedy: 'Check the disk. The startup messages in the server log show which samples were lost.', manual: manualLink('recovery') })
+  return [...found, ...losses]
 }
 
 function serverProblems({ readOnly, corrupt, withheld, quotas, free, full, reloaded }: Health, clustered: boolean): Problem[] {

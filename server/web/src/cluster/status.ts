@@ -44,7 +44,7 @@ export const moveError = ({ error = '', waiting }: Move): string => waiting ? ''
 export const leaderOf = (s: Shard): string => s.leader.split('@')[0] ?? ''
 
 /** A metric as /api/v1/status/self_metrics tells it. */
-export interface Family { name: string, metric?: { label?: { name: string, value: string }[], gauge?: { value?: number } }[] }
+export interface Family { name: string, metric?: { label?: { name: string, value: string }[], gauge?: { value?: number }, counter?: { value?: number } }[] }
 
 /** Gauges of the server that answers, each summed up: they are there when nothing can be stored. */
 export function useOwn(names: string[]): (name: string) => number {

@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest'
+import { silencer, type Matcher, type Silences } from './silences'
+
+const source = (...matchers: Matcher[]): Silences['alertmanagers'][number] =>
+  ({ url: '', unreachable: false, silences: matchers.length === 0 ? [] : [{ id: '1', matchers, endsAt: '', createdBy: '', comment: '' }] })
+const find = (...alertmanagers: Silences['alertmanagers']): ReturnType<ReturnType<typeof silencer>> =>
+  silencer({ alertmanagers, externalLabels: { region: 'eu', pod: 'external' } })({ pod: 'web-1' })
+
+test.each([
+  ['pod', 'web-1', false, true, true],
+  ['pod', 'web-1', false, false, false],
+  ['pod', 'web', true, true, false],
+  ['pod', 'db|web-.*', true, true, true],
+  ['pod', '(?i)WEB-1', true, true, true],
+  ['pod', 'db.*', true, false, true],
+  ['pod', '(', true, false, false],
+  ['region', 'eu', false, true, true],
+  ['missing', '', false, true, true],
+])('matcher %s %s (regex %s, equal %s) matches: %s', (name, value, isRegex, isEqual, want) => {
+  expect(find(source({ name, value, isRegex, isEqual })).by.length > 0).toBe(want)
+})
+
+test('an alert is partly silenced if an Alertmanager lacks the silence', () => {
+  const silenced = source({ name: 'pod', value: 'web-1', isRegex: false })
+  expect(find(silenced, silenced)).toMatchObject({ by: [{ id: '1' }], partial: false })
+  expect(find(silenced, source()).partial).toBe(true)
+})

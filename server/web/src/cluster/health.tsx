@@ -1,0 +1,87 @@
+import type { JSX } from 'preact'
+import { base } from '../address'
+import type { Silences } from '../alerts/silences'
+import { usePolled, type Polled } from '../polled'
+import { number } from '../result'
+import { failureCounters, increases, losses, type Sample } from './losses'
+import { problems, type Health, type Problem } from './problems'
+import { useQuotas } from './quotas'
+import type { Runtime, Settings } from './settings'
+import { byNode, type Family, type Status, type Vector } from './status'
+
+const minute = 60_000
+const free = 'strandline_disk_free_bytes{job="strandline"}'
+// A prediction requires several hours of history.
+const full = `min by (node) (${free} / -(deriv(${free}[1d]) < 0) and ${free} offset 6h)`
+
+const gauges = {
+  readOnly: 'strandline_read_only', corrupt: 'strandline_blocks_quarantined', withheld: 'strandline_retention_withheld_samples',
+  backupSucceeded: 'strandline_backup_last_successful', corruptWAL: 'strandline_log_damaged_total',
+}
+const lossMinutes = 15 // how long a failure remains listed
+const selector = (names: string[]): string => `{__name__=~"${names.join('|')}",job="strandline"}`
+
+const storedSamples = ({ data }: Polled<Vector>): Sample[] => data?.result.map(r => ({ labels: r.metric, value: number(r.value[1]) })) ?? []
+
+const ownSamples = (families: Family[], node: string): Sample[] => families.flatMap(f => (f.metric ?? []).map(m => ({
+  labels: { ...Object.fromEntries((m.label ?? []).map(l => [l.name, l.value])), __name__: f.name, node }, value: (m.gauge ?? m.counter)?.value ?? 0,
+})))
+
+export const useSilences = (): Polled<Silences> => usePolled<Silences>('silences', {}, 10_000)
+
+interface Overview {
+  settings: Polled<Settings>
+  runtime: Runtime | null
+  status: Polled<Status>
+  health: Health
+  found: Problem[]
+  checked: boolean // all checks have returned a result
+}
+
+/**
+ * Checks the health of all nodes. It uses the metrics that they store, and also reads those of the
+ * connected node directly, because a failure can prevent them from being stored.
+ */
+export function useOverview(silences: Polled<Silences>): Overview {
+  const settings = usePolled<Settings>('status/flags', {}, minute)
+  const runtime = usePolled<Runtime>('status/runtimeinfo', {}, minute / 4)
+  const me = settings.data?.['cluster-node'] ?? ''
+  const status = usePolled<Status>(me === '' ? '' : 'cluster/status')
+  const names = [...Object.values(gauges), ...failureCounters]
+  const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
+  const now = usePolled<Vector>('query', { query: `${selector(failureCounters)} > 0 or on (__name__) ${selector(Object.values(gauges))}` }, minute / 4)
+  const before = usePolled<Vector>('query', { query: `${selector(failureCounters)} offset ${lossMinutes}m > 0` }, minute / 4)
+
+  const local = ownSamples(own.data ?? [], me)
+  const isRemote = (s: Sample): boolean => (s.labels.node ?? '') !== me
+  const latest = [...local, ...storedSamples(now).filter(isRemote)]
+  const gauge = (name: string): Map<string, number> => {
+    const sums = new Map<string, number>()
+    for (const { labels: { __name__, node = '' }, value } of latest) if (__name__ === name) sums.set(node, value + (sums.get(node) ?? 0))
+    return sums
+  }
+  // Without stored values from the start of the period, only the totals since startup are known.
+  const useTotals = settings.data?.['self-scrape-interval'] === '0s' || Date.now() - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
+  const recent = before.data ? increases(storedSamples(now), storedSamples(before)) : []
+  const health: Health = {
+    readOnly: gauge(gauges.readOnly), corrupt: gauge(gauges.corrupt), withheld: gauge(gauges.withheld),
+    backupSucceeded: gauge(gauges.backupSucceeded), corruptWAL: gauge(gauges.corruptWAL),
+    unreachable: silences.data?.alertmanagers.filter(m => m.unreachable) ?? [],
+    losses: [...useTotals ? losses(local, 'since startup') : [], ...losses(useTotals ? recent.filter(isRemote) : recent, `in the last ${lossMinutes} minutes`)],
+    quotas: useQuotas(),
+    free: byNode(usePolled<Vector>('query', { query: `min by (node) (${free})` }, minute)),
+    full: byNode(usePolled<Vector>('query', { query: full }, minute)),
+    reloaded: runtime.data?.reloadConfigSuccess ?? true,
+  }
+  const checks = [settings, runtime, own, now, before, silences]
+  const found = problems(health, status.data)
+  const failed = checks.find(c => c.error !== '')
+  if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })
+  return { settings, runtime: runtime.data, status, health, found, checked: checks.every(c => c.data !== null) && (me === '' || status.data !== null) }
+}
+
+export function Problems({ found }: { found: Problem[] }): JSX.Element | null {
+  return found.length === 0 ? null : <ul class="problems" aria-label="Problems">{found.map(t => <li key={t.what}>
+    <b class="error">{t.what}</b> {t.remedy} {t.command && <code>{t.command}</code>} {t.manual && <a href={base + t.manual}>Learn more</a>}
+  </li>)}</ul>
+}
