@@ -68,12 +68,10 @@ func TestPage(t *testing.T) {
 	p.open(s.base)
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
 	const offered = `document.querySelector('.cm-tooltip-autocomplete')?.innerText ?? ''`
-	p.call("Input.insertText", map[string]any{"text": "hrm"})
+	p.fill("hrm")
 	p.await("the metric among those offered", `(`+offered+`).includes('harm')`)
 	p.editAll(`.cm-content`)
-	for _, typed := range []string{"harm", "{", "text=", `"`, "im"} { // brackets and quotes close by themselves
-		p.call("Input.insertText", map[string]any{"text": typed})
-	}
+	p.fill(`harm{text="im`) // the editor closes brackets and quotes
 	p.await("the value among those offered", `(`+offered+`).includes(`+quote(evil)+`)`)
 	p.editAll(`.cm-content`)
 	p.enter("harm")
@@ -226,7 +224,7 @@ func TestPageBrowse(t *testing.T) {
 	p.open(s.base + "/browse")
 	p.await("the metric", `document.querySelector('.metrics tbody').innerText.includes('harm')`)
 	p.read(`document.querySelector('.search').select()`)
-	p.call("Input.insertText", map[string]any{"text": "does what"})
+	p.fill("does what")
 	p.await("the metric by its help", `location.search === '?q=does+what' && document.querySelector('.metrics tbody').innerText.includes(`+quote(evil)+`)`)
 	p.read(`document.querySelector('.metrics a').click()`)
 	p.await("its label", `document.querySelector('.metric tbody').innerText.includes(`+quote(evil)+`) && document.querySelector('.metric h1').innerText === 'harm'`)
@@ -254,7 +252,7 @@ func TestPageFind(t *testing.T) {
 		p.await("the page", `document.readyState === 'complete' && document.querySelector('.find') !== null`)
 		press := `dispatchEvent(new KeyboardEvent('keydown', {key: 'k', ctrlKey: true, bubbles: true}))`
 		p.await("the dialog", press+`; document.activeElement.matches('dialog input')`)
-		p.call("Input.insertText", map[string]any{"text": x.typed})
+		p.fill(x.typed)
 		p.await(x.typed, `document.querySelector('dialog li[aria-selected=true] i')?.innerText === `+quote(x.kind))
 		p.enter("")
 		p.await(x.typed, x.there)

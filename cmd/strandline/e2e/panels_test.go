@@ -170,11 +170,18 @@ func TestDashboardBanner(t *testing.T) {
 	p.await("word of the break", `document.querySelector('.banner').innerText.includes("is unreachable. Showing data as of ")`)
 }
 
-// set puts a text into a form's field with a label, and leaves it.
+// set types text into the form field with the label, and leaves the field. In a list, it selects that value.
 func (p *tab) set(form, label, text string) {
 	p.t.Helper()
-	p.read(`{ const l = [...document.querySelector('form[aria-label=` + form + `]').querySelectorAll('label')].find(l => l.innerText.startsWith(` + quote(label) + `)).control
-		l.value = ` + quote(text) + `; l.dispatchEvent(new Event('change', { bubbles: true })) }`)
+	field := `[...document.querySelector('form[aria-label=` + form + `]').querySelectorAll('label')].find(l => l.innerText.startsWith(` + quote(label) + `)).control`
+	if p.read(field+`.matches('select')`) == "true" {
+		p.read(`{ const l = ` + field + `; l.value = ` + quote(text) + `; l.dispatchEvent(new Event('change', { bubbles: true })) }`)
+		return
+	}
+	p.read(`{ const l = ` + field + `; l.focus(); l.select() }`)
+	p.press("Backspace", 8, "")
+	p.fill(text)
+	p.press("Tab", 9, "")
 }
 
 // TestDashboardEditor: a dashboard is made, its panel moved by keys, saved and kept over a reload of the
