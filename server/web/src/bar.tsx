@@ -1,6 +1,7 @@
 import { createContext, type JSX } from 'preact'
 import { useContext, useEffect, useState } from 'preact/hooks'
 import { base, useAddress } from './address'
+import { serverNow } from './clock'
 import { FindButton } from './find'
 import { duration, shifted, time, zone } from './format'
 import { places, placeOf } from './places'
@@ -88,7 +89,7 @@ function LiveStatus({ span, newest, go }: Time): JSX.Element | null {
   let word: string = state.is
   if (state.is === 'denied') word = 'signed out'
   if (state.is === 'reconnecting') word = `reconnecting in ${Math.max(0, Math.ceil((state.at - Date.now()) / 1000))} s${newest > 0 ? `, stale since ${time(newest)}` : ''}`
-  return <button class={`state ${state.is.replace(' ', '-')}`} title="Pause live updates and fix the time range in the URL" onClick={() => go({ ...span, end: Math.floor(newest > 0 ? newest : Date.now() / 1000) })}>
+  return <button class={`state ${state.is.replace(' ', '-')}`} title="Pause live updates and fix the time range in the URL" onClick={() => go({ ...span, end: Math.floor(newest > 0 ? newest : serverNow()) })}>
     <span class="dot" />{word}
   </button>
 }

@@ -1,3 +1,4 @@
+import { serverNow } from './clock'
 import type { Frame } from './result'
 import { stepOf, type Span } from './span'
 
@@ -14,7 +15,7 @@ export function spanBefore(span: Span, before: number): { span: Span, step: numb
   const step = stepOf(span)
   if (span.end !== null) return { span: { range: span.range, end: span.end - before }, step }
   const hold = Math.max(step, Math.ceil(span.range / 4))
-  const end = Math.ceil(Date.now() / 1000 / hold + 0.1) * hold
+  const end = Math.ceil(serverNow() / hold + 0.1) * hold
   return { span: { range: span.range + 2 * hold, end: end - before }, step }
 }
 
@@ -24,6 +25,6 @@ export function beside(frame: Frame, earlier: Frame, before: number): Frame {
   const at = new Map(earlier.times.map((t, i) => [t + before, i]))
   return { ...frame, rows: frame.rows.map(r => {
     const then = rows.get(r.id)
-    return { ...r, then: frame.times.map(t => then?.values[at.get(t) ?? -1] ?? null) }
+    return { ...r, then: frame.times.map(t => then?.values[at.get(t) ?? at.get(Math.floor(t / frame.step) * frame.step) ?? -1] ?? null) }
   }) }
 }

@@ -1,4 +1,4 @@
-import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, completionKeymap, completionStatus } from '@codemirror/autocomplete'
+import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands'
 import { bracketMatching, ensureSyntaxTree, syntaxHighlighting } from '@codemirror/language'
 import { setDiagnostics } from '@codemirror/lint'
@@ -16,6 +16,7 @@ interface Props {
   error: string
   completer: Completer
   focus: boolean
+  runOnBlur?: boolean // for forms, which would otherwise lose an edit that does not parse
   run: (text: string, typing: boolean) => void
 }
 
@@ -29,6 +30,20 @@ function parses(state: EditorState): boolean {
   let good = tree !== null
   tree?.iterate({ enter: n => { if (n.type.isError) good = false } })
   return good
+}
+
+/** Reports whether the selected suggestion is already typed in full, so that accepting it would change nothing. */
+function typedInFull(state: EditorState): boolean {
+  const { head } = state.selection.main
+  const label = selectedCompletion(state)?.label
+  return label !== undefined && /[\w:]*$/.exec(state.sliceDoc(Math.max(0, head - label.length - 1), head))?.[0] === label
+}
+
+/** Replaces the selection with a typed letter. Chromium would add an inline style, which the Content Security Policy forbids. */
+function typeOverSelection(e: InputEvent, view: EditorView): boolean {
+  if (e.inputType !== 'insertText' || e.data === null || !/^\w+$/.test(e.data) || view.state.selection.main.empty) return false
+  view.dispatch(view.state.replaceSelection(e.data), { userEvent: 'input.type' })
+  return true
 }
 
 /** An editor for one query. Enter runs it; so does an edit that parses, after a moment. */
@@ -49,7 +64,10 @@ export function Editor(props: Props): JSX.Element {
       now.current.run(known.current, typing)
       return true
     }
-    const run = (view: EditorView): boolean => tell(view, false)
+    const run = (view: EditorView): boolean => {
+      closeCompletion(view)
+      return tell(view, false)
+    }
     const view = new EditorView({
       parent: place.current ?? document.body,
       doc: now.current.text,
@@ -59,9 +77,13 @@ export function Editor(props: Props): JSX.Element {
         EditorView.lineWrapping,
         history(), bracketMatching(), closeBrackets(), syntaxHighlighting(classHighlighter),
         placeholder('Enter a PromQL query, such as rate(http_requests_total[5m])'),
+        Prec.highest(keymap.of([{ key: 'Enter', run: v => typedInFull(v.state) && run(v) }])),
         autocompletion({ icons: false, maxRenderedOptions: 50 }),
         new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: now.current.completer }).asExtension(),
         Prec.high(keymap.of([{ key: 'Tab', run: acceptCompletion }])),
+        EditorView.domEventHandlers({ beforeinput: typeOverSelection, blur: (_, v) => {
+          if (now.current.runOnBlur && v.state.doc.toString() !== known.current) tell(v, false)
+        } }),
         keymap.of([...completionKeymap, { key: 'Enter', run }, { key: 'Mod-Enter', run }, { key: 'Shift-Enter', run: insertNewline }, ...closeBracketsKeymap, ...historyKeymap, ...defaultKeymap]),
         EditorView.updateListener.of(u => {
           if (!u.docChanged || !u.transactions.some(t => t.isUserEvent('input') || t.isUserEvent('delete') || t.isUserEvent('undo') || t.isUserEvent('redo'))) return

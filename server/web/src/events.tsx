@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { serverNow } from './clock'
 import { alertSource, begins, without, type Event, type EventSource, type Found } from './eventsource'
 import { plural, time } from './format'
 import { compare, keyOf } from './result'
@@ -53,7 +54,7 @@ export function useEvents(wanted: boolean, span: Span, sources = builtInSources)
     const abort = new AbortController()
     const step = stepOf(span)
     const ask = async (): Promise<void> => {
-      const end = Math.floor((span.end ?? Date.now() / 1000) / step) * step
+      const end = Math.floor((span.end ?? serverNow()) / step) * step
       const start = end - Math.floor(span.range / step) * step
       const answers = await Promise.all(sources.map(async s => {
         const answer = await server.answer('query_range', { query: s.query(step), start: String(start), end: String(end), step: String(step) }, abort.signal, true)

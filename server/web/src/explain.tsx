@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { serverNow } from './clock'
 import { short } from './format'
 import { errorMessage } from './server'
 import { useSession } from './session'
@@ -21,7 +22,7 @@ export function Explain({ query, span }: { query: string, span: Span }): JSX.Ele
   const [error, fail] = useState('')
   useEffect(() => {
     const abort = new AbortController()
-    const to = span.end ?? Date.now() / 1000
+    const to = span.end ?? serverNow()
     const step = stepOf(span)
     const [start, end] = alignedRange(to - span.range, to, step) // the same steps as in the graph
     set(null)

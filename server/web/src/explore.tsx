@@ -1,9 +1,11 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { go, unzoom, useAddress, type Way } from './address'
+import { Age } from './age'
 import { CreateAlert } from './alerts/create'
 import { beforeName, compareOffsets, beside, spanBefore } from './before'
 import { Changed } from './changed'
+import { serverNow } from './clock'
 import { Colours } from './colours'
 import { Completer } from './complete'
 import { downloadCSV, selector, timeTable } from './csv'
@@ -40,7 +42,7 @@ export function Explore(): JSX.Element {
   const view = useMemo(() => parseView(url.searchParams), [url])
   useLayoutEffect(() => { // an alert's link becomes what it stands for
     const since = Number(url.searchParams.get('since') ?? NaN)
-    if (since > 0) show(openIncident(view, since, Date.now() / 1000), 'replace')
+    if (since > 0) show(openIncident(view, since, serverNow()), 'replace')
   }, [url])
   const show = (v: View, way?: Way): void => go(linkTo(v), way)
   const session = useSession()
@@ -52,7 +54,7 @@ export function Explore(): JSX.Element {
   now.current = view
   const { queries, earlier, completer, colours } = useMemo(() => {
     const span = (): { start: number, end: number } => {
-      const end = now.current.end ?? Math.ceil(Date.now() / 1000)
+      const end = now.current.end ?? Math.ceil(serverNow())
       return { start: end - Math.max(3600, now.current.range), end }
     }
     const make = (): Queries => new Queries(session, () => redraw(n => n + 1), exploreLimit)
@@ -128,6 +130,7 @@ export function Explore(): JSX.Element {
       : view.show === 'heatmap'
         ? <Heatmap frame={frame} unit={unitOfBuckets(view.queries[0] ?? '')} old={queries.old} zoom={zoom} back={back} point={point} />
         : <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} point={point} {...plan && { plan }} />)}
+    {view.end === null && <Age frame={frame} />}
     {view.show === 'graph' && pointed?.at && <Nearest frame={frame} queries={view.queries} slots={slots} index={pointed.index} at={pointed.at} />}
     {!empty && view.changes && view.end !== null && <Changed view={view} span={{ range: view.range, end: view.end }} />}
     {!empty && <Legend frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'table' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}

@@ -124,7 +124,7 @@ export function Graph(props: Props): JSX.Element {
     parts={colour => parts(props, now, colour)}
     shape={JSON.stringify([rows.map(r => [slots.get(r.id) ?? 0, r.unit, r.looks, r.then !== undefined]), widthOf(frame, rows), plan])}
     data={() => [frame.times, ...plotted(rows), ...rows.flatMap(r => r.then ? [r.then.map(drawable)] : [])]}
-    label={`Graph of ${rows.length} series until ${time(frame.end)}; the table view lists the values.`} />
+    label={`Graph of ${rows.length} series until ${time(frame.end)}; the Values view lists them.`} />
 }
 
 /** Returns up to about eight powers of ten within a range, or its ends if it contains fewer than two. */

@@ -38,7 +38,7 @@ export function Heatmap(props: Props): JSX.Element {
     cells.forEach((bs, i) => {
       for (const b of bs) if (b.count > (column.get(`${b.low} ${b.high}`)?.count ?? 0)) column.set(`${b.low} ${b.high}`, b)
       const t = frame.times[i] ?? 0
-      const [left, right] = [x(t - frame.step), x(t)]
+      const [left, right] = [x(frame.times[i - 1] ?? t - frame.step), x(t)]
       if (left === right) return
       for (const b of column.values()) {
         const top = place.get(b.high) ?? 0
@@ -61,7 +61,7 @@ export function Heatmap(props: Props): JSX.Element {
   const [at, point] = useState<{ time: number, bound: number, left: number, top: number } | null>(null)
   const now = useRef({ draw, point: props.point })
   now.current = { draw, point: props.point }
-  return <><Plot {...props} shape={shape} drawn={frame} label={`Heatmap of ${plural(Math.max(0, bounds.length - 1), 'bucket')} until ${time(frame.end)}; the table view lists the values.`}
+  return <><Plot {...props} shape={shape} drawn={frame} label={`Heatmap of ${plural(Math.max(0, bounds.length - 1), 'bucket')} until ${time(frame.end)}; the Values view lists them.`}
     data={() => [frame.times, frame.times.map(() => null)]}
     parts={colour => {
       const accent = colour('--accent')

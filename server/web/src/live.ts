@@ -1,4 +1,5 @@
 import { base } from './address'
+import { observeClock, serverNow } from './clock'
 import type { Labels, Result, Sample, Series } from './result'
 import type { Server } from './server'
 
@@ -35,6 +36,7 @@ export interface Subscription {
 
 const silence = 15_000 // the server is due to say something every 5 s
 const longestWait = 30_000
+const maxHeartbeatAge = 60 // seconds that a heartbeat can wait behind other frames
 
 /** Keeps one WebSocket for all live queries of the page, and resumes them after a break. */
 export class Live {
@@ -139,6 +141,7 @@ export class Live {
   private take(f: Frame): void {
     if (f.type === 'heartbeat') {
       this.failures = 0
+      observeClock(f.now, maxHeartbeatAge)
       for (const id of Object.keys(f.known ?? {})) this.behind.delete(id)
       this.progress()
       return
@@ -193,7 +196,7 @@ export class Live {
     sub.result.put(t, values)
     sub.t = Math.max(sub.t ?? t, t)
     if (rev !== undefined) sub.seen = Math.max(sub.seen ?? 0, t + rev / 1000)
-    if (this.behind.has(id) && t > Date.now() / 1000 - 2 * sub.result.step - 1) {
+    if (this.behind.has(id) && t > serverNow() - 2 * sub.result.step - 1) {
       this.behind.delete(id)
       this.progress()
     }

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { base } from './address'
+import { serverNow } from './clock'
 import { duration, time } from './format'
 import type { Labels } from './result'
 import { linkTo, parseView } from './view'
@@ -29,7 +30,7 @@ export const Expression = ({ query, range, since, series = {} }: { query: string
 
 /** How long ago something was, as one reads it at a glance: its largest unit. */
 export function ago(t: number): string {
-  const s = Math.max(0, Date.now() / 1000 - t)
+  const s = Math.max(0, serverNow() - t)
   const size = [604800, 86400, 3600, 60].find(u => s >= u) ?? 1
   return duration(Math.floor(s / size) * size)
 }

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { serverNow } from './clock'
 import { time } from './format'
 import { errorMessage, type Params } from './server'
 import { useSession, type Session } from './session'
@@ -8,7 +9,8 @@ import { useSession, type Session } from './session'
 export interface Polled<T> {
   data: T | null
   warnings: string[]
-  at: number // when it was said: milliseconds of Date.now
+  infos: string[]
+  at: number // time of the response, in milliseconds on the server's clock
   error: string // why nothing newer came
   again: () => void
 }
@@ -19,6 +21,7 @@ const share = 20 // a page asks for a twentieth of the time at most
 class Poll {
   data: unknown = null
   warnings: string[] = []
+  infos: string[] = []
   at = 0
   error = ''
   private timer = 0
@@ -49,15 +52,15 @@ class Poll {
   }
 
   private readonly seen = (): void => {
-    if (!document.hidden && this.every > 0 && Date.now() - this.at > this.every) this.again()
+    if (!document.hidden && this.every > 0 && serverNow() * 1000 - this.at > this.every) this.again()
   }
 
   private async ask(): Promise<void> {
     const abort = this.abort = new AbortController()
     const begun = performance.now()
     try {
-      const { data, warnings } = await this.session.server.answer(this.path, this.params, abort.signal)
-      Object.assign(this, { data, warnings: warnings ?? [], at: Date.now(), error: '' })
+      const { data, warnings, infos } = await this.session.server.answer(this.path, this.params, abort.signal, 'query' in this.params) // an expression can be too long for a URL
+      Object.assign(this, { data, warnings: warnings ?? [], infos: infos ?? [], at: serverNow() * 1000, error: '' })
     } catch (e) {
       if (abort.signal.aborted) return
       this.session.judge(e)
@@ -88,8 +91,8 @@ export function usePolled<T>(path: string, params: Params = {}, every = 5000): P
     if (path !== '') poll.again()
     return () => poll.close()
   }, [poll])
-  const { data, warnings, at, error, again } = poll
-  return { data: data as T | null, warnings, at, error, again }
+  const { data, warnings, infos, at, error, again } = poll
+  return { data: data as T | null, warnings, infos, at, error, again }
 }
 
 /** Shows the error and warnings of a polled request, and the age of the data if it is stale. */

@@ -1,3 +1,4 @@
+import { serverNow } from './clock'
 import type { Unit } from './format'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Sample, type Series } from './result'
@@ -15,17 +16,32 @@ export interface Pane {
   ready: boolean // something came
   error: string
   hint: Hint | null // why there is nothing
-  warnings: string[]
+  warnings: string[] // of range queries
+  instantWarnings: string[]
+  watch: (() => void) | null // starts the instant queries when the first result arrives
   asked: number // milliseconds of Date.now
   took: number | null // milliseconds, of a range query
   stop: () => void
 }
+
+/** Returns the distinct warnings and infos of a query. */
+export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings])]
+
+/** The data of an instant query that returns a vector or a scalar. */
+type Instant =
+  | { resultType: 'vector', result: { metric: Labels, value?: [number, string], histogram?: [number, object] }[] }
+  | { resultType: 'scalar', result: [number, string] }
 
 interface Matrix { result: { metric: Labels, values?: [number, string][], histograms?: [number, object][] }[] }
 
 const leastWait = 5 // seconds between two requests for what is not pushed
 
 const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query can exceed the 64 KiB limit of a live message
+
+const maxFreshStep = 60 // seconds; with a longer step, the newest step is too old to count as the current value
+const latestInterval = 30 // seconds between instant queries for the current value
+const warningsInterval = 300 // seconds between instant queries that only look for warnings
+const backoff = 20 // minimum pause after an instant query, as a multiple of its duration
 
 const mostSteps = 3000 // that a live result may gather; a range has up to 800
 
@@ -42,6 +58,19 @@ function tookSince(begun: number): number {
   const own = all.find(e => e.startTime >= begun && e.name.endsWith('/query_range'))
   if (all.length > 100) performance.clearResourceTimings() // the browser keeps 250, and then no more
   return own ? own.responseEnd - own.requestStart : performance.now() - begun
+}
+
+/** Waits for a number of milliseconds, or until the signal is aborted. */
+function sleep(ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise(resolve => {
+    const wake = (): void => {
+      clearTimeout(timer)
+      signal.removeEventListener('abort', wake)
+      resolve()
+    }
+    const timer = setTimeout(wake, signal.aborted ? 0 : ms)
+    signal.addEventListener('abort', wake)
+  })
 }
 
 /** Holds the results of some queries over one span: by live queries, or by range queries for a time that is past. */
@@ -103,7 +132,7 @@ export class Queries {
   }
 
   private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step), ready: false, error: '', hint: null, warnings: [], asked: Date.now(), took: null, stop: () => undefined }
+    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
     askUnits(this.session.server, query, this.session.units).then(more => {
       if (!more) return
@@ -112,6 +141,7 @@ export class Queries {
     }, () => undefined) // numbers will do
     const abort = new AbortController()
     const { range, end } = this.span
+    if (end === null || this.step > maxFreshStep && end % this.step !== 0) pane.watch = () => void this.watch(pane, end, abort.signal)
     if (end !== null) {
       pane.stop = () => abort.abort()
       void this.fetch(pane, end - range, end, abort.signal)
@@ -152,6 +182,8 @@ export class Queries {
     const { result } = pane
     // A hidden page is not drawn, which else trims.
     if (this.span.end === null && result.steps.size > mostSteps) result.trim(result.newest - this.span.range)
+    pane.watch?.()
+    pane.watch = null
     pane.ready = true
     pane.error = ''
     if (result.backfills(this.span.range)) this.pause ||= setTimeout(() => this.draw(), backfillPause)
@@ -185,6 +217,35 @@ export class Queries {
     }
   }
 
+  /**
+   * Runs instant queries at the end of the time range: once if it is fixed, and otherwise periodically. They provide the
+   * current value if steps are long, and the warnings that live queries do not report.
+   */
+  private async watch(pane: Pane, end: number | null, signal: AbortSignal): Promise<void> {
+    const { result } = pane
+    const coarse = result.step > maxFreshStep
+    while (!signal.aborted) {
+      const begun = performance.now()
+      const time = end ?? Math.floor(serverNow()) - 1
+      try {
+        const answer = await this.session.server.answer('query', { query: pane.query, time: String(time) }, signal, true)
+        const data = answer.data as Instant
+        pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []]
+        if (coarse && time % result.step !== 0) result.putLatest(time, data.resultType === 'scalar'
+          ? [[result.intern({}), data.result[1]]]
+          : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN']))
+      } catch (e) {
+        if (e instanceof DOMException && e.name === 'AbortError') return
+        if (coarse) pane.instantWarnings = [`Failed to load the latest value: ${errorMessage(e)}`]
+      }
+      if (coarse || pane.instantWarnings.length > 0) this.draw()
+      if (end !== null) return
+      const pause = Math.max(1000 * (coarse ? latestInterval : warningsInterval), backoff * (performance.now() - begun))
+      await sleep(pause, signal)
+      await new Promise(requestAnimationFrame) // waits while the page is hidden
+    }
+  }
+
   /** Asks again and again for a live query that the server does not follow. */
   private async poll(pane: Pane, range: number, signal: AbortSignal): Promise<void> {
     const { result } = pane
@@ -193,11 +254,11 @@ export class Queries {
       this.session.polls(1)
       signal.addEventListener('abort', () => this.session.polls(-1))
     }
-    result.begun = Date.now() / 1000 - range
+    result.begun = serverNow() - range
     while (!signal.aborted) {
-      const now = Date.now() / 1000 - 1 // a step is closed a little after its time
+      const now = serverNow() - 1 // a step is closed a little after its time
       if (!document.hidden) await this.fetch(pane, wholeRange ? now - range : Math.max(now - range, result.newest + result.step), now, signal)
-      await new Promise(after => setTimeout(after, 1000 * Math.max(leastWait, result.step)))
+      await sleep(1000 * Math.max(leastWait, result.step), signal)
     }
   }
 
@@ -224,7 +285,7 @@ export class Queries {
       return
     }
     // A backfill begins with what is oldest: the window is that of now from the start.
-    const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.begun + range)))
+    const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.latest ?? 0, Math.min(p.result.begun + range, serverNow()))))
     const start = to - range
     if (end === null) for (const p of ready) p.result.trim(start)
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step)

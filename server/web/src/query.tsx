@@ -5,7 +5,7 @@ import { Editor } from './editor'
 import { Explain } from './explain'
 import { plural } from './format'
 import { exploreLimit } from './limit'
-import type { Pane } from './queries'
+import { warningsOf, type Pane } from './queries'
 import { isRange, Samples } from './samples'
 import { useSession } from './session'
 import type { Span } from './span'
@@ -64,7 +64,7 @@ function Notes({ pane, denied, ask }: { pane: Pane | undefined, denied: boolean,
   const total = pane.result.total()
   return <>
     {pane.hint && <p class="note">{pane.hint.text} {pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}</p>}
-    {pane.warnings.map(w => <p key={w} class="note warning">{w}</p>)}
+    {warningsOf(pane).map(w => <p key={w} class="note warning">{w}</p>)}
     {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${pane.query})`)}>show the top 20</button></p>}
     {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${pane.query})`)}>Show the 99th percentile</button></p>}
   </>

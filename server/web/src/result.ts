@@ -43,6 +43,7 @@ export class Result {
   readonly series = new Map<string, Series>()
   histograms = false // there are some, which no line can show
   newest = -Infinity
+  latest: number | null = null // time of the result of putLatest
   begun = Infinity // what a live query was asked to begin with
   private kept = 0
 
@@ -75,6 +76,15 @@ export class Result {
     }
     this.steps.set(Math.round(t * 1000), step)
     this.newest = Math.max(this.newest, t)
+  }
+
+  /** Stores a result from between two steps, and replaces the previous one. */
+  putLatest(t: number, values: [Series, Sample][]): void {
+    const { newest, latest } = this
+    if (latest !== null) this.steps.delete(Math.round(latest * 1000))
+    this.put(t, values)
+    this.newest = newest
+    this.latest = t
   }
 
   /** Forgets what lies before a time, so that new series find room. */
@@ -113,6 +123,7 @@ export interface Row {
   unit: Unit
   labels: Labels
   values: (number | null)[]
+  partial?: boolean // the last value is from between two steps, so its window overlaps the previous one
   then?: (number | null)[] // what it had some time before
   last: number | null
   min: number | null
@@ -149,18 +160,22 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
   const first = Math.ceil(Math.round(start * 1000) / Math.round(step * 1000))
   const count = Math.max(0, Math.floor(Math.round(end * 1000) / Math.round(step * 1000)) - first + 1)
   const times = Array.from({ length: count }, (_, i) => (first + i) * step)
+  // The latest results share one more point, at the time of the oldest of them.
+  const latest = Math.min(...results.flatMap(r => r?.latest ?? []))
+  const partial = latest <= end && latest > (times.at(-1) ?? start)
+  if (partial) times.push(latest)
   const rows: Row[] = []
   const histograms: Bucket[][] = times.map(() => [])
   results.forEach((r, query) => {
     if (!r) return
     const found = new Map<Series, Row>()
     times.forEach((t, i) => {
-      const at = r.steps.get(Math.round(t * 1000))
+      const at = r.steps.get(Math.round((i === count ? r.latest ?? t : t) * 1000))
       if (at?.histogram.size) histograms[i]?.push(...at.histogram.values())
       at?.series.forEach((s, k) => {
         let row = found.get(s)
         if (!row) {
-          row = { id: `${query}${s.key}`, query, unit: unit(s.labels, query), labels: s.labels, values: new Array<number | null>(count).fill(null), last: null, min: null, max: null, avg: null }
+          row = { id: `${query}${s.key}`, query, unit: unit(s.labels, query), labels: s.labels, values: new Array<number | null>(times.length).fill(null), partial, last: null, min: null, max: null, avg: null }
           found.set(s, row)
           rows.push(row)
         }

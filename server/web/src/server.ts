@@ -1,4 +1,5 @@
 import { base } from './address'
+import { observeClock } from './clock'
 
 /** An error of the server, in its own words. */
 export class ServerError extends Error {
@@ -83,7 +84,10 @@ export class Server {
   private async send(path: string, init: RequestInit): Promise<Envelope> {
     const headers = new Headers(init.headers)
     headers.set('X-Requested-With', 'Strandline') // the cookie counts only with it where browsers don't say which site asks
-    const res = await fetch(`${base}api/v1/${path}`, { ...init, headers })
+    const sent = Date.now()
+    const res = await fetch(`${base}api/v1/${path}`, { ...init, headers, cache: 'no-store' })
+    // The Date header is rounded down to a second, and the server updates it once per second.
+    observeClock(Date.parse(res.headers.get('Date') ?? '') / 1000, (Date.now() - sent) / 1000 + 3)
     let answer: Envelope
     try {
       answer = await res.json() as Envelope

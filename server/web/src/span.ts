@@ -1,3 +1,4 @@
+import { serverNow } from './clock'
 import { duration, seconds } from './format'
 
 /** What time is shown, in seconds. */
@@ -27,7 +28,7 @@ export function putSpan(p: URLSearchParams, { range, end }: Span): void {
 
 /** The span that a selection in a graph leads to: live if it reaches to now. */
 export function zoomed(from: Span, newest: number, start: number, end: number): Span {
-  const live = from.end === null && end >= newest || end > Date.now() / 1000
+  const live = from.end === null && end >= newest || end > serverNow()
   return { range: Math.max(leastRange, Math.round(end - start)), end: live ? null : Math.round(end) }
 }
 
@@ -42,7 +43,7 @@ const coldAge = 30 * 86400 // the default of cold-after
  */
 export function rollupStep(span: Span, step: number): number {
   if (span.range < longRange && step < 1800) return step
-  const age = span.range + (span.end === null ? 0 : Date.now() / 1000 - span.end)
+  const age = span.range + (span.end === null ? 0 : serverNow() - span.end)
   const grid = age > coldAge ? 3600 : 1800
   return Math.ceil(step / grid) * grid
 }

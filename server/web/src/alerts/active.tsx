@@ -1,5 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
+import { serverNow } from '../clock'
 import { duration, exact, plural, short, time } from '../format'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
@@ -32,7 +33,7 @@ function withPast(now: Alert[], history: History, rules: Map<string, Placed[]>):
   const all = new Map(now.map(a => [a.id, a]))
   for (const [id, { labels, list }] of history.periods) {
     if (all.has(id)) continue
-    all.set(id, { id, state: 'over', labels: own(labels), annotations: {}, value: null, unit: '', began: list.at(-1)?.from ?? null, ended: Math.min(list.at(-1)?.to ?? 0, Date.now() / 1000), from: ruleOf(own(labels), rules) })
+    all.set(id, { id, state: 'over', labels: own(labels), annotations: {}, value: null, unit: '', began: list.at(-1)?.from ?? null, ended: Math.min(list.at(-1)?.to ?? 0, serverNow()), from: ruleOf(own(labels), rules) })
   }
   return [...all.values()].sort((a, b) => states.indexOf(a.state) - states.indexOf(b.state) || (b.ended ?? b.began ?? 0) - (a.ended ?? a.began ?? 0) || (a.id < b.id ? -1 : 1))
 }

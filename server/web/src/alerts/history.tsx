@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
+import { serverNow } from '../clock'
 import { matcher } from '../complete'
 import { duration, plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
@@ -17,7 +18,7 @@ const parts = 60 // of the range
 const most = 10_000 // alerts whose history is asked for
 
 const edges = (span: Span, step: number): { start: number, end: number } => {
-  const end = Math.ceil((span.end ?? Date.now() / 1000) / step) * step // the same for a while, so that it is asked for once
+  const end = Math.ceil((span.end ?? serverNow()) / step) * step // the same for a while, so that it is asked for once
   return { start: end - Math.floor(span.range / step) * step, end }
 }
 

@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { serverNow } from '../clock'
 import { number } from '../result'
 import { useSession } from '../session'
 import { Spark } from '../spark'
@@ -28,7 +29,7 @@ export function Preview({ metric }: { metric: Found }): JSX.Element {
   useEffect(() => {
     const abort = new AbortController()
     const ask = async (): Promise<void> => {
-      const end = Math.floor(Date.now() / 1000 / step) * step
+      const end = Math.floor(serverNow() / step) * step
       const found = await server.ask('query_range', { query: glance(metric), start: String(end - range), end: String(end), step: String(step) }, abort.signal) as { result: { values?: [number, string][] }[] }
       const at = new Map(found.result[0]?.values)
       set(Array.from({ length: range / step + 1 }, (_, i) => number(at.get(end - range + i * step) ?? 'NaN')).map(v => Number.isNaN(v) ? null : v))

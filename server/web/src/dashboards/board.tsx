@@ -1,6 +1,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go, unzoom, useAddress, type Way } from '../address'
+import { serverNow } from '../clock'
 import { Page } from '../page'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
@@ -72,7 +73,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
   }, [dashboard])
 
   const move = (to: Span, way?: Way): void => show(q => putSpan(q, to), way)
-  const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 15), opened: Math.floor(Date.now() / 1000) }, [scope, span.range, span.end, dashboard])
+  const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 0), opened: Math.floor(serverNow()) }, [scope, span.range, span.end, dashboard])
   const annotations = useAnnotations(dashboard.annotations ?? [], p.getAll('annotation'), board)
   const live = session.live.state.is === 'live' || session.live.state.is === 'catching up'
   const choose = (name: string, values: string[]): void => show(q => {

@@ -1,3 +1,4 @@
+import { serverNow } from '../clock'
 import { loosely, matcher } from '../complete'
 import type { Labels } from '../result'
 import type { Server } from '../server'
@@ -16,7 +17,7 @@ const fromData = (v: Variable): boolean => v.label !== undefined || v.query !== 
 /** Returns the options of a variable. The server filters label values by the typed text. */
 export async function choices(server: Pick<Server, 'answer'>, v: Variable, scope: Scope, span: Span, typed = '', signal?: AbortSignal): Promise<{ values: string[], truncated: boolean }> {
   if (!fromData(v)) return { values: v.values ?? v.intervals ?? [v.constant ?? v.textbox ?? ''], truncated: false }
-  const end = span.end ?? Math.ceil(Date.now() / 1000)
+  const end = span.end ?? Math.ceil(serverNow())
   const evaluate = async (query: string): Promise<string[]> => {
     const { result } = (await server.answer('query', { query, time: String(end) }, signal, true)).data as { result: { metric: Labels, value?: [number, string] }[] }
     return result.flatMap(s => (v.label === undefined ? s.value?.[1] : s.metric[v.label]) ?? [])

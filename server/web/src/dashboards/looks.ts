@@ -72,7 +72,7 @@ export function linesOf(panel: Panel, frame: Frame, scope: Scope): Line[] {
 export function calculate(r: Row, how: Calculation = 'last'): number | null {
   if (how === 'name') return r.last
   if (how === 'last' || how === 'min' || how === 'max' || how === 'avg') return r[how]
-  const there = r.values.filter(v => v !== null && !Number.isNaN(v)) as number[]
+  const there = ((how === 'sum' || how === 'count') && r.partial ? r.values.slice(0, -1) : r.values).filter(v => v !== null && !Number.isNaN(v)) as number[]
   const [first, last] = [there[0], there.at(-1)]
   if (how === 'count') return there.length
   if (first === undefined || last === undefined) return null

@@ -1,12 +1,13 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go, useAddress } from '../address'
+import { Age } from '../age'
 import { downloadCSV, timeTable, type Cell } from '../csv'
 import { plural, time } from '../format'
 import { Heatmap } from '../heatmap'
 import { heats } from '../histogram'
 import { envelope, limit, rankings, type Ranking } from '../limit'
-import type { Pane, Queries } from '../queries'
+import { warningsOf, type Pane, type Queries } from '../queries'
 import type { Frame } from '../result'
 import { unitOfBuckets } from '../suggest'
 import { Values } from '../tables'
@@ -145,11 +146,13 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name }: Pro
   const asked = panes.filter(p => p.query.trim() !== '')
   const failed = asked.filter(p => p.error !== '')
   const notes = <Notes failed={failed} />
-  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : asked.some(p => p.ready) ? <NoData panel={panel} panes={asked} /> : <span class="note waits">Loading…</span>}</div>
+  if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : asked.some(p => p.ready) ? <><NoData panel={panel} panes={asked} /><Warnings panes={asked} /></> : <span class="note waits">Loading…</span>}</div>
   const common = { frame, old, zoom, back, together: 'board' }
   const dim = old ? 'body old' : 'body'
   return <>
     {failed.length > 0 && notes}
+    <Warnings panes={asked} />
+    {board.span.end === null && !asked.some(p => p.result.backfills(frame.end - frame.start)) && <Age frame={frame} />}
     <TruncationNotice panes={asked} />
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
     <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !asked.some(p => p.ready && p.result.backfills(frame.end - frame.start))} />
@@ -187,6 +190,12 @@ function TruncationNotice({ panes }: { panes: Pane[] }): JSX.Element | null {
     all += total
   }
   return kept === all ? null : <p class="note warning">Only the first {kept.toLocaleString('en')} of {plural(all, 'series', 'series')} were loaded. Narrow the query to include the others.</p>
+}
+
+/** Shows the warnings of a panel's queries. Infos are advice for the author of a query, so only Explore shows them. */
+function Warnings({ panes }: { panes: Pane[] }): JSX.Element {
+  const warnings = new Set(panes.flatMap(warningsOf).filter(w => !w.startsWith('PromQL info:')))
+  return <>{[...warnings].map(w => <p key={w} class="note warning">{w}</p>)}</>
 }
 
 function NoData({ panel, panes }: { panel: Panel, panes: Pane[] }): JSX.Element {

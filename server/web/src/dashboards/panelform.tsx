@@ -1,5 +1,6 @@
 import { useMemo } from 'preact/hooks'
 import type { ComponentChildren, JSX } from 'preact'
+import { serverNow } from '../clock'
 import { Completer } from '../complete'
 import { Editor } from '../editor'
 import { useSession } from '../session'
@@ -98,12 +99,12 @@ function kind(p: Panel, type: Panel['type']): void {
 
 function Queries({ queries, errors, change }: { queries: Query[], errors: string[], change: (f: (all: Query[]) => void) => void }): JSX.Element {
   const session = useSession()
-  const completer = useMemo(() => new Completer(session.server, () => ({ start: Math.floor(Date.now() / 1000) - 3600, end: Math.ceil(Date.now() / 1000) })), [])
+  const completer = useMemo(() => new Completer(session.server, () => ({ start: Math.floor(serverNow()) - 3600, end: Math.ceil(serverNow()) })), [])
   const one = (i: number, f: (q: Query) => void): void => change(all => all[i] && f(all[i]))
   return <>
     {queries.map((q, i) => <div class="query" key={i}>
       <b aria-hidden="true">{nameOf(q, i)}</b>
-      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} completer={completer} focus={false} run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
+      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} completer={completer} focus={false} runOnBlur run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
       <Field label="Legend" size={16} placeholder="{{label}}" value={q.legend} set={text => one(i, x => put(x, 'legend', text))} />
       {queries.length > 1 && <button type="button" class="quiet" aria-label={`Remove query ${nameOf(q, i)}`} onClick={() => change(all => all.splice(i, 1))}>×</button>}
       {errors[i] && <p class="error" role="alert">{errors[i]}</p>}

@@ -12,7 +12,7 @@ export function Settings({ dashboard, change }: Props): JSX.Element {
     <div class="fields">
       <Field label="Tags" placeholder="a, b" value={dashboard.tags?.join(', ')} set={text => change(d => put(d, 'tags', list(text)))} />
       <Field label="Default time range" size={5} placeholder="1h" value={dashboard.range} set={set('range')} />
-      <Field label="Scrape interval" size={5} placeholder="15s" value={dashboard.interval} set={set('interval')} />
+      <Field label="Scrape interval" size={5} placeholder="Auto" value={dashboard.interval} set={set('interval')} />
       <Field label="Description" size={48} value={dashboard.description} set={set('description')} />
     </div>
     {(dashboard.variables ?? []).map((v, i) => <VariableForm key={i} variable={v} change={f => change(d => d.variables?.[i] && f(d.variables[i]))} remove={() => change(d => put(d, 'variables', d.variables?.filter((_, k) => k !== i)))} />)}

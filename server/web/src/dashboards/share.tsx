@@ -1,6 +1,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go } from '../address'
+import { serverNow } from '../clock'
 import { putSpan, type Span } from '../span'
 import { Check } from './fields'
 import { Menu } from './menu'
@@ -28,7 +29,7 @@ function ShareLink({ span, newest }: { span: Span, newest: () => number }): JSX.
   }
   return <div class="edit share">
     <input ref={field} readOnly aria-label="Link to this dashboard" size={32} value={url} onFocus={e => e.currentTarget.select()} />
-    {span.end === null && <Check label="Lock time range" value={end !== null} set={on => setEnd(on ? Math.ceil(newest() || Date.now() / 1000) : null)} />}
+    {span.end === null && <Check label="Lock time range" value={end !== null} set={on => setEnd(on ? Math.ceil(newest() || serverNow()) : null)} />}
     <button onClick={() => void copy().then(() => setCopied({ url, text: 'Copied' }), () => setCopied({ url, text: 'Press Ctrl-C to copy' }))}>{copied.url === url ? copied.text : 'Copy link'}</button>
   </div>
 }
