@@ -72,7 +72,10 @@ func TestPageReading(t *testing.T) {
 	p.pointAtGraph()
 	p.await("the name of the middle one", `document.querySelector('.tip').innerText.includes('vector(5)')`)
 
-	p.read(`document.querySelector('.end input').select()`)
+	p.mouseClick(".from-to", "")
+	p.await("the time picker", `document.activeElement.name === 'from'`)
+	p.fill("2020-02-01")
+	p.press("Tab", 9, "")
 	p.enter("2020-02-02T15:00:00+01:00")
 	p.await("the end that was pasted", `new URLSearchParams(location.search).get('g0.end_input') === '2020-02-02 14:00:00'`)
 

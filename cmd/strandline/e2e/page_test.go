@@ -95,7 +95,7 @@ func TestPage(t *testing.T) {
 		p.read(`[...document.querySelectorAll('.tabs button')].find(b => b.innerText === '` + name + `').click()`)
 	}
 	const olds = `[...document.querySelectorAll('.values tbody td')].filter(d => d.innerText === '42').length`
-	tab("Table")
+	tab("Values")
 	p.await("the values", olds+` > 10`)
 	before := p.read(olds)
 	write(43, 20*time.Second)
@@ -106,7 +106,7 @@ func TestPage(t *testing.T) {
 	p.await("word of the break", state+`.startsWith('reconnecting')`)
 	serveAt(t, addr, dir, args...)
 	goesOn()
-	tab("Table")
+	tab("Values")
 	p.await("the values", `document.querySelectorAll('.values tbody td').length > 10`)
 	if got := p.read(`[...document.querySelectorAll('.values tbody td')].map(d => d.innerText).join(' ')`); strings.Contains(strings.TrimRight(got, "– "), "–") {
 		t.Errorf("there is a gap: %s", got)
@@ -170,7 +170,7 @@ func TestPageDrawsOnce(t *testing.T) {
 	t.Parallel()
 	s := serve(t, t.TempDir())
 	p := newTab(t)
-	p.open(s.base + "/graph?g0.expr=vector(2)&g0.tab=table&g0.end_input=2020-02-02T10:00:00")
+	p.open(s.base + "/graph?g0.expr=vector(2)&g0.tab=values&g0.end_input=2020-02-02T10:00:00")
 	p.await("the values", `document.querySelectorAll('.values tbody td').length > 10`)
 	p.read(`{ window.drawn = 0; const clear = CanvasRenderingContext2D.prototype.clearRect
 		CanvasRenderingContext2D.prototype.clearRect = function (...at) { drawn++; clear.apply(this, at) } }`)

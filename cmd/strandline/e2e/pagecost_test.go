@@ -56,7 +56,7 @@ func manySeries(t *testing.T) {
 	}
 	p := newTab(t)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"})
-	p.open(s.base + "/graph?g0.expr=many&g0.range_input=1000s&g0.tab=table&g0.end_input=" + now.UTC().Format("2006-01-02T15:04:05"))
+	p.open(s.base + "/graph?g0.expr=many&g0.range_input=1000s&g0.tab=values&g0.end_input=" + now.UTC().Format("2006-01-02T15:04:05"))
 	p.await("the series", `document.querySelector('.legend th').innerText.startsWith('1,000 series')`)
 	time.Sleep(time.Second)
 	before := busy(t, p)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -48,7 +49,11 @@ var views = []struct{ name, path, ready string }{
 	{"subscribe", "alerts?show=subscriptions", `document.querySelector('.subscribe') !== null || document.querySelector('main button')?.click()`},
 	{"server", "cluster", `document.querySelectorAll('.line .spark').length === 4`},
 	{"cluster", "{cluster}/cluster", `document.querySelectorAll('[aria-label=Servers] .line .spark').length >= 8 && document.querySelectorAll('.problems li').length === 1`},
-	{"values", "graph?g0.expr=http_requests_total&g0.range_input=1h&g0.tab=table", `document.querySelectorAll('.values td').length > 5`},
+	{"values", "graph?g0.expr=http_requests_total&g0.range_input=1h&g0.tab=values", `document.querySelectorAll('.values td').length > 5`},
+	{"table", "graph?g0.expr=http_requests_total&g0.tab=table", `document.querySelectorAll('.instant tbody tr').length === 5`},
+	{"exemplars", "graph?g0.expr=histogram_quantile(0.99,%20sum%20by%20(le)%20(rate(http_request_duration_seconds_bucket%5B5m%5D)))&g0.range_input=1h&g0.show_exemplars=1", `document.querySelector('.exemplar-details') !== null || document.querySelector('.exemplar')?.click()`},
+	{"timepicker", "graph?g0.expr=http_errors_total&g0.end_input={20 minutes ago}", `document.querySelector('.popover') !== null || document.querySelector('.from-to')?.click()`},
+	{"queryhistory", "graph?g0.expr=http_errors_total", `document.querySelector('.query-history') !== null || ` + click(".tools button", "History")},
 }
 
 // looks are how each view is taken.
@@ -170,6 +175,12 @@ func shop(now time.Time) *prompb.WriteRequest {
 		for ago := 2 * time.Hour; ago >= -30*time.Minute; ago -= 15 * time.Second {
 			if v := value((2*time.Hour - ago).Seconds()); !math.IsNaN(v) {
 				ts.Samples = append(ts.Samples, prompb.Sample{Value: v, Timestamp: now.Add(-ago).UnixMilli()})
+			}
+		}
+		if slices.Contains(ls, "0.64") && slices.Contains(ls, "search") {
+			for ago := 55; ago > 0; ago -= 6 {
+				ts.Exemplars = append(ts.Exemplars, prompb.Exemplar{Labels: []prompb.Label{{Name: "trace_id", Value: fmt.Sprintf("4bf92f3577b34d%02x", ago)}},
+					Value: 0.33 + float64(ago%7)/25, Timestamp: now.Add(-time.Duration(ago) * time.Minute).UnixMilli()})
 			}
 		}
 		req.Timeseries = append(req.Timeseries, ts)

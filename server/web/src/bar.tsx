@@ -3,16 +3,12 @@ import { useContext, useEffect, useState } from 'preact/hooks'
 import { base, useAddress } from './address'
 import { serverNow } from './clock'
 import { FindButton } from './find'
-import { duration, shifted, time, zone } from './format'
+import { time } from './format'
 import { places, placeOf } from './places'
 import { prefer, preferences, type Preferences } from './preferences'
 import { useSession } from './session'
 import type { Span } from './span'
-
-const ranges = [300, 900, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, 7 * 86400, 30 * 86400]
-
-/** A time as it is typed. */
-const formatTime = (t: number): string => shifted(t).toISOString().slice(0, 19).replace('T', ' ')
+import { TimePicker, ZonePicker } from './timepicker'
 
 /** The time that a view shows, and how to change it. */
 interface Time { span: Span, newest: number, go: (s: Span) => void }
@@ -28,33 +24,10 @@ export function Bar({ time }: { time?: Time }): JSX.Element {
     <nav>{places.filter(p => !p.inFooter).map(p => <a key={p.path} href={base + p.path} aria-current={p === here ? 'page' : undefined}>{p.name}{p.badge && <p.badge />}</a>)}</nav>
     <span class="room" />
     <FindButton />
-    {time && <Range {...time} />}
+    {time && <TimePicker span={time.span} go={time.go} />}
     {time && <LiveStatus {...time} />}
     <PreferenceButtons />
   </header>
-}
-
-function Range({ span, go }: Time): JSX.Element {
-  const all = ranges.includes(span.range) ? ranges : [...ranges, span.range].sort((a, b) => a - b)
-  return <>
-    <select aria-label="Time range" value={String(span.range)} onChange={e => go({ ...span, range: Number(e.currentTarget.value) })}>
-      {all.map(r => <option key={r} value={String(r)}>{duration(r)}</option>)}
-    </select>
-    {span.end !== null && <End end={span.end} go={end => go({ ...span, end })} />}
-  </>
-}
-
-/** The end of the time range. It is a text field because the native time input uses AM and PM in some locales and does not accept pasted times. */
-function End({ end, go }: { end: number, go: (end: number) => void }): JSX.Element {
-  const [typed, type] = useState<string | null>(null)
-  useEffect(() => type(null), [end])
-  const take = (field: HTMLInputElement): void => {
-    const [, day, clock = '00:00', offset = preferences().zone === 'UTC' ? 'Z' : ''] = /^(\d{4}-\d\d-\d\d)(?:[ T]([\d:.]+)(Z|[+-]\d\d:\d\d)?)?$/.exec(field.value.trim()) ?? []
-    const at = day === undefined ? NaN : Math.floor(Date.parse(`${day}T${clock}${offset}`) / 1000)
-    field.setCustomValidity(at > 0 ? '' : `Enter a time such as ${formatTime(end)}.`)
-    if (field.reportValidity()) go(at)
-  }
-  return <label class="end"><span>End time </span><input aria-label="End time" value={typed ?? formatTime(end)} onInput={e => type(e.currentTarget.value)} onChange={e => take(e.currentTarget)} /></label>
 }
 
 const themes = { '': ['◐', 'system'], dark: ['☾', 'dark'], light: ['☀', 'light'] } as const
@@ -70,7 +43,7 @@ function PreferenceButtons(): JSX.Element {
   }
   const [sign, name] = themes[now.theme]
   return <span class="look">
-    <button class="quiet" title={`Time zone: ${zone()}. Click to switch to ${now.zone === '' ? 'UTC' : 'local time'}`} onClick={() => set({ ...now, zone: now.zone === '' ? 'UTC' : '' })}>{now.zone === '' ? 'Local' : 'UTC'}</button>
+    <ZonePicker name={now.zone} choose={zone => set({ ...now, zone })} />
     <button class="quiet" aria-label={`Theme: ${name}`} title={`Theme: ${name}`} onClick={() => set({ ...now, theme: after[now.theme] })}>{sign}</button>
   </span>
 }

@@ -1,6 +1,6 @@
 import { serverNow } from './clock'
 import type { Frame } from './result'
-import { stepOf, type Span } from './span'
+import type { Span } from './span'
 
 /** The offsets that a graph can be compared with, in seconds, and their labels. */
 export const compareOffsets = [[3600, '1 hour earlier'], [86400, '1 day earlier'], [604800, '1 week earlier']] as const
@@ -11,12 +11,11 @@ export const beforeName = (before: number): string => compareOffsets.find(b => b
  * The span to ask for, to have what was that long before another. While that is live, it stays the same
  * for a quarter of its range, and reaches ahead of it: what came then is known.
  */
-export function spanBefore(span: Span, before: number): { span: Span, step: number } {
-  const step = stepOf(span)
-  if (span.end !== null) return { span: { range: span.range, end: span.end - before }, step }
+export function spanBefore(span: Span, before: number, step: number): Span {
+  if (span.end !== null) return { range: span.range, end: span.end - before }
   const hold = Math.max(step, Math.ceil(span.range / 4))
   const end = Math.ceil(serverNow() / hold + 0.1) * hold
-  return { span: { range: span.range + 2 * hold, end: end - before }, step }
+  return { range: span.range + 2 * hold, end: end - before }
 }
 
 /** Gives each row what the same series had before. */

@@ -4,7 +4,7 @@ import { serverNow } from './clock'
 import { short } from './format'
 import { errorMessage } from './server'
 import { useSession } from './session'
-import { alignedRange, stepOf, type Span } from './span'
+import { alignedRange, type Span } from './span'
 
 /** What was done for a query: see the manual's page queries. */
 interface Trace { name: string, seconds: number, seriesIn?: number, seriesOut?: number, samples?: number, bytes?: number, engine?: string, note?: string, parts?: Trace[] }
@@ -16,14 +16,13 @@ const flat = (t: Trace, depth = 0): Line[] => [{ depth, of: t }, ...(t.parts ?? 
 const engines: Record<string, string> = { columns: 'columnar engine', prometheus: 'Prometheus engine', cache: 'cached result' }
 
 /** Runs a query again with tracing, and shows the cost of each operation. */
-export function Explain({ query, span }: { query: string, span: Span }): JSX.Element {
+export function Explain({ query, span, step }: { query: string, span: Span, step: number }): JSX.Element {
   const { server } = useSession()
   const [trace, set] = useState<Trace | null>(null)
   const [error, fail] = useState('')
   useEffect(() => {
     const abort = new AbortController()
     const to = span.end ?? serverNow()
-    const step = stepOf(span)
     const [start, end] = alignedRange(to - span.range, to, step) // the same steps as in the graph
     set(null)
     fail('')
@@ -32,7 +31,7 @@ export function Explain({ query, span }: { query: string, span: Span }): JSX.Ele
         if (!abort.signal.aborted) fail(errorMessage(e))
       })
     return () => abort.abort()
-  }, [query, span.range, span.end])
+  }, [query, span.range, span.end, step])
   if (error !== '') return <p class="error" role="alert">{error}</p>
   if (!trace) return <p class="note">Running the query again without the cache…</p>
   const engine = engines[trace.engine ?? '']

@@ -11,6 +11,7 @@ import { Completer } from './complete'
 import { downloadCSV, selector, timeTable } from './csv'
 import { SaveView } from './dashboards/save'
 import { Events, useEvents } from './events'
+import { Exemplars, type Overlay } from './exemplars'
 import { Graph, type Plan, type Pointed } from './graph'
 import { Heatmap } from './heatmap'
 import { heats } from './histogram'
@@ -20,9 +21,11 @@ import { Page } from './page'
 import { shownOf } from './picked'
 import { Queries } from './queries'
 import { Query } from './query'
+import { QueryHistory, remember } from './queryhistory'
 import { isRange } from './samples'
 import { useSession } from './session'
-import { zoomed } from './span'
+import { chosenStep, zoomed } from './span'
+import { StepSelect } from './stepselect'
 import { unitOfBuckets } from './suggest'
 import { Legend, Nearest, Values } from './tables'
 import { linkTo, parseView, type View } from './view'
@@ -34,7 +37,9 @@ const examples = [
   ['Requests per second by route', 'sum by (route) (rate(strandline_http_request_duration_seconds_count[1m]))'],
 ] as const
 
-const tabs = [['graph', 'Graph'], ['table', 'Table'], ['heatmap', 'Heatmap']] as const
+const rememberAfter = 5000 // ms until a query that ran without Enter is added to the history
+
+const tabs = [['graph', 'Graph'], ['table', 'Table'], ['values', 'Values'], ['heatmap', 'Heatmap']] as const
 
 /** Queries, their graph or values, and the legend. */
 export function Explore(): JSX.Element {
@@ -49,7 +54,9 @@ export function Explore(): JSX.Element {
   const [, redraw] = useState(0)
   const [pointed, setPointed] = useState<{ index: number, at: Pointed | undefined } | null>(null)
   const point = (index: number | null, at?: Pointed): void => setPointed(index === null ? null : { index, at })
-  const stepped = useMemo(() => view.queries.map(q => isRange(q) ? '' : q), [view]) // the others list their samples
+  const stepped = useMemo(() => view.queries.map(q => view.show === 'table' || isRange(q) ? '' : q), [view]) // the others are instant queries
+  const step = chosenStep(view, view.step)
+  const overlay = useMemo((): Overlay => ({ plot: null, drawn: () => undefined }), [])
   const now = useRef(view)
   now.current = view
   const { queries, earlier, completer, colours } = useMemo(() => {
@@ -66,7 +73,7 @@ export function Explore(): JSX.Element {
   }, [])
   useEffect(() => {
     const key = (e: KeyboardEvent): void => {
-      if (e.key !== '/' || e.ctrlKey || e.metaKey || e.altKey || (e.target as HTMLElement).matches('input, select, [contenteditable=true]')) return
+      if (e.key !== '/' || e.ctrlKey || e.metaKey || e.altKey || (e.target as HTMLElement).matches('input, select, textarea, [contenteditable=true]')) return
       e.preventDefault()
       document.querySelector<HTMLElement>('.cm-content')?.focus()
     }
@@ -74,13 +81,17 @@ export function Explore(): JSX.Element {
     return () => removeEventListener('keydown', key)
   }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
-    queries.show(stepped, view)
+    queries.show(stepped, view, step)
     document.title = `${view.queries.find(q => q !== '') ?? 'Explore'} – Strandline`
   }, [view])
 
   const { panes } = queries
-  const then = spanBefore(view, view.before)
-  useEffect(() => earlier.show(view.before > 0 ? stepped : [], then.span, then.step), [view, then.span.end])
+  const then = spanBefore(view, view.before, step)
+  useEffect(() => earlier.show(view.before > 0 ? stepped : [], then, step), [view, then.end])
+  useEffect(() => {
+    const timer = setTimeout(() => view.queries.forEach(remember), rememberAfter)
+    return () => clearTimeout(timer)
+  }, [view.queries.join('\n')])
   const frame = useMemo(() => view.before > 0 ? beside(queries.frame, earlier.frame, view.before) : queries.frame, [queries.frame, earlier.frame, view.before])
   const slots = useMemo(() => colours.assign(frame.rows), [frame])
   const rows = useMemo(() => shownOf(frame.rows, view.picked), [frame, view.picked])
@@ -91,9 +102,12 @@ export function Explore(): JSX.Element {
     return { marks, whole: true, together: 'explore', times: events.map(e => ({ at: e.at, text: e.what, colour: e.bad ? '--bad' : '--quiet' })) }
   }, [view, events])
   const empty = view.queries.every(q => q.trim() === '')
+  const graphed = !empty && view.show !== 'table'
+  const [history, showHistory] = useState(false)
 
   const change = (i: number, query: string, typing = false): void => {
     if (typing && query === view.queries[i]) return
+    if (!typing) remember(query)
     show({ ...now.current, queries: now.current.queries.map((q, k) => k === i ? query : q) }, typing ? 'typing' : 'push')
     if (!typing && panes[i]?.error && query === panes[i].query) queries.again()
   }
@@ -103,16 +117,19 @@ export function Explore(): JSX.Element {
   }
 
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view} completer={completer}
+    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view} instant={view.show === 'table'} completer={completer}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
       {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}
     <div class="tools">
       {view.queries.length < 26 && !empty && <button class="quiet" onClick={() => show({ ...view, queries: [...view.queries, ''], limits: [...view.limits, null] })}>Add query</button>}
-      {!empty && <select aria-label="Compare" value={String(view.before)} onChange={e => show({ ...view, before: Number(e.currentTarget.value) })}>
+      <button class="quiet" aria-expanded={history} onClick={() => showHistory(!history)}>History</button>
+      {graphed && <StepSelect span={view} step={view.step === null ? null : step} choose={s => show({ ...view, step: s })} />}
+      {graphed && <select aria-label="Compare" value={String(view.before)} onChange={e => show({ ...view, before: Number(e.currentTarget.value) })}>
         <option value="0">Compare with…</option>
         {compareOffsets.map(([s, name]) => <option key={s} value={String(s)}>{name}</option>)}
       </select>}
-      {!empty && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
+      {!empty && view.show === 'graph' && <button class="quiet" aria-pressed={view.exemplars} onClick={() => show({ ...view, exemplars: !view.exemplars })}>Exemplars</button>}
+      {graphed && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
       {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
       {!empty && <CreateAlert queries={view.queries} />}
@@ -121,19 +138,27 @@ export function Explore(): JSX.Element {
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}
       </span>}
     </div>
+    {history && <QueryHistory close={() => showHistory(false)} run={query => {
+      showHistory(false)
+      change(view.queries.length - 1, query)
+    }} />}
     {empty && <section class="start">
       <p>Type a PromQL query and press Enter. The graph updates automatically. Or start with an example:</p>
       <ul>{examples.map(([what, query]) => <li key={query}><button onClick={() => show({ ...view, queries: [query] })}>{what} <code>{query}</code></button></li>)}</ul>
     </section>}
-    {stepped.some(q => q.trim() !== '') && (view.show === 'table'
+    {stepped.some(q => q.trim() !== '') && (view.show === 'values'
       ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />
       : view.show === 'heatmap'
         ? <Heatmap frame={frame} unit={unitOfBuckets(view.queries[0] ?? '')} old={queries.old} zoom={zoom} back={back} point={point} />
-        : <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} point={point} {...plan && { plan }} />)}
+        : <Graph frame={frame} rows={rows} slots={slots} old={queries.old} zoom={zoom} back={back} point={point} {...plan && { plan }} onDraw={u => {
+          overlay.plot = u
+          overlay.drawn()
+        }} />)}
+    {view.show === 'graph' && view.exemplars && !empty && <Exemplars queries={stepped.filter(q => q.trim() !== '')} span={view} overlay={overlay} />}
     {view.end === null && <Age frame={frame} />}
     {view.show === 'graph' && pointed?.at && <Nearest frame={frame} queries={view.queries} slots={slots} index={pointed.index} at={pointed.at} />}
     {!empty && view.changes && view.end !== null && <Changed view={view} span={{ range: view.range, end: view.end }} />}
-    {!empty && <Legend frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'table' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}
-    {!empty && view.events && <Events events={events} error={error} />}
+    {!empty && <Legend frame={frame} queries={view.queries} slots={slots} picked={view.picked} pointed={view.show === 'values' ? null : pointed?.index ?? null} before={beforeName(view.before)} choose={picked => show({ ...view, picked })} />}
+    {graphed && view.events && <Events events={events} error={error} />}
   </Page>
 }

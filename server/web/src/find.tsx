@@ -10,6 +10,14 @@ interface Target { kind: string, name: string, text: string, to: string }
 
 const each = 6 // of a kind
 
+/** The tabs of views, which are found like the views themselves. */
+const tabs: Target[] = [
+  { kind: 'View', name: 'Cardinality', text: 'Series counts by metric and label (TSDB status)', to: 'browse?show=size' },
+  { kind: 'View', name: 'Rules', text: 'Alerting and recording rules', to: 'alerts?show=rules' },
+  { kind: 'View', name: 'SLOs', text: 'Error budgets', to: 'alerts?show=objectives' },
+  { kind: 'View', name: 'Subscriptions', text: 'Alert subscriptions', to: 'alerts?show=subscriptions' },
+]
+
 const combobox = { type: 'search', role: 'combobox' } as object // whose type wants a <datalist>
 
 /** Keeps those that have all words, names that begin like them first. */
@@ -84,9 +92,10 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     return () => abort.abort()
   }, [typed])
 
-  const views = places.map(p => ({ kind: 'View', name: p.name, text: '', to: p.path }))
+  const views = [...places.map(p => ({ kind: 'View', name: p.name, text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs]
+  const named = views.filter(v => v.name.toLowerCase().startsWith(words.join(' ')))
   const kinds = ['Dashboard', 'Alert', 'Rule', 'Node', 'Setting', 'Manual']
-  const found = words.length === 0 ? views : [...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views, words)]
+  const found = words.length === 0 ? views : [...named, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]
   const navigate = (t: Target | undefined): void => {
     if (!t) return
     dialog.current?.close()

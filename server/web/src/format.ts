@@ -1,3 +1,4 @@
+import { serverNow } from './clock'
 import { preferences } from './preferences'
 
 const units: [string, number][] = [['y', 31536000], ['w', 604800], ['d', 86400], ['h', 3600], ['m', 60], ['s', 1]]
@@ -81,34 +82,49 @@ class Writer {
   private readonly clock: Intl.DateTimeFormat
   private readonly dated: Intl.DateTimeFormat
   private readonly day: Intl.DateTimeFormat
+  private readonly offsets: Intl.DateTimeFormat | null
 
   constructor(zone: string) {
     const at = zone === '' ? {} : { timeZone: zone }
     this.clock = new Intl.DateTimeFormat(undefined, { ...clock, ...at })
     this.dated = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', ...clock, ...at })
     this.day = new Intl.DateTimeFormat(undefined, { dateStyle: 'short', ...at })
+    this.offsets = zone === '' ? null : new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset', ...at })
     this.zone = this.clock.resolvedOptions().timeZone
+  }
+
+  utcOffset(t: number): number {
+    const d = new Date(t * 1000)
+    if (!this.offsets) return -60 * d.getTimezoneOffset()
+    const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d\d):(\d\d)/.exec(this.offsets.format(d)) ?? []
+    return (sign === '-' ? -60 : 60) * (60 * Number(hours) + Number(minutes))
   }
 
   time(t: number): string {
     const d = new Date(t * 1000)
-    return (this.day.format(d) === this.day.format(new Date()) ? this.clock : this.dated).format(d)
+    return (this.day.format(d) === this.day.format(serverNow() * 1000) ? this.clock : this.dated).format(d)
   }
 }
 
-const writers = { '': new Writer(''), UTC: new Writer('UTC') }
-const writer = (): Writer => writers[preferences().zone]
+const writers = new Map<string, Writer>() // by zone, because they are expensive to create
+
+function writer(): Writer {
+  const { zone } = preferences()
+  let w = writers.get(zone)
+  if (!w) writers.set(zone, w = new Writer(zone))
+  return w
+}
 
 /** A time in the zone that the user prefers, with its day unless that is today. */
 export const time = (t: number): string => writer().time(t)
 
 export const zone = (): string => writer().zone
 
-/** A time whose UTC fields are those of the preferred zone. */
-export function shifted(t: number): Date {
-  const d = new Date(Math.round(t * 1000))
-  return preferences().zone === 'UTC' ? d : new Date(d.getTime() - d.getTimezoneOffset() * 60_000)
-}
+/** Returns the number of seconds that the selected time zone is ahead of UTC at a time. */
+export const utcOffset = (t: number): number => writer().utcOffset(t)
+
+/** Returns a date whose UTC fields show the wall clock time of the selected time zone. */
+export const shifted = (t: number): Date => new Date(Math.round((t + utcOffset(t)) * 1000))
 
 export const plural = (n: number, one: string, many = one + 's'): string => `${n.toLocaleString('en')} ${n === 1 ? one : many}`
 

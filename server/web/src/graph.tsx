@@ -15,6 +15,7 @@ interface Props extends Moves {
   old: boolean
   point: (index: number | null, at?: Pointed) => void
   plan?: Plan
+  onDraw?: (u: uPlot) => void
 }
 
 /** What a panel of a dashboard has beyond lines over time. */
@@ -209,7 +210,7 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
         const index = u.cursor.idx ?? null
         if (index === null || u.over.matches(':hover')) now.current.point(index, pointed(u, now.current.rows, index))
       }],
-      draw: [u => lines.forEach(l => mark(u, l.colour, l.scale, l.at)), ...moments.length > 0 ? [(u: uPlot) => caption(u, moments)] : []],
+      draw: [u => now.current.onDraw?.(u), u => lines.forEach(l => mark(u, l.colour, l.scale, l.at)), ...moments.length > 0 ? [(u: uPlot) => caption(u, moments)] : []],
     },
   }
 }

@@ -1,14 +1,24 @@
 /** What a user prefers in this browser; it is none of what a link holds. */
 export interface Preferences {
   theme: '' | 'light' | 'dark' // '': as the system has it
-  zone: '' | 'UTC' // '': that of the browser
+  zone: string // an IANA name; '': the browser's time zone
 }
 
 const key = 'strandline'
 
+/** Reports whether the browser knows a time zone name. */
+export function isZone(timeZone: string): boolean {
+  try {
+    return Boolean(new Intl.DateTimeFormat('en', { timeZone }))
+  } catch {
+    return false
+  }
+}
+
 function stored(): Preferences {
   try {
-    return { theme: '', zone: '', ...JSON.parse(localStorage.getItem(key) ?? '{}') as Partial<Preferences> }
+    const { theme = '', zone = '' } = JSON.parse(localStorage.getItem(key) ?? '{}') as Partial<Preferences>
+    return { theme, zone: zone !== '' && isZone(zone) ? zone : '' }
   } catch { // storage is off, or somebody else's
     return { theme: '', zone: '' }
   }

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { withTimes } from './dashboards/variables'
-import { alignedRange, rollupStep, stepOf } from './span'
+import { alignedRange, chosenStep, rollupStep, stepOf, stepsFor } from './span'
 
 const [hour, day, now] = [3600, 86400, 1_800_000_123]
 
@@ -26,6 +26,13 @@ test('steps that are not round are rounded up only on long ranges', () => {
   expect(rollupStep({ range: day, end: null }, 735)).toBe(735)
   expect(rollupStep({ range: 7 * day, end: null }, 5040)).toBe(5400)
   expect(rollupStep({ range: 90 * day, end: null }, 64_815)).toBe(19 * hour)
+})
+
+test('a chosen step stays on the rollup grid and within the point limit', () => {
+  expect(chosenStep({ range: hour, end: null }, 45)).toBe(45)
+  expect(chosenStep({ range: day, end: null }, 1)).toBe(30)
+  expect(chosenStep({ range: 7 * day, end: null }, 300)).toBe(1800)
+  expect(stepsFor({ range: 90 * day, end: null })[0]).toBe(hour)
 })
 
 test('a range is aligned to multiples of the step', () => {

@@ -54,6 +54,14 @@ export function stepOf(span: Span, points = 800, minStep = 0): number {
   return rollupStep(span, Math.max(step, minStep))
 }
 
+const maxPoints = 3000 // with a step that the user chooses
+
+/** Returns the step to use if the user chose one, or null for the automatic step. It is raised if the range requires that. */
+export const chosenStep = (span: Span, step: number | null): number => step === null ? stepOf(span) : stepOf(span, maxPoints, step)
+
+/** Returns the round steps that can be used unchanged for a span. */
+export const stepsFor = (span: Span): number[] => steps.filter(s => s <= span.range && chosenStep(span, s) === s)
+
 /** Returns the first and the last multiple of step in a time range. */
 export const alignedRange = (from: number, to: number, step: number): [number, number] =>
   [Math.ceil(from / step) * step, Math.floor(to / step) * step]

@@ -7,7 +7,9 @@ export interface View extends Span {
   queries: string[]
   limits: (number | null)[] // of each query: a line across the graph
   events: boolean // alerts, restarts and new versions are marked
-  show: 'graph' | 'table' | 'heatmap'
+  show: 'graph' | 'table' | 'values' | 'heatmap' // table: an instant query; values: the points of the graph
+  step: number | null // seconds; null: automatic
+  exemplars: boolean
   picked: Picked
   changes: boolean // what else changed in the range is listed, if that is fixed
   before: number // seconds, with what is compared; 0: with nothing
@@ -35,7 +37,9 @@ export function parseView(p: URLSearchParams): View {
     changes: p.get('changes') === '1',
     range: bounded(range),
     end,
-    show: tab === '1' || tab === 'table' ? 'table' : tab === 'heatmap' ? tab : 'graph',
+    show: tab === '1' || tab === 'table' ? 'table' : tab === 'heatmap' || tab === 'values' ? tab : 'graph',
+    step: Math.ceil(seconds(p.get('g0.res_step') ?? p.get('g0.step_input') ?? '') ?? 0) || null,
+    exemplars: p.get('g0.show_exemplars') === '1',
     before: seconds(p.get('before') ?? '') ?? 0,
   }
 }
@@ -48,6 +52,11 @@ export function linkTo(v: View): string {
     p.set(`g${i}.expr`, q)
     p.set(`g${i}.tab`, v.show)
     p.set(`g${i}.range_input`, duration(v.range))
+    if (v.step !== null) {
+      p.set(`g${i}.res_type`, 'custom')
+      p.set(`g${i}.res_step`, String(v.step))
+    }
+    if (v.exemplars) p.set(`g${i}.show_exemplars`, '1')
     if (v.end !== null) p.set(`g${i}.end_input`, new Date(v.end * 1000).toISOString().slice(0, 19).replace('T', ' '))
   })
   v.limits.forEach((l, i) => {

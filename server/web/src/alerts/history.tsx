@@ -38,7 +38,7 @@ const width = 120
 /** A timeline of the time range that marks when an alert fired. */
 export function Strip({ history: { start, end }, list }: { history: Pick<History, 'start' | 'end'>, list: Period[] }): JSX.Element {
   const x = (t: number): number => Math.round((t - start) / (end - start) * width)
-  const text = list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.map(s => `${time(s.from)} to ${s.to >= end && s.to > Date.now() / 1000 ? 'now' : time(s.to)}`).slice(-5).join(', ')}`
+  const text = list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.map(s => `${time(s.from)} to ${s.to >= end && s.to > serverNow() ? 'now' : time(s.to)}`).slice(-5).join(', ')}`
   return <svg class="strip" viewBox={`0 0 ${width} 10`} preserveAspectRatio="none" role="img" aria-label={text}>
     <title>{text}</title>
     <path class="base" d={`M0 9h${width}v1h-${width}z`} />

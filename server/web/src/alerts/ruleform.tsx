@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { base } from '../address'
+import { serverNow } from '../clock'
 import { duration, plural, seconds, time } from '../format'
 import { manualLink } from '../manual'
 import { Marks } from '../parts'
@@ -53,7 +54,7 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
 }
 
 function Backtest({ expr, pending }: { expr: string, pending: number }): JSX.Element {
-  const end = useMemo(() => Math.floor(Date.now() / 1000 / interval) * interval, [])
+  const end = useMemo(() => Math.floor(serverNow() / interval) * interval, [])
   const start = end - week
   const polled = usePolled<Matrix>('query_range', { query: expr, start: String(start), end: String(end), step: String(interval), limit: String(maxSeries + 1) }, 0)
   const fired = useMemo(() => (polled.data?.result ?? []).slice(0, maxSeries)

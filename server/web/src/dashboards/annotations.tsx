@@ -6,6 +6,7 @@ import { plural } from '../format'
 import type { Plan } from '../graph'
 import { stepOf } from '../span'
 import { Check } from './fields'
+import { defaultInterval } from './interval'
 import { sourceOf } from './marks'
 import { Menu } from './menu'
 import type { Annotation } from './model'
@@ -27,7 +28,7 @@ export function useAnnotations(own: Annotation[], toggled: string[], board: Boar
   const enabled = all.filter(a => toggled.includes(a.name) === (a.disabled === true))
   const sources = useMemo(() => {
     if (!board) return []
-    const scope = withTimes(board.scope, board.span, stepOf(board.span), board.interval, board.opened)
+    const scope = withTimes(board.scope, board.span, stepOf(board.span), board.interval || defaultInterval, board.opened)
     return enabled.map(a => sourceOf(a, scope))
   }, [board, JSON.stringify(enabled)])
   const { events, error } = useEvents(sources.length > 0, board?.span ?? { range: 0, end: null }, sources)

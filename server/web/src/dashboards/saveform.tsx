@@ -14,7 +14,7 @@ export interface SaveProps { view: View, done: () => void }
 function panelOf(view: View, title: string): Panel {
   const limits = view.limits.filter(v => v !== null).sort((a, b) => a - b)
   return {
-    title, type: view.show, queries: view.queries.filter(q => q.trim() !== '').map(expr => ({ expr })),
+    title, type: view.show === 'values' ? 'table' : view.show, queries: view.queries.filter(q => q.trim() !== '').map(expr => ({ expr })),
     ...limits.length > 0 ? { thresholds: limits.map(value => ({ value, color: 'red' })) } : {},
   }
 }

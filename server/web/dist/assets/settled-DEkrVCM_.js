@@ -1,1 +1,0 @@
-import{mt as e,pt as t}from"./index-CeBBhwcX.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};

@@ -1,0 +1,50 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { plural, time } from './format'
+import { PollStatus, usePolled } from './polled'
+import { keyOf, number, type Labels } from './result'
+
+interface Sample { metric: Labels, value?: [number, string], histogram?: [number, { count: string, sum: string }] }
+
+type Data = { resultType: 'vector' | 'matrix', result: Sample[] } | { resultType: 'scalar' | 'string', result: [number, string] }
+
+const maxRows = 1000
+
+const valueOf = ({ value, histogram }: Sample): string => histogram ? `count ${histogram[1].count}, sum ${histogram[1].sum}` : value?.[1] ?? ''
+
+/** Returns the order of two samples by a label, or by value if the name is empty. */
+function compareBy(name: string, a: Sample, b: Sample): number {
+  if (name !== '') return (a.metric[name] ?? '').localeCompare(b.metric[name] ?? '', 'en', { numeric: true })
+  const [x = 0, y = 0] = [a, b].map(s => number(valueOf(s))).map(v => Number.isNaN(v) ? -Infinity : v)
+  return x === y ? 0 : x - y
+}
+
+/** The result of an instant query with one row per series, in the order of the response until the user sorts it. */
+export function InstantTable({ query, end }: { query: string, end: number | null }): JSX.Element {
+  const polled = usePolled<Data>('query', { query, limit: String(maxRows + 1), ...end === null ? {} : { time: String(end) } }, end === null ? 5000 : 0)
+  const [order, sort] = useState<{ by: string, sign: number } | null>(null)
+  const { data } = polled
+  const all = !data ? [] : data.resultType === 'scalar' || data.resultType === 'string' ? [{ metric: {}, value: data.result }] : data.result as Sample[]
+  const rows: Sample[] = all.slice(0, maxRows)
+  if (order) rows.sort((a, b) => order.sign * compareBy(order.by, a, b))
+  const names = [...new Set(rows.flatMap(s => Object.keys(s.metric)))].sort((a, b) => Number(b === '__name__') - Number(a === '__name__') || a.localeCompare(b))
+  const heading = (by: string, text: string): JSX.Element => {
+    const sign = order?.by === by ? order.sign : 0
+    return <th key={by} scope="col" class={by === '' ? 'number' : ''} aria-sort={sign === 0 ? 'none' : sign > 0 ? 'ascending' : 'descending'}>
+      <button onClick={() => sort({ by, sign: -sign || (by === '' ? -1 : 1) })}>{text}{sign === 0 ? '' : sign > 0 ? ' ↑' : ' ↓'}</button>
+    </th>
+  }
+  const at = (rows[0]?.value ?? rows[0]?.histogram)?.[0]
+  // The caption replaces the warning about the limit.
+  const warnings = [...polled.warnings, ...polled.infos].filter(w => w !== 'results truncated due to limit')
+  return <>
+    <PollStatus on={{ ...polled, warnings }} />
+    {!data && polled.error === '' && <p class="note">Running…</p>}
+    {data && at === undefined && <p class="note">Empty query result. Select Graph to look for data earlier in the time range.</p>}
+    {at !== undefined && <div class="instant" tabIndex={0} role="region" aria-label="Query result"><table>
+      <caption>{all.length > maxRows && 'First '}{plural(rows.length, 'series', 'series')} at {time(at)}{all.length > maxRows && '. Narrow the query to see the others.'}</caption>
+      <thead><tr>{names.map(n => heading(n, n === '__name__' ? 'Metric' : n))}{heading('', 'Value')}</tr></thead>
+      <tbody>{rows.map(s => <tr key={keyOf(s.metric)}>{names.map(n => <td key={n} class="word">{s.metric[n]}</td>)}<td>{valueOf(s)}</td></tr>)}</tbody>
+    </table></div>}
+  </>
+}

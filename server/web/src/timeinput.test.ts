@@ -1,0 +1,52 @@
+import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { prefer } from './preferences'
+import { formatRange, parseRange, shiftSpan, zoomSpan } from './timeinput'
+
+const unix = (iso: string): number => Date.parse(iso) / 1000
+const now = unix('2026-12-01T12:00:00Z')
+const live = { range: 900, end: null }
+
+beforeAll(() => {
+  vi.stubGlobal('document', { documentElement: { style: {} } })
+  prefer({ theme: '', zone: 'Europe/Berlin' })
+})
+afterAll(() => {
+  prefer({ theme: '', zone: '' })
+  vi.unstubAllGlobals()
+})
+
+test.each([
+  '2026-03-01 15:30', '2026/03/01 15:30:00', '2026-03-01 15:30:00,123', '2026-03-01T14:30:00.5Z', '"2026-03-01T09:30:00-05:00"', '2026-03-01 14:30:00 +0000 UTC',
+  '2026-03-01 14:30 UTC', 'Sun, 01 Mar 2026 14:30:00 GMT', '1772375400', '1772375400.25', '1772375400123', '1772375400123456', '1772375400123456789',
+])('%s is accepted', text => {
+  expect(parseRange('2026-03-01', text, live, now)).toEqual({ range: 15.5 * 3600, end: unix('2026-03-01T14:30:00Z') })
+})
+
+test.each(['', 'yesterday', 'now-', 'now-6x', '2026-02-30 10:00', '2026-03-01 25:00', '2026-03-01 10:00 CST', '12'])('%j is rejected', text => {
+  expect(parseRange(text, 'now', live, now)).toMatch(/^From is not a valid time/)
+})
+
+test('relative times', () => {
+  expect(parseRange('now - 6h', 'now', live, now)).toEqual({ range: 6 * 3600, end: null })
+  expect(parseRange('now-2h', 'now-1h', live, now)).toEqual({ range: 3600, end: now - 3600 })
+  expect(parseRange('now-1d/d', 'now-1d/d', live, now)).toEqual({ range: 86400, end: unix('2026-11-30T23:00:00Z') })
+  expect(parseRange('now', 'now-1h', live, now)).toMatch(/before To/)
+})
+
+test.each(['2026-10-25T00:10:00Z', '2026-10-25T01:10:00Z'])('editing %s in the repeated hour keeps its UTC offset', iso => {
+  const span = { range: 3600, end: unix(iso) }
+  const [from, to] = formatRange(span)
+  expect(to).toBe('2026-10-25 02:10:00')
+  expect(parseRange(from, '2026-10-25 02:50:00', span, now)).toEqual({ range: 6000, end: span.end + 2400 })
+})
+
+test('a time in the skipped hour moves forward', () => {
+  expect(parseRange('2026-03-29', '2026-03-29 02:30', live, now)).toMatchObject({ end: unix('2026-03-29T01:30:00Z') })
+})
+
+test('shifting and zooming stop at the current time', () => {
+  expect(shiftSpan(live, -0.5, now)).toEqual({ range: 900, end: now - 450 })
+  expect(shiftSpan({ range: 900, end: now - 400 }, 0.5, now)).toEqual(live)
+  expect(zoomSpan({ range: 900, end: now - 1000 }, 2, now)).toEqual({ range: 1800, end: now - 550 })
+  expect(zoomSpan({ range: 900, end: now - 100 }, 2, now)).toEqual({ range: 1800, end: null })
+})
