@@ -29,7 +29,11 @@ func failpoints(t *testing.T) (names []string) {
 				t.Fatal(err)
 			}
 			for _, m := range call.FindAllSubmatch(text, -1) {
-				names = append(names, string(m[1]))
+				// These two need days of regular scrapes. TestRollupsAfterCrash and
+				// TestDownsamplingCrash in package shard crash at them.
+				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" {
+					names = append(names, name)
+				}
 			}
 		}
 	}

@@ -167,7 +167,11 @@ func failpoints(t *testing.T) (names []string) {
 				t.Fatal(err)
 			}
 			for _, m := range call.FindAllSubmatch(text, -1) {
-				names = append(names, string(m[1]))
+				// These two need days of regular scrapes. TestRollupsAfterCrash and
+				// TestDownsamplingCrash in package shard crash at them.
+				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" {
+					names = append(names, name)
+				}
 			}
 		}
 	}
@@ -186,7 +190,7 @@ func TestFailpoints(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 0))
 	hit := 0
 	for _, name := range failpoints(t) {
-		if strings.HasPrefix(name, "install-") || strings.HasPrefix(name, "repair-") || name == "wal-quarantine" || name == "rollups-before-finish" || strings.HasPrefix(name, "merge-") && !*soak {
+		if strings.HasPrefix(name, "install-") || strings.HasPrefix(name, "repair-") || name == "wal-quarantine" || strings.HasPrefix(name, "merge-") && !*soak {
 			continue
 		}
 		hit++
