@@ -80,7 +80,17 @@ func otherFigures(t *testing.T) string {
 			add(r, row["CPU time"], "CPU time of %s %s, relative to %s", section.count("queries"), s.what, row[ratios])
 		}
 	}
-	r := load(t, "series-million")
+	r := load(t, "months")
+	for _, span := range []string{"90 days", "2 years"} {
+		section, latency := r.section(span), map[string]string{}
+		rows := section.table(ratios)
+		for _, row := range rows {
+			latency[row["Steps"]] = row["Latency"]
+		}
+		add(r, latency["Aligned in UTC"]+" and "+latency["Unaligned"], "Latency of %s queries over %s, with aligned and unaligned steps, relative to %s",
+			section.count("queries"), span, rows[0][ratios])
+	}
+	r = load(t, "series-million")
 	for _, row := range r.table(ratios) {
 		add(r, row["CPU time"]+" and "+row["Peak memory"], "CPU time and peak memory to ingest %s series, relative to %s", r.count("series"), row[ratios])
 	}
