@@ -220,8 +220,12 @@ type extremes struct {
 	queue []int32 // positions whose values go down (for the maximum), of what may still be one
 }
 
-// naive is the width of windows, in samples, up to which each is looked through anew.
-const naive = 12
+// Scanning each window is faster than maintaining a queue if no window has more than naive samples, or
+// if a sample is in at most naiveOverlap windows on average.
+const (
+	naive        = 12
+	naiveOverlap = 6
+)
 
 func (e *extremes) max(w *windows, out []float64) { e.compute(w, out, 1) }
 func (e *extremes) min(w *windows, out []float64) { e.compute(w, out, -1) }
@@ -229,11 +233,11 @@ func (e *extremes) min(w *windows, out []float64) { e.compute(w, out, -1) }
 // compute finds the largest of the values times sign: of equal ones the first, of a NaN and
 // another value the other.
 func (e *extremes) compute(w *windows, out []float64, sign float64) {
-	widest := int32(0)
+	widest, all := int32(0), 0
 	for i := range out {
-		widest = max(widest, w.hi[i]-w.lo[i])
+		widest, all = max(widest, w.hi[i]-w.lo[i]), all+int(w.hi[i]-w.lo[i])
 	}
-	if widest <= naive {
+	if widest <= naive || all <= naiveOverlap*len(w.v) {
 		for i := range out {
 			out[i] = largest(w.v[w.lo[i]:w.hi[i]], sign)
 		}
@@ -272,11 +276,14 @@ func largest(vs []float64, sign float64) float64 {
 	if len(vs) == 0 {
 		return absent
 	}
-	m := vs[0]
-	for _, v := range vs[1:] {
-		if v*sign > m*sign || math.IsNaN(m) {
-			m = v
+	for len(vs) > 1 && math.IsNaN(vs[0]) {
+		vs = vs[1:]
+	}
+	at, most := 0, vs[0]*sign
+	for i, v := range vs {
+		if v *= sign; v > most {
+			at, most = i, v
 		}
 	}
-	return m
+	return vs[at]
 }
