@@ -81,6 +81,7 @@ func TestDownsamplingGracePeriod(t *testing.T) {
 // TestDownsamplingOverYears ages data through downsampling and retention, with late samples and
 // power failures. The counters are steady, so the estimates must equal the original samples.
 func TestDownsamplingOverYears(t *testing.T) {
+	skipIfShort(t)
 	r := rand.New(rand.NewPCG(1, 0))
 	w := newRuleWorld(t, 200*oneDay, downsampleRule("a", -1, 30*oneDay), downsampleRule("b", 365*oneDay, 100*oneDay))
 	var written []int64

@@ -442,6 +442,7 @@ func TestRulesModel(t *testing.T) {
 
 // TestRulesStateIsBounded applies an entry per hour for two years.
 func TestRulesStateIsBounded(t *testing.T) {
+	skipIfShort(t)
 	w := newRuleWorld(t, 90*oneDay, keepRule("a", -1), keepRule("b", 7*oneDay))
 	for day := range 730 {
 		for range 24 {
