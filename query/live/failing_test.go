@@ -67,7 +67,7 @@ func TestOneFailsInBackfill(t *testing.T) {
 // TestBackfillAfterFailures checks that a backfill drops only the failing steps, and that a late
 // sample corrects them.
 func TestBackfillAfterFailures(t *testing.T) {
-	r := newRig(t, live.Options{Delay: -1})
+	r := newRig(t, live.Options{Delay: -1, Horizon: 5 * time.Minute}) // settleOn waits for steps within the horizon
 	at := func(i int64) int64 { return start.UnixMilli() + i*1000 }
 	for i := int64(-60); i <= 0; i += 10 {
 		r.append(gauge("a", at(i), 1))
