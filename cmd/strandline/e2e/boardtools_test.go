@@ -211,6 +211,7 @@ func checkVersionHistory(p *tab) {
 
 	p.mouseClick(".title button", "Edit")
 	p.mouseClick("button", "Delete dashboard")
+	p.await("the list, which moves the next link", `document.body.innerText.includes("Node Exporter") && document.body.innerText.includes("Recently deleted")`)
 	p.mouseClick("summary", "Recently deleted")
 	p.mouseClick(".versions button", "View and restore")
 	p.mouseClick("button", "Restore this version")
