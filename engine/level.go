@@ -16,7 +16,9 @@ const (
 	LevelDeletes  = 2 // samples may be deleted
 	LevelRules    = 3 // retention rules and downsampling
 
-	LevelNewest = LevelRules // highest level that this binary supports
+	LevelHistograms = 4 // native histograms may be stored in columnar chunks
+
+	LevelNewest = LevelHistograms // highest level that this binary supports
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
