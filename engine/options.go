@@ -59,6 +59,8 @@ type Options struct {
 	// BackupDir, if set, is the directory that will be passed to DB.Backup. Open verifies that it
 	// is not a directory of another store.
 	BackupDir string
+	// Objects configures continuous backup and the object-store tier. Default: neither.
+	Objects ObjectOptions
 	// NodeName is the name of the cluster node. It identifies the owner of a directory in errors.
 	NodeName string
 	// FlushInterval is the maximum time that samples stay in the head. Default: 2 hours.
@@ -141,6 +143,7 @@ func (o *Options) EnsureDefaults() {
 	def(&o.MaxOpenFiles, 512)
 	def(&o.PieceSeries, 8192)
 	def(&o.MinFreeBytes, 256<<20)
+	def(&o.Objects.CacheBytes, 1<<30)
 }
 
 func def[T int | int64 | time.Duration](v *T, d T) {
@@ -173,7 +176,7 @@ func (o *Options) Validate() error {
 	if o.SeriesBytes < 0 {
 		errs = append(errs, fmt.Errorf("SeriesBytes is %d; it must not be negative", o.SeriesBytes))
 	}
-	return errors.Join(append(errs, model.ValidateRetentionRules(o.RetentionRules, o.PairLabel))...)
+	return errors.Join(append(errs, o.Objects.validate(), model.ValidateRetentionRules(o.RetentionRules, o.PairLabel))...)
 }
 
 // newBlockCache returns the cache through which blocks are read. It gets three quarters of MaxOpenFiles.
