@@ -151,7 +151,7 @@ func (s *meteredSeries) ReadWindows(dst *model.Columns, w *model.Windows) error 
 	if err := windowed.ReadWindows(dst, w); err != nil {
 		return err
 	}
-	samples := len(dst.T) + len(dst.Hist) + int(dst.Drained)
+	samples := len(dst.T) + len(dst.Hist) + dst.Histograms.Samples() + int(dst.Drained)
 	for _, n := range dst.N {
 		samples += int(n) - 1
 	}

@@ -1,7 +1,7 @@
 // Package model defines the types that the storage, cluster, query and server packages share:
 //
 //   - the binary key that encodes the labels of a series ([AppendKey])
-//   - samples to be written ([Batch]) and samples that were read ([Columns])
+//   - samples to be written ([Batch]) and samples that were read ([Columns], [HistogramColumns])
 //   - the interfaces for reading ([Reader]) and for subscribing to new samples ([Feeder])
 //   - the errors that callers can match with errors.Is and errors.As
 //   - the request ID in a context ([RequestOf])

@@ -108,6 +108,9 @@ type Columns struct {
 	// ST holds start timestamps beside T (0: none); empty when the series has none.
 	ST   []int64
 	Hist []HistogramSample
+	// Histograms, if set by the caller, allows ReadWindows to return all samples of a series there
+	// instead of in T, V and Hist, provided that each is a histogram or a stale marker.
+	Histograms *HistogramColumns
 	// N is the number of floats that each entry of T represents, including itself. It is empty if
 	// that is always 1. Only ReadWindows sets it.
 	N []int32
@@ -134,11 +137,14 @@ type Columns struct {
 	Estimates []Estimate
 }
 
-// Reset empties the columns. It keeps their memory, Context, Drain and Fill.
+// Reset empties the columns. It keeps their memory and the fields that the caller sets.
 func (c *Columns) Reset() {
 	clear(c.Hist)
+	if c.Histograms != nil {
+		c.Histograms.Clear()
+	}
 	*c = Columns{T: c.T[:0], V: c.V[:0], ST: c.ST[:0], Hist: c.Hist[:0], N: c.N[:0], Context: c.Context, Drain: c.Drain,
-		Fill: c.Fill, Estimates: c.Estimates[:0]}
+		Fill: c.Fill, Estimates: c.Estimates[:0], Histograms: c.Histograms}
 }
 
 // SeriesExemplars are the exemplars of one series, in order of time.

@@ -9,7 +9,8 @@ type Windows struct {
 	Need               Need
 }
 
-// Need specifies what a query requires of the float samples in each window.
+// Need specifies what a query requires of the float samples in each window. [HistogramColumns]
+// describes what it means for native histograms.
 type Need uint8
 
 // Every need includes the number of samples. All but NeedLast ignore stale markers.
@@ -32,7 +33,7 @@ type WindowedSeries interface {
 	// ReadWindows is Read for empty columns. It may omit samples that are in no window. It may also
 	// replace consecutive floats that are in the same windows with fewer entries that satisfy w.Need,
 	// in which case dst.N contains the number of samples that each entry represents. Start timestamps
-	// may be omitted. See also Columns.Drain.
+	// may be omitted. See also Columns.Drain and Columns.Histograms.
 	ReadWindows(dst *Columns, w *Windows) error
 }
 
