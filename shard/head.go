@@ -55,6 +55,7 @@ type head struct {
 		watch    watching
 
 		retention *Retention
+		seals     seals
 	}
 	seed      maphash.Seed // of printOf
 	mem       headMem

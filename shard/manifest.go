@@ -60,6 +60,11 @@ type BlockRef struct {
 	// rules. ExpiredRules is the number of rules whose cutoff had passed the block then.
 	RetainedBy   uint64 `json:"retained,omitempty"`
 	ExpiredRules int    `json:"expiredRules,omitempty"`
+	// Object is set if the block's chunks are in the object store. Name and Bytes then refer to the local
+	// file, which holds only the index.
+	Object *ObjectRef `json:"object,omitempty"`
+	// Seal is the log index of the Seal for which the block was built, or 0.
+	Seal uint64 `json:"seal,omitempty"`
 }
 
 // TableRef names the file that holds the series table.
@@ -91,6 +96,8 @@ type Manifest struct {
 	Purge   uint64  `json:"purge,omitempty"`
 	// Retention is the state of the retention rules at Applied; nil if there has never been a rule.
 	Retention *Retention `json:"retention,omitempty"`
+	// Seals are the windows that are in the object store or on their way there, as of Applied.
+	Seals seals `json:"seals,omitempty"`
 	// LastDelete is the log index of the last Delete or Keep, even if it has been applied to all blocks.
 	// A repair must not use blocks from before that index without it.
 	LastDelete uint64 `json:"lastDelete,omitempty"`
