@@ -1,0 +1,159 @@
+package bucket
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+)
+
+// Segment is the header of an object that holds committed log entries.
+type Segment struct {
+	Key      Key       `json:"key"`
+	Format   Format    `json:"format"`
+	Node     string    `json:"node,omitempty"` // the cluster node that uploaded it
+	Sections []Section `json:"sections"`       // at most one per shard, in order of shards
+}
+
+// Section covers the log indexes First to Last of one shard. It stores only the entries that must be
+// applied to the shard, so Raft's own entries leave holes. It is empty if First is Last+1.
+type Section struct {
+	Shard int    `json:"shard"`
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"`
+	// Until is a time, in Unix milliseconds, by which the writer had applied no entry above Last.
+	Until int64  `json:"until"`
+	Size  int64  `json:"size"`
+	CRC   uint32 `json:"crc"`
+	// Offset is the position of the section's Size bytes in the object. DecodeSegment sets it.
+	Offset int64 `json:"-"`
+}
+
+// Entry is a log entry.
+type Entry struct {
+	Index uint64
+	// Time is when the writer applied the entry, in Unix milliseconds, or later if that is not known. It
+	// decreases if the clock is set back.
+	Time int64
+	Data []byte // the payload for shard.Shard.Apply
+}
+
+// blockBytes is the size at which a block of entries is compressed.
+const blockBytes = 256 << 10
+
+// SectionWriter encodes the entries of a section. The zero value is empty.
+type SectionWriter struct {
+	done []byte // complete blocks
+	open []byte // the uncompressed entries of the next block
+	prev Entry  // the last entry in open
+}
+
+// Add appends an entry, whose index must be above that of the previous one. It copies e.Data.
+func (w *SectionWriter) Add(e Entry) {
+	w.open = binary.AppendUvarint(w.open, e.Index-w.prev.Index)
+	w.open = binary.AppendVarint(w.open, e.Time-w.prev.Time)
+	w.open = append(binary.AppendUvarint(w.open, uint64(len(e.Data))), e.Data...)
+	w.prev = Entry{Index: e.Index, Time: e.Time}
+	if len(w.open) >= blockBytes {
+		w.Bytes()
+	}
+}
+
+// Bytes returns the encoded entries. The results of several writers can be concatenated in index order.
+func (w *SectionWriter) Bytes() []byte {
+	if len(w.open) > 0 {
+		at := len(w.done) + 4
+		w.done = slices.Grow(w.done, 4+s2.MaxEncodedLen(len(w.open)))
+		n := len(s2.Encode(w.done[at:cap(w.done)], w.open))
+		w.done = binary.LittleEndian.AppendUint32(w.done, uint32(n))[:at+n]
+		w.open, w.prev = w.open[:0], Entry{}
+	}
+	return w.done
+}
+
+// Encode returns the object. data holds the encoded entries of each section, from which Encode sets the
+// section's Size and CRC.
+func (s *Segment) Encode(data [][]byte) ([]byte, error) {
+	for i, b := range data {
+		s.Sections[i].Size, s.Sections[i].CRC = int64(len(b)), crc32.Checksum(b, castagnoli)
+	}
+	header, err := encodeHeader(s)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(append([][]byte{header}, data...)...), nil
+}
+
+// DecodeSegment decodes the header of the object that was read from key. b must contain at least the
+// first HeaderBytes bytes of the object.
+func DecodeSegment(key Key, b []byte) (*Segment, error) {
+	s := &Segment{}
+	size, err := decodeHeader(key, b, s, &s.Key)
+	if err != nil {
+		return nil, err
+	}
+	offset, previous := int64(size), -1
+	for i := range s.Sections {
+		c := &s.Sections[i]
+		if s.Format.validate(c.Shard) != nil || c.Shard <= previous || c.First == 0 || c.First-1 > c.Last || c.Size < 0 || c.Size > MaxBytes-offset {
+			return nil, corrupt(key, FrameBytes, fmt.Errorf("invalid section for shard %d", c.Shard))
+		}
+		c.Offset, offset, previous = offset, offset+c.Size, c.Shard
+	}
+	return s, nil
+}
+
+// Entries verifies b, which holds the c.Size bytes at c.Offset of the object, and calls fn for each entry
+// in index order. It stops at the first error. An entry's Data is valid only during the call.
+func (s *Segment) Entries(c Section, b []byte, fn func(Entry) error) (err error) {
+	if int64(len(b)) != c.Size {
+		return corrupt(s.Key, c.Offset, errTruncated)
+	}
+	if crc32.Checksum(b, castagnoli) != c.CRC {
+		return corrupt(s.Key, c.Offset, errChecksum)
+	}
+	var block []byte
+	for last := c.First - 1; len(b) > 0; {
+		if len(b) < 4 || uint64(binary.LittleEndian.Uint32(b)) > uint64(len(b)-4) {
+			return corrupt(s.Key, c.Offset, errTruncated)
+		}
+		end := 4 + int(binary.LittleEndian.Uint32(b))
+		if block, err = decompress(block, b[4:end]); err != nil {
+			return corrupt(s.Key, c.Offset, err)
+		}
+		b = b[end:]
+		var e Entry
+		for rest := block; len(rest) > 0; last = e.Index {
+			var ok bool
+			if rest, ok = e.next(rest); !ok || e.Index <= last || e.Index > c.Last {
+				return corrupt(s.Key, c.Offset, errors.New("invalid log entry"))
+			}
+			if err := fn(e); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// next replaces e with the entry that follows it at the start of b.
+func (e *Entry) next(b []byte) (rest []byte, ok bool) {
+	index, i := binary.Uvarint(b)
+	if i <= 0 {
+		return nil, false
+	}
+	time, j := binary.Varint(b[i:])
+	if j <= 0 {
+		return nil, false
+	}
+	size, k := binary.Uvarint(b[i+j:])
+	if k <= 0 || size > uint64(len(b)-i-j-k) {
+		return nil, false
+	}
+	b = b[i+j+k:]
+	*e = Entry{Index: e.Index + index, Time: e.Time + time, Data: b[:size]}
+	return b[size:], true
+}
