@@ -29,6 +29,7 @@ var (
 func TestKeys(t *testing.T) {
 	for want, key := range map[string]Key{
 		store + "/claims/000000000009-" + random:                     {Store: store, Kind: KindClaim, Seq: 9, ID: random},
+		store + "/tier/003/000000000009-" + random:                   {Store: store, Kind: KindTier, Shard: 3, Seq: 9, ID: random},
 		store + "/files/003/000000000001-" + fileKey.ID:              fileKey,
 		store + "/state/003/000000000002-40-1700000000000-" + random: stateKey,
 		store + "/log/000000000007-1700000060000-" + random:          logKey,

@@ -19,16 +19,17 @@ const (
 	KindState Kind = "state"  // a State
 	KindLog   Kind = "log"    // a Segment
 	KindMeta  Kind = "meta"   // a Meta
+	KindTier  Kind = "tier"   // a block of the object-store tier
 )
 
 // Key identifies an object. Fields that its kind does not use are zero.
 type Key struct {
 	Store string
 	Kind  Kind
-	Shard int // files and states
+	Shard int // files, states and tier objects
 	// Seq orders objects without a clock. It is the generation of a state, the generation that a file
-	// was uploaded for, the counter of a claim, or the revision of the records when a segment or a Meta
-	// was made.
+	// was uploaded for, the counter of a claim, the log index of a tier object's seal, or the revision of
+	// the records when a segment or a Meta was made.
 	Seq   uint64
 	Index uint64 // states: the last log index included
 	Time  int64  // states, segments and Metas: Unix milliseconds on the writer's clock; not negative
@@ -49,14 +50,14 @@ func Millis(t time.Time) int64 { return max(0, t.UnixMilli()) }
 // Prefix returns the common prefix of a store's keys of one kind.
 func Prefix(store string, kind Kind) string { return store + "/" + string(kind) + "/" }
 
-// ShardPrefix returns the common prefix of a shard's files or states.
+// ShardPrefix returns the common prefix of a shard's files, states or tier objects.
 func ShardPrefix(store string, kind Kind, shard int) string {
 	return fmt.Sprintf("%s%03d/", Prefix(store, kind), shard)
 }
 
 // SeqPrefix returns the common prefix of the keys that have the same store, kind, shard and Seq as k.
 func (k Key) SeqPrefix() string {
-	if k.Kind == KindFile || k.Kind == KindState {
+	if k.Kind == KindFile || k.Kind == KindState || k.Kind == KindTier {
 		return fmt.Sprintf("%s%012d-", ShardPrefix(k.Store, k.Kind, k.Shard), k.Seq)
 	}
 	return fmt.Sprintf("%s%012d-", Prefix(k.Store, k.Kind), k.Seq)
@@ -73,8 +74,7 @@ func (k Key) String() string {
 	return k.SeqPrefix() + k.ID
 }
 
-// ParseKey is the inverse of Key.String. It reports false for any other key, which includes the objects
-// of the tier.
+// ParseKey is the inverse of Key.String. It reports false for any other key.
 func ParseKey(s string) (Key, bool) {
 	parts := strings.Split(s, "/")
 	if len(parts) < 3 {
@@ -93,6 +93,8 @@ func ParseKey(s string) (Key, bool) {
 	idLen := 16
 	switch k.Kind {
 	case KindClaim:
+	case KindTier:
+		k.Shard = int(number(parts, 2, 16))
 	case KindFile:
 		k.Shard, idLen = int(number(parts, 2, 16)), 64
 	case KindState:
