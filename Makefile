@@ -9,6 +9,8 @@ LDFLAGS := -X main.version=$(VERSION)
 PROMETHEUS := github.com/prometheus/prometheus/cmd/prometheus@v0.316.0
 PROMTOOL := github.com/prometheus/prometheus/cmd/promtool@v0.316.0
 VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.151.0
+VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
+RCLONE := 1.73.3
 APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261014143641-f0251eb4aa3e
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
@@ -99,8 +101,9 @@ cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9
 # their CPU time.
 LAZY_GC := GOGC=400
 
-# Prometheus is built without service discovery, because the cloud SDKs are slow to compile.
-setup: ## build Prometheus and promtool for the tests; as root, also install the other test tools
+# Prometheus is built without service discovery, because the cloud SDKs are slow to compile. For the same
+# reason, rclone comes from conda-forge if possible; Debian's version has no S3 server.
+setup: ## install Prometheus and two S3 servers for the tests; as root, also install the other test tools
 	@mkdir -p $(CACHE)/bin
 	@missing=; for p in prometheus-node-exporter prometheus-alertmanager chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
 		command -v $${p%:*} >/dev/null || missing+=" $${p#*:}"; done; \
@@ -108,6 +111,10 @@ setup: ## build Prometheus and promtool for the tests; as root, also install the
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
 	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] || \
 		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w $(PROMETHEUS) $(PROMTOOL) || true
+	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -ldflags=-w $(VERSITYGW) || true
+	@[ -x $(CACHE)/bin/rclone ] || { command -v micromamba >/dev/null && \
+		micromamba create -qy -p $(CACHE)/rclone -c conda-forge rclone=$(RCLONE) && ln -sf ../rclone/bin/rclone $(CACHE)/bin/; } || \
+		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -ldflags=-w github.com/rclone/rclone@v$(RCLONE) || true
 
 # The slowest packages are tested first, so that no core is idle at the end. A failure does not stop
 # the other packages.
@@ -130,6 +137,7 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 	command -v vmagent >/dev/null || missing+=' vmagent (apt-get install victoria-metrics)'; \
 	[ -x $(CACHE)/bin/prometheus ] || missing+=' prometheus (GOBIN=$(CACHE)/bin go install $(PROMETHEUS))'; \
 	[ -x $(CACHE)/bin/promtool ] || missing+=' promtool (GOBIN=$(CACHE)/bin go install $(PROMTOOL))'; \
+	for p in versitygw rclone; do [ -x $(CACHE)/bin/$$p ] || missing+=" $$p (make setup)"; done; \
 	if [ -n "$$missing" ]; then echo "Skipped the tests that require:$$missing"; [ "$${CI:-}" != true ]; fi
 
 # -count=1: the end-to-end tests build the binary themselves, so the test cache would miss changes.
