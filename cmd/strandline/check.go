@@ -54,6 +54,7 @@ func newCheckFiles(use, short string, check func(cmd *cobra.Command, file string
 
 func newCheckConfig() *cobra.Command {
 	var file string
+	var testStore bool
 	cmd := &cobra.Command{
 		Use:   "config FILE",
 		Short: "Validate a configuration file and report each error with its line number",
@@ -69,10 +70,17 @@ that would prevent serve from starting, except errors in the data directory. Pas
 			if err := app.Check(c); err != nil {
 				return fmt.Errorf("%s: %w", file, err)
 			}
+			if testStore {
+				if err := app.CheckObjectStore(cmd.Context(), c); err != nil {
+					return err
+				}
+				fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", c.ObjectStore.URL)
+			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", file)
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&testStore, "test-object-store", false, "also write, read, list and delete a small object, and report missing permissions")
 	addSettingFlags(cmd)
 	return cmd
 }

@@ -77,7 +77,8 @@ type Config struct {
 	ClusterHeartbeat, ClusterCommitTimeout                                               time.Duration
 	ClusterFetchRate                                                                     int64
 
-	Objectives []slo.Objective
+	ObjectStore ObjectStore
+	Objectives  []slo.Objective
 
 	values         map[string]string // as written, by name; no secrets
 	retentionLines []int             // the line of each retention rule in the file
@@ -150,7 +151,7 @@ func (c *Config) relations() (errs []error) {
 	if _, err := auth.New(&auth.Options{Users: c.Users, Tokens: c.Tokens}); err != nil {
 		errs = append(errs, fmt.Errorf("users and tokens: %w: %w", ErrBadValue, err))
 	}
-	return append(errs, c.checkRetentionRules()...)
+	return slices.Concat(errs, c.ObjectStore.check(), c.checkRetentionRules())
 }
 
 // Values returns every setting as it was written, by name, without users and tokens.

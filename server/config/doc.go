@@ -4,7 +4,7 @@
 //
 // To add a setting:
 //
-//  1. Add it to the table in settings.go, live.go, dashboard.go or alerting.go.
+//  1. Add it to the table in settings.go, live.go, dashboard.go, alerting.go or objectstore.go.
 //  2. Add the field of Config that it sets.
 //  3. Use the field in cmd/strandline/app, usually in options.go. A reloadable setting also needs a
 //     line in frontend.apply or services.apply.

@@ -28,6 +28,7 @@ func Settings() []Setting {
 		topic("Security", security()),
 		topic("Storage", storing()),
 		topic("Backup", backups()),
+		topic("Object store", objectStore()),
 		topic("Query", querying()),
 		topic("Live query", liveQueries()),
 		topic("Dashboard", dashboards()),

@@ -38,6 +38,9 @@ func Check(c *config.Config) error {
 			errs = append(errs, fmt.Errorf("audit-log: %w", err))
 		}
 	}
+	if _, err := objectOptions(&c.ObjectStore, nil); err != nil {
+		errs = append(errs, err)
+	}
 	if c.ClusterNode != "" {
 		if _, err := clusterOptions(c); err != nil {
 			errs = append(errs, err)

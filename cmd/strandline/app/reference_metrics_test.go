@@ -97,7 +97,7 @@ func (f *fixture) describeMetrics() map[string]*metricDoc {
 // checkMetricsComplete fails if the source code has a metric name, or a prefix of one, that is not in
 // the page. That happens if a metric is registered only for a feature that the fixture does not enable.
 func checkMetricsComplete(t *testing.T, page string) {
-	for _, dir := range []string{"wal", "shard", "engine", "cluster", "query", "server", "cmd/strandline/app"} {
+	for _, dir := range []string{"wal", "shard", "engine", "cluster", "query", "server", "cmd/strandline/app", "cmd/strandline/internal"} {
 		require.NoError(t, filepath.WalkDir("../../../"+dir, func(file string, d fs.DirEntry, err error) error {
 			if err == nil && d.Name() == "node_modules" {
 				return fs.SkipDir

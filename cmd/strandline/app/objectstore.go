@@ -1,0 +1,38 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/config"
+)
+
+// objectOptions returns the engine's options for the configured object store, if any. It sends no request.
+func objectOptions(c *config.ObjectStore, reg prometheus.Registerer) (engine.ObjectOptions, error) {
+	if c.URL == "" {
+		return engine.ObjectOptions{}, nil
+	}
+	store, err := s3.Open(s3.Options{URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, InstanceCredentials: c.InstanceCredentials, Registerer: reg})
+	if err != nil {
+		return engine.ObjectOptions{}, fmt.Errorf("object-store: %w", err)
+	}
+	return engine.ObjectOptions{Store: store, Name: c.URL, BackupKeep: c.BackupKeep, TierAfter: c.TierAfter, CacheBytes: orNegative(c.CacheBytes)}, nil
+}
+
+// CheckObjectStore writes, reads, lists and deletes a small object in the configured object store, and
+// returns every failure.
+func CheckObjectStore(ctx context.Context, c *config.Config) error {
+	if c.ObjectStore.URL == "" {
+		return errors.New("no object store is configured; set object-store-url")
+	}
+	o, err := objectOptions(&c.ObjectStore, nil)
+	if err != nil {
+		return err
+	}
+	return s3.CheckAccess(ctx, o.Store)
+}

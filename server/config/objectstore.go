@@ -1,0 +1,70 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// ObjectStore contains the object-store settings.
+type ObjectStore struct {
+	URL, Endpoint, Region string
+	InstanceCredentials   bool
+	BackupKeep, TierAfter time.Duration // 0 disables the feature
+	CacheBytes            int64
+}
+
+func objectStore() []Setting {
+	return []Setting{
+		{Name: "object-store-url", Type: "url", Help: "Location of continuous backups and of the object-store tier: `s3://bucket/prefix`, or `file:///path` for a mounted directory. Must be the same on every node.", set: storeURL},
+		{Name: "object-store-endpoint", Type: "url", Help: "URL of an S3-compatible service. Defaults to `AWS_ENDPOINT_URL`, or to Amazon S3.", set: webURL(func(c *Config) *string { return &c.ObjectStore.Endpoint })},
+		{Name: "object-store-region", Type: "string", Help: "Region of the bucket. Defaults to `AWS_REGION`, or to the region that the service reports.", set: text(func(c *Config) *string { return &c.ObjectStore.Region }, true)},
+		{Name: "object-store-instance-credentials", Type: "bool", Default: "false", Switch: true, Help: "Request credentials from the EC2, ECS or EKS metadata service if the environment and the AWS files have none.", set: boolean(func(c *Config) *bool { return &c.ObjectStore.InstanceCredentials })},
+		{Name: "object-store-backup-keep", Type: "duration", Default: "0s", Help: "How far back a continuous backup in the object store can be restored, such as 14d. 0 disables continuous backup.", set: duration(func(c *Config) *time.Duration { return &c.ObjectStore.BackupKeep }, true)},
+		{Name: "object-store-tier-after", Type: "duration", Default: "0s", Help: "Age at which blocks move to the object store, such as 60d. 0 keeps all data on the local disk, and downloads blocks that were moved earlier.", set: duration(func(c *Config) *time.Duration { return &c.ObjectStore.TierAfter }, true)},
+		{Name: "object-store-cache-bytes", Type: "size", Default: "1GiB", Help: "Size of the disk cache for samples that are read from the object store. 0 disables the cache.", set: size(func(c *Config) *int64 { return &c.ObjectStore.CacheBytes }, 0)},
+	}
+}
+
+// storeURL reads object-store-url. Its error omits the value, which may contain a password.
+func storeURL(c *Config, s string) error {
+	u, err := url.Parse(s)
+	if s != "" && (err != nil || u.User != nil || u.RawQuery != "" || u.Scheme != "s3" && u.Scheme != "file") {
+		return errors.New("expected s3://bucket/prefix or file:///path, without credentials or parameters")
+	}
+	c.ObjectStore.URL = s
+	return nil
+}
+
+// objectStoreSection returns the reader of the object-store mapping, which is the nested form of the
+// object-store-* keys in table.
+func objectStoreSection(table map[string]func(*yaml.Node) []error) func(*yaml.Node) []error {
+	section := map[string]func(*yaml.Node) []error{"backup": func(n *yaml.Node) []error {
+		if n.Kind != yaml.MappingNode || len(n.Content) == 0 {
+			return []error{fmt.Errorf("line %d: object-store: backup: %w: expected a mapping such as {keep: 14d}", n.Line, ErrBadValue)}
+		}
+		return mapping(n, "object-store: backup: ", map[string]func(*yaml.Node) []error{"keep": table["object-store-backup-keep"]})
+	}}
+	for _, s := range objectStore() {
+		read, seen := table[s.Name], false
+		table[s.Name] = func(n *yaml.Node) []error {
+			if seen {
+				return []error{fmt.Errorf("line %d: %s: %w: key is repeated", n.Line, s.Name, ErrBadValue)}
+			}
+			seen = true
+			return read(n)
+		}
+		section[s.Name[len("object-store-"):]] = table[s.Name]
+	}
+	return func(n *yaml.Node) []error { return mapping(n, "object-store: ", section) }
+}
+
+func (o *ObjectStore) check() []error {
+	if o.URL == "" && (o.BackupKeep > 0 || o.TierAfter > 0 || o.Endpoint != "") {
+		return []error{fmt.Errorf("object-store: %w: url is missing", ErrBadValue)}
+	}
+	return nil
+}
