@@ -39,6 +39,7 @@ type DB struct {
 	appenders  appenders
 	orders     orders
 	indexCache *block.Cache
+	bucket     *block.Bucket // nil if there is no object store
 	symbols    shard.Symbols
 	limiter    limiter
 	seriesErr  error // see seriesLimitError
@@ -96,6 +97,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	if db.claim, err = claimDirs(dir, &db.opts, false, "is another strandline running on it?"); err != nil {
 		return nil, err
 	}
+	db.bucket = db.newBucket()
 	if err := db.openFiles(); err != nil {
 		return nil, db.remedy(err)
 	}
@@ -247,6 +249,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups = db.opts.DisableRollups
+	o.Bucket = db.bucket
 	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.opts.headroom(), db.releaseBallast
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {
@@ -384,6 +387,7 @@ func (db *DB) closeFiles() error {
 			errs = append(errs, s.Close())
 		}
 	}
+	db.bucket.Close()
 	if db.meta != nil {
 		errs = append(errs, db.meta.close())
 	}

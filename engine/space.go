@@ -44,6 +44,7 @@ func (db *DB) checkDisk() {
 	if db.opts.MinFreeBytes < 0 {
 		return
 	}
+	db.bucket.ShrinkCache()
 	free, err := db.opts.FS.Free(db.dir)
 	if err != nil {
 		db.opts.Logger.Warn("failed to read the free disk space", "err", err)

@@ -25,6 +25,8 @@ type Stats struct {
 	// none.
 	Withheld   *Withheld
 	IndexCache block.CacheStats
+	// ObjectReads describes the reads of tiered blocks.
+	ObjectReads block.BucketStats
 	// RulesPending reports that the retention rules in effect differ from the configured ones: during
 	// a grace period, until all nodes support rules, or because a shard's leader has other rules.
 	RulesPending bool
@@ -37,6 +39,7 @@ func (db *DB) Stats() Stats {
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt
 	}
+	t.ObjectReads = db.bucket.Stats()
 	t.RulesPending = db.rulesPending()
 	for i := range t.TierFull {
 		t.TierFull[i] = db.tierFull[i].Load()

@@ -105,6 +105,11 @@ func (bs *blockSet) openBlock(ref *BlockRef) (*liveBlock, error) {
 	if err != nil {
 		return nil, err
 	}
+	if ref.Object != nil {
+		if err := r.SetObject(ref.Object.block(), bs.opts.Bucket); err != nil {
+			return nil, errors.Join(err, r.Close())
+		}
+	}
 	if ref.IndexBytes == 0 {
 		if err := r.Load(); err != nil {
 			return nil, errors.Join(err, r.Close())

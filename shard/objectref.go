@@ -1,6 +1,11 @@
 package shard
 
-import "slices"
+import (
+	"encoding/hex"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/block"
+)
 
 // ObjectRef identifies a block file in the object store. The object is never overwritten.
 type ObjectRef struct {
@@ -9,6 +14,14 @@ type ObjectRef struct {
 	SHA256 string `json:"sha256"` // of the whole object, in hexadecimal
 	// Content is the hash of the block's samples that a quorum of replicas has confirmed.
 	Content uint64 `json:"content"`
+}
+
+// block returns the reference in the form of package block. A malformed hash matches no object.
+func (o *ObjectRef) block() block.Object {
+	out := block.Object{Key: o.Key, Size: o.Size}
+	sum, _ := hex.DecodeString(o.SHA256)
+	copy(out.SHA256[:], sum)
+	return out
 }
 
 // A Seal separates the samples that were written to one cold window up to a log entry from later

@@ -19,8 +19,9 @@ type Options struct {
 	WarmDir, ColdDir string
 	FS               vfs.FS // the machine's, if nil
 	Logger           *slog.Logger
-	IndexCache       *block.Cache // for what selections read of blocks' indexes; nil: none
-	Symbols          *Symbols     // shared by the shards of a node; nil: this one has its own
+	IndexCache       *block.Cache  // for what selections read of blocks' indexes; nil: none
+	Bucket           *block.Bucket // reads the chunks of tiered blocks; nil if there is no object store
+	Symbols          *Symbols      // shared by the shards of a node; nil: this one has its own
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.

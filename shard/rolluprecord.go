@@ -25,6 +25,8 @@ type rollupBuilder struct {
 	codec       rollup.Codec
 	chunks      int // in the segment
 	record, buf []byte
+	// everyChunk includes chunks whose rollup saves little, because reading them would cost a request.
+	everyChunk bool
 }
 
 func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
@@ -80,7 +82,7 @@ func (rb *rollupBuilder) addChunk(t []int64, v []float64) {
 			rb.endSegment()
 		}
 		rb.table.Add(t, v, shape)
-	case kept*2 <= len(t):
+	case kept*2 <= len(t) || rb.everyChunk && kept <= rollup.MaxSamples:
 		if len(rb.series.T)+kept > rollup.MaxSamples {
 			rb.endSegment()
 		}

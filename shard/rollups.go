@@ -114,20 +114,37 @@ func (c *compactor) buildRollups(ctx context.Context) (err error) {
 }
 
 func (c *compactor) writeRollups(ctx context.Context, b *liveBlock) error {
-	f, err := b.storage.Create(ctx, rollupName(b.path))
+	rb := &rollupBuilder{table: rollup.TableWriter{Grid: rollupGrid(b.ref.Tier)}}
+	if err := c.opts.writeRollupFile(ctx, rb, b.r, rollupName(b.path)); err != nil {
+		return err
+	}
+	return c.blocks.openRollups(b)
+}
+
+// writeTieredRollups writes the rollup file of a block that is tiered, or is about to be.
+func (o *Options) writeTieredRollups(ctx context.Context, r *block.Reader, name string) error {
+	if err := r.Load(); err != nil {
+		return err
+	}
+	rb := &rollupBuilder{table: rollup.TableWriter{Grid: rollupGrid(Cold)}, everyChunk: true}
+	return o.writeRollupFile(block.Sequential(ctx), rb, r, name)
+}
+
+func (o *Options) writeRollupFile(ctx context.Context, rb *rollupBuilder, r *block.Reader, name string) error {
+	f, err := o.storage().Create(ctx, name)
 	if err != nil {
 		return err
 	}
-	rb, r, buffered := rollupBuilder{table: rollup.TableWriter{Grid: rollupGrid(b.ref.Tier)}}, b.r.WithContext(ctx), bufio.NewWriterSize(f, 256<<10)
+	r, buffered := r.WithContext(ctx), bufio.NewWriterSize(f, 256<<10)
 	if err = rb.write(block.NewRollupWriter(buffered, r), r); err == nil {
 		err = buffered.Flush()
 	}
 	if err == nil {
-		c.opts.fail("rollups-before-finish")
+		o.fail("rollups-before-finish")
 		err = f.Finish() // the name need not be durable
 	}
 	if err != nil {
 		return errors.Join(err, f.Abort())
 	}
-	return c.blocks.openRollups(b)
+	return nil
 }

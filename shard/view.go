@@ -38,6 +38,9 @@ func (b *liveBlock) release() error {
 	if !b.dead.Load() {
 		return err
 	}
+	if b.r != nil {
+		b.r.Evict()
+	}
 	err = errors.Join(err, b.remove(rollupName(b.path))) // first, so that it never outlives the block
 	if b.putAside != nil {
 		return errors.Join(err, b.putAside(b.path))

@@ -12,6 +12,10 @@
 // section has a CRC32C that is verified each time the section is read from disk. Corruption is
 // reported as a *model.CorruptionError.
 //
+// The chunks of a tiered block are in an object store, and its local file contains only the index; see
+// [Reader.WriteIndex]. A [Bucket] downloads, verifies and caches chunk pages, and a [Plan] merges the
+// reads of a query into few requests. Their errors match model.ErrObjectStore and are not corruption.
+//
 // A Reader is safe for concurrent use; a Writer and a Scan are not. The caller owns the slices that
 // a Reader returns, except for chunk bytes, which must not be modified.
 package block

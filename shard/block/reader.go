@@ -44,6 +44,8 @@ type state struct {
 	path string
 	dec  *zstd.Decoder
 	toc  place
+	// tiered is nil for a local block. Otherwise path and toc are those of the index file.
+	tiered *tiered
 
 	contents // set once, before loaded
 	setting  sync.Once
@@ -61,6 +63,8 @@ type contents struct {
 	seriesPages []place
 	names       []string // sorted
 	postings    []place
+	checksums   []byte // of the chunk pages of a tiered block, 4 bytes each
+	descriptor  []byte // see WriteIndex
 }
 
 // pageCache remembers a few unpacked pages.
@@ -161,7 +165,9 @@ func (r *Reader) readContents() (*contents, error) {
 	if err := c.parse(b); err != nil {
 		return nil, r.corrupt(r.toc.off, err)
 	}
-	c.meta.Bytes = r.toc.off + int64(r.toc.len) + footerSize
+	if c.meta.Bytes = r.blockTOCOffset() + int64(r.toc.len) + footerSize; r.Tiered() {
+		return c, r.relocate(c)
+	}
 	return c, nil
 }
 
@@ -169,7 +175,7 @@ func (r *Reader) corrupt(off int64, err error) error {
 	return &model.CorruptionError{Path: r.path, Offset: off, Err: err}
 }
 
-// findTOC checks header and footer.
+// findTOC checks the header and the footer, and recognizes an index file.
 func (r *Reader) findTOC(size int64) (place, error) {
 	if size < headerSize+footerSize {
 		return place{}, r.corrupt(0, io.ErrUnexpectedEOF)
@@ -182,17 +188,21 @@ func (r *Reader) findTOC(size int64) (place, error) {
 	if _, err := r.f.ReadAt(foot[:], size-footerSize); err != nil && !errors.Is(err, io.EOF) {
 		return place{}, err
 	}
+	want := magic
+	if string(head[:4]) == indexMagic {
+		want, r.tiered = indexMagic, &tiered{Object: Object{Size: int64(binary.LittleEndian.Uint64(head[8:]))}}
+	}
 	sound := crc32.Checksum(foot[:20], castagnoli) == binary.LittleEndian.Uint32(foot[20:])
 	switch {
-	case string(head[:4]) != magic:
+	case string(head[:4]) != want:
 		return place{}, r.corrupt(0, errMagic)
 	case sound && binary.LittleEndian.Uint32(foot[16:]) != version:
 		return place{}, r.corrupt(4, errVersion)
 	case binary.LittleEndian.Uint32(head[4:]) != version: // by damage, then
 		return place{}, r.corrupt(4, errFormat)
-	case binary.LittleEndian.Uint64(head[8:]) != 0:
+	case binary.LittleEndian.Uint64(head[8:]) != 0 && !r.Tiered():
 		return place{}, r.corrupt(8, errFormat)
-	case string(foot[24:]) != magic:
+	case string(foot[24:]) != want:
 		return place{}, r.corrupt(size-4, errMagic)
 	case !sound:
 		return place{}, r.corrupt(size-footerSize, errChecksum)
@@ -249,22 +259,9 @@ func (r *Reader) Series(ord uint32, key []byte, metas []ChunkMeta) (_ []byte, no
 	return append(key, s.Key...), s.No, metas, err
 }
 
-// Chunk returns the chunk's bytes, which are shared: they must not be changed.
-func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) {
-	if int(m.page) >= len(r.chunkPages) {
-		return nil, r.corrupt(0, errFormat)
-	}
-	p := r.chunkPages[m.page]
-	page, err := r.chunkCache.get(int(m.page), func() ([]byte, error) { return readSection(r.f, r.path, p, r.dec) })
-	if err != nil {
-		return nil, err
-	}
-	end := uint64(m.off) + uint64(m.len)
-	if end > uint64(len(page)) {
-		return nil, r.corrupt(p.off, errFormat)
-	}
-	return page[m.off:end:end], nil
-}
+// Chunk returns the bytes of a chunk, which must not be modified. For a tiered block, it can make one
+// request per page; see Sequential and PlannedChunk.
+func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) { return r.PlannedChunk(nil, m, m) }
 
 // ReleasePages frees the cached pages of a series that has been read, unless its chunks are smaller
 // than a page. In that case, the next series is likely to need the same page.

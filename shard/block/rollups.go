@@ -80,7 +80,7 @@ func (w *RollupWriter) Finish(grid int64) error {
 func (r *Reader) identity() (uint64, error) {
 	var crc [crc32.Size]byte
 	_, err := r.f.ReadAt(crc[:], r.toc.off+int64(r.toc.len)-crc32.Size)
-	return uint64(uint32(r.toc.off)) | uint64(binary.LittleEndian.Uint32(crc[:]))<<32, err
+	return uint64(uint32(r.blockTOCOffset())) | uint64(binary.LittleEndian.Uint32(crc[:]))<<32, err
 }
 
 // Rollups reads the rollup file of a block. It is safe for concurrent use.

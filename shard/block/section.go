@@ -48,6 +48,16 @@ func appendPlace(dst []byte, p place) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(p.off)), uint64(p.len))
 }
 
+func appendHeader(dst []byte, magic string, objectSize int64) []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(append(dst, magic...), version), uint64(objectSize))
+}
+
+func appendFooter(dst []byte, toc place, magic string) []byte {
+	start, le := len(dst), binary.LittleEndian
+	dst = le.AppendUint32(le.AppendUint64(le.AppendUint64(dst, uint64(toc.off)), uint64(toc.len)), version)
+	return append(le.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli)), magic...)
+}
+
 // appendSection encodes b as a section; enc nil means as is.
 func appendSection(dst, b []byte, enc *zstd.Encoder) []byte {
 	start := len(dst)
@@ -67,18 +77,22 @@ func readSection(f boundFile, path string, p place, dec *zstd.Decoder) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	bad := func(err error) error { return &model.CorruptionError{Path: path, Offset: p.off, Err: err} }
+	b, err := inflate(body, dec)
+	if err != nil {
+		return nil, &model.CorruptionError{Path: path, Offset: p.off, Err: err}
+	}
+	return b, nil
+}
+
+// inflate returns the contents of a section, given its flag and its stored body.
+func inflate(body []byte, dec *zstd.Decoder) ([]byte, error) {
 	switch body[0] {
 	case sectionRaw:
 		return body[1:], nil
 	case sectionZstd:
-		out, err := dec.DecodeAll(body[1:], nil)
-		if err != nil {
-			return nil, bad(err)
-		}
-		return out, nil
+		return dec.DecodeAll(body[1:], nil)
 	}
-	return nil, bad(fmt.Errorf("%w: unknown section flag %d", errFormat, body[0]))
+	return nil, fmt.Errorf("%w: unknown section flag %d", errFormat, body[0])
 }
 
 // readPacked reads and verifies the section at p: its flag and its bytes as stored. It

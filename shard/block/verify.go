@@ -15,7 +15,7 @@ import (
 )
 
 // Verify reads everything in the block: every checksum, the order of the series,
-// that postings and series say the same, and, through decode, every chunk.
+// that postings and series say the same, and, through decode, every chunk unless the block is tiered.
 func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data []byte) error) error {
 	r = r.WithContext(ctx)
 	if err := r.Load(); err != nil {
@@ -51,12 +51,8 @@ func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data [
 		prev = append(prev[:0], scan.Key...)
 		for i := range metas {
 			m := &metas[i]
-			data, err := r.Chunk(m)
-			if err != nil {
+			if err := r.verifyChunk(m, decode); err != nil {
 				return err
-			}
-			if err := decode(m.Kind, data); err != nil {
-				return r.corrupt(r.chunkPages[m.page].off, err)
 			}
 			samples, chunks = samples+int64(m.Count), chunks+1
 			minT, maxT = min(minT, m.MinT), max(maxT, m.MaxT)
@@ -68,14 +64,31 @@ func (r *Reader) Verify(ctx context.Context, decode func(kind chunk.Kind, data [
 	return r.verifyPostings()
 }
 
+func (r *Reader) verifyChunk(m *ChunkMeta, decode func(kind chunk.Kind, data []byte) error) error {
+	if r.Tiered() {
+		return nil
+	}
+	data, err := r.Chunk(m)
+	if err != nil {
+		return err
+	}
+	if err := decode(m.Kind, data); err != nil {
+		return r.corrupt(r.chunkPages[m.page].off, err)
+	}
+	return nil
+}
+
 // VerifySums reads every section and verifies its checksum. The sections must fill the file without
 // a gap, so that no byte goes unchecked. pace, if there is one, is told the size of what is about
-// to be read, and may wait.
+// to be read, and may wait. For a tiered block, it reads only the index file.
 func (r *Reader) VerifySums(ctx context.Context, pace func(bytes int) error) error {
 	r = r.WithContext(ctx)
 	c, err := r.readContents() // verifies it again, and keeps nothing in memory
 	if err != nil {
 		return err
+	}
+	if r.Tiered() {
+		c.chunkPages = nil
 	}
 	at := int64(headerSize)
 	var buf []byte

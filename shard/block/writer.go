@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"math"
 	"slices"
@@ -111,10 +110,7 @@ func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions
 	if w.f, err = s.Create(ctx, path); err != nil {
 		return nil, err
 	}
-	head := make([]byte, headerSize)
-	copy(head, magic)
-	binary.LittleEndian.PutUint32(head[4:], version)
-	if err := w.write(head); err != nil {
+	if err := w.write(appendHeader(nil, magic, 0)); err != nil {
 		return nil, errors.Join(err, w.f.Abort())
 	}
 	return w, nil
@@ -315,12 +311,7 @@ func (w *Writer) finish() error {
 	if err != nil {
 		return err
 	}
-	foot := binary.LittleEndian.AppendUint64(nil, uint64(p.off))
-	foot = binary.LittleEndian.AppendUint64(foot, uint64(p.len))
-	foot = binary.LittleEndian.AppendUint32(foot, version)
-	foot = binary.LittleEndian.AppendUint32(foot, crc32.Checksum(foot, castagnoli))
-	foot = append(foot, magic...)
-	if err := w.write(foot); err != nil {
+	if err := w.write(appendFooter(nil, p, magic)); err != nil {
 		return err
 	}
 	return w.f.Finish()

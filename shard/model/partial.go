@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// Omissions records the corrupt data that a read has skipped. A nil *Omissions means that the read
-// must not skip anything. It is safe for concurrent use.
+// Omissions records the data that a read has skipped because it is corrupt or cannot be read from the
+// object store. A nil *Omissions means that the read must not skip anything. It is safe for concurrent use.
 type Omissions struct {
 	mu      sync.Mutex
 	byShard map[int]*omission
+	outage  error
 }
 
 // omission is what was left out of one shard.
@@ -77,6 +78,26 @@ func (o *Omissions) Add(shard int, block string, minT, maxT int64) {
 	}
 	x.blocks[block] = true
 	x.minT, x.maxT = min(x.minT, minT), max(x.maxT, maxT)
+}
+
+// SetOutage records that the object store is unavailable, so that the read does not wait for it again.
+// It does nothing on a nil receiver.
+func (o *Omissions) SetOutage(err error) {
+	if o != nil {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.outage = err
+	}
+}
+
+// Outage returns the error that was passed to SetOutage, or nil.
+func (o *Omissions) Outage() error {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.outage
 }
 
 // Omitted describes the data that was skipped by reads with a context from AllowOmissions, with one

@@ -44,9 +44,9 @@ func (l Local) Open(_ context.Context, name string) (Readable, error) {
 	return &localReader{f, size}, nil
 }
 
-// cause returns why a context is done, unless that could be mistaken for corruption of the current
+// Cause returns why a context is done, unless that could be mistaken for corruption of the current
 // file. A query is canceled when any of its shards finds a corrupt block.
-func cause(ctx context.Context) error {
+func Cause(ctx context.Context) error {
 	if err := context.Cause(ctx); !model.IsDamage(err) {
 		return err
 	}
@@ -67,7 +67,7 @@ type localReader struct {
 
 func (r *localReader) ReadAt(ctx context.Context, b []byte, off int64) (int, error) {
 	if ctx.Err() != nil {
-		return 0, cause(ctx)
+		return 0, Cause(ctx)
 	}
 	return r.f.ReadAt(b, off)
 }
@@ -86,7 +86,7 @@ type localWriter struct {
 
 func (w *localWriter) Write(b []byte) (int, error) {
 	if w.ctx.Err() != nil {
-		return 0, cause(w.ctx)
+		return 0, Cause(w.ctx)
 	}
 	n, err := w.f.WriteAt(b, w.off)
 	w.off += int64(n)

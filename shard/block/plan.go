@@ -1,0 +1,346 @@
+package block
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/internal/storage"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// maxGap is the number of unneeded bytes that are cheaper to download than another request.
+	maxGap = 512 << 10
+	// minRequestBytes is the lowest limit that a plan sets on the size of its requests.
+	minRequestBytes = 256 << 10
+	// maxReadAhead limits the bytes that a plan requests before they are needed. So does a fraction of the
+	// cache, in which they wait with those of other shards and queries.
+	maxReadAhead     = 64 << 20
+	readAheadPerSize = 32
+	// maxBadPages is the number of invalid pages after which a plan stops requesting an object.
+	maxBadPages = 3
+)
+
+// Plan reads the chunks of tiered blocks with few requests. When a chunk is not cached, the plan lists
+// all chunks that will be needed, merges their pages into ranges, and requests those ahead of the
+// reader. A chunk that was not listed is still read correctly. A Plan is safe for concurrent use.
+type Plan struct {
+	list    ListFunc
+	listing sync.Once
+	closed  context.Context
+	close   context.CancelFunc
+	running sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		requests            []*plannedRequest // in the order in which they are first needed
+		blocks              map[*state]*plannedBlock
+		readAhead, maxBytes int64
+	}
+}
+
+// ListFunc calls add for the chunks of tiered blocks that will be read, in approximately that order.
+type ListFunc func(ctx context.Context, add func(*Reader, *ChunkMeta))
+
+type plannedBlock struct {
+	requests []*plannedRequest // by page
+	badPages int
+	err      error // of all further requests
+}
+
+type plannedRequest struct {
+	r       *Reader
+	pages   []int // sorted
+	rank    int   // index in Plan.mu.requests
+	started bool
+	reached bool // the reader has needed one of the pages
+}
+
+// NewPlan returns a plan, which calls list at most once. list may be nil. The caller must close the plan.
+func NewPlan(list ListFunc) *Plan {
+	p := &Plan{list: list}
+	p.closed, p.close = context.WithCancel(context.Background())
+	p.mu.blocks, p.mu.maxBytes = map[*state]*plannedBlock{}, minRequestBytes
+	return p
+}
+
+// Close cancels the plan's requests and waits for them.
+func (p *Plan) Close() {
+	p.mu.Lock()
+	p.close()
+	p.mu.Unlock()
+	p.running.Wait()
+}
+
+// PlannedChunk is Chunk with a plan, which may be nil. last is the last chunk of the same series that the
+// caller may need. If m is not in the plan, all chunks up to last are requested with it.
+func (r *Reader) PlannedChunk(p *Plan, m, last *ChunkMeta) ([]byte, error) {
+	n := int(m.page)
+	if n >= len(r.chunkPages) {
+		return nil, r.corrupt(0, errFormat)
+	}
+	page, err := r.chunkCache.get(n, func() ([]byte, error) {
+		if r.tiered == nil {
+			return readSection(r.f, r.path, r.chunkPages[n], r.dec)
+		}
+		return r.tieredPage(p, n, int(last.page))
+	})
+	if err != nil {
+		return nil, err
+	}
+	end := uint64(m.off) + uint64(m.len)
+	if end > uint64(len(page)) {
+		return nil, r.corrupt(r.chunkPages[n].off, errFormat)
+	}
+	return page[m.off:end:end], nil
+}
+
+// tieredPage returns chunk page n of a tiered block, decompressed.
+func (r *Reader) tieredPage(p *Plan, n, last int) (stored []byte, err error) {
+	ctx, b := r.f.ctx, r.tiered.bucket
+	if b == nil {
+		return nil, &objectError{cmp.Or(r.tiered.Key, r.path), errNoBucket}
+	}
+	if s, ok := ctx.Value(sequentialKey{}).(*sequential); ok {
+		stored, err = s.page(ctx, r, n)
+	} else {
+		if p == nil {
+			p = NewPlan(nil)
+			defer p.Close()
+		}
+		stored, err = p.page(ctx, r, n, last)
+	}
+	if err != nil {
+		if errors.Is(err, model.ErrObjectStore) {
+			b.failures.Add(1)
+		}
+		return nil, err
+	}
+	page, err := inflate(stored[:len(stored)-4], r.dec)
+	if err != nil {
+		return nil, wrongBytes(r.tiered.Key, r.chunkPages[n].off, err)
+	}
+	return page, nil
+}
+
+// page returns the verified, stored bytes of page n.
+func (p *Plan) page(ctx context.Context, r *Reader, n, last int) ([]byte, error) {
+	b, at := r.tiered.bucket, r.chunkPages[n]
+	for missed := false; ; missed = true {
+		if ctx.Err() != nil {
+			return nil, storage.Cause(ctx)
+		}
+		f := b.fetchOf(r, n) // first, because a fetch ends after it has filled the cache
+		if page := b.cache.Get(r.tiered.id(), at.off, int64(at.len), func(page []byte) bool { return r.validPage(n, page) }); page != nil {
+			if !missed {
+				b.hits.Add(1)
+			}
+			p.readAhead(ctx, r, n)
+			return page, nil
+		}
+		if !missed {
+			b.misses.Add(1)
+		}
+		if err := p.prepare(ctx, r); err != nil {
+			return nil, err
+		}
+		p.readAhead(ctx, r, n)
+		if f = cmp.Or(f, b.fetchOf(r, n)); f == nil {
+			f = p.request(ctx, r, n, last)
+		}
+		if f == nil { // another query was faster
+			continue
+		}
+		if page, err := p.await(ctx, r, f, n); page != nil || err != nil {
+			return page, err
+		}
+	}
+}
+
+// prepare is called before a read waits for the store. It fails if the read must not wait.
+func (p *Plan) prepare(ctx context.Context, r *Reader) error {
+	if err := p.failure(ctx, r); err != nil {
+		return err
+	}
+	if err := model.ObjectReadsOf(ctx).Wait(ctx); err != nil {
+		return err
+	}
+	p.listing.Do(func() { p.build(ctx, r.tiered.bucket.cache.Capacity()) })
+	return nil
+}
+
+// failure returns the error that makes further requests for a block pointless, if there is one.
+func (p *Plan) failure(ctx context.Context, r *Reader) error {
+	if p.closed.Err() != nil {
+		return model.ErrClosed
+	}
+	omissions, _ := model.OmissionsOf(ctx)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.blockLocked(r).err, omissions.Outage())
+}
+
+func (p *Plan) blockLocked(r *Reader) *plannedBlock {
+	if p.mu.blocks[r.state] == nil {
+		p.mu.blocks[r.state] = &plannedBlock{}
+	}
+	return p.mu.blocks[r.state]
+}
+
+// build lists the chunks and merges their pages into requests.
+func (p *Plan) build(ctx context.Context, capacity int64) {
+	type listed struct {
+		r     *Reader
+		ranks map[int]int // by page
+	}
+	blocks, next := map[*state]listed{}, 0
+	if p.list != nil {
+		p.list(ctx, func(r *Reader, m *ChunkMeta) {
+			if blocks[r.state].r == nil {
+				blocks[r.state] = listed{r, map[int]int{}}
+			}
+			ranks := blocks[r.state].ranks
+			if _, ok := ranks[int(m.page)]; !ok && int(m.page) < len(r.chunkPages) {
+				ranks[int(m.page)], next = next, next+1
+			}
+		})
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// Series are read one after another, so one request of every block is in use at any time.
+	p.mu.readAhead = min(capacity/readAheadPerSize, maxReadAhead)
+	p.mu.maxBytes = min(max(p.mu.readAhead/int64(2*max(len(blocks), 1)), minRequestBytes), maxRequestBytes)
+	for _, l := range blocks {
+		b := p.blockLocked(l.r)
+		for _, pages := range l.r.group(slices.Sorted(maps.Keys(l.ranks)), p.mu.maxBytes) {
+			first := slices.MinFunc(pages, func(a, b int) int { return l.ranks[a] - l.ranks[b] })
+			b.requests = append(b.requests, &plannedRequest{r: l.r, pages: pages, rank: l.ranks[first]})
+		}
+		p.mu.requests = append(p.mu.requests, b.requests...)
+	}
+	slices.SortFunc(p.mu.requests, func(a, b *plannedRequest) int { return a.rank - b.rank })
+	for i, q := range p.mu.requests {
+		q.rank = i
+	}
+}
+
+// group divides sorted chunk pages into those of separate requests.
+func (c *contents) group(pages []int, maxBytes int64) (groups [][]int) {
+	start := 0
+	for i := 1; i <= len(pages); i++ {
+		if i < len(pages) && c.span(pages[start], pages[i]) <= maxBytes {
+			if before := c.chunkPages[pages[i-1]]; c.chunkPages[pages[i]].off-before.off-int64(before.len) <= maxGap {
+				continue
+			}
+		}
+		groups, start = append(groups, pages[start:i]), i
+	}
+	return groups
+}
+
+// readAhead starts the planned request that contains a page, and those that follow it.
+func (p *Plan) readAhead(ctx context.Context, r *Reader, page int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	requests := p.blockLocked(r).requests
+	i, _ := slices.BinarySearchFunc(requests, page, func(q *plannedRequest, page int) int { return q.pages[len(q.pages)-1] - page })
+	if i == len(requests) || requests[i].pages[0] > page || requests[i].reached {
+		return
+	}
+	requests[i].reached = true
+	if omissions, _ := model.OmissionsOf(ctx); omissions.Outage() != nil {
+		return
+	}
+	var ahead int64
+	for n, q := range p.mu.requests[requests[i].rank:] {
+		if n == maxRequests || n > 0 && ahead >= p.mu.readAhead {
+			return
+		}
+		if ahead += q.r.span(q.pages[0], q.pages[len(q.pages)-1]); !q.started {
+			q.started = true
+			p.startLocked(ctx, q.r, q.pages)
+		}
+	}
+}
+
+// request starts to fetch the pages from first to last, which were not planned or have been evicted. It
+// returns the fetch of the first, or nil if it did not start one.
+func (p *Plan) request(ctx context.Context, r *Reader, first, last int) *fetch {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var pages []int
+	for n, end := first, r.lastWithin(first, last, p.mu.maxBytes); n <= end; n++ {
+		pages = append(pages, n)
+	}
+	if fetches := p.startLocked(ctx, r, pages); len(fetches) > 0 && fetches[0].first == first {
+		return fetches[0]
+	}
+	return nil
+}
+
+// startLocked fetches those of the pages that are neither cached nor in flight, until ctx is done or the
+// plan is closed.
+func (p *Plan) startLocked(ctx context.Context, r *Reader, pages []int) []*fetch {
+	block := p.blockLocked(r)
+	if block.err != nil || p.closed.Err() != nil {
+		return nil
+	}
+	fetches := r.tiered.bucket.claim(r, pages, p.mu.maxBytes)
+	for _, f := range fetches {
+		p.running.Go(func() {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			defer context.AfterFunc(p.closed, cancel)()
+			if r.tiered.bucket.run(ctx, f); errors.Is(f.err, model.ErrObjectStore) {
+				p.fail(r, f.err)
+			}
+		})
+	}
+	return fetches
+}
+
+// fail records an error of a block, so that a partial read does not wait for it once per series.
+func (p *Plan) fail(r *Reader, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b := p.blockLocked(r)
+	if e, ok := errors.AsType[*objectError](err); ok && errors.Is(e.err, errWrongBytes) {
+		if b.badPages++; b.badPages < maxBadPages {
+			return
+		}
+	}
+	b.err = cmp.Or(b.err, err)
+}
+
+// await returns page n of a fetch, or nil and no error if the query that started the fetch canceled it.
+func (p *Plan) await(ctx context.Context, r *Reader, f *fetch, n int) (page []byte, err error) {
+	omissions, _ := model.OmissionsOf(ctx)
+	var late <-chan time.Time // leaves time to complete a partial result
+	if deadline, ok := ctx.Deadline(); ok && omissions != nil {
+		late = time.After(time.Until(deadline) * 3 / 4)
+	}
+	select {
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for the object store: %w", storage.Cause(ctx))
+	case <-late:
+		err = &objectError{r.tiered.Key, errors.New("no response within the timeout of the query")}
+	case <-f.done:
+		if err = f.err; errors.Is(err, context.Canceled) {
+			return nil, nil
+		} else if err == nil {
+			page, err = f.page(n)
+		}
+	}
+	if err != nil {
+		if p.fail(r, err); isOutage(err) {
+			omissions.SetOutage(err)
+		}
+	}
+	return page, err
+}
