@@ -167,6 +167,9 @@ func (id *identity) change(fn func(*self)) error {
 // ClusterID returns the ID of the node's cluster, or "" until the cluster has formed.
 func (n *Node) ClusterID() string { return n.identity.get().Cluster }
 
+// NodeName implements engine.Member.
+func (n *Node) NodeName() string { return n.name }
+
 // serverID is how Raft knows a node.
 func serverID(name, incarnation string) raft.ServerID {
 	return raft.ServerID(name + "@" + incarnation)

@@ -158,7 +158,9 @@ func (b *backup) addFormat() error {
 func (b *backup) addMeta() error {
 	image := b.db.meta.image()
 	image.Applied = 0 // of a log that it is not restored with
-	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool { return b.o.Skip != nil && b.o.Skip(r.Key) })
+	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
+		return strings.HasPrefix(r.Key, objectRecords) || b.o.Skip != nil && b.o.Skip(r.Key)
+	})
 	b.info.Revision = image.Rev
 	raw, err := encodeValue(&image)
 	if err != nil {

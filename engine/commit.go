@@ -74,12 +74,13 @@ const (
 // localLog commits to the log of this node. Two goroutines form a pipeline: one
 // writes batch n+1 to the log while the other applies batch n.
 type localLog struct {
-	log    *wal.Log
-	shards []*shard.Shard
-	meta   *metaStore
-	next   []uint64 // next log index, by shard; the writer's own
-	onFail func(error)
-	raise  func(level int) error // see raiseLevel
+	log     *wal.Log
+	shards  []*shard.Shard
+	meta    *metaStore
+	shipper *logShipper
+	next    []uint64 // next log index, by shard; the writer's own
+	onFail  func(error)
+	raise   func(level int) error // see raiseLevel
 	// applying is held for reading while a batch is applied, so that a reader that holds it
 	// sees each request as a whole or not at all.
 	applying *sync.RWMutex
@@ -96,7 +97,7 @@ type localLog struct {
 }
 
 func newLocalLog(db *DB) *localLog {
-	l := &localLog{log: db.log, shards: db.shards, meta: db.meta, applying: &db.applying, onFail: func(err error) { _ = db.fail(err) }, raise: db.raiseLevel,
+	l := &localLog{log: db.log, shards: db.shards, meta: db.meta, shipper: db.objects.log, applying: &db.applying, onFail: func(err error) { _ = db.fail(err) }, raise: db.raiseLevel,
 		queue: make(chan *request, maxWaiting), durable: make(chan *logBatch, batchesBehind),
 		free: make(chan *logBatch, batchesBehind+2)}
 	for i := range l.shards {
@@ -287,6 +288,7 @@ func (l *localLog) applyBatch(b *logBatch) error {
 			}
 		}
 	}
+	l.shipper.noteApplied(b.entries...)
 	return nil
 }
 

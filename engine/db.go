@@ -44,7 +44,9 @@ type DB struct {
 	limiter    limiter
 	seriesErr  error // see seriesLimitError
 	feeds      *feed.Feeds
-	collector  *collector // nil without a registerer
+	collector  *collector  // nil without a registerer
+	owner      *storeOwner // nil without Objects.Store
+	objects    objectBackup
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
 	recordingUsage  atomic.Bool  // see recordUsage
@@ -111,6 +113,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db.life, db.stop = ctx, cancel
 	db.checkDisk()
 	db.upkeepAtStart(ctx)
+	db.startObjects()
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
 	return db, nil
@@ -175,7 +178,11 @@ func (db *DB) openLog() (err error) {
 	if db.log, err = wal.Open(path.Join(db.dir, "wal"), db.logOptions(db.opts.FS)); err != nil {
 		return err
 	}
-	return db.checkLogReaches()
+	if err := db.checkLogReaches(); err != nil {
+		return err
+	}
+	db.prepareObjects()
+	return nil
 }
 
 // replicatedPace is the pace of a replica's log: its groups, and the leaders of those that
@@ -184,6 +191,7 @@ const replicatedPace = 4 * time.Millisecond
 
 func (db *DB) logOptions(fsys vfs.FS) *wal.Options {
 	o := &wal.Options{FS: fsys, Logger: db.opts.Logger, SegmentSize: db.opts.SegmentBytes, Failpoint: db.opts.Failpoint}
+	o.BeforeTruncate = func(s wal.StreamID, upto uint64) { db.objects.log.keep(s, upto) }
 	if db.opts.Replicate != nil {
 		o.Pace, o.Quarantine = replicatedPace, true
 	}
@@ -209,6 +217,9 @@ func (db *DB) startCommitter() (err error) {
 		return nil
 	}
 	db.committer, err = db.opts.Replicate(&Replicas{db: db})
+	if _, ok := db.committer.(Member); err == nil && !ok && db.owner != nil {
+		return errors.Join(errors.New("Objects.Store requires that the Committer from Options.Replicate implements Member"), db.committer.Close())
+	}
 	return err
 }
 
@@ -362,6 +373,7 @@ func (db *DB) fail(cause error) error {
 // replayed by the next Open; call Flush first for a faster startup. Close is idempotent.
 func (db *DB) Close() error {
 	db.closed.Do(func() {
+		db.stopObjects()
 		db.stop()
 		db.backingUp.Lock() // the backup under way ends by itself now
 		defer db.backingUp.Unlock()

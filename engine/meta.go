@@ -17,8 +17,9 @@ import (
 // records. All of it is in memory for reading, and in a metaFile for ever.
 type metaStore struct {
 	file    metaFile
-	writing sync.Mutex // held by the one that changes something; what lies below mu may be read under it
-	failed  error      // of a save: nobody knows what the file holds since, so nothing is saved any more. Under writing
+	observe func(c *metaChange, rev uint64) // if set, called with each change and the revision after it
+	writing sync.Mutex                      // held by the one that changes something; what lies below mu may be read under it
+	failed  error                           // of a save: nobody knows what the file holds since, so nothing is saved any more. Under writing
 	mu      struct {
 		sync.RWMutex
 		metaState
@@ -143,6 +144,9 @@ func (m *metaStore) saveWriting(c *metaChange) error {
 		case w.changed <- struct{}{}:
 		default: // told already, and not yet looked
 		}
+	}
+	if m.observe != nil {
+		m.observe(c, m.mu.place.Rev)
 	}
 	return nil
 }
@@ -275,6 +279,13 @@ func (m *metaStore) get(metric string) []model.Metadata {
 		out = append(out, m.mu.known[k])
 	}
 	return out
+}
+
+// record returns the record with a key, or the zero Record. Its value must not be modified.
+func (m *metaStore) record(key string) model.Record {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.mu.records[key]
 }
 
 // list returns the records below a prefix, sorted by key.

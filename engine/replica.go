@@ -35,7 +35,7 @@ func (r *Replicas) Len() int { return len(r.db.shards) }
 
 // Shard returns the replica of shard i.
 func (r *Replicas) Shard(i int) *Replica {
-	return &Replica{s: r.db.shards[i], log: r.db.log, id: wal.StreamID(i)}
+	return &Replica{s: r.db.shards[i], log: r.db.log, id: wal.StreamID(i), shipper: r.db.objects.log}
 }
 
 // Fail stops the engine permanently, as a failed fsync does.
@@ -91,9 +91,10 @@ func (r *Replicas) Subscribe(ctx context.Context, shards []int, req *model.FeedR
 
 // Replica is this node's copy of one shard.
 type Replica struct {
-	s   *shard.Shard
-	log *wal.Log
-	id  wal.StreamID
+	s       *shard.Shard
+	log     *wal.Log
+	id      wal.StreamID
+	shipper *logShipper
 }
 
 // ErrSuperseded is returned by Persist if Install has replaced the replica's state since Freeze.
@@ -110,7 +111,11 @@ type (
 // Apply applies one committed log entry. It must be called from one goroutine, once per entry, in
 // index order.
 func (r *Replica) Apply(index uint64, payload []byte) ([]Result, error) {
-	return r.s.Apply(index, payload)
+	results, err := r.s.Apply(index, payload)
+	if err == nil {
+		r.shipper.noteApplied(wal.Entry{Stream: r.id, Index: index, Data: payload})
+	}
+	return results, err
 }
 
 // Freeze quickly takes a checkpoint of the head at the last applied entry. The caller must then

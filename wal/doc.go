@@ -2,8 +2,8 @@
 // of preallocated segment files, and concurrent writers share one fsync.
 //
 // An entry has a stream, an index, a term, a type and a payload. The log also stores a few control
-// records. Entries are read by position (Get) or sequentially (Replay). Verify and Dump read a log
-// offline. FORMAT.md describes the file format.
+// records. Entries are read by position (Get) or sequentially (Replay, ReadRanges). Verify and Dump
+// read a log offline. FORMAT.md describes the file format.
 //
 // # Durability
 //

@@ -447,6 +447,9 @@ func (l *Log) TruncateFront(s StreamID, upto uint64) error {
 	if nothing {
 		return nil
 	}
+	if l.opts.BeforeTruncate != nil {
+		l.opts.BeforeTruncate(s, upto)
+	}
 	if err := l.control(kindFront, s, func(last uint64) (uint64, uint64) { return min(upto, last), last }); err != nil {
 		return err
 	}

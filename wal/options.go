@@ -23,6 +23,8 @@ type Options struct {
 	// Quarantine lets a corrupt log open without the data that follows the corruption; see
 	// Log.Doubt. It is for callers that can fetch that data from a replica. Without it, Open fails.
 	Quarantine bool
+	// BeforeTruncate, if set, is called by TruncateFront while the entries up to the index can still be read.
+	BeforeTruncate func(s StreamID, upto uint64)
 	// Failpoint is called with the name of each step at which tests can inject a crash. It is nil
 	// outside tests.
 	Failpoint func(name string)

@@ -1,0 +1,290 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Continuous backup has two independent loops. logShipper uploads committed log entries and the
+// metadata, and stateUploader uploads manifests and their files. In a cluster, the record objectState
+// tells all nodes which of them does so for each shard, and how far it has come.
+
+const (
+	// finalShipTimeout limits the upload of the remaining log entries in Close.
+	finalShipTimeout = 5 * time.Second
+	// minUploadRate, in bytes per second, is the rate below which an upload times out.
+	minUploadRate = 256 << 10
+
+	minRetryDelay      = 2 * time.Second
+	maxShipRetryDelay  = 15 * time.Second
+	maxStateRetryDelay = 5 * time.Minute
+)
+
+// streamProgress describes the backup of one shard. The metadata has only Shipper, Shipped and Time, and
+// uses the revision of the records as its index. Times are Unix milliseconds.
+type streamProgress struct {
+	Shipper string `json:"shipper,omitempty"` // the node that uploads the log; "" before the first attempt
+	Start   uint64 `json:"start,omitempty"`   // the bucket has all entries above Start, up to Shipped
+	Shipped uint64 `json:"shipped,omitempty"`
+	Time    int64  `json:"time,omitempty"`   // no entry above Shipped had been applied by then
+	Limit   uint64 `json:"limit,omitempty"`  // the bucket has no entry or state above it
+	Chains  uint64 `json:"chains,omitempty"` // objectState.Chains before the last segment
+	// Broken is the recovery point while the chain is incomplete, or 0 if there has never been one.
+	Broken int64 `json:"broken,omitempty"`
+
+	Uploader string          `json:"uploader,omitempty"` // the node that uploads states
+	State    *publishedState `json:"state,omitempty"`    // the last one
+}
+
+type publishedState struct {
+	Index  uint64 `json:"index"`
+	Time   int64  `json:"time"`
+	Blocks string `json:"blocks"` // see blocksDigest
+}
+
+// complete reports whether the shard can be restored up to Shipped.
+func (p *streamProgress) complete() bool { return p.State != nil && p.State.Index >= p.Start }
+
+// objectBackup runs the background work for the object store that storeOwner and continuous backup need.
+type objectBackup struct {
+	log    *logShipper    // nil unless Objects.BackupKeep is set
+	states *stateUploader // likewise
+
+	shipping, uploading retryState
+	stop                context.CancelFunc
+	wg                  sync.WaitGroup
+}
+
+// prepareObjects must be called after the WAL is opened and before anything is appended to it.
+func (db *DB) prepareObjects() {
+	if db.opts.Objects.Store == nil {
+		return
+	}
+	db.owner = newStoreOwner(db)
+	if db.opts.Objects.BackupKeep > 0 && !db.opts.Passive {
+		db.objects.log, db.objects.states = newLogShipper(db), newStateUploader(db)
+		db.meta.observe = db.objects.log.noteMeta
+	}
+}
+
+// startObjects starts the loops. Their first request follows one tick after Open.
+func (db *DB) startObjects() {
+	if db.owner == nil || db.opts.Passive {
+		return
+	}
+	b := &db.objects
+	ctx, cancel := context.WithCancel(db.life)
+	b.stop = cancel
+	every := func(r *retryState, maxDelay time.Duration, failed string, due func(failing bool) bool, fn func(context.Context) error) {
+		b.wg.Go(func() {
+			db.each(ctx, tick, func(ctx context.Context) error {
+				if db.owner.starting() || !due(r.failure.Load() != nil) || r.delay > 0 && !db.elapsed(r.last, r.delay) {
+					return nil
+				}
+				if err := fn(ctx); ctx.Err() == nil {
+					r.record(db, err, maxDelay, failed)
+				}
+				return nil
+			})
+		})
+	}
+	claimDue := func(failing bool) bool {
+		last := db.owner.verified.Load()
+		return failing || last == nil || last.key.Store != db.owner.storeID() || db.elapsed(last.at, claimInterval)
+	}
+	if b.log == nil {
+		every(&b.shipping, maxStateRetryDelay, "failed to verify access to the object store", claimDue, func(ctx context.Context) error {
+			_, err := db.owner.confirm(ctx)
+			return err
+		})
+		return
+	}
+	b.log.noteRecovered()
+	every(&b.shipping, maxShipRetryDelay, "failed to upload log entries to the object store",
+		func(failing bool) bool { return b.log.due() || claimDue(failing) },
+		func(ctx context.Context) error { return b.log.ship(ctx, false) })
+	every(&b.uploading, maxStateRetryDelay, "failed to upload blocks to the object store",
+		func(bool) bool { return b.shipping.failure.Load() == nil },
+		func(ctx context.Context) error { return b.states.uploadDue(ctx, false) })
+}
+
+// stopObjects stops the loops and uploads the remaining log entries. It needs the Committer.
+func (db *DB) stopObjects() {
+	b := &db.objects
+	if b.stop == nil {
+		return
+	}
+	b.stop()
+	b.wg.Wait()
+	if b.log == nil || db.failure.Load() != nil || !b.log.anyPending() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(db.life, finalShipTimeout)
+	defer cancel()
+	if err := b.log.ship(ctx, true); err != nil {
+		db.opts.Logger.Warn("failed to upload the last log entries to the object store; the backup continues after the next start", "err", err)
+	}
+}
+
+// SyncObjects brings the continuous backup up to date without waiting for its next interval. It uploads the
+// applied log entries, the metadata, and the changed blocks of the shards that this node uploads. It fails
+// with model.ErrUnavailable if one of this node's shards cannot be restored up to the time of the call yet.
+func (db *DB) SyncObjects(ctx context.Context) error {
+	b := &db.objects
+	if b.log == nil {
+		return errors.New("continuous backup is not enabled; set Objects.BackupKeep")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(db.life, cancel)()
+	bounds := b.log.bounds()
+	for pass := 0; ; pass++ { // The first shipment starts the chains, and a later one can find a gap.
+		if err := b.log.ship(ctx, true); err != nil {
+			return err
+		}
+		s, done := db.owner.current(), pass > 0
+		for i := range db.shards {
+			done = done && (!db.owner.holds(i) || s.Streams[i].complete() && s.Streams[i].Shipped >= bounds[i].last)
+		}
+		if done {
+			return nil
+		}
+		if pass == 2 {
+			return fmt.Errorf("%w: the backup is waiting for an upload by another node; retry later", model.ErrUnavailable)
+		}
+		if err := b.states.uploadDue(ctx, true); err != nil {
+			return err
+		}
+	}
+}
+
+// retryState is the backoff and the last error of a loop. Only failure and failures may be read by others.
+type retryState struct {
+	failure  atomic.Pointer[objectFailure] // nil after a success
+	failures atomic.Int64
+	last     time.Time
+	delay    time.Duration
+	logged   time.Time
+}
+
+type objectFailure struct {
+	err   error
+	since time.Time
+}
+
+func (r *retryState) record(db *DB, err error, maxDelay time.Duration, failed string) {
+	previous := r.failure.Load()
+	if err == nil {
+		if r.delay = 0; r.failure.Swap(nil) != nil {
+			db.opts.Logger.Info("uploads to the object store have resumed", "object_store", db.opts.Objects.Name, "failing_since", previous.since)
+		}
+		return
+	}
+	r.last, r.delay = db.opts.Clock.Now(), min(max(2*r.delay, minRetryDelay), maxDelay)
+	f := &objectFailure{fmt.Errorf("%s: %w", failed, err), r.last}
+	if previous != nil {
+		f.since = previous.since
+	}
+	r.failure.Store(f)
+	r.failures.Add(1)
+	if previous == nil || db.elapsed(r.logged, claimInterval) {
+		r.logged = r.last
+		db.opts.Logger.Warn(failed+"; retrying", "object_store", db.opts.Objects.Name, "err", err)
+	}
+}
+
+// elapsed reports whether d has passed since a reading of the engine's clock, or the clock was set back.
+func (db *DB) elapsed(since time.Time, d time.Duration) bool {
+	passed := db.opts.Clock.Now().Sub(since)
+	return passed >= d || passed < 0
+}
+
+// putObject uploads an object, with a timeout that depends on its size.
+func (db *DB) putObject(ctx context.Context, key bucket.Key, r io.ReaderAt, size int64) error {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout+time.Duration(size/minUploadRate)*time.Second)
+	defer cancel()
+	if err := db.opts.Objects.Store.Put(ctx, key.String(), r, size); err != nil {
+		return fmt.Errorf("failed to upload %s: %w", key, err)
+	}
+	return nil
+}
+
+// putEncoded uploads the result of encode.
+func (db *DB) putEncoded(ctx context.Context, key bucket.Key, encode func() ([]byte, error)) error {
+	b, err := encode()
+	if err != nil {
+		return err
+	}
+	return db.putObject(ctx, key, bytes.NewReader(b), int64(len(b)))
+}
+
+// bucketFormat must be called after the contents of an object are determined, so that the level covers them.
+func (db *DB) bucketFormat() bucket.Format {
+	return bucket.Format{Shards: len(db.shards), PairLabel: db.pairLabel, Level: int(db.level.Load())}
+}
+
+// ObjectStatus describes this node's use of the object store.
+type ObjectStatus struct {
+	Store string // the store ID, which is the first element of all keys; "" until it is chosen
+	// Previous is the store ID that was abandoned at the time Since for the given Reason, or "".
+	Previous, Reason string
+	Since            time.Time
+
+	Backup bool // whether continuous backup is enabled; the next two fields require it
+	// Restorable reports whether there is a backup of every shard on this node.
+	Restorable bool
+	// RecoveryPointAge is the age of the oldest change on this node that a restore would lose, or 0 if there
+	// is none. Until the backup is Restorable, it is the time since the backup began.
+	RecoveryPointAge time.Duration
+
+	Err          error // of the last attempt to upload; nil if it succeeded
+	FailingSince time.Time
+	Failures     int64 // failed attempts since the start
+	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
+}
+
+// ObjectStatus returns nil if no object store is configured. It makes no request.
+func (db *DB) ObjectStatus() *ObjectStatus {
+	if db.owner == nil {
+		return nil
+	}
+	b, s := &db.objects, db.owner.current()
+	st := &ObjectStatus{Store: s.Store, Previous: s.Previous, Reason: s.Reason, Since: db.owner.started, Backup: b.log != nil}
+	if s.Store != "" {
+		st.Since = time.UnixMilli(s.Since)
+	}
+	for _, r := range []*retryState{&b.uploading, &b.shipping} {
+		st.Failures += r.failures.Load()
+		if f := r.failure.Load(); f != nil {
+			st.Err, st.FailingSince = f.err, f.since
+		}
+	}
+	if b.log == nil {
+		return st
+	}
+	now := bucket.Millis(db.opts.Clock.Now())
+	point := now
+	st.Restorable, st.Gaps = true, b.log.gaps.Load()
+	for i := range s.Streams {
+		switch p := &s.Streams[i]; {
+		case !b.log.holds(i):
+		case i == len(db.shards) && p.Shipped == 0, i < len(db.shards) && p.State == nil:
+			st.Restorable, point = false, min(point, st.Since.UnixMilli())
+		case i < len(db.shards) && !p.complete():
+			point = min(point, max(p.Broken, s.Since))
+		default:
+			point = min(point, b.log.streams[i].oldestPending(p, now))
+		}
+	}
+	st.RecoveryPointAge = time.Duration(now-point) * time.Millisecond
+	return st
+}

@@ -1,0 +1,441 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/objstore"
+	"github.com/strandline-db/strandline/wal"
+)
+
+const (
+	// objectRecords is the prefix of the records that describe the bucket. Backups omit them.
+	objectRecords  = "objects/"
+	objectStateKey = objectRecords + "state"
+
+	// claimInterval is how often an idle node verifies its access to the bucket and its ownership.
+	claimInterval = 10 * time.Minute
+	// nodeAbsence is how long a node can make no claim before it is considered to be gone.
+	nodeAbsence = 3 * claimInterval
+	// claimTimeout limits a claim, a listing and a change of the record.
+	claimTimeout = 30 * time.Second
+	// keptSessions is the number of a node's sessions that are remembered even without a claim in the
+	// bucket, because a request can take effect after its process has ended.
+	keptSessions = 8
+)
+
+// Member is an optional interface of a replicated Committer. Options.Objects requires it.
+type Member interface {
+	// ClusterID returns the ID of the cluster, or "" until it has formed.
+	ClusterID() string
+	// NodeName returns this node's name, which is unique in the cluster.
+	NodeName() string
+	// Holds returns an error unless this node has a complete replica of the shard.
+	Holds(shard int) error
+	// Ready returns an error until this node can serve requests.
+	Ready() error
+}
+
+// objectState is the record of what a server or cluster has written to the bucket.
+type objectState struct {
+	Owner string `json:"owner"` // the ID of the cluster, or of the standalone data directory
+	Store string `json:"store"` // the first element of all keys
+	Since int64  `json:"since"` // when Store was chosen, in Unix milliseconds
+	// Previous is the store that was abandoned for this one, and Reason says why.
+	Previous string `json:"previous,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+
+	// Chains counts the states that started a chain. A segment follows each of them even on an idle server,
+	// because only a segment proves up to which time a shard is complete.
+	Chains uint64 `json:"chains,omitempty"`
+
+	Nodes   map[string]nodeClaims `json:"nodes"`
+	Streams []streamProgress      `json:"streams"` // one per shard, and then one for the metadata
+}
+
+// nodeClaims are the claims that one node may have written.
+type nodeClaims struct {
+	Sessions []claimSession `json:"sessions"` // oldest first
+	// Confirmed is the key of a recent claim that was seen in the bucket. It is not deleted while it is
+	// named here.
+	Confirmed string `json:"confirmed,omitempty"`
+}
+
+type claimSession struct {
+	ID   string `json:"id"`
+	Last uint64 `json:"last"` // the highest counter
+}
+
+func (n nodeClaims) covers(claim bucket.Key) bool {
+	return slices.ContainsFunc(n.Sessions, func(s claimSession) bool { return s.ID == claim.ID && claim.Seq <= s.Last })
+}
+
+// hasForeign reports whether another copy of the data directory has written one of the claims.
+func (s *objectState) hasForeign(claims []bucket.Key) bool {
+	return slices.ContainsFunc(claims, func(claim bucket.Key) bool {
+		for _, n := range s.Nodes {
+			if n.covers(claim) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// lacksClaims reports whether a claim is missing although it was confirmed both before the listing
+// and in s.
+func (s *objectState) lacksClaims(before *objectState, claims []bucket.Key) bool {
+	for name, n := range before.Nodes {
+		key, ok := bucket.ParseKey(n.Confirmed)
+		if ok && s.Nodes[name].Confirmed == n.Confirmed && !slices.Contains(claims, key) {
+			return true
+		}
+	}
+	return false
+}
+
+// The values of objectState.Reason.
+const (
+	reasonNewOwner = "the data directory was restored, copied or recovered"
+	reasonForeign  = "another copy of the data directory has used the store, or the data directory was rolled back"
+	reasonLostWAL  = "the store contains log entries that the WAL has lost"
+	reasonMissing  = "the bucket does not contain the store's objects, so it was emptied or object-store.url was changed"
+)
+
+var (
+	errStoreChanged = fmt.Errorf("%w: the store ID has changed", model.ErrUnavailable)
+	errUnchanged    = errors.New("the record needs no change")
+)
+
+// storeOwner decides under which store ID this node may publish and delete objects. See Ownership in
+// internal/bucket/FORMAT.md. It is safe for concurrent use.
+type storeOwner struct {
+	db      *DB
+	session string
+	started time.Time
+	// outdated is the store, if any, that was ahead of the WAL when the WAL was opened.
+	outdated string
+
+	parsed   atomic.Pointer[parsedState]
+	verified atomic.Pointer[verifiedClaim] // the last successful claim of this process
+	claiming chan struct{}                 // held during a claim
+}
+
+type parsedState struct {
+	rev   uint64
+	state *objectState
+}
+
+type verifiedClaim struct {
+	key    bucket.Key
+	at     time.Time
+	listed []bucket.Key
+}
+
+// newStoreOwner must be called after the WAL is opened and before anything is appended to it.
+func newStoreOwner(db *DB) *storeOwner {
+	o := &storeOwner{db: db, session: bucket.NewID(), started: db.opts.Clock.Now(), claiming: make(chan struct{}, 1)}
+	s := o.read()
+	for i := range db.shards {
+		if db.opts.Replicate == nil && s.Streams[i].Limit > db.log.Last(wal.StreamID(i)) {
+			o.outdated = s.Store
+		}
+	}
+	return o
+}
+
+// identity returns the objectState.Owner and the name of this node.
+func (o *storeOwner) identity() (owner, node string) {
+	if m, ok := o.db.committer.(Member); ok {
+		return m.ClusterID(), m.NodeName()
+	}
+	return o.db.claim.self.Store, "standalone"
+}
+
+func (o *storeOwner) node() string {
+	_, node := o.identity()
+	return node
+}
+
+func (o *storeOwner) holds(shard int) bool {
+	m, ok := o.db.committer.(Member)
+	return !ok || m.Holds(shard) == nil
+}
+
+// starting reports whether the node is still starting. The wait is limited, because a node that has only
+// some of its shards available can back those up.
+func (o *storeOwner) starting() bool {
+	m, ok := o.db.committer.(Member)
+	return ok && o.verified.Load() == nil && !o.db.elapsed(o.started, shipInterval) && m.Ready() != nil
+}
+
+func (o *storeOwner) emptyState() *objectState {
+	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, len(o.db.shards)+1)}
+}
+
+// parse treats an invalid record as missing, which leads to a new store.
+func (o *storeOwner) parse(r model.Record) *objectState {
+	s := &objectState{}
+	if json.Unmarshal(r.Value, s) != nil || s.Nodes == nil || len(s.Streams) != len(o.db.shards)+1 {
+		return o.emptyState()
+	}
+	return s
+}
+
+// read returns this node's copy of the record, which may be another owner's. It must not be modified.
+func (o *storeOwner) read() *objectState {
+	r := o.db.meta.record(objectStateKey)
+	p := o.parsed.Load()
+	if p == nil || p.rev != r.Rev {
+		p = &parsedState{r.Rev, o.parse(r)}
+		o.parsed.Store(p)
+	}
+	return p.state
+}
+
+// current is like read, but returns an empty state unless the record is this owner's.
+func (o *storeOwner) current() *objectState {
+	s := o.read()
+	if owner, _ := o.identity(); s.Owner != owner || s.Store == o.outdated {
+		return o.emptyState()
+	}
+	return s
+}
+
+// update changes the record if it still names the store, and returns the result. It calls fn again
+// whenever another change came first. If fn returns errUnchanged, nothing is written.
+func (o *storeOwner) update(ctx context.Context, store string, fn func(*objectState) error) (*objectState, error) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	for ctx.Err() == nil {
+		r := o.db.meta.record(objectStateKey)
+		s := o.parse(r)
+		if s.Store != store {
+			return nil, errStoreChanged
+		}
+		if err := fn(s); errors.Is(err, errUnchanged) {
+			return s, nil
+		} else if err != nil {
+			return nil, err
+		}
+		value, err := json.Marshal(s)
+		c := &model.RecordChange{Guards: []model.Guard{{Key: objectStateKey, Rev: r.Rev}}, Changes: []model.Change{{Key: objectStateKey, Value: value}}}
+		if err = errors.Join(err, c.Validate(), o.db.claimSpace(0)); err == nil {
+			err = o.db.committer.ChangeRecords(ctx, c)
+		}
+		if err == nil {
+			return s, nil
+		}
+		if !errors.Is(err, model.ErrConflict) {
+			return nil, fmt.Errorf("failed to update the record %s: %w", objectStateKey, err)
+		}
+	}
+	return nil, context.Cause(ctx)
+}
+
+// replaceStore abandons a store for a new one, unless reason returns "" for the latest record. It returns
+// errStoreChanged if the store was replaced.
+func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func(*objectState) (string, error)) error {
+	s, err := o.update(ctx, store, func(s *objectState) error {
+		why, err := reason(s)
+		if err != nil {
+			return err
+		}
+		if why == "" {
+			return errUnchanged
+		}
+		*s = *o.emptyState()
+		s.Owner, _ = o.identity()
+		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.db.opts.Clock.Now())
+		if store != "" {
+			s.Previous, s.Reason = store, why
+		}
+		return nil
+	})
+	if err != nil || s.Store == store {
+		return err
+	}
+	log := o.db.opts.Logger.With("object_store", o.db.opts.Objects.Name, "store", s.Store)
+	if store == "" {
+		log.Info("created a store ID for the object store")
+	} else {
+		log.Warn("switched to a new store ID; objects of the previous store are no longer changed or deleted by this server", "previous", store, "reason", s.Reason)
+	}
+	return errStoreChanged
+}
+
+// bind returns the record, after making sure that it belongs to this owner.
+func (o *storeOwner) bind(ctx context.Context) (*objectState, error) {
+	owner, _ := o.identity()
+	s := o.read()
+	switch {
+	case owner == "":
+		return nil, fmt.Errorf("%w: the cluster has not formed yet", model.ErrUnavailable)
+	case s.Store != "" && s.Owner != owner && s.Owner == o.db.claim.self.Store: // a standalone server became a cluster
+		return o.update(ctx, s.Store, func(s *objectState) error { s.Owner = owner; return nil })
+	case s.Store == "" || s.Owner != owner:
+		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return reasonNewOwner, nil })
+	case s.Store == o.outdated:
+		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return reasonLostWAL, nil })
+	}
+	return s, nil
+}
+
+// confirm returns the store ID under which this node may publish and delete objects now. The ID changes
+// if a second owner appears, so callers must not keep it for later operations.
+func (o *storeOwner) confirm(ctx context.Context) (store string, err error) {
+	s, err := o.claim(ctx, func(*objectState) {})
+	if err != nil {
+		return "", err
+	}
+	return s.Store, nil
+}
+
+// storeID returns the current store ID without verifying it, or "" if there is none yet.
+func (o *storeOwner) storeID() string { return o.current().Store }
+
+// claim is confirm with an additional change of the record, which it returns. The caller may then publish
+// the log entries and states that were committed before the call. fn may be called several times.
+func (o *storeOwner) claim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	select {
+	case o.claiming <- struct{}{}:
+		defer func() { <-o.claiming }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	s, err := o.tryClaim(ctx, fn)
+	if errors.Is(err, errStoreChanged) {
+		return o.tryClaim(ctx, fn)
+	}
+	return s, err
+}
+
+func (o *storeOwner) tryClaim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
+	s, err := o.bind(ctx)
+	if err != nil {
+		return nil, err
+	}
+	last := o.verified.Load()
+	first := last == nil || last.key.Store != s.Store
+	if first { // An outdated copy must not disturb the original with a claim.
+		last = &verifiedClaim{}
+		if last.listed, err = o.verify(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+	key := bucket.Key{Store: s.Store, Kind: bucket.KindClaim, ID: o.session}
+	s, err = o.update(ctx, s.Store, func(s *objectState) error {
+		key.Seq = o.nextClaim(s, last)
+		fn(s)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := o.db.putObject(ctx, key, bytes.NewReader(nil), 0); err != nil {
+		return nil, err
+	}
+	listed, err := o.verify(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(listed, key) {
+		return nil, fmt.Errorf("the object store does not list %s after storing it; it must provide read-after-write consistency", key)
+	}
+	last = &verifiedClaim{key, o.db.opts.Clock.Now(), listed}
+	if first { // Record the evidence that this is the store's bucket without delay.
+		s, err = o.update(ctx, s.Store, func(s *objectState) error { o.nextClaim(s, last); return nil })
+		if err != nil {
+			return nil, err
+		}
+	}
+	o.verified.Store(last)
+	o.deleteOldClaims(ctx, s.Nodes[o.node()], last)
+	return s, nil
+}
+
+// nextClaim increments this session's counter in s, and records the last verified claim.
+func (o *storeOwner) nextClaim(s *objectState, last *verifiedClaim) uint64 {
+	old, own := s.Nodes[o.node()], claimSession{ID: o.session}
+	n := nodeClaims{Confirmed: old.Confirmed}
+	if last.key.Store != "" {
+		n.Confirmed = last.key.String()
+	}
+	for i, session := range old.Sessions {
+		if session.ID == o.session {
+			own = session
+		} else if i >= len(old.Sessions)-keptSessions || slices.ContainsFunc(last.listed, func(k bucket.Key) bool { return k.ID == session.ID }) {
+			n.Sessions = append(n.Sessions, session)
+		}
+	}
+	own.Last++
+	n.Sessions = append(n.Sessions, own)
+	s.Nodes[o.node()] = n
+	return own.Last
+}
+
+// verify lists the claims of the store that before names, and replaces the store if they contradict the
+// record. In a cluster, a contradiction with an outdated record is resolved when the change conflicts.
+func (o *storeOwner) verify(ctx context.Context, before *objectState) ([]bucket.Key, error) {
+	objects, err := o.db.listObjects(ctx, bucket.Prefix(before.Store, bucket.KindClaim))
+	if err != nil {
+		return nil, err
+	}
+	var claims []bucket.Key
+	for key := range objects {
+		claims = append(claims, key)
+	}
+	return claims, o.replaceStore(ctx, before.Store, func(s *objectState) (string, error) {
+		last := o.verified.Load()
+		switch {
+		case s.hasForeign(claims):
+			return reasonForeign, nil
+		case !s.lacksClaims(before, claims):
+			return "", nil
+		case last != nil && last.key.Store != s.Store && len(claims) == 0: // Otherwise the nodes would take turns.
+			return "", fmt.Errorf("another node has moved the cluster to store %s, which is not in %s; set the same object-store.url on all nodes", s.Store, o.db.opts.Objects.Name)
+		}
+		return reasonMissing, nil
+	})
+}
+
+// deleteOldClaims deletes this node's superseded claims. Those of earlier processes stay at first, in case
+// this process runs on a copy of the data directory and the original has not noticed it yet.
+func (o *storeOwner) deleteOldClaims(ctx context.Context, n nodeClaims, last *verifiedClaim) {
+	for _, key := range last.listed {
+		if key == last.key || key.String() == n.Confirmed || !n.covers(key) || key.ID != o.session && !o.db.elapsed(o.started, nodeAbsence) {
+			continue
+		}
+		if err := o.db.opts.Objects.Store.Delete(ctx, key.String()); err != nil {
+			o.db.opts.Logger.Warn("failed to delete an old claim from the object store", "key", key.String(), "err", err)
+			return
+		}
+	}
+}
+
+// listObjects returns the size of each object with the prefix. It omits keys that are not Strandline's.
+func (db *DB) listObjects(ctx context.Context, prefix string) (map[bucket.Key]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	sizes := map[bucket.Key]int64{}
+	err := db.opts.Objects.Store.List(ctx, prefix, func(info objstore.Info) error {
+		if key, ok := bucket.ParseKey(info.Key); ok {
+			sizes[key] = info.Size
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("failed to list %s: %w", prefix, err)
+	}
+	return sizes, nil
+}

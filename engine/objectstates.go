@@ -1,0 +1,339 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/objstore"
+)
+
+const (
+	// stateInterval is how often the blocks of a shard are checked for changes. The log covers the time between.
+	stateInterval = 30 * time.Minute
+	// idleStateInterval is the age at which a state is replaced although only the log index has changed.
+	idleStateInterval = 24 * time.Hour
+)
+
+// stateUploader uploads the manifests and files of shards. Replicas have different files, so each shard keeps
+// its uploader for as long as possible, regardless of leadership.
+type stateUploader struct {
+	db        *DB
+	uploading chan struct{} // guards the following fields
+	shards    []shardUploads
+	nodes     map[string]seenNode
+}
+
+type shardUploads struct {
+	checked time.Time         // when the last state was found to be current
+	held    time.Time         // when this node last had a replica
+	sums    map[string]string // the SHA-256 by File.Source, until a state names the files
+}
+
+// seenNode is a node's confirmed claim, and when this node first saw it.
+type seenNode struct {
+	claim string
+	since time.Time
+}
+
+func newStateUploader(db *DB) *stateUploader {
+	u := &stateUploader{db: db, uploading: make(chan struct{}, 1), shards: make([]shardUploads, len(db.shards)), nodes: map[string]seenNode{}}
+	for i := range u.shards {
+		u.shards[i].held = db.opts.Clock.Now()
+	}
+	return u
+}
+
+// takes reports whether this node is the uploader of a shard that it holds, or should become it.
+func (u *stateUploader) takes(s *objectState, i int) bool {
+	name := s.Streams[i].Uploader
+	if name == "" || name == u.db.owner.node() {
+		return true
+	}
+	if seen, ok := u.nodes[name]; !ok || seen.claim != s.Nodes[name].Confirmed {
+		u.nodes[name] = seenNode{s.Nodes[name].Confirmed, u.db.opts.Clock.Now()}
+	}
+	return u.db.elapsed(u.nodes[name].since, nodeAbsence)
+}
+
+// uploadDue uploads the states that are due. With now, it does not wait for stateInterval.
+func (u *stateUploader) uploadDue(ctx context.Context, now bool) (err error) {
+	select {
+	case u.uploading <- struct{}{}:
+		defer func() { <-u.uploading }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for i := range u.shards {
+		// A failure must not keep the other shards from being uploaded.
+		if failure := u.uploadIfDue(ctx, i, now); failure != nil && err == nil {
+			err = fmt.Errorf("shard %d: %w", i, failure)
+		}
+	}
+	return err
+}
+
+func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error {
+	db, own, state := u.db, &u.shards[i], u.db.owner.current()
+	p, me := &state.Streams[i], db.owner.node()
+	if !db.owner.holds(i) {
+		if p.Uploader != me || !db.elapsed(own.held, nodeAbsence) {
+			return nil
+		}
+		return u.assign(ctx, state.Store, i, me, "")
+	}
+	own.held = db.opts.Clock.Now()
+	// Files are uploaded only to a store that this process has claimed, once the start of the chain is known.
+	if last := db.owner.verified.Load(); last == nil || last.key.Store != state.Store || p.Shipper == "" || !u.takes(state, i) {
+		return nil
+	}
+	if p.Uploader != me {
+		if err := u.assign(ctx, state.Store, i, p.Uploader, me); err != nil || db.owner.current().Streams[i].Uploader != me {
+			return err
+		}
+	} else if p.complete() && !now && !db.elapsed(own.checked, stateInterval) {
+		return nil
+	}
+	m := db.shards[i].Manifest()
+	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && db.elapsed(time.UnixMilli(p.State.Time), idleStateInterval) {
+		if err := u.upload(ctx, state.Store, i, p); err != nil {
+			return err
+		}
+	}
+	own.checked, own.sums = db.opts.Clock.Now(), nil
+	return nil
+}
+
+// assign changes the uploader of a shard, unless another node has done so first.
+func (u *stateUploader) assign(ctx context.Context, store string, i int, from, to string) error {
+	_, err := u.db.owner.update(ctx, store, func(s *objectState) error {
+		if s.Streams[i].Uploader != from {
+			return errUnchanged
+		}
+		s.Streams[i].Uploader = to
+		return nil
+	})
+	return err
+}
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:12])
+}
+
+// blocksDigest changes when a manifest has other blocks or tier objects.
+func blocksDigest(m *shard.Manifest) string {
+	text := fmt.Appendln(nil, m.Objects())
+	for i := range m.Blocks {
+		text = fmt.Appendln(text, m.Blocks[i].Identity())
+	}
+	return digest(string(text))
+}
+
+// upload writes a new state of shard i, after the files that the bucket lacks.
+func (u *stateUploader) upload(ctx context.Context, store string, i int, p *streamProgress) (err error) {
+	db := u.db
+	newest, err := u.newestState(ctx, store, i)
+	if err != nil {
+		return err
+	}
+	files, err := u.reusableFiles(ctx, newest)
+	if err != nil {
+		return err
+	}
+	offer, err := u.offer(ctx, i, p)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, offer.Release()) }()
+	state := &bucket.State{Format: db.bucketFormat(), Node: db.owner.node(), Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
+		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: bucket.Millis(db.opts.Clock.Now()), ID: bucket.NewID()}}
+	if state.Offer, _, err = offer.Split(); err != nil {
+		return err
+	}
+	for _, o := range offer.Manifest.Objects() {
+		state.Objects = append(state.Objects, o.Key)
+	}
+	for _, f := range offer.Files() {
+		file, err := u.uploadFile(ctx, offer, f, files)
+		if err != nil {
+			return err
+		}
+		state.Files = append(state.Files, file)
+	}
+	if err := u.publish(ctx, state, blocksDigest(&offer.Manifest)); err != nil {
+		return err
+	}
+	db.opts.Logger.Info("uploaded a shard to the object store", "shard", i, "index", state.Key.Index, "files", len(state.Files), "uploaded_bytes", files.uploaded)
+	return nil
+}
+
+// offer pins the shard's files, at an index from which the shipped log continues.
+func (u *stateUploader) offer(ctx context.Context, i int, p *streamProgress) (offer *shard.Offer, err error) {
+	s := u.db.shards[i]
+	if s.Manifest().Applied < p.Start {
+		err = u.db.flushShard(ctx, i)
+	} else if !p.complete() {
+		err = s.Await(ctx)
+	}
+	if err == nil {
+		offer, err = s.Offer(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if offer.Manifest.Applied < p.Start || !u.db.owner.holds(i) {
+		return nil, errors.Join(fmt.Errorf("%w: this replica has not reached entry %d", model.ErrUnavailable, p.Start), offer.Release())
+	}
+	return offer, nil
+}
+
+// newestState returns the key of a state with the shard's highest generation, which is 0 if there is none.
+func (u *stateUploader) newestState(ctx context.Context, store string, i int) (bucket.Key, error) {
+	newest := bucket.Key{Store: store, Shard: i}
+	states, err := u.db.listObjects(ctx, bucket.ShardPrefix(store, bucket.KindState, i))
+	for key := range states {
+		if key.Seq > newest.Seq || key.Seq == newest.Seq && key.ID > newest.ID {
+			newest = key
+		}
+	}
+	return newest, err
+}
+
+// storedFiles are the files in the bucket that the next state may refer to.
+type storedFiles struct {
+	next     bucket.Key // of a new file, without its ID
+	bySource map[string]bucket.Key
+	bySum    map[string]bucket.Key
+	sizes    map[bucket.Key]int64
+	uploaded int64 // bytes
+}
+
+// reusableFiles finds the files that the garbage collector keeps: those of the newest state, and those that
+// an interrupted attempt has uploaded for the next one. Files that have disappeared are uploaded again.
+func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_ *storedFiles, err error) {
+	files := &storedFiles{next: bucket.Key{Store: newest.Store, Kind: bucket.KindFile, Shard: newest.Shard, Seq: newest.Seq + 1},
+		bySource: map[string]bucket.Key{}, bySum: map[string]bucket.Key{}}
+	if files.sizes, err = u.db.listObjects(ctx, bucket.ShardPrefix(newest.Store, bucket.KindFile, newest.Shard)); err != nil {
+		return nil, err
+	}
+	for key := range files.sizes {
+		if key.Seq == files.next.Seq {
+			files.bySum[key.ID] = key
+		}
+	}
+	if newest.Seq == 0 {
+		return files, nil
+	}
+	state, err := u.readState(ctx, newest)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range state.Files {
+		if size, ok := files.sizes[f.Key]; ok && size == f.Size {
+			files.bySource[f.Source], files.bySum[f.Key.ID] = f.Key, f.Key
+		}
+	}
+	return files, nil
+}
+
+// readState returns an empty state if the object is unusable, so that the backup continues without it.
+func (u *stateUploader) readState(ctx context.Context, key bucket.Key) (state *bucket.State, err error) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	for range 2 { // Corruption in transit must not cause a full upload.
+		var b []byte
+		b, err = objstore.ReadAll(ctx, u.db.opts.Objects.Store, key.String(), bucket.MaxBytes)
+		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("failed to read %s: %w", key, err)
+		}
+		if state, err = bucket.DecodeState(key, b); err == nil {
+			return state, nil
+		}
+	}
+	u.db.opts.Logger.Warn("failed to read the previous backup of a shard; uploading all of its blocks again", "key", key.String(), "err", err)
+	return &bucket.State{}, nil
+}
+
+// uploadFile uploads a file unless the bucket has it. It does not read a file that it recognizes.
+func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f shard.OfferedFile, stored *storedFiles) (bucket.File, error) {
+	own := &u.shards[stored.next.Shard]
+	file := bucket.File{Name: f.Name, Size: f.Size, Source: digest(u.db.claim.self.Store + " " + f.Identity)}
+	found := func(key bucket.Key, ok bool) bool {
+		file.Key = key
+		return ok && stored.sizes[key] == f.Size
+	}
+	if key, ok := stored.bySource[file.Source]; found(key, ok) {
+		return file, nil
+	}
+	if key, ok := stored.bySum[own.sums[file.Source]]; found(key, ok) {
+		return file, nil
+	}
+	err := offer.UseFile(ctx, f.Name, func(r io.ReaderAt) error {
+		h := sha256.New()
+		for rest := io.NewSectionReader(r, 0, f.Size); ; {
+			if _, err := io.CopyN(h, rest, 16<<20); errors.Is(err, io.EOF) {
+				break
+			} else if err != nil || ctx.Err() != nil {
+				return errors.Join(err, context.Cause(ctx))
+			}
+		}
+		sum := hex.EncodeToString(h.Sum(nil))
+		if own.sums == nil {
+			own.sums = map[string]string{}
+		}
+		own.sums[file.Source] = sum
+		if key, ok := stored.bySum[sum]; found(key, ok) {
+			return nil
+		}
+		file.Key = stored.next
+		file.Key.ID = sum
+		stored.uploaded += f.Size
+		return u.db.putObject(ctx, file.Key, r, f.Size)
+	})
+	return file, err
+}
+
+// publish writes a state whose files are in the bucket, if nothing has invalidated it during their upload.
+func (u *stateUploader) publish(ctx context.Context, state *bucket.State, blocks string) error {
+	db, key := u.db, state.Key
+	s, err := db.owner.claim(ctx, func(s *objectState) {
+		s.Streams[key.Shard].Limit = max(s.Streams[key.Shard].Limit, key.Index)
+	})
+	if err != nil {
+		return err
+	}
+	if s.Store != key.Store {
+		return errStoreChanged
+	}
+	newest, err := u.newestState(ctx, key.Store, key.Shard)
+	if err != nil {
+		return err
+	}
+	if newest.Seq+1 != key.Seq || s.Streams[key.Shard].Uploader != state.Node {
+		return fmt.Errorf("%w: another upload of the shard has superseded this one", model.ErrUnavailable)
+	}
+	if err := db.putEncoded(ctx, key, state.Encode); err != nil {
+		return err
+	}
+	_, err = db.owner.update(ctx, key.Store, func(s *objectState) error {
+		if p := &s.Streams[key.Shard]; p.Uploader == state.Node {
+			if !p.complete() {
+				s.Chains++
+			}
+			p.State = &publishedState{Index: key.Index, Time: key.Time, Blocks: blocks}
+		}
+		return nil
+	})
+	return err
+}

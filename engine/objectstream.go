@@ -1,0 +1,116 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"sync"
+)
+
+// applyMark says that the entries after the previous mark, up to index, were applied by a time in Unix
+// milliseconds.
+type applyMark struct {
+	index uint64
+	time  int64
+}
+
+type applyMarks []applyMark
+
+// from returns the marks of the entries from index on.
+func (ms applyMarks) from(index uint64) applyMarks {
+	return ms[sort.Search(len(ms), func(k int) bool { return ms[k].index >= index }):]
+}
+
+// add appends m, which replaces the last mark if both are in the same interval of the given length.
+func (ms applyMarks) add(m applyMark, resolution int64) applyMarks {
+	if n := len(ms); n > 0 && ms[n-1].time/resolution == m.time/resolution {
+		ms, m.time = ms[:n-1], max(m.time, ms[n-1].time)
+	}
+	return append(ms, m)
+}
+
+// keptEntries are encoded log entries that were truncated from the WAL before they were shipped.
+type keptEntries struct {
+	first, last uint64
+	data        []byte
+}
+
+// shipStream holds what the WAL does not know about the unshipped entries of one shard, or the unshipped
+// changes of the metadata. It is safe for concurrent use.
+type shipStream struct {
+	maxMarks  int
+	recovered uint64 // the last index in the WAL at startup
+
+	mu struct {
+		sync.Mutex
+		last       uint64 // the last applied index
+		bytes      int64  // applied since the last shipment started
+		marks      applyMarks
+		resolution int64         // of new marks, in milliseconds; it doubles whenever there are too many
+		kept       []keptEntries // without gaps
+	}
+}
+
+// note records that the entries up to index have been applied.
+func (s *shipStream) note(index uint64, bytes int, now int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if index < s.mu.last || index == 0 {
+		return
+	}
+	if n := len(s.mu.marks); index == s.mu.last && n > 0 {
+		return
+	}
+	s.mu.last, s.mu.bytes = index, s.mu.bytes+int64(bytes)
+	s.mu.resolution = max(s.mu.resolution, 1)
+	s.mu.marks = s.mu.marks.add(applyMark{index, now}, s.mu.resolution)
+	for len(s.mu.marks) > s.maxMarks {
+		s.mu.resolution *= 2
+		merged := s.mu.marks[:0]
+		for _, m := range s.mu.marks {
+			merged = merged.add(m, s.mu.resolution)
+		}
+		s.mu.marks = merged
+	}
+}
+
+// forget drops what is known about the entries up to shipped, and returns the number of kept bytes freed.
+func (s *shipStream) forget(shipped uint64) (freed int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if rest := s.mu.marks.from(shipped + 1); len(rest) < len(s.mu.marks) {
+		s.mu.marks, s.mu.resolution = slices.Clone(rest), 1
+	}
+	for len(s.mu.kept) > 0 && s.mu.kept[0].last <= shipped {
+		freed += int64(len(s.mu.kept[0].data))
+		s.mu.kept = slices.Clone(s.mu.kept[1:])
+	}
+	return freed
+}
+
+// snapshot returns the last applied index, the bytes applied since the last shipment, and the kept entries.
+func (s *shipStream) snapshot() (last uint64, bytes int64, kept []keptEntries) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.last, s.mu.bytes, s.mu.kept
+}
+
+func (s *shipStream) marks() applyMarks {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.mu.marks)
+}
+
+// oldestPending returns the time of the oldest entry that is not shipped, or now if there is none.
+func (s *shipStream) oldestPending(p *streamProgress, now int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	marks := s.mu.marks.from(p.Shipped + 1)
+	switch {
+	case len(marks) == 0:
+		return now
+	case p.Shipped < s.recovered: // Its mark has the time of the restart.
+		return cmp.Or(p.Time, marks[0].time)
+	}
+	return marks[0].time
+}
