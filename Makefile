@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-cluster bench-live bench-import peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-cluster bench-live bench-import peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -250,6 +250,9 @@ bench-query: build setup peers ## compare queries with VictoriaMetrics and Prome
 
 bench-months: build peers ## compare queries over months and years with VictoriaMetrics; DATA=DIR keeps and reuses the data
 	go run ./bench months $(if $(DATA),--data $(DATA)) $(call save,months)
+
+bench-histograms: build setup ## compare native histograms with Prometheus: queries, disk, CPU time and memory
+	go run ./bench histograms $(call save,histograms)
 
 bench-import: build peers $(PEERS)/vmctl ## compare migration from Prometheus with VictoriaMetrics and vmctl
 	go run ./bench import $(call save,import)

@@ -148,7 +148,7 @@ func (o *monthsOptions) latencies(ctx context.Context, out *report, h *history, 
 		summary[k] = make([]comparison, len(servers))
 		for _, s := range o.shapes {
 			q := s.request(h.info.End, h.span, a)
-			costs, err := o.compare(ctx, servers, q.path(), checkResults)
+			costs, err := compareRequest(ctx, servers, q.path(), o.runs, checkResults)
 			if err != nil {
 				return fmt.Errorf("%s, %s: %w", s.name, a.name, err)
 			}
@@ -177,7 +177,7 @@ func (o *monthsOptions) labels(ctx context.Context, out *report, h *history, ser
 	out.table(latencyColumns(servers, "Request, over the whole range")...)
 	for _, request := range []string{"labels?", "label/__name__/values?", "label/instance/values?", "label/handler/values?match[]=http_requests_total&"} {
 		path := fmt.Sprintf("/api/v1/%sstart=%d&end=%d", request, h.info.Start/1000, h.info.End/1000)
-		costs, err := o.compare(ctx, servers, path, checkLabels)
+		costs, err := compareRequest(ctx, servers, path, o.runs, checkLabels)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
@@ -186,15 +186,15 @@ func (o *monthsOptions) labels(ctx context.Context, out *report, h *history, ser
 	return nil
 }
 
-// compare checks the servers' responses to a request, and then measures it on each server.
-func (o *monthsOptions) compare(ctx context.Context, servers []*peers.Process, path string, check func(context.Context, []*peers.Process, string) error) ([]cost, error) {
+// compareRequest checks the servers' responses to a request, and then measures it on each server.
+func compareRequest(ctx context.Context, servers []*peers.Process, path string, runs int, check func(context.Context, []*peers.Process, string) error) ([]cost, error) {
 	if err := check(ctx, servers, path); err != nil {
 		return nil, err
 	}
 	costs := make([]cost, len(servers))
 	for i, p := range servers {
 		var err error
-		if costs[i], err = measureRequest(ctx, p, path, o.runs); err != nil {
+		if costs[i], err = measureRequest(ctx, p, path, runs); err != nil {
 			return nil, err
 		}
 	}

@@ -2,7 +2,7 @@
 //
 // A workload is written to a file once and then streamed from it, so that generating samples uses no
 // CPU time during a measurement, and every server receives the same bytes. Fleet simulates many hosts
-// for a short time, History a few targets for months or years, and Set multiplies a recording of real
+// for a short time, History a few targets for months or years, Histograms sends native histograms, and Set multiplies a recording of real
 // exporters. Each request body belongs to a lane. All samples of a series are in one lane, in time
 // order, so a sender with one connection per lane never reorders a series.
 //
