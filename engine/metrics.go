@@ -91,6 +91,9 @@ func (db *DB) registerMetrics() error {
 	for _, g := range capacityGauges() {
 		c.descs = append(c.descs, g.desc)
 	}
+	for _, m := range objectMetrics() {
+		c.descs = append(c.descs, m.desc)
+	}
 	if err := db.opts.Registerer.Register(c); err != nil {
 		return err
 	}
@@ -119,6 +122,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(c.descs[i], f.kind, f.of(&st))
 	}
 	c.collectCapacity(ch)
+	c.collectObjectStatus(ch)
 	dirs := c.db.tierDirs()
 	for i, tier := range []string{"hot", "warm", "cold"} {
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)], prometheus.GaugeValue, float64(st.Blocks[i]), tier)

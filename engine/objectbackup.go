@@ -167,13 +167,12 @@ func (db *DB) SyncObjects(ctx context.Context) error {
 	}
 }
 
-// retryState is the backoff and the last error of a loop. Only failure and failures may be read by others.
+// retryState is the backoff and the last error of a loop. Only failure may be read by others.
 type retryState struct {
-	failure  atomic.Pointer[objectFailure] // nil after a success
-	failures atomic.Int64
-	last     time.Time
-	delay    time.Duration
-	logged   time.Time
+	failure atomic.Pointer[objectFailure] // nil after a success
+	last    time.Time
+	delay   time.Duration
+	logged  time.Time
 }
 
 type objectFailure struct {
@@ -195,7 +194,6 @@ func (r *retryState) record(db *DB, err error, maxDelay time.Duration, failed st
 		f.since = previous.since
 	}
 	r.failure.Store(f)
-	r.failures.Add(1)
 	if previous == nil || db.elapsed(r.logged, claimInterval) {
 		r.logged = r.last
 		db.opts.Logger.Warn(failed+"; retrying", "object_store", db.opts.Objects.Name, "err", err)
@@ -230,61 +228,4 @@ func (db *DB) putEncoded(ctx context.Context, key bucket.Key, encode func() ([]b
 // bucketFormat must be called after the contents of an object are determined, so that the level covers them.
 func (db *DB) bucketFormat() bucket.Format {
 	return bucket.Format{Shards: len(db.shards), PairLabel: db.pairLabel, Level: int(db.level.Load())}
-}
-
-// ObjectStatus describes this node's use of the object store.
-type ObjectStatus struct {
-	Store string // the store ID, which is the first element of all keys; "" until it is chosen
-	// Previous is the store ID that was abandoned at the time Since for the given Reason, or "".
-	Previous, Reason string
-	Since            time.Time
-
-	Backup bool // whether continuous backup is enabled; the next two fields require it
-	// Restorable reports whether there is a backup of every shard on this node.
-	Restorable bool
-	// RecoveryPointAge is the age of the oldest change on this node that a restore would lose, or 0 if there
-	// is none. Until the backup is Restorable, it is the time since the backup began.
-	RecoveryPointAge time.Duration
-
-	Err          error // of the last attempt to upload; nil if it succeeded
-	FailingSince time.Time
-	Failures     int64 // failed attempts since the start
-	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
-}
-
-// ObjectStatus returns nil if no object store is configured. It makes no request.
-func (db *DB) ObjectStatus() *ObjectStatus {
-	if db.owner == nil {
-		return nil
-	}
-	b, s := &db.objects, db.owner.current()
-	st := &ObjectStatus{Store: s.Store, Previous: s.Previous, Reason: s.Reason, Since: db.owner.started, Backup: b.log != nil}
-	if s.Store != "" {
-		st.Since = time.UnixMilli(s.Since)
-	}
-	for _, r := range []*retryState{&b.uploading, &b.shipping} {
-		st.Failures += r.failures.Load()
-		if f := r.failure.Load(); f != nil {
-			st.Err, st.FailingSince = f.err, f.since
-		}
-	}
-	if b.log == nil {
-		return st
-	}
-	now := bucket.Millis(db.opts.Clock.Now())
-	point := now
-	st.Restorable, st.Gaps = true, b.log.gaps.Load()
-	for i := range s.Streams {
-		switch p := &s.Streams[i]; {
-		case !b.log.holds(i):
-		case i == len(db.shards) && p.Shipped == 0, i < len(db.shards) && p.State == nil:
-			st.Restorable, point = false, min(point, st.Since.UnixMilli())
-		case i < len(db.shards) && !p.complete():
-			point = min(point, max(p.Broken, s.Since))
-		default:
-			point = min(point, b.log.streams[i].oldestPending(p, now))
-		}
-	}
-	st.RecoveryPointAge = time.Duration(now-point) * time.Millisecond
-	return st
 }

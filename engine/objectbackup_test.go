@@ -374,7 +374,9 @@ func TestBackupSurvivesBucketFaults(t *testing.T) {
 				}
 				return objstoretest.Fault{}
 			})
+			failed := false
 			for value := range 30 {
+				failed = failed || u.ObjectStatus().Err != nil
 				u.write(value)
 				if value%4 == 0 {
 					u.must(u.Flush(t.Context()))
@@ -384,7 +386,7 @@ func TestBackupSurvivesBucketFaults(t *testing.T) {
 			u.store.Inject(nil)
 			u.wait(maxStateRetryDelay + claimTimeout)
 			u.expectCurrent()
-			if st := u.ObjectStatus(); st.Failures == 0 || st.Gaps != 0 || st.Previous != "" {
+			if st := u.ObjectStatus(); !failed || st.Gaps != 0 || st.Previous != "" {
 				t.Errorf("seed %d: %+v", seed, st)
 			}
 		})

@@ -43,6 +43,9 @@ const sound = `load 1m
 	strandline_alertmanager_errors_total{instance="a",alertmanager="m"} 3x360
 	strandline_alertmanager_dropped_total{instance="a",alertmanager="m"} 3x360
 	strandline_backup_last_successful{instance="a"} 1x360
+	strandline_backup_recovery_point_age_seconds{instance="a"} 80x360
+	strandline_object_store_failing{instance="a"} 0x360
+	strandline_object_store_id_changed{instance="a"} 0x360
 	strandline_config_last_reload_successful{instance="a"} 1x360
 `
 
@@ -74,6 +77,9 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineRulesFail":         `strandline_rule_evaluation_failures_total{instance="c",rule_group="g"} 0+1x360`,
 		"StrandlineAlertsNotSent":     `strandline_alertmanager_errors_total{instance="c",alertmanager="m"} 0+1x360`,
 		"StrandlineBackupFails":       `strandline_backup_last_successful{instance="c"} 0x360`,
+		"StrandlineBackupBehind":      `strandline_backup_recovery_point_age_seconds{instance="c"} 0+1x360`,
+		"StrandlineUploadsFail":       `strandline_object_store_failing{instance="c"} 1x360`,
+		"StrandlineStoreIDChanged":    `strandline_object_store_id_changed{instance="c"} 1x360`,
 		"StrandlineSettingsNotRead":   `strandline_config_last_reload_successful{instance="c"} 0x360`,
 		"":                            "",
 	}

@@ -55,7 +55,8 @@ func startFixture(t *testing.T, extra ...string) *fixture {
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte(fixtureRules), 0o600))
 	flags := testFlags(t.TempDir(), append(extra, "rule-files", rules, "alertmanagers", receiver.URL, "webhook-allow", "127.0.0.1/32",
-		"replica-label", "replica", "backup-dir", t.TempDir(), "backup-schedule", "0 0 1 1 *", "object-store-url", "s3://bucket", "object-store-endpoint", receiver.URL)...)
+		"replica-label", "replica", "backup-dir", t.TempDir(), "backup-schedule", "0 0 1 1 *",
+		"object-store-url", "s3://bucket", "object-store-endpoint", receiver.URL, "object-store-backup-keep", "1d")...)
 	file := fmt.Appendf(nil, fixtureConfig, sha256.Sum256([]byte(fixtureToken)))
 	c := Config{Log: t.Output(), Settings: func() (*config.Config, error) { return config.Load(file, flags) }}
 	c.registry = prometheus.NewRegistry()

@@ -57,6 +57,9 @@ func retention(c *config.Config) string {
 	return strings.Join(bounds, " or ")
 }
 
+// maxRecoveryPointAge is the threshold of the alert StrandlineBackupBehind.
+const maxRecoveryPointAge = 5 * time.Minute
+
 // notifications returns the conditions that need an operator's attention.
 func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	add := func(text string, at time.Time) {
@@ -84,6 +87,17 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	default:
 		add(fmt.Sprintf("The retention, %s, is much shorter than the age of the stored data: %d samples will be deleted at %s. To keep them, increase the retention and restart.",
 			env.cfg.Retention, w.Samples, w.Until.UTC().Format(time.RFC3339)), time.Now())
+	}
+	if o := db.ObjectStatus(); o != nil {
+		if o.Err != nil {
+			add(fmt.Sprintf("Object store: %v.", o.Err), o.FailingSince)
+		}
+		if o.Previous != "" {
+			add(fmt.Sprintf("Object store: switched from store %s to store %s, because %s.", o.Previous, o.Store, o.Reason), o.Since)
+		}
+		if o.RecoveryPointAge > maxRecoveryPointAge {
+			add(fmt.Sprintf("The continuous backup is behind: a restore would lose the last %v.", o.RecoveryPointAge.Round(time.Second)), time.Now())
+		}
 	}
 	for _, u := range db.LimitUses() {
 		if u.Near() && u.Series > 0 {

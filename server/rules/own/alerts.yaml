@@ -167,6 +167,26 @@ groups:
     annotations:
       summary: The last scheduled backup on {{ or $labels.node $labels.instance }} failed.
       description: The server log shows the cause. Check the backup-dir setting and the free space on its disk.
+  - alert: StrandlineBackupBehind
+    expr: strandline_backup_recovery_point_age_seconds > 300
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: A restore from the object store would lose the last {{ $value | humanizeDuration }} of data on {{ or $labels.node $labels.instance }}.
+      description: The web UI and the server log show the cause. If strandline_backup_restorable is 0 and there is no error, the first backup is still being uploaded.
+  - alert: StrandlineUploadsFail
+    expr: strandline_object_store_failing == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Uploads from {{ or $labels.node $labels.instance }} to the object store are failing.
+      description: The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.
+  - alert: StrandlineStoreIDChanged
+    expr: max without (instance, node) (strandline_object_store_id_changed) == 1
+    labels: {severity: warning}
+    annotations:
+      summary: Strandline has switched to a new store ID in the object store.
+      description: A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual object-storage`. The alert resolves after 24 hours.
   - alert: StrandlineSettingsNotRead
     expr: strandline_config_last_reload_successful == 0
     for: 5m

@@ -7,6 +7,7 @@ import { ago } from '../parts'
 import { PollStatus } from '../polled'
 import { Problems, useOverview, useSilences } from './health'
 import { Nodes } from './nodes'
+import { backupSummary } from './objectstore'
 import { Quotas } from './quotas'
 import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
@@ -26,6 +27,7 @@ export function Cluster(): JSX.Element {
   const { settings, runtime, status, health, found, checked } = useOverview(useSilences())
   const version = useVersion()
   const me = settings.data?.['cluster-node'] ?? ''
+  const backup = backupSummary(health.objectStore)
   return <Page>
     <PollStatus on={settings} />
     <PollStatus on={status} />
@@ -34,6 +36,7 @@ export function Cluster(): JSX.Element {
       {checked && found.length === 0 && (status.data ? `${plural(status.data.nodes.length, 'node')}, all healthy. ` : 'The server is healthy. ')}
       {me !== '' && `Connected to ${me}: `}Strandline {version} on {runtime.hostname}, {plural(runtime.GOMAXPROCS, 'core')}, uptime {ago(Date.parse(runtime.startTime) / 1000)} (started {time(Date.parse(runtime.startTime) / 1000)}).
     </p>}
+    {backup !== '' && <p class="note">{backup}</p>}
     {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={settings.data['self-scrape-interval'] !== '0s'} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     <ActiveQueries />

@@ -17,6 +17,7 @@ const full = `min by (node) (${free} / -(deriv(${free}[1d]) < 0) and ${free} off
 const gauges = {
   readOnly: 'strandline_read_only', corrupt: 'strandline_blocks_quarantined', withheld: 'strandline_retention_withheld_samples',
   backupSucceeded: 'strandline_backup_last_successful', corruptWAL: 'strandline_log_damaged_total',
+  recoveryPointAge: 'strandline_backup_recovery_point_age_seconds', restorable: 'strandline_backup_restorable', uploadsFailing: 'strandline_object_store_failing',
 }
 const lossMinutes = 15 // how long a failure remains listed
 const selector = (names: string[]): string => `{__name__=~"${names.join('|')}",job="strandline"}`
@@ -51,6 +52,7 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const own = usePolled<Family[]>('status/self_metrics', { metric_name_pattern: names.join('|') })
   const now = usePolled<Vector>('query', { query: `${selector(failureCounters)} > 0 or on (__name__) ${selector(Object.values(gauges))}` }, minute / 4)
   const before = usePolled<Vector>('query', { query: `${selector(failureCounters)} offset ${lossMinutes}m > 0` }, minute / 4)
+  const notifications = usePolled<{ text: string }[]>('notifications', {}, minute / 4)
 
   const local = ownSamples(own.data ?? [], me)
   const isRemote = (s: Sample): boolean => (s.labels.node ?? '') !== me
@@ -66,6 +68,10 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const health: Health = {
     readOnly: gauge(gauges.readOnly), corrupt: gauge(gauges.corrupt), withheld: gauge(gauges.withheld),
     backupSucceeded: gauge(gauges.backupSucceeded), corruptWAL: gauge(gauges.corruptWAL),
+    objectStore: {
+      age: gauge(gauges.recoveryPointAge), restorable: gauge(gauges.restorable), failing: gauge(gauges.uploadsFailing),
+      node: me, notifications: notifications.data?.map(n => n.text) ?? [],
+    },
     unreachable: silences.data?.alertmanagers.filter(m => m.unreachable) ?? [],
     losses: [...useTotals ? losses(local, 'since startup') : [], ...losses(useTotals ? recent.filter(isRemote) : recent, `in the last ${lossMinutes} minutes`)],
     quotas: useQuotas(),

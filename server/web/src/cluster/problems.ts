@@ -1,5 +1,6 @@
 import { duration, plural, short } from '../format'
 import { manualLink } from '../manual'
+import { objectStoreProblems, type ObjectStoreHealth } from './objectstore'
 import { near, type Quota } from './quotas'
 import { moveError, type Status } from './status'
 
@@ -13,6 +14,7 @@ export interface Health {
   withheld: ReadonlyMap<string, number> // samples that a shortened retention is about to delete; replicas report the same samples
   backupSucceeded: ReadonlyMap<string, number> // 0 if the last scheduled backup failed
   corruptWAL: ReadonlyMap<string, number>
+  objectStore: ObjectStoreHealth
   unreachable: { url: string, error?: string }[] // Alertmanagers
   losses: Problem[]
   quotas: Quota[]
@@ -26,7 +28,7 @@ const diskWarningTime = 14 * 86400 // seconds; report a disk that will be full w
 const at = (node: string): string => node === '' ? '' : ` on ${node}`
 
 /** Returns all current problems, most severe first. */
-export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...lossProblems(health), ...serverProblems(health, status !== null), ...status ? moveProblems(status) : []]
+export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...lossProblems(health), ...objectStoreProblems(health.objectStore), ...serverProblems(health, status !== null), ...status ? moveProblems(status) : []]
 
 function clusterProblems({ nodes, groups }: Status): Problem[] {
   const found: Problem[] = []

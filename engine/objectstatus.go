@@ -1,0 +1,110 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+)
+
+// storeChangeNotice is how long ObjectStatus reports a change of the store ID.
+const storeChangeNotice = 24 * time.Hour
+
+// ObjectStatus describes this node's use of the object store.
+type ObjectStatus struct {
+	Store string    // the store ID, which is the first element of all keys; "" until it is chosen
+	Since time.Time // when it was chosen
+	// Previous is the store ID that was abandoned for the given Reason. Both are set for 24 hours.
+	Previous, Reason string
+
+	Backup bool // whether continuous backup is enabled; the next two fields require it
+	// Restorable reports whether there is a backup of every shard on this node.
+	Restorable bool
+	// RecoveryPointAge is the age of the oldest change on this node that a restore would lose, or 0 if there
+	// is none. Until the backup is Restorable, it is the time since the backup began.
+	RecoveryPointAge time.Duration
+
+	Err          error // of the last attempt to upload; nil if it succeeded
+	FailingSince time.Time
+	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
+}
+
+// ObjectStatus returns nil if no object store is configured. It makes no request.
+func (db *DB) ObjectStatus() *ObjectStatus {
+	if db.owner == nil {
+		return nil
+	}
+	b, s := &db.objects, db.owner.current()
+	st := &ObjectStatus{Store: s.Store, Since: db.owner.started, Backup: b.log != nil}
+	if s.Store != "" {
+		st.Since = time.UnixMilli(s.Since)
+	}
+	if db.opts.Clock.Now().Sub(st.Since) < storeChangeNotice {
+		st.Previous, st.Reason = s.Previous, s.Reason
+	}
+	for _, r := range []*retryState{&b.uploading, &b.shipping} {
+		if f := r.failure.Load(); f != nil {
+			st.Err, st.FailingSince = f.err, f.since
+		}
+	}
+	if b.log == nil {
+		return st
+	}
+	now := bucket.Millis(db.opts.Clock.Now())
+	point := now
+	st.Restorable, st.Gaps = true, b.log.gaps.Load()
+	for i := range s.Streams {
+		switch p := &s.Streams[i]; {
+		case !b.log.holds(i):
+		case i == len(db.shards) && p.Shipped == 0, i < len(db.shards) && p.State == nil:
+			st.Restorable, point = false, min(point, st.Since.UnixMilli())
+		case i < len(db.shards) && !p.complete():
+			point = min(point, max(p.Broken, s.Since))
+		default:
+			point = min(point, b.log.streams[i].oldestPending(p, now))
+		}
+	}
+	st.RecoveryPointAge = time.Duration(now-point) * time.Millisecond
+	return st
+}
+
+// objectMetric is a metric that is exported only with an object store, and with continuous backup if backup is set.
+type objectMetric struct {
+	desc   *prometheus.Desc
+	kind   prometheus.ValueType
+	backup bool
+	of     func(*ObjectStatus) float64
+}
+
+func objectMetrics() []objectMetric {
+	c, g := prometheus.CounterValue, prometheus.GaugeValue
+	desc := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
+	flag := func(set bool) float64 {
+		if set {
+			return 1
+		}
+		return 0
+	}
+	return []objectMetric{
+		{desc("strandline_backup_recovery_point_age_seconds", "Age of the oldest change on this node that a restore from the object store would lose, in seconds. Until the first backup is complete, the time since it began."),
+			g, true, func(s *ObjectStatus) float64 { return s.RecoveryPointAge.Seconds() }},
+		{desc("strandline_backup_restorable", "Whether the object store has a backup of every shard on this node (1) or not yet (0)."),
+			g, true, func(s *ObjectStatus) float64 { return flag(s.Restorable) }},
+		{desc("strandline_backup_gaps_total", "Total number of times that WAL entries were truncated before they could be uploaded to the object store."),
+			c, true, func(s *ObjectStatus) float64 { return float64(s.Gaps) }},
+		{desc("strandline_object_store_failing", "Whether the last backup upload or access check of the object store failed (1) or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.Err != nil) }},
+		{desc("strandline_object_store_id_changed", "Whether the store ID was replaced in the last 24 hours (1), for example because a copy of the data directory used it, or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.Previous != "") }},
+	}
+}
+
+func (c *collector) collectObjectStatus(ch chan<- prometheus.Metric) {
+	st := c.db.ObjectStatus()
+	for _, m := range objectMetrics() {
+		if st != nil && (st.Backup || !m.backup) {
+			ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.of(st))
+		}
+	}
+}
