@@ -40,6 +40,12 @@
 // Options.MinFreeBytes the engine rejects writes, but deletes, retention and backups continue to work
 // (space.go).
 //
+// # Continuous backup
+//
+// With Options.Objects, committed log entries and new blocks are uploaded in the background
+// (objectbackup.go). Everything that publishes or deletes objects first verifies that no copy of the
+// data directory uses the same store ID (objectowner.go). See internal/bucket/FORMAT.md.
+//
 // # Failure and concurrency
 //
 // A failed WAL write, fsync or manifest update stops the engine: every method returns

@@ -16,7 +16,7 @@ import (
 
 // Continuous backup has two independent loops. logShipper uploads committed log entries and the
 // metadata, and stateUploader uploads manifests and their files. In a cluster, the record objectState
-// tells all nodes which of them does so for each shard, and how far it has come.
+// specifies which node does so for each shard, and how far it has come.
 
 const (
 	// finalShipTimeout limits the upload of the remaining log entries in Close.
@@ -109,6 +109,7 @@ func (db *DB) startObjects() {
 		return
 	}
 	b.log.noteRecovered()
+	b.wg.Go(func() { db.each(ctx, tick, func(context.Context) error { b.log.saveTimes(); return nil }) })
 	every(&b.shipping, maxShipRetryDelay, "failed to upload log entries to the object store",
 		func(failing bool) bool { return b.log.due() || claimDue(failing) },
 		func(ctx context.Context) error { return b.log.ship(ctx, false) })
@@ -131,6 +132,7 @@ func (db *DB) stopObjects() {
 	ctx, cancel := context.WithTimeout(db.life, finalShipTimeout)
 	defer cancel()
 	if err := b.log.ship(ctx, true); err != nil {
+		b.log.saveTimes()
 		db.opts.Logger.Warn("failed to upload the last log entries to the object store; the backup continues after the next start", "err", err)
 	}
 }

@@ -450,6 +450,61 @@ func TestShutdownWithUnreachableBucket(t *testing.T) {
 	})
 }
 
+func TestEntryTimesSurviveACrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newUploader(t)
+		u.wait(5 * time.Second)
+		first := u.keys(u.expectCurrent(), bucket.KindState)[0]
+		var times []int64
+		for value := range 10 {
+			u.write(value)
+			times = append(times, time.Now().UnixMilli())
+			u.wait(2 * time.Second)
+		}
+		killed := u.copyDisk()
+		killed.fs, killed.store = u.fs.CrashClone(rand.New(rand.NewPCG(1, 1)), 100), u.store.Clone()
+		u.wait(time.Hour)
+		killed.open()
+		killed.wait(5 * time.Second)
+		for value, at := range times {
+			if got := killed.replay(first, at); len(got) != value+1 {
+				t.Fatalf("at the time of write %d, the backup contains %v", value, got)
+			}
+		}
+	})
+}
+
+const goldenTimes = `{"version":1,"shards":[[[7,1700000000900],[9,1700000001000]],null],"crc32c":"d518b225"}` + "\n"
+
+func TestTimesFormat(t *testing.T) {
+	b, err := encodeTimes([]applyMarks{{{5, 1700000000100}, {7, 1700000000900}, {9, 1700000001000}}, nil})
+	if err != nil || string(b) != goldenTimes {
+		t.Fatalf("encoded %s, %v", b, err)
+	}
+	if got, err := decodeTimes(b, 2); err != nil || !slices.Equal(got[0], applyMarks{{7, 1700000000900}, {9, 1700000001000}}) {
+		t.Errorf("decoded %v, %v", got, err)
+	}
+	for _, torn := range [][]byte{b[:len(b)/2], bytes.Replace(b, []byte("[9"), []byte("[8"), 1)} {
+		if _, err := decodeTimes(torn, 2); err == nil {
+			t.Errorf("accepted %s", torn)
+		}
+	}
+}
+
+func FuzzDecodeTimes(f *testing.F) {
+	f.Add([]byte(`{"version":1,"shards":[[[7,5],[9,4]],null]}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if shards, err := decodeTimes(b, 2); err == nil {
+			if b, err = encodeTimes(shards); err == nil {
+				_, err = decodeTimes(b, 2)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
 func TestMetadataAndRecordsAreBackedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUploader(t)

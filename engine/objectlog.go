@@ -44,6 +44,7 @@ type logShipper struct {
 
 	keptBytes, gaps atomic.Int64
 	maxKept         atomic.Int64
+	savedTimes      []byte        // see saveTimes
 	shipping        chan struct{} // held during a shipment
 	mu              struct {
 		sync.Mutex
@@ -77,6 +78,7 @@ func newLogShipper(db *DB) *logShipper {
 		}
 	}
 	l.mu.waits = make([]shipWait, len(l.streams))
+	l.loadTimes()
 	return l
 }
 
@@ -264,10 +266,11 @@ func (l *logShipper) due() (due bool) {
 		if !l.takes(i, p, false) {
 			continue
 		}
-		// Kept entries would not survive a crash. The wait starts after an upload, but entries wait from its start.
 		size += bytes
-		due = due || p.Shipper == "" || i != l.meta() && p.Chains < state.Chains || len(kept) > 0 || l.hasGap(i, p) || l.waited(i, p, shipInterval) ||
-			l.now()-s.oldestPending(p, l.now()) >= shipInterval.Milliseconds()
+		starts := p.Shipper == "" || l.hasGap(i, p) || i != l.meta() && p.Chains < state.Chains
+		// The second condition covers a clock that was set back.
+		old := l.now()-s.oldestPending(p, l.now()) >= shipInterval.Milliseconds() || l.waited(i, p, shipInterval)
+		due = due || starts || old || len(kept) > 0 // Kept entries would not survive a crash.
 	}
 	return due || size >= shipBytes
 }

@@ -20,6 +20,8 @@ const (
 	// objectRecords is the prefix of the records that describe the bucket. Backups omit them.
 	objectRecords  = "objects/"
 	objectStateKey = objectRecords + "state"
+	// standaloneNode is the node name of a standalone server.
+	standaloneNode = "standalone"
 
 	// claimInterval is how often an idle node verifies its access to the bucket and its ownership.
 	claimInterval = 10 * time.Minute
@@ -157,7 +159,7 @@ func (o *storeOwner) identity() (owner, node string) {
 	if m, ok := o.db.committer.(Member); ok {
 		return m.ClusterID(), m.NodeName()
 	}
-	return o.db.claim.self.Store, "standalone"
+	return o.db.claim.self.Store, standaloneNode
 }
 
 func (o *storeOwner) node() string {
@@ -274,13 +276,21 @@ func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func
 
 // bind returns the record, after making sure that it belongs to this owner.
 func (o *storeOwner) bind(ctx context.Context) (*objectState, error) {
-	owner, _ := o.identity()
+	owner, node := o.identity()
 	s := o.read()
 	switch {
 	case owner == "":
 		return nil, fmt.Errorf("%w: the cluster has not formed yet", model.ErrUnavailable)
 	case s.Store != "" && s.Owner != owner && s.Owner == o.db.claim.self.Store: // a standalone server became a cluster
-		return o.update(ctx, s.Store, func(s *objectState) error { s.Owner = owner; return nil })
+		return o.update(ctx, s.Store, func(s *objectState) error {
+			s.Owner = owner
+			for i := range s.Streams {
+				if p := &s.Streams[i]; p.Uploader == standaloneNode {
+					p.Uploader = node
+				}
+			}
+			return nil
+		})
 	case s.Store == "" || s.Owner != owner:
 		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return reasonNewOwner, nil })
 	case s.Store == o.outdated:

@@ -29,6 +29,19 @@ func (ms applyMarks) add(m applyMark, resolution int64) applyMarks {
 	return append(ms, m)
 }
 
+// merge reduces the marks in place to a resolution, which it doubles until at most limit remain.
+func (ms applyMarks) merge(resolution int64, limit int) (applyMarks, int64) {
+	for ; ; resolution *= 2 {
+		merged := ms[:0]
+		for _, m := range ms {
+			merged = merged.add(m, resolution)
+		}
+		if ms = merged; len(ms) <= limit {
+			return ms, resolution
+		}
+	}
+}
+
 // keptEntries are encoded log entries that were truncated from the WAL before they were shipped.
 type keptEntries struct {
 	first, last uint64
@@ -55,22 +68,14 @@ type shipStream struct {
 func (s *shipStream) note(index uint64, bytes int, now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if index < s.mu.last || index == 0 {
-		return
-	}
-	if n := len(s.mu.marks); index == s.mu.last && n > 0 {
+	if index <= s.mu.last {
 		return
 	}
 	s.mu.last, s.mu.bytes = index, s.mu.bytes+int64(bytes)
 	s.mu.resolution = max(s.mu.resolution, 1)
 	s.mu.marks = s.mu.marks.add(applyMark{index, now}, s.mu.resolution)
-	for len(s.mu.marks) > s.maxMarks {
-		s.mu.resolution *= 2
-		merged := s.mu.marks[:0]
-		for _, m := range s.mu.marks {
-			merged = merged.add(m, s.mu.resolution)
-		}
-		s.mu.marks = merged
+	if len(s.mu.marks) > s.maxMarks {
+		s.mu.marks, s.mu.resolution = s.mu.marks.merge(2*s.mu.resolution, s.maxMarks*3/4)
 	}
 }
 
@@ -78,8 +83,9 @@ func (s *shipStream) note(index uint64, bytes int, now int64) {
 func (s *shipStream) forget(shipped uint64) (freed int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if rest := s.mu.marks.from(shipped + 1); len(rest) < len(s.mu.marks) {
-		s.mu.marks, s.mu.resolution = slices.Clone(rest), 1
+	// One mark stays, because a new store needs a time for the entries that are shipped again.
+	if n := len(s.mu.marks) - len(s.mu.marks.from(shipped+1)); n > 1 {
+		s.mu.marks, s.mu.resolution = slices.Clone(s.mu.marks[n-1:]), 1
 	}
 	for len(s.mu.kept) > 0 && s.mu.kept[0].last <= shipped {
 		freed += int64(len(s.mu.kept[0].data))
