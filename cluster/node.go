@@ -240,7 +240,7 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 // by their text, which must therefore stay the same across versions.
 var answeredErrors = []error{
 	errUnheard, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
-	ErrIdentity, errBehind, rpc.ErrMessage,
+	ErrIdentity, errBehind, rpc.ErrMessage, model.ErrObjectStore, errNeedsObjects,
 }
 
 func (n *Node) fail(err error) {

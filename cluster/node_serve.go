@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -100,6 +101,11 @@ func orElsewhere(respond func([]byte, error)) func([]byte, error) {
 	return func(data []byte, err error) {
 		if model.IsDamage(err) {
 			err = fmt.Errorf("%w: %w", model.ErrUnavailable, err)
+		}
+		for _, e := range []error{model.ErrObjectStore, errNeedsObjects} { // recognized only at the start of the text
+			if errors.Is(err, e) && !strings.HasPrefix(err.Error(), e.Error()) {
+				err = fmt.Errorf("%w: %w", e, err)
+			}
 		}
 		respond(data, err)
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -193,6 +194,7 @@ func (p *reading) syncAtOnce(ctx context.Context, shards []int) (time.Duration, 
 // are asked for its shards, until there are none. syncing says that fn makes the shards fresh.
 func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(context.Context, string, []int) error) error {
 	var unheard atomic.Bool // by a node that holds some
+	var objectErr error     // of a node that was reached, but could not read from the object store
 	for open := shards; len(open) > 0; {
 		byNode, orphans := p.assign(open)
 		if len(orphans) > 0 {
@@ -201,9 +203,9 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 			}
 			err := fmt.Errorf("%w: no node with a replica of shards %v can be reached", model.ErrUnavailable, orphans)
 			if !p.wanted.Partial || syncing && p.demands() { // one that can't be as fresh has data still
-				return err
+				return cmp.Or(objectErr, err)
 			}
-			p.warn(fmt.Sprintf("shards %v are missing: no node with a replica can be reached", orphans))
+			p.warn(fmt.Sprintf("shards %v are missing: %v", orphans, cmp.Or(objectErr, errors.New("no node with a replica can be reached"))))
 		}
 		var mu sync.Mutex
 		open = nil
@@ -219,7 +221,9 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 				unheard.CompareAndSwap(false, errors.Is(err, errUnheard))
 				mu.Lock()
 				defer mu.Unlock()
-				open = append(open, of...)
+				if open = append(open, of...); errors.Is(err, model.ErrObjectStore) {
+					objectErr = err
+				}
 				return nil
 			})
 		}

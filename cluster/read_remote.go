@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -34,6 +35,7 @@ type remoteSelection struct {
 	asking chan struct{} // holds a token while a request is under way
 	// rawOnly is set once the node has rejected a read with windows, because it runs an older version.
 	rawOnly atomic.Bool
+	objects bool // reads use mode readObjects; guarded by asking
 	mu      struct {
 		sync.Mutex
 		pieces map[seriesRead][]byte // complete series that have not been read yet
@@ -134,7 +136,7 @@ func (r *remoteSelection) close() {
 func (r *remoteSelection) keys(sel *model.Selection, d *decoder) error {
 	for !d.Bad && len(sel.Series) < r.total {
 		if len(d.B) == 0 {
-			b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putUvarints(putBool(putUvarints(nil, r.id), true), uint64(len(sel.Series)), 0, 0))
+			b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putUvarints(append(putUvarints(nil, r.id), readKeys), uint64(len(sel.Series)), 0, 0))
 			if err != nil {
 				return err
 			}
@@ -198,12 +200,11 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 	}
 	floats, hists := len(dst.T), len(dst.Hist)
 	for {
-		req := putUvarints(putBool(putUvarints(nil, r.id), false), uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
-		b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putWindows(req, w, fill))
+		req := putUvarints(nil, uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
+		answer, err := r.call(cmp.Or(dst.Context, r.ctx), putWindows(req, w, fill))
 		if err != nil {
 			return err
 		}
-		answer := decode(b)
 		d := decode(answer.Bytes())
 		more := d.piece(dst, w)
 		if err := d.end(); err != nil || answer.Bad {

@@ -47,11 +47,19 @@ type selection struct {
 	last  seriesRead // the read whose result is in cols
 	cols  model.Columns
 	piece []byte // scratch
+
+	cancel    context.CancelFunc // of cols.Context
+	objects   bool               // allowObjects has been called
+	stopTimer context.CancelFunc // nil if reads have no deadline
 }
 
 func (x *selection) close() {
+	x.cancel()
 	x.busy.Lock()
 	defer x.busy.Unlock()
+	if x.stopTimer != nil {
+		x.stopTimer()
+	}
 	x.sel.Close()
 }
 
@@ -95,7 +103,9 @@ func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []by
 func (l *localReads) lendSelections(from *rpc.Wire, sels []*model.Selection) (open []*selection, ids []uint64, err error) {
 	for i, sel := range sels {
 		x, id := &selection{sel: sel, last: seriesRead{series: -1}}, rand.Uint64()|1
+		x.cols.Context, x.cancel = context.WithCancel(refuseObjects(context.Background()))
 		if err = l.selections.add(id, from, x); err != nil {
+			x.cancel()
 			model.CloseAll(sels[i:])
 			break
 		}
@@ -127,8 +137,9 @@ func (x *selection) keys(dst []byte, from, end int) []byte {
 // the series behind it as there is room; or, asked for keys, more of them.
 func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	d := decode(data)
-	id, keys, i := d.Uvarint(), d.bool(), d.count()
-	at := pieceOf{d.count(), d.count()}
+	id := d.Uvarint()
+	mode, terms := d.readMode()
+	i, at := d.count(), pieceOf{d.count(), d.count()}
 	w, fill := d.windows()
 	if err := d.end(); err != nil {
 		return nil, err
@@ -139,10 +150,23 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	}
 	x.busy.Lock()
 	defer x.busy.Unlock()
-	if keys {
+	switch mode {
+	case readKeys:
 		return x.keys(nil, i, pieceBytes), nil
+	case readSamples:
+		return x.samples(seriesRead{i, w, fill}, at)
 	}
-	var out []byte
+	x.allowObjects(terms)
+	out, err := x.samples(seriesRead{i, w, fill}, at)
+	if err != nil {
+		return nil, err
+	}
+	return append(putObjectReads(x.cols.Context, nil), out...), nil
+}
+
+// samples encodes the series of a read from a position, followed by as many later series as fit.
+func (x *selection) samples(first seriesRead, at pieceOf) (out []byte, _ error) {
+	i, w, fill := first.series, first.windows, first.fill
 	// A read with windows returns little, so the decoded bytes count too. That limits the duration.
 	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < pieceBytes; i, at = i+1, (pieceOf{}) {
 		if err := x.load(seriesRead{i, w, fill}); err != nil {

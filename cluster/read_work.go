@@ -93,11 +93,7 @@ func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]
 // from time to time that it is still at it.
 func (n *Node) workAt(ctx context.Context, at synced, shards []int, request []byte) ([]byte, error) {
 	l, id := n.peers.bulk(at.name), rand.Uint64()|1
-	left := time.Duration(0) // no end
-	if t, ok := ctx.Deadline(); ok {
-		left = max(1, time.Until(t))
-	}
-	b, err := l.Call(ctx, rpc.KindWork, 0, putWork(&workRequest{id, at.life, left, shards, request}))
+	b, err := l.Call(ctx, rpc.KindWork, 0, putWork(&workRequest{id, at.life, timeLeft(ctx), shards, request}))
 	return awaitWork(ctx, l, id, b, err)
 }
 

@@ -89,7 +89,7 @@ func countRaw(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, minT
 		if include != nil && !include(s) {
 			return nil
 		}
-		if err := readCounts(&c, s, minT, cs[i].T-1); err != nil {
+		if err := readCounts(ctx, &c, s, minT, cs[i].T-1); err != nil {
 			return err
 		}
 		for k, e := range c.Estimates { // the samples that were kept lie between the estimates

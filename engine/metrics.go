@@ -44,6 +44,12 @@ func figures() []figure {
 		{"strandline_series_table_bytes", "Size of the active series tables on disk, in bytes.", g, func(s *Stats) float64 { return float64(s.TableBytes) }},
 		{"strandline_index_cache_hits_total", "Total number of block index pages found in the cache.", c, func(s *Stats) float64 { return float64(s.IndexCache.Hits) }},
 		{"strandline_index_cache_misses_total", "Total number of block index pages read from disk.", c, func(s *Stats) float64 { return float64(s.IndexCache.Misses) }},
+		{"strandline_object_cache_bytes", "Size of the disk cache for data from the object store, in bytes.", g, func(s *Stats) float64 { return float64(s.ObjectReads.CacheDiskBytes) }},
+		{"strandline_object_cache_memory_bytes", "Size of the data from the object store that is cached in memory because the disk cache is disabled or its disk is full, in bytes.", g, func(s *Stats) float64 { return float64(s.ObjectReads.CacheMemoryBytes) }},
+		{"strandline_object_cache_hits_total", "Total number of pages of tiered blocks found in the cache, including those that were read ahead.", c, func(s *Stats) float64 { return float64(s.ObjectReads.CacheHits) }},
+		{"strandline_object_cache_misses_total", "Total number of pages of tiered blocks that were not in the cache when a query needed them.", c, func(s *Stats) float64 { return float64(s.ObjectReads.CacheMisses) }},
+		{"strandline_object_cache_errors_total", "Total number of failed disk operations and corrupt files in the cache for data from the object store.", c, func(s *Stats) float64 { return float64(s.ObjectReads.CacheErrors) }},
+		{"strandline_object_read_failures_total", "Total number of reads of tiered blocks that failed because the object store was unavailable or an object was missing, archived or corrupt.", c, func(s *Stats) float64 { return float64(s.ObjectReads.Failures) }},
 		{"strandline_head_samples", "Number of samples in memory that have not been flushed to blocks.", g, func(s *Stats) float64 { return float64(s.HeadSamples) }},
 		{"strandline_head_bytes", "Approximate size of the compressed samples in memory, in bytes.", g, func(s *Stats) float64 { return float64(s.HeadBytes) }},
 		{"strandline_read_only", "Whether writes are rejected because the disk is nearly full (1) or not (0).", g, func(s *Stats) float64 {

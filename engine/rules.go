@@ -274,7 +274,7 @@ func countBefore(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int) (
 	}
 	var c model.Columns
 	err = eachSeriesOfRule(ctx, r, cs, i, cs[i].T-1, func(s model.Series) error {
-		err := readCounts(&c, s, -maxTime, cs[i].T-1)
+		err := readCounts(ctx, &c, s, -maxTime, cs[i].T-1)
 		n := int64(len(c.Hist)) + countFloats(&c, 0)
 		if samples += n; n > 0 {
 			series++
@@ -285,8 +285,9 @@ func countBefore(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int) (
 }
 
 // readCounts reads as little of a series as is needed to count its samples in a time range.
-func readCounts(c *model.Columns, s model.Series, minT, maxT int64) error {
+func readCounts(ctx context.Context, c *model.Columns, s model.Series, minT, maxT int64) error {
 	c.Reset()
+	c.Context = model.OmitNothing(ctx) // an outage of the object store must not hide samples that would be lost
 	if w, ok := s.(model.WindowedSeries); ok {
 		return w.ReadWindows(c, &model.Windows{First: maxT, Width: maxT - minT + 1, Count: 1, Need: model.NeedEnds})
 	}

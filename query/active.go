@@ -44,7 +44,7 @@ type active struct {
 	opts  *Options
 	ids   *atomic.Uint64 // the last one given
 	top   *top
-	slots chan struct{}
+	slots *Slots
 	mu    struct {
 		sync.Mutex
 		queries map[uint64]*entry
@@ -61,10 +61,11 @@ type entry struct {
 type cost struct {
 	engine          string // what evaluated it; "": nobody knows
 	series, samples int64  // read
+	objects         model.ObjectCounts
 }
 
 func newActive(opts *Options, ids *atomic.Uint64, t *top) *active {
-	a := &active{opts: opts, ids: ids, top: t, slots: make(chan struct{}, opts.MaxConcurrent)}
+	a := &active{opts: opts, ids: ids, top: t, slots: NewSlots(opts.MaxConcurrent)}
 	a.mu.queries = map[uint64]*entry{}
 	return a
 }
@@ -79,9 +80,8 @@ func (a *active) enter(ctx context.Context, q ActiveQuery) (context.Context, fun
 		cancel(err)
 		return nil, nil, err
 	}
-	select {
-	case a.slots <- struct{}{}:
-	case <-ctx.Done():
+	ctx, release, err := a.slots.Acquire(ctx)
+	if err != nil {
 		a.remove(e)
 		err := queueError(ctx)
 		cancel(err)
@@ -91,7 +91,7 @@ func (a *active) enter(ctx context.Context, q ActiveQuery) (context.Context, fun
 	e.Running, e.began = true, a.opts.Clock.Now()
 	a.mu.Unlock()
 	return ctx, func(c cost, err error) {
-		<-a.slots
+		release()
 		a.remove(e)
 		cancel(nil)
 		now := a.opts.Clock.Now()
@@ -115,7 +115,7 @@ func (a *active) add(e *entry) error {
 	if a.opts.MaxQueued < 0 {
 		max = a.opts.MaxConcurrent
 	}
-	if len(a.mu.queries) >= max {
+	if len(a.mu.queries)-int(a.slots.moved.Load()) >= max {
 		limit := &model.LimitError{What: "concurrent queries", Limit: int64(a.opts.MaxConcurrent), Flag: "query-max-concurrent",
 			Whose: "server", Remedy: "retry later"}
 		return fmt.Errorf("%w: %w", model.ErrOverloaded, limit)
@@ -141,6 +141,9 @@ func (a *active) log(ctx context.Context, e *entry, took time.Duration, c cost, 
 		slog.Int64("series", c.series), slog.Int64("samples", c.samples)}
 	if c.engine != "" {
 		attrs = append(attrs, slog.String("engine", c.engine))
+	}
+	if c.objects.Requests > 0 {
+		attrs = append(attrs, slog.Int64("object_requests", c.objects.Requests), slog.Int64("object_bytes", c.objects.Bytes))
 	}
 	if err != nil {
 		attrs = append(attrs, slog.String("err", err.Error()))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
@@ -202,7 +203,12 @@ func (r *cachedRange) result(a *answer) *promql.Result {
 // compute evaluates the steps that are missing, and keeps them with the others. Nil: samples came
 // meanwhile that change those, so that the answer would be of no instant.
 func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result {
-	defer x.leave()
+	// Other queries with the same key may need only local data, so they must not wait for the object store.
+	leave, outer := sync.OnceFunc(x.leave), model.ObjectReadsOf(ctx)
+	defer leave()
+	reads := &model.ObjectReads{BeforeWait: func(ctx context.Context) error { leave(); return outer.Wait(ctx) }}
+	defer func() { outer.Add(reads.Take()) }()
+	ctx = model.WithObjectReads(ctx, reads)
 	runs := runs(r.window, x.missing)
 	computed := r.count(runs)
 	r.e.cache.misses.Add(computed)
@@ -223,7 +229,11 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 			return r.q.evaluate(ctx)
 		}
 		defer q.Close()
-		part := r.part(ctx, q, q.evaluate(ctx), at)
+		res := q.evaluate(ctx)
+		if errors.Is(res.Err, model.ErrObjectStore) { // evaluating all steps would wait for it again
+			return &promql.Result{Err: res.Err}
+		}
+		part := r.part(ctx, q, res, at)
 		if part == nil || !part.goesWith(x.have) {
 			r.forget(ctx)
 			return r.q.evaluate(ctx)

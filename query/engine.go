@@ -243,6 +243,7 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 		res.Err = errLongLabel
 	}
 	took := dq.cost()
+	took.objects = model.ObjectReadsOf(ctx).Take()
 	done(took, res.Err)
 	if res.Err != nil {
 		qry.Close()

@@ -25,6 +25,10 @@ const batchPoints = 1 << 19
 // errUnfit wraps why an aggregation can't be done in parts.
 var errUnfit = errors.New("cannot push down the aggregation")
 
+// errNeedsObjects fails a fragment that would wait for the object store without Request.Objects. Nodes
+// recognize it by its text.
+var errNeedsObjects = errors.New("the fragment requires the object store")
+
 var _ model.FragmentFunc = (*Engine)(nil).Fragment
 
 // Fragment implements model.FragmentFunc. It computes a partial aggregation over the series of r,
@@ -44,9 +48,13 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	if err != nil {
 		return nil, err
 	}
+	if !req.Objects {
+		ctx = model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: func(context.Context) error { return errNeedsObjects }})
+	}
 	a, err := e.evaluateAllowed(ctx, r, req)
-	took := cost{}
+	took := cost{objects: model.ObjectReadsOf(ctx).Take()}
 	if a != nil {
+		a.Cost.Objects = took.objects
 		took.series, took.samples = a.Cost.Series, a.Cost.SamplesRead
 	}
 	ended := context.Cause(ctx) // before done, which ends it in any case
@@ -55,6 +63,8 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	case err == nil:
 	case ended != nil:
 		return nil, ended
+	case errors.Is(err, errNeedsObjects):
+		a = &partial.Answer{Unfit: errNeedsObjects.Error()}
 	default: // the samples, or the same error, will come when they are asked for
 		a = &partial.Answer{Unfit: err.Error()}
 	}

@@ -40,7 +40,7 @@ func (p *prior) last(ls labels.Labels) (*histogram.FloatHistogram, error) {
 	if p.err != nil || i == len(p.list) || !labels.Equal(p.list[i].Labels(), ls) {
 		return nil, p.err
 	}
-	var c model.Columns
+	c := model.Columns{Context: p.ctx}
 	if err := p.list[i].Read(&c); err != nil || len(c.Hist) == 0 {
 		return nil, err
 	}

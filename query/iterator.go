@@ -84,7 +84,7 @@ func (it *iterator) load() bool {
 	it.q.release(it.held)
 	it.held = 0
 	it.cols.Reset()
-	it.cols.Fill = downsampled.Fill(it.src.use.function)
+	it.cols.Fill, it.cols.Context = downsampled.Fill(it.src.use.function), it.src.prior.ctx
 	if it.err = it.src.Read(it.cols); it.err == nil {
 		it.src.use.recorder.Read(it.src.use.function, it.cols.Estimates)
 		it.held = int64(len(it.cols.T) + len(it.cols.Hist))

@@ -154,6 +154,7 @@ func (q *querier) recycle() {
 	for _, it := range q.mu.iterators {
 		if cap(it.cols.T)+cap(it.cols.Hist) <= pooledColumnsMax {
 			it.cols.Reset()
+			it.cols.Context = nil
 			q.pool.Put(it.cols)
 		}
 		it.cols = &model.Columns{}

@@ -195,12 +195,34 @@ func (s *scattered) gather(ctx context.Context, req *partial.Request) (result *p
 		return none, err
 	}
 	req.Allowance, req.Trace = allowed.Samples, s.tracer != nil
-	b := req.Append(nil)
+	a, err := s.request(ctx, req)
+	if err != nil || a.Unfit != errNeedsObjects.Error() {
+		return a, err
+	}
+	reads := model.ObjectReadsOf(ctx)
+	if err := reads.Wait(ctx); err != nil {
+		return none, err
+	}
+	omissions, _ := model.OmissionsOf(ctx)
+	if deadline, ok := ctx.Deadline(); ok && omissions != nil { // only reading the samples can give a partial result
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	req.Objects = true
+	a, err = s.request(ctx, req)
+	reads.Add(a.Cost.Objects)
+	return a, err
+}
+
+// request sends a request to all nodes and merges their responses.
+func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
+	none, b := &partial.Answer{}, req.Append(nil)
 	if len(b) > model.MaxFragmentRequest {
 		return none, errUnfit
 	}
 	all, err := s.e.scatterer.Scatter(ctx, b)
-	if err != nil && req.Trace && ctx.Err() == nil { // an older node rejects the request
+	if err != nil && req.Trace && !req.Objects && ctx.Err() == nil { // an older node rejects the request
 		req.Trace = false
 		all, err = s.e.scatterer.Scatter(ctx, req.Append(nil))
 	}

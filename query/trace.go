@@ -38,7 +38,7 @@ func (t *tracing) finish(c cost, v parser.Value) *Trace {
 		return nil
 	}
 	t.root.Seconds = t.e.opts.Clock.Now().Sub(t.start).Seconds()
-	t.root.Engine = c.engine
+	t.root.Engine, t.root.ObjectRequests, t.root.ObjectBytes = c.engine, c.objects.Requests, c.objects.Bytes
 	t.root.Counts = exec.Counts{SeriesIn: c.series, SeriesOut: int64(seriesIn(v)), Samples: c.samples}
 	return t.root
 }

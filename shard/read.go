@@ -39,8 +39,10 @@ type seriesReader struct {
 	group    groupScratch
 	windowed windowReader
 	omit     func(*liveBlock, error) bool // reports whether to skip unreadable data; nil means never
+	plan     *block.Plan                  // for the chunks of tiered blocks; may be nil
 
-	estimates bool // gather replaces downsampled intervals with samples
+	estimates     bool // gather replaces downsampled intervals with samples
+	onlyExemplars bool // readBlock skips all other chunks
 }
 
 // reader returns buffers for one read, which ends with release.
@@ -57,20 +59,22 @@ func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 
 func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
 	dst.Bytes += r.dec.Decoded
-	r.ctx, r.omit = nil, nil
+	r.ctx, r.omit, r.plan = nil, nil, nil
 	sel.q.readers.Put(r)
 }
 
 // block returns the reader of a block for this read.
 func (r *seriesReader) block(b *liveBlock) *block.Reader {
-	return b.r.WithContext(cmp.Or(r.ctx, context.Background()))
+	return b.r.WithPlan(cmp.Or(r.ctx, context.Background()), r.plan)
 }
 
 // Read implements model.Series. It decodes directly into the columns if they are empty.
-func (x *selected) Read(dst *model.Columns) error {
+func (x *selected) Read(dst *model.Columns) error { return x.read(dst, x.planner.plan(readKind{})) }
+
+func (x *selected) read(dst *model.Columns, plan *block.Plan) error {
 	r := x.sel.reader(dst)
 	defer x.sel.release(r, dst)
-	if len(dst.T) > 0 {
+	if r.plan = plan; len(dst.T) > 0 {
 		return x.readBehind(dst, r)
 	}
 	own := r.m.cols
@@ -176,7 +180,7 @@ func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT 
 	}
 	for i := range r.metas {
 		m := &r.metas[i]
-		if m.MaxT < minT || m.MinT > maxT {
+		if m.MaxT < minT || m.MinT > maxT || r.onlyExemplars && m.Kind != chunk.Exemplars {
 			continue
 		}
 		data, err := r.block(b).Chunk(m)
@@ -195,7 +199,7 @@ func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT 
 
 // orOmit returns the error unless the read goes on without what can't be read.
 func (r *seriesReader) orOmit(b *liveBlock, err error) error {
-	if r.omit != nil && r.omit(b, err) {
+	if r.omit != nil && r.omit(b, err) || r.omitObject(b, err) {
 		return nil
 	}
 	return err

@@ -32,7 +32,7 @@ func (r *windowReader) splitDownsampled() bool {
 	r.intervals.senders, r.intervals.end, r.senders = senders, end, nil
 	for _, x := range senders {
 		blocks := slices.DeleteFunc(slices.Clone(x.blocks), func(p blockPart) bool { return p.b.ref.MaxT < end })
-		r.senders = append(r.senders, &selected{key: x.key, blocks: blocks, heads: x.heads, sel: &sel})
+		r.senders = append(r.senders, &selected{key: x.key, blocks: blocks, heads: x.heads, sel: &sel, planner: x.planner})
 	}
 	return true
 }
@@ -61,6 +61,7 @@ func (r *windowReader) readDownsampled() error {
 	sel, span := ir.senders[0].sel, wholeIntervals(r.reducer.Span())
 	s := sel.reader(r.dst) // r.s holds the chunk lists of the remaining range
 	defer sel.release(s, r.dst)
+	s.plan = r.s.plan
 	for len(ir.gathered) < len(ir.senders) {
 		ir.gathered, ir.parts = append(ir.gathered, merger{}), append(ir.parts, &model.Columns{})
 	}

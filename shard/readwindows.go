@@ -21,7 +21,7 @@ func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error {
 			return err
 		}
 	}
-	return x.Read(dst)
+	return x.read(dst, x.planner.windowsPlan(dst, w, nil))
 }
 
 // ReadMerged implements model.MergeableSeries.
@@ -44,11 +44,14 @@ func readWindows(dst *model.Columns, w *model.Windows, senders []*selected) (mod
 	s := sel.reader(dst)
 	defer sel.release(s, dst)
 	r := &s.windowed
-	r.s, r.dst, r.senders = s, dst, senders
 	defer r.clear()
-	if !reduce.Supports(w) || slices.ContainsFunc(senders, (*selected).needsGather) && !r.splitDownsampled() {
+	if !r.start(s, dst, w, senders) {
 		return model.Merged{}, nil
 	}
+	for _, x := range senders { // which can be in different shards
+		r.plans = append(r.plans, x.planner.windowsPlan(dst, w, senders))
+	}
+	s.plan = r.plans[0]
 	err := r.read(w)
 	if errors.Is(err, reduce.ErrInexact) {
 		all := *w
@@ -75,6 +78,7 @@ type windowReader struct {
 	s       *seriesReader
 	dst     *model.Columns
 	senders []*selected
+	plans   []*block.Plan // by sender
 
 	reducer reduce.Reducer
 	parts   []windowPart
@@ -97,15 +101,23 @@ type windowPart struct {
 // chunkRef has indexes in windowReader.parts and seriesReader.metas.
 type chunkRef struct{ part, meta int32 }
 
+// start prepares a read, and returns false if the senders require gather.
+func (r *windowReader) start(s *seriesReader, dst *model.Columns, w *model.Windows, senders []*selected) bool {
+	r.s, r.dst, r.senders, r.plans = s, dst, senders, r.plans[:0]
+	return reduce.Supports(w) && (!slices.ContainsFunc(senders, (*selected).needsGather) || r.splitDownsampled())
+}
+
 // clear drops all references to the selection.
 func (r *windowReader) clear() {
 	clear(r.parts)
+	clear(r.plans)
 	r.intervals.senders = nil
 	r.s, r.dst, r.senders, r.rollups.part = nil, nil, nil, nil
 	r.reducer.Release()
 }
 
-func (r *windowReader) read(w *model.Windows) error {
+// listAll finds the chunks of all senders, and sorts them by time.
+func (r *windowReader) listAll(w *model.Windows) error {
 	r.reducer.Reset(r.dst, w)
 	r.pending.reset(len(r.senders))
 	r.parts, r.order, r.s.metas, r.rollups.part = r.parts[:0], r.order[:0], r.s.metas[:0], nil
@@ -114,13 +126,20 @@ func (r *windowReader) read(w *model.Windows) error {
 			return err
 		}
 	}
-	if err := r.readDownsampled(); err != nil {
-		return err
-	}
 	metas := r.s.metas
 	byTime := func(a, b chunkRef) int { return cmp.Compare(metas[a.meta].MinT, metas[b.meta].MinT) }
 	if !slices.IsSortedFunc(r.order, byTime) {
 		slices.SortFunc(r.order, byTime)
+	}
+	return nil
+}
+
+func (r *windowReader) read(w *model.Windows) error {
+	if err := r.listAll(w); err != nil {
+		return err
+	}
+	if err := r.readDownsampled(); err != nil {
+		return err
 	}
 	for i := range r.order {
 		if err := r.readChunk(r.order[i:]); err != nil {
@@ -129,7 +148,7 @@ func (r *windowReader) read(w *model.Windows) error {
 	}
 	for i := range r.parts { // otherwise, memory would grow with the number of blocks
 		p := &r.parts[i]
-		p.b.r.ReleasePages(metas[p.first:p.end])
+		p.b.r.ReleasePages(r.s.metas[p.first:p.end])
 	}
 	if err := r.pending.flush(&r.reducer, math.MaxInt64); err != nil {
 		return err
@@ -216,11 +235,10 @@ func (r *windowReader) readChunk(rest []chunkRef) error {
 			return err
 		}
 	}
-	whole := p.minT <= m.MinT && m.MaxT <= p.maxT && !p.deletes.overlap(p.b.ref.ToIndex, m.MinT, m.MaxT)
-	if alone && whole && (r.reducer.AddStats(m.MinT, m.MaxT, &m.Stats) || r.addRollup(p, int(rest[0].meta)-p.first, m)) {
+	if alone && r.summarize(rest[0]) {
 		return nil
 	}
-	c, err := r.decode(p, m, whole)
+	c, err := r.decode(p, m)
 	if err != nil {
 		return r.senders[p.sender].sel.q.blocks.suspect(p.b, err)
 	}
@@ -230,6 +248,17 @@ func (r *windowReader) readChunk(rest []chunkRef) error {
 	rank := slices.IndexFunc(r.senders[p.sender].blocks, func(b blockPart) bool { return b.b == p.b })
 	r.pending.add(p.sender, rank, c.T, c.V)
 	return nil
+}
+
+// whole reports whether all samples of a chunk are visible.
+func (p *windowPart) whole(m *block.ChunkMeta) bool {
+	return p.minT <= m.MinT && m.MaxT <= p.maxT && !p.deletes.overlap(p.b.ref.ToIndex, m.MinT, m.MaxT)
+}
+
+// summarize adds a chunk from its statistics or its rollup, and returns false if neither is exact.
+func (r *windowReader) summarize(ref chunkRef) bool {
+	p, m := &r.parts[ref.part], &r.s.metas[ref.meta]
+	return p.whole(m) && (r.reducer.AddStats(m.MinT, m.MaxT, &m.Stats) || r.addRollup(p, int(ref.meta)-p.first, m))
 }
 
 // overlapped reports whether the first of the remaining chunks must be merged with other samples.
@@ -249,10 +278,11 @@ func (r *windowReader) overlapped(rest []chunkRef) bool {
 }
 
 // decode returns the visible samples of a chunk, which are valid until the next call.
-func (r *windowReader) decode(p *windowPart, m *block.ChunkMeta, whole bool) (*model.Columns, error) {
+func (r *windowReader) decode(p *windowPart, m *block.ChunkMeta) (*model.Columns, error) {
 	s := r.s
 	s.m.reset()
 	s.m.begin()
+	s.plan = r.plans[p.sender]
 	data, err := s.block(p.b).Chunk(m)
 	if err != nil {
 		return &s.m.cols, s.orOmit(p.b, err)
@@ -260,7 +290,7 @@ func (r *windowReader) decode(p *windowPart, m *block.ChunkMeta, whole bool) (*m
 	if err := s.decode(m, data); err != nil {
 		return nil, fmt.Errorf("block %s: %w", p.b.r.Meta().ID, err)
 	}
-	if !whole {
+	if !p.whole(m) {
 		p.deletes.filter(p.b.ref.ToIndex, &s.m, nil, 0)
 		s.m.drop(func(t int64) bool { return t < p.minT || t > p.maxT })
 	}

@@ -29,13 +29,14 @@ type querier struct {
 // selected is one series of a selection: where its samples lie, oldest in the log
 // first. It implements model.KeyedSeries.
 type selected struct {
-	key    string
-	labels atomic.Pointer[labels.Labels] // once somebody has asked for them
-	blocks []blockPart
-	heads  []headPart
-	sel    *Selection
-	wanted bool       // it matches, and has something in the selection's range
-	group  *pairGroup // set if gatherDeduped must read it; see groupPairs
+	key     string
+	labels  atomic.Pointer[labels.Labels] // once somebody has asked for them
+	blocks  []blockPart
+	heads   []headPart
+	sel     *Selection
+	wanted  bool       // it matches, and has something in the selection's range
+	group   *pairGroup // set if gatherDeduped must read it; see groupPairs
+	planner *planner   // nil if no block of the selection is tiered
 
 	downsampled bool // a block has downsampled data in the range
 }
@@ -72,11 +73,15 @@ type Selection struct {
 	err            error            // of taking it
 	omitted        *model.Omissions // what is left out of series; nil: nothing may be
 	omittedIndexes *model.Omissions // and of indexes
+	requests       *block.Requests  // to the object store; nil if the range has no tiered block
 }
 
 // Close unpins the blocks.
 func (s *Selection) Close() error {
 	s.endSnapshot()
+	if s.requests != nil {
+		s.requests.Close()
+	}
 	return s.v.release()
 }
 
@@ -172,6 +177,9 @@ func (sel *Selection) findInBlocks(ctx context.Context) error {
 			ords, err := index.Select(index.Cancelable(ctx, b.r.WithContext(ctx)), sel.matchers)
 			if err == nil && len(ords) > 0 {
 				sel.found.blocks = append(sel.found.blocks, foundIn{b, ords})
+				if b.r.Tiered() && sel.requests == nil {
+					sel.requests = &block.Requests{}
+				}
 			}
 			return err
 		}); err != nil {
@@ -222,6 +230,7 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 	if sel.most > 0 && len(series) > sel.most {
 		return nil, model.TooManySeries(sel.most)
 	}
+	sel.planReads(series, blocks)
 	return series, nil
 }
 
@@ -354,11 +363,12 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (_ []mo
 		}
 	}()
 	var out []model.SeriesExemplars
-	r := seriesReader{ctx: ctx, omit: sel.omit}
+	r := seriesReader{ctx: ctx, omit: sel.omit, onlyExemplars: true}
 	for _, x := range sel.Series {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
+		r.plan = x.(*selected).planner.plan(readKind{exemplars: true})
 		if err := x.(*selected).gather(&r); err != nil {
 			return nil, err
 		}

@@ -179,7 +179,7 @@ func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, dr
 	err = drain(ev, root, g)
 	var fallback *fallbackError
 	if errors.As(err, &fallback) && fallback.histograms {
-		fallback.exprs = append(fallback.exprs, ev.withHistograms()...)
+		fallback.exprs = append(fallback.exprs, ev.withHistograms(ctx)...)
 	}
 	ev.countSelected()
 	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(fallbacks) > 0, Stats: ev.tally.sum()}

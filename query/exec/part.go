@@ -157,8 +157,8 @@ func columnsOf(v parser.Value, g grid) (out []series, floats bool) {
 }
 
 // withHistograms returns the selectors of whose series the first has native histograms.
-func (ev *evaluation) withHistograms() (found []parser.Expr) {
-	var cols model.Columns
+func (ev *evaluation) withHistograms(ctx context.Context) (found []parser.Expr) {
+	cols := model.Columns{Context: ctx}
 	for _, s := range ev.selectors {
 		if s.tally == nil || len(s.list) == 0 {
 			continue

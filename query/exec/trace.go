@@ -17,6 +17,10 @@ type Trace struct {
 	// Seconds include those of Parts.
 	Seconds float64 `json:"seconds"`
 	Counts
+	// ObjectRequests and ObjectBytes count the GET requests to the object store on all nodes, and the bytes
+	// that they returned. Set only at the root.
+	ObjectRequests int64 `json:"objectRequests,omitempty"`
+	ObjectBytes    int64 `json:"objectBytes,omitempty"`
 	// Engine is what evaluated the query: columns or prometheus. Set at the root, and at the parts of
 	// an expression that Prometheus' engine evaluated.
 	Engine string `json:"engine,omitempty"`

@@ -182,7 +182,7 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 	for _, w := range s.byKey {
 		w.load(&model.Columns{})
 	}
-	s.total, s.estimatedTo, s.cols.Fill = 0, math.MinInt64, s.chain.fill
+	s.total, s.estimatedTo, s.cols.Fill, s.cols.Context = 0, math.MinInt64, s.chain.fill, ctx
 	for _, x := range sel.Series {
 		s.cols.Reset()
 		if err := x.Read(&s.cols); err != nil {

@@ -91,7 +91,7 @@ func (s *sampler) read(ctx context.Context, from int64) ([]sample, error) {
 	}
 	defer sel.Close()
 	var list []sample
-	var c model.Columns
+	c := model.Columns{Context: ctx}
 	for _, x := range sel.Series {
 		c.Reset()
 		if err := x.Read(&c); err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
@@ -37,6 +38,8 @@ type Cost struct {
 	Metered int64
 	// Sources is zero unless Request.Trace is set.
 	Sources Sources
+	// Objects is zero unless Request.Objects is set.
+	Objects model.ObjectCounts
 }
 
 // Sources counts the samples that were read from chunk statistics and from rollups, and the bytes
@@ -52,14 +55,19 @@ func (c *Cost) Add(o Cost) {
 	c.Sources.Summarized += o.Sources.Summarized
 	c.Sources.RolledUp += o.Sources.RolledUp
 	c.Sources.Bytes += o.Sources.Bytes
+	c.Objects.Requests += o.Objects.Requests
+	c.Objects.Bytes += o.Objects.Bytes
 	c.Peak = max(c.Peak, o.Peak)
 }
 
 // fields returns the counts at the start of a response.
-func (c *Cost) fields(traced bool) []*int64 {
+func (c *Cost) fields(version byte) []*int64 {
 	fields := []*int64{&c.Series, &c.Samples, &c.SamplesRead, &c.Peak}
-	if traced {
+	if version >= tracedVersion {
 		fields = append(fields, &c.Sources.Summarized, &c.Sources.RolledUp, &c.Sources.Bytes)
+	}
+	if version >= objectsVersion {
+		fields = append(fields, &c.Objects.Requests, &c.Objects.Bytes)
 	}
 	return fields
 }
@@ -88,12 +96,12 @@ func (op Op) values() bool { return op <= Max }
 
 // Append encodes the answer to a request for op.
 func (a *Answer) Append(dst []byte, op Op) []byte {
-	traced := a.Unfit == "" && a.Cost.Sources != Sources{}
-	dst = putString(putVersion(dst, traced), a.Unfit)
+	version := versionOf(a.Unfit == "" && a.Cost.Sources != Sources{}, a.Unfit == "" && a.Cost.Objects != model.ObjectCounts{})
+	dst = putString(append(dst, version), a.Unfit)
 	if a.Unfit != "" {
 		return dst
 	}
-	for _, v := range a.Cost.fields(traced) {
+	for _, v := range a.Cost.fields(version) {
 		dst = putUvarint(dst, uint64(*v))
 	}
 	dst = putUvarint(dst, uint64(len(a.Notes)))
@@ -123,7 +131,7 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 // than maxPoints points. The error is ErrMalformed.
 func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	d := &decoder{varint.Reader{B: b}}
-	traced, err := d.version()
+	version, err := d.version()
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +139,7 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	if a.Unfit != "" {
 		return a, d.end()
 	}
-	for _, v := range a.Cost.fields(traced) {
+	for _, v := range a.Cost.fields(version) {
 		*v = int64(d.Uvarint())
 	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {

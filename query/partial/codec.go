@@ -15,24 +15,27 @@ import (
 
 // The first byte of a message is its version. Messages use the lowest version that can express them.
 const (
-	version       = 1
-	tracedVersion = 2 // adds Request.Trace and Cost.Sources
+	version        = 1
+	tracedVersion  = 2 // adds Request.Trace and Cost.Sources
+	objectsVersion = 3 // adds Request.Objects, which implies Request.Trace, and Cost.Objects
 )
 
-func putVersion(dst []byte, traced bool) []byte {
-	if traced {
-		return append(dst, tracedVersion)
+func versionOf(traced, objects bool) byte {
+	switch {
+	case objects:
+		return objectsVersion
+	case traced:
+		return tracedVersion
 	}
-	return append(dst, version)
+	return version
 }
 
-// version reads the first byte, and reports whether it is tracedVersion.
-func (d *decoder) version() (traced bool, _ error) {
+func (d *decoder) version() (byte, error) {
 	v := d.Byte()
-	if v != version && v != tracedVersion {
-		return false, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
+	if v < version || v > objectsVersion {
+		return 0, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
 	}
-	return v == tracedVersion, nil
+	return v, nil
 }
 
 // ErrMalformed: bytes are no request or answer, or of another version.

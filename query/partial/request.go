@@ -61,6 +61,9 @@ type Request struct {
 	Allowance int64
 	// Trace requests Cost.Sources. Older nodes reject such a request.
 	Trace bool
+	// Objects allows the node to wait for the object store, and implies Trace. It is set only after a node
+	// has reported that it needs to, so that the query first frees its slot for local data.
+	Objects bool
 }
 
 // String returns the aggregation as PromQL.
@@ -88,7 +91,7 @@ func Plain(t time.Time) bool { return t.UnixNano()/int64(time.Millisecond) == t.
 
 // Append encodes the request.
 func (r *Request) Append(dst []byte) []byte {
-	dst = append(putVersion(dst, r.Trace), byte(r.Op))
+	dst = append(dst, versionOf(r.Trace, r.Objects), byte(r.Op))
 	dst = putBools(dst, r.Without, r.Once, r.StartTimestamps)
 	dst = putUvarint(dst, uint64(len(r.Grouping)))
 	for _, name := range r.Grouping {
@@ -103,11 +106,11 @@ func (r *Request) Append(dst []byte) []byte {
 // ParseRequest decodes a request. The error is ErrMalformed.
 func ParseRequest(b []byte) (*Request, error) {
 	d := &decoder{varint.Reader{B: b}}
-	traced, err := d.version()
+	v, err := d.version()
 	if err != nil {
 		return nil, err
 	}
-	r := &Request{Op: Op(d.Byte()), Trace: traced}
+	r := &Request{Op: Op(d.Byte()), Trace: v >= tracedVersion, Objects: v >= objectsVersion}
 	r.Without, r.Once, r.StartTimestamps = d.bools()
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		r.Grouping = append(r.Grouping, d.string())

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/valyala/fasthttp"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
@@ -27,7 +26,7 @@ type API struct {
 	q        *query.Engine
 	opts     *Options
 	router   *Router
-	readers  *semaphore.Weighted
+	readers  *query.Slots
 	counting chan struct{} // full while status/tsdb counts
 	base     context.Context
 	stop     context.CancelCauseFunc
@@ -39,7 +38,7 @@ type API struct {
 // New returns an API over r and q. The options are completed in place; options
 // that Validate refuses are the caller's to check.
 func New(r model.Reader, q *query.Engine, opts *Options) *API {
-	a := &API{r: r, q: q, opts: opts.EnsureDefaults(), router: NewRouter(), readers: semaphore.NewWeighted(maxReaders), counting: make(chan struct{}, 1)}
+	a := &API{r: r, q: q, opts: opts.EnsureDefaults(), router: NewRouter(), readers: query.NewSlots(maxReaders), counting: make(chan struct{}, 1)}
 	a.base, a.stop = context.WithCancelCause(context.Background())
 	return a
 }

@@ -56,10 +56,11 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	if ctx, err = a.sync(ctx, f, &spec{noWarnings: true}); err != nil {
 		return nil, err
 	}
-	if err := a.readers.Acquire(ctx, 1); err != nil {
+	ctx, release, err := a.readers.Acquire(ctx)
+	if err != nil {
 		return nil, err
 	}
-	defer a.readers.Release(1)
+	defer release()
 	v, err := a.opts.TryDelete(ctx, d)
 	if err != nil {
 		return nil, err
@@ -125,7 +126,7 @@ func (x *Deleted) add(ctx context.Context, r model.Reader, req *model.SelectRequ
 		return err
 	}
 	defer sel.Close()
-	var cols model.Columns
+	cols := model.Columns{Context: ctx}
 	for _, s := range sel.Series {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

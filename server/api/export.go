@@ -40,10 +40,11 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(err, "max_rows_per_line")
 	}
-	if err := a.readers.Acquire(ctx, 1); err != nil {
+	ctx, release, err := a.readers.Acquire(ctx)
+	if err != nil {
 		return nil, err
 	}
-	return a.stream(ctx, f.rc, "application/stream+json; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
+	return a.stream(ctx, release, f.rc, "application/stream+json; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
 		return ExportLines(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets, maxRows)
 	})
 }
@@ -85,7 +86,7 @@ type exporter struct {
 }
 
 func (e *exporter) samples(ctx context.Context, sel *model.Selection) bool {
-	var cols model.Columns
+	cols := model.Columns{Context: ctx}
 	for _, s := range sel.Series {
 		ls := s.Labels()
 		if listed(e.earlier, ls) {

@@ -81,7 +81,7 @@ func (a *API) newestOf(ctx context.Context, sets [][]*labels.Matcher) ([]latest,
 	}
 	defer model.CloseAll(sels)
 	var list []latest
-	var cols model.Columns
+	cols := model.Columns{Context: ctx}
 	for _, sel := range sels {
 		for _, s := range sel.Series {
 			if err := context.Cause(ctx); err != nil {

@@ -40,14 +40,15 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badData(err)
 	}
-	if err := a.readers.Acquire(ctx, 1); err != nil {
+	ctx, release, err := a.readers.Acquire(ctx)
+	if err != nil {
 		return nil, err
 	}
 	if chunked {
-		return a.stream(ctx, f.rc, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
+		return a.stream(ctx, release, f.rc, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
 			func(ctx context.Context) iter.Seq2[[]byte, error] { return a.frames(ctx, req) })
 	}
-	return &answer{kind: "application/x-protobuf", packed: "snappy", done: func() { a.readers.Release(1) }, data: func(e *encoder) error {
+	return &answer{kind: "application/x-protobuf", packed: "snappy", done: release, data: func(e *encoder) error {
 		for _, q := range req.Queries {
 			if err := a.appendResult(ctx, e, q); err != nil {
 				return err

@@ -23,8 +23,8 @@ import (
 const maxFrame = 1 << 20
 
 // stream answers with pieces that are made while they are sent, however long that goes on after
-// this returns. It gives back the place that the caller took of a.readers.
-func (a *API) stream(request context.Context, rc *fasthttp.RequestCtx, kind string, pieces func(context.Context) iter.Seq2[[]byte, error]) (*answer, error) {
+// this returns. It calls release when the response has ended.
+func (a *API) stream(request context.Context, release func(), rc *fasthttp.RequestCtx, kind string, pieces func(context.Context) iter.Seq2[[]byte, error]) (*answer, error) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(request))
 	unbind := context.AfterFunc(a.base, func() { cancel(model.ErrClosed) })
 	next, stop := iter.Pull2(pieces(ctx))
@@ -32,7 +32,7 @@ func (a *API) stream(request context.Context, rc *fasthttp.RequestCtx, kind stri
 		stop()
 		unbind()
 		cancel(nil)
-		a.readers.Release(1)
+		release()
 	}}
 	var err error
 	// Until the first piece, nothing is written, so only the request's context detects a disconnect.

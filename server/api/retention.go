@@ -40,10 +40,11 @@ func (a *API) retentionDryRun(ctx context.Context, f *form) (*answer, error) {
 	if a.opts.TryRetention == nil {
 		return nil, badData(errNoRetention)
 	}
-	if err := a.readers.Acquire(ctx, 1); err != nil {
+	ctx, release, err := a.readers.Acquire(ctx)
+	if err != nil {
 		return nil, err
 	}
-	defer a.readers.Release(1)
+	defer release()
 	v, err := a.opts.TryRetention(ctx, &RetentionProposal{Retention: f.get("retention"), Rules: f.get("rules")})
 	if err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ func (a *API) Fresh(ctx context.Context, rc *fasthttp.RequestCtx) (context.Conte
 	if err != nil {
 		return ctx, false, err
 	}
-	asked := w.Level != "stale" || w.MaxStaleness > 0 || len(w.Applied) > 0
+	asked := w.Level != "stale" || w.MaxStaleness > 0 || len(w.Applied) > 0 || w.Partial
 	ctx, err = a.await(ctx, rc, w)
 	return ctx, asked || len(a.opts.Warnings(ctx)) > 0, err
 }

@@ -52,7 +52,7 @@ func find(ctx context.Context, r model.Reader, p *period, maxSeries int) ([]Chan
 	}
 	defer sel.Close()
 	best := map[string]*Change{}
-	var c model.Columns
+	c := model.Columns{Context: ctx}
 	var before, during points
 	for _, s := range sel.Series {
 		if err := ctx.Err(); err != nil {

@@ -109,7 +109,7 @@ func (d *Dash) newest(ctx context.Context, vs *parser.VectorSelector, now int64)
 	}
 	defer sel.Close()
 	var list []latest
-	var c model.Columns
+	c := model.Columns{Context: ctx}
 	for _, s := range sel.Series {
 		if err := ctx.Err(); err != nil {
 			return nil, err

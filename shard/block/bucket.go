@@ -241,10 +241,10 @@ func (c *contents) span(first, last int) int64 {
 	return c.chunkPages[last].off + int64(c.chunkPages[last].len) - c.chunkPages[first].off
 }
 
-// lastWithin returns the last page, up to limit, with which a range from first has at most size bytes.
-func (c *contents) lastWithin(first, limit int, size int64) int {
+// lastWithin returns the last page with which a range from first has at most size bytes.
+func (c *contents) lastWithin(first int, size int64) int {
 	last := first
-	for last < min(limit, len(c.chunkPages)-1) && c.span(first, last+1) <= size {
+	for last < len(c.chunkPages)-1 && c.span(first, last+1) <= size {
 		last++
 	}
 	return last

@@ -27,15 +27,62 @@ const (
 	maxBadPages = 3
 )
 
+// Requests owns the requests of any number of plans, which continue in the background after the read that
+// started them. The zero value is ready to use. It is safe for concurrent use.
+type Requests struct {
+	running sync.WaitGroup
+	mu      struct {
+		sync.Mutex
+		cancel map[*fetch]context.CancelFunc
+		closed bool
+	}
+}
+
+// start runs a fetch in the background, and then calls done.
+func (g *Requests) start(ctx context.Context, f *fetch, done func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mu.cancel == nil {
+		g.mu.cancel = map[*fetch]context.CancelFunc{}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	if g.mu.cancel[f] = cancel; g.mu.closed {
+		cancel()
+	}
+	g.running.Go(func() {
+		defer cancel()
+		f.r.tiered.bucket.run(ctx, f)
+		done()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.mu.cancel, f)
+	})
+}
+
+func (g *Requests) closed() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.mu.closed
+}
+
+// Close cancels the requests and waits for them. Reads that need further requests fail.
+func (g *Requests) Close() {
+	g.mu.Lock()
+	g.mu.closed = true
+	for _, cancel := range g.mu.cancel {
+		cancel()
+	}
+	g.mu.Unlock()
+	g.running.Wait()
+}
+
 // Plan reads the chunks of tiered blocks with few requests. When a chunk is not cached, the plan lists
 // all chunks that will be needed, merges their pages into ranges, and requests those ahead of the
 // reader. A chunk that was not listed is still read correctly. A Plan is safe for concurrent use.
 type Plan struct {
-	list    ListFunc
-	listing sync.Once
-	closed  context.Context
-	close   context.CancelFunc
-	running sync.WaitGroup
+	list     ListFunc
+	listing  sync.Once
+	requests *Requests
 
 	mu struct {
 		sync.Mutex
@@ -62,59 +109,34 @@ type plannedRequest struct {
 	reached bool // the reader has needed one of the pages
 }
 
-// NewPlan returns a plan, which calls list at most once. list may be nil. The caller must close the plan.
-func NewPlan(list ListFunc) *Plan {
-	p := &Plan{list: list}
-	p.closed, p.close = context.WithCancel(context.Background())
+// NewPlan returns a plan, which calls list at most once. list may be nil.
+func (g *Requests) NewPlan(list ListFunc) *Plan {
+	p := &Plan{list: list, requests: g}
 	p.mu.blocks, p.mu.maxBytes = map[*state]*plannedBlock{}, minRequestBytes
 	return p
 }
 
-// Close cancels the plan's requests and waits for them.
-func (p *Plan) Close() {
-	p.mu.Lock()
-	p.close()
-	p.mu.Unlock()
-	p.running.Wait()
-}
-
-// PlannedChunk is Chunk with a plan, which may be nil. last is the last chunk of the same series that the
-// caller may need. If m is not in the plan, all chunks up to last are requested with it.
-func (r *Reader) PlannedChunk(p *Plan, m, last *ChunkMeta) ([]byte, error) {
-	n := int(m.page)
-	if n >= len(r.chunkPages) {
-		return nil, r.corrupt(0, errFormat)
-	}
-	page, err := r.chunkCache.get(n, func() ([]byte, error) {
-		if r.tiered == nil {
-			return readSection(r.f, r.path, r.chunkPages[n], r.dec)
-		}
-		return r.tieredPage(p, n, int(last.page))
-	})
-	if err != nil {
-		return nil, err
-	}
-	end := uint64(m.off) + uint64(m.len)
-	if end > uint64(len(page)) {
-		return nil, r.corrupt(r.chunkPages[n].off, errFormat)
-	}
-	return page[m.off:end:end], nil
+// WithPlan is WithContext for a Reader whose chunks are read with a plan, which may be nil.
+func (r *Reader) WithPlan(ctx context.Context, p *Plan) *Reader {
+	return &Reader{boundFile{r.f.Readable, ctx}, r.state, p}
 }
 
 // tieredPage returns chunk page n of a tiered block, decompressed.
-func (r *Reader) tieredPage(p *Plan, n, last int) (stored []byte, err error) {
+func (r *Reader) tieredPage(n int) (stored []byte, err error) {
 	ctx, b := r.f.ctx, r.tiered.bucket
 	if b == nil {
 		return nil, &objectError{cmp.Or(r.tiered.Key, r.path), errNoBucket}
 	}
+	kept := r.WithContext(ctx) // by requests; a copy, so that the readers of local blocks need not be on the heap
 	if s, ok := ctx.Value(sequentialKey{}).(*sequential); ok {
-		stored, err = s.page(ctx, r, n)
+		stored, err = s.page(ctx, kept, n)
 	} else {
+		p := r.plan
 		if p == nil {
-			p = NewPlan(nil)
-			defer p.Close()
+			p = new(Requests).NewPlan(nil)
+			defer p.requests.Close()
 		}
-		stored, err = p.page(ctx, r, n, last)
+		stored, err = p.page(ctx, kept, n)
 	}
 	if err != nil {
 		if errors.Is(err, model.ErrObjectStore) {
@@ -130,7 +152,7 @@ func (r *Reader) tieredPage(p *Plan, n, last int) (stored []byte, err error) {
 }
 
 // page returns the verified, stored bytes of page n.
-func (p *Plan) page(ctx context.Context, r *Reader, n, last int) ([]byte, error) {
+func (p *Plan) page(ctx context.Context, r *Reader, n int) ([]byte, error) {
 	b, at := r.tiered.bucket, r.chunkPages[n]
 	for missed := false; ; missed = true {
 		if ctx.Err() != nil {
@@ -152,7 +174,7 @@ func (p *Plan) page(ctx context.Context, r *Reader, n, last int) ([]byte, error)
 		}
 		p.readAhead(ctx, r, n)
 		if f = cmp.Or(f, b.fetchOf(r, n)); f == nil {
-			f = p.request(ctx, r, n, last)
+			f = p.request(ctx, r, n)
 		}
 		if f == nil { // another query was faster
 			continue
@@ -177,7 +199,7 @@ func (p *Plan) prepare(ctx context.Context, r *Reader) error {
 
 // failure returns the error that makes further requests for a block pointless, if there is one.
 func (p *Plan) failure(ctx context.Context, r *Reader) error {
-	if p.closed.Err() != nil {
+	if p.requests.closed() {
 		return model.ErrClosed
 	}
 	omissions, _ := model.OmissionsOf(ctx)
@@ -269,13 +291,13 @@ func (p *Plan) readAhead(ctx context.Context, r *Reader, page int) {
 	}
 }
 
-// request starts to fetch the pages from first to last, which were not planned or have been evicted. It
-// returns the fetch of the first, or nil if it did not start one.
-func (p *Plan) request(ctx context.Context, r *Reader, first, last int) *fetch {
+// request starts to fetch a page that was not planned or has been evicted, with a few that follow it. It
+// returns nil if it did not start a fetch of that page.
+func (p *Plan) request(ctx context.Context, r *Reader, first int) *fetch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var pages []int
-	for n, end := first, r.lastWithin(first, last, p.mu.maxBytes); n <= end; n++ {
+	for n, end := first, r.lastWithin(first, minRequestBytes); n <= end; n++ {
 		pages = append(pages, n)
 	}
 	if fetches := p.startLocked(ctx, r, pages); len(fetches) > 0 && fetches[0].first == first {
@@ -284,20 +306,15 @@ func (p *Plan) request(ctx context.Context, r *Reader, first, last int) *fetch {
 	return nil
 }
 
-// startLocked fetches those of the pages that are neither cached nor in flight, until ctx is done or the
-// plan is closed.
+// startLocked fetches those of the pages that are neither cached nor in flight.
 func (p *Plan) startLocked(ctx context.Context, r *Reader, pages []int) []*fetch {
-	block := p.blockLocked(r)
-	if block.err != nil || p.closed.Err() != nil {
+	if p.blockLocked(r).err != nil {
 		return nil
 	}
 	fetches := r.tiered.bucket.claim(r, pages, p.mu.maxBytes)
 	for _, f := range fetches {
-		p.running.Go(func() {
-			ctx, cancel := context.WithCancel(ctx)
-			defer cancel()
-			defer context.AfterFunc(p.closed, cancel)()
-			if r.tiered.bucket.run(ctx, f); errors.Is(f.err, model.ErrObjectStore) {
+		p.requests.start(ctx, f, func() {
+			if errors.Is(f.err, model.ErrObjectStore) {
 				p.fail(r, f.err)
 			}
 		})

@@ -23,6 +23,7 @@ import (
 type Reader struct {
 	f boundFile
 	*state
+	plan *Plan // see WithPlan
 }
 
 // boundFile is a file and the context of its reads.
@@ -35,9 +36,7 @@ type boundFile struct {
 func (f boundFile) ReadAt(b []byte, off int64) (int, error) { return f.Readable.ReadAt(f.ctx, b, off) }
 
 // WithContext returns a Reader of the same open block whose reads use ctx. Only r must be closed.
-func (r *Reader) WithContext(ctx context.Context) *Reader {
-	return &Reader{boundFile{r.f.Readable, ctx}, r.state}
-}
+func (r *Reader) WithContext(ctx context.Context) *Reader { return r.WithPlan(ctx, nil) }
 
 // state is shared by all Readers of an open block.
 type state struct {
@@ -129,7 +128,7 @@ func (c *Cache) OpenIn(ctx context.Context, s storage.Storage, path string) (_ *
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{boundFile{f, context.Background()}, &state{path: path, cache: c, id: c.newID()}}
+	r := &Reader{f: boundFile{f, context.Background()}, state: &state{path: path, cache: c, id: c.newID()}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
@@ -259,9 +258,28 @@ func (r *Reader) Series(ord uint32, key []byte, metas []ChunkMeta) (_ []byte, no
 	return append(key, s.Key...), s.No, metas, err
 }
 
-// Chunk returns the bytes of a chunk, which must not be modified. For a tiered block, it can make one
-// request per page; see Sequential and PlannedChunk.
-func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) { return r.PlannedChunk(nil, m, m) }
+// Chunk returns the bytes of a chunk, which must not be modified. For a tiered block, it can make a
+// small request; see Sequential and WithPlan for reading many chunks.
+func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) {
+	if int(m.page) >= len(r.chunkPages) {
+		return nil, r.corrupt(0, errFormat)
+	}
+	p := r.chunkPages[m.page]
+	page, err := r.chunkCache.get(int(m.page), func() ([]byte, error) {
+		if r.Tiered() {
+			return r.tieredPage(int(m.page))
+		}
+		return readSection(r.f, r.path, p, r.dec)
+	})
+	if err != nil {
+		return nil, err
+	}
+	end := uint64(m.off) + uint64(m.len)
+	if end > uint64(len(page)) {
+		return nil, r.corrupt(p.off, errFormat)
+	}
+	return page[m.off:end:end], nil
+}
 
 // ReleasePages frees the cached pages of a series that has been read, unless its chunks are smaller
 // than a page. In that case, the next series is likely to need the same page.

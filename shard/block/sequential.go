@@ -2,7 +2,6 @@ package block
 
 import (
 	"context"
-	"math"
 	"slices"
 	"sync"
 )
@@ -32,7 +31,7 @@ type sequential struct {
 func (s *sequential) page(ctx context.Context, r *Reader, n int) ([]byte, error) {
 	p := s.find(r, n)
 	if p == nil {
-		p = &pageRange{r: r, first: n, last: r.lastWithin(n, math.MaxInt, sequentialBytes)}
+		p = &pageRange{r: r, first: n, last: r.lastWithin(n, sequentialBytes)}
 		if err := p.download(ctx); err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 type Omissions struct {
 	mu      sync.Mutex
 	byShard map[int]*omission
+	objects map[int]ObjectOmission // by shard
 	outage  error
 }
 
@@ -32,8 +33,8 @@ type leave struct {
 	samplesOnly bool // an index that is damaged fails the read: another replica may have it
 }
 
-// AllowOmissions returns a context in which reads skip corrupt data. Omitted reports what they
-// skipped.
+// AllowOmissions returns a context in which reads skip corrupt data. If it is also the Context of the
+// Columns, they skip data that the object store does not return. Omitted reports what they skipped.
 func AllowOmissions(ctx context.Context) context.Context {
 	return context.WithValue(ctx, omissionsKey{}, leave{Omissions: &Omissions{}})
 }
@@ -80,6 +81,35 @@ func (o *Omissions) Add(shard int, block string, minT, maxT int64) {
 	x.minT, x.maxT = min(x.minT, minT), max(x.maxT, maxT)
 }
 
+// ObjectOmission describes the samples of a shard that could not be read from the object store.
+type ObjectOmission struct {
+	Shard      int
+	MinT, MaxT int64  // milliseconds
+	Cause      string // the first error
+}
+
+// AddObject records samples that could not be read from the object store.
+func (o *Omissions) AddObject(x ObjectOmission) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if had, ok := o.objects[x.Shard]; ok {
+		x = ObjectOmission{x.Shard, min(had.MinT, x.MinT), max(had.MaxT, x.MaxT), had.Cause}
+	} else if o.objects == nil {
+		o.objects = map[int]ObjectOmission{}
+	}
+	o.objects[x.Shard] = x
+}
+
+// Objects returns what AddObject has recorded, merged and sorted by shard. It accepts a nil receiver.
+func (o *Omissions) Objects() []ObjectOmission {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.SortedFunc(maps.Values(o.objects), func(a, b ObjectOmission) int { return a.Shard - b.Shard })
+}
+
 // SetOutage records that the object store is unavailable, so that the read does not wait for it again.
 // It does nothing on a nil receiver.
 func (o *Omissions) SetOutage(err error) {
@@ -101,11 +131,14 @@ func (o *Omissions) Outage() error {
 }
 
 // Omitted describes the data that was skipped by reads with a context from AllowOmissions, with one
-// string per shard.
+// string per shard and kind of failure.
 func Omitted(ctx context.Context) (texts []string) {
 	o, _ := OmissionsOf(ctx)
 	if o == nil {
 		return nil
+	}
+	for _, x := range o.Objects() {
+		texts = append(texts, fmt.Sprintf("shard %d: samples between %s may be missing: %s", x.Shard, Span(x.MinT, x.MaxT), x.Cause))
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

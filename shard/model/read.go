@@ -122,7 +122,8 @@ type Columns struct {
 	// rollups, instead of being decoded.
 	Summarized, RolledUp int64
 
-	// Context, if set, can cancel the I/O of a read into these columns.
+	// Context, if set, can cancel the I/O of a read into these columns. Set it for reads that may need
+	// the object store; see also AllowOmissions and WithObjectReads.
 	Context context.Context
 	// Drain, if set, lets the caller process a long series in batches. ReadWindows may call it whenever
 	// the columns are complete up to their last timestamp. It may remove entries from the front of T,
