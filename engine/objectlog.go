@@ -158,7 +158,7 @@ func (l *logShipper) keep(id wal.StreamID, upto uint64) {
 		if c.last < next {
 			return
 		}
-		piece := keptEntries{next, c.last, bytes.Clone(c.w.Bytes())}
+		piece := keptEntries{next, c.last, bytes.Join(c.w.Blocks(), nil)}
 		l.keptBytes.Add(int64(len(piece.data)))
 		s.mu.Lock()
 		s.mu.kept = append(slices.Clip(s.mu.kept), piece)
@@ -172,7 +172,7 @@ type sectionBuilder struct {
 	shard              int
 	first, last, limit uint64
 	marks              applyMarks
-	kept               []byte // the entries before those in w
+	kept               [][]byte // the entries before those in w
 	w                  bucket.SectionWriter
 }
 
@@ -386,7 +386,7 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 		if segment == nil || err != nil {
 			return err
 		}
-		if err := l.db.putEncoded(ctx, segment.Key, func() ([]byte, error) { return segment.Encode(data) }); err != nil {
+		if err := l.db.putEncoded(ctx, segment.Key, func() ([]byte, error) { return segment.Encode(data...) }); err != nil {
 			return err
 		}
 		sh.state, err = l.db.owner.update(ctx, sh.state.Store, func(s *objectState) error {
@@ -404,8 +404,8 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 	}
 }
 
-// buildSegment returns the next segment and the data of its sections, or nil if none is needed.
-func (l *logShipper) buildSegment(sh *shipment) (*bucket.Segment, [][]byte, error) {
+// buildSegment returns the next segment and the blocks of its sections, or nil if none is needed.
+func (l *logShipper) buildSegment(sh *shipment) (*bucket.Segment, [][][]byte, error) {
 	var sections []*sectionBuilder
 	state, bounds, room := sh.state, sh.bounds, segmentBytes
 	for i := range l.meta() {
@@ -418,7 +418,7 @@ func (l *logShipper) buildSegment(sh *shipment) (*bucket.Segment, [][]byte, erro
 		_, _, kept := l.streams[i].snapshot()
 		for _, k := range kept {
 			if k.first <= c.last+1 && c.last < k.last && k.last <= c.limit && room > segmentBytes/2 {
-				c.first, c.last, c.kept, room = min(c.first, k.first), k.last, append(c.kept, k.data...), room-len(k.data)
+				c.first, c.last, c.kept, room = min(c.first, k.first), k.last, append(c.kept, k.data), room-len(k.data)
 			}
 		}
 		sections = append(sections, c)
@@ -431,18 +431,14 @@ func (l *logShipper) buildSegment(sh *shipment) (*bucket.Segment, [][]byte, erro
 	}
 	key := bucket.Key{Store: state.Store, Kind: bucket.KindLog, Seq: l.db.meta.revision(), Time: l.now(), ID: bucket.NewID()}
 	segment := &bucket.Segment{Key: key, Format: l.db.bucketFormat(), Node: l.db.owner.node()}
-	var data [][]byte
+	var data [][][]byte
 	for _, c := range sections {
 		until := bounds[c.shard].until
 		if marks := c.marks.from(c.last + 1); c.last < c.limit && len(marks) > 0 {
 			until = l.streams[c.shard].oldestPending(&streamProgress{Shipped: c.last, Time: state.Streams[c.shard].Time}, until) - 1
 		}
 		segment.Sections = append(segment.Sections, bucket.Section{Shard: c.shard, First: c.first, Last: c.last, Until: until})
-		if entries := c.w.Bytes(); len(c.kept) == 0 {
-			data = append(data, entries)
-		} else {
-			data = append(data, append(c.kept, entries...))
-		}
+		data = append(data, append(c.kept, c.w.Blocks()...))
 	}
 	return segment, data, nil
 }

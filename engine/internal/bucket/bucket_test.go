@@ -95,7 +95,7 @@ func examples(t testing.TB) []example {
 		Changes: []Change{{1700000001000, record}, {1700000002000, model.Record{Key: "dashboards/b", Rev: 6}}}}
 	want := &decodedSegment{
 		Sections: []Section{{Shard: 0, First: 8, Last: 7, Until: 9}, {Shard: 3, First: 41, Last: 46, Until: 9}},
-		Entries:  []Entry{{41, 5, []byte("a")}, {42, 7, make([]byte, blockBytes)}, {44, 6, []byte("b")}, {45, 2, []byte("c")}},
+		Entries:  []Entry{{41, 5, []byte("a")}, {42, 7, make([]byte, 256<<10)}, {44, 6, []byte("b")}, {45, 2, []byte("c")}},
 	}
 	var w SectionWriter
 	for _, e := range want.Entries {
@@ -103,7 +103,7 @@ func examples(t testing.TB) []example {
 	}
 	segment := &Segment{Key: logKey, Format: format, Sections: append([]Section{}, want.Sections...)}
 	return []example{{stateKey, must(state.Encode()), state}, {metaKey, must(meta.Encode()), meta},
-		{logKey, must(segment.Encode([][]byte{nil, w.Bytes()})), want}}
+		{logKey, must(segment.Encode(nil, w.Blocks())), want}}
 }
 
 // The compressor's output depends on its version and the CPU, so golden files are only decoded.

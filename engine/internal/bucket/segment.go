@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -42,49 +43,55 @@ type Entry struct {
 }
 
 // blockBytes is the size at which a block of entries is compressed.
-const blockBytes = 256 << 10
+const blockBytes = 128 << 10
 
 // SectionWriter encodes the entries of a section. The zero value is empty.
 type SectionWriter struct {
-	done []byte // complete blocks
-	open []byte // the uncompressed entries of the next block
-	prev Entry  // the last entry in open
+	blocks  [][]byte
+	open    []byte // the uncompressed entries of the next block
+	prev    Entry  // the last entry in open
+	scratch []byte
 }
 
 // Add appends an entry, whose index must be above that of the previous one. It copies e.Data.
 func (w *SectionWriter) Add(e Entry) {
+	if need := len(w.open) + len(e.Data) + 3*binary.MaxVarintLen64; need > cap(w.open) {
+		w.open = slices.Grow(w.open, need) // faster than append's growth
+	}
 	w.open = binary.AppendUvarint(w.open, e.Index-w.prev.Index)
 	w.open = binary.AppendVarint(w.open, e.Time-w.prev.Time)
 	w.open = append(binary.AppendUvarint(w.open, uint64(len(e.Data))), e.Data...)
 	w.prev = Entry{Index: e.Index, Time: e.Time}
 	if len(w.open) >= blockBytes {
-		w.Bytes()
+		w.Blocks()
 	}
 }
 
-// Bytes returns the encoded entries. The results of several writers can be concatenated in index order.
-func (w *SectionWriter) Bytes() []byte {
+// Blocks returns the encoded entries. The results of several writers can be concatenated in index order.
+func (w *SectionWriter) Blocks() [][]byte {
 	if len(w.open) > 0 {
-		at := len(w.done) + 4
-		w.done = slices.Grow(w.done, 4+s2.MaxEncodedLen(len(w.open)))
-		n := len(s2.Encode(w.done[at:cap(w.done)], w.open))
-		w.done = binary.LittleEndian.AppendUint32(w.done, uint32(n))[:at+n]
+		w.scratch = slices.Grow(w.scratch[:0], 4+s2.MaxEncodedLen(len(w.open)))
+		n := len(s2.Encode(w.scratch[4:cap(w.scratch)], w.open))
+		w.blocks = append(w.blocks, bytes.Clone(binary.LittleEndian.AppendUint32(w.scratch, uint32(n))[:4+n]))
 		w.open, w.prev = w.open[:0], Entry{}
 	}
-	return w.done
+	return w.blocks
 }
 
-// Encode returns the object. data holds the encoded entries of each section, from which Encode sets the
-// section's Size and CRC.
-func (s *Segment) Encode(data [][]byte) ([]byte, error) {
-	for i, b := range data {
-		s.Sections[i].Size, s.Sections[i].CRC = int64(len(b)), crc32.Checksum(b, castagnoli)
+// Encode returns the object, given the blocks of each section. It sets the sections' Size and CRC.
+func (s *Segment) Encode(sections ...[][]byte) (_ []byte, err error) {
+	parts := [][]byte{nil}
+	for i, blocks := range sections {
+		c := &s.Sections[i]
+		c.Size, c.CRC, parts = 0, 0, append(parts, blocks...)
+		for _, b := range blocks {
+			c.Size, c.CRC = c.Size+int64(len(b)), crc32.Update(c.CRC, castagnoli, b)
+		}
 	}
-	header, err := encodeHeader(s)
-	if err != nil {
+	if parts[0], err = encodeHeader(s); err != nil {
 		return nil, err
 	}
-	return slices.Concat(append([][]byte{header}, data...)...), nil
+	return bytes.Join(parts, nil), nil
 }
 
 // DecodeSegment decodes the header of the object that was read from key. b must contain at least the
