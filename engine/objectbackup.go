@@ -145,6 +145,9 @@ func (db *DB) SyncObjects(ctx context.Context) error {
 	if b.log == nil {
 		return errors.New("continuous backup is not enabled; set Objects.BackupKeep")
 	}
+	if db.life.Err() != nil {
+		return model.ErrClosed
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(db.life, cancel)()
