@@ -62,9 +62,11 @@ func (db *DB) loadFormat() error {
 	return nil
 }
 
-// format returns the file's content for a folder of a level.
-func (db *DB) format(level int) ([]byte, error) {
-	b, err := json.Marshal(format{Version: formatVersion + level, Shards: db.opts.Shards, HashVersion: hashVersion(db.pairLabel), PairLabel: db.pairLabel})
+// format returns the contents of this directory's FORMAT file at a feature level.
+func (db *DB) format(level int) ([]byte, error) { return encodeFormat(db.opts.Shards, db.pairLabel, level) }
+
+func encodeFormat(shards int, pairLabel string, level int) ([]byte, error) {
+	b, err := json.Marshal(format{Version: formatVersion + level, Shards: shards, HashVersion: hashVersion(pairLabel), PairLabel: pairLabel})
 	return vfs.Seal(b), err
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -63,8 +65,10 @@ func compareFile(name string, f *shard.CopiedFile, size int64, crc uint32) error
 	return nil
 }
 
-// restoringName marks a data folder that is not whole.
-const restoringName = "RESTORING"
+const (
+	restoringName = "RESTORING" // marks a data directory whose restore has not finished
+	downloadsName = "downloads" // holds the objects of a restore from an object store until it has finished
+)
 
 var (
 	// ErrHalfRestored means that a restore into the data directory was interrupted.
@@ -94,6 +98,25 @@ func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err
 	if err != nil {
 		return nil, err
 	}
+	lock, err := lockVacant(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	if err := beginRestore(fsys, dir); err != nil {
+		return nil, err
+	}
+	if err = vfs.RemoveAll(fsys, path.Join(dir, downloadsName)); err == nil {
+		err = fill(ctx, fsys, b, from, dir)
+	}
+	if err != nil {
+		return nil, errors.Join(err, removeRestored(fsys, dir), unmark(fsys, dir))
+	}
+	return b, unmark(fsys, dir)
+}
+
+// lockVacant creates and locks the target directory of a restore.
+func lockVacant(fsys vfs.FS, dir string) (io.Closer, error) {
 	if err := vacant(fsys, dir); err != nil {
 		return nil, err
 	}
@@ -104,23 +127,24 @@ func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := vacant(fsys, dir); err != nil { // now that nobody else can change it
-		return nil, err
+	if err := vacant(fsys, dir); err != nil { // again, because it could change until it was locked
+		return nil, errors.Join(err, lock.Close())
 	}
-	if err := errors.Join(vfs.WriteFile(fsys, path.Join(dir, restoringName), nil), removeRestored(fsys, dir)); err != nil {
-		return nil, err
+	return lock, nil
+}
+
+// beginRestore marks dir as incomplete, and removes the result of an interrupted restore.
+func beginRestore(fsys vfs.FS, dir string) error {
+	if err := vfs.WriteFile(fsys, path.Join(dir, restoringName), nil); err != nil {
+		return err
 	}
-	if err := fill(ctx, fsys, b, from, dir); err != nil {
-		return nil, errors.Join(err, removeRestored(fsys, dir), unmark(fsys, dir))
-	}
-	return b, unmark(fsys, dir)
+	return removeRestored(fsys, dir)
 }
 
 // restoredNames returns the entries that a restore creates in the data directory.
 func restoredNames(fsys vfs.FS) []string {
 	meta := path.Base(metaName(fsys, "."))
-	return []string{formatName, imageName, meta, meta + vfs.TempSuffix, "shards", "wal"}
+	return []string{formatName, formatName + vfs.TempSuffix, imageName, meta, meta + vfs.TempSuffix, "shards", "wal"}
 }
 
 // vacant fails if dir contains anything other than the files of an interrupted restore. The
@@ -132,7 +156,7 @@ func vacant(fsys vfs.FS, dir string) error {
 	}
 	allowed := []string{lockName, "lost+found", restoringName, restoringName + vfs.TempSuffix}
 	if slices.Contains(names, restoringName) {
-		allowed = append(allowed, restoredNames(fsys)...)
+		allowed = slices.Concat(allowed, restoredNames(fsys), []string{downloadsName})
 	}
 	for _, name := range names {
 		if !slices.Contains(allowed, name) {
@@ -174,10 +198,11 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 			return err
 		}
 	}
-	if err := restoreMeta(fsys, dir); err != nil {
+	image, err := readImage(fsys, dir)
+	if err != nil {
 		return err
 	}
-	if err := fsys.MkdirAll(path.Join(dir, "wal")); err != nil { // empty, for Check
+	if err := errors.Join(restoreMeta(fsys, dir, image), fsys.Remove(path.Join(dir, imageName))); err != nil {
 		return err
 	}
 	for d := range dirs {
@@ -188,18 +213,15 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 	return nil
 }
 
-// restoreMeta makes the store of metadata and records from the image that was copied.
-func restoreMeta(fsys vfs.FS, dir string) error {
-	image, err := readImage(fsys, dir)
-	if err != nil {
-		return err
-	}
+// restoreMeta creates the metadata store from an image, and the empty WAL directory that Check expects.
+func restoreMeta(fsys vfs.FS, dir string, image *MetaImage) error {
+	// A grace period that ended before the backup must not let retention delete the restored data immediately.
+	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
+		return strings.HasPrefix(r.Key, noticeRecords) || strings.HasPrefix(r.Key, objectRecords)
+	})
 	m, err := openMeta(fsys, dir)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(m.install(image), m.close()); err != nil {
-		return err
-	}
-	return fsys.Remove(path.Join(dir, imageName))
+	return errors.Join(m.install(image), m.close(), fsys.MkdirAll(path.Join(dir, "wal")))
 }

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/shard/objstore"
+)
+
+var (
+	// ErrNoBackup means that an object store contains no continuous backup, or none with the requested ID.
+	ErrNoBackup = errors.New("no backup found")
+	// ErrAmbiguousBackup means that an object store contains the backups of several stores, and none was chosen.
+	ErrAmbiguousBackup = errors.New("the prefix contains the backups of several stores; choose one by its store ID")
+	// ErrNotRecoverable means that a continuous backup cannot be restored completely to the requested time.
+	ErrNotRecoverable = errors.New("cannot restore")
+)
+
+// ObjectBackup describes the continuous backup of one standalone server or cluster.
+type ObjectBackup struct {
+	StoreID string `json:"storeId"`
+	Shards  int    `json:"shards"` // 0 if no state can be read
+	// Objects and Bytes count everything under the store ID, including the object-store tier.
+	Objects int   `json:"objects"`
+	Bytes   int64 `json:"bytes"`
+	// Ranges are the times that can be restored, oldest first.
+	Ranges []TimeRange `json:"ranges"`
+	// Latest is the point that a restore without a time reaches. It is zero if that restore fails.
+	Latest time.Time `json:"latest,omitzero"`
+	// Problems describes the objects that are corrupt or missing. Ranges and Latest do not depend on them.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// TimeRange is a range of times, including both ends.
+type TimeRange struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+}
+
+// String returns both times in RFC 3339 format.
+func (r TimeRange) String() string {
+	return r.From.Format(time.RFC3339Nano) + " to " + r.To.Format(time.RFC3339Nano)
+}
+
+// ListObjectBackups describes the continuous backups in an object store, ordered by store ID. If storeID
+// is not empty, it describes only that one. It reads all states and the header of every log segment, but
+// no blocks. It fails with ErrNoBackup if there is no backup.
+func ListObjectBackups(ctx context.Context, store objstore.Store, storeID string) ([]*ObjectBackup, error) {
+	catalogs, err := loadCatalogs(ctx, store, storeID)
+	var backups []*ObjectBackup
+	for _, c := range catalogs {
+		backups = append(backups, describeCatalog(c))
+	}
+	return backups, err
+}
+
+// loadCatalogs returns at least one catalog, or an error.
+func loadCatalogs(ctx context.Context, store objstore.Store, storeID string) (catalogs []*catalog.Catalog, err error) {
+	prefix := ""
+	if storeID != "" {
+		prefix = storeID + "/"
+	}
+	listings, err := catalog.List(ctx, store, prefix)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range slices.Sorted(maps.Keys(listings)) {
+		if l := listings[id]; len(l.Of(bucket.KindState))+len(l.Of(bucket.KindLog)) > 0 {
+			c, err := catalog.Load(ctx, store, l)
+			if err != nil {
+				return nil, err
+			}
+			catalogs = append(catalogs, c)
+		}
+	}
+	switch {
+	case len(catalogs) > 0:
+		return catalogs, nil
+	case storeID != "":
+		return nil, fmt.Errorf("%w for the store ID %q", ErrNoBackup, storeID)
+	}
+	return nil, fmt.Errorf("%w; check the bucket and the prefix", ErrNoBackup)
+}
+
+// loadCatalog returns the catalog of storeID, or the only one if storeID is empty.
+func loadCatalog(ctx context.Context, store objstore.Store, storeID string) (*catalog.Catalog, error) {
+	catalogs, err := loadCatalogs(ctx, store, storeID)
+	if err != nil {
+		return nil, err
+	}
+	if len(catalogs) == 1 {
+		return catalogs[0], nil
+	}
+	var choices strings.Builder
+	for _, c := range catalogs {
+		b := describeCatalog(c)
+		fmt.Fprintf(&choices, "\n  %s: %s", b.StoreID, b.recoverable())
+	}
+	return nil, fmt.Errorf("%w:%s", ErrAmbiguousBackup, &choices)
+}
+
+func describeCatalog(c *catalog.Catalog) *ObjectBackup {
+	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Format.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: []TimeRange{}}
+	for _, r := range c.Ranges() {
+		b.Ranges = append(b.Ranges, TimeRange{utc(r.From), utc(r.To)})
+	}
+	for _, p := range c.Problems {
+		b.Problems = append(b.Problems, p.Err.Error())
+	}
+	if plan, err := c.Latest(); err == nil {
+		b.Latest = utc(plan.Point)
+	} else {
+		b.Problems = append(b.Problems, "the latest point cannot be restored: "+err.Error())
+	}
+	return b
+}
+
+// recoverable describes the ranges for an error message.
+func (b *ObjectBackup) recoverable() string {
+	if len(b.Ranges) == 0 {
+		return "no recoverable time range"
+	}
+	var texts []string
+	for _, r := range b.Ranges {
+		texts = append(texts, r.String())
+	}
+	return "recoverable from " + strings.Join(texts, " and from ")
+}

@@ -1,0 +1,133 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/objstore"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// VerifyObjectBackup reads every object of a continuous backup, including the tier objects that it refers
+// to. It verifies all checksums, decodes every block and log segment, and checks that no log entries are
+// missing. It reports each problem with the key of its object, and returns an error only if there is no
+// backup or the verification could not run. It ignores o.Time.
+//
+// Up to eight objects at a time are stored in tempDir, which no other call may use concurrently.
+func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir string, o *ObjectRestoreOptions, report func(key string, err error)) (*ObjectBackup, error) {
+	opts := o.withDefaults()
+	c, err := loadCatalog(ctx, store, opts.StoreID)
+	if err != nil {
+		return nil, err
+	}
+	b := describeCatalog(c)
+	v := &objectVerifier{downloader: &downloader{fs: opts.FS, store: store, dir: tempDir, progress: opts.Progress}, report: report,
+		objects: map[bucket.Key]download{}, checks: map[bucket.Key]shard.FileCheck{}, reported: map[string]bool{}}
+	for _, p := range c.Problems {
+		v.problem(p.Key, p.Err)
+	}
+	for _, g := range c.Gaps() {
+		report(bucket.Prefix(b.StoreID, bucket.KindLog), fmt.Errorf("log entries %d to %d of shard %d are missing, because they were never uploaded or a segment was lost", g.First, g.Last, g.Shard))
+	}
+	if _, err := c.Latest(); err != nil {
+		report(b.StoreID+"/", fmt.Errorf("the latest point cannot be restored: %w", err))
+	}
+	if err := v.readHeaders(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := vfs.MakeDir(opts.FS, tempDir); err != nil {
+		return nil, err
+	}
+	objects := slices.DeleteFunc(slices.Collect(maps.Values(v.objects)), func(d download) bool { return v.reported[d.key.String()] })
+	v.advance(0, totalSize(objects))
+	if err := v.each(ctx, objects, v.check); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// objectVerifier is one run of VerifyObjectBackup.
+type objectVerifier struct {
+	*downloader
+	objects map[bucket.Key]download
+	checks  map[bucket.Key]shard.FileCheck
+
+	reporting sync.Mutex // guards report and reported
+	report    func(key string, err error)
+	reported  map[string]bool
+}
+
+// problem reports the first problem of each object.
+func (v *objectVerifier) problem(key string, err error) {
+	v.reporting.Lock()
+	defer v.reporting.Unlock()
+	if !v.reported[key] {
+		v.reported[key] = true
+		v.report(key, err)
+	}
+}
+
+// unlessUnusable reports err if it is a problem of the object, and returns any other error.
+func (v *objectVerifier) unlessUnusable(key bucket.Key, err error) error {
+	if catalog.IsUnusable(err) {
+		v.problem(key.String(), err)
+		return nil
+	}
+	return err
+}
+
+// readHeaders verifies the states and Metas, and collects the objects to download.
+func (v *objectVerifier) readHeaders(ctx context.Context, c *catalog.Catalog) error {
+	for _, s := range c.Segments {
+		v.objects[s.Key] = segmentDownload(s)
+	}
+	for _, o := range c.Listing.Of(bucket.KindMeta) {
+		if _, err := readStoredMeta(ctx, v.store, o); v.unlessUnusable(o.Key, err) != nil {
+			return err
+		}
+	}
+	for _, o := range c.Listing.Of(bucket.KindState) {
+		st, err := readStoredState(ctx, v.store, o)
+		if err != nil {
+			if v.unlessUnusable(o.Key, err) != nil {
+				return err
+			}
+			continue
+		}
+		for _, d := range st.indexFiles {
+			v.objects[d.key] = d
+		}
+		for name, check := range st.manifest.FileChecks() {
+			d := st.files[name]
+			v.objects[d.key], v.checks[d.key] = d, check
+		}
+	}
+	return nil
+}
+
+// check downloads an object, verifies it and removes the file.
+func (v *objectVerifier) check(ctx context.Context, o download) (err error) {
+	file := v.path(o.key)
+	defer func() {
+		if rerr := v.fs.Remove(file); !errors.Is(rerr, fs.ErrNotExist) {
+			err = errors.Join(err, rerr)
+		}
+	}()
+	if err := v.fetch(ctx, o); err != nil {
+		return v.unlessUnusable(o.key, err)
+	}
+	if check := v.checks[o.key]; check != nil {
+		if err := check(ctx, v.fs, file); err != nil && ctx.Err() == nil {
+			v.problem(o.key.String(), err)
+		}
+	}
+	return nil
+}

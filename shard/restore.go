@@ -1,0 +1,107 @@
+package shard
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"path"
+
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// OfferedManifest returns the manifest in an offer's data.
+func OfferedManifest(data []byte) (*Manifest, error) {
+	m, _, err := splitOffer(data)
+	if err != nil {
+		return nil, err
+	}
+	for i := range m.Blocks {
+		if b := &m.Blocks[i]; b.Tier > Cold {
+			return nil, fmt.Errorf("%w: block %s has the unknown tier %d", ErrManifest, b.Name, b.Tier)
+		}
+	}
+	return m, nil
+}
+
+// Local returns the manifest entry of the block when all of it is on the local disk. For a block of the
+// object-store tier, that file is a copy of the object.
+func (ref BlockRef) Local() BlockRef {
+	if ref.Object != nil {
+		ref.Bytes, ref.Object = ref.Object.Size, nil
+	}
+	return ref
+}
+
+// A FileCheck verifies that a file is a certain series table or whole block, and that all of it decodes.
+type FileCheck func(ctx context.Context, fsys vfs.FS, file string) error
+
+// FileChecks returns a check for each name in the manifest. The checks do not retain the manifest.
+func (m *Manifest) FileChecks() map[string]FileCheck {
+	checks, id := map[string]FileCheck{}, m.Shard
+	for _, ref := range m.Blocks {
+		checks[ref.Name] = func(ctx context.Context, fsys vfs.FS, file string) error {
+			return checkBlock(ctx, Options{ID: id, FS: fsys}, file, ref.Local())
+		}
+	}
+	if t := m.Table; t != nil {
+		checks[t.Name] = func(_ context.Context, fsys vfs.FS, file string) error {
+			return readTable(fsys, path.Dir(file), &TableRef{Name: path.Base(file), Size: t.Size, CRC: t.CRC}, func(uint32, []byte) {})
+		}
+	}
+	return checks
+}
+
+// Assemble is CopyOffer for a manifest whose files are on the same file system, and whose blocks become
+// local. files maps each name in the manifest to the path of the series table or the whole block. Blocks
+// are hard-linked if possible.
+func Assemble(ctx context.Context, fsys vfs.FS, id int, dir string, m *Manifest, files map[string]string) error {
+	local := *m
+	local.Blocks, local.Seals = nil, nil
+	for _, ref := range m.Blocks {
+		local.Blocks = append(local.Blocks, ref.Local())
+	}
+	encoded, err := encodeManifest(&local)
+	if err != nil {
+		return err
+	}
+	data := append(binary.AppendUvarint(nil, uint64(len(encoded))), encoded...)
+	if m.Table != nil {
+		table, err := vfs.ReadFile(fsys, files[m.Table.Name])
+		if err != nil {
+			return err
+		}
+		if data = append(data, table...); len(table) == 0 {
+			return fmt.Errorf("%w: the series table is empty", ErrManifest)
+		}
+	}
+	_, _, err = copyOffer(ctx, fsys, id, dir, data, nil, func(ref *BlockRef, name string) (*CopiedFile, error) {
+		if _, err := fsys.Stat(name); !notExist(err) { // a copy would overwrite the other block through its link
+			return nil, fmt.Errorf("%w: the block name %s is not unique", ErrManifest, ref.Name)
+		}
+		return linkOrCopy(ctx, fsys, files[ref.Name], name, "", ref.Bytes)
+	})
+	return err
+}
+
+// Detach makes the closed shard in dir independent of the log that was applied to it since Assemble. Its
+// own log starts after the manifest, and it adopts no object of the original.
+func Detach(fsys vfs.FS, dir string) error {
+	m, err := ReadManifest(fsys, dir)
+	if err != nil {
+		return err
+	}
+	if m.Installed, m.Seals = true, nil; len(m.Objects()) > 0 {
+		return fmt.Errorf("%w: %s still refers to the object store", ErrManifest, path.Join(dir, manifestName))
+	}
+	return writeManifest(fsys, dir, m)
+}
+
+// ReadFileTo writes the contents of a file to w, and returns its size.
+func ReadFileTo(ctx context.Context, fsys vfs.FS, name string, w io.Writer) (int64, error) {
+	size, _, err := eachPiece(ctx, fsys, name, func(b []byte, _ int64) error {
+		_, err := w.Write(b)
+		return err
+	})
+	return size, err
+}
