@@ -33,7 +33,7 @@ type Object struct {
 	Modified int64 // by the object store's clock
 }
 
-// Listing holds the objects of one store ID, ordered by kind, shard and sequence number.
+// Listing holds objects of one store ID. List orders them by kind, shard and sequence number.
 type Listing []Object
 
 // List returns the objects whose key starts with prefix, by store ID. It skips foreign keys.
@@ -78,7 +78,15 @@ func (l Listing) Bytes() (n int64) {
 	return n
 }
 
-// Problem is an object that cannot be used, or a gap in the log.
+// Newest returns the latest modification time, which the object store's clock has reached.
+func (l Listing) Newest() (t int64) {
+	for i := range l {
+		t = max(t, l[i].Modified)
+	}
+	return t
+}
+
+// Problem is an object that cannot be used.
 type Problem struct {
 	Key string
 	Err error

@@ -35,11 +35,7 @@ type Expiry struct {
 // object store's clock. If keep is 0, no backup expires. It fails if any state cannot be read, because
 // the state could refer to any object.
 func LoadExpiry(ctx context.Context, s objstore.Store, l Listing, now int64, keep time.Duration, cache *StateCache) (*Expiry, error) {
-	var newest int64
-	for i := range l {
-		newest = max(newest, l[i].Modified)
-	}
-	horizon := min(now, newest) - keep.Milliseconds()
+	horizon := min(now, l.Newest()) - keep.Milliseconds()
 	// Later segments are kept in any case, so they need not be read.
 	old := slices.DeleteFunc(slices.Clone(l.Of(bucket.KindLog)), func(o Object) bool { return keep == 0 || o.written() > horizon })
 	c, err := load(ctx, s, l, old, cache)
@@ -68,7 +64,7 @@ func (e *Expiry) Problems() []Problem { return e.catalog.Problems }
 //
 // An expired state for which deletable returns false counts as needed, with everything that it needs.
 // inUse reports whether a replica needs a tier object.
-func (e *Expiry) Garbage(deletable, inUse func(bucket.Key) bool) (garbage []Object) {
+func (e *Expiry) Garbage(deletable, inUse func(bucket.Key) bool) (garbage Listing) {
 	c := e.catalog
 	needed := map[bucket.Key]bool{}
 	lowest := map[int]uint64{} // by shard, the lowest index of a kept state

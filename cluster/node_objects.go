@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+)
+
+var _ engine.ObjectUser = (*Node)(nil)
+
+// ObjectUses implements engine.ObjectUser. A node that is down may still refer to objects that the others
+// have replaced, so it must respond or be removed from the cluster.
+func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	defer cancel()
+	m, err := n.clusterMap.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
+		var uses []engine.ObjectUse
+		b, err := n.peers.call(ctx, name, rpc.KindObjectUse, 0, nil)
+		if err == nil {
+			err = json.Unmarshal(b, &uses)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("node %s did not report its objects: %w", name, err)
+		}
+		all = append(all, uses...)
+	}
+	return all, nil
+}
+
+func (n *Node) answerObjectUse() ([]byte, error) {
+	// An empty replica counts too, because it may adopt old objects while it replays the log.
+	return json.Marshal(n.replicas.ObjectUses(func(shard int) bool { return n.groups.get(uint64(shard)) != nil }))
+}
