@@ -63,7 +63,9 @@ func (db *DB) loadFormat() error {
 }
 
 // format returns the contents of this directory's FORMAT file at a feature level.
-func (db *DB) format(level int) ([]byte, error) { return encodeFormat(db.opts.Shards, db.pairLabel, level) }
+func (db *DB) format(level int) ([]byte, error) {
+	return encodeFormat(db.opts.Shards, db.pairLabel, level)
+}
 
 func encodeFormat(shards int, pairLabel string, level int) ([]byte, error) {
 	b, err := json.Marshal(format{Version: formatVersion + level, Shards: shards, HashVersion: hashVersion(pairLabel), PairLabel: pairLabel})

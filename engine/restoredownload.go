@@ -32,7 +32,9 @@ type download struct {
 	segment *bucket.Segment
 }
 
-func fileDownload(f bucket.File) download { return download{key: f.Key, size: f.Size, sha256: f.Key.ID} }
+func fileDownload(f bucket.File) download {
+	return download{key: f.Key, size: f.Size, sha256: f.Key.ID}
+}
 
 func segmentDownload(s *catalog.Segment) download {
 	return download{key: s.Key, size: s.Size, segment: s.Header}

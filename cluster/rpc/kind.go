@@ -54,7 +54,7 @@ const (
 	KindStart           // the sender's WAL position; logrecovery_rollback.go
 	KindTrace           // which trace the next message belongs to; span.go of this package
 	KindRequest         // which request of a user the next message is for; origin.go of this package
-	KindObjectUse // the tier objects that a node needs; node_objects.go
+	KindObjectUse       // the tier objects that a node needs; node_objects.go
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their

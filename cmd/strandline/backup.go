@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/s3"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -41,7 +42,7 @@ cluster: it fetches remote shards from the nodes that store them.`,
 		},
 	}
 	f.clusterFlags(cmd)
-	cmd.AddCommand(newBackupVerify())
+	cmd.AddCommand(newBackupList(), newBackupVerify())
 	return cmd
 }
 
@@ -52,11 +53,20 @@ func writeBackup(w io.Writer, what string, b *engine.Backup) error {
 }
 
 func newBackupVerify() *cobra.Command {
-	return &cobra.Command{
-		Use:   "verify DIR",
+	var f bucketFlags
+	cmd := &cobra.Command{
+		Use:   "verify DIR|URL",
 		Short: "Verify every checksum and cross-reference of a backup",
-		Args:  cobra.ExactArgs(1),
+		Long: `Verify every checksum and cross-reference of a backup in a directory, or of a continuous backup such as
+s3://bucket/prefix. A continuous backup is downloaded completely, with up to eight objects at a time in TMPDIR.`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if s3.IsURL(args[0]) {
+				return verifyBucket(cmd, &f, args[0])
+			}
+			if err := rejectBucketFlags(cmd); err != nil {
+				return err
+			}
 			out, faults := cmd.OutOrStdout(), 0
 			b, err := engine.VerifyBackup(cmd.Context(), vfs.OS{}, args[0], func(path string, err error) {
 				faults++
@@ -71,4 +81,6 @@ func newBackupVerify() *cobra.Command {
 			return writeBackup(out, "is valid", b)
 		},
 	}
+	f.add(cmd)
+	return cmd
 }

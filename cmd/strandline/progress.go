@@ -29,9 +29,7 @@ func progress(f *os.File, w io.Writer) (io.Reader, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	bar := p.AddBar(st.Size(),
-		mpb.PrependDecorators(decor.CountersKibiByte("% .1f / % .1f")),
-		mpb.AppendDecorators(decor.AverageSpeed(decor.SizeB1024(0), "% .1f"), decor.Name(" "), decor.AverageETA(decor.ET_STYLE_GO)))
+	bar := addBytesBar(p, st.Size())
 	r, err := bar.ProxyReader(f)
 	if err != nil {
 		return nil, nil, err
@@ -40,6 +38,36 @@ func progress(f *os.File, w io.Writer) (io.Reader, func(), error) {
 		bar.Abort(false) // no-op once the file has been read
 		p.Wait()
 	}, nil
+}
+
+func addBytesBar(p *mpb.Progress, total int64) *mpb.Bar {
+	return p.AddBar(total,
+		mpb.PrependDecorators(decor.CountersKibiByte("% .1f / % .1f")),
+		mpb.AppendDecorators(decor.AverageSpeed(decor.SizeB1024(0), "% .1f"), decor.Name(" "), decor.AverageETA(decor.ET_STYLE_GO)))
+}
+
+// progressOfBytes draws a bar on w, if w is a terminal, from the first call of update until end is called.
+// The total must not change.
+func progressOfBytes(w io.Writer) (update func(done, total int64), end func()) {
+	p := newProgress(w)
+	var bar *mpb.Bar
+	update = func(done, total int64) {
+		if p == nil {
+			return
+		}
+		if bar == nil {
+			bar = addBytesBar(p, total)
+		}
+		bar.SetCurrent(done)
+	}
+	return update, func() {
+		if bar != nil {
+			bar.Abort(false)
+		}
+		if p != nil {
+			p.Wait()
+		}
+	}
 }
 
 // progressOfParts draws a bar of total units on w, if w is a terminal. It returns a function that is

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
@@ -39,7 +40,9 @@ func engineOptions(env *environment) *engine.Options {
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
 		ReplicateEarly: true,
 	}
-	armFailpoint(o)
+	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {
+		o.SegmentBytes = 128 << 10 // so that WAL segments rotate sooner
+	}
 	return o
 }
 

@@ -1,6 +1,6 @@
 //go:build invariants
 
-package app
+package failpoint
 
 import (
 	"os"
@@ -8,21 +8,17 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
-
-	"github.com/strandline-db/strandline/engine"
 )
 
-// armFailpoint, in test builds, makes STRANDLINE_FAILPOINT=name:n kill the process when it reaches
-// that failpoint for the nth time. It also shrinks WAL segments, so that they rotate sooner.
-func armFailpoint(o *engine.Options) {
+// FromEnv returns the function to call at each failpoint, or nil if STRANDLINE_FAILPOINT is not set.
+func FromEnv() func(name string) {
 	name, count, _ := strings.Cut(os.Getenv("STRANDLINE_FAILPOINT"), ":")
 	n, err := strconv.ParseInt(count, 10, 64)
 	if err != nil {
-		return
+		return nil
 	}
 	var hits atomic.Int64
-	o.SegmentBytes = 128 << 10
-	o.Failpoint = func(at string) {
+	return func(at string) {
 		if at == name && hits.Add(1) == n {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL) // cannot fail
 			select {}
