@@ -237,16 +237,15 @@ func (c *objectCollector) tierUse(ctx context.Context, listing catalog.Listing) 
 
 // objectUses returns nothing unless it can describe all replicas.
 func (db *DB) objectUses(ctx context.Context) ([]ObjectUse, error) {
-	if db.opts.Replicate == nil {
-		return (&Replicas{db: db}).ObjectUses(func(int) bool { return true }), nil
+	if user, ok := db.committer.(ObjectUser); ok {
+		uses, err := user.ObjectUses(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return uses, nil
 	}
-	user, ok := db.committer.(ObjectUser)
-	if !ok {
+	if db.opts.Replicate != nil {
 		return nil, errors.New("the Committer does not implement ObjectUser")
 	}
-	uses, err := user.ObjectUses(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return uses, nil
+	return (&Replicas{db: db}).ObjectUses(func(int) bool { return true }), nil
 }

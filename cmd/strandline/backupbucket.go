@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
@@ -119,6 +121,8 @@ func verifyBucket(cmd *cobra.Command, f *bucketFlags, url string) (err error) {
 	if err != nil {
 		return err
 	}
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM) // to remove the temporary files
+	defer stop()
 	temp, err := os.MkdirTemp("", "strandline-verify-")
 	if err != nil {
 		return err
@@ -126,7 +130,7 @@ func verifyBucket(cmd *cobra.Command, f *bucketFlags, url string) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 	var problems []string // printed afterwards, because the progress bar would overwrite them
 	update, end := progressOfBytes(cmd.ErrOrStderr())
-	b, err := engine.VerifyObjectBackup(cmd.Context(), store, temp, &engine.ObjectRestoreOptions{StoreID: f.storeID, Progress: update}, func(key string, err error) {
+	b, err := engine.VerifyObjectBackup(ctx, store, temp, &engine.ObjectRestoreOptions{StoreID: f.storeID, Progress: update}, func(key string, err error) {
 		problems = append(problems, key+": "+strings.TrimPrefix(err.Error(), key+": "))
 	})
 	end()

@@ -215,7 +215,10 @@ func (c *Catalog) Latest() (*Plan, error) {
 			return nil, err
 		}
 		p.Shards = append(p.Shards, sp)
-		p.Point, p.Newest = min(p.Point, sp.end.Until), max(p.Newest, sp.end.Until, sp.State.Time)
+		p.Point, p.Newest = min(p.Point, sp.end.Until), max(p.Newest, sp.end.Until)
+		if sp.State.Index > sp.end.Last {
+			p.Newest = max(p.Newest, sp.State.Time)
+		}
 	}
 	for _, o := range c.Listing.Of(bucket.KindLog) {
 		later := func(sp ShardPlan) bool { return compareKeys(o.Key, sp.end.Segment.Key) > 0 }

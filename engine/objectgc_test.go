@@ -1,0 +1,321 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/objstore"
+	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
+	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+const gcTestKeep = 36 * time.Hour
+
+// collect runs the garbage collector if it is due, and returns the objects that it deleted.
+func (h *history) collect() (deleted []string, err error) {
+	h.t.Helper()
+	before := h.store.Objects("")
+	h.must(h.db.Maintain(h.t.Context()))
+	err = h.db.gc.collect(h.t.Context())
+	for _, o := range before {
+		if len(h.store.Objects(o.Key)) == 0 && !strings.Contains(o.Key, "/claims/") {
+			deleted = append(deleted, o.Key)
+		}
+	}
+	return deleted, err
+}
+
+// nextDay advances to the next pass of the garbage collector, which must succeed.
+func (h *history) nextDay() (deleted []string) {
+	h.t.Helper()
+	h.clock.Advance(gcInterval)
+	deleted, err := h.collect()
+	h.must(err)
+	return deleted
+}
+
+// workForADay spreads changes over a day.
+func (h *history) workForADay() {
+	h.t.Helper()
+	for range 2 {
+		h.clock.Advance(gcInterval / 2)
+		h.work(5)
+	}
+}
+
+// checkKept restores the points within the backup's retention, or only a few of them. An older point must be
+// either exact or rejected.
+func (h *history) checkKept(store objstore.Store, all bool) error {
+	kept := slices.IndexFunc(h.points, func(p pastPoint) bool { return h.clock.Now().Sub(p.at) <= gcTestKeep })
+	for i, p := range append(slices.Clip(h.points), pastPoint{contents: h.now}) {
+		if !all && i != kept && i != len(h.points) && h.rng.IntN(len(h.points)) > 1 {
+			continue
+		}
+		if err := restoreAndCompare(store, p); err != nil && (kept >= 0 && i >= kept || i == len(h.points) || !errors.Is(err, ErrNotRecoverable)) {
+			return fmt.Errorf("point %d of %d (kept from %d): %w", i, len(h.points), kept, err)
+		}
+	}
+	if problems, err := problemsOf(store); err != nil || len(problems) > 0 {
+		return fmt.Errorf("verification reports %v: %w", problems, err)
+	}
+	return nil
+}
+
+// fork returns a history that continues after a power cut at this moment.
+func (h *history) fork() *history {
+	f, o := *h, *h.opts
+	f.fs, f.clock, f.now, f.points = h.fs.CrashClone(h.rng, 50), timerlessClock{clock.NewManual(h.clock.Now())}, h.now.clone(), slices.Clip(h.points)
+	times := map[string]time.Time{}
+	for _, info := range h.store.Objects("") {
+		times[info.Key] = info.Modified
+	}
+	var copying string
+	f.store = objstoretest.NewMem(func() time.Time {
+		if at, ok := times[copying]; ok {
+			return at
+		}
+		return f.clock.Now()
+	})
+	source := h.store.Clone()
+	for copying = range times {
+		b, err := objstore.ReadAll(h.t.Context(), source, copying, 1<<20)
+		h.must(err)
+		h.put(f.store, copying, string(b))
+	}
+	copying = ""
+	o.FS, o.Clock, o.Objects.Store, o.Failpoint = f.fs, f.clock, f.store, nil
+	f.opts = &o
+	return &f
+}
+
+// TestGarbageCollectionCrashes runs for six days and crashes at every step of every pass.
+func TestGarbageCollectionCrashes(t *testing.T) {
+	for seed := range uint64(2) {
+		h := newHistory(t, seed, ObjectOptions{BackupKeep: gcTestKeep})
+		var crashes []*history
+		h.must(h.db.Close())
+		h.opts.Failpoint = func(name string) {
+			if strings.HasPrefix(name, "gc-") {
+				crashes = append(crashes, h.fork())
+			}
+		}
+		h.open()
+		kinds := map[bucket.Kind]bool{}
+		for day := range 6 {
+			h.workForADay()
+			deleted, err := h.collect()
+			if err := errors.Join(err, h.checkKept(h.store, day == 5)); err != nil {
+				t.Fatalf("seed %d, day %d: %v", seed, day, err)
+			}
+			for _, name := range deleted {
+				key, _ := bucket.ParseKey(name)
+				kinds[key.Kind] = true
+			}
+		}
+		if len(kinds) != 4 || !errors.Is(restoreAndCompare(h.store, h.points[0]), ErrNotRecoverable) {
+			t.Fatalf("seed %d: deleted objects of the kinds %v", seed, kinds)
+		}
+		for i, crash := range crashes {
+			err := crash.checkKept(crash.store, false)
+			if i%5 == 0 { // continue with the next pass
+				crash.open()
+				crash.workForADay()
+				_, gcErr := crash.collect()
+				err = errors.Join(err, gcErr, crash.checkKept(crash.store, false))
+			}
+			if err != nil {
+				t.Fatalf("seed %d, crash %d of %d: %v", seed, i, len(crashes), err)
+			}
+		}
+	}
+}
+
+// withMarkedGarbage returns a history whose next pass is due, and would delete objects.
+func withMarkedGarbage(t *testing.T) *history {
+	h := newHistory(t, 3, ObjectOptions{BackupKeep: gcTestKeep})
+	for range 3 {
+		h.workForADay()
+	}
+	if deleted, err := h.collect(); err != nil || len(deleted) > 0 || len(h.db.gc.readState().marks) == 0 {
+		t.Fatalf("the first pass deleted %v and marked %d objects: %v", deleted, len(h.db.gc.readState().marks), err)
+	}
+	h.workForADay()
+	return h
+}
+
+func TestGarbageCollectionDeletesNothingInDoubt(t *testing.T) {
+	fail := func(h *history, method objstoretest.Method, key string, f objstoretest.Fault) {
+		h.store.Inject(func(_ context.Context, r objstoretest.Request) objstoretest.Fault {
+			if r.Method == method && r.Key == key {
+				return f
+			}
+			return objstoretest.Fault{}
+		})
+	}
+	newestState := func(h *history) string { return slices.Max(h.keys(bucket.KindState)) }
+	foreignClaim := func(h *history) {
+		h.put(h.store, bucket.Key{Store: h.db.owner.storeID(), Kind: bucket.KindClaim, Seq: 1, ID: bucket.NewID()}.String(), "")
+	}
+	base := withMarkedGarbage(t)
+	for name, doubt := range map[string]func(h *history){
+		"none": func(*history) {},
+		"incomplete listing": func(h *history) {
+			fail(h, objstoretest.List, h.db.owner.storeID()+"/", objstoretest.Fault{Err: errors.New("timeout")})
+		},
+		"state times out":   func(h *history) { fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: errors.New("timeout")}) },
+		"state is archived": func(h *history) { fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: objstore.ErrArchived}) },
+		"state is corrupt":  func(h *history) { h.put(h.store, newestState(h), strings.Repeat("x", 100)) },
+		"state is truncated": func(h *history) {
+			fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Change: func(b []byte) []byte { return b[:len(b)-1] }})
+		},
+		"second owner": foreignClaim,
+		"second owner during the pass": func(h *history) {
+			h.db.opts.Failpoint = func(name string) {
+				if name == "gc-before-delete" {
+					foreignClaim(h)
+				}
+			}
+		},
+		"clock jumped": func(h *history) {
+			h.must(h.db.Close())
+			h.clock.Advance(365 * 24 * time.Hour)
+			h.open()
+		},
+	} {
+		h := base.fork()
+		h.open()
+		doubt(h)
+		if deleted, err := h.collect(); len(deleted) > 0 != (name == "none") {
+			t.Errorf("%s: deleted %v: %v", name, deleted, err)
+		}
+	}
+}
+
+// TestGarbageCollectionWithWrongClock runs for days with a clock that is a year ahead of the object store's.
+func TestGarbageCollectionWithWrongClock(t *testing.T) {
+	h := newHistory(t, 8, ObjectOptions{BackupKeep: 30 * 24 * time.Hour})
+	h.workForADay()
+	h.workForADay()
+	points := h.points
+	h.must(h.db.Close())
+	ahead := timerlessClock{clock.NewManual(h.clock.Now().Add(365 * 24 * time.Hour))}
+	h.opts.Clock = ahead
+	h.open()
+	for range 5 {
+		ahead.Advance(gcInterval)
+		h.must(h.db.Flush(t.Context()))
+		h.sync()
+		if deleted := h.nextDay(); len(deleted) > 0 {
+			t.Fatalf("deleted %v", deleted)
+		}
+	}
+	if last := h.db.gc.readState().last; last.Before(h.clock.Now()) {
+		t.Fatalf("the last pass was at %s", last)
+	}
+	for _, p := range points {
+		h.must(restoreAndCompare(h.store, p))
+	}
+}
+
+// TestGarbageCollectionKeepsNewestBackup stops all writes for longer than backups are kept.
+func TestGarbageCollectionKeepsNewestBackup(t *testing.T) {
+	h := withMarkedGarbage(t)
+	id := h.db.owner.storeID()
+	orphan := bucket.Key{Store: id, Kind: bucket.KindFile, ID: strings.Repeat("a", 64)}
+	uploading, otherStore := orphan, orphan
+	uploading.Seq, otherStore.Store = 1000, bucket.NewID()
+	kept := []string{uploading.String(), otherStore.String(), "notes.txt", id + "/notes.txt", id + "/log/notes.txt", orphan.String() + ".bak"}
+	for _, key := range append(kept, orphan.String()) {
+		h.put(h.store, key, "x")
+	}
+	if slices.Contains(h.nextDay(), orphan.String()) || !slices.Contains(h.nextDay(), orphan.String()) {
+		t.Fatal("the orphan was not deleted a day after it was found")
+	}
+	for range 3 {
+		h.nextDay()
+	}
+	h.must(errors.Join(h.checkKept(h.store, false), restoreAndCompare(h.store, h.points[len(h.points)-1])))
+	if states := h.keys(bucket.KindState); len(states) > 2*h.opts.Shards || len(h.keys(bucket.KindMeta)) != 1 {
+		t.Fatalf("kept %v and %v", states, h.keys(bucket.KindMeta))
+	}
+	for _, key := range kept {
+		if len(h.store.Objects(key)) == 0 {
+			t.Errorf("%s was deleted", key)
+		}
+	}
+}
+
+// TestGarbageCollectionListsOncePerDay also covers restarts and failed passes.
+func TestGarbageCollectionListsOncePerDay(t *testing.T) {
+	h := withMarkedGarbage(t)
+	listings := 0
+	h.store.Inject(func(_ context.Context, r objstoretest.Request) (f objstoretest.Fault) {
+		if r.Method == objstoretest.List && strings.Count(r.Key, "/") < 2 {
+			if listings++; listings == 2 {
+				f.Err = errors.New("timeout")
+			}
+		}
+		return f
+	})
+	for hour := range 3 * 24 {
+		if hour%5 == 0 {
+			h.must(h.db.Close())
+			h.open()
+		}
+		if _, err := h.collect(); listings != hour/24+1 || err != nil != (hour == 24) {
+			t.Fatalf("%d listings after %d hours: %v", listings, hour, err)
+		}
+		h.clock.Advance(time.Hour)
+	}
+}
+
+// replicaUses is a Committer that reports the tier objects of other replicas.
+type replicaUses struct {
+	Committer
+	uses []ObjectUse
+	err  error
+}
+
+func (r *replicaUses) ObjectUses(context.Context) ([]ObjectUse, error) { return r.uses, r.err }
+
+func TestGarbageCollectionOfTierObjects(t *testing.T) {
+	h := &history{t: t, fs: vfs.NewMem(), clock: timerlessClock{clock.NewManual(start)}}
+	h.store, h.opts = objstoretest.NewMem(h.clock.Now), memOptions(h.fs)
+	h.opts.Clock, h.opts.Objects = h.clock, ObjectOptions{Store: h.store, TierAfter: 60 * 24 * time.Hour}
+	h.open()
+	id, err := h.db.owner.confirm(t.Context())
+	h.must(err)
+	object := func(shard int, seal uint64) string {
+		key := bucket.Key{Store: id, Kind: bucket.KindTier, Shard: shard, Seq: seal, ID: bucket.NewID()}.String()
+		h.put(h.store, key, "x")
+		return key
+	}
+	orphan, replaced, current, open := object(0, 5), object(0, 5), object(0, 10), object(0, 15)
+	object(1, 5) // No replica of this shard reports.
+	use := func(closed uint64, keys ...string) ObjectUse { return ObjectUse{0, shard.ObjectUse{Keys: keys, Closed: closed}} }
+	replicas := &replicaUses{Committer: h.db.committer}
+	h.db.committer = replicas
+	for i, step := range []struct {
+		uses []ObjectUse
+		err  error
+		want []string
+	}{
+		{uses: []ObjectUse{use(20, current)}, err: errors.New("node n3 is down")},
+		{uses: []ObjectUse{use(20, current), use(7, replaced)}, want: []string{orphan}},
+		{uses: []ObjectUse{use(20, current), use(14, current)}, want: []string{replaced}},
+		{uses: []ObjectUse{use(20, current), use(20, current)}, want: []string{open}},
+	} {
+		replicas.uses, replicas.err = step.uses, step.err
+		if first, second := h.nextDay(), h.nextDay(); len(first) > 0 || !slices.Equal(second, step.want) {
+			t.Fatalf("step %d: deleted %v and then %v, want %v", i, first, second, step.want)
+		}
+	}
+}
