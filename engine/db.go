@@ -47,6 +47,7 @@ type DB struct {
 	collector  *collector  // nil without a registerer
 	owner      *storeOwner // nil without Objects.Store
 	objects    objectBackup
+	gc         *objectCollector // nil without Objects.Store
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
 	recordingUsage  atomic.Bool  // see recordUsage

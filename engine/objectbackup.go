@@ -69,7 +69,7 @@ func (db *DB) prepareObjects() {
 	if db.opts.Objects.Store == nil {
 		return
 	}
-	db.owner = newStoreOwner(db)
+	db.owner, db.gc = newStoreOwner(db), &objectCollector{db: db}
 	if db.opts.Objects.BackupKeep > 0 && !db.opts.Passive {
 		db.objects.log, db.objects.states = newLogShipper(db), newStateUploader(db)
 		db.meta.observe = db.objects.log.noteMeta
@@ -84,6 +84,7 @@ func (db *DB) startObjects() {
 	b := &db.objects
 	ctx, cancel := context.WithCancel(db.life)
 	b.stop = cancel
+	b.wg.Go(func() { db.gc.run(ctx) })
 	every := func(r *retryState, maxDelay time.Duration, failed string, due func(failing bool) bool, fn func(context.Context) error) {
 		b.wg.Go(func() {
 			db.each(ctx, tick, func(ctx context.Context) error {

@@ -79,7 +79,7 @@ type objectCollector struct {
 	db     *DB
 	states catalog.StateCache
 
-	deleted, failures atomic.Int64
+	failed atomic.Bool // whether the last pass failed
 }
 
 // run is the background loop.
@@ -90,7 +90,6 @@ func (c *objectCollector) run(ctx context.Context) {
 			return nil
 		}
 		if err := c.collect(ctx); err != nil && ctx.Err() == nil {
-			c.failures.Add(1)
 			c.db.opts.Logger.Warn("garbage collection in the object store failed; the next attempt is in a day", "object_store", c.db.opts.Objects.Name, "err", err)
 		}
 		return nil
@@ -122,6 +121,12 @@ func (c *objectCollector) writeState(ctx context.Context, s *gcState) error {
 	return err
 }
 
+func (c *objectCollector) failpoint(name string) {
+	if c.db.opts.Failpoint != nil {
+		c.db.opts.Failpoint(name)
+	}
+}
+
 // now returns the time that retention uses, which does not follow a jump of the clock.
 func (c *objectCollector) now() time.Time { return c.db.ages.now(c.db.opts.Clock.Now()) }
 
@@ -129,6 +134,7 @@ func (c *objectCollector) now() time.Time { return c.db.ages.now(c.db.opts.Clock
 func (c *objectCollector) collect(ctx context.Context) error {
 	db := c.db
 	if !db.committer.Leads(0) || !db.ages.trusted() || db.owner.storeID() == "" {
+		c.failed.Store(false)
 		return nil
 	}
 	s := c.readState()
@@ -143,7 +149,9 @@ func (c *objectCollector) collect(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, gcTimeout)
 	defer cancel()
-	return c.pass(ctx, s)
+	err := c.pass(ctx, s)
+	c.failed.Store(err != nil)
+	return err
 }
 
 func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
@@ -165,7 +173,7 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 		db.opts.Logger.Error("an object of the backup is corrupt or missing; run strandline backup verify", "object_store", o.Name, "err", p.Err)
 	}
 	inUse := c.tierUse(ctx, listing)
-	db.failpoint("gc-before-delete")
+	c.failpoint("gc-before-delete")
 	deleted := expiry.Garbage(s.marked, inUse)
 	if err := c.sweep(ctx, id, deleted); err != nil {
 		return err
@@ -181,7 +189,7 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 		}
 	}
 	slices.Sort(s.marks)
-	db.failpoint("gc-before-marks")
+	c.failpoint("gc-before-marks")
 	if err := c.writeState(ctx, s); err != nil {
 		return fmt.Errorf("failed to update the record %s: %w", gcRecord, err)
 	}
@@ -205,8 +213,7 @@ func (c *objectCollector) sweep(ctx context.Context, id string, garbage catalog.
 			if err := c.db.opts.Objects.Store.Delete(ctx, o.Key.String()); err != nil {
 				return fmt.Errorf("failed to delete %s: %w", o.Key, err)
 			}
-			c.deleted.Add(1)
-			c.db.failpoint("gc-after-delete")
+			c.failpoint("gc-after-delete")
 		}
 	}
 	return nil

@@ -170,9 +170,13 @@ func TestGarbageCollectionDeletesNothingInDoubt(t *testing.T) {
 		"incomplete listing": func(h *history) {
 			fail(h, objstoretest.List, h.db.owner.storeID()+"/", objstoretest.Fault{Err: errors.New("timeout")})
 		},
-		"state times out":   func(h *history) { fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: errors.New("timeout")}) },
-		"state is archived": func(h *history) { fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: objstore.ErrArchived}) },
-		"state is corrupt":  func(h *history) { h.put(h.store, newestState(h), strings.Repeat("x", 100)) },
+		"state times out": func(h *history) {
+			fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: errors.New("timeout")})
+		},
+		"state is archived": func(h *history) {
+			fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: objstore.ErrArchived})
+		},
+		"state is corrupt": func(h *history) { h.put(h.store, newestState(h), strings.Repeat("x", 100)) },
 		"state is truncated": func(h *history) {
 			fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Change: func(b []byte) []byte { return b[:len(b)-1] }})
 		},
@@ -300,7 +304,9 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 	}
 	orphan, replaced, current, open := object(0, 5), object(0, 5), object(0, 10), object(0, 15)
 	object(1, 5) // No replica of this shard reports.
-	use := func(closed uint64, keys ...string) ObjectUse { return ObjectUse{0, shard.ObjectUse{Keys: keys, Closed: closed}} }
+	use := func(closed uint64, keys ...string) ObjectUse {
+		return ObjectUse{0, shard.ObjectUse{Keys: keys, Closed: closed}}
+	}
 	replicas := &replicaUses{Committer: h.db.committer}
 	h.db.committer = replicas
 	for i, step := range []struct {

@@ -1,0 +1,247 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/objstore/s3test"
+)
+
+// backedUp is a standalone server or a cluster with continuous backup, and the ledger of its writes.
+type backedUp struct {
+	*trio  // only the first node is used without a cluster
+	t      *testing.T
+	bucket *s3test.Server
+	size   int
+	ledger *ledger
+	first  int64 // timestamp of the first sample; all are within readWindow
+}
+
+const deletedWriter = 9
+
+func startBackedUp(t *testing.T, service string, size int) *backedUp {
+	b := &backedUp{trio: prepared(t), t: t, bucket: s3test.New(t, service), size: size, ledger: newLedger(), first: time.Now().Add(-time.Hour).UnixMilli()}
+	b.more = func(string) []string {
+		return []string{"--shards=2", "--flush-interval=1s", "--object-store-url", s3test.URL("p"), "--object-store-backup-keep=1d"}
+	}
+	for i := range size {
+		b.command[i] = append([]string{"env"}, b.bucket.Env()...)
+		b.start(i)
+	}
+	for i := range size {
+		b.await(t, i)
+	}
+	return b
+}
+
+func (b *backedUp) start(i int) {
+	if b.size > 1 {
+		b.launch(b.t, i)
+		return
+	}
+	args := append(b.bucket.Env(), program, "serve", "--data", filepath.Join(b.dir, "n1"), "--listen", b.addrs[0], "--retention=0", "--self-scrape-interval=0")
+	b.nodes[0] = &strandline{child: start(b.t, "env", append(args, b.more("")...)...), base: "http://" + b.addrs[0]}
+}
+
+// cli runs the binary with the bucket's environment, and returns its output.
+func (b *backedUp) cli(env string, args ...string) (string, error) {
+	c := start(b.t, "env", append(append(b.bucket.Env(), "STRANDLINE_FAILPOINT="+env, program), args...)...)
+	err := c.awaitExit(b.t)
+	return string(c.wrote()), err
+}
+
+// write sends one request until it is acknowledged.
+func (b *backedUp) write(ctx context.Context, writer int, ms int64) {
+	body, done := b.ledger.request(writer, 4, ms)
+	for ctx.Err() == nil {
+		if status, _, err := post(ctx, http.DefaultClient, b.nodes[0].base, v1, body); err == nil && status/100 == 2 {
+			done()
+			return
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// ledgerAt is what a restore to a time must contain, and what it may contain.
+type ledgerAt struct {
+	at time.Time
+	*ledger
+}
+
+// point returns the current time, with the samples that were acknowledged before it and sent by then.
+func (b *backedUp) point() ledgerAt {
+	acked := b.ledger.snapshot()
+	for _, n := range b.nodes[:b.size] { // A linearizable read waits until the node has applied them.
+		await(b.t, "a query", func() error {
+			return query(b.t.Context(), n.base, "query", url.Values{"query": {"ledger{n='none'}"}}, new(matrix))
+		})
+	}
+	time.Sleep(2 * time.Millisecond)
+	at := time.Now().Truncate(time.Millisecond)
+	time.Sleep(2 * time.Millisecond)
+	return ledgerAt{at, b.ledger.only(acked)}
+}
+
+// awaitRecoverable waits until the end of a recoverable range has passed the current time.
+func (b *backedUp) awaitRecoverable() {
+	now := time.Now()
+	await(b.t, "the backup", func() error {
+		time.Sleep(200 * time.Millisecond)
+		var backups []engine.ObjectBackup
+		out, err := b.cli("", "backup", "list", "--format=json", s3test.URL("p"))
+		if err == nil && json.Unmarshal([]byte(out), &backups) == nil && len(backups) == 1 {
+			if r := backups[0].Ranges; len(r) > 0 && r[len(r)-1].To.After(now) {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s: %w", out, err)
+	})
+}
+
+// compare serves a restored directory without the bucket, and compares it with a ledger.
+func (b *backedUp) compare(dir string, want *ledger) {
+	b.t.Helper()
+	s := serve(b.t, dir)
+	want.check(b.t, s.base, b.first, b.first+readWindow-1)
+	s.kill(b.t)
+}
+
+// TestRestoreFromBucket kills a server under load, deletes series, loses all disks, and restores from the bucket.
+func TestRestoreFromBucket(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		service      string
+		size, points int
+	}{{s3test.Versitygw, 1, 20}, {s3test.Rclone, 3, rounds(5, 20)}, {s3test.Rclone, 1, rounds(0, 20)}, {s3test.Versitygw, 3, rounds(0, 20)}} {
+		if c.points == 0 {
+			continue
+		}
+		t.Run(fmt.Sprintf("%s/%d nodes", c.service, c.size), func(t *testing.T) {
+			t.Parallel()
+			b := startBackedUp(t, c.service, c.size)
+			points, last := b.runAndLoseDisks(c.points)
+			for i, p := range points {
+				dir, at := filepath.Join(b.dir, fmt.Sprint("point", i)), p.at.UTC().Format(time.RFC3339Nano)
+				if out, err := b.cli("", "restore", "--from", s3test.URL("p"), "--data", dir, "--time", at); err != nil || !strings.Contains(out, "as of "+at) {
+					t.Fatalf("point %d: %v: %s", i, err, out)
+				}
+				b.compare(dir, p.ledger)
+			}
+			b.restoreWithInterruptions(last)
+			b.reportsProblems()
+		})
+	}
+}
+
+// runAndLoseDisks returns n random points, then the moment before a delete, and what the latest point must contain.
+func (b *backedUp) runAndLoseDisks(n int) (points []ledgerAt, last *ledger) {
+	t, rng := b.t, rand.New(rand.NewPCG(32, uint64(n)))
+	b.write(t.Context(), deletedWriter, b.first)
+	ctx, cancel := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer cancel()
+	for w := range 4 {
+		writers.Go(func() {
+			for ms := b.first; ctx.Err() == nil && ms < b.first+readWindow; ms++ {
+				b.write(ctx, w, ms)
+				time.Sleep(2 * time.Millisecond)
+			}
+		})
+	}
+	b.awaitRecoverable()
+	b.nodes[b.size-1].kill(t)
+	b.start(b.size - 1)
+	b.await(t, b.size-1)
+	b.awaitRecoverable()
+	for range n + 1 {
+		time.Sleep(time.Duration(rng.IntN(1500/n)) * time.Millisecond)
+		points = append(points, b.point())
+	}
+	strand(t, "delete", "--server", b.nodes[0].base, "--yes", "--match", fmt.Sprintf(`ledger{writer="%d"}`, deletedWriter))
+	acked := b.point().snapshot()
+	b.awaitRecoverable()
+	for i, node := range b.nodes[:b.size] {
+		node.kill(t)
+		if err := os.RemoveAll(filepath.Join(b.dir, fmt.Sprint("n", i+1))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	last = b.ledger.only(acked)
+	for series, samples := range last.mu.series {
+		if strings.HasPrefix(series, fmt.Sprint(deletedWriter, "/")) {
+			clear(samples)
+		}
+	}
+	return points, last
+}
+
+// restoreWithInterruptions restores the latest point through a faulty bucket and a SIGKILL at each step.
+func (b *backedUp) restoreWithInterruptions(want *ledger) {
+	dir := filepath.Join(b.dir, "latest")
+	args := []string{"restore", "--from", s3test.URL("p"), "--data", dir}
+	for _, fault := range []s3test.Fault{{Truncate: true}, {Corrupt: true}} {
+		b.bucket.Inject(func(r *http.Request) s3test.Fault {
+			if strings.Contains(r.URL.Path, "/files/") {
+				return fault
+			}
+			return s3test.Fault{}
+		})
+		if out, err := b.cli("", args...); err == nil || !strings.Contains(out, "run it again") {
+			b.t.Fatalf("%+v: %v: %s", fault, err, out)
+		}
+	}
+	b.bucket.Inject(nil)
+	for _, step := range []string{"restore-after-download:2", "restore-after-shard:1", "restore-after-shard:2", "restore-before-cleanup:1"} {
+		if out, err := b.cli(step, args...); err == nil || !strings.Contains(err.Error(), "killed") {
+			b.t.Fatalf("%s: %v: %s", step, err, out)
+		}
+	}
+	if out, err := run(b.t, "serve", "--data", dir, "--listen", freeAddr(b.t)); err == nil || !strings.Contains(out, "was interrupted") {
+		b.t.Fatalf("%v: %s", err, out)
+	}
+	out, err := b.cli("", args...)
+	if err != nil || !strings.Contains(out, " 0 bytes downloaded") {
+		b.t.Fatalf("%v: %s", err, out)
+	}
+	b.t.Log(out)
+	strand(b.t, "check", "data", dir)
+	b.compare(dir, want)
+}
+
+// reportsProblems checks the exit status and the message of commands that must fail.
+func (b *backedUp) reportsProblems() {
+	fails := func(text string, args ...string) {
+		b.t.Helper()
+		if out, err := b.cli("", args...); err == nil || !strings.Contains(out, text) {
+			b.t.Errorf("%v: want an error with %q, got %v: %s", args, text, err, out)
+		}
+	}
+	from, dir := s3test.URL("p"), filepath.Join(b.dir, "unused")
+	fails("recoverable from", "restore", "--from", from, "--data", dir, "--time", "2001-01-01T00:00:00Z")
+	fails("invalid --time", "restore", "--from", from, "--data", dir, "--time", "")
+	fails("applies only to a continuous backup", "restore", "--from", b.dir, "--data", dir, "--time", "1")
+	fails("no backup found", "backup", "list", s3test.URL("other"))
+
+	// The SIGKILL may have left a gap, which is the only problem so far.
+	out, err := b.cli("", "backup", "verify", from)
+	if gaps := strings.Count(out, "are missing, because"); err != nil && !strings.HasSuffix(out, fmt.Sprintf("errors found: %d\n", gaps)) {
+		b.t.Fatalf("%v: %s", err, out)
+	}
+	b.t.Log(out)
+	b.bucket.Inject(func(r *http.Request) s3test.Fault {
+		return s3test.Fault{Corrupt: strings.Contains(r.URL.Path, "/files/")}
+	})
+	fails("SHA-256 mismatch", "backup", "verify", from)
+}
