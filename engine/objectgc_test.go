@@ -25,8 +25,9 @@ func (h *history) collect() (deleted []string, err error) {
 	before := h.store.Objects("")
 	h.must(h.db.Maintain(h.t.Context()))
 	err = h.db.gc.collect(h.t.Context())
+	after := h.store.Objects("")
 	for _, o := range before {
-		if len(h.store.Objects(o.Key)) == 0 && !strings.Contains(o.Key, "/claims/") {
+		if !slices.Contains(after, o) && !strings.Contains(o.Key, "/claims/") {
 			deleted = append(deleted, o.Key)
 		}
 	}

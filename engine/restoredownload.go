@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -203,6 +204,16 @@ func (d *downloader) keepValid(ctx context.Context, objects []download) (missing
 		}
 	}
 	return missing, err
+}
+
+// removeAll removes the directory durably.
+func (d *downloader) removeAll(ctx context.Context) error {
+	if _, err := d.keepValid(ctx, nil); errors.Is(err, fs.ErrNotExist) {
+		return d.fs.SyncDir(path.Dir(d.dir))
+	} else if err != nil {
+		return err
+	}
+	return errors.Join(d.fs.SyncDir(d.dir), d.fs.Remove(d.dir), d.fs.SyncDir(path.Dir(d.dir)))
 }
 
 // fetch downloads an object durably and verifies the file.

@@ -237,7 +237,7 @@ func (r *objectRestore) run(ctx context.Context) (downloaded int64, err error) {
 		}
 	}
 	r.opts.Failpoint("restore-before-cleanup")
-	return downloaded, errors.Join(vfs.RemoveAll(fsys, d.dir), fsys.SyncDir(r.dir))
+	return downloaded, d.removeAll(ctx)
 }
 
 // build creates the contents of the data directory from the downloads.
