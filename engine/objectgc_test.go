@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -325,4 +327,45 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 			t.Fatalf("step %d: deleted %v and then %v, want %v", i, first, second, step.want)
 		}
 	}
+}
+
+// TestConcurrentCollectors runs a second collector with the same marks during each step of the first, as a
+// deposed leader would.
+func TestConcurrentCollectors(t *testing.T) {
+	base := withMarkedGarbage(t)
+	for step, reached := 1, true; reached; step += 2 {
+		h, steps := base.fork(), 0
+		h.open()
+		stale := h.db.gc.readState()
+		h.db.opts.Failpoint = func(string) {
+			if steps++; steps == step {
+				if err := (&objectCollector{db: h.db}).pass(t.Context(), stale); !errors.Is(err, model.ErrConflict) {
+					t.Errorf("the second collector returned %v", err)
+				}
+			}
+		}
+		deleted, err := h.collect()
+		if err = errors.Join(err, h.checkKept(h.store, false)); err != nil || len(deleted) == 0 {
+			t.Fatalf("step %d: deleted %v: %v", step, deleted, err)
+		}
+		reached = steps >= step
+	}
+}
+
+// TestGarbageCollectionWaitsAfterStart runs the background loops while a pass is overdue.
+func TestGarbageCollectionWaitsAfterStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := withMarkedGarbage(t)
+		h.must(errors.Join(h.db.Maintain(t.Context()), h.db.Close()))
+		h.opts.Clock = h.clock.Manual
+		h.open()
+		oldest := slices.Min(h.keys(bucket.KindState))
+		for minute := range 61 {
+			synctest.Wait()
+			if deleted := len(h.store.Objects(oldest)) == 0; deleted != (minute == 60) {
+				t.Fatalf("after %d minutes, the expired state is deleted: %t", minute, deleted)
+			}
+			h.clock.Advance(time.Minute)
+		}
+	})
 }

@@ -64,6 +64,9 @@ func readStoredState(ctx context.Context, store objstore.Store, o catalog.Object
 	if err != nil {
 		return nil, err
 	}
+	if err := checkBackupFormat(o.Key, state.Format); err != nil {
+		return nil, err
+	}
 	m, err := shard.OfferedManifest(state.Offer)
 	if err != nil {
 		return nil, corruptObject(o.Key, "%w", err)
@@ -97,6 +100,14 @@ func readStoredState(ctx context.Context, store objstore.Store, o catalog.Object
 		}
 	}
 	return st, nil
+}
+
+// checkBackupFormat fails if this version cannot use an object.
+func checkBackupFormat(key bucket.Key, f bucket.Format) error {
+	if f.Level > LevelNewest || f.Shards > maxShards {
+		return fmt.Errorf("%s has %d shards and feature level %d: %w; use a newer version of strandline", key, f.Shards, f.Level, model.ErrVersion)
+	}
+	return nil
 }
 
 // downloader copies objects into a directory and verifies them.

@@ -16,7 +16,6 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -73,8 +72,8 @@ type RestoredPoint struct {
 // its own store ID. Every object is verified, and the object store is only read.
 //
 // It fails with ErrNoBackup, ErrAmbiguousBackup, ErrNotRecoverable or ErrNotEmpty before it changes dir.
-// After any other error or a crash, dir cannot be opened until the function is called again, which
-// reuses the objects that were already downloaded.
+// After a later error or a crash, dir cannot be opened until the function is called again, which reuses
+// the objects that were already downloaded.
 func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o *ObjectRestoreOptions) (_ *RestoredPoint, err error) {
 	r := &objectRestore{opts: o.withDefaults(), store: store, dir: dir}
 	fsys := r.opts.FS
@@ -150,11 +149,11 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog, b *Obje
 			r.downloads[d.key] = d
 		}
 		for _, s := range p.Sections {
+			if err := checkBackupFormat(s.Segment.Key, s.Segment.Header.Format); err != nil {
+				return err
+			}
 			r.downloads[s.Segment.Key], level = segmentDownload(s.Segment), max(level, s.Segment.Header.Format.Level)
 		}
-	}
-	if level > LevelNewest || c.Format.Shards > maxShards {
-		return fmt.Errorf("%w %s: it has %d shards and feature level %d: %w; use a newer version of strandline", ErrNotRecoverable, target, c.Format.Shards, level, model.ErrVersion)
 	}
 	if r.format, err = encodeFormat(c.Format.Shards, c.Format.PairLabel, level); err != nil {
 		return err

@@ -2,8 +2,11 @@ package engine
 
 import (
 	"context"
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -17,6 +20,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
@@ -517,4 +521,65 @@ func TestRestoreStartsNewGracePeriod(t *testing.T) {
 		}
 		h.must(db.Close())
 	}
+}
+
+// TestRestoreRejectsInvalidStates rewrites a state with valid checksums and invalid contents.
+func TestRestoreRejectsInvalidStates(t *testing.T) {
+	h := newHistory(t, 9, ObjectOptions{BackupKeep: 24 * time.Hour})
+	h.work(10)
+	h.must(h.db.Flush(t.Context()))
+	h.sync()
+	name := slices.Max(h.keys(bucket.KindState))
+	key, _ := bucket.ParseKey(name)
+	original, err := objstore.ReadAll(t.Context(), h.store, name, 1<<20)
+	h.must(err)
+	for problem, change := range map[string]func(*bucket.State, *shard.Manifest){
+		"none":           func(*bucket.State, *shard.Manifest) {},
+		"block path":     func(s *bucket.State, m *shard.Manifest) { renameInState(s, &m.Blocks[0].Name, "../../../outside") },
+		"table path":     func(s *bucket.State, m *shard.Manifest) { renameInState(s, &m.Table.Name, "/outside") },
+		"reserved name":  func(s *bucket.State, m *shard.Manifest) { renameInState(s, &m.Blocks[0].Name, "MANIFEST") },
+		"repeated block": func(_ *bucket.State, m *shard.Manifest) { m.Blocks = append(m.Blocks, m.Blocks[0]) },
+		"unknown tier":   func(_ *bucket.State, m *shard.Manifest) { m.Blocks[0].Tier = 200 },
+		"other block":    func(_ *bucket.State, m *shard.Manifest) { m.Blocks[0].Samples++ },
+		"other index":    func(_ *bucket.State, m *shard.Manifest) { m.Applied++ },
+		"missing file":   func(s *bucket.State, _ *shard.Manifest) { s.Files = s.Files[1:] },
+		"object path": func(_ *bucket.State, m *shard.Manifest) {
+			m.Blocks[0].Object = &shard.ObjectRef{Key: "../outside", Size: 1}
+		},
+		"huge object": func(_ *bucket.State, m *shard.Manifest) {
+			m.Blocks[0].Object = &shard.ObjectRef{Key: bucket.Key{Store: key.Store, Kind: bucket.KindTier, ID: key.ID}.String(), Size: math.MaxInt64}
+		},
+		"newer version": func(s *bucket.State, _ *shard.Manifest) { s.Format.Level = LevelNewest + 1 },
+	} {
+		state, err := bucket.DecodeState(key, original)
+		h.must(err)
+		m, err := shard.OfferedManifest(state.Offer)
+		h.must(err)
+		change(state, m)
+		body, err := json.Marshal(m)
+		h.must(err)
+		manifest := binary.LittleEndian.AppendUint32([]byte("SLMF\x01\x00\x00\x00"), uint32(len(body)))
+		manifest = append(binary.LittleEndian.AppendUint32(manifest, crc32.Checksum(slices.Concat(manifest, body), castagnoli)), body...)
+		state.Offer = append(binary.AppendUvarint(nil, uint64(len(manifest))), manifest...)
+		encoded, err := state.Encode()
+		h.must(err)
+		h.put(h.store, name, string(encoded))
+
+		fsys := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
+			if strings.Contains(op.Path, "outside") {
+				t.Errorf("%s: %s %s", problem, op.Kind, op.Path)
+			}
+			return nil
+		})
+		_, err = RestoreFromObjects(t.Context(), h.store, "restored", &ObjectRestoreOptions{FS: fsys})
+		problems, verifyErr := problemsOf(h.store)
+		if valid := problem == "none"; err == nil != valid || verifyErr != nil || len(problems) == 0 != valid {
+			t.Errorf("%s: the restore returned %v, and the verification %v and %v", problem, err, problems, verifyErr)
+		}
+	}
+}
+
+// renameInState changes the name of a file in both a state and its manifest.
+func renameInState(s *bucket.State, name *string, to string) {
+	s.Files[slices.IndexFunc(s.Files, func(f bucket.File) bool { return f.Name == *name })].Name, *name = to, to
 }

@@ -88,6 +88,9 @@ func (v *objectVerifier) unlessUnusable(key bucket.Key, err error) error {
 func (v *objectVerifier) readHeaders(ctx context.Context, c *catalog.Catalog) error {
 	for _, s := range c.Segments {
 		v.objects[s.Key] = segmentDownload(s)
+		if err := checkBackupFormat(s.Key, s.Header.Format); err != nil {
+			v.problem(s.Key.String(), err)
+		}
 	}
 	for _, o := range c.Listing.Of(bucket.KindMeta) {
 		if _, err := readStoredMeta(ctx, v.store, o); v.unlessUnusable(o.Key, err) != nil {

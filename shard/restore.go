@@ -10,16 +10,22 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// OfferedManifest returns the manifest in an offer's data.
+// OfferedManifest returns the manifest in an offer's data. It verifies that each file can be created under
+// its name without replacing another.
 func OfferedManifest(data []byte) (*Manifest, error) {
 	m, _, err := splitOffer(data)
 	if err != nil {
 		return nil, err
 	}
-	for i := range m.Blocks {
-		if b := &m.Blocks[i]; b.Tier > Cold {
-			return nil, fmt.Errorf("%w: block %s has the unknown tier %d", ErrManifest, b.Name, b.Tier)
+	if m.Table != nil && (path.Ext(m.Table.Name) != path.Ext(spareName) || m.Table.Name == spareName) {
+		return nil, fmt.Errorf("%w: invalid series table name %.200q", ErrManifest, m.Table.Name)
+	}
+	seen := map[string]bool{}
+	for _, b := range m.Blocks {
+		if b.Tier > Cold || path.Ext(b.Name) != blockSuffix || seen[b.Name] {
+			return nil, fmt.Errorf("%w: invalid or repeated block %.200q in tier %d", ErrManifest, b.Name, b.Tier)
 		}
+		seen[b.Name] = true
 	}
 	return m, nil
 }
@@ -52,8 +58,8 @@ func (m *Manifest) FileChecks() map[string]FileCheck {
 	return checks
 }
 
-// Assemble is CopyOffer for a manifest whose files are on the same file system, and whose blocks become
-// local. files maps each name in the manifest to the path of the series table or the whole block. Blocks
+// Assemble is CopyOffer for a result of OfferedManifest whose files are on the same file system. All blocks
+// become local. files maps each name in the manifest to the path of the series table or the whole block. Blocks
 // are hard-linked if possible.
 func Assemble(ctx context.Context, fsys vfs.FS, id int, dir string, m *Manifest, files map[string]string) error {
 	local := *m
@@ -76,9 +82,6 @@ func Assemble(ctx context.Context, fsys vfs.FS, id int, dir string, m *Manifest,
 		}
 	}
 	_, _, err = copyOffer(ctx, fsys, id, dir, data, nil, func(ref *BlockRef, name string) (*CopiedFile, error) {
-		if _, err := fsys.Stat(name); !notExist(err) { // a copy would overwrite the other block through its link
-			return nil, fmt.Errorf("%w: the block name %s is not unique", ErrManifest, ref.Name)
-		}
 		return linkOrCopy(ctx, fsys, files[ref.Name], name, "", ref.Bytes)
 	})
 	return err
