@@ -277,7 +277,7 @@ func TestGarbageCollectionListsOncePerDay(t *testing.T) {
 			h.must(h.db.Close())
 			h.open()
 		}
-		if _, err := h.collect(); listings != hour/24+1 || err != nil != (hour == 24) {
+		if _, err := h.collect(); listings != hour/24+1 || err != nil != (hour == 24) || h.db.ObjectStatus().GCFailing != (hour == 24) {
 			t.Fatalf("%d listings after %d hours: %v", listings, hour, err)
 		}
 		h.clock.Advance(time.Hour)

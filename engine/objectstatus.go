@@ -28,6 +28,8 @@ type ObjectStatus struct {
 	Err          error // of the last attempt to upload; nil if it succeeded
 	FailingSince time.Time
 	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
+
+	GCFailing bool // whether this node collects garbage, and its last run failed
 }
 
 // ObjectStatus returns nil if no object store is configured. It makes no request.
@@ -36,7 +38,7 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 		return nil
 	}
 	b, s := &db.objects, db.owner.current()
-	st := &ObjectStatus{Store: s.Store, Since: db.owner.started, Backup: b.log != nil}
+	st := &ObjectStatus{Store: s.Store, Since: db.owner.started, Backup: b.log != nil, GCFailing: db.gc.failed.Load()}
 	if s.Store != "" {
 		st.Since = time.UnixMilli(s.Since)
 	}
@@ -95,6 +97,8 @@ func objectMetrics() []objectMetric {
 			c, true, func(s *ObjectStatus) float64 { return float64(s.Gaps) }},
 		{desc("strandline_object_store_failing", "Whether the last backup upload or access check of the object store failed (1) or not (0)."),
 			g, false, func(s *ObjectStatus) float64 { return flag(s.Err != nil) }},
+		{desc("strandline_object_store_gc_failing", "Whether this node's last garbage collection in the object store failed (1) or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.GCFailing) }},
 		{desc("strandline_object_store_id_changed", "Whether the store ID was replaced in the last 24 hours (1), for example because a copy of the data directory used it, or not (0)."),
 			g, false, func(s *ObjectStatus) float64 { return flag(s.Previous != "") }},
 	}
