@@ -6,7 +6,7 @@ type Kind uint8
 // Kinds are part of the block format; never renumber.
 const (
 	Floats    Kind = 1 // float64 samples
-	Blobs     Kind = 2 // native histograms, each an opaque self-describing byte string
+	Blobs     Kind = 2 // native histograms, as self-describing byte strings or in columns
 	Exemplars Kind = 3 // exemplars, each an opaque self-describing byte string
 
 	Downsampled Kind = 4 // what remains of downsampled floats; see ../internal/rollup/FORMAT.md

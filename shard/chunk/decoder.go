@@ -21,6 +21,8 @@ type Decoder struct {
 	pos     []uint16
 	sel     []uint16
 	misfits []uint16
+	floats  []float64
+	hist    *histDecoder
 }
 
 // Floats appends the samples of chunk b to ts, vs and st. If neither this chunk nor
@@ -49,14 +51,19 @@ func (d *Decoder) FloatsWithin(b []byte, minT, maxT int64, ts []int64, vs []floa
 }
 
 // Blobs appends the samples of chunk b to ts, st and blobs, as Floats does. The
-// blobs alias b.
+// blobs alias b, unless the chunk is columnar.
 func (d *Decoder) Blobs(b []byte, ts, st []int64, blobs [][]byte) ([]int64, []int64, [][]byte, error) {
 	d.Decoded += int64(len(b))
 	ts2, st2, b, err := d.times(b, ts, st)
 	if err != nil {
 		return ts, st, blobs, err
 	}
-	out, err := d.plainBlobs(b, len(ts2)-len(ts), blobs)
+	var out [][]byte
+	if len(b) > 0 && b[0] == idHistograms {
+		out, err = d.histogramBlobs(b[1:], ts2[len(ts):], blobs)
+	} else {
+		out, err = d.plainBlobs(b, len(ts2)-len(ts), blobs)
+	}
 	if err != nil {
 		return ts, st, blobs, err
 	}

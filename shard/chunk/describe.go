@@ -57,6 +57,9 @@ func transformName(mode byte) string {
 
 // valuesName names the encoding of b, which is known to decode.
 func valuesName(kind Kind, b []byte) string {
+	if kind != Floats && b[0] == idHistograms {
+		return "histograms"
+	}
 	if kind != Floats {
 		return "plain/" + transformName(b[1])
 	}

@@ -25,6 +25,7 @@ type Encoder struct {
 	misfits []uint16      // places of values that ints can't hold
 	pos     []uint16
 	tmp     []uint64
+	hist    *histEncoder
 }
 
 // Floats appends a chunk of float samples to dst. ts are milliseconds, strictly

@@ -66,7 +66,7 @@ func FuzzDecodeBlobs(f *testing.F) {
 		for _, x := range blobs {
 			total += len(x)
 		}
-		if len(blobs) != len(ts) || len(ts) > MaxSamples || total > len(b) || (len(st) != 0 && len(st) != len(ts)) {
+		if len(blobs) != len(ts) || len(ts) > MaxSamples || total > max(len(b), 16*maxCells) || (len(st) != 0 && len(st) != len(ts)) {
 			t.Fatalf("%d timestamps, %d start timestamps, %d blobs of %d bytes from %d", len(ts), len(st), len(blobs), total, len(b))
 		}
 		var e Encoder

@@ -26,6 +26,9 @@ type sample struct {
 	st    []int64
 	vs    []float64
 	blobs [][]byte
+
+	histograms bool // the blobs are encoded with Encoder.Histograms
+	effort     Effort
 }
 
 // samples cover every encoding; TestGolden fails if one is left out.
@@ -82,7 +85,7 @@ func samples() []sample {
 	for i := range blobs.ts {
 		blobs.blobs = append(blobs.blobs, bytes.Repeat([]byte{byte(i)}, i%7))
 	}
-	return append(out, xs, starts, even, rate, blobs)
+	return slices.Concat(out, []sample{xs, starts, even, rate, blobs}, histogramSamples())
 }
 
 func TestGolden(t *testing.T) {
@@ -150,9 +153,12 @@ func writeGolden(t *testing.T, path string, s *sample) {
 	t.Helper()
 	e := Encoder{Base: s.base}
 	var b []byte
-	if s.blobs != nil {
+	switch {
+	case s.histograms:
+		b, _ = e.Histograms(nil, s.ts, s.st, s.blobs, s.effort)
+	case s.blobs != nil:
 		b = e.Blobs(nil, s.ts, s.st, s.blobs)
-	} else {
+	default:
 		b = e.Floats(nil, s.ts, s.vs, s.st)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
