@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 
+	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -18,10 +19,8 @@ import (
 //	           positive and negative buckets (uvarint n, n times varint delta or 8 bytes),
 //	           custom values if flagged (uvarint n, n times 8 bytes)
 //	exemplar:  value (8 bytes), labels as a key
-const (
-	blobFloat  = 1
-	blobCustom = 2
-)
+//
+// Package chunk also reads and writes the histogram format, to store it in columns.
 
 func f64(dst []byte, v float64) []byte {
 	return binary.LittleEndian.AppendUint64(dst, math.Float64bits(v))
@@ -39,11 +38,24 @@ func AppendHistogram(dst []byte, h *model.HistogramSample) []byte {
 	dst = appendSpans(appendSpans(dst, x.PositiveSpans), x.NegativeSpans)
 	for _, bs := range [][]int64{x.PositiveBuckets, x.NegativeBuckets} {
 		dst = binary.AppendUvarint(dst, uint64(len(bs)))
-		for _, b := range bs {
-			dst = binary.AppendVarint(dst, b)
-		}
+		dst = appendVarints(dst, bs)
 	}
 	return appendCustom(dst, x.CustomValues)
+}
+
+// appendVarints writes varints of one and of two bytes without a branch, because they alternate
+// unpredictably in bucket deltas.
+func appendVarints(dst []byte, xs []int64) []byte {
+	for _, x := range xs {
+		u := uint64(x)<<1 ^ uint64(x>>63)
+		if u >= 1<<14 {
+			dst = binary.AppendUvarint(dst, u)
+			continue
+		}
+		long := (0x7f - u) >> 63
+		dst = append(dst, byte(u|long<<7), byte(u>>7))[:len(dst)+1+int(long)]
+	}
+	return dst
 }
 
 // maxPart is more than a span, a bucket, a custom value or a tenth of the rest takes.
@@ -59,7 +71,7 @@ func parts(h *model.HistogramSample) int {
 }
 
 func appendFloatHistogram(dst []byte, x *histogram.FloatHistogram) []byte {
-	dst = blobHead(dst, blobFloat, byte(x.CounterResetHint), x.Schema, x.ZeroThreshold, x.Sum, x.CustomValues)
+	dst = blobHead(dst, chunk.BlobFloat, byte(x.CounterResetHint), x.Schema, x.ZeroThreshold, x.Sum, x.CustomValues)
 	dst = f64(f64(dst, x.ZeroCount), x.Count)
 	dst = appendSpans(appendSpans(dst, x.PositiveSpans), x.NegativeSpans)
 	for _, bs := range [][]float64{x.PositiveBuckets, x.NegativeBuckets} {
@@ -73,7 +85,7 @@ func appendFloatHistogram(dst []byte, x *histogram.FloatHistogram) []byte {
 
 func blobHead(dst []byte, flags, hint byte, schema int32, zero, sum float64, custom []float64) []byte {
 	if custom != nil {
-		flags |= blobCustom
+		flags |= chunk.BlobCustom
 	}
 	dst = append(dst, flags, hint)
 	dst = binary.AppendVarint(dst, int64(schema))
@@ -107,12 +119,12 @@ func DecodeHistogram(b []byte, t, st int64) (model.HistogramSample, error) {
 	flags, hint := r.Byte(), histogram.CounterResetHint(r.Byte())
 	schema := int32(r.Varint())
 	zero, sum := r.Float(), r.Float()
-	if flags&blobFloat != 0 {
+	if flags&chunk.BlobFloat != 0 {
 		h := &histogram.FloatHistogram{CounterResetHint: hint, Schema: schema, ZeroThreshold: zero, Sum: sum}
 		h.ZeroCount, h.Count = r.Float(), r.Float()
 		h.PositiveSpans, h.NegativeSpans = r.spans(), r.spans()
 		h.PositiveBuckets, h.NegativeBuckets = r.floats(), r.floats()
-		if flags&blobCustom != 0 {
+		if flags&chunk.BlobCustom != 0 {
 			h.CustomValues = r.floats()
 		}
 		out.FH = h
@@ -121,7 +133,7 @@ func DecodeHistogram(b []byte, t, st int64) (model.HistogramSample, error) {
 		h.ZeroCount, h.Count = r.Uvarint(), r.Uvarint()
 		h.PositiveSpans, h.NegativeSpans = r.spans(), r.spans()
 		h.PositiveBuckets, h.NegativeBuckets = r.ints(), r.ints()
-		if flags&blobCustom != 0 {
+		if flags&chunk.BlobCustom != 0 {
 			h.CustomValues = r.floats()
 		}
 		out.H = h

@@ -1,12 +1,10 @@
 package shard
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math"
 	"path"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +22,7 @@ type blockWriter struct {
 	blocks *blockSet
 	enc    chunk.Encoder
 	buf    []byte
+	blobs  blobColumns
 
 	intervalCodec rollup.Codec
 }
@@ -221,30 +220,11 @@ func (bw *blockWriter) writeChunks(w *block.Writer, m *merger, ex []blob, tier T
 			return err
 		}
 	}
-	if err := bw.writeBlobs(w, chunk.Blobs, m.hist, size/2); err != nil {
+	if err := bw.writeHistograms(w, m.hist, tier); err != nil {
 		return err
 	}
 	if err := bw.writeBlobs(w, chunk.Exemplars, ex, size); err != nil {
 		return err
 	}
 	return bw.writeIntervals(w, m.intervals)
-}
-
-func (bw *blockWriter) writeBlobs(w *block.Writer, kind chunk.Kind, bs []blob, size int) error {
-	for part := range slices.Chunk(bs, size) {
-		ts, st, data := make([]int64, len(part)), make([]int64, len(part)), make([][]byte, len(part))
-		hasST := false
-		for i, b := range part {
-			ts[i], st[i], data[i] = b.t, b.st, b.data
-			hasST = hasST || b.st != 0
-		}
-		if !hasST {
-			st = nil
-		}
-		bw.buf = bw.enc.Blobs(bw.buf[:0], ts, st, data)
-		if err := w.AddChunk(kind, ts[0], ts[len(ts)-1], len(part), nil, bytes.Clone(bw.buf)); err != nil {
-			return err
-		}
-	}
-	return nil
 }

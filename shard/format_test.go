@@ -84,7 +84,7 @@ func TestGolden(t *testing.T) {
 	var c model.Columns
 	s := h.mu.byNo.get(1)
 	s.active.tail.read(&c)
-	if !slices.Equal(c.ST, []int64{1000, 0}) || len(s.active.outOfOrder.unsorted) != 1 || len(s.active.more.hist) != 2 {
+	if !slices.Equal(c.ST, []int64{1000, 0}) || len(s.active.outOfOrder.unsorted) != 1 || len(s.active.more.hist)+int(s.active.more.inOrder.samples) != 2 {
 		t.Fatalf("%+v", s)
 	}
 }

@@ -115,28 +115,17 @@ func (h *head) reviveLocked(s *series, old *store) {
 		if i < len(m.cols.ST) {
 			st = m.cols.ST[i]
 		}
-		s.active.dropHist(t)
+		s.active.dropHist(&h.mem, t)
 		s.active.addOutOfOrder(sample{t: t, v: m.cols.V[i], st: st})
 	}
+	for _, b := range m.hist {
+		s.addHistogram(&h.mem, b)
+	}
 	if newer.more != nil {
-		s.active.putBack(newer.more)
+		for _, b := range newer.more.exemplars {
+			s.active.addExemplar(&h.mem, b)
+		}
 	}
-}
-
-// putBack appends newer histograms and exemplars.
-func (a *store) putBack(newer *blobs) {
-	for _, b := range slices.Concat(newer.hist, newer.exemplars) {
-		a.widen(b.t)
-	}
-	if a.more == nil {
-		a.more = newer
-		return
-	}
-	a.more.hist = slices.Concat(a.more.hist, newer.hist)
-	a.more.exemplars = slices.Concat(a.more.exemplars, newer.exemplars)
-	a.more.histMaxT = max(a.more.histMaxT, newer.histMaxT)
-	a.more.histPlaces.forget()
-	a.more.otherPlaces.forget()
 }
 
 // thawLocked drops the frozen generations after their blocks are live.

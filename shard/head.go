@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"bytes"
 	"hash/maphash"
 	"math"
 	"slices"
@@ -23,6 +22,12 @@ type headMem struct {
 	sealed  sealedChunks // looked into last
 	bytes   int64        // of sealed samples and those out of order in the active generation, roughly
 	tails   int64        // bytes of its tails
+
+	blobs    blobColumns // empty between uses
+	searched struct {    // see headHistograms.find
+		chunk *byte
+		blobs blobColumns
+	}
 }
 
 // head is a shard's newest samples. apply is its only writer.
@@ -432,64 +437,52 @@ func (h *head) applyBlobsLocked(r *reader, s *series, t *int64, cut writeCutoff,
 		case *t < cut.t && h.belowCutoffLocked(s, *t, &cut):
 			old++
 		default:
-			h.addBlobLocked(s, blob{t: *t, st: st, data: bytes.Clone(data)}, exemplars)
+			h.addBlobLocked(s, blob{t: *t, st: st, data: data}, exemplars)
 		}
 	}
 	return old
 }
 
+// addBlobLocked stores a copy of a histogram or an exemplar.
 func (h *head) addBlobLocked(s *series, b blob, exemplar bool) {
 	h.saveLocked(s)
-	a := &s.active
-	a.widen(b.t)
-	if a.more == nil {
-		a.more = &blobs{}
-	}
-	list, places := &a.more.hist, &a.more.histPlaces
+	var out outcome
 	if exemplar {
-		list, places = &a.more.exemplars, &a.more.otherPlaces
 		h.mu.counts.Exemplars++
+		out = s.active.addExemplar(&h.mem, b)
 	} else {
 		h.mu.counts.Histograms++
+		out = h.addHistogramLocked(s, b)
 	}
-	last := places.last(*list, b.t)
-	if last >= 0 {
-		if x := &(*list)[last]; x.st == b.st && bytes.Equal(x.data, b.data) {
-			h.mu.counts.Duplicates++
-			return
-		}
-		if !exemplar { // of which all of a time are kept
-			h.mu.counts.Overwritten++
-		}
+	switch out {
+	case duplicate:
+		h.mu.counts.Duplicates++
+		return
+	case overwritten:
+		h.mu.counts.Overwritten++
 	}
-	if !exemplar {
-		h.hideFloatLocked(s, b.t, last >= 0)
-		h.mu.changes.mark(b.t)
-	}
-	*list = append(*list, b)
-	if s.watched != unwatched && !exemplar {
-		h.gatherBlobLocked(s, &b)
-	}
-	h.mem.bytes += int64(len(b.data)) + 40
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, b.t), max(h.mu.maxT, b.t)
 	h.mu.samples++
 	s.idle = idleness{}
 }
 
-// hideFloatLocked prepares a series for a histogram at t, which replaces the float
-// that may be there.
-func (h *head) hideFloatLocked(s *series, t int64, seen bool) {
-	m := s.active.more
-	if len(m.hist) == 0 || t > m.histMaxT {
-		m.histMaxT = t
+// addHistogramLocked stores a histogram, which replaces a float with the same timestamp.
+func (h *head) addHistogramLocked(s *series, b blob) outcome {
+	out := s.addHistogram(&h.mem, b)
+	if out == duplicate {
+		return out
 	}
-	if t > s.lastT {
-		return
+	if b.t <= s.lastT {
+		s.hidden = s.hidden || b.t == s.lastT
+		if out == stored && s.active.hasFloat(&h.mem, b.t) {
+			out = overwritten
+		}
 	}
-	s.hidden = s.hidden || t == s.lastT
-	if !seen && s.active.hasFloat(&h.mem, t) {
-		h.mu.counts.Overwritten++
+	h.mu.changes.mark(b.t)
+	if s.watched != unwatched {
+		h.gatherBlobLocked(s, &b)
 	}
+	return out
 }
 
 // countLost adds what a compaction dropped.

@@ -33,6 +33,9 @@ type Options struct {
 	MergeAt int
 	// DisableRollups stops the shard from building and reading rollup files. Results are the same.
 	DisableRollups bool
+	// ColumnarHistograms is called before native histograms are written to a block, and reports
+	// whether they may be stored in columnar chunks, which older versions cannot read. Nil means no.
+	ColumnarHistograms func() bool
 	// FlushFiles is the maximum number of blocks that a flush writes at a time. Default and
 	// maximum: 32.
 	FlushFiles int

@@ -33,11 +33,10 @@ type seriesReader struct {
 	m        merger
 	ex       []blob
 	metas    []block.ChunkMeta
-	ts       []int64
-	st       []int64
-	blobs    [][]byte
+	blobs    blobColumns
 	group    groupScratch
 	windowed windowReader
+	hist     histogramReader
 	omit     func(*liveBlock, error) bool // reports whether to skip unreadable data; nil means never
 	plan     *block.Plan                  // for the chunks of tiered blocks; may be nil
 
@@ -224,22 +223,17 @@ func (r *seriesReader) decode(m *block.ChunkMeta, data []byte) (err error) {
 	return nil
 }
 
-func (r *seriesReader) readBlobs(kind chunk.Kind, data []byte) (err error) {
-	clear(r.blobs)
-	data = slices.Clone(data) // the blobs would keep the whole page in memory
-	if r.ts, r.st, r.blobs, err = r.dec.Blobs(data, r.ts[:0], r.st[:0], r.blobs[:0]); err != nil {
+func (r *seriesReader) readBlobs(kind chunk.Kind, data []byte) error {
+	dst := &r.m.hist
+	if kind == chunk.Exemplars {
+		dst = &r.ex
+	}
+	// Plain blobs alias the chunk, and would keep its whole page in memory.
+	if err := r.blobs.decode(&r.dec, slices.Clone(data)); err != nil {
 		return err
 	}
-	for i, t := range r.ts {
-		b := blob{t: t, data: r.blobs[i]}
-		if len(r.st) > 0 {
-			b.st = r.st[i]
-		}
-		if kind == chunk.Exemplars {
-			r.ex = append(r.ex, b)
-		} else {
-			r.m.hist = append(r.m.hist, b)
-		}
+	for i := range r.blobs.t {
+		*dst = append(*dst, r.blobs.at(i))
 	}
 	return nil
 }

@@ -28,6 +28,7 @@ type readKind struct {
 	windows   model.Windows // zero: all samples
 	label     string        // series that differ only in it are read together
 	fill      model.Fill
+	columnar  bool // the reader accepts model.HistogramColumns
 	exemplars bool // only exemplars are read
 }
 
@@ -63,7 +64,7 @@ func (p *planner) windowsPlan(dst *model.Columns, w *model.Windows, senders []*s
 	if p == nil {
 		return nil
 	}
-	kind := readKind{windows: *w, fill: dst.Fill}
+	kind := readKind{windows: *w, fill: dst.Fill, columnar: dst.Histograms != nil}
 	if len(senders) > 1 {
 		kind.label = differingLabel(senders[0].Key(), senders[1].Key())
 	}
@@ -98,6 +99,9 @@ func (p *planner) list(ctx context.Context, kind readKind, add func(*block.Reade
 		end := int64(math.MaxInt64) // of the time range in which all chunks are needed
 		if kind.windows != (model.Windows{}) {
 			end = s.windowed.predict(s, dst, &kind.windows, senders, add)
+		}
+		if end == math.MaxInt64 && kind.columnar && len(senders) == 1 && s.hist.predict(s, dst, &kind.windows, senders[0], add) {
+			continue
 		}
 		for _, x := range senders {
 			x.listChunks(s, end, kind.exemplars, add)

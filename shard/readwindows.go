@@ -16,12 +16,17 @@ import (
 
 // ReadWindows implements model.WindowedSeries.
 func (x *selected) ReadWindows(dst *model.Columns, w *model.Windows) error {
-	if len(x.blocks) > 0 {
+	histograms := x.hasHeadHistograms()
+	if len(x.blocks) > 0 && !histograms {
 		if out, err := readWindows(dst, w, []*selected{x}); out.OK || err != nil {
 			return err
 		}
 	}
-	return x.read(dst, x.planner.windowsPlan(dst, w, nil))
+	plan := x.planner.windowsPlan(dst, w, nil)
+	if dst.Histograms != nil && (len(x.blocks) > 0 || histograms) && x.readHistograms(dst, w, plan) {
+		return nil
+	}
+	return x.read(dst, plan)
 }
 
 // ReadMerged implements model.MergeableSeries.

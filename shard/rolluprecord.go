@@ -27,6 +27,7 @@ type rollupBuilder struct {
 	record, buf []byte
 	// everyChunk includes chunks whose rollup saves little, because reading them would cost a request.
 	everyChunk bool
+	histograms histogramRollupBuilder
 }
 
 func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
@@ -45,7 +46,7 @@ func (rb *rollupBuilder) write(w *block.RollupWriter, r *block.Reader) error {
 	return w.Finish(rb.table.Grid)
 }
 
-func (rb *rollupBuilder) encode(r *block.Reader, metas []block.ChunkMeta) error {
+func (rb *rollupBuilder) encode(r *block.Reader, metas []block.ChunkMeta) (err error) {
 	rb.record = rb.record[:0]
 	for i := 0; i < len(metas) && metas[i].Kind == chunk.Floats; i++ {
 		rb.s.m.reset()
@@ -60,7 +61,8 @@ func (rb *rollupBuilder) encode(r *block.Reader, metas []block.ChunkMeta) error 
 		rb.chunks++
 	}
 	rb.endSegment()
-	return nil
+	rb.record, err = rb.histograms.appendSegments(rb.record, r, metas, rb.table.Grid)
+	return err
 }
 
 // addChunk adds a chunk to the segment, unless its rollup would save little.
@@ -108,7 +110,10 @@ func (rb *rollupBuilder) endSegment() {
 	rb.chunks = 0
 }
 
-var errRollupMismatch = errors.New("a rollup does not match its chunk")
+var (
+	errRollupMismatch = errors.New("a rollup does not match its chunk")
+	errNoSegment      = errors.New("the rollups of a series end before one of its chunks") // valid only for histograms
+)
 
 // rollupReader reads the rollups of chunks, which must be requested in order within each part.
 type rollupReader struct {
@@ -140,6 +145,9 @@ func (r *rollupReader) seek(ctx context.Context, file *block.Rollups, p *windowP
 	}
 	var table []byte
 	for r.end <= uint64(index) && !r.rest.Bad {
+		if len(r.rest.B) == 0 {
+			return errNoSegment
+		}
 		r.end += r.rest.Uvarint()
 		table, r.encoded = r.rest.Bytes(), r.rest.Bytes()
 	}

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"math"
 	"slices"
 
@@ -32,21 +33,35 @@ type store struct {
 	more       *blobs
 }
 
-// blobs are in order of application. A histogram here is newer than any float of
-// the same timestamp in the store: a float that comes later removes it.
+// blobs are the native histograms and exemplars of a store. A histogram here is newer than any float
+// with the same timestamp in the store, because a later float removes it.
 type blobs struct {
-	hist, exemplars         []blob
-	histMaxT                int64      // over hist
-	histPlaces, otherPlaces blobPlaces // of the exemplars
+	inOrder                 *headHistograms // nil until the first histogram
+	hist                    []blob          // out of order, and later in the log than inOrder at the same timestamp
+	exemplars               []blob          // in log order
+	histMaxT                int64           // of all histograms so far
+	histPlaces, otherPlaces blobPlaces      // of hist and exemplars
 }
 
-// dropHist removes what histograms there are at t. Snapshots share the old slice.
-func (a *store) dropHist(t int64) bool {
-	if a.more == nil || len(a.more.hist) == 0 || t > a.more.histMaxT {
+// blobsAt prepares the store for a blob at t.
+func (a *store) blobsAt(t int64) *blobs {
+	if a.widen(t); a.more == nil {
+		a.more = &blobs{}
+	}
+	return a.more
+}
+
+// hasHistograms reports whether the store has received a native histogram.
+func (a *store) hasHistograms() bool { return a.more != nil && a.more.inOrder != nil }
+
+// dropHist removes the histograms at t, and reports whether there were any. Snapshots keep them.
+func (a *store) dropHist(h *headMem, t int64) bool {
+	if !a.hasHistograms() || t > a.more.histMaxT {
 		return false
 	}
+	removed := a.more.inOrder.remove(h, t)
 	if a.more.histPlaces.last(a.more.hist, t) < 0 {
-		return false
+		return removed
 	}
 	a.more.hist = slices.DeleteFunc(slices.Clone(a.more.hist), func(b blob) bool { return b.t == t })
 	a.more.histPlaces.forget()
@@ -117,7 +132,7 @@ func (a *store) fresh() bool { return a.tail.n == 0 && len(a.sealed) == 0 && a.o
 // addFloat stores a sample.
 func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
 	a := &s.active
-	replaced := a.more != nil && a.dropHist(t)
+	replaced := a.more != nil && a.dropHist(h, t)
 	if t <= s.lastT && (t == s.lastT || !a.fresh()) {
 		out := s.addOutOfOrder(h, t, v, st)
 		if replaced {
@@ -172,6 +187,16 @@ func (a *store) addOutOfOrder(x sample) {
 		a.outOfOrder = &outOfOrder{}
 	}
 	a.outOfOrder.add(x)
+}
+
+// addExemplar stores a copy of an exemplar, unless it repeats the last one with its timestamp.
+func (a *store) addExemplar(h *headMem, b blob) outcome {
+	m := a.blobsAt(b.t)
+	if i := m.otherPlaces.last(m.exemplars, b.t); i >= 0 && m.exemplars[i].st == b.st && bytes.Equal(m.exemplars[i].data, b.data) {
+		return duplicate
+	}
+	m.exemplars = append(m.exemplars, h.keep(b))
+	return stored
 }
 
 // hasFloat reports whether the store has a float at t.
@@ -279,10 +304,12 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 	}
 	a.tail.read(&m.cols)
 	a.outOfOrder.each(func(x sample) { m.float(x.t, x.v, x.st) })
-	if a.more != nil {
-		m.hist = append(m.hist, a.more.hist...)
+	if a.more == nil {
+		return nil
 	}
-	return nil
+	inOrder, err := a.more.inOrder.appendWithin(d, m.hist, minT, maxT)
+	m.hist = append(inOrder, a.more.hist...)
+	return err
 }
 
 // snapshot returns what stays as it is while samples are added to the store: it shares what is
@@ -293,6 +320,10 @@ func (a *store) snapshot() store {
 	if a.more != nil {
 		m := *a.more
 		c.more = &m
+	}
+	if a.hasHistograms() {
+		inOrder := *a.more.inOrder
+		c.more.inOrder = &inOrder
 	}
 	return c
 }

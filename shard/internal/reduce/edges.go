@@ -70,9 +70,9 @@ func (r *Reducer) Aligned(minT, maxT, grid int64) bool {
 		(r.startsAligned || r.need == model.NeedLast || r.starts.from(minT) >= maxT)
 }
 
-// cell returns the end of the cell that contains t, and whether the cell is in any window. Calls must
+// Cell returns the end of the cell that contains t, and whether the cell is in any window. Calls must
 // be in time order.
-func (r *Reducer) cell(t int64) (end int64, inside bool) {
+func (r *Reducer) Cell(t int64) (end int64, inside bool) {
 	if t > r.nextEnd {
 		r.nextEnd = r.ends.after(r.nextEnd, t)
 	}

@@ -122,7 +122,7 @@ func (r *Reducer) AddSeries(s *rollup.Series, from, to int, stats *chunk.Stats) 
 	}
 	r.pad()
 	for i, j := 0, 0; i < len(t); i = j {
-		end, inside := r.cell(t[i])
+		end, inside := r.Cell(t[i])
 		count := n[i]
 		for j = i + 1; j < len(t) && t[j] <= end; j++ {
 			count += n[j]
@@ -180,7 +180,7 @@ func (r *Reducer) Add(t []int64, v []float64, stats *chunk.Stats) error {
 		r.pad()
 	}
 	for i, j := 0, 0; i < len(t); i = j {
-		end, inside := r.cell(t[i])
+		end, inside := r.Cell(t[i])
 		switch j = i + cellLen(t[i:], end, perMilli); {
 		case !inside:
 		case r.need == model.NeedAll:

@@ -58,7 +58,7 @@ type tableScan struct {
 }
 
 func (s *tableScan) run(from, to int, minT int64, first float64) {
-	s.end, s.inside = s.cell(minT)
+	s.end, s.inside = s.Cell(minT)
 	s.addFirst(minT, first)
 	grid := s.table.Grid
 	line := rollup.Line(minT, grid)
@@ -73,7 +73,7 @@ func (s *tableScan) run(from, to int, minT int64, first float64) {
 		if before := line - grid; s.end <= before && row > from {
 			s.closeAt(row - 1)
 			started = s.nextStart <= before
-			s.end, s.inside = s.cell(before + 1)
+			s.end, s.inside = s.Cell(before + 1)
 		}
 		if s.end < t {
 			s.divide(row, line, started, row == from)
@@ -178,7 +178,7 @@ func (s *tableScan) divide(row int, line int64, started, first bool) {
 	case !first:
 		s.closeAt(row - 1)
 	}
-	s.end, s.inside = s.cell(s.end + 1)
+	s.end, s.inside = s.Cell(s.end + 1)
 	s.addFirstOf(role, row, line)
 	s.add(count, x)
 }

@@ -1,0 +1,271 @@
+package shard
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/strandline-db/strandline/shard/chunk"
+)
+
+const (
+	// The tail of histograms is compressed when it has histTailSamples samples, or earlier if they
+	// take histTailBytes. Shorter chunks would consist mostly of the headers of their columns.
+	histTailSamples = 32
+	histTailBytes   = 32 << 10
+	// histTailRatio is about the factor by which compression shrinks a tail. A tail counts toward
+	// the size of the head with its compressed size, so that many series do not cause tiny blocks.
+	histTailRatio = 4
+)
+
+// headHistograms holds the native histograms that a series received in time order. Snapshots share
+// its slices, so their elements are never modified.
+type headHistograms struct {
+	chunks []headChunk
+	// tail has an entry for each sample after the chunks: the varint differences of its timestamp and
+	// start timestamp from the previous entry, and its blob with a uvarint length prefix. The length
+	// is incremented by one, and 0 repeats the previous blob.
+	tail     []byte
+	last     blob // of the tail
+	tailMinT int64
+	samples  int32 // in the tail
+	size     int32 // of the blobs in the tail, including repeated ones
+}
+
+// headChunk is a chunk of the kind Blobs.
+type headChunk struct {
+	minT, maxT int64
+	data       []byte
+}
+
+// blobColumns holds blobs in the form that package chunk requires.
+type blobColumns struct {
+	t, st []int64
+	data  [][]byte
+}
+
+func (c *blobColumns) reset() {
+	clear(c.data)
+	c.t, c.st, c.data = c.t[:0], c.st[:0], c.data[:0]
+}
+
+func (c *blobColumns) set(bs []blob) {
+	c.reset()
+	for _, b := range bs {
+		c.add(b)
+	}
+}
+
+func (c *blobColumns) add(b blob) {
+	c.t, c.st, c.data = append(c.t, b.t), append(c.st, b.st), append(c.data, b.data)
+}
+
+// starts returns a range of the start timestamps, or nil if all are 0.
+func (c *blobColumns) starts(from, to int) []int64 {
+	if anyNonZero(c.st[from:to]) {
+		return c.st[from:to]
+	}
+	return nil
+}
+
+func (c *blobColumns) at(i int) blob { return blob{t: c.t[i], st: c.st[i], data: c.data[i]} }
+
+// decode replaces the contents with the samples of a chunk. They may alias data.
+func (c *blobColumns) decode(d *chunk.Decoder, data []byte) (err error) {
+	c.reset()
+	c.t, c.st, c.data, err = d.Blobs(data, c.t, c.st, c.data)
+	c.st = padded(c.st, len(c.t))
+	return err
+}
+
+// encodeHistograms appends a chunk that starts with the sample from, and ends before to at the latest.
+// It returns the end.
+func (c *blobColumns) encodeHistograms(e *chunk.Encoder, dst []byte, from, to int, effort chunk.Effort) (_ []byte, end int) {
+	dst, n := e.Histograms(dst, c.t[from:to], c.starts(from, to), c.data[from:to], effort)
+	return dst, from + n
+}
+
+// add copies a histogram that is newer than all others. no is the number of the series.
+func (a *headHistograms) add(h *headMem, no uint32, b blob) {
+	repeated := a.samples > 0 && bytes.Equal(b.data, a.last.data)
+	need := 3 * binary.MaxVarintLen64
+	if !repeated {
+		need += len(b.data)
+	}
+	if before := cap(a.tail); need > before-len(a.tail) {
+		a.tail = append(make([]byte, 0, len(a.tail)+max(need, len(a.tail), min(4*need, 1<<10))), a.tail...)
+		h.bytes += int64(cap(a.tail)/histTailRatio - before/histTailRatio)
+	}
+	if a.samples == 0 {
+		a.tailMinT = b.t
+	}
+	a.tail = binary.AppendVarint(binary.AppendVarint(a.tail, b.t-a.last.t), b.st-a.last.st)
+	if a.last.t, a.last.st = b.t, b.st; repeated {
+		a.tail = append(a.tail, 0)
+	} else {
+		a.tail = append(binary.AppendUvarint(a.tail, uint64(len(b.data))+1), b.data...)
+		a.last.data = a.tail[len(a.tail)-len(b.data):]
+	}
+	a.samples, a.size = a.samples+1, a.size+int32(len(b.data))
+	limit := int32(histTailSamples)
+	if len(a.chunks) == 0 { // otherwise one scrape would compress the tails of all series
+		limit = histTailSamples/2 + int32(no%histTailSamples)
+	}
+	if a.samples >= limit || a.size >= histTailBytes {
+		a.seal(h)
+	}
+}
+
+// eachInTail yields the samples of the tail.
+func (a *headHistograms) eachInTail(yield func(blob) bool) {
+	var b blob
+	for r := *newReader(a.tail); len(r.B) > 0; {
+		b.t += r.Varint()
+		b.st += r.Varint()
+		if n := r.Uvarint(); n > 0 {
+			b.data = r.Take(n - 1)
+		}
+		if !yield(b) {
+			return
+		}
+	}
+}
+
+// seal compresses the tail.
+func (a *headHistograms) seal(h *headMem) {
+	for b := range a.eachInTail {
+		h.blobs.add(b)
+	}
+	h.bytes -= int64(cap(a.tail) / histTailRatio)
+	*a = headHistograms{chunks: h.appendChunks(a.chunks)}
+}
+
+// appendChunks compresses the histograms in h.blobs, and empties it.
+func (h *headMem) appendChunks(dst []headChunk) []headChunk {
+	const chunkOverhead = 64 // a headChunk, and unused capacity
+	c := &h.blobs
+	for i, end := 0, 0; i < len(c.t); i = end {
+		h.buf, end = c.encodeHistograms(&h.enc, h.buf[:0], i, len(c.t), chunk.Fastest)
+		dst = append(dst, headChunk{c.t[i], c.t[end-1], bytes.Clone(h.buf)})
+		h.bytes += int64(len(h.buf)) + chunkOverhead
+	}
+	c.reset()
+	return dst
+}
+
+// search returns the index of the first chunk that ends at or after t.
+func (a *headHistograms) search(t int64) int {
+	return sort.Search(len(a.chunks), func(i int) bool { return a.chunks[i].maxT >= t })
+}
+
+// find returns the histogram at t. a may be nil.
+func (a *headHistograms) find(h *headMem, t int64) (blob, bool) {
+	if a == nil {
+		return blob{}, false
+	}
+	if a.samples > 0 && t >= a.tailMinT {
+		for b := range a.eachInTail {
+			if b.t >= t {
+				return b, b.t == t
+			}
+		}
+	}
+	k := a.search(t)
+	if k == len(a.chunks) || t < a.chunks[k].minT {
+		return blob{}, false
+	}
+	// The samples of a retried request are usually in the same chunk, so the last one stays decoded.
+	c, data := &h.searched.blobs, a.chunks[k].data
+	if h.searched.chunk != &data[0] {
+		ts, err := h.dec.Timestamps(data, h.scratch.T[:0])
+		if h.scratch.T = ts; err == nil && !slices.Contains(ts, t) {
+			return blob{}, false
+		}
+		if err := c.decode(&h.dec, data); err != nil {
+			panic(fmt.Sprintf("shard: failed to decode a head chunk: %v", err)) // memory is corrupt
+		}
+		h.searched.chunk = &data[0]
+	}
+	i, found := slices.BinarySearch(c.t, t)
+	return c.at(i), found
+}
+
+// remove removes the histogram at t, and reports whether there was one.
+func (a *headHistograms) remove(h *headMem, t int64) bool {
+	if _, found := a.find(h, t); !found {
+		return false
+	}
+	if a.samples > 0 && t >= a.tailMinT {
+		a.seal(h)
+		a.find(h, t)
+	}
+	for i, at := range h.searched.blobs.t {
+		if at != t {
+			h.blobs.add(h.searched.blobs.at(i))
+		}
+	}
+	k := a.search(t)
+	h.bytes -= int64(len(a.chunks[k].data))
+	a.chunks = append(h.appendChunks(slices.Clone(a.chunks[:k])), a.chunks[k+1:]...)
+	return true
+}
+
+// appendWithin appends the histograms from minT to maxT, and possibly others. a may be nil.
+func (a *headHistograms) appendWithin(d *chunk.Decoder, dst []blob, minT, maxT int64) ([]blob, error) {
+	if a == nil {
+		return dst, nil
+	}
+	var c blobColumns
+	for _, x := range a.chunks[a.search(minT):] {
+		if x.minT > maxT {
+			break
+		}
+		if err := c.decode(d, x.data); err != nil {
+			return dst, err
+		}
+		for i := range c.t {
+			dst = append(dst, c.at(i))
+		}
+	}
+	return slices.AppendSeq(dst, a.eachInTail), nil
+}
+
+// addHistogram stores a copy of a histogram. It does not look at the floats.
+func (s *series) addHistogram(h *headMem, b blob) outcome {
+	m := s.active.blobsAt(b.t)
+	if m.inOrder == nil {
+		m.inOrder, m.histMaxT = &headHistograms{}, math.MinInt64
+	}
+	if b.t > m.histMaxT {
+		m.histMaxT = b.t
+		m.inOrder.add(h, s.no, b)
+		return stored
+	}
+	var old blob
+	i := m.histPlaces.last(m.hist, b.t)
+	found := i >= 0
+	if found {
+		old = m.hist[i]
+	} else {
+		old, found = m.inOrder.find(h, b.t)
+	}
+	if found && old.st == b.st && bytes.Equal(old.data, b.data) {
+		return duplicate
+	}
+	m.hist = append(m.hist, h.keep(b))
+	if found {
+		return overwritten
+	}
+	return stored
+}
+
+// keep returns a copy of a blob that is stored uncompressed.
+func (h *headMem) keep(b blob) blob {
+	const blobOverhead = 40
+	h.bytes += int64(len(b.data)) + blobOverhead
+	b.data = bytes.Clone(b.data)
+	return b
+}
