@@ -45,6 +45,8 @@ type decoder struct {
 	memory       *budget
 	limit, spare int
 
+	histograms histogramBuffers
+
 	symbols []string // alias body
 	refs    []uint32
 	eRefs   []uint32
@@ -62,6 +64,7 @@ type decoder struct {
 // reset readies d for a body that may unfold into budget bytes.
 func (d *decoder) reset(budget int) {
 	d.batch.Reset()
+	d.histograms.reset()
 	clear(d.symbols)
 	clear(d.seen)
 	d.symbols, d.refs, d.eRefs, d.arena = d.symbols[:0], d.refs[:0], d.eRefs[:0], d.arena[:0]
@@ -77,7 +80,7 @@ func (d *decoder) oversized() bool {
 	return cap(d.body) > keepBytes || cap(d.arena) > keepBytes || cap(d.symbols) > keepBytes/16 ||
 		cap(d.batch.T) > keepBytes/8 || cap(d.batch.Series) > keepBytes/64 || cap(d.batch.Hist) > keepBytes/32 ||
 		cap(d.batch.Exemplars) > keepBytes/48 || cap(d.batch.Metadata) > keepBytes/64 || len(d.seen) > keepBytes/128 || cap(d.partly) > keepBytes/8 ||
-		cap(d.refs) > keepBytes/4 || cap(d.eRefs) > keepBytes/4
+		cap(d.refs) > keepBytes/4 || cap(d.eRefs) > keepBytes/4 || d.histograms.oversized()
 }
 
 // spend takes n bytes off the budget.

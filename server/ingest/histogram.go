@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/histogram"
 
@@ -27,13 +28,52 @@ type wireHistogram struct {
 	custom           []float64
 }
 
+// histogramBuffers holds the histograms of a batch, so that decoding one allocates nothing.
+type histogramBuffers struct {
+	wire   wireHistogram // the message that is being decoded
+	ints   slab[histogram.Histogram]
+	floats slab[histogram.FloatHistogram]
+	spans  slab[histogram.Span]
+	deltas slab[int64]
+	counts slab[float64]
+}
+
+func (m *histogramBuffers) reset() {
+	clear(m.ints) // they refer to slabs that may have been replaced
+	clear(m.floats)
+	m.ints, m.floats, m.spans, m.deltas, m.counts = m.ints[:0], m.floats[:0], m.spans[:0], m.deltas[:0], m.counts[:0]
+}
+
+func (m *histogramBuffers) oversized() bool {
+	w := &m.wire
+	return max(cap(m.spans), cap(m.deltas), cap(m.counts),
+		cap(w.nSpans)+cap(w.pSpans)+cap(w.nDeltas)+cap(w.pDeltas)+cap(w.nCounts)+cap(w.pCounts)+cap(w.custom)) > keepBytes/8
+}
+
+// slab is memory for many small slices. As in decoder.allocate, a full one is replaced, not grown.
+type slab[T any] []T
+
+// clone returns a copy of xs, or nil if it is empty.
+func (s *slab[T]) clone(xs ...T) []T {
+	if len(xs) == 0 {
+		return nil
+	}
+	if cap(*s)-len(*s) < len(xs) {
+		*s = make([]T, 0, max(len(xs), min(2*cap(*s), keepBytes/int(unsafe.Sizeof(xs[0])))))
+	}
+	*s = append(*s, xs...)
+	return slices.Clip((*s)[len(*s)-len(xs):])
+}
+
 // histogram reads a Histogram message. Whether the histogram makes sense is
 // judged later, see checkHistograms.
 func (d *decoder) histogram(b []byte, v2 bool) error {
 	if err := d.spend(histogramMemory(b)); err != nil {
 		return err
 	}
-	var w wireHistogram
+	w := &d.histograms.wire
+	*w = wireHistogram{nSpans: w.nSpans[:0], pSpans: w.pSpans[:0], nDeltas: w.nDeltas[:0], pDeltas: w.pDeltas[:0],
+		nCounts: w.nCounts[:0], pCounts: w.pCounts[:0], custom: w.custom[:0]}
 	f := fields{b: b}
 	for f.next() {
 		switch {
@@ -48,7 +88,7 @@ func (d *decoder) histogram(b []byte, v2 bool) error {
 	if f.bad {
 		return fmt.Errorf("%w: histogram", ErrMalformed)
 	}
-	d.batch.Hist = append(d.batch.Hist, w.sample())
+	d.batch.Hist = append(d.batch.Hist, d.histograms.sample())
 	return nil
 }
 
@@ -101,28 +141,30 @@ func (w *wireHistogram) tail(f *fields, v2 bool) {
 	}
 }
 
-func (w *wireHistogram) sample() model.HistogramSample {
-	hint := histogram.UnknownCounterReset
+// sample returns the message that has just been decoded.
+func (m *histogramBuffers) sample() model.HistogramSample {
+	w, hint := &m.wire, histogram.UnknownCounterReset
 	if w.hint <= uint64(histogram.GaugeType) {
 		hint = histogram.CounterResetHint(w.hint)
 	}
 	s := model.HistogramSample{T: w.t, ST: w.st}
+	pSpans, nSpans, custom := m.spans.clone(w.pSpans...), m.spans.clone(w.nSpans...), m.counts.clone(w.custom...)
 	if !w.isFloat {
-		s.H = &histogram.Histogram{
+		s.H = &m.ints.clone(histogram.Histogram{
 			CounterResetHint: hint, Schema: w.schema, ZeroThreshold: w.zeroWidth, Count: w.count, Sum: w.sum,
-			PositiveSpans: w.pSpans, NegativeSpans: w.nSpans, PositiveBuckets: w.pDeltas, NegativeBuckets: w.nDeltas,
-			CustomValues: w.custom,
-		}
+			PositiveSpans: pSpans, NegativeSpans: nSpans, PositiveBuckets: m.deltas.clone(w.pDeltas...), NegativeBuckets: m.deltas.clone(w.nDeltas...),
+			CustomValues: custom,
+		})[0]
 		if !w.zeroFloat {
 			s.H.ZeroCount = w.zero
 		}
 		return s
 	}
-	s.FH = &histogram.FloatHistogram{
+	s.FH = &m.floats.clone(histogram.FloatHistogram{
 		CounterResetHint: hint, Schema: w.schema, ZeroThreshold: w.zeroWidth, Count: math.Float64frombits(w.count), Sum: w.sum,
-		PositiveSpans: w.pSpans, NegativeSpans: w.nSpans, PositiveBuckets: w.pCounts, NegativeBuckets: w.nCounts,
-		CustomValues: w.custom,
-	}
+		PositiveSpans: pSpans, NegativeSpans: nSpans, PositiveBuckets: m.counts.clone(w.pCounts...), NegativeBuckets: m.counts.clone(w.nCounts...),
+		CustomValues: custom,
+	})[0]
 	if w.zeroFloat {
 		s.FH.ZeroCount = math.Float64frombits(w.zero)
 	}
@@ -156,8 +198,14 @@ func appendDeltas(dst []int64, f *fields) []int64 {
 		return dst
 	}
 	dst = slices.Grow(dst, len(f.data))
-	for i := 0; i < len(f.data); {
-		v, next := uvarint(f.data, i)
+	for b, i := f.data, 0; i < len(b); {
+		// Deltas of one and of two bytes alternate unpredictably, so they are read without a branch.
+		if i+1 < len(b) && b[i]&b[i+1] < 0x80 {
+			long := uint64(b[i] >> 7)
+			dst, i = append(dst, zigzag(uint64(b[i]&0x7f)|uint64(b[i+1])<<7&-long)), i+1+int(long)
+			continue
+		}
+		v, next := uvarint(b, i)
 		if next < 0 {
 			f.bad = true
 			break
