@@ -22,6 +22,7 @@ type entrant struct {
 	// that of a binary which knows of none.
 	PairLabel *string `json:"pairLabel,omitempty"`
 	Level     int     `json:"level,omitempty"` // as in helloAnswer
+	Held      bool    `json:"held,omitempty"`  // as in helloAnswer
 }
 
 // admission is the answer: what a member knows from its beginning.
@@ -43,7 +44,7 @@ func (n *Node) enter(ctx context.Context, me *self, at string) (waits []string, 
 	}
 	label := n.replicas.PairLabel()
 	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: n.addr, HTTP: n.opts.HTTP, Shards: n.replicas.Len(),
-		PairLabel: &label, Level: n.newestLevel()})
+		PairLabel: &label, Level: n.newestLevel(), Held: n.held()})
 	if err != nil {
 		return nil, err
 	}
@@ -96,6 +97,10 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	label := n.replicas.PairLabel()
 	if e.PairLabel == nil && label != "" {
 		return nil, fmt.Errorf("%w: this cluster excludes the label %q from sharding, which the version of node %s does not support; upgrade that node", ErrIdentity, label, e.Name)
+	}
+	if e.Level < m.Level.Level && e.Held {
+		return nil, fmt.Errorf("%w: this cluster uses feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
+			ErrIdentity, m.Level.Level, e.Name, e.Level)
 	}
 	if e.Level < m.Level.Level {
 		return nil, fmt.Errorf("%w: the version of node %s does not support all Raft log entry types that this cluster uses; upgrade that node", ErrIdentity, e.Name)

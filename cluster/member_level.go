@@ -55,20 +55,23 @@ func (n *Node) raiseCluster(ctx context.Context, m *placement.Map, level int) er
 			return err
 		}
 	}
-	n.opts.Logger.Info("cluster: enabling a new Raft log entry type; nodes can no longer be rolled back to an older version", "level", level)
+	n.opts.Logger.Info("cluster: raising the feature level; nodes can no longer be rolled back to an older version", "level", level)
 	err := n.clusterMap.change(func(c *model.RecordChange) error {
 		return placement.Put(c, placement.LevelKey, m.Level.Rev, &placement.LevelRecord{Level: level})
 	})
 	return n.clusterMap.unlessDone(ctx, err, func(m *placement.Map) bool { return m.Level.Level >= level })
 }
 
-// newestLevel returns the newest level of log entries that this node understands.
+// newestLevel returns the highest feature level that this node supports and max-feature-level allows.
 func (n *Node) newestLevel() int {
 	if n.opts.old {
 		return engine.LevelFirst
 	}
-	return engine.LevelNewest
+	return n.replicas.MaxLevel()
 }
+
+// held reports whether max-feature-level keeps this node below the level that it supports.
+func (n *Node) held() bool { return n.replicas.MaxLevel() < engine.LevelNewest }
 
 // whyNotLevel returns why entries of a level can't be proposed because of a node; nil if it says
 // that it understands them.
@@ -78,6 +81,9 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	case err != nil:
 		return fmt.Errorf("%w: node %s must confirm that it supports this operation, but is unreachable; start it, or remove it from the cluster",
 			model.ErrUnavailable, name)
+	case there.Level < level && there.Held:
+		return fmt.Errorf("%w: this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
+			model.ErrUnavailable, level, name, there.Level)
 	case there.Level < level:
 		return fmt.Errorf("%w: node %s runs an older version of strandline, which does not support this operation; upgrade it", model.ErrUnavailable, name)
 	}

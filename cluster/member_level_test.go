@@ -129,3 +129,21 @@ func TestLevelOfFolder(t *testing.T) {
 	}
 	began()
 }
+
+func TestHeldNodeHoldsCluster(t *testing.T) {
+	t.Parallel()
+	c := emptyTrio(t, Options{}, nil)
+	c.engine = func(name string, o *engine.Options) {
+		if name == "n3" {
+			o.MaxLevel = new(engine.LevelFirst)
+		}
+	}
+	c.startAll()
+	c.await("readiness", c.nodes["n1"].node.Ready)
+	c.refusesLevel("n1", "n3", "max-feature-level")
+	c.refusesLevel("n3", "n3", "max-feature-level")
+	c.stop("n3")
+	c.engine = nil
+	c.start("n3")
+	c.await("the level", func() error { return c.nodes["n1"].node.RequireLevel(t.Context(), engine.LevelHistograms) })
+}

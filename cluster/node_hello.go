@@ -14,6 +14,7 @@ type helloAnswer struct {
 	Waits     string `json:"waits,omitempty"` // what the start waits for
 	Now       int64  `json:"now,omitempty"`   // by its clock, in milliseconds; 0: from a node of an earlier version
 	Level     int    `json:"level,omitempty"` // of log entries, the newest that it understands
+	Held      bool   `json:"held,omitempty"`  // max-feature-level limits Level
 	// Known is what the node remembers of the one that asks; see logrecovery_rollback.go.
 	Known *lastStart `json:"known,omitempty"`
 	// Connected are the nodes that it has a connection to; a node of an earlier version names none.
@@ -42,7 +43,7 @@ func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 // sayHello says another node who we are.
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
-		Known: n.starts.remembered(to), Connected: n.peers.connected()}
+		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected()}
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

@@ -44,6 +44,7 @@ func (db *DB) each(ctx context.Context, tick time.Duration, fn func(ctx context.
 func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, maintainTick, db.Maintain) })
 	db.wg.Go(func() { db.each(ctx, tick, db.sweep) })
+	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, db.limitWarner()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, func(context.Context) error { db.checkTierSpace(); return nil }) })
 	flushed := make([]time.Time, len(db.shards))

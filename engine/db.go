@@ -57,6 +57,7 @@ type DB struct {
 	brimful      atomic.Bool    // less than half of what makes it read-only is free
 	tierFull     [3]atomic.Bool // see checkTierSpace
 	ballast      ballast
+	histograms   histogramFormat
 	failure      atomic.Pointer[error]
 	level        atomic.Int32              // of the folder; see LevelFirst
 	raising      sync.Mutex                // held by the one that raises it
@@ -94,6 +95,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 			err = errors.Join(err, db.closeFiles())
 		}
 	}()
+	db.histograms.standalone = db.opts.Replicate == nil && !db.opts.Passive
 	db.policy.Store(&retentionPolicy{slices.Clone(db.opts.RetentionRules), db.opts.Retention})
 	db.indexCache = db.opts.newBlockCache()
 	db.seriesErr = seriesLimitError(&db.opts)
@@ -260,7 +262,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o := db.opts.shardDirs(db.dir, i)
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
-	o.DisableRollups = db.opts.DisableRollups
+	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
 	o.Bucket = db.bucket
 	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.opts.headroom(), db.releaseBallast
 	if db.opts.Replicate != nil {

@@ -55,6 +55,10 @@ func (db *DB) loadFormat() error {
 	}
 	db.opts.Shards, db.pairLabel = f.Shards, f.PairLabel
 	db.level.Store(int32(f.Version - formatVersion))
+	if limit := db.opts.MaxLevel; limit != nil && *limit < f.Version-formatVersion {
+		db.opts.Logger.Warn("the data directory is already above max-feature-level; the level cannot be lowered, but will not be raised further",
+			"level", f.Version-formatVersion, "max_feature_level", *limit)
+	}
 	if f.PairLabel != db.opts.PairLabel && db.opts.PairLabel != "" {
 		db.opts.Logger.Info("replica-label differs from the value that the data directory was created with; HA pairs are deduplicated at query time but not on disk",
 			"folder", f.PairLabel, "set", db.opts.PairLabel)

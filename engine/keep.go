@@ -44,16 +44,16 @@ func (r *Replicas) KeepMeta(dir string) error {
 // keep makes a data folder, whole or not at all.
 func (r *Replicas) keep(dir string, fill func(dir string) error) error {
 	fsys, unfinished := r.db.opts.FS, dir+vfs.TempSuffix
-	format, err := r.db.format(int(r.db.level.Load()))
-	if err != nil {
-		return err
-	}
 	shards := path.Join(unfinished, "shards")
 	if err := errors.Join(vfs.RemoveAll(fsys, unfinished), vfs.MakeDir(fsys, shards)); err != nil {
 		return err
 	}
 	if err := fill(unfinished); err != nil {
 		return errors.Join(err, vfs.RemoveAll(fsys, unfinished))
+	}
+	format, err := r.db.format(int(r.db.level.Load())) // after the shards, so that it covers all they contain
+	if err != nil {
+		return err
 	}
 	if err := vfs.WriteFile(fsys, path.Join(unfinished, formatName), format); err != nil {
 		return err

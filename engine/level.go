@@ -53,6 +53,10 @@ func (db *DB) raiseLevel(level int) error {
 	if level > LevelNewest {
 		return fmt.Errorf("%w: this version does not support log entries of feature level %d; upgrade it", model.ErrUnavailable, level)
 	}
+	if limit := db.maxLevel(); level > limit {
+		return fmt.Errorf("%w: this operation requires feature level %d, but max-feature-level holds the data directory at level %d; raise or remove that setting",
+			model.ErrUnavailable, level, limit)
+	}
 	if err := db.claimSpace(0); err != nil {
 		return err
 	}
@@ -60,14 +64,24 @@ func (db *DB) raiseLevel(level int) error {
 		return db.fail(err)
 	}
 	db.level.Store(int32(level))
-	db.opts.Logger.Info("enabled a new WAL entry type; older versions of strandline can no longer open the data directory", "level", level)
+	db.opts.Logger.Info("raised the feature level; older versions of strandline can no longer open the data directory", "level", level)
 	return nil
 }
+
+// maxLevel returns the highest level that the binary and Options.MaxLevel allow.
+func (db *DB) maxLevel() int {
+	if db.opts.MaxLevel == nil {
+		return LevelNewest
+	}
+	return max(min(*db.opts.MaxLevel, LevelNewest), int(db.level.Load()))
+}
+
+// MaxLevel returns the highest level to which the data directory can be raised.
+func (r *Replicas) MaxLevel() int { return r.db.maxLevel() }
 
 // Level returns the feature level that a binary must support to open this data directory.
 func (r *Replicas) Level() int { return int(r.db.level.Load()) }
 
 // RaiseLevel durably raises the feature level, which never decreases. It fails with
-// model.ErrUnavailable if this binary does not support the level, and also if the disk is full or
-// has failed.
+// model.ErrUnavailable if the level is above MaxLevel, and also if the disk is full or has failed.
 func (r *Replicas) RaiseLevel(level int) error { return r.db.raiseLevel(level) }

@@ -53,6 +53,10 @@ type Options struct {
 	// DisableRollups stops the engine from building and reading rollups. Results do not change, but
 	// queries over long ranges are slower.
 	DisableRollups bool
+	// MaxLevel, if set, is the maximum to which the feature level may be raised, so that an older
+	// version can still open the data directory. Features that require a higher level fail or wait.
+	// In a cluster, it applies to all nodes. It does not lower a level that has already been reached.
+	MaxLevel *int
 	// WarmDir and ColdDir place these tiers in other directories, which no other store may use.
 	// Default: inside the data directory.
 	WarmDir, ColdDir string
@@ -169,6 +173,9 @@ func (o *Options) Validate() error {
 	}
 	if o.IdleAfter < 0 || o.IndexCacheBytes < 0 || o.PieceSeries < 0 {
 		errs = append(errs, errors.New("series-idle-after, index-cache-bytes and PieceSeries must not be negative"))
+	}
+	if o.MaxLevel != nil && *o.MaxLevel < LevelFirst {
+		errs = append(errs, fmt.Errorf("max-feature-level must not be negative, got %d", *o.MaxLevel))
 	}
 	if o.MaxOpenFiles < 0 {
 		errs = append(errs, fmt.Errorf("MaxOpenFiles must not be negative, got %d", o.MaxOpenFiles))

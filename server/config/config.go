@@ -41,6 +41,7 @@ type Config struct {
 	SeriesLimits                                              []SeriesLimit
 	RetentionRules                                            []model.RetentionRule
 	SeriesIdleAfter                                           time.Duration
+	MaxFeatureLevel                                           *int // nil: no limit
 	IndexCacheBytes                                           int64
 	MaxSeries, MaxSeriesPerMetric, Shards                     int
 	MaxSeriesAuto                                             bool // MaxSeries is an upper bound, to be lowered to fit the memory limit

@@ -151,6 +151,14 @@ func count(field func(*Config) *int, least, most int) setter {
 	}
 }
 
+func maxFeatureLevel(c *Config, s string) error {
+	if c.MaxFeatureLevel = nil; s == "" {
+		return nil
+	}
+	c.MaxFeatureLevel = new(int)
+	return count(func(c *Config) *int { return c.MaxFeatureLevel }, 0, math.MaxInt32)(c, s)
+}
+
 // cron is a time that comes again.
 func cron(field func(*Config) *string) setter {
 	return func(c *Config, s string) error {

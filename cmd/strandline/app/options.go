@@ -37,6 +37,7 @@ func engineOptions(env *environment) *engine.Options {
 		FlushInterval: c.FlushInterval, HeadBytes: c.HeadBytes, MemoryShort: memoryShort, MaxSeries: orNegative(maxSeries(c, memory)), SeriesBytes: seriesBytes(memory),
 		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: c.IndexCacheBytes,
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
+		MaxLevel:       c.MaxFeatureLevel,
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
 		ReplicateEarly: true,
 	}
