@@ -43,6 +43,7 @@ func engineOptions(env *environment) *engine.Options {
 	}
 	if o.Failpoint = failpoint.FromEnv(); o.Failpoint != nil {
 		o.SegmentBytes = 128 << 10 // so that WAL segments rotate sooner
+		o.Clock = failpoint.Clock()
 	}
 	return o
 }

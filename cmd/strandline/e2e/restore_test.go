@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -50,13 +51,17 @@ func (b *backedUp) start(i int) {
 		b.launch(b.t, i)
 		return
 	}
-	args := append(b.bucket.Env(), program, "serve", "--data", filepath.Join(b.dir, "n1"), "--listen", b.addrs[0], "--retention=0", "--self-scrape-interval=0")
-	b.nodes[0] = &strandline{child: start(b.t, "env", append(args, b.more("")...)...), base: "http://" + b.addrs[0]}
+	b.nodes[0] = &strandline{child: start(b.t, "env", slices.Concat(b.bucket.Env(), []string{program}, b.serveArgs())...), base: "http://" + b.addrs[0]}
+}
+
+// serveArgs returns the arguments of the standalone server.
+func (b *backedUp) serveArgs() []string {
+	return append([]string{"serve", "--data", filepath.Join(b.dir, "n1"), "--listen", b.addrs[0], "--retention=0", "--self-scrape-interval=0"}, b.more("")...)
 }
 
 // cli runs the binary with the bucket's environment, and returns its output.
-func (b *backedUp) cli(env string, args ...string) (string, error) {
-	c := start(b.t, "env", append(append(b.bucket.Env(), "STRANDLINE_FAILPOINT="+env, program), args...)...)
+func (b *backedUp) cli(failpoint string, args ...string) (string, error) {
+	c := start(b.t, "env", append(append(b.bucket.Env(), "STRANDLINE_FAILPOINT="+failpoint, program), args...)...)
 	err := c.awaitExit(b.t)
 	return string(c.wrote()), err
 }
@@ -65,12 +70,27 @@ func (b *backedUp) cli(env string, args ...string) (string, error) {
 func (b *backedUp) write(ctx context.Context, writer int, ms int64) {
 	body, done := b.ledger.request(writer, 4, ms)
 	for ctx.Err() == nil {
-		if status, _, err := post(ctx, http.DefaultClient, b.nodes[0].base, v1, body); err == nil && status/100 == 2 {
+		if status, _, err := post(ctx, http.DefaultClient, "http://"+b.addrs[0], v1, body); err == nil && status/100 == 2 {
 			done()
 			return
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
+}
+
+// load writes continuously until stop is called.
+func (b *backedUp) load() (stop func()) {
+	ctx, cancel := context.WithCancel(b.t.Context())
+	var writers sync.WaitGroup
+	for w := range 4 {
+		writers.Go(func() {
+			for ms := b.first; ctx.Err() == nil && ms < b.first+readWindow; ms++ {
+				b.write(ctx, w, ms)
+				time.Sleep(2 * time.Millisecond)
+			}
+		})
+	}
+	return func() { cancel(); writers.Wait() }
 }
 
 // ledgerAt is what a restore to a time must contain, and what it may contain.
@@ -148,18 +168,7 @@ func TestRestoreFromBucket(t *testing.T) {
 func (b *backedUp) runAndLoseDisks(n int) (points []ledgerAt, last *ledger) {
 	t, rng := b.t, rand.New(rand.NewPCG(32, uint64(n)))
 	b.write(t.Context(), deletedWriter, b.first)
-	ctx, cancel := context.WithCancel(t.Context())
-	var writers sync.WaitGroup
-	defer writers.Wait()
-	defer cancel()
-	for w := range 4 {
-		writers.Go(func() {
-			for ms := b.first; ctx.Err() == nil && ms < b.first+readWindow; ms++ {
-				b.write(ctx, w, ms)
-				time.Sleep(2 * time.Millisecond)
-			}
-		})
-	}
+	defer b.load()()
 	b.awaitRecoverable()
 	b.nodes[b.size-1].kill(t)
 	b.start(b.size - 1)
@@ -244,4 +253,37 @@ func (b *backedUp) reportsProblems() {
 		return s3test.Fault{Corrupt: strings.Contains(r.URL.Path, "/files/")}
 	})
 	fails("SHA-256 mismatch", "backup", "verify", from)
+}
+
+// TestKillDuringGarbageCollection kills a server at each step of the deletion of expired backups.
+func TestKillDuringGarbageCollection(t *testing.T) {
+	t.Parallel()
+	b := startBackedUp(t, s3test.Versitygw, 1)
+	stop := b.load()
+	b.awaitRecoverable()
+	expired := b.point()
+	b.nodes[0].terminate(t)
+	b.start(0) // uploads new states
+	b.await(t, 0)
+	b.awaitRecoverable()
+	b.awaitRecoverable()
+	stop()
+	b.nodes[0].terminate(t)
+	from := s3test.URL("p")
+	for i, step := range []string{"gc-before-marks:1", "gc-after-delete:1", "gc-before-delete:1", "gc-after-delete:3", "gc-before-marks:2"} {
+		if out, err := b.cli(step, append(b.serveArgs(), "--object-store-backup-keep=1s")...); err == nil || !strings.Contains(err.Error(), "killed") {
+			t.Fatalf("%s: %v: %s", step, err, out)
+		}
+		dir := filepath.Join(b.dir, fmt.Sprint("restored", i))
+		for _, args := range [][]string{{"backup", "verify", from}, {"restore", "--from", from, "--data", dir}} {
+			if out, err := b.cli("", args...); err != nil {
+				t.Fatalf("%s: %v: %s", step, err, out)
+			}
+		}
+		b.compare(dir, b.ledger)
+	}
+	out, err := b.cli("", "restore", "--from", from, "--data", t.TempDir(), "--time", expired.at.Format(time.RFC3339Nano))
+	if err == nil || !strings.Contains(out, "outside the recoverable ranges") {
+		t.Fatalf("the expired backup was not deleted: %v: %s", err, out)
+	}
 }

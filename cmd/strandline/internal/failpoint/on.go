@@ -8,6 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // FromEnv returns the function to call at each failpoint, or nil if STRANDLINE_FAILPOINT is not set.
@@ -24,4 +27,26 @@ func FromEnv() func(name string) {
 			select {}
 		}
 	}
+}
+
+// Clock returns the engine's clock, or nil for the default. Garbage collection runs once a day, so its
+// failpoints select a clock that skips ahead.
+func Clock() clock.Clock {
+	if strings.HasPrefix(os.Getenv("STRANDLINE_FAILPOINT"), "gc-") {
+		return &skippingClock{}
+	}
+	return nil
+}
+
+// skippingClock ends each wait of a minute almost immediately, and advances by an hour.
+type skippingClock struct{ skipped atomic.Int64 }
+
+func (c *skippingClock) Now() time.Time { return time.Now().Add(time.Duration(c.skipped.Load())) }
+
+func (c *skippingClock) After(d time.Duration) (<-chan time.Time, func()) {
+	if d == time.Minute {
+		c.skipped.Add(int64(time.Hour))
+		d = 2 * time.Millisecond
+	}
+	return clock.Real{}.After(d)
 }
