@@ -30,8 +30,9 @@ func failpoints(t *testing.T) (names []string) {
 			}
 			for _, m := range call.FindAllSubmatch(text, -1) {
 				// These two need days of regular scrapes. TestRollupsAfterCrash and
-				// TestDownsamplingCrash in package shard crash at them.
-				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" {
+				// TestDownsamplingCrash in package shard crash at them. Those of the object-store tier
+				// need a store; see TestTierCrash there, and TestTierSIGKILL in e2e.
+				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" && !strings.HasPrefix(name, "tier-") {
 					names = append(names, name)
 				}
 			}

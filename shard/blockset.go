@@ -119,6 +119,12 @@ func (bs *blockSet) openBlock(ref *BlockRef) (*liveBlock, error) {
 	return &liveBlock{ref: *ref, path: name, r: r, storage: bs.opts.storage()}, nil
 }
 
+// nextName returns the file name of a new block.
+func (bs *blockSet) nextName() string {
+	bs.manifest.NextBlock++
+	return fmt.Sprintf("%016x%s", bs.manifest.NextBlock-1, blockSuffix)
+}
+
 // commit makes next the shard's state, with blocks added and removed: first the durable one, then
 // what readers see. under runs together with the switch of the view, so that no reader sees samples
 // twice or not at all.
@@ -130,7 +136,11 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 		if err != nil {
 			return err
 		}
-		opened[b.ref.Name] = b
+		if opened[b.ref.Name] = b; b.ref.RollupBytes > 0 {
+			if err := bs.openRollups(b); err != nil {
+				return err
+			}
+		}
 	}
 	keep := func(b BlockRef) bool { return !removed[b.Name] }
 	next.Blocks = nil
@@ -145,8 +155,9 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 	if n := len(next.Keeps); n > 0 {
 		next.LastDelete = max(next.LastDelete, next.Keeps[n-1].Index)
 	}
-	next.Dedups, next.Keeps, next.Deletes = next.dedupsLeft(), next.Keeps.left(next.Blocks), next.Deletes.left(next.Blocks)
-	next.Retention = next.Retention.left(next.Blocks)
+	sources := next.sources()
+	next.Dedups, next.Keeps, next.Deletes = next.dedupsLeft(sources), next.Keeps.left(sources), next.Deletes.left(sources)
+	next.Retention = next.Retention.left(sources)
 	slices.SortStableFunc(next.Blocks, func(a, b BlockRef) int {
 		switch {
 		case a.ToIndex < b.ToIndex:
@@ -254,6 +265,8 @@ func (bs *blockSet) inQuarantine(b *liveBlock, err error) error {
 	remedy := fmt.Sprintf("to discard the unreadable samples, run `strandline recover --block %d/%s`", bs.opts.ID, b.ref.Name)
 	if bs.opts.Damaged != nil {
 		remedy = "the block is being repaired from another replica, so retry later"
+	} else if b.ref.Object != nil {
+		remedy = "its index is being restored from the object store, so retry later"
 	}
 	return fmt.Errorf("a block with samples between %s is corrupt and quarantined: %w; set partial=true to query without it; %s",
 		model.Span(b.ref.MinT, b.ref.MaxT), err, remedy)

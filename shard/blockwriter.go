@@ -45,6 +45,8 @@ type blockPlan struct {
 	deduped   Dedup   // the last that is done in the blocks
 	deletedBy uint64  // the last Delete that is
 	verify    bool    // read the blocks back, because they replace raw samples that are about to be dropped
+
+	staged *pendingBlock // the name and hash of the only block, if it is that of a seal
 }
 
 // inPlaceOf plans blocks for the samples of one, of the same tier and place in the log.
@@ -106,8 +108,10 @@ type pendingBlock struct {
 
 // newBlock starts a block file.
 func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock, error) {
-	name := fmt.Sprintf("%016x%s", bw.blocks.manifest.NextBlock, blockSuffix)
-	bw.blocks.manifest.NextBlock++
+	b := p.staged
+	if b == nil {
+		b = &pendingBlock{name: bw.blocks.nextName(), hash: xxhash.New()}
+	}
 	level := 0
 	switch p.tier {
 	case Warm:
@@ -115,9 +119,9 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 	case Cold:
 		level = 3
 	}
-	w, err := block.Create(ctx, bw.opts.storage(), path.Join(bw.opts.tierDir(p.tier), name), block.WriterOptions{
+	w, err := block.Create(ctx, bw.opts.storage(), path.Join(bw.opts.tierDir(p.tier), b.name), block.WriterOptions{
 		Meta: block.Meta{
-			ID: strings.TrimSuffix(name, blockSuffix), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
+			ID: strings.TrimSuffix(b.name, path.Ext(b.name)), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
 			FromIndex: p.from, ToIndex: p.to,
 		},
 		Compression: level,
@@ -125,7 +129,7 @@ func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock
 	if err != nil {
 		return nil, err
 	}
-	return &pendingBlock{w: w, name: name, hash: xxhash.New()}, nil
+	return &pendingBlock{w: w, name: b.name, hash: b.hash}, nil
 }
 
 func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p blockPlan) ([]BlockRef, error) {
@@ -141,7 +145,7 @@ func (bw *blockWriter) finishBlocks(ctx context.Context, ws []*pendingBlock, p b
 		}
 		if p.verify {
 			if err := bw.verifyBlock(ctx, path.Join(bw.opts.tierDir(p.tier), w.name), w.hash); err != nil {
-				return nil, fmt.Errorf("failed to verify a downsampled block; the raw samples are kept: %w", err)
+				return nil, fmt.Errorf("failed to verify a new block; the original blocks are kept: %w", err)
 			}
 		}
 		out = append(out, BlockRef{
@@ -167,7 +171,7 @@ func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key 
 		part := *m
 		part.clip(lo, hi)
 		exPart := clipBlobs(ex, lo, hi)
-		if len(part.cols.T)+len(part.hist)+len(part.intervals)+len(exPart) == 0 {
+		if part.empty() && len(exPart) == 0 {
 			continue
 		}
 		w := ws[i]
@@ -190,6 +194,8 @@ func (bw *blockWriter) writeSeries(ctx context.Context, ws []*pendingBlock, key 
 	}
 	return nil
 }
+
+func (m *merger) empty() bool { return len(m.cols.T)+len(m.hist)+len(m.intervals) == 0 }
 
 // chunkLen returns how many samples go into the next chunk: about size, and if possible up to a line
 // of the grid. Aligned windows then divide fewer chunks, and chunks divide no buckets of the rollup.

@@ -163,9 +163,9 @@ func (c *compactor) due(m move, now time.Time) ([]BlockRef, int64) {
 	}
 	slices.Sort(starts)
 	for _, start := range starts {
-		group := groups[start]
+		group := c.unsealed(groups[start], m.into)
 		_, last := c.opts.windowOf(start, m.window)
-		if slices.ContainsFunc(group, func(b BlockRef) bool { return bad[b.Name] }) {
+		if len(group) == 0 || slices.ContainsFunc(group, func(b BlockRef) bool { return bad[b.Name] }) {
 			continue
 		}
 		if c.mustWait(group, m.into) {
@@ -267,7 +267,7 @@ func (c *compactor) compact(ctx context.Context, m move, group []BlockRef, start
 
 func (c *compactor) compactView(ctx context.Context, v *view, m move, group []BlockRef, start int64) error {
 	c.opts.fail("merge-start")
-	src, err := c.groupSource(v, group)
+	src, err := c.blocks.groupSource(v, group)
 	if err != nil {
 		return err
 	}
@@ -292,9 +292,9 @@ func (c *compactor) compactView(ctx context.Context, v *view, m move, group []Bl
 }
 
 // groupSource returns a source that merges a group of blocks and applies all pending changes.
-func (c *compactor) groupSource(v *view, group []BlockRef) (*blockSource, error) {
-	m := c.blocks.manifest
-	src := &blockSource{blocks: c.blocks, deletes: m.Deletes}
+func (bs *blockSet) groupSource(v *view, group []BlockRef) (*blockSource, error) {
+	m := bs.manifest
+	src := &blockSource{blocks: bs, deletes: m.Deletes}
 	for _, b := range v.blocks {
 		if slices.ContainsFunc(group, func(g BlockRef) bool { return g.Name == b.ref.Name }) {
 			src.cursors = append(src.cursors, &cursor{b: b, Scan: b.r.Scan()})

@@ -116,9 +116,9 @@ func (b *BlockRef) awaitsDedup(cs []Dedup, ds deletes) bool {
 }
 
 // dedupsLeft returns all entries while a block is pending, and otherwise the last one of each kind.
-func (m *Manifest) dedupsLeft() []Dedup {
+func (m *Manifest) dedupsLeft(sources []BlockRef) []Dedup {
 	n := len(m.Dedups)
-	if n < 2 || slices.ContainsFunc(m.Blocks, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
+	if n < 2 || slices.ContainsFunc(sources, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) }) {
 		return m.Dedups
 	}
 	return slices.DeleteFunc(slices.Clone(m.Dedups), func(c Dedup) bool {

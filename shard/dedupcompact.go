@@ -44,11 +44,11 @@ func (c *compactor) dueDedup() (group []BlockRef, into Tier, start int64) {
 	bad := c.blocks.quarantined()
 	for i := range c.blocks.manifest.Blocks {
 		b := &c.blocks.manifest.Blocks[i]
-		if !b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
+		if !b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) || c.awaitsSeal(b) {
 			continue
 		}
 		into, group, start = c.closeGroup(b)
-		if !slices.ContainsFunc(group, func(x BlockRef) bool { return bad[x.Name] }) && c.roomFor(group, into) {
+		if !slices.ContainsFunc(group, func(x BlockRef) bool { return bad[x.Name] }) && (c.inSealedWindow(b) || c.roomFor(group, into)) {
 			return group, into, start
 		}
 	}
@@ -71,6 +71,10 @@ func (c *compactor) runDedup(ctx context.Context, group []BlockRef, into Tier, s
 	}
 	if !changes {
 		return c.noteDeduped(group)
+	}
+	if c.inSealedWindow(&group[0]) {
+		c.leaveToSeal(group...)
+		return nil
 	}
 	return c.compact(ctx, c.opts.moveInto(into), group, start)
 }

@@ -247,7 +247,7 @@ func (c *compactor) changesGroup(ctx context.Context, v *view, group []BlockRef)
 	if !slices.ContainsFunc(group, func(b BlockRef) bool { return b.awaitsDownsampling(c.blocks.manifest.Dedups) }) {
 		return false, nil
 	}
-	src, err := c.groupSource(v, group)
+	src, err := c.blocks.groupSource(v, group)
 	if err == nil {
 		err = src.start()
 	}
@@ -267,7 +267,11 @@ func (c *compactor) changesGroup(ctx context.Context, v *view, group []BlockRef)
 		if len(group) > 1 {
 			return true, nil
 		}
-		if _, err := src.read(&m, nil); err != nil || src.r.group.downsampled {
+		if group[0].Object != nil {
+			if !src.downsampledAlready(&group[0]) {
+				return true, nil
+			}
+		} else if _, err := src.read(&m, nil); err != nil || src.r.group.downsampled {
 			return err == nil, err
 		}
 	}

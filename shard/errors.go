@@ -15,6 +15,9 @@ var (
 	// ErrNoSpace: work was postponed for lack of disk space. The shard is unchanged and usable.
 	// It wraps model.ErrUnavailable.
 	ErrNoSpace error = noSpaceError{}
+	// ErrSealed: deleted samples remain in the object store until their window has been sealed again.
+	// It wraps model.ErrUnavailable.
+	ErrSealed = fmt.Errorf("%w: deleted samples are still being removed from the object store", model.ErrUnavailable)
 	// errDropped: a sample is from before the retention cut.
 	errDropped = fmt.Errorf("%w: its timestamp is before the retention cutoff; see the retention, retention-rules and retention-bytes settings", model.ErrTooOld)
 )

@@ -35,7 +35,7 @@ func (c *compactor) runRetention(ctx context.Context) error {
 		if ctx.Err() != nil || c.awaited.Load() {
 			break
 		}
-		if !r.unchecked(&ref) {
+		if !r.unchecked(&ref) || c.awaitsSeal(&ref) {
 			continue
 		}
 		if ok, err := c.expire(ctx, &ref); ok {
@@ -65,6 +65,10 @@ func (c *compactor) expire(ctx context.Context, ref *BlockRef) (clean bool, err 
 	due, left, err := b.survey(ctx, c.blocks.manifest)
 	if err != nil || !due {
 		return err == nil, c.blocks.suspect(b, err)
+	}
+	if c.blocks.manifest.sealed(ref) {
+		c.leaveToSeal(*ref)
+		return false, nil
 	}
 	// Only the remaining samples need space. A block without any is removed without writing a file.
 	if left > 0 {

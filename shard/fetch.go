@@ -47,17 +47,25 @@ func (fe *fetcher) fetchBlocks(ctx context.Context, refs []BlockRef, fetch Fetch
 	g.SetLimit(fetchBlocksAhead)
 	for _, ref := range refs {
 		g.Go(func() error { return fe.fetchBlock(gctx, ref, fetch) })
+		if ref.RollupBytes > 0 {
+			g.Go(func() error { return fe.fetchRollups(gctx, ref, fetch) })
+		}
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
 	var added []BlockRef
 	for _, ref := range refs {
-		have := fe.fetchedName(ref)
-		ref.Name = fmt.Sprintf("%016x%s", fe.blocks.manifest.NextBlock, blockSuffix)
-		fe.blocks.manifest.NextBlock++
-		if err := fe.opts.FS.Rename(have, path.Join(fe.opts.tierDir(ref.Tier), ref.Name)); err != nil {
+		have, rollups := fe.fetchedName(ref), fe.fetchedRollups(ref)
+		ref.Name = fe.blocks.nextName()
+		name := path.Join(fe.opts.tierDir(ref.Tier), ref.Name)
+		if err := fe.opts.FS.Rename(have, name); err != nil {
 			return nil, err
+		}
+		if ref.RollupBytes > 0 {
+			if err := fe.opts.FS.Rename(rollups, rollupName(name)); err != nil && !notExist(err) {
+				return nil, err
+			}
 		}
 		added = append(added, ref)
 	}
@@ -78,6 +86,28 @@ func (fe *fetcher) fetchedName(ref BlockRef) string {
 	}
 	sum := sha256.Sum256(b)
 	return path.Join(fe.opts.tierDir(ref.Tier), hex.EncodeToString(sum[:8])+fetchedSuffix)
+}
+
+func (fe *fetcher) fetchedRollups(ref BlockRef) string {
+	ref.Name = rollupName(ref.Name)
+	return fe.fetchedName(ref)
+}
+
+// fetchRollups copies the rollups of a tiered block. If the other replica cannot provide them, they are
+// rebuilt from the object later.
+func (fe *fetcher) fetchRollups(ctx context.Context, ref BlockRef, fetch Fetch) error {
+	file := fe.fetchedRollups(ref)
+	if _, err := fe.opts.FS.Stat(file); !notExist(err) {
+		return err
+	}
+	err := copyPieces(ctx, fe.opts.FS, file+tmpSuffix, rollupName(ref.Name), ref.RollupBytes, fetch)
+	if err == nil && ctx.Err() == nil {
+		return fe.opts.FS.Rename(file+tmpSuffix, file)
+	}
+	if ctx.Err() == nil {
+		fe.opts.Logger.Warn("failed to copy the rollups of a block from another replica", "shard", fe.opts.ID, "block", ref.Name, "err", err)
+	}
+	return errors.Join(context.Cause(ctx), fe.opts.removeIfThere(file+tmpSuffix))
 }
 
 // fetchBlock copies one block here and verifies its checksums.

@@ -128,7 +128,7 @@ func (fl *flusher) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 	}
 	fl.opts.fail("flush-before-manifest")
 	next.NextNo, next.Cut, next.Dedups, next.Keeps = c.nextNo, c.cut, c.dedups, c.keeps
-	next.Deletes, next.Purge, next.Active, next.Retention = c.deletes, c.purge, c.active, c.retention
+	next.Deletes, next.Purge, next.Active, next.Retention, next.Seals = c.deletes, c.purge, c.active, c.retention, c.seals
 	next.setMark(&m)
 	next.Installed = false
 	err = fl.blocks.commit(&next, added, nil, func() { fl.head.thawLocked(c) })
@@ -198,14 +198,15 @@ func (f *frozenSource) read(m *merger, ex []blob) ([]blob, error) {
 
 // writeFrozen writes the cut's series into one block for each time window that they touch. Samples
 // out of order may touch many windows, which are written some at a time. What came before a
-// deduplication and what came after it go into blocks of their own.
+// deduplication or a seal and what came after it go into blocks of their own.
 func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, error) {
-	parts := make([][]frozenSeries, len(c.dedups)+1)
-	if len(c.dedups) == 0 {
+	ends := c.boundaries(fl.blocks.manifest.Applied)
+	parts := make([][]frozenSeries, len(ends)+1)
+	if len(ends) == 0 {
 		parts[0] = c.series
 	} else {
 		for _, f := range c.series {
-			k := stage(c.dedups, f.to, 0)
+			k, _ := slices.BinarySearch(ends, f.to)
 			parts[k] = append(parts[k], f)
 		}
 	}
@@ -216,8 +217,8 @@ func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, 
 			continue
 		}
 		to := c.applied
-		if k < len(c.dedups) {
-			to = c.dedups[k].Index
+		if k < len(ends) {
+			to = ends[k]
 		}
 		gone := c.deletes.upTo(to) // a deduplication comes before those behind it
 		refs, err := fl.writeFrozenPart(ctx, &frozenSource{series: part, of: c, gone: gone},
@@ -228,6 +229,18 @@ func (fl *flusher) writeFrozen(ctx context.Context, c *FrozenHead) ([]BlockRef, 
 		out, from = append(out, refs...), to+1
 	}
 	return out, nil
+}
+
+// boundaries returns the sorted log indexes above flushed that no block may cross.
+func (c *FrozenHead) boundaries(flushed uint64) (ends []uint64) {
+	for _, d := range c.dedups {
+		ends = append(ends, d.Index)
+	}
+	for _, s := range c.seals {
+		ends = append(ends, s.Index)
+	}
+	slices.Sort(ends)
+	return slices.DeleteFunc(ends, func(index uint64) bool { return index <= flushed })
 }
 
 func (fl *flusher) writeFrozenPart(ctx context.Context, src *frozenSource, plan blockPlan, before []BlockRef) ([]BlockRef, error) {

@@ -60,7 +60,18 @@ func TestGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	sealed, sealing := sampleManifest(), newHead(&Symbols{})
+	if _, err := sealing.apply(1, sampleSeal()); err != nil {
+		t.Fatal(err)
+	}
+	sealed.Seals = append(sealing.currentSeals(), Seal{Index: 2, MinT: 100, MaxT: 299, Cut: -50, Rules: Cutoffs{{T: 0}}})
+	sealed.Blocks[0].Object, sealed.Blocks[0].Seal, sealed.Blocks[0].RollupBytes = sealed.Seals[0].Block.Object, 1, 64
+	manifestSeals, err := encodeManifest(sealed)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, b := range map[string][]byte{"manifest.v1.golden": manifest, "payload.v1.golden": samplePayload(),
+		"manifest-seals.v1.golden": manifestSeals, "payload-seals.v1.golden": sampleSeal(),
 		"manifest-rules.v1.golden": manifestRules, "payload-rules.v1.golden": append(PayloadHeader(nil), sampleRetention()...),
 		"manifest-deletes.v1.golden": manifestDeletes, "payload-deletes.v1.golden": AppendPurgeOp(append(PayloadHeader(nil), sampleDelete()...))} {
 		file := filepath.Join("testdata", name)

@@ -26,6 +26,7 @@ type FrozenHead struct {
 	deletes      deletes
 	purge        uint64
 	retention    *Retention
+	seals        seals
 	epoch        uint64 // of the head
 	nextNo       uint32
 	keys         packedKeys
@@ -43,7 +44,7 @@ func (h *head) freeze() *FrozenHead {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := &FrozenHead{applied: h.mu.applied, epoch: h.mu.epoch, cut: h.mu.cut, dedups: h.mu.dedups, keeps: h.mu.keeps, deletes: h.mu.deletes, purge: h.mu.purge,
-		retention: h.mu.retention, nextNo: h.mu.nextNo, numbered: h.mu.numbered, samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
+		retention: h.mu.retention, seals: h.mu.seals, nextNo: h.mu.nextNo, numbered: h.mu.numbered, samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
 		keys: h.mu.keys.packedKeys, tails: h.mem.tails, active: h.activeLocked(), series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
 	if c.numbered != h.mu.tabled {
 		c.table = make([]tableEntry, 0, h.mu.byNo.live)
@@ -77,7 +78,8 @@ func (h *head) unfreeze(c *FrozenHead) {
 	}
 	for _, f := range c.series {
 		if f.to == c.applied && !touched(h.mu.dedups[stage(h.mu.dedups, f.to, 0):], f.minT) && !h.mu.keeps.touch(f.to, f.minT, f.maxT) &&
-			!h.mu.retention.separates(f.to, f.minT) && !h.mu.deletes.touch(string(c.keys.append(nil, f.key)), f.to, &f.store) {
+			!h.mu.seals.separate(f.to, f.minT, f.maxT) && !h.mu.retention.separates(f.to, f.minT) &&
+			!h.mu.deletes.touch(string(c.keys.append(nil, f.key)), f.to, &f.store) {
 			h.reviveLocked(h.mu.byNo.seen(f.no), &f.store)
 		}
 	}

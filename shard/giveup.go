@@ -46,7 +46,7 @@ func (s *Shard) LoadBlocks() error {
 func (s *Shard) Damaged(ctx context.Context) ([]Remains, error) {
 	var out []Remains
 	for _, b := range s.Blocks() {
-		if !s.blocks.quarantined()[b.Name] {
+		if !s.blocks.quarantined()[b.Name] || b.Object != nil { // SyncObjects restores it
 			continue
 		}
 		r, err := s.Remains(ctx, b.Name)
@@ -106,7 +106,7 @@ func (v *view) find(name string) (*liveBlock, error) {
 // salvage walks what can be read of a block.
 func (bs *blockSet) salvage(b *liveBlock) (*blockSource, error) {
 	src := &blockSource{blocks: bs}
-	if b.r == nil {
+	if b.r == nil || b.ref.Object != nil {
 		return src, nil
 	}
 	src.r.omit = func(_ *liveBlock, err error) bool { return model.IsDamage(err) }
@@ -134,6 +134,9 @@ func (s *Shard) GiveUp(ctx context.Context, name string) (_ *Remains, err error)
 	b, err := v.find(name)
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: %w", s.opts.ID, err)
+	}
+	if b.ref.Object != nil {
+		return nil, fmt.Errorf("%w: block %d/%s is in the object store, from which the server restores its index automatically", model.ErrConflict, s.opts.ID, name)
 	}
 	src, err := s.blocks.salvage(b)
 	if err != nil {

@@ -1,20 +1,21 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/shard/internal/rollup"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Hash reads everything the shard holds above its retention cut and returns a hash of
 // it together with the index of the last applied entry. Replicas at the same index
-// have the same hash, however their samples are stored.
+// have the same hash, however their samples are stored. It never reads the object store.
 func (s *Shard) Hash(ctx context.Context) (index, sum uint64, err error) {
 	return s.BeginHash()(ctx)
 }
@@ -29,8 +30,20 @@ func (s *Shard) BeginHash() (finish func(context.Context) (index, sum uint64, er
 // BeginHashOf is BeginHash for the samples of a range of time, in milliseconds, inclusive. take is
 // to be called soon if finish must wait: until one of them is, writes save what they change.
 func (s *Shard) BeginHashOf(minT, maxT int64) (take func(context.Context) error, finish func(context.Context) (index, sum uint64, err error)) {
-	sel := s.Hold().Fix([]*model.SelectRequest{{MinT: minT, MaxT: maxT}})[0]
-	return sel.Take, func(ctx context.Context) (uint64, uint64, error) { return hashSelection(ctx, sel) }
+	parts := s.querier.hashParts(minT, maxT)
+	take = func(ctx context.Context) (err error) {
+		for _, p := range parts {
+			err = cmp.Or(p.sel.Take(ctx), err)
+		}
+		return err
+	}
+	return take, func(ctx context.Context) (index, sum uint64, err error) {
+		for _, p := range parts {
+			at, partSum, partErr := p.hash(ctx)
+			index, sum, err = at, bits.RotateLeft64(sum, 1)^partSum, cmp.Or(err, partErr)
+		}
+		return index, sum, err
+	}
 }
 
 func hashSelection(ctx context.Context, sel *Selection) (index, sum uint64, err error) {

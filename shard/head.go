@@ -93,7 +93,7 @@ func (h *head) clearLocked() {
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0
-	h.mu.retention = nil
+	h.mu.retention, h.mu.seals = nil, nil
 	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	h.publishUsageLocked()
@@ -105,7 +105,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.changeAllLocked()
 	h.mu.epoch++
 	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
-	h.mu.deletes, h.mu.purge, h.mu.retention = m.Deletes, m.Purge, m.Retention
+	h.mu.deletes, h.mu.purge, h.mu.retention, h.mu.seals = m.Deletes, m.Purge, m.Retention, m.Seals
 	var slots slotList
 	fill(func(no uint32, key []byte) {
 		h.numberLocked(no, key)
@@ -260,7 +260,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 	var last []func() // once all that the entry brings is there
 	h.mu.changes.begin()
 	for len(r.B) > 0 && !r.Bad {
-		switch r.Byte() {
+		switch kind := r.Byte(); kind {
 		case opWrite:
 			out = append(out, h.applyWriteLocked(r))
 		case opCut:
@@ -294,6 +294,10 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 			rules, label := r.downsampling()
 			last = append(last, func() { h.downsampleLocked(idx, rules, label) })
 			out = append(out, Result{})
+		case opSeal, opAdopt, opUnseal:
+			apply := r.sealOp(kind, idx)
+			last = append(last, func() { apply(h) })
+			out = append(out, Result{})
 		case opPurge:
 			h.mu.purge = idx
 			out = append(out, Result{})
@@ -317,6 +321,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 func (h *head) cutLocked(t int64) {
 	if t = h.alignLocked(t); t > h.mu.cut {
 		h.mu.cut = t
+		h.expireSealsLocked(t, math.MaxInt64)
 		// Of a pair it is chosen anew from what is left of a bucket.
 		h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: pair.Floor(min(t, math.MaxInt64-pair.Bucket)) + pair.Bucket})
 	}

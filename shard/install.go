@@ -94,7 +94,7 @@ func (o *Offer) Release() error {
 }
 
 // ReadBlock appends to dst up to n bytes at off of the file of a block that an open offer names,
-// or of its series table. Without such an offer it fails with fs.ErrNotExist, and with
+// of its rollups if it is tiered, or of its series table. Without such an offer it fails with fs.ErrNotExist, and with
 // ErrDamaged if the block is in quarantine.
 func (s *Shard) ReadBlock(dst []byte, name string, off int64, n int) (_ []byte, err error) {
 	v, held := s.offers.find(name)
@@ -107,7 +107,7 @@ func (s *Shard) ReadBlock(dst []byte, name string, off int64, n int) (_ []byte, 
 		if held.bad.Load() != nil {
 			return nil, fmt.Errorf("block %s: %w", name, ErrDamaged)
 		}
-		if f, err = s.opts.FS.Open(held.path); err != nil {
+		if f, err = s.opts.FS.Open(path.Join(path.Dir(held.path), name)); err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, f.Close()) }()
@@ -136,7 +136,7 @@ func (o *offers) find(name string) (*view, *liveBlock) {
 			return offer.v, nil
 		}
 		for _, b := range offer.v.blocks {
-			if b.ref.Name == name {
+			if b.ref.Name == name || b.ref.RollupBytes > 0 && rollupName(b.ref.Name) == name {
 				offer.v.refs.Add(1)
 				return offer.v, b
 			}

@@ -32,6 +32,8 @@ func AppendKeepOp(dst []byte, cut, maxT int64) []byte {
 func (h *head) keepLocked(k Keep, cut int64) {
 	k.MinT, k.MaxT, h.mu.cut = h.mu.cut, h.alignEndLocked(k.MaxT), h.alignLocked(cut)
 	h.mu.keeps = append(slices.Clip(h.mu.keeps), k) // readers have the old ones
+	h.mu.seals = h.mu.seals.without(Seal.open)      // its object might have no samples left
+	h.expireSealsLocked(max(k.MinT, h.mu.cut), k.MaxT)
 	h.mu.changes.set(allTime)
 	for s := range h.mu.byNo.allSeen {
 		if s.lastT < k.MinT || s.lastT > k.MaxT {

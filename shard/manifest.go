@@ -65,6 +65,8 @@ type BlockRef struct {
 	Object *ObjectRef `json:"object,omitempty"`
 	// Seal is the log index of the Seal for which the block was built, or 0.
 	Seal uint64 `json:"seal,omitempty"`
+	// RollupBytes is the size of a tiered block's rollup file, which replicas copy with the index.
+	RollupBytes int64 `json:"rollupBytes,omitempty"`
 }
 
 // TableRef names the file that holds the series table.
@@ -179,6 +181,14 @@ func decodeManifest(name string, b []byte) (*Manifest, error) {
 	}
 	if slices.Contains(m.Deletes, nil) {
 		return nil, bad(manifestHead, "the list of deletes contains null")
+	}
+	for _, o := range m.Objects() {
+		if !o.valid() {
+			return nil, bad(manifestHead, "invalid reference to object %q", o.Key)
+		}
+	}
+	if slices.ContainsFunc(m.Seals, func(s Seal) bool { return s.Block != nil && s.Block.Object == nil }) {
+		return nil, bad(manifestHead, "an adopted block has no object")
 	}
 	for _, n := range m.names() {
 		if n != path.Base(n) || n == "." || n == ".." || n == "/" {

@@ -16,32 +16,47 @@ type ObjectRef struct {
 	Content uint64 `json:"content"`
 }
 
-// block returns the reference in the form of package block. A malformed hash matches no object.
+// block returns the reference in the form of package block.
 func (o *ObjectRef) block() block.Object {
 	out := block.Object{Key: o.Key, Size: o.Size}
-	sum, _ := hex.DecodeString(o.SHA256)
+	sum, _ := hex.DecodeString(o.SHA256) // decoders have validated it
 	copy(out.SHA256[:], sum)
 	return out
 }
 
-// A Seal separates the samples that were written to one cold window up to a log entry from later
-// ones, so that one object can replace them on every replica. See TIER.md.
-type Seal struct {
-	Index uint64 `json:"index"` // of the log entry
-	MinT  int64  `json:"minT"`  // of the window in milliseconds, inclusive like MaxT
-	MaxT  int64  `json:"maxT"`
-
-	// Cutoffs are the retention rules at Index, followed by the shard's cutoff. Only an open seal has them.
-	Cutoffs Cutoffs `json:"cutoffs,omitempty"`
-
-	// Adopted is the log entry that named the object. The seal is open while it is 0.
-	Adopted uint64 `json:"adopted,omitempty"`
-	// Block describes the adopted object, and has no Name. It is nil if the window had no samples left.
-	Block *BlockRef `json:"block,omitempty"`
+// Local returns the manifest entry of the block when all of it is on the local disk. For a block of the
+// object-store tier, that file is a copy of the object.
+func (b BlockRef) Local() BlockRef {
+	if b.Object != nil {
+		b.Bytes, b.Object, b.RollupBytes = b.Object.Size, nil, 0
+	}
+	return b
 }
 
-// seals are in log order. They are replaced, never changed.
-type seals []Seal
+// ObjectStats describe the part of a shard that is in the object store.
+type ObjectStats struct {
+	Blocks  int   // whose chunks are only in the object store
+	Bytes   int64 // of their objects
+	Samples int64 // in them; also counted in the cold tier
+	Windows int   // that have an adopted seal, even if this replica has a local copy
+	Pending int   // adopted seals whose objects have not replaced this replica's blocks yet
+}
+
+func (m *Manifest) objectStats() (st ObjectStats) {
+	for _, b := range m.Blocks {
+		if b.Object != nil {
+			st.Blocks, st.Bytes, st.Samples = st.Blocks+1, st.Bytes+b.Object.Size, st.Samples+b.Samples
+		}
+	}
+	for _, s := range m.Seals {
+		if !s.open() {
+			if st.Windows++; !m.settled(s) {
+				st.Pending++
+			}
+		}
+	}
+	return st
+}
 
 // Objects returns the objects that the manifest references, without duplicates: those that hold the
 // chunks of its blocks, and adopted ones that have not replaced the local blocks yet.
@@ -78,7 +93,7 @@ func (s *Shard) ObjectUse() ObjectUse {
 	use, ss := ObjectUse{Closed: s.head.mu.applied}, s.head.mu.seals
 	s.head.mu.RUnlock()
 	for _, seal := range ss {
-		if seal.Adopted == 0 {
+		if seal.open() {
 			use.Closed = min(use.Closed, seal.Index-1)
 		}
 	}

@@ -31,6 +31,9 @@ import (
 //	op purge:  'Z' what deletes have removed so far leaves the disk soon
 //	op retention: 'R' varint cut, cutoffs: replaces the retention rules and sets the cutoff; see Retention
 //	op downsample: 'S' byte version, uvarint length, label, cutoffs: see Downsampling
+//	op seal:   'L' varint minT, varint maxT: see Seal
+//	op adopt:  'A' uvarint seal, uvarint length, key, and unless it is empty, the object; see FORMAT.md
+//	op unseal: 'U' uvarint seal
 //	cutoffs:   uvarint n, n times: set, varint t
 const payloadVersion = 1
 
@@ -45,6 +48,10 @@ const (
 
 	opRetention  = 'R'
 	opDownsample = 'S'
+
+	opSeal   = 'L'
+	opAdopt  = 'A'
+	opUnseal = 'U'
 )
 
 // writeOp builds one write operation. Its buffers are reused.

@@ -111,6 +111,10 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
 	if todo[0].Index > c.blocks.manifest.Purge && b.gone*worthPurging < ref.Samples {
 		return nil
 	}
+	if c.blocks.manifest.sealed(&ref) {
+		c.leaveToSeal(ref)
+		return nil
+	}
 	// Only the remaining samples need space. A block without any is removed without writing a file.
 	if left := ref.Samples - b.gone; left > 0 && c.claimSpace(ref.Tier, int64(float64(ref.Bytes)*float64(left)/float64(ref.Samples))) != nil {
 		return nil
@@ -123,7 +127,7 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
 
 // Unflushed reports whether a delete, and whether a purge of deletes, has been applied since the last
 // flush. Neither frees disk space before the next one. The regular advance of the retention rules
-// counts as a delete, and a larger change or a downsampling as a purge.
+// counts as a delete. A larger change, a downsampling or a change of the seals counts as a purge.
 func (s *Shard) Unflushed() (deleted, purged bool) {
 	m := s.blocks.durable.Load()
 	h := s.head
@@ -131,18 +135,22 @@ func (s *Shard) Unflushed() (deleted, purged bool) {
 	defer h.mu.RUnlock()
 	return h.mu.deletes.last() > m.Applied || h.mu.retention.changedSince(m.Retention, 0),
 		len(h.mu.deletes) > 0 && h.mu.purge > m.Applied || h.mu.retention.changedSince(m.Retention, s.opts.HotWindow) ||
-			lastDownsampling(h.mu.dedups).Index > m.Applied
+			lastDownsampling(h.mu.dedups).Index > m.Applied || !h.mu.seals.equal(m.Seals)
 }
 
 // Purge drops what deletes have removed from the blocks, as far as a purge that was flushed wants it.
 // It is not done if a flush is due meanwhile. It fails with model.ErrUnavailable where a block waits
-// for room on the disk or for a repair.
+// for room on the disk or for a repair, and with ErrSealed if only objects remain to be rewritten.
 func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 	var waits string
+	var sealed bool
 	err = s.compactor.upkeep(ctx, func() (err error) {
-		waits, err = s.compactor.purgeLocked(ctx)
+		waits, sealed, err = s.compactor.purgeLocked(ctx)
 		return err
 	})
+	if err == nil && sealed {
+		err = ErrSealed
+	}
 	if err != nil || waits == "" {
 		return err == nil, err
 	}
@@ -156,22 +164,26 @@ func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 	return false, fmt.Errorf("shard %d: cannot rewrite block %s without its deleted samples: %w", s.opts.ID, waits, why)
 }
 
-// purgeLocked returns the name of a block that must wait; "": there is none.
-func (c *compactor) purgeLocked(ctx context.Context) (waits string, err error) {
+// purgeLocked returns the name of a block that must wait. If there is none, it reports whether a
+// sealed window must.
+func (c *compactor) purgeLocked(ctx context.Context) (waits string, sealed bool, err error) {
 	if err := c.noteDeleted(); err != nil {
-		return "", err
+		return "", false, err
 	}
 	if err := c.runDedups(ctx); err != nil {
-		return "", err
+		return "", false, err
 	}
 	if err := c.runDeletes(ctx); err != nil {
-		return "", err
+		return "", false, err
 	}
-	for i := range c.blocks.manifest.Blocks {
-		b := &c.blocks.manifest.Blocks[i]
-		if todo := c.blocks.manifest.toDelete(b); len(todo) > 0 && todo[0].Index <= c.blocks.manifest.Purge {
-			return b.Name, nil
+	for _, b := range c.blocks.manifest.sources() {
+		if todo := c.blocks.manifest.toDelete(&b); len(todo) == 0 || todo[0].Index > c.blocks.manifest.Purge {
+			continue
 		}
+		if !c.inSealedWindow(&b) {
+			return b.Name, false, nil
+		}
+		sealed = true
 	}
-	return "", nil
+	return "", sealed, nil
 }

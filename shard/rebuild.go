@@ -3,6 +3,7 @@ package shard
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -151,8 +152,32 @@ func (rb *rebuilder) refOf(tier Tier, name string) (_ *BlockRef, err error) {
 	if err := rb.blocks.manifest.recoverDownsampling(r); err != nil {
 		return nil, err
 	}
+	if r.Tiered() {
+		return rb.tieredRef(file, r.Descriptor())
+	}
 	return &BlockRef{Name: name, Tier: tier, MinT: meta.MinT, MaxT: meta.MaxT, Samples: meta.Samples, Bytes: meta.Bytes,
 		FromIndex: meta.FromIndex, ToIndex: meta.ToIndex}, nil
+}
+
+// tieredRef returns the entry of an index file, and adds its seal to the manifest unless that has a later
+// one for the window.
+func (rb *rebuilder) tieredRef(file string, descriptor []byte) (*BlockRef, error) {
+	var s Seal
+	if json.Unmarshal(descriptor, &s) != nil || s.Block == nil || s.Block.Object == nil || !s.Block.Object.valid() {
+		return nil, &model.CorruptionError{Path: file, Err: fmt.Errorf("%w: the index does not identify its object", ErrManifest)}
+	}
+	info, err := rb.opts.FS.Stat(file)
+	if err != nil {
+		return nil, err
+	}
+	if m := rb.blocks.manifest; !m.Seals.separate(s.Index, s.MinT, s.MaxT) {
+		m.Seals = append(m.Seals.without(func(old Seal) bool { return old.overlaps(s.MinT, s.MaxT) }), s)
+		slices.SortFunc(m.Seals, func(a, b Seal) int { return cmp.Compare(a.Index, b.Index) })
+		m.Applied = max(m.Applied, s.Adopted)
+	}
+	ref := *s.Block
+	ref.Name, ref.Bytes = path.Base(file), info.Size()
+	return &ref, nil
 }
 
 // pickTable says from which entry on the log is to be replayed, and by which table: the oldest

@@ -142,6 +142,13 @@ func (bs *blockSet) exchange(broken *BlockRef, from *Manifest) (want []BlockRef,
 	if here, there := bs.manifest.Retention.index(), from.Retention.index(); here != there {
 		return nil, nil, fmt.Errorf("%w: the retention rules last changed at log index %d on this replica and %d on the other", ErrBehind, here, there)
 	}
+	if !bs.manifest.Seals.equal(from.Seals) {
+		return nil, nil, fmt.Errorf("%w: the replicas have flushed different states of the object-store tier", ErrBehind)
+	}
+	sealed := bs.manifest.Seals.without(func(s Seal) bool { return !s.overlaps(minT, maxT) })
+	for _, s := range sealed { // an object and the blocks that it replaces must not be combined either
+		minT, maxT, dedups = s.MinT, s.MaxT, true
+	}
 	for grown := dedups; grown; {
 		grown = false
 		for _, list := range [][]BlockRef{bs.manifest.Blocks, from.Blocks} {

@@ -97,7 +97,7 @@ func (c *compactor) buildRollups(ctx context.Context) (err error) {
 		if budget <= 0 || c.awaited.Load() {
 			break
 		}
-		if b.rollups.Load() != nil || b.bad.Load() != nil || uint64(b.ref.MaxT-b.ref.MinT) < uint64(minRollupSpan.Milliseconds()) {
+		if b.ref.Object != nil || b.rollups.Load() != nil || b.bad.Load() != nil || uint64(b.ref.MaxT-b.ref.MinT) < uint64(minRollupSpan.Milliseconds()) {
 			continue
 		}
 		err := b.r.Load()

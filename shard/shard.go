@@ -18,6 +18,7 @@ type Shard struct {
 	flusher   *flusher
 	compactor *compactor
 	fetcher   *fetcher
+	tierer    *tierer
 	offers    offers
 }
 
@@ -32,6 +33,7 @@ func newShard(o Options) *Shard {
 		flusher:   &flusher{opts: &o, head: h, blocks: blocks, writer: writer},
 		compactor: &compactor{opts: &o, head: h, blocks: blocks, writer: writer},
 		fetcher:   &fetcher{opts: &o, blocks: blocks},
+		tierer:    &tierer{opts: &o, head: h, blocks: blocks},
 	}
 }
 
@@ -136,6 +138,8 @@ type Stats struct {
 	BlockSamples, IndexBytes [3]int64
 	TableBytes               int64    // of the series table and its spare
 	RollupBytes              [3]int64 // by tier; part of BlockBytes and IndexBytes
+	// Objects are not part of BlockBytes, except for their local indexes and rollups.
+	Objects ObjectStats
 }
 
 // Stats returns the shard's figures.
@@ -145,6 +149,7 @@ func (s *Shard) Stats() Stats {
 	st := Stats{Counts: h.mu.counts, Series: h.mu.byNo.live, HeadSamples: h.mu.samples, HeadMinT: h.mu.minT, Cut: h.mu.cut, Deletes: len(h.mu.deletes),
 		HeadBytes: h.mem.bytes, Applied: h.mu.applied, Ended: max(0, h.mu.byNo.held-h.mu.byNo.live-len(h.mu.gone)), Memory: h.memoryLocked()}
 	h.mu.RUnlock()
+	st.Objects = s.blocks.durable.Load().objectStats()
 	if t := s.blocks.durable.Load().Table; t != nil {
 		if st.TableBytes = t.Size; t.hasSpare() {
 			st.TableBytes *= 2

@@ -91,7 +91,7 @@ func (v *Survey) verifyBlock(o Options, t Tier, file string, ref *BlockRef) erro
 	if err != nil {
 		return err
 	}
-	if meta := r.Meta(); describes(o, ref, meta) != nil || meta.Bytes != ref.Bytes {
+	if meta := r.Meta(); describes(o, ref, meta) != nil || meta.Bytes != ref.Local().Bytes {
 		v.Foreign = append(v.Foreign, file)
 	} else if _, err := o.FS.Stat(path.Join(o.tierDir(ref.Tier), ref.Name)); notExist(err) {
 		v.Swapped = append(v.Swapped, file)

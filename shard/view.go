@@ -22,6 +22,8 @@ type liveBlock struct {
 	refs    atomic.Int64
 	bad     atomic.Pointer[error] // it is damaged; see suspect
 	dead    atomic.Bool           // no manifest names it any more
+	// outdated is set if the block is due to be rewritten, which only a new seal of its window can do.
+	outdated atomic.Bool
 	// The last Delete that was looked for in it, and how many samples are gone. Guarded by Shard.maintain.
 	looked  uint64
 	gone    int64
@@ -107,6 +109,13 @@ func (vs *views) acquire() *view {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	vs.mu.current.refs.Add(1)
+	return vs.mu.current
+}
+
+// current returns the view without a reference. Its files stay open only while blockSet.maintain is held.
+func (vs *views) current() *view {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
 	return vs.mu.current
 }
 

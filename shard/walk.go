@@ -25,7 +25,7 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 		r.Fail()
 	}
 	for op := 0; len(r.B) > 0 && !r.Bad; op++ {
-		switch r.Byte() {
+		switch kind := r.Byte(); kind {
 		case opWrite:
 			r.Uvarint()
 			var t int64
@@ -59,6 +59,8 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 			r.cutoffs()
 		case opDownsample:
 			r.downsampling()
+		case opSeal, opAdopt, opUnseal:
+			r.sealOp(kind, 0)
 		case opPurge:
 		default:
 			r.Fail()
