@@ -224,6 +224,10 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		go func() { respond(g.answerVerify(m.Data)) }()
 	case rpc.KindHashOf:
 		respond(g.answerHash(m.Data))
+	case rpc.KindVerifyObject:
+		go func() { respond(nil, n.answerVerifyObject(ctx, g, m.Data)) }()
+	case rpc.KindUsesTier:
+		go func() { respond(nil, n.answerUsesTier(g)) }()
 	case rpc.KindAllow:
 		go func() { respond(nil, n.answerAllow(m.Group)) }()
 	default:

@@ -55,7 +55,7 @@ type BackupOptions struct {
 
 // Backup writes a backup to the subdirectory name of o.Dir while the engine keeps running. The
 // backup contains every write that was acknowledged before the call. Each shard is copied as of one
-// log index, and all records as of one revision.
+// log index, and all records as of one revision. Blocks in the object-store tier are downloaded.
 //
 // It fails with ErrBackupRuns, ErrBackupName, ErrBackupExists, model.ErrUnavailable, or an error
 // from o.Sync or o.Holds, and then leaves no partial backup. After a crash, a directory with the
@@ -179,6 +179,9 @@ func (b *backup) addShard(ctx context.Context, i int) error {
 	var away *awayError
 	if errors.As(err, &away) && b.o.Elsewhere != nil {
 		files, index, err = b.copyElsewhere(ctx, i)
+	}
+	if err == nil {
+		err = shard.Localize(ctx, b.db.opts.FS, b.db.bucket, path.Join(b.dir, shardPath(i)), files, b.formerFile, b.reserve())
 	}
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ type Capacity struct {
 	BytesPerSeries float64          `json:"bytesPerSeries"`
 	MemoryByPart   map[string]int64 `json:"memoryByPart"` // bytes
 	Tiers          [3]TierCapacity  `json:"tiers"`
+	ObjectTier     TierStatus       `json:"objectTier"`
 	Limits         []LimitUse       `json:"limits"`
 	// The following lists are sorted by series count, in descending order.
 	ByMetric []SeriesCount `json:"seriesByMetric"`
@@ -52,7 +53,7 @@ const mostCounted = 10
 // Capacity returns the capacity of this node. It does not read from disk or iterate over series.
 func (db *DB) Capacity() *Capacity {
 	st := db.Stats()
-	c := &Capacity{Series: st.Series + st.Ended, Limits: db.LimitUses(),
+	c := &Capacity{Series: st.Series + st.Ended, Limits: db.LimitUses(), ObjectTier: st.Tier,
 		ByMetric: db.seriesByValue(metricName, mostCounted), ByJob: db.seriesByValue("job", mostCounted),
 		MemoryByPart: map[string]int64{"series": st.Memory.Series, "labels": st.Memory.Labels, "index": st.Memory.Index,
 			"samples": st.Memory.Samples, "index_cache": st.IndexCache.Bytes, "order_cache": db.orders.size()}}
@@ -68,6 +69,7 @@ func (db *DB) Capacity() *Capacity {
 		c.Tiers[t] = TierCapacity{Tier: shard.Tier(t).String(), Bytes: st.BlockBytes[t], IndexBytes: st.IndexBytes[t], RollupBytes: st.RollupBytes[t],
 			Samples: st.BlockSamples[t], BytesPerSample: ratio(st.BlockBytes[t], st.BlockSamples[t]), DaysUntilFull: db.daysUntilFull(t, growth, &st)}
 	}
+	c.Tiers[shard.Cold].BytesPerSample = ratio(st.BlockBytes[shard.Cold]+st.Objects.Bytes, st.BlockSamples[shard.Cold])
 	return c
 }
 
@@ -123,6 +125,9 @@ func (db *DB) tierDirs() [3]string {
 	return [3]string{db.dir, cmp.Or(db.opts.WarmDir, db.dir), cmp.Or(db.opts.ColdDir, db.dir)}
 }
 
+// localShare estimates the part of a tiered block that stays on disk, as its index and rollups.
+const localShare = 0.25
+
 // daysUntilFull is TierCapacity.DaysUntilFull. Tiers in different folders are taken to have a disk each.
 func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
 	dirs := db.tierDirs()
@@ -140,6 +145,9 @@ func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
 	// Data moves on a whole window at a time: so it may be older by one.
 	windows := db.shardOptions(0)
 	windows.EnsureDefaults()
+	if after := db.opts.Objects.TierAfter; after > 0 && st.Tier.Error == "" {
+		kept += (1 - localShare) * min(0, days(after+windows.ColdWindow)-kept)
+	}
 	enters := [3]float64{0, days(db.opts.WarmAfter), days(db.opts.ColdAfter)}
 	leaves := [3]float64{enters[1] + days(windows.WarmWindow), enters[2] + days(windows.ColdWindow), kept}
 	room, toCome, counted := max(0, float64(free)-float64(max(0, db.opts.MinFreeBytes))), 0.0, 0.0

@@ -48,6 +48,7 @@ type DB struct {
 	owner      *storeOwner // nil without Objects.Store
 	objects    objectBackup
 	gc         *objectCollector // nil without Objects.Store
+	tier       *objectTier
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
 	recordingUsage  atomic.Bool  // see recordUsage
@@ -119,6 +120,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db.startObjects()
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
+	db.tier.start(ctx)
 	return db, nil
 }
 
@@ -138,6 +140,7 @@ func (db *DB) openFiles() error {
 
 // openStored opens the metadata, the shards and the log.
 func (db *DB) openStored() (err error) {
+	db.tier = newObjectTier(db)
 	_ = db.claimSpace(0) // opening writes a little, and reports its own errors
 	if db.opts.Replicate != nil {
 		db.meta, err = db.openReplicatedMeta()

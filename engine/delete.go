@@ -76,7 +76,8 @@ func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) er
 }
 
 // Purge immediately removes deleted samples from the blocks and their indexes. In a cluster, each
-// node purges in the background, and Purge waits only for this node. sync must block until this
+// node purges in the background, and Purge waits only for this node. Blocks in the object-store tier
+// are uploaded again, and their old objects are left to garbage collection. sync must block until this
 // engine has applied every write that was acknowledged before the call; it may be nil if the engine
 // is always up to date.
 func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) error {
@@ -121,13 +122,16 @@ func (db *DB) purgeShards(ctx context.Context) error {
 }
 
 func (db *DB) purgeShard(ctx context.Context, i int) (err error) {
-	s := db.shards[i]
+	s, deadline := db.shards[i], db.opts.Clock.Now().Add(tierPurgeWait)
 	for done := s.Stats().Deletes == 0; !done && err == nil; {
 		if err = db.claimSpace(s.FlushBytes()); err == nil {
 			err = db.flushShard(ctx, i) // only deletes in the manifest are applied to blocks
 		}
 		if err == nil {
 			done, err = s.Purge(ctx)
+		}
+		if errors.Is(err, shard.ErrSealed) {
+			err = db.tier.purge(ctx, i, deadline)
 		}
 	}
 	return err
@@ -153,7 +157,7 @@ func (db *DB) SampleBytes() float64 {
 	var bytes, samples int64
 	for _, s := range db.shards {
 		for _, b := range s.Blocks() {
-			bytes, samples = bytes+b.Bytes, samples+b.Samples
+			bytes, samples = bytes+b.Local().Bytes, samples+b.Samples
 		}
 	}
 	return float64(bytes) / float64(max(samples, 1))

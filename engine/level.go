@@ -17,8 +17,9 @@ const (
 	LevelRules    = 3 // retention rules and downsampling
 
 	LevelHistograms = 4 // native histograms may be stored in columnar chunks
+	LevelObjects    = 5 // blocks may be moved to an object store
 
-	LevelNewest = LevelHistograms // highest level that this binary supports
+	LevelNewest = LevelObjects // highest level that this binary supports
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is

@@ -22,7 +22,7 @@ type figure struct {
 
 func figures() []figure {
 	c, g := prometheus.CounterValue, prometheus.GaugeValue
-	return []figure{
+	return append([]figure{
 		{"strandline_samples_applied_total", "Total number of float samples applied, including duplicates.", c, func(s *Stats) float64 { return float64(s.Samples) }},
 		{"strandline_histograms_applied_total", "Total number of native histogram samples applied.", c, func(s *Stats) float64 { return float64(s.Histograms) }},
 		{"strandline_exemplars_applied_total", "Total number of exemplars applied.", c, func(s *Stats) float64 { return float64(s.Counts.Exemplars) }},
@@ -77,7 +77,7 @@ func figures() []figure {
 		{"strandline_log_segments", "Number of WAL segments on disk.", g, func(s *Stats) float64 { return float64(s.Log.Segments) }},
 		{"strandline_log_damaged_total", "Total number of times that the WAL had missing segments or corruption, other than a torn tail, when it was opened.", c, func(s *Stats) float64 { return float64(s.Log.Damaged) }},
 		{"strandline_log_torn_tails_total", "Total number of torn tails truncated when the WAL was opened.", c, func(s *Stats) float64 { return float64(s.Log.TornTails) }},
-	}
+	}, tierFigures()...)
 }
 
 func (db *DB) registerMetrics() error {

@@ -44,8 +44,8 @@ type Options struct {
 	// the retention cutoff, the retention rules and their grace period as they are, and starts no
 	// deduplication.
 	Passive bool
-	// RetentionBytes bounds the blocks on disk: samples more than a day ahead of the clock go
-	// first, then the oldest. 0: no bound.
+	// RetentionBytes bounds the blocks, including those in the object-store tier: samples more than a
+	// day ahead of the clock go first, then the oldest. 0: no bound.
 	RetentionBytes int64
 	// WarmAfter and ColdAfter are the ages at which data moves to the warm and cold tiers.
 	// Defaults: 7 and 30 days.

@@ -35,7 +35,12 @@ func (db *DB) retained(now time.Time) span {
 	if db.opts.RetentionBytes > 0 {
 		var blocks []shard.BlockRef
 		for _, s := range db.shards {
-			blocks = append(blocks, s.BlocksOnDisk()...)
+			for _, b := range s.BlocksOnDisk() {
+				if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
+					b.Bytes += b.Object.Size
+				}
+				blocks = append(blocks, b)
+			}
 		}
 		kept.fit(blocks, now.UnixMilli(), db.opts.RetentionBytes)
 	}

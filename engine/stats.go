@@ -30,6 +30,8 @@ type Stats struct {
 	// RulesPending reports that the retention rules in effect differ from the configured ones: during
 	// a grace period, until all nodes support rules, or because a shard's leader has other rules.
 	RulesPending bool
+	// Tier describes the object-store tier.
+	Tier TierStatus
 }
 
 // Stats returns a snapshot of the engine's statistics.
@@ -51,6 +53,7 @@ func (db *DB) Stats() Stats {
 		}
 		t.add(&x)
 	}
+	t.Tier = db.tier.status(&t)
 	return t
 }
 
@@ -76,6 +79,11 @@ func (t *Stats) add(x *shard.Stats) {
 		t.IndexBytes[i] += x.IndexBytes[i]
 		t.RollupBytes[i] += x.RollupBytes[i]
 	}
+	t.Objects.Blocks += x.Objects.Blocks
+	t.Objects.Bytes += x.Objects.Bytes
+	t.Objects.Windows += x.Objects.Windows
+	t.Objects.Pending += x.Objects.Pending
+	t.Objects.Samples += x.Objects.Samples
 	t.Ended += x.Ended
 	t.TableBytes += x.TableBytes
 	t.Memory.Series += x.Memory.Series

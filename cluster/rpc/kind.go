@@ -55,6 +55,9 @@ const (
 	KindTrace           // which trace the next message belongs to; span.go of this package
 	KindRequest         // which request of a user the next message is for; origin.go of this package
 	KindObjectUse       // the tier objects that a node needs; node_objects.go
+
+	KindVerifyObject // compares a replica with an uploaded block; replica_tier.go
+	KindUsesTier     // whether a replica needs the object-store tier; replica_tier.go
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their

@@ -119,6 +119,14 @@ type Block struct {
 		Sources []string `json:"sources"`
 	} `json:"compaction"`
 	Version int `json:"version"`
+	// Object is set if the block is in the object-store tier.
+	Object *BlockObject `json:"object,omitempty"`
+}
+
+// BlockObject is the location and size of a block in the object store.
+type BlockObject struct {
+	Key   string `json:"key"`
+	Bytes int64  `json:"bytes"`
 }
 
 // BlockStats are the counts of a block.

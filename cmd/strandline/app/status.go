@@ -77,6 +77,14 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 			add(fmt.Sprintf("The disk of %s is full: data stays in the previous tier.", setting), time.Now())
 		}
 	}
+	if stats.Tier.Error != "" {
+		add("The object-store tier is failing: "+stats.Tier.Error, time.Now())
+	}
+	if t := stats.Tier; t.Downloading && t.Blocks > 0 {
+		add(fmt.Sprintf("The object-store tier is turned off: %d blocks (%d bytes) remain to be downloaded.", t.Blocks, t.Bytes), time.Now())
+	} else if t.Downloading {
+		add("The object-store tier is turned off on this node, but another node still uses it.", time.Now())
+	}
 	switch w := stats.Withheld; {
 	case w == nil && stats.RulesPending:
 		add("The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.", time.Now())
@@ -125,6 +133,9 @@ func (s *storage) blocks() ([]api.Block, error) {
 		for _, b := range m.Blocks {
 			x := api.Block{ID: path.Join(strconv.Itoa(m.Shard), b.Name), MinTime: b.MinT, MaxTime: b.MaxT + 1, Stats: api.BlockStats{Samples: b.Samples}, Version: 1}
 			x.Compaction.Level, x.Compaction.Sources = int(b.Tier)+1, []string{x.ID}
+			if b.Object != nil {
+				x.Object = &api.BlockObject{Key: b.Object.Key, Bytes: b.Object.Size}
+			}
 			list = append(list, x)
 		}
 	}

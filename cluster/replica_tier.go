@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+var _ engine.TierCommitter = (*Node)(nil)
+
+// ConfirmObject implements engine.TierCommitter. It asks one voter at a time, because each reads the
+// whole window.
+func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engine.ObjectRef) error {
+	g := n.groups.get(uint64(shard))
+	if g == nil {
+		return errNoReplica
+	}
+	voters, request := g.voters(), putUvarints(putBytes(nil, o.Key), seal, uint64(o.Size), o.Content)
+	agreed := 0
+	if slices.ContainsFunc(voters, func(s raft.Server) bool { return s.ID == n.raftID }) {
+		agreed++
+	}
+	var errs []error
+	for _, s := range voters {
+		if s.ID == n.raftID || agreed > len(voters)/2 {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, verifyObjectWait(o.Size))
+		_, err := n.peers.call(ctx, string(s.Address), rpc.KindVerifyObject, g.id, request)
+		if cancel(); err != nil {
+			errs = append(errs, fmt.Errorf("node %s: %w", s.Address, err))
+		} else {
+			agreed++
+		}
+	}
+	if agreed <= len(voters)/2 {
+		return errors.Join(append([]error{fmt.Errorf("%w: no quorum of replicas has confirmed the uploaded block", model.ErrUnavailable)}, errs...)...)
+	}
+	return nil
+}
+
+func (n *Node) answerVerifyObject(ctx context.Context, g *group, data []byte) error {
+	d := decode(data)
+	o := engine.ObjectRef{Key: string(d.Bytes())}
+	seal := d.Uvarint()
+	o.Size, o.Content = int64(d.Uvarint()), d.Uvarint()
+	if d.end() != nil || g.id == uint64(metaStream) {
+		return rpc.ErrMessage
+	}
+	ctx, cancel := context.WithTimeout(ctx, verifyObjectWait(o.Size))
+	defer cancel()
+	defer context.AfterFunc(g.ctx, cancel)()
+	applied, stop := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	defer stop()
+	if err := g.fsm.wait(applied, seal, 0); err != nil {
+		return err
+	}
+	return n.replicas.VerifyObject(ctx, int(g.id), seal, o)
+}
+
+// ConfirmLocal implements engine.TierCommitter. Every member of the group must respond, including those
+// that are still being copied.
+func (n *Node) ConfirmLocal(ctx context.Context, shard int) error {
+	g := n.groups.get(uint64(shard))
+	if g == nil {
+		return errNoReplica
+	}
+	f := g.raft.GetConfiguration()
+	if err := f.Error(); err != nil {
+		return raftError(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	defer cancel()
+	for _, s := range f.Configuration().Servers {
+		if _, err := n.peers.call(ctx, string(s.Address), rpc.KindUsesTier, g.id, nil); err != nil {
+			return fmt.Errorf("node %s: %w", s.Address, err)
+		}
+	}
+	return nil
+}
+
+func (n *Node) answerUsesTier(g *group) error {
+	if g.id == uint64(metaStream) {
+		return rpc.ErrMessage
+	}
+	return n.replicas.UsesTier(int(g.id))
+}
