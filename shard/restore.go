@@ -30,15 +30,6 @@ func OfferedManifest(data []byte) (*Manifest, error) {
 	return m, nil
 }
 
-// Local returns the manifest entry of the block when all of it is on the local disk. For a block of the
-// object-store tier, that file is a copy of the object.
-func (ref BlockRef) Local() BlockRef {
-	if ref.Object != nil {
-		ref.Bytes, ref.Object = ref.Object.Size, nil
-	}
-	return ref
-}
-
 // A FileCheck verifies that a file is a certain series table or whole block, and that all of it decodes.
 type FileCheck func(ctx context.Context, fsys vfs.FS, file string) error
 
