@@ -16,7 +16,7 @@
 //	write_        the write path: Commit, forwarder and proposalQueue
 //	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
 //	feed_         feeds of applied samples, merged from several nodes
-//	replica_      local replicas (groups): starting, rejoining, removal and backups
+//	replica_      local replicas (groups): starting, rejoining, removal, backups and the object-store tier
 //	move_         plans that move replicas between nodes, and their coordinator
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back

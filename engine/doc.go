@@ -46,6 +46,12 @@
 // (objectbackup.go). Everything that publishes or deletes objects first verifies that no copy of the
 // data directory uses the same store ID (objectowner.go). See internal/bucket/FORMAT.md.
 //
+// # Object-store tier
+//
+// With Options.Objects.TierAfter, the leader of each shard uploads its old cold windows, and every
+// replica replaces them with an index (objecttier.go, and shard/TIER.md for the protocol). This runs
+// in its own goroutine, and its errors never stop the engine.
+//
 // # Failure and concurrency
 //
 // A failed WAL write, fsync or manifest update stops the engine: every method returns

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	tierTick       = 10 * time.Second
+	minTierBackoff = 10 * time.Second
 	maxTierBackoff = 10 * time.Minute
 	// resealInterval is the minimum time between two seals of a window because of late samples, so that
 	// an import does not upload the window after every flush.
@@ -94,8 +94,9 @@ func (t *objectTier) start(ctx context.Context) {
 	if err := t.unconfigured(); err != nil {
 		t.db.opts.Logger.Error("the object-store tier is unavailable", "err", err)
 	}
+	t.audit.dueAt = t.db.opts.Clock.Now().Add(firstAudit)
 	if t.started.Store(true); !t.db.opts.Passive {
-		t.db.wg.Go(func() { t.db.each(ctx, tierTick, t.run) })
+		t.db.wg.Go(func() { t.db.each(ctx, tick, t.run) })
 	}
 }
 
@@ -133,7 +134,7 @@ func (t *objectTier) maintain(ctx context.Context, i int) error {
 	if st.mu.err = err; err == nil {
 		st.mu.backoff = 0
 	} else { // an attempt that fails late must not keep a core busy
-		st.mu.backoff = max(min(2*st.mu.backoff+tierTick, maxTierBackoff), min(2*now.Sub(start), resealInterval))
+		st.mu.backoff = max(min(2*st.mu.backoff+minTierBackoff, maxTierBackoff), min(2*now.Sub(start), resealInterval))
 	}
 	backoff := st.mu.backoff
 	st.mu.retryAt = now.Add(backoff)

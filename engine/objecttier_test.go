@@ -207,7 +207,7 @@ func TestTierDoesNotWaitForTheStore(t *testing.T) {
 				}
 				return objstoretest.Fault{Err: ctx.Err()}
 			})
-			if s.wait(tierTick + time.Second); !hung {
+			if s.wait(2 * tick); !hung {
 				t.Fatalf("there was no %s request", method)
 			}
 			s.add(time.Minute, 10)

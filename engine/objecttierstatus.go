@@ -14,8 +14,9 @@ import (
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
-// auditInterval is the time between two checks that an object exists.
-const auditInterval = 10 * time.Minute
+// auditInterval is the time between two checks that an object exists, and firstAudit the time from
+// startup to the first.
+const auditInterval, firstAudit = 10 * time.Minute, 10 * time.Second
 
 // TierStatus describes the object-store tier on one node.
 type TierStatus struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 )
 
-// Check verifies a closed shard's files and reports each fault. Of a tiered block, it verifies only the index.
+// Check verifies a closed shard's files and reports each fault. It verifies only the index of a tiered block.
 func Check(ctx context.Context, o Options, report func(path string, err error)) {
 	o.EnsureDefaults()
 	m, err := ReadManifest(o.FS, o.Dir)

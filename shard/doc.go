@@ -9,8 +9,8 @@
 //
 //	log entry --Apply--> head --Flush--> hot block --Maintain--> warm --> cold --> removed
 //
-// FORMAT.md describes the files and log entries, DEDUP.md describes HA deduplication, and
-// DOWNSAMPLING.md describes downsampling.
+// FORMAT.md describes the files and log entries, DEDUP.md describes HA deduplication,
+// DOWNSAMPLING.md describes downsampling, and TIER.md describes the object-store tier.
 //
 // # Structure
 //
@@ -21,6 +21,7 @@
 //   - querier is the read path (select.go).
 //   - flusher and compactor produce blocks (flush.go, compact.go) with a blockWriter (blockwriter.go).
 //   - fetcher copies blocks from another replica (fetch.go).
+//   - tierer moves sealed windows to the object store and back (sealupload.go, sealadopt.go).
 //
 // Block files are written, read and removed through the interface in internal/storage.
 //

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/textfile"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -110,13 +113,34 @@ func newCheckData() *cobra.Command {
 			if faults > 0 {
 				return fmt.Errorf("%s: %w: %d", args[0], errDamaged, faults)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", args[0])
+			note := ""
+			if n := tieredBlocks(args[0]); n > 0 {
+				note = fmt.Sprintf("; %d blocks are in the object store, and only their local indexes were checked", n)
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok%s\n", args[0], note)
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&o.WarmDir, "warm-dir", "", "directory of the warm tier, if it is outside DIR")
 	cmd.Flags().StringVar(&o.ColdDir, "cold-dir", "", "directory of the cold tier, if it is outside DIR")
 	return cmd
+}
+
+// tieredBlocks counts the blocks of a valid data directory whose samples are only in the object store.
+func tieredBlocks(dir string) (n int) {
+	shards, _ := os.ReadDir(filepath.Join(dir, "shards")) // engine.Check has reported any error
+	for _, entry := range shards {
+		m, err := shard.ReadManifest(vfs.OS{}, filepath.ToSlash(filepath.Join(dir, "shards", entry.Name())))
+		if err != nil {
+			continue
+		}
+		for _, b := range m.Blocks {
+			if b.Object != nil {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 func newCheckRules() *cobra.Command {

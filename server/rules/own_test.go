@@ -45,6 +45,7 @@ const sound = `load 1m
 	strandline_backup_last_successful{instance="a"} 1x360
 	strandline_backup_recovery_point_age_seconds{instance="a"} 80x360
 	strandline_object_store_failing{instance="a"} 0x360
+	strandline_object_tier_failing{instance="a"} 0x360
 	strandline_object_store_id_changed{instance="a"} 0x360
 	strandline_config_last_reload_successful{instance="a"} 1x360
 `
@@ -79,6 +80,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineBackupFails":       `strandline_backup_last_successful{instance="c"} 0x360`,
 		"StrandlineBackupBehind":      `strandline_backup_recovery_point_age_seconds{instance="c"} 0+1x360`,
 		"StrandlineUploadsFail":       `strandline_object_store_failing{instance="c"} 1x360`,
+		"StrandlineObjectTierFails":   `strandline_object_tier_failing{instance="c"} 1x360`,
 		"StrandlineStoreIDChanged":    `strandline_object_store_id_changed{instance="c"} 1x360`,
 		"StrandlineSettingsNotRead":   `strandline_config_last_reload_successful{instance="c"} 0x360`,
 		"":                            "",

@@ -181,6 +181,13 @@ groups:
     annotations:
       summary: Uploads from {{ or $labels.node $labels.instance }} to the object store are failing.
       description: The server log shows the error. Run `strandline check config --test-object-store FILE` on that node to test its access.
+  - alert: StrandlineObjectTierFails
+    expr: strandline_object_tier_failing == 1
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The object-store tier on {{ or $labels.node $labels.instance }} cannot move or find blocks.
+      description: The web UI and the server log show the error. Old blocks stay on the local disk, and queries that need a missing object fail.
   - alert: StrandlineStoreIDChanged
     expr: max without (instance, node) (strandline_object_store_id_changed) == 1
     labels: {severity: warning}
