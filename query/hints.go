@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+
+	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -20,7 +22,7 @@ import (
 
 // priorWindow is how far back the sample before a range is looked for; beyond
 // it the hint is "unknown", which is always correct.
-const priorWindow = 5 * time.Minute
+const priorWindow = exec.PriorWindow * time.Millisecond
 
 // prior finds the last sample before a selection's range.
 type prior struct {

@@ -79,34 +79,35 @@ query 5>1 10 [columns]
    count(m) 5>1 0
     m 5>5 10`,
 		"sum(m) / on () histogram_sum(h)": `
-query 6>1 16 [prometheus]
+query 6>1 16 [columns]
  wait in the queue
  evaluate with the columnar engine
   look up series 0>6 0
   sum(m) / on () histogram_sum(h) 2>1 0
    sum(m) 5>1 0
     m 5>5 5
-   histogram_sum(h) 1>1 11 [prometheus native histograms]`,
-		"sum by (i) (m) / on () group_left () (count_over_time(h[5s]) > 0)": `
-query 6>5 16 [prometheus]
+   histogram_sum(h) 1>1 0
+    h 1>1 11`,
+		"sum by (i) (m) / on () group_left () (count(h == h) > 0)": `
+query 7>5 27 [prometheus]
  wait in the queue
  evaluate with the columnar engine
   look up series 0>6 0
-  sum by (i) (m) / on () group_left () (count_over_time(h[5s]) > 0) 6>5 0
+  sum by (i) (m) / on () group_left () (count(h == h) > 0) 6>5 0
    sum by (i) (m) 5>5 0
     m 5>5 5
-   count_over_time(h[5s]) > 0 1>1 0
-    count_over_time(h[5s]) 1>1 11 [prometheus native histograms]`,
+   count(h == h) > 0 1>1 0
+    count(h == h) 2>1 22 [prometheus an operation that ignores or compares native histograms]`,
 		"m[3s]": `
 query 5>5 15 [prometheus]
  wait in the queue
  evaluate with the columnar engine
  evaluate with the Prometheus engine [the result is a matrix]`,
-		"histogram_sum(h)": `
-query 1>1 11 [prometheus]
+		"max(h)": `
+query 1>0 11 [prometheus]
  wait in the queue
  evaluate with the columnar engine
- evaluate with the Prometheus engine [native histograms]`,
+ evaluate with the Prometheus engine [an operation that ignores or compares native histograms]`,
 	} {
 		got := tree(&strings.Builder{}, instant(t, e, expr, query.QueryOptions{Trace: true}).Trace, "")
 		if got != want {

@@ -17,10 +17,14 @@ import (
 // reserved are the labels that go with a metric's name.
 var reserved = []string{"__name__", "__type__", "__unit__"}
 
-func (ev *evaluation) buildAggregate(e *parser.AggregateExpr, g grid) (node, error) {
-	from, err := ev.build(e.Expr, g)
+func (ev *evaluation) buildAggregate(e *parser.AggregateExpr, g grid, use usage) (node, error) {
+	sums := e.Op == parser.SUM || e.Op == parser.AVG
+	from, err := ev.buildFor(e.Expr, g, usage{countOnly: use.countOnly && e.Op == parser.SUM, hints: sums, summed: sums})
 	if err != nil {
 		return nil, err
+	}
+	if !sums && e.Op != parser.COUNT && e.Op != parser.GROUP {
+		from = floatsOnly(from, e.Expr)
 	}
 	by := newGrouping(e)
 	newFold := folds[e.Op]
@@ -29,6 +33,7 @@ func (ev *evaluation) buildAggregate(e *parser.AggregateExpr, g grid) (node, err
 	}
 	make := func(ctx context.Context) ([]series, error) {
 		groups, f, of := newGroups(by), newFold(), []int(nil)
+		hists := &histogramFold{ev: ev, e: e}
 		err := eachBatch(ctx, from, func(batch []series) error {
 			of = of[:0]
 			for i := range batch {
@@ -40,6 +45,11 @@ func (ev *evaluation) buildAggregate(e *parser.AggregateExpr, g grid) (node, err
 					}
 				}
 			}
+			if sums {
+				if err := hists.add(ctx, batch, of, g.n); err != nil {
+					return err
+				}
+			}
 			return ev.fold(ctx, f, batch, of, g.n)
 		})
 		if err != nil {
@@ -49,7 +59,7 @@ func (ev *evaluation) buildAggregate(e *parser.AggregateExpr, g grid) (node, err
 			groups.list[k].vals = f.result(k)
 		}
 		ev.order += groups.order
-		return groups.list, nil
+		return groups.list, hists.finish(ctx, groups.list)
 	}
 	return &list{make: make, mayAlike: by.keepsNames()}, nil
 }
@@ -259,7 +269,7 @@ func (f *avgFold) add(group int, vals []float64, from int) error {
 		}
 	}
 	if accum.AddColumn(f.totals[group][from:], f.compensations[group][from:], vals) {
-		return unsupported("the sum of an average overflows") // Prometheus switches to an incremental mean
+		return unsupported(overflowingMean)
 	}
 	return nil
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid) (node, error) {
-	left, err := ev.build(e.LHS, g)
+func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node, error) {
+	use = usage{hints: use.hints || e.Op == parser.ADD || e.Op == parser.SUB}
+	left, err := ev.buildFor(e.LHS, g, use)
 	if err != nil {
 		return nil, err
 	}
-	right, err := ev.build(e.RHS, g)
+	right, err := ev.buildFor(e.RHS, g, use)
 	if err != nil {
 		return nil, err
 	}
@@ -20,7 +21,14 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid) (node, error) {
 		return ev.setOperation(e, left, right, g), nil
 	}
 	op := operators[e.Op]
-	if op == nil {
+	if trims(e.Op) && e.LHS.Type() == parser.ValueTypeVector {
+		left = &mapped{from: left, fn: func(s *series) error {
+			if s.hists == nil {
+				return &fallbackError{expr: e, reason: "the operator " + e.Op.String() + " on floats"}
+			}
+			return nil
+		}}
+	} else if op == nil {
 		return nil, unsupported("the operator " + e.Op.String())
 	}
 	scalarLeft, scalarRight := e.LHS.Type() == parser.ValueTypeScalar, e.RHS.Type() == parser.ValueTypeScalar
@@ -33,6 +41,13 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid) (node, error) {
 		return ev.withScalar(e, right, left, op, true, g), nil
 	}
 	return ev.matched(e, left, right, op, g)
+}
+
+func trims(op parser.ItemType) bool { return op == parser.TRIM_UPPER || op == parser.TRIM_LOWER }
+
+// filters reports whether an operator only removes samples or buckets, and so keeps the metric name.
+func filters(e *parser.BinaryExpr) bool {
+	return e.Op.IsComparisonOperator() && !e.ReturnBool || trims(e.Op)
 }
 
 // operator works on two values. keep is false where a comparison does not hold; v is then of
@@ -95,11 +110,23 @@ func scalars(left, right node, op operator, compares bool, g grid) node {
 func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op operator, swap bool, g grid) node {
 	var with []float64
 	compares := e.Op.IsComparisonOperator()
+	if operand := e.LHS; !scales(e.Op, swap) {
+		if swap {
+			operand = e.RHS
+		}
+		vector = floatsOnly(vector, operand)
+	}
 	n := &mapped{from: vector, prepare: func(ctx context.Context) (err error) {
 		with, err = scalarValues(ctx, scalar, g)
 		return err
 	}}
 	n.fn = func(s *series) error {
+		if s.hists != nil {
+			for i, h := range s.eachHistogram {
+				scale(h, e.Op, with[i])
+			}
+			return nil
+		}
 		for i, v := range s.vals {
 			if isAbsent(v) {
 				continue
@@ -121,7 +148,7 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 		}
 		return nil
 	}
-	if compares && !e.ReturnBool {
+	if filters(e) {
 		return n
 	}
 	return ev.nameless(n)

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/promql/parser/posrange"
@@ -16,48 +19,58 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// build is buildFor for a consumer that accepts only floats.
+func (ev *evaluation) build(expr parser.Expr, g grid) (node, error) {
+	n, err := ev.buildFor(expr, g, usage{})
+	if err != nil {
+		return nil, err
+	}
+	return floatsOnly(n, expr), nil
+}
+
 // nodeOrFallback builds the node of an expression, or returns a *fallbackError if the expression is
-// not supported. Only build calls it.
-func (ev *evaluation) nodeOrFallback(expr parser.Expr, g grid) (node, error) {
+// not supported. Only buildFor calls it.
+func (ev *evaluation) nodeOrFallback(expr parser.Expr, g grid, use usage) (node, error) {
 	if _, is := ev.fallbacks[expr]; is {
 		return ev.fallbackNode(expr, g), nil
 	}
-	n, err := ev.nodeOf(expr, g)
+	n, err := ev.nodeOf(expr, g, use)
 	if why, is := errors.AsType[reason](err); is {
-		return nil, &fallbackError{exprs: []parser.Expr{expr}, reason: string(why)}
+		return nil, &fallbackError{expr: expr, reason: string(why)}
 	}
 	return n, err
 }
 
-func (ev *evaluation) nodeOf(expr parser.Expr, g grid) (node, error) {
+func (ev *evaluation) nodeOf(expr parser.Expr, g grid, use usage) (node, error) {
 	switch e := expr.(type) {
 	case *parser.NumberLiteral:
 		return constant(e.Val, g), nil
 	case *parser.ParenExpr:
-		return ev.build(e.Expr, g)
+		return ev.buildFor(e.Expr, g, use)
 	case *parser.StepInvariantExpr:
-		return ev.buildInvariant(e, g)
+		return ev.buildInvariant(e, g, use)
 	case *parser.VectorSelector:
-		return ev.instant(e, g, newest)
+		return ev.instant(e, g, newest, &histogramFunction{kernel: newestHistogram, hints: use.hints}, use)
 	case *parser.UnaryExpr:
-		return ev.buildUnary(e, g)
+		return ev.buildUnary(e, g, use)
 	case *parser.AggregateExpr:
-		return ev.buildAggregate(e, g)
+		return ev.buildAggregate(e, g, use)
 	case *parser.BinaryExpr:
-		return ev.buildBinary(e, g)
+		return ev.buildBinary(e, g, use)
 	case *parser.Call:
-		return ev.buildCall(e, g)
+		return ev.buildCall(e, g, use)
 	}
 	return nil, unsupported("unsupported expression type")
 }
 
 // instant is the node of a selector of instant vectors.
-func (ev *evaluation) instant(vs *parser.VectorSelector, g grid, k kernel) (node, error) {
+func (ev *evaluation) instant(vs *parser.VectorSelector, g grid, k kernel, f *histogramFunction, use usage) (node, error) {
 	s, err := ev.newSelector(vs, g, ev.q.Stmt.LookbackDelta.Milliseconds(), func() kernel { return k })
 	if err != nil {
 		return nil, err
 	}
 	s.stale, s.need, s.function = true, model.NeedLast, downsampled.Instant
+	s.useHistograms(f, use)
 	return s, nil
 }
 
@@ -81,26 +94,43 @@ func scalarValues(ctx context.Context, n node, g grid) ([]float64, error) {
 }
 
 // buildInvariant evaluates the expression at the first step and repeats what it gives.
-func (ev *evaluation) buildInvariant(e *parser.StepInvariantExpr, g grid) (node, error) {
+func (ev *evaluation) buildInvariant(e *parser.StepInvariantExpr, g grid, use usage) (node, error) {
 	outer := ev.tally
 	ev.tally = outer.invariant(g)
-	inner, err := ev.build(e.Expr, g.once())
+	inner, err := ev.buildFor(e.Expr, g.once(), use)
 	ev.tally = outer
 	if err != nil || g.n == 1 {
 		return inner, err
 	}
 	return &mapped{from: inner, fn: func(s *series) error {
-		s.vals = fill(make([]float64, g.n), s.vals[0])
+		once, size := s.hists, s.size()
+		if s.vals = fill(make([]float64, g.n), s.vals[0]); once == nil {
+			return nil
+		}
+		if err := ev.hold(size * g.n); err != nil {
+			return err
+		}
+		s.hists = newHistograms(g.n)
+		s.hists.padded = once.padded
+		for i := range g.n {
+			s.setHistogram(i, &once.at[0])
+		}
 		return nil
 	}}, nil
 }
 
-func (ev *evaluation) buildUnary(e *parser.UnaryExpr, g grid) (node, error) {
-	inner, err := ev.build(e.Expr, g)
+func (ev *evaluation) buildUnary(e *parser.UnaryExpr, g grid, use usage) (node, error) {
+	inner, err := ev.buildFor(e.Expr, g, usage{hints: use.hints && e.Op != parser.SUB})
 	if err != nil || e.Op != parser.SUB {
 		return inner, err
 	}
-	return ev.valuesOf(ev.nameless(inner), func(v float64) float64 { return -v }), nil
+	negated := &mapped{from: inner, fn: func(s *series) error {
+		for _, h := range s.eachHistogram {
+			asCopied(h).Mul(-1)
+		}
+		return nil
+	}}
+	return ev.valuesOf(ev.nameless(negated), func(v float64) float64 { return -v }), nil
 }
 
 // valuesOf applies a function to all values.
@@ -115,23 +145,30 @@ func (*evaluation) valuesOf(n node, fn func(float64) float64) node {
 	}}
 }
 
-func (ev *evaluation) buildCall(e *parser.Call, g grid) (node, error) {
+func (ev *evaluation) buildCall(e *parser.Call, g grid, use usage) (node, error) {
+	use.countOnly = use.countOnly && e.Func.Name != "avg_over_time" // its rounding changes if the sum overflows
 	for i, a := range e.Args {
 		switch a := a.(type) {
 		case *parser.MatrixSelector:
+			f := newHistogramFunction(e.Func.Name, a.Range, a.PositionRange(), use)
 			vs := a.VectorSelector.(*parser.VectorSelector)
 			return ev.buildRange(e, i, g, a.Range, func(newKernel func() kernel) (node, *selector, error) {
 				s, err := ev.newSelector(vs, g, a.Range.Milliseconds(), newKernel)
+				if err == nil {
+					s.need, s.function = cmp.Or(needs[e.Func.Name], s.need), e.Func.Name
+					s.useHistograms(f, use)
+				}
 				return s, s, err
 			})
 		case *parser.SubqueryExpr:
+			f := newHistogramFunction(e.Func.Name, a.Range, posrange.PositionRange{}, use) // Prometheus loses the position
 			return ev.buildRange(e, i, g, a.Range, func(newKernel func() kernel) (node, *selector, error) {
-				n, err := ev.buildSubquery(a, g, newKernel)
+				n, err := ev.buildSubquery(a, g, newKernel, f)
 				return n, nil, err
 			})
 		}
 	}
-	return ev.buildFunction(e, g)
+	return ev.buildFunction(e, g, use)
 }
 
 // buildRange makes the node of a function of a range, which is argument at; source gives what
@@ -158,9 +195,6 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 	n, sel, err := source(newKernel)
 	if err != nil {
 		return nil, err
-	}
-	if sel != nil {
-		sel.need, sel.function = cmp.Or(needs[name], sel.need), name
 	}
 	if len(args.nodes) > 0 {
 		n = &prepared{node: n, prepare: func(ctx context.Context) error { return args.evaluate(ctx, g) }}
@@ -223,7 +257,7 @@ func (ev *evaluation) notingGauges(n node, arg parser.Expr, metric string) node 
 	}
 	last := ""
 	return &mapped{from: n, fn: func(s *series) error {
-		if last != "" && last == metric {
+		if s.hists != nil || last != "" && last == metric {
 			return nil
 		}
 		name := s.metric(last)
@@ -243,31 +277,59 @@ func (ev *evaluation) notingGauges(n node, arg parser.Expr, metric string) node 
 
 // kernelOf returns what makes the kernel of a function of a range; nil if there is none.
 func (ev *evaluation) kernelOf(e *parser.Call, at int, g grid, width time.Duration, args *scalarArgs) func() kernel {
-	if own, ok := rangeFunctions[e.Func.Name]; ok {
-		return own(width)
-	}
-	if e.Func.Name == "quantile_over_time" {
-		return ev.quantileOverTime(e.Args[0], args)
-	}
-	if e.Func.Name == "predict_linear" {
-		return func() kernel { return (&line{g: g, predict: args}).compute }
-	}
-	call := promql.FunctionCalls[e.Func.Name]
-	if call == nil {
+	name, call := e.Func.Name, promql.FunctionCalls[e.Func.Name]
+	var own func() kernel
+	switch {
+	case timesOnly[name]:
+		return rangeFunctions[name](width)
+	case rangeFunctions[name] != nil:
+		own = rangeFunctions[name](width)
+	case name == "quantile_over_time":
+		own = ev.quantileOverTime(e.Args[0], args)
+	case name == "predict_linear":
+		own = func() kernel { return (&line{g: g, predict: args}).compute }
+	case call == nil:
 		return nil
 	}
-	return func() kernel { return ev.prometheusWindow(call, e.Args, g, args) }
+	exprs := e.Args
+	if _, is := exprs[at].(*parser.SubqueryExpr); is { // Prometheus replaces it with a selector that has no position
+		exprs = slices.Clone(exprs)
+		exprs[at] = &parser.MatrixSelector{VectorSelector: &parser.VectorSelector{}, Range: width}
+	}
+	generic := func() kernel { return ev.prometheusWindow(call, exprs, g, args) }
+	if own == nil {
+		return generic
+	}
+	return func() kernel {
+		floats, histograms := own(), sync.OnceValue(generic)
+		return func(w *windows, out []float64) {
+			if w.hists == nil {
+				floats(w, out)
+			} else {
+				histograms()(w, out)
+			}
+		}
+	}
 }
 
 // prometheusWindow calls a function as Prometheus has it with each window.
 func (ev *evaluation) prometheusWindow(call promql.FunctionCall, exprs parser.Expressions, g grid, args *scalarArgs) kernel {
 	var points []promql.FPoint
+	var hpoints []promql.HPoint
+	var views []histogram.FloatHistogram
 	enh := &promql.EvalNodeHelper{Out: make(promql.Vector, 0, 1), LookbackDelta: ev.q.Stmt.LookbackDelta}
 	scalars, matrix := make([]promql.Vector, len(args.nodes)), make(promql.Matrix, 1)
 	return func(w *windows, out []float64) {
-		points = points[:0]
+		if points, hpoints = points[:0], hpoints[:0]; w.hists != nil {
+			views = slices.Grow(views[:0], len(w.t))[:len(w.t)]
+		}
 		for i, t := range w.t {
-			points = append(points, promql.FPoint{T: t, F: w.v[i]})
+			if w.hists == nil {
+				points = append(points, promql.FPoint{T: t, F: w.v[i]})
+			} else {
+				w.hists.At(w.skipped+i, &views[i])
+				hpoints = append(hpoints, promql.HPoint{T: t, H: &views[i]})
+			}
 		}
 		for i := range out {
 			out[i] = absent
@@ -277,7 +339,11 @@ func (ev *evaluation) prometheusWindow(call promql.FunctionCall, exprs parser.Ex
 			for k, vals := range args.vals {
 				scalars[k] = promql.Vector{{F: vals[w.from+i]}}
 			}
-			matrix[0].Floats = points[w.lo[i]:w.hi[i]]
+			if w.hists == nil {
+				matrix[0] = promql.Series{Floats: points[w.lo[i]:w.hi[i]]}
+			} else {
+				matrix[0] = promql.Series{Histograms: hpoints[w.lo[i]:w.hi[i]]}
+			}
 			enh.Ts = g.at(w.from + i)
 			vec, notes := call(scalars, matrix, exprs, enh)
 			ev.note(notes)

@@ -24,14 +24,14 @@ var valueFunctions = map[string]func(float64) float64{
 }
 
 // buildFunction makes the node of a function without a range.
-func (ev *evaluation) buildFunction(e *parser.Call, g grid) (node, error) {
+func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, error) {
 	name := e.Func.Name
 	if name == "timestamp" {
 		if vs, ok := e.Args[0].(*parser.VectorSelector); ok {
 			if vs.Timestamp != nil && vs.OriginalOffset != 0 { // Prometheus forgets the offset
 				return nil, unsupported("timestamp() of a selector with @ and an offset")
 			}
-			n, err := ev.instant(vs, g, newestTime)
+			n, err := ev.instant(vs, g, newestTime, nil, usage{countOnly: true})
 			if err != nil {
 				return nil, err
 			}
@@ -42,13 +42,17 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid) (node, error) {
 		return nil, unsupported(name)
 	}
 	args := make([]node, len(e.Args))
+	use = usage{countOnly: name == "histogram_count", hints: use.hints && strings.HasPrefix(name, "label_")}
 	for i, a := range e.Args {
 		if a.Type() == parser.ValueTypeString {
 			continue
 		}
 		var err error
-		if args[i], err = ev.build(a, g); err != nil {
+		if args[i], err = ev.buildFor(a, g, use); err != nil {
 			return nil, err
+		}
+		if valueFunctions[name] != nil || name == "scalar" || strings.HasPrefix(name, "clamp") {
+			args[i] = withoutHistograms(args[i])
 		}
 	}
 	if fn := valueFunctions[name]; fn != nil {
@@ -67,8 +71,10 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid) (node, error) {
 		return ev.labelReplace(e, args[0])
 	case "label_join":
 		return ev.labelJoin(e, args[0])
-	case "histogram_quantile":
-		return ev.histogramQuantile(e, args[0], args[1], g), nil
+	case "histogram_count", "histogram_sum", "histogram_avg":
+		return ev.nameless(&histogramField{args[0], ev, e}), nil
+	case "histogram_quantile", "histogram_fraction":
+		return ev.distribution(e, args, g), nil
 	}
 	return ev.prometheusFunction(e, args, g)
 }
@@ -194,8 +200,7 @@ func (ev *evaluation) labelJoin(e *parser.Call, from node) (node, error) {
 
 // prometheusFunction calls a function as Prometheus has it, step by step.
 func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (node, error) {
-	call := promql.FunctionCalls[e.Func.Name]
-	if call == nil {
+	if promql.FunctionCalls[e.Func.Name] == nil {
 		return nil, unsupported(e.Func.Name)
 	}
 	if strings.HasPrefix(e.Func.Name, "sort") && g.end != g.start {
@@ -212,11 +217,12 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 				return nil, err
 			}
 		}
-		return ev.callSteps(ctx, call, e.Args, in, g)
+		return ev.callSteps(ctx, e, in, g)
 	}}, nil
 }
 
-func (ev *evaluation) callSteps(ctx context.Context, call promql.FunctionCall, exprs parser.Expressions, in [][]series, g grid) ([]series, error) {
+func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]series, g grid) ([]series, error) {
+	call := promql.FunctionCalls[e.Func.Name]
 	enh := &promql.EvalNodeHelper{LookbackDelta: ev.q.Stmt.LookbackDelta}
 	vectors := make([]promql.Vector, len(in))
 	at := map[string]int{}
@@ -231,14 +237,21 @@ func (ev *evaluation) callSteps(ctx context.Context, call promql.FunctionCall, e
 			vectors[i] = vectors[i][:0]
 			for k := range all {
 				if v := all[k].vals[step]; !isAbsent(v) {
-					vectors[i] = append(vectors[i], promql.Sample{Metric: all[k].labels(), T: g.at(step), F: v})
+					x := promql.Sample{Metric: all[k].labels(), T: g.at(step), F: v}
+					if h := all[k].hists; h != nil {
+						x.F, x.H = 0, &h.at[step]
+					}
+					vectors[i] = append(vectors[i], x)
 				}
 			}
 		}
 		enh.Ts = g.at(step)
-		vec, annos := call(vectors, nil, exprs, enh)
+		vec, annos := call(vectors, nil, e.Args, enh)
 		notes[step] = annos
 		for _, x := range vec {
+			if x.H != nil {
+				return nil, histogramFallback(e, fallbackResult)
+			}
 			buf = x.Metric.Bytes(buf)
 			k, seen := at[string(buf)]
 			if !seen {

@@ -1,6 +1,7 @@
 package exec_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -13,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/promql"
@@ -60,6 +60,8 @@ type comparison struct {
 	q  storage.Queryable
 	ng *promql.Engine
 	by evaluations
+
+	fallback string // why the last query required the Prometheus engine, as a whole or in part
 }
 
 func newComparison(t *testing.T, s model.Reader, by evaluations) *comparison {
@@ -143,8 +145,10 @@ func (c *comparison) count(res *query.Result, err error) bool {
 	} else {
 		trace = res.Trace
 	}
+	c.fallback = partialFallback(trace.Parts)
 	for _, p := range trace.Parts {
 		if p.Name == "evaluate with the Prometheus engine" {
+			c.fallback = p.Note
 			c.by[p.Note]++
 			return false
 		}
@@ -155,6 +159,16 @@ func (c *comparison) count(res *query.Result, err error) bool {
 		c.by["columns, parts by Prometheus"]++
 	}
 	return true
+}
+
+func partialFallback(parts []*query.Trace) (why string) {
+	for _, p := range parts {
+		if p.Engine == "prometheus" {
+			return p.Note
+		}
+		why = cmp.Or(why, partialFallback(p.Parts))
+	}
+	return why
 }
 
 func (c *comparison) query(expr string, at times) (promql.Query, error) {
@@ -193,6 +207,9 @@ func clone(v parser.Value) parser.Value {
 	m = slices.Clone(m)
 	for i := range m {
 		m[i].Floats, m[i].Histograms = slices.Clone(m[i].Floats), slices.Clone(m[i].Histograms)
+		for k, p := range m[i].Histograms {
+			m[i].Histograms[k].H = p.H.Copy()
+		}
 	}
 	return m
 }
@@ -255,7 +272,7 @@ func difference(got, want parser.Value, rounded bool) string {
 		slices.SortFunc(got, byLabels)
 		slices.SortFunc(want, byLabels)
 		for i, w := range want {
-			if g := got[i]; !labels.Equal(g.Metric, w.Metric) || g.T != w.T || !same(g.F, w.F) || !g.H.Equals(w.H) {
+			if g := got[i]; !labels.Equal(g.Metric, w.Metric) || g.T != w.T || !same(g.F, w.F) || !sameHistogram(g.H, w.H, same) {
 				return fmt.Sprintf("%v (%x), want %v (%x)", g, math.Float64bits(g.F), w, math.Float64bits(w.F))
 			}
 		}
@@ -272,6 +289,11 @@ func difference(got, want parser.Value, rounded bool) string {
 			for k, p := range w.Floats {
 				if q := g.Floats[k]; q.T != p.T || !same(q.F, p.F) {
 					return fmt.Sprintf("%s at %d: %v (%x), want %v (%x)", w.Metric, p.T, q, math.Float64bits(q.F), p, math.Float64bits(p.F))
+				}
+			}
+			for k, p := range w.Histograms {
+				if q := g.Histograms[k]; q.T != p.T || !sameHistogram(q.H, p.H, same) {
+					return fmt.Sprintf("%s at %d: %#v, want %#v", w.Metric, p.T, q.H, p.H)
 				}
 			}
 		}
@@ -324,39 +346,15 @@ func randomStore(r *rand.Rand) model.Reader {
 			if name == "mixed" {
 				randomSamples(r, b)
 			}
-			randomHistograms(r, b, b.T[from:])
+			for _, h := range newHistogramSource(r, false).samples(r.Int64N(span/2), span) {
+				if _, taken := slices.BinarySearch(b.T[from:], h.T); !taken {
+					b.Hist = append(b.Hist, h)
+				}
+			}
 			b.Series = append(b.Series, model.BatchSeries{Key: key, From: from, To: len(b.T), HFrom: hfrom, HTo: len(b.Hist)})
 		}
 	}
 	return newFixed(b)
-}
-
-// randomHistograms adds native histograms that count up, with gaps and resets, where no floats are.
-func randomHistograms(r *rand.Rand, b *model.Batch, floats []int64) {
-	schema, buckets := int32(r.IntN(3)), make([]int64, 4)
-	sum := 0.
-	for t := r.Int64N(span / 2); t < span; t += 15_000 {
-		switch r.IntN(60) {
-		case 0:
-			t += r.Int64N(20) * 15_000
-		case 1:
-			clear(buckets)
-			sum = 0
-		}
-		h := &histogram.Histogram{Schema: schema, ZeroThreshold: 0.001, PositiveSpans: []histogram.Span{{Length: uint32(len(buckets))}}}
-		last := int64(0)
-		for i := range buckets {
-			n := r.Int64N(5)
-			buckets[i] += n
-			sum += float64(n) * float64(i)
-			h.PositiveBuckets, last = append(h.PositiveBuckets, buckets[i]-last), buckets[i]
-			h.Count += uint64(buckets[i])
-		}
-		h.Sum = sum
-		if _, taken := slices.BinarySearch(floats, t); !taken {
-			b.Hist = append(b.Hist, model.HistogramSample{T: t, H: h})
-		}
-	}
 }
 
 // randomSamples adds the samples of one series: gaps, resets, stale markers, NaN, infinities,
@@ -449,7 +447,7 @@ func (x *expressionist) histograms(depth int) string {
 	return x.pick(x.pick("rate", "increase", "last_over_time", "sum_over_time")+"(sizes[5m]"+x.modifiers()+")", "sizes"+x.modifiers(), "sizes", "mixed")
 }
 
-// foreign is an expression that has need of Prometheus' engine.
+// foreign is an expression over native histograms, or one that requires the Prometheus engine.
 func (x *expressionist) foreign(depth int) string {
 	switch x.r.IntN(8) {
 	case 0, 1, 2:
@@ -569,7 +567,12 @@ func (s *fixedSeries) Labels() labels.Labels { return s.lbls }
 func (s *fixedSeries) Read(dst *model.Columns) error {
 	dst.T, dst.V = append(dst.T, s.t...), append(dst.V, s.v...)
 	for _, h := range s.hist {
-		dst.Hist = append(dst.Hist, model.HistogramSample{T: h.T, H: h.H.Copy()})
+		if h.H != nil {
+			h.H = h.H.Copy()
+		} else {
+			h.FH = h.FH.Copy()
+		}
+		dst.Hist = append(dst.Hist, h)
 	}
 	return nil
 }

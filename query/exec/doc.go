@@ -11,10 +11,18 @@
 // Between nodes, a series has one value per step, and the stale marker represents a missing value.
 // Series keep the order of the selection, because compensated sums depend on it.
 //
+// # Native histograms
+//
+// A series has either floats or native histograms. A selector reads the latter as
+// model.HistogramColumns, and computes a FloatHistogram per step in memory that it reuses for each
+// batch. Each consumer passes down a usage, so that the selector skips the fields, the compaction and
+// the counter reset hints that cannot affect the result. The arithmetic is in internal/nativehist.
+//
 // # Fallback
 //
-// Native histograms, experimental functions and queries that fail are handled by the Prometheus
-// engine, so that their exact semantics, errors and warnings are implemented only once. If an
+// Experimental functions, queries that fail, and rare uses of native histograms (listed in
+// histograms.go, and for Prometheus' tests in testdata) are handled by the Prometheus engine, so
+// that their exact semantics, errors and warnings are implemented only once. If an
 // unsupported subexpression returns floats, only that subexpression falls back, and it reads the
 // series that were selected for the whole query. Otherwise Run returns ErrUnsupported, and the caller
 // must evaluate the statement with the Prometheus engine. The evaluation restarts whenever it finds
@@ -30,6 +38,8 @@
 //   - binary.go and match.go implement binary operators and vector matching.
 //   - call.go implements instant vector functions. For those without a columnar implementation, it
 //     calls Prometheus' function once per step.
+//   - histogram_select.go, histogram_range.go and histogram_ops.go extend selectors, range functions
+//     and all other operations to native histograms. classic.go handles classic histograms.
 //   - fallback.go finds the smallest subexpression that must fall back, and part.go evaluates it.
 //   - trace.go measures each node if a trace is requested.
 //

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -105,6 +106,8 @@ type selection struct {
 	sources sources
 	// counts are those of the part of a trace that the selector belongs to; nil: none.
 	counts *Counts
+
+	prior priorSelection
 }
 
 // Run evaluates a query. The error is ErrUnsupported, one of the storage, or the context's. There
@@ -126,8 +129,24 @@ func Run(ctx context.Context, q *Query) (*Result, error) {
 // order of the selection, with the value of each step. Where there is none, Absent says so.
 // What fn is given is its own until it returns.
 func Each(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float64) error) (*Result, error) {
+	return EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
+		if hists != nil {
+			return unsupported("native histograms")
+		}
+		return fn(ls, vals)
+	})
+}
+
+// EachSeries is Each for results that may have native histograms. For a series of them, hists has an
+// element per step, which is valid unless the value of the step is Absent. Otherwise hists is nil.
+func EachSeries(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error) (*Result, error) {
 	return run(ctx, q, func(ev *evaluation, root node, _ grid) error {
-		return each(ctx, root, func(s *series) error { return fn(s.labels(), s.vals) })
+		return each(ctx, root, func(s *series) error {
+			if s.hists != nil {
+				return fn(s.labels(), s.vals, s.hists.at)
+			}
+			return fn(s.labels(), s.vals, nil)
+		})
 	})
 }
 
@@ -137,15 +156,24 @@ func Absent(v float64) bool { return isAbsent(v) }
 // drainFunc pulls the series of an expression.
 type drainFunc func(ev *evaluation, root node, g grid) error
 
+// maxHistogramRestarts limits the restarts for native histograms. Unlike other reasons for a fallback,
+// they are found only while reading, so each restart repeats work.
+const maxHistogramRestarts = 4
+
 // run evaluates the query, and restarts whenever another subexpression has to fall back to the
 // Prometheus engine.
 func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
 	fallbacks, forget := map[parser.Expr]string{}, q.Tracer.parts()
-	for {
+	for restarts := 0; ; {
 		r, err := attempt(ctx, q, fallbacks, drain)
 		var fallback *fallbackError
 		if !errors.As(err, &fallback) || q.Prometheus == nil || !fallback.record(q.Stmt, fallbacks) {
 			return r, err
+		}
+		if fallback.histograms {
+			if restarts++; restarts > maxHistogramRestarts {
+				return r, err
+			}
 		}
 		forget()
 	}
@@ -167,7 +195,7 @@ func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, dr
 		return nil, err
 	}
 	ev := &evaluation{q: q, fallbacks: fallbacks, workers: cmp.Or(q.Workers, runtime.GOMAXPROCS(0)), tally: newTally(q, g)}
-	root, err := ev.build(expr, g)
+	root, err := ev.buildFor(expr, g, usage{hints: true})
 	if err != nil {
 		return nil, err
 	}
@@ -176,11 +204,14 @@ func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, dr
 		return nil, err
 	}
 	defer model.CloseStreams(sels)
+	defer func() {
+		for _, s := range ev.selectors {
+			if s.prior.sel != nil {
+				s.prior.sel.Close()
+			}
+		}
+	}()
 	err = drain(ev, root, g)
-	var fallback *fallbackError
-	if errors.As(err, &fallback) && fallback.histograms {
-		fallback.exprs = append(fallback.exprs, ev.withHistograms(ctx)...)
-	}
 	ev.countSelected()
 	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(fallbacks) > 0, Stats: ev.tally.sum()}
 	for _, s := range ev.selectors {
@@ -294,6 +325,15 @@ func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Valu
 	}
 	vector, matrix := promql.Vector{}, promql.Matrix{}
 	err := each(ctx, root, func(s *series) error {
+		if s.hists != nil {
+			points, err := ev.histogramPoints(s, g)
+			if err == nil && instant {
+				vector = append(vector, promql.Sample{Metric: s.labels(), T: g.start, H: points[0].H})
+			} else if err == nil {
+				matrix = append(matrix, promql.Series{Metric: s.labels(), Histograms: points})
+			}
+			return err
+		}
 		if instant {
 			vector = append(vector, promql.Sample{Metric: s.labels(), T: g.start, F: s.vals[0]})
 			return ev.hold(1)
@@ -322,8 +362,15 @@ func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Valu
 func (ev *evaluation) hold(n int) error {
 	ev.held += int64(n)
 	ev.peak = max(ev.peak, ev.held)
-	if ev.q.MaxSamples > 0 && ev.held > ev.q.MaxSamples {
-		return unsupported("the sample limit is exceeded")
+	return ev.allows(0)
+}
+
+const overSampleLimit reason = "the sample limit is exceeded"
+
+// allows fails unless n more samples may be held.
+func (ev *evaluation) allows(n int64) error {
+	if ev.q.MaxSamples > 0 && ev.held+n > ev.q.MaxSamples {
+		return overSampleLimit
 	}
 	return nil
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// fallbackError restarts an evaluation because some subexpressions require the Prometheus engine.
+// fallbackError restarts an evaluation because a subexpression requires the Prometheus engine.
 type fallbackError struct {
-	exprs  []parser.Expr
+	expr   parser.Expr
 	reason string
-	// histograms is set if exprs return native histograms. The fallback must then cover an enclosing
+	// histograms is set if expr returns native histograms. The fallback must then cover an enclosing
 	// expression that returns floats.
 	histograms bool
 }
@@ -20,22 +20,18 @@ func (e *fallbackError) Error() string { return reason(e.reason).Error() }
 
 func (*fallbackError) Unwrap() error { return ErrUnsupported }
 
-const nativeHistograms = "native histograms"
-
-// record adds the smallest suitable expression around each of e.exprs to fallbacks. It returns false
-// if the whole query must fall back.
+// record adds the smallest suitable expression around e.expr to fallbacks. It returns false if the
+// whole query must fall back.
 func (e *fallbackError) record(stmt *parser.EvalStmt, fallbacks map[parser.Expr]string) bool {
-	for _, expr := range e.exprs {
-		path := append(ancestors(stmt.Expr, expr), expr)
-		if e.histograms {
-			path = trimToFloatResult(path)
-		}
-		path = trimToOrderIndependent(path, stmt.Interval > 0 && !stmt.Start.Equal(stmt.End))
-		if len(path) == 0 || !slices.ContainsFunc(path[:len(path)-1], isOperation) || callsInfo(path[len(path)-1]) {
-			return false
-		}
-		fallbacks[path[len(path)-1]] = e.reason
+	path := append(ancestors(stmt.Expr, e.expr), e.expr)
+	if e.histograms {
+		path = trimToFloatResult(path)
 	}
+	path = trimToOrderIndependent(path, stmt.Interval > 0 && !stmt.Start.Equal(stmt.End))
+	if len(path) == 0 || !slices.ContainsFunc(path[:len(path)-1], isOperation) || callsInfo(path[len(path)-1]) {
+		return false
+	}
+	fallbacks[path[len(path)-1]] = e.reason
 	return true
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sort"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // kernel computes the values of one series at all steps from its samples.
@@ -26,6 +28,11 @@ type windows struct {
 	// each stands for itself. See model.WindowedSeries.
 	n      []int32
 	before []int64
+
+	// hists is set if the samples are native histograms. t[0] is the time of its entry at index skipped.
+	hists    *model.HistogramColumns
+	skipped  int
+	computed bool // a histogramFunction has computed all steps, so the kernel has nothing to do
 }
 
 // addUp makes before.
@@ -119,7 +126,7 @@ func advance(counts []int32, ts []int64, first, step int64) {
 // steps returns the windows of some steps, with their samples alone.
 func (w *windows) steps(from, to int) *windows {
 	lo, hi := w.lo[from], w.hi[to-1] // both only go forward
-	part := &windows{t: w.t[lo:hi], v: w.v[lo:hi], width: w.width, src: w.src, from: w.from + from}
+	part := &windows{t: w.t[lo:hi], v: w.v[lo:hi], width: w.width, src: w.src, from: w.from + from, hists: w.hists, skipped: w.skipped + int(lo), computed: w.computed}
 	part.when = when{first: w.when.at(from), step: w.when.step, n: to - from}
 	if len(w.before) > 0 {
 		part.before = w.before[lo : hi+1]
@@ -136,6 +143,9 @@ const workAtOnce = 1 << 24
 
 // run calls the kernel, for some steps at a time if it may take long.
 func (k kernel) run(ctx context.Context, w *windows, out []float64) error {
+	if w.computed {
+		return nil
+	}
 	if int64(len(w.t))*int64(len(out)) <= workAtOnce {
 		k(w, out)
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
@@ -17,8 +18,7 @@ func (ev *evaluation) matched(e *parser.BinaryExpr, left, right node, op operato
 	if m.FillValues.LHS != nil || m.FillValues.RHS != nil {
 		return nil, unsupported("fill modifiers")
 	}
-	keepsNames := e.Op.IsComparisonOperator() && !e.ReturnBool
-	mayAlike := keepsNames && (left.alike() || right.alike()) || slices.ContainsFunc(m.Include, schema.IsMetadataLabel) ||
+	mayAlike := filters(e) && (left.alike() || right.alike()) || slices.ContainsFunc(m.Include, schema.IsMetadataLabel) ||
 		slices.ContainsFunc(m.MatchingLabels, schema.IsMetadataLabel)
 	return &list{mayAlike: mayAlike, make: func(ctx context.Context) ([]series, error) {
 		l, err := ev.gather(ctx, left)
@@ -70,6 +70,8 @@ type joiner struct {
 	sig   *signature
 	swap  bool // the many are those on the right
 	steps int
+
+	scratch histogram.FloatHistogram
 }
 
 // matchGroup is what has one signature.
@@ -112,9 +114,17 @@ func (j *joiner) join(many, ones []series) ([]series, error) {
 			if members[x] > 1 && !j.meet(x, &s, &many[i], &ones[k]) {
 				return nil, unsupported("multiple matches for a series")
 			}
-			s.vals = j.values(many[i].vals, ones[k].vals)
+			left, right := &many[i], &ones[k]
+			if j.swap {
+				left, right = right, left
+			}
+			if left.hists == nil && right.hists == nil {
+				s.vals = j.values(left.vals, right.vals)
+			} else if err := j.histogramValues(&s, left, right); err != nil {
+				return nil, err
+			}
 			out = append(out, s)
-			if err := j.ev.hold(j.steps); err != nil {
+			if err := j.ev.hold(s.size()); err != nil {
 				return nil, err
 			}
 		}
@@ -169,16 +179,13 @@ func (j *joiner) meet(x *matchGroup, s *series, many, one *series) bool {
 }
 
 // values applies the operator where both have a value.
-func (j *joiner) values(many, one []float64) []float64 {
-	out := make([]float64, len(many))
-	for i, l := range many {
-		r := one[i]
+func (j *joiner) values(left, right []float64) []float64 {
+	out := make([]float64, len(left))
+	for i, l := range left {
+		r := right[i]
 		if isAbsent(l) || isAbsent(r) {
 			out[i] = absent
 			continue
-		}
-		if j.swap {
-			l, r = r, l
 		}
 		v, keep := j.op(l, r)
 		switch {
@@ -196,7 +203,7 @@ func (j *joiner) values(many, one []float64) []float64 {
 func (j *joiner) labels(b *labels.Builder, many, one labels.Labels) labels.Labels {
 	m := j.e.VectorMatching
 	b.Reset(many)
-	if j.e.ReturnBool || !j.e.Op.IsComparisonOperator() {
+	if !filters(j.e) {
 		b.Del(reserved...)
 	}
 	if m.Card == parser.CardOneToOne {

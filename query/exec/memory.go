@@ -1,6 +1,10 @@
 package exec
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/strandline-db/strandline/query/internal/nativehist"
+)
 
 // keptSamples is the most samples for which a reading is kept, so that one long series does
 // not stay in memory for ever: 16 MiB of times and values.
@@ -32,13 +36,22 @@ func (m *Memory) vals(n int) []float64 {
 	return make([]float64, n)
 }
 
+// size returns the memory that r retains, in samples.
+func (r *reading) size() int {
+	n := cap(r.cols.T) + cap(r.cols.Hist) + 3*(cap(r.hists.T)+cap(r.extra.T)) + (cap(r.hists.Buckets)+cap(r.extra.Buckets))/2
+	for _, h := range r.scratch.results {
+		n += cap(h.at)*nativehist.EmptySamples + h.arena.Cap()/2
+	}
+	return n
+}
+
 // keep takes back what a selector had. Nothing may look at it after.
 func (m *Memory) keep(workers []*reading, vals []float64) {
 	if m == nil {
 		return
 	}
 	for _, r := range workers {
-		if cap(r.cols.T)+cap(r.cols.Hist) <= keptSamples {
+		if r.size() <= keptSamples {
 			r.cols.Reset()
 			r.cols.Context, r.cols.Drain, r.kernel, r.win = nil, nil, nil, windows{lo: r.win.lo, hi: r.win.hi, located: r.win.located, before: r.win.before}
 			m.readings.Put(r)

@@ -47,10 +47,11 @@ func eachBatch(ctx context.Context, n node, fn func([]series) error) error {
 // gather returns all series of a node, to be kept.
 func (ev *evaluation) gather(ctx context.Context, n node) (all []series, err error) {
 	err = each(ctx, n, func(s *series) error {
-		keep := *s
-		keep.vals = append([]float64(nil), s.vals...)
-		all = append(all, keep)
-		return ev.hold(len(s.vals))
+		if err := ev.hold(s.size()); err != nil {
+			return err
+		}
+		all = append(all, s.clone())
+		return nil
 	})
 	return all, err
 }
@@ -181,12 +182,17 @@ func join(all []series) ([]series, error) {
 			out = append(out, s)
 			continue
 		}
+		if (s.hists == nil) != (out[k].hists == nil) {
+			return nil, unsupported(mixedSeries)
+		}
 		into := out[k].vals
 		for j, v := range s.vals {
 			switch {
 			case isAbsent(v):
 			case isAbsent(into[j]):
-				into[j] = v
+				if into[j] = v; s.hists != nil {
+					out[k].hists.at[j] = s.hists.at[j]
+				}
 			default:
 				return nil, unsupported("multiple series with the same label set")
 			}

@@ -69,7 +69,7 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		ev.note(res.Warnings)
 		out, floats := columnsOf(res.Value, g)
 		if !floats {
-			return nil, &fallbackError{exprs: []parser.Expr{expr}, reason: nativeHistograms, histograms: true}
+			return nil, histogramFallback(expr, fallbackResult)
 		}
 		return out, ev.hold(len(out) * g.n)
 	}}
@@ -154,19 +154,4 @@ func columnsOf(v parser.Value, g grid) (out []series, floats bool) {
 		}
 	}
 	return out, true
-}
-
-// withHistograms returns the selectors of whose series the first has native histograms.
-func (ev *evaluation) withHistograms(ctx context.Context) (found []parser.Expr) {
-	cols := model.Columns{Context: ctx}
-	for _, s := range ev.selectors {
-		if s.tally == nil || len(s.list) == 0 {
-			continue
-		}
-		cols.Reset()
-		if s.list[0].Read(&cols) == nil && len(cols.Hist) > 0 {
-			found = append(found, s.of)
-		}
-	}
-	return found
 }

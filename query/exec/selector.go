@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sort"
+	"sync/atomic"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -17,6 +18,9 @@ import (
 // batchPoints is about how many points a batch of series has. It bounds the memory of a query
 // over many series that become few.
 const batchPoints = 1 << 16
+
+// batchHistograms replaces batchPoints for native histograms, and until their presence is known.
+const batchHistograms = 1 << 14
 
 // batchSamples is the number of samples of one series after which the steps so far are computed.
 const batchSamples = 1 << 14
@@ -55,6 +59,11 @@ type selector struct {
 	// prepare, if set, is called before the first series.
 	prepare func(ctx context.Context) error
 
+	histograms *histogramFunction // nil: the kernel computes floats from native histograms
+	fields     model.HistogramFields
+	held       atomic.Int64 // size of the histograms in the current batch
+	floats     bool         // the previous batch had no histograms
+
 	at      int // the next series of the piece at hand
 	workers []*reading
 	vals    []float64
@@ -74,6 +83,9 @@ type reading struct {
 	sources               sources
 	windows               model.Windows
 	drainAt               int // length of cols at which the next batch of steps is computed
+
+	hists, extra model.HistogramColumns // of the series, and of resolveFirstHint
+	scratch      histogramScratch
 }
 
 // newSelector returns the node of a selector over the samples that lie less than width before
@@ -161,7 +173,11 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			s.at = 0
 			continue
 		}
-		batch := s.sel.list[s.at:min(s.at+size, len(s.sel.list))]
+		n := size
+		if !s.floats {
+			n = min(n, max(batchHistograms/max(steps, 1), 4*s.ev.workers))
+		}
+		batch := s.sel.list[s.at:min(s.at+n, len(s.sel.list))]
 		s.at += len(batch)
 		if s.vals == nil {
 			s.begin(ctx, size)
@@ -171,6 +187,7 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			out[i] = series{src: batch[i], vals: s.vals[i*steps : (i+1)*steps : (i+1)*steps]}
 		}
 		err := s.ev.compute(ctx, s.workers, s.sharedSteps(), out, s.read, s.count)
+		s.floats = s.ev.endBatch(s.workers, &s.held)
 		s.tell()
 		if err != nil {
 			return nil, err
@@ -195,7 +212,7 @@ func (s *selector) begin(ctx context.Context, size int) {
 		r := m.reading()
 		r.kernel, r.samples, r.read = s.kernel(), make([]int64, counts), make([]int64, counts)
 		r.windows = model.Windows{First: s.when.first, Step: s.when.step, Width: s.width, Count: s.when.n, Need: s.need}
-		r.cols.Fill = downsampled.Fill(s.function)
+		r.cols.Fill, r.cols.Histograms, r.hists.Fields = downsampled.Fill(s.function), &r.hists, s.fields
 		if r.cols.Context = ctx; s.long() {
 			r.cols.Drain = func() error { return s.drain(ctx, r) }
 		}
@@ -230,25 +247,31 @@ func (s *selector) tell() {
 
 // read loads the samples of one series and locates the windows. For a long series, it also computes
 // all steps before r.win.from.
-func (s *selector) read(r *reading, out *series) (err error) {
+func (s *selector) read(r *reading, out *series) error {
 	c := &r.cols
 	c.Reset()
 	r.win.src, r.win.from, r.drainAt = out, 0, batchSamples
-	if x, ok := out.src.(model.WindowedSeries); ok {
-		err = x.ReadWindows(c, &r.windows)
-	} else {
-		err = out.src.Read(c)
-	}
-	if err != nil {
+	r.win.hists, r.win.computed = nil, false
+	if err := readWindows(out.src, c, &r.windows); err != nil {
 		return err
 	}
-	if len(c.Hist) > 0 {
-		return &fallbackError{exprs: []parser.Expr{s.sel.of}, reason: nativeHistograms, histograms: true}
+	if !c.ConvertHistograms() || len(r.hists.T) > 0 && r.win.from > 0 {
+		return histogramFallback(s.sel.of, mixedSeries)
 	}
 	s.recorder.Read(s.function, c.Estimates)
 	r.sources.add(sources{c.Summarized, c.RolledUp, c.Bytes})
+	if len(r.hists.T) > 0 {
+		return s.readHistograms(c.Context, r, out)
+	}
 	s.locate(r, s.when.n)
 	return nil
+}
+
+func readWindows(s model.Series, dst *model.Columns, w *model.Windows) error {
+	if x, ok := s.(model.WindowedSeries); ok {
+		return x.ReadWindows(dst, w)
+	}
+	return s.Read(dst)
 }
 
 // locate finds the windows of the steps from r.win.from to before to.
@@ -307,6 +330,10 @@ func (s *selector) drain(ctx context.Context, r *reading) error {
 func (s *selector) count(r *reading, out *series) {
 	samples, read, seen := int64(0), int64(0), int32(0)
 	byStep, w := len(r.samples) > 1, &r.win
+	weighed := w.hists != nil && (!s.stale || s.histograms != nil) // timestamp() counts 1 per step
+	if weighed {
+		w.weighHistograms(s.stale)
+	}
 	whole := !s.stale && !byStep && len(w.before) == 0 // then windows alone say how many there are
 	if whole && r.counted && w.again {
 		r.samples[0] += r.lastSamples
@@ -323,7 +350,11 @@ func (s *selector) count(r *reading, out *series) {
 		case !s.stale:
 			n, fresh = w.count(lo, hi), w.count(max(seen, lo), hi)
 			seen = hi
-		case !isAbsent(out.vals[w.from+i]):
+		case isAbsent(out.vals[w.from+i]):
+		case weighed:
+			n = w.count(hi-1, hi)
+			fresh = n
+		default:
 			n, fresh = 1, 1
 		}
 		if byStep {

@@ -36,6 +36,8 @@ type series struct {
 	set      bool // lbls is
 	nameless bool // the name is to be dropped from the labels
 	vals     []float64
+	// hists is set if all values are native histograms. vals then only shows which steps have one.
+	hists *histograms
 }
 
 // labels returns the series' labels.

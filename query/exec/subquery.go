@@ -2,13 +2,15 @@ package exec
 
 import (
 	"context"
+	"sync/atomic"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
 // buildSubquery makes the node that computes the series of a subquery by a kernel, as a
 // selector does those of the storage.
-func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel func() kernel) (node, error) {
+func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel func() kernel, f *histogramFunction) (node, error) {
 	step := e.Step.Milliseconds()
 	if e.Step == 0 {
 		step = ev.q.SubqueryStep
@@ -38,12 +40,12 @@ func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel fu
 	}
 	tally, outer := ev.tally, ev.inside
 	ev.tally, ev.inside = tally.subquery(g, inner, e.OriginalOffset, e.Range, e.Timestamp), outer.with(e)
-	from, err := ev.build(e.Expr, inner)
+	from, err := ev.buildFor(e.Expr, inner, usage{})
 	ev.tally, ev.inside = tally, outer
 	if err != nil {
 		return nil, err
 	}
-	return &subquery{ev: ev, from: from, inner: inner, when: at, width: width, kernel: newKernel}, nil
+	return &subquery{ev: ev, from: from, inner: inner, when: at, width: width, kernel: newKernel, expr: e.Expr, histograms: f}, nil
 }
 
 // subquery computes the series that another node has at the steps of inner.
@@ -54,6 +56,10 @@ type subquery struct {
 	when   when
 	width  int64 // milliseconds
 	kernel func() kernel
+
+	expr       parser.Expr // of from
+	histograms *histogramFunction
+	held       atomic.Int64 // size of the histograms in the current batch
 
 	workers []*reading
 }
@@ -70,7 +76,9 @@ func (q *subquery) next(ctx context.Context) ([]series, error) {
 		for len(q.workers) < q.ev.workers {
 			q.workers = append(q.workers, &reading{kernel: q.kernel()})
 		}
-		if err := q.ev.compute(ctx, q.workers, q.when.n, batch, q.read, func(*reading, *series) {}); err != nil {
+		read := func(r *reading, s *series) error { return q.read(ctx, r, s) }
+		err = q.ev.compute(ctx, q.workers, q.when.n, batch, read, func(*reading, *series) {})
+		if q.ev.endBatch(q.workers, &q.held); err != nil {
 			return nil, err
 		}
 		if batch = withValues(batch); len(batch) > 0 {
@@ -80,15 +88,31 @@ func (q *subquery) next(ctx context.Context) ([]series, error) {
 }
 
 // read makes samples of the values of a series.
-func (q *subquery) read(r *reading, s *series) error {
-	w := &r.win
-	w.t, w.v, w.src = w.t[:0], w.v[:0], s
-	for i, v := range s.vals {
-		if !isAbsent(v) {
-			w.t, w.v = append(w.t, q.inner.at(i)), append(w.v, v)
+func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
+	w, c := &r.win, &r.cols
+	w.src, w.hists, w.computed = s, nil, false
+	if s.hists == nil {
+		c.Reset()
+		for i, v := range s.vals {
+			if !isAbsent(v) {
+				c.T, c.V = append(c.T, q.inner.at(i)), append(c.V, v)
+			}
 		}
+		w.t, w.v = c.T, c.V
+	} else {
+		r.hists.Clear()
+		for i, h := range s.eachHistogram {
+			if h.CounterResetHint != histogram.GaugeType { // steps may skip or repeat samples
+				h.CounterResetHint = histogram.UnknownCounterReset
+			}
+			r.hists.Append(q.inner.at(i), asCopied(h), false)
+		}
+		w.useHistograms(&r.hists, false)
 	}
 	w.locate(q.when, q.width)
-	s.vals = make([]float64, q.when.n)
-	return nil
+	s.vals, s.hists = make([]float64, q.when.n), nil
+	if w.hists == nil || q.histograms == nil {
+		return nil
+	}
+	return fallbackFor(q.expr, q.histograms.run(ctx, r, s, meter{ev: q.ev, total: &q.held}))
 }

@@ -1,7 +1,15 @@
 package exec_test
 
 import (
+	"cmp"
 	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,10 +25,11 @@ import (
 // removal, which is not for package exec, so it gets the results of an engine that has it.
 func TestBuiltin(t *testing.T) {
 	o := engineOpts(promqltest.DefaultMaxSamplesPerQuery)
-	b := &beside{t: t, plain: promql.NewEngine(o), by: evaluations{}}
+	b := &beside{t: t, plain: promql.NewEngine(o), by: evaluations{}, histograms: map[string]string{}}
 	o.EnableDelayedNameRemoval, o.UseStartTimestamps, o.EnablePerStepStats = true, true, false
 	b.expected = promql.NewEngine(o)
-	promqltest.RunBuiltinTestsWithStorage(t, b, func(testing.TB) storage.Storage {
+	promqltest.RunBuiltinTestsWithStorage(t, b, func(tb testing.TB) storage.Storage {
+		b.file = path.Base(tb.Name())
 		s := querytest.New()
 		b.own = newEngine(t, s, promqltest.DefaultMaxSamplesPerQuery)
 		return &querytest.Storage{Queryable: query.NewQueryable(s, nil), W: s}
@@ -28,6 +37,31 @@ func TestBuiltin(t *testing.T) {
 	t.Logf("%v", b.by)
 	if b.by["columns"] < 1000 {
 		t.Error("most of the suite was left to Prometheus' engine")
+	}
+	checkHistogramFallbacks(t, b.histograms)
+}
+
+var rewrite = flag.Bool("rewrite", false, "regenerate the files in testdata")
+
+// checkHistogramFallbacks compares the list of expressions that require the Prometheus engine with a file.
+func checkHistogramFallbacks(t *testing.T, reasons map[string]string) {
+	const file = "testdata/histogram_fallbacks.txt"
+	byReason := map[string][]string{}
+	for _, expr := range slices.Sorted(maps.Keys(reasons)) {
+		byReason[reasons[expr]] = append(byReason[reasons[expr]], expr)
+	}
+	got := fmt.Sprintf("Of the %d distinct expressions in Prometheus' histograms.test and native_histograms.test,\n"+
+		"%d always run on the columnar engine. The others fall back, as a whole or in part.\n", len(reasons), len(byReason[""]))
+	for _, why := range slices.Sorted(maps.Keys(byReason))[1:] {
+		got += fmt.Sprintf("\n%s: %d\n  %s\n", why, len(byReason[why]), strings.Join(byReason[why], "\n  "))
+	}
+	if *rewrite {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(file); err != nil || string(want) != got {
+		t.Errorf("%s is out of date (%v); run with -rewrite and review the difference:\n%s", file, err, got)
 	}
 }
 
@@ -37,6 +71,9 @@ type beside struct {
 	expected, plain *promql.Engine
 	own             *query.Engine
 	by              evaluations
+
+	file       string            // of the suite, that is running
+	histograms map[string]string // the expressions of the histogram files, and why they fall back
 }
 
 func (b *beside) NewInstantQuery(ctx context.Context, q storage.Queryable, o promql.QueryOpts, expr string, at time.Time) (promql.Query, error) {
@@ -54,5 +91,9 @@ func (b *beside) compare(q storage.Queryable, expr string, at times) {
 	if qry, err := c.query(expr, at); err == nil { // the suite has some that are no expressions
 		qry.Close()
 		c.compare("suite", expr, at)
+		// The suite repeats each expression with the @ modifier.
+		if strings.HasSuffix(b.file, "histograms.test") && !strings.Contains(expr, "@") {
+			b.histograms[expr] = cmp.Or(b.histograms[expr], c.fallback)
+		}
 	}
 }

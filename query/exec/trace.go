@@ -101,12 +101,12 @@ func (t *Tracer) Excerpt(expr parser.Expr) string {
 	return strings.TrimSpace(t.text[pos.Start:pos.End])
 }
 
-// build makes the node of an expression that is evaluated at the steps of g. If a trace is
-// wanted, it is one that is measured.
-func (ev *evaluation) build(expr parser.Expr, g grid) (node, error) {
+// buildFor makes the node of an expression that is evaluated at the steps of g, for a consumer that
+// accepts native histograms. If a trace is requested, the node is measured.
+func (ev *evaluation) buildFor(expr parser.Expr, g grid, use usage) (node, error) {
 	t := ev.q.Tracer
 	if t == nil || !isOperation(expr) {
-		return ev.nodeOrFallback(expr, g)
+		return ev.nodeOrFallback(expr, g, use)
 	}
 	outer, pulls, known := t.at, t.pulls, len(ev.selectors)
 	m := &measured{t: t, part: &Trace{Name: partName(t.Excerpt(expr))}, outer: pulls, scalar: expr.Type() == parser.ValueTypeScalar}
@@ -116,7 +116,7 @@ func (ev *evaluation) build(expr parser.Expr, g grid) (node, error) {
 	outer.Parts = append(outer.Parts, m.part)
 	t.at, t.pulls = m.part, &m.part.Counts
 	var err error
-	m.node, err = ev.nodeOrFallback(expr, g)
+	m.node, err = ev.nodeOrFallback(expr, g, use)
 	t.at, t.pulls = outer, pulls
 	for _, s := range ev.selectors[known:] {
 		if s.counts == nil { // it is no part's below

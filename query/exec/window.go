@@ -4,9 +4,12 @@ import (
 	"math"
 	"time"
 
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/promql/parser/posrange"
 	"github.com/prometheus/prometheus/util/kahansum"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // WindowFunction computes a range function over one window after another, for those who keep
@@ -18,6 +21,10 @@ type WindowFunction struct {
 	compute kernel
 	w       windows
 	out     [1]float64
+
+	histograms *histogramFunction
+	scratch    histogramScratch
+	timesOnly  bool
 }
 
 // NewWindowFunction returns the function of that name over windows of a width; nil if it is none,
@@ -28,6 +35,7 @@ func NewWindowFunction(name string, width time.Duration) *WindowFunction {
 		return nil
 	}
 	return &WindowFunction{KeepsName: keepsName(name), compute: newKernel(width)(),
+		histograms: newHistogramFunction(name, width, posrange.PositionRange{}, usage{}), timesOnly: timesOnly[name],
 		w: windows{lo: []int32{0}, hi: []int32{0}, width: width.Milliseconds()}}
 }
 
@@ -38,6 +46,27 @@ func (f *WindowFunction) Of(ts []int64, vs []float64, end int64) (float64, bool)
 	f.w.when = when{first: end, n: 1}
 	f.compute(&f.w, f.out[:])
 	return f.out[0], !isAbsent(f.out[0])
+}
+
+// OfHistograms is Of for a window of native histograms. The result is h, which is valid until the next
+// call, or else v, which may be Absent. An error means that the query engine must evaluate the window.
+func (f *WindowFunction) OfHistograms(c *model.HistogramColumns, end int64) (v float64, h *histogram.FloatHistogram, err error) {
+	if f.timesOnly {
+		v, _ = f.Of(c.T, c.Count, end)
+		return v, nil, nil
+	}
+	if f.histograms == nil {
+		return absent, nil, unsupported(ignoredByParent)
+	}
+	if c.Fields != model.AllHistogramFields {
+		makeHintsExplicit(c)
+	}
+	w := &f.w
+	w.hi[0], w.when = int32(len(c.T)), when{first: end, n: 1}
+	w.useHistograms(c, false)
+	f.scratch.begin(w)
+	h, err = f.histograms.kernel(&f.scratch, w, 0)
+	return absent, h, err
 }
 
 // Mean computes an average as Prometheus does: from a compensated sum or, once that sum would

@@ -63,8 +63,8 @@ const StaleLayout = -1
 //
 // # Omitted samples
 //
-// ReadWindows may omit samples that are in no window, and stale markers unless the need is NeedLast.
-// With the following needs, it may also omit the samples that are not listed:
+// ReadWindows may omit histograms that are in no window. With the following needs, it may also omit
+// the histograms that are not listed:
 //
 //	NeedEnds      the first and last histogram of each window
 //	NeedCounter   the same, each histogram whose Hint is not NotCounterReset, and the one before it

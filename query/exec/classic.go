@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"context"
 	"math"
 	"strconv"
 
@@ -22,31 +21,26 @@ type bucket struct {
 	vals  []float64
 }
 
-// histogramQuantile is histogram_quantile() over classic buckets: which belong together is found
-// once, and not at each step.
-func (ev *evaluation) histogramQuantile(e *parser.Call, param, from node, g grid) node {
-	return &list{make: func(ctx context.Context) ([]series, error) {
-		qs, err := scalarValues(ctx, param, g)
-		if err != nil {
-			return nil, err
+// classicQuantiles is histogram_quantile over classic buckets. It groups them once for all steps.
+func (ev *evaluation) classicQuantiles(e *parser.Call, qs []float64, all []series, g grid) ([]series, error) {
+	notes := quantileNotes(e, qs)
+	var out []series
+	for _, h := range ev.classics(all, e.Args[1]) {
+		out = append(out, series{lbls: h.lbls, set: true, vals: h.quantiles(qs, e.Args[1], g, notes)})
+	}
+	ev.noteSteps(notes)
+	return join(withValues(out))
+}
+
+// quantileNotes returns the annotations of each step about the parameter of histogram_quantile.
+func quantileNotes(e *parser.Call, qs []float64) []annotations.Annotations {
+	notes := make([]annotations.Annotations, len(qs))
+	for i, q := range qs {
+		if _, is := outOfRange(q); is {
+			notes[i].Add(annotations.NewInvalidQuantileWarning(q, e.Args[0].PositionRange()))
 		}
-		all, err := ev.gather(ctx, from)
-		if err != nil {
-			return nil, err
-		}
-		notes := make([]annotations.Annotations, g.n)
-		for i, q := range qs {
-			if _, is := outOfRange(q); is {
-				notes[i].Add(annotations.NewInvalidQuantileWarning(q, e.Args[0].PositionRange()))
-			}
-		}
-		var out []series
-		for _, h := range ev.classics(all, e.Args[1]) {
-			out = append(out, series{lbls: h.lbls, set: true, vals: h.quantiles(qs, e.Args[1], g, notes)})
-		}
-		ev.noteSteps(notes)
-		return join(withValues(out))
-	}}
+	}
+	return notes
 }
 
 // classics joins the buckets that differ in le alone.

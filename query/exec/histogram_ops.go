@@ -1,0 +1,300 @@
+package exec
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/promql/parser/posrange"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/strandline-db/strandline/query/internal/nativehist"
+)
+
+// histogramFold is sum and avg for the groups that consist of native histograms.
+type histogramFold struct {
+	ev   *evaluation
+	e    *parser.AggregateExpr
+	mode nativehist.Mode
+	sums [][]nativehist.Sum // by group and step; nil for a group of floats
+}
+
+// add adds the series of a batch to their groups. Each worker has some of the steps, so that each group
+// is summed in the order of the selection.
+func (f *histogramFold) add(ctx context.Context, batch []series, groups []int, steps int) error {
+	count, err := f.begin(batch, groups, steps)
+	if count == 0 || err != nil {
+		return err
+	}
+	var grown atomic.Int64
+	parts := max(1, min(f.ev.workers, steps, steps*count*nativehist.EmptySamples/foldedAtOnce))
+	err = f.ev.parallel(ctx, parts, func(_, part int) error {
+		m := meter{ev: f.ev, total: &grown}
+		for i := range batch {
+			if batch[i].hists != nil {
+				if err := f.addSteps(ctx, &m, f.sums[groups[i]], &batch[i], steps*part/parts, steps*(part+1)/parts); err != nil {
+					return err
+				}
+			}
+		}
+		return m.flush(ctx)
+	})
+	if err != nil {
+		return fallbackFor(f.e.Expr, err)
+	}
+	return f.ev.hold(int(grown.Load()))
+}
+
+// begin creates the new groups of a batch, and returns the number of its series that have histograms.
+func (f *histogramFold) begin(batch []series, groups []int, steps int) (count int, _ error) {
+	for i, k := range groups {
+		h := batch[i].hists
+		if k == len(f.sums) {
+			if f.sums = append(f.sums, nil); h != nil {
+				if err := f.ev.hold(steps * new(nativehist.Sum).Samples()); err != nil {
+					return 0, err
+				}
+				f.sums[k] = make([]nativehist.Sum, steps)
+			}
+		}
+		if (h == nil) != (f.sums[k] == nil) {
+			return 0, histogramFallback(f.e.Expr, mixedOperands)
+		}
+		if h != nil {
+			if count++; h.padded {
+				f.mode = nativehist.Padded
+			}
+		}
+	}
+	return count, nil
+}
+
+func (f *histogramFold) addSteps(ctx context.Context, m *meter, sums []nativehist.Sum, s *series, from, to int) error {
+	for i := from; i < to; i++ {
+		if isAbsent(s.vals[i]) {
+			continue
+		}
+		sum := &sums[i]
+		before := sum.Samples()
+		if sum.Add(&s.hists.at[i], f.mode) != nil {
+			return unsupported(mixedBuckets)
+		}
+		if f.e.Op == parser.AVG && sum.Overflowed() {
+			return unsupported(overflowingMean)
+		}
+		size := sum.Samples()
+		if err := m.add(ctx, size-before, size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finish sets the histograms of the groups.
+func (f *histogramFold) finish(ctx context.Context, groups []series) error {
+	if !slices.ContainsFunc(f.sums, func(sums []nativehist.Sum) bool { return sums != nil }) {
+		return nil
+	}
+	return f.ev.parallel(ctx, len(f.sums), func(_, k int) error {
+		if f.sums[k] == nil {
+			return nil
+		}
+		var notes histogramNotes
+		groups[k].hists = newHistograms(len(f.sums[k]))
+		for i, h := range groups[k].eachHistogram {
+			sum := &f.sums[k][i]
+			notes.addSum(sum)
+			*h = *sum.Result(divisor(sum, f.e.Op == parser.AVG), f.mode)
+		}
+		if f.sums[k] = nil; notes != 0 {
+			f.ev.note(notes.annotations("", f.e.Expr.PositionRange()))
+		}
+		return nil
+	})
+}
+
+// asCopied changes h in the way that Copy does. Scaling can make the unused zero count of a histogram
+// with custom buckets -0 or NaN, and Prometheus copies a histogram before each operation.
+func asCopied(h *histogram.FloatHistogram) *histogram.FloatHistogram {
+	if h.UsesCustomBuckets() {
+		h.ZeroCount = 0
+	}
+	return h
+}
+
+// scale applies an operator for which scales is true.
+func scale(h *histogram.FloatHistogram, op parser.ItemType, v float64) {
+	switch asCopied(h); op {
+	case parser.MUL:
+		nativehist.Compact(h.Mul(v))
+	case parser.DIV:
+		nativehist.Compact(h.Div(v))
+	default:
+		h.TrimBuckets(v, op == parser.TRIM_UPPER)
+	}
+}
+
+// scales reports whether an operator between a histogram and a float returns a histogram.
+func scales(op parser.ItemType, floatFirst bool) bool {
+	return op == parser.MUL || !floatFirst && (op == parser.DIV || trims(op))
+}
+
+// histogramValues applies the operator to two series, of which at least one has native histograms.
+func (j *joiner) histogramValues(out, left, right *series) error {
+	op, both := j.e.Op, left.hists != nil && right.hists != nil
+	operand := j.e.LHS
+	if left.hists == nil {
+		left, right, operand = right, left, j.e.RHS
+	}
+	if both && op != parser.ADD && op != parser.SUB || !both && !scales(op, operand == j.e.RHS) {
+		return histogramFallback(operand, ignoredByParent)
+	}
+	out.vals, out.hists = fill(make([]float64, j.steps), absent), newHistograms(j.steps)
+	h := &j.scratch
+	for i, l := range left.eachHistogram {
+		if isAbsent(right.vals[i]) {
+			continue
+		}
+		if l.CopyTo(h); !both {
+			scale(h, op, right.vals[i])
+		} else if !combine(h, op, &right.hists.at[i]) {
+			return histogramFallback(operand, annotatedOperand)
+		}
+		out.setHistogram(i, h)
+	}
+	return nil
+}
+
+// combine adds x to h or subtracts it. It returns false if Prometheus would add an annotation, because
+// that engine reports only the last one of each step.
+func combine(h *histogram.FloatHistogram, op parser.ItemType, x *histogram.FloatHistogram) bool {
+	var collision, reconciled bool
+	var err error
+	if op == parser.ADD {
+		_, collision, reconciled, err = h.Add(x)
+	} else {
+		_, collision, reconciled, err = h.Sub(x)
+		h.CounterResetHint = histogram.GaugeType
+	}
+	nativehist.Compact(h)
+	return !collision && !reconciled && err == nil
+}
+
+// HistogramFunc computes a float from a native histogram and the scalar arguments of a function.
+type HistogramFunc func(h *histogram.FloatHistogram, args []float64, pos posrange.PositionRange) (float64, annotations.Annotations)
+
+// HistogramFuncOf returns histogram_count, histogram_sum, histogram_avg, histogram_quantile or
+// histogram_fraction for native histograms, and nil for any other name.
+func HistogramFuncOf(name string) HistogramFunc { return histogramFuncs[name] }
+
+var histogramFuncs = map[string]HistogramFunc{
+	"histogram_count": func(h *histogram.FloatHistogram, _ []float64, _ posrange.PositionRange) (float64, annotations.Annotations) {
+		return h.Count, nil
+	},
+	"histogram_sum": func(h *histogram.FloatHistogram, _ []float64, _ posrange.PositionRange) (float64, annotations.Annotations) {
+		return h.Sum, nil
+	},
+	"histogram_avg": func(h *histogram.FloatHistogram, _ []float64, _ posrange.PositionRange) (float64, annotations.Annotations) {
+		return h.Sum / h.Count, nil
+	},
+	"histogram_quantile": func(h *histogram.FloatHistogram, args []float64, pos posrange.PositionRange) (float64, annotations.Annotations) {
+		return promql.HistogramQuantile(args[0], h, "", pos)
+	},
+	"histogram_fraction": func(h *histogram.FloatHistogram, args []float64, pos posrange.PositionRange) (float64, annotations.Annotations) {
+		return promql.HistogramFraction(args[0], args[1], h, "", pos)
+	},
+}
+
+// applyToHistograms replaces the native histograms in a batch with the results of the function e. params
+// has the values of its scalar arguments at each step.
+func (ev *evaluation) applyToHistograms(ctx context.Context, e *parser.Call, params [][]float64, batch []series) error {
+	fn, pos := histogramFuncs[e.Func.Name], e.Args[len(params)].PositionRange()
+	return ev.parallel(ctx, len(batch), func(_, k int) error {
+		s, args := &batch[k], make([]float64, len(params))
+		if s.hists == nil {
+			return nil
+		}
+		var all annotations.Annotations
+		for i, h := range s.eachHistogram {
+			for p := range params {
+				args[p] = params[p][i]
+			}
+			var notes annotations.Annotations
+			if s.vals[i], notes = fn(h, args, pos); notes != nil {
+				all.Merge(notes)
+			}
+		}
+		s.hists = nil
+		ev.note(all)
+		return nil
+	})
+}
+
+// histogramField is histogram_count, histogram_sum and histogram_avg, which ignore floats.
+type histogramField struct {
+	node
+	ev *evaluation
+	e  *parser.Call
+}
+
+func (f *histogramField) next(ctx context.Context) ([]series, error) {
+	for {
+		batch, err := f.node.next(ctx)
+		if err != nil || len(batch) == 0 {
+			return nil, err
+		}
+		if batch = slices.DeleteFunc(batch, func(s series) bool { return s.hists == nil }); len(batch) > 0 {
+			return batch, f.ev.applyToHistograms(ctx, f.e, nil, batch)
+		}
+	}
+}
+
+// distribution is histogram_quantile and histogram_fraction. It processes native histograms as they
+// arrive, and holds the buckets of classic histograms.
+func (ev *evaluation) distribution(e *parser.Call, args []node, g grid) node {
+	return &list{make: func(ctx context.Context) ([]series, error) {
+		last := len(args) - 1
+		scalars := scalarArgs{nodes: args[:last]}
+		if err := scalars.evaluate(ctx, g); err != nil {
+			return nil, err
+		}
+		var all []series
+		var native, classic bool
+		err := eachBatch(ctx, args[last], func(batch []series) error {
+			for i := range batch {
+				native, classic = native || batch[i].hists != nil, classic || batch[i].hists == nil
+			}
+			if native && classic {
+				return histogramFallback(e.Args[last], mixedOperands)
+			}
+			if native {
+				if err := ev.applyToHistograms(ctx, e, scalars.vals, batch); err != nil {
+					return err
+				}
+			}
+			for i := range batch {
+				if native {
+					batch[i].dropName()
+				}
+				all = append(all, batch[i].clone())
+			}
+			return ev.hold(len(batch) * g.n)
+		})
+		switch {
+		case err != nil:
+			return nil, err
+		case e.Func.Name == "histogram_quantile" && native:
+			ev.noteSteps(quantileNotes(e, scalars.vals[0]))
+			return join(all)
+		case e.Func.Name == "histogram_quantile":
+			return ev.classicQuantiles(e, scalars.vals[0], all, g)
+		case native:
+			return join(all)
+		}
+		bounds := func(i int) []series { return []series{{set: true, vals: scalars.vals[i]}} }
+		return ev.callSteps(ctx, e, [][]series{bounds(0), bounds(1), all}, g)
+	}}
+}

@@ -1,0 +1,314 @@
+package exec
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/promql/parser/posrange"
+	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/strandline-db/strandline/query/internal/nativehist"
+)
+
+// histogramKernel computes the histogram of the window at index i, which is not empty. The result is
+// valid until the next call, and nil if there is none.
+type histogramKernel func(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error)
+
+// histogramFunction is a selector or range function that returns native histograms if its input has them.
+type histogramFunction struct {
+	kernel histogramKernel
+	pos    posrange.PositionRange // of the argument
+	padded bool                   // see nativehist.Padded
+	hints  bool                   // the counter reset hints of the samples are visible
+}
+
+// newHistogramFunction returns nil if the function always returns floats.
+func newHistogramFunction(name string, width time.Duration, pos posrange.PositionRange, use usage) *histogramFunction {
+	f := &histogramFunction{pos: pos}
+	switch name {
+	case "rate":
+		f.kernel, f.padded = extrapolatedHistogram(true, width.Seconds(), use.summed), use.summed
+	case "increase":
+		f.kernel, f.padded = extrapolatedHistogram(true, 0, use.summed), use.summed
+	case "delta":
+		f.kernel = extrapolatedHistogram(false, 0, false)
+	case "irate", "idelta":
+		f.kernel = lastTwoHistograms(name == "irate")
+	case "sum_over_time", "avg_over_time":
+		f.kernel, f.hints = sumOfHistograms(name == "avg_over_time"), true
+	case "first_over_time":
+		f.kernel, f.hints = oldestHistogram, use.hints
+	case "last_over_time":
+		f.kernel, f.hints = newestHistogram, use.hints
+	default:
+		return nil
+	}
+	return f
+}
+
+// timesOnly are the range functions whose float kernels do not look at values.
+var timesOnly = map[string]bool{
+	"count_over_time": true, "present_over_time": true, "absent_over_time": true, "ts_of_first_over_time": true, "ts_of_last_over_time": true,
+}
+
+// histogramNotes is a set of annotations. Collecting them in bits avoids formatting one per step.
+type histogramNotes uint8
+
+const (
+	notCounter histogramNotes = 1 << iota
+	notGauge
+	hintCollision
+	reconciledInSub
+	reconciledInAdd
+	reconciledInSum
+)
+
+func (n *histogramNotes) addIf(cond bool, note histogramNotes) {
+	if cond {
+		*n |= note
+	}
+}
+
+func (n *histogramNotes) addSum(s *nativehist.Sum) {
+	n.addIf(s.Collision(), hintCollision)
+	n.addIf(s.Reconciled, reconciledInSum)
+}
+
+func (n histogramNotes) annotations(metric string, pos posrange.PositionRange) (all annotations.Annotations) {
+	for i, note := range [...]error{ // in the order of the constants
+		annotations.NewNativeHistogramNotCounterWarning(metric, pos),
+		annotations.NewNativeHistogramNotGaugeWarning(metric, pos),
+		annotations.NewHistogramCounterResetCollisionWarning(pos, annotations.HistogramAgg),
+		annotations.NewMismatchedCustomBucketsHistogramsInfo(pos, annotations.HistogramSub),
+		annotations.NewMismatchedCustomBucketsHistogramsInfo(pos, annotations.HistogramAdd),
+		annotations.NewMismatchedCustomBucketsHistogramsInfo(pos, annotations.HistogramAgg),
+	} {
+		if n&(1<<i) != 0 {
+			all.Add(note)
+		}
+	}
+	return all
+}
+
+// histogramScratch is the memory of one worker for histogram kernels.
+type histogramScratch struct {
+	prev, cur histogram.FloatHistogram // refer to the samples
+	out       histogram.FloatHistogram
+	sum       nativehist.Sum
+	reaches   [4]reach
+	notes     histogramNotes
+	// breaks[i] is the number of samples up to i whose hint is not NotCounterReset.
+	breaks []int32
+
+	results []*histograms // of the series in the current batch, then unused ones
+	used    int
+}
+
+// begin prepares x for the windows of a series.
+func (x *histogramScratch) begin(w *windows) {
+	x.breaks, x.notes, x.reaches = x.breaks[:0], 0, [4]reach{}
+	n := int32(0)
+	for _, hint := range w.hists.Hint {
+		if hint != histogram.NotCounterReset {
+			n++
+		}
+		x.breaks = append(x.breaks, n)
+	}
+}
+
+// result returns memory for the values of a series, which is valid until x.used is reset.
+func (x *histogramScratch) result(steps int) *histograms {
+	if x.used == len(x.results) {
+		x.results = append(x.results, &histograms{})
+	}
+	h := x.results[x.used]
+	x.used++
+	h.reset(steps)
+	return h
+}
+
+// run computes all steps of out from the windows of r. The error may be a reason.
+func (f *histogramFunction) run(ctx context.Context, r *reading, out *series, m meter) error {
+	x, w := &r.scratch, &r.win
+	x.begin(w)
+	out.hists, w.computed = x.result(len(out.vals)), true
+	out.hists.padded = f.padded
+	for i := range out.vals {
+		if out.vals[i] = absent; w.lo[i] == w.hi[i] {
+			continue
+		}
+		h, err := f.kernel(x, w, i)
+		if err != nil {
+			if errors.Is(err, histogram.ErrHistogramsIncompatibleSchema) {
+				return unsupported(mixedBuckets)
+			}
+			return err
+		}
+		if h == nil {
+			continue
+		}
+		size := nativehist.Samples(h)
+		if err := m.add(ctx, size, size*int(w.hi[i]-w.lo[i])); err != nil {
+			return err
+		}
+		out.setHistogram(i, h)
+	}
+	if x.notes != 0 {
+		m.ev.note(x.notes.annotations(out.metric(""), f.pos))
+	}
+	return m.flush(ctx)
+}
+
+func oldestHistogram(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
+	w.hists.At(int(w.lo[i]), &x.cur)
+	return &x.cur, nil
+}
+
+func newestHistogram(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
+	last := int(w.hi[i] - 1)
+	if isAbsent(w.v[last]) {
+		return nil, nil
+	}
+	w.hists.At(last, &x.cur)
+	return &x.cur, nil
+}
+
+// extrapolatedHistogram is extrapolated for native histograms.
+func extrapolatedHistogram(counter bool, seconds float64, padded bool) histogramKernel {
+	return func(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
+		lo, last, hints := int(w.lo[i]), int(w.hi[i]-1), w.hists.Hint
+		if last == lo {
+			return nil, nil
+		}
+		var err error
+		if counter {
+			x.notes.addIf(hints[lo] == histogram.GaugeType, notCounter)
+		} else {
+			x.notes.addIf(hints[lo] != histogram.GaugeType || hints[last] != histogram.GaugeType, notGauge)
+		}
+		if w.hists.At(lo, &x.prev); counter && x.breaks[lo] != x.breaks[last] {
+			err = x.increaseAcrossResets(w, lo, last)
+		} else {
+			err = x.difference(w, last, x.prev.Schema)
+		}
+		if err != nil {
+			return nil, err
+		}
+		h := &x.out
+		h.CounterResetHint = histogram.GaugeType
+		if factor := w.factor(i, &x.reaches[i%len(x.reaches)], counter, h.Count, seconds); padded {
+			nativehist.MulPadded(h, factor)
+		} else {
+			nativehist.Compact(h)
+			h.Mul(factor)
+		}
+		return h, nil
+	}
+}
+
+// difference sets x.out to the sample at index last minus x.prev, with a schema of at most maxSchema.
+func (x *histogramScratch) difference(w *windows, last int, maxSchema int32) error {
+	w.hists.At(last, &x.cur)
+	if x.cur.UsesCustomBuckets() != histogram.IsCustomBucketsSchema(maxSchema) {
+		return histogram.ErrHistogramsIncompatibleSchema
+	}
+	if x.cur.CopyTo(&x.out); maxSchema < x.out.Schema {
+		if err := x.out.ReduceResolution(maxSchema); err != nil {
+			return err
+		}
+	}
+	reconciled, err := nativehist.Subtract(&x.out, &x.prev)
+	x.notes.addIf(reconciled, reconciledInSub)
+	return err
+}
+
+// increaseAcrossResets sets x.out to the increase of a counter from x.prev, the sample at index lo. It
+// keeps the order of operations of Prometheus' histogramRate.
+func (x *histogramScratch) increaseAcrossResets(w *windows, lo, last int) error {
+	c := w.hists
+	if c.At(lo+1, &x.cur); x.cur.DetectReset(&x.prev) { // then the layout of the first sample is irrelevant
+		x.prev = histogram.FloatHistogram{Schema: x.cur.Schema, CustomValues: x.cur.CustomValues}
+	}
+	schema := x.prev.Schema
+	for k := lo + 1; k <= last; k++ {
+		own := c.Layouts[c.Layout[k]].Schema
+		if histogram.IsCustomBucketsSchema(own) != x.prev.UsesCustomBuckets() {
+			return histogram.ErrHistogramsIncompatibleSchema
+		}
+		schema = min(schema, own)
+		x.notes.addIf(c.Hint[k] == histogram.GaugeType, notCounter)
+	}
+	if err := x.difference(w, last, schema); err != nil {
+		return err
+	}
+	for k := lo + 1; k <= last; k++ {
+		if c.Hint[k] == histogram.NotCounterReset {
+			continue
+		}
+		if k > lo+1 {
+			c.At(k-1, &x.prev)
+		}
+		if c.At(k, &x.cur); x.cur.DetectReset(&x.prev) {
+			_, _, reconciled, err := x.out.Add(&x.prev)
+			if err != nil {
+				return err
+			}
+			x.notes.addIf(reconciled, reconciledInAdd)
+		}
+	}
+	return nil
+}
+
+// lastTwoHistograms is irate and idelta.
+func lastTwoHistograms(rate bool) histogramKernel {
+	return func(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
+		last, h := int(w.hi[i]-1), &x.out
+		if last == int(w.lo[i]) {
+			return nil, nil
+		}
+		w.hists.At(last-1, &x.prev)
+		w.hists.At(last, &x.cur)
+		prevGauge, curGauge := x.prev.CounterResetHint == histogram.GaugeType, x.cur.CounterResetHint == histogram.GaugeType
+		x.notes.addIf(rate && (prevGauge || curGauge), notCounter)
+		x.notes.addIf(!rate && !(prevGauge && curGauge), notGauge)
+		if x.cur.CopyTo(h); !rate || !x.cur.DetectReset(&x.prev) {
+			reconciled, err := nativehist.Subtract(h, &x.prev)
+			if err != nil {
+				return nil, err
+			}
+			x.notes.addIf(reconciled, reconciledInSub)
+		}
+		h.CounterResetHint = histogram.GaugeType
+		if nativehist.Compact(h); rate {
+			h.Div(float64(w.t[last]-w.t[last-1]) / 1000)
+		}
+		return h, nil
+	}
+}
+
+// sumOfHistograms is sum_over_time and avg_over_time.
+func sumOfHistograms(mean bool) histogramKernel {
+	return func(x *histogramScratch, w *windows, i int) (*histogram.FloatHistogram, error) {
+		x.sum.Reset()
+		for k := w.lo[i]; k < w.hi[i]; k++ {
+			w.hists.At(int(k), &x.cur)
+			if err := x.sum.Add(&x.cur, nativehist.Uncompacted); err != nil {
+				return nil, err
+			}
+			if mean && x.sum.Overflowed() {
+				return nil, unsupported(overflowingMean)
+			}
+		}
+		x.notes.addSum(&x.sum)
+		return x.sum.Result(divisor(&x.sum, mean), nativehist.Uncompacted), nil
+	}
+}
+
+func divisor(s *nativehist.Sum, mean bool) float64 {
+	if mean {
+		return float64(s.N)
+	}
+	return 1
+}

@@ -1,0 +1,176 @@
+package exec
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query/internal/nativehist"
+)
+
+// Reasons why native histograms require the Prometheus engine.
+const (
+	mixedSeries      = "floats and native histograms in one series"
+	fallbackResult   = "a subexpression that requires the Prometheus engine returns native histograms"
+	mixedOperands    = "floats and native histograms in one aggregation or function"
+	mixedBuckets     = "native histograms with both exponential and custom buckets"
+	ignoredByParent  = "an operation that ignores or compares native histograms"
+	annotatedOperand = "arithmetic on native histograms that causes an annotation"
+	overflowingMean  = "the sum of an average overflows" // Prometheus switches to an incremental mean
+	uncertainHint    = "a counter reset hint that depends on how Prometheus seeks"
+)
+
+// histogramFallback returns the error for native histograms from expr that cannot be processed.
+func histogramFallback(expr parser.Expr, why string) error {
+	return &fallbackError{expr: expr, reason: why, histograms: true}
+}
+
+// usage describes what the consumer of an expression does with native histograms.
+type usage struct {
+	countOnly bool // it needs only the count
+	hints     bool // its result or annotations depend on counter reset hints
+	summed    bool // it is sum or avg, which accept padded histograms
+}
+
+// histograms are the values of a series of native histograms.
+type histograms struct {
+	// at has an element per step, which is valid unless the float value of the step is absent. No two
+	// elements share spans or buckets.
+	at     []histogram.FloatHistogram
+	arena  nativehist.Arena
+	padded bool // see nativehist.Padded
+}
+
+func newHistograms(steps int) *histograms {
+	return &histograms{at: make([]histogram.FloatHistogram, steps)}
+}
+
+// reset prepares h for another series.
+func (h *histograms) reset(steps int) {
+	h.at = slices.Grow(h.at[:0], steps)[:steps]
+	h.arena.Reset()
+}
+
+// setHistogram sets the value of a step to a copy of h.
+func (s *series) setHistogram(step int, h *histogram.FloatHistogram) {
+	s.vals[step] = 0
+	s.hists.arena.Copy(&s.hists.at[step], h)
+}
+
+// eachHistogram yields the steps that have a value, and the histograms there.
+func (s *series) eachHistogram(yield func(int, *histogram.FloatHistogram) bool) {
+	if s.hists == nil {
+		return
+	}
+	for i, v := range s.vals {
+		if !isAbsent(v) && !yield(i, &s.hists.at[i]) {
+			return
+		}
+	}
+}
+
+// size returns the number of samples that the series counts for while it is held.
+func (s *series) size() int {
+	if s.hists == nil {
+		return len(s.vals)
+	}
+	n := len(s.vals) * nativehist.EmptySamples
+	for _, h := range s.eachHistogram {
+		n += nativehist.Samples(h) - nativehist.EmptySamples
+	}
+	return n
+}
+
+// clone returns a copy of the series that owns its values.
+func (s *series) clone() series {
+	c := *s
+	if c.vals = slices.Clone(s.vals); s.hists == nil {
+		return c
+	}
+	c.hists = newHistograms(len(s.vals))
+	c.hists.padded = s.hists.padded
+	for _, h := range s.eachHistogram {
+		c.hists.arena.Expect(h)
+	}
+	for i, h := range s.eachHistogram {
+		c.setHistogram(i, h)
+	}
+	return c
+}
+
+// histogramPoints returns copies of the histograms of a series.
+func (ev *evaluation) histogramPoints(s *series, g grid) ([]promql.HPoint, error) {
+	points, size := make([]promql.HPoint, 0, s.points()), 0
+	for i, h := range s.eachHistogram {
+		points, size = append(points, promql.HPoint{T: g.at(i), H: h}), size+nativehist.Samples(h)
+	}
+	if err := ev.hold(size); err != nil {
+		return nil, err
+	}
+	return nativehist.ClonePoints(points), nil
+}
+
+// floatsOnly returns a node that falls back if n, the node of expr, returns native histograms.
+func floatsOnly(n node, expr parser.Expr) node {
+	if expr.Type() != parser.ValueTypeVector {
+		return n
+	}
+	return &mapped{from: n, fn: func(s *series) error {
+		if s.hists != nil {
+			return histogramFallback(expr, ignoredByParent)
+		}
+		return nil
+	}}
+}
+
+// withoutHistograms returns a node that omits the native histograms of n.
+func withoutHistograms(n node) node {
+	return &mapped{from: n, fn: func(s *series) error {
+		if s.hists != nil {
+			fill(s.vals, absent)
+		}
+		return nil
+	}}
+}
+
+// endBatch records the size of the histograms that workers have computed for a batch, and lets them
+// reuse that memory for the next one. It reports whether there were none.
+func (ev *evaluation) endBatch(workers []*reading, held *atomic.Int64) (none bool) {
+	for _, r := range workers {
+		r.scratch.used = 0
+	}
+	size := held.Swap(0)
+	ev.peak = max(ev.peak, ev.held+size)
+	return size == 0
+}
+
+// meterBatch is the number of samples after which a worker checks the limit and the context.
+const meterBatch = 1 << 14
+
+// meter lets one worker account for histograms, whose size is not known in advance.
+type meter struct {
+	ev         *evaluation
+	total      *atomic.Int64 // samples that all workers hold in addition to ev.held
+	held, work int
+}
+
+// add records samples that were allocated and samples that were processed.
+func (m *meter) add(ctx context.Context, held, work int) error {
+	if m.held, m.work = m.held+held, m.work+work; m.work < meterBatch {
+		return nil
+	}
+	return m.flush(ctx)
+}
+
+func (m *meter) flush(ctx context.Context) error {
+	total := m.total.Add(int64(m.held))
+	m.held, m.work = 0, 0
+	if err := done(ctx); err != nil {
+		return err
+	}
+	return m.ev.allows(total)
+}
