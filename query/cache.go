@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -164,7 +165,7 @@ type answer struct {
 	revision model.Revision  // of before it was computed
 	newest   steps           // those that were computed last
 	torn     bool            // the others are not of the same instant
-	series   []promql.Series // in order of their labels; floats alone, all in one array
+	series   []promql.Series // in order of their labels; the floats are all in one array
 	notes    annotations.Annotations
 	order    uint64 // see exec.Result
 	load     load
@@ -184,6 +185,9 @@ func (a *answer) weigh() {
 	a.bytes = answerOverhead + int64(cap(a.series))*int64(unsafe.Sizeof(promql.Series{})) + int64(cap(a.revision))*8
 	for i := range a.series {
 		a.bytes += int64(a.series[i].Metric.ByteSize()) + int64(len(a.series[i].Floats))*int64(unsafe.Sizeof(promql.FPoint{}))
+		for _, p := range a.series[i].Histograms {
+			a.bytes += int64(unsafe.Sizeof(p)) + int64(p.H.Size())
+		}
 	}
 	for text := range a.notes {
 		a.bytes += 4 * int64(len(text)) // the note has it too, with its place
@@ -194,20 +198,26 @@ func (a *answer) weigh() {
 func (a *answer) matrix(at steps) promql.Matrix {
 	out := make(promql.Matrix, 0, len(a.series))
 	for i := range a.series {
-		if points := pointsWithin(a.series[i].Floats, at); len(points) > 0 {
-			out = append(out, promql.Series{Metric: a.series[i].Metric, Floats: points})
+		if s := seriesWithin(&a.series[i], at); len(s.Floats)+len(s.Histograms) > 0 {
+			out = append(out, s)
 		}
 	}
 	return out
 }
 
-// pointsWithin returns those at some steps. What is appended to them does not touch the others.
-func pointsWithin(points []promql.FPoint, at steps) []promql.FPoint {
-	place := func(t int64) int {
-		i, _ := slices.BinarySearchFunc(points, t, func(p promql.FPoint, t int64) int { return int(max(-1, min(1, p.T-t))) })
-		return i
+// seriesWithin returns the points of a series at some steps. Appending to them does not affect s.
+func seriesWithin(s *promql.Series, at steps) promql.Series {
+	return promql.Series{Metric: s.Metric,
+		Floats:     pointsWithin(s.Floats, at, func(p promql.FPoint, t int64) int { return cmp.Compare(p.T, t) }),
+		Histograms: pointsWithin(s.Histograms, at, func(p promql.HPoint, t int64) int { return cmp.Compare(p.T, t) })}
+}
+
+func pointsWithin[P any](points []P, at steps, compare func(P, int64) int) []P {
+	from, _ := slices.BinarySearchFunc(points, at.first, compare)
+	to, _ := slices.BinarySearchFunc(points, at.last+1, compare)
+	if from == to {
+		return nil
 	}
-	from, to := place(at.first), place(at.last+1)
 	return points[from:to:to]
 }
 
@@ -223,7 +233,7 @@ func join(pieces []piece) []promql.Series {
 	total, next := 0, make([]int, len(pieces))
 	for _, p := range pieces {
 		for i := range p.of.series {
-			total += len(pointsWithin(p.of.series[i].Floats, p.steps))
+			total += len(seriesWithin(&p.of.series[i], p.steps).Floats)
 		}
 	}
 	points := make([]promql.FPoint, 0, total)
@@ -240,15 +250,16 @@ func join(pieces []piece) []promql.Series {
 		if least == nil {
 			return append(make([]promql.Series, 0, len(out)), out...)
 		}
-		from := len(points)
+		from, histograms := len(points), []promql.HPoint(nil)
 		for i, p := range pieces {
 			if next[i] < len(p.of.series) && labels.Equal(p.of.series[next[i]].Metric, *least) {
-				points = append(points, pointsWithin(p.of.series[next[i]].Floats, p.steps)...)
+				s := seriesWithin(&p.of.series[next[i]], p.steps)
+				points, histograms = append(points, s.Floats...), append(histograms, s.Histograms...)
 				next[i]++
 			}
 		}
-		if len(points) > from {
-			out = append(out, promql.Series{Metric: least.Copy(), Floats: points[from:len(points):len(points)]})
+		if len(points) > from || len(histograms) > 0 {
+			out = append(out, promql.Series{Metric: least.Copy(), Floats: slices.Clip(points[from:]), Histograms: nativehist.ClonePoints(histograms)})
 		}
 	}
 }

@@ -35,8 +35,9 @@ var panels = []string{
 	`predict_linear(gauge[5m], 600)`, `deriv(gauge[5m])`, `quantile_over_time(0.3, gauge[4m])`, `clamp(gauge, 0.2, 0.6)`, `round(gauge, 0.1)`, `count_values("v", info)`,
 	`sum(sum by (job) (gauge))`, `topk(1, sum by (job) (info))`, `stddev(sum by (instance) (gauge) / sum by (instance) (rate(requests_total[5m])))`,
 	`sum(avg without (instance) (gauge) > 0.4)`, `max_over_time(sum(sum by (job) (gauge))[5m:1m])`,
+	`native`, `sum(native)`, `sum by (job) (rate(native[5m]))`, `sum(histogram_count(rate(native[5m])))`, `native or gauge`,
 	``,
-	`gauge @ end()`, `gauge - gauge @ start()`, `sum(count_values("v", info))`, `sum(topk(2, gauge))`, `native`, `sum(native)`, `sort(gauge)`,
+	`gauge @ end()`, `gauge - gauge @ start()`, `sum(count_values("v", info))`, `sum(topk(2, gauge))`, `sort(gauge)`,
 	`topk(time() % 2, vector(1))`, `quantile(scalar(sum(gauge)) - 2, vector(1))`, `rate(requests_total[step() * 4])`,
 }
 
@@ -165,7 +166,10 @@ func written(res *query.Result, err error) string {
 			}
 			fmt.Fprintf(&b, " %d:%x", p.T, math.Float64bits(p.F))
 		}
-		fmt.Fprintln(&b, s.Histograms)
+		for _, p := range s.Histograms {
+			fmt.Fprint(&b, " ", p, p.H.PositiveSpans, p.H.NegativeSpans)
+		}
+		fmt.Fprintln(&b)
 	}
 	warnings, infos := query.Notes("", res.Warnings, 0)
 	slices.Sort(infos)

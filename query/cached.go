@@ -276,11 +276,6 @@ func (r *cachedRange) part(ctx context.Context, q *dispatchedQuery, res *promql.
 	if !ok || res.Err != nil || len(model.Omitted(ctx)) > 0 {
 		return nil
 	}
-	for i := range m {
-		if len(m[i].Histograms) > 0 {
-			return nil
-		}
-	}
 	notes := maps.Clone(res.Warnings)
 	maps.DeleteFunc(notes, func(_ string, note error) bool { return errors.Is(note, downsampled.ErrNote) })
 	for _, note := range notes {

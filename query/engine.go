@@ -55,7 +55,8 @@ type QueryOptions struct {
 	Trace bool
 }
 
-// Result is the result of a query. Its memory is reused after Close.
+// Result is the result of a query. Its memory is reused after Close. Its points may be shared with the
+// cache and must not be modified.
 type Result struct {
 	*promql.Result
 	// Truncated reports that series were omitted because of QueryOptions.Limit.

@@ -176,7 +176,7 @@ var singleOps = []parser.ItemType{parser.SUM, parser.AVG, parser.COUNT, parser.G
 
 // valueFunctions change each series by itself and keep their order, as those of ranges do.
 const valueFunctions = " abs acos acosh asin asinh atan atanh ceil clamp clamp_max clamp_min cos cosh exp floor ln log10 log2 sin sinh" +
-	" sqrt tan tanh "
+	" sqrt tan tanh histogram_avg histogram_count histogram_sum "
 
 func orderOfCall(n *parser.Call) order {
 	if n.Type() == parser.ValueTypeScalar || n.Func.Name == "vector" || strings.HasPrefix(n.Func.Name, "absent") {
