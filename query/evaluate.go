@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -149,11 +150,15 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	})
 	stored := storedLabels(req)
 	ctx, recorder := downsampled.Record(ctx)
-	res, err := exec.Each(ctx, q, func(ls labels.Labels, vals []float64) error {
+	res, err := exec.EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
 		p := fold.Series(ls, stored(ls))
 		if p != nil {
 			for i, v := range vals[:req.Steps()] {
-				if !exec.Absent(v) {
+				switch {
+				case exec.Absent(v):
+				case hists != nil:
+					fold.AddHistogram(p, i, &hists[i])
+				default:
 					fold.Float(p, i, v)
 				}
 			}
@@ -227,12 +232,22 @@ func (e *Engine) pointsOf(req *partial.Request) int {
 	return max(n, 1)
 }
 
-func (e *Engine) build(ctx context.Context, q storage.Queryable, req *partial.Request) (promql.Query, error) {
+func (e *Engine) build(ctx context.Context, q storage.Queryable, req *partial.Request) (qry promql.Query, err error) {
 	o := promql.NewPrometheusQueryOpts(false, req.Lookback, &req.StartTimestamps)
 	if req.Step == 0 {
-		return e.ng.NewInstantQuery(ctx, q, o, req.Text, req.Start)
+		qry, err = e.ng.NewInstantQuery(ctx, q, o, req.Text, req.Start)
+	} else {
+		qry, err = e.ng.NewRangeQuery(ctx, q, o, req.Text, req.Start, req.End, req.Step)
 	}
-	return e.ng.NewRangeQuery(ctx, q, o, req.Text, req.Start, req.End, req.Step)
+	if err == nil && req.SkipBuckets { // the function that allows this is not part of the fragment
+		parser.Inspect(qry.Statement().(*parser.EvalStmt).Expr, func(n parser.Node, _ []parser.Node) error {
+			if vs, ok := n.(*parser.VectorSelector); ok {
+				vs.SkipHistogramBuckets = true
+			}
+			return nil
+		})
+	}
+	return qry, err
 }
 
 // foldResult adds the result of a batch.
@@ -245,7 +260,7 @@ func foldResult(f *partial.Fold, req *partial.Request, v any) error {
 			switch {
 			case p == nil:
 			case s.H != nil:
-				f.Histogram(p, 0)
+				f.AddHistogram(p, 0, s.H)
 			default:
 				f.Float(p, 0, s.F)
 			}
@@ -264,7 +279,7 @@ func foldResult(f *partial.Fold, req *partial.Request, v any) error {
 			}
 			for _, x := range s.Histograms {
 				if i := int((x.T - start) / step); i < steps {
-					f.Histogram(p, i)
+					f.AddHistogram(p, i, x.H)
 				}
 			}
 		}

@@ -93,6 +93,7 @@ func (p *plan) request(n *parser.AggregateExpr, once bool) *partial.Request {
 		Start: p.stmt.Start, End: p.stmt.End, Step: p.stmt.Interval, Lookback: p.stmt.LookbackDelta,
 		StartTimestamps: p.starts, MaxSeries: p.e.opts.MaxSeries,
 	}
+	req.SkipBuckets = s.selector.SkipHistogramBuckets
 	if n.Without {
 		req.Grouping = append(req.Grouping, reserved...)
 	}

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -170,7 +171,7 @@ func alike(parts []*part) (groups [][]*part) {
 	of := map[string]int{}
 	for _, x := range parts {
 		req := *x.req
-		req.Text = strings.TrimSpace(req.Text)
+		req.Text, req.Histograms = strings.TrimSpace(req.Text), true // so that SkipBuckets is encoded
 		b := string(req.Append(nil))
 		i, seen := of[b]
 		if !seen {
@@ -217,29 +218,43 @@ func (s *scattered) gather(ctx context.Context, req *partial.Request) (result *p
 
 // request sends a request to all nodes and merges their responses.
 func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
-	none, b := &partial.Answer{}, req.Append(nil)
-	if len(b) > model.MaxFragmentRequest {
-		return none, errUnfit
-	}
-	all, err := s.e.scatterer.Scatter(ctx, b)
-	if err != nil && req.Trace && !req.Objects && ctx.Err() == nil { // an older node rejects the request
+	none := &partial.Answer{}
+	answers, err := s.send(ctx, req)
+	if err != nil && req.Trace && !req.Objects && !req.Histograms && ctx.Err() == nil { // an older node rejects the request
 		req.Trace = false
-		all, err = s.e.scatterer.Scatter(ctx, req.Append(nil))
+		answers, err = s.send(ctx, req)
+	}
+	if err == nil && !req.Histograms && partial.NeedHistograms(answers) {
+		req.Histograms = true
+		answers, err = s.send(ctx, req)
 	}
 	if err != nil {
 		return none, err
-	}
-	answers := make([]*partial.Answer, len(all))
-	for i, b := range all {
-		if answers[i], err = partial.ParseAnswer(b, req.Op, req.Steps(), s.e.opts.MaxSamples); err != nil {
-			return none, err
-		}
 	}
 	a := partial.Merge(req, answers)
 	if req.MaxSeries > 0 && a.Cost.Series > int64(req.MaxSeries) {
 		return none, model.TooManySeries(req.MaxSeries)
 	}
 	return a, nil
+}
+
+// send sends a request to the nodes and decodes their responses.
+func (s *scattered) send(ctx context.Context, req *partial.Request) ([]*partial.Answer, error) {
+	b := req.Append(nil)
+	if len(b) > model.MaxFragmentRequest {
+		return nil, errUnfit
+	}
+	all, err := s.e.scatterer.Scatter(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	answers := make([]*partial.Answer, len(all))
+	for i, b := range all {
+		if answers[i], err = partial.ParseAnswer(b, req.Op, req.Steps(), s.e.opts.MaxSamples); err != nil {
+			return nil, err
+		}
+	}
+	return answers, nil
 }
 
 // adjust makes the statistics those of a query that was not done in parts.
@@ -250,8 +265,10 @@ func (s *scattered) adjust(st *stats.Statistics) {
 	for _, x := range s.parts {
 		c, points := x.result.Cost, int64(0)
 		for _, g := range x.result.Groups {
-			for _, n := range g.N {
-				if n > 0 {
+			for i, n := range g.N {
+				if n > 0 && g.H != nil {
+					points += int64(nativehist.Samples(&g.H[i]))
+				} else if n > 0 {
 					points++
 				}
 			}
@@ -310,8 +327,10 @@ func (s *scattered) selectResults(ctx context.Context, reqs []*model.SelectReque
 			continue
 		}
 		sel := &model.Selection{}
-		for _, g := range p.result.Groups {
-			sel.Series = append(sel.Series, &partSeries{req: p.req, points: g})
+		if req.MaxT >= p.req.Start.UnixMilli() { // otherwise it looks for the histogram before the first step
+			for _, g := range p.result.Groups {
+				sel.Series = append(sel.Series, &partSeries{req: p.req, points: g})
+			}
 		}
 		out[i] = sel.Stream()
 	}
@@ -380,11 +399,30 @@ func (s *partSeries) Labels() labels.Labels { return s.points.Labels }
 func (s *partSeries) Read(dst *model.Columns) error {
 	start, step := s.req.Start.UnixMilli(), max(1, s.req.Step.Milliseconds())
 	for i, n := range s.points.N {
-		v := math.Float64frombits(value.StaleNaN)
-		if n > 0 {
-			v = s.points.V[i]
+		switch t := start + int64(i)*step; {
+		case n == 0:
+			dst.T, dst.V = append(dst.T, t), append(dst.V, math.Float64frombits(value.StaleNaN))
+		case s.points.H != nil:
+			dst.Hist = append(dst.Hist, model.HistogramSample{T: t, FH: s.points.H[i].Copy()})
+		default:
+			dst.T, dst.V = append(dst.T, t), append(dst.V, s.points.V[i])
 		}
-		dst.T, dst.V = append(dst.T, start+int64(i)*step), append(dst.V, v)
+	}
+	return nil
+}
+
+// ReadWindows implements model.WindowedSeries. It keeps the counter reset hints of the results.
+func (s *partSeries) ReadWindows(dst *model.Columns, _ *model.Windows) error {
+	if s.points.H == nil || dst.Histograms == nil {
+		return s.Read(dst)
+	}
+	start, step := s.req.Start.UnixMilli(), max(1, s.req.Step.Milliseconds())
+	for i, n := range s.points.N {
+		if t := start + int64(i)*step; n == 0 {
+			dst.Histograms.AppendStale(t)
+		} else {
+			dst.Histograms.Append(t, &s.points.H[i], false)
+		}
 	}
 	return nil
 }
@@ -410,6 +448,9 @@ func (it *partIterator) at() chunkenc.ValueType {
 	if it.i >= len(it.s.points.V) {
 		return chunkenc.ValNone
 	}
+	if p := it.s.points; p.H != nil && p.N[it.i] > 0 {
+		return chunkenc.ValFloatHistogram
+	}
 	return chunkenc.ValFloat
 }
 
@@ -430,14 +471,18 @@ func (it *partIterator) At() (int64, float64) {
 	return it.AtT(), it.s.points.V[it.i]
 }
 
-// AtHistogram implements chunkenc.Iterator: there are none.
+// AtHistogram implements chunkenc.Iterator. All histograms are float histograms.
 func (it *partIterator) AtHistogram(*histogram.Histogram) (int64, *histogram.Histogram) {
 	return it.AtT(), nil
 }
 
-// AtFloatHistogram implements chunkenc.Iterator: there are none.
-func (it *partIterator) AtFloatHistogram(*histogram.FloatHistogram) (int64, *histogram.FloatHistogram) {
-	return it.AtT(), nil
+// AtFloatHistogram implements chunkenc.Iterator. The result is a copy.
+func (it *partIterator) AtFloatHistogram(h *histogram.FloatHistogram) (int64, *histogram.FloatHistogram) {
+	if h == nil {
+		h = &histogram.FloatHistogram{}
+	}
+	it.s.points.H[it.i].CopyTo(h)
+	return it.AtT(), h
 }
 
 // AtT implements chunkenc.Iterator.

@@ -70,7 +70,7 @@ func fillRandom(t testing.TB, s *querytest.Store, r *rand.Rand, sender string) {
 				at += int64(r.IntN(6)) * 60_000
 			}
 			if kind == 3 || kind == 4 && at > 600_000 {
-				h := &histogram.Histogram{Schema: 1, Count: uint64(1 + at/1000), Sum: float64(at), PositiveSpans: []histogram.Span{{Length: 1}}, PositiveBuckets: []int64{1 + at/1000}}
+				h := &histogram.Histogram{Schema: 1, Count: uint64(1 + at/1000), Sum: float64(at), PositiveSpans: []histogram.Span{{Offset: int32(i % 5), Length: 1}}, PositiveBuckets: []int64{1 + at/1000}}
 				b.Hist = append(b.Hist, model.HistogramSample{T: at, H: h})
 				continue
 			}
@@ -159,11 +159,19 @@ func sameValue(a, b float64, exact bool) bool {
 	return !exact && math.Abs(a-b) <= 1e-12*max(math.Abs(a), math.Abs(b))
 }
 
+func sameHistogram(a, b *histogram.FloatHistogram, exact bool) bool {
+	same := func(x, y float64) bool { return sameValue(x, y, exact) }
+	return a.Schema == b.Schema && a.ZeroThreshold == b.ZeroThreshold && slices.Equal(a.CustomValues, b.CustomValues) &&
+		same(a.Count, b.Count) && same(a.Sum, b.Sum) && same(a.ZeroCount, b.ZeroCount) &&
+		slices.Equal(a.PositiveSpans, b.PositiveSpans) && slices.EqualFunc(a.PositiveBuckets, b.PositiveBuckets, same) &&
+		slices.Equal(a.NegativeSpans, b.NegativeSpans) && slices.EqualFunc(a.NegativeBuckets, b.NegativeBuckets, same)
+}
+
 func sameMatrix(a, b promql.Matrix, exact bool) bool {
 	return slices.EqualFunc(a, b, func(x, y promql.Series) bool {
 		return labels.Equal(x.Metric, y.Metric) &&
 			slices.EqualFunc(x.Floats, y.Floats, func(p, q promql.FPoint) bool { return p.T == q.T && sameValue(p.F, q.F, exact) }) &&
-			slices.EqualFunc(x.Histograms, y.Histograms, func(p, q promql.HPoint) bool { return p.T == q.T && p.H.Equals(q.H) })
+			slices.EqualFunc(x.Histograms, y.Histograms, func(p, q promql.HPoint) bool { return p.T == q.T && sameHistogram(p.H, q.H, exact) })
 	})
 }
 

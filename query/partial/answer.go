@@ -2,9 +2,12 @@ package partial
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
@@ -15,6 +18,9 @@ const MaxNotes = 1000
 // Reasons for which an answer is unfit.
 const (
 	unfitHistograms = "the series contain native histograms"
+	unfitVersion    = "sums of native histograms require request version 4"
+	unfitLayouts    = "the sum of these native histograms depends on the order of the series"
+	unfitMixed      = "a group has both floats and native histograms"
 	unfitOverflow   = "a sum may overflow, which makes it depend on the order of the series"
 	unfitTie        = "values are equal but not bit-identical, so the result depends on the order of the series"
 	unfitNotes      = "nodes returned different versions of the same annotation"
@@ -89,6 +95,11 @@ type Points struct {
 	// V is the sum, the least or the greatest value, and C the compensation of a sum. V
 	// is empty for Count and Group, C for all but Sum and Avg.
 	V, C []float64
+	// H is set for a sum or average of native histograms, and replaces V. Its elements include their
+	// compensation, except for that of the sum of observations, which is in C.
+	H []histogram.FloatHistogram
+
+	sums []nativehist.Sum // H while it is accumulated
 }
 
 func (op Op) sums() bool   { return op == Sum || op == Avg }
@@ -96,7 +107,8 @@ func (op Op) values() bool { return op <= Max }
 
 // Append encodes the answer to a request for op.
 func (a *Answer) Append(dst []byte, op Op) []byte {
-	version := versionOf(a.Unfit == "" && a.Cost.Sources != Sources{}, a.Unfit == "" && a.Cost.Objects != model.ObjectCounts{})
+	histograms := a.Unfit == "" && slices.ContainsFunc(a.Groups, func(p *Points) bool { return p.H != nil })
+	version := versionOf(a.Unfit == "" && a.Cost.Sources != Sources{}, a.Unfit == "" && a.Cost.Objects != model.ObjectCounts{}, histograms)
 	dst = putString(append(dst, version), a.Unfit)
 	if a.Unfit != "" {
 		return dst
@@ -113,6 +125,12 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 		dst = putLabels(putLabels(dst, p.Labels), p.First)
 		for _, n := range p.N {
 			dst = putUvarint(dst, n)
+		}
+		if histograms {
+			if dst = putBools(dst, p.H != nil, false, false); p.H != nil {
+				dst = p.appendHistograms(dst)
+				continue
+			}
 		}
 		for i := range p.V {
 			if p.N[i] == 0 {
@@ -150,14 +168,23 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	if n > uint64(maxPoints/steps) {
 		return nil, fmt.Errorf("%w: too many points (%d groups of %d steps)", ErrMalformed, n, steps)
 	}
-	for ; n > 0 && !d.Bad; n-- {
-		a.Groups = append(a.Groups, d.points(op, steps))
+	for room := maxPoints; n > 0 && !d.Bad; n-- {
+		p := d.group(op, steps)
+		if isHistogram := version == histogramVersion && d.bool(); !isHistogram {
+			d.floats(p, op)
+		} else if room -= steps * nativehist.EmptySamples; room < 0 || !op.sums() {
+			return nil, fmt.Errorf("%w: too many native histograms, or in the wrong aggregation", ErrMalformed)
+		} else {
+			d.histograms(p)
+		}
+		a.Groups = append(a.Groups, p)
 	}
 	a.Cost.Metered = d.last()
 	return a, d.end()
 }
 
-func (d *decoder) points(op Op, steps int) *Points {
+// group reads the labels of a group and its number of values per step.
+func (d *decoder) group(op Op, steps int) *Points {
 	p := &Points{Labels: d.labels(), First: d.labels()}
 	if len(d.B) < steps {
 		d.Fail()
@@ -167,6 +194,10 @@ func (d *decoder) points(op Op, steps int) *Points {
 	for i := range p.N {
 		p.N[i] = d.Uvarint()
 	}
+	return p
+}
+
+func (d *decoder) floats(p *Points, op Op) {
 	for i := range p.V {
 		if p.N[i] == 0 {
 			continue
@@ -176,7 +207,6 @@ func (d *decoder) points(op Op, steps int) *Points {
 			p.C[i] = d.Float()
 		}
 	}
-	return p
 }
 
 // grow makes room for the points.

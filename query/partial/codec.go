@@ -15,13 +15,16 @@ import (
 
 // The first byte of a message is its version. Messages use the lowest version that can express them.
 const (
-	version        = 1
-	tracedVersion  = 2 // adds Request.Trace and Cost.Sources
-	objectsVersion = 3 // adds Request.Objects, which implies Request.Trace, and Cost.Objects
+	version          = 1
+	tracedVersion    = 2 // adds Request.Trace and Cost.Sources
+	objectsVersion   = 3 // adds Request.Objects, which implies Request.Trace, and Cost.Objects
+	histogramVersion = 4 // adds sums of native histograms
 )
 
-func versionOf(traced, objects bool) byte {
+func versionOf(traced, objects, histograms bool) byte {
 	switch {
+	case histograms:
+		return histogramVersion
 	case objects:
 		return objectsVersion
 	case traced:
@@ -32,7 +35,7 @@ func versionOf(traced, objects bool) byte {
 
 func (d *decoder) version() (byte, error) {
 	v := d.Byte()
-	if v < version || v > objectsVersion {
+	if v < version || v > histogramVersion {
 		return 0, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
 	}
 	return v, nil
@@ -78,6 +81,11 @@ func (d *decoder) bools() (a, b, c bool) {
 		d.Fail()
 	}
 	return v&1 != 0, v&2 != 0, v&4 != 0
+}
+
+func (d *decoder) bool() bool {
+	v, _, _ := d.bools()
+	return v
 }
 
 func (d *decoder) string() string { return string(d.Bytes()) }

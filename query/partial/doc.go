@@ -5,9 +5,9 @@
 // [Merge] combines the results. FORMAT.md describes the wire format.
 //
 // The arithmetic is that of Prometheus. A partial sum includes its Kahan compensation, so a merged
-// sum is as accurate as a single sum over all series. If the result would depend on the order of
-// the series or requires native histograms, Answer.Unfit is set and the caller must read the raw
-// samples instead.
+// sum is as accurate as a single sum over all series. The counts of native histograms are rounded
+// once per node instead, which halves the response. If the result would depend on the order of the
+// series, Answer.Unfit is set and the caller must read the raw samples instead.
 //
 // Decoded values own their memory. A Fold is not safe for concurrent use; all other types are plain
 // data. The package does not read storage or evaluate expressions.

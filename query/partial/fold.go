@@ -18,6 +18,7 @@ type Fold struct {
 	req    *Request
 	steps  int
 	most   int // groups
+	room   int // for native histograms, in samples
 	groups map[string]*Points
 	order  []*Points
 	b      *labels.Builder
@@ -32,7 +33,8 @@ const pointsMost = 4 << 20
 // NewFold returns a Fold for a request which holds at most maxPoints points, or fewer.
 func NewFold(r *Request, maxPoints int) *Fold {
 	steps := r.Steps()
-	return &Fold{req: r, steps: steps, most: min(maxPoints, pointsMost) / steps, groups: map[string]*Points{}, b: labels.NewBuilder(labels.EmptyLabels())}
+	return &Fold{req: r, steps: steps, most: min(maxPoints, pointsMost) / steps, room: min(maxPoints, pointsMost),
+		groups: map[string]*Points{}, b: labels.NewBuilder(labels.EmptyLabels())}
 }
 
 // Fits tells whether there is room for the groups of series with these labels, before
@@ -74,6 +76,9 @@ func (f *Fold) Float(p *Points, step int, v float64) {
 	n := p.N[step]
 	switch f.req.Op {
 	case Sum, Avg:
+		if p.sums != nil {
+			f.unfit = unfitMixed
+		}
 		if math.Abs(v) > large && (f.req.Op == Avg || !math.IsInf(v, 0)) {
 			f.unfit = unfitOverflow
 		}
@@ -96,7 +101,8 @@ func (f *Fold) Float(p *Points, step int, v float64) {
 	p.count(f.req.Op, step, 1)
 }
 
-// Histogram adds a native histogram, of which only counts can do without its value.
+// Histogram adds a native histogram without its value, which suffices only for count and group. See
+// AddHistogram.
 func (f *Fold) Histogram(p *Points, step int) {
 	if f.req.Op.values() {
 		f.unfit = unfitHistograms
@@ -108,8 +114,13 @@ func (f *Fold) Histogram(p *Points, step int) {
 // Unfit tells why the answer will be; "": it won't, so far.
 func (f *Fold) Unfit() string { return f.unfit }
 
-// Groups returns what has been gathered.
-func (f *Fold) Groups() []*Points { return f.order }
+// Groups returns the partial results. No values may be added afterwards.
+func (f *Fold) Groups() []*Points {
+	for _, p := range f.order {
+		p.closeSums()
+	}
+	return f.order
+}
 
 func (p *Points) count(op Op, step int, n uint64) {
 	if op == Avg || op == Count {

@@ -11,7 +11,7 @@ import (
 )
 
 // Merge joins the answers to a request. The groups come in the order of their first
-// series, with the results in V and at each step N of 0 if there is none. It takes over
+// series, with the results in V or H and at each step N of 0 if there is none. It takes over
 // the answers' memory. What comes out may be unfit where no answer is.
 func Merge(r *Request, answers []*Answer) *Answer {
 	out := &Answer{}
@@ -57,6 +57,9 @@ func (p *Points) join(op Op, o *Points) (unfit string) {
 	if labels.Compare(o.First, p.First) < 0 {
 		p.First = o.First
 	}
+	if p.H != nil || o.H != nil {
+		return p.joinHistograms(op, o)
+	}
 	for i, n := range o.N {
 		if n == 0 {
 			continue
@@ -86,8 +89,11 @@ func (p *Points) join(op Op, o *Points) (unfit string) {
 	return ""
 }
 
-// finish puts the results in V.
+// finish puts the results in V or H.
 func (p *Points) finish(op Op) (unfit string) {
+	if p.H != nil {
+		return p.finishHistograms(op)
+	}
 	if !op.values() {
 		p.V = make([]float64, len(p.N))
 	}

@@ -147,6 +147,7 @@ func TestMerge(t *testing.T) {
 
 func FuzzRequest(f *testing.F) {
 	f.Add(sampleRequest(Avg).Append(nil))
+	f.Add(histogramRequest(Avg).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := ParseRequest(b)
 		if err != nil {
@@ -165,6 +166,7 @@ func FuzzAnswer(f *testing.F) {
 	for op := Sum; op <= Group; op++ {
 		f.Add(byte(op), fold(sampleRequest(op), []float64{1, 2, 3, 4, 5}).Append(nil, op))
 	}
+	f.Add(byte(0), sampleHistograms().Append(nil, Sum))
 	f.Add(byte(Sum), (&Answer{Unfit: "x"}).Append(nil, Sum))
 	f.Fuzz(func(t *testing.T, op byte, b []byte) {
 		r := sampleRequest(Op(op%6 + 1))

@@ -64,6 +64,11 @@ type Request struct {
 	// Objects allows the node to wait for the object store, and implies Trace. It is set only after a node
 	// has reported that it needs to, so that the query first frees its slot for local data.
 	Objects bool
+	// Histograms allows sums of native histograms. Older nodes reject such a request, so it is sent
+	// only if [NeedHistograms] returns true.
+	Histograms bool
+	// SkipBuckets limits these sums to the count and the sum. It is ignored unless Histograms is set.
+	SkipBuckets bool
 }
 
 // String returns the aggregation as PromQL.
@@ -91,8 +96,11 @@ func Plain(t time.Time) bool { return t.UnixNano()/int64(time.Millisecond) == t.
 
 // Append encodes the request.
 func (r *Request) Append(dst []byte) []byte {
-	dst = append(dst, versionOf(r.Trace, r.Objects), byte(r.Op))
+	dst = append(dst, versionOf(r.Trace, r.Objects, r.Histograms), byte(r.Op))
 	dst = putBools(dst, r.Without, r.Once, r.StartTimestamps)
+	if r.Histograms {
+		dst = putBools(dst, r.Trace, r.SkipBuckets, r.Objects)
+	}
 	dst = putUvarint(dst, uint64(len(r.Grouping)))
 	for _, name := range r.Grouping {
 		dst = putString(dst, name)
@@ -110,8 +118,11 @@ func ParseRequest(b []byte) (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Request{Op: Op(d.Byte()), Trace: v >= tracedVersion, Objects: v >= objectsVersion}
+	r := &Request{Op: Op(d.Byte()), Trace: v >= tracedVersion, Objects: v >= objectsVersion, Histograms: v >= histogramVersion}
 	r.Without, r.Once, r.StartTimestamps = d.bools()
+	if r.Histograms {
+		r.Trace, r.SkipBuckets, r.Objects = d.bools()
+	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		r.Grouping = append(r.Grouping, d.string())
 	}
