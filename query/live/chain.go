@@ -3,6 +3,7 @@ package live
 import (
 	"slices"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
@@ -10,11 +11,13 @@ import (
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/accum"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // chain is an expression that can be computed from the samples as they come: a plain
-// selector, perhaps a range function over it, perhaps aggregations over that.
+// selector, perhaps a range function over it, perhaps aggregations and one function of
+// native histograms over that.
 type chain struct {
 	matchers []*labels.Matcher
 	window   int64                // ms: the range, or the lookback without a function
@@ -22,13 +25,17 @@ type chain struct {
 	fill     model.Fill
 	keepName bool
 	aggs     []agg
+	fields   model.HistogramFields // that the Prometheus engine would read
 }
 
-// agg is one aggregation, the innermost first.
+// agg is one aggregation or function of native histograms, the innermost first.
 type agg struct {
 	op       parser.ItemType
 	without  bool
 	grouping []string
+
+	fn   exec.HistogramFunc // nil for an aggregation
+	args []float64
 }
 
 // chainOf returns the expression as a chain; nil if it is none.
@@ -46,6 +53,12 @@ func chainOf(expr parser.Expr, lookback int64) *chain {
 			expr = e.Expr
 			continue
 		case *parser.Call:
+			if exec.HistogramFuncOf(e.Func.Name) != nil {
+				if expr = c.addHistogramFunction(e); expr == nil {
+					return nil
+				}
+				continue
+			}
 			if len(e.Args) != 1 {
 				return nil
 			}
@@ -68,7 +81,9 @@ func chainOf(expr parser.Expr, lookback int64) *chain {
 		return nil
 	}
 	c.matchers = sel.LabelMatchers
-	slices.Reverse(c.aggs)
+	if slices.Reverse(c.aggs); c.readsClassicBuckets() {
+		return nil
+	}
 	return c
 }
 
@@ -81,6 +96,9 @@ type output struct {
 	pass  uint64 // the computation that the rest is of
 	acc   accumulator
 	value float64
+	hist  *histogram.FloatHistogram // replaces value if set
+
+	memory *histogramMemory // allocated for the first histogram
 }
 
 // output returns the series of a level that ls leads to. Level 0 holds what the function
@@ -104,24 +122,34 @@ func (s *incremental) output(level int, ls labels.Labels) *output {
 	return o
 }
 
-// fold aggregates the values of one level into the next.
-func (s *incremental) fold(list []*output, op parser.ItemType) (groups []*output) {
+// fold computes the values of the next level. It returns false if the query engine must do that.
+func (s *incremental) fold(list []*output, a *agg) (groups []*output, ok bool) {
+	if a.fn != nil {
+		return s.apply(list, a)
+	}
 	for _, o := range list {
 		g := o.into
 		if g.pass != s.pass {
 			g.pass, g.acc = s.pass, accumulator{}
 			groups = append(groups, g)
 		}
-		g.acc.add(op, o.value)
+		if a.op != parser.COUNT && a.op != parser.GROUP && !g.addHistogram(a.op, o.hist) {
+			return nil, false
+		}
+		g.acc.add(a.op, o.value)
 	}
 	for _, g := range groups {
-		g.value = g.acc.value(op)
+		g.value = g.acc.value(a.op)
+		g.finishHistogram(a.op)
 	}
-	return groups
+	return groups, true
 }
 
 // group returns the labels of the group that ls falls into.
 func (a *agg) group(ls labels.Labels) labels.Labels {
+	if a.fn != nil {
+		return ls.DropReserved(schema.IsMetadataLabel)
+	}
 	if len(a.grouping) == 0 && !a.without {
 		return labels.EmptyLabels()
 	}
@@ -139,6 +167,7 @@ type accumulator struct {
 	extreme float64 // minimum or maximum
 	sum     accum.Sum
 	mean    exec.Mean
+	hists   *nativehist.Sum // set if the values are native histograms
 }
 
 func (a *accumulator) add(op parser.ItemType, v float64) {

@@ -42,12 +42,14 @@
 // # Evaluation modes
 //
 // Incremental mode (incremental.go) handles a plain selector, optionally inside a range function and
-// sum, count, avg, min, max or group. For each series it keeps the samples that any step within the
-// horizon can need. It selects them once, and then extends them from the feed. Each step is computed
-// from its whole window, with Prometheus' arithmetic and in Prometheus' order. A running total would
-// drift, and would be wrong for late samples, counter resets and NaN. The query engine computes the
-// steps that have native histograms or duplicate label sets. If that happens repeatedly, or the
-// windows exceed Options.MaxSamples, the evaluation switches to stepped mode.
+// sum, count, avg, min, max or group. For native histograms, it also handles histogram_quantile,
+// histogram_fraction, histogram_count, histogram_sum and histogram_avg (histograms.go). For each series
+// it keeps the samples that any step within the horizon can need. It selects them once, and then
+// extends them from the feed. Each step is computed from its whole window, with Prometheus' arithmetic
+// and in Prometheus' order. A running total would drift, and would be wrong for late samples, counter
+// resets and NaN. The query engine computes the steps that have duplicate label sets, mix floats and
+// native histograms, or pass histograms to an operation such as max. If that happens repeatedly, or
+// the windows exceed Options.MaxSamples, the evaluation switches to stepped mode.
 //
 // Stepped mode (stepped.go) handles all other PromQL. It runs an instant query per step, or one range
 // query if several steps are due and the result does not depend on the range. One feed per selector

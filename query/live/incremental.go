@@ -6,9 +6,12 @@ import (
 	"math"
 	"slices"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,6 +33,8 @@ type incremental struct {
 	living int // windows that hold any
 	cols   model.Columns
 	buf    scratch
+	hists  model.HistogramColumns // of one window
+	newest histogram.FloatHistogram
 	// estimatedTo is the end of the downsampled data that was read, or math.MinInt64.
 	estimatedTo int64
 	// engineSteps counts the steps in a row that the query engine had to be asked for.
@@ -119,7 +124,7 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 		}
 		w := s.byID[x.Series]
 		if x.Hist != nil {
-			s.total += w.putHist(x.T)
+			s.total += w.putHistogram(x.T, x.Hist)
 		} else {
 			s.total += w.put(x.T, x.V)
 		}
@@ -194,7 +199,7 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 		}
 		w := s.window(x.Labels())
 		w.load(&s.cols)
-		if s.total += len(w.ts) + len(w.hist); s.size() > s.e.hub.opts.MaxSamples {
+		if s.total += len(w.ts) + w.histSize; s.size() > s.e.hub.opts.MaxSamples {
 			return errTooMuch
 		}
 	}
@@ -248,8 +253,8 @@ func (s *incremental) cut(t int64) {
 	for _, w := range s.order {
 		i, _ := slices.BinarySearch(w.ts, t)
 		w.ts, w.vs = w.ts[i:], w.vs[i:]
-		i, _ = slices.BinarySearch(w.hist, t)
-		w.hist = w.hist[i:]
+		i, _ = w.findHistogram(t)
+		w.deleteHistograms(0, i)
 	}
 }
 
@@ -285,18 +290,17 @@ func (s *incremental) steps(ctx context.Context, from, to int64) ([]*Step, error
 	return steps, nil
 }
 
-// step computes the result at t; false: the engine must be asked, for there are
-// histograms in it, or series that differ in the name alone.
+// step computes the result at t. It returns false if the query engine must do that, because floats and
+// native histograms are mixed or series differ only in the metric name, for example.
 func (s *incremental) step(t int64) ([]row, bool) {
 	s.pass++
 	var list []*output
-	from := t - s.chain.window
 	for _, w := range s.order {
-		if w.histIn(from, t) {
+		v, h, err := s.sample(w, t)
+		if err != nil {
 			return nil, false
 		}
-		v, ok := s.value(w, t)
-		if !ok {
+		if h == nil && exec.Absent(v) {
 			continue
 		}
 		o := w.out
@@ -304,25 +308,50 @@ func (s *incremental) step(t int64) ([]row, bool) {
 			return nil, false // two of one label set
 		}
 		o.pass, o.value = s.pass, v
+		o.setHistogram(h)
 		list = append(list, o)
 	}
 	for i := range s.chain.aggs {
-		list = s.fold(list, s.chain.aggs[i].op)
+		var ok bool
+		if list, ok = s.fold(list, &s.chain.aggs[i]); !ok {
+			return nil, false
+		}
 	}
 	rows := make([]row, len(list))
 	for i, o := range list {
 		rows[i] = row{labels: o.labels, value: Value{V: o.value}, slot: &o.named}
+		if o.hist != nil {
+			rows[i].value = Value{H: o.hist.Copy()}
+		}
 	}
 	return rows, true
 }
 
-func (s *incremental) value(w *window, t int64) (float64, bool) {
-	if s.chain.fn == nil {
-		return w.newest(t, s.chain.window)
+// sample computes the value of a series at t: a histogram, which is valid until the next call, or else
+// a float, which may be exec.Absent. An error means that the query engine must compute it.
+func (s *incremental) sample(w *window, t int64) (float64, *histogram.FloatHistogram, error) {
+	from, fn := t-s.chain.window, s.chain.fn
+	hists := w.histogramsBetween(from, t)
+	if fn == nil {
+		i, j := w.between(from, t)
+		if n := len(hists); n > 0 && (i == j || w.ts[j-1] < hists[n-1].t) {
+			s.fillHistograms(hists[n-1:]).At(0, &s.newest)
+			return 0, &s.newest, nil
+		} else if i < j {
+			return w.vs[j-1], nil, nil // a stale marker is absent
+		}
+		return staleMarker(), nil, nil
 	}
-	ts, vs := w.floats(t-s.chain.window, t, &s.buf)
-	if len(ts) == 0 {
-		return 0, false
+	switch ts, vs := w.floats(from, t, &s.buf); {
+	case len(hists) > 0 && len(ts) > 0:
+		return 0, nil, exec.ErrUnsupported
+	case len(hists) > 0:
+		return fn.OfHistograms(s.fillHistograms(hists), t)
+	case len(ts) > 0:
+		v, _ := fn.Of(ts, vs, t)
+		return v, nil, nil
 	}
-	return s.chain.fn.Of(ts, vs, t)
+	return staleMarker(), nil, nil
 }
+
+func staleMarker() float64 { return math.Float64frombits(value.StaleNaN) }

@@ -12,19 +12,22 @@ import (
 // window is one series of an incremental evaluation: its samples as far back as a step
 // can need them, in order of time, one a timestamp.
 type window struct {
-	labels labels.Labels
-	ts     []int64
-	vs     []float64
-	stale  int     // how many of vs are stale markers, at least
-	hist   []int64 // timestamps of histograms; none is in ts
-	out    *output // where its values go
+	labels   labels.Labels
+	ts       []int64
+	vs       []float64
+	stale    int               // how many of vs are stale markers, at least
+	hist     []histogramSample // at other timestamps than ts; stale markers are in vs
+	histSize int               // of hist, in samples
+	out      *output           // where its values go
 }
 
 // put stores a sample, which replaces what is at its timestamp, and returns by how
 // many samples the window has grown.
 func (w *window) put(t int64, v float64) int {
 	if len(w.hist) > 0 {
-		w.hist = remove(w.hist, t)
+		if i, found := w.findHistogram(t); found {
+			w.deleteHistograms(i, i+1)
+		}
 	}
 	if value.IsStaleNaN(v) {
 		w.stale++
@@ -42,36 +45,18 @@ func (w *window) put(t int64, v float64) int {
 	return 1
 }
 
-// putHist notes a histogram, in place of what is at its timestamp.
-func (w *window) putHist(t int64) int {
-	if i, found := slices.BinarySearch(w.ts, t); found {
-		w.ts, w.vs = slices.Delete(w.ts, i, i+1), slices.Delete(w.vs, i, i+1)
-	}
-	if i, found := slices.BinarySearch(w.hist, t); !found {
-		w.hist = slices.Insert(w.hist, i, t)
-	}
-	return 1 // at most; what is counted too much goes with the next trim
-}
-
-func remove(ts []int64, t int64) []int64 {
-	if i, found := slices.BinarySearch(ts, t); found {
-		return slices.Delete(ts, i, i+1)
-	}
-	return ts
-}
-
 // load makes the window what a selection says.
 func (w *window) load(c *model.Columns) {
 	w.ts, w.vs = append(w.ts[:0], c.T...), append(w.vs[:0], c.V...)
-	w.hist = w.hist[:0]
-	for i := range c.Hist {
-		w.hist = append(w.hist, c.Hist[i].T)
-	}
 	w.stale = 0
 	for _, v := range w.vs {
 		if value.IsStaleNaN(v) {
 			w.stale++
 		}
+	}
+	w.deleteHistograms(0, len(w.hist))
+	for i := range c.Hist {
+		w.putHistogram(c.Hist[i].T, &c.Hist[i])
 	}
 }
 
@@ -86,10 +71,10 @@ func (w *window) trim(t int64) int {
 		}
 	}
 	if len(w.hist) > 0 {
-		i, _ := slices.BinarySearch(w.hist, t)
-		w.hist = append(w.hist[:0], w.hist[i:]...)
+		i, _ := w.findHistogram(t)
+		w.deleteHistograms(0, i)
 	}
-	return len(w.ts) + len(w.hist)
+	return len(w.ts) + w.histSize
 }
 
 // between returns the positions in ts of the samples in (from, to].
@@ -109,24 +94,6 @@ func upTo(ts []int64, t int64) int {
 	from := max(to-step, 0)
 	i, _ := slices.BinarySearch(ts[from:to], t+1)
 	return from + i
-}
-
-// histIn reports whether there is a histogram in (from, to].
-func (w *window) histIn(from, to int64) bool {
-	if len(w.hist) == 0 {
-		return false
-	}
-	i, _ := slices.BinarySearch(w.hist, from+1)
-	return i < len(w.hist) && w.hist[i] <= to
-}
-
-// newest returns the sample at t: the newest in (t-lookback, t], if it is no stale marker.
-func (w *window) newest(t, lookback int64) (float64, bool) {
-	i, j := w.between(t-lookback, t)
-	if i == j || value.IsStaleNaN(w.vs[j-1]) {
-		return 0, false
-	}
-	return w.vs[j-1], true
 }
 
 // scratch holds a window's samples without its stale markers.
