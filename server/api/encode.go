@@ -45,6 +45,8 @@ type encoder struct {
 	// pack begins to compress the answer ahead; nil: that is not wanted, or has begun.
 	pack    func() *packing
 	packing *packing
+
+	bounds *promjson.BoundCache // allocated for the first native histogram
 }
 
 func (a *API) newEncoder() *encoder {
@@ -250,7 +252,10 @@ func (e *encoder) histogramPoint(t int64, h *histogram.FloatHistogram) {
 }
 
 func (e *encoder) histogram(h *histogram.FloatHistogram) {
-	e.buf = promjson.AppendHistogram(e.buf, h)
+	if e.bounds == nil {
+		e.bounds = new(promjson.BoundCache)
+	}
+	e.buf = e.bounds.AppendHistogram(e.buf, h)
 }
 
 func (e *encoder) exemplars(list []exemplar.QueryResult) error {

@@ -13,6 +13,33 @@ import (
 // [boundaries, lower, upper, count]; boundaries: 0 is (lower, upper], 1 is
 // [lower, upper), 2 is open and 3 closed at both ends.
 func AppendHistogram(b []byte, h *histogram.FloatHistogram) []byte {
+	return (*BoundCache)(nil).AppendHistogram(b, h)
+}
+
+// BoundCache avoids formatting the bucket bounds that many histograms share more than once. The zero
+// value is empty, and nil caches nothing. It is not safe for concurrent use.
+type BoundCache [1 << boundCacheBits]struct {
+	bits uint64
+	n    uint8
+	text [31]byte // AppendFloat writes at most 27 bytes
+}
+
+const boundCacheBits = 10
+
+func (c *BoundCache) appendBound(b []byte, f float64) []byte {
+	if c == nil {
+		return AppendFloat(b, f)
+	}
+	bits := math.Float64bits(f)
+	e := &c[bits*0x9e3779b97f4a7c15>>(64-boundCacheBits)] // Fibonacci hashing
+	if e.n == 0 || e.bits != bits {
+		e.bits, e.n = bits, uint8(len(AppendFloat(e.text[:0], f)))
+	}
+	return append(b, e.text[:e.n]...)
+}
+
+// AppendHistogram is like the function of the same name.
+func (c *BoundCache) AppendHistogram(b []byte, h *histogram.FloatHistogram) []byte {
 	b = append(b, `{"count":`...)
 	b = AppendFloat(b, h.Count)
 	b = append(b, `,"sum":`...)
@@ -35,9 +62,9 @@ func AppendHistogram(b []byte, h *histogram.FloatHistogram) []byte {
 			boundaries = '0'
 		}
 		b = append(b, '[', boundaries, ',')
-		b = AppendFloat(b, bucket.Lower)
+		b = c.appendBound(b, bucket.Lower)
 		b = append(b, ',')
-		b = AppendFloat(b, bucket.Upper)
+		b = c.appendBound(b, bucket.Upper)
 		b = append(b, ',')
 		b = AppendFloat(b, bucket.Count)
 		b = append(b, ']')
