@@ -36,10 +36,10 @@
 //
 // # Fallback to the Prometheus engine
 //
-// The columnar engine does not support rare features such as native histograms and experimental
-// functions. The embedded promql.Engine evaluates the smallest suitable subexpression that contains
-// them (fallback.go), or else the whole query. It reads through a [Queryable], which implements
-// Prometheus' storage interfaces.
+// The columnar engine does not support rare features such as experimental functions, or floats and
+// native histograms in one series. The embedded promql.Engine evaluates the smallest suitable
+// subexpression that contains them (fallback.go), or else the whole query. It reads through a
+// [Queryable], which implements Prometheus' storage interfaces.
 //
 // A Querier runs all selections of a query together, when the first is needed, so a selector that
 // appears twice returns the same samples. It decodes a series when its iterator is first advanced.
@@ -62,8 +62,9 @@
 //
 // The result equals that of a single evaluation, except for the last bits of sums. Each fragment
 // reads its own snapshot. If a fragment fails or its result could differ, the query reads the raw
-// samples instead. Results could differ for native histograms, for sums that may overflow, and for
-// HA pairs whose series may be stored on different nodes.
+// samples instead. Results could differ for native histograms with different zero thresholds or
+// custom bounds, for sums that may overflow, and for HA pairs whose series may be stored on different
+// nodes.
 //
 // The reader decides which node serves a shard, and handles slow or unreachable nodes. See package
 // cluster.
