@@ -369,3 +369,50 @@ func TestGarbageCollectionWaitsAfterStart(t *testing.T) {
 		}
 	})
 }
+
+// TestGarbageCollectionWithTier replaces tier objects every day. The server and all kept backups must stay
+// complete, and the restored directories must work without the object store.
+func TestGarbageCollectionWithTier(t *testing.T) {
+	for _, keep := range []time.Duration{gcTestKeep, 0} {
+		h := newHistory(t, 10, ObjectOptions{BackupKeep: gcTestKeep})
+		if keep == 0 {
+			h.store = objstoretest.NewMem(h.clock.Now)
+		}
+		h.must(h.db.Close())
+		h.opts.Objects = ObjectOptions{Store: h.store, BackupKeep: keep, TierAfter: 60 * 24 * time.Hour}
+		h.open()
+		deletedObjects := 0
+		for day := range 6 {
+			for i := range 4 {
+				h.writeAt(start.AddDate(0, 0, -120).Add(time.Duration(4*day+i) * time.Minute))
+			}
+			h.must(errors.Join(h.db.Flush(t.Context()), h.db.Maintain(t.Context()), h.db.MaintainTier(t.Context())))
+			if h.deleteSeries(); keep > 0 {
+				h.sync()
+			}
+			for _, key := range h.nextDay() {
+				deletedObjects += strings.Count(key, "/tier/")
+			}
+			h.must(h.db.Close())
+			h.opts.Objects.CacheBytes = -1
+			h.open()
+			if err := compareDB(h.db, h.now); err != nil {
+				t.Fatalf("keep %s, day %d: %v", keep, day, err)
+			}
+			if keep > 0 {
+				h.must(h.checkKept(h.store, true))
+			}
+		}
+		if deletedObjects == 0 || h.db.Stats().Tier.Blocks == 0 {
+			t.Fatalf("keep %s: deleted %d tier objects, and the tier has %+v", keep, deletedObjects, h.db.Stats().Tier)
+		}
+		if keep > 0 {
+			for _, key := range h.keys(bucket.KindTier) {
+				h.put(h.store, key, "x")
+			}
+			if problems, err := problemsOf(h.store); restoreAndCompare(h.store, pastPoint{}) == nil || err == nil && len(problems) == 0 {
+				t.Fatal("corrupt tier objects were not detected")
+			}
+		}
+	}
+}

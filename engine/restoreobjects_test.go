@@ -107,10 +107,16 @@ func (h *history) change(fn func() error) {
 
 func (h *history) write() {
 	h.t.Helper()
+	h.writeAt(h.clock.Now())
+}
+
+// writeAt writes samples within a second from a timestamp.
+func (h *history) writeAt(at time.Time) {
+	h.t.Helper()
 	h.change(func() error {
 		b := batchOf(h.rng, 0)
 		for i := range b.T {
-			b.T[i] += h.clock.Now().Sub(start).Milliseconds()
+			b.T[i] += at.Sub(start).Milliseconds()
 		}
 		note(h.now.samples, b)
 		_, err := h.db.Append(h.t.Context(), b)
@@ -190,6 +196,10 @@ func compareDir(fsys vfs.FS, dir string, want contents) error {
 		return err
 	}
 	defer db.Close()
+	return compareDB(db, want)
+}
+
+func compareDB(db *DB, want contents) error {
 	sel, err := db.Select(context.Background(), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
 	if err != nil {
 		return err
@@ -208,7 +218,9 @@ func compareDir(fsys vfs.FS, dir string, want contents) error {
 		got.samples[s.Labels().String()] = samples
 	}
 	for _, r := range db.Records("") {
-		got.records[r.Key] = string(r.Value)
+		if db.owner == nil || isBackedUp(r.Key) {
+			got.records[r.Key] = string(r.Value)
+		}
 	}
 	if got, want = got.clone(), want.clone(); !maps.Equal(got.records, want.records) {
 		return fmt.Errorf("records are %v, want %v", got.records, want.records)
