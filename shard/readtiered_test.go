@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -32,11 +33,12 @@ func (w *pairWorld) readSenders(c *model.Columns, win model.Windows, ms ...*labe
 	sel, err := w.replicas[0].Select(w.t.Context(), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Matchers: ms})
 	w.must(err)
 	defer func() { w.must(sel.Close()) }()
-	for rest := sel.Series; len(rest) > 0; {
-		var senders []model.Series
-		for kind := rest[0].Labels().Get("kind"); len(rest) > 0 && rest[0].Labels().Get("kind") == kind; rest = rest[1:] {
-			senders = append(senders, rest[0])
-		}
+	byKind := map[string][]model.Series{}
+	for _, s := range sel.Series {
+		byKind[s.Labels().Get("kind")] = append(byKind[s.Labels().Get("kind")], s)
+	}
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		senders := byKind[kind]
 		if c.Reset(); win == (model.Windows{}) {
 			w.must(senders[0].Read(c))
 			out = append(out, evaluate(c, &model.Windows{First: w.now, Width: 2 * w.now, Count: 1, Need: model.NeedAll}))

@@ -3,7 +3,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -28,7 +27,8 @@ func TestTieredQueryFaults(t *testing.T) {
 			params := url.Values{"query": {expr}, "start": {fmt.Sprint(x.windows[0] / 1000)}, "end": {fmt.Sprint(x.windows[0]/1000 + 10)}, "step": {"1"}}
 			want := func(path string, status int, texts ...string) string {
 				t.Helper()
-				got, body := statusAndBody(t, s.base+path)
+				res, err := http.Get(s.base + path)
+				got, body := answered(t, res, err)
 				for _, text := range texts {
 					if got != status || !strings.Contains(body, text) {
 						t.Errorf("%s: got %d %s; want %d and %q", path, got, body, status, text)
@@ -68,22 +68,4 @@ func TestTieredQueryFaults(t *testing.T) {
 			}
 		})
 	}
-}
-
-func statusAndBody(t *testing.T, url string) (int, string) {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	var body strings.Builder
-	if _, err := io.Copy(&body, res.Body); err != nil {
-		t.Fatal(err)
-	}
-	return res.StatusCode, body.String()
 }
