@@ -177,9 +177,9 @@ func (r *windowReader) predict(s *seriesReader, dst *model.Columns, w *model.Win
 }
 
 // omitObject records that a read continues without a chunk that the object store did not return. It
-// returns false if the read must fail.
+// returns false if the read must fail. A rewrite has no plan, and must fail whatever its context allows.
 func (r *seriesReader) omitObject(b *liveBlock, err error) bool {
-	if r.ctx == nil || !errors.Is(err, model.ErrObjectStore) {
+	if r.plan == nil || !errors.Is(err, model.ErrObjectStore) {
 		return false
 	}
 	o, _ := model.OmissionsOf(r.ctx)

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -148,5 +149,11 @@ func TestTieredReadsArePlanned(t *testing.T) {
 	}
 	if got := model.Omitted(ctx); len(got) != 1 || !strings.Contains(got[0], "lifecycle rule") {
 		t.Errorf("warnings %q", got)
+	}
+	w.apply(AppendSealOp(nil, 0, 2*dayMillis-1))
+	w.flush(r)
+	seal, _ := r.OpenSeal()
+	if _, err := r.Upload(ctx, seal.Index, "incomplete"); !errors.Is(err, objstore.ErrArchived) {
+		t.Errorf("rewriting an unreadable object in a context that allows omissions returned %v", err)
 	}
 }
