@@ -16,15 +16,19 @@ func aligned(a, b *histogram.FloatHistogram) bool {
 		regular(a) && regular(b)
 }
 
-// regular reports whether h has neither empty spans nor buckets inside its zero bucket. FloatHistogram
-// treats both differently in the receiver and in the argument.
+// maxIndex is far beyond the bucket of any finite value, and small enough that distances fit an int32.
+const maxIndex = 1 << 29
+
+// regular reports whether h has no empty spans, no buckets inside its zero bucket and no indexes that
+// could overflow. FloatHistogram treats these differently in the receiver and in the argument.
 func regular(h *histogram.FloatHistogram) bool {
 	return (len(h.PositiveSpans) == 0 || regularSpans(h, h.PositiveSpans)) && (len(h.NegativeSpans) == 0 || regularSpans(h, h.NegativeSpans))
 }
 
 func regularSpans(h *histogram.FloatHistogram, spans []histogram.Span) bool {
+	end := int64(0)
 	for i, s := range spans {
-		if s.Length == 0 || i > 0 && s.Offset < 0 {
+		if end += int64(s.Offset) + int64(s.Length); s.Length == 0 || i > 0 && s.Offset < 0 || max(end, -end) > maxIndex {
 			return false
 		}
 	}
@@ -70,9 +74,9 @@ type spanBuilder struct {
 
 // with adds the indexes in [from, to). Ranges may overlap, but must be ordered by from.
 func (b spanBuilder) with(from, to int32) spanBuilder {
-	if n := len(b.spans); n == 0 || from > b.end {
+	if n := len(b.spans); n == 0 || from-b.end > 0 { // differences are correct even if the indexes overflow
 		b.spans, b.end = append(b.spans, histogram.Span{Offset: from - b.end, Length: uint32(to - from)}), to
-	} else if to > b.end {
+	} else if to-b.end > 0 {
 		b.spans[n-1].Length += uint32(to - b.end)
 		b.end = to
 	}
