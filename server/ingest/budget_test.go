@@ -211,6 +211,14 @@ func TestInvalidHistogramDoesNotStopImport(t *testing.T) {
 	require.Equal(t, []float64{1}, s.batches[0].V)
 }
 
+func TestNaNZeroThresholdIsRejected(t *testing.T) {
+	s := &recorder{}
+	code, text := send(newHandler(t, s, nil), "/api/v1/import", `{"metric":{"__name__":"h"},"histograms":["KQAAAAAAAPh/",""]}`)
+	require.Equal(t, 400, code)
+	require.Contains(t, text, "the zero threshold is NaN")
+	require.Len(t, s.batches[0].Hist, 1)
+}
+
 func TestInfluxLabels(t *testing.T) {
 	for _, c := range []struct {
 		uri, body string

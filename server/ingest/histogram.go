@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -265,7 +266,14 @@ func errHistogram(h *model.HistogramSample, reason error) error {
 	return fmt.Errorf("%w: histogram at %s: %w", model.ErrBadSample, model.Moment(h.T), reason)
 }
 
+// errZeroThreshold rejects a histogram that Prometheus considers valid, but whose addition to any other
+// histogram never terminates.
+var errZeroThreshold = errors.New("the zero threshold is NaN")
+
 func validate(h *model.HistogramSample) error {
+	if h.H != nil && math.IsNaN(h.H.ZeroThreshold) || h.FH != nil && math.IsNaN(h.FH.ZeroThreshold) {
+		return errZeroThreshold
+	}
 	if h.H != nil {
 		return h.H.Validate()
 	}
