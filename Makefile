@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-cluster bench-live bench-import peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-objects bench-cluster bench-live bench-import peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -102,7 +102,8 @@ cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9
 LAZY_GC := GOGC=400
 
 # Prometheus is built without service discovery, because the cloud SDKs are slow to compile. For the same
-# reason, rclone comes from conda-forge if possible; Debian's version has no S3 server.
+# reason, versitygw is not optimized, and rclone comes from conda-forge if possible.
+# Debian's version has no S3 server.
 setup: ## install Prometheus and two S3 servers for the tests; as root, also install the other test tools
 	@mkdir -p $(CACHE)/bin
 	@missing=; for p in prometheus-node-exporter prometheus-alertmanager chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
@@ -111,7 +112,7 @@ setup: ## install Prometheus and two S3 servers for the tests; as root, also ins
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
 	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] || \
 		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w $(PROMETHEUS) $(PROMTOOL) || true
-	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -ldflags=-w $(VERSITYGW) || true
+	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -gcflags='github.com/...=-N -l -dwarf=false' -ldflags=-w $(VERSITYGW) || true
 	@[ -x $(CACHE)/bin/rclone ] || { command -v micromamba >/dev/null && \
 		micromamba create -qy -p $(CACHE)/rclone -c conda-forge rclone=$(RCLONE) && ln -sf ../rclone/bin/rclone $(CACHE)/bin/; } || \
 		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -ldflags=-w github.com/rclone/rclone@v$(RCLONE) || true
@@ -254,6 +255,9 @@ bench-months: build peers ## compare queries over months and years with Victoria
 
 bench-histograms: build setup ## compare native histograms with Prometheus: queries, disk, CPU time and memory
 	go run ./bench histograms $(call save,histograms)
+
+bench-objects: build setup ## measure continuous backup and the object-store tier; DATA=DIR as for bench-months
+	go run ./bench objects $(if $(DATA),--data $(DATA)) $(call save,objects)
 
 bench-import: build peers $(PEERS)/vmctl ## compare migration from Prometheus with VictoriaMetrics and vmctl
 	go run ./bench import $(call save,import)

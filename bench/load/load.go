@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"syscall"
 	"time"
 
@@ -24,6 +25,13 @@ type Result struct {
 	Wall      time.Duration
 	LoaderCPU time.Duration // user and system time of this process
 	Retries   int64         // bodies sent again after a 5xx answer
+	P99       time.Duration // 99th percentile of the latency of a body, including its retries
+}
+
+// laneResult is the result of one lane.
+type laneResult struct {
+	Result
+	latencies []time.Duration
 }
 
 // ErrBehind reports a load that was not kept up with.
@@ -39,7 +47,7 @@ func Send(ctx context.Context, base string, f *workload.File, lanes int) (Result
 // goes. It fails with ErrBehind when the sending took a twentieth longer than that.
 func Offer(ctx context.Context, base string, f *workload.File, lanes int, rate float64) (Result, error) {
 	cpu, begin := selfCPU(), time.Now()
-	results := make([]Result, lanes)
+	results := make([]laneResult, lanes)
 	lane, all := make([]int64, lanes), int64(0)
 	for i := range lanes {
 		for _, b := range f.Lane(i) {
@@ -63,9 +71,14 @@ func Offer(ctx context.Context, base string, f *workload.File, lanes int, rate f
 		return Result{}, err
 	}
 	out := Result{Wall: time.Since(begin), LoaderCPU: selfCPU() - cpu}
+	var latencies []time.Duration
 	for _, r := range results {
 		out.Samples += r.Samples
 		out.Retries += r.Retries
+		latencies = append(latencies, r.latencies...)
+	}
+	if slices.Sort(latencies); len(latencies) > 0 {
+		out.P99 = latencies[len(latencies)*99/100]
 	}
 	if planned := float64(out.Samples) / rate; rate > 0 && out.Wall.Seconds() > 1.05*planned {
 		return out, fmt.Errorf("%w: took %.1f s instead of %.1f s", ErrBehind, out.Wall.Seconds(), planned)
@@ -74,7 +87,7 @@ func Offer(ctx context.Context, base string, f *workload.File, lanes int, rate f
 }
 
 // sendLane sends one lane's bodies, each not before it is due; nil: at once.
-func sendLane(ctx context.Context, base string, f *workload.File, lane int, due func(samples int64) time.Time, out *Result) error {
+func sendLane(ctx context.Context, base string, f *workload.File, lane int, due func(samples int64) time.Time, out *laneResult) error {
 	transport := &http.Transport{MaxConnsPerHost: 1, DisableCompression: true, WriteBufferSize: 128 << 10}
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport}
@@ -87,6 +100,7 @@ func sendLane(ctx context.Context, base string, f *workload.File, lane int, due 
 		if due != nil {
 			time.Sleep(time.Until(due(out.Samples)))
 		}
+		begin := time.Now()
 		for {
 			status, err := Post(ctx, client, base, buf)
 			if err != nil {
@@ -103,6 +117,7 @@ func sendLane(ctx context.Context, base string, f *workload.File, lane int, due 
 			}
 		}
 		out.Samples += int64(b.Samples)
+		out.latencies = append(out.latencies, time.Since(begin))
 	}
 	return nil
 }
