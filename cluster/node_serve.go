@@ -225,7 +225,7 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	case rpc.KindHashOf:
 		respond(g.answerHash(m.Data))
 	case rpc.KindVerifyObject:
-		go func() { respond(nil, n.answerVerifyObject(ctx, g, m.Data)) }()
+		n.wg.Go(func() { respond(nil, n.answerVerifyObject(ctx, g, m.Data)) }) // it uses the shard's files
 	case rpc.KindUsesTier:
 		go func() { respond(nil, n.answerUsesTier(g)) }()
 	case rpc.KindAllow:

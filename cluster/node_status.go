@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -42,6 +43,9 @@ type NodeStatus struct {
 	Replicas int                 `json:"replicas"`        // shards that the map has there
 	Leads    int                 `json:"leads"`           // groups
 	Bytes    int64               `json:"bytes"`           // of its replicas, on disk and in memory
+	// TierBytes is the size of its replicas' blocks in the object-store tier, which is not part of Bytes.
+	TierBytes int64  `json:"tierBytes,omitempty"`
+	TierError string `json:"tierError,omitempty"` // a current failure of the tier
 }
 
 // PeerStatus describes another node.
@@ -67,6 +71,9 @@ type GroupStatus struct {
 	Staleness float64  `json:"stalenessSeconds"`
 	Members   []Member `json:"members"`
 	Note      string   `json:"note,omitempty"` // that of the member which From is
+	// TierBytes and TierError are those of NodeStatus, for the replica on From.
+	TierBytes int64  `json:"tierBytes,omitempty"`
+	TierError string `json:"tierError,omitempty"`
 }
 
 // Member of a group; what the node itself has not said is missing.
@@ -137,6 +144,7 @@ func (n *Node) nodeStatus(m *placement.Map, name string, said map[string][]Group
 	}
 	for i := range groups {
 		s.Bytes += groups[i].Bytes
+		s.TierBytes, s.TierError = s.TierBytes+groups[i].TierBytes, cmp.Or(s.TierError, groups[i].TierError)
 		if groups[i].Leads {
 			s.Leads++
 		}
@@ -221,6 +229,7 @@ func (g *group) status(now time.Time) GroupStatus {
 		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.staleness(now).Seconds(), Note: g.node.notes.text(g.id)}
 	if g.id != uint64(metaStream) {
 		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()
+		s.TierBytes, s.TierError = g.node.replicas.Tier(int(g.id))
 	}
 	if f := g.raft.GetConfiguration(); f.Error() == nil {
 		for _, m := range f.Configuration().Servers {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
@@ -91,6 +93,10 @@ func TestTierStoresOneCopy(t *testing.T) {
 	c.awaitTier(1, 1, "n1", "n2", "n3")
 	if stored, one := c.tierBytes(), c.nodes["n1"].db.Stats().Tier.Bytes; stored != one {
 		t.Errorf("the bucket has %d bytes for a block of %d", stored, one)
+	}
+
+	if n := c.nodes["n1"].node.Status(t.Context()).Nodes[2]; n.TierBytes != c.tierBytes() || n.TierError != "" {
+		t.Errorf("the status has %+v", n)
 	}
 
 	gets := c.store.Requests(objstoretest.Get)
@@ -204,8 +210,34 @@ func TestTierRequiresAQuorum(t *testing.T) {
 		}
 		return nil
 	})
+	if n := c.nodes["n1"].node.Status(t.Context()).Nodes[2]; !strings.Contains(n.TierError, "object-store.url") {
+		t.Errorf("the status has %+v", n)
+	}
 	c.sameHashes()
 	c.checkAll()
+}
+
+// TestPurgeOnAFollowerWaitsForTheTier runs in real time, so the leader uploads the window by itself.
+func TestPurgeOnAFollowerWaitsForTheTier(t *testing.T) {
+	t.Parallel()
+	c, store := emptyTrio(t, Options{}, nil), objstoretest.NewMem(time.Now)
+	c.engine = func(_ string, o *engine.Options) {
+		o.Shards, o.Objects = 1, engine.ObjectOptions{Store: store, TierAfter: time.Hour}
+	}
+	c.startAll()
+	c.await("readiness", c.nodes["n1"].node.Ready)
+	c.mustWrite("n1", 0, 300)
+	(&tierTrio{trio: c}).awaitTier(1, 1, "n1", "n2", "n3")
+	_, name := c.leaderOf(0)
+	follower := c.nodes[name]
+	samples := follower.db.Stats().Objects.Samples
+	if err := follower.db.Delete(t.Context(), [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "s", "0")}}, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	err := follower.db.Purge(t.Context(), follower.node.SyncAll)
+	if st := follower.db.Stats(); err != nil || st.Deletes > 0 || st.Objects.Samples != samples-1 {
+		t.Errorf("Purge returned %v, and left %d deletes and %d of %d samples", err, st.Deletes, st.Objects.Samples, samples)
+	}
 }
 
 func TestConfirmObjectComparesSamples(t *testing.T) {

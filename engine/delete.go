@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -105,11 +106,11 @@ func (db *DB) purgeShards(ctx context.Context) error {
 		b := db.Stats().BlockBytes
 		return b[shard.Hot] + b[shard.Warm] + b[shard.Cold]
 	}
-	for {
+	for deadline := db.opts.Clock.Now().Add(tierPurgeWait); ; {
 		var postponed error
 		before := blockBytes()
 		for i := range db.shards {
-			if err := db.purgeShard(ctx, i); errors.Is(err, model.ErrUnavailable) {
+			if err := db.purgeShard(ctx, i, deadline); errors.Is(err, model.ErrUnavailable) {
 				postponed = err
 			} else if err != nil {
 				return err
@@ -121,8 +122,9 @@ func (db *DB) purgeShards(ctx context.Context) error {
 	}
 }
 
-func (db *DB) purgeShard(ctx context.Context, i int) (err error) {
-	s, deadline := db.shards[i], db.opts.Clock.Now().Add(tierPurgeWait)
+// purgeShard waits until the deadline for another node to replace the shard's objects.
+func (db *DB) purgeShard(ctx context.Context, i int, deadline time.Time) (err error) {
+	s := db.shards[i]
 	for done := s.Stats().Deletes == 0; !done && err == nil; {
 		if err = db.claimSpace(s.FlushBytes()); err == nil {
 			err = db.flushShard(ctx, i) // only deletes in the manifest are applied to blocks
@@ -130,8 +132,11 @@ func (db *DB) purgeShard(ctx context.Context, i int) (err error) {
 		if err == nil {
 			done, err = s.Purge(ctx)
 		}
-		if errors.Is(err, shard.ErrSealed) {
-			err = db.tier.purge(ctx, i, deadline)
+		for errors.Is(err, shard.ErrSealed) {
+			if err := db.tier.purge(ctx, i, deadline); err != nil {
+				return err
+			}
+			done, err = s.Purge(ctx)
 		}
 	}
 	return err

@@ -20,7 +20,7 @@ const (
 	minTierBackoff = 10 * time.Second
 	maxTierBackoff = 10 * time.Minute
 	// resealInterval is the minimum time between two seals of a window because of late samples, so that
-	// an import does not upload the window after every flush.
+	// an import does not upload the window after every flush. A window that has doubled does not wait.
 	resealInterval = time.Hour
 	// tierPurgeWait is how long Purge waits for other nodes to replace a shard's objects.
 	tierPurgeWait = 5 * time.Minute

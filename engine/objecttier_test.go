@@ -108,7 +108,10 @@ func (s *tierServer) tierKeys() (keys []string) {
 // awaitTiered waits until both windows of each shard are in the store.
 func (s *tierServer) awaitTiered() {
 	s.t.Helper()
-	s.wait(maxTierBackoff + time.Minute)
+	s.wait(maintainTick + 2*tick)
+	for i := 0; i < 10 && s.Stats().Tier.Error != ""; i++ {
+		s.wait(maxTierBackoff / 10)
+	}
 	if st := s.Stats().Tier; st.Blocks != 2*uploaderShards || st.Windows != st.Blocks || st.Pending > 0 || st.Error != "" {
 		s.t.Fatalf("the tier has %+v", st)
 	}
@@ -221,6 +224,29 @@ func TestTierDoesNotWaitForTheStore(t *testing.T) {
 	}
 }
 
+// TestStartupWithNewRulesDoesNotWait covers the count of the samples that a new rule deletes.
+func TestStartupWithNewRulesDoesNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTierServer(t)
+		s.awaitTiered()
+		s.must(s.Close())
+		s.store.Inject(func(ctx context.Context, _ objstoretest.Request) objstoretest.Fault {
+			<-ctx.Done()
+			return objstoretest.Fault{Err: ctx.Err()}
+		})
+		s.objects.CacheBytes, s.more = -1, func(o *Options) {
+			o.DisableRollups, o.RetentionRules = true, []model.RetentionRule{{Keep: time.Since(time.UnixMilli(s.start)) - 600*time.Hour}}
+		}
+		start, gets := time.Now(), s.store.Requests(objstoretest.Get)
+		if s.open(); time.Since(start) > 0 {
+			t.Errorf("startup waited for the store for %s of virtual time", time.Since(start))
+		}
+		if s.wait(time.Second); s.store.Requests(objstoretest.Get) == gets || s.Stats().Withheld == nil {
+			t.Errorf("the samples are not being counted; withheld: %+v", s.Stats().Withheld)
+		}
+	})
+}
+
 func TestTierRejectsWrongBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTierServer(t)
@@ -260,7 +286,7 @@ func TestTierWithWrongSettings(t *testing.T) {
 			s.restart()
 			s.write(-40 * 24 * 3600_000) // for another window
 			s.must(s.Flush(t.Context()))
-			s.wait(5 * time.Minute)
+			s.wait(firstAudit + tick)
 			s.wantError(c.want)
 			if err := s.verify(); !errors.Is(err, model.ErrObjectStore) || s.shards[0].Quarantined() > 0 {
 				t.Errorf("a read returned %v", err)

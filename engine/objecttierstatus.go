@@ -41,19 +41,30 @@ func (t *objectTier) status(st *Stats) TierStatus {
 	o := st.Objects
 	out := TierStatus{Blocks: o.Blocks, Bytes: o.Bytes, Windows: o.Windows, Pending: o.Pending, Failures: t.failures.Load(),
 		Downloading: t.db.opts.Objects.TierAfter == 0 && t.db.bucket != nil && o.Windows+o.Blocks > 0}
+	out.Error = t.failure(t.shards)
+	return out
+}
+
+// failure describes a current failure of the store or of one of the shards, or returns "".
+func (t *objectTier) failure(shards []shardTier) string {
 	err := t.unconfigured()
 	if failed := t.audit.failed.Load(); err == nil && failed != nil {
 		err = *failed
 	}
-	for i := range t.shards {
-		t.shards[i].mu.Lock()
-		err = cmp.Or(err, t.shards[i].mu.err)
-		t.shards[i].mu.Unlock()
+	for i := range shards {
+		shards[i].mu.Lock()
+		err = cmp.Or(err, shards[i].mu.err)
+		shards[i].mu.Unlock()
 	}
-	if err != nil {
-		out.Error = err.Error()
+	if err == nil {
+		return ""
 	}
-	return out
+	return err.Error()
+}
+
+// Tier returns TierStatus.Bytes and TierStatus.Error for the local replica of one shard.
+func (r *Replicas) Tier(i int) (bytes int64, failure string) {
+	return r.db.shards[i].Stats().Objects.Bytes, r.db.tier.failure(r.db.tier.shards[i : i+1])
 }
 
 func tierFigures() []figure {

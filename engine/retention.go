@@ -114,7 +114,11 @@ func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byt
 // changed, because senders discard samples that are rejected as too old. In a cluster, the leaders'
 // regular upkeep does this.
 func (db *DB) upkeepAtStart(ctx context.Context) {
-	if st := db.Stats(); db.opts.Replicate == nil && (st.RulesPending || st.Cut > db.opts.Clock.Now().Add(cutMargin).UnixMilli()) {
+	switch st, now := db.Stats(), db.opts.Clock.Now(); {
+	case db.opts.Replicate != nil || !st.RulesPending && st.Cut <= now.Add(cutMargin).UnixMilli():
+	case st.Objects.Blocks > 0 && st.Withheld != nil: // counting the affected samples can read the object store
+		db.wg.Go(func() { db.tryUpkeep(ctx) })
+	default:
 		db.tryUpkeep(ctx)
 	}
 }

@@ -25,6 +25,9 @@ func (s *Shard) SyncObjects(ctx context.Context, tiered bool) error {
 	var errs []error
 	for _, r := range s.tierer.dueReplacements(tiered) {
 		err := s.tierer.replace(ctx, r)
+		if err == nil && r.tiered && r.name != "" && slices.ContainsFunc(s.tierer.dueReplacements(true), func(x replacement) bool { return x.seal.Index == r.seal.Index }) {
+			err = errors.New("the new index or rollup file cannot be read; check the disk") // or it would be downloaded again and again
+		}
 		if err == nil {
 			continue
 		}

@@ -104,7 +104,7 @@ const resealShare = 20
 // A DueSeal is a cold window that should be sealed.
 type DueSeal struct {
 	model.TimeRange
-	// Late reports that the only reason is late samples, so the seal can wait.
+	// Late reports that the only reason is late samples, and that the object has more samples than those.
 	Late bool
 }
 
@@ -138,7 +138,8 @@ func (s *Shard) DueSeals(before int64) (due []DueSeal, err error) {
 		case slices.ContainsFunc(blocks, func(b *liveBlock) bool { return b.outdated.Load() || s.blocks.awaitsPurge(m, b) }):
 			due = append(due, w)
 		default:
-			if w.Late = manyLate(applied[i], blocks); w.Late {
+			if stored, late := countLate(applied[i], blocks); late > 0 && late*resealShare >= stored {
+				w.Late = late < stored
 				due = append(due, w)
 			}
 		}
@@ -160,8 +161,8 @@ func (bs *blockSet) awaitsPurge(m *Manifest, b *liveBlock) bool {
 	return bs.suspect(b, err) == nil && n > 0
 }
 
-func manyLate(s Seal, blocks []*liveBlock) bool {
-	var stored, late int64
+// countLate counts the samples of a window's blocks that a seal covers, and the others.
+func countLate(s Seal, blocks []*liveBlock) (stored, late int64) {
 	for _, b := range blocks {
 		if s.covers(&b.ref) {
 			stored += b.ref.Samples
@@ -169,5 +170,5 @@ func manyLate(s Seal, blocks []*liveBlock) bool {
 			late += b.ref.Samples
 		}
 	}
-	return late > 0 && late*resealShare >= stored
+	return stored, late
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // stagedSuffix marks the files of an upload or adoption in progress. Startup removes them.
@@ -59,7 +60,10 @@ func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error
 		return nil, err
 	}
 	defer t.blocks.maintain.give()
-	m := t.blocks.manifest
+	m, live := t.blocks.manifest, t.blocks.live.current().blocks
+	if len(live) != len(m.Blocks) { // the window would appear to be empty
+		return nil, model.ErrClosed
+	}
 	s := m.Seals.find(index)
 	if s == nil || !s.open() {
 		return nil, fmt.Errorf("the seal at log index %d is not open on this replica", index)
@@ -68,7 +72,7 @@ func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error
 		Dedups:    m.Dedups[:stage(m.Dedups, 0, index)],
 		Retention: &Retention{Rules: s.Rules, Former: m.Retention.formerWhere(func(f FormerRules) bool { return f.Index <= index })}}
 	var blocks []*liveBlock
-	for i, b := range t.blocks.live.current().blocks {
+	for i, b := range live {
 		if !s.covers(&b.ref) {
 			continue
 		}

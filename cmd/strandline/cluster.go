@@ -99,6 +99,12 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		if n.Waits != "" {
 			fmt.Fprintf(w, "\nnode %s is starting; %s\n", n.Name, n.Waits)
 		}
+		if n.TierBytes > 0 {
+			fmt.Fprintf(w, "\nnode %s has %d more bytes in the object-store tier, shared with the other replicas\n", n.Name, n.TierBytes)
+		}
+		if n.TierError != "" {
+			fmt.Fprintf(w, "\nthe object-store tier is failing on node %s: %s\n", n.Name, n.TierError)
+		}
 		if n.State == "draining" && n.Replicas > 0 && !s.Plan.Open() {
 			fmt.Fprintf(w, "\nnode %s is marked for draining, but no plan is in progress: run `strandline cluster rebalance` to continue, or `strandline cluster add %[1]s` to keep the node\n", n.Name)
 		}

@@ -172,7 +172,10 @@ func Dump(fsys vfs.FS, path string, w io.Writer, verbose bool) (err error) {
 	defer func() { err = errors.Join(err, r.Close()) }()
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
-	if err := enc.Encode(r.meta); err != nil || !verbose {
+	if err = enc.Encode(r.meta); err == nil && r.Tiered() {
+		_, err = fmt.Fprintf(w, "This file is only the index. The samples are in the object store: %s\n", r.Descriptor())
+	}
+	if err != nil || !verbose {
 		return err
 	}
 	for ord := range uint32(r.meta.Series) {
