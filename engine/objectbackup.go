@@ -35,9 +35,10 @@ type streamProgress struct {
 	Shipper string `json:"shipper,omitempty"` // the node that uploads the log; "" before the first attempt
 	Start   uint64 `json:"start,omitempty"`   // the bucket has all entries above Start, up to Shipped
 	Shipped uint64 `json:"shipped,omitempty"`
-	Time    int64  `json:"time,omitempty"`   // no entry above Shipped had been applied by then
-	Limit   uint64 `json:"limit,omitempty"`  // the bucket has no entry or state above it
-	Chains  uint64 `json:"chains,omitempty"` // objectState.Chains before the last segment
+	Time    int64  `json:"time,omitempty"`  // no entry above Shipped had been applied by then
+	Limit   uint64 `json:"limit,omitempty"` // the bucket has no entry or state above it
+	// The counters of objectState that the last section of this shard follows.
+	segmentCounts
 	// Broken is the recovery point while the chain is incomplete, or 0 if there has never been one.
 	Broken int64 `json:"broken,omitempty"`
 
@@ -66,7 +67,7 @@ type objectBackup struct {
 
 // prepareObjects must be called after the WAL is opened and before anything is appended to it.
 func (db *DB) prepareObjects() {
-	if db.opts.Objects.Store == nil {
+	if db.opts.Objects.Store == nil || db.meta == nil { // Check opens the WAL without the metadata.
 		return
 	}
 	db.owner, db.gc = newStoreOwner(db), &objectCollector{db: db}

@@ -228,6 +228,7 @@ func TestLogShippingLosesAtMostAMinute(t *testing.T) {
 			}
 		}
 		u.must(u.Close()) // ships the rest
+		u.must(Check("/data", &u.opts, func(path string, err error) { t.Errorf("%s: %v", path, err) }))
 		for value, at := range times {
 			key := first[value%uploaderShards]
 			if before, after := u.replay(key, at-1), u.replay(key, at); len(before) != value || len(after) != value+1 {

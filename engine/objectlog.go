@@ -54,11 +54,15 @@ type logShipper struct {
 	}
 }
 
-// shipWait measures how long a stream has had unshipped entries without any progress.
+// shipWait measures how long a stream has needed a shipment without any progress.
 type shipWait struct {
-	shipper string
-	shipped uint64
-	since   time.Time // zero if nothing is waiting
+	shipper           string
+	shipped, segments uint64
+	since             time.Time // zero if nothing is waiting
+}
+
+func (w *shipWait) matches(p *streamProgress) bool {
+	return !w.since.IsZero() && w.shipper == p.Shipper && w.shipped == p.Shipped && w.segments == p.Segments
 }
 
 type recordChange struct {
@@ -227,12 +231,12 @@ func (l *logShipper) anyPending() bool {
 	return false
 }
 
-// waited reports whether a stream has had unshipped entries, and the progress p, for the duration d.
+// waited reports whether a stream has needed a shipment, and had the progress p, for the duration d.
 func (l *logShipper) waited(i int, p *streamProgress, d time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w := l.mu.waits[i]
-	return !w.since.IsZero() && w.shipper == p.Shipper && w.shipped == p.Shipped && l.db.elapsed(w.since, d)
+	return w.matches(p) && l.db.elapsed(w.since, d)
 }
 
 // takes reports whether this node should ship a stream. With all, it does not wait for another node.
@@ -240,7 +244,7 @@ func (l *logShipper) takes(i int, p *streamProgress, all bool) bool {
 	switch {
 	case !l.holds(i):
 		return false
-	case p.Shipper == "":
+	case p.Shipper == "" || p.Shipper == standaloneNode:
 		return true
 	case l.db.opts.Replicate != nil && l.hasGap(i, p): // Another replica may still have the entries.
 		return l.waited(i, p, 2*shipTakeover)
@@ -257,10 +261,10 @@ func (l *logShipper) due() (due bool) {
 		p := &state.Streams[i]
 		last, bytes, kept := s.snapshot()
 		l.mu.Lock()
-		if w := &l.mu.waits[i]; last <= p.Shipped {
+		if w := &l.mu.waits[i]; last <= p.Shipped && (i == l.meta() || p.Segments == state.Segments) {
 			*w = shipWait{}
-		} else if w.since.IsZero() || w.shipper != p.Shipper || w.shipped != p.Shipped {
-			*w = shipWait{p.Shipper, p.Shipped, l.db.opts.Clock.Now()}
+		} else if !w.matches(p) {
+			*w = shipWait{p.Shipper, p.Shipped, p.Segments, l.db.opts.Clock.Now()}
 		}
 		l.mu.Unlock()
 		if !l.takes(i, p, false) {
@@ -310,8 +314,8 @@ func (l *logShipper) bounds() []shipBound {
 
 // shipment is one call of ship.
 type shipment struct {
-	state  *objectState // after the last change by this shipment
-	chains uint64       // objectState.Chains before the bounds were taken
+	state  *objectState  // after the last change by this shipment
+	counts segmentCounts // when the bounds were taken, plus the segments of this shipment
 	bounds []shipBound
 	shards []int // those that this node has taken
 	// force requests a segment even if there are no entries.
@@ -328,7 +332,7 @@ func (l *logShipper) ship(ctx context.Context, all bool) (err error) {
 		return context.Cause(ctx)
 	}
 	before := l.db.owner.current()
-	sh := &shipment{chains: before.Chains, bounds: l.bounds(), force: all}
+	sh := &shipment{counts: before.segmentCounts, bounds: l.bounds(), force: all}
 	var skipped []int
 	var withMeta bool
 	sh.state, err = l.db.owner.claim(ctx, func(s *objectState) {
@@ -344,7 +348,7 @@ func (l *logShipper) ship(ctx context.Context, all bool) (err error) {
 			if i == l.meta() {
 				withMeta = sh.bounds[i].last > p.Shipped
 			} else {
-				sh.shards, sh.force = append(sh.shards, i), sh.force || p.Chains < s.Chains
+				sh.shards, sh.force = append(sh.shards, i), sh.force || p.segmentCounts != s.segmentCounts
 			}
 		}
 	})
@@ -354,6 +358,9 @@ func (l *logShipper) ship(ctx context.Context, all bool) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if sh.state.Store != before.Store {
+		sh.counts = segmentCounts{}
 	}
 	if withMeta {
 		err = l.shipMeta(ctx, sh.state)
@@ -389,10 +396,16 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 		if err := l.db.putEncoded(ctx, segment.Key, func() ([]byte, error) { return segment.Encode(data...) }); err != nil {
 			return err
 		}
+		count := uint64(0)
+		if slices.ContainsFunc(segment.Sections, func(c bucket.Section) bool { return c.Last >= c.First }) {
+			count = 1
+		}
+		sh.counts.Segments += count
 		sh.state, err = l.db.owner.update(ctx, sh.state.Store, func(s *objectState) error {
+			s.Segments += count
 			for _, c := range segment.Sections {
 				if p := &s.Streams[c.Shard]; c.Last >= p.Shipped {
-					p.Shipped, p.Time, p.Chains = c.Last, c.Until, min(sh.chains, s.Chains)
+					p.Shipped, p.Time, p.segmentCounts = c.Last, c.Until, sh.counts
 				}
 			}
 			return nil
@@ -408,9 +421,10 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 func (l *logShipper) buildSegment(sh *shipment) (*bucket.Segment, [][][]byte, error) {
 	var sections []*sectionBuilder
 	state, bounds, room := sh.state, sh.bounds, segmentBytes
+	current := l.db.owner.ready() // A replica that is behind only appears to be idle.
 	for i := range l.meta() {
 		shipped := state.Streams[i].Shipped
-		idle := bounds[i].last == shipped && state.Streams[i].Shipper != "" && l.holds(i)
+		idle := current && bounds[i].last <= shipped && state.Streams[i].Shipper != "" && l.holds(i)
 		if !idle && !slices.Contains(sh.shards, i) {
 			continue
 		}

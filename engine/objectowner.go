@@ -42,7 +42,7 @@ type Member interface {
 	NodeName() string
 	// Holds returns an error unless this node has a complete replica of the shard.
 	Holds(shard int) error
-	// Ready returns an error until this node can serve requests.
+	// Ready returns an error while this node is starting, or one of its replicas is behind.
 	Ready() error
 }
 
@@ -55,12 +55,16 @@ type objectState struct {
 	Previous string `json:"previous,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 
-	// Chains counts the states that started a chain. A segment follows each of them even on an idle server,
-	// because only a segment proves up to which time a shard is complete.
-	Chains uint64 `json:"chains,omitempty"`
-
+	segmentCounts
 	Nodes   map[string]nodeClaims `json:"nodes"`
 	Streams []streamProgress      `json:"streams"` // one per shard, and then one for the metadata
+}
+
+// segmentCounts count the events after which even an idle shard needs a section, because only a section
+// proves up to which time a shard is complete, and a restore needs that proof for all shards.
+type segmentCounts struct {
+	Chains   uint64 `json:"chains,omitempty"`   // states that started a chain
+	Segments uint64 `json:"segments,omitempty"` // segments that were not empty
 }
 
 // nodeClaims are the claims that one node may have written.
@@ -175,8 +179,12 @@ func (o *storeOwner) holds(shard int) bool {
 // starting reports whether the node is still starting. The wait is limited, because a node that has only
 // some of its shards available can back those up.
 func (o *storeOwner) starting() bool {
+	return o.verified.Load() == nil && !o.db.elapsed(o.started, shipInterval) && !o.ready()
+}
+
+func (o *storeOwner) ready() bool {
 	m, ok := o.db.committer.(Member)
-	return ok && o.verified.Load() == nil && !o.db.elapsed(o.started, shipInterval) && m.Ready() != nil
+	return !ok || m.Ready() == nil
 }
 
 func (o *storeOwner) emptyState() *objectState {
