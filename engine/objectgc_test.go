@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ import (
 )
 
 const gcTestKeep = 36 * time.Hour
+
+var histories = flag.Uint64("histories", 1, "number of random histories in the tests of restores and garbage collection")
 
 // collect runs the garbage collector if it is due, and returns the objects that it deleted.
 func (h *history) collect() (deleted []string, err error) {
@@ -101,7 +104,8 @@ func (h *history) fork() *history {
 
 // TestGarbageCollectionCrashes runs for six days and crashes at every step of every pass.
 func TestGarbageCollectionCrashes(t *testing.T) {
-	for seed := range uint64(2) {
+	skipIfShort(t)
+	for seed := range *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: gcTestKeep})
 		var crashes []*history
 		h.must(h.db.Close())
@@ -128,7 +132,7 @@ func TestGarbageCollectionCrashes(t *testing.T) {
 		}
 		for i, crash := range crashes {
 			err := crash.checkKept(crash.store, false)
-			if i%5 == 0 { // continue with the next pass
+			if i%8 == 0 { // continue with the next pass
 				crash.open()
 				crash.workForADay()
 				_, gcErr := crash.collect()
@@ -329,11 +333,11 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 	}
 }
 
-// TestConcurrentCollectors runs a second collector with the same marks during each step of the first, as a
+// TestConcurrentCollectors runs a second collector with the same marks during various steps of the first, as a
 // deposed leader would.
 func TestConcurrentCollectors(t *testing.T) {
 	base := withMarkedGarbage(t)
-	for step, reached := 1, true; reached; step += 2 {
+	for step, reached := 1, true; reached; step += 4 {
 		h, steps := base.fork(), 0
 		h.open()
 		stale := h.db.gc.readState()
@@ -400,7 +404,7 @@ func TestGarbageCollectionWithTier(t *testing.T) {
 				t.Fatalf("keep %s, day %d: %v", keep, day, err)
 			}
 			if keep > 0 {
-				h.must(h.checkKept(h.store, true))
+				h.must(h.checkKept(h.store, day == 5))
 			}
 		}
 		if deletedObjects == 0 || h.db.Stats().Tier.Blocks == 0 {

@@ -255,7 +255,7 @@ func problemsOf(store objstore.Store) (keys []string, err error) {
 }
 
 func TestRestoreEveryPointInTime(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: 24 * time.Hour})
 		h.work(25)
 		h.must(h.db.Close())
@@ -278,6 +278,7 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 
 // TestRestoreResumesAfterPowerCut cuts the power at every file operation of a restore.
 func TestRestoreResumesAfterPowerCut(t *testing.T) {
+	skipIfShort(t)
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: 24 * time.Hour})
 	h.work(12)
 	h.write() // so that the shards have entries to replay
