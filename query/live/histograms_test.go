@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/query/live"
@@ -64,5 +65,25 @@ func TestIncrementalHistograms(t *testing.T) {
 	}
 	if mode := r.subscribe(live.Request{Query: `histogram_quantile(0.9, sum by (le) (rate(b[5s])))`}).Info().Mode; mode != live.ModeStepped {
 		t.Errorf("a quantile of classic histograms has mode %s", mode)
+	}
+}
+
+// TestHistogramArithmeticPanics uses valid histograms on which FloatHistogram.KahanAdd panics. The step
+// must fail as the instant query does, without stopping the process.
+func TestHistogramArithmeticPanics(t *testing.T) {
+	r := newRig(t, live.Options{Delay: -1})
+	c, b := r.subscribe(live.Request{Query: `sum(h)`}), &model.Batch{}
+	for i, h := range []*histogram.Histogram{
+		{PositiveSpans: []histogram.Span{{}}},
+		{Count: 1, PositiveSpans: []histogram.Span{{Length: 1}}, PositiveBuckets: []int64{1}},
+	} {
+		b.Series = append(b.Series, model.BatchSeries{Key: model.AppendKey(nil, labels.FromStrings("__name__", "h", "i", fmt.Sprint(i))), HFrom: i, HTo: i + 1})
+		b.Hist = append(b.Hist, model.HistogramSample{T: start.UnixMilli() + 500, H: h})
+	}
+	r.append(b)
+	r.clock.Advance(time.Second)
+	c.until(start.UnixMilli() + 1000)
+	if c.check(start.UnixMilli() + 1000); c.errs != 1 {
+		t.Errorf("%d errors, want 1", c.errs)
 	}
 }

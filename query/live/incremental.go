@@ -292,7 +292,9 @@ func (s *incremental) steps(ctx context.Context, from, to int64) ([]*Step, error
 
 // step computes the result at t. It returns false if the query engine must do that, because floats and
 // native histograms are mixed or series differ only in the metric name, for example.
-func (s *incremental) step(t int64) ([]row, bool) {
+func (s *incremental) step(t int64) (_ []row, ok bool) {
+	// FloatHistogram panics on some valid spans. The query engine reports that as an error.
+	defer func() { ok = recover() == nil && ok }()
 	s.pass++
 	var list []*output
 	for _, w := range s.order {
@@ -312,7 +314,6 @@ func (s *incremental) step(t int64) ([]row, bool) {
 		list = append(list, o)
 	}
 	for i := range s.chain.aggs {
-		var ok bool
 		if list, ok = s.fold(list, &s.chain.aggs[i]); !ok {
 			return nil, false
 		}
