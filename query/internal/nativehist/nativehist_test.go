@@ -50,6 +50,10 @@ func TestSumEqualsKahanAdd(t *testing.T) {
 			h := random(r, -6)
 			input := h.Copy()
 			if mode == Padded {
+				if len(h.PositiveSpans) > 0 && r.IntN(4) == 0 { // an empty span, which Compact removes
+					input.PositiveSpans = append([]histogram.Span{{Offset: h.PositiveSpans[0].Offset - 1}}, input.PositiveSpans...)
+					input.PositiveSpans[1].Offset = 1
+				}
 				MulPadded(input, 1./3)
 				h.Compact(0).Mul(1. / 3)
 			}
