@@ -31,7 +31,7 @@ export class Completer {
     let metrics = new Set<string>()
     const { start, end } = this.span()
     const search = async (what: 'metric_names' | 'label_names' | 'label_values', part: string, params: Params): Promise<string[]> => {
-      const fits: Params = part === '' ? {} : { 'search[]': part, sort_by: 'score' }
+      const fits: Params = part === '' ? {} : { 'search[]': part, case_sensitive: 'false', sort_by: 'score' }
       const { results } = await this.server.search(what, { limit: most, start: String(start), end: String(end), ...fits, ...params }, abort.signal)
       return (results as { name?: string, value?: string }[]).map(r => r.name ?? r.value ?? '')
     }

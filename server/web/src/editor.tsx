@@ -1,5 +1,5 @@
 import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion } from '@codemirror/autocomplete'
-import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands'
+import { defaultKeymap, history, historyKeymap, insertNewline, selectAll } from '@codemirror/commands'
 import { bracketMatching, ensureSyntaxTree, syntaxHighlighting } from '@codemirror/language'
 import { setDiagnostics } from '@codemirror/lint'
 import { EditorState, Prec } from '@codemirror/state'
@@ -15,7 +15,7 @@ interface Props {
   text: string
   error: string
   completer: Completer
-  focus: boolean
+  focus: boolean // take the focus and select the text when the editor appears
   runOnBlur?: boolean // for forms, which would otherwise lose an edit that does not parse
   run: (text: string, typing: boolean) => void
 }
@@ -58,7 +58,7 @@ export function Editor(props: Props): JSX.Element {
 
   useEffect(() => {
     let timer = 0
-    const tell = (view: EditorView, typing: boolean): boolean => {
+    const submit = (view: EditorView, typing: boolean): boolean => {
       clearTimeout(timer)
       known.current = view.state.doc.toString()
       now.current.run(known.current, typing)
@@ -66,7 +66,7 @@ export function Editor(props: Props): JSX.Element {
     }
     const run = (view: EditorView): boolean => {
       closeCompletion(view)
-      return tell(view, false)
+      return submit(view, false)
     }
     const view = new EditorView({
       parent: place.current ?? document.body,
@@ -82,20 +82,23 @@ export function Editor(props: Props): JSX.Element {
         new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: now.current.completer }).asExtension(),
         Prec.high(keymap.of([{ key: 'Tab', run: acceptCompletion }])),
         EditorView.domEventHandlers({ beforeinput: typeOverSelection, blur: (_, v) => {
-          if (now.current.runOnBlur && v.state.doc.toString() !== known.current) tell(v, false)
+          if (now.current.runOnBlur && v.state.doc.toString() !== known.current) submit(v, false)
         } }),
         keymap.of([...completionKeymap, { key: 'Enter', run }, { key: 'Mod-Enter', run }, { key: 'Shift-Enter', run: insertNewline }, ...closeBracketsKeymap, ...historyKeymap, ...defaultKeymap]),
         EditorView.updateListener.of(u => {
           if (!u.docChanged || !u.transactions.some(t => t.isUserEvent('input') || t.isUserEvent('delete') || t.isUserEvent('undo') || t.isUserEvent('redo'))) return
           clearTimeout(timer)
           timer = setTimeout(() => {
-            if (completionStatus(view.state) === null && parses(view.state)) tell(view, true)
+            if (completionStatus(view.state) === null && parses(view.state)) submit(view, true)
           }, pause)
         }),
       ],
     })
     editor.current = view
-    if (now.current.focus) view.focus()
+    if (now.current.focus) {
+      selectAll(view)
+      view.focus()
+    }
     return () => {
       clearTimeout(timer)
       view.destroy()

@@ -16,13 +16,14 @@ import { Graph, type Plan, type Pointed } from './graph'
 import { Heatmap } from './heatmap'
 import { heats } from './histogram'
 import { openIncident } from './incident'
+import { InstantTable } from './instant'
 import { exploreLimit } from './limit'
 import { Page } from './page'
-import { shownOf } from './picked'
+import { alertSeries, shownOf } from './picked'
 import { Queries } from './queries'
 import { Query } from './query'
 import { QueryHistory, remember } from './queryhistory'
-import { isRange } from './samples'
+import { isRange, Samples } from './samples'
 import { useSession } from './session'
 import { chosenStep, zoomed } from './span'
 import { StepSelect } from './stepselect'
@@ -81,6 +82,7 @@ export function Explore(): JSX.Element {
     return () => removeEventListener('keydown', key)
   }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
+    queries.pinned = earlier.pinned = alertSeries(view.picked)
     queries.show(stepped, view, step)
     document.title = `${view.queries.find(q => q !== '') ?? 'Explore'} – Strandline`
   }, [view])
@@ -117,7 +119,7 @@ export function Explore(): JSX.Element {
   }
 
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view} instant={view.show === 'table'} completer={completer}
+    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view} completer={completer}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
       {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}
     <div class="tools">
@@ -146,6 +148,10 @@ export function Explore(): JSX.Element {
       <p>Type a PromQL query and press Enter. The graph updates automatically. Or start with an example:</p>
       <ul>{examples.map(([what, query]) => <li key={query}><button onClick={() => show({ ...view, queries: [query] })}>{what} <code>{query}</code></button></li>)}</ul>
     </section>}
+    {!session.denied && view.queries.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
+      {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}
+      {isRange(q) ? <Samples query={q} end={view.end} /> : <InstantTable query={q} end={view.end} />}
+    </section>)}
     {stepped.some(q => q.trim() !== '') && (view.show === 'values'
       ? <Values frame={frame} rows={rows} queries={view.queries} old={queries.old} />
       : view.show === 'heatmap'

@@ -1,8 +1,9 @@
 import { createContext, type JSX } from 'preact'
-import { useContext, useEffect, useRef, useState } from 'preact/hooks'
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { go } from './address'
 import { entriesOf, manualLink, readManual, type Entry } from './manual'
 import { places } from './places'
+import { searchWords } from './server'
 import { useSession, type Session } from './session'
 
 /** Something to go to. */
@@ -74,7 +75,7 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     addEventListener('keydown', key)
     return () => removeEventListener('keydown', key)
   }, [])
-  useEffect(() => {
+  useLayoutEffect(() => { // before the next keystroke, which would otherwise go to the view
     if (!open) return
     type('')
     dialog.current?.showModal()
@@ -87,7 +88,7 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
       return undefined
     }
     const abort = new AbortController()
-    session.server.search('metric_names', { 'search[]': words.join(''), sort_by: 'score', include_metadata: 'true', limit: String(each) }, abort.signal).then(({ results }) =>
+    session.server.search('metric_names', { ...searchWords(words), include_metadata: 'true', limit: String(each) }, abort.signal).then(({ results }) =>
       set((results as { name: string, help?: string }[]).map(m => ({ kind: 'Metric', name: m.name, text: m.help ?? '', to: `browse?metric=${encodeURIComponent(m.name)}` }))), () => undefined)
     return () => abort.abort()
   }, [typed])

@@ -1,8 +1,10 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { downloadCSV } from './csv'
 import { plural, time } from './format'
 import { PollStatus, usePolled } from './polled'
 import { keyOf, number, type Labels } from './result'
+import { truncationWarning } from './server'
 
 interface Sample { metric: Labels, value?: [number, string], histogram?: [number, { count: string, sum: string }] }
 
@@ -28,6 +30,7 @@ export function InstantTable({ query, end }: { query: string, end: number | null
   const rows: Sample[] = all.slice(0, maxRows)
   if (order) rows.sort((a, b) => order.sign * compareBy(order.by, a, b))
   const names = [...new Set(rows.flatMap(s => Object.keys(s.metric)))].sort((a, b) => Number(b === '__name__') - Number(a === '__name__') || a.localeCompare(b))
+  const title = (name: string): string => name === '__name__' ? 'Metric' : name
   const heading = (by: string, text: string): JSX.Element => {
     const sign = order?.by === by ? order.sign : 0
     return <th key={by} scope="col" class={by === '' ? 'number' : ''} aria-sort={sign === 0 ? 'none' : sign > 0 ? 'ascending' : 'descending'}>
@@ -35,15 +38,17 @@ export function InstantTable({ query, end }: { query: string, end: number | null
     </th>
   }
   const at = (rows[0]?.value ?? rows[0]?.histogram)?.[0]
+  const download = (t: number): void => downloadCSV('Explore', [['Time', ...names.map(title), 'Value'], ...rows.map(s =>
+    [new Date(t * 1000).toISOString(), ...names.map(n => s.metric[n] ?? null), s.value && data?.resultType !== 'string' ? number(s.value[1]) : valueOf(s)])])
   // The caption replaces the warning about the limit.
-  const warnings = [...polled.warnings, ...polled.infos].filter(w => w !== 'results truncated due to limit')
+  const warnings = [...polled.warnings, ...polled.infos].filter(w => w !== truncationWarning)
   return <>
     <PollStatus on={{ ...polled, warnings }} />
     {!data && polled.error === '' && <p class="note">Running…</p>}
     {data && at === undefined && <p class="note">Empty query result. Select Graph to look for data earlier in the time range.</p>}
     {at !== undefined && <div class="instant" tabIndex={0} role="region" aria-label="Query result"><table>
-      <caption>{all.length > maxRows && 'First '}{plural(rows.length, 'series', 'series')} at {time(at)}{all.length > maxRows && '. Narrow the query to see the others.'}</caption>
-      <thead><tr>{names.map(n => heading(n, n === '__name__' ? 'Metric' : n))}{heading('', 'Value')}</tr></thead>
+      <caption>{all.length > maxRows && 'First '}{plural(rows.length, 'series', 'series')} at {time(at)}{all.length > maxRows && '. Narrow the query to see the others.'} <button class="quiet" onClick={() => download(at)}>Download CSV</button></caption>
+      <thead><tr>{names.map(n => heading(n, title(n)))}{heading('', 'Value')}</tr></thead>
       <tbody>{rows.map(s => <tr key={keyOf(s.metric)}>{names.map(n => <td key={n} class="word">{s.metric[n]}</td>)}<td>{valueOf(s)}</td></tr>)}</tbody>
     </table></div>}
   </>

@@ -13,11 +13,12 @@ function score({ min, max }: Row, ranking: Ranking): number {
   return ranking === 'highest' ? max : ranking === 'lowest' ? -min : max - min || 0
 }
 
-/** Keeps the top series of each query, in their original order. The others are returned in one group per query. */
-export function limit<R extends Row>(rows: R[], count: number, ranking: Ranking): { top: R[], rest: R[][] } {
+/** Keeps the top series of each query, in their original order. Pinned series rank first. The others are returned in one group per query. */
+export function limit<R extends Row>(rows: R[], count: number, ranking: Ranking, pinned: (row: R) => boolean = () => false): { top: R[], rest: R[][] } {
   if (rows.length <= count) return { top: rows, rest: [] }
+  const first = new Set(rows.filter(pinned))
   const rest = [...new Set(rows.map(r => r.query))]
-    .map(query => rows.filter(r => r.query === query).sort((a, b) => score(b, ranking) - score(a, ranking) || 0).slice(count))
+    .map(query => rows.filter(r => r.query === query).sort((a, b) => Number(first.has(b)) - Number(first.has(a)) || score(b, ranking) - score(a, ranking) || 0).slice(count))
     .filter(group => group.length > 0)
   const omitted = new Set(rest.flat())
   return { top: omitted.size === 0 ? rows : rows.filter(r => !omitted.has(r)), rest }

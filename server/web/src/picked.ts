@@ -1,5 +1,5 @@
 import { hash } from './colours'
-import type { Row } from './result'
+import type { Labels, Row } from './result'
 
 /**
  * The series that were picked in a legend, as an address holds them: hashes with dots between, of
@@ -10,13 +10,16 @@ export type Picked = string
 
 const mark = (r: Row): string => hash(r.id).toString(36)
 
-/** Returns the rows whose labels do not contradict the JSON object. The operands of a rule can have fewer labels than its alerts. */
-function withLabels<R extends Row>(rows: R[], json: string): R[] {
+/**
+ * Returns a test for the series of an alert's link: those whose labels do not contradict the JSON object. The operands of a
+ * rule can have fewer labels than its alerts. It matches nothing if picked is not a JSON object.
+ */
+export function alertSeries(picked: Picked): (labels: Labels) => boolean {
   try {
-    const wanted = Object.entries(JSON.parse(json) as Record<string, unknown>)
-    return rows.filter(r => wanted.every(([name, value]) => (r.labels[name] ?? value) === value))
+    const wanted = picked.startsWith('{') ? Object.entries(JSON.parse(picked) as Record<string, unknown>) : null
+    return labels => wanted?.every(([name, value]) => (labels[name] ?? value) === value) === true
   } catch { // the link was truncated
-    return rows
+    return () => false
   }
 }
 
@@ -25,7 +28,8 @@ export function shownOf<R extends Row>(rows: R[], picked: Picked): R[] {
   if (picked === '') return rows
   const hides = picked.startsWith('-')
   const marks = new Set(picked.slice(hides ? 1 : 0).split('.'))
-  const shown = picked.startsWith('{') ? withLabels(rows, picked) : rows.filter(r => marks.has(mark(r)) !== hides)
+  const matches = alertSeries(picked)
+  const shown = rows.filter(r => matches(r.labels) || marks.has(mark(r)) !== hides)
   return shown.length > 0 ? shown : rows
 }
 

@@ -87,7 +87,7 @@ export function Plot(props: Props): JSX.Element {
     e.preventDefault()
   }
 
-  return <div class={props.old ? 'graph old' : 'graph'} ref={place} tabIndex={0} onKeyDown={keys} role="img"
+  return <div class={props.old ? 'graph old' : 'graph'} ref={place} tabIndex={0} onKeyDown={keys} role="group"
     aria-label={`${props.label} Use the arrow keys to pan, plus and minus to zoom, and Escape to undo the zoom.`} />
 }
 

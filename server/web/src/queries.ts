@@ -2,7 +2,7 @@ import { serverNow } from './clock'
 import type { Unit } from './format'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Sample, type Series } from './result'
-import { errorMessage } from './server'
+import { errorMessage, truncationWarning } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
 import { alignedRange, stepOf, type Span } from './span'
@@ -39,8 +39,7 @@ const leastWait = 5 // seconds between two requests for what is not pushed
 const maxLiveQuery = 20_000 // characters; with JSON escaping, a longer query can exceed the 64 KiB limit of a live message
 
 const maxFreshStep = 60 // seconds; with a longer step, the newest step is too old to count as the current value
-const latestInterval = 30 // seconds between instant queries for the current value
-const warningsInterval = 300 // seconds between instant queries that only look for warnings
+const [minWarningsInterval, maxWarningsInterval] = [300, 1800] // seconds between instant queries that only look for warnings
 const backoff = 20 // minimum pause after an instant query, as a multiple of its duration
 
 const mostSteps = 3000 // that a live result may gather; a range has up to 800
@@ -78,6 +77,7 @@ export class Queries {
   panes: Pane[] = []
   frame = nothing
   old = false // the frame is that of an earlier span, or nothing new comes
+  pinned: (labels: Labels) => boolean = () => false // selects series that are kept in addition to the limits
   private span: Span = { range: 900, end: null }
   private step = 1
   private drawing = 0
@@ -132,7 +132,7 @@ export class Queries {
   }
 
   private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
+    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
     askUnits(this.session.server, query, this.session.units).then(more => {
       if (!more) return
@@ -224,13 +224,13 @@ export class Queries {
   private async watch(pane: Pane, end: number | null, signal: AbortSignal): Promise<void> {
     const { result } = pane
     const coarse = result.step > maxFreshStep
-    while (!signal.aborted) {
+    for (let round = 0; !signal.aborted; round++) {
       const begun = performance.now()
       const time = end ?? Math.floor(serverNow()) - 1
       try {
-        const answer = await this.session.server.answer('query', { query: pane.query, time: String(time) }, signal, true)
+        const answer = await this.session.server.answer('query', { query: pane.query, time: String(time), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
-        pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []]
+        pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []].filter(w => w !== truncationWarning)
         if (coarse && time % result.step !== 0) result.putLatest(time, data.resultType === 'scalar'
           ? [[result.intern({}), data.result[1]]]
           : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN']))
@@ -240,8 +240,9 @@ export class Queries {
       }
       if (coarse || pane.instantWarnings.length > 0) this.draw()
       if (end !== null) return
-      const pause = Math.max(1000 * (coarse ? latestInterval : warningsInterval), backoff * (performance.now() - begun))
-      await sleep(pause, signal)
+      // Viewers share the evaluation of a live query, but not these requests, so they are as rare as possible.
+      const interval = coarse ? maxFreshStep : pane.instantWarnings.length > 0 ? minWarningsInterval : Math.min(minWarningsInterval * 2 ** round, maxWarningsInterval)
+      await sleep(Math.max(1000 * interval, backoff * (performance.now() - begun)), signal)
       await new Promise(requestAnimationFrame) // waits while the page is hidden
     }
   }
@@ -289,7 +290,7 @@ export class Queries {
     const start = to - range
     if (end === null) for (const p of ready) p.result.trim(start)
     this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step)
-    this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest').top
+    this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest', r => this.pinned(r.labels)).top
     if (end !== null || this.session.live.state.is === 'live') for (const p of ready) this.explain(p)
   }
 
@@ -298,7 +299,7 @@ export class Queries {
     if (p.result.series.size > 0) p.hint = null
     else if (!p.hint) {
       p.hint = { text: 'No data in this time range.', instead: [] }
-      void suggest(this.session.server, p.query).then(hint => {
+      void suggest(this.session.server, p.query, this.span).then(hint => {
         if (hint) p.hint = hint
         this.changed()
       }, () => undefined) // the hint that there is will do

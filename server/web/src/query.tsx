@@ -1,13 +1,11 @@
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type { Completer } from './complete'
 import { Editor } from './editor'
 import { Explain } from './explain'
 import { plural } from './format'
-import { InstantTable } from './instant'
 import { exploreLimit } from './limit'
 import { warningsOf, type Pane } from './queries'
-import { isRange, Samples } from './samples'
 import { useSession } from './session'
 import type { Span } from './span'
 
@@ -16,7 +14,6 @@ interface Props {
   text: string
   pane: Pane | undefined
   span: Span
-  instant: boolean // show the result of an instant query below the editor
   completer: Completer
   run: (text: string, typing?: boolean) => void
   end: (p: Pane) => void
@@ -24,10 +21,9 @@ interface Props {
 }
 
 /** A query editor with its statistics, errors and hints. */
-export function Query({ letter, text, pane, span, instant, completer, run, end, remove }: Props): JSX.Element {
+export function Query({ letter, text, pane, span, completer, run, end, remove }: Props): JSX.Element {
   const { denied } = useSession()
   const [explained, explain] = useState(false)
-  const range = useMemo(() => isRange(text), [text])
   const ready = pane?.ready && !denied
   return <section class="query" aria-label={`Query ${letter}`}>
     <b aria-hidden="true">{letter}</b>
@@ -38,8 +34,6 @@ export function Query({ letter, text, pane, span, instant, completer, run, end, 
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}
     <Notes pane={pane} denied={denied} ask={run} />
-    {range && !denied && <Samples key={text} query={text} end={span.end} />}
-    {instant && !range && !denied && text.trim() !== '' && <InstantTable key={text} query={text} end={span.end} />}
     {explained && ready && <Explain query={pane.query} span={span} step={pane.result.step} />}
   </section>
 }

@@ -47,7 +47,8 @@ export class Result {
   begun = Infinity // what a live query was asked to begin with
   private kept = 0
 
-  constructor(readonly step: number, readonly most = maxSeries) {}
+  /** Pinned series can exceed the limit by up to the same number again. */
+  constructor(readonly step: number, readonly most = maxSeries, private readonly pinned: (labels: Labels) => boolean = () => false) {}
 
   intern(labels: Labels): Series {
     const key = keyOf(labels)
@@ -66,7 +67,7 @@ export class Result {
       }
       s.last = Math.max(s.last, t)
       if (!s.kept) {
-        if (this.kept >= this.most) continue
+        if (this.kept >= this.most && (this.kept >= 2 * this.most || !this.pinned(s.labels))) continue
         s.kept = true
         this.kept++
         this.series.set(s.key, s) // it may have been trimmed

@@ -3,6 +3,7 @@ import type { JSX } from 'preact'
 import { plural, shifted } from './format'
 import { PollStatus, usePolled } from './polled'
 import { keyOf, type Labels } from './result'
+import { truncationWarning } from './server'
 import { Name } from './tables'
 
 /** Reports whether a query gives a range vector, such as up[5m], which has no value at a step. */
@@ -21,8 +22,7 @@ const maxSamples = 100 // per series
 export function Samples({ query, end }: { query: string, end: number | null }): JSX.Element {
   const polled = usePolled<{ result: Series[] }>('query', { query, limit: String(maxSeries + 1), ...end === null ? {} : { time: String(end) } }, end === null ? 5000 : 0)
   const all = polled.data?.result
-  // The note below replaces this warning. Its text is the same as in Prometheus, and warnings have no codes.
-  const warnings = polled.warnings.filter(w => w !== 'results truncated due to limit')
+  const warnings = polled.warnings.filter(w => w !== truncationWarning) // the note below replaces it
   return <>
     <PollStatus on={{ ...polled, warnings }} />
     {all && <p class="note">

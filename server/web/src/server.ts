@@ -8,6 +8,9 @@ export class ServerError extends Error {
   }
 }
 
+/** The warning about a result that exceeds the limit parameter. Its text is the same as in Prometheus, and warnings have no codes. */
+export const truncationWarning = 'results truncated due to limit'
+
 export type Params = Record<string, string | string[]>
 
 /** What the server answers. Warnings and infos tell what the data lacks, or may not mean. */
@@ -29,6 +32,14 @@ function formOf(params: Params): URLSearchParams {
   for (const [name, value] of Object.entries(params)) for (const v of [value].flat()) form.append(name, v)
   return form
 }
+
+const maxReordered = 3 // search words that match in any order
+
+const permutations = (words: string[]): string[] => words.length < 2 ? words : words.flatMap((word, i) => permutations(words.toSpliced(i, 1)).map(rest => word + rest))
+
+/** Returns the search parameters for names that contain all words, in any case. A term matches its characters in order, so each order of the words is one term. */
+export const searchWords = (words: string[]): Params =>
+  ({ 'search[]': words.length > maxReordered ? words.join('') : permutations(words), case_sensitive: 'false', sort_by: 'score' })
 
 /** Asks the HTTP API of the server that the page comes from. A cookie that no script sees tells it who asks. */
 export class Server {

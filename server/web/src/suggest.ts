@@ -1,8 +1,10 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { loosely, matcher } from './complete'
-import type { Unit } from './format'
+import { duration, seconds, type Unit } from './format'
+import { detectIn } from './interval'
 import type { Labels } from './result'
 import type { Server } from './server'
+import type { Span } from './span'
 
 /** Why there is nothing to see, and queries that may give something. */
 export interface Hint { text: string, instead: { name: string, query: string }[] }
@@ -22,8 +24,24 @@ function metrics(query: string): Name[] {
   return [...found.values()]
 }
 
-/** Looks for the first metric that the server does not know, and for names that are like it. */
-export async function suggest(server: Server, query: string): Promise<Hint | null> {
+/** Checks whether the first range selector is too short to contain two samples, which functions such as rate require. */
+async function suggestRange(server: Server, query: string, span: Span): Promise<Hint | null> {
+  const cursor = parser.parse(query).cursor()
+  while (cursor.name !== 'MatrixSelector') if (!cursor.next()) return null
+  const [, selector = '', text = ''] = /^(.*)\[(\w+)\]$/s.exec(query.slice(cursor.from, cursor.to)) ?? []
+  const range = seconds(text)
+  if (range === null) return null
+  const interval = await detectIn(server, [selector], span)
+  if (range >= 2 * interval) return null
+  const longer = `[${duration(4 * interval)}]`
+  return {
+    text: `The scrape interval is ${duration(interval)}, so [${text}] contains too few samples. Use a longer range, such as`,
+    instead: [{ name: longer, query: query.replaceAll(`[${text}]`, longer) }],
+  }
+}
+
+/** Explains an empty result: an unknown metric, with similar names, or a range that is too short. */
+export async function suggest(server: Server, query: string, span: Span): Promise<Hint | null> {
   const named = metrics(query).slice(0, 5)
   for (const { name, from, to } of named) {
     const ask = async (m: string): Promise<string[]> => await server.ask('label/__name__/values', { 'match[]': `{${m}}`, limit: '500' }) as string[]
@@ -38,7 +56,8 @@ export async function suggest(server: Server, query: string): Promise<Hint | nul
     }
   }
   const [first] = named
-  return first ? { text: `${first.name} exists, but the query returned no data in this time range.`, instead: [] } : null
+  if (!first) return null
+  return await suggestRange(server, query, span) ?? { text: `${first.name} exists, but the query returned no data in this time range.`, instead: [] }
 }
 
 /** The edits between two words (Levenshtein). */

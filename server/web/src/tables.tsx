@@ -72,6 +72,8 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
   const then = (r: Row): number | null => r.then?.[at ?? r.values.findLastIndex(v => v !== null)] ?? null
 
   const shown = new Set(shownOf(frame.rows, picked))
+  // Selected series come first if they would be cut off.
+  const listed = all ? rows : [...shown.size < maxRows ? rows.slice(maxRows).filter(r => shown.has(r)) : [], ...rows].slice(0, maxRows)
   const head = (by: Column | 'name', text: string): JSX.Element =>
     <th scope="col" class={by === 'name' ? '' : by === 'last' ? 'number' : 'number wide'} aria-sort={order.by !== by ? 'none' : order.down ? 'descending' : 'ascending'}>
       <button onClick={() => sort({ by, down: order.by === by ? !order.down : by !== 'name' })}>{text}{order.by === by ? order.down ? ' ↓' : ' ↑' : ''}</button>
@@ -85,7 +87,7 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
     </div>}
     <table>
       <thead><tr>{head('name', plural(frame.rows.length, 'series', 'series'))}{columns.map(c => head(c, c === 'last' && at !== null ? time(frame.times[at] ?? 0) : columnTitles[c]))}{before !== '' && <th scope="col" class="number">{before}</th>}</tr></thead>
-      <tbody>{(all ? rows : rows.slice(0, maxRows)).map(r => <tr key={r.id} class={shown.has(r) ? '' : 'hidden'}>
+      <tbody>{listed.map(r => <tr key={r.id} class={shown.has(r) ? '' : 'hidden'}>
         <th scope="row"><button aria-pressed={shown.has(r)} title={howToPick} onClick={e => choose(pick(frame.rows, picked, r, e))}>
           <Swatch slot={slots.get(r.id) ?? 0} />{many && <b>{letter(r.query)} </b>}
           <span>{frame.rows.length === 1 ? <Name labels={r.labels} differ={Object.keys(r.labels)} /> : <Name labels={r.labels} differ={differ} />}{Object.keys(r.labels).length === 0 && alone(r, queries)}</span>
@@ -94,7 +96,7 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
         {before !== '' && <td title={exact(then(r))}>{short(then(r), r.unit)}</td>}
       </tr>)}</tbody>
     </table>
-    {!all && rows.length > maxRows && <p class="note">Showing the first {maxRows} of {plural(rows.length, 'series', 'series')}. Click a column heading to sort. <button onClick={() => list(true)}>Show all</button></p>}
+    {!all && rows.length > maxRows && <p class="note">Showing {maxRows} of {plural(rows.length, 'series', 'series')}. Click a column heading to sort. <button onClick={() => list(true)}>Show all</button></p>}
   </details>
 }
 

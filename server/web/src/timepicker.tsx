@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { serverNow } from './clock'
-import { duration, zone } from './format'
+import { duration, shifted, zone } from './format'
 import { Popover } from './popover'
 import { isZone } from './preferences'
 import type { Span } from './span'
@@ -43,13 +43,14 @@ export function TimePicker({ span, go }: Props): JSX.Element {
   const zoom = (factor: number) => (): void => go(zoomSpan(span, factor, now()))
   useTimeKeys({ ArrowLeft: shift(-0.5), ArrowRight: shift(0.5), '-': zoom(2), z: zoom(2), '+': zoom(0.5), t: () => setOpen(true) })
   const [from, to] = formatRange(span)
+  const yearLength = from.slice(0, 4) === shifted(now()).toISOString().slice(0, 4) ? 5 : 0 // the current year is omitted
   return <span class="timepicker">
     <button class="quiet wide" aria-label="Move time range backward" title="Move time range backward (t ←)" onClick={shift(-0.5)}>«</button>
     <select aria-label="Time range" value={String(span.range)} onChange={e => go({ ...span, range: Number(e.currentTarget.value) })}>
       {all.map(r => <option key={r} value={String(r)}>{duration(r)}</option>)}
     </select>
     <button class="quiet from-to" aria-expanded={open} title="Set the start and end time (t t)" onClick={() => setOpen(!open)}>
-      {span.end === null ? 'From/To' : `${from.slice(0, 16)} to ${to.slice(from.slice(0, 10) === to.slice(0, 10) ? 11 : 0, 16)}`}
+      {span.end === null ? 'From/To' : `${from.slice(yearLength, 16)} to ${to.slice(from.slice(0, 10) === to.slice(0, 10) ? 11 : yearLength, 16)}`}
     </button>
     {open && <RangeForm span={span} go={go} close={() => setOpen(false)} />}
     <button class="quiet wide" aria-label="Move time range forward" title="Move time range forward (t →)" disabled={span.end === null} onClick={shift(0.5)}>»</button>

@@ -76,7 +76,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
   const names = differ.filter(n => n !== 'alertname')
 
   const draw = (line: Line, open: boolean): JSX.Element => 'alert' in line
-    ? <button class={`row alert ${line.alert.state}`} aria-expanded={open} onClick={() => show({ open: open ? '' : line.alert.id })}>
+    ? <button class={`row alert ${line.alert.state}`} aria-expanded={open} title="Show details, or silence this alert" onClick={() => show({ open: open ? '' : line.alert.id })}>
         <State is={line.alert.state} />
         <span class="name">{silenced.has(line.alert) && <span class="badge">{silencesOf(line.alert.labels).partial ? 'partly silenced' : 'silenced'}</span>}<b>{line.alert.labels.alertname}</b> <Marks labels={line.alert.labels} names={names} /></span>
         <span class="value" title={exact(line.alert.value)}>{line.alert.value === null ? '' : short(line.alert.value, line.alert.unit)}</span>

@@ -2,13 +2,14 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go, useAddress } from '../address'
 import { Page } from '../page'
-import { errorMessage } from '../server'
+import { errorMessage, searchWords } from '../server'
 import { useSession } from '../session'
 import { parseSpan, type Span } from '../span'
 import { Cardinality } from './cardinality'
 import { browseLink, spanLink } from './link'
 import { Metric } from './metric'
-import { Preview, type Found } from './preview'
+import { Preview } from './preview'
+import type { Found } from './queries'
 import './style.css'
 
 /** The metadata of all metrics, by name. */
@@ -37,10 +38,12 @@ export function Browse(): JSX.Element {
   </Page>
 }
 
+/** The search box. Enter opens the first result. */
 function Search({ typed, hint, search }: { typed: string, hint: string, search: (q: string) => void }): JSX.Element {
   const field = useRef<HTMLInputElement>(null)
   useEffect(() => field.current?.focus(), [])
-  return <input ref={field} class="search" type="search" placeholder={hint} aria-label={hint} value={typed} onInput={e => search(e.currentTarget.value)} />
+  return <input ref={field} class="search" type="search" placeholder={hint} aria-label={hint} value={typed} onInput={e => search(e.currentTarget.value)}
+    onKeyDown={e => e.key === 'Enter' && document.querySelector<HTMLElement>('.metrics a, .growth a')?.click()} />
 }
 
 function Results({ typed, at }: { typed: string, at: URLSearchParams }): JSX.Element {
@@ -52,7 +55,7 @@ function Results({ typed, at }: { typed: string, at: URLSearchParams }): JSX.Ele
   useEffect(() => {
     const abort = new AbortController()
     const words = typed.trim().toLowerCase().split(/\s+/).filter(w => w !== '')
-    const params = { include_metadata: 'true', limit: String(maxResults), ...words.length > 0 && { 'search[]': words.join(''), sort_by: 'score' } }
+    const params = { include_metadata: 'true', limit: String(maxResults), ...words.length > 0 && searchWords(words) }
     const load = async (): Promise<void> => {
       const { results, more } = await session.server.search('metric_names', params, abort.signal)
       const list = results as Found[]

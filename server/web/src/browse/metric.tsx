@@ -10,7 +10,7 @@ import { number, type Labels } from '../result'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { linkTo, parseView } from '../view'
-import { glance, type Found } from './preview'
+import { eachSeries, glance, type Found } from './queries'
 
 interface Label { name: string, values: number, top: [string, number][] }
 
@@ -50,17 +50,18 @@ export function Metric({ name }: { name: string }): JSX.Element {
     return () => abort.abort()
   }, [name])
 
+  const metric = about ?? { name }
   return <article class="metric">
     <h1>{name}</h1>
-    {about && <p>{about.type && <span class="note">{about.type} </span>}{about.help}</p>}
+    {about && (about.type ?? about.help) && <p>{about.type && <span class="note">{about.type} </span>}{about.help}</p>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
-    {about && <Glance query={glance(about)} />}
-    <p><a href={explore(about ? glance(about) : selector)}>Open in Explore</a> · <a href={explore(name)}>Graph all series</a>{total !== null && <span class="note"> {plural(total, 'active series', 'active series')}</span>}</p>
+    {about && <><code class="note">{glance(about)}</code><Glance query={glance(about)} /></>}
+    <p><a href={explore(glance(metric))}>Open in Explore</a> · <a href={explore(eachSeries(metric))}>Graph all series</a>{total !== null && <span class="note"> {plural(total, 'active series', 'active series')}</span>}</p>
     {labels.length > 0 && <table>
       <thead><tr><th scope="col">Label</th><th scope="col" class="number">Values</th><th scope="col">Top values by series count</th></tr></thead>
       <tbody>{labels.sort((a, b) => b.values - a.values).map(l => <tr key={l.name}>
-        <th scope="row">{l.name}</th><td>{l.values.toLocaleString('en')}</td>
-        <td class="top">{l.top.map(([value, n]) => <a key={value} title={plural(n, 'series', 'series')} href={explore(`{${matcher('__name__', '=', name)},${matcher(l.name, '=', value)}}`)}>{value === '' ? '(none)' : value} <i>{n.toLocaleString('en')}</i></a>)}{l.values > l.top.length && ' …'}</td>
+        <th scope="row"><a title={`Graph by ${l.name}`} href={explore(glance(metric, l.name))}>{l.name}</a></th><td>{l.values.toLocaleString('en')}</td>
+        <td class="top">{l.top.map(([value, n]) => <a key={value} title={plural(n, 'series', 'series')} href={explore(eachSeries(metric, matcher(l.name, '=', value)))}>{value === '' ? '(none)' : value} <i>{n.toLocaleString('en')}</i></a>)}{l.values > l.top.length && ' …'}</td>
       </tr>)}</tbody>
     </table>}
   </article>

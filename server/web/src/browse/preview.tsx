@@ -4,20 +4,7 @@ import { serverNow } from '../clock'
 import { number } from '../result'
 import { useSession } from '../session'
 import { Spark } from '../spark'
-
-/** A metric as the search API returns it. */
-export interface Found { name: string, type?: string, help?: string }
-
-/** The query that tells most of a metric at a glance. */
-export function glance({ name, type = '' }: Found): string {
-  const quoted = /^[a-zA-Z_:][\w:]*$/.test(name) ? name : `{${JSON.stringify(name)}}`
-  if (type === 'histogram' && !/_(sum|count)$/.test(name)) {
-    const bucket = name.endsWith('_bucket') ? quoted : name + '_bucket'
-    return `histogram_quantile(0.99, sum by (le) (rate(${bucket}[5m])))`
-  }
-  if (type === 'counter' || /_(total|sum|count|bucket)$/.test(name)) return `sum(rate(${quoted}[5m]))`
-  return `avg(${quoted})`
-}
+import { glance, type Found } from './queries'
 
 const [range, step] = [3600, 60]
 

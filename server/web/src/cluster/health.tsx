@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { base } from '../address'
 import type { Silences } from '../alerts/silences'
+import { serverNow } from '../clock'
 import { usePolled, type Polled } from '../polled'
 import { number } from '../result'
 import { failureCounters, increases, losses, type Sample } from './losses'
@@ -63,7 +64,7 @@ export function useOverview(silences: Polled<Silences>): Overview {
     return sums
   }
   // Without stored values from the start of the period, only the totals since startup are known.
-  const useTotals = settings.data?.['self-scrape-interval'] === '0s' || Date.now() - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
+  const useTotals = settings.data?.['self-scrape-interval'] === '0s' || serverNow() * 1000 - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
   const recent = before.data ? increases(storedSamples(now), storedSamples(before)) : []
   const health: Health = {
     readOnly: gauge(gauges.readOnly), corrupt: gauge(gauges.corrupt), withheld: gauge(gauges.withheld),

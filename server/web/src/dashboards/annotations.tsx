@@ -6,11 +6,10 @@ import { plural } from '../format'
 import type { Plan } from '../graph'
 import { stepOf } from '../span'
 import { Check } from './fields'
-import { defaultInterval } from './interval'
 import { sourceOf } from './marks'
 import { Menu } from './menu'
 import type { Annotation } from './model'
-import type { Board } from './results'
+import { useScrapeInterval, type Board } from './scrape'
 import { withTimes } from './variables'
 
 type Times = NonNullable<Plan['times']>
@@ -26,11 +25,12 @@ interface Annotations { all: Annotation[], enabled: Annotation[], events: Event[
 export function useAnnotations(own: Annotation[], toggled: string[], board: Board | null): Annotations {
   const all = own.some(a => a.alerts === true || a.name === 'Alerts') ? own : [...own, { name: 'Alerts', alerts: true, disabled: true }]
   const enabled = all.filter(a => toggled.includes(a.name) === (a.disabled === true))
+  const interval = useScrapeInterval(enabled.flatMap(a => a.query ?? []), board, true)
   const sources = useMemo(() => {
-    if (!board) return []
-    const scope = withTimes(board.scope, board.span, stepOf(board.span), board.interval || defaultInterval, board.opened)
+    if (!board || interval === null) return []
+    const scope = withTimes(board.scope, board.span, stepOf(board.span), interval, board.opened)
     return enabled.map(a => sourceOf(a, scope))
-  }, [board, JSON.stringify(enabled)])
+  }, [board, interval, JSON.stringify(enabled)])
   const { events, error } = useEvents(sources.length > 0, board?.span ?? { range: 0, end: null }, sources)
   const markers = useMemo(() => events.slice(0, maxMarkers).map(e => ({ at: e.at, text: e.what, colour: e.color ?? '--quiet' })), [events])
   return { all, enabled, events, error, markers }

@@ -17,11 +17,11 @@ import { EditBar, EditButtons } from './editbar'
 import type { Dashboard, Read, Row, Variable } from './model'
 import { countOf, PanelView } from './panel'
 import { place } from './place'
-import type { Board } from './results'
 import { useScope } from './scope'
+import type { Board } from './scrape'
 import { ExitKiosk, Share } from './share'
 import { useDraft, type Editing } from './undo'
-import { secondsOr, tell, type Scope, type Value } from './variables'
+import { secondsOr, interpolate, type Scope, type Value } from './variables'
 
 /** The dashboard that the address names. */
 export function BoardView({ id }: { id: string }): JSX.Element {
@@ -113,7 +113,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
         open={p.getAll('row').includes(`${i}${suffix}`) === (row.collapsed === true)} tables={p.getAll('table')}
         {...draft ? { change: (f: (r: Row) => void) => change(d => d.rows?.[i] && f(d.rows[i])), remove: () => change(d => d.rows?.splice(i, 1)), variables } : {}}
         toggle={() => show(q => flip(q, 'row', `${i}${suffix}`))}
-        tell={t => newest.current = Math.max(newest.current, t)}
+        reportNewest={t => newest.current = Math.max(newest.current, t)}
         zoom={(start, end) => move(zoomed(span, newest.current, start, end), 'zoom')}
         back={() => unzoom() || span.end !== null && move({ ...span, end: null })}
         link={(id, { full, table }) => link(q => {
@@ -162,7 +162,7 @@ interface RowProps {
   open: boolean
   tables: string[]
   toggle: () => void
-  tell: (newest: number) => void
+  reportNewest: (newest: number) => void
   zoom: (start: number, end: number) => void
   back: () => void
   link: (id: string, change: { full?: boolean, table?: boolean }) => string
@@ -179,7 +179,7 @@ function RowView({ row, id, board, only, open, tables, toggle, link, change, rem
   }, [row, board, id])
   const shown = only === null ? panels : panels.filter(p => p.id === only)
   if (only !== null && shown.length === 0) return null
-  const title = tell(row.title ?? '', board.scope)
+  const title = interpolate(row.title ?? '', board.scope)
   const isOpen = open || title === '' || only !== null
   return <section class="band" aria-label={title === '' ? 'Panels' : title}>
     {title !== '' && only === null && <h2><button class="quiet" aria-expanded={isOpen} onClick={toggle}>{isOpen ? '▾' : '▸'} {title}{!isOpen && <span class="note"> {countOf(row.panels ?? [])}</span>}</button></h2>}

@@ -57,8 +57,11 @@ export function arrange(row: Row, at: number, by: Partial<Place>): void {
   })
 }
 
-/** What a new panel begins with. */
-export const fresh: Panel = { title: 'New panel', type: 'graph', queries: [{ expr: 'up' }] }
+/** The query of a new panel, which the editor selects so that typing replaces it. */
+export const placeholderQuery = 'up'
+
+/** The initial options of a new panel. */
+export const fresh: Panel = { title: 'New panel', type: 'graph', queries: [{ expr: placeholderQuery }] }
 
 /** Adds a panel to the end of the last row, or of the one that is named. */
 export function add(dashboard: Dashboard, panel: Panel, row = (dashboard.rows?.length ?? 0) - 1): void {

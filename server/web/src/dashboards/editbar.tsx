@@ -62,7 +62,6 @@ async function saveNamed(server: Server, draft: Draft): Promise<string> {
 /** The buttons that add to a draft, and that undo and redo changes. */
 function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, redo }: Props): JSX.Element {
   return <>
-    {useAddress().searchParams.has('panel') && <button onClick={() => go(viewOf(id))}>Back to dashboard</button>}
     <button onClick={() => {
       change(d => add(d, fresh))
       go(viewOf(id, `${Math.max(0, rows.length - 1)}.${rows.at(-1)?.panels?.length ?? 0}`))
@@ -70,6 +69,7 @@ function DraftButtons({ draft: { id, dashboard: { rows = [] } }, change, undo, r
     <button onClick={() => change(d => (d.rows ??= []).push({ title: 'New row' }))}>Add row</button>
     <button disabled={!undo} title="Ctrl-Z" onClick={undo}>Undo</button>
     <button disabled={!redo} title="Ctrl-Shift-Z" onClick={redo}>Redo</button>
+    {useAddress().searchParams.has('panel') && <button onClick={() => go(viewOf(id))}>Back to dashboard</button>}
   </>
 }
 

@@ -10,7 +10,7 @@ import { Markers } from './annotations'
 import { LegendTable } from './legend'
 import { paint, shown, type Line } from './looks'
 import type { Panel } from './model'
-import { tell, type Scope } from './variables'
+import { interpolate, type Scope } from './variables'
 import { Tip } from '../tip'
 
 interface Props {
@@ -49,7 +49,7 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
   const rows = useMemo(() => shownOf(lines, picked), [lines, picked])
   const plan: Plan = {
     times: useContext(Markers),
-    decimals: panel.decimals, together, ...panel.axisLabel ? { label: tell(panel.axisLabel, scope) } : {},
+    decimals: panel.decimals, together, ...panel.axisLabel ? { label: interpolate(panel.axisLabel, scope) } : {},
     marks: (panel.thresholds ?? []).flatMap(t => t.value === undefined ? [] : [{ value: t.value, colour: paint(t.color) }]),
   }
   const choose = (l: Line, click: MouseEvent): void => {

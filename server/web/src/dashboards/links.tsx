@@ -4,7 +4,7 @@ import type { Labels } from '../result'
 import { ofLabels } from './looks'
 import { safe } from './markdown'
 import type { Link } from './model'
-import { address, tell, type Scope } from './variables'
+import { address, interpolate, type Scope } from './variables'
 
 interface Props {
   links: Link[]
@@ -28,7 +28,7 @@ function target({ url, dashboard, variables = {} }: Link, scope: Scope, labels: 
   for (const [name, value] of here) if (name.startsWith('var-') && !(name.slice(4) in variables)) p.append(name, value)
   for (const [name, text] of Object.entries(variables)) {
     const whole = /^\$\{?(\w+)\}?$/.exec(text)?.[1]
-    for (const value of scope.get(whole ?? '')?.values ?? [tell(ofLabels(text, labels), scope)]) p.append(`var-${name}`, value)
+    for (const value of scope.get(whole ?? '')?.values ?? [interpolate(ofLabels(text, labels), scope)]) p.append(`var-${name}`, value)
   }
   return `${base}dashboards?${p.toString()}`
 }
@@ -36,7 +36,7 @@ function target({ url, dashboard, variables = {} }: Link, scope: Scope, labels: 
 export function Links({ links, scope, labels = {}, value = '', text }: Props): JSX.Element {
   return <>{links.map((l, i) => {
     const all = { ...labels, value }
-    const title = tell(ofLabels(l.title, all), scope)
+    const title = interpolate(ofLabels(l.title, all), scope)
     const to = target(l, scope, all)
     const name = i === 0 && text !== undefined ? text : title
     return to === '' ? <span key={i}>{name}</span> : <a key={i} href={to} title={title}>{name}</a>

@@ -1,7 +1,7 @@
 import { short, type Unit } from '../format'
 import { compare, type Frame, type Labels, type Row } from '../result'
 import { nameOf, type Calculation, type Link, type Looks, type Mapping, type Override, type Panel } from './model'
-import { tell, type Scope } from './variables'
+import { interpolate, type Scope } from './variables'
 
 /** A series as a panel shows it. */
 export interface Line extends Row { name: string, show: Show }
@@ -52,14 +52,14 @@ export function linesOf(panel: Panel, frame: Frame, scope: Scope): Line[] {
     const query = queries[r.query]
     if (!query) return []
     const template = query.legend ?? ''
-    const name = (template === '' ? own(r) : tell(ofLabels(template, r.labels), scope)) || (query.name ?? (panel.title ? tell(panel.title, scope) : query.expr))
+    const name = (template === '' ? own(r) : interpolate(ofLabels(template, r.labels), scope)) || (query.name ?? (panel.title ? interpolate(panel.title, scope) : query.expr))
     // No label distinguishes a single series, so its legend lists all of them. Overrides match the short name.
     const labels = template === '' && panel.type !== 'number' && counts.get(r.query) === 1 && differ.every(n => n === '__name__' || r.labels[n] === undefined)
       ? Object.entries(r.labels).flatMap(([n, v]) => n === '__name__' ? [] : [`${n}=${v}`]) : []
     const show = looksOf(panel, name, nameOf(query, r.query))
     if (show.hidden) return []
     return [{
-      ...r, name: show.title === undefined ? [name, ...labels].join(' ') : tell(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
+      ...r, name: show.title === undefined ? [name, ...labels].join(' ') : interpolate(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
       looks: {
         colour: show.color === undefined ? undefined : paint(show.color), right: show.axis === 'right', below: show.negate === true, stack: show.stack === 'none' ? undefined : show.stack,
         draw: show.draw, log: show.scale === 'log', min: show.min, max: show.max,

@@ -2,11 +2,11 @@ import { alertSource, begins, type EventSource } from '../eventsource'
 import { ofLabels, paint } from './looks'
 import type { Annotation } from './model'
 import { narrow } from './selectors'
-import { tell, queryOf, type Scope } from './variables'
+import { interpolate, queryOf, type Scope } from './variables'
 
 /** Returns the query of an annotation, and the conversion of its result to events. */
 export function sourceOf(a: Annotation, scope: Scope): EventSource {
-  const text = a.text === undefined ? a.alerts ? '{{alertname}}' : a.name : tell(a.text, scope)
+  const text = a.text === undefined ? a.alerts ? '{{alertname}}' : a.name : interpolate(a.text, scope)
   return {
     query: step => queryOf(a.alerts ? alertSource(narrow(`ALERTS${a.match ?? ''}`, 'alertstate="firing"')).query(step) : a.query ?? '', scope),
     read: (all, start, step) => all.flatMap(({ metric, values = [] }) => {

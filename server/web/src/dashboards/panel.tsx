@@ -25,10 +25,11 @@ import { Bars, Gauges, Numbers } from './numbers'
 import { inQueryOrder } from './order'
 import { PanelForm } from './panelform'
 import type { Place } from './place'
-import { useResults, type Board } from './results'
+import { useResults } from './results'
+import type { Board } from './scrape'
 import { TablePanel } from './tablepanel'
 import { Timeline } from './timeline'
-import { queryOf, tell, type Scope } from './variables'
+import { queryOf, interpolate, type Scope } from './variables'
 
 interface Props {
   panel: Panel
@@ -40,7 +41,7 @@ interface Props {
   zoom: (start: number, end: number) => void
   back: () => void
   link: (change: { full?: boolean, table?: boolean }) => string // the address of this panel otherwise shown
-  tell: (newest: number) => void
+  reportNewest: (newest: number) => void
   edit?: (f: (r: Row, at: number) => void) => void // changes the panel's row, while the dashboard is edited
   variables?: Variable[]
 }
@@ -74,18 +75,18 @@ export function PanelView(props: Props): JSX.Element {
   const [section, near] = useNear()
   const pixels = Math.floor((innerWidth < 640 ? innerWidth : innerWidth * place.width / 24) / 100) * 100
   const { queries, scope } = useResults(panel, board, pixels, near)
-  const title = tell(panel.title ?? '', scope)
+  const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
   const explore = linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
-  useEffect(() => props.tell(newest), [newest])
+  useEffect(() => props.reportNewest(newest), [newest])
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}
     style={{ gridColumn: `${place.left + 1} / span ${place.width}`, gridRow: `${place.top + 1} / span ${place.height}` }}>
     <header>
       <h3 title={title}>{title}</h3>
       {panel.range && board.span.end === null && <span class="name">Last {panel.range}</span>}
       {panel.links && <span class="links"><Links links={panel.links} scope={scope} /></span>}
-      <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown text={tell(panel.description ?? '', scope)} />}</Menu>}
+      <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown text={interpolate(panel.description ?? '', scope)} />}</Menu>}
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>
         {panel.type !== 'text' && <a href={base + explore}>Open in Explore</a>}
         {panel.type !== 'text' && panel.type !== 'table' && <a href={base + link({ table: !table })}>{table ? 'Show visualization' : 'Show as table'}</a>}
@@ -99,7 +100,7 @@ export function PanelView(props: Props): JSX.Element {
         </>}
       </>}</Menu></span>
     </header>
-    {panel.type === 'text' ? <Markdown text={tell(panel.text ?? '', scope)} /> : near && <Body {...props} queries={queries} scope={scope} name={name} />}
+    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : near && <Body {...props} queries={queries} scope={scope} name={name} />}
     {edit && !full && <Grips name={name} arrange={by => edit((r, at) => arrange(r, at, by))} />}
   </section>
   if (!edit || !full) return picture

@@ -5,7 +5,7 @@ import { Completer } from '../complete'
 import { Editor } from '../editor'
 import { useSession } from '../session'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
-import { put } from './drafts'
+import { placeholderQuery, put } from './drafts'
 import { Check, Field, Pick } from './fields'
 import { calculations, calculationTitles, kinds, nameOf, type Panel, type Query, type Variable } from './model'
 import { sizeOf } from './place'
@@ -94,7 +94,7 @@ function kind(p: Panel, type: Panel['type']): void {
   if (type !== 'text') delete p.text
   else delete p.queries
   if (type !== 'table') delete p.transformations
-  if (type !== 'text') p.queries ??= [{ expr: 'up' }]
+  if (type !== 'text') p.queries ??= [{ expr: placeholderQuery }]
 }
 
 function Queries({ queries, errors, change }: { queries: Query[], errors: string[], change: (f: (all: Query[]) => void) => void }): JSX.Element {
@@ -104,12 +104,12 @@ function Queries({ queries, errors, change }: { queries: Query[], errors: string
   return <>
     {queries.map((q, i) => <div class="query" key={i}>
       <b aria-hidden="true">{nameOf(q, i)}</b>
-      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} completer={completer} focus={false} runOnBlur run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
+      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} completer={completer} focus={q.expr === placeholderQuery} runOnBlur run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
       <Field label="Legend" size={16} placeholder="{{label}}" value={q.legend} set={text => one(i, x => put(x, 'legend', text))} />
       {queries.length > 1 && <button type="button" class="quiet" aria-label={`Remove query ${nameOf(q, i)}`} onClick={() => change(all => all.splice(i, 1))}>×</button>}
       {errors[i] && <p class="error" role="alert">{errors[i]}</p>}
     </div>)}
-    <div class="fields"><button type="button" onClick={() => change(all => all.push({ expr: 'up' }))}>Add query</button>
+    <div class="fields"><button type="button" onClick={() => change(all => all.push({ expr: placeholderQuery }))}>Add query</button>
       <Check label="Instant" value={queries.every(q => q.instant)} set={on => change(all => all.forEach(q => put(q, 'instant', on || undefined)))} /></div>
   </>
 }

@@ -1,30 +1,13 @@
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import { defaultInterval } from '../interval'
 import { Queries } from '../queries'
 import { useSession } from '../session'
-import type { Span } from '../span'
-import { defaultInterval, selectorsOf, useScrapeInterval } from './interval'
 import type { Panel } from './model'
+import { useScrapeInterval, type Board } from './scrape'
 import { timingOf } from './timing'
 import { queryOf, withTimes, type Scope } from './variables'
 
-/** What all panels of a dashboard share. */
-export interface Board {
-  span: Span
-  interval: number // scrape interval in seconds; 0: detect it from the data
-  opened: number // Unix time; what $__to is while the page is live
-  scope: Scope
-}
-
 const instant = (p: Panel): boolean => p.type === 'table' || (p.queries ?? []).every(q => q.instant)
-
-/** Returns the expanded queries of a panel that depend on the scrape interval, directly or through an interval variable. */
-function queriesWithInterval(panel: Panel, { scope, span, opened }: Board): string[] {
-  const expand = (expr: string, interval: number): string => queryOf(expr, withTimes(scope, span, interval, interval, opened))
-  return (panel.queries ?? []).flatMap(q => {
-    const expr = expand(q.expr, defaultInterval)
-    return q.hidden || expr === expand(q.expr, 2 * defaultInterval) ? [] : [expr]
-  })
-}
 
 /** The results of a panel's queries: live, or of a time that is past. They are asked for while the panel is near the screen. */
 export function useResults(panel: Panel, board: Board, pixels: number, near: boolean): { queries: Queries, scope: Scope } {
@@ -34,10 +17,9 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   useEffect(() => () => queries.close(), [queries])
 
   const { opened } = board
-  const selectors = useMemo(() => board.interval > 0 ? [] : selectorsOf(queriesWithInterval(panel, board)), [panel, board.interval, board.scope])
-  const detected = useScrapeInterval(session, selectors, board.span, near)
+  const detected = useScrapeInterval((panel.queries ?? []).filter(q => !q.hidden).map(q => q.expr), board, near)
   const active = near && detected !== null
-  const { span, step, interval } = timingOf(panel, board.span, board.interval > 0 ? board.interval : detected ?? defaultInterval, pixels, board.scope)
+  const { span, step, interval } = timingOf(panel, board.span, detected ?? defaultInterval, pixels, board.scope)
   const scope = useMemo(() => withTimes(board.scope, span, step, interval, opened), [board.scope, span.range, span.end, step, interval, opened])
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))

@@ -7,7 +7,7 @@ import { Links } from './links'
 import { shown } from './looks'
 import type { Panel } from './model'
 import { inQueryOrder, isSorted, natural } from './order'
-import { tell, type Scope } from './variables'
+import { interpolate, type Scope } from './variables'
 
 const maxRows = 500
 
@@ -27,7 +27,7 @@ export function TablePanel({ panel, frame, scope }: { panel: Panel, frame: Frame
   const byQuery = isSorted(panel.queries?.find(q => !q.hidden)?.expr ?? '')
   const { key, down } = by ?? (initial ? { key: initial.key, down: panel.sortDesc ?? false } : { key: byQuery ? undefined : columns[0]?.key, down: false })
   if (key !== undefined) found.sort((a, b) => (down ? -1 : 1) * compareCells(a.cells.get(key), b.cells.get(key)))
-  return <div class="cells" tabIndex={0} role="region" aria-label={`Rows of ${tell(panel.title ?? 'the table', scope)}`}>
+  return <div class="cells" tabIndex={0} role="region" aria-label={`Rows of ${interpolate(panel.title ?? 'the table', scope)}`}>
     {lines.length > 20 && <div class="shared"><span>{plural(lines.length, 'row')}{found.length > maxRows && `, showing the first ${maxRows}. Use the filter to find others.`}</span>
       <input type="search" aria-label="Filter rows" placeholder="Filter" value={filter} onInput={e => setFilter(e.currentTarget.value)} /></div>}
     <table>

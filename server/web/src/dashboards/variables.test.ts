@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import type { Params } from '../server'
 import { dependents, scopeOf } from './choices'
 import type { Variable } from './model'
-import { address, everything, fill, tell, withTimes, type Scope, type Value } from './variables'
+import { address, everything, fill, interpolate, withTimes, type Scope, type Value } from './variables'
 
 const custom = (...values: string[]): Value => ({ values, shown: values })
 const fromData = (...values: string[]): Value => ({ ...custom(...values), data: true })
@@ -41,7 +41,7 @@ describe('substitution', () => {
   })
 
   test('titles use display names', () => {
-    expect(tell('$jobs on ${all}, $unknown', scope)).toBe('a.b + c on All, $unknown')
+    expect(interpolate('$jobs on ${all}, $unknown', scope)).toBe('a.b + c on All, $unknown')
   })
 
   test('URLs use encoded values', () => {

@@ -71,8 +71,8 @@ const quoted = (text: string, quote: string): string => quote === '`' ? text : t
 
 const everywhere = /\$(?:\{(\w+)(?::\w+)?\}|(\w+))/g
 
-/** Puts what the page shows of variables into a title or text. */
-export const tell = (text: string, scope: Scope): string =>
+/** Replaces the variables in a title or text with their display values. */
+export const interpolate = (text: string, scope: Scope): string =>
   text.replace(everywhere, (whole, braced?: string, bare?: string) => scope.get(braced ?? bare ?? '')?.shown.join(' + ') ?? whole)
 
 /** Puts values into a URL. */

@@ -1,11 +1,9 @@
 import { parser } from '@prometheus-io/lezer-promql'
-import { useEffect, useState } from 'preact/hooks'
-import { serverNow } from '../clock'
-import { matcher } from '../complete'
-import type { Labels } from '../result'
-import type { Server } from '../server'
-import type { Session } from '../session'
-import type { Span } from '../span'
+import { serverNow } from './clock'
+import { matcher } from './complete'
+import type { Labels } from './result'
+import type { Server } from './server'
+import type { Span } from './span'
 
 /** The scrape interval in seconds that is assumed unless the samples are further apart. */
 export const defaultInterval = 15
@@ -13,7 +11,6 @@ export const defaultInterval = 15
 const lookback = 900 // seconds of samples to examine
 const maxSelectors = 3 // per panel
 const maxJobs = 3 // per selector
-const retryDelay = 30_000 // ms
 
 /** Returns the distinct series selectors of the queries, those with a range first. */
 export function selectorsOf(queries: string[]): string[] {
@@ -36,7 +33,7 @@ export function medianGap(times: number[]): number {
 interface Series { metric: Labels, value?: [number, string], values?: [number, string][], histograms?: [number, object][] }
 
 /** Returns the longest scrape interval among the jobs that a selector matches at a time, or 0 if there are too few samples. */
-async function detect(server: Server, selector: string, time: number, signal: AbortSignal): Promise<number> {
+async function detect(server: Server, selector: string, time: number, signal?: AbortSignal): Promise<number> {
   const evaluate = async (query: string): Promise<Series[]> =>
     ((await server.answer('query', { query, time: String(time) }, signal, true)).data as { result: Series[] }).result
   const sparsest = await evaluate(`bottomk(${maxJobs}, topk by (job) (1, count_over_time(${selector}[${lookback}s]) > 1))`)
@@ -51,8 +48,8 @@ async function detect(server: Server, selector: string, time: number, signal: Ab
   return Math.max(0, ...intervals)
 }
 
-/** Detects the interval at the end of the span or, if the series have no samples there, earlier in it. */
-async function detectIn(server: Server, selectors: string[], span: Span, signal: AbortSignal): Promise<number> {
+/** Detects the interval at the end of the span or, if the series have no samples there, earlier in it. It returns 0 if there are too few samples. */
+export async function detectIn(server: Server, selectors: string[], span: Span, signal?: AbortSignal): Promise<number> {
   const end = Math.floor(span.end ?? serverNow())
   for (const back of span.range > lookback ? [0, span.range / 2, span.range - lookback] : [0]) {
     // A selector that fails here also fails in the panel's query, which shows the error.
@@ -60,26 +57,4 @@ async function detectIn(server: Server, selectors: string[], span: Span, signal:
     if (found > 0) return found
   }
   return 0
-}
-
-/** Returns the scrape interval of the selected series in seconds, or null until the first detection has finished. */
-export function useScrapeInterval({ server, denied }: Session, selectors: string[], span: Span, enabled: boolean): number | null {
-  const [interval, set] = useState<number | null>(null)
-  useEffect(() => {
-    if (!enabled || selectors.length === 0) return undefined
-    const abort = new AbortController()
-    let timer = 0
-    const run = async (delay: number): Promise<void> => {
-      const found = await detectIn(server, selectors, span, abort.signal)
-      if (abort.signal.aborted) return
-      set(old => found > 0 ? Math.max(found, defaultInterval) : old ?? defaultInterval)
-      if (found === 0 && span.end === null) timer = setTimeout(() => void run(Math.min(2 * delay, 10 * retryDelay)), delay) // a new target needs two scrapes
-    }
-    void run(retryDelay)
-    return () => {
-      abort.abort()
-      clearTimeout(timer)
-    }
-  }, [selectors.join('\n'), span.range, span.end, enabled, denied])
-  return selectors.length === 0 ? defaultInterval : interval
 }

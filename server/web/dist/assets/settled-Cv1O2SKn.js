@@ -1,1 +1,0 @@
-import{Et as e,Tt as t}from"./index-BghWj2B2.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
