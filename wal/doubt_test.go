@@ -51,6 +51,9 @@ func opened(t *testing.T, fsys vfs.FS) (uint64, string) {
 		}
 	}()
 	doubt, err := l.Doubt()
+	if stats := l.Stats(); stats.TornTails == 1 && (stats.Damaged == 1) != doubt.Tail {
+		t.Errorf("Damaged is %d with %+v", stats.Damaged, doubt)
+	}
 	if err != nil || doubt.Tail != (doubt.Why != "") {
 		t.Fatalf("doubt %+v, %v", doubt, err)
 	}

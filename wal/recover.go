@@ -176,6 +176,7 @@ func (l *Log) tornTail(r *segmentReader) error {
 		return nil
 	}
 	l.opts.Logger.Error("truncating a corrupt batch at the end of the WAL; it may have been acknowledged", "path", r.path, "offset", r.off)
+	l.countDamage()
 	if l.offline {
 		return nil
 	}
