@@ -94,6 +94,9 @@ func (x *exporter) adaptPanel(p *dashboards.Panel) {
 		x.note(name, "the panel shows values instead of names: Grafana supports names only in stat panels")
 		p.Calculation = ""
 	}
+	if scalesAutomatically(p) {
+		x.note(name, gaugeScale)
+	}
 	if p.Type == "table" {
 		nameColumns(p)
 	}

@@ -29,7 +29,7 @@ func back(t *testing.T, d *dashboards.Dashboard) (*dashboards.Dashboard, []dashb
 		t.Fatalf("%v\n%s", err, data)
 	}
 	out.Notes = slices.DeleteFunc(out.Notes, func(n dashboards.Note) bool { // these describe the input, which is preserved
-		return n.Text == differentSteps || strings.HasPrefix(n.Text, "instant queries run") || strings.Contains(n.Text, "not valid PromQL")
+		return n.Text == differentSteps || n.Text == gaugeScale || strings.HasPrefix(n.Text, "instant queries run") || strings.Contains(n.Text, "not valid PromQL")
 	})
 	if out.ID != "id" || len(out.Notes) > 0 {
 		t.Errorf("%s is not as it was: %v", out.ID, out.Notes)

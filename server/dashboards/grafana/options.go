@@ -177,3 +177,10 @@ func (c *converter) timeOptions(out *dashboards.Panel, p object, name string) {
 }
 
 const differentSteps = "the queries specify different steps: all of them use the largest"
+
+const gaugeScale = "the gauge has no min or no max: Grafana then uses the range of the data, and Strandline at least 0 to 100; set both"
+
+// scalesAutomatically reports whether p is a gauge whose scale depends on its data. Percentages have a fixed scale.
+func scalesAutomatically(p *dashboards.Panel) bool {
+	return p.Type == "gauge" && (p.Min == nil || p.Max == nil) && p.Unit != "percent" && p.Unit != "ratio"
+}

@@ -63,6 +63,9 @@ func (c *converter) panel(p object) (dashboards.Panel, bool) {
 	c.overrides(&out, p, refs, name)
 	c.tableSort(&out, p, refs, name)
 	c.timeOptions(&out, p, name)
+	if scalesAutomatically(&out) {
+		c.note(name, gaugeScale)
+	}
 	if p["alert"] != nil {
 		c.note(name, "the panel's alert is omitted: add it to a rule file")
 	}

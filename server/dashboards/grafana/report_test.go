@@ -28,13 +28,14 @@ func TestOptionsApplied(t *testing.T) {
 		`"targets": [{"expr": "up", "interval": "$step"}]`:                   `"intervalVariable":"step"`,
 		`"targets": [{"expr": "rate(up[$window])", "intervalFactor": 2}]`:    `"stepFactor":2`,
 		`"type": "state-timeline"`:                                           `"type":"timeline"`,
-		`"type": "gauge"`:                                                    `"calculation":"lastNotNull","queries":[{"expr":"up"}]`,
 		`"type": "stat", "options": {"reduceOptions": {"calcs": ["range"]}}`: `"calculation":"range"`,
 		`"type": "stat", "options": {"reduceOptions": {"calcs": ["delta"]}}`: `"calculation":"delta"`,
 
 		`"type": "stat", "targets": [{"expr": "up", "format": "table"}], "options": {"reduceOptions": {"fields": "/^job$/"}}`:          `"label":"job"`,
 		`"type": "table", "targets": [{"expr": "up", "instant": true}], "options": {"sortBy": [{"displayName": "job", "desc": true}]}`: `"sortBy":"job","sortDesc":true`,
 
+		`"type": "gauge", "fieldConfig": {"defaults": {"min": 0, "max": 5}}`:                                   `"calculation":"lastNotNull"`,
+		`"type": "gauge", "fieldConfig": {"defaults": {"unit": "percent"}}`:                                    `"unit":"percent"`,
 		`"options": {"legend": {"calcs": ["mean", "max"], "sortBy": "Mean"}}`:                                  `"legendValues":["avg","max"],"sortBy":"avg"`,
 		`"fieldConfig": {"defaults": {"custom": {"drawStyle": "bars", "scaleDistribution": {"type": "log"}}}}`: `"scale":"log","draw":"bars"`,
 		`"type": "graph", "bars": true, "yaxes": [{"logBase": 2}], "legend": {"values": true, "max": true}`:    `"legendValues":["max"],"scale":"log","draw":"bars"`,
@@ -54,6 +55,7 @@ func TestOptionsReported(t *testing.T) {
 		`"type": "bargauge", "options": {"legend": {"calcs": ["max"]}}`: "options.legend.calcs=max",
 		`"type": "table"`: "run as instant queries",
 		`"options": {"legend": {"calcs": ["p95"]}}`:                         `legend value "p95"`,
+		`"type": "gauge", "fieldConfig": {"defaults": {"min": 0}}`:          gaugeScale,
 		`"interval": "$missing"`:                                            `minimum interval "$missing"`,
 		`"targets": [{"expr": "sum(up"}]`:                                   "query A is not valid PromQL",
 		`"targets": [{"expr": "up{job=\"$missing\"}"}]`:                     "unknown variable $missing",
