@@ -1,12 +1,10 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -64,20 +62,15 @@ func (p *tab) awaitNumber(title, want string) {
 	p.await(title+" = "+want, `document.querySelector('[aria-label=`+quote(title)+`].panel b')?.innerText.replace(/\D/g, '') === `+quote(want))
 }
 
-// ctrlKey presses Ctrl and a letter.
-func (p *tab) ctrlKey(letter string) {
-	p.t.Helper()
-	for _, kind := range []string{"keyDown", "keyUp"} {
-		p.call("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": letter, "modifiers": 2, "windowsVirtualKeyCode": strings.ToUpper(letter)[0]})
+// longTimers defines runLongTimers, which immediately runs the page's pending timers of 5 seconds or more.
+const longTimers = `{ const pending = new Map(), set = setTimeout, clear = clearTimeout
+	window.clearTimeout = id => { pending.delete(id); clear(id) }
+	window.setTimeout = (f, ms) => {
+		const id = set(() => { pending.delete(id); f() }, ms)
+		if (ms >= 5000) pending.set(id, f)
+		return id
 	}
-}
-
-// retype replaces the text of the focused field and presses Enter.
-func (p *tab) retype(text string) {
-	p.t.Helper()
-	p.ctrlKey("a")
-	p.enter(text)
-}
+	window.runLongTimers = () => { for (const [id, f] of [...pending]) { clearTimeout(id); f() } } }`
 
 // TestDashboardTools covers variables, annotations, kiosk mode, undo, sharing and version history.
 func TestDashboardTools(t *testing.T) {
@@ -88,7 +81,8 @@ func TestDashboardTools(t *testing.T) {
 	}
 	s := serve(t, t.TempDir(), "--dashboards", dir)
 	p := newTab(t)
-	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": 1280, "height": 900, "deviceScaleFactor": 1, "mobile": false})
+	p.resize(1280, 900)
+	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": longTimers})
 	var w gaugeWriter
 	for i := range 1500 {
 		pod := fmt.Sprintf("a-long-pod-name-%d", i) // the list exceeds the size of a URL and of a live query
@@ -126,23 +120,23 @@ func checkVariables(p *tab, base string) {
 	}
 	w.send(p.t, base)
 	p.awaitNumber("Rollout", "31")
-	p.awaitNumber("Other metric", "31")
+	p.await("the refreshed variable", `runLongTimers(), `+panelText("Other metric")+`.includes('31')`)
 
 	p.awaitNumber("Chain a2x", "2")
-	p.mouseClick(".variables button", "cl")
-	p.mouseClick(".choices label", "b")
+	p.click(".variables button", "cl")
+	p.click(".choices label", "b")
 	p.awaitNumber("Chain b1x", "4")
 
-	p.mouseClick(".variables label .what", "search")
+	p.click(".variables label .what", "search")
 	p.retype(".*x")
 	p.awaitNumber("Filtered", "7")
-	p.mouseClick(".filters button", "Add filter")
+	p.click(".filters button", "Add filter")
 	p.await("the filter form", `document.activeElement.matches('.filters input')`)
 	p.fill("cl")
-	p.mouseClick(".filters label .what", "Value")
+	p.click(".filters label .what", "Value")
 	p.enter("a")
 	p.awaitNumber("Filtered", "3")
-	p.mouseClick(".filters button", "cl = a")
+	p.click(".filters button", "cl = a")
 	p.awaitNumber("Filtered", "7")
 }
 
@@ -150,12 +144,12 @@ func checkAnnotationsAndKiosk(p *tab) {
 	p.read(`{ window.captions = new Set(); const fill = CanvasRenderingContext2D.prototype.fillText
 		CanvasRenderingContext2D.prototype.fillText = function (text, ...at) { captions.add(text); fill.call(this, text, ...at) } }`)
 	p.await("the query annotation on the graph", `captions.has('deploy v2')`)
-	p.mouseClick(".annotations label", "Alerts")
-	p.mouseClick(".annotations button", "2 events")
+	p.click(".annotations label", "Alerts")
+	p.click(".annotations button", "2 events")
 	p.await("the alert", `document.querySelector('.events').innerText.includes('Slow')`)
 
 	const navigation = `document.querySelector('nav').checkVisibility()`
-	p.mouseClick("button", "Kiosk mode")
+	p.click("button", "Kiosk mode")
 	p.await("only the live status", `!`+navigation+` && document.querySelector('.state').checkVisibility()`)
 	p.press("Escape", 27, "")
 	p.await("the navigation after Escape", navigation)
@@ -164,31 +158,29 @@ func checkAnnotationsAndKiosk(p *tab) {
 // buildAndShare creates a dashboard with three panels and opens its shared link.
 func buildAndShare(p *tab, base string) {
 	p.open(base + "/dashboards")
-	p.mouseClick("button", "New dashboard")
-	p.mouseClick(".editbar label .what", "Dashboard title")
+	p.click("button", "New dashboard")
+	p.click(".editbar label .what", "Dashboard title")
 	p.retype("My shop")
 	for _, function := range []string{"sum", "min", "max"} {
-		p.mouseClick(".editbar button", "Add panel")
-		p.mouseClick(`[aria-label="Panel"] label .what`, "Title")
+		p.click(".editbar button", "Add panel")
+		p.await("the selected query of the new panel", `document.activeElement.matches('.cm-content') && String(getSelection()) === 'up'`)
+		p.enter(function + "(chain)")
+		p.click(`[aria-label="Panel"] label .what`, "Title")
 		p.retype(function)
-		p.editAll(`[aria-label="Panel"] .cm-content`)
-		p.fill(function + "(chain)")
-		p.press("Escape", 27, "")
-		p.press("Enter", 13, "\r")
-		p.mouseClick(".editbar button", "Back to dashboard")
 	}
+	p.click(".editbar button", "Back to dashboard")
 	const panels = `document.querySelectorAll('.panel').length`
-	p.mouseClick("button", "Delete row and 3 panels")
+	p.click("button", "Delete row and 3 panels")
 	p.await("no panels", panels+` === 0`)
 	p.ctrlKey("z")
 	p.await("the panels after undo", panels+` === 3`)
-	p.mouseClick("button", "Redo")
+	p.click("button", "Redo")
 	p.await("no panels after redo", panels+` === 0`)
-	p.mouseClick("button", "Undo")
-	p.mouseClick(".editbar button", "Save")
+	p.click("button", "Undo")
+	p.click(".editbar button", "Save")
 	p.await("an ID from the title", `location.search.includes('id=my-shop-') && `+panelText("sum")+`.includes('15')`)
-	p.mouseClick("button", "Share")
-	p.mouseClick(".share label", "Lock time range")
+	p.click("button", "Share")
+	p.click(".share label", "Lock time range")
 	p.await("a fixed link", `document.querySelector('.share input').value.includes('end=')`)
 	p.open(p.read(`document.querySelector('.share input').value`))
 	p.await("the shared view", panels+` === 3 && `+state+`.startsWith('paused')`)
@@ -199,36 +191,20 @@ func checkVersionHistory(p *tab) {
 		p.t.Helper()
 		p.await("the title "+want, `!document.querySelector('.editbar') && document.querySelector('h1').innerText.endsWith(`+quote(want)+`)`)
 	}
-	p.mouseClick(".title button", "Edit")
-	p.mouseClick(".editbar label .what", "Dashboard title")
+	p.click(".title button", "Edit")
+	p.click(".editbar label .what", "Dashboard title")
 	p.retype("Oops")
-	p.mouseClick(".editbar button", "Save")
+	p.click(".editbar button", "Save")
 	title("Oops")
-	p.mouseClick("button", "Version history")
-	p.mouseClick(".versions button", "View and restore")
-	p.mouseClick("button", "Restore this version")
+	p.click("button", "Version history")
+	p.click(".versions button", "View and restore")
+	p.click("button", "Restore this version")
 	title("My shop")
 
-	p.mouseClick(".title button", "Edit")
-	p.mouseClick("button", "Delete dashboard")
-	p.await("the list, which moves the next link", `document.body.innerText.includes("Node Exporter") && document.body.innerText.includes("Recently deleted")`)
-	p.mouseClick("summary", "Recently deleted")
-	p.mouseClick(".versions button", "View and restore")
-	p.mouseClick("button", "Restore this version")
+	p.click(".title button", "Edit")
+	p.click("button", "Delete dashboard")
+	p.click("summary", "Recently deleted")
+	p.click(".versions button", "View and restore")
+	p.click("button", "Restore this version")
 	title("My shop")
-}
-
-// mouseClick clicks the first element that matches a selector and contains a text.
-func (p *tab) mouseClick(selector, text string) {
-	p.t.Helper()
-	find := `[...document.querySelectorAll(` + quote(selector) + `)].find(x => x.innerText.includes(` + quote(text) + `))`
-	p.await(selector+" "+text, find+` !== undefined`)
-	var at struct{ X, Y float64 }
-	if err := json.Unmarshal([]byte(p.read(`{ const e = `+find+`; e.scrollIntoView({ block: 'nearest' }); const r = e.getBoundingClientRect()
-		JSON.stringify({ x: r.left + r.width / 2, y: r.top + r.height / 2 }) }`)), &at); err != nil {
-		p.t.Fatal(err)
-	}
-	for _, kind := range []string{"mouseMoved", "mousePressed", "mouseReleased"} {
-		p.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": at.X, "y": at.Y, "button": "left", "clickCount": 1})
-	}
 }

@@ -150,8 +150,8 @@ func TestPageMove(t *testing.T) {
 	const moves = `document.querySelector('[aria-label="Shard moves"]')`
 	p.await("the move, and no error", moves+`.innerText.includes('shard 0 from n3 to n4: catching up') &&
 		document.querySelector('[aria-label=Shards]').innerText.includes('catching up') && !document.querySelector('.error')`)
-	p.read(click("button", "Pause after"))
+	p.click("button", "Pause after")
 	p.await("the pause", moves+`.innerText.includes('0 of 1 done, paused')`)
-	p.read(click("button", "Roll back the current move"))
+	p.click("button", "Roll back the current move")
 	p.await("its end", moves+` === null`)
 }

@@ -60,7 +60,7 @@ func TestPageReading(t *testing.T) {
 	p.open(graph + "process_start_time_seconds&events=1")
 	p.await("the restarts as one event", `/^1 event.*restart instance=0 and 100 more/s.test(document.querySelector('.events').innerText)`)
 	p.await("lines with their gap", inked+` === 'true,false,true'`)
-	p.read(click(".legend tbody button", "instance=7"))
+	p.click(".legend tbody button", "instance=7")
 	link := p.read(`location.href`)
 	p.open("about:blank")
 	p.open(link)
@@ -72,7 +72,7 @@ func TestPageReading(t *testing.T) {
 	p.pointAtGraph()
 	p.await("the name of the middle one", `document.querySelector('.tip').innerText.includes('vector(5)')`)
 
-	p.mouseClick(".from-to", "")
+	p.click(".from-to", "")
 	p.await("the time picker", `document.activeElement.name === 'from'`)
 	p.fill("2020-02-01")
 	p.press("Tab", 9, "")
@@ -81,7 +81,7 @@ func TestPageReading(t *testing.T) {
 
 	p.open(graph + "process_start_time_seconds[2m]%20offset%201m")
 	p.await("samples with their times and digits", `document.querySelector('.samples tbody').innerText.match(/:00.123\t1235.5/g).length === 2 &&
-		document.querySelector('.query').innerText.includes('of the first 20 series')`)
+		document.querySelector('.result').innerText.includes('of the first 20 series')`)
 
 	p.open(s.base + "/dashboards?id=fleet")
 	p.await("word of what is left out", panelText("All")+`.includes('Showing 100 of 101 series')`)

@@ -2,13 +2,16 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/prompb"
+	"github.com/stretchr/testify/require"
 )
 
 // slowScrapes returns the last 20 minutes of two services that are scraped once per minute. The error
@@ -34,11 +37,13 @@ func slowScrapes(now time.Time) *prompb.WriteRequest {
 	req.Timeseries = append(req.Timeseries, prompb.TimeSeries{
 		Labels:  []prompb.Label{{Name: "__name__", Value: "just_started"}},
 		Samples: []prompb.Sample{{Value: 77, Timestamp: now.Add(-2 * time.Second).UnixMilli()}},
-	})
+	}, gaugeSeries(now, 1, func(int) float64 { return 1 }, "node_MemFree"))
 	return req
 }
 
 const slowScrapesDashboard = `title: Slow
+annotations:
+- {name: Errors, query: 'count(rate(http_errors_total[$__rate_interval])) and on () http_errors_total > 3000'}
 rows:
 - panels:
   - {title: Rate, type: number, unit: rps, queries: [{expr: 'sum(rate(http_errors_total[$__rate_interval]))'}]}
@@ -56,26 +61,27 @@ func urlParam(name string) string {
 	return `new URLSearchParams(location.search).get(` + quote(name) + `)`
 }
 
-// TestExploreTools runs its cases in one browser, whose clock is 10 minutes ahead of the server's.
+// TestExploreTools runs its cases in one browser, whose clock is 20 minutes ahead of the server's.
 func TestExploreTools(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "slow.yaml"), []byte(slowScrapesDashboard), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, t.TempDir(), "--dashboards", dir)
+	s := serve(t, t.TempDir(), "--dashboards", dir, "--self-scrape-interval=1h") // the server is the third target in up
 	if status, text := sendV1(t, s.base, slowScrapes(time.Now())); status/100 != 2 {
 		t.Fatal(status, text)
 	}
 	browser := newTab(t)
-	browser.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": 1280, "height": 800, "deviceScaleFactor": 1, "mobile": false})
-	browser.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `{ const now = Date.now; Date.now = () => now() + 600000 }`})
+	browser.resize(1280, 800)
+	browser.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `{ const now = Date.now; Date.now = () => now() + 1200000 }`})
 	for _, c := range []struct {
 		name string
 		run  func(p *tab, base string)
 	}{
 		{"CurrentValues", checkCurrentValues}, {"Enter", checkEnter}, {"PanelEditor", checkPanelEditor},
 		{"Table", checkInstantTable}, {"StepAndExemplars", checkStepAndExemplars}, {"TimePicker", checkTimePicker},
+		{"FindMetric", checkFindMetric}, {"RecentFailure", checkRecentFailure}, {"MovingTarget", checkMovingTarget},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			browser.t = t
@@ -91,6 +97,7 @@ func checkCurrentValues(p *tab, base string) {
 	p.open(base + "/dashboards?id=slow&range=15m")
 	p.await("a rate at a scrape interval of 1m", panelText("Rate")+`.includes('3 rps')`)
 	p.await("the warning of a live panel", panelText("Odd")+`.includes('quantile value should be between 0 and 1')`)
+	p.awaitText(".annotations", "1 event")
 	p.open(base + "/dashboards?id=slow&range=30d")
 	p.await("a value that is newer than the last step", panelText("New")+`.includes('77 x')`)
 	p.open(base + "/graph?g0.range_input=30d&g0.expr=just_started&g1.expr=" + url.QueryEscape("rate(up[5m])"))
@@ -101,7 +108,7 @@ func checkCurrentValues(p *tab, base string) {
 func checkEnter(p *tab, base string) {
 	p.open(base)
 	p.await("the editor", `document.activeElement.matches('.cm-content')`)
-	for i, c := range []struct{ query, want string }{{"sum(up)", "2"}, {"sum(up) * 21", "42"}, {"up", "checkout"}} {
+	for i, c := range []struct{ query, want string }{{"sum(up)", "3"}, {"sum(up) * 21", "63"}, {"up", "checkout"}} {
 		if i > 0 {
 			p.editAll(`.cm-content`)
 		}
@@ -114,53 +121,92 @@ func checkEnter(p *tab, base string) {
 		p.await(c.query, editorText+` === `+quote(c.query)+` && `+urlParam("g0.expr")+` === `+quote(c.query)+
 			` && history.state.way === 'push' && `+legendText+`.includes(`+quote(c.want)+`)`)
 	}
-	p.mouseClick(".tools button", "History")
+	p.click(".tools button", "History")
 	p.await("the history", `[...document.querySelectorAll('.query-history li')].slice(0, 3).map(l => l.innerText).join() === 'up,sum(up) * 21,sum(up)'`)
 	p.enter("21")
-	p.await("the query from the history", editorText+` === 'sum(up) * 21' && `+legendText+`.includes('42')`)
+	p.await("the query from the history", editorText+` === 'sum(up) * 21' && `+legendText+`.includes('63')`)
 
-	p.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": "k", "modifiers": 2})
-	p.await("the search dialog", `document.activeElement.matches('dialog input')`)
+	p.ctrlKey("k")
 	p.enter("cardinality")
 	p.await("the cardinality view", `location.search === '?show=size'`)
+}
+
+// checkFindMetric finds the service with the most errors from a half-remembered metric name, without typing PromQL.
+func checkFindMetric(p *tab, base string) {
+	p.open(base + "/browse")
+	p.awaitText(".metrics", "just_started")
+	p.fill("errors http")
+	p.await("the only match", `document.querySelectorAll('.metrics a').length === 1`)
+	p.enter("")
+	p.awaitText(".metric", "sum(rate(http_errors_total[5m]))")
+	p.click(".metric th a", "job")
+	p.await("a maximum rate of 2 for checkout", editorText+` === 'sum by (job) (rate(http_errors_total[5m]))' && /checkout(\s+\S+){2}\s+2\s/.test(`+legendText+`)`)
+	p.ctrlKey("k")
+	p.fill("free mem")
+	p.awaitText("#found", "node_MemFree")
+
+	p.open(base + "/graph?g0.expr=" + url.QueryEscape("rate(http_errors_total[1m])"))
+	p.awaitText(".query .note", "The scrape interval is 1m")
+	p.click(".query .note button", "[4m]")
+	p.awaitText(".legend", "checkout")
+}
+
+// checkRecentFailure requires the server's clock: by the browser's, the server started more than 15 minutes ago.
+func checkRecentFailure(p *tab, base string) {
+	status, text := sendV1(p.t, base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{gaugeSeries(time.Now(), 0, func(int) float64 { return 1 }, "")}})
+	require.Equal(p.t, http.StatusBadRequest, status, text)
+	p.open(base + "/cluster")
+	p.awaitText(".problems", "were rejected (invalid labels) since startup")
+}
+
+// checkMovingTarget checks that click follows an element that another one displaces as the pointer arrives.
+func checkMovingTarget(p *tab, _ string) {
+	p.open(`data:text/html,<body onmouseover="a.hidden = false"><button id=a hidden onclick="document.title += 'a'">other button</button><button onclick="document.title += 'b'">target</button>`)
+	p.click("button", "target")
+	require.Equal(p.t, "b", p.read(`document.title`))
 }
 
 func checkPanelEditor(p *tab, base string) {
 	const editor = `[aria-label="Panel"] .cm-content`
 	p.open(base + "/dashboards")
-	p.mouseClick("button", "New")
-	p.mouseClick("button", "Add panel")
-	p.await("the panel editor", `document.querySelector(`+quote(editor)+`) !== null`)
-	p.editAll(editor)
+	p.click("button", "New")
+	p.click("button", "Add panel")
+	p.await("the panel editor", `document.activeElement.matches(`+quote(editor)+`)`)
 	p.fill("sum(up * 21)")
 	time.Sleep(200 * time.Millisecond) // as in checkEnter
 	p.enter("")
-	p.await("the result", editorText+` === 'sum(up * 21)' && document.querySelector('.panel .key').innerText.includes('42')`)
+	p.await("the result", editorText+` === 'sum(up * 21)' && document.querySelector('.panel .key').innerText.includes('63')`)
 	p.editAll(editor)
-	p.fill("max(rate(http_errors_total[$__rate_interval])) * 33")
-	p.mouseClick("form.edit label", "Title")
-	p.await("an edit that is applied by leaving the editor", `document.querySelector('.panel .key').innerText.includes('66')`)
+	p.fill("vector($__range_s / 60)")
+	p.click("form.edit label", "Title")
+	p.await("an edit that is applied by leaving the editor", `document.querySelector('.panel .key').innerText.includes('60')`)
 }
 
 func checkInstantTable(p *tab, base string) {
 	const rows = `[...document.querySelectorAll('.instant tbody tr')].map(r => r.innerText).join()`
 	p.open(base + "/graph?g0.tab=table&g0.expr=sort_desc(http_errors_total)&g1.expr=1%2B1")
 	p.await("the rows in the query's order", rows+` === 'http_errors_total\tcheckout\t3400,http_errors_total\tsearch\t2200,2'`)
-	p.mouseClick(".instant th button", "job")
-	p.mouseClick(".instant th button", "job ↑")
+	p.click(".instant th button", "job")
+	p.click(".instant th button", "job ↑")
 	p.await("the rows sorted by a label", rows+`.startsWith('http_errors_total\tsearch')`)
+	require.Equal(p.t, "true", p.read(`document.querySelector('.tabs').offsetTop < document.querySelector('.instant').offsetTop`), "the tabs are above the table")
+	require.Regexp(p.t, `^Time,Metric,job,Value \S+Z,http_errors_total,search,2200 \S+Z,http_errors_total,checkout,3400$`, strings.Join(p.downloadCSV(".instant button", "Explore.csv"), " "))
 }
 
 func checkStepAndExemplars(p *tab, base string) {
 	p.open(base + "/graph?g0.range_input=10m&g0.step_input=60&g0.tab=values&g0.expr=" + url.QueryEscape("rate(http_errors_total[5m])"))
 	const points = `document.querySelectorAll('.values tbody tr').length`
 	p.await("a point per minute", `[10, 11].includes(`+points+`)`)
+	lines := p.downloadCSV(".tools button", "Explore.csv")
+	require.Contains(p.t, []int{11, 12}, len(lines))
+	require.Equal(p.t, `Time,"{job=""checkout""}","{job=""search""}"`, lines[0])
+	require.Regexp(p.t, `^\S+:00.000Z,2,1$`, lines[2])
 	p.read(`document.querySelector('[aria-label=Step]').focus()`)
 	p.press("ArrowUp", 38, "")
 	p.await("a point per 30 seconds", `[20, 21].includes(`+points+`) && `+urlParam("g0.res_step")+` === '30'`)
-	p.mouseClick(".tabs button", "Graph")
-	p.mouseClick(".tools button", "Exemplars")
-	p.mouseClick(".u-over .exemplar", "")
+	p.click(".tabs button", "Graph")
+	p.click(".tools button", "Exemplars")
+	p.click(".u-over .exemplar", "")
 	p.await("the trace ID", `document.querySelector('.exemplar-details').innerText.includes('trace_id=abc123')`)
 }
 
@@ -172,25 +218,25 @@ func checkTimePicker(p *tab, base string) {
 	}
 	const picker = `document.activeElement.name === 'from'`
 	p.open(base + "/graph?g0.expr=up")
-	p.mouseClick(".zone", "Local")
+	p.click(".zone", "Local")
 	p.await("the time zone form", `document.activeElement.matches('.popover input')`)
 	p.enter("new york")
 	p.await("the time zone", `document.querySelector('footer').innerText.includes('America/New_York')`)
 
-	p.mouseClick(".from-to", "")
+	p.click(".from-to", "")
 	p.await("the picker", picker)
 	p.enter("6h ago")
 	p.await("the error", `document.querySelector('.popover .error').innerText.includes('From is not a valid time')`)
-	p.read(`document.activeElement.select()`)
-	p.enter("now-6h")
+	p.retype("now-6h")
 	awaitRange("6h", "")
 
 	// 01:10 occurs twice in New York on this day, and 06:10 UTC is the second time.
 	p.fill("tt")
 	p.await("the picker", picker)
-	p.call("Input.insertText", map[string]any{"text": "1762056600000"}) // pasted
+	p.paste("1762056600000")
 	p.press("Tab", 9, "")
-	p.enter("2025-11-02T06:10:00Z")
+	p.paste("2025-11-02T06:10:00Z")
+	p.enter("")
 	awaitRange("2h", "2025-11-02 06:10:00")
 	p.fill("tt")
 	p.await("the picker", picker+` && document.querySelector('[name=to]').value === '2025-11-02 01:10:00'`)
@@ -204,4 +250,5 @@ func checkTimePicker(p *tab, base string) {
 	p.await("the shifted range", `document.querySelector('.from-to').innerText.endsWith('01:25')`)
 	p.fill("t-")
 	awaitRange("5h", "2025-11-02 06:40:00")
+	require.Equal(p.t, "true", p.read(`document.querySelector('header').offsetHeight < 60`), "the navigation bar has one line")
 }

@@ -160,7 +160,9 @@ func (b *browsed) awaitStep(t *testing.T, at time.Time) {
 // write there for a moment after the first of them has been killed.
 func browse(t *testing.T, chromium, url string) string {
 	profile := t.TempDir()
-	cmd := exec.Command(chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--no-first-run", "--remote-debugging-port=0", "--user-data-dir="+profile, url)
+	cmd := exec.Command(chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--no-first-run",
+		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-component-extensions-with-background-pages",
+		"--remote-debugging-port=0", "--user-data-dir="+profile, url)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	// As root the browser would raise its priority, and starve the servers of other tests. It inherits
 	// from this thread that it may not. Who can't give that right up seldom has it.

@@ -174,7 +174,7 @@ func TestPageDrawsOnce(t *testing.T) {
 	p.await("the values", `document.querySelectorAll('.values tbody td').length > 10`)
 	p.read(`{ window.drawn = 0; const clear = CanvasRenderingContext2D.prototype.clearRect
 		CanvasRenderingContext2D.prototype.clearRect = function (...at) { drawn++; clear.apply(this, at) } }`)
-	p.read(click(".tabs button", "Graph"))
+	p.click(".tabs button", "Graph")
 	p.await("the graph", `drawn > 0`)
 	p.read(`requestAnimationFrame(() => requestAnimationFrame(() => requestAnimationFrame(() => window.settled = true))); 0`)
 	p.await("three frames", `window.settled === true`)

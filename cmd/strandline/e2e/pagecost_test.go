@@ -156,7 +156,7 @@ func livePanels(t *testing.T) {
 		t.Fatal(status, body)
 	}
 	p := newTab(t)
-	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": 1920, "height": 1400, "deviceScaleFactor": 1, "mobile": false})
+	p.resize(1920, 1400)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"}) // CPU time: other processes don't count
 	for step, span := range ranges {
 		p.open(s.base + "/dashboards?id=" + step)

@@ -42,11 +42,6 @@ func panelText(title string) string {
 // below scrolls to the end: panels ask for data once they are near.
 const below = `scrollTo(0, 1e6); `
 
-// click returns an expression that clicks the first of what a selector finds that holds a text.
-func click(selector, text string) string {
-	return `[...document.querySelectorAll(` + quote(selector) + `)].find(x => x.innerText.includes(` + quote(text) + `)).click()`
-}
-
 // sell writes sales of two regions, one with a name that is made to harm.
 func sell(t *testing.T, base string, north float64) {
 	t.Helper()
@@ -79,7 +74,7 @@ func TestPanels(t *testing.T) {
 	p.await("the one that fits", `document.querySelectorAll('.dashboards li').length === 1`)
 	p.open(s.base + "/dashboards")
 	p.await("the fault of a file", `document.querySelector('.dashboards').innerText.includes('unknown key "row"')`)
-	p.read(click(".dashboards a", "Regions"))
+	p.click(".dashboards a", "Regions")
 	p.await("the sum", panelText("Sum of All")+`.includes('15 €')`)
 	p.await("the table", panelText("All")+`.includes('north (a.b)')`)
 	p.await("no gap above a panel", `document.querySelector('[aria-label="Words"].panel').style.gridRowStart < 40`)
@@ -87,16 +82,16 @@ func TestPanels(t *testing.T) {
 	p.await("what came meanwhile", panelText("Sum of All")+`.includes('25 €')`)
 	p.await("a row for each of all", `document.querySelectorAll('.band h2').length === 2`)
 	p.await("a legend", `document.querySelector('[aria-label="Over time"]').scrollIntoView(); document.querySelectorAll('.key li').length === 2`)
-	p.read(click(".key button", "north"))
+	p.click(".key button", "north")
 	p.await("one series alone", `location.search.includes('series-0.2=') && document.querySelector('.graph').ariaLabel.startsWith('Graph of 1 series')`)
 	p.read(`scrollTo(0, 0)`)
 
-	p.read(click(".variables button", "Region"))
+	p.click(".variables button", "Region")
 	p.await("the choices", `document.querySelectorAll('.choices label').length === 3`)
-	p.read(click(".choices label", "north"))
+	p.click(".choices label", "north")
 	p.await("the sum of one", `location.search.includes('var-region=north') && `+panelText("Sum of north (a.b)")+`.includes('20 €')`)
 	p.await("the text of one", panelText("Words")+`.includes(`+quote("north (a.b) "+evil)+`)`)
-	p.read(click(".band h2 button", "Region north"))
+	p.click(".band h2 button", "Region north")
 	p.await("the row's panel", below+panelText("In north (a.b)")+`.includes('20')`)
 	if got := p.read(`document.querySelector('.bars i').offsetHeight === document.querySelector('.bars .bar').offsetHeight`); got != "true" {
 		t.Error("a bar is not within its line")
@@ -168,6 +163,11 @@ func TestDashboardBanner(t *testing.T) {
 	p.await("data", `document.querySelectorAll('.key li').length > 0`)
 	s.kill(t)
 	p.await("word of the break", `document.querySelector('.banner').innerText.includes("is unreachable. Showing data as of ")`)
+	if strings.Contains(p.read(`document.body.innerText`), "Values as of") {
+		t.Error("current values have a notice about their age")
+	}
+	p.read(`{ const now = Date.now; Date.now = () => now() + 3600000 }`)
+	p.await("the age of the values", `/Values as of .* \(1h ago\)/.test(document.querySelector('.panel').innerText)`)
 }
 
 // set types text into the form field with the label, and leaves the field. In a list, it selects that value.
@@ -194,14 +194,14 @@ func TestDashboardEditor(t *testing.T) {
 	p := newTab(t)
 	p.open(s.base + "/dashboards")
 	p.await("the list", `document.querySelectorAll('.dashboards li').length > 1`)
-	p.read(click("button", "New"))
+	p.click("button", "New")
 	p.await("an empty dashboard", `document.querySelector('.editbar') !== null`)
-	p.read(click("button", "Settings"))
+	p.click("button", "Settings")
 	p.await("the settings", `document.querySelector('form.edit') !== null`)
-	p.mouseClick(".editbar label .what", "Dashboard title")
+	p.click(".editbar label .what", "Dashboard title")
 	p.retype("Mine")
 	p.await("its title", `document.querySelector('h1').innerText.includes('Mine')`)
-	p.read(click("button", "Add panel"))
+	p.click("button", "Add panel")
 	p.await("the panel's form", `document.querySelector('[aria-label="Panel"] .cm-content') !== null`)
 	p.set("Panel", "Title", "Sum")
 	p.set("Panel", "Unit", "€")
@@ -209,21 +209,21 @@ func TestDashboardEditor(t *testing.T) {
 	p.enter("sum(sales)")
 	p.await("the new query's value", panelText("Sum")+`.includes('15 €')`)
 	p.set("Panel", "Visualization", "number")
-	p.read(click("summary", "Value mappings"))
-	p.read(click("button", "Add mapping"))
+	p.click("summary", "Value mappings")
+	p.click("button", "Add mapping")
 	p.await("a mapping", `document.querySelector('[aria-label="mapping 1"]') !== null`)
 	p.set("Panel", "Value", "15")
 	p.set("Panel", "Display text", "fifteen")
 	p.await("the text of the mapping", panelText("Sum")+`.includes('fifteen')`)
 	p.read(`document.querySelector('[aria-label="Remove mapping 1"]').click()`)
 	p.await("the number again", panelText("Sum")+`.includes('15 €')`)
-	p.read(click("summary", "Overrides"))
-	p.read(click("button", "Add override"))
+	p.click("summary", "Overrides")
+	p.click("button", "Add override")
 	p.await("an override", `document.querySelector('[aria-label="override 1"]') !== null`)
 	p.set("Panel", "Series or column", "Sum")
 	p.set("Panel", "Display name", "Sum of all")
 	p.set("Panel", "Visualization", "graph")
-	p.read(click("h1 a", "Mine"))
+	p.click("h1 a", "Mine")
 	p.await("all panels", `document.querySelector('.grip') !== null`)
 	p.read(`document.querySelector('.grip').focus()`)
 	p.read(`document.activeElement.dispatchEvent(new KeyboardEvent('keydown', { key: 'ArrowRight', shiftKey: true, bubbles: true }))`)
@@ -234,7 +234,7 @@ func TestDashboardEditor(t *testing.T) {
 	p.await("the changes after a reload", `document.querySelector('.grip') && document.querySelector('.panel').style.gridColumn === '2 / span 13'`)
 	folder := t.TempDir()
 	p.call("Page.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": folder})
-	p.read(click("button", "Export"))
+	p.click("button", "Export")
 	await(t, "the file of what is not saved", func() error {
 		files, err := filepath.Glob(filepath.Join(folder, "new-*.yaml"))
 		if err != nil || len(files) != 1 {
@@ -247,19 +247,19 @@ func TestDashboardEditor(t *testing.T) {
 		}
 		return err
 	})
-	p.read(click("button", "Save"))
+	p.click("button", "Save")
 	p.await("the saved one", `!document.querySelector('.editbar') && `+panelText("Sum")+`.includes('15 €')`)
 
 	id := p.read(`new URLSearchParams(location.search).get('id')`)
-	p.read(click("button", "Edit"))
+	p.click("button", "Edit")
 	p.await("changes again", `document.querySelector('.grip') !== null`)
 	const theirs = "../../../server/dashboards/shipped/go.yaml"
 	if out, err := run(t, "dashboard", "import", theirs, "--id", id, "--replace", "--server", s.base); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	p.read(click("button", "Save"))
+	p.click("button", "Save")
 	p.await("word of the other's change", `document.querySelector('.editbar').innerText.includes('Someone else')`)
-	p.read(click("button", "Keep both"))
+	p.click("button", "Keep both")
 	p.await("a second one", `!document.querySelector('.editbar') && !location.search.includes(`+quote(id)+`) && `+panelText("Sum")+`.includes('15 €')`)
 
 	p.open(s.base + "/dashboards")

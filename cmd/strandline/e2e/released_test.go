@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"flag"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 var released = flag.String("released", "", "the program of an earlier version, for TestReleased")
@@ -198,5 +202,62 @@ func awaitMaintenance(t *testing.T, what string, done func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
+	}
+}
+
+// TestReleasedDashboards checks that the released version, in a mixed cluster and after a rollback,
+// preserves the dashboards that it cannot read and their history, and serves the others.
+func TestReleasedDashboards(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	c.place(t)
+	c.form(t)
+	change := func(to string, nodes ...int) {
+		for _, i := range nodes {
+			c.nodes[i].terminate(t)
+			c.programs[i] = to
+			c.launch(t, i)
+			c.await(t, i)
+		}
+	}
+	save := func(node int, id, title, option string) {
+		t.Helper()
+		file := filepath.Join(t.TempDir(), id+".yaml")
+		require.NoError(t, os.WriteFile(file, []byte("title: "+title+"\nrows: [{panels: [{type: graph, "+option+", queries: [{expr: up}]}]}]\n"), 0o600))
+		await(t, "saving "+title, func() error {
+			if out, err := run(t, "dashboard", "import", file, "--replace", "--server", c.nodes[node].base); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			return nil
+		})
+	}
+	awaitResponse := func(node int, path, want string) {
+		t.Helper()
+		await(t, want+" in "+path, func() error {
+			text, err := get(t.Context(), c.nodes[node].base+"/api/v1/"+path)
+			if err == nil && !strings.Contains(text, want) {
+				err = errors.New(text)
+			}
+			return err
+		})
+	}
+	save(0, "recent", "First", "scale: log")
+	save(0, "recent", "Second", "scale: log")
+	save(0, "plain", "Plain", "min: 0")
+	awaitResponse(2, "dashboards", `unknown key \"scale\"`)
+	awaitResponse(2, "dashboards/plain", "Plain")
+
+	change(*released, 0, 1)
+	awaitResponse(0, "dashboards", `unknown key \"scale\"`)
+	save(0, "plain", "Edited", "min: 0")
+
+	change(program, 0, 1, 2)
+	for node := range c.nodes {
+		awaitResponse(node, "dashboards/recent", `"scale":"log"`)
+		awaitResponse(node, "dashboards/recent", "Second")
+		awaitResponse(node, "dashboard_versions?dashboard=recent", "First")
+		awaitResponse(node, "dashboards/plain", "Edited")
 	}
 }

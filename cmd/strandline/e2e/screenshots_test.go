@@ -53,7 +53,7 @@ var views = []struct{ name, path, ready string }{
 	{"table", "graph?g0.expr=http_requests_total&g0.tab=table", `document.querySelectorAll('.instant tbody tr').length === 5`},
 	{"exemplars", "graph?g0.expr=histogram_quantile(0.99,%20sum%20by%20(le)%20(rate(http_request_duration_seconds_bucket%5B5m%5D)))&g0.range_input=1h&g0.show_exemplars=1", `document.querySelector('.exemplar-details') !== null || document.querySelector('.exemplar')?.click()`},
 	{"timepicker", "graph?g0.expr=http_errors_total&g0.end_input={20 minutes ago}", `document.querySelector('.popover') !== null || document.querySelector('.from-to')?.click()`},
-	{"queryhistory", "graph?g0.expr=http_errors_total", `document.querySelector('.query-history') !== null || ` + click(".tools button", "History")},
+	{"queryhistory", "graph?g0.expr=http_errors_total", `document.querySelector('.query-history') !== null || ` + elementWithText(".tools button", "History") + ".click()"},
 }
 
 // looks are how each view is taken.

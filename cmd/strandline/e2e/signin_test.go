@@ -48,7 +48,7 @@ const (
 func (p *tab) signIn(name, password string) {
 	p.t.Helper()
 	p.await("the question", asked)
-	p.call("Input.dispatchKeyEvent", map[string]any{"type": "rawKeyDown", "key": "a", "code": "KeyA", "windowsVirtualKeyCode": 65, "modifiers": 2, "commands": []string{"selectAll"}})
+	p.ctrlKey("a")
 	p.fill(name)
 	p.press("Tab", 9, "")
 	p.enter(password)

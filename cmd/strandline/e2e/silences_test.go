@@ -102,14 +102,6 @@ func TestPageAlertWorkflows(t *testing.T) {
 	require.Empty(t, p.read(`faults.join()`))
 }
 
-// awaitText waits until an element contains all the strings.
-func (p *tab) awaitText(selector string, texts ...string) {
-	p.t.Helper()
-	for _, text := range texts {
-		p.await(text, `document.querySelector(`+quote(selector)+`).innerText.includes(`+quote(text)+`)`)
-	}
-}
-
 func checkSilences(p *tab, s *strandline, managerURL string) {
 	awaitAlerts := func(filter string, want int) {
 		await(p.t, "alerts with "+filter, func() error {
@@ -123,21 +115,21 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 	awaitAlerts("silenced=false", 2)
 	p.open(s.base + "/alerts")
 	p.awaitText(".choice", "silenced 0")
-	p.clickText(".row", "pod=a")
+	p.click(".row", "pod=a")
 	p.awaitText(".details", "this time range")
-	p.clickText(".details button", "Silence")
+	p.click(".details button", "Silence")
 	p.awaitText(".details form", "region=eu", "Silences 1 active alert for 2h")
-	p.clickText(".matchers label", "pod=a")
+	p.click(".matchers label", "pod=a")
 	p.awaitText(".details form", "Silences 2 active alerts")
-	p.clickText(".matchers label", "pod=a")
-	p.clickText(".details form label", "Comment")
-	p.typeSlowly("deploy")
+	p.click(".matchers label", "pod=a")
+	p.click(".details form label", "Comment")
+	p.fill("deploy")
 	p.press("Enter", 13, "\r")
 	p.awaitText(".details", "Silenced until", "deploy")
 	awaitAlerts("active=false", 1)
-	p.clickText(".choice button", "silenced 1")
+	p.click(".choice button", "silenced 1")
 	p.await("only the silenced alert", `document.querySelectorAll('.row').length === 1 && /silenced.*pod=a/s.test(document.querySelector('.row').innerText)`)
-	p.clickText(".details button", "Expire silence")
+	p.click(".details button", "Expire silence")
 	p.awaitText(".choice", "silenced 0")
 	awaitAlerts("silenced=false", 2)
 }
@@ -145,13 +137,13 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 func checkAlertHistoryAndLink(p *tab, s *strandline, started time.Time) {
 	p.open(s.base + "/alerts?range=30d")
 	p.awaitText(".choice", "silenced")
-	p.clickText(".row", "pod=b")
+	p.click(".row", "pod=b")
 	p.awaitText(".details", "Fired once")
 	from, err := strconv.ParseFloat(p.read(`String(Date.parse(document.querySelector('.details time').dateTime))`), 64)
 	require.NoError(p.t, err)
 	// A rule is evaluated at an aligned time, which can be slightly before the start.
 	require.GreaterOrEqual(p.t, int64(from), started.Add(-2*time.Second).UnixMilli(), "the history starts before the server did")
-	p.clickText(".details .expression", "queue")
+	p.click(".details .expression", "queue")
 	p.await("only the alert's series", `document.querySelectorAll('.legend tbody tr').length === 2 &&
 		[...document.querySelectorAll('.legend tbody tr:not(.hidden)')].map(r => /pod=\s*b/.test(r.innerText)).join() === 'true'`)
 }
@@ -159,12 +151,12 @@ func checkAlertHistoryAndLink(p *tab, s *strandline, started time.Time) {
 func checkCreateAlert(p *tab, s *strandline) {
 	p.open(s.base + "/graph?g0.expr=queue")
 	p.awaitText(".legend", "pod")
-	p.clickText(".tools button", "Create alert")
+	p.click(".tools button", "Create alert")
 	p.await("the threshold field", `document.activeElement.name === 'threshold'`)
-	p.typeSlowly("100")
+	p.fill("100")
 	p.awaitText(".backtest", "Would have fired once in the last 7 days, for 1 series", "pod=a", "for 5m")
-	p.clickText(".rule-form label", "Alert name")
-	p.typeSlowly("Spike")
+	p.click(".rule-form label", "Alert name")
+	p.fill("Spike")
 	p.awaitText(".rule-form pre", "alert: 'Spike'", "expr: 'queue > 100'", "for: 5m")
 	file := filepath.Join(p.t.TempDir(), "rules.yml")
 	require.NoError(p.t, os.WriteFile(file, []byte(p.read(`document.querySelector('.rule-form pre').textContent`)), 0o600))
@@ -177,31 +169,17 @@ func checkCardinality(p *tab, s *strandline) {
 	p.open(s.base + "/browse?show=size&range=1h")
 	p.awaitText(first, "logins", "+40 (from 2)")
 	p.awaitText(".series-count .legend", "logins", "42")
-	p.typeSlowly("disk")
+	p.fill("disk")
 	p.awaitText(first, "disk_info", "no change")
 	require.Equal(p.t, "1", p.read(`document.querySelectorAll('`+first+`').length`))
 	p.open(s.base + "/browse?show=size&range=1h")
 	p.awaitText(".series-count .legend", "logins")
-	p.clickText(".growth a", "logins")
+	p.click(".growth a", "logins")
 	p.awaitText(first, "user_id", "+40 (new)")
-	p.clickText(".growth a", "service")
+	p.click(".growth a", "service")
 	p.awaitText(first, "cart", "+40 (from 1)")
 	p.awaitText(".series-count .legend", "cart")
-	p.clickText(".growth a", "cart")
+	p.click(".growth a", "cart")
 	p.awaitText(".breadcrumbs", `service="cart"`)
 	p.awaitText(first, "user_id")
-}
-
-// clickText clicks the first element that matches a selector and contains a text.
-func (p *tab) clickText(selector, text string) {
-	p.t.Helper()
-	p.clickElement(elementWithText(selector, text))
-}
-
-func (p *tab) typeSlowly(text string) {
-	p.t.Helper()
-	for _, r := range text {
-		p.press(string(r), 0, string(r))
-		time.Sleep(30 * time.Millisecond)
-	}
 }

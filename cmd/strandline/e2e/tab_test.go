@@ -135,11 +135,22 @@ func (p *tab) await(what, js string) {
 	await(p.t, what, func() error {
 		got, err := p.eval(js)
 		if err == nil && got != "true" {
-			text, _ := p.eval("document.body.innerText")
-			err = fmt.Errorf("got %s on the page:\n%s", got, text)
+			err = unexpectedResult{p, got}
 		}
 		return err
 	})
+}
+
+// unexpectedResult is an error that includes the page's text. It reads the text only when it is
+// printed, because that is expensive.
+type unexpectedResult struct {
+	p   *tab
+	got string
+}
+
+func (e unexpectedResult) Error() string {
+	text, _ := e.p.eval("document.body.innerText")
+	return fmt.Sprintf("got %s on the page:\n%s", e.got, text)
 }
 
 // read returns what an expression gives, which must not throw.
@@ -152,40 +163,33 @@ func (p *tab) read(js string) string {
 	return got
 }
 
-// enter types into what has the focus, and presses Enter.
-func (p *tab) enter(text string) {
+// awaitText waits until an element contains all the strings.
+func (p *tab) awaitText(selector string, texts ...string) {
 	p.t.Helper()
-	p.fill(text)
-	p.press("Enter", 13, "\r")
-}
-
-// keyPause is the time between two keystrokes.
-const keyPause = 15 * time.Millisecond
-
-// fill types text into the focused element key by key, with pauses, so that key handlers and
-// autocompletion run as they do for a person.
-func (p *tab) fill(text string) {
-	p.t.Helper()
-	for _, r := range text {
-		p.press(string(r), 0, string(r))
-		time.Sleep(keyPause)
+	for _, text := range texts {
+		p.await(text, `document.querySelector(`+quote(selector)+`).innerText.includes(`+quote(text)+`)`)
 	}
 }
 
-// press presses a key, which has a number and perhaps a character.
-func (p *tab) press(key string, number int, text string) {
+// resize sets the size of the viewport.
+func (p *tab) resize(width, height int) {
 	p.t.Helper()
-	event := map[string]any{"type": "keyDown", "key": key, "code": key, "windowsVirtualKeyCode": number, "text": text}
-	p.call("Input.dispatchKeyEvent", event)
-	event["type"] = "keyUp"
-	p.call("Input.dispatchKeyEvent", event)
+	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false})
 }
 
-// editAll selects all that is in an editor for queries, by its own key: it learns of other
-// selections only later.
-func (p *tab) editAll(editor string) {
+// downloadCSV clicks Download CSV among the elements that match a selector, and returns the lines of the file.
+func (p *tab) downloadCSV(selector, name string) (lines []string) {
 	p.t.Helper()
-	p.read(`{ const e = document.querySelector(` + quote(editor) + `); e.focus()
-		e.dispatchEvent(new KeyboardEvent('keydown', { key: 'a', keyCode: 65, ctrlKey: true, bubbles: true, cancelable: true })) }`)
-	p.await("the selection", `document.getSelection().toString().trim() === document.querySelector(`+quote(editor)+`).innerText.trim()`)
+	dir := p.t.TempDir()
+	p.call("Page.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir})
+	p.click(selector, "Download CSV")
+	await(p.t, name, func() error {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		if err == nil && len(text) == 0 {
+			err = errors.New("the file is empty")
+		}
+		lines = strings.Split(strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")), "\r\n")
+		return err
+	})
+	return lines
 }

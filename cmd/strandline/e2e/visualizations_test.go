@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -21,26 +20,6 @@ const importedPanels = `{"uid": "imported", "title": "Imported", "time": {"from"
  "fieldConfig": {"defaults": {"mappings": [{"type": "regex", "options": {"pattern": "(.+)", "result": {"text": "level $1"}}}]}}},
 {"type": "stat", "title": "Name", "targets": [{"expr": "load{pod='003'}", "format": "table"}], "options": {"reduceOptions": {"fields": "/^pod$/"}}},
 {"type": "stat", "title": "Absent", "targets": [{"expr": "missing"}], "fieldConfig": {"defaults": {"noValue": "DOWN"}}}]}`
-
-// clickElement presses and releases the mouse button on the element that an expression returns.
-func (p *tab) clickElement(js string) {
-	p.t.Helper()
-	p.await("the element "+js, `Boolean(`+js+`)`)
-	var at struct{ X, Y float64 }
-	position := p.read(`{ const e = ` + js + `; e.scrollIntoView({ block: 'center' }); const r = e.getBoundingClientRect()
-		JSON.stringify({ x: r.x + r.width / 2, y: r.y + r.height / 2 }) }`)
-	if err := json.Unmarshal([]byte(position), &at); err != nil {
-		p.t.Fatal(err)
-	}
-	for _, event := range []string{"mouseMoved", "mousePressed", "mouseReleased"} {
-		p.call("Input.dispatchMouseEvent", map[string]any{"type": event, "x": at.X, "y": at.Y, "button": "left", "clickCount": 1})
-	}
-}
-
-// elementWithText returns an expression for the first element that matches a selector and contains a text.
-func elementWithText(selector, text string) string {
-	return `[...document.querySelectorAll(` + quote(selector) + `)].find(x => x.innerText.includes(` + quote(text) + `))`
-}
 
 // writePodLoad writes 150 constant series. The last is an outlier, and its name is a spreadsheet formula.
 func writePodLoad(t *testing.T, base string, end time.Time) {
@@ -75,8 +54,7 @@ func TestImportedPanels(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	p := newTab(t)
-	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": 1280, "height": 1200, "deviceScaleFactor": 1, "mobile": false})
-	p.call("Page.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir})
+	p.resize(1280, 1200)
 	p.open(fmt.Sprint(s.base, "/dashboards?id=imported&end=", end.Unix()))
 	for _, want := range [][2]string{{"Pods", "=outlier"}, {"Pods", "Max of 50 other series\t49\t49"}, {"One", "load pod=007"},
 		{"States", "level 1"}, {"Name", "003"}, {"Absent", "DOWN"}} {
@@ -85,29 +63,24 @@ func TestImportedPanels(t *testing.T) {
 	p.await("the query's row order", `document.querySelector('.cells tbody td').innerText === '=outlier'`)
 
 	firstInLegend := `document.querySelector('.tabular tbody th').innerText.trim()`
-	p.clickElement(elementWithText(".tabular thead button", "Max"))
+	p.click(".tabular thead button", "Max")
 	p.await("the legend sorted by maximum", firstInLegend+` === '=outlier'`)
 	p.read(`document.querySelector('[aria-label="Series to show"]').focus()`)
 	p.press("ArrowDown", 40, "")
 	p.await("the lowest series", firstInLegend+` === 'Max of 50 other series' && location.search.includes('=lowest')`)
 
-	p.clickElement(`document.querySelector('[aria-label="Menu for Pods"]')`)
-	p.clickElement(elementWithText(".items button", "Download CSV"))
-	await(t, "a CSV file with all series and a step of two minutes", func() error {
-		text, err := os.ReadFile(filepath.Join(dir, "Pods.csv"))
-		lines := strings.Split(strings.TrimSpace(string(text)), "\r\n")
-		if err == nil && (len(lines) < 6 || len(lines) > 7 || strings.Count(lines[0], ",") != 150 ||
-			!strings.HasSuffix(lines[0], ",'=outlier") || !strings.HasSuffix(lines[len(lines)-1], ",148,9000")) {
-			err = fmt.Errorf("got %s", text)
-		}
-		return err
-	})
+	p.click(`[aria-label="Menu for Pods"]`, "")
+	lines := p.downloadCSV(".items button", "Pods.csv")
+	if len(lines) < 6 || len(lines) > 7 || strings.Count(lines[0], ",") != 150 ||
+		!strings.HasSuffix(lines[0], ",'=outlier") || !strings.HasSuffix(lines[len(lines)-1], ",148,9000") {
+		t.Errorf("want all series and a step of two minutes, got %q", lines)
+	}
 
-	p.clickElement(elementWithText("button", "Edit"))
+	p.click("button", "Edit")
 	p.await("the edit mode", `document.querySelector('.grip') !== null`)
-	p.clickElement(`document.querySelector('[aria-label="Menu for One"]')`)
-	p.clickElement(elementWithText(".items a", "Edit"))
-	p.clickElement(elementWithText(`[aria-label="Legend values"] label`, "Mean"))
+	p.click(`[aria-label="Menu for One"]`, "")
+	p.click(".items a", "Edit")
+	p.click(`[aria-label="Legend values"] label`, "Mean")
 	p.await("a legend with the mean", `/Mean.*pod=007\s+7/s.test(document.querySelector('.tabular').innerText)`)
 	for _, label := range []string{"Scale", "Style", "Style"} { // logarithmic, bars, points
 		canvas := `document.querySelector('.graph canvas').toDataURL()`
