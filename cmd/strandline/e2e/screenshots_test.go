@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/prompb"
+	"github.com/stretchr/testify/require"
 )
 
 var screenshots = flag.String("screenshots", "", "the folder that TestScreenshots writes to")
@@ -102,37 +102,36 @@ func TestScreenshots(t *testing.T) {
 		p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": look.width, "height": look.height, "deviceScaleFactor": 1, "mobile": look.name == "phone"})
 		p.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": look.scheme}}})
 		for _, v := range views {
-			p.open(strings.NewReplacer(
-				s.base+"/{cluster}", c.nodes[0].base,
-				"{an hour ago}", fmt.Sprint(now.Add(-time.Hour).Unix()),
-				"{20 minutes ago}", now.UTC().Add(-20*time.Minute).Format("2006-01-02T15:04:05")).Replace(s.base + "/" + v.path))
-			p.await(v.name, v.ready)
-			time.Sleep(500 * time.Millisecond) // graphs are drawn a frame later, and fonts come
-			var shot struct{ Data string }
-			if err := json.Unmarshal(p.call("Page.captureScreenshot", map[string]any{"format": "png"}), &shot); err != nil {
-				t.Fatal(err)
-			}
-			png, err := base64.StdEncoding.DecodeString(shot.Data)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(*screenshots, v.name+"-"+look.name+".png"), png, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if got := p.read(`faults.join() + ` + refusedRequests); got != "" {
-				t.Errorf("%s: %s", v.name, got)
-			}
-			if p.read(fmt.Sprint(`document.documentElement.scrollWidth > `, look.width)) == "true" {
-				t.Errorf("%s, %s: it is wider than the screen", v.name, look.name)
-			}
-			p.read(string(axe) + "; 0")
-			p.read(barriers)
-			p.await("the check for barriers", `window.barriers !== undefined`)
-			if got := p.read(`barriers`); got != "" {
-				t.Errorf("%s, %s: %s", v.name, look.name, got)
-			}
+			t.Run(look.name+"/"+v.name, func(t *testing.T) {
+				p.t = t
+				p.open(strings.NewReplacer(
+					s.base+"/{cluster}", c.nodes[0].base,
+					"{an hour ago}", fmt.Sprint(now.Add(-time.Hour).Unix()),
+					"{20 minutes ago}", now.UTC().Add(-20*time.Minute).Format("2006-01-02T15:04:05")).Replace(s.base + "/" + v.path))
+				p.await(v.name, v.ready)
+				p.screenshot(filepath.Join(*screenshots, v.name+"-"+look.name+".png"))
+				p.checkLayout(look.width, string(axe))
+			})
+			p.t = t
 		}
 	}
+}
+
+func (p *tab) screenshot(file string) {
+	time.Sleep(500 * time.Millisecond) // graphs are drawn a frame later, and fonts must load
+	var shot struct{ Data []byte }
+	require.NoError(p.t, json.Unmarshal(p.call("Page.captureScreenshot", map[string]any{"format": "png"}), &shot))
+	require.NoError(p.t, os.WriteFile(file, shot.Data, 0o600))
+}
+
+// checkLayout checks the current view for script errors, horizontal overflow and accessibility violations.
+func (p *tab) checkLayout(width int, axe string) {
+	require.Empty(p.t, p.read(`faults.join() + `+refusedRequests))
+	require.Equal(p.t, "true", p.read(fmt.Sprint(`document.documentElement.scrollWidth <= `, width)), "the view fits the screen")
+	p.read(axe + "; 0")
+	p.read(barriers)
+	p.await("the accessibility check", `window.barriers !== undefined`)
+	require.Empty(p.t, p.read(`barriers`))
 }
 
 // shopRules and shopObjectives are what the shop looks at.
@@ -167,6 +166,11 @@ const (
 // for as long as the pictures may take.
 func shop(now time.Time) *prompb.WriteRequest {
 	req := &prompb.WriteRequest{Timeseries: cardinalityJump(now)}
+	for i := range req.Timeseries { // keep them active
+		for ahead := time.Minute; ahead <= 30*time.Minute; ahead += time.Minute {
+			req.Timeseries[i].Samples = append(req.Timeseries[i].Samples, prompb.Sample{Value: 1, Timestamp: now.Add(ahead).UnixMilli()})
+		}
+	}
 	series := func(name string, value func(x float64) float64, ls ...string) {
 		ts := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: name}}}
 		for i := 0; i < len(ls); i += 2 {
