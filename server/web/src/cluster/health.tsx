@@ -5,10 +5,10 @@ import { serverNow } from '../clock'
 import { usePolled, type Polled } from '../polled'
 import { number } from '../result'
 import { failureCounters, increases, losses, type Sample } from './losses'
-import { problems, type Health, type Problem } from './problems'
+import { problems, type Health } from './problems'
 import { useQuotas } from './quotas'
 import type { Runtime, Settings } from './settings'
-import { byNode, type Family, type Status, type Vector } from './status'
+import { byNode, type Family, type Problem, type Status, type Vector } from './status'
 
 const minute = 60_000
 const free = 'strandline_disk_free_bytes{job="strandline"}'

@@ -1,6 +1,6 @@
 import { duration } from '../format'
 import { manualLink } from '../manual'
-import type { Problem } from './problems'
+import type { Problem } from './status'
 
 /** The state of the object store. The maps are by node name, and are empty if the feature is disabled. */
 export interface ObjectStoreHealth {

@@ -2,10 +2,7 @@ import { duration, plural, short } from '../format'
 import { manualLink } from '../manual'
 import { objectStoreProblems, type ObjectStoreHealth } from './objectstore'
 import { near, type Quota } from './quotas'
-import { moveError, type Status } from './status'
-
-/** A problem and how to fix it. */
-export interface Problem { what: string, remedy: string, command?: string, manual?: string }
+import { moveError, type Problem, type Status } from './status'
 
 /** Health indicators by node name. The name of a standalone server is "". */
 export interface Health {

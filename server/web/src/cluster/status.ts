@@ -57,3 +57,6 @@ export interface Vector { result: { metric: Labels, value: [number, string] }[] 
 /** The values of an instant query by the label node; a single server's is "". */
 export const byNode = (polled: Polled<Vector>): Map<string, number> =>
   new Map(polled.data?.result.map(r => [r.metric.node ?? '', number(r.value[1])]))
+
+/** A problem and how to fix it. */
+export interface Problem { what: string, remedy: string, command?: string, manual?: string }
