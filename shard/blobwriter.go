@@ -19,8 +19,7 @@ func (bw *blockWriter) writeHistograms(w *block.Writer, bs []blob, tier Tier) er
 	if tier == Cold {
 		effort = chunk.Smallest
 	}
-	c := &bw.blobs
-	defer c.reset()
+	var c blobColumns
 	c.set(bs)
 	for i, end := 0, 0; i < len(bs); i = end {
 		bw.buf, end = c.encodeHistograms(&bw.enc, bw.buf[:0], i, i+chunkLen(c.t[i:], size, rollupGrid(tier)), effort)
@@ -32,8 +31,7 @@ func (bw *blockWriter) writeHistograms(w *block.Writer, bs []blob, tier Tier) er
 }
 
 func (bw *blockWriter) writeBlobs(w *block.Writer, kind chunk.Kind, bs []blob, size int) error {
-	c := &bw.blobs
-	defer c.reset()
+	var c blobColumns
 	for part := range slices.Chunk(bs, size) {
 		c.set(part)
 		bw.buf = bw.enc.Blobs(bw.buf[:0], c.t, c.starts(0, len(part)), c.data)

@@ -22,7 +22,6 @@ type blockWriter struct {
 	blocks *blockSet
 	enc    chunk.Encoder
 	buf    []byte
-	blobs  blobColumns
 
 	intervalCodec rollup.Codec
 }

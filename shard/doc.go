@@ -48,6 +48,9 @@
 //     only what the query's windows need (readwindows.go). It skips a chunk, or uses its statistics
 //     or its rollup (rollups.go), whenever that is exact. Only overlapping chunks are merged
 //     (overlaps.go).
+//  5. Native histograms are blobs in step 3 (blob.go), however they are stored (headhist.go,
+//     blobwriter.go). ReadWindows instead copies their columns directly from the chunks or rollups,
+//     unless samples must be merged or filtered (readhistograms.go, reducehistograms.go).
 //
 // # How a delete frees disk space
 //

@@ -14,7 +14,7 @@ import (
 const (
 	// The tail of histograms is compressed when it has histTailSamples samples, or earlier if they
 	// take histTailBytes. Shorter chunks would consist mostly of the headers of their columns.
-	histTailSamples = 32
+	histTailSamples = 33 // the differences between them are packed in groups of eight
 	histTailBytes   = 32 << 10
 	// histTailRatio is about the factor by which compression shrinks a tail. A tail counts toward
 	// the size of the head with its compressed size, so that many series do not cause tiny blocks.
@@ -29,7 +29,8 @@ type headHistograms struct {
 	// start timestamp from the previous entry, and its blob with a uvarint length prefix. The length
 	// is incremented by one, and 0 repeats the previous blob.
 	tail     []byte
-	last     blob // of the tail
+	last     blob   // of the tail
+	lastSum  uint64 // see sumBits; comparing it first avoids a cache miss
 	tailMinT int64
 	samples  int32 // in the tail
 	size     int32 // of the blobs in the tail, including repeated ones
@@ -54,6 +55,7 @@ func (c *blobColumns) reset() {
 
 func (c *blobColumns) set(bs []blob) {
 	c.reset()
+	c.t, c.st, c.data = slices.Grow(c.t, len(bs)), slices.Grow(c.st, len(bs)), slices.Grow(c.data, len(bs))
 	for _, b := range bs {
 		c.add(b)
 	}
@@ -90,14 +92,16 @@ func (c *blobColumns) encodeHistograms(e *chunk.Encoder, dst []byte, from, to in
 
 // add copies a histogram that is newer than all others. no is the number of the series.
 func (a *headHistograms) add(h *headMem, no uint32, b blob) {
-	repeated := a.samples > 0 && bytes.Equal(b.data, a.last.data)
-	need := 3 * binary.MaxVarintLen64
-	if !repeated {
-		need += len(b.data)
+	limit := int32(histTailSamples)
+	if len(a.chunks) == 0 { // otherwise one scrape would compress the tails of all series
+		limit = histTailSamples/2 + int32(no%histTailSamples)
 	}
-	if before := cap(a.tail); need > before-len(a.tail) {
-		a.tail = append(make([]byte, 0, len(a.tail)+max(need, len(a.tail), min(4*need, 1<<10))), a.tail...)
-		h.bytes += int64(cap(a.tail)/histTailRatio - before/histTailRatio)
+	sum := sumBits(b.data)
+	repeated := a.samples > 0 && sum == a.lastSum && bytes.Equal(b.data, a.last.data)
+	if a.lastSum = sum; repeated {
+		a.reserve(h, 0, limit)
+	} else {
+		a.reserve(h, len(b.data), limit)
 	}
 	if a.samples == 0 {
 		a.tailMinT = b.t
@@ -110,13 +114,38 @@ func (a *headHistograms) add(h *headMem, no uint32, b blob) {
 		a.last.data = a.tail[len(a.tail)-len(b.data):]
 	}
 	a.samples, a.size = a.samples+1, a.size+int32(len(b.data))
-	limit := int32(histTailSamples)
-	if len(a.chunks) == 0 { // otherwise one scrape would compress the tails of all series
-		limit = histTailSamples/2 + int32(no%histTailSamples)
-	}
 	if a.samples >= limit || a.size >= histTailBytes {
 		a.seal(h)
 	}
+}
+
+// sumBits returns the bits of a histogram blob's sum, provided that its schema takes one byte.
+func sumBits(data []byte) uint64 {
+	const offset = 11
+	if len(data) < offset+8 {
+		return 0
+	}
+	return binary.LittleEndian.Uint64(data[offset:])
+}
+
+// reserve makes room for a blob of a size in a tail that will have limit samples. The first allocation
+// is small, because many series end or stay idle. The second is for the whole tail at the rate so far.
+func (a *headHistograms) reserve(h *headMem, size int, limit int32) {
+	const (
+		maxHeader    = 3 * binary.MaxVarintLen64
+		usualHeader  = 8
+		firstSamples = 6
+	)
+	used, before := len(a.tail), cap(a.tail)
+	if used+size+maxHeader <= before {
+		return
+	}
+	more := (firstSamples - 1) * (size + usualHeader)
+	if a.samples > 0 {
+		more = int(limit-a.samples) * (used + size) / int(a.samples+1)
+	}
+	a.tail = append(make([]byte, 0, used+size+maxHeader+min(more, histTailBytes)), a.tail...)
+	h.bytes += int64(cap(a.tail)/histTailRatio - before/histTailRatio)
 }
 
 // eachInTail yields the samples of the tail.

@@ -303,4 +303,16 @@ func TestHeadCompressesHistograms(t *testing.T) {
 	if got := w.replicas[0].Stats().HeadBytes; got <= 0 || got > int64(size)/2 {
 		t.Errorf("the head uses %d bytes for %d bytes of histograms", got, size)
 	}
+	h := newHead(&Symbols{})
+	c, no := blobsOf(poissonHistograms(w.rng, 30, 100)), uint32(0)
+	allocations := testing.AllocsPerRun(10, func() {
+		no += histTailSamples
+		s := newSeries(no-1, 0) // its first tail is a long one
+		for i := range c.t {
+			h.addBlobLocked(s, c.at(i), false)
+		}
+	})
+	if allocations > 6 {
+		t.Errorf("%v allocations for a new series and %d samples", allocations, len(c.t))
+	}
 }

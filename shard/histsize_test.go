@@ -9,10 +9,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // poissonHistograms returns samples with 64 buckets and about rate observations per sample.
@@ -129,7 +131,7 @@ func BenchmarkHistogramChunks(b *testing.B) {
 			})
 		}
 		run("encode", func(i int) error {
-			c.encodeHistograms(&e, chunks[i][:0], i*size, (i+1)*size, chunk.Effort(effort))
+			c.encodeHistograms(&e, chunks[i][:0], i*size, min((i+1)*size, len(c.t)), chunk.Effort(effort))
 			return nil
 		})
 		run("columns", func(i int) error {
@@ -139,5 +141,40 @@ func BenchmarkHistogramChunks(b *testing.B) {
 			return d.HistogramColumns(&h, h.Columns)
 		})
 		run("blobs", func(i int) error { return out.decode(&d, chunks[i]) })
+	}
+}
+
+func BenchmarkReadHistograms(b *testing.B) {
+	const samples = 720
+	s, err := Open(Options{Dir: "s", FS: vfs.NewMem(), ColumnarHistograms: func() bool { return true }})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer s.Close()
+	var op Op
+	key, limits := model.AppendKey(nil, labels.FromStrings("__name__", "m")), Limits{MaxT: math.MaxInt64}
+	s.Encode(&op, &model.Batch{Series: []model.BatchSeries{{Key: key, HTo: samples}}, Hist: poissonHistograms(rand.New(rand.NewPCG(1, 2)), samples, 100)},
+		[]Item{{Hash: model.HashKey(key), Key: key}}, &limits)
+	_, err = s.Apply(1, append(PayloadHeader(nil), op.Bytes(&limits)...))
+	win := model.Windows{First: 60_000, Step: 60_000, Width: 300_000, Count: samples / 4, Need: model.NeedCounter}
+	for _, source := range []string{"head", "block"} {
+		sel, selErr := s.Select(b.Context(), &model.SelectRequest{MaxT: math.MaxInt64})
+		if err != nil || selErr != nil {
+			b.Fatal(err, selErr)
+		}
+		for name, fields := range map[string]model.HistogramFields{"buckets": model.AllHistogramFields, "count": model.HistogramCount} {
+			b.Run(source+"/"+name, func(b *testing.B) {
+				c := model.Columns{Histograms: &model.HistogramColumns{Fields: fields}}
+				for b.ReportAllocs(); b.Loop(); c.Reset() {
+					if err := sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &win); err != nil {
+						b.Fatal(err)
+					}
+				}
+				b.ReportMetric(float64(b.Elapsed())/float64(b.N*samples), "ns/sample")
+			})
+		}
+		if err = sel.Close(); err == nil {
+			_, err = s.Flush(b.Context())
+		}
 	}
 }

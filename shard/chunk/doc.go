@@ -17,11 +17,15 @@
 // only the smallest. On recorded exporter data in chunks of 240 samples, it uses 0.18 bytes per
 // value, compared with 0.57 for Gorilla-style XOR encoding.
 //
+// Native histograms are blobs, which [Encoder.Histograms] stores with a column per bucket (hist*.go).
+// [Decoder.Blobs] restores the blobs, and [Decoder.OpenHistograms] gives access to the columns.
+//
 // # Ownership and concurrency
 //
 // Encoders and Decoders hold reusable buffers and are not safe for concurrent use. Their zero values
 // are ready to use. Both append to the caller's slices, keep no reference to them, and do not
-// allocate in steady state. Blobs that a Decoder returns alias the chunk's bytes.
+// allocate in steady state. Blobs that a Decoder returns alias the chunk's bytes, or share one
+// allocation if the chunk is columnar.
 //
 // The package performs no I/O, and leaves checksums to package block. Given corrupt input, a decoder
 // returns an error or incorrect values, but never panics, reads past the end of the chunk, or returns

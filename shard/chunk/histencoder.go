@@ -231,13 +231,11 @@ func (x *histEncoder) findDecreases() {
 	clear(x.decreased)
 	for c := range h.Columns {
 		column := h.Column(c)
-		for i := 1; i < len(column) && h.Float; i++ {
-			if !(h.Value(column[i]) >= h.Value(column[i-1])) {
-				x.decreased[i] = true
-			}
+		if !h.Float && slices.IsSorted(column) {
+			continue
 		}
-		for i := 1; i < len(column) && !h.Float; i++ {
-			if column[i] < column[i-1] {
+		for i := 1; i < len(column); i++ {
+			if !(h.Value(column[i]) >= h.Value(column[i-1])) {
 				x.decreased[i] = true
 			}
 		}
@@ -291,23 +289,18 @@ func (e *Encoder) appendSteps(dst []byte, column []int64, effort Effort) []byte 
 	x := e.hist
 	x.steps = resize(x.steps, len(column)-1)
 	steps := x.steps
-	for i := range steps {
-		steps[i] = column[i+1] - column[i]
+	least, most, previous := int64(math.MaxInt64), int64(0), column[0]
+	for i, v := range column[1:][:len(steps)] {
+		steps[i], least, most, previous = v-previous, min(least, v-previous), max(most, v-previous), v
 	}
-	for _, i := range x.run.Decreases {
-		steps[i-1] = column[i]
-	}
-	least, most := steps[0], steps[0]
-	for _, s := range steps {
-		least, most = min(least, s), max(most, s)
+	if len(x.run.Decreases) > 0 {
+		for _, i := range x.run.Decreases {
+			steps[i-1] = column[i]
+		}
+		least, most = slices.Min(steps), slices.Max(steps)
 	}
 	if effort == Fastest {
-		e.tmp = resize(e.tmp, len(steps))
-		for i, s := range steps {
-			e.tmp[i] = uint64(s - least)
-		}
-		width := bitLen(uint64(most - least))
-		return appendPacked(append(appendZigzag(append(dst, idFrame), least), byte(width)), e.tmp, width)
+		return e.appendFrame(dst, steps, least, most)
 	}
 	plan := e.planInts(steps, otherColumn, 0)
 	if effort == Smallest {
@@ -316,6 +309,23 @@ func (e *Encoder) appendSteps(dst []byte, column []int64, effort Effort) []byte 
 		}
 	}
 	return e.appendInts(dst, plan, 0)
+}
+
+// appendFrame appends an integer column with the frame transform and one layer. Small values, which
+// are the rule, are packed eight at a time.
+func (e *Encoder) appendFrame(dst []byte, xs []int64, least, most int64) []byte {
+	width := bitLen(uint64(most - least))
+	dst = append(appendZigzag(append(dst, idFrame), least), byte(width))
+	for w := width & 15; width <= 8 && len(xs) >= 8; xs = xs[8:] {
+		pair := func(a, b int64) int64 { return (a - least) | (b-least)<<w }
+		word := pair(xs[0], xs[1]) | pair(xs[2], xs[3])<<(2*w) | (pair(xs[4], xs[5])|pair(xs[6], xs[7])<<(2*w))<<(4*w)
+		dst = binary.LittleEndian.AppendUint64(dst, uint64(word))[:len(dst)+int(width)]
+	}
+	e.tmp = resize(e.tmp, len(xs))
+	for i, x := range xs {
+		e.tmp[i] = uint64(x - least)
+	}
+	return appendPacked(dst, e.tmp, width)
 }
 
 // appendSpanChanges appends the spans of each sample in which they change.
