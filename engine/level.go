@@ -7,8 +7,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Feature levels of log entries. Each new operation type, or new meaning of an existing one, gets
-// the next level. It is proposed only after requireLevel has succeeded, which ensures that older
+// Feature levels. Each new operation type, new meaning of an existing one, or new encoding gets
+// the next level. It is used only after requireLevel has succeeded, which ensures that older
 // binaries cannot open the data directory of any node that might read it.
 const (
 	LevelFirst    = 0 // supported by every version

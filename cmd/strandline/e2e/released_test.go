@@ -104,7 +104,7 @@ func rulesFile(t *testing.T) string {
 func rejectsNewerFormat(t *testing.T, back *child) {
 	t.Helper()
 	if err := back.awaitExit(t); err == nil || !strings.Contains(string(back.wrote()), "newer version") {
-		t.Errorf("the released version with a directory that has used retention rules: %v\n%s", err, back.wrote())
+		t.Errorf("the released version with a directory of a higher feature level: %v\n%s", err, back.wrote())
 	}
 }
 

@@ -1,0 +1,139 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/golang/snappy"
+	"github.com/prometheus/prometheus/prompb"
+	"github.com/prometheus/prometheus/tsdb/tsdbutil"
+	"github.com/stretchr/testify/require"
+)
+
+// histogramLoad writes 20 series of native histograms, 10 samples per request and 10 ms apart.
+type histogramLoad struct {
+	first    time.Time
+	requests atomic.Int64 // acknowledged
+}
+
+func (l *histogramLoad) body(t *testing.T, request int64) []byte {
+	var r prompb.WriteRequest
+	for s := range int64(20) {
+		series := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "latency"}, {Name: "s", Value: fmt.Sprint(s)}}}
+		for i := 10 * request; i < 10*request+10; i++ {
+			series.Histograms = append(series.Histograms, prompb.FromIntHistogram(l.first.UnixMilli()+10*i, tsdbutil.GenerateTestHistogram(s*i%500)))
+		}
+		r.Timeseries = append(r.Timeseries, series)
+	}
+	body, err := r.Marshal()
+	if err != nil {
+		t.Error(err)
+	}
+	return snappy.Encode(nil, body)
+}
+
+// run sends each request to the nodes in turn until one acknowledges it. It stops after an
+// acknowledged request once ctx is done.
+func (l *histogramLoad) run(ctx context.Context, t *testing.T, bases []string) {
+	for i, pending := 0, false; (pending || ctx.Err() == nil) && t.Context().Err() == nil; i++ {
+		status, _, err := post(t.Context(), http.DefaultClient, bases[i%len(bases)], v1, l.body(t, l.requests.Load()))
+		if pending = err != nil || status != http.StatusNoContent; !pending {
+			l.requests.Add(1)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// more waits for enough requests to cause several flushes.
+func (l *histogramLoad) more(t *testing.T) {
+	t.Helper()
+	want := l.requests.Load() + 25
+	awaitMaintenance(t, "more writes", func() bool { return l.requests.Load() >= want })
+}
+
+// TestReleasedClusterWithHistograms upgrades a cluster under a load of native histograms. It can be
+// rolled back for as long as one node is old or held, and the released version rejects it afterwards.
+func TestReleasedClusterWithHistograms(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	c, held := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}}, "n3"
+	c.more = func(name string) []string {
+		if name == held && c.programs[name[1]-'1'] == program {
+			return []string{"--shards=2", "--flush-interval=1s", "--max-feature-level=3"}
+		}
+		return []string{"--shards=2", "--flush-interval=1s"}
+	}
+	c.place(t)
+	c.form(t)
+	l := &histogramLoad{first: time.Now().Add(-time.Hour).Truncate(time.Second)}
+	ctx, cancel := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	t.Cleanup(writer.Wait)
+	bases := []string{c.nodes[0].base, c.nodes[1].base, c.nodes[2].base}
+	writer.Go(func() { l.run(ctx, t, bases) })
+	defer cancel()
+	change := func(i int, to string) {
+		t.Helper()
+		c.nodes[i].terminate(t)
+		c.programs[i] = to
+		c.launch(t, i)
+		c.await(t, i)
+		l.more(t)
+	}
+	logged := func(text string) {
+		t.Helper()
+		awaitMaintenance(t, text, func() bool { return strings.Contains(string(c.nodes[0].wrote()), text) })
+	}
+	l.more(t)
+	change(0, program)
+	change(1, program)
+	logged("node n3 runs an older version")
+	change(2, program)
+	logged("max-feature-level holds node n3 at level 3")
+	for _, to := range []string{*released, program} {
+		for i := range c.nodes {
+			change(i, to)
+		}
+	}
+	held = ""
+	change(2, program)
+	await(t, "feature level 4", func() error {
+		for _, name := range []string{"n1", "n2", "n3"} {
+			if b, err := os.ReadFile(filepath.Join(c.dir, name, "FORMAT")); err != nil || !strings.Contains(string(b), `"version":5,`) {
+				return errors.Join(err, fmt.Errorf("%s: %s", name, b))
+			}
+		}
+		return nil
+	})
+	change(1, program)
+	cancel()
+	writer.Wait()
+	c.sameHashes(t)
+
+	reference, raw := serve(t, t.TempDir()), url.Values{"query": {"latency[2h]"}, "consistency": {"linearizable"}}
+	for request := range l.requests.Load() {
+		status, text, err := post(t.Context(), http.DefaultClient, reference.base, v1, l.body(t, request))
+		require.True(t, err == nil && status == http.StatusNoContent, "%v %d %s", err, status, text)
+	}
+	want := seriesOf(t, reference.base, "query", raw)
+	require.Len(t, want, 20)
+	for _, base := range bases {
+		require.True(t, strings.Join(want, "") == strings.Join(seriesOf(t, base, "query", raw), ""), "%s has different samples", base)
+	}
+	c.nodes[2].terminate(t)
+	c.programs[2] = *released
+	c.launch(t, 2)
+	rejectsNewerFormat(t, c.nodes[2].child)
+	t.Logf("the released version reports: %s", c.nodes[2].wrote())
+}
