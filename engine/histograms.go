@@ -34,8 +34,11 @@ func (db *DB) histogramUpgrader() func(context.Context) error {
 	var reported string
 	return func(ctx context.Context) error {
 		f := &db.histograms
-		if f.columnar.Load() || db.opts.Passive || db.opts.Clock.Now().Before(retryAt) ||
-			!f.needed.Load() && !slices.ContainsFunc(db.shards, func(s *shard.Shard) bool { return s.Stats().Histograms > 0 }) {
+		if f.columnar.Load() || db.opts.Passive || db.opts.Clock.Now().Before(retryAt) {
+			return nil
+		}
+		received := func(s *shard.Shard) bool { return s.Stats().Histograms > 0 }
+		if db.level.Load() < LevelHistograms && !f.needed.Load() && !slices.ContainsFunc(db.shards, received) {
 			return nil
 		}
 		err := db.requireLevel(ctx, LevelHistograms)

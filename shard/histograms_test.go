@@ -2,11 +2,13 @@ package shard
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -14,7 +16,11 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/tsdb/tsdbutil"
+	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -315,4 +321,86 @@ func TestHeadCompressesHistograms(t *testing.T) {
 	if allocations > 6 {
 		t.Errorf("%v allocations for a new series and %d samples", allocations, len(c.t))
 	}
+}
+
+func TestTieredHistograms(t *testing.T) {
+	w := newHistogramWorld(t, 1, 1)
+	tier, r := newTierWorld(w.pairWorld), w.replicas[0]
+	w.send(0, &model.Batch{Hist: poissonHistograms(w.rng, 12*240, 10)})
+	w.now = 2 * dayMillis
+	if n := tier.tierAll(); n != 1 {
+		t.Fatalf("%d windows moved to the object store", n)
+	}
+	w.maintain(r)
+	read := func(win model.Windows) (requests int, c model.Columns) {
+		sel, err := r.Select(t.Context(), &model.SelectRequest{MaxT: w.now})
+		w.must(err)
+		before, c := tier.store.Requests(), model.Columns{Histograms: &model.HistogramColumns{}}
+		w.must(errors.Join(sel.Series[0].(model.WindowedSeries).ReadWindows(&c, &win), sel.Close()))
+		return int(tier.store.Requests() - before), c
+	}
+	win := model.Windows{First: hourMillis, Step: hourMillis, Width: hourMillis, Count: 12, Need: model.NeedCounter}
+	if requests, c := read(win); requests > 0 || c.RolledUp != 12*240 {
+		t.Errorf("aligned windows: %d requests, %d samples from rollups", requests, c.RolledUp)
+	}
+	win.First += 100_000
+	if requests, c := read(win); requests != 1 || len(c.Histograms.T) == 0 {
+		t.Errorf("unaligned windows: %d requests, %d entries", requests, len(c.Histograms.T))
+	}
+	w.compareWindows(r, win, model.AllHistogramFields)
+	w.checkSamples()
+}
+
+const histogramRollupGolden = "testdata/rollup-histograms.v1.golden"
+
+// goldenRollupChunk describes the chunk of which histogramRollupGolden is the rollup.
+func goldenRollupChunk() *block.ChunkMeta {
+	return &block.ChunkMeta{MaxT: 239 * histogramInterval, Count: 240}
+}
+
+func TestHistogramRollupGolden(t *testing.T) {
+	var rb histogramRollupBuilder
+	var samples []model.HistogramSample
+	for i := range int64(240) {
+		samples = append(samples, model.HistogramSample{T: i * histogramInterval, H: tsdbutil.GenerateTestHistogram(i % 150)})
+	}
+	all := blobsOf(samples)
+	chunks, _ := encodeAll(&rb.enc, all, 240, chunk.Balanced)
+	require.NoError(t, rb.encode(chunks[0], rollupGrid(Cold)))
+	if *rewrite {
+		require.NoError(t, os.WriteFile(histogramRollupGolden, rb.buf, 0o600))
+	}
+	golden, err := os.ReadFile(histogramRollupGolden)
+	require.NoError(t, err)
+	for _, encoded := range [][]byte{golden, rb.buf} {
+		var h chunk.Histograms
+		counts, err := openHistogramRollup(&rb.dec, encoded, goldenRollupChunk(), &h, nil)
+		require.NoError(t, errors.Join(err, rb.dec.HistogramColumns(&h, h.Columns)))
+		// The kept samples are 0 and 1, 149 and 150 (a reset), 220 and 221 (five minutes), and 236 to 239.
+		require.Equal(t, []int64{1, 1, 148, 1, 70, 1, 15, 1, 1, 1}, counts)
+		for i, at := range h.T {
+			require.EqualValues(t, samples[at/histogramInterval].H.Count, h.Column(chunk.CountColumn)[i])
+		}
+	}
+}
+
+// FuzzHistogramRollup passes any rollup through the read path.
+func FuzzHistogramRollup(f *testing.F) {
+	golden, err := os.ReadFile(histogramRollupGolden)
+	require.NoError(f, err)
+	f.Add(golden, byte(0))
+	f.Fuzz(func(t *testing.T, encoded []byte, how byte) {
+		var d chunk.Decoder
+		var h chunk.Histograms
+		var r histogramReducer
+		counts, err := openHistogramRollup(&d, encoded, goldenRollupChunk(), &h, nil)
+		if err != nil {
+			return
+		}
+		c := model.Columns{Histograms: &model.HistogramColumns{Fields: model.HistogramFields(how % 3)}}
+		r.reset(&d, &c, &model.Windows{First: hourMillis, Width: 2 * hourMillis, Count: 1, Need: model.NeedCounter}, nil)
+		if r.addChunk(&h, counts, math.MinInt64, math.MaxInt64) == nil && c.Histograms.Samples() > 240 {
+			t.Errorf("the rollup of 240 samples represents %d", c.Histograms.Samples())
+		}
+	})
 }
