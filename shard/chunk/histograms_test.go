@@ -224,7 +224,35 @@ func TestEntropyRoundTrip(t *testing.T) {
 	}
 }
 
-// FuzzHistograms encodes any blobs, which are separated by newlines.
+// Any blob must be restored exactly, and no corrupt chunk may cause a panic.
+func TestHistogramBitFlips(t *testing.T) {
+	for _, s := range histogramSamples() {
+		flips := func(b []byte, fn func()) {
+			for i := range 8 * min(len(b), 400) {
+				b[i/8] ^= 1 << (i % 8)
+				fn()
+				b[i/8] ^= 1 << (i % 8)
+			}
+		}
+		for _, i := range []int{0, 10} {
+			flips(s.blobs[i], func() { roundTripHistograms(t, s.ts[:12], s.blobs[:12], s.effort) })
+		}
+		var d Decoder
+		b, _ := new(Encoder).Histograms(nil, s.ts, s.st, s.blobs, s.effort)
+		for n := range b {
+			if _, _, _, err := d.Blobs(b[:n:n], nil, nil, nil); err != nil {
+				checkError(t, err)
+			}
+		}
+		flips(b, func() {
+			if _, _, _, err := d.Blobs(b, nil, nil, nil); err != nil {
+				checkError(t, err)
+			}
+		})
+	}
+}
+
+// FuzzHistograms encodes any blobs, which are separated by two newlines.
 func FuzzHistograms(f *testing.F) {
 	for _, s := range histogramSamples() {
 		f.Add(bytes.Join(s.blobs[:12], []byte("\n\n")), byte(s.effort))

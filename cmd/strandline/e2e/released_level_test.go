@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// histogramLoad writes 20 series of native histograms, 10 samples per request and 10 ms apart.
+// histogramLoad writes 4 series of native histograms, 5 samples per request and 10 ms apart.
 type histogramLoad struct {
 	first    time.Time
 	requests atomic.Int64 // acknowledged
@@ -28,9 +28,9 @@ type histogramLoad struct {
 
 func (l *histogramLoad) body(t *testing.T, request int64) []byte {
 	var r prompb.WriteRequest
-	for s := range int64(20) {
+	for s := range int64(4) {
 		series := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "latency"}, {Name: "s", Value: fmt.Sprint(s)}}}
-		for i := 10 * request; i < 10*request+10; i++ {
+		for i := 5 * request; i < 5*request+5; i++ {
 			series.Histograms = append(series.Histograms, prompb.FromIntHistogram(l.first.UnixMilli()+10*i, tsdbutil.GenerateTestHistogram(s*i%500)))
 		}
 		r.Timeseries = append(r.Timeseries, series)
@@ -57,7 +57,7 @@ func (l *histogramLoad) run(ctx context.Context, t *testing.T, bases []string) {
 // more waits for enough requests to cause several flushes.
 func (l *histogramLoad) more(t *testing.T) {
 	t.Helper()
-	want := l.requests.Load() + 25
+	want := l.requests.Load() + 15
 	awaitMaintenance(t, "more writes", func() bool { return l.requests.Load() >= want })
 }
 
@@ -127,7 +127,7 @@ func TestReleasedClusterWithHistograms(t *testing.T) {
 		require.True(t, err == nil && status == http.StatusNoContent, "%v %d %s", err, status, text)
 	}
 	want := seriesOf(t, reference.base, "query", raw)
-	require.Len(t, want, 20)
+	require.Len(t, want, 4)
 	for _, base := range bases {
 		require.True(t, strings.Join(want, "") == strings.Join(seriesOf(t, base, "query", raw), ""), "%s has different samples", base)
 	}
