@@ -297,6 +297,18 @@ func TestWhatIsSynced(t *testing.T) {
 	}
 }
 
+// TestPartialRequestsBypassCaches: whether data is omitted is known only after it has been read.
+func TestPartialRequestsBypassCaches(t *testing.T) {
+	f := newFixture(t, &api.Options{Consistency: "stale"})
+	for uri, want := range map[string]bool{"/": false, "/?partial=true": true} {
+		var rc fasthttp.RequestCtx
+		rc.Request.SetRequestURI(uri)
+		if _, bypass, err := f.api.Fresh(t.Context(), &rc); err != nil || bypass != want {
+			t.Errorf("%s: bypass = %v, %v", uri, bypass, err)
+		}
+	}
+}
+
 // TestRoutesWithoutWarnings: routes whose responses cannot carry warnings must not accept outdated data.
 func TestRoutesWithoutWarnings(t *testing.T) {
 	var got atomic.Bool

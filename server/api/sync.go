@@ -22,9 +22,9 @@ const (
 	headerStaleness = "X-Strandline-Staleness"
 )
 
-// Fresh waits until the data is as fresh as the request asks for, for handlers beside
-// the API, and returns the context to read it with. It reports whether the request asked
-// for anything or the data is incomplete. In both cases the response must bypass caches.
+// Fresh lets handlers outside the API wait until the data is as fresh as the request requires, and
+// returns the context for reading it. It also reports whether the response must bypass caches, because
+// the request has a freshness requirement or the data may be incomplete.
 func (a *API) Fresh(ctx context.Context, rc *fasthttp.RequestCtx) (context.Context, bool, error) {
 	w, err := a.freshness(&form{rc: rc})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,7 +136,11 @@ func (e *objectError) Error() string {
 	case errors.Is(e.err, objstore.ErrArchived):
 		hint = "; a lifecycle rule of the bucket has probably moved the object to an archive storage class, from which it must be restored"
 	}
-	return fmt.Sprintf("%v: %s: %v%s", model.ErrObjectStore, e.key, e.err, hint)
+	cause := e.err.Error()
+	if !strings.Contains(cause, e.key) {
+		cause = e.key + ": " + cause
+	}
+	return fmt.Sprintf("%v: %s%s", model.ErrObjectStore, cause, hint)
 }
 
 func (e *objectError) Unwrap() error { return model.ErrObjectStore }

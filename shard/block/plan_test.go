@@ -174,6 +174,7 @@ func TestCanceledQueryDoesNotFailOthers(t *testing.T) {
 
 func TestBucketFaults(t *testing.T) {
 	f := pagePerSeries(t, 40)
+	const page = chunkPageSize + sectionFixed
 	change := func(fn func([]byte) []byte) objstoretest.Fault { return objstoretest.Fault{Change: fn} }
 	for name, c := range map[string]struct {
 		fault objstoretest.Fault
@@ -184,13 +185,10 @@ func TestBucketFaults(t *testing.T) {
 		"I/O error":  {objstoretest.Fault{Err: errors.Join(syscall.EIO, fs.ErrNotExist)}, "input/output error"},
 		"truncated":  {change(func(b []byte) []byte { return b[:len(b)-1] }), "incomplete response"},
 		"zeros":      {change(func(b []byte) []byte { clear(b); return b }), "wrong bytes"},
-		"next pages": {change(func(b []byte) []byte { return f.data[headerSize+20*(chunkPageSize+sectionFixed):][:len(b)] }), "wrong bytes"},
+		"shifted": {change(func(b []byte) []byte { copy(b, slices.Concat(b[page:], b[:page])); return b }), "wrong bytes"},
 	} {
 		for mode, ctx := range map[string]context.Context{"planned": t.Context(), "sequential": Sequential(t.Context())} {
 			t.Run(name+"/"+mode, func(t *testing.T) {
-				if name == "next pages" && mode == "sequential" {
-					t.Skip("the request covers the whole object")
-				}
 				r, b := f.open(t, diskCache(1<<30))
 				f.inject(c.fault)
 				before, ords := f.gets(), every(1, 0, 10)
