@@ -180,12 +180,12 @@ func TestBucketFaults(t *testing.T) {
 		fault objstoretest.Fault
 		text  string
 	}{
-		"missing":    {objstoretest.Fault{Err: objstore.ErrNotFound}, "lifecycle rule of the bucket has probably deleted"},
-		"archived":   {objstoretest.Fault{Err: objstore.ErrArchived}, "archive storage class"},
-		"I/O error":  {objstoretest.Fault{Err: errors.Join(syscall.EIO, fs.ErrNotExist)}, "input/output error"},
-		"truncated":  {change(func(b []byte) []byte { return b[:len(b)-1] }), "incomplete response"},
-		"zeros":      {change(func(b []byte) []byte { clear(b); return b }), "wrong bytes"},
-		"shifted": {change(func(b []byte) []byte { copy(b, slices.Concat(b[page:], b[:page])); return b }), "wrong bytes"},
+		"missing":   {objstoretest.Fault{Err: objstore.ErrNotFound}, "lifecycle rule of the bucket has probably deleted"},
+		"archived":  {objstoretest.Fault{Err: objstore.ErrArchived}, "archive storage class"},
+		"I/O error": {objstoretest.Fault{Err: errors.Join(syscall.EIO, fs.ErrNotExist)}, "input/output error"},
+		"truncated": {change(func(b []byte) []byte { return b[:len(b)-1] }), "incomplete response"},
+		"zeros":     {change(func(b []byte) []byte { clear(b); return b }), "wrong bytes"},
+		"shifted":   {change(func(b []byte) []byte { copy(b, slices.Concat(b[page:], b[:page])); return b }), "wrong bytes"},
 	} {
 		for mode, ctx := range map[string]context.Context{"planned": t.Context(), "sequential": Sequential(t.Context())} {
 			t.Run(name+"/"+mode, func(t *testing.T) {
