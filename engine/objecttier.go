@@ -182,7 +182,7 @@ func (t *objectTier) release(ctx context.Context, i int) bool {
 	}
 	var ops []Op
 	for _, s := range seals {
-		ops = append(ops, Op{Shard: i, Bytes: shard.AppendUnsealOp(nil, s.Index)})
+		ops = append(ops, Op{Shard: i, Bytes: shard.AppendUnsealOp(nil, s)})
 	}
 	err := c.ConfirmLocal(ctx, i)
 	if err == nil {
@@ -221,7 +221,7 @@ func (t *objectTier) commit(ctx context.Context, ops ...Op) error {
 // abandon removes the open seal of a shard, if there is one.
 func (t *objectTier) abandon(ctx context.Context, i int) error {
 	if s, ok := t.db.shards[i].OpenSeal(); ok && t.db.committer.Leads(i) {
-		return t.commit(ctx, Op{Shard: i, Bytes: shard.AppendUnsealOp(nil, s.Index)})
+		return t.commit(ctx, Op{Shard: i, Bytes: shard.AppendUnsealOp(nil, s)})
 	}
 	return nil
 }
@@ -236,8 +236,9 @@ func (t *objectTier) sealDue(ctx context.Context, i int) error {
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, w := range due {
+	foreign, err := t.foreignWindows(ctx, i, due)
+	errs := []error{err}
+	for _, w := range append(due, foreign...) {
 		if w.Late && now.Sub(t.shards[i].sealed[w.MinT]) < resealInterval || !db.committer.Leads(i) {
 			continue
 		}
@@ -252,6 +253,32 @@ func (t *objectTier) sealDue(ctx context.Context, i int) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// foreignWindows returns the windows of a shard whose objects are under an earlier store ID, except for
+// those that are certain to be sealed anyway. They must be copied, because another copy of the data
+// directory may own that ID, and would delete them according to its own retention and deletes.
+func (t *objectTier) foreignWindows(ctx context.Context, i int, due []shard.DueSeal) (foreign []shard.DueSeal, err error) {
+	if t.db.owner == nil || t.db.owner.storeID() == "" {
+		return nil, nil
+	}
+	for _, s := range t.db.shards[i].Seals() {
+		if s.Block == nil || !t.foreign(s.Block.Object.Key) || slices.ContainsFunc(due, func(w shard.DueSeal) bool { return w.MinT == s.MinT && !w.Late }) {
+			continue
+		}
+		if statErr := t.stat(ctx, *s.Block.Object); statErr == nil {
+			foreign = append(foreign, shard.DueSeal{TimeRange: model.TimeRange{MinT: s.MinT, MaxT: s.MaxT}})
+		} else if err = statErr; !errors.Is(err, objstore.ErrNotFound) {
+			break
+		}
+	}
+	return foreign, err
+}
+
+// foreign reports whether an object is not known to be under the current store ID.
+func (t *objectTier) foreign(key string) bool {
+	k, _ := bucket.ParseKey(key)
+	return t.db.owner != nil && k.Store != t.db.owner.storeID()
 }
 
 // seal seals a window, uploads it, and adopts the object. After a failure, it removes the seal, so that

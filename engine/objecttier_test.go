@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -301,23 +300,27 @@ func TestTierWithWrongSettings(t *testing.T) {
 	})
 }
 
-func TestCopiedDirectoryKeepsTheOriginalsObjects(t *testing.T) {
+func TestCopiedDirectoryCopiesTheOriginalsObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := newTierServer(t)
 		original.awaitTiered()
 		keys := original.tierKeys()
-		c := &tierServer{uploader: original.copyDisk(), start: original.start, want: maps.Clone(original.want)}
+		c := &tierServer{uploader: original.copyDisk(), start: original.start, want: original.want}
 		c.adjust = original.adjust
 		original.wait(claimInterval)
 		c.open()
+		c.must(c.verify())
 		c.awaitTiered()
-		c.deleteSeries("0", 10)
-		c.must(errors.Join(c.Purge(t.Context(), nil), c.verify()))
-		added := slices.DeleteFunc(c.tierKeys(), func(key string) bool { return slices.Contains(keys, key) })
-		if len(added) != 1 || strings.HasPrefix(added[0], original.owner.storeID()) || len(c.tierKeys()) != len(keys)+1 {
-			t.Errorf("the original has %v, and the copy has added %v", keys, added)
+		added := slices.DeleteFunc(c.tierKeys(), func(key string) bool { return strings.HasPrefix(key, original.owner.storeID()) })
+		if len(added) != len(keys) || len(c.tierKeys()) != 2*len(keys) || c.Stats().Tier.Foreign > 0 {
+			t.Errorf("the original has %v, and the copy has added %v and reports %+v", keys, added, c.Stats().Tier)
 		}
 		original.awaitTiered()
+
+		for _, key := range keys { // as the original's garbage collection eventually does
+			c.must(c.store.Delete(t.Context(), key))
+		}
+		c.must(c.verify())
 	})
 }
 

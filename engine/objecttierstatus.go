@@ -28,6 +28,8 @@ type TierStatus struct {
 	Windows int `json:"windows"`
 	// Pending counts the windows for which this node still has its own blocks instead of the object.
 	Pending int `json:"pending"`
+	// Foreign counts the Blocks whose objects have not been copied from an earlier store ID yet.
+	Foreign int `json:"foreign"`
 	// Downloading reports that the tier is turned off, but still has Windows.
 	Downloading bool `json:"downloading"`
 	// Failures counts the failed attempts to move a block or to find an object.
@@ -41,6 +43,11 @@ func (t *objectTier) status(st *Stats) TierStatus {
 	o := st.Objects
 	out := TierStatus{Blocks: o.Blocks, Bytes: o.Bytes, Windows: o.Windows, Pending: o.Pending, Failures: t.failures.Load(),
 		Downloading: t.db.opts.Objects.TierAfter == 0 && t.db.bucket != nil && o.Windows+o.Blocks > 0}
+	for _, o := range t.objects() {
+		if t.foreign(o.Key) {
+			out.Foreign++
+		}
+	}
 	out.Error = t.failure(t.shards)
 	return out
 }
@@ -74,6 +81,7 @@ func tierFigures() []figure {
 		{"strandline_object_tier_bytes", "Size of this node's blocks whose samples are only in the object store, in bytes. Replicas share these objects.", g, func(s *Stats) float64 { return float64(s.Tier.Bytes) }},
 		{"strandline_object_tier_windows", "Number of time windows of this node's shards that are in the object store, including those that this node has downloaded.", g, func(s *Stats) float64 { return float64(s.Tier.Windows) }},
 		{"strandline_object_tier_pending_windows", "Number of time windows that are in the object store, but for which this node still has its own blocks.", g, func(s *Stats) float64 { return float64(s.Tier.Pending) }},
+		{"strandline_object_tier_foreign_blocks", "Number of this node's blocks whose objects have not been copied from an earlier store ID yet.", g, func(s *Stats) float64 { return float64(s.Tier.Foreign) }},
 		{"strandline_object_tier_failures_total", "Total number of failed attempts to move a block to or from the object store, or to find an object.", prometheus.CounterValue, func(s *Stats) float64 { return float64(s.Tier.Failures) }},
 		{"strandline_object_tier_failing", "Whether the object-store tier has an unresolved error (1) or not (0).", g, func(s *Stats) float64 {
 			if s.Tier.Error != "" {

@@ -33,7 +33,7 @@ import (
 //	op downsample: 'S' byte version, uvarint length, label, cutoffs: see Downsampling
 //	op seal:   'L' varint minT, varint maxT: see Seal
 //	op adopt:  'A' uvarint seal, uvarint length, key, and unless it is empty, the object; see FORMAT.md
-//	op unseal: 'U' uvarint seal
+//	op unseal: 'U' uvarint seal, uvarint adopted
 //	cutoffs:   uvarint n, n times: set, varint t
 const payloadVersion = 1
 

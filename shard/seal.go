@@ -38,9 +38,10 @@ func AppendSealOp(dst []byte, minT, maxT int64) []byte {
 	return binary.AppendVarint(binary.AppendVarint(append(dst, opSeal), minT), maxT)
 }
 
-// AppendUnsealOp appends an operation that removes a seal, whether it is open or adopted.
-func AppendUnsealOp(dst []byte, seal uint64) []byte {
-	return binary.AppendUvarint(append(dst, opUnseal), seal)
+// AppendUnsealOp appends an operation that removes a seal. If s is open, the operation has no effect once
+// the seal has been adopted.
+func AppendUnsealOp(dst []byte, s Seal) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(append(dst, opUnseal), s.Index), s.Adopted)
 }
 
 // appendAdoptOp appends an operation that closes a seal with an object, or with none if b is nil.
@@ -97,8 +98,10 @@ func (r *reader) sealOp(kind byte, index uint64) func(*head) {
 		seal, b := r.adoption()
 		return func(h *head) { h.adoptLocked(index, seal, b) }
 	}
-	seal := r.Uvarint()
-	return func(h *head) { h.mu.seals = h.mu.seals.without(func(s Seal) bool { return s.Index == seal }) }
+	seal, adopted := r.Uvarint(), r.Uvarint()
+	return func(h *head) {
+		h.mu.seals = h.mu.seals.without(func(s Seal) bool { return s.Index == seal && s.Adopted == adopted })
+	}
 }
 
 // sealLocked opens a seal, unless its range differs from that of a window that it overlaps.

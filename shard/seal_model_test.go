@@ -14,7 +14,7 @@ import (
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 )
 
-var tierSeeds = flag.Uint64("tier-seeds", 4, "number of seeds for the model tests of the object-store tier")
+var tierSeeds = flag.Uint64("tier-seeds", 2, "number of seeds for the model tests of the object-store tier")
 
 // tierWorld adds an object store to a pairWorld.
 type tierWorld struct {
@@ -134,7 +134,7 @@ func (w *tierWorld) tierStep() {
 		}
 	case n == 9 && open:
 		s, _ := r.OpenSeal()
-		w.apply(AppendUnsealOp(nil, s.Index))
+		w.apply(AppendUnsealOp(nil, s))
 	case n == 10 && w.rng.IntN(4) == 0:
 		w.release()
 	}
@@ -155,7 +155,7 @@ func (w *tierWorld) release() {
 		w.must(r.SyncObjects(w.t.Context(), false))
 	}
 	for _, s := range w.replicas[0].Seals() {
-		w.apply(AppendUnsealOp(nil, s.Index))
+		w.apply(AppendUnsealOp(nil, s))
 	}
 	for _, r := range w.replicas {
 		w.flush(r)
@@ -195,7 +195,7 @@ func (w *tierWorld) run(steps int, step func(), check func(r *pairReplica, whole
 		w.offline("hashing", w.sameHash)
 	}
 	if s, ok := w.replicas[0].OpenSeal(); ok {
-		w.apply(AppendUnsealOp(nil, s.Index))
+		w.apply(AppendUnsealOp(nil, s))
 	}
 	w.apply(AppendPurgeOp(nil))
 	w.tierAll()

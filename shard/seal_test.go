@@ -99,6 +99,20 @@ func TestAdoptionKeepsBlocksUntilVerified(t *testing.T) {
 	}
 }
 
+// TestAbandoningAnAdoptedSeal covers an uploader that does not learn that its adoption was committed.
+func TestAbandoningAnAdoptedSeal(t *testing.T) {
+	w := newFullWindow(t, 1)
+	r := w.replicas[0]
+	w.apply(AppendSealOp(nil, windowMin, windowMax))
+	open, _ := r.OpenSeal()
+	u, err := w.upload(r)
+	w.must(err)
+	w.apply(u.Op)
+	if w.apply(AppendUnsealOp(nil, open)); len(r.Seals()) != 1 {
+		t.Errorf("the seals are %+v", r.Seals())
+	}
+}
+
 func TestHashSealDetectsDivergence(t *testing.T) {
 	w := newFullWindow(t, 2)
 	w.log = append(w.log, nil)
@@ -279,7 +293,7 @@ func TestUnprotectedBlockIsDownloaded(t *testing.T) {
 	w := newFullWindow(t, 1)
 	w.tierAll()
 	r := w.replicas[0]
-	w.apply(AppendUnsealOp(nil, r.Seals()[0].Index), w.encode(w.batch(windowMin, windowMin+pair.Bucket)))
+	w.apply(AppendUnsealOp(nil, r.Seals()[0]), w.encode(w.batch(windowMin, windowMin+pair.Bucket)))
 	w.offline("maintenance", func() { w.settle(r) })
 	if _, _, err := r.Hash(t.Context()); !errors.Is(err, model.ErrUnavailable) {
 		t.Errorf("Hash returned %v", err)
@@ -293,7 +307,7 @@ func TestUnprotectedBlockIsDownloaded(t *testing.T) {
 func sampleSeal() []byte {
 	object := &ObjectRef{Key: "store/tier/0/1-a", Size: 4096, SHA256: strings.Repeat("ab", 32), Content: 1 << 60}
 	block := &BlockRef{Object: object, MinT: -5, MaxT: 90, Samples: 12, FromIndex: 1, ToIndex: 1, DedupedTo: math.MinInt64}
-	return AppendUnsealOp(appendAdoptOp(appendAdoptOp(AppendSealOp(PayloadHeader(nil), -100, 99), 1, block), 1, nil), 7)
+	return AppendUnsealOp(appendAdoptOp(appendAdoptOp(AppendSealOp(PayloadHeader(nil), -100, 99), 1, block), 1, nil), Seal{Index: 7, Adopted: 9})
 }
 
 // FuzzSeal checks that the seals of any accepted entry survive a manifest.
