@@ -168,6 +168,7 @@ func TestTierUploaderIsPartitioned(t *testing.T) {
 
 	c.net.isolate(c.peers[leader], false)
 	c.nodes[leader] = deposed
+	c.await("the end of the partition", func() error { return deposed.node.SyncAll(t.Context()) })
 	c.check(leader)
 	close(resume)
 	if err := <-done; err == nil || !strings.Contains(err.Error(), "no quorum") || c.tierBytes() != adopted {
