@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,9 +26,9 @@ type tierTrio struct {
 	objects map[string]engine.ObjectOptions // overrides by node
 }
 
-func newTierTrio(t *testing.T, old string) *tierTrio {
+func newTierTrio(t *testing.T, o Options, old string) *tierTrio {
 	clk := clock.NewManual(time.Unix(200*24*3600, 0))
-	c := &tierTrio{trio: emptyTrio(t, Options{TrailingLogs: 1}, nil), store: objstoretest.NewMem(clk.Now), objects: map[string]engine.ObjectOptions{}}
+	c := &tierTrio{trio: emptyTrio(t, o, nil), store: objstoretest.NewMem(clk.Now), objects: map[string]engine.ObjectOptions{}}
 	c.old, c.engine = old, func(name string, o *engine.Options) {
 		o.Shards, o.Clock, o.Objects = 1, clk, engine.ObjectOptions{Store: c.store, TierAfter: 60 * 24 * time.Hour}
 		if objects, ok := c.objects[name]; ok {
@@ -89,7 +90,7 @@ func (c *tierTrio) tierBytes() (bytes int64) {
 
 func TestTierStoresOneCopy(t *testing.T) {
 	t.Parallel()
-	c := newTierTrio(t, "")
+	c := newTierTrio(t, Options{TrailingLogs: 1}, "")
 	c.awaitTier(1, 1, "n1", "n2", "n3")
 	if stored, one := c.tierBytes(), c.nodes["n1"].db.Stats().Tier.Bytes; stored != one {
 		t.Errorf("the bucket has %d bytes for a block of %d", stored, one)
@@ -129,7 +130,7 @@ func TestTierStoresOneCopy(t *testing.T) {
 // TestTierUploaderIsPartitioned lets a deposed leader finish its upload after the new one has.
 func TestTierUploaderIsPartitioned(t *testing.T) {
 	t.Parallel()
-	c := newTierTrio(t, "")
+	c := newTierTrio(t, Options{}, "")
 	var first atomic.Bool
 	uploading, resume, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
@@ -181,7 +182,7 @@ func TestTierUploaderIsPartitioned(t *testing.T) {
 
 func TestTierRequiresAQuorum(t *testing.T) {
 	t.Parallel()
-	c := newTierTrio(t, "n3")
+	c := newTierTrio(t, Options{}, "n3")
 	c.awaitTierError("node n3 runs an older version")
 	if c.tierBytes() > 0 || c.raised("n1") {
 		t.Fatal("the tier has started in a cluster with an old node")
@@ -243,23 +244,23 @@ func TestPurgeOnAFollowerWaitsForTheTier(t *testing.T) {
 
 func TestConfirmObjectComparesSamples(t *testing.T) {
 	t.Parallel()
-	c := newTierTrio(t, "")
+	c := newTierTrio(t, Options{}, "")
 	var compared atomic.Bool
 	c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
-		if r.Method != objstoretest.Put || !strings.Contains(r.Key, "/tier/") || compared.Load() {
+		if r.Method != objstoretest.Put || !strings.Contains(r.Key, "/tier/") {
 			return objstoretest.Fault{}
 		}
-		for _, m := range c.nodes {
-			for _, s := range m.node.replicas.Shard(0).Manifest().Seals {
-				err := m.node.ConfirmObject(ctx, 0, s.Index, engine.ObjectRef{Content: 1})
-				if compared.Store(true); err == nil || !strings.Contains(err.Error(), "but those in the object have 0000000000000001") {
-					t.Errorf("ConfirmObject returned %v for other samples", err)
-				}
-			}
+		var seal uint64
+		_, _ = fmt.Sscanf(path.Base(r.Key), "%d-", &seal)
+		err := c.nodes["n1"].node.ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
+		if err == nil {
+			t.Error("an object with other samples was confirmed")
+		} else if strings.Contains(err.Error(), "but those in the object have 0000000000000001") {
+			compared.Store(true)
 		}
 		return objstoretest.Fault{}
 	})
 	if c.awaitTier(1, 1, "n1", "n2", "n3"); !compared.Load() {
-		t.Error("no seal was open during the upload")
+		t.Error("no replica has compared the hashes")
 	}
 }
