@@ -2,8 +2,10 @@
 //
 //   - Map is the state that all nodes share: the nodes, the replicas of each shard, and the plan in
 //     progress. It is read from metadata records.
-//   - Rendezvous computes the desired placement from the node names.
-//   - Propose compares the current and desired placements, and returns the necessary moves.
+//   - Rendezvous computes the placement at bootstrap, from the node names only.
+//   - Propose returns the moves that spread the replicas across zones and balance them by weight. It
+//     starts from the current placement, so that as few replicas as possible move.
+//   - Replace returns the moves that rebuild the replicas of a node that is down.
 //
 // The package performs no I/O: package cluster replicates the records and executes the moves. A Map
 // is immutable once it is shared, and there is no other state.

@@ -13,19 +13,25 @@ import (
 // The cluster's map is what all nodes know of it: records of the metadata's group, in
 // JSON, below Prefix.
 //
-//	cluster/nodes/NAME   NodeRecord
-//	cluster/shards/NNNN  ShardRecord
-//	cluster/level        LevelRecord
-//	cluster/plan         Plan
-//	cluster/moves/NNNN   Move, of the plan; the number is its place in it
+//	cluster/nodes/NAME     NodeRecord
+//	cluster/topology/NAME  Topology
+//	cluster/shards/NNNN    ShardRecord
+//	cluster/level          LevelRecord
+//	cluster/automation     Automation
+//	cluster/plan           Plan
+//	cluster/moves/NNNN     Move, of the plan; the number is its place in it
+//
+// Every version ignores the keys that it does not know, and preserves their records.
 const (
-	Prefix       = "cluster/"
-	NodePrefix   = Prefix + "nodes/"
-	shardPrefix  = Prefix + "shards/"
-	LevelKey     = Prefix + "level"
-	PlanKey      = Prefix + "plan"
-	movePrefix   = Prefix + "moves/"
-	numberFormat = "%04d"
+	Prefix         = "cluster/"
+	NodePrefix     = Prefix + "nodes/"
+	TopologyPrefix = Prefix + "topology/"
+	AutomationKey  = Prefix + "automation"
+	shardPrefix    = Prefix + "shards/"
+	LevelKey       = Prefix + "level"
+	PlanKey        = Prefix + "plan"
+	movePrefix     = Prefix + "moves/"
+	numberFormat   = "%04d"
 )
 
 // NodeState says what is meant to become of a node.
@@ -67,6 +73,14 @@ type LevelRecord struct {
 	Rev   uint64 `json:"-"` // of the record
 }
 
+// Automation controls the plans that the coordinator starts automatically.
+type Automation struct {
+	Paused bool `json:"paused,omitempty"` // by an operator
+	// Initial is set from the bootstrap, which ignores zones and weights, until the first rebalance.
+	Initial bool   `json:"initial,omitempty"`
+	Rev     uint64 `json:"-"` // of the record
+}
+
 // Map is the map at one moment, immutable.
 type Map struct {
 	Seeded bool // false: derived from who formed the cluster
@@ -75,6 +89,9 @@ type Map struct {
 	Level  LevelRecord
 	Plan   *Plan
 	Moves  []Move // of plan
+
+	Topology   map[string]Topology // by node
+	Automation Automation
 }
 
 // Members returns the names of the nodes that are in one of the states, sorted.
@@ -86,6 +103,16 @@ func (m *Map) Members(states ...NodeState) []string {
 		}
 	}
 	return out
+}
+
+// Replicas returns the number of shards that have a replica on a node.
+func (m *Map) Replicas(name string) (n int) {
+	for i := range m.Shards {
+		if m.Shards[i].On(name) {
+			n++
+		}
+	}
+	return n
 }
 
 // Planned tells whether a move of the last plan that has not ended leads to or from a node.
@@ -120,7 +147,7 @@ func MoveKey(i int) string { return fmt.Sprintf(movePrefix+numberFormat, i) }
 
 // Read makes a map of records.
 func Read(records []model.Record, shards int) (*Map, error) {
-	m := &Map{Nodes: map[string]NodeRecord{}, Shards: make([]ShardRecord, shards)}
+	m := &Map{Nodes: map[string]NodeRecord{}, Topology: map[string]Topology{}, Shards: make([]ShardRecord, shards)}
 	for i := range records {
 		r := &records[i]
 		if err := m.add(r); err != nil {
@@ -150,6 +177,15 @@ func (m *Map) add(r *model.Record) error {
 		}
 		m.Seeded, m.Shards[i].Rev = true, r.Rev
 		return json.Unmarshal(r.Value, &m.Shards[i])
+	case strings.HasPrefix(r.Key, TopologyPrefix):
+		x := Topology{Rev: r.Rev}
+		if err := json.Unmarshal(r.Value, &x); err != nil {
+			return err
+		}
+		m.Topology[strings.TrimPrefix(r.Key, TopologyPrefix)] = x
+	case r.Key == AutomationKey:
+		m.Automation.Rev = r.Rev
+		return json.Unmarshal(r.Value, &m.Automation)
 	case r.Key == LevelKey:
 		m.Level.Rev = r.Rev
 		return json.Unmarshal(r.Value, &m.Level)

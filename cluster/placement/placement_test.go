@@ -9,6 +9,8 @@ import (
 func FuzzMap(f *testing.F) {
 	f.Add(ShardKey(3), []byte(`{"replicas":["n1"]}`))
 	f.Add(NodePrefix+"n1", []byte(`{"name":"n1","state":"member"}`))
+	f.Add(TopologyPrefix+"n1", []byte(`{"zone":"a","weight":200}`))
+	f.Add(AutomationKey, []byte(`{"paused":true}`))
 	f.Add(PlanKey, []byte(`{"id":"x","state":"running"}`))
 	f.Add(MoveKey(0), []byte(`{"shard":1,"from":"a","to":"b","phase":"adding"}`))
 	f.Fuzz(func(t *testing.T, key string, value []byte) {

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -21,7 +20,8 @@ const (
 	PlanCancelled  PlanState = "cancelled"
 )
 
-// Plan is a list of moves that is carried out one after another. It lies in the map.
+// Plan is a list of moves, stored in the map. The moves of one shard run in order, and those of different
+// shards in parallel.
 type Plan struct {
 	ID    string    `json:"id"`
 	Why   string    `json:"why"`
@@ -81,42 +81,6 @@ type Move struct {
 
 func (m *Move) Ended() bool { return m.Phase == PhaseDone || m.Phase == PhaseUndone }
 
-// planMoves returns the moves that bring the shards to where rendezvous wants them on the
-// nodes that are members, in order of the shards. With the name of a node they are those alone that
-// lead away from it.
-func planMoves(m *Map, away string) []Move {
-	var moves []Move
-	for i, want := range Rendezvous(m.Members(StateMember), len(m.Shards)) {
-		have := m.Shards[i].Replicas
-		var from, to []string
-		for _, name := range have {
-			if !slices.Contains(want, name) {
-				from = append(from, name)
-			}
-		}
-		for _, name := range want {
-			if !slices.Contains(have, name) {
-				to = append(to, name)
-			}
-		}
-		if away != "" {
-			from = slices.DeleteFunc(from, func(name string) bool { return name != away })
-			to = to[:min(len(to), len(from))]
-		}
-		for k := range max(len(from), len(to)) {
-			x := Move{Shard: i, Phase: PhasePlanned}
-			if k < len(from) {
-				x.From = from[k]
-			}
-			if k < len(to) {
-				x.To = to[k]
-			}
-			moves = append(moves, x)
-		}
-	}
-	return moves
-}
-
 // Proposal is a plan that nobody has started.
 type Proposal struct {
 	ID    string      `json:"id"` // of these moves: to start them, and not others
@@ -153,12 +117,7 @@ func Propose(m *Map, away string) (*Proposal, error) {
 	sum := sha256.Sum256(b)
 	p.ID = hex.EncodeToString(sum[:6])
 	for _, name := range m.Members(StateMember, StateDraining) {
-		s := NodeShare{Node: name, State: m.Nodes[name].State}
-		for i := range m.Shards {
-			if m.Shards[i].On(name) {
-				s.Before++
-			}
-		}
+		s := NodeShare{Node: name, State: m.Nodes[name].State, Before: m.Replicas(name)}
 		s.After = s.Before
 		for i := range p.Moves {
 			if p.Moves[i].From == name {

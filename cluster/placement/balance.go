@@ -1,0 +1,218 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+)
+
+// layout is a placement under construction. It starts as the current one, so that a replica moves only
+// if a rule or the balance requires it.
+type layout struct {
+	m       *Map
+	members []string
+	limit   int              // replicas of a shard per zone
+	shards  [][]string       // the nodes of each shard
+	held    map[string][]int // the shards of each node
+}
+
+func newLayout(m *Map) *layout {
+	l := &layout{m: m, members: m.Members(StateMember), shards: make([][]string, len(m.Shards)), held: map[string][]int{}}
+	l.limit = m.ZoneLimit(min(Replication, len(l.members)))
+	for s := range m.Shards {
+		for _, name := range m.Shards[s].Replicas {
+			l.add(s, name)
+		}
+	}
+	return l
+}
+
+func (l *layout) add(s int, name string) {
+	l.shards[s], l.held[name] = append(l.shards[s], name), append(l.held[name], s)
+}
+
+func (l *layout) remove(s int, name string) {
+	l.shards[s] = slices.DeleteFunc(l.shards[s], func(x string) bool { return x == name })
+	l.held[name] = slices.DeleteFunc(l.held[name], func(x int) bool { return x == s })
+}
+
+// The imbalance of a layout is the sum of replicas² / weight over all nodes, which is smallest when the
+// replicas are proportional to the weights. cost is what one more replica on a node adds to it, and
+// gain is what one less subtracts.
+func (l *layout) cost(name string) float64 {
+	return float64(2*len(l.held[name])+1) / float64(l.m.Weight(name))
+}
+
+func (l *layout) gain(name string) float64 {
+	return float64(2*len(l.held[name])-1) / float64(l.m.Weight(name))
+}
+
+// place adds a replica of a shard on the eligible member that has the fewest of its replicas in its zone,
+// and then the lowest cost. It returns that member, or "" if there is none.
+func (l *layout) place(s int, eligible func(name string) bool) (best string) {
+	for _, name := range l.members {
+		if slices.Contains(l.shards[s], name) || !eligible(name) {
+			continue
+		}
+		if best == "" || cmp.Or(cmp.Compare(l.m.InZoneOf(name, l.shards[s]), l.m.InZoneOf(best, l.shards[s])),
+			cmp.Compare(l.cost(name), l.cost(best)), cmp.Compare(weight(best, s), weight(name, s))) < 0 {
+			best = name
+		}
+	}
+	if best != "" {
+		l.add(s, best)
+	}
+	return best
+}
+
+// trim removes the replicas of a shard that are not on members, or exceed the zone limit or the
+// replication factor.
+func (l *layout) trim(s int) {
+	for _, name := range l.m.Shards[s].Replicas {
+		if l.m.Nodes[name].State != StateMember {
+			l.remove(s, name)
+		}
+	}
+	for len(l.shards[s]) > 0 {
+		worst := slices.MaxFunc(l.shards[s], func(a, b string) int {
+			return cmp.Or(cmp.Compare(l.m.InZoneOf(a, l.shards[s]), l.m.InZoneOf(b, l.shards[s])), cmp.Compare(l.gain(a), l.gain(b)))
+		})
+		if len(l.shards[s]) <= Replication && l.m.InZoneOf(worst, l.shards[s]) <= l.limit {
+			return
+		}
+		l.remove(s, worst)
+	}
+}
+
+// balance moves replicas to the least loaded nodes until no single move reduces the imbalance.
+func (l *layout) balance() {
+	for changed := true; changed; {
+		changed = false
+		for open := slices.Clone(l.members); len(open) > 0; {
+			to := slices.MinFunc(open, func(a, b string) int { return cmp.Compare(l.cost(a), l.cost(b)) })
+			if l.pull(to) {
+				changed = true
+			} else {
+				open = slices.DeleteFunc(open, func(name string) bool { return name == to })
+			}
+		}
+	}
+}
+
+// pull moves one replica to a node from the most loaded node that has a suitable one. It returns false if
+// no such move reduces the imbalance.
+func (l *layout) pull(to string) bool {
+	type source struct {
+		name string
+		gain float64
+	}
+	var sources []source
+	cost := l.cost(to)
+	for _, name := range l.members {
+		if gain := l.gain(name); gain > cost {
+			sources = append(sources, source{name, gain})
+		}
+	}
+	slices.SortStableFunc(sources, func(a, b source) int { return cmp.Compare(b.gain, a.gain) })
+	for _, from := range sources {
+		if s, ok := l.movable(from.name, to); ok {
+			l.remove(s, from.name)
+			l.add(s, to)
+			return true
+		}
+	}
+	return false
+}
+
+// movable returns a shard whose replica may move between two nodes. It prefers the shard that adds the
+// least copying to the plan, and otherwise chooses by hash, so that nodes share their shards with many
+// others.
+func (l *layout) movable(from, to string) (shard int, ok bool) {
+	copies := func(s int) (n int) {
+		if !l.m.Shards[s].On(to) {
+			n++
+		}
+		if !l.m.Shards[s].On(from) {
+			n--
+		}
+		return n
+	}
+	for _, s := range l.held[from] {
+		if slices.Contains(l.shards[s], to) || !l.m.SameZone(from, to) && l.m.InZoneOf(to, l.shards[s]) >= l.limit {
+			continue
+		}
+		if !ok || cmp.Or(cmp.Compare(copies(s), copies(shard)), cmp.Compare(weight(to, shard), weight(to, s))) < 0 {
+			shard, ok = s, true
+		}
+	}
+	return shard, ok
+}
+
+// moves returns the moves from the current placement to the layout, in the order of the shards.
+func (l *layout) moves() (moves []Move) {
+	for s, want := range l.shards {
+		have := l.m.Shards[s].Replicas
+		from := slices.DeleteFunc(slices.Clone(have), func(name string) bool { return slices.Contains(want, name) })
+		for _, to := range want {
+			if slices.Contains(have, to) {
+				continue
+			}
+			x := Move{Shard: s, To: to, Phase: PhasePlanned}
+			if len(from) > 0 { // within a zone if possible, so that the zone rule also holds between the moves
+				i := max(0, slices.IndexFunc(from, func(name string) bool { return l.m.SameZone(name, to) }))
+				x.From, from = from[i], slices.Delete(slices.Clone(from), i, i+1)
+			}
+			moves = append(moves, x)
+		}
+		for _, name := range from {
+			moves = append(moves, Move{Shard: s, From: name, Phase: PhasePlanned})
+		}
+	}
+	return moves
+}
+
+// planMoves returns the moves that give every shard its replicas on members, spread them across zones
+// and balance them by weight. If away names a node, it returns only moves off that node.
+func planMoves(m *Map, away string) []Move {
+	l := newLayout(m)
+	anywhere := func(string) bool { return true }
+	if away != "" {
+		for _, s := range slices.Clone(l.held[away]) {
+			if l.remove(s, away); len(l.shards[s]) < Replication {
+				l.place(s, anywhere)
+			}
+		}
+		return l.moves()
+	}
+	for s := range l.shards {
+		l.trim(s)
+	}
+	for s := range l.shards {
+		for range Replication - len(l.shards[s]) {
+			l.place(s, anywhere)
+		}
+	}
+	l.balance()
+	return l.moves()
+}
+
+// Replace returns moves that rebuild the replicas of a node that is down on other members. sizes are the
+// bytes of the shards that can be copied, and spare is the disk space of the members that can receive
+// them. A replica is left in place if no member has space for it within the zone limit.
+func Replace(m *Map, down string, sizes map[int]int64, spare map[string]int64) []Move {
+	l, used := newLayout(m), map[string]int64{}
+	for _, s := range slices.Clone(l.held[down]) {
+		size, ok := sizes[s]
+		if !ok {
+			continue
+		}
+		l.remove(s, down)
+		to := l.place(s, func(name string) bool {
+			return name != down && spare[name]-used[name] > size && m.InZoneOf(name, l.shards[s]) < l.limit
+		})
+		if to == "" {
+			l.add(s, down)
+		}
+		used[to] += size
+	}
+	return l.moves()
+}
