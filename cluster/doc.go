@@ -10,14 +10,14 @@
 //
 //	prefix        contents
 //	node_         startup, shutdown, options and status; connections (peers) and liveness
-//	member_       cluster membership: identity, bootstrap, joining, clusterMap, disaster recovery
+//	member_       cluster membership: identity, bootstrap, joining, clusterMap, recovery of a lost quorum
 //	group_        one Raft group: state machine, snapshots, messages and membership
 //	leader_       leader lookup (leaders), failure detection and leadership transfer
 //	write_        the write path: Commit, forwarder and proposalQueue
 //	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
 //	feed_         feeds of applied samples, merged from several nodes
 //	replica_      local replicas (groups): starting, rejoining, removal, backups and the object-store tier
-//	move_         plans that move replicas between nodes, and their coordinator
+//	move_         plans that move replicas between nodes, their coordinator and automatic healing
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back
 //
@@ -79,7 +79,9 @@
 //
 // The cluster map lists the nodes and the placement of each shard. It is stored as metadata records,
 // and each node starts and stops replicas to match it. The leader of the metadata group is also the
-// coordinator. It executes the plan of moves, and records each phase before starting it.
+// coordinator. It runs the moves of different shards in parallel, and records each phase before starting it
+// (move_run.go). It also replaces the replicas of a node that stays down (move_heal.go). Groups that
+// have permanently lost their quorum are re-formed at an operator's request (member_quorum.go).
 //
 // Raft and the links identify nodes by name. An address is looked up each time a node is dialed.
 //

@@ -34,6 +34,8 @@ var (
 	errTransferred = fmt.Errorf("%w: a leadership transfer failed recently", model.ErrUnavailable)
 	// errBehind: a node is not yet what the next step of a change needs.
 	errBehind = errors.New("the node has not caught up")
+	// errOtherCluster: a peer has a different cluster ID. Its text is that of ErrIdentity.
+	errOtherCluster = fmt.Errorf("%w", ErrIdentity)
 	// errForming: one of the two nodes belongs to no cluster yet, so there is nothing to say but
 	// hello.
 	errForming = fmt.Errorf("%w: the cluster is bootstrapping", rpc.ErrDown)

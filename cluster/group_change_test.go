@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -95,7 +96,8 @@ func TestRemovedByMistake(t *testing.T) {
 		c.await("the vote in "+groupName(id), func() error {
 			v, err := n.membership.of(t.Context(), id)
 			if err == nil && !v.votes(n.raftID) {
-				err = errors.New("none")
+				g := n.groups.get(id)
+				err = fmt.Errorf("%s is a %v with leader %q, and the group is %+v", n.name, g.raft.State(), g.leader(), v)
 			}
 			return err
 		})

@@ -65,6 +65,9 @@ import (
 // After a power failure, all nodes may be recovering concurrently. They respond to each other, and
 // the node with the most recent log becomes the leader.
 //
+// A node that a live recovery has fenced need not respond, because it no longer takes part in any group
+// (member_quorum.go).
+//
 // One case requires an operator: one of three nodes loses its data directory, and another loses the
 // end of its log before the first has been re-replicated. The two may have been the quorum for an
 // entry that the third node lacks.
@@ -125,7 +128,7 @@ func (lr *logRecovery) resolve(ctx context.Context) error {
 			lr.tails.Store(mine)
 			continue
 		}
-		missing := missingReports(mine, reports, lr.n.clusterMap.holders)
+		missing := slices.DeleteFunc(missingReports(mine, reports, lr.n.clusterMap.holders), lr.n.hasFenced)
 		if len(missing) == 0 {
 			return lr.end(mine, reports)
 		}

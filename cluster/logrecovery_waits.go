@@ -29,7 +29,8 @@ func (lr *logRecovery) describe(ctx context.Context, missing []string, mine *tai
 	}
 	todo := "remove it with `strandline cluster remove NODE --force`, or restart this node with an empty data directory"
 	if alone := lacksMajority(mine, reports, lr.n.clusterMap.holders); len(alone) > 0 {
-		todo = fmt.Sprintf("the acknowledged writes of %s cannot be determined: stop all nodes, and run `strandline cluster recover` on the data directory with the most recent data", strings.Join(alone, ", "))
+		todo = fmt.Sprintf("the acknowledged writes of %s cannot be determined: run `strandline cluster recover` with --server against a node that has started, "+
+			"or stop all nodes and run it on the data directory with the most recent data", strings.Join(alone, ", "))
 	}
 	return fmt.Sprintf("waiting for these nodes to report their Raft log positions: %s. Start them with their existing data directories. If one is permanently lost, %s",
 		strings.Join(missing, ", "), todo)

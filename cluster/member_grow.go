@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -67,15 +65,9 @@ func (n *Node) watchAlone() {
 
 // checkNoOtherCluster asks the listed nodes that answer for their cluster.
 func (n *Node) checkNoOtherCluster(ctx context.Context) error {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	// A node hangs up on one of another cluster, so these links name none.
-	o := n.linkOptions()
-	o.Greet = func(conn net.Conn, name string) error { return greeting{Name: n.name, To: name}.send(conn) }
-	o.Gone = func(string) {}
-	visits, ours := newPeers(ctx, &wg, n.name, o, nil), n.identity.get().Cluster
+	visits, closeLinks := n.visit(ctx)
+	defer closeLinks()
+	ours := n.identity.get().Cluster
 	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
 		if name == n.name {
 			continue

@@ -56,6 +56,8 @@ type self struct {
 	Founding string   `json:"founding,omitempty"`
 	// Recovering says that Recover has begun and not ended.
 	Recovering bool `json:"recovering,omitempty"`
+	// Fenced are the nodes that a live recovery has removed; see member_quorum.go.
+	Fenced []raft.ServerID `json:"fenced,omitempty"`
 	// Started says that every group has its first configuration. Before that no vote
 	// was given and nothing acknowledged.
 	Started bool `json:"started,omitempty"`
@@ -139,6 +141,8 @@ func loadIdentity(o *Options) (*identity, error) {
 	case s.Name != o.Name && !o.recovering:
 		return nil, fmt.Errorf("%w: %s is the data directory of node %q, not %q; correct cluster-node, or give this node its own directory; if %s is corrupt, %s",
 			ErrIdentity, o.Dir, s.Name, o.Name, file, identityRemedy)
+	case s.fenced() && !o.recovering:
+		return nil, errFenced(o.Dir)
 	case s.Cluster == "":
 		return id, o.MayForm()
 	}
@@ -248,7 +252,7 @@ func (id *identity) admits(g *greeting) error {
 	case ours == "" || g.Cluster == "":
 		return errForming
 	case ours != g.Cluster:
-		return fmt.Errorf("%w: node %s belongs to cluster %s, but this node belongs to %s; check cluster-peers and cluster-join, or empty the data directory of the node that should change clusters", ErrIdentity, g.Name, g.Cluster, ours)
+		return fmt.Errorf("%w: node %s belongs to cluster %s, but this node belongs to %s; check cluster-peers and cluster-join, or empty the data directory of the node that should change clusters", errOtherCluster, g.Name, g.Cluster, ours)
 	}
 	return nil
 }

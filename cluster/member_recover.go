@@ -161,7 +161,7 @@ func (n *Node) renewIdentity() error {
 		s.Members = map[string]string{s.Name: s.Incarnation}
 		s.Cluster, s.Grown, s.Recovering, s.Started = clusterID(s.Members), true, true, false
 		s.Alone = false // what is left of the old cluster must not stop this one
-		s.Addresses, s.Floors, s.Lost, s.Groups = nil, nil, nil, groups
+		s.Addresses, s.Floors, s.Lost, s.Fenced, s.Groups = nil, nil, nil, nil, groups
 	})
 }
 

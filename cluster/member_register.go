@@ -42,7 +42,15 @@ func (n *Node) register() (again bool) {
 	if was.Rev == 0 {
 		now.State = placement.StateMember
 	}
-	if err := n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.NodePrefix+n.name, was.Rev, &now) }); err != nil {
+	err = n.clusterMap.change(func(c *model.RecordChange) error {
+		if topology := n.opts.topology(); !sameTopology(m.Topology[n.name], topology) {
+			if err := placement.Put(c, placement.TopologyPrefix+n.name, m.Topology[n.name].Rev, &topology); err != nil {
+				return err
+			}
+		}
+		return placement.Put(c, placement.NodePrefix+n.name, was.Rev, &now)
+	})
+	if err != nil {
 		n.opts.Logger.Debug("cluster: failed to register this node's address in the cluster map", "err", err)
 	}
 	return true
@@ -53,5 +61,7 @@ func (n *Node) registration(m *placement.Map) (was, now placement.NodeRecord, sa
 	was = m.Nodes[n.name]
 	now = placement.NodeRecord{Name: n.name, Incarnation: n.identity.get().Incarnation, Address: n.addr, HTTP: n.opts.HTTP, State: was.State,
 		Level: n.replicas.Level(), Rev: was.Rev}
-	return was, now, was == now
+	return was, now, was == now && sameTopology(m.Topology[n.name], n.opts.topology())
 }
+
+func sameTopology(a, b placement.Topology) bool { return a.Zone == b.Zone && a.Weight == b.Weight }

@@ -102,8 +102,10 @@ func (n *Node) beginPlan(ctx context.Context, m *placement.Map, p *placement.Pro
 		if err := placement.Put(c, placement.PlanKey, m.Plan.Revision(), &plan); err != nil {
 			return err
 		}
+		guarded := map[string]bool{}
 		for i := range p.Moves {
-			if to := p.Moves[i].To; to != "" && (node == nil || to != node.Name) { // a member still
+			if to := p.Moves[i].To; to != "" && (node == nil || to != node.Name) && !guarded[to] { // a member still
+				guarded[to] = true
 				c.Guards = append(c.Guards, model.Guard{Key: placement.NodePrefix + to, Rev: m.Nodes[to].Rev})
 			}
 		}
@@ -131,13 +133,18 @@ func putMoves(c *model.RecordChange, were, moves []placement.Move) error {
 }
 
 // SetPlan pauses, resumes or cancels the plan under way: the state is PlanPaused,
-// PlanRunning or PlanCancelling. What is cancelled is undone as far as the move under way
-// goes, unless its source has left the group already; moves that are done stay done.
+// PlanRunning or PlanCancelling. What is cancelled is rolled back for each move in
+// progress, unless its source has already left the group. Completed moves are kept.
 func (n *Node) SetPlan(ctx context.Context, state placement.PlanState) error {
 	m, err := n.clusterMap.fresh(ctx)
 	if err != nil {
 		return err
 	}
+	return n.setPlan(ctx, m, state)
+}
+
+// setPlan changes the state of the plan in m, unless the plan has changed since.
+func (n *Node) setPlan(ctx context.Context, m *placement.Map, state placement.PlanState) error {
 	if !m.Plan.Open() {
 		return fmt.Errorf("%w: no plan is in progress", ErrRefused)
 	}
@@ -146,7 +153,7 @@ func (n *Node) SetPlan(ctx context.Context, state placement.PlanState) error {
 	}
 	p := *m.Plan
 	p.State = state
-	err = n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.PlanKey, p.Rev, &p) })
+	err := n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.PlanKey, p.Rev, &p) })
 	return n.clusterMap.unlessDone(ctx, err, func(m *placement.Map) bool { return m.Plan != nil && m.Plan.ID == p.ID && m.Plan.State == state })
 }
 

@@ -13,30 +13,25 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// coordinator is what the node that leads the metadata does for the whole cluster: write
-// the map down, keep the metadata's voters, and carry out the plan. What it must remember
-// is in the map.
+// coordinator is the role of the metadata leader. It seeds the map, maintains the members of the Raft
+// groups and starts automatic plans. Its durable state is in the map.
 type coordinator struct {
 	n       *Node
 	strays  time.Time // when it last looked for them
 	removed int       // nodes, then
-	noted   time.Time // the last error of a move
-	mark    mark      // the last
-	trace   moveTrace
-	onPhase func(*Node, *placement.Move) // of tests
+	healer  healer
 }
 
 // coordinate is the coordinator's goroutine. It acts only while this node leads the metadata. Two
 // nodes may believe that they do. They can't both change the map. What a move does to a group is
 // done on condition that the members are those that were seen.
 func (n *Node) coordinate() {
-	c := &coordinator{n: n, trace: moveTrace{tracer: n.opts.Tracer}, onPhase: n.opts.onPhase}
-	defer c.trace.end("the coordinator stopped")
+	c := &coordinator{n: n}
 	var saw uint64
 	for {
 		wait := coordinateEvery
-		if g := n.groups.meta(); g.leads() {
-			again, err := c.round(g)
+		if n.LeadsMetadata() {
+			again, err := c.round()
 			if err != nil && n.ctx.Err() == nil {
 				n.opts.Logger.Debug("cluster: coordinator step failed", "err", err)
 			}
@@ -44,8 +39,8 @@ func (n *Node) coordinate() {
 				wait = coordinateSoon
 			}
 		} else {
-			c.strays = time.Time{}
-			c.trace.end("another node became the coordinator")
+			*c = coordinator{n: n}
+			n.healing.Store(nil)
 		}
 		if !n.clusterMap.changed.wait(n.ctx, &saw, wait) {
 			return
@@ -53,23 +48,29 @@ func (n *Node) coordinate() {
 	}
 }
 
-func (c *coordinator) round(g *group) (again bool, _ error) {
+// leaderMap returns the map with all changes of earlier metadata leaders and all completed changes of this
+// node. clusterMap.current lags slightly behind it.
+func (n *Node) leaderMap(ctx context.Context) (*placement.Map, error) {
+	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	defer cancel()
+	g := n.groups.meta()
+	if err := g.fsm.wait(ctx, 0, g.raft.CurrentTerm()); err != nil {
+		return nil, err
+	}
+	return placement.Read(n.replicas.Records(placement.Prefix), n.replicas.Len())
+}
+
+func (c *coordinator) round() (again bool, _ error) {
 	ctx, cancel := context.WithTimeout(c.n.ctx, 2*changeWait)
 	defer cancel()
-	if err := g.fsm.wait(ctx, 0, g.raft.CurrentTerm()); err != nil { // all that earlier leaders wrote is in the map
+	m, err := c.n.leaderMap(ctx)
+	if err != nil {
 		return true, err
 	}
-	if m := c.n.clusterMap.current(); !m.Seeded {
-		return true, c.seed(m)
+	if !m.Seeded {
+		return true, c.seed(c.n.clusterMap.current())
 	}
-	m, err := placement.Read(c.n.replicas.Records(placement.Prefix), c.n.replicas.Len()) // clusterMap.current comes a little later
-	if err != nil {
-		return false, err
-	}
-	verr := c.keepVoters(ctx, m)
-	serr := c.removeStrays(ctx, m)
-	again, err = c.runPlan(m)
-	return again, errors.Join(verr, serr, err)
+	return false, errors.Join(c.keepVoters(ctx, m), c.automate(ctx, m), c.removeStrays(ctx, m))
 }
 
 // seed writes the map down for the first time: what follows from who formed the cluster.
@@ -82,6 +83,11 @@ func (c *coordinator) seed(m *placement.Map) error {
 		}
 		if m.Level.Level > 0 {
 			if err := placement.Put(ch, placement.LevelKey, 0, &m.Level); err != nil {
+				return err
+			}
+		}
+		if len(m.Nodes) > placement.Replication {
+			if err := placement.Put(ch, placement.AutomationKey, 0, &placement.Automation{Initial: true}); err != nil {
 				return err
 			}
 		}
@@ -99,7 +105,7 @@ func (c *coordinator) seed(m *placement.Map) error {
 }
 
 // keepVoters brings the metadata's voters one step nearer to what they should be: as many
-// as MetaVoters says, of the nodes that are members; those that are voters remain it.
+// as Map.Voters returns, chosen by wantedVoters.
 func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 	n := c.n
 	id := uint64(metaStream)
@@ -136,39 +142,38 @@ func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 	return errs
 }
 
-// wantedVoters returns which members of the metadata's group should vote, and whether they
-// are as many as there should be. If there are too many, those remain that are there.
+// wantedVoters returns the members of the metadata group that should vote, and whether there are enough
+// of them. A voter keeps its vote unless there are too many, its zone has more than its share, or healing
+// has replaced its replicas. In the last two cases, it keeps the vote until another node can take it.
 func (c *coordinator) wantedVoters(ctx context.Context, m *placement.Map, v *groupView) (wanted []raft.ServerID, enough bool) {
-	var others []raft.ServerID
-	members := m.Members(placement.StateMember)
-	for _, name := range members {
-		switch s := v.find(serverID(name, m.Nodes[name].Incarnation)); {
-		case s == nil:
-		case s.Voter:
-			wanted = append(wanted, s.ID)
-		default:
-			others = append(others, s.ID)
+	idOf := func(name string) raft.ServerID { return serverID(name, m.Nodes[name].Incarnation) }
+	near := func(name string) bool { return c.n.membership.caughtUp(ctx, name, uint64(metaStream), v) }
+	var voters, others, chosen []string
+	for _, name := range m.Members(placement.StateMember) {
+		if v.votes(idOf(name)) {
+			voters = append(voters, name)
+		} else if v.find(idOf(name)) != nil {
+			others = append(others, name)
 		}
 	}
-	near := func(sid raft.ServerID) bool { return c.n.membership.caughtUp(ctx, nodeOf(sid), uint64(metaStream), v) }
-	most := placement.MetaVoters(len(members))
-	if len(wanted) > most {
-		var there, away []raft.ServerID
-		for _, sid := range wanted {
-			if near(sid) {
-				there = append(there, sid)
-			} else {
-				away = append(away, sid)
+	count := m.Voters()
+	if len(voters) > count { // reachable voters first
+		away := slices.DeleteFunc(slices.Clone(voters), near)
+		voters = append(slices.DeleteFunc(voters, func(name string) bool { return slices.Contains(away, name) }), away...)
+	}
+	choose := func(names []string, perZone int, ok func(string) bool) {
+		for _, name := range names {
+			if len(chosen) < count && !slices.Contains(chosen, name) && m.InZoneOf(name, chosen) < perZone && ok(name) {
+				chosen, wanted = append(chosen, name), append(wanted, idOf(name))
 			}
 		}
-		wanted = append(there, away...)[:most]
 	}
-	for _, sid := range others {
-		if len(wanted) < most && near(sid) {
-			wanted = append(wanted, sid)
-		}
-	}
-	return wanted, len(wanted) == most && most > 0
+	limit := m.ZoneLimit(count)
+	choose(voters, limit, func(name string) bool { return !c.replaced(m, name) })
+	choose(others, limit, near)
+	choose(voters, count, func(string) bool { return true })
+	choose(others, count, near)
+	return wanted, len(wanted) == count && count > 0
 }
 
 // removeStrays takes out of the shards' groups the members that the map does not have
@@ -190,9 +195,9 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 			continue
 		}
 		for _, x := range v.Servers {
-			if !s.On(x.Node) && s.Learner != x.Node {
+			if !s.On(x.Node) && s.Learner != x.Node && !c.n.clusterMap.current().Moving(i) {
 				c.n.opts.Logger.Warn("cluster: removing a Raft group member that is not in the cluster map", "group", groupName(uint64(i)), "id", x.ID)
-				errs = append(errs, c.takeOut(ctx, i, v, x), errBehind)
+				errs = append(errs, c.n.takeOut(ctx, i, v, x), errBehind)
 				break
 			}
 		}
@@ -208,13 +213,13 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 // the members were seen. This node may no longer lead the metadata, and have gone by a map from
 // before the next coordinator went on. If that one puts the node there later, the members are
 // others by then, and the change is refused.
-func (c *coordinator) takeOut(ctx context.Context, shard int, v *groupView, s serverView) error {
-	m, err := c.n.clusterMap.fresh(ctx)
+func (n *Node) takeOut(ctx context.Context, shard int, v *groupView, s serverView) error {
+	m, err := n.clusterMap.fresh(ctx)
 	if err != nil {
 		return err
 	}
 	if x := &m.Shards[shard]; x.On(s.Node) || x.Learner == s.Node {
 		return fmt.Errorf("%w: the cluster map has since placed shard %d on %s", errBehind, shard, s.Node)
 	}
-	return c.n.membership.remove(ctx, uint64(shard), v, s)
+	return n.membership.remove(ctx, uint64(shard), v, s)
 }

@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -14,58 +12,9 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// runPlan does the next step of the plan: of the first move that has not ended. again if
-// there is more to do.
-func (c *coordinator) runPlan(m *placement.Map) (again bool, err error) {
-	c.trace.follow(m)
-	if !m.Plan.Open() || m.Plan.State == placement.PlanPaused {
-		return false, nil
-	}
-	for i := range m.Moves {
-		x := &m.Moves[i]
-		if x.Ended() {
-			continue
-		}
-		next := *x
-		if m.Plan.State == placement.PlanCancelling && x.Phase == placement.PhasePlanned {
-			next.Phase = placement.PhaseUndone
-			return true, c.noteMove(m, i, &next, nil)
-		}
-		ctx, cancel := context.WithTimeout(c.trace.step(c.n.ctx, m, i), 2*changeWait)
-		defer cancel()
-		s, err := c.stepMove(ctx, m, &next)
-		if err == nil && (next.Phase != x.Phase || s != nil) {
-			next.Error = ""
-			if c.onPhase != nil {
-				c.onPhase(c.n, &next)
-			}
-			return true, c.noteMove(m, i, &next, s)
-		}
-		if err != nil && err.Error() != x.Error && time.Since(c.noted) > moveErrorEvery {
-			c.noted = time.Now()
-			next = *x
-			next.Error = err.Error()
-			return true, errors.Join(err, c.noteMove(m, i, &next, nil))
-		}
-		return true, err
-	}
-	state := placement.PlanDone
-	if m.Plan.State == placement.PlanCancelling {
-		state = placement.PlanCancelled
-	}
-	return false, c.endPlan(m, state)
-}
-
-func (c *coordinator) endPlan(m *placement.Map, state placement.PlanState) error {
-	p := *m.Plan
-	p.State = state
-	c.n.opts.Logger.Info("cluster: plan finished", "plan", p.ID, "why", p.Why, "state", state)
-	return c.n.clusterMap.change(func(ch *model.RecordChange) error { return placement.Put(ch, placement.PlanKey, p.Rev, &p) })
-}
-
 // noteMove writes down a move's next phase and what becomes of its shard's record, on
 // condition that neither they nor the plan have changed.
-func (c *coordinator) noteMove(m *placement.Map, i int, x *placement.Move, s *placement.ShardRecord) error {
+func (c *mover) noteMove(m *placement.Map, i int, x *placement.Move, s *placement.ShardRecord) error {
 	return c.n.clusterMap.change(func(ch *model.RecordChange) error {
 		ch.Guards = append(ch.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Rev})
 		if s != nil {
@@ -79,14 +28,14 @@ func (c *coordinator) noteMove(m *placement.Map, i int, x *placement.Move, s *pl
 
 // stepMove does what the move's phase says, and sets the next one when that is done. It
 // returns the shard's record if it changes with it.
-func (c *coordinator) stepMove(ctx context.Context, m *placement.Map, x *placement.Move) (*placement.ShardRecord, error) {
+func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Move) (*placement.ShardRecord, error) {
 	s := m.Shards[x.Shard]
 	s.Replicas = slices.Clone(s.Replicas)
 	if m.Plan.State == placement.PlanCancelling && x.Phase != placement.PhaseUndoing && x.Phase != placement.PhaseDeleting {
 		return c.turnBack(ctx, x, &s)
 	}
 	v, err := c.n.membership.of(ctx, uint64(x.Shard))
-	if err != nil && x.Phase != placement.PhasePlanned {
+	if err != nil { // a move that is still planned can be cancelled without a quorum
 		return nil, err
 	}
 	to := serverID(x.To, m.Nodes[x.To].Incarnation)
@@ -149,7 +98,7 @@ func without(names []string, name string) []string {
 }
 
 // addTarget makes a move's target a member without a vote.
-func (c *coordinator) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *groupView) error {
+func (c *mover) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *groupView) error {
 	if v.find(to) != nil {
 		x.Phase = placement.PhaseCatchingUp
 		return nil
@@ -166,7 +115,7 @@ func (c *coordinator) addTarget(ctx context.Context, x *placement.Move, to raft.
 }
 
 // checkTakesReplica returns nil if a node is one to give a replica to.
-func (c *coordinator) checkTakesReplica(ctx context.Context, name string) error {
+func (c *mover) checkTakesReplica(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptWait)
 	defer cancel()
 	none := c.n.wantsNoLeadership()
@@ -185,7 +134,7 @@ func (c *coordinator) checkTakesReplica(ctx context.Context, name string) error 
 
 // handOver lets a move's source leave once it leads no more, and not before the target, which
 // may have failed since it got its vote, stands in for it.
-func (c *coordinator) handOver(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *groupView) (*placement.ShardRecord, error) {
+func (c *mover) handOver(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *groupView) (*placement.ShardRecord, error) {
 	switch {
 	case x.From == "":
 		x.Phase = placement.PhaseDone
@@ -203,7 +152,7 @@ func (c *coordinator) handOver(ctx context.Context, m *placement.Map, x *placeme
 
 // handLeadershipAway gives the leadership of a move's shard to a replica that stays, the target
 // first.
-func (c *coordinator) handLeadershipAway(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) error {
+func (c *mover) handLeadershipAway(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) error {
 	err := errBehind
 	for _, name := range append([]string{x.To}, m.Shards[x.Shard].Replicas...) {
 		if name == "" || name == x.From {
@@ -217,10 +166,10 @@ func (c *coordinator) handLeadershipAway(ctx context.Context, m *placement.Map, 
 }
 
 // ensureOut takes a node out of a shard's group; true when it is.
-func (c *coordinator) ensureOut(ctx context.Context, shard int, name string, v *groupView) (bool, error) {
+func (c *mover) ensureOut(ctx context.Context, shard int, name string, v *groupView) (bool, error) {
 	for _, s := range v.Servers {
 		if s.Node == name {
-			return false, c.takeOut(ctx, shard, v, s)
+			return false, c.n.takeOut(ctx, shard, v, s)
 		}
 	}
 	return true, nil
@@ -228,7 +177,7 @@ func (c *coordinator) ensureOut(ctx context.Context, shard int, name string, v *
 
 // awaitDeleted ends a move when a node has nothing of the shard any more; of one that
 // is away nobody knows, and it deletes its files when it comes back.
-func (c *coordinator) awaitDeleted(ctx context.Context, m *placement.Map, x *placement.Move, name string, then placement.Phase) error {
+func (c *mover) awaitDeleted(ctx context.Context, m *placement.Map, x *placement.Move, name string, then placement.Phase) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptWait)
 	defer cancel()
 	b, err := c.n.peers.call(ctx, name, rpc.KindHolds, uint64(x.Shard), nil)
@@ -240,7 +189,7 @@ func (c *coordinator) awaitDeleted(ctx context.Context, m *placement.Map, x *pla
 }
 
 // turnBack begins to undo a move, or, when its source is a member no longer, lets it end.
-func (c *coordinator) turnBack(ctx context.Context, x *placement.Move, s *placement.ShardRecord) (*placement.ShardRecord, error) {
+func (c *mover) turnBack(ctx context.Context, x *placement.Move, s *placement.ShardRecord) (*placement.ShardRecord, error) {
 	switch x.Phase {
 	case placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting:
 		x.Phase, s.Learner = placement.PhaseUndoing, ""

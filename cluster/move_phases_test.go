@@ -339,7 +339,7 @@ func TestOverruledCoordinator(t *testing.T) {
 	if err := old.removeStrays(t.Context(), was); err == nil {
 		t.Error("it found nothing to do")
 	}
-	if ok, err := old.ensureOut(t.Context(), 1, "n4", before); ok || err == nil {
+	if ok, err := (&mover{n: n}).ensureOut(t.Context(), 1, "n4", before); ok || err == nil {
 		t.Error("it took out a member")
 	}
 	after := c.view("n2", 1)

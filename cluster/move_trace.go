@@ -14,7 +14,7 @@ import (
 // ones for hours.
 const tracedSteps = 10
 
-// moveTrace is the trace of the move that this node coordinates: a span, and below it one for each
+// moveTrace is the trace of a move that this node coordinates: a span, and below it one for each
 // phase. A coordinator that takes a move over begins a trace of its own.
 type moveTrace struct {
 	tracer      trace.Tracer

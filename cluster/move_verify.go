@@ -19,7 +19,7 @@ type mark struct {
 }
 
 // verify compares what a move's target and the leader hold at one entry.
-func (c *coordinator) verify(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) error {
+func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) error {
 	nodes := []string{v.Leader, x.To}
 	if of := fmt.Sprintf("%s-%d-%s-%d", m.Plan.ID, x.Shard, v.Leader, v.Term); c.mark.of != of {
 		next := mark{of: of, token: fmt.Sprintf("%s-%016x", of, rand.Uint64()), index: math.MaxUint64}
@@ -52,7 +52,7 @@ func (c *coordinator) verify(ctx context.Context, m *placement.Map, x *placement
 
 // hashOf asks a node for its hash at the mark. If it has come past the mark without one,
 // there is to be another mark.
-func (c *coordinator) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
+func (c *mover) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
 	b, err := c.n.peers.call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))
 	if err != nil {
 		return hashAt{}, err

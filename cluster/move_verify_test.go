@@ -80,7 +80,7 @@ func TestMarkLost(t *testing.T) {
 	c := newTrio(t, Options{})
 	c.mustWrite("n1", 0, 100)
 	n := c.nodes["n2"].node
-	co := &coordinator{n: n}
+	co := &mover{n: n}
 	verify := func() error {
 		m, err := n.clusterMap.fresh(t.Context())
 		if err != nil {

@@ -36,13 +36,14 @@ type Node struct {
 	once   sync.Once // of Close
 
 	// Who this node is.
-	name        string
-	raftID      raft.ServerID
-	addr        string // at which the others reach this node
-	identity    *identity
-	life        uint64 // of this start: what Sync has brought about ends with it
-	starts      *starts
-	logRecovery *logRecovery
+	name          string
+	raftID        raft.ServerID
+	addr          string // at which the others reach this node
+	identity      *identity
+	life          uint64 // of this start: what Sync has brought about ends with it
+	starts        *starts
+	logRecovery   *logRecovery
+	recoveryToken chan struct{} // held while a request of a live recovery is handled
 
 	// How far its start is, and its end.
 	waits       atomic.Pointer[string] // what the start waits for; see waitsFor
@@ -62,7 +63,8 @@ type Node struct {
 
 	// The cluster's map.
 	clusterMap *clusterMap
-	reconciled uint64 // of clusterMap.changed; reconcileReplicas' own
+	reconciled uint64                 // of clusterMap.changed; reconcileReplicas' own
+	healing    atomic.Pointer[string] // see Status.Healing; set only on the coordinator
 
 	// Raft groups, their members and leaders.
 	leaders        *leaders
@@ -169,7 +171,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	n.metrics = newMetrics(n)
 	n.name, n.addr, n.life = n.opts.Name, n.opts.Advertise, rand.Uint64()|1
-	n.logRecovery = newLogRecovery(n)
+	n.logRecovery, n.recoveryToken = newLogRecovery(n), make(chan struct{}, 1)
 
 	n.addresses = newAddressBook(n.opts.Peers)
 	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
@@ -192,6 +194,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.feedRoutes, n.feedServer = newFeedRoutes(n), newFeedServer(n)
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
+	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), n.isHealing
 	n.offers, n.notes = newOffers(n.ctx, r, n.opts.Logger), newNotes()
 	n.hashToken = make(chan struct{}, 1)
 	return n, nil
@@ -210,7 +213,8 @@ func (n *Node) runAll() {
 		n.keepRegistered,                      // keeps true what the map says of this node
 		n.watchAlone,                          // stops a cluster that began beside another
 		n.reconcileReplicas,                   // starts and stops replicas as the map says
-		n.coordinate,                          // carries out moves, while this node leads the metadata
+		n.coordinate,                          // maintains the membership, while this node leads the metadata
+		n.runPlans,                            // runs the moves, likewise
 		n.repairBlocks,                        // brings damaged blocks back
 		n.compareReplicas,                     // has replicas compared that should be equal
 		n.logRecovery.clearFloors,             // removes the vote floors of log recovery

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
@@ -19,6 +20,15 @@ type helloAnswer struct {
 	Known *lastStart `json:"known,omitempty"`
 	// Connected are the nodes that it has a connection to; a node of an earlier version names none.
 	Connected []string `json:"connected,omitempty"`
+	// Placement is nil in versions without zones and automatic plans.
+	Placement *placementReport `json:"placement,omitempty"`
+}
+
+// placementReport is what the coordinator needs to know about a node to start a plan automatically.
+type placementReport struct {
+	Topology placement.Topology `json:"topology"`          // as configured, which the map may not have yet
+	Spare    int64              `json:"spare"`             // bytes of disk space above min-free-bytes
+	Healing  string             `json:"healing,omitempty"` // from the coordinator: see Status.Healing
 }
 
 // hello asks a node, which may be this one, who it is.
@@ -44,6 +54,10 @@ func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
 		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected()}
+	a.Placement = &placementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes()}
+	if state := n.healing.Load(); state != nil {
+		a.Placement.Healing = *state
+	}
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

@@ -15,7 +15,7 @@ type metrics struct {
 
 	repairs, fetched, worked, oldCopies, diverged, differences prometheus.Counter
 
-	connected, leaderless, incomplete, behind, moves *prometheus.Desc
+	connected, leaderless, incomplete, behind, moves, underReplicated, zoneWarnings *prometheus.Desc
 }
 
 func newMetrics(n *Node) *metrics {
@@ -34,11 +34,13 @@ func newMetrics(n *Node) *metrics {
 		differences: counter("strandline_cluster_differences_total", "Total number of comparisons in which a local replica and other replicas contained different samples."),
 		oldCopies:   counter("strandline_cluster_old_copies_total", "Total number of times that this node's data directory was detected to be an outdated copy."),
 
-		connected:  desc("strandline_cluster_peer_connected", "Whether this node is connected to the peer and the peer is responding (1) or not (0).", "peer"),
-		leaderless: desc("strandline_cluster_groups_without_leader", "Number of local Raft groups (shards and metadata) that cannot accept writes because neither this node nor a reachable peer knows a leader."),
-		incomplete: desc("strandline_cluster_replicas_incomplete", "Number of replicas assigned to this node that are incomplete."),
-		behind:     desc("strandline_cluster_staleness_seconds", "Maximum age of the data in this node's replicas; +Inf until all of them have caught up with a leader after a start."),
-		moves:      desc("strandline_cluster_moves", "Number of replica moves in progress, by state. The cluster status reports the errors of failing moves.", "state"),
+		connected:       desc("strandline_cluster_peer_connected", "Whether this node is connected to the peer and the peer is responding (1) or not (0).", "peer"),
+		leaderless:      desc("strandline_cluster_groups_without_leader", "Number of local Raft groups (shards and metadata) that cannot accept writes because neither this node nor a reachable peer knows a leader."),
+		incomplete:      desc("strandline_cluster_replicas_incomplete", "Number of replicas on this node that are incomplete, plus replicas that are assigned to no node. Each of those is counted by one node that stores the shard."),
+		underReplicated: desc("strandline_cluster_shards_under_replicated", "Number of shards with fewer than three replicas on the nodes that this node can reach. It is 0 in a cluster of one node."),
+		zoneWarnings:    desc("strandline_cluster_zone_warnings", "Number of warnings in the cluster status about replicas or metadata voters that are not spread across zones."),
+		behind:          desc("strandline_cluster_staleness_seconds", "Maximum age of the data in this node's replicas; +Inf until all of them have caught up with a leader after a start."),
+		moves:           desc("strandline_cluster_moves", "Number of replica moves in progress, by state. The cluster status reports the errors of failing moves.", "state"),
 	}
 }
 
@@ -51,7 +53,7 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, c := range m.counters() {
 		ch <- c.Desc()
 	}
-	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves} {
+	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves, m.underReplicated, m.zoneWarnings} {
 		ch <- d
 	}
 }
@@ -79,7 +81,13 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		if n.lacksShard(cluster, i) {
 			incomplete++
 		}
+		if on := cluster.Shards[i].Replicas; len(on) > 0 && on[0] == n.name {
+			incomplete += cluster.MissingReplicas(i, func(string) bool { return true })
+		}
 	}
+	up := func(name string) bool { return name == n.name || n.peers.link(name).Answers() }
+	gauge(m.underReplicated, float64(len(underReplicated(cluster, up))))
+	gauge(m.zoneWarnings, float64(len(cluster.ZoneWarnings(n.leaders.voters(uint64(metaStream))))))
 	gauge(m.incomplete, float64(incomplete))
 	if age := n.Staleness(); age == neverFresh {
 		gauge(m.behind, math.Inf(1))

@@ -38,6 +38,20 @@ type Options struct {
 	HTTP     string // client address of this node; used only in the status
 	Dir      string // the engine's data directory, which also stores the node's identity
 
+	// Zone is the failure domain of this node, such as an availability zone or a rack. Replicas and
+	// metadata voters are spread across zones.
+	Zone string
+	// Weight is this node's share of the replicas, relative to the weights of the other nodes. Default:
+	// placement.DefaultWeight.
+	Weight int
+	// HealAfter is how long a node must be down before its replicas are rebuilt on other nodes. 0: never.
+	// The coordinator's value applies.
+	HealAfter time.Duration
+	// HealRate is like FetchRate, but applies only to the replicas that are rebuilt after HealAfter.
+	HealRate int64
+	// AutoAdd starts a rebalance when a member has no replicas. The coordinator's value applies.
+	AutoAdd bool
+
 	FS      vfs.FS      // default: the operating system's file system
 	Network rpc.Network // default: TCP
 	Logger  *slog.Logger
@@ -154,10 +168,21 @@ func (o *Options) Validate() error {
 		}
 		at[addr] = name
 	}
+	if o.Weight < 0 || o.HealAfter < 0 {
+		errs = append(errs, errors.New("cluster-weight and cluster-heal-after must not be negative"))
+	}
 	if o.Heartbeat < 50*time.Millisecond || o.CommitTimeout <= 0 {
 		errs = append(errs, errors.New("cluster-heartbeat must be at least 50ms, and cluster-commit-timeout must be positive"))
 	}
 	return errors.Join(errs...)
+}
+
+// topology returns the node's record, which is the zero value with the default settings.
+func (o *Options) topology() placement.Topology {
+	if o.Weight == placement.DefaultWeight {
+		return placement.Topology{Zone: o.Zone}
+	}
+	return placement.Topology{Zone: o.Zone, Weight: o.Weight}
 }
 
 // MayForm returns an error if the peers should not bootstrap a cluster. It does not apply to a node

@@ -76,6 +76,14 @@ func (p *peers) connected() (names []string) {
 	return names
 }
 
+// pingAll keeps the result of connected current, because a hung peer is noticed only when it is sent a
+// request.
+func (p *peers) pingAll() {
+	for _, l := range p.links() {
+		l.Ping()
+	}
+}
+
 // reconnect ends the connections, so that new ones say what has become known.
 func (p *peers) reconnect() {
 	p.mu.Lock()

@@ -55,6 +55,9 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 			level = slog.LevelWarn
 		}
 		n.opts.Logger.Log(ctx, level, "cluster: rejected a connection", "from", conn.RemoteAddr(), "err", err)
+		if errors.Is(err, errOtherCluster) {
+			n.notifyFenced(ctx, &from)
+		}
 		return err
 	}
 	var old error
@@ -73,7 +76,12 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		} else if m.Kind == rpc.KindEnter {
 			data := m.Data
 			go func() { respond(n.answerEnter(ctx, data)) }()
-		} else if err := n.identity.admits(&from); err != nil {
+		} else if m.Kind == rpc.KindRecover {
+			data := m.Data
+			go func() { respond(n.answerRecovery(ctx, data)) }()
+		} else if err := n.identity.admits(&from); errors.Is(err, errOtherCluster) {
+			w.Close() // this node's cluster ID has changed since the greeting
+		} else if err != nil {
 			respond(nil, err)
 		} else if old != nil && m.Kind != rpc.KindTails {
 			respond(nil, old)

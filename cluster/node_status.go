@@ -29,6 +29,15 @@ type Status struct {
 	Groups    []GroupStatus    `json:"groups"`
 	Plan      *placement.Plan  `json:"plan,omitempty"` // the last one
 	Moves     []placement.Move `json:"moves,omitempty"`
+
+	// UnderReplicated lists the shards that have too few replicas on reachable nodes.
+	UnderReplicated []int `json:"underReplicated,omitempty"`
+	// ZoneWarnings describes where replicas or metadata voters are not spread across zones.
+	ZoneWarnings []string `json:"zoneWarnings,omitempty"`
+	// Healing describes when the replicas of a node that is down will be rebuilt, or why they will not.
+	Healing string `json:"healing,omitempty"`
+	// HealingPaused reports that an operator has paused automatic plans.
+	HealingPaused bool `json:"healingPaused,omitempty"`
 }
 
 // NodeStatus describes a node of the map.
@@ -46,6 +55,8 @@ type NodeStatus struct {
 	// TierBytes is the size of its replicas' blocks in the object-store tier, which is not part of Bytes.
 	TierBytes int64  `json:"tierBytes,omitempty"`
 	TierError string `json:"tierError,omitempty"` // a current failure of the tier
+	Zone      string `json:"zone,omitempty"`
+	Weight    int    `json:"weight"`
 }
 
 // PeerStatus describes another node.
@@ -114,12 +125,27 @@ func (n *Node) Status(ctx context.Context) Status {
 		x := n.nodeStatus(m, name, said)
 		x.Waits, x.Level = there[name].Waits, max(x.Level, there[name].Level)
 		s.Nodes = append(s.Nodes, x)
+		if p := there[name].Placement; p != nil && p.Healing != "" {
+			s.Healing = p.Healing
+		}
 		if name != me.Name {
 			at := append(n.addresses.addressesOf(name), "")[0]
 			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.link(name).Answers()})
 		}
 	}
+	s.UnderReplicated = underReplicated(m, func(name string) bool { return said[name] != nil })
+	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.voters(uint64(metaStream))), m.Automation.Paused
 	return s
+}
+
+// underReplicated returns the shards that have too few replicas on nodes that are up.
+func underReplicated(m *placement.Map, up func(name string) bool) (shards []int) {
+	for i := range m.Shards {
+		if m.MissingReplicas(i, up) > 0 {
+			shards = append(shards, i)
+		}
+	}
+	return shards
 }
 
 // groupStatusOf is what the map says of a shard of which nobody who answers has a replica.
@@ -136,12 +162,8 @@ func groupStatusOf(m *placement.Map, id uint64) *GroupStatus {
 func (n *Node) nodeStatus(m *placement.Map, name string, said map[string][]GroupStatus) NodeStatus {
 	x := m.Nodes[name]
 	groups, answers := said[name]
-	s := NodeStatus{Name: name, Address: x.Address, HTTP: x.HTTP, State: x.State, Level: x.Level, Answers: answers}
-	for i := range m.Shards {
-		if m.Shards[i].On(name) {
-			s.Replicas++
-		}
-	}
+	s := NodeStatus{Name: name, Address: x.Address, HTTP: x.HTTP, State: x.State, Level: x.Level, Answers: answers,
+		Replicas: m.Replicas(name), Zone: m.Zone(name), Weight: m.Weight(name)}
 	for i := range groups {
 		s.Bytes += groups[i].Bytes
 		s.TierBytes, s.TierError = s.TierBytes+groups[i].TierBytes, cmp.Or(s.TierError, groups[i].TierError)
@@ -181,6 +203,7 @@ func (n *Node) askStatuses(ctx context.Context, names []string) (said map[string
 
 // answerStatus says how the replicas here are.
 func (n *Node) answerStatus() ([]byte, error) {
+	n.peers.pingAll()
 	now := n.ageClock.now()
 	groups := []GroupStatus{}
 	for _, g := range n.groups.running() {
@@ -245,6 +268,9 @@ func (g *group) status(now time.Time) GroupStatus {
 //  1. Every group with a replica here has a leader, and this node is not far behind it.
 //  2. The cluster's map is written down.
 //  3. This node has the replicas and votes that it should.
+//
+// A node that is nearly out of disk space is not ready either, so that load balancers send writes to the
+// other nodes. If none of them accepts writes, it stays ready for reads and deletes.
 func (n *Node) Ready() error {
 	if why := n.waits.Load(); why != nil && *why != "" { // it was found to run on an older copy of its folder
 		return fmt.Errorf("%w: %s", model.ErrUnavailable, *why)
@@ -276,7 +302,23 @@ func (n *Node) Ready() error {
 	if n.lacksMetaVote(m) {
 		return fmt.Errorf("%w: the metadata replica is not complete yet", model.ErrUnavailable)
 	}
+	if n.replicas.ReadOnly() && n.peerAcceptsWrites(m) {
+		return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrUnavailable)
+	}
 	return nil
+}
+
+// peerAcceptsWrites reports whether another node is reachable, has disk space and is not shutting down.
+func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, statusWait)
+	defer cancel()
+	return slices.ContainsFunc(without(m.Members(placement.StateMember), n.name), func(name string) bool {
+		if !n.peers.link(name).Answers() {
+			return false
+		}
+		t, err := n.peers.askTerms(ctx, name, uint64(metaStream))
+		return err == nil && !t[0].draining
+	})
 }
 
 // lacksShard tells whether a shard should have a replica here and has no complete one.
@@ -302,7 +344,7 @@ func (n *Node) lacksMetaVote(m *placement.Map) bool {
 			voters++
 		}
 	}
-	return voters < placement.MetaVoters(len(members))
+	return voters < m.Voters()
 }
 
 // Down returns the nodes that are to be told of as down, by name with their HTTP addresses: those

@@ -249,7 +249,8 @@ func (p *reading) fail(name string, of []int) {
 // assign gives each shard to a node that holds it. The first rule that finds one counts:
 //
 //  1. The node that Sync chose.
-//  2. Of those that answer, the one that has most of the shards, so that few are asked.
+//  2. A reachable node: preferably one in this node's zone, and then the one that has the most shards,
+//     so that few nodes are queried.
 //  3. One without a connection, or that has fallen silent.
 //
 // A node that gives no sign of life is not waited for, if the read can do without it.
@@ -268,6 +269,9 @@ func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) 
 			delete(score, name)
 		} else if p.n.peers.link(name).Answers() {
 			score[name] += len(m.Shards)
+			if m.SameZone(p.n.name, name) {
+				score[name] += len(m.Shards)
+			}
 		}
 	}
 	byNode = map[string][]int{}

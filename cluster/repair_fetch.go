@@ -25,14 +25,21 @@ type fetches struct {
 	fetched prometheus.Counter // bytes
 	slots   chan struct{}
 	limit   *rate.Limiter // nil: none
+
+	healLimit *rate.Limiter           // in addition to limit; nil: none
+	healing   func(shard uint64) bool // reports whether healLimit applies
 }
 
 func newFetches(peers *peers, bytesPerSecond int64, fetched prometheus.Counter) *fetches {
-	f := &fetches{peers: peers, fetched: fetched, slots: make(chan struct{}, fetchesAhead)}
-	if bytesPerSecond > 0 {
-		f.limit = rate.NewLimiter(rate.Limit(bytesPerSecond), maxFetch)
+	return &fetches{peers: peers, fetched: fetched, slots: make(chan struct{}, fetchesAhead), limit: fetchLimiter(bytesPerSecond)}
+}
+
+// fetchLimiter returns nil for an unlimited rate.
+func fetchLimiter(bytesPerSecond int64) *rate.Limiter {
+	if bytesPerSecond <= 0 {
+		return nil
 	}
-	return f
+	return rate.NewLimiter(rate.Limit(bytesPerSecond), maxFetch)
 }
 
 // blocksOf returns how to read pieces of a shard's blocks at another node. A piece is
@@ -40,6 +47,11 @@ func newFetches(peers *peers, bytesPerSecond int64, fetched prometheus.Counter) 
 // piece that does not come is asked for again.
 func (f *fetches) blocksOf(shard uint64, from string) engine.Fetch {
 	return func(ctx context.Context, name string, off int64, size int, use func([]byte) error) error {
+		if f.healLimit != nil && f.healing(shard) { // without a slot, so that repairs are not delayed
+			if err := f.healLimit.WaitN(ctx, size); err != nil {
+				return err
+			}
+		}
 		select {
 		case f.slots <- struct{}{}:
 			defer func() { <-f.slots }()

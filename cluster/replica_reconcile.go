@@ -144,7 +144,8 @@ func (g *group) setLeaving(on bool) {
 func (n *Node) holdsShard(i int) bool {
 	me, g := n.identity.get(), n.groups.get(uint64(i))
 	_, lost := me.Lost[uint64(i)]
-	return n.clusterMap.current().Shards[i].On(n.name) && g != nil && !g.quarantined.Load() && me.Groups[uint64(i)] == voter && !lost
+	return n.clusterMap.current().Shards[i].On(n.name) && g != nil && !g.quarantined.Load() && me.Groups[uint64(i)] == voter && !lost &&
+		!n.toldRemoved.Load() // its map and replicas are no longer updated
 }
 
 func (n *Node) holdsAll(shards []int) bool {

@@ -67,14 +67,15 @@ const (
 
 // Nodes that form, enter, and are asked how they are.
 const (
-	formWait    = 200 * time.Millisecond // between rounds of asking
-	helloWait   = time.Second            // for who a node is
-	aloneEvery  = time.Second            // the first of a cluster looks whether the others have one
-	prefaceWait = 5 * time.Second        // for what a node says first on a connection
-	tellEvery   = 10 * time.Second       // the others are told how far the log is
-	askWait     = 5 * time.Second        // for the metadata's leader to answer a client's request
-	statusWait  = 500 * time.Millisecond // for the other nodes to answer for a status
-	readyAge    = 5 * time.Second        // of its data, up to which a node counts as ready
+	formWait     = 200 * time.Millisecond // between rounds of asking
+	helloWait    = time.Second            // for who a node is
+	aloneEvery   = time.Second            // the first of a cluster looks whether the others have one
+	prefaceWait  = 5 * time.Second        // for what a node says first on a connection
+	tellEvery    = 10 * time.Second       // the others are told how far the log is
+	askWait      = 5 * time.Second        // for the metadata's leader to answer a client's request
+	statusWait   = 500 * time.Millisecond // for the other nodes to answer for a status
+	recoveryWait = time.Minute            // for a live recovery
+	readyAge     = 5 * time.Second        // of its data, up to which a node counts as ready
 
 	// Between attempts to accept a connection that fail.
 	acceptPause        = 5 * time.Millisecond
@@ -87,10 +88,13 @@ const (
 	rejoinPause    = 300 * time.Millisecond // between them while a replica is not what it should be
 	changeWait     = 5 * time.Second        // for one change of a group's members
 
-	coordinateEvery = time.Second            // between rounds, besides whenever the map changes
-	coordinateSoon  = 100 * time.Millisecond // between them while a move is under way
-	strayEvery      = 30 * time.Second       // between looks for members that the map does not know
-	moveErrorEvery  = 5 * time.Second        // between notes of why a phase is not over
+	coordinateEvery  = time.Second            // between rounds, besides whenever the map changes
+	coordinateSoon   = 100 * time.Millisecond // between the steps of a move
+	strayEvery       = 30 * time.Second       // between looks for members that the map does not know
+	moveErrorEvery   = 5 * time.Second        // between notes of why a phase is not over
+	moveBlockedAfter = 2 * time.Second        // of failing steps, after which other moves may use a move's destination
+	moveTurn         = 5 * time.Minute        // after which they may do so in any case
+	surveyEvery      = 5 * time.Second        // between the coordinator's checks whether to start a plan
 )
 
 // Repairs.

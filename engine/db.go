@@ -55,6 +55,7 @@ type DB struct {
 
 	damage       chan Damage // blocks in quarantine, for a committer that can repair them
 	readOnly     atomic.Bool
+	spare        atomic.Int64   // free bytes above MinFreeBytes
 	brimful      atomic.Bool    // less than half of what makes it read-only is free
 	tierFull     [3]atomic.Bool // see checkTierSpace
 	ballast      ballast

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"path"
 	"sync"
 
@@ -50,6 +51,7 @@ func (db *DB) checkDisk() {
 		db.opts.Logger.Warn("failed to read the free disk space", "err", err)
 		return
 	}
+	db.spare.Store(int64(min(free, math.MaxInt64)) - db.opts.MinFreeBytes)
 	db.brimful.Store(free < uint64(db.opts.MinFreeBytes)/2)
 	full := free < uint64(db.opts.MinFreeBytes)
 	if was := db.readOnly.Swap(full); was != full {

@@ -75,9 +75,9 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		fmt.Fprintf(w, "the cluster uses feature level %d; nodes that support only a lower level are rejected\n\n", s.Level)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tLEVEL\tREACHABLE\tREPLICAS\tGROUPS LED\tBYTES")
+	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tLEVEL\tREACHABLE\tREPLICAS\tGROUPS LED\tBYTES\tWEIGHT\tZONE")
 	for _, n := range s.Nodes {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%v\t%d\t%d\t%d\n", n.Name, n.Address, n.HTTP, n.State, n.Level, n.Answers, n.Replicas, n.Leads, n.Bytes)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%v\t%d\t%d\t%d\t%d\t%s\n", n.Name, n.Address, n.HTTP, n.State, n.Level, n.Answers, n.Replicas, n.Leads, n.Bytes, n.Weight, n.Zone)
 	}
 	fmt.Fprintln(t, "\t\t\t\t\t\t\t\t\nGROUP\tLEADER\tTERM\tCOMMITTED\tFLUSHED\tREPLICAS (LAG)\t\t\t")
 	for i := range s.Groups {
@@ -109,6 +109,7 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 			fmt.Fprintf(w, "\nnode %s is marked for draining, but no plan is in progress: run `strandline cluster rebalance` to continue, or `strandline cluster add %[1]s` to keep the node\n", n.Name)
 		}
 	}
+	writeRedundancy(w, &s)
 	if s.Plan == nil {
 		return nil
 	}
@@ -125,6 +126,21 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		fmt.Fprintln(w)
 	}
 	return nil
+}
+
+// writeRedundancy reports missing replicas, the state of healing and violations of the zone rules.
+func writeRedundancy(w io.Writer, s *cluster.Status) {
+	if len(s.UnderReplicated) > 0 {
+		fmt.Fprintf(w, "\nunder-replicated shards: %s\n", strings.Trim(fmt.Sprint(s.UnderReplicated), "[]"))
+	}
+	if s.Healing != "" {
+		fmt.Fprintf(w, "\n%s\n", s.Healing)
+	} else if s.HealingPaused {
+		fmt.Fprintln(w, "\nhealing is paused; run `strandline cluster resume-healing` after the maintenance")
+	}
+	for _, warning := range s.ZoneWarnings {
+		fmt.Fprintf(w, "\nwarning: %s\n", warning)
+	}
 }
 
 // membersOf lists a group's replicas: a star marks one without a vote, a question mark

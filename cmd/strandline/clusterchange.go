@@ -50,7 +50,9 @@ func newClusterChanges() []*cobra.Command {
 		}),
 		changeOf("pause", 0, "Pause the running plan after its current step", simpleChange("pause")),
 		changeOf("resume", 0, "Resume a paused plan", simpleChange("resume")),
-		changeOf("cancel", 0, "Roll back the move in progress and cancel pending moves; completed moves are kept", simpleChange("cancel")),
+		changeOf("cancel", 0, "Roll back the moves in progress and cancel pending moves; completed moves are kept", simpleChange("cancel")),
+		changeOf("pause-healing", 0, "Stop starting moves automatically, for example during maintenance", simpleChange("pause-healing")),
+		changeOf("resume-healing", 0, "Start moves automatically again", simpleChange("resume-healing")),
 	}
 }
 
@@ -99,7 +101,7 @@ func writePlan(w io.Writer, p *cluster.Proposal) error {
 		_, err := fmt.Fprintln(w, "\nno moves are needed")
 		return err
 	}
-	fmt.Fprintf(w, "\nplan %s, %d moves, run sequentially:\n", p.ID, len(p.Moves))
+	fmt.Fprintf(w, "\nplan %s, %d moves:\n", p.ID, len(p.Moves))
 	for i := range p.Moves {
 		fmt.Fprintf(w, "  %s\n", &p.Moves[i])
 	}
@@ -138,8 +140,8 @@ func removeNode(c *changeCommand, cmd *cobra.Command, a []string) error {
 	if c.force {
 		fmt.Fprintf(cmd.OutOrStdout(), "The replicas on %s will be discarded. Until `strandline cluster rebalance` replaces them, a shard that had three replicas\n"+
 			"needs both remaining ones for quorum, and a shard that had two has no redundancy. A shard that has already lost\n"+
-			"quorum cannot be changed. If all nodes but one are permanently lost, stop that node and run\n"+
-			"`strandline cluster recover` on its data directory instead. Never start %s with its old data directory again.\n", a[0], a[0])
+			"quorum cannot be changed. If several nodes are permanently lost, run\n"+
+			"`strandline cluster recover` with --server instead. Never start %s with its old data directory again.\n", a[0], a[0])
 		form.Set("force", "true")
 	}
 	if err := c.confirm(cmd, "This will remove "+a[0]+" permanently."); err != nil {

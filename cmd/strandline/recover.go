@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -137,22 +138,92 @@ func newClusterRecover() *cobra.Command {
 	var dir string
 	var yes bool
 	var o engine.Options
+	var live queryFlags
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Bootstrap a new cluster from a surviving node after a permanent loss of quorum",
-		Long: `Bootstrap a new cluster from a surviving node's data directory after a permanent loss of quorum.
-The node must be stopped. Choose the most up-to-date directory, because acknowledged writes that
-it lacks are lost. Then start the node as before, and start the other nodes with empty data
-directories. This command also recovers a single node that has lost all or part of its Raft log.`,
+		Short: "Recover from a permanent loss of quorum",
+		Long: `Recover from a permanent loss of quorum.
+
+With --server, the surviving nodes keep running. The unreachable nodes are removed permanently, and
+each shard that has lost its quorum is re-formed from its most advanced surviving replica. The command
+shows what may be lost and prompts for confirmation. If it is interrupted, run it again.
+
+With --data, it bootstraps a new cluster from the data directory of one stopped node. Everything that
+this directory lacks is lost, so use it only if no surviving node can start. Then start the node as
+before, and start the other nodes with empty data directories. This also recovers a single node that
+has lost all or part of its Raft log.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return recoverCluster(cmd, dir, yes, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if live.server != "" {
+				return recoverQuorum(cmd, &live, yes)
+			}
+			return recoverCluster(cmd, dir, yes, o)
+		},
 	}
 	fl := cmd.Flags()
+	serverFlag(fl, &live.server, "", "URL of any surviving node of a running cluster; may contain user:password@")
+	fl.StringVar(&live.token, "token-file", "", "file that contains a bearer token for --server")
 	fl.StringVar(&dir, "data", "./data", "data directory of the node")
 	fl.BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	fl.StringVar(&o.WarmDir, "warm-dir", "", "directory of the warm tier, if it is outside the data directory")
 	fl.StringVar(&o.ColdDir, "cold-dir", "", "directory of the cold tier, if it is outside the data directory")
+	cmd.MarkFlagsMutuallyExclusive("server", "data")
 	return cmd
+}
+
+// recoverQuorum shows the plan of a live recovery, and runs it after confirmation.
+func recoverQuorum(cmd *cobra.Command, f *queryFlags, yes bool) error {
+	a, err := f.ask(cmd.Context(), adminPath+"recovery-plan", nil)
+	if err != nil {
+		return err
+	}
+	var p cluster.QuorumRecovery
+	if err := json.Unmarshal(a.Data, &p); err != nil {
+		return err
+	}
+	out := cmd.OutOrStdout()
+	if p.ID == "" {
+		_, err := fmt.Fprintln(out, "Every Raft group has a quorum, so there is nothing to recover. To remove a lost node, run `strandline cluster remove NODE --force`.")
+		return err
+	}
+	if err := writeRecovery(out, &p, time.Now()); err != nil {
+		return err
+	}
+	if !yes {
+		if err := confirm(cmd, "Data that exists only on the lost nodes will be lost."); err != nil {
+			return err
+		}
+	}
+	if _, err := f.ask(cmd.Context(), adminPath+"recover", url.Values{"plan": {p.ID}}); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(out, "Every Raft group has a leader again. Run `strandline cluster rebalance` now to restore three replicas per shard.")
+	return err
+}
+
+func writeRecovery(w io.Writer, p *cluster.QuorumRecovery, now time.Time) error {
+	if len(p.Lost) > 0 {
+		fmt.Fprintf(w, "These nodes are lost and will be removed permanently: %s\n", strings.Join(p.Lost, ", "))
+	}
+	if len(p.Groups) == 0 {
+		_, err := fmt.Fprintln(w, "An earlier recovery was interrupted and will be completed.")
+		return err
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "GROUP\tRE-FORMED ON\tLAST ENTRY\tMAY BE LOST")
+	for _, g := range p.Groups {
+		lost := "writes acknowledged after " + now.Add(-time.Duration(g.Staleness*float64(time.Second))).UTC().Format(time.RFC3339)
+		switch {
+		case g.Last == 0:
+			lost = "ALL DATA: no replica survives, so the shard will be empty"
+		case !g.Complete:
+			lost = "any data: the replica was still being copied or repaired"
+		case g.Staleness == 0:
+			lost = "writes acknowledged after the last entry, whose time is unknown"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%d\t%s\n", g.Group, g.Node, g.Last, lost)
+	}
+	return t.Flush()
 }
 
 // recoverCluster makes a node's folder the first of a new cluster.

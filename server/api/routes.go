@@ -249,6 +249,12 @@ func clusterRoutes() []Route {
 		handle("POST", "/api/v1/admin/cluster/pause", auth.Admin, (*API).administer, "Pause replica moves", action("", empty)),
 		handle("POST", "/api/v1/admin/cluster/resume", auth.Admin, (*API).administer, "Resume replica moves", action("", empty)),
 		handle("POST", "/api/v1/admin/cluster/cancel", auth.Admin, (*API).administer, "Cancel replica moves", action("", empty)),
+		handle("GET POST", "/api/v1/admin/cluster/recovery-plan", auth.Admin, (*API).administer, "Show the lost nodes and the Raft groups without a quorum",
+			action("", ref("ClusterRecovery"))),
+		handle("POST", "/api/v1/admin/cluster/recover", auth.Admin, (*API).administer, "Remove the lost nodes and re-form the Raft groups of a recovery plan",
+			action("plan!", ref("ClusterRecovery"))),
+		handle("POST", "/api/v1/admin/cluster/pause-healing", auth.Admin, (*API).administer, "Stop starting replica moves automatically", action("", empty)),
+		handle("POST", "/api/v1/admin/cluster/resume-healing", auth.Admin, (*API).administer, "Start replica moves automatically again", action("", empty)),
 	}
 }
 

@@ -76,6 +76,11 @@ type Config struct {
 	ClusterFounding                                                                      string
 	ClusterTLSCert, ClusterTLSKey, ClusterTLSCA                                          string
 	ClusterHeartbeat, ClusterCommitTimeout                                               time.Duration
+	ClusterZone                                                                          string
+	ClusterWeight                                                                        int
+	ClusterHealAfter                                                                     time.Duration
+	ClusterHealRate                                                                      int64
+	ClusterAutoAdd                                                                       bool
 	ClusterFetchRate                                                                     int64
 
 	ObjectStore ObjectStore

@@ -20,6 +20,7 @@ const sound = `load 1m
 	strandline_cluster_peer_connected{instance="a",peer="n2"} 1x360
 	strandline_cluster_staleness_seconds{instance="a"} 0.3x360
 	strandline_cluster_replicas_incomplete{instance="a"} 0x360
+	strandline_cluster_shards_under_replicated{instance="a"} 0x360
 	strandline_cluster_moves{instance="a",state="going on"} 2x360
 	strandline_cluster_moves{instance="a",state="failing"} 0x360
 	strandline_read_only{instance="a"} 0x360
@@ -61,6 +62,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlinePeerUnreachable":   `strandline_cluster_peer_connected{instance="c",peer="n2"} 1x350 0x9`,
 		"StrandlineReplicaBehind":     `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
 		"StrandlineReplicaIncomplete": `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
+		"StrandlineUnderReplicated":   `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
 		"StrandlineMoveFailing":       `strandline_cluster_moves{instance="c",state="failing"} 1x360`,
 		"StrandlineReadOnly":          `strandline_read_only{instance="c"} 1x360`,
 		"StrandlineTierFull":          `strandline_tier_full{instance="c",tier="cold"} 1x360`,

@@ -49,6 +49,12 @@ func changeCluster(ctx context.Context, n *cluster.Node, action string, param fu
 		return nil, n.SetPlan(ctx, cluster.PlanRunning)
 	case "cancel":
 		return nil, n.SetPlan(ctx, cluster.PlanCancelling)
+	case "pause-healing", "resume-healing":
+		return nil, n.PauseHealing(ctx, action == "pause-healing")
+	case "recovery-plan":
+		return n.PlanRecovery(ctx)
+	case "recover":
+		return n.RecoverQuorum(ctx, param("plan"))
 	case "move":
 		i, err := shard()
 		if err != nil {

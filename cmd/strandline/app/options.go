@@ -65,6 +65,7 @@ func seriesLimits(c *config.Config) engine.SeriesLimits {
 func clusterOptions(c *config.Config) (*cluster.Options, error) {
 	o := &cluster.Options{Name: c.ClusterNode, Listen: c.ClusterListen, Advertise: c.ClusterAdvertise, Join: c.ClusterJoin,
 		Without: c.ClusterWithout, Founding: c.ClusterFounding,
+		Zone: c.ClusterZone, Weight: c.ClusterWeight, HealAfter: c.ClusterHealAfter, HealRate: c.ClusterHealRate, AutoAdd: c.ClusterAutoAdd,
 		Dir: c.Data, Heartbeat: c.ClusterHeartbeat, CommitTimeout: c.ClusterCommitTimeout, FetchRate: c.ClusterFetchRate}
 	var err error
 	if c.ClusterPeers != "" {

@@ -127,7 +127,8 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	}
 	node := startClusterFixture(t)
 	for _, request := range []string{"GET /api/v1/cluster/status", "GET /api/v1/admin/cluster/hash", "GET /api/v1/admin/cluster/plan",
-		"POST /api/v1/admin/cluster/transfer-leader?shard=0&node=n1"} {
+		"POST /api/v1/admin/cluster/transfer-leader?shard=0&node=n1", "GET /api/v1/admin/cluster/recovery-plan",
+		"POST /api/v1/admin/cluster/pause-healing", "POST /api/v1/admin/cluster/resume-healing"} {
 		c.check(node, request, "", 200)
 	}
 

@@ -111,7 +111,7 @@ func (s *services) mount(front *frontend) {
 func responseSchemas() map[string]any {
 	all := map[string]any{
 		"Backup": engine.Backup{}, "Capacity": engine.Capacity{}, "CorruptBlocks": []engine.Remains{},
-		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ShardHashes": []cluster.Hash{},
+		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ClusterRecovery": cluster.QuorumRecovery{}, "ShardHashes": []cluster.Hash{},
 		"ManualPages": []manualPage{},
 	}
 	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), alertmanager.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {

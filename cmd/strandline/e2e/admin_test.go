@@ -53,7 +53,8 @@ func (c *adminCase) check(t *testing.T, base, token string) {
 
 // adminPosts are the endpoints that change something.
 var adminPosts = []string{"admin/backup", "admin/cluster/move", "admin/cluster/rebalance", "admin/cluster/drain", "admin/cluster/add",
-	"admin/cluster/remove", "admin/cluster/transfer-leader", "admin/cluster/pause", "admin/cluster/resume", "admin/cluster/cancel"}
+	"admin/cluster/remove", "admin/cluster/transfer-leader", "admin/cluster/pause", "admin/cluster/resume", "admin/cluster/cancel",
+	"admin/cluster/pause-healing", "admin/cluster/resume-healing"}
 
 // TestAdminOfOneNode: a single node without a backup-dir says so, and what needs a
 // cluster; only the role admin comes that far.

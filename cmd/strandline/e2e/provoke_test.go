@@ -27,7 +27,8 @@ func TestProvokedAlerts(t *testing.T) {
 	faults := map[string]func(*testing.T, *drill){
 		"NodeDown": stopNode, "NoLeader": killMajority, "PeerUnreachable": cutLink, "ReplicaBehind": cutLinkForLong,
 		"ReplicaIncomplete": loseFolder, "MoveFailing": killTargetOfMove, "LogDamaged": damageLog, "CertificateEnds": ageCertificate,
-		"ReadOnly": fillMostOfDisk, "MetricsMissing": fillAllOfDisk, "WritesFail": writeToFullDisk, "DiskFillsUp": fillDiskSlowly,
+		"UnderReplicated": keepNodeDown,
+		"ReadOnly":        fillMostOfDisk, "MetricsMissing": fillAllOfDisk, "WritesFail": writeToFullDisk, "DiskFillsUp": fillDiskSlowly,
 		"DiskSlow": delaySyncs, "BlocksDamaged": damageBlock, "SamplesRefused": sendFromFuture, "SeriesLimitNear": sendManySeries,
 		"MemoryShort": outgrowMemory, "QueriesFail": askTooMuch, "RulesFail": addFailingRule, "AlertsNotSent": breakAlertmanager,
 		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk,

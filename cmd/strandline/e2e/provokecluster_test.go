@@ -48,6 +48,13 @@ func stopNode(t *testing.T, d *drill) {
 	}
 }
 
+func keepNodeDown(t *testing.T, d *drill) {
+	c, _ := d.cluster(t)
+	c.nodes[2].kill(t)
+	d.fires(t, "NodeDown")
+	c.launch(t, 2)
+}
+
 func killMajority(t *testing.T, d *drill) {
 	c, _ := d.cluster(t)
 	c.nodes[1].kill(t)

@@ -87,7 +87,7 @@ func TestKubernetesManifests(t *testing.T) {
 	flags := map[string]string{}
 	for _, arg := range pod.Spec.Containers[0].Args[1:] {
 		name, value, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "=")
-		flags[name] = strings.ReplaceAll(value, "$(POD_NAME)", "strandline-0")
+		flags[name] = strings.NewReplacer("$(POD_NAME)", "strandline-0", "$(ZONE)", "eu-1a").Replace(value)
 	}
 	delete(flags, "config")
 	c, err := config.Load(text, flags)
@@ -96,6 +96,9 @@ func TestKubernetesManifests(t *testing.T) {
 	}
 	if n := strings.Count(c.ClusterPeers, "."+nodes.Spec.ServiceName+":9701"); n != int(*nodes.Spec.Replicas) {
 		t.Errorf("%d of %d nodes are in %s", n, *nodes.Spec.Replicas, c.ClusterPeers)
+	}
+	if spread := pod.Spec.TopologySpreadConstraints; c.ClusterZone != "eu-1a" || len(spread) != 1 || spread[0].TopologyKey != corev1.LabelTopologyZone {
+		t.Errorf("cluster-zone is %q, and the pods are spread by %v", c.ClusterZone, spread)
 	}
 	mounted := false
 	for _, m := range pod.Spec.Containers[0].VolumeMounts {

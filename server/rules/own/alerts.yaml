@@ -51,8 +51,15 @@ groups:
     for: 1h
     labels: {severity: warning}
     annotations:
-      summary: '{{ $value }} replicas on {{ or $labels.node $labels.instance }} have been incomplete for more than an hour.'
-      description: The server log of that node shows what they are waiting for. The cluster-fetch-rate setting may be too low for their size.
+      summary: '{{ $value }} replicas on {{ or $labels.node $labels.instance }} have been incomplete or missing for more than an hour.'
+      description: The server log of that node shows what they are waiting for. The cluster-fetch-rate setting may be too low for their size. After a node was removed by force, run `strandline cluster rebalance`.
+  - alert: StrandlineUnderReplicated
+    expr: min by (job) (strandline_cluster_shards_under_replicated) > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $value }} shards have had fewer than three available replicas for more than an hour.'
+      description: Another failure can make them unavailable. Run `strandline cluster status` to see why they are not being rebuilt.
   - alert: StrandlineMoveFailing
     expr: >-
       max(strandline_cluster_moves{state="failing"}) > 0

@@ -30,6 +30,13 @@ spec:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
               matchLabels: {app.kubernetes.io/name: strandline}
+      # The volumes stay in the zone where they were created, so the first scheduling decides.
+      topologySpreadConstraints:
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels: {app.kubernetes.io/name: strandline}
       containers:
       - name: strandline
         image: strandline
@@ -37,6 +44,7 @@ spec:
         - serve
         - --config=/etc/strandline/strandline.yml
         - --cluster-node=$(POD_NAME)
+        - --cluster-zone=$(ZONE)
         - --cluster-listen=0.0.0.0:9701
         - --cluster-peers=strandline-0=strandline-0.strandline-nodes:9701,strandline-1=strandline-1.strandline-nodes:9701,strandline-2=strandline-2.strandline-nodes:9701
         - --cluster-tls-cert=/etc/strandline-certs/$(POD_NAME).crt
@@ -46,6 +54,9 @@ spec:
         - name: POD_NAME
           valueFrom:
             fieldRef: {fieldPath: metadata.name}
+        - name: ZONE # empty unless Kubernetes copies this label from the host to the pod
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
         ports:
         - {name: http, containerPort: 9595}
         - {name: cluster, containerPort: 9701}

@@ -1,0 +1,395 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Live recovery restores the groups that have lost their quorum, while the surviving nodes keep running.
+// It needs no quorum itself, so it is driven by whichever node receives the request:
+//
+//  1. The members that respond are the survivors. The others are lost, as the operator confirms.
+//  2. Every survivor durably adopts a new cluster ID. All versions reject nodes of another cluster, so a
+//     lost node that returns cannot vote or replicate. The new ID also selects a new store in the bucket.
+//  3. The survivors report their logs again, which the lost nodes can no longer change. A survivor that was
+//     waiting for the lost nodes in log recovery can start first.
+//  4. If the metadata group has no quorum, the survivor with the most advanced log becomes its only voter.
+//  5. The lost nodes are removed from the map.
+//  6. Each shard without a quorum is re-formed as in step 4.
+//
+// No group is re-formed before all survivors have completed step 2. Each run derives its work from the state
+// of the survivors, so an interrupted recovery is completed by running it again on any of them. A node that
+// was fenced by an earlier run stays lost, even if it responds.
+
+// QuorumRecovery describes a live recovery.
+type QuorumRecovery struct {
+	// ID identifies the lost nodes and the groups. It is empty if there is nothing to recover.
+	ID     string           `json:"id"`
+	Lost   []string         `json:"lost,omitempty"`   // the nodes that are removed
+	Groups []RecoveredGroup `json:"groups,omitempty"` // those without a quorum
+}
+
+// RecoveredGroup describes a group that has lost its quorum, and the replica from which it is re-formed.
+type RecoveredGroup struct {
+	Group string `json:"group"`
+	Node  string `json:"node"`
+	// Last is the last log entry that is kept. It is 0 if no data survives.
+	Last uint64 `json:"lastIndex"`
+	// Complete is false if the replica was still being copied or repaired, so that older data may be missing.
+	Complete bool `json:"complete"`
+	// Staleness is the time since the replica last had every acknowledged write. It is 0 if that is unknown.
+	Staleness float64 `json:"stalenessSeconds"`
+}
+
+// quorumRecovery is one run of a live recovery.
+type quorumRecovery struct {
+	n         *Node
+	links     *peers
+	survivors map[raft.ServerID]string // the cluster ID of each
+	lost      []string
+	fenced    []raft.ServerID
+	resumed   bool                       // an earlier run was interrupted
+	reports   map[uint64][]replicaReport // by group, the most advanced first
+}
+
+// PlanRecovery returns what RecoverQuorum would do, and changes nothing.
+func (n *Node) PlanRecovery(ctx context.Context) (*QuorumRecovery, error) {
+	return n.withRecovery(ctx, func(_ context.Context, r *quorumRecovery) (*QuorumRecovery, error) { return r.plan(), nil })
+}
+
+// RecoverQuorum permanently removes the nodes that are unreachable, and re-forms each group that has lost its
+// quorum from its most advanced surviving replica. Writes that only the removed nodes have are lost. id must
+// be the result of PlanRecovery; it fails with ErrRefused if the plan has changed. After any other error,
+// plan and run the recovery again.
+func (n *Node) RecoverQuorum(ctx context.Context, id string) (*QuorumRecovery, error) {
+	return n.withRecovery(ctx, func(ctx context.Context, r *quorumRecovery) (*QuorumRecovery, error) {
+		switch p := r.plan(); {
+		case p.ID == "":
+			return nil, fmt.Errorf("%w: every Raft group has a quorum, so there is nothing to recover", ErrRefused)
+		case p.ID != id:
+			return nil, fmt.Errorf("%w: the recovery plan is %s, not %q; review it again", ErrRefused, p.ID, id)
+		}
+		p, err := r.run(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("%w: the recovery is incomplete, run it again: %w", model.ErrUnavailable, err)
+		}
+		return p, nil
+	})
+}
+
+func (n *Node) withRecovery(ctx context.Context, do func(context.Context, *quorumRecovery) (*QuorumRecovery, error)) (*QuorumRecovery, error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryWait)
+	defer cancel()
+	defer context.AfterFunc(n.ctx, cancel)()
+	links, closeLinks := n.visit(ctx)
+	defer closeLinks()
+	r, m := &quorumRecovery{n: n, links: links, survivors: map[raft.ServerID]string{}}, n.clusterMap.current()
+	if !m.Seeded {
+		return nil, errForming
+	}
+	if err := r.findSurvivors(ctx, m); err != nil {
+		return nil, err
+	}
+	if err := r.collect(ctx); err != nil {
+		return nil, err
+	}
+	for _, report := range r.reports[uint64(metaStream)] {
+		for _, s := range report.Servers {
+			if _, known := m.Nodes[string(s.Address)]; !known {
+				return nil, errOutdatedMap(n.name, string(s.Address))
+			}
+		}
+	}
+	return do(ctx, r)
+}
+
+func errOutdatedMap(here, other string) error {
+	return fmt.Errorf("%w: node %s has outdated information about node %s; send the request to another node", ErrRefused, here, other)
+}
+
+// greet returns the hellos of the nodes that respond.
+func (r *quorumRecovery) greet(ctx context.Context, names []string) map[string]helloAnswer {
+	hellos := map[string]helloAnswer{r.n.name: r.n.sayHello(r.n.name)}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, name := range without(names, r.n.name) {
+		wg.Go(func() {
+			if hello, err := helloOn(ctx, r.links.link(name)); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				hellos[name] = hello
+			}
+		})
+	}
+	wg.Wait()
+	return hellos
+}
+
+// findSurvivors divides the members into survivors and lost nodes.
+func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) error {
+	names, me := m.Members(placement.StateMember, placement.StateDraining), r.n.identity.get()
+	hellos := r.greet(ctx, names)
+	for name, hello := range hellos {
+		if hello.Incarnation == m.Nodes[name].Incarnation && !slices.Contains(me.Fenced, serverID(name, hello.Incarnation)) {
+			r.fenced = append(r.fenced, hello.Fenced...)
+		}
+	}
+	if r.n.wasRemoved() || slices.Contains(r.fenced, r.n.raftID) {
+		return fmt.Errorf("%w: node %s was removed from the cluster; send the request to another node", ErrRefused, r.n.name)
+	}
+	for _, name := range names {
+		id := serverID(name, m.Nodes[name].Incarnation)
+		switch hello, responds := hellos[name]; {
+		case slices.Contains(r.fenced, id):
+			r.lost, r.resumed = append(r.lost, name), true
+		case hello.Incarnation == m.Nodes[name].Incarnation && hello.Placement == nil:
+			return fmt.Errorf("%w: node %s runs a version without live recovery; upgrade it first", ErrRefused, name)
+		case hello.Incarnation == m.Nodes[name].Incarnation:
+			r.survivors[id], r.resumed = hello.Cluster, r.resumed || hello.Cluster != me.Cluster
+		case hello.Cluster == me.Cluster:
+			return errOutdatedMap(r.n.name, name)
+		default: // down, or running with another data directory
+			for other, hello := range hellos {
+				if !responds && slices.Contains(hello.Connected, name) {
+					return fmt.Errorf("%w: node %s did not respond, but node %s is still connected to it; retry, or stop it if it is to be removed", ErrRefused, name, other)
+				}
+			}
+			r.lost = append(r.lost, name)
+		}
+	}
+	for name, x := range m.Nodes {
+		if id := serverID(name, x.Incarnation); r.survivors[id] == "" {
+			r.fenced = append(r.fenced, id)
+		}
+	}
+	slices.Sort(r.fenced)
+	r.fenced = slices.Compact(r.fenced)
+	return nil
+}
+
+// ask sends a request to a survivor.
+func (r *quorumRecovery) ask(ctx context.Context, id raft.ServerID, req recoveryRequest) ([]byte, error) {
+	var link *rpc.Link
+	if id != r.n.raftID {
+		link = r.links.link(nodeOf(id))
+	}
+	req.To, req.Cluster = id, r.survivors[id]
+	b, err := r.n.askRecovery(ctx, link, &req)
+	if err != nil {
+		return nil, fmt.Errorf("node %s: %w", nodeOf(id), err)
+	}
+	return b, nil
+}
+
+// collect requests the reports of all survivors.
+func (r *quorumRecovery) collect(ctx context.Context) error {
+	r.reports = map[uint64][]replicaReport{}
+	for _, id := range slices.Sorted(maps.Keys(r.survivors)) {
+		b, err := r.ask(ctx, id, recoveryRequest{})
+		if err != nil {
+			return err
+		}
+		var reports []replicaReport
+		if err := json.Unmarshal(b, &reports); err != nil {
+			return fmt.Errorf("%w: %w", rpc.ErrMessage, err)
+		}
+		for _, x := range reports {
+			x.node = id
+			r.reports[x.Group] = append(r.reports[x.Group], x)
+		}
+	}
+	for _, reports := range r.reports {
+		slices.SortStableFunc(reports, func(a, b replicaReport) int { return int(one(a.End.Before(b.End)) - one(b.End.Before(a.End))) })
+	}
+	return nil
+}
+
+// collectStarted is like collect, but fails while a survivor is in log recovery.
+func (r *quorumRecovery) collectStarted(ctx context.Context) error {
+	if err := r.collect(ctx); err != nil {
+		return err
+	}
+	for _, x := range r.reports[uint64(metaStream)] {
+		if x.Waiting {
+			return fmt.Errorf("node %s is still starting; see its server log", nodeOf(x.node))
+		}
+	}
+	return nil
+}
+
+// hasQuorum reports whether one of the replicas can win an election with the votes of the others.
+func hasQuorum(reports []replicaReport) bool {
+	reports = slices.DeleteFunc(slices.Clone(reports), func(x replicaReport) bool { return x.Waiting })
+	return slices.ContainsFunc(reports, func(candidate replicaReport) bool {
+		c := raft.Configuration{Servers: candidate.Servers}
+		if state := suffrageIn(&c, candidate.node); state == nil || *state != voter || candidate.End.Before(candidate.Floor) {
+			return false
+		}
+		members := raftlog.Configuration{Data: raft.EncodeConfiguration(c)}
+		return members.HasMajority(func(id raft.ServerID) bool {
+			return slices.ContainsFunc(reports, func(x replicaReport) bool {
+				return x.node == id && !candidate.End.Before(x.End) && !candidate.End.Before(x.Floor)
+			})
+		})
+	})
+}
+
+// source returns the replica from which a group is re-formed. If there is none, it assigns the group to a
+// survivor.
+func (r *quorumRecovery) source(id uint64) replicaReport {
+	if reports := r.reports[id]; len(reports) > 0 {
+		return reports[0]
+	}
+	survivors := slices.Sorted(maps.Keys(r.survivors))
+	return replicaReport{node: survivors[id%uint64(len(survivors))]}
+}
+
+func (r *quorumRecovery) plan() *QuorumRecovery {
+	p, sum := &QuorumRecovery{Lost: r.lost}, sha256.New()
+	fmt.Fprintln(sum, r.lost)
+	for id := range r.n.allGroups() {
+		if x := r.source(id); !hasQuorum(r.reports[id]) {
+			p.Groups = append(p.Groups, RecoveredGroup{Group: groupName(id), Node: nodeOf(x.node), Last: x.End.Index, Complete: x.Complete, Staleness: x.Age})
+			fmt.Fprintln(sum, id, x.node)
+		}
+	}
+	if len(p.Groups) == 0 && !r.resumed {
+		return &QuorumRecovery{}
+	}
+	p.ID = hex.EncodeToString(sum.Sum(nil)[:6])
+	return p
+}
+
+// run performs steps 2 to 6, and waits until every group has a leader.
+func (r *quorumRecovery) run(ctx context.Context) (*QuorumRecovery, error) {
+	var random [8]byte
+	if _, err := rand.Read(random[:]); err != nil {
+		return nil, err
+	}
+	to := &clusterSwitch{Cluster: hex.EncodeToString(random[:]), Fenced: r.fenced}
+	for _, id := range slices.Sorted(maps.Keys(r.survivors)) {
+		if _, err := r.ask(ctx, id, recoveryRequest{Switch: to}); err != nil {
+			return nil, err
+		}
+		r.survivors[id] = to.Cluster
+	}
+	if err := retry(ctx, func() error { return r.collectStarted(ctx) }); err != nil {
+		return nil, err
+	}
+	p := r.plan()
+	if err := r.reform(ctx, uint64(metaStream)); err != nil {
+		return nil, err
+	}
+	if err := retry(ctx, func() error { return r.updateMap(ctx) }); err != nil {
+		return nil, err
+	}
+	for i := range r.n.replicas.Len() {
+		if err := r.reform(ctx, uint64(i)); err != nil {
+			return nil, err
+		}
+	}
+	for id := range r.n.allGroups() {
+		if err := retry(ctx, func() error { _, err := r.n.membership.of(ctx, id); return err }); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+// retry calls fn until it succeeds or ctx ends, and returns its last error.
+func retry(ctx context.Context, fn func() error) error {
+	for {
+		err := fn()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-time.After(coordinateSoon):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// reform re-forms a group unless it has a quorum.
+func (r *quorumRecovery) reform(ctx context.Context, id uint64) error {
+	if hasQuorum(r.reports[id]) {
+		return nil
+	}
+	source, req := r.source(id).node, &reform{Group: id}
+	for _, x := range r.reports[id] {
+		req.Term = max(req.Term, x.Term, x.End.Term, x.Floor.Term)
+		if x.node != source {
+			req.Followers = append(req.Followers, x.node)
+		}
+	}
+	_, err := r.ask(ctx, source, recoveryRequest{Reform: req})
+	return err
+}
+
+// updateMap removes the lost nodes, assigns each shard without a quorum to its source, and ends the moves that
+// involve either.
+func (r *quorumRecovery) updateMap(ctx context.Context) error {
+	m, err := r.n.clusterMap.fresh(ctx)
+	if err != nil {
+		return err
+	}
+	lost := func(name string) bool { return slices.Contains(r.fenced, serverID(name, m.Nodes[name].Incarnation)) }
+	return r.n.clusterMap.change(func(c *model.RecordChange) error {
+		c.Guards = append(c.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Revision()})
+		for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
+			x := m.Nodes[name]
+			if !lost(name) {
+				if r.survivors[serverID(name, x.Incarnation)] == "" {
+					return fmt.Errorf("node %s has joined since the recovery was planned", name)
+				}
+				continue
+			}
+			x.State = placement.StateRemoved
+			if err := placement.Put(c, placement.NodePrefix+name, x.Rev, &x); err != nil {
+				return err
+			}
+		}
+		return r.putShards(c, m, lost)
+	})
+}
+
+func (r *quorumRecovery) putShards(c *model.RecordChange, m *placement.Map, lost func(name string) bool) error {
+	for i, x := range m.Moves {
+		if x.Ended() || !lost(x.From) && !lost(x.To) && hasQuorum(r.reports[uint64(x.Shard)]) {
+			continue
+		}
+		if m.Shards[x.Shard].Learner == x.To {
+			m.Shards[x.Shard].Learner = ""
+		}
+		x.Phase, x.Error = placement.PhaseUndone, ""
+		if err := placement.Put(c, placement.MoveKey(i), x.Rev, &x); err != nil {
+			return err
+		}
+	}
+	for i, s := range m.Shards {
+		s.Replicas = slices.DeleteFunc(s.Replicas, lost)
+		if source := nodeOf(r.source(uint64(i)).node); !s.On(source) && (len(s.Replicas) == 0 || !hasQuorum(r.reports[uint64(i)])) {
+			s.Replicas = append(s.Replicas, source)
+		}
+		if err := placement.Put(c, placement.ShardKey(i), s.Rev, &s); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// The coordinator starts three kinds of plans automatically:
+//
+//  1. Healing moves the replicas of a node that has been down for Options.HealAfter to other nodes.
+//  2. With Options.AutoAdd, a rebalance gives a share to a member that has no replicas.
+//  3. A rebalance after the bootstrap applies the zones and weights.
+//
+// They are ordinary plans, identified by Plan.Why, and start only if every reachable node supports them.
+
+const (
+	whyHeal    = "heal " // followed by the node
+	whyAutoAdd = "automatically add "
+	whyInitial = "apply zones and weights"
+)
+
+// healer is the coordinator's record of node failures. A new coordinator starts without one, which can
+// only delay healing.
+type healer struct {
+	surveyed time.Time
+	down     map[string]time.Time // since when
+	healed   time.Time            // when a healing plan was last seen in progress
+}
+
+// survey is the state of the nodes, as they report it.
+type survey struct {
+	groups map[string][]GroupStatus
+	hellos map[string]helloAnswer
+}
+
+// PauseHealing prevents or allows the start of automatic plans. It does not affect a plan in progress.
+func (n *Node) PauseHealing(ctx context.Context, paused bool) error {
+	m, err := n.clusterMap.fresh(ctx)
+	if err != nil {
+		return err
+	}
+	a := m.Automation
+	a.Paused = paused
+	return n.clusterMap.unlessDone(ctx, n.putAutomation(&a), func(m *placement.Map) bool { return m.Automation.Paused == paused })
+}
+
+func (n *Node) putAutomation(a *placement.Automation) error {
+	return n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.AutomationKey, a.Rev, a) })
+}
+
+// healingNode returns the node whose replicas the plan in progress rebuilds, if it is a healing plan.
+func healingNode(m *placement.Map) (name string, ok bool) {
+	if !m.Plan.Open() {
+		return "", false
+	}
+	return strings.CutPrefix(m.Plan.Why, whyHeal)
+}
+
+// isHealing reports whether this node is receiving a shard as part of a healing plan.
+func (n *Node) isHealing(shard uint64) bool {
+	m := n.clusterMap.current()
+	_, ok := healingNode(m)
+	return ok && shard < uint64(len(m.Shards)) && m.Shards[shard].Learner == n.name
+}
+
+// replaced reports whether a node is down and no longer needed for any shard.
+func (c *coordinator) replaced(m *placement.Map, name string) bool {
+	since, down := c.healer.down[name]
+	return down && !m.Automation.Paused && c.n.opts.HealAfter > 0 && time.Since(since) >= c.n.opts.HealAfter && m.Replicas(name) == 0
+}
+
+// automate starts or cancels an automatic plan if one is due.
+func (c *coordinator) automate(ctx context.Context, m *placement.Map) error {
+	h, n := &c.healer, c.n
+	if _, ok := healingNode(m); ok {
+		h.healed = time.Now()
+	}
+	if time.Since(h.surveyed) < surveyEvery {
+		return nil
+	}
+	h.surveyed = time.Now()
+	nodes := m.Members(placement.StateMember, placement.StateDraining)
+	silent := slices.DeleteFunc(without(nodes, n.name), func(name string) bool { return n.peers.link(name).Answers() })
+	why := c.rebalanceReason(m)
+	var s survey
+	if len(silent) > 0 && n.opts.HealAfter > 0 || why != "" {
+		s.groups, s.hellos = n.askStatuses(ctx, nodes)
+	}
+	h.noteDown(silent, &s)
+	state, err := c.heal(ctx, m, &s)
+	n.healing.Store(&state)
+	if why != "" && len(silent) == 0 {
+		return c.rebalance(ctx, m, &s, why)
+	}
+	return err
+}
+
+// noteDown updates the nodes that are down: those that neither the coordinator nor another node reaches.
+func (h *healer) noteDown(silent []string, s *survey) {
+	down := map[string]time.Time{}
+	for _, name := range silent {
+		if down[name] = h.down[name]; down[name].IsZero() {
+			down[name] = time.Now()
+		}
+	}
+	for _, hello := range s.hellos {
+		for _, name := range hello.Connected {
+			delete(down, name)
+		}
+	}
+	h.down = down
+}
+
+// heal starts or cancels a healing plan, and returns the text for Status.Healing.
+func (c *coordinator) heal(ctx context.Context, m *placement.Map, s *survey) (state string, _ error) {
+	h, n := &c.healer, c.n
+	if name, ok := healingNode(m); ok {
+		if name != n.name && !n.peers.link(name).Answers() || m.Plan.State != placement.PlanRunning {
+			return "", nil
+		}
+		n.opts.Logger.Info("cluster: a node is reachable again; cancelling the rebuild of its remaining replicas", "node", name)
+		return "", n.setPlan(ctx, m, placement.PlanCancelling)
+	}
+	down := slices.DeleteFunc(slices.Sorted(maps.Keys(h.down)), func(name string) bool { return m.Replicas(name) == 0 })
+	if len(down) == 0 || n.opts.HealAfter == 0 {
+		return "", nil
+	}
+	if why := h.obstacle(m, s, down); why != "" {
+		return fmt.Sprintf("the replicas on %s are not being rebuilt because %s", strings.Join(down, ", "), why), nil
+	}
+	name := down[0]
+	moves := placement.Replace(m, name, s.sizes(m), s.spare())
+	if len(moves) == 0 {
+		return fmt.Sprintf("the replicas on %s are not being rebuilt because no other node can receive them: "+
+			"it needs enough disk space and a suitable zone, and the shard needs a leader", name), nil
+	}
+	// A plan that was cancelled, or could not move every replica, is not repeated immediately.
+	if wait := n.opts.HealAfter - min(time.Since(h.down[name]), time.Since(h.healed)); wait > 0 {
+		return fmt.Sprintf("the replicas on %s will be rebuilt on other nodes in %v unless it returns", name, wait.Round(time.Second)), nil
+	}
+	n.opts.Logger.Warn("cluster: a node has been down for cluster-heal-after; rebuilding its replicas on other nodes", "node", name, "replicas", len(moves))
+	h.healed = time.Now()
+	return "", n.beginPlan(ctx, m, &placement.Proposal{Moves: moves}, whyHeal+name, nil)
+}
+
+// obstacle returns why the nodes that are down must not be healed, or "".
+func (h *healer) obstacle(m *placement.Map, s *survey, down []string) string {
+	up := slices.DeleteFunc(m.Members(placement.StateMember), func(name string) bool { return !h.down[name].IsZero() })
+	switch name := down[0]; {
+	case m.Automation.Paused:
+		return "healing is paused; run `strandline cluster resume-healing` after the maintenance"
+	case m.Zone(name) != "" && m.InZoneOf(name, up) == 0:
+		return fmt.Sprintf("all of zone %s is down", m.Zone(name))
+	case len(down) > 1:
+		return "several nodes are down"
+	case m.Plan.Open():
+		return "another plan is in progress; cancel it if it is waiting for that node"
+	}
+	for _, name := range up {
+		if s.hellos[name].Placement == nil {
+			return fmt.Sprintf("node %s did not respond or runs a version without healing", name)
+		}
+	}
+	return ""
+}
+
+// sizes returns the bytes of each shard that has a leader.
+func (s *survey) sizes(m *placement.Map) map[int]int64 {
+	led := map[string]int64{}
+	for _, groups := range s.groups {
+		for i := range groups {
+			if groups[i].Leads {
+				led[groups[i].Group] = groups[i].Bytes
+			}
+		}
+	}
+	sizes := map[int]int64{}
+	for i := range m.Shards {
+		if size, ok := led[groupName(uint64(i))]; ok {
+			sizes[i] = size
+		}
+	}
+	return sizes
+}
+
+// spare returns the usable disk space of each running node.
+func (s *survey) spare() map[string]int64 {
+	spare := map[string]int64{}
+	for name := range s.groups {
+		if p := s.hellos[name].Placement; p != nil {
+			spare[name] = p.Spare
+		}
+	}
+	return spare
+}
+
+// rebalanceReason returns the Plan.Why of the automatic rebalance that is due, or "".
+func (c *coordinator) rebalanceReason(m *placement.Map) string {
+	switch {
+	case m.Automation.Paused || m.Plan.Open():
+		return ""
+	case m.Automation.Initial:
+		return whyInitial
+	case !c.n.opts.AutoAdd || len(m.Members(placement.StateDraining)) > 0:
+		return ""
+	}
+	empty := slices.DeleteFunc(m.Members(placement.StateMember), func(name string) bool { return m.Replicas(name) > 0 })
+	why := whyAutoAdd + strings.Join(empty, ", ")
+	if len(empty) == 0 || m.Plan != nil && m.Plan.Why == why && m.Plan.State == placement.PlanCancelled {
+		return ""
+	}
+	return why
+}
+
+// rebalance starts an automatic rebalance once every member is running and has registered its zone and
+// weight.
+func (c *coordinator) rebalance(ctx context.Context, m *placement.Map, s *survey, why string) error {
+	supported := true
+	for _, name := range m.Members(placement.StateMember) {
+		p := s.hellos[name].Placement
+		if s.groups[name] == nil || s.hellos[name].Name == "" || p != nil && !sameTopology(p.Topology, m.Topology[name]) {
+			return nil
+		}
+		supported = supported && p != nil
+	}
+	p, err := placement.Propose(m, "")
+	if err != nil {
+		return err
+	}
+	needed := slices.ContainsFunc(p.Nodes, func(x placement.NodeShare) bool { return x.Before == 0 && x.After > 0 })
+	if why == whyInitial {
+		needed = len(m.Topology) > 0 && m.Plan == nil
+	}
+	if supported && needed && len(p.Moves) > 0 {
+		c.n.opts.Logger.Info("cluster: starting a rebalance", "why", why, "moves", len(p.Moves))
+		return c.n.beginPlan(ctx, m, p, why, nil)
+	}
+	if why == whyInitial {
+		return c.n.putAutomation(&placement.Automation{Rev: m.Automation.Rev})
+	}
+	return nil
+}

@@ -1,0 +1,237 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+)
+
+// TestZoneFailure bootstraps with all initial metadata voters in two zones. The cluster must spread voters and
+// replicas without an operator, survive the loss of a zone, and not try to heal it.
+func TestZoneFailure(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "aaabbcc", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
+		c.awaitStatus("no warnings", func(s *Status) bool { return len(s.ZoneWarnings) == 0 && len(c.voterZones()) == 5 })
+		m := c.first().clusterMap.current()
+		for _, name := range c.names() {
+			p := &reading{n: c.nodes[name].node}
+			_, remote := p.n.splitShards()
+			c.await("reads within the zone", func() error {
+				byNode, orphans := p.assign(remote)
+				for from := range byNode {
+					if c.zones[from] != c.zones[name] || len(orphans) > 0 {
+						return fmt.Errorf("%s reads from %v", name, byNode)
+					}
+				}
+				return nil
+			})
+		}
+		for _, name := range []string{"n1", "n2", "n3"} {
+			c.stop(name)
+		}
+		c.writeMore()
+		c.awaitHealing("all of zone a is down")
+		c.checkAll()
+		if plan := c.first().clusterMap.current().Plan; plan.ID != m.Plan.ID || plan.Why != whyInitial {
+			t.Errorf("plan %+v", plan)
+		}
+	})
+}
+
+func TestHealing(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "------", Options{HealAfter: time.Second, HealRate: 1 << 20}, func(t *testing.T, c *fleet) {
+		unchanged := func(when string) {
+			t.Helper()
+			time.Sleep(surveyEvery + coordinateEvery)
+			if plan := c.first().clusterMap.current().Plan; plan != nil {
+				t.Fatalf("%s: plan %+v", when, plan)
+			}
+		}
+		held := c.first().clusterMap.current().Replicas("n5")
+		c.stop("n5")
+		c.awaitHealing("the replicas on n5 will be rebuilt on other nodes in")
+		if got := c.gauge("strandline_cluster_shards_under_replicated"); got != float64(5*held) {
+			t.Errorf("five nodes report %v under-replicated shards in total, want %d each", got, held)
+		}
+		c.stop("n6")
+		unchanged("two nodes are down")
+		c.awaitHealing("several nodes are down")
+		if err := c.first().PauseHealing(t.Context(), true); err != nil {
+			t.Fatal(err)
+		}
+		c.start("n6")
+		unchanged("healing is paused")
+		c.awaitHealing("on n5 are not being rebuilt because healing is paused")
+
+		resumeWith := func(spare int64) {
+			c.await("pausing", func() error { return c.first().PauseHealing(t.Context(), true) })
+			for name := range c.nodes {
+				c.memDisk(name).SetFree(uint64(1<<20 + spare))
+			}
+			c.await("the disk checks", func() error {
+				if slices.ContainsFunc(c.names(), func(name string) bool { return c.nodes[name].node.replicas.SpareBytes() != spare }) {
+					return errBehind
+				}
+				return nil
+			})
+			c.await("resuming", func() error { return c.first().PauseHealing(t.Context(), false) })
+		}
+		resumeWith(0)
+		c.awaitHealing("no other node can receive them")
+		resumeWith(1 << 40)
+		m := c.awaitMap("healing", func(m *placement.Map) bool { return m.Replicas("n5") == 0 && !m.Plan.Open() })
+		if len(m.Moves) != held {
+			t.Errorf("%d moves for %d replicas", len(m.Moves), held)
+		}
+		c.checkReplicated()
+		c.await("another metadata voter", func() error {
+			if voters := c.first().leaders.voters(uint64(metaStream)); len(voters) != 5 || slices.Contains(voters, "n5") {
+				return fmt.Errorf("%v", voters)
+			}
+			return nil
+		})
+		c.start("n5")
+		c.await("the outdated replicas are deleted", func() error { return c.hostsOnly("n5") })
+		c.checkAll()
+	})
+}
+
+// TestNodeReturnsDuringHealing checks that the node keeps the replicas that have not moved yet.
+func TestNodeReturnsDuringHealing(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "----", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
+		held, release := c.first().clusterMap.current().Replicas("n4"), make(chan struct{})
+		c.setOnPhase(func(n *Node, x *placement.Move) {
+			if x.Phase == placement.PhaseVerifying {
+				select {
+				case <-release:
+				case <-n.ctx.Done():
+				}
+			}
+		})
+		c.stop("n4")
+		c.awaitMap("healing", func(m *placement.Map) bool { return m.Plan.Open() })
+		c.start("n4")
+		c.awaitMap("the cancellation", func(m *placement.Map) bool { return m.Plan.State == placement.PlanCancelling })
+		close(release)
+		c.planEnds(placement.PlanCancelled)
+		c.checkReplicated()
+		if got := c.first().clusterMap.current().Replicas("n4"); got != held {
+			t.Errorf("n4 has %d replicas, want %d", got, held)
+		}
+	})
+}
+
+// TestAutoAdd also checks that moves to different nodes overlap, and that a node receives one copy at a time.
+func TestAutoAdd(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "abc", Options{AutoAdd: true}, func(t *testing.T, c *fleet) {
+		var mu sync.Mutex
+		most := 0
+		c.setOnPhase(func(n *Node, _ *placement.Move) {
+			receiving := map[string]bool{}
+			for _, x := range n.clusterMap.current().Moves {
+				if x.Phase == placement.PhaseAdding || x.Phase == placement.PhaseCatchingUp {
+					if receiving[x.To] {
+						t.Errorf("%s receives two replicas concurrently", x.To)
+					}
+					receiving[x.To] = true
+				}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			most = max(most, len(receiving))
+		})
+		if err := c.first().PauseHealing(t.Context(), true); err != nil {
+			t.Fatal(err)
+		}
+		c.zones["n4"], c.zones["n5"], c.opts.Weight = "a", "b", 300
+		c.join("n4", "n1")
+		c.opts.Weight = 0
+		c.join("n5", "n1")
+		c.await("resuming", func() error { return c.first().PauseHealing(t.Context(), false) })
+		m := c.awaitMap("the rebalance", func(m *placement.Map) bool { return m.Plan != nil && !m.Plan.Open() })
+		var got []int
+		for _, name := range c.names() {
+			got = append(got, m.Replicas(name))
+		}
+		mu.Lock()
+		if want := []int{2, 4, 8, 6, 4}; !slices.Equal(got, want) || len(m.Moves) != 10 || most != 2 {
+			t.Errorf("replicas %v, want %v; %d moves, at most %d concurrently", got, want, len(m.Moves), most)
+		}
+		mu.Unlock()
+		c.checkReplicated()
+	})
+}
+
+// TestBlockedMoves removes two of five nodes by force. The shards that still have a quorum must be
+// re-replicated, and the rest of the plan can be cancelled.
+func TestBlockedMoves(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		before := c.first().clusterMap.current()
+		lost := before.Shards[0].Replicas[:2]
+		blocked := withoutQuorum(before, lost...)
+		if len(blocked) == 0 || len(blocked) == fleetShards {
+			t.Fatalf("shards without a quorum: %v", blocked)
+		}
+		c.stop(lost[0])
+		c.stop(lost[1])
+		for _, name := range lost {
+			c.await("the removal", func() error { return c.first().RemoveNode(t.Context(), name, true) })
+		}
+		c.await("replicas_incomplete", func() error {
+			if got, want := c.gauge("strandline_cluster_replicas_incomplete"), before.Replicas(lost[0])+before.Replicas(lost[1]); got != float64(want) {
+				return fmt.Errorf("got %v, want %d", got, want)
+			}
+			return nil
+		})
+		if _, err := c.first().Rebalance(t.Context(), "", "test"); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitStatus("the other shards", func(s *Status) bool { return slices.Equal(s.UnderReplicated, blocked) })
+		c.await("the cancellation", func() error { return c.first().SetPlan(t.Context(), placement.PlanCancelling) })
+		c.planEnds(placement.PlanCancelled)
+	})
+}
+
+// TestRemovedNodeDoesNotServeItsReplicas restarts a node that was removed while it was down.
+func TestRemovedNodeDoesNotServeItsReplicas(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
+		c.stop("n4")
+		c.await("the removal", func() error { return c.first().RemoveNode(t.Context(), "n4", true) })
+		c.await("the members", func() error { return c.members("n1") })
+		c.start("n4")
+		n := c.nodes["n4"].node
+		if err := n.AwaitRemoval(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if here, _ := n.splitShards(); len(here) > 0 || n.Ready() == nil {
+			t.Errorf("it serves shards %v; ready: %v", here, n.Ready())
+		}
+	})
+}
+
+func TestFullDiskReadiness(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
+		c.memDisk("n1").SetFree(900 << 10)
+		c.await("not ready", func() error {
+			if err := c.first().Ready(); err == nil || !strings.Contains(err.Error(), "below min-free-bytes") {
+				return errors.Join(errBehind, err)
+			}
+			return c.nodes["n2"].node.Ready()
+		})
+		c.memDisk("n2").SetFree(900 << 10)
+		c.memDisk("n3").SetFree(900 << 10)
+		c.await("ready when all disks are full", c.first().Ready)
+	})
+}
