@@ -27,7 +27,9 @@ const at = (node: string): string => node === '' ? '' : ` on ${node}`
 /** Returns all current problems, most severe first. */
 export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...lossProblems(health), ...objectStoreProblems(health.objectStore), ...serverProblems(health, status !== null), ...status ? moveProblems(status) : []]
 
-function clusterProblems({ nodes, groups }: Status): Problem[] {
+const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1).replaceAll('`', '')}.`
+
+function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], healing, healingPaused }: Status): Problem[] {
   const found: Problem[] = []
   const leaderless = groups.filter(g => g.leader === '').map(g => g.group)
   if (leaderless.length > 0) found.push({ what: `No leader for ${leaderless.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'A quorum of replicas must be running and able to reach each other.' })
@@ -35,6 +37,13 @@ function clusterProblems({ nodes, groups }: Status): Problem[] {
     if (n.waits) found.push({ what: `${n.name} is starting: ${n.waits}`, remedy: '' })
     else if (!n.answers) found.push({ what: `${n.name} is unreachable.`, remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${n.name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') })
   }
+  if (underReplicated.length > 0) {
+    const what = `${plural(underReplicated.length, 'shard')} ${underReplicated.length === 1 ? 'has' : 'have'} fewer than three available replicas.`
+    const remedy = nodes.every(n => n.answers) ? { remedy: 'Make sure that the cluster has at least three nodes, then run:', command: 'strandline cluster rebalance' } : { remedy: healing ? sentence(healing) : '' }
+    found.push({ what, ...remedy, manual: manualLink('scaling', 'automatic-healing') })
+  }
+  if (healingPaused) found.push({ what: 'Automatic healing is paused.', remedy: 'After the maintenance, run:', command: 'strandline cluster resume-healing' })
+  for (const warning of zoneWarnings) found.push({ what: sentence(warning), remedy: '', manual: manualLink('scaling', 'zones') })
   for (const g of groups) for (const m of g.members ?? []) if (m.note) found.push({ what: `Replica of ${g.group} on ${m.address}: ${m.note}`, remedy: '' })
   return found
 }

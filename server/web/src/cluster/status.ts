@@ -8,6 +8,10 @@ export interface Status {
   groups: Shard[]
   plan?: { id: string, why: string, state: string, made: string, moves: number }
   moves?: Move[]
+  underReplicated?: number[] // shards
+  zoneWarnings?: string[]
+  healing?: string // when the replicas of a node that is down will be rebuilt, or why they will not
+  healingPaused?: boolean
 }
 
 export interface Node {
@@ -19,6 +23,7 @@ export interface Node {
   replicas: number
   leads: number
   bytes: number
+  zone?: string
 }
 
 /** A group: a shard, or the metadata. */
