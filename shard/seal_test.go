@@ -73,8 +73,26 @@ func TestUploadDetectsWrongBytes(t *testing.T) {
 	}
 }
 
-// TestAdoptionKeepsBlocksUntilVerified also checks that a delete, which the replica would otherwise have
-// forgotten, still applies to the object.
+// TestAdoptionDoesNotRestoreSamples removes whole local blocks before the object replaces the others. No
+// block needs the log entry after that, but the object does.
+func TestAdoptionDoesNotRestoreSamples(t *testing.T) {
+	w := newTierWorld(newPairWorld(t, 1, 1))
+	r := w.replicas[0]
+	w.now = windowMax
+	w.apply(w.encode(w.batch(windowMin, windowMax-time.Minute.Milliseconds())), AppendSealOp(nil, windowMin, windowMax))
+	u, err := w.upload(r)
+	w.must(err)
+	w.apply(u.Op)
+	w.drop(w.cut, windowMin+6*pair.Bucket-1)
+	w.apply(AppendKeepOp(nil, w.cut, windowMin+6*pair.Bucket-1))
+	w.settle(r)
+	w.must(errors.Join(r.SyncObjects(t.Context(), true), u.Close()))
+	if w.checkWhole(r); r.Stats().Objects.Blocks != 1 {
+		t.Errorf("the shard has %+v", r.Stats().Objects)
+	}
+}
+
+// TestAdoptionKeepsBlocksUntilVerified also checks that a delete after the seal applies to the object.
 func TestAdoptionKeepsBlocksUntilVerified(t *testing.T) {
 	w := newFullWindow(t, 2)
 	r := w.replicas[1]
