@@ -41,7 +41,7 @@ func (r *remoteSelection) readMode(ctx context.Context) []byte {
 	if !r.objects {
 		return append(req, readSamples)
 	}
-	omissions, _ := model.OmissionsOf(ctx)
+	omissions := model.ObjectOmissionsOf(ctx)
 	return putUvarints(putBool(append(req, readObjects), omissions != nil), uint64(timeLeft(ctx)))
 }
 
@@ -103,7 +103,7 @@ func (x *selection) allowObjects(terms objectTerms) {
 
 // putObjectReads appends what the reads with a context have requested and omitted.
 func putObjectReads(ctx context.Context, dst []byte) []byte {
-	omissions, _ := model.OmissionsOf(ctx)
+	omissions := model.ObjectOmissionsOf(ctx)
 	counts, omitted := model.ObjectReadsOf(ctx).Take(), omissions.Objects()
 	dst = putUvarints(dst, uint64(counts.Requests), uint64(counts.Bytes), uint64(len(omitted)))
 	for _, o := range omitted {
@@ -115,7 +115,7 @@ func putObjectReads(ctx context.Context, dst []byte) []byte {
 // objectReads records the output of putObjectReads in a context.
 func (d *decoder) objectReads(ctx context.Context) {
 	model.ObjectReadsOf(ctx).Add(model.ObjectCounts{Requests: int64(d.Uvarint()), Bytes: int64(d.Uvarint())})
-	omissions, _ := model.OmissionsOf(ctx)
+	omissions := model.ObjectOmissionsOf(ctx)
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		o := model.ObjectOmission{Shard: d.count(), MinT: d.Varint(), MaxT: d.Varint(), Cause: string(d.Bytes())}
 		if d.Bad = d.Bad || omissions == nil; !d.Bad {

@@ -182,7 +182,7 @@ func (r *seriesReader) omitObject(b *liveBlock, err error) bool {
 	if r.plan == nil || !errors.Is(err, model.ErrObjectStore) {
 		return false
 	}
-	o, _ := model.OmissionsOf(r.ctx)
+	o := model.ObjectOmissionsOf(r.ctx)
 	if o != nil {
 		o.AddObject(model.ObjectOmission{Shard: b.r.Meta().Shard, MinT: b.ref.MinT, MaxT: b.ref.MaxT, Cause: err.Error()})
 	}

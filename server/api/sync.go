@@ -81,7 +81,9 @@ func (a *API) freshness(f *form) (Freshness, error) {
 
 func (a *API) await(ctx context.Context, rc *fasthttp.RequestCtx, w Freshness) (context.Context, error) {
 	if w.Partial {
-		ctx = model.AllowOmissions(ctx)
+		if ctx = model.AllowOmissions(ctx); w.NoWarnings {
+			ctx = model.RequireObjects(ctx)
+		}
 	}
 	if a.opts.Sync == nil {
 		return ctx, nil

@@ -202,7 +202,7 @@ func (p *Plan) failure(ctx context.Context, r *Reader) error {
 	if p.requests.closed() {
 		return model.ErrClosed
 	}
-	omissions, _ := model.OmissionsOf(ctx)
+	omissions := model.ObjectOmissionsOf(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return cmp.Or(p.blockLocked(r).err, omissions.Outage())
@@ -276,7 +276,7 @@ func (p *Plan) readAhead(ctx context.Context, r *Reader, page int) {
 		return
 	}
 	requests[i].reached = true
-	if omissions, _ := model.OmissionsOf(ctx); omissions.Outage() != nil {
+	if omissions := model.ObjectOmissionsOf(ctx); omissions.Outage() != nil {
 		return
 	}
 	var ahead int64
@@ -337,7 +337,7 @@ func (p *Plan) fail(r *Reader, err error) {
 
 // await returns page n of a fetch, or nil and no error if the query that started the fetch canceled it.
 func (p *Plan) await(ctx context.Context, r *Reader, f *fetch, n int) (page []byte, err error) {
-	omissions, _ := model.OmissionsOf(ctx)
+	omissions := model.ObjectOmissionsOf(ctx)
 	var late <-chan time.Time // leaves time to complete a partial result
 	if deadline, ok := ctx.Deadline(); ok && omissions != nil {
 		late = time.After(time.Until(deadline) * 3 / 4)

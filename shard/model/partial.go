@@ -31,6 +31,7 @@ type omissionsKey struct{}
 type leave struct {
 	*Omissions
 	samplesOnly bool // an index that is damaged fails the read: another replica may have it
+	needObjects bool // a failure of the object store fails the read
 }
 
 // AllowOmissions returns a context in which reads skip corrupt data. If it is also the Context of the
@@ -47,7 +48,25 @@ func OmitSamplesOnly(ctx context.Context) context.Context {
 	if l.Omissions == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, omissionsKey{}, leave{l.Omissions, true})
+	l.samplesOnly = true
+	return context.WithValue(ctx, omissionsKey{}, l)
+}
+
+// RequireObjects returns a context in which reads fail if the object store does. It is for responses
+// that cannot carry a warning: unlike corrupt data, the missing samples are available to a retry.
+func RequireObjects(ctx context.Context) context.Context {
+	l, _ := ctx.Value(omissionsKey{}).(leave)
+	l.needObjects = true
+	return context.WithValue(ctx, omissionsKey{}, l)
+}
+
+// ObjectOmissionsOf returns the Omissions in which a read with ctx records the samples that the object
+// store does not return, or nil if the read must fail instead.
+func ObjectOmissionsOf(ctx context.Context) *Omissions {
+	if l, _ := ctx.Value(omissionsKey{}).(leave); !l.needObjects {
+		return l.Omissions
+	}
+	return nil
 }
 
 // OmitNothing returns a context in which reads fail on any corruption.

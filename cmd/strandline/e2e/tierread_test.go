@@ -47,6 +47,7 @@ func TestTieredQueryFaults(t *testing.T) {
 				want(path+"&partial=true", http.StatusOK, `"warnings":["shard 0: samples between`, text)
 				want(path, http.StatusServiceUnavailable, text)
 				want("/api/v1/export?match[]=ledger&start=0", http.StatusServiceUnavailable, text)
+				want("/api/v1/export?match[]=ledger&start=0&partial=true", http.StatusServiceUnavailable, text)
 				want("/api/v1/series?match[]=ledger&start=0", http.StatusOK, `"ledger"`)
 			}
 			x.bucket.Inject(func(*http.Request) s3test.Fault { return s3test.Fault{Delay: patience} })
