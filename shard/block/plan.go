@@ -173,10 +173,10 @@ func (p *Plan) page(ctx context.Context, r *Reader, n int) ([]byte, error) {
 			return nil, err
 		}
 		p.readAhead(ctx, r, n)
-		if f = cmp.Or(f, b.fetchOf(r, n)); f == nil {
+		if f = cmp.Or(f, b.fetchOf(r, n)); f == nil && missed {
 			f = p.request(ctx, r, n)
 		}
-		if f == nil { // another query was faster
+		if f == nil { // the planned request, or another query's, may already have cached the page
 			continue
 		}
 		if page, err := p.await(ctx, r, f, n); page != nil || err != nil {

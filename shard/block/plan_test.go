@@ -303,7 +303,7 @@ func TestDiskCache(t *testing.T) {
 	f.mustRead(t, b, ords, 0)
 
 	o.CacheBytes = 600 << 10
-	r, b := f.open(t, o)
+	r, _ := f.open(t, o)
 	if _, err := f.read(t.Context(), r, every(1, 0, 100)); err != nil {
 		t.Fatal(err)
 	}
