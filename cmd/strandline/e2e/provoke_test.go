@@ -27,11 +27,11 @@ func TestProvokedAlerts(t *testing.T) {
 	faults := map[string]func(*testing.T, *drill){
 		"NodeDown": stopNode, "NoLeader": killMajority, "PeerUnreachable": cutLink, "ReplicaBehind": cutLinkForLong,
 		"ReplicaIncomplete": loseFolder, "MoveFailing": killTargetOfMove, "LogDamaged": damageLog, "CertificateEnds": ageCertificate,
-		"UnderReplicated": keepNodeDown,
-		"ReadOnly":        fillMostOfDisk, "MetricsMissing": fillAllOfDisk, "WritesFail": writeToFullDisk, "DiskFillsUp": fillDiskSlowly,
+		"ReadOnly": fillMostOfDisk, "MetricsMissing": fillAllOfDisk, "WritesFail": writeToFullDisk, "DiskFillsUp": fillDiskSlowly,
 		"DiskSlow": delaySyncs, "BlocksDamaged": damageBlock, "SamplesRefused": sendFromFuture, "SeriesLimitNear": sendManySeries,
 		"MemoryShort": outgrowMemory, "QueriesFail": askTooMuch, "RulesFail": addFailingRule, "AlertsNotSent": breakAlertmanager,
-		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk,
+		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk, "UnderReplicated": keepNodeDown,
+		"UploadsFail": unmountStore, "BackupBehind": unmountStoreForLong, "ObjectTierFails": unmountTier, "StoreIDChanged": emptyStore,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

@@ -18,9 +18,11 @@ func TestSelfAlerts(t *testing.T) {
 	t.Parallel()
 	tls := certificates(t, "n1", "n2", "n3")
 	manager := "http://" + freeAddr(t) // nobody answers there, nor is there anything to tell
+	store := "file://" + t.TempDir()
 	c := newTrio(t, func(name string) []string {
 		return append(selfScraping(tls(name)...), "--self-alerts", "--alertmanagers", manager,
-			"--backup-dir", t.TempDir(), "--backup-schedule", "@yearly")
+			"--backup-dir", t.TempDir(), "--backup-schedule", "@yearly",
+			"--object-store-url", store, "--object-store-backup-keep=1d", "--object-store-tier-after=100y")
 	})
 	// ask returns how many series an expression gives at the first node.
 	ask := func(expr string) (int, error) {
