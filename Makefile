@@ -121,8 +121,8 @@ setup: ## install Prometheus and two S3 servers for the tests; as root, also ins
 # the other packages.
 QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
 WEB_TESTS := web-check
-LONGEST := cmd/strandline/e2e cluster engine
-TESTED = $(LONGEST) $(filter-out $(LONGEST),$(shell go list -e -find -tags invariants ./... | cut -d/ -f4-))
+LONGEST := cmd/strandline/e2e cluster engine query shard
+TESTED = $(LONGEST) $(filter-out $(LONGEST),$(shell go list -e -find -tags invariants -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | cut -d/ -f4-))
 FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
@@ -142,9 +142,10 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 	if [ -n "$$missing" ]; then echo "Skipped the tests that require:$$missing"; [ "$${CI:-}" != true ]; fi
 
 # -count=1: the end-to-end tests build the binary themselves, so the test cache would miss changes.
+# -vet=off: make check runs go vet, and go test would analyze every dependency again.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
 test/%:
-	@echo "testing $*"; $(LAZY_GC) go test -count=1 -tags invariants -timeout 14m -parallel 4 ./$*
+	@echo "testing $*"; $(LAZY_GC) go test -count=1 -vet=off -tags invariants -timeout 14m -parallel 4 ./$*
 
 # These tests start servers or measure memory, so they use the default GC settings.
 test/cmd/strandline test/cmd/strandline/e2e test/server test/server/live: LAZY_GC :=
@@ -163,7 +164,7 @@ check: api-check ## formatting, vet, staticcheck, import direction, API compatib
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$out" ] || { echo "gofmt: $$out"; exit 1; }
 	$(LAZY_GC) go vet -stdmethods=false -tags invariants ./...  # stdmethods mistakes chunkenc.Iterator.Seek for io.Seeker
 	$(LAZY_GC) go run $(STATICCHECK) -tags invariants ./...
-	$(LAZY_GC) go test -tags invariants -run TestImportDirection ./cmd/strandline
+	$(LAZY_GC) go test -vet=off -tags invariants -run TestImportDirection ./cmd/strandline
 	@$(MAKE) --no-print-directory web-check
 
 # The end-to-end tests build the binary with the detector too; -count=1 as in test.
