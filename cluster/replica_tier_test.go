@@ -219,7 +219,7 @@ func TestTierRequiresAQuorum(t *testing.T) {
 	c.checkAll()
 }
 
-// TestPurgeOnAFollowerWaitsForTheTier runs in real time, so the leader uploads the window by itself.
+// TestPurgeOnAFollowerWaitsForTheTier runs in real time, so the leader uploads the window automatically.
 func TestPurgeOnAFollowerWaitsForTheTier(t *testing.T) {
 	t.Parallel()
 	c, store := emptyTrio(t, Options{}, nil), objstoretest.NewMem(time.Now)

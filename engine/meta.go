@@ -18,7 +18,7 @@ import (
 type metaStore struct {
 	file    metaFile
 	observe func(c *metaChange, rev uint64) // if set, called with each change and the revision after it
-	writing sync.Mutex                      // held by the one that changes something; what lies below mu may be read under it
+	writing sync.Mutex                      // serializes changes; the fields of mu may be read while it is held
 	failed  error                           // of a save: nobody knows what the file holds since, so nothing is saved any more. Under writing
 	mu      struct {
 		sync.RWMutex
