@@ -142,8 +142,8 @@ func (b *objectsBench) whileIdle(ctx context.Context, fn func() error) (err erro
 
 const backupArg = "--object-store-backup-keep=14d"
 
-// backup sends the same load to a server with and a server without continuous backup. It kills the
-// first shortly before its third shipment, and restores from the bucket.
+// backup sends the same load to a server with and a server without continuous backup. It then kills the
+// first, and restores from the bucket.
 func (b *objectsBench) backup(ctx context.Context) (err error) {
 	const series, seconds = 100_000, 175
 	bodies := filepath.Join(b.dir, "bodies")
@@ -178,7 +178,7 @@ func (b *objectsBench) backup(ctx context.Context) (err error) {
 		return err
 	}
 	b.out.printf("\n## Continuous backup\n\nTwo servers run concurrently, and each receives %d samples per second for %d s. The one with backup is then\n"+
-		"killed, shortly before its next upload, and restored from the bucket.\n", series, seconds)
+		"killed and restored from the bucket. The loss depends on the time since its last upload, which is at most a minute.\n", series, seconds)
 	b.out.table("Measurement", "With backup", "Without", "Ratio")
 	b.out.printf("| Write latency, p99 (ms) | %.1f | %.1f | %.2f |\n", p99[0].Seconds()*1000, p99[1].Seconds()*1000, ratio(p99[0], p99[1]))
 	b.out.printf("| CPU time (s) | %.1f | %.1f | %.2f |\n", cpu[0].Seconds(), cpu[1].Seconds(), ratio(cpu[0], cpu[1]))
