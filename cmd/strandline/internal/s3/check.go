@@ -17,7 +17,7 @@ func CheckAccess(ctx context.Context, s objstore.Store) error {
 	const contents = "Written by strandline check config. Safe to delete.\n"
 	key := "access-check-" + rand.Text()
 	putErr := s.Put(ctx, key, strings.NewReader(contents), int64(len(contents)))
-	if putErr != nil && !errors.Is(putErr, objstore.ErrDenied) {
+	if putErr != nil && !errors.Is(putErr, errPermission) {
 		return putErr // the other operations would fail in the same way
 	}
 	errs := []error{putErr}

@@ -12,6 +12,9 @@ import (
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
+// errPermission distinguishes a missing permission from invalid credentials.
+var errPermission = errors.New("the credentials need the permission")
+
 // operation is a kind of request. Its value is used in errors and as a metric label.
 type operation string
 
@@ -87,7 +90,7 @@ func (s *store) explain(op operation, err error) error {
 		return fmt.Errorf("the bucket is probably in another region; check the region and the endpoint (%s)", text)
 	}
 	if response.StatusCode == http.StatusForbidden {
-		return fmt.Errorf("%w: the credentials need the permission %s (%s)", objstore.ErrDenied, op.permission(), text)
+		return fmt.Errorf("%w: %w %s (%s)", objstore.ErrDenied, errPermission, op.permission(), text)
 	}
 	return errors.New(text)
 }

@@ -81,7 +81,10 @@ func TestServers(t *testing.T) {
 			_, err := open(t, Options{URL: "s3://missing", Region: "us-east-1"}).Stat(t.Context(), "a")
 			wantError(t, err, "bucket missing does not exist")
 			t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
-			wantError(t, CheckAccess(t.Context(), open(t, Options{URL: s3test.URL("p")})), "the credentials are invalid")
+			err = CheckAccess(t.Context(), open(t, Options{URL: s3test.URL("p")}))
+			if strings.Count(fmt.Sprint(err), "the credentials are invalid") != 1 {
+				t.Errorf("got %v; want one error about the credentials", err)
+			}
 		})
 	}
 }
