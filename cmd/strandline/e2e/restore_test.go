@@ -31,13 +31,20 @@ type backedUp struct {
 
 const deletedWriter = 9
 
-func startBackedUp(t *testing.T, service string, size int) *backedUp {
+func newBackedUp(t *testing.T, service string, size int) *backedUp {
 	b := &backedUp{trio: prepared(t), t: t, bucket: s3test.New(t, service), size: size, ledger: newLedger(), first: time.Now().Add(-time.Hour).UnixMilli()}
 	b.more = func(string) []string {
 		return []string{"--shards=2", "--flush-interval=1s", "--object-store-url", s3test.URL("p"), "--object-store-backup-keep=1d"}
 	}
 	for i := range size {
 		b.command[i] = append([]string{"env"}, b.bucket.Env()...)
+	}
+	return b
+}
+
+func startBackedUp(t *testing.T, service string, size int) *backedUp {
+	b := newBackedUp(t, service, size)
+	for i := range size {
 		b.start(i)
 	}
 	for i := range size {
