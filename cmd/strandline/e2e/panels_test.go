@@ -167,7 +167,7 @@ func TestDashboardBanner(t *testing.T) {
 		t.Error("current values have a notice about their age")
 	}
 	p.read(`{ const now = Date.now; Date.now = () => now() + 3600000 }`)
-	p.await("the age of the values", `/Values as of .* \(1h ago\)/.test(document.querySelector('.panel').innerText)`)
+	p.await("the age of the values", `/Values as of .* \(1h ago\)/.test(document.querySelector('.panel:has(.key li)').innerText)`)
 }
 
 // set types text into the form field with the label, and leaves the field. In a list, it selects that value.
