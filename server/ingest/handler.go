@@ -205,7 +205,21 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 	return res, errors.Join(h.refusal(d, res.Rejected), undescribed(&d.batch, res.Undescribed))
 }
 
-// append stores a batch, by whichever protocol it came, and counts what became of it.
+// Append stores a batch that did not arrive in an HTTP request, such as the result of a scrape. The
+// batch takes one of the Handler's slots, and is counted and logged like a request. Because the caller
+// may be unable to retry, it waits up to RequestTimeout for the slot instead of MaxWait.
+//
+// Append does not change b, and does not use it after it returns. If it fails, nothing is known to be
+// stored. Otherwise, everything is durable except what the result lists as rejected.
+func (h *Handler) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
+	if err := h.enter(ctx, h.o.RequestTimeout); err != nil {
+		return model.AppendResult{}, err
+	}
+	defer h.leave()
+	return h.newRequest(ctx, nil).Append(b)
+}
+
+// append stores a batch from any protocol, and counts the outcome.
 func (h *Handler) append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.o.RequestTimeout)
 	defer cancel()
@@ -285,15 +299,17 @@ func messageOf(body []byte, named protocol) protocol {
 	return named
 }
 
-// enter takes a slot, waiting at most MaxWait for one.
-func (h *Handler) enter() error {
+// enter takes a slot, waiting at most maxWait for one.
+func (h *Handler) enter(ctx context.Context, maxWait time.Duration) error {
 	select {
 	case h.slots <- struct{}{}:
 	default:
-		t := time.NewTimer(h.o.MaxWait)
+		t := time.NewTimer(maxWait)
 		defer t.Stop()
 		select {
 		case h.slots <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
 		case <-t.C:
 			return fmt.Errorf("%w: %d write requests are already in flight", model.ErrOverloaded, h.o.MaxConcurrent)
 		}

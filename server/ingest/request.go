@@ -37,7 +37,7 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
 	defer cancel()
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
-	if err := h.enter(); err != nil {
+	if err := h.enter(ctx, h.o.MaxWait); err != nil {
 		return err
 	}
 	defer h.leave()
