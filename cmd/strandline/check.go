@@ -61,8 +61,9 @@ func newCheckConfig() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config FILE",
 		Short: "Validate a configuration file and report each error with its line number",
-		Long: `Validate a configuration file and the rule files and certificates that it refers to. This reports every error
-that would prevent serve from starting, except errors in the data directory. Pass the same flags as to serve.`,
+		Long: `Validate a configuration file and the rule files, scrape configuration and certificates that it refers to. This
+reports every error that would prevent serve from starting, except errors in the data directory. Pass the same flags as
+to serve.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file = args[0]
@@ -72,6 +73,9 @@ that would prevent serve from starting, except errors in the data directory. Pas
 			}
 			if err := app.Check(c); err != nil {
 				return fmt.Errorf("%s: %w", file, err)
+			}
+			for _, warning := range app.Warnings(c) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 			}
 			if testStore {
 				if err := app.CheckObjectStore(cmd.Context(), c); err != nil {

@@ -86,6 +86,8 @@ type Options struct {
 	// Recover tells what can be read of a damaged block, or of all if none is named, and gives up
 	// the rest of the one that is named if that is confirmed.
 	Recover func(ctx context.Context, block string, confirmed bool) (any, error)
+	// Scraper provides the scrape targets. Default: there are none.
+	Scraper Scraper
 	// Schemas has a value of each response type that is defined outside this package, under the name
 	// that the route table uses for it. The OpenAPI document derives its schemas from these types and
 	// leaves the response untyped if a name is missing.
@@ -163,6 +165,9 @@ func (o *Options) EnsureDefaults() *Options {
 	}
 	if o.Flags == nil {
 		o.Flags = func() map[string]string { return nil }
+	}
+	if o.Scraper == nil {
+		o.Scraper = noScraper{}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

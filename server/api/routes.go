@@ -279,18 +279,17 @@ func processRoutes() []Route {
 	}
 }
 
-// scrapeRoutes exist for clients of Prometheus. Strandline does not scrape.
 func scrapeRoutes() []Route {
 	return []Route{
-		handle("GET", "/api/v1/targets", auth.Read, (*API).targets, "List scrape targets (always empty)",
-			spec{params: "scrapePool state", data: targetList{}}),
-		handle("GET", "/api/v1/targets/metadata", auth.Read, (*API).targetMetadata, "List target metadata (always empty)",
-			spec{params: "match_target metric limit", data: []struct{}{}}),
-		handle("GET", "/api/v1/targets/relabel_steps", auth.Read, (*API).relabelSteps, "Get the relabeling steps of a target (always fails, because there are no scrape pools)",
-			spec{params: "scrapePool! labels!", status: 400}),
-		handle("GET", "/api/v1/scrape_pools", auth.Read, (*API).scrapePools, "List scrape pools (always empty)",
+		handle("GET", "/api/v1/targets", auth.Read, (*API).targets, "List scrape targets with their health, last error and labels",
+			spec{params: "scrapePool state", data: Targets{}}),
+		handle("GET", "/api/v1/targets/metadata", auth.Read, (*API).targetMetadata, "List the metric metadata that each target exposes",
+			spec{params: "match_target metric limit", data: []TargetMetadata{}}),
+		handle("GET", "/api/v1/targets/relabel_steps", auth.Read, (*API).relabelSteps, "Apply the relabeling rules of a scrape pool to labels, step by step",
+			spec{params: "scrapePool! labels!", data: relabelStepList{}}),
+		handle("GET", "/api/v1/scrape_pools", auth.Read, (*API).scrapePools, "List scrape pools (jobs)",
 			spec{data: scrapePoolList{}}),
-		handle("GET", "/api/v1/scrape_pools/config", auth.Read, (*API).scrapePoolConfig, "Get the configuration of a scrape pool (always fails, because there are none)",
-			spec{params: "scrapePool!", status: 400}),
+		handle("GET", "/api/v1/scrape_pools/config", auth.Read, (*API).scrapePoolConfig, "Get the configuration of a scrape pool",
+			spec{params: "scrapePool!", data: configText{}}),
 	}
 }

@@ -7,62 +7,180 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+
+	"github.com/strandline-db/strandline/query"
 )
 
-// Nothing is scraped here: whoever asks for targets is told so in the form that clients expect.
+// maxTargetMetadata is the maximum number of entries in a response of targets/metadata.
+const maxTargetMetadata = 250_000
+
+// Scraper provides the data of the targets and scrape_pools endpoints. Its results must not contain
+// credentials. It is called concurrently.
+type Scraper interface {
+	// Pools returns the sorted names of the scrape jobs.
+	Pools() []string
+	// PoolConfig returns the configuration of a job as YAML, or an error if the job does not exist.
+	PoolConfig(pool string) (string, error)
+	// RelabelRules returns the relabel_configs of a job, or an error if the job does not exist.
+	RelabelRules(pool string) ([]*relabel.Config, error)
+	// Targets returns the targets of the whole cluster.
+	Targets(context.Context, TargetQuery) (*Targets, error)
+	// TargetMetadata returns the metadata that the targets of the whole cluster expose.
+	TargetMetadata(context.Context, TargetMetadataQuery) ([]TargetMetadata, error)
+}
+
+// TargetQuery selects targets.
+type TargetQuery struct {
+	Pool            string // "" selects all pools
+	Active, Dropped bool
+}
+
+// Targets is the response of /api/v1/targets.
+type Targets struct {
+	Active        []Target        `json:"activeTargets"`
+	Dropped       []DroppedTarget `json:"droppedTargets"`
+	DroppedCounts map[string]int  `json:"droppedTargetCounts"`
+}
+
+// Target is a target that is being scraped. All fields except Node are those of Prometheus.
+type Target struct {
+	DiscoveredLabels   labels.Labels `json:"discoveredLabels"`
+	Labels             labels.Labels `json:"labels"`
+	ScrapePool         string        `json:"scrapePool"`
+	ScrapeURL          string        `json:"scrapeUrl"`
+	GlobalURL          string        `json:"globalUrl"`
+	LastError          string        `json:"lastError"`
+	LastScrape         time.Time     `json:"lastScrape"`
+	LastScrapeDuration float64       `json:"lastScrapeDuration"` // in seconds
+	Health             string        `json:"health"`             // up, down or unknown
+	ScrapeInterval     string        `json:"scrapeInterval"`
+	ScrapeTimeout      string        `json:"scrapeTimeout"`
+	Node               string        `json:"node,omitempty"` // the cluster node that scrapes the target
+}
+
+// DroppedTarget is a target that relabeling dropped.
+type DroppedTarget struct {
+	DiscoveredLabels labels.Labels `json:"discoveredLabels"`
+	ScrapePool       string        `json:"scrapePool"`
+}
+
+// TargetMetadataQuery selects the metadata of targets.
+type TargetMetadataQuery struct {
+	Matchers []*labels.Matcher // for the labels of the target
+	Metric   string            // "" selects all metrics
+	Limit    int               // no further target is added once the result has this many entries
+}
+
+// TargetMetadata is the metadata of one metric family of a target.
+type TargetMetadata struct {
+	Target labels.Labels `json:"target"`
+	Metric string        `json:"metric,omitempty"`
+	Type   string        `json:"type"`
+	Help   string        `json:"help"`
+	Unit   string        `json:"unit"`
+}
+
+// noScraper is the Scraper of a server without scrape jobs.
+type noScraper struct{}
+
+func (noScraper) Pools() []string { return nil }
+
+func (noScraper) PoolConfig(pool string) (string, error) {
+	return "", fmt.Errorf("scrape pool %q not found", pool)
+}
+
+func (s noScraper) RelabelRules(pool string) ([]*relabel.Config, error) {
+	_, err := s.PoolConfig(pool)
+	return nil, err
+}
+
+func (noScraper) Targets(context.Context, TargetQuery) (*Targets, error) {
+	return &Targets{DroppedCounts: map[string]int{}}, nil
+}
+
+func (noScraper) TargetMetadata(context.Context, TargetMetadataQuery) ([]TargetMetadata, error) {
+	return nil, nil
+}
 
 type scrapePoolList struct {
 	Pools []string `json:"scrapePools"`
 }
 
 func (a *API) scrapePools(context.Context, *form) (*answer, error) {
-	return reflected(scrapePoolList{[]string{}}), nil
-}
-
-// scrapePool refuses each name of a pool.
-func scrapePool(name string) error {
-	return badData(fmt.Errorf("error retrieving scrape config: scrape pool %q not found", name))
+	return reflected(scrapePoolList{nonNil(a.opts.Scraper.Pools())}), nil
 }
 
 var errNoScrapePool = errors.New("no scrapePool parameter provided")
+
+func badScrapePool(err error) error {
+	return badData(fmt.Errorf("error retrieving scrape config: %w", err))
+}
 
 func (a *API) scrapePoolConfig(_ context.Context, f *form) (*answer, error) {
 	name := f.get("scrapePool")
 	if name == "" {
 		return nil, badData(errNoScrapePool)
 	}
-	return nil, scrapePool(name)
+	text, err := a.opts.Scraper.PoolConfig(name)
+	if err != nil {
+		return nil, badScrapePool(err)
+	}
+	return reflected(configText{text}), nil
 }
 
-type targetList struct {
-	Active  []struct{}     `json:"activeTargets"`
-	Dropped []struct{}     `json:"droppedTargets"`
-	Counts  map[string]int `json:"droppedTargetCounts"`
-}
-
-func (a *API) targets(_ context.Context, f *form) (*answer, error) {
-	out := targetList{[]struct{}{}, []struct{}{}, nil}
-	switch strings.ToLower(f.get("state")) {
-	case "", "any", "dropped":
-		out.Counts = map[string]int{}
+func (a *API) targets(ctx context.Context, f *form) (*answer, error) {
+	state := strings.ToLower(f.get("state"))
+	all := state == "" || state == "any"
+	q := TargetQuery{Pool: f.get("scrapePool"), Active: all || state == "active", Dropped: all || state == "dropped"}
+	out, err := a.opts.Scraper.Targets(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if out.Active, out.Dropped = nonNil(out.Active), nonNil(out.Dropped); !q.Dropped {
+		out.DroppedCounts = nil
 	}
 	return reflected(out), nil
 }
 
-func (a *API) targetMetadata(_ context.Context, f *form) (*answer, error) {
+func (a *API) targetMetadata(ctx context.Context, f *form) (_ *answer, err error) {
+	q := TargetMetadataQuery{Metric: f.get("metric"), Limit: maxTargetMetadata + 1}
 	if s := f.get("limit"); s != "" {
-		if _, err := strconv.Atoi(s); err != nil {
+		limit, err := strconv.Atoi(s)
+		if err != nil {
 			return nil, badData(errors.New("limit must be a number"))
+		}
+		if limit >= 0 {
+			q.Limit = min(q.Limit, limit)
 		}
 	}
 	if s := f.get("match_target"); s != "" {
-		if _, err := a.q.Parser().ParseMetricSelector(s); err != nil {
+		if q.Matchers, err = a.q.Parser().ParseMetricSelector(s); err != nil {
 			return nil, badParam(err, "match_target")
 		}
 	}
-	return reflected([]struct{}{}), nil
+	list, err := a.opts.Scraper.TargetMetadata(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if len(list) > maxTargetMetadata {
+		return nil, &query.Error{Kind: query.Execution,
+			Err: fmt.Errorf("the result has more than %d entries; narrow it with match_target, metric or limit", maxTargetMetadata)}
+	}
+	return reflected(nonNil(list)), nil
+}
+
+type relabelStepList struct {
+	Steps []relabelStep `json:"steps"`
+}
+
+type relabelStep struct {
+	Rule   *relabel.Config `json:"rule"`
+	Output labels.Labels   `json:"output"`
+	Keep   bool            `json:"keep"`
 }
 
 func (a *API) relabelSteps(_ context.Context, f *form) (*answer, error) {
@@ -73,8 +191,20 @@ func (a *API) relabelSteps(_ context.Context, f *form) (*answer, error) {
 	if text == "" {
 		return nil, badData(errors.New("no labels parameter provided"))
 	}
-	if err := json.Unmarshal([]byte(text), &labels.Labels{}); err != nil {
+	var input labels.Labels
+	if err := json.Unmarshal([]byte(text), &input); err != nil {
 		return nil, badData(fmt.Errorf("error parsing labels: %w", err))
 	}
-	return nil, scrapePool(name)
+	rules, err := a.opts.Scraper.RelabelRules(name)
+	if err != nil {
+		return nil, badScrapePool(err)
+	}
+	steps, b := make([]relabelStep, len(rules)), labels.NewBuilder(input)
+	for i, rule := range rules {
+		steps[i].Rule = rule
+		if (i == 0 || steps[i-1].Keep) && relabel.ProcessBuilder(b, rule) {
+			steps[i].Output, steps[i].Keep = b.Labels(), true
+		}
+	}
+	return reflected(relabelStepList{steps}), nil
 }

@@ -101,9 +101,9 @@ func preprocessor(item parser.ItemType) any {
 	return item.String()
 }
 
-func nonNil(list []string) []string {
+func nonNil[T any](list []T) []T {
 	if list == nil {
-		return []string{}
+		return []T{}
 	}
 	return list
 }

@@ -34,6 +34,9 @@ type Config struct {
 	TracesRatio                                       float64
 	SelfScrapeInterval                                time.Duration
 
+	ScrapeConfig  string
+	ScrapeTargets []string
+
 	Retention, WarmAfter, ColdAfter, FlushInterval, MaxFuture time.Duration
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64
 	WarmDir, ColdDir, BackupDir, BackupSchedule               string

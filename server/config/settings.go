@@ -26,6 +26,7 @@ func Settings() []Setting {
 	return slices.Concat(
 		topic("Server", serving()),
 		topic("Security", security()),
+		topic("Scrape", scraping()),
 		topic("Storage", storing()),
 		topic("Backup", backups()),
 		topic("Object store", objectStore()),

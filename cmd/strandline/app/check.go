@@ -11,11 +11,14 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 )
 
-// Check returns every reason why Run would reject valid settings: errors in rule files, certificates,
-// the listen address and the cluster settings. It does not listen or open the storage.
+// Check returns every reason why Run would reject valid settings: errors in rule files, the scrape
+// configuration, certificates, the listen address and the cluster settings. It does not listen or open the storage.
 func Check(c *config.Config) error {
 	var errs []error
 	if _, err := loadRules(c); err != nil {
+		errs = append(errs, err)
+	}
+	if _, err := loadScrapeConfig(c); err != nil {
 		errs = append(errs, err)
 	}
 	o := &server.Options{Insecure: c.Insecure}

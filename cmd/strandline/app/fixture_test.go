@@ -29,6 +29,12 @@ const (
   - {record: one, expr: vector(1)}
   - {alert: Always, expr: vector(1), labels: {severity: page}, annotations: {summary: test}}
 `
+	fixtureScrapeConfig = `scrape_configs:
+- job_name: test
+  scrape_interval: 1s
+  static_configs: [{targets: [%q, dropped]}]
+  relabel_configs: [{source_labels: [__address__], regex: dropped, action: drop}]
+`
 	fixtureConfig = `tokens: [{name: test, sha256: "%x", role: admin, max-requests: 100000}]
 slo: [{name: test, target: 99, good: good_total, total: all_total}]
 `
@@ -45,7 +51,9 @@ type fixture struct {
 // startFixture starts a fixture. extra has names and values of additional flags.
 func startFixture(t *testing.T, extra ...string) *fixture {
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
+		if r.URL.Path == "/metrics" {
+			fmt.Fprint(w, "# HELP scraped Test.\nscraped 1\n")
+		} else if r.Method == http.MethodGet {
 			fmt.Fprint(w, `[{"id": "1", "status": {"state": "active"}, "matchers": [{"name": "a", "value": "b", "isEqual": true}]}]`)
 		} else {
 			fmt.Fprint(w, `{"silenceID": "1"}`)
@@ -54,7 +62,9 @@ func startFixture(t *testing.T, extra ...string) *fixture {
 	t.Cleanup(receiver.Close)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte(fixtureRules), 0o600))
-	flags := testFlags(t.TempDir(), append(extra, "rule-files", rules, "alertmanagers", receiver.URL, "webhook-allow", "127.0.0.1/32",
+	scrape := filepath.Join(t.TempDir(), "prometheus.yml")
+	require.NoError(t, os.WriteFile(scrape, fmt.Appendf(nil, fixtureScrapeConfig, receiver.Listener.Addr()), 0o600))
+	flags := testFlags(t.TempDir(), append(extra, "scrape-config", scrape, "rule-files", rules, "alertmanagers", receiver.URL, "webhook-allow", "127.0.0.1/32",
 		"replica-label", "replica", "backup-dir", t.TempDir(), "backup-schedule", "0 0 1 1 *",
 		"object-store-url", "s3://bucket", "object-store-endpoint", receiver.URL, "object-store-backup-keep", "1d")...)
 	file := fmt.Appendf(nil, fixtureConfig, sha256.Sum256([]byte(fixtureToken)))

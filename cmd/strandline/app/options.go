@@ -99,7 +99,7 @@ func loopback(addr string) bool {
 	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
 }
 
-func apiOptions(env *environment, store *storage) *api.Options {
+func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Options {
 	o := &api.Options{
 		MaxResponseBytes: int(env.cfg.QueryMaxResponseBytes),
 		Version:          buildInfo(env.version),
@@ -116,6 +116,7 @@ func apiOptions(env *environment, store *storage) *api.Options {
 		Gatherer:         env.reg,
 		Consistency:      env.cfg.Consistency,
 		Node:             env.cfg.ClusterNode,
+		Scraper:          scraper,
 		Schemas:          responseSchemas(),
 	}
 	o.Recover = store.recover

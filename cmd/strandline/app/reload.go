@@ -6,14 +6,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 )
 
-// settings are the loaded settings and the rules that they refer to.
+// settings are the loaded settings and the rules and scrape jobs that they refer to.
 type settings struct {
 	*config.Config
 	groups []rules.GroupSpec
+	scrape *scraper.Config
 }
 
 func loadSettings(load func() (*config.Config, error)) (*settings, error) {
@@ -25,7 +27,11 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &settings{c, groups}, nil
+	scrape, err := loadScrapeConfig(c)
+	if err != nil {
+		return nil, err
+	}
+	return &settings{c, groups, scrape}, nil
 }
 
 // reload loads the settings again and applies those that do not require a restart. If it fails, the

@@ -179,6 +179,9 @@ func (c *responseChecker) checkQueries(f *fixture) {
 	c.check(f, "GET /api/v1/notifications/live", "", 204)
 	c.check(f, "POST /query?q=create+database+a", "", 200)
 	f.await("/api/v1/alerts", "Always")
+	f.await("/api/v1/targets/metadata", "scraped")
+	c.check(f, "GET /api/v1/scrape_pools/config?scrapePool=test", "", 200)
+	c.check(f, `GET /api/v1/targets/relabel_steps?scrapePool=test&labels={"a":"b"}`, "", 200)
 }
 
 // checkChanges covers the routes that change state. It leaves objects behind, so that lists are not empty.

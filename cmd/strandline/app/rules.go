@@ -89,7 +89,6 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	if store.cluster != nil {
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
-		store.cluster.Answer(r.proxy.serveForwarded)
 	}
 	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: rules.EngineQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
 		ExternalLabels: env.externalLabels, Leadership: r.leads.listener(1), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,

@@ -40,11 +40,8 @@ func (a *rulesProxy) Handle(rc *fasthttp.RequestCtx) bool {
 	return true
 }
 
-// serveForwarded is the leader's side of Handle. It is a cluster.Answerer.
+// serveForwarded is the leader's side of Handle. The path must be one that isForwarded.
 func (a *rulesProxy) serveForwarded(ctx context.Context, path, query string) (int, []byte) {
-	if !isForwarded(path) {
-		return fasthttp.StatusNotFound, nil
-	}
 	var req fasthttp.Request
 	req.SetRequestURI(path + "?" + query)
 	var rc fasthttp.RequestCtx

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
@@ -36,6 +37,7 @@ type services struct {
 	dashboards *dashboards.Service
 	rules      *ruleService
 	live       *liveService
+	scraper    *scraper.Scraper
 	tasks      []func() // each stops a background task and waits for it
 }
 
@@ -62,7 +64,8 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		store.cluster.Work(s.query.Fragment)
 	}
 
-	s.api = api.New(reader, s.query, apiOptions(env, store))
+	s.scraper = newScraper(env, front, store)
+	s.api = api.New(reader, s.query, apiOptions(env, store, s.scraper))
 	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg}); err != nil {
 		return nil, err
 	}
@@ -80,12 +83,25 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		return nil, err
 	}
 
+	if store.cluster != nil {
+		store.cluster.Answer(s.serveForwarded)
+	}
+
 	s.tasks = []func(){
+		s.scraper.Close,
 		startBackups(env, store),
 		startSelfScrape(env, store, front.addr),
 		startSessions(env, front, store, s.live),
 	}
 	return s, nil
+}
+
+// serveForwarded responds to the requests that other nodes send to the leader of the metadata group.
+func (s *services) serveForwarded(ctx context.Context, path, query string) (status int, body []byte) {
+	if isForwarded(path) {
+		return s.rules.proxy.serveForwarded(ctx, path, query)
+	}
+	return s.scraper.ServeForwarded(path, query)
 }
 
 // mount connects the services to their routes, which api.Routes lists.
@@ -130,6 +146,9 @@ func (s *services) apply(c *settings, initial *config.Config) {
 	s.rules.manager.Set(c.groups)
 	s.slo.Set(c.Objectives)
 	s.dashboards.SetFolder(c.Dashboards)
+	if err := s.scraper.Apply(c.scrape); err != nil {
+		s.env.log.Error("failed to apply the scrape configuration", "err", err)
+	}
 }
 
 func (s *services) stopTasks() {

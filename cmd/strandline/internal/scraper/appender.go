@@ -1,0 +1,108 @@
+package scraper
+
+import (
+	"context"
+	"hash/maphash"
+	"math"
+
+	"github.com/prometheus/prometheus/model/exemplar"
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
+	"github.com/prometheus/prometheus/storage"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// scrapeBatch is the result of one scrape. Until seriesTable.resolve sets the keys of its entries,
+// there is one entry for each element of samples.
+type scrapeBatch struct {
+	model.Batch
+	samples []sample
+	time    int64     // of the scrape, in milliseconds
+	listed  []*series // scratch space of seriesTable.resolve
+}
+
+type sample struct {
+	labels    labels.Labels
+	time      int64
+	exemplars uint32 // fingerprint; 0 if there are none
+}
+
+func (b *scrapeBatch) reset() {
+	b.Batch.Reset()
+	clear(b.samples)
+	b.samples = b.samples[:0]
+}
+
+// appender collects one scrape. It implements storage.AppenderV2.
+type appender struct {
+	scraper *Scraper
+	term    *term // in which the scrape began; nil if this node was not scraping
+	target  *scrape.Target
+	batch   *scrapeBatch // nil until the response has arrived
+}
+
+// AppenderV2 implements storage.AppendableV2. The scrape package calls it before it sends a request.
+func (s *Scraper) AppenderV2(ctx context.Context) storage.AppenderV2 {
+	target, _ := scrape.TargetFromContext(ctx) // set because of PassMetadataInContext
+	return &appender{scraper: s, term: s.term.Load(), target: target}
+}
+
+// Append adds a sample. It returns no series reference, which turns off the scrape package's tracking
+// of stale series. The labels of a known series still come from the scrape cache.
+func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, _, t int64, v float64, h *histogram.Histogram, fh *histogram.FloatHistogram,
+	o storage.AppendV2Options) (storage.SeriesRef, error) {
+	if o.RejectOutOfOrder || a.term == nil { // the option is set only for speculative stale markers
+		return 0, nil
+	}
+	if a.batch == nil {
+		a.batch = a.scraper.batches.Get().(*scrapeBatch)
+	}
+	b := a.batch
+	entry := model.BatchSeries{From: len(b.T), HFrom: len(b.Hist), EFrom: len(b.Exemplars)}
+	if h != nil || fh != nil {
+		b.Hist = append(b.Hist, model.HistogramSample{T: t, H: h, FH: fh})
+	} else {
+		b.T, b.V = append(b.T, t), append(b.V, v)
+	}
+	for _, e := range o.Exemplars {
+		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: model.AppendKey(nil, e.Labels)})
+	}
+	entry.To, entry.HTo, entry.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
+	b.Series = append(b.Series, entry)
+	b.samples = append(b.samples, sample{ls, t, fingerprint(a.scraper.seed, o.Exemplars)})
+	b.time = t // every scrape ends with up and the other generated series
+	return 0, nil
+}
+
+// fingerprint identifies the exemplars of a sample. It omits timestamps that the scrape assigned,
+// so that an exemplar is stored once, however long the target exposes it.
+func fingerprint(seed maphash.Seed, exemplars []exemplar.Exemplar) (sum uint32) {
+	for _, e := range exemplars {
+		if !e.HasTs {
+			e.Ts = 0
+		}
+		sum = uint32(maphash.Comparable(seed, [4]uint64{uint64(sum), e.Labels.Hash(), math.Float64bits(e.Value), uint64(e.Ts)})) | 1
+	}
+	return sum
+}
+
+// Commit stores the scrape. It reports failures itself, because the scrape package would log one
+// line per target and interval.
+func (a *appender) Commit() error {
+	if a.batch != nil {
+		a.term.commit(a.target, a.batch)
+	}
+	return a.Rollback()
+}
+
+// Rollback discards the scrape.
+func (a *appender) Rollback() error {
+	if a.batch != nil {
+		a.batch.reset()
+		a.scraper.batches.Put(a.batch)
+		a.batch = nil
+	}
+	return nil
+}

@@ -1,0 +1,310 @@
+package scraper
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/units"
+	commonconfig "github.com/prometheus/common/config"
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/discovery"
+	_ "github.com/prometheus/prometheus/discovery/dns" // registers dns_sd_configs
+	"github.com/prometheus/prometheus/discovery/file"
+	"github.com/prometheus/prometheus/discovery/http"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
+	"go.yaml.in/yaml/v2"
+
+	"github.com/strandline-db/strandline/server/textfile"
+)
+
+const (
+	// staticJob is the job of Sources.Targets.
+	staticJob = "static"
+	// staticInterval is the scrape interval of staticJob if there is no configuration file.
+	staticInterval = 15 * time.Second
+	// bytesPerSample converts the default body_size_limit to the default sample_limit. Each sample
+	// takes hundreds of bytes of memory, however short its line is.
+	bytesPerSample = 32
+)
+
+// Sources are the settings from which Load builds a Config.
+type Sources struct {
+	File         string   // path of a Prometheus configuration file; optional
+	Targets      []string // additional targets, as host:port
+	MaxBodyBytes int64    // body_size_limit of jobs that do not set one
+	Clustered    bool     // the server is a cluster node
+}
+
+// Config is a validated scrape configuration.
+type Config struct {
+	// Warnings describe the parts of the configuration that have no effect or are probably mistakes.
+	Warnings []string
+
+	global config.GlobalConfig
+	jobs   map[string]*config.ScrapeConfig
+}
+
+// Load reads and validates a scrape configuration, including the files that scrape_config_files lists.
+func Load(s Sources) (*Config, error) {
+	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}}
+	if s.File == "" {
+		c.global.ScrapeInterval = model.Duration(staticInterval)
+	} else if err := c.loadMainFile(s.File); err != nil {
+		return nil, fmt.Errorf("scrape-config: %w", redactError(err))
+	}
+	if len(s.Targets) > 0 {
+		if err := c.addStaticJob(s.Targets); err != nil {
+			return nil, fmt.Errorf("scrape: %w", redactError(err))
+		}
+	}
+	for _, name := range c.jobNames() {
+		job := c.jobs[name]
+		if job.BodySizeLimit == 0 {
+			job.BodySizeLimit = units.Base2Bytes(s.MaxBodyBytes)
+		}
+		if job.SampleLimit == 0 {
+			job.SampleLimit = uint(max(1, int64(max(job.BodySizeLimit, units.Base2Bytes(s.MaxBodyBytes)))/bytesPerSample))
+		}
+		if job.ScrapeFailureLogFile != "" {
+			c.warnf("job %q: scrape_failure_log_file is not supported and is ignored; set log-level to debug to log failed scrapes", name)
+			job.ScrapeFailureLogFile = ""
+		}
+		if err := c.checkJob(job, s.Clustered); err != nil {
+			return nil, fmt.Errorf("scrape job %q: %w", name, redactError(err))
+		}
+	}
+	return c, nil
+}
+
+func (c *Config) jobNames() []string { return slices.Sorted(maps.Keys(c.jobs)) }
+
+func (c *Config) warnf(format string, args ...any) {
+	c.Warnings = append(c.Warnings, redact(fmt.Sprintf(format, args...)))
+}
+
+// mainFile is the top level of prometheus.yml. The other sections are not decoded, because they may
+// use discovery types that this binary does not contain.
+type mainFile struct {
+	Global *config.GlobalConfig   `yaml:"global"`
+	Jobs   []*config.ScrapeConfig `yaml:"scrape_configs"`
+	Files  []string               `yaml:"scrape_config_files"`
+	Other  map[string]any         `yaml:",inline"`
+}
+
+func (c *Config) loadMainFile(path string) error {
+	var f mainFile
+	text, err := readYAML(path, &f)
+	if err != nil {
+		return err
+	}
+	if f.Global != nil {
+		c.global = *f.Global
+	}
+	if err := c.reportIgnored(path, text, f.Other); err != nil {
+		return err
+	}
+	if err := c.addJobs(path, f.Jobs); err != nil {
+		return err
+	}
+	for _, pattern := range f.Files {
+		paths, err := filepath.Glob(commonconfig.JoinDir(filepath.Dir(path), pattern))
+		if err != nil {
+			return fmt.Errorf("%s: scrape_config_files: %q: %w", path, pattern, err)
+		}
+		if len(paths) == 0 {
+			c.warnf("%s: scrape_config_files: no file matches %q", path, pattern)
+		}
+		for _, included := range paths {
+			var f config.ScrapeConfigs
+			if _, err := readYAML(included, &f); err != nil {
+				return err
+			}
+			if err := c.addJobs(included, f.ScrapeConfigs); err != nil {
+				return err
+			}
+		}
+	}
+	if len(c.jobs) == 0 {
+		c.warnf("%s: the file has no scrape_configs", path)
+	}
+	return nil
+}
+
+// unknownDiscovery matches the decoder's error for a discovery type that is not registered.
+var unknownDiscovery = regexp.MustCompile(`field (\w+_sd_configs) not found in type [\w.]+`)
+
+// readYAML decodes a file strictly, as Prometheus does, and returns its text.
+func readYAML(path string, out any) ([]byte, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	if err = yaml.UnmarshalStrict(text, out); err == nil {
+		err = textfile.OneDocument(text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %s", path, unknownDiscovery.ReplaceAllString(err.Error(),
+			"$1 is not supported; use static_configs, file_sd_configs, dns_sd_configs or http_sd_configs, "+
+				"or scrape this job with an agent that sends remote write (see `strandline manual scraping`)"))
+	}
+	return text, nil
+}
+
+// reportIgnored adds a warning for each key of Prometheus that is not about scraping. Any other
+// top-level key is an error.
+func (c *Config) reportIgnored(path string, text []byte, sections map[string]any) error {
+	advice := map[string]string{
+		"alerting":                      "use the alertmanagers setting",
+		"rule_files":                    "use the rule-files setting",
+		"remote_write":                  "scraped samples are only stored, not forwarded",
+		"remote_read":                   "queries read only Strandline's own storage",
+		"storage":                       "use retention and the other storage settings",
+		"tracing":                       "use the traces-url setting",
+		"otlp":                          "use the otlp-resource-attributes setting",
+		"runtime":                       "use the GOGC environment variable",
+		"global.evaluation_interval":    "use the rule-interval setting",
+		"global.rule_query_offset":      "use the rule-query-offset setting",
+		"global.external_labels":        "these labels are not added to scraped series; use the external-labels setting",
+		"global.query_log_file":         "see `strandline manual queries` for slow queries",
+		"global.query_max_series":       "use the query-max-series setting",
+		"global.query_max_samples_read": "use the query-max-samples setting",
+		"global.query_max_duration":     "use the query-timeout setting",
+	}
+	for _, key := range slices.Sorted(maps.Keys(sections)) {
+		if advice[key] == "" || strings.Contains(key, ".") {
+			return fmt.Errorf("%s: unknown section %q; this must be a Prometheus configuration file with scrape_configs", path, key)
+		}
+	}
+	var raw struct{ Global map[string]any }
+	if err := yaml.Unmarshal(text, &raw); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	for _, key := range slices.Sorted(maps.Keys(advice)) {
+		value := sections[key]
+		if name, ok := strings.CutPrefix(key, "global."); ok {
+			value = raw.Global[name]
+		}
+		if value != nil {
+			c.warnf("%s: %s is not supported and is ignored; %s", path, key, advice[key])
+		}
+	}
+	return nil
+}
+
+// addJobs applies the global defaults to the jobs of a file, and resolves their relative paths.
+func (c *Config) addJobs(path string, jobs []*config.ScrapeConfig) error {
+	for _, job := range jobs {
+		if err := c.addJob(job); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		job.SetDirectory(filepath.Dir(path))
+	}
+	return nil
+}
+
+func (c *Config) addJob(job *config.ScrapeConfig) error {
+	if err := job.Validate(c.global); err != nil {
+		return err
+	}
+	if c.jobs[job.JobName] != nil {
+		return fmt.Errorf("the job name %q is used more than once; rename one of the jobs", job.JobName)
+	}
+	c.jobs[job.JobName] = job
+	return nil
+}
+
+func (c *Config) addStaticJob(addresses []string) error {
+	job := config.DefaultScrapeConfig
+	job.JobName = staticJob
+	static := discovery.StaticConfig{{Source: "0"}}
+	for _, address := range addresses {
+		static[0].Targets = append(static[0].Targets, model.LabelSet{model.AddressLabel: model.LabelValue(address)})
+	}
+	job.ServiceDiscoveryConfigs = discovery.Configs{static}
+	return c.addJob(&job)
+}
+
+// checkJob finds the errors that the scrape and discovery managers would only log after they have
+// replaced the previous configuration.
+func (c *Config) checkJob(job *config.ScrapeConfig, clustered bool) error {
+	if _, err := commonconfig.NewClientFromConfig(job.HTTPClientConfig, job.JobName); err != nil {
+		return err
+	}
+	for _, sd := range job.ServiceDiscoveryConfigs {
+		switch sd := sd.(type) {
+		case discovery.StaticConfig:
+			if err := c.checkStaticTargets(job, sd, clustered); err != nil {
+				return err
+			}
+		case *http.SDConfig:
+			if _, err := commonconfig.NewClientFromConfig(sd.HTTPClientConfig, job.JobName); err != nil {
+				return fmt.Errorf("http_sd_configs: %w", err)
+			}
+		case *file.SDConfig:
+			for _, pattern := range sd.Files {
+				if paths, _ := filepath.Glob(pattern); len(paths) == 0 { // an invalid pattern matches nothing
+					c.warnf("job %q: file_sd_configs: no file matches %q yet", job.JobName, pattern)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Config) checkStaticTargets(job *config.ScrapeConfig, groups discovery.StaticConfig, clustered bool) error {
+	warned := false
+	for _, group := range groups {
+		targets, errs := scrape.TargetsFromGroup(group, job, nil, labels.NewBuilder(labels.EmptyLabels()))
+		if err := errors.Join(errs...); err != nil {
+			return err
+		}
+		for _, t := range targets {
+			u := t.URL()
+			if strings.Contains(u.Host, "@") {
+				return fmt.Errorf("the target %s contains credentials, which would be stored in its instance label; use basic_auth", u.Host)
+			}
+			if clustered && !warned && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
+				warned = true
+				c.warnf("job %q: %s refers to a different host when another node takes over scraping; use an address that all nodes can reach",
+					job.JobName, u.Host)
+			}
+		}
+	}
+	return nil
+}
+
+// forScrapeManager returns the configuration in the form that scrape.Manager requires.
+func (c *Config) forScrapeManager() (*config.Config, error) {
+	out, err := config.Load("", slog.New(slog.DiscardHandler)) // the manager rejects a Config from any other source
+	if err != nil {
+		return nil, err
+	}
+	out.GlobalConfig = c.global
+	for _, job := range c.jobs {
+		job := *job
+		job.ServiceDiscoveryConfigs = nil // so that adding one target does not restart the others
+		if job.TrackTimestampsStaleness {
+			job.RelabelConfigs = append(slices.Clip(job.RelabelConfigs), trackTimestampsRule())
+		}
+		out.ScrapeConfigs = append(out.ScrapeConfigs, &job)
+	}
+	return out, nil
+}
+
+func (c *Config) forDiscoveryManager() map[string]discovery.Configs {
+	out := map[string]discovery.Configs{}
+	for name, job := range c.jobs {
+		out[name] = job.ServiceDiscoveryConfigs
+	}
+	return out
+}

@@ -1,0 +1,17 @@
+// Package scraper scrapes the targets of a Prometheus configuration file and stores their samples.
+//
+// Prometheus' discovery and scrape packages find the targets, send the requests, and parse and relabel
+// the responses. This package adds:
+//
+//   - Loading of the configuration, with an error or a warning for everything unsupported (config.go).
+//   - The conversion of each scrape to one model.Batch (appender.go).
+//   - Stale markers (series.go, term.go). The scrape package writes markers speculatively and relies
+//     on the storage to reject those that are out of order. Strandline accepts out-of-order samples,
+//     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
+//   - The assignment of targets in a cluster (scraper.go). Every node runs discovery, and the leader
+//     of the metadata group scrapes.
+//   - The data of the targets endpoints (targets.go, forward.go), without credentials (redact.go).
+//
+// A Config is immutable. The methods of Scraper are safe for concurrent use, except Apply and Close,
+// which one goroutine must call.
+package scraper

@@ -1,0 +1,101 @@
+package scraper
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/golang/snappy"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// The requests that a node sends to the node that scrapes. The query is JSON, and the response is
+// JSON compressed with Snappy. An older release responds with 404.
+const (
+	pathTargets  = "/scrape/targets"
+	pathMetadata = "/scrape/metadata"
+	pathPools    = "/scrape/pools"
+)
+
+// jobCheckInterval is how often a node compares its jobs with those of the node that scrapes.
+const jobCheckInterval = time.Minute
+
+// onLeader runs local on the node that scrapes. That node's ServeForwarded must map path to local.
+func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local func(Q) (R, error)) (out R, _ error) {
+	if s.o.Cluster == nil || s.o.Cluster.Leads() {
+		return local(q)
+	}
+	query, err := json.Marshal(q)
+	if err != nil {
+		return out, err
+	}
+	status, body, err := s.o.Cluster.RequestLeader(ctx, path, string(query))
+	switch {
+	case status == http.StatusOK:
+		if body, err = snappy.Decode(nil, body); err == nil {
+			err = json.Unmarshal(body, &out)
+		}
+		return out, err
+	case len(s.config.Load().jobs) == 0: // a cluster that does not scrape has no targets, even without a leader
+		return local(q)
+	case err != nil:
+		return out, fmt.Errorf("cannot reach the node that scrapes: %w", err)
+	case status == http.StatusNotFound:
+		return out, fmt.Errorf("%w: the leader of the metadata group runs a release that cannot scrape; upgrade it", model.ErrUnavailable)
+	}
+	return out, fmt.Errorf("the node that scrapes responded with status %d: %s", status, body)
+}
+
+// ServeForwarded responds to a request that another node sent with Cluster.RequestLeader.
+func (s *Scraper) ServeForwarded(path, query string) (status int, body []byte) {
+	switch path {
+	case pathTargets:
+		return serve(query, s.localTargets)
+	case pathMetadata:
+		return serve(query, s.localMetadata)
+	case pathPools:
+		return serve(query, s.localPools)
+	}
+	return http.StatusNotFound, nil
+}
+
+func serve[Q, R any](query string, local func(Q) (R, error)) (status int, body []byte) {
+	var q Q
+	if err := json.Unmarshal([]byte(query), &q); err != nil {
+		return http.StatusBadRequest, []byte(err.Error())
+	}
+	out, err := local(q)
+	if err == nil {
+		body, err = json.Marshal(out)
+	}
+	if err != nil {
+		return http.StatusInternalServerError, []byte(err.Error())
+	}
+	return http.StatusOK, snappy.Encode(nil, body)
+}
+
+func (s *Scraper) localPools(struct{}) ([]string, error) { return s.Pools(), nil }
+
+// watchLeaderJobs warns of jobs that no node scrapes because the leader does not have them.
+func (s *Scraper) watchLeaderJobs(ctx context.Context) {
+	for wait := jobCheckInterval / 6; sleep(ctx, wait); wait = jobCheckInterval {
+		s.checkLeaderJobs(ctx)
+	}
+}
+
+func (s *Scraper) checkLeaderJobs(ctx context.Context) {
+	scraped, err := onLeader(ctx, s, pathPools, struct{}{}, s.localPools)
+	missing := slices.DeleteFunc(s.Pools(), func(job string) bool { return slices.Contains(scraped, job) })
+	switch {
+	case len(missing) == 0 || ctx.Err() != nil:
+	case err != nil:
+		s.o.Logger.Warn("failed to verify that the scrape jobs are running", "err", err)
+	default:
+		s.o.Logger.Warn("scrape jobs are not running because the leader of the metadata group does not have them; "+
+			"use the same scrape configuration on all nodes", "jobs", missing)
+	}
+}

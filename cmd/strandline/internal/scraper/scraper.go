@@ -1,0 +1,215 @@
+package scraper
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	commonconfig "github.com/prometheus/common/config"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/discovery"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
+	"github.com/prometheus/prometheus/scrape"
+	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/server/ingest"
+)
+
+const (
+	// reactionTime is how long a change of leadership or of the discovered targets may go unnoticed.
+	reactionTime = 100 * time.Millisecond
+	// closeWait limits how long Close waits for targets that do not respond.
+	closeWait = time.Second
+)
+
+// Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
+type Cluster interface {
+	// Leads reports whether this node currently considers itself the one that scrapes.
+	Leads() bool
+	// ConfirmLeadership returns nil if a quorum confirms, after the call began, that this node leads.
+	ConfirmLeadership(context.Context) error
+	// RequestLeader calls Scraper.ServeForwarded on the node that leads.
+	RequestLeader(ctx context.Context, path, query string) (status int, body []byte, err error)
+}
+
+// Options configure a Scraper. Only Appender is required.
+type Options struct {
+	Appender   ingest.Appender
+	Cluster    Cluster // nil in standalone mode
+	Node       string  // name of this node in the cluster
+	UserAgent  string
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Scraper scrapes the targets of the last Config applied.
+type Scraper struct {
+	o             Options
+	config        atomic.Pointer[Config]
+	term          atomic.Pointer[term] // nil while this node does not scrape
+	metrics       metrics
+	batches       sync.Pool
+	seed          maphash.Seed
+	writeWarnings rate.Sometimes
+
+	// These are set by the first configuration that has a job, before any term starts.
+	manager   *scrape.Manager
+	discovery *discovery.Manager
+	stop      func()
+}
+
+type metrics struct{ duplicates, unwritten prometheus.Counter }
+
+// New returns a Scraper without jobs.
+func New(o Options) *Scraper {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Registerer == nil {
+		o.Registerer = prometheus.NewRegistry()
+	}
+	o.Logger = slog.New(redactingHandler{o.Logger.Handler()})
+	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
+	s.config.Store(&Config{})
+	s.batches.New = func() any { return &scrapeBatch{} }
+	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
+		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})
+	s.metrics = metrics{dropped.WithLabelValues("duplicate"), dropped.WithLabelValues("write_failed")}
+	o.Registerer.MustRegister(dropped, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_active",
+		Help: "Whether this node has scrape jobs and is the node that runs them."}, func() float64 {
+		if s.term.Load() == nil || len(s.config.Load().jobs) == 0 {
+			return 0
+		}
+		return 1
+	}))
+	return s
+}
+
+// Apply replaces the configuration. It waits for the scrapes in flight of the jobs that changed.
+func (s *Scraper) Apply(c *Config) error {
+	for _, warning := range c.Warnings {
+		s.o.Logger.Warn("scrape configuration: " + warning)
+	}
+	if s.stop == nil {
+		if len(c.jobs) == 0 {
+			return nil
+		}
+		if err := s.start(); err != nil {
+			return err
+		}
+	}
+	converted, err := c.forScrapeManager()
+	if err != nil {
+		return err
+	}
+	err = s.manager.ApplyConfig(converted)
+	s.config.Store(c)
+	return errors.Join(err, s.discovery.ApplyConfig(c.forDiscoveryManager()))
+}
+
+// start starts the scrape and discovery managers.
+func (s *Scraper) start() error {
+	log, agent := s.o.Logger.With("component", "scrape"), commonconfig.WithUserAgent(s.o.UserAgent)
+	sdMetrics, err := discovery.CreateAndRegisterSDMetrics(s.o.Registerer)
+	if err != nil {
+		return err
+	}
+	s.manager, err = scrape.NewManager(&scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
+		HTTPClientOptions: []commonconfig.HTTPClientOption{agent}}, log, nil, nil, s, s.o.Registerer)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	if s.discovery = discovery.NewManager(ctx, log, s.o.Registerer, sdMetrics, discovery.Name("scrape"), discovery.HTTPClientOptions(agent)); s.discovery == nil {
+		cancel()
+		return errors.New("failed to start service discovery; see the server log")
+	}
+	assigned := make(chan map[string][]*targetgroup.Group)
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = s.discovery.Run() })       // returns the error of ctx
+	wg.Go(func() { _ = s.manager.Run(assigned) }) // never fails
+	wg.Go(func() { s.assign(ctx, assigned) })
+	if s.o.Cluster != nil {
+		wg.Go(func() { s.watchLeaderJobs(ctx) })
+	}
+	s.stop = sync.OnceFunc(func() {
+		cancel()
+		wg.Wait()
+		stopped := make(chan struct{})
+		go func() { s.manager.Stop(); close(stopped) }()
+		select {
+		case <-stopped:
+		case <-time.After(closeWait):
+		}
+	})
+	return nil
+}
+
+// Close stops scraping without writing stale markers, because the targets still exist. A request to
+// a target that does not respond may outlive Close until its scrape_timeout, but is not stored.
+func (s *Scraper) Close() {
+	if s.stop != nil {
+		s.stop()
+	}
+}
+
+// assign passes the discovered targets to the scrape manager while this node leads, and no targets
+// otherwise. Discovery runs on every node, so that a takeover does not wait for it.
+func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targetgroup.Group) {
+	var poll <-chan time.Time
+	if s.o.Cluster != nil {
+		ticker := time.NewTicker(reactionTime)
+		defer ticker.Stop()
+		poll = ticker.C
+	}
+	var discovered map[string][]*targetgroup.Group
+	for {
+		updated := false
+		select {
+		case discovered = <-s.discovery.SyncCh():
+			updated = true
+		case <-poll:
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			s.setLeading(false)
+			assigned <- nil // so that a pending update creates no pool after the manager has stopped
+			close(assigned)
+			return
+		}
+		leads := s.o.Cluster == nil || s.o.Cluster.Leads()
+		if changed := s.setLeading(leads); !changed && !updated {
+			continue
+		}
+		groups := map[string][]*targetgroup.Group{}
+		for job := range s.config.Load().jobs {
+			if groups[job] = nil; leads {
+				groups[job] = discovered[job]
+			}
+		}
+		assigned <- groups
+	}
+}
+
+// setLeading starts or ends a term if necessary.
+func (s *Scraper) setLeading(leads bool) (changed bool) {
+	current := s.term.Load()
+	switch {
+	case leads == (current != nil):
+		return false
+	case leads:
+		s.term.Store(startTerm(s))
+		s.o.Logger.Info("started scraping on this node")
+	default:
+		s.term.Store(nil)
+		current.cancel()
+		<-current.done
+		s.o.Logger.Info("stopped scraping on this node")
+	}
+	return true
+}

@@ -1,0 +1,159 @@
+package scraper
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+	"github.com/prometheus/prometheus/scrape"
+	"go.yaml.in/yaml/v2"
+
+	"github.com/strandline-db/strandline/server/api"
+)
+
+var _ api.Scraper = (*Scraper)(nil)
+
+// Pools implements api.Scraper.
+func (s *Scraper) Pools() []string { return s.config.Load().jobNames() }
+
+// Targets implements api.Scraper.
+func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets, error) {
+	return onLeader(ctx, s, pathTargets, q, s.localTargets)
+}
+
+// TargetMetadata implements api.Scraper.
+func (s *Scraper) TargetMetadata(ctx context.Context, q api.TargetMetadataQuery) ([]api.TargetMetadata, error) {
+	return onLeader(ctx, s, pathMetadata, q, s.localMetadata)
+}
+
+func (s *Scraper) localTargets(q api.TargetQuery) (*api.Targets, error) {
+	out, t := &api.Targets{DroppedCounts: map[string]int{}}, s.term.Load()
+	if t == nil {
+		return out, nil
+	}
+	b := labels.NewBuilder(labels.EmptyLabels())
+	if q.Active {
+		for pool, targets := range s.manager.TargetsActive() {
+			if q.Pool == "" || q.Pool == pool {
+				for _, target := range targets {
+					out.Active = append(out.Active, s.describe(t, pool, target, b))
+				}
+			}
+		}
+		slices.SortFunc(out.Active, func(x, y api.Target) int {
+			return cmp.Or(cmp.Compare(x.ScrapePool, y.ScrapePool), labels.Compare(x.Labels, y.Labels), cmp.Compare(x.ScrapeURL, y.ScrapeURL))
+		})
+	}
+	if q.Dropped {
+		out.DroppedCounts = s.manager.TargetsDroppedCounts()
+		dropped := s.manager.TargetsDropped()
+		for _, pool := range slices.Sorted(maps.Keys(dropped)) {
+			if q.Pool == "" || q.Pool == pool {
+				for _, target := range dropped[pool] {
+					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: redactLabels(target.DiscoveredLabels(b)), ScrapePool: pool})
+				}
+			}
+		}
+	}
+	return out, nil
+}
+
+func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *labels.Builder) api.Target {
+	address := redact(target.URL().String())
+	out := api.Target{
+		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b)), Labels: redactLabels(target.Labels(b)),
+		ScrapePool: pool, ScrapeURL: address, GlobalURL: address, Node: s.o.Node,
+		Health: string(target.Health()), LastScrape: target.LastScrape(), LastScrapeDuration: target.LastScrapeDuration().Seconds(),
+		ScrapeInterval: target.GetValue(commonmodel.ScrapeIntervalLabel), ScrapeTimeout: target.GetValue(commonmodel.ScrapeTimeoutLabel),
+	}
+	if err := cmp.Or(target.LastError(), t.storeError(target)); err != nil {
+		out.LastError = redact(err.Error())
+	}
+	return out
+}
+
+func (s *Scraper) localMetadata(q api.TargetMetadataQuery) (out []api.TargetMetadata, _ error) {
+	if s.term.Load() == nil {
+		return nil, nil
+	}
+	var matchers []*labels.Matcher
+	for _, m := range q.Matchers { // compiled again, because a forwarded matcher has only its exported fields
+		compiled, err := labels.NewMatcher(m.Type, m.Name, m.Value)
+		if err != nil {
+			return nil, err
+		}
+		matchers = append(matchers, compiled)
+	}
+	b, active := labels.NewBuilder(labels.EmptyLabels()), s.manager.TargetsActive()
+	for _, pool := range slices.Sorted(maps.Keys(active)) {
+		for _, target := range active[pool] {
+			if len(out) >= q.Limit {
+				return out, nil
+			}
+			ls := redactLabels(target.Labels(b))
+			if !labels.Selector(matchers).Matches(ls) {
+				continue
+			}
+			var list []scrape.MetricMetadata
+			if q.Metric == "" {
+				list = target.ListMetadata()
+				slices.SortFunc(list, func(x, y scrape.MetricMetadata) int { return cmp.Compare(x.MetricFamily, y.MetricFamily) })
+			} else if m, ok := target.GetMetadata(q.Metric); ok {
+				m.MetricFamily = "" // Prometheus omits the name that was requested
+				list = append(list, m)
+			}
+			for _, m := range list {
+				out = append(out, api.TargetMetadata{Target: ls, Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
+			}
+		}
+	}
+	return out, nil
+}
+
+// redactedJob returns a copy of a job without the credentials that are stored in plain strings.
+func (s *Scraper) redactedJob(pool string) (*config.ScrapeConfig, error) {
+	original := s.config.Load().jobs[pool]
+	if original == nil {
+		return nil, fmt.Errorf("scrape pool %q not found", pool)
+	}
+	job := *original
+	job.Params, job.RelabelConfigs = url.Values{}, nil
+	for name, values := range original.Params {
+		for _, value := range values {
+			job.Params.Add(name, redactLabel(commonmodel.ParamLabelPrefix+name, value))
+		}
+	}
+	for _, rule := range original.RelabelConfigs {
+		rule := *rule
+		rule.Replacement = redactLabel(rule.TargetLabel, rule.Replacement)
+		job.RelabelConfigs = append(job.RelabelConfigs, &rule)
+	}
+	job.ServiceDiscoveryConfigs = redactStaticLabels(original.ServiceDiscoveryConfigs)
+	return &job, nil
+}
+
+// PoolConfig implements api.Scraper.
+func (s *Scraper) PoolConfig(pool string) (string, error) {
+	job, err := s.redactedJob(pool)
+	if err != nil {
+		return "", err
+	}
+	text, err := yaml.Marshal(job) // hides the fields that are declared as secrets
+	return redact(string(text)), err
+}
+
+// RelabelRules implements api.Scraper.
+func (s *Scraper) RelabelRules(pool string) ([]*relabel.Config, error) {
+	job, err := s.redactedJob(pool)
+	if err != nil {
+		return nil, err
+	}
+	return job.RelabelConfigs, nil
+}

@@ -1,0 +1,225 @@
+package scraper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// retryDelay is the pause before a write is repeated.
+	retryDelay = 250 * time.Millisecond
+	// removalCheckInterval is how often a term looks for targets that were removed.
+	removalCheckInterval = 250 * time.Millisecond
+	// metadataInterval is how often a target's metadata is written if its size has not changed.
+	metadataInterval = 10 * time.Minute
+)
+
+// term is a period in which this node scrapes without interruption. Nothing is written on behalf of
+// a term after it ends, because another node may have continued its series.
+type term struct {
+	scraper *Scraper
+	ctx     context.Context // canceled when the term ends
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when the background goroutine has returned
+
+	mu struct {
+		sync.Mutex
+		table   seriesTable
+		targets map[*scrape.Target]*targetState
+	}
+}
+
+// targetState is the state of a target that has been scraped. It is guarded by term.mu.
+type targetState struct {
+	list       seriesList
+	interval   time.Duration
+	lastScrape time.Time
+	writing    bool
+	err        error // why the last scrape was not stored completely
+
+	metadataSize int
+	metadataTime time.Time // when the metadata was last stored
+}
+
+func startTerm(s *Scraper) *term {
+	t := &term{scraper: s, done: make(chan struct{})}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.mu.table.byKey, t.mu.targets = map[string]*series{}, map[*scrape.Target]*targetState{}
+	go func() {
+		defer close(t.done)
+		for sleep(t.ctx, removalCheckInterval) {
+			t.markRemovedTargets(time.Now(), s.manager.TargetsActive)
+		}
+	}()
+	return t
+}
+
+// sleep returns false if ctx ends before d has passed.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// commit stores a scrape, and records the outcome in the target's state.
+func (t *term) commit(target *scrape.Target, b *scrapeBatch) {
+	up, metadataSize := target.Health() != scrape.HealthBad, target.SizeMetadata()
+	t.mu.Lock()
+	state := t.mu.targets[target]
+	if state == nil {
+		interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
+		state = &targetState{interval: time.Duration(interval)}
+		t.mu.targets[target] = state
+	}
+	state.lastScrape, state.writing = time.UnixMilli(b.time), true
+	duplicates, markers := t.mu.table.resolve(&state.list, b, target.GetValue(trackTimestampsLabel) != "")
+	describe := up && (metadataSize != state.metadataSize || time.Since(state.metadataTime) > metadataInterval)
+	nextScrape := state.lastScrape.Add(state.interval)
+	t.mu.Unlock()
+
+	if describe {
+		for _, m := range target.ListMetadata() {
+			b.Metadata = append(b.Metadata, model.Metadata{Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
+		}
+	}
+	res, err := t.write(&b.Batch, !up || markers > 0, nextScrape)
+	problem := t.report(target, b, duplicates, res, err)
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	state.writing, state.err = false, problem
+	if err != nil {
+		t.mu.table.failed(&state.list)
+		return
+	}
+	t.mu.table.stored(&state.list)
+	if describe {
+		state.metadataSize, state.metadataTime = metadataSize, time.Now()
+	}
+}
+
+// write stores a batch, and retries temporary failures until the deadline.
+//
+// A batch that reports the absence of a target or series needs a confirmation of this node's
+// leadership. The failed scrape may be the result of a network partition or a pause of this process,
+// during which another node has scraped the target successfully.
+func (t *term) write(b *model.Batch, reportsAbsence bool, deadline time.Time) (res model.AppendResult, err error) {
+	o := &t.scraper.o
+	for {
+		if err = t.ctx.Err(); err == nil && reportsAbsence && o.Cluster != nil {
+			err = o.Cluster.ConfirmLeadership(t.ctx)
+		}
+		if err == nil {
+			res, err = o.Appender.Append(t.ctx, b)
+		}
+		temporary := errors.Is(err, model.ErrOverloaded) || errors.Is(err, model.ErrUnavailable)
+		if !temporary || time.Until(deadline) < retryDelay || !sleep(t.ctx, retryDelay) {
+			return res, err
+		}
+	}
+}
+
+// report counts and logs the samples of a scrape that were not stored, and returns the reason. The
+// write path counts and logs the series that it rejects.
+func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res model.AppendResult, err error) (problem error) {
+	s := t.scraper
+	s.metrics.duplicates.Add(float64(duplicates))
+	switch {
+	case err != nil:
+		s.metrics.unwritten.Add(float64(len(b.samples) - duplicates))
+		if t.ctx.Err() == nil {
+			s.writeWarnings.Do(func() {
+				s.o.Logger.Warn("failed to store a scrape (logged at most once per minute)", "target", target, "err", err)
+			})
+		}
+		return fmt.Errorf("the scrape was not stored: %w", err)
+	case len(res.Rejected) > 0:
+		return fmt.Errorf("%d series were rejected, and the rest was stored; first error: %w", len(res.Rejected), res.Rejected[0].Err)
+	case duplicates > 0:
+		return fmt.Errorf("%d samples were dropped because their series occurs more than once after metric relabeling", duplicates)
+	case len(res.Undescribed) > 0:
+		return fmt.Errorf("the metadata of %d metrics was rejected; first error: %w", len(res.Undescribed), res.Undescribed[0].Err)
+	}
+	return nil
+}
+
+// storeError returns why the last scrape of a target was not stored completely, or nil.
+func (t *term) storeError(target *scrape.Target) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if state := t.mu.targets[target]; state != nil {
+		return state.err
+	}
+	return nil
+}
+
+// markRemovedTargets writes the stale markers of targets that no longer exist. Like Prometheus, it
+// waits a little more than two intervals, because the target may return, and dates the markers at the
+// first missing scrape. It also waits for the first scrape of any new target with the same labels,
+// which takes over the series.
+func (t *term) markRemovedTargets(now time.Time, activeTargets func() map[string][]*scrape.Target) {
+	overdue := map[*scrape.Target]*targetState{}
+	t.mu.Lock()
+	for target, state := range t.mu.targets {
+		if !state.writing && now.Sub(state.lastScrape) > state.interval*21/10 {
+			overdue[target] = state
+		}
+	}
+	t.mu.Unlock()
+	if len(overdue) == 0 {
+		return
+	}
+
+	active, unscraped := activeTargets(), map[uint64]bool{}
+	builder := labels.NewBuilder(labels.EmptyLabels())
+	t.mu.Lock()
+	for _, targets := range active {
+		for _, target := range targets {
+			delete(overdue, target)
+			if t.mu.targets[target] == nil {
+				unscraped[target.Labels(builder).Hash()] = true
+			}
+		}
+	}
+	t.mu.Unlock()
+	for target, state := range overdue {
+		if !unscraped[target.Labels(builder).Hash()] && !t.markStale(target, state) {
+			return // the next check tries again
+		}
+	}
+}
+
+// markStale writes stale markers for all series that a removed target still owns, and forgets it.
+func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
+	t.mu.Lock()
+	if state.writing { // its last scrape was slow
+		t.mu.Unlock()
+		return true
+	}
+	b := &scrapeBatch{time: state.lastScrape.Add(state.interval).UnixMilli()}
+	_, markers := t.mu.table.resolve(&state.list, b, false)
+	t.mu.Unlock()
+	if markers > 0 {
+		if res, err := t.write(&b.Batch, true, time.Time{}); err != nil {
+			_ = t.report(target, b, 0, res, err) // the target is no longer listed
+			return false
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.table.stored(&state.list)
+	delete(t.mu.targets, target)
+	return true
+}
