@@ -62,6 +62,7 @@ parameters:
   rules: {type: string, description: "Retention rules as a YAML list, or [] for none; if omitted, the configured rules"}
   scrapePool: {type: string, description: Name of a scrape pool}
   "search[]": {type: array, items: {type: string}, description: Search terms that a result must contain or resemble}
+  "series[]": {type: array, items: {type: string}, description: 'A series with its labels, such as up{job="node"}'}
   shard: {type: integer, description: Shard number}
   skip_head: {type: boolean, description: Omit samples that have not been flushed to blocks}
   sort_by: {enum: [alpha, score], description: Sort key}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -81,6 +82,8 @@ type Options struct {
 	Purge     func(context.Context) error
 	// TryRetention counts what retention rules would remove. Nil: the dry run is disabled.
 	TryRetention func(context.Context, *RetentionProposal) (*RetentionPreview, error)
+	// WriteRelabelConfigs returns the relabeling rules in effect, for the dry run. Nil: there are none.
+	WriteRelabelConfigs func() []*relabel.Config
 	// Snapshot makes a backup and returns its name, without what is only in memory if skipHead.
 	Snapshot func(ctx context.Context, skipHead bool) (name string, err error)
 	// Recover tells what can be read of a damaged block, or of all if none is named, and gives up

@@ -87,6 +87,8 @@ func ingestionRoutes() []Route {
 			spec{group: "write", params: "precision extra_label", body: plainText}),
 		delegate("POST", "/query", auth.Write, ServiceTextIngest, "Accept CREATE DATABASE from InfluxDB clients, without any effect",
 			spec{group: "write", params: "q!", content: jsonType, data: ref("InfluxResults")}),
+		handle("GET POST", "/api/v1/relabel/dry_run", auth.Read, (*API).relabelDryRun, "Show what write-relabel-configs does to a series",
+			spec{params: "series[]!", strict: true, data: RelabelPreview{}}),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/slo"
@@ -48,6 +49,9 @@ type Config struct {
 	IndexCacheBytes                                           int64
 	MaxSeries, MaxSeriesPerMetric, Shards                     int
 	MaxSeriesAuto                                             bool // MaxSeries is an upper bound, to be lowered to fit the memory limit
+
+	WriteRelabelConfigs    []*relabel.Config
+	WriteRelabelCacheBytes int64
 
 	QueryTimeout, QueryLookbackDelta                    time.Duration
 	ReplicaLabel                                        string
@@ -177,7 +181,7 @@ func (c *Config) YAML() string {
 	if len(c.RetentionRules) > 0 {
 		b.WriteString("retention-rules:\n" + c.RetentionRulesYAML())
 	}
-	return b.String()
+	return b.String() + c.relabelConfigsYAML()
 }
 
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
@@ -188,7 +192,7 @@ func (c *Config) InForce(now *Config) *Config {
 	out := *c
 	out.values = maps.Clone(c.values)
 	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
-	out.RetentionRules = now.RetentionRules
+	out.RetentionRules, out.WriteRelabelConfigs = now.RetentionRules, now.WriteRelabelConfigs
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {
 			_ = out.set(&s, now.values[s.Name]) // it was read before

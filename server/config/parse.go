@@ -42,6 +42,7 @@ func (c *Config) parse(data []byte) []error {
 	table["series-limits"] = c.seriesLimits
 	table["retention-rules"] = c.retentionRules
 	table["object-store"] = objectStoreSection(table)
+	table["write-relabel-configs"] = c.relabelConfigs
 	table["slo"] = c.objectives
 	return mapping(doc.Content[0], "", table)
 }

@@ -27,6 +27,7 @@ func Settings() []Setting {
 		topic("Server", serving()),
 		topic("Security", security()),
 		topic("Scrape", scraping()),
+		topic("Relabeling", relabeling()),
 		topic("Storage", storing()),
 		topic("Backup", backups()),
 		topic("Object store", objectStore()),

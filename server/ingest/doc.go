@@ -12,6 +12,8 @@
 //  2. The labels and samples that a body expands to are limited in proportion to its size.
 //  3. Decoding and storing stop when the client disconnects.
 //
+// Batches of all protocols pass through Request.append, which applies relabeling and quotas.
+//
 // A batch passed to an Appender is valid only until Append returns, because later requests reuse its
 // memory. Handler is safe for concurrent use and leaves no goroutine running.
 package ingest

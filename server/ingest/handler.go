@@ -12,10 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
@@ -24,6 +25,9 @@ import (
 // headerApplied tells where in the logs a write lies: a read that sends it back, at any
 // node of a cluster, sees the write.
 const headerApplied = "X-Strandline-Applied"
+
+// headerDropped is the number of float and histogram samples that relabeling dropped from a request.
+const headerDropped = "X-Strandline-Samples-Dropped"
 
 // The headers of 2.0 that tell what was written.
 const (
@@ -48,6 +52,7 @@ type Handler struct {
 	metrics    *metrics
 	refusals   *refusals
 	overwrites *overwrites
+	relabeler  *relabeler.Relabeler
 	decoders   sync.Pool
 	slots      chan struct{}
 	warnings   *rate.Limiter // while a node can take nothing, each try of each sender fails
@@ -70,11 +75,20 @@ func New(a Appender, o *Options) (*Handler, error) {
 	if h.metrics, err = newMetrics(h.o.Registerer); err != nil {
 		return nil, err
 	}
+	if h.relabeler, err = relabeler.New(h.o.Logger, h.o.Registerer); err != nil {
+		return nil, err
+	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
 	h.slots, h.warnings = make(chan struct{}, h.o.MaxConcurrent), rate.NewLimiter(rate.Every(10*time.Second), 4)
 	h.decoders.New = func() any { return &decoder{seen: map[metaRef]struct{}{}} }
 	return h, nil
+}
+
+// SetRelabeling replaces the relabeling rules for all later batches. The rules must be validated, and
+// must not be changed afterwards. cacheBytes limits the cache of their results. Calls must not overlap.
+func (h *Handler) SetRelabeling(rules []*relabel.Config, cacheBytes int64) {
+	h.relabeler.Set(rules, cacheBytes)
 }
 
 // Handle answers one write request: 204 when everything is stored, 400 when
@@ -92,6 +106,10 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 		err = h.serve(ctx, func(r *Request) (err error) {
 			res, err = h.write(r, p, ctx.PostBody())
 			r.stored = res.Samples + res.Histograms
+			// A 2.0 sender treats everything that is not reported as written as a failure.
+			res.Samples += r.dropped.Samples
+			res.Histograms += r.dropped.Histograms
+			res.Exemplars += r.dropped.Exemplars
 			return err
 		})
 	}
@@ -195,7 +213,7 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 		return res, err
 	}
 	if len(d.batch.Series) > 0 || len(d.batch.Metadata) > 0 {
-		if res, err = h.append(ctx, &d.batch); err != nil {
+		if res, err = r.append(&d.batch); err != nil {
 			return model.AppendResult{}, err
 		}
 	}
@@ -210,29 +228,16 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 // may be unable to retry, it waits up to RequestTimeout for the slot instead of MaxWait.
 //
 // Append does not change b, and does not use it after it returns. If it fails, nothing is known to be
-// stored. Otherwise, everything is durable except what the result lists as rejected.
+// stored. Otherwise, everything is durable except what relabeling dropped and what the result lists as
+// rejected.
 func (h *Handler) Append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
 	if err := h.enter(ctx, h.o.RequestTimeout); err != nil {
 		return model.AppendResult{}, err
 	}
 	defer h.leave()
-	return h.newRequest(ctx, nil).Append(b)
-}
-
-// append stores a batch from any protocol, and counts the outcome.
-func (h *Handler) append(ctx context.Context, b *model.Batch) (model.AppendResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, h.o.RequestTimeout)
-	defer cancel()
-	ctx, end := tracing.Span(ctx, "store")
-	res, err := quota.Append(ctx, h.store, b)
-	if end(err); err != nil {
-		return res, err
-	}
-	h.metrics.samples.Add(float64(res.Samples))
-	h.metrics.histograms.Add(float64(res.Histograms))
-	h.metrics.exemplars.Add(float64(res.Exemplars))
-	h.refusals.noteAll(ctx, b, res.Rejected)
-	return res, nil
+	r := h.newRequest(ctx, nil)
+	defer r.budget.release()
+	return r.Append(b)
 }
 
 // refused is the error for n things that were not stored. It begins with the reason: senders log

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/server/tracing"
@@ -23,6 +25,9 @@ const disconnectPoll = time.Second
 type Request struct {
 	h      *Handler
 	budget budget
+
+	dropped       relabeler.Dropped
+	relabelMemory int64 // reserved for relabeling one batch
 
 	stored      int    // samples
 	rejected    int    // series with rejected samples
@@ -45,6 +50,9 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 	defer func() {
 		r.budget.release()
 		quota.Stored(rc, r.stored)
+		if n := r.dropped.Samples + r.dropped.Histograms; n > 0 {
+			rc.Response.Header.Set(headerDropped, strconv.Itoa(n))
+		}
 		h.metrics.wireBytes.Add(float64(r.budget.wire))
 		h.metrics.bodyBytes.Add(float64(r.budget.decoded))
 	}()
@@ -94,9 +102,32 @@ func (r *Request) Reserve(n int64) error { return r.budget.reserve(n) }
 // with ErrTooLarge if the total is out of proportion to the size of the body.
 func (r *Request) Expand(n int64) error { return r.budget.expand(n) }
 
-// Append stores a batch, and counts and logs the series that the storage rejects.
+// append is the write path of every protocol. It relabels and stores a batch, and counts the outcome.
+func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
+	h := r.h
+	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
+	defer cancel()
+	ctx, end := tracing.Span(ctx, "store")
+	res, dropped, err := h.relabeler.Append(ctx, b,
+		func(total int64) error { return r.budget.grow(&r.relabelMemory, total) },
+		func(b *model.Batch) (model.AppendResult, error) { return quota.Append(ctx, h.store, b) })
+	if end(err); err != nil {
+		return res, err
+	}
+	r.dropped.Samples += dropped.Samples
+	r.dropped.Histograms += dropped.Histograms
+	r.dropped.Exemplars += dropped.Exemplars
+	h.metrics.samples.Add(float64(res.Samples))
+	h.metrics.histograms.Add(float64(res.Histograms))
+	h.metrics.exemplars.Add(float64(res.Exemplars))
+	h.refusals.noteAll(ctx, b, res.Rejected)
+	return res, nil
+}
+
+// Append relabels and stores a batch, and counts and logs the series that are rejected. The indexes in
+// the result refer to b.
 func (r *Request) Append(b *model.Batch) (model.AppendResult, error) {
-	res, err := r.h.append(r.budget.ctx, b)
+	res, err := r.append(b)
 	if err != nil {
 		return model.AppendResult{}, err
 	}

@@ -108,12 +108,13 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	if err != nil {
 		return err
 	}
+	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.cfg.WriteRelabelCacheBytes)
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
 	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})
 	return nil
 }
 
-// apply applies reloaded settings. If it fails, authentication, hosts and origins are unchanged.
+// apply applies reloaded settings. If it fails, authentication, relabeling, hosts and origins are unchanged.
 func (f *frontend) apply(c, initial *config.Config) error {
 	a, err := newAuthenticator(c)
 	if err != nil {
@@ -127,6 +128,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 	if err := f.server.SetAuth(a); err != nil {
 		return err
 	}
+	f.ingest.SetRelabeling(c.WriteRelabelConfigs, c.WriteRelabelCacheBytes)
 	f.server.SetHosts(c.Hosts)
 	f.server.SetOrigins(allowedOrigins(c, initial))
 	return nil

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/prometheus/prometheus/model/relabel"
+
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
 	"github.com/strandline-db/strandline/engine"
@@ -121,6 +123,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 	}
 	o.Recover = store.recover
 	o.Delete, o.TryDelete, o.Purge, o.Snapshot = store.delete, store.previewDelete, store.purge, store.snapshot
+	o.WriteRelabelConfigs = func() []*relabel.Config { return env.reloads.current().WriteRelabelConfigs }
 	o.TryRetention = func(ctx context.Context, p *api.RetentionProposal) (*api.RetentionPreview, error) {
 		return store.previewRetention(ctx, env.reloads.current(), p)
 	}

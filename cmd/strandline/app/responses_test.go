@@ -168,6 +168,7 @@ func (c *responseChecker) checkQueries(f *fixture) {
 		"label/job/values":                    `"a"`,
 		"series?match[]=m":                    "job",
 		"search/label_values?label=job":       `"a"`,
+		"relabel/dry_run?series[]=m":          "stored",
 		"export?match[]=m":                    "job",
 		"changes?" + span:                     "strength",
 		"metrics/realtime?metrics=m,absent":   "labels",

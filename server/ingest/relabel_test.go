@@ -1,0 +1,52 @@
+package ingest
+
+import (
+	"context"
+	"testing"
+
+	"github.com/golang/snappy"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/relabel"
+	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func TestDroppedSamplesCountAsWritten(t *testing.T) {
+	s := &store{hook: func(context.Context) { t.Error("nothing is left to store") }}
+	h, err := New(s, nil)
+	require.NoError(t, err)
+	h.SetRelabeling([]*relabel.Config{{SourceLabels: commonmodel.LabelNames{"__name__"}, Regex: relabel.MustNewRegexp("debug"), Action: relabel.Drop}}, 1<<20)
+	req := writev2.Request{Symbols: []string{"", "__name__", "debug", "old"}, Timeseries: []writev2.TimeSeries{{
+		LabelsRefs: []uint32{1, 2}, Samples: []writev2.Sample{{Timestamp: 1}, {Timestamp: 2}}, Exemplars: []writev2.Exemplar{{Timestamp: 1}},
+		Histograms: []writev2.Histogram{writev2.FromIntHistogram(0, 3, &histogram.Histogram{})},
+		Metadata:   writev2.Metadata{Type: writev2.Metadata_METRIC_TYPE_GAUGE},
+	}}}
+	send := func() *fasthttp.Response {
+		body, err := req.Marshal()
+		require.NoError(t, err)
+		var rc fasthttp.RequestCtx
+		rc.Request.Header.SetMethod(fasthttp.MethodPost)
+		rc.Request.Header.SetContentType(typeV2)
+		rc.Request.SetBody(snappy.Encode(nil, body))
+		h.Handle(&rc)
+		return &rc.Response
+	}
+	res := send()
+	require.Equal(t, fasthttp.StatusNoContent, res.StatusCode())
+	for name, want := range map[string]string{headerSamples: "2", headerHistograms: "1", headerExemplars: "1", headerDropped: "3"} {
+		require.Equal(t, want, string(res.Header.Peek(name)), name)
+	}
+	require.Zero(t, testutil.ToFloat64(h.metrics.samples))
+
+	// The storage rejects its first series, which is the second of the request.
+	s.hook, s.rejected = nil, []model.Rejection{{Series: 0, Err: model.ErrTooOld}}
+	req.Timeseries = append(req.Timeseries, writev2.TimeSeries{LabelsRefs: []uint32{1, 3}, Samples: []writev2.Sample{{Timestamp: 1}}})
+	res = send()
+	require.Equal(t, fasthttp.StatusBadRequest, res.StatusCode())
+	require.Contains(t, string(res.Body()), `{__name__="old"}`)
+}

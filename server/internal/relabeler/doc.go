@@ -1,0 +1,10 @@
+// Package relabeler applies Prometheus relabeling rules to batches before they are stored.
+//
+// Evaluating rules takes microseconds per series, so a Relabeler caches each outcome under a
+// fingerprint of the raw label bytes. A known series is never decoded: its new key is assembled from
+// slices of the old one. The cache has a size limit and prefers series that are written repeatedly, so
+// a flood of new series does not evict them.
+//
+// A Relabeler is safe for concurrent use. It does not change or retain the batches that it receives,
+// and starts no goroutines.
+package relabeler

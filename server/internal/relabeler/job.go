@@ -1,0 +1,181 @@
+package relabeler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// itemBytes is the memory that a job uses per series or metadata entry, without new keys.
+	itemBytes = 128
+	// reserveStep is the number of bytes of new outcomes after which a job reserves more memory.
+	reserveStep = 64 << 10
+	// keepBytes is the maximum size of each buffer of a pooled job.
+	keepBytes = 4 << 20
+)
+
+// item is a series or a metadata entry of a batch.
+type item struct {
+	id      fingerprint
+	outcome *outcome
+}
+
+// job holds the buffers for relabeling one batch.
+type job struct {
+	items    []item // the series of the batch, followed by its metadata
+	misses   []int  // indexes of the items that were not cached, ascending
+	keyBytes int    // total size of the new keys
+	scratch  []byte
+
+	out      model.Batch // shares the columns of the batch
+	keys     []byte
+	sources  []int // index of the item of each series of out, and then of each metadata entry
+	rejected []model.Rejection
+	counts   []int // samples, by rule
+	dropped  Dropped
+}
+
+// reset releases the batch, and reports whether the job is small enough to be reused.
+func (j *job) reset() bool {
+	clear(j.items)
+	clear(j.out.Series)
+	clear(j.out.Metadata)
+	*j = job{items: j.items[:0], misses: j.misses[:0], scratch: j.scratch, keys: j.keys[:0], sources: j.sources[:0], counts: j.counts[:0],
+		out: model.Batch{Series: j.out.Series[:0], Metadata: j.out.Metadata[:0]}}
+	return cap(j.items) <= keepBytes/itemBytes && cap(j.keys) <= keepBytes && cap(j.scratch) <= keepBytes
+}
+
+// resolve finds the outcome of every item, from the cache or from the rules.
+func (j *job) resolve(ctx context.Context, s *ruleSet, b *model.Batch, reserve func(int64) error, now time.Time) error {
+	n := len(b.Series) + len(b.Metadata)
+	memory := int64(n) * itemBytes
+	if err := reserve(memory); err != nil {
+		return err
+	}
+	j.items = slices.Grow(j.items, n)
+	for i := range b.Series {
+		j.items = append(j.items, item{id: s.cache.fingerprint(b.Series[i].Key)})
+	}
+	for i := range b.Metadata { // No series key starts with a zero byte.
+		m := &b.Metadata[i]
+		j.scratch = append(append(append(append(j.scratch[:0], 0), m.Type...), 0), m.Metric...)
+		j.items = append(j.items, item{id: s.cache.fingerprint(j.scratch)})
+	}
+	s.cache.lookup(j.items, now)
+
+	var fresh map[outcome]*outcome
+	for i, reserved := 0, memory; i < n; i++ {
+		it := &j.items[i]
+		if it.outcome == nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if j.misses = append(j.misses, i); fresh == nil {
+				fresh = map[outcome]*outcome{}
+			}
+			o := s.evaluate(b, i)
+			if it.outcome = fresh[o]; it.outcome == nil {
+				it.outcome = new(o)
+				fresh[o], memory = it.outcome, memory+int64(o.bytes())
+			}
+		}
+		j.keyBytes += it.outcome.size
+		if memory > reserved+reserveStep {
+			if err := reserve(memory); err != nil {
+				return err
+			}
+			reserved = memory
+		}
+	}
+	if len(j.misses) > 0 {
+		s.cache.insert(j.items, j.misses, now)
+	}
+	return reserve(memory + int64(j.keyBytes))
+}
+
+// evaluate returns the outcome of item i of b.
+func (s *ruleSet) evaluate(b *model.Batch, i int) outcome {
+	if i < len(b.Series) {
+		return seriesOutcome(s.rules, b.Series[i].Key)
+	}
+	m := &b.Metadata[i-len(b.Series)]
+	if m.CheckName() != nil {
+		return outcome{} // The storage rejects it and reports the reason.
+	}
+	return familyOutcome(s.nameRules, m)
+}
+
+// build fills j.out with the relabeled series and metadata of b.
+func (j *job) build(b *model.Batch, rules int) {
+	out := &j.out
+	out.T, out.V, out.ST, out.Hist, out.Exemplars = b.T, b.V, b.ST, b.Hist, b.Exemplars
+	j.keys, j.counts = slices.Grow(j.keys, j.keyBytes), append(j.counts, make([]int, rules)...)
+	for i, s := range b.Series {
+		o := j.items[i].outcome
+		o.count(j.counts, s.To-s.From+s.HTo-s.HFrom)
+		switch {
+		case o.dropped:
+			j.dropped.Samples += s.To - s.From
+			j.dropped.Histograms += s.HTo - s.HFrom
+			j.dropped.Exemplars += s.ETo - s.EFrom
+			continue
+		case o.err != nil:
+			j.rejected = append(j.rejected, model.Rejection{Series: i, Err: o.err})
+			continue
+		case o.edit != "":
+			start := len(j.keys)
+			j.keys = o.appendKey(j.keys, s.Key)
+			s.Key = j.keys[start:len(j.keys):len(j.keys)]
+		}
+		out.Series, j.sources = append(out.Series, s), append(j.sources, i)
+	}
+	for i, m := range b.Metadata {
+		o := j.items[len(b.Series)+i].outcome
+		if o.dropped {
+			continue
+		}
+		if o.edit != "" {
+			m.Metric = o.edit
+		}
+		out.Metadata, j.sources = append(out.Metadata, m), append(j.sources, len(b.Series)+i)
+	}
+}
+
+// collisions counts the new series that rules have given the same labels as another new series, and
+// returns the indexes in b of one such pair. Checking cached series too would cost time for every sample.
+func (j *job) collisions(b *model.Batch) (n, first, second int) {
+	if len(j.misses) < 2 || j.keyBytes == 0 {
+		return 0, 0, 0
+	}
+	seen := map[uint64]int{} // index in b, by hash of the new key
+	for _, i := range j.misses {
+		at, kept := slices.BinarySearch(j.sources[:len(j.out.Series)], i)
+		if !kept {
+			continue
+		}
+		hash := model.HashKey(j.out.Series[at].Key)
+		if other, ok := seen[hash]; ok && string(b.Series[other].Key) != string(b.Series[i].Key) {
+			n, first, second = n+1, other, i
+		}
+		seen[hash] = i
+	}
+	return n, first, second
+}
+
+// translate changes the indexes in res from those of j.out to those of the original batch, which has
+// the given number of series, and adds the series that relabeling rejected.
+func (j *job) translate(res model.AppendResult, series int) model.AppendResult {
+	rejected, undescribed := j.rejected, []model.MetadataRejection(nil)
+	for _, x := range res.Rejected {
+		rejected = append(rejected, model.Rejection{Series: j.sources[x.Series], Err: x.Err})
+	}
+	slices.SortFunc(rejected, func(x, y model.Rejection) int { return x.Series - y.Series })
+	for _, x := range res.Undescribed {
+		undescribed = append(undescribed, model.MetadataRejection{Metadata: j.sources[len(j.out.Series)+x.Metadata] - series, Err: x.Err})
+	}
+	res.Rejected, res.Undescribed = rejected, undescribed
+	return res
+}

@@ -1,0 +1,138 @@
+package relabeler
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/model/relabel"
+	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// Relabeler applies the rules in effect to batches.
+type Relabeler struct {
+	log   *slog.Logger
+	clock clock.Clock
+	rules atomic.Pointer[ruleSet] // nil if there are none
+	jobs  sync.Pool
+
+	dropped, changed   *prometheus.CounterVec
+	misses, collisions prometheus.Counter
+	collisionLogged    rate.Sometimes
+}
+
+// ruleSet is a list of rules with its cache and counters.
+type ruleSet struct {
+	rules, nameRules []*relabel.Config
+	cache            *cache
+	counters         []prometheus.Counter // by rule
+
+	text       string // identifies the rules
+	cacheBytes int64
+}
+
+// New returns a Relabeler without rules. reg may be nil.
+func New(log *slog.Logger, reg prometheus.Registerer) (*Relabeler, error) {
+	byRule := func(name, help string) *prometheus.CounterVec {
+		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"rule", "action"})
+	}
+	r := &Relabeler{
+		log: log, clock: clock.Real{}, collisionLogged: rate.Sometimes{Interval: time.Minute},
+		dropped: byRule("strandline_relabel_dropped_samples_total", "Total number of samples that each rule of write-relabel-configs dropped. Rules are numbered from 1."),
+		changed: byRule("strandline_relabel_changed_samples_total", "Total number of samples whose labels each rule of write-relabel-configs changed."),
+		misses: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_relabel_cache_misses_total",
+			Help: "Total number of times that write-relabel-configs was evaluated because the series was not in the cache."}),
+		collisions: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_relabel_collisions_total",
+			Help: "Total number of new series that had the same labels as another new series of the same request after relabeling."}),
+	}
+	r.jobs.New = func() any { return &job{} }
+	if reg == nil {
+		return r, nil
+	}
+	return r, errors.Join(reg.Register(r.dropped), reg.Register(r.changed), reg.Register(r.misses), reg.Register(r.collisions))
+}
+
+// Set replaces the rules, which must be validated and must not be changed afterwards. If the rules or
+// the cache size differ from the current ones, the cache and the counters of each rule start empty.
+// Calls of Set must not overlap.
+func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
+	text, _ := json.Marshal(rules) // strings and numbers cannot fail
+	if s := r.rules.Load(); s != nil && s.text == string(text) && s.cacheBytes == cacheBytes {
+		return
+	}
+	r.dropped.Reset()
+	r.changed.Reset()
+	if len(rules) == 0 {
+		r.rules.Store(nil)
+		return
+	}
+	s := &ruleSet{rules: rules, nameRules: nameRules(rules), cache: newCache(cacheBytes, r.clock.Now()), text: string(text), cacheBytes: cacheBytes}
+	for i, rule := range rules {
+		counters := r.changed
+		if IsFilter(rule) {
+			counters = r.dropped
+		}
+		s.counters = append(s.counters, counters.WithLabelValues(strconv.Itoa(i+1), string(rule.Action)))
+	}
+	r.rules.Store(s)
+}
+
+// Dropped counts what the rules dropped.
+type Dropped struct{ Samples, Histograms, Exemplars int }
+
+// Append relabels b and passes the result to store, unless nothing is left. The indexes in the result
+// refer to b, and its counts do not include what was dropped. Before Append allocates memory, it calls
+// reserve with the total number of bytes that it needs, and returns its error.
+func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(total int64) error,
+	store func(*model.Batch) (model.AppendResult, error),
+) (res model.AppendResult, _ Dropped, err error) {
+	s := r.rules.Load()
+	if s == nil {
+		res, err = store(b)
+		return res, Dropped{}, err
+	}
+	j := r.jobs.Get().(*job)
+	defer func() {
+		if j.reset() {
+			r.jobs.Put(j)
+		}
+	}()
+	if err := j.resolve(ctx, s, b, reserve, r.clock.Now()); err != nil {
+		return res, Dropped{}, err
+	}
+	r.misses.Add(float64(len(j.misses)))
+	j.build(b, len(s.rules))
+	if n, first, second := j.collisions(b); n > 0 {
+		r.collisions.Add(float64(n))
+		r.collisionLogged.Do(func() { r.logCollision(ctx, b.Series[first].Key, b.Series[second].Key) })
+	}
+	if len(j.out.Series)+len(j.out.Metadata) > 0 {
+		if res, err = store(&j.out); err != nil {
+			return res, Dropped{}, err
+		}
+	}
+	for i, n := range j.counts { // only now, so that a retried batch counts once
+		if n > 0 {
+			s.counters[i].Add(float64(n))
+		}
+	}
+	return j.translate(res, len(b.Series)), j.dropped, nil
+}
+
+func (r *Relabeler) logCollision(ctx context.Context, first, second []byte) {
+	text := func(key []byte) string {
+		s := model.UnsortedKeyLabels(key).String()
+		return s[:min(len(s), 512)]
+	}
+	r.log.WarnContext(ctx, "write-relabel-configs gives different series the same labels, so their samples are mixed; "+
+		"drop the series instead, or keep a label that distinguishes them (logged at most once per minute)", "series", text(first), "other", text(second))
+}

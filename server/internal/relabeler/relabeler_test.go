@@ -1,0 +1,311 @@
+package relabeler
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// everyAction has a rule with each action.
+const everyAction = `
+- {source_labels: [__name__], regex: 'debug_.*', action: drop}
+- {source_labels: [job], regex: 'api|db|', action: keep}
+- {source_labels: [a], target_label: b, action: dropequal}
+- {source_labels: [job], target_label: job, action: keepequal}
+- {source_labels: [instance], regex: '(.*):\d+', target_label: host}
+- {source_labels: [__name__], regex: 'old_(.*)', target_label: __name__, replacement: 'new_$1'}
+- {regex: 'user_.*', action: labeldrop}
+- {regex: 'k8s_(.*)', action: labelmap}
+- {source_labels: [a], target_label: a, action: uppercase}
+- {source_labels: [job], target_label: job, action: lowercase}
+- {source_labels: [instance], regex: '.+', target_label: shard, modulus: 3, action: hashmod}
+- {regex: '[^z].*', action: labelkeep}
+`
+
+func parseRules(t testing.TB, text string) (rules []*relabel.Config) {
+	require.NoError(t, yaml.Unmarshal([]byte(text), &rules))
+	for _, rule := range rules {
+		require.NoError(t, rule.Validate(commonmodel.UTF8Validation))
+	}
+	return rules
+}
+
+type fixture struct {
+	*Relabeler
+	t      testing.TB
+	time   *clock.Manual
+	logged bytes.Buffer
+}
+
+func newFixture(t testing.TB, rules string) *fixture {
+	f := &fixture{t: t, time: clock.NewManual(time.Unix(1_700_000_000, 0))}
+	var err error
+	f.Relabeler, err = New(slog.New(slog.NewTextHandler(&f.logged, nil)), nil)
+	require.NoError(t, err)
+	f.clock = f.time
+	f.Set(parseRules(t, rules), 1<<20)
+	return f
+}
+
+func unlimited(int64) error { return nil }
+
+// stored relabels b and returns the keys that reach the storage, by the index of their first sample.
+func (f *fixture) stored(b *model.Batch) map[int]string {
+	keys := map[int]string{}
+	_, _, err := f.Append(f.t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+		for _, s := range b.Series {
+			keys[s.From] = string(s.Key)
+		}
+		return model.AppendResult{}, nil
+	})
+	assert.NoError(f.t, err)
+	return keys
+}
+
+func batchOf(series ...labels.Labels) *model.Batch {
+	b := &model.Batch{}
+	for _, ls := range series {
+		b.Add(ls, time.UnixMilli(1), 1)
+	}
+	return b
+}
+
+// requireLikePrometheus compares the result for each key with that of the relabel package.
+func (f *fixture) requireLikePrometheus(b *model.Batch) {
+	got := f.stored(b)
+	for i, s := range b.Series {
+		key, err := model.CanonicalKey(nil, s.Key)
+		if err != nil {
+			assert.Equal(f.t, string(s.Key), got[i], "the storage must see an invalid key")
+			continue
+		}
+		lb := labels.NewBuilder(model.KeyLabels(key))
+		if !relabel.ProcessBuilder(lb, f.rules.Load().rules...) || !lb.Labels().Has(nameLabel) {
+			assert.NotContains(f.t, got, i)
+			continue
+		}
+		key, _ = model.CanonicalKey(nil, []byte(got[i]))
+		assert.Equal(f.t, lb.Labels().String(), model.KeyLabels(key).String())
+	}
+}
+
+func TestMatchesPrometheus(t *testing.T) {
+	f := newFixture(t, everyAction)
+	var writers sync.WaitGroup
+	for seed := range uint64(3) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		pick := func(values ...string) string { return values[rng.IntN(len(values))] }
+		b := &model.Batch{}
+		for i := range 1000 {
+			pairs := [][2]string{{nameLabel, pick("up", "debug_x", "old_total")}, {"a", pick("x", "y", "Ü")}, {"b", pick("", "x")},
+				{"instance", fmt.Sprint("h", rng.IntN(200), pick("", ":9100"))}, {"job", pick("api", "db", "", "web")},
+				{"k8s_pod", pick("", "p", "p", "", strings.Repeat("p", 200+maxSearchedKey*(i%40/39)))}, {"user_id", pick("", "1", "22")}, {"zone", pick("", "eu")}}
+			if i%4 == 0 {
+				rng.Shuffle(len(pairs), func(i, j int) { pairs[i], pairs[j] = pairs[j], pairs[i] })
+			}
+			var key []byte
+			for _, p := range pairs {
+				if p[1] != "" || i%3 == 0 {
+					key = model.AppendKeyLabel(key, p[0], p[1])
+				}
+			}
+			b.Series = append(b.Series, model.BatchSeries{Key: key, From: i, To: i + 1})
+		}
+		writers.Go(func() {
+			f.requireLikePrometheus(b)
+			f.requireLikePrometheus(b) // from the cache
+		})
+	}
+	writers.Wait()
+	require.LessOrEqual(t, testutil.ToFloat64(f.misses), 4000.0)
+}
+
+func FuzzKey(f *testing.F) {
+	f.Add(model.AppendKey(nil, labels.FromStrings(nameLabel, "old_x", "a", "v", "instance", "h:1", "k8s_pod", "p", "user_id", "1")))
+	f.Fuzz(func(t *testing.T, key []byte) {
+		if len(key) <= 5000 { // Longer keys can exceed maxMappedLabels.
+			newFixture(t, everyAction).requireLikePrometheus(&model.Batch{Series: []model.BatchSeries{{Key: key}}})
+		}
+	})
+}
+
+func TestResultRefersToOriginalBatch(t *testing.T) {
+	f := newFixture(t, `
+- {source_labels: [__name__], regex: dropped, action: drop}
+- {source_labels: [__name__], regex: nameless, target_label: __name__, replacement: ''}
+- {regex: id, action: labeldrop}`)
+	b := batchOf(labels.FromStrings(nameLabel, "dropped"), labels.FromStrings(nameLabel, "old", "id", "1"),
+		labels.FromStrings(nameLabel, "nameless"), labels.FromStrings(nameLabel, "kept"))
+	b.Hist, b.Exemplars = []model.HistogramSample{{H: &histogram.Histogram{}}, {H: &histogram.Histogram{}}}, make([]model.Exemplar, 3)
+	b.Series[0].HTo, b.Series[0].ETo = 1, 2
+	b.Series[1].HFrom, b.Series[1].HTo, b.Series[1].EFrom, b.Series[1].ETo = 1, 2, 2, 3
+	b.Metadata = []model.Metadata{{Metric: "dropped"}, {Metric: "kept"}}
+	original := fmt.Sprint(b)
+
+	_, _, err := f.Append(t.Context(), b, unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, model.ErrOverloaded })
+	require.ErrorIs(t, err, model.ErrOverloaded)
+	res, dropped, err := f.Append(t.Context(), b, unlimited, func(got *model.Batch) (model.AppendResult, error) {
+		want := []model.BatchSeries{b.Series[1], b.Series[3]}
+		want[0].Key = model.AppendKey(nil, labels.FromStrings(nameLabel, "old"))
+		require.Equal(t, &model.Batch{Series: want, T: b.T, V: b.V, Hist: b.Hist, Exemplars: b.Exemplars, Metadata: b.Metadata[1:]}, got)
+		return model.AppendResult{Rejected: []model.Rejection{{Series: 0, Err: model.ErrTooOld}, {Series: 1, Err: model.ErrTooNew}},
+			Undescribed: []model.MetadataRejection{{Metadata: 0, Err: model.ErrBadMetadata}}}, nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, original, fmt.Sprint(b))
+	require.Equal(t, []model.Rejection{{Series: 1, Err: model.ErrTooOld}, {Series: 2, Err: errNoName}, {Series: 3, Err: model.ErrTooNew}}, res.Rejected)
+	require.Equal(t, []model.MetadataRejection{{Metadata: 1, Err: model.ErrBadMetadata}}, res.Undescribed)
+	require.Equal(t, Dropped{Samples: 1, Histograms: 1, Exemplars: 2}, dropped)
+	require.Equal(t, 2.0, testutil.ToFloat64(f.dropped.WithLabelValues("1", "drop")), "the failed attempt does not count")
+	require.Equal(t, 2.0, testutil.ToFloat64(f.changed.WithLabelValues("3", "labeldrop")))
+}
+
+func TestMetadataFollowsNameRules(t *testing.T) {
+	f := newFixture(t, `
+- {source_labels: [job], regex: api, action: keep}
+- {source_labels: [__name__], regex: 'debug_.*|latency_bucket', action: drop}
+- {source_labels: [__name__], regex: 'old_(bucket|sum|count|total)', target_label: __name__, replacement: 'new_$1'}
+- {source_labels: [__name__], regex: 'a', target_label: __name__, replacement: 'b'}`)
+	for _, c := range [][3]string{
+		{"up", "gauge", "up"}, {"debug_x", "histogram", ""}, {"latency", "histogram", "latency"}, {"a", "gauge", "b"},
+		{"old", "histogram", "new"}, {"old", "counter", "new"}, {"old_total", "counter", "new_total"}, {"old", "gauge", "old"},
+	} {
+		for range 2 {
+			got := ""
+			_, _, err := f.Append(t.Context(), &model.Batch{Metadata: []model.Metadata{{Metric: c[0], Type: c[1]}}}, unlimited,
+				func(b *model.Batch) (model.AppendResult, error) {
+					got = b.Metadata[0].Metric
+					return model.AppendResult{}, nil
+				})
+			require.NoError(t, err)
+			require.Equal(t, c[2], got, c)
+		}
+	}
+}
+
+func TestCollisionsAreReported(t *testing.T) {
+	f := newFixture(t, `[{regex: id, action: labeldrop}]`)
+	series := func(name, id string) labels.Labels { return labels.FromStrings(nameLabel, name, "id", id) }
+	f.stored(batchOf(series("a", "1"), series("a", "1"), series("b", "1")))
+	require.Empty(t, f.logged.String(), "a repeated series is no collision")
+	require.Len(t, f.stored(batchOf(series("c", "1"), series("c", "2"), series("c", ""))), 3)
+	require.Equal(t, 2.0, testutil.ToFloat64(f.collisions))
+	require.Contains(t, f.logged.String(), `id=\"2\"`)
+}
+
+func TestReloadKeepsStateOfEqualRules(t *testing.T) {
+	const rules = `[{source_labels: [__name__], regex: a, action: drop}]`
+	f, b := newFixture(t, rules), batchOf(labels.FromStrings(nameLabel, "a"))
+	require.Empty(t, f.stored(b))
+	f.Set(parseRules(t, rules), 1<<20)
+	require.Empty(t, f.stored(b))
+	require.Equal(t, 1.0, testutil.ToFloat64(f.misses))
+	require.Equal(t, 2.0, testutil.ToFloat64(f.dropped))
+	f.Set(parseRules(t, strings.Replace(rules, "regex: a", "regex: b", 1)), 1<<20)
+	require.Len(t, f.stored(b), 1)
+	require.Zero(t, testutil.ToFloat64(f.dropped))
+	f.Set(nil, 1<<20)
+	require.Len(t, f.stored(b), 1)
+	require.Zero(t, testutil.CollectAndCount(f.dropped))
+}
+
+// TestCacheSurvivesExplosion floods the cache with series that share an outcome, and with series that
+// each have their own.
+func TestCacheSurvivesExplosion(t *testing.T) {
+	for _, rules := range []string{`[{regex: id, action: labeldrop}]`, `[{source_labels: [id], target_label: copy}]`} {
+		f, next := newFixture(t, rules), 0
+		const limit = 128 << 10
+		f.Set(parseRules(t, rules), limit)
+		generate := func(n int, label string) *model.Batch {
+			b := &model.Batch{}
+			for range n {
+				next++
+				b.Add(labels.FromStrings(nameLabel, "m", label, fmt.Sprint(next)), time.UnixMilli(1), 1)
+			}
+			return b
+		}
+		misses := func(b *model.Batch) int {
+			before := testutil.ToFloat64(f.misses)
+			f.stored(b)
+			return int(testutil.ToFloat64(f.misses) - before)
+		}
+		known := generate(2000, "instance")
+		require.Equal(t, 2000, misses(known))
+		for range 8 {
+			require.Zero(t, misses(known))
+			f.stored(generate(5000, "id"))
+			c := f.rules.Load().cache
+			require.LessOrEqual(t, len(c.mu.slots)*slotBytes+c.mu.outcomeBytes, limit)
+			f.time.Advance(31 * time.Second)
+		}
+
+		f.time.Advance((idleMinutes + 1) * time.Minute)
+		replaced := generate(4000, "instance") // These fit only if the idle series are evicted.
+		f.stored(replaced)
+		f.stored(replaced)
+		require.Zero(t, misses(replaced))
+	}
+}
+
+func TestCostIsBounded(t *testing.T) {
+	f := newFixture(t, `
+- {source_labels: [long], regex: (.+), target_label: long, replacement: '`+strings.Repeat("${1}", 40)+`'}
+- {regex: 'l(\d+)', action: labelmap}`)
+	many := []string{nameLabel, "m"}
+	for i := range maxMappedLabels {
+		many = append(many, fmt.Sprint("l", i), "v")
+	}
+	b := batchOf(labels.FromStrings(nameLabel, "m", "long", strings.Repeat("x", 500_000)), labels.FromStrings(many...))
+	res, _, err := f.Append(t.Context(), b, unlimited, nil)
+	require.NoError(t, err)
+	require.Equal(t, []model.Rejection{{Series: 0, Err: errTooLong}, {Series: 1, Err: errTooMany}}, res.Rejected)
+
+	errMemory := errors.New("out of memory")
+	b = batchOf(slices.Repeat([]labels.Labels{labels.FromStrings(nameLabel, "m", "long", strings.Repeat("x", 1000))}, 100)...)
+	_, _, err = f.Append(t.Context(), b, func(total int64) error {
+		if total > 1<<20 {
+			return errMemory
+		}
+		return nil
+	}, nil)
+	require.ErrorIs(t, err, errMemory)
+}
+
+func BenchmarkAppend(b *testing.B) {
+	batch := &model.Batch{}
+	for i := range 2000 {
+		batch.Add(labels.FromStrings(nameLabel, fmt.Sprint("http_request_duration_seconds_", i%40), "a", "x", "cluster", "eu-west-1", "handler", "/api/v1/query",
+			"instance", fmt.Sprint("10.0.0.", i/40, ":9090"), "job", "api", "method", "GET", "user_id", "200"), time.UnixMilli(1), 1)
+	}
+	for _, mode := range []string{"cached", "new"} {
+		b.Run(mode, func(b *testing.B) {
+			f := newFixture(b, everyAction)
+			for b.Loop() {
+				if mode == "new" {
+					f.rules.Load().cache = newCache(1<<20, f.time.Now())
+				}
+				_, _, _ = f.Append(b.Context(), batch, unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, nil })
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(batch.Series)), "ns/series")
+		})
+	}
+}

@@ -1,0 +1,110 @@
+package relabeler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	nameLabel = commonmodel.MetricNameLabel
+	// maxMappedLabels limits the input of the labelmap action, which takes quadratic time.
+	maxMappedLabels = 1000
+)
+
+// The reasons why relabeling rejects a series.
+var (
+	errNoName  = fmt.Errorf("%w: write-relabel-configs removed the metric name", model.ErrBadLabels)
+	errTooLong = fmt.Errorf("%w: write-relabel-configs made the labels longer than %d bytes", model.ErrBadLabels, model.MaxLabels)
+	errTooMany = fmt.Errorf("%w: the labelmap action of write-relabel-configs accepts at most %d labels", model.ErrBadLabels, maxMappedLabels)
+)
+
+// Evaluate applies validated rules to one series, and calls step for each rule that changes or drops
+// it. The labels of a dropped series are empty. An error wraps model.ErrBadLabels, and means that the
+// series must be rejected.
+func Evaluate(rules []*relabel.Config, ls labels.Labels, step func(rule int, after labels.Labels)) (labels.Labels, error) {
+	b := labels.NewBuilder(ls)
+	for i, rule := range rules {
+		if rule.Action == relabel.LabelMap && ls.Len() > maxMappedLabels {
+			return ls, errTooMany
+		}
+		if !relabel.ProcessBuilder(b, rule) {
+			step(i, labels.EmptyLabels())
+			return labels.EmptyLabels(), nil
+		}
+		if IsFilter(rule) {
+			continue
+		}
+		size := 0
+		b.Range(func(l labels.Label) { size += len(l.Name) + len(l.Value) })
+		if size > model.MaxLabels { // Labels panics on very long values.
+			return ls, errTooLong
+		}
+		if after := b.Labels(); !labels.Equal(after, ls) {
+			ls = after
+			step(i, ls)
+		}
+		b.Reset(ls)
+	}
+	if !ls.Has(nameLabel) {
+		return ls, errNoName
+	}
+	return ls, nil
+}
+
+// IsFilter reports whether a rule drops series. All other rules change labels.
+func IsFilter(rule *relabel.Config) bool {
+	switch rule.Action {
+	case relabel.Drop, relabel.Keep, relabel.DropEqual, relabel.KeepEqual:
+		return true
+	}
+	return false
+}
+
+// nameRules returns the rules that read and write only the metric name.
+func nameRules(rules []*relabel.Config) []*relabel.Config {
+	return slices.DeleteFunc(slices.Clone(rules), func(rule *relabel.Config) bool {
+		writesName := rule.TargetLabel == nameLabel || rule.Action == relabel.Drop || rule.Action == relabel.Keep
+		return !writesName || !slices.Equal(rule.SourceLabels, commonmodel.LabelNames{nameLabel})
+	})
+}
+
+// familyName returns the name of a metric family after nameRules, or "" if they drop all of its
+// metrics. Metadata has no labels and can arrive without its series, so other rules cannot apply to it.
+func familyName(rules []*relabel.Config, m *model.Metadata) string {
+	family := ""
+	for _, suffix := range suffixes(m) {
+		ls, err := Evaluate(rules, labels.FromStrings(nameLabel, m.Metric+suffix), func(int, labels.Labels) {})
+		if err != nil || ls.IsEmpty() {
+			continue
+		}
+		if name, ok := strings.CutSuffix(ls.Get(nameLabel), suffix); ok && name != "" {
+			return name
+		}
+		family = m.Metric // The metric has left the family.
+	}
+	return family
+}
+
+// suffixes returns what the names of a family's metrics can add to the name of the family.
+func suffixes(m *model.Metadata) []string {
+	switch {
+	case m.Type == "histogram":
+		return []string{"_bucket", "_count", "_sum", ""}
+	case m.Type == "gaugehistogram":
+		return []string{"_bucket", "_gcount", "_gsum", ""}
+	case m.Type == "summary":
+		return []string{"_count", "_sum", ""}
+	case m.Type == "counter" && !strings.HasSuffix(m.Metric, "_total"):
+		return []string{"_total", ""}
+	case m.Type == "info" && !strings.HasSuffix(m.Metric, "_info"):
+		return []string{"_info", ""}
+	}
+	return []string{""}
+}
