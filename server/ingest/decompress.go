@@ -20,27 +20,41 @@ const (
 	maxTextMemory     = 6 << 20
 )
 
-// decompress returns the whole body. It measures a gzip body first, so that memory of the exact size
-// is reserved before it is allocated.
+// decompress returns the whole body. It measures a compressed body first, so that memory of the exact
+// size is reserved before it is allocated.
 func (r *Request) decompress(encoding string, body []byte) ([]byte, error) {
+	var z interface {
+		io.Reader
+		Reset(io.Reader) error
+	}
 	switch encoding = strings.ToLower(encoding); encoding {
 	case "", "identity":
 		r.budget.decoded = int64(len(body))
 		return body, nil
 	case "gzip":
+		z = new(gzip.Reader)
+	case "zstd":
+		if err := r.reserveZstdWindow(body); err != nil {
+			return nil, err
+		}
+		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1))
+		if err != nil {
+			return nil, err
+		}
+		defer d.Close()
+		z = d
 	default:
-		return nil, fmt.Errorf("%w: content encoding %.100q; expected gzip", ErrUnsupported, encoding)
+		return nil, fmt.Errorf("%w: content encoding %.100q; expected gzip or zstd", ErrUnsupported, encoding)
 	}
-	z, err := gzip.NewReader(bytes.NewReader(body))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+	if err := z.Reset(bytes.NewReader(body)); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrMalformed, encoding, err)
 	}
 	size, err := io.CopyN(io.Discard, z, r.budget.maxBody+1)
 	if size > r.budget.maxBody {
 		return nil, errDecodedSize(r.budget.maxBody)
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%w: gzip: %w", ErrMalformed, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrMalformed, encoding, err)
 	}
 	if err := r.Reserve(size); err != nil {
 		return nil, err
@@ -54,18 +68,26 @@ func (r *Request) decompress(encoding string, body []byte) ([]byte, error) {
 	return plain, err
 }
 
+// reserveZstdWindow reserves the memory that a zstd decoder allocates for body, if body is zstd.
+func (r *Request) reserveZstdWindow(body []byte) error {
+	window, err := zstdWindow(body)
+	if err != nil {
+		return err
+	}
+	if err := r.Reserve(window); err != nil {
+		return fmt.Errorf("zstd window of %d bytes: %w", window, err)
+	}
+	return nil
+}
+
 func errDecodedSize(limit int64) error {
 	return fmt.Errorf("%w: the body decompresses to more than %d bytes; send smaller batches or raise max-body-bytes", ErrTooLarge, limit)
 }
 
 // openText returns a reader of the text in body, which may be compressed with gzip or zstd.
 func (r *Request) openText(body []byte) (io.Reader, error) {
-	window, err := zstdWindow(body)
-	if err != nil {
+	if err := r.reserveZstdWindow(body); err != nil {
 		return nil, err
-	}
-	if err := r.Reserve(window); err != nil {
-		return nil, fmt.Errorf("zstd window of %d bytes: %w", window, err)
 	}
 	plain, err := textfile.NewReader(bytes.NewReader(body))
 	if err != nil {

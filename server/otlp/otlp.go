@@ -33,6 +33,7 @@ func New(in *ingest.Handler, attributes []string) *Handler {
 	promoted := prometheusremotewrite.NewPromoteResourceAttributes(config.OTLPConfig{PromoteResourceAttributes: attributes})
 	return &Handler{in: in, shared: shared, settings: prometheusremotewrite.Settings{
 		AddMetricSuffixes:                    true,
+		AllowDeltaTemporality:                true,
 		PromoteResourceAttributes:            promoted,
 		LabelNameUnderscoreSanitization:      config.DefaultOTLPConfig.LabelNameUnderscoreSanitization,
 		LabelNamePreserveMultipleUnderscores: config.DefaultOTLPConfig.LabelNamePreserveMultipleUnderscores,
@@ -47,7 +48,7 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) bool {
 	}
 	var res result
 	h.in.Receive(ctx, func(r *ingest.Request, body []byte) (err error) {
-		if res, err = h.store(r, otlphttp.ContentType(ctx), body); err == nil && res.rejected > 0 && res.rejected == res.points {
+		if res, err = h.store(r, otlphttp.ContentType(ctx), body, 0); err == nil && res.rejected > 0 && res.rejected == res.points {
 			return fmt.Errorf("%w: %s", ingest.ErrMalformed, res.message())
 		}
 		return err
@@ -58,6 +59,18 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) bool {
 		otlphttp.ConvertError(ctx)
 	}
 	return true
+}
+
+// Store stores an uncompressed export request that did not arrive over HTTP. contentType is
+// application/x-protobuf or application/json. Data points without a timestamp get defaultTS, in
+// milliseconds, or are rejected if it is not positive. If anything is rejected, the rest is stored and
+// the error wraps ingest.ErrMalformed.
+func (h *Handler) Store(r *ingest.Request, contentType string, body []byte, defaultTS int64) error {
+	res, err := h.store(r, contentType, body, defaultTS)
+	if err == nil && res.reason != nil {
+		return fmt.Errorf("%w: %s", ingest.ErrMalformed, res.message())
+	}
+	return err
 }
 
 // result is the outcome of a request that was decoded and passed to the storage.
@@ -74,12 +87,12 @@ func (r result) message() string {
 	return fmt.Sprintf("%d of %d data points were rejected; first error: %.2000s", r.rejected, r.points, r.reason.Error())
 }
 
-func (h *Handler) store(r *ingest.Request, contentType string, body []byte) (result, error) {
+func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defaultTS int64) (result, error) {
 	md, err := decode(contentType, body, r.Reserve)
 	if err != nil {
 		return result{}, err
 	}
-	p := prepare(md, h.shared)
+	p := prepare(md, h.shared, defaultTS)
 	if err := r.Expand(p.expansion); err != nil {
 		return result{}, err
 	}
@@ -97,10 +110,20 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte) (res
 		return result{}, err
 	}
 	res := result{points: p.removed + len(p.points), rejected: p.removed, reason: cmp.Or(p.firstErr, firstError(untranslated), r.FirstRejection())}
+	withoutSeries := p.removed
 	for _, point := range p.points {
 		if point.rejected || !point.appended {
 			res.rejected++
 		}
+		if !point.appended {
+			withoutSeries++
+		}
+	}
+	if withoutSeries > 0 && res.reason == nil {
+		res.reason = errUntranslated
+	}
+	for range withoutSeries { // The appender has counted and logged the other rejections.
+		r.Reject(nil, res.reason)
 	}
 	return res, nil
 }

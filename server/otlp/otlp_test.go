@@ -133,7 +133,7 @@ func TestRefusals(t *testing.T) {
 		code       int
 	}{
 		{"text/plain", "", 415}, {typeJSON, "{", 400}, {typeProtobuf, "x", 400},
-		{typeJSON, request(`{"name":"s","sum":{"aggregationTemporality":1,"dataPoints":[` + validPoint + `]}}`), 400},
+		{typeJSON, request(`{"name":"s","sum":{"aggregationTemporality":0,"dataPoints":[` + validPoint + `]}}`), 400},
 	} {
 		if ctx, _ := ours(t, c.kind, []byte(c.body), false); ctx.Response.StatusCode() != c.code {
 			t.Errorf("%s %.60s: %d %s", c.kind, c.body, ctx.Response.StatusCode(), ctx.Response.Body())

@@ -68,11 +68,11 @@ func partialSuccess(t *testing.T, kind string, ctx *fasthttp.RequestCtx) pmetric
 func TestPartialSuccess(t *testing.T) {
 	for message, metrics := range map[string][]string{
 		"3 observations found in buckets, but the Count field is 4": {invalidHistogram, gauge(validPoint)},
-		"no timestamp":           {gauge(`{"asInt":"2"}`, validPoint)},
-		"empty key":              {gauge(`{"timeUnixNano":"1","attributes":[{}]}`, validPoint)},
-		"cumulative temporality": {`{"name":"s","sum":{"aggregationTemporality":1,"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
-		"scale":                  {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","scale":-5`, 1), gauge(validPoint)},
-		"normalization":          {`{"gauge":{"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
+		"no timestamp":        {gauge(`{"asInt":"2"}`, validPoint)},
+		"empty key":           {gauge(`{"timeUnixNano":"1","attributes":[{}]}`, validPoint)},
+		"invalid temporality": {`{"name":"s","sum":{"aggregationTemporality":0,"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
+		"scale":               {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","scale":-5`, 1), gauge(validPoint)},
+		"normalization":       {`{"gauge":{"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
 	} {
 		document := request(metrics...)
 		for kind, body := range map[string][]byte{typeJSON: []byte(document), typeProtobuf: toProto(t, document)} {

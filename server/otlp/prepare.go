@@ -37,6 +37,7 @@ type point struct {
 // start timestamp is 1 + the index in points, and the timestamp is the index in resources. The
 // translator then generates one target_info sample per resource, with a start timestamp of 0.
 type plan struct {
+	defaultTS int64 // milliseconds, for points without a timestamp; they are invalid unless it is positive
 	points    []point
 	resources []int // per resource, the index of its first point; then len(points)
 	removed   int   // invalid points, which are not in points
@@ -54,17 +55,18 @@ type dataPoint interface {
 }
 
 var (
-	errNoTimestamp = errors.New("the data point has no timestamp (time_unix_nano)")
-	errTemporality = errors.New("invalid temporality and type combination; only cumulative temporality is supported")
-	errLabelSize   = fmt.Errorf("the name and the attributes are longer than %d bytes", model.MaxLabels)
-	errEmptyKey    = errors.New("an attribute has an empty key")
-	errScale       = fmt.Errorf("the scale of an exponential histogram must be at least %d", histogram.ExponentialSchemaMin)
+	errNoTimestamp  = errors.New("the data point has no timestamp (time_unix_nano)")
+	errTemporality  = errors.New("invalid temporality: aggregation_temporality must be cumulative or delta")
+	errUntranslated = errors.New("the data point cannot be translated to a sample")
+	errLabelSize    = fmt.Errorf("the name and the attributes are longer than %d bytes", model.MaxLabels)
+	errEmptyKey     = errors.New("an attribute has an empty key")
+	errScale        = fmt.Errorf("the scale of an exponential histogram must be at least %d", histogram.ExponentialSchemaMin)
 )
 
 // prepare removes the invalid data points from md and returns the plan of the others. The resource
 // attributes in shared become labels of every series of their resource.
-func prepare(md pmetric.Metrics, shared map[string]bool) *plan {
-	p := &plan{}
+func prepare(md pmetric.Metrics, shared map[string]bool, defaultTS int64) *plan {
+	p := &plan{defaultTS: defaultTS}
 	md.ResourceMetrics().RemoveIf(func(rm pmetric.ResourceMetrics) bool {
 		attributes := rm.Resource().Attributes()
 		size, sharedSize := mapSize(attributes), int64(0)
@@ -143,7 +145,7 @@ func (p *plan) addPoint(dp dataPoint, samples int, sharedSize int64) error {
 	size := mapSize(attributes)
 	_, emptyKey := attributes.Get("")
 	switch {
-	case dp.Timestamp() == 0:
+	case dp.Timestamp() == 0 && p.defaultTS <= 0:
 		return errNoTimestamp
 	case sharedSize+size > model.MaxLabels:
 		return errLabelSize
@@ -152,14 +154,18 @@ func (p *plan) addPoint(dp dataPoint, samples int, sharedSize int64) error {
 	}
 	const ms = pcommon.Timestamp(time.Millisecond)
 	p.expansion += int64(samples)*(sampleOverhead+sharedSize+size) + labelWork(attributes.Len(), size)
-	p.points = append(p.points, point{start: int64(dp.StartTimestamp()) / int64(ms), t: int64(dp.Timestamp()) / int64(ms)})
+	t := p.defaultTS
+	if dp.Timestamp() != 0 {
+		t = int64(dp.Timestamp()) / int64(ms)
+	}
+	p.points = append(p.points, point{start: int64(dp.StartTimestamp()) / int64(ms), t: t})
 	dp.SetStartTimestamp(pcommon.Timestamp(len(p.points)) * ms)
 	dp.SetTimestamp(pcommon.Timestamp(len(p.resources)) * ms)
 	return nil
 }
 
 func checkTemporality(t pmetric.AggregationTemporality) error {
-	if t != pmetric.AggregationTemporalityCumulative {
+	if t != pmetric.AggregationTemporalityCumulative && t != pmetric.AggregationTemporalityDelta {
 		return errTemporality
 	}
 	return nil

@@ -1,0 +1,94 @@
+package otlp
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/ingest"
+)
+
+func newIngest(t *testing.T, o *ingest.Options) (*ingest.Handler, *querytest.Store) {
+	t.Helper()
+	s := querytest.New()
+	in, err := ingest.New(s, o)
+	require.NoError(t, err)
+	return in, s
+}
+
+func jsonRequest(encoding string, body []byte) *fasthttp.RequestCtx {
+	ctx := &fasthttp.RequestCtx{}
+	ctx.Request.Header.SetMethod("POST")
+	ctx.Request.SetRequestURI(Path)
+	ctx.Request.Header.SetContentType(typeJSON)
+	ctx.Request.Header.SetContentEncoding(encoding)
+	ctx.Request.SetBody(body)
+	return ctx
+}
+
+func TestZstd(t *testing.T) {
+	z, err := zstd.NewWriter(nil)
+	require.NoError(t, err)
+	valid := z.EncodeAll([]byte(export), nil)
+	badChecksum := bytes.Clone(valid)
+	badChecksum[len(valid)-1]++
+	_, want := ours(t, typeJSON, []byte(export), false)
+	for name, c := range map[string]struct {
+		body    []byte
+		code    int
+		message string
+	}{
+		"one frame":     {valid, 200, ""},
+		"two frames":    {z.EncodeAll([]byte(export[100:]), z.EncodeAll([]byte(export[:100]), nil)), 200, ""},
+		"truncated":     {valid[:len(valid)/2], 400, "truncated or corrupt"},
+		"bad checksum":  {badChecksum, 400, "zstd"},
+		"not zstd":      {[]byte(export), 400, "zstd"},
+		"too large":     {z.EncodeAll(make([]byte, 1<<20+1), nil), 413, "decompresses to more than"},
+		"512MiB window": {[]byte("\x28\xb5\x2f\xfd\x00\x98\x01\x00\x00"), 413, "zstd window"},
+	} {
+		in, s := newIngest(t, &ingest.Options{MaxBodyBytes: 1 << 20})
+		ctx := jsonRequest("zstd", c.body)
+		New(in, []string{"service.name"}).Handle(ctx)
+		require.Equal(t, c.code, ctx.Response.StatusCode(), "%s: %s", name, ctx.Response.Body())
+		require.Contains(t, string(ctx.Response.Body()), c.message, name)
+		if c.code == 200 {
+			require.Equal(t, dump(t, want), dump(t, s), name)
+		} else {
+			require.Empty(t, dump(t, s), name)
+		}
+	}
+}
+
+func TestPartialSuccessIsLoggedAndCounted(t *testing.T) {
+	var log bytes.Buffer
+	reg := prometheus.NewRegistry()
+	in, _ := newIngest(t, &ingest.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Registerer: reg})
+	ctx := jsonRequest("", []byte(request(gauge(`{"asInt":"2"}`, `{"asInt":"3"}`, validPoint))))
+	New(in, nil).Handle(ctx)
+	require.EqualValues(t, 2, partialSuccess(t, typeJSON, ctx).RejectedDataPoints())
+	require.Equal(t, 1, strings.Count(log.String(), "no timestamp"), log.String())
+	require.NoError(t, testutil.GatherAndCompare(reg, strings.NewReader(`
+		# HELP strandline_ingest_rejected_series_total Total number of series in write requests that were fully or partially rejected.
+		# TYPE strandline_ingest_rejected_series_total counter
+		strandline_ingest_rejected_series_total 2
+	`), "strandline_ingest_rejected_series_total"))
+}
+
+func TestStoreUsesDefaultTimestamp(t *testing.T) {
+	in, s := newIngest(t, nil)
+	in.Receive(jsonRequest("", []byte(request(gauge(`{"asInt":"2"}`, validPoint), invalidHistogram))), func(r *ingest.Request, body []byte) error {
+		err := New(in, nil).Store(r, typeJSON, body, 1700000001000)
+		require.ErrorIs(t, err, ingest.ErrMalformed)
+		require.ErrorContains(t, err, "1 of 3 data points were rejected")
+		return nil
+	})
+	require.Equal(t, []int64{1700000000000, 1700000001000}, parseExport(t, []byte(dump(t, s)))["g"])
+}
