@@ -23,6 +23,7 @@ type Config struct {
 	Data, Listen, LogLevel, TLSCert, TLSKey, AuditLog string
 	Hosts                                             []string
 	OTLPResourceAttributes                            []string
+	InfluxBucketLabel, InfluxValueSuffix              bool
 	CORSOrigin                                        *regexp.Regexp // nil: none
 	SelfAlerts                                        bool
 	Insecure                                          bool

@@ -17,29 +17,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// LineProtocol is what InfluxDB takes, and Telegraf and many scripts write. It is never guessed.
+// LineProtocol is the InfluxDB line protocol. Guess never returns it.
 const LineProtocol Format = "influx"
 
-// precisionOf returns the unit of times by its name in a request to InfluxDB.
-func precisionOf(name string) (time.Duration, error) {
-	switch strings.ToLower(name) {
-	case "", "ns", "n":
-		return time.Nanosecond, nil
-	case "us", "u", "µ":
-		return time.Microsecond, nil
-	case "ms":
-		return time.Millisecond, nil
-	case "s":
-		return time.Second, nil
-	case "m":
-		return time.Minute, nil
-	case "h":
-		return time.Hour, nil
-	}
-	return 0, fmt.Errorf("%w: precision: expected ns, us, ms, s, m or h, got %.100q", ErrMalformed, name)
-}
-
-// BadLines tells of lines that could not be read; all others were.
+// BadLines reports the lines that could not be parsed. All other lines were parsed.
 type BadLines struct {
 	Count int
 	First error // it names the line
@@ -59,20 +40,33 @@ func (e *BadLines) add(err error) {
 	}
 }
 
-// ParseLineProtocol reads InfluxDB line protocol with timestamps in unit (zero: nanoseconds), and
-// passes the samples to emit in batches. A batch is valid until emit returns. A field becomes the
-// metric measurement_field, or measurement if the field is named value. Booleans become 1 and 0, and
-// string fields are ignored. Invalid lines are skipped and reported at the end in a *BadLines. An error
-// from emit stops the parser and is returned.
+// ParseLineProtocol is ParseInflux with the default naming and with timestamps in unit.
 func ParseLineProtocol(r io.Reader, unit time.Duration, defaultTS int64, emit func(*model.Batch) error) error {
-	p := lineParser{unit: cmp.Or(unit, time.Nanosecond), defaultTS: defaultTS, out: newTextBatch(emit)}
-	return p.parse(r)
+	return ParseInflux(r, TextOptions{Precision: unit, DefaultTimestamp: defaultTS}, InfluxNaming{}, emit)
+}
+
+// ParseInflux reads InfluxDB line protocol and passes the samples to emit in batches. A batch is valid
+// until emit returns. It ignores o.Format.
+//
+// Each field becomes a metric, named as described by InfluxNaming. Booleans become 1 and 0, and string
+// fields are ignored. Invalid lines, including those whose timestamp has the wrong precision, are
+// skipped and reported at the end in a *BadLines. An error from emit stops the parser and is returned.
+func ParseInflux(r io.Reader, o TextOptions, naming InfluxNaming, emit func(*model.Batch) error) error {
+	out := newTextBatch(emit)
+	out.extra = o.extraLabels(naming, nil)
+	return newLineParser(o, naming, out).parse(r)
+}
+
+func newLineParser(o TextOptions, naming InfluxNaming, out *textBatch) *lineParser {
+	return &lineParser{unit: cmp.Or(o.Precision, time.Nanosecond), defaultTS: o.DefaultTimestamp, naming: naming, plausible: plausibleTimes(), out: out}
 }
 
 // lineParser parses line protocol.
 type lineParser struct {
 	unit      time.Duration
 	defaultTS int64
+	naming    InfluxNaming
+	plausible secondsRange
 	out       *textBatch
 	// truncated, if not nil, is called for each sample whose timestamp is finer than milliseconds.
 	truncated func(key []byte, ms, nanoseconds int64)
@@ -152,7 +146,7 @@ func (p *lineParser) readPoint() error {
 		}
 		if v, ok := number(value); ok {
 			f := field{value: v}
-			if string(key) != "value" {
+			if p.naming.ValueSuffix || string(key) != "value" {
 				f.suffix = "_" + string(key)
 			}
 			p.fields = append(p.fields, f)
@@ -160,7 +154,7 @@ func (p *lineParser) readPoint() error {
 	}
 }
 
-// number returns a field as a float; false for texts.
+// number returns a field as a float, or false for a string field.
 func number(v lineprotocol.Value) (float64, bool) {
 	switch v.Kind() {
 	case lineprotocol.Float:
@@ -185,18 +179,13 @@ func (p *lineParser) readTime() error {
 		return err
 	}
 	n, err := strconv.ParseInt(string(raw), 10, 64)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case p.unit < time.Millisecond:
-		p.ms, p.nanoseconds, p.precise = n/int64(time.Millisecond/p.unit), n*int64(p.unit), true
-		return nil
 	}
-	each := int64(p.unit / time.Millisecond)
-	if n > farthest/each || n < -farthest/each {
-		return fmt.Errorf("timestamp %d is out of range: check that its precision is %s", n, p.unit)
+	if p.ms, err = toMilliseconds(n, p.unit, p.plausible); err != nil {
+		return fmt.Errorf("measurement %.100q: %w", p.measurement, err)
 	}
-	p.ms = n * each
+	p.nanoseconds, p.precise = n*int64(p.unit), p.unit < time.Millisecond
 	return nil
 }
 

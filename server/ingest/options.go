@@ -20,6 +20,7 @@ type Options struct {
 	// Default: eight times MaxBodyBytes. One request may use six times MaxBodyBytes.
 	Memory         *semaphore.Weighted
 	RequestTimeout time.Duration         // for storing; default 30 s
+	Influx         InfluxNaming          // how line protocol is mapped to series
 	Logger         *slog.Logger          // nil: discard
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
 }

@@ -44,20 +44,47 @@ func (t *Texts) Handle(ctx *fasthttp.RequestCtx) bool {
 		t.h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "send samples with POST")
 		return true
 	}
+	if path := string(ctx.Path()); path == pathInflux || path == pathInflux2 {
+		ctx.Response.Header.Set(HeaderInfluxNaming, t.h.o.Influx.header())
+	}
 	params, err := textParamsOf(ctx)
 	if err == nil {
-		err = t.h.serve(ctx, func(r *Request) error { return r.text(ctx.PostBody(), params) })
+		err = t.h.serve(ctx, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
 	}
 	t.h.conclude(ctx, protocolText, err)
 	return true
 }
 
+// TextOptions describe how to read a text.
+type TextOptions struct {
+	Format           Format        // empty: detect it with Guess
+	Precision        time.Duration // unit of timestamps in line protocol; default nanoseconds
+	DefaultTimestamp int64         // in milliseconds, for samples without a timestamp
+	// DB and Bucket are the InfluxDB database and bucket. DB becomes the label db, and Bucket becomes
+	// the label bucket if InfluxNaming.BucketLabel is set. A tag of the same name takes precedence,
+	// because it may be all that distinguishes two series.
+	DB, Bucket string
+}
+
+// extraLabels returns the labels to add to every series, sorted by name.
+func (o *TextOptions) extraLabels(naming InfluxNaming, overrides map[string]string) []extraLabel {
+	extra := map[string]extraLabel{}
+	if o.DB != "" {
+		extra["db"] = extraLabel{Label: labels.Label{Name: "db", Value: o.DB}}
+	}
+	if o.Bucket != "" && naming.BucketLabel {
+		extra["bucket"] = extraLabel{Label: labels.Label{Name: "bucket", Value: o.Bucket}}
+	}
+	for name, value := range overrides {
+		extra[name] = extraLabel{labels.Label{Name: name, Value: value}, true}
+	}
+	return slices.SortedFunc(maps.Values(extra), func(a, b extraLabel) int { return strings.Compare(a.Name, b.Name) })
+}
+
 // textParams are the URL parameters of a request with a text body.
 type textParams struct {
-	format    Format        // empty: detect it
-	unit      time.Duration // of timestamps in line protocol
-	defaultTS int64         // milliseconds, for samples without a timestamp
-	extra     []extraLabel  // sorted by name
+	TextOptions
+	overrides map[string]string // labels that replace those of every series
 }
 
 func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
@@ -65,72 +92,86 @@ func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
 	case "deflate", "br", "snappy": // gzip and zstd are detected from the body, and some scripts put a charset here.
 		return nil, fmt.Errorf("%w: content encoding %q; expected gzip or zstd; send remote write requests to /api/v1/write", ErrUnsupported, encoding)
 	}
-	p := &textParams{unit: time.Nanosecond, defaultTS: time.Now().UnixMilli()}
+	p := &textParams{TextOptions{DefaultTimestamp: time.Now().UnixMilli()}, map[string]string{}}
 	if path := string(ctx.Path()); path == pathInflux || path == pathInflux2 {
-		p.format = LineProtocol
+		p.Format = LineProtocol
 	}
-	extra := map[string]extraLabel{}
 	for name, value := range ctx.QueryArgs().All() {
-		switch string(name) {
-		case "precision":
-			var err error
-			if p.unit, err = precisionOf(string(value)); err != nil {
-				return nil, err
-			}
-		case "db": // A tag named db wins, because it may be all that distinguishes two series.
-			if !extra["db"].override {
-				extra["db"] = extraLabel{Label: labels.Label{Name: "db", Value: string(value)}}
-			}
-		case "rp", "consistency", "org", "orgID", "bucket", "u", "p", "_": // These have no effect.
-		case "extra_label":
-			k, v, ok := strings.Cut(string(value), "=")
-			if !ok {
-				return nil, fmt.Errorf("%w: extra_label: expected name=value", ErrMalformed)
-			}
-			extra[k] = extraLabel{labels.Label{Name: k, Value: v}, true}
-		case "format":
-			p.format = Format(bytes.ToLower(value))
-		case "timestamp":
-			var err error
-			if p.defaultTS, err = strconv.ParseInt(string(value), 10, 64); err != nil {
-				return nil, fmt.Errorf("%w: timestamp: expected milliseconds", ErrMalformed)
-			}
-		default:
-			return nil, fmt.Errorf("%w: unknown parameter %.100q: valid parameters are extra_label, format and timestamp", ErrMalformed, name)
+		if err := p.set(string(name), string(value)); err != nil {
+			return nil, err
 		}
 	}
-	p.extra = slices.SortedFunc(maps.Values(extra), func(a, b extraLabel) int { return strings.Compare(a.Name, b.Name) })
 	return p, nil
 }
 
-// text stores the samples of a text body, batch by batch.
-func (r *Request) text(body []byte, p *textParams) error {
-	in, err := r.openText(body)
-	if err != nil {
-		return err
-	}
-	format := p.format
-	if format == "" {
-		start, err := io.ReadAll(io.LimitReader(in, batchBytes))
-		if err != nil {
-			return err
+func (p *textParams) set(name, value string) (err error) {
+	switch name {
+	case "precision":
+		p.Precision, err = ParsePrecision(value)
+	case "db":
+		p.DB = value
+	case "bucket":
+		p.Bucket = value
+	case "u", "p": // The server has already checked the credentials.
+	case "rp", "consistency", "org", "orgID", "_": // These have no effect.
+	case "extra_label":
+		k, v, ok := strings.Cut(value, "=")
+		if !ok {
+			return fmt.Errorf("%w: extra_label: expected name=value", ErrMalformed)
 		}
-		if format, err = Guess(start); err != nil {
-			return fmt.Errorf("%w: %w", ErrMalformed, err)
+		p.overrides[k] = v
+	case "format":
+		p.Format = Format(strings.ToLower(value))
+	case "timestamp":
+		if p.DefaultTimestamp, err = strconv.ParseInt(value, 10, 64); err != nil {
+			return fmt.Errorf("%w: timestamp: expected milliseconds", ErrMalformed)
 		}
-		in = io.MultiReader(bytes.NewReader(start), in)
+	default:
+		return fmt.Errorf("%w: unknown parameter %.100q: valid parameters are extra_label, format and timestamp", ErrMalformed, name)
 	}
+	return err
+}
+
+// StoreText stores the samples of a text, which may be compressed with gzip or zstd. The error reports
+// both invalid input and rejected series. Other samples of the text may be stored despite an error.
+func (r *Request) StoreText(body []byte, o TextOptions) error {
+	return r.storeText(body, &textParams{TextOptions: o})
+}
+
+func (r *Request) storeText(body []byte, p *textParams) error {
+	return r.storeParsed(p, func(out *textBatch) error { return r.parseText(body, p.TextOptions, out) })
+}
+
+// storeParsed stores the samples that parse adds to a batch, within the limits of the request.
+func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error {
 	out := newTextBatch(r.store)
-	out.budget, out.extra, out.reject = &r.budget, p.extra, r.Reject
-	if format == LineProtocol {
-		parser := lineParser{unit: p.unit, defaultTS: p.defaultTS, out: out}
-		parser.truncated = func(key []byte, ms, exact int64) { r.h.overwrites.observe(r.Context(), key, ms, exact) }
-		err = parser.parse(in)
-	} else {
-		err = parse(format, in, p.defaultTS, out)
-	}
+	out.budget, out.extra, out.reject = &r.budget, p.extraLabels(r.h.o.Influx, p.overrides), r.Reject
+	err := parse(out)
 	if errors.Is(err, ErrMalformed) {
 		r.h.metrics.malformed.Inc()
 	}
 	return errors.Join(err, r.rejections())
+}
+
+func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
+	in, err := r.openText(body)
+	if err != nil {
+		return err
+	}
+	if o.Format == "" {
+		start, err := io.ReadAll(io.LimitReader(in, batchBytes))
+		if err != nil {
+			return err
+		}
+		if o.Format, err = Guess(start); err != nil {
+			return fmt.Errorf("%w: %w", ErrMalformed, err)
+		}
+		in = io.MultiReader(bytes.NewReader(start), in)
+	}
+	if o.Format != LineProtocol {
+		return parse(o.Format, in, o.DefaultTimestamp, out)
+	}
+	parser := newLineParser(o, r.h.o.Influx, out)
+	parser.truncated = func(key []byte, ms, exact int64) { r.h.overwrites.observe(r.Context(), key, ms, exact) }
+	return parser.parse(in)
 }

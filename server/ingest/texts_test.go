@@ -53,7 +53,7 @@ func TestTexts(t *testing.T) {
 		{path: "/api/v2/write?org=o&bucket=b", body: "m value=2 1700000000123456789\n", code: 204, want: `{__name__="m"}`, at: 1700000000123},
 		{path: "/api/v2/write", body: "m value=1 1000000\nm value=\nm value=3 2000000\n", code: 400, want: `{__name__="m"}`, at: 1, says: "failed to parse 1 lines, the rest were stored; first error: at line 2"},
 		{path: "/api/v1/import/prometheus", body: "# HELP a x\ra 1 1700000000000\r", code: 204, want: `{__name__="a"}`, at: 1700000000000},
-		{path: "/write?precision=ms", body: "m value=2 1700000000123456789\n", code: 400, says: "check that its precision is 1ms"},
+		{path: "/write?precision=ms", body: "m value=2 1700000000123456789\n", code: 400, says: "expected ms, but it looks like ns"},
 		{path: "/write?precision=y", body: "m value=2\n", code: 400, says: `{"error":"malformed request: precision: expected`},
 		{path: "/api/v2/write", body: long.String(), code: 400, says: `{"code":"invalid","message":"the compressed input is truncated`},
 		{path: "/query?q=CREATE+DATABASE+%22telegraf%22", code: 200, says: `{"results":[{"statement_id":0}]}`},

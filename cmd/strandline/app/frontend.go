@@ -104,7 +104,10 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
-	f.ingest, err = ingest.New(db, &ingest.Options{MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, Logger: env.log, Registerer: env.reg})
+	f.ingest, err = ingest.New(db, &ingest.Options{
+		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, Logger: env.log, Registerer: env.reg,
+		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
+	})
 	if err != nil {
 		return err
 	}
