@@ -49,6 +49,7 @@ it cannot be compared.`,
 	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
 	fl.Var((*serverURL)(&f.with.server), "with", "URL of the server to compare with; may contain user:password@")
 	fl.StringVar(&f.with.token, "with-token-file", "", "file that contains a bearer token for --with")
+	fl.Var(&f.with.headers, "with-header", `HTTP header to send to --with, such as "X-Scope-OrgID: team-a"; can be repeated`)
 	formatFlag(fl, &f.format, "table", "output format: table or json")
 	fl.StringVar(&f.at, "time", "", "end of the range, as RFC 3339 or Unix seconds, rounded down to a step (default: two minutes ago, so that both servers have the samples)")
 	fl.StringVar(&f.over, "range", "1h", "length of the range, which ends at --time")

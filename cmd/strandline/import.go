@@ -33,6 +33,7 @@ const formatTSDB = "prometheus-tsdb"
 type importFlags struct {
 	server, token, format    string
 	from, fromToken          string
+	fromHeaders              headerFlag
 	match, start, end        string
 	labels                   map[string]string
 	blockLabels, strict, all bool
@@ -63,6 +64,7 @@ server resumes where it stopped.`,
 	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
 	fl.Var((*serverURL)(&f.from), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
 	fl.StringVar(&f.fromToken, "from-token-file", "", "file that contains a bearer token for --from")
+	fl.Var(&f.fromHeaders, "from-header", `HTTP header to send to --from, such as "X-Scope-OrgID: team-a"; can be repeated`)
 	fl.StringVar(&f.match, "match", "", "series selector, for a directory or --from (default: all series)")
 	fl.StringVar(&f.start, "start", "", "start time for a directory or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
 	fl.StringVar(&f.end, "end", "", "end time for a directory or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
@@ -107,12 +109,12 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 
 // fit refuses flags that would have no effect.
 func (f *importFlags) fit(given *pflag.FlagSet, args []string) error {
-	useless := []string{"from-token-file", "match", "start", "end", "label", "block-labels", "strict", "restart"}
+	useless := []string{"from-token-file", "from-header", "match", "start", "end", "label", "block-labels", "strict", "restart"}
 	switch {
 	case f.from != "":
 		useless = []string{"format", "label", "block-labels", "strict"}
 	case f.isFolder(args[0]):
-		useless = useless[:1]
+		useless = useless[:2]
 	}
 	for _, name := range useless {
 		if given.Changed(name) {
@@ -207,7 +209,7 @@ func (f *importFlags) importServer(cmd *cobra.Command, s *transfer.Sender, name 
 		return err
 	}
 	from, err := remotedata.Open(cmd.Context(), &remotedata.Options{
-		URL: f.from, Sign: func(r *http.Request) error { return bearer(r, f.fromToken) },
+		URL: f.from, Sign: func(r *http.Request) error { return f.fromHeaders.apply(r, f.fromToken) },
 		Match: match, MinT: minT, MaxT: maxT,
 	})
 	if err != nil {
@@ -253,6 +255,7 @@ func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source st
 // state returns what is known of an earlier run of the same command. It counts for nothing where the
 // server does not show what was sent, as after its data was removed.
 func (f *importFlags) state(cmd *cobra.Command, source string, parts int) (*transfer.State, error) {
+	source += f.fromHeaders.String() // A header can select the tenant.
 	state, err := transfer.OpenState(statePath(source, f.server, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels)))
 	if err != nil || state.Len() == 0 {
 		return state, err

@@ -24,6 +24,7 @@ import (
 // queryFlags are the flags of the query command.
 type queryFlags struct {
 	server, token, format, at, over, step string
+	headers                               headerFlag
 	trace                                 bool
 	stderr                                io.Writer // for warnings and the trace
 }
@@ -159,7 +160,7 @@ func (f *queryFlags) get(ctx context.Context, path string, form url.Values, data
 }
 
 func (f *queryFlags) do(req *http.Request) (*answer, error) {
-	if err := bearer(req, f.token); err != nil {
+	if err := f.headers.apply(req, f.token); err != nil {
 		return nil, err
 	}
 	res, err := http.DefaultClient.Do(req)
