@@ -1,0 +1,63 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestHeaderFlag(t *testing.T) {
+	var h headerFlag
+	for _, invalid := range []string{"X-Scope-OrgID=a", ": a", "X Y: a", "X: a\nY: b"} {
+		require.Error(t, h.Set(invalid), invalid)
+	}
+	for _, valid := range []string{"x-a:1", "X-A: b: c, d ", "Host: mimir.example"} {
+		require.NoError(t, h.Set(valid))
+	}
+	req := httptest.NewRequest("GET", "/", nil)
+	require.NoError(t, h.apply(req, ""))
+	require.Equal(t, []string{"1", "b: c, d"}, req.Header.Values("X-A"))
+	require.Equal(t, "mimir.example", req.Host)
+}
+
+// tenantProxy forwards requests to target, and fails the test if one has another X-Scope-OrgID.
+func tenantProxy(t *testing.T, target, tenant string) string {
+	u, err := url.Parse(target)
+	require.NoError(t, err)
+	proxy := httputil.NewSingleHostReverseProxy(u)
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("X-Scope-OrgID"); got != tenant {
+			t.Errorf("%s: got the tenant %q, want %q", r.URL.Path, got, tenant)
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func TestHeadersAreSentOnlyToTheOldServer(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	old := tenantProxy(t, start(t, t.TempDir(), "--self-scrape-interval", "0").url, "team-a")
+	destination := tenantProxy(t, start(t, t.TempDir(), "--self-scrape-interval", "0").url, "")
+	req, err := http.NewRequest("POST", old+"/api/v1/import", strings.NewReader(fmt.Sprintf("m 1 %d\n", time.Now().Add(-time.Hour).UnixMilli())))
+	require.NoError(t, err)
+	req.Header.Set("X-Scope-OrgID", "team-a")
+	res, err := http.DefaultClient.Do(req)
+	require.NoError(t, err)
+	require.NoError(t, res.Body.Close())
+
+	const header = "X-Scope-OrgID: team-a"
+	require.Equal(t, "1 samples stored\n", tool(t, "import", "--server", destination, "--from", old, "--from-header", header))
+	rules := filepath.Join(t.TempDir(), "rules.yml")
+	require.NoError(t, os.WriteFile(rules, []byte("groups: [{name: g, rules: [{record: r, expr: m}]}]"), 0o600))
+	require.Contains(t, tool(t, "compare", "--server", destination, "--with", old, "--with-header", header, rules), "1 match")
+}
