@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/influxhttp"
 )
 
 // refusal is why a request is not served, and the answer to it.
@@ -61,12 +63,12 @@ func deny(id auth.Identity, err error, need auth.Role) *refusal {
 	return nil
 }
 
-// credentials returns what the caller shows: the Authorization header or, for want of
-// one on a WebSocket, what is among the subprotocols.
+// credentials returns the Authorization header. If there is none, it returns the equivalent of the
+// credentials in the parameters of an InfluxDB request or in the subprotocols of a WebSocket.
 func credentials(h *fasthttp.RequestHeader, r route) string {
 	shown := h.Peek("Authorization")
-	if token, influx := bytes.CutPrefix(shown, []byte("Token ")); influx { // as InfluxDB's clients call it
-		return "Bearer " + string(token)
+	if len(shown) == 0 && r.role == auth.Write {
+		return influxCredentials(h)
 	}
 	if len(shown) > 0 || r.name != routeLive || !strings.EqualFold(string(h.Peek("Upgrade")), "websocket") {
 		return string(shown)
@@ -76,6 +78,25 @@ func credentials(h *fasthttp.RequestHeader, r route) string {
 		protocols = append(protocols, string(p))
 	}
 	return auth.Authorization(protocols)
+}
+
+// influxCredentials converts the parameters u and p of an InfluxDB path to an Authorization header.
+// Without a user name, p is a token.
+func influxCredentials(h *fasthttp.RequestHeader) string {
+	path, query, _ := bytes.Cut(h.RequestURI(), []byte("?"))
+	if !influxhttp.IsPath(string(path)) {
+		return ""
+	}
+	var args fasthttp.Args
+	args.ParseBytes(query)
+	user, password := string(args.Peek("u")), string(args.Peek("p"))
+	switch {
+	case user != "":
+		return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+	case password != "":
+		return "Bearer " + password
+	}
+	return ""
 }
 
 // refuse answers a request that may not be served, and tells the audit log.

@@ -73,7 +73,7 @@ func (s *Server) wants(h *fasthttp.RequestHeader, n int) bool {
 	if err := u.Parse(h.Host(), h.RequestURI()); err != nil {
 		return false
 	}
-	r := s.routeOf(string(h.Method()), string(u.Path()))
+	r := s.routeOfURI(string(h.Method()), u)
 	id, why := s.authorize(h, r)
 	return why == nil && r.role != "" && n <= s.o.MaxBody && s.quotas.Over(id.Caller(), r.reads()) == ""
 }

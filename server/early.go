@@ -37,7 +37,7 @@ func (s *Server) endEarly() {
 // unmounted answers a request that needs the storage, of a server that had none when it came.
 func (s *Server) unmounted(ctx *fasthttp.RequestCtx, path string, r route) {
 	switch e := s.early.Load(); {
-	case e == nil, path == "/-/ready", strings.HasPrefix(path, "/api/v1/status/"), strings.HasPrefix(path, "/api/v1/cluster/"): // they ask how things stand
+	case e == nil, isReadyPath(path), strings.HasPrefix(path, "/api/v1/status/"), strings.HasPrefix(path, "/api/v1/cluster/"): // they ask how things stand
 	case s.heldUp():
 	case e.handle(ctx, r):
 		return

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/influxhttp"
 	"github.com/strandline-db/strandline/server/internal/otlphttp"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/tracing"
@@ -33,6 +34,15 @@ const (
 	routePage   = "page"
 	routeOther  = "other" // not in the route table
 )
+
+// routeOfURI is routeOf for a request with its parameters. An InfluxQL statement has the same route
+// with GET as with POST.
+func (s *Server) routeOfURI(method string, u *fasthttp.URI) route {
+	if influxhttp.IsGetQuery(method, u) {
+		method = fasthttp.MethodPost
+	}
+	return s.routeOf(method, string(u.Path()))
+}
 
 // routeOf looks a request up in the route table, api.Routes.
 func (s *Server) routeOf(method, path string) route {
@@ -65,7 +75,7 @@ func unlistedRoute(path string) route {
 // needsMount reports whether a request for path cannot be served until the handlers are mounted.
 func (r route) needsMount(path string) bool {
 	builtIn := r.service == api.ServiceServer || r.service == api.ServiceUI
-	return r.name != routeOther && !builtIn || path == "/-/ready" || path == pathSession
+	return r.name != routeOther && !builtIn || isReadyPath(path) || path == pathSession
 }
 
 // reads reports whether data is asked for, for a while.
@@ -73,7 +83,7 @@ func (r route) reads() bool { return r.role == auth.Read && r.name != routeLive 
 
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	path := string(ctx.Path())
-	r := s.routeOf(string(ctx.Method()), path)
+	r := s.routeOfURI(string(ctx.Method()), ctx.URI())
 	request := tracing.Identify(ctx)
 	defer s.o.Tracer.Start(ctx, r.name)()
 	defer func() {
@@ -82,8 +92,11 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 			ctx.Response.Reset()
 			httpjson.Error(ctx, 500, "internal", "internal error")
 		}
+		s.logRejectedWrite(ctx, r)
 		if strings.HasPrefix(path, "/api/v1/otlp/") {
 			otlphttp.ConvertError(ctx)
+		} else if r.role == auth.Write && influxhttp.IsPath(path) {
+			influxhttp.Finish(ctx)
 		}
 		ctx.Response.Header.Set(tracing.HeaderRequest, request)
 		s.metrics.observe(r.name, ctx.Response.StatusCode(), time.Since(ctx.Time()))
@@ -173,10 +186,12 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string, r route) {
 	switch {
 	case r.service == "" && s.o.ListedRoutesOnly:
 		notFound(ctx)
-	case (path == "/-/healthy" || path == "/health") && isGet:
+	case path == "/-/healthy" && isGet:
 		ctx.SetBodyString("healthy\n")
+	case path == "/health" && isGet:
+		influxhttp.Health(ctx)
 	case path == "/ping" && isGet:
-		ctx.SetStatusCode(fasthttp.StatusNoContent)
+		influxhttp.Ping(ctx)
 	case path == "/metrics" && isGet && s.o.Metrics != nil:
 		s.o.Metrics(ctx)
 	case strings.HasPrefix(path, "/debug/pprof/") && isGet:
@@ -184,13 +199,8 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string, r route) {
 			ctx.URI().SetPath(path + "index")
 		}
 		pprofhandler.PprofHandler(ctx)
-	case path == "/-/ready" && isGet && h != nil:
-		if err := s.ready(); err != nil {
-			httpjson.Error(ctx, 503, "unavailable", "not ready: "+err.Error())
-			ctx.Response.Header.Set("Retry-After", "1")
-			return
-		}
-		ctx.SetBodyString("ready\n")
+	case isReadyPath(path) && isGet && h != nil:
+		s.readiness(ctx, path)
 	case path == pathReload && s.o.Reload != nil, path == pathQuit && s.o.Quit != nil:
 		s.lifecycle(ctx, path)
 	case h == nil && r.needsMount(path):
@@ -206,6 +216,23 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string, r route) {
 
 func notFound(ctx *fasthttp.RequestCtx) {
 	httpjson.Error(ctx, fasthttp.StatusNotFound, "not_found", "no such path")
+}
+
+// pathInfluxReady is the readiness check of InfluxDB 2.
+const pathInfluxReady = "/ready"
+
+func isReadyPath(path string) bool { return path == "/-/ready" || path == pathInfluxReady }
+
+// readiness responds to a readiness check of a mounted server.
+func (s *Server) readiness(ctx *fasthttp.RequestCtx, path string) {
+	switch err := s.ready(); {
+	case err != nil:
+		again(ctx, "not ready: "+err.Error())
+	case path == pathInfluxReady:
+		influxhttp.Ready(ctx)
+	default:
+		ctx.SetBodyString("ready\n")
+	}
 }
 
 func (s *Server) ready() error {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/web"
 )
@@ -69,6 +70,8 @@ type Server struct {
 	origins  atomic.Pointer[Origins]            // nil: none
 	hosts    atomic.Pointer[[]string]           // Options.Hosts in force
 	exposed  atomic.Bool                        // listening beyond loopback, and not allowed to without protection
+
+	rejectedWrites *rejectlog.Logger
 }
 
 // New validates the options and returns a Server, which responds with 503 until it is mounted.
@@ -81,6 +84,7 @@ func New(o *Options) (*Server, error) {
 	if err := s.o.Validate(); err != nil {
 		return nil, err
 	}
+	s.rejectedWrites = rejectlog.New(s.o.Logger)
 	var err error
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ parameters:
   backfill: {$ref: "#/components/schemas/Duration", description: Amount of history to send before live results}
   batch_size: {type: integer, minimum: 1, description: Maximum number of results per line of the response}
   block: {type: string, description: "Corrupt block, such as 3/0000000000000007.blk; if omitted, all corrupt blocks are listed"}
+  bucket: {type: string, description: "Value of the bucket label that is added to each series, if influx-bucket-label is set"}
   by: {enum: [time, samples, count], default: time, description: Sort key}
   case_sensitive: {type: boolean, default: true, description: Whether search terms are case-sensitive}
   confirm: {type: boolean, description: Permanently discard the unreadable samples of the block}
@@ -52,7 +53,7 @@ parameters:
   period: {$ref: "#/components/schemas/Duration", description: Length of the time range}
   plan: {type: string, description: Plan ID from /api/v1/admin/cluster/plan}
   precision: {enum: [ns, u, µ, us, ms, s, m, h], description: Unit of the timestamps}
-  q: {type: string, description: A CREATE DATABASE statement}
+  q: {type: string, description: A CREATE DATABASE or SHOW DATABASES statement}
   query: {type: string, description: PromQL expression}
   reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
   reduce_mem_usage: {type: string, description: Ignored; accepted for compatibility with VictoriaMetrics}
@@ -181,7 +182,21 @@ schemas:
     type: object
     required: [results]
     properties:
-      results: {type: array, items: {type: object, properties: {statement_id: {type: integer}}}}
+      results:
+        type: array
+        items:
+          type: object
+          properties:
+            statement_id: {type: integer}
+            series:
+              type: array
+              items:
+                type: object
+                properties:
+                  name: {type: string}
+                  columns: {$ref: "#/components/schemas/Strings"}
+                  values: {type: array, items: {$ref: "#/components/schemas/Strings"}}
+  InfluxReady: {type: object, required: [status], properties: {status: {const: ready}}}
   Value:
     description: A number, one of the strings NaN, +Inf and -Inf, or null if there is no float value
     type: [number, string, "null"]

@@ -18,7 +18,7 @@ import (
 func Routes() []Route {
 	return slices.Concat(
 		section("Queries", queryRoutes()),
-		section("Ingestion", ingestionRoutes()),
+		section("Ingestion", slices.Concat(ingestionRoutes(), pushRoutes())),
 		section("Live queries and metric values", liveRoutes()),
 		section("Rules and alerts", alertRoutes()),
 		section("Web UI and dashboards", uiRoutes()),
@@ -84,12 +84,27 @@ func ingestionRoutes() []Route {
 		delegate("POST PUT", "/write", auth.Write, ServiceTextIngest, "Ingest line protocol (InfluxDB 1 API)",
 			spec{group: "write", params: "db precision extra_label", body: plainText}),
 		delegate("POST PUT", "/api/v2/write", auth.Write, ServiceTextIngest, "Ingest line protocol (InfluxDB 2 API)",
-			spec{group: "write", params: "precision extra_label", body: plainText}),
-		delegate("POST", "/query", auth.Write, ServiceTextIngest, "Accept CREATE DATABASE from InfluxDB clients, without any effect",
+			spec{group: "write", params: "bucket precision extra_label", body: plainText}),
+		delegate("POST", "/query", auth.Write, ServiceTextIngest, "Accept CREATE DATABASE and SHOW DATABASES from InfluxDB clients. GET is also accepted if the URL has the parameter q",
 			spec{group: "write", params: "q!", content: jsonType, data: ref("InfluxResults")}),
 		handle("GET POST", "/api/v1/relabel/dry_run", auth.Read, (*API).relabelDryRun, "Show what write-relabel-configs does to a series",
 			spec{params: "series[]!", strict: true, data: RelabelPreview{}}),
 	}
+}
+
+// pushRoutes are the paths of the Pushgateway, at the root and where VictoriaMetrics serves them.
+func pushRoutes() (routes []Route) {
+	for _, prefix := range []string{"", "/api/v1/import/prometheus"} {
+		for _, job := range []string{"job", "job@base64"} {
+			path := prefix + "/metrics/" + job + "/{grouping}"
+			routes = append(routes,
+				delegate("POST PUT", path, auth.Write, ServiceTextIngest, "Ingest a push from a Pushgateway client. grouping is the job name, followed by any /label/value pairs",
+					spec{group: "write", params: "extra_label timestamp", body: plainText, status: 200}),
+				delegate("DELETE", path, auth.Write, ServiceTextIngest, "Accept a delete from a Pushgateway client, without any effect",
+					spec{group: "write", status: 202}))
+		}
+	}
+	return routes
 }
 
 func liveRoutes() []Route {
@@ -266,10 +281,12 @@ func processRoutes() []Route {
 			spec{group: "health", content: plainText}),
 		delegate("GET", "/-/ready", Public, ServiceServer, "Readiness check: responds with 200 after WAL replay, and with 503 during startup and shutdown",
 			spec{group: "health", content: plainText}),
-		delegate("GET", "/health", Public, ServiceServer, "Alias of /-/healthy for VictoriaMetrics clients",
+		delegate("GET", "/health", Public, ServiceServer, "Alias of /-/healthy for VictoriaMetrics and InfluxDB clients. The response is JSON for InfluxDB clients and with Accept: application/json",
 			spec{group: "health", content: plainText}),
 		delegate("GET", "/ping", Public, ServiceServer, "Health check for InfluxDB clients",
 			spec{group: "health"}),
+		delegate("GET", "/ready", Public, ServiceServer, "Alias of /-/ready for InfluxDB clients",
+			spec{group: "health", content: jsonType, data: ref("InfluxReady")}),
 		delegate("GET", "/metrics", auth.Read, ServiceServer, "Get the server's own metrics",
 			spec{group: "metrics", content: plainText}),
 		delegate("POST PUT", "/-/reload", auth.Admin, ServiceServer, "Reload the configuration and report any errors in it",

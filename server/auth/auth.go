@@ -171,30 +171,31 @@ func (a *Authenticator) Holds(id Identity, need Role) bool {
 
 func known(r Role) bool { return r == Read || r == Write || r == Admin }
 
-// Identify recognises the caller by the value of an Authorization header, or
-// fails with ErrDenied or ErrGuessed. The comparison of tokens is by hash, so that its
-// time tells nothing of the token.
+// Identify returns the caller for the value of an Authorization header, or fails with ErrDenied or
+// ErrGuessed. The schemes are Basic, Bearer and InfluxDB's Token, which contains either a token or
+// name:password. Tokens are compared by their hash, so the time taken reveals nothing about them.
 func (a *Authenticator) Identify(header string) (Identity, error) {
 	scheme, cred, _ := strings.Cut(header, " ")
-	switch {
-	case strings.EqualFold(scheme, "Bearer"):
+	switch influx := strings.EqualFold(scheme, "Token"); {
+	case influx || strings.EqualFold(scheme, "Bearer"):
 		if t, ok := a.tokens[sha256.Sum256([]byte(cred))]; ok {
 			return a.known[t.entry()], nil
 		}
+		if influx && strings.Contains(cred, ":") {
+			return a.password([]byte(cred))
+		}
 	case strings.EqualFold(scheme, "Basic"):
-		return a.basic(cred)
+		if raw, err := base64.StdEncoding.DecodeString(cred); err == nil {
+			return a.password(raw)
+		}
 	}
 	return Identity{}, ErrDenied
 }
 
-// basic checks a password once by bcrypt and then by a keyed hash: bcrypt costs tens of
-// milliseconds, which every write would pay. A wrong one counts as a guess once, however often a
-// program that was not told of a new password repeats the old one.
-func (a *Authenticator) basic(cred string) (Identity, error) {
-	raw, err := base64.StdEncoding.DecodeString(cred)
-	if err != nil {
-		return Identity{}, ErrDenied
-	}
+// password checks name:password with bcrypt once, and afterwards with a keyed hash, because bcrypt
+// would add tens of milliseconds to every write. A wrong password counts as one guess, however often
+// a client with outdated credentials repeats it.
+func (a *Authenticator) password(raw []byte) (Identity, error) {
 	sum := a.keyed(raw)
 	a.mu.Lock()
 	id, good := a.mu.good[sum]

@@ -179,6 +179,7 @@ func (c *responseChecker) checkQueries(f *fixture) {
 	c.check(f, "GET /api/v1/query?query=(", "", 400)
 	c.check(f, "GET /api/v1/notifications/live", "", 204)
 	c.check(f, "POST /query?q=create+database+a", "", 200)
+	c.check(f, "POST /query?q=show+databases", "", 200)
 	f.await("/api/v1/alerts", "Always")
 	f.await("/api/v1/targets/metadata", "scraped")
 	c.check(f, "GET /api/v1/scrape_pools/config?scrapePool=test", "", 200)
