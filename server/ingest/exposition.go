@@ -258,20 +258,5 @@ func (p *exposition) describe(parser textparse.Parser, entry textparse.Entry) er
 	default:
 		m.Unit = string(text)
 	}
-	md := &p.out.d.batch.Metadata
-	if n := len(*md); n > 0 && (*md)[n-1].Metric == m.Metric {
-		(*md)[n-1] = *m
-		return nil
-	}
-	size := costMetadata + m.Size()
-	if err := p.out.budget.expand(int64(size)); err != nil {
-		return err
-	}
-	if p.out.size += size; len(*md) > 0 {
-		if err := p.out.flushIfFull(); err != nil {
-			return err
-		}
-	}
-	*md = append(*md, *m)
-	return nil
+	return p.out.addMetadata(*m)
 }

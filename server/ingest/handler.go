@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -14,8 +13,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/valyala/fasthttp"
-	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/server/internal/rejectlog"
 	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/server/tracing"
@@ -55,7 +54,8 @@ type Handler struct {
 	relabeler  *relabeler.Relabeler
 	decoders   sync.Pool
 	slots      chan struct{}
-	warnings   *rate.Limiter // while a node can take nothing, each try of each sender fails
+	failures   *rejectlog.Logger
+	databases  influxDatabases
 }
 
 // New checks the options and returns a Handler that stores with a. o may be nil.
@@ -80,7 +80,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
-	h.slots, h.warnings = make(chan struct{}, h.o.MaxConcurrent), rate.NewLimiter(rate.Every(10*time.Second), 4)
+	h.slots, h.failures = make(chan struct{}, h.o.MaxConcurrent), rejectlog.New(h.o.Logger)
 	h.decoders.New = func() any { return &decoder{seen: map[metaRef]struct{}{}} }
 	return h, nil
 }
@@ -139,15 +139,10 @@ func (h *Handler) conclude(ctx *fasthttp.RequestCtx, p protocol, err error) {
 		// Spread the senders, so that they don't come back all at once.
 		ctx.Response.Header.Set("Retry-After", strconv.Itoa(1+rand.IntN(5)))
 	}
-	level := slog.LevelDebug
-	if code >= 500 && !errors.Is(err, context.Canceled) && h.warnings.Allow() {
-		level = slog.LevelWarn
-	}
 	text := err.Error()
 	if len(text) > maxErrorText {
 		text = strings.ToValidUTF8(text[:maxErrorText], "") + "..."
 	}
-	h.o.Logger.Log(ctx, level, "write request failed", "code", code, "err", text)
 	h.answer(ctx, p, code, text)
 }
 
@@ -164,6 +159,7 @@ func (h *Handler) answer(ctx *fasthttp.RequestCtx, p protocol, code int, text st
 	h.metrics.requests.WithLabelValues(version, strconv.Itoa(code)).Inc()
 	ctx.SetStatusCode(code)
 	if text != "" {
+		h.failures.Log(ctx, code, text)
 		ctx.SetContentType("text/plain; charset=utf-8")
 		ctx.SetBodyString(tracing.ErrorText(ctx, text))
 	}

@@ -1,6 +1,8 @@
 package ingest
 
 import (
+	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -80,4 +82,29 @@ func TestImplausibleTimestamps(t *testing.T) {
 		_, err := toMilliseconds(9e18, unit, plausibleTimes())
 		require.ErrorContains(t, err, "out of range")
 	}
+}
+
+func TestShowDatabases(t *testing.T) {
+	h := newHandler(t, &recorder{}, nil)
+	show := func(want string) {
+		t.Helper()
+		require.JSONEq(t, `{"results":[{"statement_id":0,"series":[{"name":"databases","columns":["name"],"values":`+want+`}]}]}`,
+			string(call(t, h, "GET /query?q=show++DATABASES%3B", "").Body()))
+	}
+	show(`[]`)
+	call(t, h, "POST /write?db=written", "m value=1")
+	call(t, h, "GET /query?q=SHOW+DATABASES&db=selected", "")
+	for _, q := range []string{`CREATE DATABASE "my db" WITH DURATION 1d`, "create database if not exists plain;"} {
+		res := call(t, h, "POST /query", "q="+url.QueryEscape(q), "Content-Type", "application/x-www-form-urlencoded")
+		require.JSONEq(t, `{"results":[{"statement_id":0}]}`, string(res.Body()))
+	}
+	for _, q := range []string{"", "SELECT * FROM m", "DROP DATABASE plain", "SHOW DATABASES; SELECT 1", "CREATE DATABASE"} {
+		require.Equal(t, 400, call(t, h, "GET /query?q="+url.QueryEscape(q), "").StatusCode(), q)
+	}
+	show(`[["my db"],["plain"],["selected"],["written"]]`)
+
+	for i := range 2 * maxDatabases {
+		h.databases.add(strconv.Itoa(i))
+	}
+	require.LessOrEqual(t, len(h.databases.list().Values), maxDatabases)
 }

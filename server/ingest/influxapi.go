@@ -1,50 +1,107 @@
 package ingest
 
 import (
-	"encoding/json"
+	"cmp"
+	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/httpjson"
 )
 
-// Paths of InfluxDB: for writes of its first and its second version, and for statements.
 const (
-	pathInflux      = "/write"
-	pathInflux2     = "/api/v2/write"
-	pathInfluxQuery = "/query"
+	// maxInfluxQuery is the maximum length of the q parameter, in bytes.
+	maxInfluxQuery = 4 << 10
+	// SHOW DATABASES lists at most maxDatabases names of at most maxDatabaseName bytes.
+	maxDatabases    = 1000
+	maxDatabaseName = 255
 )
 
-var createDatabase = regexp.MustCompile(`(?i)^\s*create\s+database\s[^;]+;?\s*$`)
+var (
+	createDatabase = regexp.MustCompile(`(?i)^create\s+database\s+(?:if\s+not\s+exists\s+)?(?:"([^"]+)"|(\S+))`)
+	showDatabases  = regexp.MustCompile(`(?i)^show\s+databases$`)
 
-// influxQuery answers the one statement that writers send before their samples. A database is a label
-// here, so there is nothing to create.
-func influxQuery(ctx *fasthttp.RequestCtx) {
-	if createDatabase.Match(ctx.QueryArgs().Peek("q")) || createDatabase.Match(ctx.PostArgs().Peek("q")) {
-		ctx.SuccessString("application/json", `{"results":[{"statement_id":0}]}`+"\n")
-		return
-	}
-	ctx.SetStatusCode(fasthttp.StatusBadRequest)
-	ctx.SetBodyString("the only supported InfluxQL statement is CREATE DATABASE: query with PromQL at /api/v1/query")
-	influxError(ctx)
+	errInfluxQL = fmt.Errorf("%w: the only supported InfluxQL statements are CREATE DATABASE and SHOW DATABASES: query with PromQL at /api/v1/query", ErrMalformed)
+)
+
+type influxResult struct {
+	ID     int            `json:"statement_id"`
+	Series []influxSeries `json:"series,omitempty"`
 }
 
-// influxError puts the text of an answer that is an error where clients of InfluxDB look for it: those
-// of the first version in error, those of the second in message. Of any other body they log nothing.
-func influxError(ctx *fasthttp.RequestCtx) {
-	status, code := ctx.Response.StatusCode(), "invalid"
-	switch {
-	case status < fasthttp.StatusBadRequest:
+type influxSeries struct {
+	Name    string     `json:"name"`
+	Columns []string   `json:"columns"`
+	Values  [][]string `json:"values"`
+}
+
+// influxQuery responds to the statements that clients send before they write.
+func (h *Handler) influxQuery(ctx *fasthttp.RequestCtx) {
+	param := func(name string) string {
+		return cmp.Or(string(ctx.QueryArgs().Peek(name)), string(ctx.PostArgs().Peek(name)))
+	}
+	h.databases.add(param("db"))
+	result, err := h.databases.execute(param("q"))
+	if err != nil {
+		h.conclude(ctx, protocolText, err)
 		return
-	case status >= fasthttp.StatusInternalServerError:
-		code = "unavailable"
 	}
-	text := strings.TrimSpace(string(ctx.Response.Body()))
-	answer := map[string]string{"error": text}
-	if string(ctx.Path()) == pathInflux2 {
-		answer = map[string]string{"code": code, "message": text}
+	httpjson.Write(ctx, fasthttp.StatusOK, map[string]any{"results": []influxResult{result}})
+}
+
+// influxDatabases has the database names that clients have used since the server started. A database
+// is only a label, so writes do not depend on this list. It exists for clients that look for their
+// database before they write. The zero value is ready, and it is safe for concurrent use.
+type influxDatabases struct {
+	mu struct {
+		sync.Mutex
+		names map[string]struct{}
 	}
-	body, _ := json.Marshal(answer) // strings can't fail
-	ctx.SetContentType("application/json")
-	ctx.SetBody(append(body, '\n'))
+}
+
+func (d *influxDatabases) add(name string) {
+	if name == "" || len(name) > maxDatabaseName {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, known := d.mu.names[name]; known {
+		return
+	}
+	if d.mu.names == nil || len(d.mu.names) == maxDatabases {
+		d.mu.names = map[string]struct{}{}
+	}
+	d.mu.names[strings.Clone(name)] = struct{}{}
+}
+
+func (d *influxDatabases) list() influxSeries {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	rows := [][]string{}
+	for _, name := range slices.Sorted(maps.Keys(d.mu.names)) {
+		rows = append(rows, []string{name})
+	}
+	return influxSeries{Name: "databases", Columns: []string{"name"}, Values: rows}
+}
+
+// execute runs one statement, which may end with a semicolon.
+func (d *influxDatabases) execute(q string) (influxResult, error) {
+	statement, rest, _ := strings.Cut(q, ";")
+	if statement = strings.TrimSpace(statement); len(q) > maxInfluxQuery || strings.TrimSpace(rest) != "" {
+		return influxResult{}, errInfluxQL
+	}
+	if showDatabases.MatchString(statement) {
+		return influxResult{Series: []influxSeries{d.list()}}, nil
+	}
+	m := createDatabase.FindStringSubmatch(statement)
+	if m == nil {
+		return influxResult{}, errInfluxQL
+	}
+	d.add(cmp.Or(m[1], m[2]))
+	return influxResult{}, nil
 }

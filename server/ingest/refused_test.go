@@ -35,7 +35,7 @@ func TestRefusedAreNamed(t *testing.T) {
 		strandline_ingest_refused_series_total{reason="too_old"} 6
 	`), "strandline_ingest_refused_series_total"))
 	got := log.String()
-	require.Equal(t, 2, strings.Count(got, "\n"), got)
+	require.Equal(t, 2, strings.Count(got, "rejected samples of a series"), got)
 	require.Contains(t, got, "old")
 	require.Contains(t, got, "surplus")
 }

@@ -37,6 +37,8 @@ type textBatch struct {
 	reject func(key []byte, reason error) // called for invalid series, which are skipped
 	budget *budget
 	extra  []extraLabel // sorted by name, without duplicates
+	// trailer, if not nil, adds samples to the last batch once the whole input has been parsed.
+	trailer func() error
 
 	key  []byte // of the current series
 	size int    // bytes of the batch's labels, histograms and metadata
@@ -127,6 +129,26 @@ func (t *textBatch) closeSeries() {
 	s.To, s.HTo, s.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
 }
 
+// addMetadata adds the metadata of a family to the batch. It must not be called inside a series.
+func (t *textBatch) addMetadata(m model.Metadata) error {
+	md := &t.d.batch.Metadata
+	if n := len(*md); n > 0 && (*md)[n-1].Metric == m.Metric {
+		(*md)[n-1] = m
+		return nil
+	}
+	size := costMetadata + m.Size()
+	if err := t.budget.expand(int64(size)); err != nil {
+		return err
+	}
+	if t.size += size; len(*md) > 0 {
+		if err := t.flushIfFull(); err != nil {
+			return err
+		}
+	}
+	*md = append(*md, m)
+	return nil
+}
+
 // split emits the batch and continues the current series in the next one.
 func (t *textBatch) split() error {
 	t.closeSeries()
@@ -158,6 +180,11 @@ func (t *textBatch) flush() error {
 
 // finish emits the last batch, and returns a *BadLines if any line was skipped.
 func (t *textBatch) finish() error {
+	if t.trailer != nil {
+		if err := t.trailer(); err != nil {
+			return err
+		}
+	}
 	if err := t.flush(); err != nil || t.bad.Count == 0 {
 		return err
 	}

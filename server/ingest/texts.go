@@ -13,46 +13,57 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/internal/influxhttp"
 )
 
-// Texts takes samples as text, by POST: the formats of Guess at the paths of VictoriaMetrics, and
-// line protocol at those of InfluxDB. It
-// shares the limits of its Handler and is safe for concurrent use.
+const (
+	pathImport           = "/api/v1/import"
+	pathImportPrometheus = pathImport + "/prometheus"
+)
+
+// Texts serves the import paths of VictoriaMetrics, which accept the formats of Guess, and the write
+// APIs of InfluxDB and the Pushgateway. It shares the limits of its Handler and is safe for concurrent use.
 type Texts struct{ h *Handler }
 
-// Texts returns what takes text for the same storage.
+// Texts returns the text endpoints for the same storage.
 func (h *Handler) Texts() *Texts { return &Texts{h} }
 
-// Handle answers the request if its path is one of those; false: it is not. The answer is 204 when
-// everything is stored, 400 when something never will be, and 503 when it is worth trying again.
+// Handle serves the request and returns true if it has one of those paths. The status is 2xx if
+// everything is stored, 400 if something can never be stored, and 503 if the sender should retry.
 func (t *Texts) Handle(ctx *fasthttp.RequestCtx) bool {
-	switch string(ctx.Path()) {
-	case "/api/v1/import", "/api/v1/import/prometheus":
-	case pathInflux, pathInflux2:
-		defer influxError(ctx)
-	case pathInfluxQuery:
-		if !ctx.IsPost() { // the web page has that path too
-			return false
-		}
-		influxQuery(ctx)
-		return true
+	path := string(ctx.Path())
+	_, isPush := cutPushPath(path)
+	switch {
+	case isPush:
+		t.h.push(ctx)
+	case path == pathImport || path == pathImportPrometheus:
+		t.h.writeText(ctx)
+	case influxhttp.IsWritePath(path):
+		t.h.writeText(ctx)
+		ctx.Response.Header.Set(HeaderInfluxNaming, t.h.o.Influx.header())
+		influxhttp.Finish(ctx)
+	case path == influxhttp.PathQuery && (ctx.IsPost() || influxhttp.IsGetQuery(string(ctx.Method()), ctx.URI())):
+		t.h.influxQuery(ctx)
+		influxhttp.Finish(ctx)
 	default:
 		return false
 	}
+	return true
+}
+
+func (h *Handler) writeText(ctx *fasthttp.RequestCtx) {
 	if !ctx.IsPost() && !ctx.IsPut() {
 		ctx.Response.Header.Set("Allow", "POST, PUT")
-		t.h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "send samples with POST")
-		return true
-	}
-	if path := string(ctx.Path()); path == pathInflux || path == pathInflux2 {
-		ctx.Response.Header.Set(HeaderInfluxNaming, t.h.o.Influx.header())
+		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "send samples with POST")
+		return
 	}
 	params, err := textParamsOf(ctx)
 	if err == nil {
-		err = t.h.serve(ctx, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
+		h.databases.add(params.DB)
+		err = h.serve(ctx, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
 	}
-	t.h.conclude(ctx, protocolText, err)
-	return true
+	h.conclude(ctx, protocolText, err)
 }
 
 // TextOptions describe how to read a text.
@@ -93,7 +104,7 @@ func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
 		return nil, fmt.Errorf("%w: content encoding %q; expected gzip or zstd; send remote write requests to /api/v1/write", ErrUnsupported, encoding)
 	}
 	p := &textParams{TextOptions{DefaultTimestamp: time.Now().UnixMilli()}, map[string]string{}}
-	if path := string(ctx.Path()); path == pathInflux || path == pathInflux2 {
+	if influxhttp.IsWritePath(string(ctx.Path())) {
 		p.Format = LineProtocol
 	}
 	for name, value := range ctx.QueryArgs().All() {

@@ -57,7 +57,7 @@ func TestTexts(t *testing.T) {
 		{path: "/write?precision=y", body: "m value=2\n", code: 400, says: `{"error":"malformed request: precision: expected`},
 		{path: "/api/v2/write", body: long.String(), code: 400, says: `{"code":"invalid","message":"the compressed input is truncated`},
 		{path: "/query?q=CREATE+DATABASE+%22telegraf%22", code: 200, says: `{"results":[{"statement_id":0}]}`},
-		{path: "/query?q=create+database+a%3Bdrop+database+b", code: 400, says: `{"error":"the only supported InfluxQL statement is`},
+		{path: "/query?q=create+database+a%3Bdrop+database+b", code: 400, says: `{"error":"malformed request: the only supported InfluxQL statements are`},
 		{path: "/api/v1/import?format=Prometheus&_=1", body: "a 1 5\n", code: 204, want: `{__name__="a"}`, at: 5},
 		{path: "/api/v1/import", encoding: "Snappy", body: "\x00", code: 415, says: "expected gzip or zstd"},
 		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[1],"timestamps":[1700000000000000]}`, code: 400, says: "look like microseconds"},

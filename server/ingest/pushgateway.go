@@ -1,0 +1,123 @@
+package ingest
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"mime"
+	"net/url"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/valyala/fasthttp"
+)
+
+const (
+	// base64Suffix follows a label name in a Pushgateway path if the value is encoded in base64url.
+	base64Suffix = "@base64"
+	// pushTimeMetric records the time of each push, as in the Pushgateway.
+	pushTimeMetric = "push_time_seconds"
+)
+
+// cutPushPath returns the grouping key of a Pushgateway path, such as job/backup/host/a.
+func cutPushPath(path string) (key string, ok bool) {
+	key, ok = strings.CutPrefix(strings.TrimPrefix(path, pathImportPrometheus), "/metrics/")
+	return key, ok && (strings.HasPrefix(key, "job/") || strings.HasPrefix(key, "job"+base64Suffix+"/"))
+}
+
+// push handles a request of a Pushgateway client. PUT and POST store the samples once. DELETE has no
+// effect, because there is no group of current values to remove. The client libraries accept only the
+// status codes of the Pushgateway.
+func (h *Handler) push(ctx *fasthttp.RequestCtx) {
+	if !ctx.IsPost() && !ctx.IsPut() && !ctx.IsDelete() {
+		ctx.Response.Header.Set("Allow", "POST, PUT, DELETE")
+		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "Pushgateway requests must use POST, PUT or DELETE")
+		return
+	}
+	params, err := textParamsOf(ctx)
+	if err == nil {
+		// ctx.Path is normalized, which would remove values such as "..".
+		err = addGroupingLabels(params.overrides, string(ctx.URI().PathOriginal()))
+	}
+	status := fasthttp.StatusAccepted
+	if err == nil && !ctx.IsDelete() {
+		status = fasthttp.StatusOK
+		err = h.serve(ctx, func(r *Request) error { return r.storePush(&ctx.Request, params) })
+	}
+	if err != nil {
+		h.conclude(ctx, protocolText, err)
+		return
+	}
+	h.answer(ctx, protocolText, status, "")
+}
+
+// addGroupingLabels adds the labels of a Pushgateway path, which is still percent-encoded, to dst.
+func addGroupingLabels(dst map[string]string, path string) error {
+	key, ok := cutPushPath(strings.Replace(path, "/job%40", "/job@", 1))
+	parts := strings.Split(key, "/")
+	if n := len(parts); n%2 == 1 && parts[n-1] == "" { // a trailing slash
+		parts = parts[:n-1]
+	}
+	if !ok || len(parts)%2 == 1 {
+		return fmt.Errorf("%w: the path must be /metrics/job/<job>, followed by pairs of /<label>/<value>; "+
+			"write a value that contains a slash as /<label>@base64/<base64url value>", ErrMalformed)
+	}
+	var job string
+	for i := 0; i < len(parts); i += 2 {
+		name, value, err := groupingLabel(parts[i], parts[i+1])
+		if err != nil {
+			return fmt.Errorf("%w: label %.100q in the path: %w", ErrMalformed, parts[i], err)
+		}
+		if dst[name] = value; i == 0 {
+			job = value
+		}
+	}
+	if dst["job"] = job; job == "" {
+		return fmt.Errorf("%w: the job name in the path is empty", ErrMalformed)
+	}
+	return nil
+}
+
+func groupingLabel(rawName, rawValue string) (name, value string, err error) {
+	name, nameErr := url.PathUnescape(rawName)
+	value, valueErr := url.PathUnescape(rawValue)
+	if err := cmp.Or(nameErr, valueErr); err != nil {
+		return "", "", err
+	}
+	name, encoded := strings.CutSuffix(name, base64Suffix)
+	if name == "" || strings.HasPrefix(name, "__") {
+		return "", "", errors.New("the name must not be empty or start with __")
+	}
+	if !encoded {
+		return name, value, nil
+	}
+	decoded, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(value, "="))
+	return name, string(decoded), err
+}
+
+// storePush stores the body of a push, and then its time if the body is valid.
+func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
+	return r.storeParsed(p, func(out *textBatch) error {
+		out.trailer = func() error {
+			if ok, err := out.begin(labels.FromStrings(metricName, pushTimeMetric)); !ok {
+				return err
+			}
+			out.d.add(p.DefaultTimestamp, math.Float64bits(float64(p.DefaultTimestamp)/1000), 0)
+			return out.end()
+		}
+		kind, params, _ := mime.ParseMediaType(string(req.Header.ContentType())) // Scripts send text with any type.
+		if kind != "application/vnd.google.protobuf" {
+			return r.parseText(req.Body(), p.TextOptions, out)
+		}
+		if params["proto"] != "io.prometheus.client.MetricFamily" || params["encoding"] != "delimited" {
+			return fmt.Errorf("%w: protobuf requires proto=io.prometheus.client.MetricFamily and encoding=delimited", ErrUnsupported)
+		}
+		body, err := r.decompress(string(req.Header.ContentEncoding()), req.Body())
+		if err != nil {
+			return err
+		}
+		return parseFamilies(body, p.DefaultTimestamp, out)
+	})
+}
