@@ -11,6 +11,7 @@
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster                              three nodes: CPU time, fsyncs, latency and failover
 //	go run ./bench live [--only realtime,...]           live queries and polling during ingestion
+//	go run ./bench write-path                           CPU time with relabeling rules and from Kafka, compared with plain HTTP
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
 //	go run ./bench flood                                one user's latency while another overloads the server
 //	go run ./bench import                               migration of a Prometheus data directory, compared with vmctl

@@ -91,6 +91,7 @@ type Config struct {
 	ClusterAutoAdd                                                                       bool
 	ClusterFetchRate                                                                     int64
 
+	Kafka       Kafka
 	ObjectStore ObjectStore
 	Objectives  []slo.Objective
 
@@ -165,7 +166,7 @@ func (c *Config) relations() (errs []error) {
 	if _, err := auth.New(&auth.Options{Users: c.Users, Tokens: c.Tokens}); err != nil {
 		errs = append(errs, fmt.Errorf("users and tokens: %w: %w", ErrBadValue, err))
 	}
-	return slices.Concat(errs, c.ObjectStore.check(), c.checkRetentionRules())
+	return slices.Concat(errs, c.Kafka.check(), c.ObjectStore.check(), c.checkRetentionRules())
 }
 
 // Values returns every setting as it was written, by name, without users and tokens.

@@ -76,7 +76,7 @@ func (c *Config) scalar(s Setting) func(*yaml.Node) []error {
 		if n.Tag == "!!null" { // as which a key without a value is read, and ~
 			value = ""
 		}
-		if s.List && (n.Kind == yaml.SequenceNode || n.Kind == yaml.MappingNode && s.Name == "external-labels") {
+		if s.List && (n.Kind == yaml.SequenceNode || n.Kind == yaml.MappingNode && (s.Name == "external-labels" || s.Name == "kafka-topics")) {
 			var ok bool
 			if value, ok = joined(n); !ok {
 				return []error{fmt.Errorf("line %d: %s: %w: expected a list of single values without commas", n.Line, s.Name, ErrBadValue)}

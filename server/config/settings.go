@@ -27,6 +27,7 @@ func Settings() []Setting {
 		topic("Server", serving()),
 		topic("Security", security()),
 		topic("Scrape", scraping()),
+		topic("Kafka", kafka()),
 		topic("Relabeling", relabeling()),
 		topic("Storage", storing()),
 		topic("Backup", backups()),

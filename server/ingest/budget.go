@@ -138,7 +138,7 @@ func (r *recordReader) next() error {
 // quadratic time, because it is searched from its start again after every read.
 func (r *recordReader) lines() *bufio.Scanner {
 	s, searched := bufio.NewScanner(r), 0
-	s.Buffer(make([]byte, readAhead), int(r.limit))
+	s.Buffer(make([]byte, 1<<10), int(r.limit)) // small, because a Kafka record may have only one line
 	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 		if !atEOF && bytes.IndexByte(data[searched:], '\n') < 0 {
 			searched = len(data)

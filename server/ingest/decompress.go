@@ -86,6 +86,9 @@ func errDecodedSize(limit int64) error {
 
 // openText returns a reader of the text in body, which may be compressed with gzip or zstd.
 func (r *Request) openText(body []byte) (io.Reader, error) {
+	if textfile.IsPlain(body) {
+		return &textReader{r: bytes.NewReader(body), budget: &r.budget}, nil
+	}
 	if err := r.reserveZstdWindow(body); err != nil {
 		return nil, err
 	}

@@ -25,6 +25,8 @@ const disconnectPoll = time.Second
 type Request struct {
 	h      *Handler
 	budget budget
+	// messages, if not nil, receives the batches and stores them later.
+	messages *MessageWriter
 
 	dropped       relabeler.Dropped
 	relabelMemory int64 // reserved for relabeling one batch
@@ -48,19 +50,24 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 	defer h.leave()
 	r := h.newRequest(ctx, rc.PostBody())
 	defer func() {
-		r.budget.release()
+		r.release()
 		quota.Stored(rc, r.stored)
 		if n := r.dropped.Samples + r.dropped.Histograms; n > 0 {
 			rc.Response.Header.Set(headerDropped, strconv.Itoa(n))
 		}
-		h.metrics.wireBytes.Add(float64(r.budget.wire))
-		h.metrics.bodyBytes.Add(float64(r.budget.decoded))
 	}()
 	return handle(r)
 }
 
 func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
 	return &Request{h: h, budget: budget{ctx: ctx, pool: h.o.Memory, maxBody: int64(h.o.MaxBodyBytes), wire: int64(len(body))}}
+}
+
+// release returns the request's memory and counts its size.
+func (r *Request) release() {
+	r.budget.release()
+	r.h.metrics.wireBytes.Add(float64(r.budget.wire))
+	r.h.metrics.bodyBytes.Add(float64(r.budget.decoded))
 }
 
 // Receive handles a POST request in a protocol that another package decodes. It calls decode with the
@@ -104,6 +111,9 @@ func (r *Request) Expand(n int64) error { return r.budget.expand(n) }
 
 // append is the write path of every protocol. It relabels and stores a batch, and counts the outcome.
 func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
+	if r.messages != nil {
+		return model.AppendResult{}, r.messages.add(b)
+	}
 	h := r.h
 	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
 	defer cancel()

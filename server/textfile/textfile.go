@@ -35,6 +35,17 @@ func NewReader(r io.Reader) (io.Reader, error) {
 	return lined(transform.NewReader(plain, unicode.BOMOverride(transform.Nop)))
 }
 
+// IsPlain reports whether NewReader would certainly return text unchanged. Callers with many short texts
+// can then avoid its buffers.
+func IsPlain(text []byte) bool {
+	for _, c := range text[:min(len(text), 4)] { // Every magic number and byte-order mark has another byte.
+		if c < ' ' || c > '~' {
+			return false
+		}
+	}
+	return bytes.IndexByte(text, '\r') < 0
+}
+
 // unpacked returns what is in gzip or zstd, and anything else as it is.
 func unpacked(r *bufio.Reader) (io.Reader, error) {
 	magic, err := r.Peek(4)

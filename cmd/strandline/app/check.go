@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/kafka"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -42,6 +43,9 @@ func Check(c *config.Config) error {
 		}
 	}
 	if _, err := objectOptions(&c.ObjectStore, nil); err != nil {
+		errs = append(errs, err)
+	}
+	if err := kafka.Check(&c.Kafka); err != nil {
 		errs = append(errs, err)
 	}
 	if c.ClusterNode != "" {

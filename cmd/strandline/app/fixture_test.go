@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -64,6 +65,10 @@ func startFixture(t *testing.T, extra ...string) *fixture {
 	require.NoError(t, os.WriteFile(rules, []byte(fixtureRules), 0o600))
 	scrape := filepath.Join(t.TempDir(), "prometheus.yml")
 	require.NoError(t, os.WriteFile(scrape, fmt.Appendf(nil, fixtureScrapeConfig, receiver.Listener.Addr()), 0o600))
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "metrics"))
+	require.NoError(t, err)
+	t.Cleanup(broker.Close)
+	extra = append(extra, "kafka-brokers", broker.ListenAddrs()[0], "kafka-topics", "metrics=otlp")
 	flags := testFlags(t.TempDir(), append(extra, "scrape-config", scrape, "rule-files", rules, "alertmanagers", receiver.URL, "webhook-allow", "127.0.0.1/32",
 		"replica-label", "replica", "backup-dir", t.TempDir(), "backup-schedule", "0 0 1 1 *",
 		"object-store-url", "s3://bucket", "object-store-endpoint", receiver.URL, "object-store-backup-keep", "1d")...)

@@ -36,7 +36,7 @@ type frontend struct {
 	audit     *slog.Logger
 	auditFile *os.File // nil if audit events go to the server log
 	ingest    *ingest.Handler
-	otlp      server.API
+	otlp      *otlp.Handler
 }
 
 // listen creates the HTTP server and starts serving.

@@ -27,7 +27,7 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	// A vector is gathered, which reveals its type, only once it has a child.
 	require.NoError(t, standalone.open("GET", "/api/v1/live/sse?query=up", "").Body.Close())
 	standalone.request("POST", "/api/v1/import", `m{job="a"} 1`)
-	for _, name := range []string{"strandline_rule_group_last_duration_seconds", "strandline_head_series_by_job"} {
+	for _, name := range []string{"strandline_rule_group_last_duration_seconds", "strandline_head_series_by_job", "strandline_kafka_lag_records{"} {
 		standalone.await("/metrics", name)
 	}
 	watchCertificates(standalone.registry, slog.New(slog.DiscardHandler), writeCertificate(t, time.Now()))()

@@ -65,7 +65,11 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	}
 
 	s.scraper = newScraper(env, front, store)
-	s.api = api.New(reader, s.query, apiOptions(env, store, s.scraper))
+	o := apiOptions(env, store, s.scraper)
+	if err := s.startKafka(front, o); err != nil {
+		return nil, err
+	}
+	s.api = api.New(reader, s.query, o)
 	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg}); err != nil {
 		return nil, err
 	}
@@ -87,12 +91,12 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		store.cluster.Answer(s.serveForwarded)
 	}
 
-	s.tasks = []func(){
+	s.tasks = append(s.tasks,
 		s.scraper.Close,
 		startBackups(env, store),
 		startSelfScrape(env, store, front.addr),
 		startSessions(env, front, store, s.live),
-	}
+	)
 	return s, nil
 }
 

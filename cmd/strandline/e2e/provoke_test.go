@@ -32,6 +32,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"MemoryShort": outgrowMemory, "QueriesFail": askTooMuch, "RulesFail": addFailingRule, "AlertsNotSent": breakAlertmanager,
 		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk, "UnderReplicated": keepNodeDown,
 		"UploadsFail": unmountStore, "BackupBehind": unmountStoreForLong, "ObjectTierFails": unmountTier, "StoreIDChanged": emptyStore,
+		"KafkaLag": holdPartitions, "KafkaUnreachable": denyKafkaAccess, "KafkaRecordsSkipped": produceInvalidRecords,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

@@ -19,8 +19,9 @@ func TestSelfAlerts(t *testing.T) {
 	tls := certificates(t, "n1", "n2", "n3")
 	manager := "http://" + freeAddr(t) // nobody answers there, nor is there anything to tell
 	store := "file://" + t.TempDir()
+	kafka := newKafka(t).flags()
 	c := newTrio(t, func(name string) []string {
-		return append(selfScraping(tls(name)...), "--self-alerts", "--alertmanagers", manager,
+		return append(selfScraping(append(tls(name), kafka...)...), "--self-alerts", "--alertmanagers", manager,
 			"--backup-dir", t.TempDir(), "--backup-schedule", "@yearly",
 			"--object-store-url", store, "--object-store-backup-keep=1d", "--object-store-tier-after=100y")
 	})

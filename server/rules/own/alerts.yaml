@@ -131,6 +131,26 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} is rejecting samples, and senders will not retry them.'
       description: The reason label of strandline_ingest_refused_series_total shows why, and the server log lists affected series. See `strandline manual troubleshooting`.
+  - alert: StrandlineKafkaLag
+    expr: max without (instance, node) (strandline_kafka_lag_seconds) > 60
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
+      description: The status page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
+  - alert: StrandlineKafkaUnreachable
+    expr: strandline_kafka_up == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ or $labels.node $labels.instance }} cannot read the offsets of its Kafka topics.'
+      description: The web UI and the server log show the error. Check the brokers, the credentials, and that every topic in kafka-topics exists.
+  - alert: StrandlineKafkaRecordsSkipped
+    expr: rate(strandline_kafka_skipped_records_total[10m]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ or $labels.node $labels.instance }} has skipped {{ $labels.reason }} records of the Kafka topic {{ $labels.topic }}.'
+      description: The web UI and the server log show an offset and the error. For invalid records, check the format in kafka-topics. For deleted records, increase the retention of the topic.
   - alert: StrandlineSeriesLimitNear
     expr: strandline_series_limit_used_ratio >= 0.8
     for: 10m

@@ -1,0 +1,29 @@
+package app
+
+import (
+	"github.com/strandline-db/strandline/cmd/strandline/internal/kafka"
+	"github.com/strandline-db/strandline/server/api"
+)
+
+// startKafka starts the Kafka consumer, if one is configured, and adds its problems to o.Notifications.
+func (s *services) startKafka(front *frontend, o *api.Options) error {
+	c := s.env.cfg
+	if len(c.Kafka.Brokers) == 0 {
+		return nil
+	}
+	consumer, err := kafka.New(kafka.Options{Settings: &c.Kafka, MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
+		Ingest: front.ingest, OTLP: front.otlp, Logger: s.env.log, Registerer: s.env.reg})
+	if err != nil {
+		return err
+	}
+	s.tasks = append(s.tasks, background(consumer.Run))
+	others := o.Notifications
+	o.Notifications = func() []api.Notification {
+		list := others()
+		for _, p := range consumer.Problems() {
+			list = append(list, api.Notification{Text: p.Text, Date: p.Since.UTC(), Active: true})
+		}
+		return list
+	}
+	return nil
+}

@@ -1,0 +1,82 @@
+package kafka
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/strandline-db/strandline/server/config"
+)
+
+func writeFile(t *testing.T, text string) string {
+	file := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	return file
+}
+
+// mutualTLS returns a server configuration, and a file with its self-signed certificate and key.
+func mutualTLS(t *testing.T) (*tls.Config, string) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	require.NoError(t, err)
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	require.NoError(t, err)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
+	c := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: x509.NewCertPool()}
+	c.ClientCAs.AppendCertsFromPEM(text)
+	return c, writeFile(t, string(text))
+}
+
+func TestTLSAndSASL(t *testing.T) {
+	t.Parallel()
+	for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
+		t.Run(mechanism, func(t *testing.T) {
+			t.Parallel()
+			server, cert := mutualTLS(t)
+			b := newBroker(t, kfake.SeedTopics(1, "t"), kfake.TLS(server), kfake.EnableSASL(), kfake.Superuser(mechanism, "ann", "secret-right"))
+			passwordFile := writeFile(t, "secret-wrong\n")
+			flags := []string{"kafka-topics", "t=prometheus", "kafka-tls-cert", cert, "kafka-tls-key", cert,
+				"kafka-sasl-mechanism", mechanism, "kafka-sasl-user", "ann", "kafka-sasl-password-file", passwordFile}
+			untrusting := b.newNode(flags...).start()
+			untrusting.awaitProblem("certificate signed by unknown authority")
+			untrusting.stop()
+
+			n := b.newNode(append(flags, "kafka-tls-ca", cert)...).start()
+			n.awaitProblem("Cannot read offsets")
+			require.NotContains(t, n.logged()+fmt.Sprint(n.Problems()), "secret-")
+			n.stop()
+
+			n = b.newNode(append(flags, "kafka-tls-ca", cert)...)
+			require.NoError(t, os.WriteFile(passwordFile, []byte("\ufeffsecret-right\r\n"), 0o600))
+			b.producer = b.client(n.start().connection...)
+			b.produce(record("t", 0, "a 1"))
+			n.awaitSamples("a 1 5000")
+			n.awaitMetric(n.metrics.up, 1)
+			require.NotContains(t, n.logged(), "secret-")
+		})
+	}
+}
+
+func TestCheckNamesUnusableFile(t *testing.T) {
+	empty := writeFile(t, "")
+	for want, c := range map[string]*config.Kafka{
+		"kafka-tls-ca: ":                         {TLSCA: empty},
+		"kafka-tls-cert and kafka-tls-key: ":     {TLSCert: empty, TLSKey: empty},
+		"kafka-sasl-password-file: the file is":  {SASLUser: "ann", SASLPasswordFile: empty},
+		"kafka-sasl-password-file: no such file": {SASLUser: "ann", SASLPasswordFile: "secret"},
+	} {
+		require.ErrorContains(t, Check(c), want)
+	}
+}

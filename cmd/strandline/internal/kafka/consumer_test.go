@@ -1,0 +1,201 @@
+package kafka
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang/snappy"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/prometheus/prompb"
+	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.opentelemetry.io/collector/pdata/pmetric"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func TestFormats(t *testing.T) {
+	t.Parallel()
+	compressed := func(body []byte, err error) string {
+		require.NoError(t, err)
+		return string(snappy.Encode(nil, body))
+	}
+	v1 := prompb.WriteRequest{Timeseries: []prompb.TimeSeries{{Labels: []prompb.Label{{Name: "__name__", Value: "v1"}}, Samples: []prompb.Sample{{Value: 1, Timestamp: 1000}}}}}
+	v2 := writev2.Request{Symbols: []string{"", "__name__", "v2"}, Timeseries: []writev2.TimeSeries{{LabelsRefs: []uint32{1, 2}, Samples: []writev2.Sample{{Value: 2, Timestamp: 1000}}}}}
+	const otlpJSON = `{"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"name":"otlp","gauge":{"dataPoints":[%s]}}]}]}]}`
+	metrics, err := new(pmetric.JSONUnmarshaler).UnmarshalMetrics(fmt.Appendf(nil, otlpJSON, `{"asDouble":1,"timeUnixNano":"1000000000"}`))
+	require.NoError(t, err)
+	otlpProto, err := new(pmetric.ProtoMarshaler).MarshalMetrics(metrics)
+	require.NoError(t, err)
+	valid := map[string][2]string{
+		"remote-write": {compressed(v1.Marshal()), compressed(v2.Marshal())},
+		"otlp":         {string(otlpProto), fmt.Sprintf(otlpJSON, `{"asDouble":2}`)},
+		"influx":       {"influx value=1 1700000000", "influx value=2\nold value=1"},
+		"prometheus":   {"text 1 1000", "# TYPE text gauge\ntext 2\n"},
+		"adapter-json": {`{"timestamp":"1970-01-01T00:00:01Z","value":"1","name":"json","labels":{"__name__":"json"}}`, `{"value":"+Inf","name":"json"}`},
+	}
+	b := newBroker(t)
+	var topics []string
+	for format, values := range valid {
+		require.NoError(t, b.CreateTopic(format, 1, nil))
+		b.produce(record(format, 0, values[0]), record(format, 0, "{ not valid"), record(format, 0, ""), record(format, 0, values[1]))
+		topics = append(topics, format+"="+format)
+	}
+	for _, group := range []string{"replay", "strandline"} {
+		n := b.newNode("kafka-topics", strings.Join(topics, ","), "kafka-influx-precision", "s", "kafka-group", group).start()
+		n.awaitSamples("v1 1 1000", "v2 2 1000", "otlp 1 1000", "otlp 2 5000", "influx 1 1700000000000", "influx 2 5000",
+			"text 1 1000", "text 2 5000", "json 1 1000", "json +Inf 5000")
+		for format := range valid {
+			n.awaitMetric(n.metrics.consumed.WithLabelValues(format), 4)
+			n.awaitMetric(n.metrics.skipped.WithLabelValues(format, reasonInvalid), 1)
+		}
+		n.awaitProblem("partition 0, offset 1: ")
+		n.awaitProblem(`older than the retention`)
+		require.Equal(t, 1, strings.Count(n.logged(), "skipped all or part"))
+		n.stop()
+	}
+	for format := range valid {
+		require.EqualValues(t, 4, b.committed(format, 0), "stopping commits the offsets")
+	}
+}
+
+func TestCommitsOnlyStoredRecords(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	n := b.newNode("kafka-topics", "t=prometheus").start()
+	b.produce(record("t", 0, "a 1"))
+	n.awaitSamples("a 1 5000")
+	n.failWith(model.ErrOverloaded)
+	b.produce(record("t", 0, "b 1"), record("t", 0, "invalid"))
+	n.awaitProblem("paused")
+	n.awaitMetric(n.metrics.paused, 1)
+	n.awaitMetric(n.metrics.lagRecords.WithLabelValues("t", "0"), 2)
+	eventually(t, "lag in seconds", func() bool { return testutil.ToFloat64(n.metrics.lagSeconds) > 0 })
+	n.stop()
+	require.EqualValues(t, 1, b.committed("t", 0))
+
+	n = b.newNode("kafka-topics", "t=prometheus")
+	n.failWith(model.ErrUnavailable)
+	n.start().awaitProblem("paused")
+	n.failWith(nil)
+	n.awaitSamples("b 1 5000")
+	eventually(t, "the commit", func() bool { return b.committed("t", 0) == 3 })
+	n.awaitMetric(n.metrics.lagSeconds, 0)
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 1)
+	require.NotContains(t, fmt.Sprint(n.Problems()), "paused")
+}
+
+func TestFailingNodeLeavesGroup(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(2, "t"))
+	failing := b.newNode("kafka-topics", "t=prometheus")
+	failing.o.Clustered, failing.leaveAfter = true, 0
+	failing.failWith(model.ErrReadOnly)
+	failing.start()
+	healthy := b.newNode("kafka-topics", "t=prometheus").start()
+	failing.awaitMetric(failing.metrics.assigned, 1)
+	healthy.awaitMetric(healthy.metrics.assigned, 1)
+	b.produce(record("t", 0, "a 1"), record("t", 1, "b 1"))
+	healthy.awaitSamples("a 1 5000", "b 1 5000")
+	failing.awaitProblem("read-only")
+}
+
+func TestDecompressionIsBounded(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(2, "t"))
+	b.producer = b.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(64<<20))
+	padded := func(name string, size int) string {
+		return name + " 1\n" + strings.Repeat("#"+strings.Repeat(" ", 1022)+"\n", size>>10)
+	}
+	b.produce(record("t", 0, padded("bomb", minBatchBytes+1<<10)))
+	var want []string
+	for i := range 8 { // One fetch has all of these batches.
+		b.produce(record("t", int32(i%2), padded(fmt.Sprint("m", i), 100<<10)))
+		want = append(want, fmt.Sprintf("m%d 1 5000", i))
+	}
+	n := b.newNode("kafka-topics", "t=prometheus")
+	n.decompressor.limit = 150 << 10
+	n.failWith(model.ErrOverloaded)
+	n.start().awaitProblem("paused")
+	require.Less(t, n.decompressor.used.Load(), int64(2*150<<10))
+	n.failWith(nil)
+	n.awaitSamples(want...)
+	n.awaitProblem("offsets 0 to 0: the record batch is corrupt or decompresses to more than")
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 1)
+	require.Zero(t, testutil.ToFloat64(n.metrics.errors))
+
+	tiny := []byte(strings.Repeat("\x0c\x00\x00\x00\x01\x01\x00", 2000))
+	_, err := (&decompressor{inner: n.decompressor.inner, limit: 150 << 10}).Decompress(snappy.Encode(nil, tiny), kgo.CodecSnappy)
+	require.ErrorIs(t, err, kgo.ErrMaxDecompress, "each record needs memory")
+}
+
+func TestDeletedRecordsAreReported(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	for _, value := range []string{"a 1", "b 1"} {
+		b.produce(record("t", 0, value))
+	}
+	require.NoError(t, b.DeleteRecords("t", 0, 1))
+	n := b.newNode("kafka-topics", "t=prometheus").start()
+	n.awaitSamples("b 1 5000")
+	n.awaitMetric(n.metrics.consumed, 1)
+	eventually(t, "the commit", func() bool { return b.committed("t", 0) == 2 })
+	n.stop()
+	require.Empty(t, n.Problems(), "a new group has lost nothing")
+
+	for _, value := range []string{"c 1", "d 1", "e 1"} {
+		b.produce(record("t", 0, value))
+	}
+	require.NoError(t, b.DeleteRecords("t", 0, 4))
+	n = b.newNode("kafka-topics", "t=prometheus").start()
+	n.awaitSamples("e 1 5000")
+	n.awaitProblem("deleted records before they were consumed: topic t, partition 0, offsets 2 to 3")
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonDeleted), 2)
+}
+
+func TestAbortedTransactionsAreNotStored(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	b.producer = b.client(kgo.TransactionalID("test"))
+	for _, commit := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit, kgo.TryAbort} {
+		require.NoError(t, b.producer.BeginTransaction())
+		b.produce(record("t", 0, fmt.Sprint("committed_", commit, " 1")))
+		require.NoError(t, b.producer.EndTransaction(t.Context(), commit))
+	}
+	n := b.newNode("kafka-topics", "t=prometheus").start()
+	eventually(t, "the commit", func() bool { return b.committed("t", 0) == b.PartitionInfo("t", 0).HighWatermark })
+	n.awaitSamples("committed_true 1 5000")
+	require.Empty(t, n.Problems())
+}
+
+func TestBrokerFailuresAreReported(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	b.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.GroupAuthorizationFailed, Count: -1})
+	n := b.newNode("kafka-topics", "t=prometheus,missing=otlp").start()
+	b.produce(record("t", 0, "a 1"))
+	n.awaitSamples("a 1 5000")
+	n.awaitProblem("topic missing: UNKNOWN_TOPIC_OR_PARTITION")
+	n.awaitProblem("commit offsets: GROUP_AUTHORIZATION_FAILED")
+	n.awaitMetric(n.metrics.lagRecords.WithLabelValues("t", "0"), 1)
+	b.Close()
+	n.awaitProblem("connection refused")
+	require.Zero(t, testutil.ToFloat64(n.metrics.up))
+}
+
+func TestBacklog(t *testing.T) {
+	var b backlog
+	for second := range int64(10_000) { // Ten records arrive per second, and five are committed.
+		b = b.update(5*second, observation{10 * (second + 1), time.Unix(second, 0)})
+		require.LessOrEqual(t, len(b), maxObservations)
+		require.InDelta(t, second/2, b[0].at.Unix(), 1+float64(second)/20, "arrival of the first uncommitted record")
+	}
+	require.Len(t, b.update(0, observation{3, time.Unix(10_000, 0)}), 1, "the topic was created again")
+	require.Empty(t, b.update(100_000, observation{100_000, time.Unix(10_000, 0)}))
+}

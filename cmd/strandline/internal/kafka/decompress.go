@@ -1,0 +1,57 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	// recordOverhead is the approximate memory of a kgo.Record. The smallest record has 7 bytes.
+	recordOverhead = 192
+	// minBatchBytes is the lowest limit on the memory of a decompressed record batch.
+	minBatchBytes = 32 << 20
+)
+
+// errFetchFull makes the client end a fetch early. It fetches the remaining batches again later.
+var errFetchFull = errors.New("the memory limit for fetched records is reached")
+
+// decompressor limits the memory of decompressed record batches, individually and between two polls.
+// The client limits only the size of each batch, and one fetch can have thousands of them.
+type decompressor struct {
+	inner kgo.Decompressor // rejects batches of more than limit bytes
+	limit int64
+	used  atomic.Int64 // since the last poll
+}
+
+// Decompress implements kgo.Decompressor. It returns kgo.ErrMaxDecompress for every batch that can
+// never be decompressed, because only that error makes the client report the offsets to skip.
+func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if d.used.Load() >= d.limit {
+		return nil, errFetchFull
+	}
+	batch, err := d.inner.Decompress(src, codec)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", kgo.ErrMaxDecompress, err)
+	}
+	overhead := recordOverhead * countRecords(batch)
+	if overhead > 2*d.limit {
+		return nil, kgo.ErrMaxDecompress
+	}
+	d.used.Add(int64(len(batch)) + overhead)
+	return batch, nil
+}
+
+// countRecords counts the records of a decompressed batch. Each starts with its length.
+func countRecords(batch []byte) (n int64) {
+	for ; ; n++ {
+		length, width := binary.Varint(batch)
+		if length <= 0 || length > int64(len(batch)-width) {
+			return n
+		}
+		batch = batch[width+int(length):]
+	}
+}

@@ -1,0 +1,12 @@
+// Package kafka consumes metrics from Kafka topics and stores them through the write path of package
+// ingest.
+//
+// Delivery is at least once. An offset is marked for commit only after the samples of its record are
+// durable. Decoding depends only on the record, so a record that is delivered again yields the same
+// samples, which the storage ignores.
+//
+// A Consumer uses two clients. One is the member of the consumer group (consumer.go). The other measures
+// the lag of the whole group (lag.go), and keeps working while the member is paused or has left.
+//
+// The methods of a Consumer are safe for concurrent use. Run waits for all of its goroutines.
+package kafka

@@ -1,0 +1,154 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/ingest"
+)
+
+const (
+	// taskBytes is the size of record values from which further partitions go to another task.
+	taskBytes = 256 << 10
+	// minRetryDelay doubles after each failed attempt to store records, up to maxRetryDelay.
+	minRetryDelay = 50 * time.Millisecond
+	maxRetryDelay = 2 * time.Second
+)
+
+// task is the records that one goroutine stores, by partition. All records that a poll has of one
+// partition are in the same task, so they are stored in order.
+type task [][]*kgo.Record
+
+func split(fetches kgo.Fetches) (tasks []task) {
+	var partitions [][]*kgo.Record
+	index := map[partitionID]int{}
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		id := partitionID{p.Topic, p.Partition}
+		if i, ok := index[id]; ok {
+			partitions[i] = slices.Concat(partitions[i], p.Records)
+		} else if len(p.Records) > 0 {
+			index[id], partitions = len(partitions), append(partitions, p.Records)
+		}
+	})
+	size := taskBytes
+	for _, records := range partitions {
+		if size >= taskBytes {
+			tasks, size = append(tasks, nil), 0
+		}
+		tasks[len(tasks)-1] = append(tasks[len(tasks)-1], records)
+		for _, r := range records {
+			size += len(r.Value)
+		}
+	}
+	return tasks
+}
+
+// storeAll stores the records of a poll and marks their offsets for commit. It retries until it succeeds,
+// which pauses consumption. It fails only if ctx is canceled or this node must leave the group.
+func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo.Fetches) error {
+	tasks, start := split(fetches), time.Now()
+	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+		var workers errgroup.Group
+		workers.SetLimit(2 * runtime.GOMAXPROCS(0)) // Each spends part of its time waiting for the disk.
+		for i, t := range tasks {
+			workers.Go(func() error {
+				if err := c.store(ctx, t); err != nil {
+					return err
+				}
+				for _, records := range t {
+					client.MarkCommitRecords(records[len(records)-1])
+				}
+				tasks[i] = nil
+				return nil
+			})
+		}
+		err := workers.Wait()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if c.status.report(paused, err); err == nil {
+			c.metrics.paused.Set(0)
+			return nil
+		}
+		if c.metrics.paused.Set(1); c.o.Clustered && time.Since(start) >= c.leaveAfter {
+			return err
+		}
+		tasks = slices.DeleteFunc(tasks, func(t task) bool { return t == nil })
+		sleep(ctx, delay)
+	}
+}
+
+// store makes the records of a task durable, except for invalid ones, which it counts and reports.
+func (c *Consumer) store(ctx context.Context, t task) error {
+	consumed, invalid := make([]int, len(t)), make([]int, len(t))
+	var firstInvalid error
+	rejections, err := c.o.Ingest.WriteMessages(ctx, func(w *ingest.MessageWriter) error {
+		for i, records := range t {
+			format := c.o.Settings.Topics[records[0].Topic]
+			for _, record := range records {
+				if record.Attrs.IsControl() {
+					continue
+				}
+				if consumed[i]++; len(record.Value) == 0 { // a tombstone
+					continue
+				}
+				reason, err := w.Write(record.Value, func(r *ingest.Request) error { return c.decode(r, format, record) })
+				if err != nil {
+					return err
+				}
+				if reason == nil {
+					continue
+				}
+				if invalid[i]++; firstInvalid == nil {
+					firstInvalid = fmt.Errorf("topic %s (format %s), partition %d, offset %d: %w", record.Topic, format, record.Partition, record.Offset, reason)
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if firstInvalid != nil {
+		c.status.report(skipped, firstInvalid)
+	}
+	if rejections != nil {
+		c.status.report(rejected, rejections)
+	}
+	for i, records := range t {
+		c.metrics.skipped.WithLabelValues(records[0].Topic, reasonInvalid).Add(float64(invalid[i]))
+		c.metrics.consumed.WithLabelValues(records[0].Topic).Add(float64(consumed[i]))
+	}
+	return nil
+}
+
+// decode passes a record to the decoder of its format. The result must not depend on the current time.
+func (c *Consumer) decode(r *ingest.Request, format config.KafkaFormat, record *kgo.Record) error {
+	if limit := c.o.MaxBodyBytes; int64(len(record.Value)) > limit {
+		return fmt.Errorf("%w: the record is larger than max-body-bytes (%d)", ingest.ErrTooLarge, limit)
+	}
+	timestamp := record.Timestamp.UnixMilli()
+	switch format {
+	case config.KafkaRemoteWrite:
+		return r.StoreRemoteWrite(record.Value)
+	case config.KafkaOTLP:
+		contentType := "application/x-protobuf"
+		if bytes.HasPrefix(record.Value, []byte("{")) {
+			contentType = "application/json"
+		}
+		return c.o.OTLP.Store(r, contentType, record.Value, timestamp)
+	case config.KafkaInflux:
+		return r.StoreText(record.Value, ingest.TextOptions{Format: ingest.LineProtocol, Precision: c.precision, DefaultTimestamp: timestamp})
+	case config.KafkaPrometheus:
+		return r.StoreText(record.Value, ingest.TextOptions{Format: ingest.Prometheus, DefaultTimestamp: timestamp})
+	}
+	return r.StoreAdapterJSON(record.Value, timestamp)
+}

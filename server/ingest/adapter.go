@@ -1,0 +1,70 @@
+package ingest
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/prometheus/model/labels"
+)
+
+// adapterSample is the JSON message of prometheus-kafka-adapter.
+type adapterSample struct {
+	Timestamp *time.Time        `json:"timestamp"`
+	Value     json.RawMessage   `json:"value"` // The adapter writes a string. A number is accepted too.
+	Name      string            `json:"name"`
+	Labels    map[string]string `json:"labels"`
+}
+
+// StoreAdapterJSON stores one sample in the JSON format of prometheus-kafka-adapter. If it has no
+// timestamp, it gets defaultTS, in milliseconds.
+func (r *Request) StoreAdapterJSON(body []byte, defaultTS int64) error {
+	if len(body) > maxTextLine {
+		return errLongLine(maxTextLine)
+	}
+	r.budget.decoded = int64(len(body))
+	if err := r.Reserve(lineMemoryPerByte * r.budget.decoded); err != nil {
+		return err
+	}
+	ls, t, v, err := parseAdapterSample(body, defaultTS)
+	if err != nil {
+		r.h.metrics.malformed.Inc()
+		return fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	out := newTextBatch(r.store)
+	out.budget, out.reject = &r.budget, r.Reject
+	if ok, err := out.begin(ls); !ok {
+		return errors.Join(err, r.rejections())
+	}
+	out.d.add(t, math.Float64bits(v), 0)
+	out.closeSeries()
+	return errors.Join(out.flush(), r.rejections())
+}
+
+func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64, v float64, err error) {
+	if !utf8.Valid(body) { // The JSON decoder would silently replace the invalid bytes.
+		return ls, 0, 0, errors.New("the message is not valid UTF-8; expected JSON, not Avro")
+	}
+	var s adapterSample
+	if err := json.Unmarshal(body, &s); err != nil {
+		return ls, 0, 0, fmt.Errorf(`%w; expected an object with "name", "labels", "value" and an RFC 3339 "timestamp"`, err)
+	}
+	if v, err = strconv.ParseFloat(strings.Trim(string(s.Value), `"`), 64); err != nil {
+		return ls, 0, 0, fmt.Errorf(`"value" must be a number, but is %.100q`, s.Value)
+	}
+	if t = defaultTS; s.Timestamp != nil {
+		t = s.Timestamp.UnixMilli()
+	}
+	if s.Labels == nil {
+		s.Labels = map[string]string{}
+	}
+	if s.Labels[metricName] == "" {
+		s.Labels[metricName] = s.Name
+	}
+	return labels.FromMap(s.Labels), t, v, nil
+}
