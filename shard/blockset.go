@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,8 @@ type blockSet struct {
 	head    *head // changes atomically with the view; nil if the shard is closed
 	live    views
 	durable atomic.Pointer[Manifest] // the last manifest written; readable without maintain
+
+	preempt preemption // see seize
 
 	// maintain is held by every operation that changes blocks. It guards the fields below.
 	maintain turn
@@ -69,7 +72,8 @@ func (bs *blockSet) loadHead() (err error) {
 	return err
 }
 
-func (bs *blockSet) openBlocks() (err error) {
+// openBlocks opens the blocks of the manifest, and quarantines those that are corrupt or missing.
+func (bs *blockSet) openBlocks() (_ *view, err error) {
 	var open []*liveBlock
 	defer func() {
 		if err != nil {
@@ -85,16 +89,15 @@ func (bs *blockSet) openBlocks() (err error) {
 			b, err = bs.unreadable(ref, path.Join(bs.opts.tierDir(ref.Tier), ref.Name), err), nil
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if open = append(open, b); b.r != nil {
 			if err := bs.openRollups(b); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	bs.live.mu.current = newView(open)
-	return nil
+	return newView(open), nil
 }
 
 // openBlock reads some bytes of a block, whatever its size. Only of one whose IndexBytes are not known
@@ -151,22 +154,7 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 	}
 	next.Blocks = append(next.Blocks, added...)
 	next.NextBlock = bs.manifest.NextBlock
-	next.LastDelete = max(next.LastDelete, next.Deletes.last())
-	if n := len(next.Keeps); n > 0 {
-		next.LastDelete = max(next.LastDelete, next.Keeps[n-1].Index)
-	}
-	sources := next.sources()
-	next.Dedups, next.Keeps, next.Deletes = next.dedupsLeft(sources), next.Keeps.left(sources), next.Deletes.left(sources)
-	next.Retention = next.Retention.left(sources)
-	slices.SortStableFunc(next.Blocks, func(a, b BlockRef) int {
-		switch {
-		case a.ToIndex < b.ToIndex:
-			return -1
-		case a.ToIndex > b.ToIndex:
-			return 1
-		}
-		return strings.Compare(a.Name, b.Name)
-	})
+	next.tidy()
 	if err := writeManifest(bs.opts.FS, bs.opts.Dir, next); err != nil {
 		return err
 	}
@@ -178,6 +166,20 @@ func (bs *blockSet) commit(next *Manifest, added []BlockRef, removed map[string]
 		return err
 	}
 	return bs.retireTable(oldTable)
+}
+
+// tidy sorts the blocks, oldest in the log first, and removes the pending changes that no block needs.
+func (m *Manifest) tidy() {
+	m.LastDelete = max(m.LastDelete, m.Deletes.last())
+	if n := len(m.Keeps); n > 0 {
+		m.LastDelete = max(m.LastDelete, m.Keeps[n-1].Index)
+	}
+	sources := m.sources()
+	m.Dedups, m.Keeps, m.Deletes = m.dedupsLeft(sources), m.Keeps.left(sources), m.Deletes.left(sources)
+	m.Retention = m.Retention.left(sources)
+	slices.SortStableFunc(m.Blocks, func(a, b BlockRef) int {
+		return cmp.Or(cmp.Compare(a.ToIndex, b.ToIndex), strings.Compare(a.Name, b.Name))
+	})
 }
 
 // show swaps the view to what the manifest says.

@@ -54,7 +54,7 @@ func checkBlock(ctx context.Context, o Options, name string, ref BlockRef) (err 
 
 // describes reports whether a manifest's line is about a block.
 func describes(o Options, ref *BlockRef, meta block.Meta) error {
-	if meta.MinT != ref.MinT || meta.MaxT != ref.MaxT || meta.Samples != ref.Samples || meta.Shard != o.ID {
+	if meta.MinT != ref.MinT || meta.MaxT != ref.MaxT || meta.Samples != ref.Samples || meta.Shard != o.ID && !(ref.Inherited && meta.Shard < o.ID) {
 		return fmt.Errorf("%w: the block does not match its manifest entry", ErrManifest)
 	}
 	return nil

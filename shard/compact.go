@@ -39,27 +39,36 @@ type compactor struct {
 // Each step replaces the manifest once, so a crash between two steps leaves nothing to repair. When
 // a flush is due, what is left waits for the next time.
 func (s *Shard) Maintain(ctx context.Context, now time.Time) error {
-	return s.compactor.upkeep(ctx, func() error { return s.compactor.maintainLocked(ctx, now) })
+	err := s.compactor.upkeep(ctx, func(ctx context.Context) error { return s.compactor.maintainLocked(ctx, now) })
+	if errors.Is(err, errPreempted) {
+		return nil
+	}
+	return err
 }
 
-// upkeep runs fn, which changes blocks. Any failure other than cancellation or ErrNoSpace is final.
-func (c *compactor) upkeep(ctx context.Context, fn func() error) error {
-	if err := c.blocks.maintain.take(ctx); err != nil {
+// upkeep runs fn, which changes blocks. Any failure other than cancellation, errPreempted or ErrNoSpace
+// is final.
+func (c *compactor) upkeep(ctx context.Context, fn func(context.Context) error) error {
+	ctx, release, err := c.blocks.takePreemptibly(ctx)
+	if err != nil {
 		return err
 	}
-	defer c.blocks.maintain.give()
+	defer release()
 	if c.blocks.failed != nil {
 		return c.blocks.failed
 	}
 	c.awaited.Store(false)
 	c.lacking = [3]int64{}
-	err := fn()
+	err = fn(ctx)
 	for t, bytes := range c.lacking {
 		c.needed[t].Store(bytes)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoSpace) {
 		c.blocks.failed = fmt.Errorf("shard %d: background maintenance failed: %w", c.opts.ID, err)
 		return c.blocks.failed
+	}
+	if err != nil && c.blocks.failed == nil && errors.Is(context.Cause(ctx), errPreempted) {
+		return errPreempted
 	}
 	return err
 }
@@ -416,6 +425,10 @@ func (f *blockSource) next() ([]byte, uint32, bool) {
 }
 
 func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
+	gone := f.deletes.of(f.key)
+	if gone.bySplit() { // the series belongs to another shard: it is neither decoded nor counted as deleted
+		return ex, nil
+	}
 	if x := f.grouped(); x != nil {
 		if err := x.gatherDeduped(&f.r); err != nil {
 			return ex, err
@@ -425,7 +438,6 @@ func (f *blockSource) read(m *merger, ex []blob) ([]blob, error) {
 	}
 	f.r.m.reset()
 	f.r.ex = f.r.ex[:0]
-	gone := f.deletes.of(f.key)
 	for _, c := range f.current {
 		had := len(f.r.ex)
 		if err := f.r.readBlock(c.b, c.List, math.MinInt64, math.MaxInt64); err != nil {

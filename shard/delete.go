@@ -31,6 +31,8 @@ type Delete struct {
 	MinT   int64      `json:"minT"`  // milliseconds, inclusive, as MaxT
 	MaxT   int64      `json:"maxT"`
 	Series []Matchers `json:"series"` // those that one of them fits
+	// Outside is set instead of Series by a split. All series outside the partition are deleted.
+	Outside *Partition `json:"outside,omitempty"`
 }
 
 // Matchers fit a series that each of them matches.
@@ -172,7 +174,7 @@ func (h *head) deleteLocked(d *Delete) {
 
 // fits tells whether the series with a key is one of those.
 func (d *Delete) fits(key []byte) bool {
-	return slices.ContainsFunc(d.Series, func(ms Matchers) bool { return ms.Fit(key) })
+	return !d.Outside.has(key) || slices.ContainsFunc(d.Series, func(ms Matchers) bool { return ms.Fit(key) })
 }
 
 // Fit tells whether all of them match the series with a key.
@@ -220,6 +222,11 @@ func (ds deletes) within(minT, maxT int64) deletes {
 // of returns those of the series with a key.
 func (ds deletes) of(key []byte) deletes {
 	return ds.those(func(d *Delete) bool { return d.fits(key) })
+}
+
+// bySplit reports whether any of the deletes is that of a split.
+func (ds deletes) bySplit() bool {
+	return slices.ContainsFunc(ds, func(d *Delete) bool { return d.Outside != nil })
 }
 
 func (ds deletes) those(are func(*Delete) bool) (out deletes) {

@@ -10,7 +10,8 @@
 //	log entry --Apply--> head --Flush--> hot block --Maintain--> warm --> cold --> removed
 //
 // FORMAT.md describes the files and log entries, DEDUP.md describes HA deduplication,
-// DOWNSAMPLING.md describes downsampling, and TIER.md describes the object-store tier.
+// DOWNSAMPLING.md describes downsampling, TIER.md describes the object-store tier, and SPLIT.md
+// describes how a shard is split in two.
 //
 // # Structure
 //

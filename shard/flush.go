@@ -127,10 +127,7 @@ func (fl *flusher) flushCut(ctx context.Context, c *FrozenHead, m Mark) error {
 		return fl.blocks.abandon(err, firstBlock, tablePath, tablePath+tmpSuffix)
 	}
 	fl.opts.fail("flush-before-manifest")
-	next.NextNo, next.Cut, next.Dedups, next.Keeps = c.nextNo, c.cut, c.dedups, c.keeps
-	next.Deletes, next.Purge, next.Active, next.Retention, next.Seals = c.deletes, c.purge, c.active, c.retention, c.seals
-	next.setMark(&m)
-	next.Installed = false
+	c.record(&next, &m)
 	err = fl.blocks.commit(&next, added, nil, func() { fl.head.thawLocked(c) })
 	fl.opts.fail("flush-after-manifest")
 	return err

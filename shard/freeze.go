@@ -67,6 +67,14 @@ func (h *head) freeze() *FrozenHead {
 	return c
 }
 
+// record updates a manifest to the frozen state, except for its blocks and series table.
+func (c *FrozenHead) record(m *Manifest, at *Mark) {
+	m.NextNo, m.Cut, m.Dedups, m.Keeps = c.nextNo, c.cut, c.dedups, c.keeps
+	m.Deletes, m.Purge, m.Active, m.Retention, m.Seals = c.deletes, c.purge, c.active, c.retention, c.seals
+	m.setMark(at)
+	m.Installed = false
+}
+
 // unfreeze gives up a cut that was not written. Its generations become active again. But a
 // deduplication or a Keep may separate a generation from what came later. Such a one stays frozen,
 // for the next cut.

@@ -62,7 +62,8 @@ type head struct {
 		retention *Retention
 		seals     seals
 	}
-	seed      maphash.Seed // of printOf
+	partition atomic.Pointer[Partition] // changes only while mu is locked
+	seed      maphash.Seed              // of printOf
 	mem       headMem
 	snapshots headSnapshots
 	shown     atomic.Uint64                        // mu.applied, once what it brought has been handed to the watchers, or waits for them
@@ -106,6 +107,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.mu.epoch++
 	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
 	h.mu.deletes, h.mu.purge, h.mu.retention, h.mu.seals = m.Deletes, m.Purge, m.Retention, m.Seals
+	h.partition.Store(m.Partition)
 	var slots slotList
 	fill(func(no uint32, key []byte) {
 		h.numberLocked(no, key)
@@ -117,6 +119,16 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	if h.anyWatchLocked() {
 		h.rewatchLocked()
 	}
+}
+
+// replaceLocked is setLocked for a shard that is in use. It returns the sinks to wake.
+func (h *head) replaceLocked(m *Manifest, series *table) []Sink {
+	h.setLocked(m, func(add func(uint32, []byte)) {
+		for no, key := range series.all {
+			add(no, key)
+		}
+	})
+	return h.showLocked()
 }
 
 // current tells whether a cut is of the state that the head has now.
@@ -224,6 +236,9 @@ type Result struct {
 	Refused []Refusal
 	// TooOld lists the series that had something before the retention cut, which is not stored.
 	TooOld []Loss
+	// Shards is the number of shards after the shard's last split, or 0. A proposer that knows of
+	// fewer must send the operation, or the refused series, to the new shards.
+	Shards int
 }
 
 // Loss is what is not stored of one series of a write operation, by its position.
@@ -235,7 +250,7 @@ type Loss struct {
 // Refusal is one refused series of a write operation.
 type Refusal struct {
 	Series int
-	Gone   bool // the number is gone: send the labels; else: the series limit
+	Gone   bool // the number is gone or a split has moved the series: route it again, with labels; else: the series limit
 }
 
 // apply is the only code that changes what a shard holds. Its callers are the
@@ -358,6 +373,9 @@ func (h *head) resolveLocked(r *reader, limit uint64) (*series, Refusal) {
 	}
 	if s := h.lookupLocked(model.HashKey(key), key); s != nil {
 		return s, Refusal{}
+	}
+	if !h.partition.Load().has(key) {
+		return nil, Refusal{Gone: true}
 	}
 	if limit != 0 && uint64(h.mu.byNo.live) >= limit || h.mu.nextNo == nobody {
 		return nil, Refusal{}

@@ -185,13 +185,8 @@ func (s *Shard) Install(ctx context.Context, data []byte, m Mark, fetch Fetch) e
 		removed[b.Name] = true
 	}
 	s.opts.fail("install-before-manifest")
-	fill := func(add func(uint32, []byte)) {
-		for no, key := range table.all {
-			add(no, key)
-		}
-	}
 	var wake []Sink
-	if err := s.blocks.commit(&next, added, removed, func() { s.head.setLocked(&next, fill); wake = s.head.showLocked() }); err != nil {
+	if err := s.blocks.commit(&next, added, removed, func() { wake = s.head.replaceLocked(&next, table) }); err != nil {
 		s.blocks.failed = fmt.Errorf("shard %d: failed to install a snapshot: %w", s.opts.ID, err)
 		return s.blocks.failed
 	}

@@ -67,6 +67,8 @@ type BlockRef struct {
 	Seal uint64 `json:"seal,omitempty"`
 	// RollupBytes is the size of a tiered block's rollup file, which replicas copy with the index.
 	RollupBytes int64 `json:"rollupBytes,omitempty"`
+	// Inherited is set if the block was written by a shard that this one was split from.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 // TableRef names the file that holds the series table.
@@ -112,6 +114,8 @@ type Manifest struct {
 	// Installed says that the manifest came from another replica: the log below Applied
 	// is not this one's, and is reset to Applied if it does not reach it.
 	Installed bool `json:"installed,omitempty"`
+	// Partition is nil unless the shard has taken part in a split.
+	Partition *Partition `json:"partition,omitempty"`
 }
 
 // TermStart is the first entry of a leader's term.
@@ -181,6 +185,9 @@ func decodeManifest(name string, b []byte) (*Manifest, error) {
 	}
 	if slices.Contains(m.Deletes, nil) {
 		return nil, bad(manifestHead, "the list of deletes contains null")
+	}
+	if !m.Partition.valid() || slices.ContainsFunc(m.Deletes, func(d *Delete) bool { return !d.Outside.valid() }) {
+		return nil, bad(manifestHead, "invalid partition")
 	}
 	for _, o := range m.Objects() {
 		if !o.valid() {

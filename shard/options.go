@@ -21,6 +21,7 @@ type Options struct {
 	Logger           *slog.Logger
 	IndexCache       *block.Cache  // for what selections read of blocks' indexes; nil: none
 	Bucket           *block.Bucket // reads the chunks of tiered blocks; nil if there is no object store
+	Partition        *Partition    // for Rebuild, if the manifest is lost; nil if the shard has not taken part in a split
 	Symbols          *Symbols      // shared by the shards of a node; nil: this one has its own
 
 	// A block never crosses a boundary of its tier's window. Each window is a multiple

@@ -34,6 +34,7 @@ import (
 //	op seal:   'L' varint minT, varint maxT: see Seal
 //	op adopt:  'A' uvarint seal, uvarint length, key, and unless it is empty, the object; see FORMAT.md
 //	op unseal: 'U' uvarint seal, uvarint adopted
+//	op split:  'H' uvarint base, uvarint shards, uvarint length, label: alone in its payload; see SplitPayload
 //	cutoffs:   uvarint n, n times: set, varint t
 const payloadVersion = 1
 
@@ -52,6 +53,8 @@ const (
 	opSeal   = 'L'
 	opAdopt  = 'A'
 	opUnseal = 'U'
+
+	opSplit = 'H'
 )
 
 // writeOp builds one write operation. Its buffers are reused.

@@ -46,7 +46,11 @@ func (c *compactor) noteDeleted() error {
 func (b *liveBlock) deleted(ds deletes) (n int64, err error) {
 	scan, gone := b.r.Scan(), map[uint32]int64{} // by series, because deletes may overlap
 	for _, d := range ds {
-		for _, ms := range d.Series {
+		sets := d.Series
+		if d.Outside != nil {
+			sets = []Matchers{nil}
+		}
+		for _, ms := range sets {
 			ords, err := b.r.Select(ms)
 			if err != nil {
 				return 0, err
@@ -54,6 +58,9 @@ func (b *liveBlock) deleted(ds deletes) (n int64, err error) {
 			for _, ord := range ords {
 				if err := scan.Seek(ord); err != nil {
 					return 0, err
+				}
+				if d.Outside != nil && d.Outside.has(scan.Key) {
+					continue
 				}
 				var all int64
 				for _, m := range scan.Chunks {
@@ -108,7 +115,7 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
 	if err != nil || b.bad.Load() != nil {
 		return err
 	}
-	if todo[0].Index > c.blocks.manifest.Purge && b.gone*worthPurging < ref.Samples {
+	if todo[0].Index > c.blocks.manifest.Purge && b.gone*worthPurging < ref.Samples && !todo.bySplit() {
 		return nil
 	}
 	if c.blocks.manifest.sealed(&ref) {
@@ -144,10 +151,13 @@ func (s *Shard) Unflushed() (deleted, purged bool) {
 func (s *Shard) Purge(ctx context.Context) (done bool, err error) {
 	var waits string
 	var sealed bool
-	err = s.compactor.upkeep(ctx, func() (err error) {
+	err = s.compactor.upkeep(ctx, func(ctx context.Context) (err error) {
 		waits, sealed, err = s.compactor.purgeLocked(ctx)
 		return err
 	})
+	if errors.Is(err, errPreempted) {
+		return false, nil
+	}
 	if err == nil && sealed {
 		err = ErrSealed
 	}

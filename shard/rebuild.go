@@ -54,7 +54,9 @@ func Rebuild(o Options, first uint64, nextNo func(applied uint64, least uint32) 
 		if err != nil {
 			return nil, err
 		}
-		damage, known = append(damage, lost...), false
+		if damage, known = append(damage, lost...), false; o.Partition != nil {
+			rb.blocks.manifest.restrict(o.Partition)
+		}
 	}
 	terr := readTable(o.FS, o.Dir, rb.blocks.manifest.Table, func(uint32, []byte) {})
 	if terr != nil && !model.IsDamage(terr) {
@@ -146,26 +148,28 @@ func (rb *rebuilder) refOf(tier Tier, name string) (_ *BlockRef, err error) {
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	meta := r.Meta()
-	if meta.Shard != rb.opts.ID {
+	inherited := rb.opts.Partition != nil && meta.Shard < rb.opts.ID
+	if meta.Shard != rb.opts.ID && !inherited {
 		return nil, &model.CorruptionError{Path: file, Err: fmt.Errorf("%w: the block belongs to shard %d", ErrManifest, meta.Shard)}
 	}
 	if err := rb.blocks.manifest.recoverDownsampling(r); err != nil {
 		return nil, err
 	}
 	if r.Tiered() {
-		return rb.tieredRef(file, r.Descriptor())
+		return rb.tieredRef(file, r.Descriptor(), inherited)
 	}
 	return &BlockRef{Name: name, Tier: tier, MinT: meta.MinT, MaxT: meta.MaxT, Samples: meta.Samples, Bytes: meta.Bytes,
-		FromIndex: meta.FromIndex, ToIndex: meta.ToIndex}, nil
+		FromIndex: meta.FromIndex, ToIndex: meta.ToIndex, Inherited: inherited}, nil
 }
 
 // tieredRef returns the entry of an index file, and adds its seal to the manifest unless that has a later
 // one for the window.
-func (rb *rebuilder) tieredRef(file string, descriptor []byte) (*BlockRef, error) {
+func (rb *rebuilder) tieredRef(file string, descriptor []byte, inherited bool) (*BlockRef, error) {
 	var s Seal
 	if json.Unmarshal(descriptor, &s) != nil || s.Block == nil || s.Block.Object == nil || !s.Block.Object.valid() {
 		return nil, &model.CorruptionError{Path: file, Err: fmt.Errorf("%w: the index does not identify its object", ErrManifest)}
 	}
+	s.Block.Inherited = inherited
 	info, err := rb.opts.FS.Stat(file)
 	if err != nil {
 		return nil, err

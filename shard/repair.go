@@ -66,10 +66,11 @@ func (s *Shard) Sound() bool { return len(s.blocks.quarantined()) == 0 }
 // damaged one held; what the shard has besides is there twice, the same, until compactions
 // join it. Both replicas must have come to the other's index: ErrBehind otherwise.
 func (s *Shard) Repair(ctx context.Context, name string, data []byte, fetch Fetch) error {
-	if err := s.blocks.maintain.take(ctx); err != nil {
+	ctx, release, err := s.blocks.takePreemptibly(ctx)
+	if err != nil {
 		return err
 	}
-	defer s.blocks.maintain.give()
+	defer release()
 	if s.blocks.failed != nil {
 		return s.blocks.failed
 	}

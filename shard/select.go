@@ -60,6 +60,7 @@ type Selection struct {
 	matchers       []*labels.Matcher
 	sender         []*labels.Matcher // that only say which senders' series are wanted
 	applied        uint64            // the last entry that it shows
+	partition      *Partition
 	q              *querier
 	v              *view
 	most           int  // series; 0: no limit
@@ -246,7 +247,7 @@ func (sel *Selection) tooMany(series int) error {
 func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 	h := q.head
 	sel := &Selection{q: q, minT: max(req.MinT, h.mu.cut), maxT: req.MaxT, matchers: req.Matchers, most: req.MaxSeries,
-		samples: samples, applied: h.mu.applied, keeps: h.mu.keeps, v: q.blocks.live.acquire(),
+		samples: samples, applied: h.mu.applied, partition: h.partition.Load(), keeps: h.mu.keeps, v: q.blocks.live.acquire(),
 		renumbered: h.mu.byNo.held > h.mu.byNo.live, snapshot: h.snapshotLocked()}
 	if sel.lo, sel.hi = sel.minT, sel.maxT; samples {
 		sel.widenForDedup(h.mu.dedups, h.mu.cut)

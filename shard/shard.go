@@ -90,9 +90,11 @@ func (s *Shard) Load() error {
 	if err := s.blocks.loadHead(); err != nil {
 		return err
 	}
-	if err := s.blocks.openBlocks(); err != nil {
+	blocks, err := s.blocks.openBlocks()
+	if err != nil {
 		return err
 	}
+	s.blocks.live.swap(blocks)
 	if err := s.blocks.removeStrays(); err != nil {
 		return errors.Join(err, s.Close())
 	}
@@ -109,9 +111,16 @@ const blockSuffix = ".blk"
 // ID returns the shard's number.
 func (s *Shard) ID() int { return s.opts.ID }
 
-// Apply applies one log entry. Entries come in order of index, each once.
+// Apply applies one log entry. Entries come in order of index, each once. An entry for which IsSplit
+// is true must be applied with Split instead.
 func (s *Shard) Apply(index uint64, payload []byte) ([]Result, error) {
-	return s.head.apply(index, payload)
+	results, err := s.head.apply(index, payload)
+	if p := s.Partition(); p != nil {
+		for i := range results {
+			results[i].Shards = p.Shards
+		}
+	}
+	return results, err
 }
 
 // Applied returns the index of the last applied entry.

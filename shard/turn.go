@@ -1,6 +1,12 @@
 package shard
 
-import "context"
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
 
 // turn is a lock that is held for long, while a disk writes or another node sends: whoever
 // waits for it can give up.
@@ -22,3 +28,41 @@ func (t turn) take(ctx context.Context) error {
 }
 
 func (t turn) give() { <-t }
+
+// errPreempted means that a split has canceled background work. The work is still due.
+var errPreempted = fmt.Errorf("%w: interrupted by a shard split", model.ErrUnavailable)
+
+// preemption lets a split, during which writes wait, cancel a compaction that may take hours.
+type preemption struct {
+	mu struct {
+		sync.Mutex
+		waiting bool                    // a split is waiting for the turn
+		cancel  context.CancelCauseFunc // of the last holder that can be preempted
+	}
+}
+
+func (p *preemption) update(change func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if change(); p.mu.waiting && p.mu.cancel != nil {
+		p.mu.cancel(errPreempted)
+	}
+}
+
+// takePreemptibly takes bs.maintain, and returns a context that seize cancels.
+func (bs *blockSet) takePreemptibly(ctx context.Context) (_ context.Context, release func(), _ error) {
+	if err := bs.maintain.take(ctx); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	bs.preempt.update(func() { bs.preempt.mu.cancel = cancel })
+	return ctx, func() { cancel(nil); bs.maintain.give() }, nil
+}
+
+// seize takes bs.maintain, and cancels the holders that used takePreemptibly until it has succeeded.
+func (bs *blockSet) seize(ctx context.Context) error {
+	p := &bs.preempt
+	p.update(func() { p.mu.waiting = true })
+	defer p.update(func() { p.mu.waiting = false })
+	return bs.maintain.take(ctx)
+}

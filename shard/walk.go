@@ -20,6 +20,10 @@ type Walked struct {
 // Walk calls fn with each series of a payload's write operations, and changes nothing.
 func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 	w := Walked{MinT: math.MaxInt64, MaxT: math.MinInt64}
+	if IsSplit(payload) {
+		_, err := ParseSplit(payload)
+		return w, err
+	}
 	r := newReader(payload)
 	if r.Byte() != payloadVersion {
 		r.Fail()
