@@ -14,16 +14,22 @@ import (
 
 // appender is the scratch of one Append.
 type appender struct {
+	layout  model.Layout   // by which the items are routed
 	items   [][]shard.Item // by shard
 	ops     []shard.Op     // by shard
 	commits []Op
 }
 
 func (db *DB) newAppender() *appender {
-	return &appender{items: make([][]shard.Item, len(db.shards)), ops: make([]shard.Op, len(db.shards))}
+	a := &appender{}
+	a.reset(db.layout())
+	return a
 }
 
-func (a *appender) reset() {
+func (a *appender) reset(l model.Layout) {
+	if a.layout != l {
+		a.layout, a.items, a.ops = l, make([][]shard.Item, l.Shards), make([]shard.Op, l.Shards)
+	}
 	for i := range a.items {
 		clear(a.items[i])
 		a.items[i] = a.items[i][:0]
@@ -82,7 +88,7 @@ func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.Appen
 // store stores a batch's series, in one write to each shard's log if they fit.
 func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	a := db.appenders.Get().(*appender)
-	a.reset()
+	a.reset(db.layout())
 	db.routeAll(a, b, &res)
 	lim := db.limits()
 	db.encode(a, b, &lim, &res)
@@ -125,7 +131,7 @@ func (db *DB) routeAll(a *appender, b *model.Batch, res *model.AppendResult) {
 func (db *DB) route(a *appender, b *model.Batch, series int) {
 	key := b.Series[series].Key
 	hash := model.HashKey(key)
-	k := db.place(key, hash)
+	k := db.place(a.layout, key, hash)
 	a.items[k] = append(a.items[k], shard.Item{Series: series, Hash: hash, Key: key})
 }
 
@@ -138,20 +144,35 @@ func (a *appender) without(refused map[int]error) {
 }
 
 // commitAll commits the encoded operations, and resends with labels the series whose numbers no
-// longer exist. The retry bypasses the local head, because a lagging replica still has the old numbers.
+// longer exist or that a split has moved. The retry bypasses the local head, because a lagging replica
+// still has the old numbers.
 func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *shard.Limits, res *model.AppendResult) error {
-	for range 2 {
+	for attempts := 2; attempts > 0; attempts-- {
 		if err := db.commit(ctx, a, lim); err != nil {
 			return err
 		}
 		if a.countStored(lim, res); !a.pending() {
 			return nil
 		}
+		if l := db.layout(); l != a.layout {
+			db.reroute(a, l)
+			attempts = 3
+		}
 		for k := range a.ops {
 			a.ops[k].Add(b, a.items[k], lim)
 		}
 	}
 	return fmt.Errorf("%w: a shard leader did not accept the labels of a series; retry later", model.ErrOverloaded)
+}
+
+// reroute distributes the pending items by a newer layout.
+func (db *DB) reroute(a *appender, l model.Layout) {
+	items := slices.Concat(a.items...)
+	a.reset(l)
+	for _, it := range items {
+		k := db.place(l, it.Key, it.Hash)
+		a.items[k] = append(a.items[k], it)
+	}
 }
 
 // errLarge: operations take more than model.MaxBatch. None is committed.
@@ -226,7 +247,7 @@ func (db *DB) limits() shard.Limits {
 	if db.opts.MaxFuture > 0 {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())
 	}
-	if n := len(db.shards); db.opts.MaxSeries > 0 {
+	if n := db.layout().Round(); db.opts.MaxSeries > 0 { // see seriesLimit
 		lim.MaxSeries = (db.opts.MaxSeries + n - 1) / n
 	}
 	return lim
@@ -236,7 +257,7 @@ func (db *DB) limits() shard.Limits {
 // bytes are unusual are put into canonical form, which may belong to another shard.
 func (db *DB) encode(a *appender, b *model.Batch, lim *shard.Limits, res *model.AppendResult) {
 	var canon []shard.Item
-	for k, s := range db.shards {
+	for k, s := range db.shards()[:len(a.ops)] {
 		for _, it := range s.Encode(&a.ops[k], b, a.items[k], lim) {
 			key, err := model.CanonicalKey(nil, it.Key)
 			if err != nil {
@@ -248,9 +269,17 @@ func (db *DB) encode(a *appender, b *model.Batch, lim *shard.Limits, res *model.
 		}
 	}
 	for _, it := range canon {
-		k := db.place(it.Key, it.Hash)
-		db.shards[k].Encode(&a.ops[k], b, []shard.Item{it}, lim)
+		k := db.place(a.layout, it.Key, it.Hash)
+		db.shards()[k].Encode(&a.ops[k], b, []shard.Item{it}, lim)
 	}
+}
+
+// seriesLimit returns a shard's series limit. While only some shards are split, these get half of the limit.
+func (a *appender) seriesLimit(shard, limit int) int {
+	if a.layout.Share(shard) > a.layout.Round() {
+		return (limit + 1) / 2
+	}
+	return limit
 }
 
 // seal makes commits of the operations, and returns their bytes.
@@ -258,7 +287,7 @@ func (a *appender) seal(lim *shard.Limits) (size int) {
 	a.commits = a.commits[:0]
 	for k := range a.ops {
 		if !a.ops[k].Empty() {
-			a.commits = append(a.commits, Op{Shard: k, Bytes: a.ops[k].Bytes(lim)})
+			a.commits = append(a.commits, Op{Shard: k, Bytes: a.ops[k].Bytes(&shard.Limits{MaxSeries: a.seriesLimit(k, lim.MaxSeries)})})
 			size += len(a.commits[len(a.commits)-1].Bytes)
 		}
 	}
@@ -273,7 +302,7 @@ func (db *DB) commit(ctx context.Context, a *appender, lim *shard.Limits) error 
 	if size > model.MaxBatch {
 		return errLarge
 	}
-	return db.committer.Commit(ctx, a.commits)
+	return db.commitOps(ctx, a.commits)
 }
 
 // countStored counts what was stored and makes pending again what must be sent with labels.

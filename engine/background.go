@@ -47,12 +47,12 @@ func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, db.limitWarner()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, func(context.Context) error { db.checkTierSpace(); return nil }) })
-	flushed := make([]time.Time, len(db.shards))
-	for i := range flushed {
-		flushed[i] = db.opts.Clock.Now()
-	}
+	flushed := slices.Repeat([]time.Time{db.opts.Clock.Now()}, len(db.shards()))
 	db.each(ctx, tick, func(ctx context.Context) error {
 		db.checkDisk()
+		for len(flushed) < len(db.shards()) { // the split has flushed it
+			flushed = append(flushed, db.opts.Clock.Now())
+		}
 		return db.flushDue(ctx, flushed)
 	})
 }
@@ -61,7 +61,7 @@ func (db *DB) background(ctx context.Context) {
 // are due until they can be flushed, and keep no other waiting.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 	now, full := db.opts.Clock.Now(), db.fullest()
-	for i, s := range db.shards {
+	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
 		freesSpace := purged || deleted && db.readOnly.Load()
 		if !freesSpace && !slices.Contains(full, i) && !manyEnded(s) && now.Sub(flushed[i]) < db.opts.FlushInterval {
@@ -92,8 +92,9 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 // Shards that are busy are among them if any is, and don't count.
 func (db *DB) fullest() (full []int) {
 	var busy []int
-	bytes, all := make([]int64, len(db.shards)), int64(0)
-	for i, s := range db.shards {
+	shards := db.shards()
+	bytes, all := make([]int64, len(shards)), int64(0)
+	for i, s := range shards {
 		if s.Busy() {
 			busy = append(busy, i)
 		} else {
@@ -125,7 +126,7 @@ func manyEnded(s *shard.Shard) bool {
 // so that a new leader goes on where the old one was.
 func (db *DB) sweep(ctx context.Context) error {
 	var ops []Op
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if s.Sweep(db.opts.Clock.Now(), db.opts.IdleAfter) && db.committer.Leads(i) && db.writable() == nil {
 			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 		}
@@ -159,8 +160,9 @@ func (db *DB) Flush(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(cap(db.flushing))
 	// The fullest first: the cores end together, and old segments of the log go meanwhile.
-	order, samples := make([]int, len(db.shards)), make([]int64, len(db.shards))
-	for i, s := range db.shards {
+	shards := db.shards()
+	order, samples := make([]int, len(shards)), make([]int64, len(shards))
+	for i, s := range shards {
 		order[i], samples[i] = i, s.Stats().HeadSamples
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(samples[b], samples[a]) })
@@ -176,7 +178,7 @@ func (db *DB) Flush(ctx context.Context) error {
 }
 
 func (db *DB) flushShard(ctx context.Context, i int) error {
-	if err := db.shards[i].Await(ctx); err != nil { // not with the flushes of all others behind it
+	if err := db.shards()[i].Await(ctx); err != nil { // not with the flushes of all others behind it
 		return err
 	}
 	select {
@@ -185,7 +187,7 @@ func (db *DB) flushShard(ctx context.Context, i int) error {
 		return ctx.Err()
 	}
 	defer func() { <-db.flushing }()
-	if err := db.checkSpace(db.shards[i].FlushBytes()); err != nil {
+	if err := db.checkSpace(db.shards()[i].FlushBytes()); err != nil {
 		return err
 	}
 	err := db.committer.Flush(ctx, i)
@@ -204,8 +206,9 @@ func (db *DB) Maintain(ctx context.Context) error {
 		return *f
 	}
 	now := db.opts.Clock.Now()
-	for _, s := range db.shards {
-		if err := s.Maintain(ctx, now); err != nil && !errors.Is(err, ErrNoSpace) {
+	// A block that two shards share is freed only when both have rewritten it, so they take turns.
+	for _, i := range db.layout().Family() {
+		if err := db.shards()[i].Maintain(ctx, now); err != nil && !errors.Is(err, ErrNoSpace) {
 			return err
 		}
 	}
@@ -239,7 +242,7 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	kept := db.retained(now)
 	rules := db.ruleOps(ctx, now, kept.minT)
 	var ops []Op
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if !db.committer.Leads(i) {
 			continue
 		}

@@ -127,7 +127,7 @@ func TestDedupAndRetentionBySize(t *testing.T) {
 	if err := f.Maintain(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	for i, s := range f.shards {
+	for i, s := range f.shards() {
 		if cut := s.Stats().Cut; len(s.Blocks()) > 0 || cut%pair.Bucket != 0 {
 			t.Errorf("shard %d: the cut is at %d and %d blocks are left", i, cut, len(s.Blocks()))
 		}

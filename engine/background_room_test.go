@@ -146,7 +146,7 @@ func TestUnreadableBlock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	name := path.Join("data", shardPath(0), db.shards[0].Blocks()[0].Name)
+	name := path.Join("data", shardPath(0), db.shards()[0].Blocks()[0].Name)
 	bad.Store(&name)
 	if err := db.Maintain(t.Context()); err != nil {
 		t.Fatal(err)
@@ -199,7 +199,7 @@ func TestMergeFailsBesideDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := db.shards[0]
+	s := db.shards()[0]
 	name := path.Join("data", shardPath(0), s.Blocks()[0].Name)
 	write = func() error {
 		bad.Store(&name)

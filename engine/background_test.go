@@ -43,7 +43,7 @@ func TestFlushBesideMerge(t *testing.T) {
 	if err := f.flushDue(t.Context(), flushed); err != nil {
 		t.Fatal(err)
 	}
-	reached := func(i int) bool { return f.shards[i].Manifest().Applied == f.shards[i].Applied() }
+	reached := func(i int) bool { return f.shards()[i].Manifest().Applied == f.shards()[i].Applied() }
 	if reached(0) || !reached(1) {
 		t.Errorf("while shard 0 merges it is flushed: %v; shard 1: %v", reached(0), reached(1))
 	}
@@ -51,7 +51,7 @@ func TestFlushBesideMerge(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if n := f.shards[0].Stats().Blocks; n != [3]int{2, 1, 0} {
+	if n := f.shards()[0].Stats().Blocks; n != [3]int{2, 1, 0} {
 		t.Errorf("a flush was due after the first of three merges: %v", n)
 	}
 	if err := f.flushDue(t.Context(), flushed); err != nil || !reached(0) {
@@ -60,7 +60,7 @@ func TestFlushBesideMerge(t *testing.T) {
 	if err := f.Maintain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := f.shards[0].Stats().Blocks; n != [3]int{1, 3, 0} {
+	if n := f.shards()[0].Stats().Blocks; n != [3]int{1, 3, 0} {
 		t.Errorf("in the end: %v", n)
 	}
 }

@@ -84,7 +84,7 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 		return nil, err
 	}
 	b := &backup{db: db, o: o, dir: final + db.unfinishedSuffix(o), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
-		Shards: len(db.shards), HashVersion: hashVersion(db.pairLabel)}}
+		Shards: len(db.shards()), HashVersion: hashVersion(db.pairLabel)}}
 	defer func() {
 		if err != nil {
 			db.opts.Logger.Error("backup failed", "name", name, "err", err)
@@ -127,7 +127,7 @@ func (b *backup) make(ctx context.Context) error {
 	if err := b.addMeta(); err != nil {
 		return err
 	}
-	for i := range b.db.shards {
+	for i := range b.db.shards() {
 		if err := b.addShard(ctx, i); err != nil {
 			return fmt.Errorf("failed to back up shard %d: %w", i, err)
 		}
@@ -194,7 +194,7 @@ func (b *backup) addShard(ctx context.Context, i int) error {
 		b.info.Files = append(b.info.Files, f)
 	}
 	b.info.Indexes = append(b.info.Indexes, index)
-	b.db.opts.Logger.Info("shard backup completed", "name", b.info.Name, "shard", i, "of", len(b.db.shards),
+	b.db.opts.Logger.Info("shard backup completed", "name", b.info.Name, "shard", i, "of", len(b.db.shards()),
 		"index", index, "files", len(files), "elsewhere", away != nil)
 	return nil
 }
@@ -219,7 +219,7 @@ func (b *backup) copyHere(ctx context.Context, i int) (_ []shard.CopiedFile, ind
 	if err := b.holds(i); err != nil {
 		return nil, 0, err
 	}
-	s, least, noSpace := b.db.shards[i], uint64(0), false
+	s, least, noSpace := b.db.shards()[i], uint64(0), false
 	if !b.o.SkipHead {
 		least = s.Applied()
 		err := ErrNoSpace

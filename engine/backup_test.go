@@ -128,8 +128,8 @@ func lives(t *testing.T, fsys vfs.FS, dir string, l *ledger) {
 	if got, err := db.Metadata(t.Context(), "m"); err != nil || len(got) != 1 || got[0].Help != "h" {
 		t.Fatalf("metadata %+v, %v", got, err)
 	}
-	for i := range db.shards {
-		if m := db.shards[i].Manifest(); m.Term != 1 || len(m.Configuration) > 0 {
+	for i := range db.shards() {
+		if m := db.shards()[i].Manifest(); m.Term != 1 || len(m.Configuration) > 0 {
 			t.Fatalf("shard %d: %+v", i, m)
 		}
 	}
@@ -165,7 +165,7 @@ func TestBackupLinks(t *testing.T) {
 		}
 	}
 	blocks := 0
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		for _, b := range s.Blocks() {
 			file := filepath.Join(shardPath(i), b.Name)
 			var infos []os.FileInfo

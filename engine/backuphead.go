@@ -18,7 +18,7 @@ import (
 func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, last uint64) (_ []shard.CopiedFile, index uint64, err error) {
 	db, dir := b.db, path.Join(b.dir, shardPath(i))
 	staging := dir + vfs.TempSuffix
-	if err := shard.CheckSpace(db.opts.FS, b.dir, b.reserve()+db.shards[i].FlushBytes()); err != nil {
+	if err := shard.CheckSpace(db.opts.FS, b.dir, b.reserve()+db.shards()[i].FlushBytes()); err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", model.ErrReadOnly, err)
 	}
 	defer func() { err = errors.Join(err, vfs.RemoveAll(db.opts.FS, staging)) }()

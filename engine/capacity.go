@@ -59,7 +59,7 @@ func (db *DB) Capacity() *Capacity {
 			"samples": st.Memory.Samples, "index_cache": st.IndexCache.Bytes, "order_cache": db.orders.size()}}
 	c.BytesPerSeries = ratio(st.Memory.Total(), int64(c.Series))
 	byLabel := map[string]int{}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		s.AddSeriesByLabel(byLabel)
 	}
 	delete(byLabel, metricName)
@@ -82,7 +82,7 @@ func ratio(a, b int64) float64 {
 
 func (db *DB) seriesByValue(label string, most int) []SeriesCount {
 	counts := map[string]int{}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		s.AddSeriesByValue(counts, label)
 	}
 	return largest(counts, most)
@@ -105,7 +105,7 @@ func days(d time.Duration) float64 { return d.Hours() / 24 }
 func (db *DB) growth() (bytes float64) {
 	now := db.opts.Clock.Now()
 	since := now.Add(-7 * 24 * time.Hour).UnixMilli()
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		first, last, sum := now.UnixMilli(), since, 0.0
 		for _, b := range s.Manifest().Blocks {
 			if from, to := max(b.MinT, since), min(b.MaxT, now.UnixMilli()); from <= to {

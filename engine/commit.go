@@ -56,6 +56,8 @@ type Committer interface {
 type request struct {
 	ops  []Op
 	done chan error // capacity 1
+	// alone is set for a split. Its only operation is a whole payload, which gets a batch of its own.
+	alone bool
 }
 
 // logBatch is what goes to the log in one write: of each shard one entry that joins
@@ -74,16 +76,9 @@ const (
 // localLog commits to the log of this node. Two goroutines form a pipeline: one
 // writes batch n+1 to the log while the other applies batch n.
 type localLog struct {
-	log     *wal.Log
-	shards  []*shard.Shard
-	meta    *metaStore
-	shipper *logShipper
-	next    []uint64 // next log index, by shard; the writer's own
-	onFail  func(error)
-	raise   func(level int) error // see raiseLevel
-	// applying is held for reading while a batch is applied, so that a reader that holds it
-	// sees each request as a whole or not at all.
-	applying *sync.RWMutex
+	db   *DB
+	next []uint64 // next log index, by shard; the writer's own
+	held *request // taken from the queue, for the next batch; the writer's own
 
 	queue   chan *request
 	durable chan *logBatch
@@ -97,12 +92,8 @@ type localLog struct {
 }
 
 func newLocalLog(db *DB) *localLog {
-	l := &localLog{log: db.log, shards: db.shards, meta: db.meta, shipper: db.objects.log, applying: &db.applying, onFail: func(err error) { _ = db.fail(err) }, raise: db.raiseLevel,
-		queue: make(chan *request, maxWaiting), durable: make(chan *logBatch, batchesBehind),
+	l := &localLog{db: db, queue: make(chan *request, maxWaiting), durable: make(chan *logBatch, batchesBehind),
 		free: make(chan *logBatch, batchesBehind+2)}
-	for i := range l.shards {
-		l.next = append(l.next, l.log.Last(wal.StreamID(i))+1)
-	}
 	for range cap(l.free) {
 		l.free <- &logBatch{}
 	}
@@ -114,9 +105,9 @@ func newLocalLog(db *DB) *localLog {
 
 // Describe implements Committer.
 func (l *localLog) Describe(_ context.Context, mds []model.Metadata) error {
-	if err := l.meta.put(mds); err != nil {
+	if err := l.db.meta.put(mds); err != nil {
 		err = fmt.Errorf("%w: metadata: %w", model.ErrFailed, err)
-		l.onFail(err)
+		_ = l.db.fail(err)
 		return err
 	}
 	return nil
@@ -124,11 +115,11 @@ func (l *localLog) Describe(_ context.Context, mds []model.Metadata) error {
 
 // Flush implements Committer.
 func (l *localLog) Flush(ctx context.Context, i int) error {
-	applied, err := l.shards[i].Flush(ctx)
+	applied, err := l.db.shards()[i].Flush(ctx)
 	if err != nil {
 		return err
 	}
-	return l.log.TruncateFront(wal.StreamID(i), applied)
+	return l.db.log.TruncateFront(wal.StreamID(i), applied)
 }
 
 // Leads implements Committer.
@@ -139,7 +130,15 @@ func (l *localLog) Time(_ context.Context, now time.Time) time.Time { return now
 
 // Commit implements Committer.
 func (l *localLog) Commit(ctx context.Context, ops []Op) error {
-	r := &request{ops: ops, done: make(chan error, 1)}
+	return l.submit(ctx, &request{ops: ops, done: make(chan error, 1)})
+}
+
+// Split implements Splitter.
+func (l *localLog) Split(ctx context.Context, i int, payload []byte) error {
+	return l.submit(ctx, &request{ops: []Op{{Shard: i, Bytes: payload}}, done: make(chan error, 1), alone: true})
+}
+
+func (l *localLog) submit(ctx context.Context, r *request) error {
 	if err := l.enqueue(ctx, r); err != nil {
 		return err
 	}
@@ -170,44 +169,50 @@ func (l *localLog) write() {
 	defer l.wg.Done()
 	defer close(l.durable)
 	var failed error
-	for first := range l.queue {
+	for first := l.take(); first != nil; first = l.take() {
 		if failed != nil {
 			first.done <- failed
 			continue
 		}
 		b := <-l.free
 		l.gather(b, first)
-		if err := l.log.Append(b.entries); err != nil {
+		if err := l.db.log.Append(b.entries); err != nil {
 			failed = fmt.Errorf("%w: %w", model.ErrFailed, err)
 			for _, r := range b.requests {
 				r.done <- failed
 			}
-			l.onFail(failed)
+			_ = l.db.fail(failed)
 			continue
 		}
 		l.durable <- b
 	}
 }
 
-// gather joins first and whatever waits behind it into b.
+// take returns the first request of the next batch, or nil after Close.
+func (l *localLog) take() (r *request) {
+	if r, l.held = l.held, nil; r != nil {
+		return r
+	}
+	return <-l.queue
+}
+
+// gather joins first and the requests that wait behind it into b.
 func (l *localLog) gather(b *logBatch, first *request) {
+	defer l.encode(b)
 	b.requests = append(b.requests[:0], first)
-	size := first.size()
-	for size < maxLogBatch {
+	for size := first.size(); size < maxLogBatch && !first.alone; {
 		select {
-		case r, ok := <-l.queue:
-			if !ok {
-				l.encode(b)
+		case r := <-l.queue:
+			if r == nil || r.alone {
+				l.held = r
 				return
 			}
 			b.requests = append(b.requests, r)
 			size += r.size()
-			continue
 		default:
+			return
 		}
-		break
 	}
-	l.encode(b)
 }
 
 func (r *request) size() int {
@@ -221,7 +226,7 @@ func (r *request) size() int {
 // encode makes the batch's log entries, one a shard. Their buffers are reused.
 func (l *localLog) encode(b *logBatch) {
 	b.entries = b.entries[:0]
-	for i := range l.shards {
+	for i := range l.db.shards() {
 		var e *wal.Entry
 		for _, r := range b.requests {
 			for k := range r.ops {
@@ -230,14 +235,27 @@ func (l *localLog) encode(b *logBatch) {
 				}
 				if e == nil {
 					e = b.grow()
-					e.Stream, e.Index, e.Term = wal.StreamID(i), l.next[i], 1
-					e.Data = shard.PayloadHeader(e.Data[:0])
-					l.next[i]++
+					e.Stream, e.Index, e.Term, e.Data = wal.StreamID(i), l.nextIndex(i), 1, e.Data[:0]
+					if !r.alone {
+						e.Data = shard.PayloadHeader(e.Data)
+					}
 				}
 				e.Data = append(e.Data, r.ops[k].Bytes...)
 			}
 		}
 	}
+}
+
+// nextIndex reserves the next log index of a shard. A new shard's log starts where the split leaves it,
+// so its first write waits for the split.
+func (l *localLog) nextIndex(i int) uint64 {
+	for len(l.next) <= i {
+		l.db.applying.Lock()
+		l.next = append(l.next, l.db.log.Last(wal.StreamID(len(l.next)))+1)
+		l.db.applying.Unlock()
+	}
+	l.next[i]++
+	return l.next[i] - 1
 }
 
 // grow extends the entries by one, whose data buffer is that of an earlier batch.
@@ -257,7 +275,7 @@ func (l *localLog) apply() {
 		err := l.applyBatch(b)
 		if err != nil {
 			err = fmt.Errorf("%w: %w", model.ErrFailed, err)
-			l.onFail(err)
+			_ = l.db.fail(err)
 		}
 		for _, r := range b.requests {
 			r.done <- err
@@ -268,10 +286,14 @@ func (l *localLog) apply() {
 }
 
 func (l *localLog) applyBatch(b *logBatch) error {
-	l.applying.RLock()
-	defer l.applying.RUnlock()
+	l.db.applying.RLock()
+	defer l.db.applying.RUnlock()
+	if b.requests[0].alone {
+		e := &b.entries[0]
+		return (&Replicas{l.db}).Shard(int(e.Stream)).Split(context.Background(), e.Data, Mark{Applied: e.Index, Term: e.Term}, true)
+	}
 	for _, e := range b.entries {
-		results, err := l.shards[e.Stream].Apply(e.Index, e.Data)
+		results, err := l.db.shards()[e.Stream].Apply(e.Index, e.Data)
 		if err != nil {
 			return err
 		}
@@ -288,7 +310,7 @@ func (l *localLog) applyBatch(b *logBatch) error {
 			}
 		}
 	}
-	l.shipper.noteApplied(b.entries...)
+	l.db.objects.log.noteApplied(b.entries...)
 	return nil
 }
 

@@ -28,12 +28,13 @@ type DB struct {
 	pairLabel  string // of the folder; see place
 	claim      *claim
 	log        *wal.Log
-	shards     []*shard.Shard
+	baseShards int                            // see model.Layout
+	shardList  atomic.Pointer[[]*shard.Shard] // see shards
 	meta       *metaStore
 	ages       *ageClock
-	early      *early    // nil unless it was opened by Start
-	earlyLog   *earlyLog // and is a single node
-	loaded     bool      // the shards are
+	early      *early      // nil unless it was opened by Start
+	earlyLog   *earlyLog   // and is a single node
+	loaded     atomic.Bool // the shards have been loaded
 	committer  Committer
 	applying   sync.RWMutex // held for reading while the local log applies a batch
 	appenders  appenders
@@ -62,7 +63,9 @@ type DB struct {
 	histograms   histogramFormat
 	failure      atomic.Pointer[error]
 	level        atomic.Int32              // of the folder; see LevelFirst
-	raising      sync.Mutex                // held by the one that raises it
+	formatting   chanMutex                 // held to change FORMAT
+	splitting    chanMutex                 // held while this node proposes a split
+	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
 	policy       atomic.Pointer[retentionPolicy]
 	proposing    sync.Mutex               // held during upkeep, and to replace the policy
@@ -82,8 +85,14 @@ type DB struct {
 // It fails with ErrWrongDirectory or ErrTierMissing if they do not.
 func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 
+func newDB(dir string) *DB {
+	return &DB{dir: dir, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
+		formatting: make(chanMutex, 1), splitting: make(chanMutex, 1)}
+}
+
 func open(dir string, o *Options, early *early) (_ *DB, err error) {
-	db := &DB{dir: dir, early: early, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	db := newDB(dir)
+	db.early = early
 	if o != nil {
 		db.opts = *o
 	}
@@ -121,6 +130,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db.startObjects()
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
+	db.wg.Go(func() { db.runSplits(ctx) })
 	db.tier.start(ctx)
 	return db, nil
 }
@@ -141,7 +151,7 @@ func (db *DB) openFiles() error {
 
 // openStored opens the metadata, the shards and the log.
 func (db *DB) openStored() (err error) {
-	db.tier = newObjectTier(db)
+	db.tier = &objectTier{db: db}
 	_ = db.claimSpace(0) // opening writes a little, and reports its own errors
 	if db.opts.Replicate != nil {
 		db.meta, err = db.openReplicatedMeta()
@@ -212,6 +222,9 @@ func (db *DB) startCommitter() (err error) {
 		if err := db.replay(nil); err != nil {
 			return err
 		}
+		if err := db.checkLogReaches(); err != nil { // a split may have filled a shard
+			return err
+		}
 		if db.earlyLog.end() {
 			if err := db.replay(nil); err != nil {
 				return err
@@ -221,6 +234,9 @@ func (db *DB) startCommitter() (err error) {
 			return err
 		}
 		db.committer = newLocalLog(db)
+		if err := db.repeatLostSplits(); err != nil {
+			return errors.Join(err, db.committer.Close())
+		}
 		return nil
 	}
 	db.committer, err = db.opts.Replicate(&Replicas{db: db})
@@ -235,7 +251,7 @@ func (db *DB) startCommitter() (err error) {
 // doubt of what came after it. The manifest of another replica, installed, stands for
 // the log that it makes superfluous.
 func (db *DB) checkLogReaches() error {
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		id := wal.StreamID(i)
 		m := s.Manifest()
 		if base := db.log.Base(id); base > m.Applied && db.opts.Replicate == nil {
@@ -283,10 +299,10 @@ func (db *DB) shardOptions(i int) shard.Options {
 // openShards opens the shards. If one fails, those that are open are closeFiles' all the same. Files are
 // synced one shard after another, since what could not be synced for one must not be for the next.
 func (db *DB) openShards() error {
-	db.shards = make([]*shard.Shard, db.opts.Shards)
-	errs := make([]error, len(db.shards))
-	for i := range db.shards {
-		if db.shards[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.refillable(errs[i]) {
+	db.setShards(make([]*shard.Shard, db.opts.Shards))
+	errs := make([]error, len(db.shards()))
+	for i := range db.shards() {
+		if db.shards()[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.refillable(errs[i]) {
 			return errs[i]
 		}
 	}
@@ -295,7 +311,7 @@ func (db *DB) openShards() error {
 		return nil // see Replicas.Load
 	case db.opts.Replicate != nil: // what a replica misses is fetched from other nodes
 		return db.loadShards(errs)
-	case db.early != nil:
+	case db.early != nil && !db.lacksSplit() && db.splitPlan().Target <= db.opts.Shards: // the WAL has no split to replay
 		if err := db.beginEarlyLog(); err != nil {
 			return err
 		}
@@ -307,7 +323,7 @@ func (db *DB) openShards() error {
 func (db *DB) loadShards(errs []error) error {
 	var g errgroup.Group
 	g.SetLimit(runtime.GOMAXPROCS(0))
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if s != nil {
 			g.Go(func() error { errs[i] = s.Load(); return nil })
 		}
@@ -315,12 +331,13 @@ func (db *DB) loadShards(errs []error) error {
 	_ = g.Wait() // none returns an error
 	for i, err := range errs {
 		if err != nil {
-			if db.shards[i], err = db.openAnew(i, err); err != nil {
+			if db.shards()[i], err = db.openAnew(i, err); err != nil {
 				return err
 			}
 		}
 	}
-	db.feeds, db.loaded = feed.New(db.shards), true
+	db.feeds = feed.NewGrowing(db.shards)
+	db.loaded.Store(true)
 	return nil
 }
 
@@ -401,7 +418,7 @@ func (db *DB) closeFiles() error {
 	if db.log != nil {
 		errs = append(errs, db.log.Close())
 	}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		if s != nil {
 			errs = append(errs, s.Close())
 		}

@@ -45,7 +45,7 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 	if err := shard.CheckDeleteOp(op); err != nil {
 		return fmt.Errorf("%w: a selector is not valid UTF-8", ErrBadDelete)
 	}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		if s.Stats().Deletes >= maxDeletes {
 			return ErrDeletes
 		}
@@ -62,7 +62,7 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 // so that they no longer count against the series limits. sync is that of Purge.
 func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) error {
 	var ops []Op
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if db.holds(i) {
 			ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
 		}
@@ -109,7 +109,7 @@ func (db *DB) purgeShards(ctx context.Context) error {
 	for deadline := db.opts.Clock.Now().Add(tierPurgeWait); ; {
 		var postponed error
 		before := blockBytes()
-		for i := range db.shards {
+		for i := 0; i < len(db.shards()); i++ { // a split may add shards meanwhile
 			if err := db.purgeShard(ctx, i, deadline); errors.Is(err, model.ErrUnavailable) {
 				postponed = err
 			} else if err != nil {
@@ -124,7 +124,7 @@ func (db *DB) purgeShards(ctx context.Context) error {
 
 // purgeShard waits until the deadline for another node to replace the shard's objects.
 func (db *DB) purgeShard(ctx context.Context, i int, deadline time.Time) (err error) {
-	s := db.shards[i]
+	s := db.shards()[i]
 	for done := s.Stats().Deletes == 0; !done && err == nil; {
 		if err = db.claimSpace(s.FlushBytes()); err == nil {
 			err = db.flushShard(ctx, i) // only deletes in the manifest are applied to blocks
@@ -144,23 +144,19 @@ func (db *DB) purgeShard(ctx context.Context, i int, deadline time.Time) (err er
 
 // orderAll puts an operation about deletes into the log of each shard.
 func (db *DB) orderAll(ctx context.Context, op []byte) error {
-	if err := db.claimSpace(int64(len(op) * len(db.shards))); err != nil {
+	if err := db.claimSpace(int64(len(op) * len(db.shards()))); err != nil {
 		return err
 	}
 	if err := db.requireLevel(ctx, LevelDeletes); err != nil {
 		return err
 	}
-	ops := make([]Op, len(db.shards))
-	for i := range ops {
-		ops[i] = Op{Shard: i, Bytes: op}
-	}
-	return db.committer.Commit(ctx, ops)
+	return db.commitEverywhere(ctx, op)
 }
 
 // SampleBytes returns the average number of bytes per sample on disk, or 0 if there are no samples.
 func (db *DB) SampleBytes() float64 {
 	var bytes, samples int64
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		for _, b := range s.Blocks() {
 			bytes, samples = bytes+b.Local().Bytes, samples+b.Samples
 		}

@@ -28,6 +28,12 @@
 //  3. Timestamp bounds are checked before a batch is encoded. The retention cutoff is checked when
 //     it is applied.
 //
+// # Splits
+//
+// Split adds shards while the engine runs (split.go, and shard/SPLIT.md for the protocol). Code must
+// therefore take the list of shards once per operation, and must not assume that it is still complete
+// afterwards (layout.go, readall.go).
+//
 // # HA deduplication
 //
 // With Options.PairLabel, the series of an HA pair are stored in the same shard. Once a week,

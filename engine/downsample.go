@@ -62,7 +62,7 @@ func (db *DB) mayDownsampleAbruptly(s *shard.Shard, now time.Time) bool {
 // the previous downsampling left further behind than normal aging does. They require a grace period.
 // Samples before the retention cutoffs are not counted.
 func (db *DB) countAbruptDownsampling(ctx context.Context, i int, now time.Time, retention shard.Cutoffs) (n int64, err error) {
-	s := db.shards[i]
+	s := db.shards()[i]
 	if !db.mayDownsampleAbruptly(s, now) {
 		return 0, nil
 	}
@@ -70,7 +70,7 @@ func (db *DB) countAbruptDownsampling(ctx context.Context, i int, now time.Time,
 	target := s.RoundDownsampling(now, db.policy.Load().downsamplingAt(now), db.dedupLabel())
 	for rule := range target {
 		abrupt := func(x model.Series) bool { return previous.Of(model.AppendKey(nil, x.Labels())) < overdue[rule].T }
-		samples, err := countRaw(ctx, &part{db, db.shards[i : i+1]}, target, rule, retention[rule].T, abrupt)
+		samples, err := countRaw(ctx, &part{db: db, shards: db.shards()[i : i+1]}, target, rule, retention[rule].T, abrupt)
 		if n += samples; err != nil {
 			return n, err
 		}

@@ -246,8 +246,8 @@ func TestModel(t *testing.T) {
 			thaw := func() { // in either way that a cut can end
 				for i, c := range cuts {
 					if rng.IntN(2) == 0 {
-						f.shards[i].Unfreeze(c.cut)
-					} else if err := f.shards[i].Persist(context.Background(), c.cut, Mark{Applied: c.applied, Term: 1}); err != nil {
+						f.shards()[i].Unfreeze(c.cut)
+					} else if err := f.shards()[i].Persist(context.Background(), c.cut, Mark{Applied: c.applied, Term: 1}); err != nil {
 						t.Fatal(err)
 					}
 					delete(cuts, i)
@@ -292,13 +292,13 @@ func TestModel(t *testing.T) {
 					thaw()
 					f.flush()
 				case k == 14 && seed%2 == 1:
-					i := rng.IntN(len(f.shards))
+					i := rng.IntN(len(f.shards()))
 					if _, frozen := cuts[i]; frozen {
 						thaw()
 						break
 					}
-					applied := f.shards[i].Applied()
-					cuts[i] = shardCut{f.shards[i].Freeze(), applied}
+					applied := f.shards()[i].Applied()
+					cuts[i] = shardCut{f.shards()[i].Freeze(), applied}
 				case k == 15:
 					if err := f.Maintain(context.Background()); err != nil {
 						t.Fatal(err)

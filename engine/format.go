@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,11 +12,12 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// format is what a data folder was made with; it lies in the file FORMAT. While there is
-// data only the version changes, and only upwards: where a series lies follows from the rest.
+// format is the contents of the file FORMAT, which determines the shard of each series. Once there is
+// data, only Version and Shards change, and only upwards.
 type format struct {
 	Version     int    `json:"version"`
 	Shards      int    `json:"shards"`
+	BaseShards  int    `json:"baseShards,omitempty"` // before the first split; 0 if there was none
 	HashVersion int    `json:"hashVersion"`
 	PairLabel   string `json:"pairLabel,omitempty"`
 }
@@ -43,8 +45,8 @@ func (db *DB) loadFormat() error {
 		if _, serr := db.opts.FS.Stat(path.Join(db.dir, "shards")); !errors.Is(serr, fs.ErrNotExist) {
 			return errors.Join(&model.CorruptionError{Path: name, Err: fmt.Errorf("%w; %s", err, formatRemedy)}, serr)
 		}
-		db.pairLabel = db.opts.PairLabel
-		return db.writeFormat(LevelFirst)
+		db.baseShards, db.pairLabel = db.opts.Shards, db.opts.PairLabel
+		return db.writeFormat(db.layout(), LevelFirst)
 	}
 	if err != nil {
 		return err
@@ -53,7 +55,7 @@ func (db *DB) loadFormat() error {
 	if err != nil {
 		return &model.CorruptionError{Path: name, Err: err}
 	}
-	db.opts.Shards, db.pairLabel = f.Shards, f.PairLabel
+	db.opts.Shards, db.baseShards, db.pairLabel = f.Shards, cmp.Or(f.BaseShards, f.Shards), f.PairLabel
 	db.level.Store(int32(f.Version - formatVersion))
 	if limit := db.opts.MaxLevel; limit != nil && *limit < f.Version-formatVersion {
 		db.opts.Logger.Warn("the data directory is already above max-feature-level; the level cannot be lowered, but will not be raised further",
@@ -68,16 +70,20 @@ func (db *DB) loadFormat() error {
 
 // format returns the contents of this directory's FORMAT file at a feature level.
 func (db *DB) format(level int) ([]byte, error) {
-	return encodeFormat(db.opts.Shards, db.pairLabel, level)
+	return encodeFormat(db.layout(), db.pairLabel, level)
 }
 
-func encodeFormat(shards int, pairLabel string, level int) ([]byte, error) {
-	b, err := json.Marshal(format{Version: formatVersion + level, Shards: shards, HashVersion: hashVersion(pairLabel), PairLabel: pairLabel})
+func encodeFormat(l model.Layout, pairLabel string, level int) ([]byte, error) {
+	f := format{Version: formatVersion + level, Shards: l.Shards, HashVersion: hashVersion(pairLabel), PairLabel: pairLabel}
+	if l.Base != l.Shards {
+		f.BaseShards = l.Base
+	}
+	b, err := json.Marshal(f)
 	return vfs.Seal(b), err
 }
 
-func (db *DB) writeFormat(level int) error {
-	b, err := db.format(level)
+func (db *DB) writeFormat(l model.Layout, level int) error {
+	b, err := encodeFormat(l, db.pairLabel, level)
 	if err != nil {
 		return err
 	}
@@ -99,17 +105,10 @@ func parseFormat(b []byte) (f format, err error) {
 		return f, fmt.Errorf("hash version %d is unsupported or incompatible with the replica label %q; %s", f.HashVersion, f.PairLabel, formatRemedy)
 	case f.Shards < 1 || f.Shards > maxShards:
 		return f, fmt.Errorf("the shard count %d is not between 1 and 1024; %s", f.Shards, formatRemedy)
+	case f.BaseShards < 0 || f.BaseShards > f.Shards:
+		return f, fmt.Errorf("the initial shard count %d is not between 1 and %d; %s", f.BaseShards, f.Shards, formatRemedy)
 	}
 	return f, nil
-}
-
-// place returns the shard of a series, whose key has the hash that is given. Series of
-// a pair of senders lie in one, so that a shard can deduplicate them.
-func (db *DB) place(key []byte, hash uint64) int {
-	if db.pairLabel != "" {
-		hash = model.PairHash(key, hash, db.pairLabel)
-	}
-	return model.ShardOf(hash, len(db.shards))
 }
 
 // PairLabel returns the HA replica label that is ignored when series are assigned to shards, or ""
@@ -124,5 +123,5 @@ func (r *Replicas) AdoptPairLabel(label string) error {
 	}
 	r.db.opts.Logger.Info("adopting the cluster's replica-label for the data directory", "label", label, "instead_of", r.db.pairLabel)
 	r.db.pairLabel = label
-	return r.db.writeFormat(r.Level())
+	return r.db.writeFormat(r.db.layout(), r.Level())
 }

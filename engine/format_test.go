@@ -39,7 +39,7 @@ func appendPairs(t *testing.T, db *DB, series int, from int64, n int) {
 func shardsOf(t *testing.T, db *DB) map[string]map[int]bool {
 	t.Helper()
 	out := map[string]map[int]bool{}
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		sel, err := s.Select(context.Background(), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
 		if err != nil {
 			t.Fatal(err)

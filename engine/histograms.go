@@ -38,7 +38,7 @@ func (db *DB) histogramUpgrader() func(context.Context) error {
 			return nil
 		}
 		received := func(s *shard.Shard) bool { return s.Stats().Histograms > 0 }
-		if db.level.Load() < LevelHistograms && !f.needed.Load() && !slices.ContainsFunc(db.shards, received) {
+		if db.level.Load() < LevelHistograms && !f.needed.Load() && !slices.ContainsFunc(db.shards(), received) {
 			return nil
 		}
 		err := db.requireLevel(ctx, LevelHistograms)

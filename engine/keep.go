@@ -18,7 +18,7 @@ var ErrDamaged = shard.ErrDamaged
 // corrupt.
 func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 	return r.keep(dir, func(dir string) (err error) {
-		o, err := r.db.shards[i].Offer(ctx)
+		o, err := r.db.shards()[i].Offer(ctx)
 		if err != nil {
 			return err
 		}

@@ -18,8 +18,9 @@ const (
 
 	LevelHistograms = 4 // native histograms may be stored in columnar chunks
 	LevelObjects    = 5 // blocks may be moved to an object store
+	LevelSplits     = 6 // shards may be split
 
-	LevelNewest = LevelObjects // highest level that this binary supports
+	LevelNewest = LevelSplits // highest level that this binary supports
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
@@ -41,13 +42,13 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 }
 
 // RequireLevel implements Leveler: the only reader is who opens the folder next.
-func (l *localLog) RequireLevel(_ context.Context, level int) error { return l.raise(level) }
+func (l *localLog) RequireLevel(_ context.Context, level int) error { return l.db.raiseLevel(level) }
 
 // raiseLevel has the folder refused, durably, by binaries that don't understand entries of a
 // level. There is no way back.
 func (db *DB) raiseLevel(level int) error {
-	db.raising.Lock()
-	defer db.raising.Unlock()
+	db.formatting.lock()
+	defer db.formatting.unlock()
 	if int(db.level.Load()) >= level {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (db *DB) raiseLevel(level int) error {
 	if err := db.claimSpace(0); err != nil {
 		return err
 	}
-	if err := db.writeFormat(level); err != nil {
+	if err := db.writeFormat(db.layout(), level); err != nil {
 		return db.fail(err)
 	}
 	db.level.Store(int32(level))

@@ -63,14 +63,26 @@ func (db *DB) SetSeriesLimits(limits SeriesLimits) {
 	if l.mu.SeriesLimits = limits; l.mu.pending == nil {
 		l.mu.pending, l.mu.done = map[limited]int{}, make(chan struct{})
 	}
-	selectors := make([]shard.Matchers, len(limits.Selectors))
-	for i, s := range limits.Selectors {
-		selectors[i] = s.Matchers
-	}
-	for _, s := range db.shards {
-		s.CountSelectors(selectors)
+	for _, s := range db.shards() {
+		s.CountSelectors(limits.matchers())
 	}
 	l.on.Store(limits.any())
+}
+
+// addShard publishes a list with one more shard, after it has made that shard count series for the limits.
+func (db *DB) addShard(list []*shard.Shard) {
+	db.limiter.mu.Lock()
+	defer db.limiter.mu.Unlock()
+	list[len(list)-1].CountSelectors(db.limiter.mu.matchers())
+	db.setShards(list)
+}
+
+func (l *SeriesLimits) matchers() []shard.Matchers {
+	selectors := make([]shard.Matchers, len(l.Selectors))
+	for i, s := range l.Selectors {
+		selectors[i] = s.Matchers
+	}
+	return selectors
 }
 
 func (l *SeriesLimits) any() bool { return l.PerMetric > 0 || len(l.Selectors) > 0 }
@@ -129,10 +141,10 @@ func (db *DB) useLocked(x limited, held int) LimitUse {
 		u = LimitUse{Setting: "series-limits", Of: l.Selector(), Limit: l.Series}
 		count = func(s *shard.Shard) int { return s.SeriesOfSelector(x.selector) }
 	}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		u.Series += count(s)
 	}
-	u.Series = u.Series * len(db.shards) / max(1, held)
+	u.Series = u.Series * len(db.shards()) / max(1, held)
 	return u
 }
 
@@ -149,7 +161,7 @@ func (db *DB) holds(shard int) bool {
 }
 
 func (db *DB) heldShards() (n int) {
-	for i := range db.shards {
+	for i := range db.shards() {
 		if db.holds(i) {
 			n++
 		}
@@ -217,7 +229,7 @@ func (db *DB) judgeLocked(ops []shard.Op) admission {
 			uses[x] = u
 		}
 		others := db.limiter.mu.pending[x]
-		full := u.Series+(a.taken[x]+others)*len(db.shards)/max(1, held) >= u.Limit
+		full := u.Series+(a.taken[x]+others)*len(db.shards())/max(1, held) >= u.Limit
 		a.contested = a.contested || full && others > 0
 		return full
 	}
@@ -226,7 +238,7 @@ func (db *DB) judgeLocked(ops []shard.Op) admission {
 		here := db.holds(k) // if not, all its series look new
 		for it := range ops[k].New {
 			limits = db.limiter.mu.of(limits[:0], it.Key)
-			if len(limits) == 0 || admitted[it.Hash] || db.shards[k].Knows(it) { // by another write, meanwhile
+			if len(limits) == 0 || admitted[it.Hash] || db.shards()[k].Knows(it) { // by another write, meanwhile
 				continue
 			}
 			if i := slices.IndexFunc(limits, full); i >= 0 {
@@ -276,11 +288,11 @@ const mostLimitedMetrics = 10
 func (db *DB) LimitUses() (out []LimitUse) {
 	held := db.heldShards()
 	if db.opts.MaxSeries > 0 {
-		fullest := 0 // each shard has its part of the limit
-		for _, s := range db.shards {
-			fullest = max(fullest, s.Stats().Series)
+		series := 0 // each shard has its part of the limit
+		for i, s := range db.shards() {
+			series = max(series, s.Stats().Series*db.layout().Share(i))
 		}
-		out = append(out, LimitUse{Setting: "max-series", Series: fullest * len(db.shards), Limit: db.opts.MaxSeries})
+		out = append(out, LimitUse{Setting: "max-series", Series: series, Limit: db.opts.MaxSeries})
 	}
 	if db.opts.SeriesBytes > 0 {
 		out = append(out, db.memoryUse())

@@ -45,7 +45,7 @@ type seriesUsage struct {
 
 func (db *DB) seriesUsage() seriesUsage {
 	u := seriesUsage{bytes: db.symbols.Bytes()}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		series, bytes := s.SeriesUsage()
 		u.fullest, u.bytes = max(u.fullest, series), u.bytes+bytes
 	}
@@ -91,7 +91,7 @@ func (db *DB) rejectOverMemory(ops []shard.Op, rejected map[int]error) map[int]e
 		}
 		for it := range ops[k].New {
 			switch {
-			case admitted[it.Hash], rejected[it.Series] != nil, db.shards[k].Knows(it):
+			case admitted[it.Hash], rejected[it.Series] != nil, db.shards()[k].Knows(it):
 			case seriesCost(it.Key) <= free:
 				free -= seriesCost(it.Key)
 				admitted[it.Hash] = true
@@ -116,7 +116,7 @@ func (r *Replicas) LimitNewSeries(op []byte) []byte {
 // memoryUse expresses the memory of the series as a series limit, at their current average size.
 func (db *DB) memoryUse() LimitUse {
 	u := LimitUse{Setting: "memory limit"}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		series, _ := s.SeriesUsage()
 		u.Series += int(series)
 	}
@@ -135,7 +135,7 @@ const (
 )
 
 func (db *DB) usageStep() seriesUsage {
-	return seriesUsage{int64(max(0, db.opts.MaxSeries) / len(db.shards) / usageSteps), db.opts.SeriesBytes / usageSteps}
+	return seriesUsage{int64(max(0, db.opts.MaxSeries) / len(db.shards()) / usageSteps), db.opts.SeriesBytes / usageSteps}
 }
 
 // recordedUsage returns the seriesUsage in the WAL, which is zero if there is none.

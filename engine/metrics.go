@@ -142,7 +142,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(c.descs[len(fs)+3], prometheus.GaugeValue, float64(free), tier)
 		}
 	}
-	for i, s := range c.db.shards {
+	for i, s := range c.db.shards() {
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)+2], prometheus.GaugeValue, float64(s.Quarantined()), strconv.Itoa(i))
 	}
 }

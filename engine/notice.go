@@ -38,7 +38,7 @@ type Withheld struct {
 // series, so with retention rules it can only rule that out.
 func (db *DB) mayBeTooShort(now time.Time) bool {
 	overdue := db.policy.Load().overdue(now)
-	return slices.ContainsFunc(db.shards, func(s *shard.Shard) bool {
+	return slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool {
 		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || db.mayDownsampleAbruptly(s, now)
 	})
 }
@@ -190,13 +190,13 @@ func (db *DB) forgetNotices(ctx context.Context) {
 // countAffected counts the samples on this node that are before their cutoff, or that are downsampled
 // abruptly. It skips corrupt blocks.
 func (db *DB) countAffected(ctx context.Context, now time.Time, cs shard.Cutoffs) (n int64, err error) {
-	for i := range db.shards {
+	for i := range db.shards() {
 		samples, err := db.countAbruptDownsampling(model.AllowOmissions(ctx), i, now, cs)
 		if n += samples; err != nil {
 			return n, err
 		}
 		for rule := range cs {
-			_, samples, err := countBefore(model.AllowOmissions(ctx), &part{db, db.shards[i : i+1]}, cs, rule)
+			_, samples, err := countBefore(model.AllowOmissions(ctx), &part{db: db, shards: db.shards()[i : i+1]}, cs, rule)
 			if n += samples; err != nil {
 				return n, err
 			}

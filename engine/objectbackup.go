@@ -159,7 +159,7 @@ func (db *DB) SyncObjects(ctx context.Context) error {
 			return err
 		}
 		s, done := db.owner.current(), pass > 0
-		for i := range db.shards {
+		for i := range db.shards() {
 			done = done && (!db.owner.holds(i) || s.Streams[i].complete() && s.Streams[i].Shipped >= bounds[i].last)
 		}
 		if done {
@@ -234,5 +234,5 @@ func (db *DB) putEncoded(ctx context.Context, key bucket.Key, encode func() ([]b
 
 // bucketFormat must be called after the contents of an object are determined, so that the level covers them.
 func (db *DB) bucketFormat() bucket.Format {
-	return bucket.Format{Shards: len(db.shards), PairLabel: db.pairLabel, Level: int(db.level.Load())}
+	return bucket.Format{Shards: len(db.shards()), PairLabel: db.pairLabel, Level: int(db.level.Load())}
 }

@@ -265,7 +265,7 @@ func TestUnchangedBlocksAreNotReadAgain(t *testing.T) {
 		u := newUploader(t)
 		u.write(1)
 		u.must(errors.Join(u.Flush(t.Context()), u.SyncObjects(t.Context()), u.Close()))
-		store, old := u.expectCurrent(), u.shards[0].Blocks()[0].Name
+		store, old := u.expectCurrent(), u.shards()[0].Blocks()[0].Name
 		files := u.keys(store, bucket.KindFile)
 
 		var opened atomic.Int32
@@ -408,7 +408,7 @@ func TestBucketOutage(t *testing.T) {
 				for value := 1; value <= 10; value++ {
 					u.write(value)
 					u.must(u.Flush(t.Context()))
-					if base, applied := u.log.Base(0), u.shards[0].Applied(); base != applied {
+					if base, applied := u.log.Base(0), u.shards()[0].Applied(); base != applied {
 						t.Fatalf("the WAL starts after entry %d, want %d", base, applied)
 					}
 					u.wait(time.Minute)

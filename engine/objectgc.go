@@ -48,7 +48,7 @@ type ObjectUser interface {
 
 // ObjectUses describes the local replicas that have data, and those for which expected returns true.
 func (r *Replicas) ObjectUses(expected func(shard int) bool) (uses []ObjectUse) {
-	for i, s := range r.db.shards {
+	for i, s := range r.db.shards() {
 		if expected(i) || s.Applied() > 0 || s.Manifest().Applied > 0 {
 			uses = append(uses, ObjectUse{i, s.ObjectUse()})
 		}

@@ -75,9 +75,9 @@ func (c *recordChange) size() int { return 64 + len(c.Record.Key) + len(c.Record
 func newLogShipper(db *DB) *logShipper {
 	l := &logShipper{db: db, shipping: make(chan struct{}, 1)}
 	l.maxKept.Store(maxKeptBytes)
-	for i := range len(db.shards) + 1 {
-		l.streams = append(l.streams, &shipStream{maxMarks: max(1024, maxMarks/len(db.shards))})
-		if i < len(db.shards) {
+	for i := range len(db.shards()) + 1 {
+		l.streams = append(l.streams, &shipStream{maxMarks: max(1024, maxMarks/len(db.shards()))})
+		if i < len(db.shards()) {
 			l.streams[i].recovered = db.log.Last(wal.StreamID(i))
 		}
 	}
@@ -108,7 +108,7 @@ func (l *logShipper) noteApplied(entries ...wal.Entry) {
 // noteRecovered records everything that was applied during startup.
 func (l *logShipper) noteRecovered() {
 	now := l.now()
-	for i, s := range l.db.shards {
+	for i, s := range l.db.shards() {
 		l.streams[i].note(s.Applied(), 0, now)
 	}
 	l.streams[l.meta()].note(l.db.meta.revision()+1, 0, now)
@@ -375,7 +375,7 @@ func (l *logShipper) begin(i int, p *streamProgress, b shipBound) (skipped bool)
 			p.Broken = p.Time
 		}
 		if skipped || p.Shipper == "" {
-			p.Shipped = max(p.Shipped, l.db.shards[i].Manifest().Applied)
+			p.Shipped = max(p.Shipped, l.db.shards()[i].Manifest().Applied)
 			p.Start = p.Shipped
 		}
 		p.Limit = max(p.Limit, p.Shipped, b.last)

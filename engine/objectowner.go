@@ -150,7 +150,7 @@ type verifiedClaim struct {
 func newStoreOwner(db *DB) *storeOwner {
 	o := &storeOwner{db: db, session: bucket.NewID(), started: db.opts.Clock.Now(), claiming: make(chan struct{}, 1)}
 	s := o.read()
-	for i := range db.shards {
+	for i := range db.shards() {
 		if db.opts.Replicate == nil && s.Streams[i].Limit > db.log.Last(wal.StreamID(i)) {
 			o.outdated = s.Store
 		}
@@ -188,13 +188,13 @@ func (o *storeOwner) ready() bool {
 }
 
 func (o *storeOwner) emptyState() *objectState {
-	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, len(o.db.shards)+1)}
+	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, len(o.db.shards())+1)}
 }
 
 // parse treats an invalid record as missing, which leads to a new store.
 func (o *storeOwner) parse(r model.Record) *objectState {
 	s := &objectState{}
-	if json.Unmarshal(r.Value, s) != nil || s.Nodes == nil || len(s.Streams) != len(o.db.shards)+1 {
+	if json.Unmarshal(r.Value, s) != nil || s.Nodes == nil || len(s.Streams) != len(o.db.shards())+1 {
 		return o.emptyState()
 	}
 	return s

@@ -44,7 +44,7 @@ type seenNode struct {
 }
 
 func newStateUploader(db *DB) *stateUploader {
-	u := &stateUploader{db: db, uploading: make(chan struct{}, 1), shards: make([]shardUploads, len(db.shards)), nodes: map[string]seenNode{}}
+	u := &stateUploader{db: db, uploading: make(chan struct{}, 1), shards: make([]shardUploads, len(db.shards())), nodes: map[string]seenNode{}}
 	for i := range u.shards {
 		u.shards[i].held = db.opts.Clock.Now()
 	}
@@ -101,7 +101,7 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 	} else if p.complete() && !now && !db.elapsed(own.checked, stateInterval) {
 		return nil
 	}
-	m := db.shards[i].Manifest()
+	m := db.shards()[i].Manifest()
 	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && db.elapsed(time.UnixMilli(p.State.Time), idleStateInterval) {
 		if err := u.upload(ctx, state.Store, i, p); err != nil {
 			return err
@@ -177,7 +177,7 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 
 // offer pins the shard's files, at an index from which the shipped log continues.
 func (u *stateUploader) offer(ctx context.Context, i int, p *streamProgress) (offer *shard.Offer, err error) {
-	s := u.db.shards[i]
+	s := u.db.shards()[i]
 	if s.Manifest().Applied < p.Start {
 		err = u.db.flushShard(ctx, i)
 	} else if !p.complete() {

@@ -59,9 +59,9 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 	for i := range s.Streams {
 		switch p := &s.Streams[i]; {
 		case !b.log.holds(i):
-		case i == len(db.shards) && p.Shipped == 0, i < len(db.shards) && p.State == nil:
+		case i == len(db.shards()) && p.Shipped == 0, i < len(db.shards()) && p.State == nil:
 			st.Restorable, point = false, min(point, st.Since.UnixMilli())
-		case i < len(db.shards) && !p.complete():
+		case i < len(db.shards()) && !p.complete():
 			point = min(point, max(p.Broken, s.Since))
 		default:
 			point = min(point, b.log.streams[i].oldestPending(p, now))

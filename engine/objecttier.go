@@ -50,7 +50,7 @@ func (*localLog) ConfirmLocal(context.Context, int) error { return nil }
 // engine, and nothing but Purge waits for it.
 type objectTier struct {
 	db       *DB
-	shards   []shardTier
+	shards   [maxShards]atomic.Pointer[shardTier] // see shard
 	audit    tierAudit
 	failures atomic.Int64
 	started  atomic.Bool // other nodes can send requests before the engine is open
@@ -70,12 +70,12 @@ type shardTier struct {
 	}
 }
 
-func newObjectTier(db *DB) *objectTier {
-	t := &objectTier{db: db, shards: make([]shardTier, db.opts.Shards)}
-	for i := range t.shards {
-		t.shards[i].turn, t.shards[i].sealed = make(chan struct{}, 1), map[int64]time.Time{}
+// shard returns the state of a shard, which a split may just have added.
+func (t *objectTier) shard(i int) *shardTier {
+	if t.shards[i].Load() == nil {
+		t.shards[i].CompareAndSwap(nil, &shardTier{turn: make(chan struct{}, 1), sealed: map[int64]time.Time{}})
 	}
-	return t
+	return t.shards[i].Load()
 }
 
 // MaintainTier runs the work of the object-store tier that is due. It uploads old blocks of the shards
@@ -83,7 +83,7 @@ func newObjectTier(db *DB) *objectTier {
 // downloads them instead. The engine calls it in the background. Tests and tools may also call it.
 func (db *DB) MaintainTier(ctx context.Context) error {
 	var errs []error
-	for i := range db.shards {
+	for i := range db.shards() {
 		errs = append(errs, db.tier.maintain(ctx, i))
 	}
 	return errors.Join(errs...)
@@ -103,8 +103,8 @@ func (t *objectTier) start(ctx context.Context) {
 // run maintains the shards that are not waiting after a failure. It always returns nil.
 func (t *objectTier) run(ctx context.Context) error {
 	t.auditNext(ctx)
-	for i := range t.shards {
-		st := &t.shards[i]
+	for i := range t.db.shards() {
+		st := t.shard(i)
 		st.mu.Lock()
 		due := !t.db.opts.Clock.Now().Before(st.mu.retryAt)
 		st.mu.Unlock()
@@ -117,7 +117,7 @@ func (t *objectTier) run(ctx context.Context) error {
 
 // maintain runs the work of one shard, and records the outcome.
 func (t *objectTier) maintain(ctx context.Context, i int) error {
-	st := &t.shards[i]
+	st := t.shard(i)
 	select {
 	case st.turn <- struct{}{}:
 		defer func() { <-st.turn }()
@@ -147,7 +147,7 @@ func (t *objectTier) maintain(ctx context.Context, i int) error {
 }
 
 func (t *objectTier) step(ctx context.Context, i int) error {
-	db, s := t.db, t.db.shards[i]
+	db, s := t.db, t.db.shards()[i]
 	if db.opts.Passive || db.failure.Load() != nil {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (t *objectTier) step(ctx context.Context, i int) error {
 // release removes the seals of a shard once every replica has turned the tier off and has all blocks on
 // its disk. Only then can the objects be deleted. It reports whether it has removed any.
 func (t *objectTier) release(ctx context.Context, i int) bool {
-	db, seals := t.db, t.db.shards[i].Seals()
+	db, seals := t.db, t.db.shards()[i].Seals()
 	c, ok := db.committer.(TierCommitter)
 	if len(seals) == 0 || !ok || !db.committer.Leads(i) || t.uses(i) != nil {
 		return false
@@ -201,7 +201,7 @@ func (t *objectTier) uses(i int) error {
 	if t.db.opts.Objects.TierAfter > 0 {
 		return errors.New("object-store.tier-after is set")
 	}
-	if n := t.db.shards[i].Stats().Objects.Blocks; n > 0 {
+	if n := t.db.shards()[i].Stats().Objects.Blocks; n > 0 {
 		return fmt.Errorf("%d blocks have not been downloaded yet", n)
 	}
 	return nil
@@ -220,7 +220,7 @@ func (t *objectTier) commit(ctx context.Context, ops ...Op) error {
 
 // abandon removes the open seal of a shard, if there is one.
 func (t *objectTier) abandon(ctx context.Context, i int) error {
-	if s, ok := t.db.shards[i].OpenSeal(); ok && t.db.committer.Leads(i) {
+	if s, ok := t.db.shards()[i].OpenSeal(); ok && t.db.committer.Leads(i) {
 		return t.commit(ctx, Op{Shard: i, Bytes: shard.AppendUnsealOp(nil, s)})
 	}
 	return nil
@@ -232,19 +232,19 @@ func (t *objectTier) sealDue(ctx context.Context, i int) error {
 	if err := t.abandon(ctx, i); err != nil { // its uploader has crashed or is no longer the leader
 		return err
 	}
-	due, err := db.shards[i].DueSeals(db.ages.now(now).Add(-db.opts.Objects.TierAfter).UnixMilli())
+	due, err := db.shards()[i].DueSeals(db.ages.now(now).Add(-db.opts.Objects.TierAfter).UnixMilli())
 	if err != nil {
 		return err
 	}
 	foreign, err := t.foreignWindows(ctx, i, due)
 	errs := []error{err}
 	for _, w := range append(due, foreign...) {
-		if w.Late && now.Sub(t.shards[i].sealed[w.MinT]) < resealInterval || !db.committer.Leads(i) {
+		if w.Late && now.Sub(t.shard(i).sealed[w.MinT]) < resealInterval || !db.committer.Leads(i) {
 			continue
 		}
 		err := t.seal(ctx, i, w.TimeRange)
 		if err == nil {
-			t.shards[i].sealed[w.MinT] = db.opts.Clock.Now()
+			t.shard(i).sealed[w.MinT] = db.opts.Clock.Now()
 			continue
 		}
 		errs = append(errs, fmt.Errorf("failed to move the samples of shard %d between %s to %s: %w", i, model.Span(w.MinT, w.MaxT), t.name(), err))
@@ -262,7 +262,7 @@ func (t *objectTier) foreignWindows(ctx context.Context, i int, due []shard.DueS
 	if t.db.owner == nil || t.db.owner.storeID() == "" {
 		return nil, nil
 	}
-	for _, s := range t.db.shards[i].Seals() {
+	for _, s := range t.db.shards()[i].Seals() {
 		if s.Block == nil || !t.foreign(s.Block.Object.Key) || slices.ContainsFunc(due, func(w shard.DueSeal) bool { return w.MinT == s.MinT && !w.Late }) {
 			continue
 		}
@@ -292,7 +292,7 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 	if err := db.requireLevel(ctx, LevelObjects); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(db.shards[i].Seals(), func(s shard.Seal) bool { return s.MinT == w.MinT && s.Adopted > 0 }) {
+	if !slices.ContainsFunc(db.shards()[i].Seals(), func(s shard.Seal) bool { return s.MinT == w.MinT && s.Adopted > 0 }) {
 		if err := t.checkBucket(ctx); err != nil {
 			return err
 		}
@@ -302,7 +302,7 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 		return err
 	}
 	err = t.commit(ctx, Op{Shard: i, Bytes: shard.AppendSealOp(nil, w.MinT, w.MaxT)})
-	if s, ok := db.shards[i].OpenSeal(); err == nil && ok {
+	if s, ok := db.shards()[i].OpenSeal(); err == nil && ok {
 		err = t.upload(ctx, c, bucket.Key{Store: store, Kind: bucket.KindTier, Shard: i, Seq: s.Index, ID: bucket.NewID()})
 	}
 	if err != nil {
@@ -313,7 +313,7 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 
 // upload stores the object of the open seal key.Seq, and adopts it.
 func (t *objectTier) upload(ctx context.Context, c TierCommitter, key bucket.Key) (err error) {
-	db, s := t.db, t.db.shards[key.Shard]
+	db, s := t.db, t.db.shards()[key.Shard]
 	u, err := s.Upload(ctx, key.Seq, key.String())
 	if err == nil {
 		defer func() { err = errors.Join(err, u.Close()) }()
@@ -338,11 +338,11 @@ func (t *objectTier) upload(ctx context.Context, c TierCommitter, key bucket.Key
 // purge continues a purge that has returned shard.ErrSealed, and then waits a moment unless that has
 // changed the shard. It fails at the deadline.
 func (t *objectTier) purge(ctx context.Context, i int, deadline time.Time) error {
-	before := t.db.shards[i].Manifest().NextBlock
+	before := t.db.shards()[i].Manifest().NextBlock
 	if err := cmp.Or(t.unconfigured(), t.maintain(ctx, i)); err != nil {
 		return fmt.Errorf("%w: %w", shard.ErrSealed, err)
 	}
-	if t.db.shards[i].Manifest().NextBlock != before || t.db.shards[i].Stats().Deletes == 0 {
+	if t.db.shards()[i].Manifest().NextBlock != before || t.db.shards()[i].Stats().Deletes == 0 {
 		return nil
 	}
 	if t.db.opts.Passive || t.db.opts.Clock.Now().After(deadline) {
@@ -373,12 +373,12 @@ func (r *Replicas) VerifyObject(ctx context.Context, i int, seal uint64, o Objec
 			return fmt.Errorf("%w; check that all nodes have the same object-store settings", err)
 		}
 	}
-	if r.db.shards[i].Manifest().Applied < seal {
+	if r.db.shards()[i].Manifest().Applied < seal {
 		if err := r.db.flushShard(ctx, i); err != nil {
 			return err
 		}
 	}
-	sum, err := r.db.shards[i].HashSeal(ctx, seal)
+	sum, err := r.db.shards()[i].HashSeal(ctx, seal)
 	if err == nil && sum != o.Content {
 		err = fmt.Errorf("its samples have the hash %016x, but those in the object have %016x", sum, o.Content)
 	}

@@ -213,7 +213,7 @@ func TestTierDoesNotWaitForTheStore(t *testing.T) {
 				t.Fatalf("there was no %s request", method)
 			}
 			s.add(time.Minute, 10)
-			s.must(errors.Join(s.Maintain(t.Context()), s.verify(), s.shards[0].Scrub(t.Context(), nil)))
+			s.must(errors.Join(s.Maintain(t.Context()), s.verify(), s.shards()[0].Scrub(t.Context(), nil)))
 			_, err := s.Backup(t.Context(), "b", &BackupOptions{Dir: "/backups"})
 			s.must(err)
 			s.restart()
@@ -257,8 +257,8 @@ func TestTierRejectsWrongBytes(t *testing.T) {
 		})
 		s.wait(time.Minute)
 		s.wantError("wrong bytes")
-		if st := s.Stats(); st.Tier.Windows > 0 || len(s.tierKeys()) > 0 || len(s.shards[0].Seals()) > 0 || st.Tier.Failures == 0 {
-			t.Errorf("the tier has %+v, the objects %v and the seals %v", st.Tier, s.tierKeys(), s.shards[0].Seals())
+		if st := s.Stats(); st.Tier.Windows > 0 || len(s.tierKeys()) > 0 || len(s.shards()[0].Seals()) > 0 || st.Tier.Failures == 0 {
+			t.Errorf("the tier has %+v, the objects %v and the seals %v", st.Tier, s.tierKeys(), s.shards()[0].Seals())
 		}
 		s.must(s.verify())
 		s.store.Inject(nil)
@@ -287,7 +287,7 @@ func TestTierWithWrongSettings(t *testing.T) {
 			s.must(s.Flush(t.Context()))
 			s.wait(firstAudit + tick)
 			s.wantError(c.want)
-			if err := s.verify(); !errors.Is(err, model.ErrObjectStore) || s.shards[0].Quarantined() > 0 {
+			if err := s.verify(); !errors.Is(err, model.ErrObjectStore) || s.shards()[0].Quarantined() > 0 {
 				t.Errorf("a read returned %v", err)
 			}
 		}

@@ -48,20 +48,21 @@ func (t *objectTier) status(st *Stats) TierStatus {
 			out.Foreign++
 		}
 	}
-	out.Error = t.failure(t.shards)
+	out.Error = t.failure(0, len(t.db.shards()))
 	return out
 }
 
-// failure describes a current failure of the store or of one of the shards, or returns "".
-func (t *objectTier) failure(shards []shardTier) string {
+// failure describes a current failure of the store or of one of the shards in [from, to), or returns "".
+func (t *objectTier) failure(from, to int) string {
 	err := t.unconfigured()
 	if failed := t.audit.failed.Load(); err == nil && failed != nil {
 		err = *failed
 	}
-	for i := range shards {
-		shards[i].mu.Lock()
-		err = cmp.Or(err, shards[i].mu.err)
-		shards[i].mu.Unlock()
+	for i := from; i < to; i++ {
+		st := t.shard(i)
+		st.mu.Lock()
+		err = cmp.Or(err, st.mu.err)
+		st.mu.Unlock()
 	}
 	if err == nil {
 		return ""
@@ -71,7 +72,7 @@ func (t *objectTier) failure(shards []shardTier) string {
 
 // Tier returns TierStatus.Bytes and TierStatus.Error for the local replica of one shard.
 func (r *Replicas) Tier(i int) (bytes int64, failure string) {
-	return r.db.shards[i].Stats().Objects.Bytes, r.db.tier.failure(r.db.tier.shards[i : i+1])
+	return r.db.shards()[i].Stats().Objects.Bytes, r.db.tier.failure(i, i+1)
 }
 
 func tierFigures() []figure {
@@ -96,7 +97,7 @@ func (t *objectTier) name() string { return cmp.Or(t.db.opts.Objects.Name, "the 
 
 // objects returns the objects of the local blocks that are only in the store.
 func (t *objectTier) objects() (all []ObjectRef) {
-	for _, s := range t.db.shards {
+	for _, s := range t.db.shards() {
 		for _, b := range s.Manifest().Blocks {
 			if b.Object != nil {
 				all = append(all, *b.Object)

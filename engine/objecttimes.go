@@ -61,7 +61,7 @@ func (l *logShipper) loadTimes() {
 	var shards []applyMarks
 	b, err := vfs.ReadFile(l.db.opts.FS, path.Join(l.db.dir, timesName))
 	if err == nil {
-		shards, err = decodeTimes(b, len(l.db.shards))
+		shards, err = decodeTimes(b, len(l.db.shards()))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.db.opts.Logger.Info("ignoring the saved times of log entries; the backup uses the time of this start instead", "file", timesName, "err", err)

@@ -35,16 +35,16 @@ func (db *DB) block(name string) (*shard.Shard, string, error) {
 	if err != nil || file == "" {
 		return nil, "", fmt.Errorf("%w, not %q", ErrBlockName, name)
 	}
-	if i >= uint64(len(db.shards)) {
+	if i >= uint64(len(db.shards())) {
 		return nil, "", fmt.Errorf("%w: there is no shard %d", ErrBlockName, i)
 	}
-	return db.shards[i], file, nil
+	return db.shards()[i], file, nil
 }
 
 // Damaged returns the quarantined blocks and what can still be read from each.
 func (db *DB) Damaged(ctx context.Context) ([]Remains, error) {
 	out := []Remains{}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		rs, err := s.Damaged(ctx)
 		if err != nil {
 			return nil, err

@@ -140,7 +140,7 @@ func TestQuarantine(t *testing.T) {
 			if !within(rest, whole) || len(rest) == len(whole) || len(rest) < len(whole)*3/5 {
 				t.Fatalf("%d samples of %d", len(rest), len(whole))
 			}
-			if n := db.shards[1].Quarantined(); n != 1 {
+			if n := db.shards()[1].Quarantined(); n != 1 {
 				t.Fatalf("%d blocks are in quarantine", n)
 			}
 			r, err := db.GiveUp(t.Context(), "1/0000000000000000.blk")
@@ -149,7 +149,7 @@ func TestQuarantine(t *testing.T) {
 			}
 			for range 2 { // and after a restart
 				now, _, err := everything(t, db, false)
-				if err != nil || !maps.Equal(now, rest) || db.shards[1].Quarantined() != 0 {
+				if err != nil || !maps.Equal(now, rest) || db.shards()[1].Quarantined() != 0 {
 					t.Fatalf("%d samples, of %d: %v", len(now), len(rest), err)
 				}
 				if err := db.Close(); err != nil {
@@ -187,7 +187,7 @@ func TestDamageElsewhere(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(&model.CorruptionError{Path: "elsewhere"})
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		sel := s.Hold().Fix([]*model.SelectRequest{{MinT: math.MinInt64, MaxT: math.MaxInt64}})[0]
 		if err := sel.Take(t.Context()); err != nil {
 			t.Fatal(err)

@@ -26,12 +26,11 @@ var (
 type part struct {
 	db     *DB
 	shards []*shard.Shard
+	layout model.Layout // that the reader expects; zero if it accepts any
 }
 
 // PairLabel implements model.Placed.
 func (p *part) PairLabel() string { return p.db.pairLabel }
-
-func (db *DB) whole() *part { return &part{db, db.shards} }
 
 // fanOut runs fn for every shard, by its place in the part, in parallel, and returns the
 // first error.
@@ -54,38 +53,6 @@ func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (
 		})
 	}
 	return out, g.Wait()
-}
-
-// Select returns the series that match req and may have samples in its time range, sorted by
-// labels. The caller must close the selection.
-func (db *DB) Select(ctx context.Context, req *model.SelectRequest) (*model.Selection, error) {
-	return model.Select(ctx, db, req)
-}
-
-// SelectAll implements model.Reader. It reads all shards at one instant, so it sees either all of a
-// batch or none of it. With Options.Replicate, this holds only per shard.
-func (db *DB) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	return db.whole().SelectAll(ctx, reqs)
-}
-
-// SelectSharded implements model.ShardedReader.
-func (db *DB) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	return db.whole().SelectSharded(ctx, reqs)
-}
-
-// LabelNames implements model.Reader.
-func (db *DB) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
-	return db.whole().LabelNames(ctx, req)
-}
-
-// LabelValues implements model.Reader.
-func (db *DB) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
-	return db.whole().LabelValues(ctx, name, req)
-}
-
-// Exemplars implements model.Reader.
-func (db *DB) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
-	return db.whole().Exemplars(ctx, req)
 }
 
 // SelectAll implements model.Reader.
@@ -134,11 +101,6 @@ func (p *part) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) (
 	return out, nil
 }
 
-// Changes implements model.ChangesReader.
-func (db *DB) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
-	return db.whole().Changes(ctx, req)
-}
-
 // Changes implements model.ChangesReader. The shards are asked one after the other: what comes
 // meanwhile may be among the changes or not.
 func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Changes {
@@ -158,7 +120,10 @@ func (p *part) Changes(_ context.Context, req *model.ChangesRequest) *model.Chan
 
 // fill returns the selections of each shard for each request.
 func (p *part) fill(ctx context.Context, reqs []*model.SelectRequest) ([][]*shard.Selection, error) {
-	parts := p.fix(reqs)
+	parts, err := p.fix(reqs)
+	if err != nil {
+		return nil, err
+	}
 	if err := p.fillSome(ctx, parts, reqs, func(int) bool { return true }); err != nil {
 		p.releaseAll(parts, reqs)
 		return nil, err
@@ -216,18 +181,24 @@ func (p *part) releaser(parts [][]*shard.Selection, k int) func() {
 
 // fix fixes what selections of each shard show: at one instant of all of them if they have one
 // log. Shards with a log each are not held for each other.
-func (p *part) fix(reqs []*model.SelectRequest) [][]*shard.Selection {
+func (p *part) fix(reqs []*model.SelectRequest) ([][]*shard.Selection, error) {
 	out := make([][]*shard.Selection, len(p.shards))
 	if p.db.opts.Replicate != nil {
 		for i, s := range p.shards {
 			out[i] = s.Hold().Fix(reqs)
 		}
-		return out
+	} else {
+		for i, held := range p.hold() {
+			out[i] = held.Fix(reqs)
+		}
 	}
-	for i, held := range p.hold() {
-		out[i] = held.Fix(reqs)
+	for i := 0; i < len(out) && len(reqs) > 0; i++ {
+		if err := p.verify(i, out[i][0].Partition()); err != nil {
+			p.releaseAll(out, reqs)
+			return nil, err
+		}
 	}
-	return out
+	return out, nil
 }
 
 // hold holds all shards at an instant at which no batch is applied.
@@ -243,16 +214,16 @@ func (p *part) hold() []shard.Held {
 
 // LabelNames implements model.Reader.
 func (p *part) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
-	parts, err := fanOut(ctx, p, func(ctx context.Context, i int) ([]string, error) {
-		return p.shards[i].LabelNames(ctx, req)
+	parts, err := fanOutVerified(ctx, p, func(ctx context.Context, s *shard.Shard) ([]string, error) {
+		return s.LabelNames(ctx, req)
 	})
 	return union(parts), err
 }
 
 // LabelValues implements model.Reader.
 func (p *part) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
-	parts, err := fanOut(ctx, p, func(ctx context.Context, i int) ([]string, error) {
-		return p.shards[i].LabelValues(ctx, name, req)
+	parts, err := fanOutVerified(ctx, p, func(ctx context.Context, s *shard.Shard) ([]string, error) {
+		return s.LabelValues(ctx, name, req)
 	})
 	return union(parts), err
 }
@@ -265,8 +236,8 @@ func union(parts [][]string) []string {
 
 // Exemplars implements model.Reader.
 func (p *part) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
-	parts, err := fanOut(ctx, p, func(ctx context.Context, i int) ([]model.SeriesExemplars, error) {
-		return p.shards[i].Exemplars(ctx, req)
+	parts, err := fanOutVerified(ctx, p, func(ctx context.Context, s *shard.Shard) ([]model.SeriesExemplars, error) {
+		return s.Exemplars(ctx, req)
 	})
 	out := slices.Concat(parts...)
 	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })

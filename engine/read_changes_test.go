@@ -92,7 +92,7 @@ func TestDamageChanges(t *testing.T) {
 		}
 		all.Since = c.Revision
 	}
-	if n := db.shards[shardOf].Quarantined(); n != 0 {
+	if n := db.shards()[shardOf].Quarantined(); n != 0 {
 		t.Fatal("the damage is known before anything is read")
 	}
 	if _, omitted, err := everything(t, db, true); err != nil || len(omitted) != 1 {

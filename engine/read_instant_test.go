@@ -24,13 +24,13 @@ func TestOneInstant(t *testing.T) {
 		// It is applied to some shards, and waits at the next, while a reader comes from the
 		// other end.
 		k := 1 + n%5
-		held, applied := f.shards[k].Hold(), f.shards[k-1].Applied()
+		held, applied := f.shards()[k].Hold(), f.shards()[k-1].Applied()
 		wrote := make(chan error, 1)
 		go func() {
 			_, err := f.Append(context.Background(), sameValue(series, start, n))
 			wrote <- err
 		}()
-		for f.shards[k-1].Applied() == applied {
+		for f.shards()[k-1].Applied() == applied {
 			runtime.Gosched()
 		}
 		looked := make(chan struct{})

@@ -71,7 +71,7 @@ func (f *fixture) sameSharded(reqs []*model.SelectRequest) {
 			f.t.Fatalf("%d series by shard, want %d", n, len(want))
 		}
 		for _, part := range sharded[i].Shards {
-			if got := f.shards[part.Shard].Applied(); got != part.Applied {
+			if got := f.shards()[part.Shard].Applied(); got != part.Applied {
 				f.t.Errorf("shard %d: entry %d, want %d", part.Shard, part.Applied, got)
 			}
 			for _, s := range part.Series {

@@ -114,7 +114,9 @@ type recovery struct {
 
 func newRecovery(o Options, dir string, fsys vfs.FS) *recovery {
 	o.FS, o.Replicate = fsys, nil
-	return &recovery{db: &DB{dir: dir, opts: o, indexCache: o.newBlockCache()}}
+	db := newDB(dir)
+	db.opts, db.indexCache = o, o.newBlockCache()
+	return &recovery{db: db}
 }
 
 func (r *recovery) find(what error, lost string, args ...any) {
@@ -150,12 +152,12 @@ func (r *recovery) loadFiles() ([]tail, error) {
 
 // judgeBlocks finds what the series tell of a lost FORMAT, and the blocks that are damaged.
 func (r *recovery) judgeBlocks(ctx context.Context) error {
-	if r.format {
+	if l := r.db.layout(); r.format && l.Base == l.Shards { // after a split, the manifests have the label
 		if err := r.findPairLabel(ctx); err != nil {
 			return err
 		}
 	}
-	for _, s := range r.db.shards {
+	for _, s := range r.db.shards() {
 		damaged, err := s.Damaged(ctx)
 		if err != nil {
 			return err
@@ -186,7 +188,12 @@ func (r *recovery) loadFormat() error {
 	if len(names) == 0 || path.Join("shards", names[len(names)-1]) != shardPath(len(names)-1) {
 		return fmt.Errorf("%w; the shard directories are also incomplete", err)
 	}
-	db.opts.Shards, r.format = len(names), true
+	db.opts.Shards, db.baseShards, r.format = len(names), len(names), true
+	for i := range names {
+		if m, err := shard.ReadManifest(db.opts.FS, path.Join(db.dir, shardPath(i))); err == nil && m.Partition != nil {
+			db.baseShards, db.pairLabel = m.Partition.Base, m.Partition.PairLabel
+		}
+	}
 	r.find(err, "")
 	return nil
 }
@@ -195,7 +202,7 @@ func (r *recovery) loadFormat() error {
 func (r *recovery) findPairLabel(ctx context.Context) error {
 	db := r.db
 	labels := []string{db.opts.PairLabel, ""}
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		names, err := s.LabelNames(model.AllowOmissions(ctx), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
 		if err != nil {
 			return err
@@ -213,14 +220,14 @@ func (r *recovery) findPairLabel(ctx context.Context) error {
 
 // placed tells whether all series lie in the shard in which the pair label places them.
 func (r *recovery) placed(ctx context.Context) (bool, error) {
-	for i, s := range r.db.shards {
+	for i, s := range r.db.shards() {
 		sel, err := s.Select(model.AllowOmissions(ctx), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
 		if err != nil {
 			return false, err
 		}
 		for _, x := range sel.Series {
 			key := model.AppendKey(nil, x.Labels())
-			if r.db.place(key, model.HashKey(key)) != i {
+			if r.db.place(r.db.layout(), key, model.HashKey(key)) != i {
 				return false, sel.Close()
 			}
 		}
@@ -297,8 +304,10 @@ func (r *recovery) nextNo(id wal.StreamID, free uint32) func(uint64, uint32) (ui
 }
 
 func (r *recovery) openShards(tails []tail) error {
+	layout := r.db.layout()
 	for i, t := range tails {
 		o := r.db.shardOptions(i)
+		o.Partition = r.partitionOf(layout, i)
 		damage, err := shard.Rebuild(o, t.first, r.nextNo(wal.StreamID(i), t.maxNo+1))
 		if err != nil {
 			return err
@@ -311,12 +320,26 @@ func (r *recovery) openShards(tails []tail) error {
 		if err != nil {
 			return err
 		}
-		r.db.shards = append(r.db.shards, s)
+		r.db.setShards(append(r.db.shards(), s))
 		if err := s.LoadBlocks(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// partitionOf returns the partition for a shard whose manifest is lost. A split that was interrupted before
+// it filled the new shard does not count, because the parent still has the only copy of those series.
+func (r *recovery) partitionOf(l model.Layout, i int) *shard.Partition {
+	if last := l.Shards - 1; last >= l.Base && i == l.Parent(last) {
+		if m, err := shard.ReadManifest(r.db.opts.FS, path.Join(r.db.dir, shardPath(last))); err == nil && m.Applied == 0 {
+			l.Shards--
+		}
+	}
+	if l.Shards = l.LastSplit(i); l.Shards == 0 {
+		return nil
+	}
+	return &shard.Partition{Layout: l, Shard: i, PairLabel: r.db.pairLabel}
 }
 
 // missed is what the replay of one shard could not bring back.
@@ -332,7 +355,7 @@ type missed struct {
 // the numbers of series that they may have brought name nothing: what belongs to these is lost too.
 func (r *recovery) replay(tails []tail) error {
 	shards := make([]missed, len(tails))
-	for i, s := range r.db.shards {
+	for i, s := range r.db.shards() {
 		shards[i] = missed{next: s.Applied() + 1, from: math.MaxInt64, to: math.MinInt64, newest: math.MinInt64}
 	}
 	if err := r.log.Replay(func(e *wal.Entry) error {
@@ -349,7 +372,7 @@ func (r *recovery) replay(tails []tail) error {
 			m.lack(last+1, m.newest, m.newest)
 		}
 		if m.entries == 0 && m.samples == 0 {
-			if at := r.db.shards[i].Manifest(); at.Applied > tails[i].last && !at.Installed {
+			if at := r.db.shards()[i].Manifest(); at.Applied > tails[i].last && !at.Installed {
 				r.rebuilt = true
 				r.find(fmt.Errorf("shard %d: the manifest covers entry %d, but the WAL ends at entry %d", i, at.Applied, tails[i].last),
 					"any writes after that entry")
@@ -371,7 +394,7 @@ func (r *recovery) replay(tails []tail) error {
 // it has cost them.
 func (r *recovery) judgeEnds() {
 	var open []int
-	for i := range r.db.shards {
+	for i := range r.db.shards() {
 		if !r.log.Beyond(wal.StreamID(i)) {
 			open = append(open, i)
 		}
@@ -393,7 +416,7 @@ func (m *missed) lack(next uint64, before, after int64) {
 }
 
 func (r *recovery) apply(e *wal.Entry, m *missed, freeNo uint32) error {
-	s := r.db.shards[e.Stream]
+	s := r.db.shards()[e.Stream]
 	named := map[[2]int]int{} // samples by operation and series
 	w, bad := shard.Walk(e.Data, func(b shard.Brought) {
 		if b.No != 0 {
@@ -411,7 +434,7 @@ func (r *recovery) apply(e *wal.Entry, m *missed, freeNo uint32) error {
 	}
 	m.next = e.Index + 1
 	m.newest = max(m.newest, w.MaxT)
-	results, err := s.Apply(e.Index, e.Data)
+	results, err := r.db.applyEntry(s, e.Index, e.Term, e.Data)
 	if err != nil {
 		return err
 	}
@@ -430,7 +453,7 @@ func (r *recovery) persist(ctx context.Context) error {
 	if !r.rebuilt {
 		return nil
 	}
-	for i, s := range r.db.shards {
+	for i, s := range r.db.shards() {
 		at := max(s.Applied(), r.log.Last(wal.StreamID(i)))
 		if err := s.Persist(ctx, s.Freeze(), Mark{Applied: at, Term: 1}); err != nil {
 			return err
@@ -443,7 +466,7 @@ func (r *recovery) persist(ctx context.Context) error {
 func (r *recovery) replaceDamaged() error {
 	db := r.db
 	if r.format {
-		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, formatName), damagedSuffix), db.writeFormat(LevelNewest)); err != nil {
+		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, formatName), damagedSuffix), db.writeFormat(db.layout(), LevelNewest)); err != nil {
 			return err
 		}
 	}
@@ -455,7 +478,7 @@ func (r *recovery) replaceDamaged() error {
 
 // giveUpDamaged gives up what can't be read of damaged blocks.
 func (db *DB) giveUpDamaged(ctx context.Context) error {
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		damaged, err := s.Damaged(ctx)
 		if err != nil {
 			return err
@@ -488,7 +511,7 @@ func (r *recovery) renewLog() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if err := l.Reset(wal.StreamID(i), s.Manifest().Applied); err != nil {
 			return err
 		}
@@ -498,7 +521,7 @@ func (r *recovery) renewLog() (err error) {
 
 func (db *DB) closeShards() error {
 	var errs []error
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		errs = append(errs, s.Close())
 	}
 	return errors.Join(errs...)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"runtime"
 
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -60,7 +59,7 @@ func (r *recovery) mend(ctx context.Context) error {
 	if _, err := r.loadFiles(); err != nil {
 		return err
 	}
-	for _, s := range r.db.shards {
+	for _, s := range r.db.shards() {
 		if err := s.Scrub(ctx, func(int) error { return ctx.Err() }); err != nil {
 			return err
 		}
@@ -79,7 +78,8 @@ func openReplica(dir string, o Options, then func(*Replicas) error) (err error) 
 		}
 		return nil, errReplicaRecovered
 	}
-	db := &DB{dir: dir, opts: o, indexCache: o.newBlockCache(), damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	db := newDB(dir)
+	db.opts, db.indexCache = o, o.newBlockCache()
 	defer func() { err = errors.Join(err, db.closeFiles()) }()
 	if err := db.loadFormat(); err != nil {
 		return err

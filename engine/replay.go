@@ -19,18 +19,18 @@ type replayRun struct {
 }
 
 type replayEntry struct {
-	index uint64
-	size  int
+	index, term uint64
+	size        int
 }
 
 // replayBytes is about how much a run holds, so that a core stays with one shard for a while.
 const replayBytes = 128 << 10
 
 // apply applies the entries, and empties the run.
-func (r *replayRun) apply(s *shard.Shard) error {
+func (r *replayRun) apply(db *DB, s *shard.Shard) error {
 	rest := r.data
 	for _, e := range r.entries {
-		if _, err := s.Apply(e.index, rest[:e.size]); err != nil {
+		if _, err := db.applyEntry(s, e.index, e.term, rest[:e.size]); err != nil {
 			return fmt.Errorf("failed to replay shard %d, entry %d: %w", s.ID(), e.index, err)
 		}
 		rest = rest[e.size:]
@@ -66,7 +66,7 @@ func (r *shardReplay) add(ctx context.Context, e *wal.Entry) error {
 		}
 	}
 	r.filling.data = append(r.filling.data, e.Data...)
-	r.filling.entries = append(r.filling.entries, replayEntry{e.Index, len(e.Data)})
+	r.filling.entries = append(r.filling.entries, replayEntry{e.Index, e.Term, len(e.Data)})
 	return nil
 }
 
@@ -76,9 +76,9 @@ func (r *shardReplay) end() {
 	close(r.full)
 }
 
-func (r *shardReplay) applyAll(s *shard.Shard) error {
+func (r *shardReplay) applyAll(db *DB, s *shard.Shard) error {
 	for run := range r.full {
-		if err := run.apply(s); err != nil {
+		if err := run.apply(db, s); err != nil {
 			return err
 		}
 		r.empty <- run
@@ -91,10 +91,11 @@ func (r *shardReplay) applyAll(s *shard.Shard) error {
 func (db *DB) replay(skip func(data []byte) bool) error {
 	start := db.opts.Clock.Now()
 	g, ctx := errgroup.WithContext(context.Background())
-	shards := make([]*shardReplay, len(db.shards))
-	for i, s := range db.shards {
+	open := db.shards() // a shard that a split adds has no entries yet
+	shards := make([]*shardReplay, len(open))
+	for i, s := range open {
 		shards[i] = newShardReplay(s.Applied() + 1)
-		g.Go(func() error { return shards[i].applyAll(s) })
+		g.Go(func() error { return shards[i].applyAll(db, s) })
 	}
 	from := func(s wal.StreamID) uint64 {
 		if int(s) >= len(shards) {

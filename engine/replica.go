@@ -19,24 +19,24 @@ type Replicas struct{ db *DB }
 // engine is open. These writes identify series by their labels, so they need no local replica.
 func (r *Replicas) Load(others Committer) error {
 	db := r.db
-	if db.loaded {
+	if db.loaded.Load() {
 		return nil
 	}
 	if db.early != nil && others != nil {
 		db.early.begin(db, db.forwardTo(others))
 	}
-	return db.loadShards(make([]error, len(db.shards)))
+	return db.loadShards(make([]error, len(db.shards())))
 }
 
 // Log returns the WAL. Stream i belongs to shard i.
 func (r *Replicas) Log() *wal.Log { return r.db.log }
 
-// Len returns the number of shards.
-func (r *Replicas) Len() int { return len(r.db.shards) }
+// Len returns the number of shards, which a split increases.
+func (r *Replicas) Len() int { return len(r.db.shards()) }
 
 // Shard returns the replica of shard i.
 func (r *Replicas) Shard(i int) *Replica {
-	return &Replica{s: r.db.shards[i], log: r.db.log, id: wal.StreamID(i), shipper: r.db.objects.log}
+	return &Replica{db: r.db, s: r.db.shards()[i], id: wal.StreamID(i)}
 }
 
 // Fail stops the engine permanently, as a failed fsync does.
@@ -82,10 +82,14 @@ func (r *Replicas) StoreMetadata(mds []model.Metadata) error {
 }
 
 // Reader returns a reader of the local replicas of the given shards.
-func (r *Replicas) Reader(shards []int) model.Reader {
-	p := &part{db: r.db}
+func (r *Replicas) Reader(shards []int) model.Reader { return r.ReaderOf(model.Layout{}, shards) }
+
+// ReaderOf is like Reader, but a read fails with ErrSplit or ErrNotSplit unless each shard has the series
+// that it has in a layout.
+func (r *Replicas) ReaderOf(l model.Layout, shards []int) model.Reader {
+	p := &part{db: r.db, layout: l}
 	for _, i := range shards {
-		p.shards = append(p.shards, r.db.shards[i])
+		p.shards = append(p.shards, r.db.shards()[i])
 	}
 	return p
 }
@@ -101,10 +105,9 @@ func (r *Replicas) Subscribe(ctx context.Context, shards []int, req *model.FeedR
 
 // Replica is this node's copy of one shard.
 type Replica struct {
-	s       *shard.Shard
-	log     *wal.Log
-	id      wal.StreamID
-	shipper *logShipper
+	db *DB
+	s  *shard.Shard
+	id wal.StreamID
 }
 
 // ErrSuperseded is returned by Persist if Install has replaced the replica's state since Freeze.
@@ -119,11 +122,11 @@ type (
 )
 
 // Apply applies one committed log entry. It must be called from one goroutine, once per entry, in
-// index order.
+// index order. See Split for an exception.
 func (r *Replica) Apply(index uint64, payload []byte) ([]Result, error) {
 	results, err := r.s.Apply(index, payload)
 	if err == nil {
-		r.shipper.noteApplied(wal.Entry{Stream: r.id, Index: index, Data: payload})
+		r.db.objects.log.noteApplied(wal.Entry{Stream: r.id, Index: index, Data: payload})
 	}
 	return results, err
 }
@@ -170,7 +173,7 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 	if err := r.s.Install(ctx, data, m, fetch); err != nil {
 		return err
 	}
-	return r.log.Reset(r.id, m.Applied)
+	return r.db.log.Reset(r.id, m.Applied)
 }
 
 // ErrBehind is returned by Repair if one of the two replicas must catch up first.

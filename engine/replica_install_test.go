@@ -23,7 +23,7 @@ func TestInstallResumes(t *testing.T) {
 		from.append(floats(labels.FromStrings("__name__", "m", "i", fmt.Sprint(i)), []int64{start.UnixMilli() - 10*i*day}, []float64{float64(i)}))
 		from.flush()
 	}
-	offer, err := from.shards[0].Offer(t.Context())
+	offer, err := from.shards()[0].Offer(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestInstallResumes(t *testing.T) {
 		if over {
 			return broken
 		}
-		b, err := from.shards[0].ReadBlock(nil, name, off, n)
+		b, err := from.shards()[0].ReadBlock(nil, name, off, n)
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func TestInstallResumes(t *testing.T) {
 		return use(b)
 	}
 	install := func() error {
-		return to.shards[0].Install(context.Background(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch)
+		return to.shards()[0].Install(context.Background(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch)
 	}
 	if err := install(); !errors.Is(err, broken) {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestInstallResumes(t *testing.T) {
 	if err := install(); !errors.As(err, &damage) {
 		t.Fatal(err)
 	}
-	if n := to.shards[0].Applied(); n != 0 {
+	if n := to.shards()[0].Applied(); n != 0 {
 		t.Fatalf("entry %d is here after a damaged block", n)
 	}
 	harm = func([]byte) {}
@@ -78,8 +78,8 @@ func TestInstallResumes(t *testing.T) {
 	if len(asked) != 6 || once < 1 {
 		t.Fatalf("of %v only %d blocks were fetched once", asked, once)
 	}
-	_, want, err1 := from.shards[0].Hash(context.Background())
-	_, got, err2 := to.shards[0].Hash(context.Background())
+	_, want, err1 := from.shards()[0].Hash(context.Background())
+	_, got, err2 := to.shards()[0].Hash(context.Background())
 	if err := errors.Join(err1, err2); err != nil || got != want {
 		t.Fatalf("hash %x, want %x, %v", got, want, err)
 	}
@@ -91,7 +91,7 @@ func TestWaitsForInstall(t *testing.T) {
 	from, to := newFixture(t, Options{Shards: 1}), newFixture(t, Options{Shards: 1})
 	from.append(floats(labels.FromStrings("__name__", "m"), []int64{start.UnixMilli()}, []float64{1}))
 	from.flush()
-	offer, err := from.shards[0].Offer(t.Context())
+	offer, err := from.shards()[0].Offer(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestWaitsForInstall(t *testing.T) {
 	in, out := make(chan struct{}), make(chan struct{})
 	once := sync.OnceFunc(func() { close(in) })
 	installed := make(chan error)
-	s := to.shards[0]
+	s := to.shards()[0]
 	go func() {
 		installed <- s.Install(t.Context(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1},
 			func(context.Context, string, int64, int, func([]byte) error) error { once(); <-out; return silent })

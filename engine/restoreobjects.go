@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -155,7 +156,7 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog, b *Obje
 			r.downloads[s.Segment.Key], level = segmentDownload(s.Segment), max(level, s.Segment.Header.Format.Level)
 		}
 	}
-	if r.format, err = encodeFormat(c.Format.Shards, c.Format.PairLabel, level); err != nil {
+	if r.format, err = encodeFormat(model.Layout{Base: c.Format.Shards, Shards: c.Format.Shards}, c.Format.PairLabel, level); err != nil {
 		return err
 	}
 	r.image, err = plannedImage(ctx, r.store, r.plan)

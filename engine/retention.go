@@ -34,7 +34,7 @@ func (db *DB) retained(now time.Time) span {
 	}
 	if db.opts.RetentionBytes > 0 {
 		var blocks []shard.BlockRef
-		for _, s := range db.shards {
+		for _, s := range db.shards() {
 			for _, b := range s.BlocksOnDisk() {
 				if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
 					b.Bytes += b.Object.Size
@@ -82,7 +82,7 @@ func (k *span) fit(blocks []shard.BlockRef, now, limit int64) {
 // retain returns the operation by which a shard comes to hold no more than what is kept; nil if
 // there is none to propose.
 func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byte {
-	s := db.shards[i]
+	s := db.shards()[i]
 	cut, longest := s.Stats().Cut, db.policy.Load().longest()
 	log := db.opts.Logger.With("shard", i, "clock", now.UTC())
 	// Lowering the cutoff deletes nothing, so it does not wait until the clock is trusted.

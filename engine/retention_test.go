@@ -114,7 +114,7 @@ func TestFarAhead(t *testing.T) {
 	w.hours(2)
 	w.has(w.want...)
 	var bytes int64
-	for _, b := range w.shards[0].Blocks() {
+	for _, b := range w.shards()[0].Blocks() {
 		bytes += b.Bytes
 	}
 	if bytes > w.opts.RetentionBytes {
@@ -149,7 +149,7 @@ func TestCutAheadOfClock(t *testing.T) {
 		w.close()
 		w.open()
 	}
-	if cut := w.shards[0].Stats().Cut; cut != math.MinInt64 {
+	if cut := w.shards()[0].Stats().Cut; cut != math.MinInt64 {
 		t.Errorf("the cut is at %d", cut)
 	}
 }

@@ -142,7 +142,7 @@ func (db *DB) replacePolicy(p *retentionPolicy) bool {
 
 // usesRules reports whether retention rules are configured, or in effect in a local shard.
 func (db *DB) usesRules() bool {
-	return len(db.policy.Load().rules) > 0 || slices.ContainsFunc(db.shards, func(s *shard.Shard) bool { return len(s.RetentionRules()) > 0 })
+	return len(db.policy.Load().rules) > 0 || slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool { return len(s.RetentionRules()) > 0 })
 }
 
 // rulesPending reports whether the rules of a local replica differ from the configured ones.
@@ -152,7 +152,7 @@ func (db *DB) rulesPending() bool {
 	}
 	target, margin := db.policy.Load().target(db.ages.now(db.opts.Clock.Now())), leap.Milliseconds()
 	near := func(a, b shard.Cutoff) bool { return a.T <= b.T+margin && b.T <= a.T+margin }
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if current := s.RetentionRules(); db.holds(i) && !(current.SameMatchers(target) && slices.EqualFunc(current, target, near)) {
 			return true
 		}
@@ -167,7 +167,7 @@ func (db *DB) ruleOps(ctx context.Context, now time.Time, cut int64) map[int][]b
 		return nil
 	}
 	target, ops := db.policy.Load().target(now), map[int][]byte{}
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		if !db.committer.Leads(i) {
 			continue
 		}

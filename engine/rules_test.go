@@ -299,7 +299,7 @@ func TestRulesAfterRebuild(t *testing.T) {
 	w.fill(60)
 	w.after(3 * oneDay)
 	w.close()
-	for i := range w.shards {
+	for i := range w.shards() {
 		w.must(w.mem.Remove(path.Join(w.dir, shardPath(i), "MANIFEST")))
 	}
 	_, err := Recover(t.Context(), w.dir, &w.opts, func([]Finding) bool { return true })
@@ -455,7 +455,7 @@ func TestRulesStateIsBounded(t *testing.T) {
 		}
 	}
 	w.has(73, 1, 9)
-	for _, s := range w.shards {
+	for _, s := range w.shards() {
 		if m := s.Manifest(); m.Retention.Index != 1 || len(m.Retention.Former)+len(m.Keeps)+len(m.Deletes) > 0 || m.Cut != math.MinInt64 {
 			t.Errorf("manifest %+v with rules %+v", m, m.Retention)
 		}

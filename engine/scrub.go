@@ -29,7 +29,7 @@ func (db *DB) scrub(ctx context.Context) {
 	limit := rate.NewLimiter(rate.Limit(db.opts.ScrubRate), scrubBurst)
 	pace := func(n int) error { return limit.WaitN(ctx, min(n, scrubBurst)) }
 	for {
-		for i, s := range db.shards {
+		for i, s := range db.shards() {
 			if err := s.Scrub(ctx, pace); err != nil && ctx.Err() == nil {
 				db.opts.Logger.Error("failed to scrub blocks", "shard", i, "err", err)
 			}

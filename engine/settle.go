@@ -20,7 +20,7 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 	if err := db.replay(skip); err != nil {
 		return err
 	}
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		stream, m := wal.StreamID(i), s.Manifest()
 		at := Mark{Applied: m.Applied, Term: m.Term}
 		if last := db.log.Last(stream); last > max(m.Applied, db.log.Base(stream)) {

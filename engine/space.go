@@ -129,7 +129,7 @@ func (db *DB) roomToFlush(s *shard.Shard) bool {
 func (db *DB) checkTierSpace() {
 	for t, dir := range db.tierDirs() {
 		need := db.opts.MinFreeBytes
-		for _, s := range db.shards {
+		for _, s := range db.shards() {
 			need = max(need, s.SpaceNeeded(shard.Tier(t)))
 		}
 		err := shard.CheckSpace(db.opts.FS, dir, need)

@@ -309,7 +309,7 @@ func TestScrubReleasesRemovedBlocks(t *testing.T) {
 	f.write("old", start.Add(-41*24*time.Hour), spaceSamples)
 	must(t, f.Flush(t.Context()))
 	sections := 0
-	must(t, f.shards[0].Scrub(t.Context(), func(int) error {
+	must(t, f.shards()[0].Scrub(t.Context(), func(int) error {
 		if sections++; sections > 1 {
 			return nil
 		}

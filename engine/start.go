@@ -82,7 +82,7 @@ type early struct {
 // begin lets writes in, once the shards are prepared.
 func (e *early) begin(db *DB, commit func(context.Context, *appender, shard.Limits) error) {
 	e.db, e.cut, e.commit = db, -maxTime, commit
-	for _, s := range db.shards {
+	for _, s := range db.shards() {
 		e.cut = max(e.cut, s.Manifest().Cut, s.Manifest().Retention.Current().Latest())
 	}
 	db.checkDisk()

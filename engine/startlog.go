@@ -42,7 +42,7 @@ func (db *DB) beginEarlyLog() error {
 	e := &earlyLog{db: db, selectorRoom: make([]int, len(db.opts.SeriesLimits.Selectors))}
 	e.mu.came = map[limited]int{}
 	flushed := true
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		series, err := s.FlushedSeries()
 		if err != nil {
 			return nil // Load tells what is wrong
@@ -72,7 +72,7 @@ func (e *earlyLog) findRoom(limits *SeriesLimits) {
 	for k, l := range limits.Selectors {
 		e.selectorRoom[k] = l.Series
 	}
-	for i, s := range e.db.shards {
+	for i, s := range e.db.shards() {
 		active := s.Manifest().Active
 		if active == nil {
 			active = &shard.Active{LargestMetric: e.mu.series[i]}
@@ -148,7 +148,7 @@ func (e *earlyLog) enter(a *appender, size, maxSeries int) (wal.Pending, error) 
 		fits = fits && e.mu.memory+memory <= limit
 	}
 	for _, c := range a.commits {
-		fits = fits && (maxSeries <= 0 || e.mu.series[c.Shard]+len(a.items[c.Shard]) <= maxSeries)
+		fits = fits && (maxSeries <= 0 || e.mu.series[c.Shard]+len(a.items[c.Shard]) <= a.seriesLimit(c.Shard, maxSeries))
 	}
 	for x, n := range brought {
 		fits = fits && e.mu.came[x]+n <= e.room(x)

@@ -49,10 +49,10 @@ func Conflict(c *model.RecordChange, r *Result) error {
 
 // ChangeRecords implements Committer.
 func (l *localLog) ChangeRecords(_ context.Context, c *model.RecordChange) error {
-	failed, err := l.meta.change(0, []model.RecordChange{*c})
+	failed, err := l.db.meta.change(0, []model.RecordChange{*c})
 	if err != nil {
 		err = fmt.Errorf("%w: records: %w", model.ErrFailed, err)
-		l.onFail(err)
+		_ = l.db.fail(err)
 		return err
 	}
 	return conflict(c, failed[0])

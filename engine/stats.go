@@ -36,7 +36,7 @@ type Stats struct {
 
 // Stats returns a snapshot of the engine's statistics.
 func (db *DB) Stats() Stats {
-	t := Stats{Shards: len(db.shards), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
+	t := Stats{Shards: len(db.shards()), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
 	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt
@@ -46,7 +46,7 @@ func (db *DB) Stats() Stats {
 	for i := range t.TierFull {
 		t.TierFull[i] = db.tierFull[i].Load()
 	}
-	for i, s := range db.shards {
+	for i, s := range db.shards() {
 		x := s.Stats()
 		if i == 0 {
 			t.HeadMinT, t.Cut = x.HeadMinT, x.Cut

@@ -20,14 +20,12 @@ const (
 	placesOfSeries = 8
 )
 
-// Reader returns a reader that also implements model.StreamReader, so that an aggregation holds
-// only its groups in memory rather than all input series. DB itself does not implement that
-// interface, because streaming would bypass a type that embeds DB and overrides SelectAll.
-func (db *DB) Reader() model.Reader { return db.whole() }
-
 // SelectStreams implements model.StreamReader.
 func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) (_ []*model.Stream, err error) {
-	parts := p.fix(reqs)
+	parts, err := p.fix(reqs)
+	if err != nil {
+		return nil, err
+	}
 	defer func() {
 		if err != nil {
 			p.releaseAll(parts, reqs)

@@ -144,7 +144,7 @@ func TestFeedAndSelect(t *testing.T) {
 			poll()
 			compare(t, f.read(equalName("m")), got)
 			for i, a := range b.Applied {
-				if want := f.shards[i].Applied(); a.Index != want {
+				if want := f.shards()[i].Applied(); a.Index != want {
 					t.Errorf("shard %d: the feed has come to %d of %d", i, a.Index, want)
 				}
 			}
@@ -322,15 +322,15 @@ func TestFeedTellsOfInstall(t *testing.T) {
 	from.flush()
 	to.append(floats(ls, []int64{at}, []float64{9}))
 	feed := to.subscribe(&model.FeedRequest{Matchers: []*labels.Matcher{equalName("m")}})
-	offer, err := from.shards[0].Offer(t.Context())
+	offer, err := from.shards()[0].Offer(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	fetch := func(_ context.Context, name string, off int64, n int, use func([]byte) error) error {
-		b, err := from.shards[0].ReadBlock(nil, name, off, n)
+		b, err := from.shards()[0].ReadBlock(nil, name, off, n)
 		return errors.Join(err, use(b))
 	}
-	if err := to.shards[0].Install(context.Background(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch); err != nil {
+	if err := to.shards()[0].Install(context.Background(), offer.Data, Mark{Applied: offer.Manifest.Applied, Term: 1}, fetch); err != nil {
 		t.Fatal(err)
 	}
 	if err := offer.Release(); err != nil {
@@ -340,7 +340,7 @@ func TestFeedTellsOfInstall(t *testing.T) {
 	if err := feed.Next(context.Background(), &b); err != nil || !b.Reset {
 		t.Fatalf("%+v, %v", b, err)
 	}
-	if _, err := to.shards[0].Apply(offer.Manifest.Applied+1, payloadOf(t, to, ls, at+100)); err != nil {
+	if _, err := to.shards()[0].Apply(offer.Manifest.Applied+1, payloadOf(t, to, ls, at+100)); err != nil {
 		t.Fatal(err)
 	}
 	if err := feed.Next(context.Background(), &b); err != nil || len(b.Samples) != 1 || b.Samples[0].T != at+100 || !labels.Equal(b.Series[0].Labels, ls) {

@@ -5,13 +5,15 @@ import (
 	"math"
 	"sync"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Feeds are the open feeds of an engine. Safe for concurrent use.
 type Feeds struct {
-	shards []*shard.Shard
+	shards func() []*shard.Shard
 	mu     struct {
 		sync.Mutex
 		open   map[*Feed]struct{}
@@ -20,7 +22,10 @@ type Feeds struct {
 }
 
 // New returns a set of feeds over shards, without any.
-func New(shards []*shard.Shard) *Feeds {
+func New(shards []*shard.Shard) *Feeds { return NewGrowing(func() []*shard.Shard { return shards }) }
+
+// NewGrowing is like New for a list of shards that splits extend. shards must be safe for concurrent use.
+func NewGrowing(shards func() []*shard.Shard) *Feeds {
 	f := &Feeds{shards: shards}
 	f.mu.open = map[*Feed]struct{}{}
 	return f
@@ -35,19 +40,19 @@ const patientFrom = 1 << 14
 
 // Subscribe opens a feed of all shards; see model.Feeder.
 func (fs *Feeds) Subscribe(ctx context.Context, req *model.FeedRequest) (*Feed, error) {
-	all := make([]int, len(fs.shards))
-	for i := range all {
-		all[i] = i
-	}
-	return fs.SubscribeTo(ctx, all, req)
+	return fs.subscribe(ctx, req, func(f *Feed) error { f.all = true; return f.watchNew() })
 }
 
 // SubscribeTo opens a feed of some shards.
 func (fs *Feeds) SubscribeTo(ctx context.Context, shards []int, req *model.FeedRequest) (*Feed, error) {
+	return fs.subscribe(ctx, req, func(f *Feed) error { return f.watch(shards...) })
+}
+
+func (fs *Feeds) subscribe(ctx context.Context, req *model.FeedRequest, watch func(*Feed) error) (*Feed, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	f := &Feed{owner: fs, of: shards, max: req.MaxSeries, buffer: req.Buffer, wakeAt: max(req.WakeAt, 1), wake: req.Wake, ready: make(chan struct{}, 1)}
+	f := &Feed{owner: fs, ctx: ctx, matchers: req.Matchers, max: req.MaxSeries, buffer: req.Buffer, wakeAt: max(req.WakeAt, 1), wake: req.Wake, ready: make(chan struct{}, 1)}
 	if f.buffer <= 0 {
 		f.buffer = defaultBuffer
 	}
@@ -56,17 +61,10 @@ func (fs *Feeds) SubscribeTo(ctx context.Context, shards []int, req *model.FeedR
 	if err := fs.add(f); err != nil {
 		return nil, err
 	}
-	for _, i := range shards {
-		w, err := fs.shards[i].Watch(ctx, req.Matchers, f, f.wakeAt >= patientFrom)
-		if err == nil {
-			f.watches = append(f.watches, w)
-			err = f.failure()
-		}
-		if err != nil {
-			f.end(err)
-			f.unwatch()
-			return nil, err
-		}
+	if err := watch(f); err != nil {
+		f.end(err)
+		f.unwatch()
+		return nil, err
 	}
 	// What ends the feed must find all its watches.
 	f.release = context.AfterFunc(ctx, func() { f.end(context.Cause(ctx)); f.unwatch() })
@@ -121,9 +119,16 @@ type Feed struct {
 		series  int             // that match
 		numbers uint32
 	}
-	owner   *Feeds
-	of      []int          // shards
-	watches []*shard.Watch // one for each of them
+	owner    *Feeds
+	ctx      context.Context
+	matchers []*labels.Matcher
+	all      bool           // the feed includes the shards that splits add
+	of       []*shard.Shard // the reader's own
+	watching struct {
+		sync.Mutex
+		stop  []func() // of each shard
+		ended bool
+	}
 	max     int
 	wake    func()
 	ready   chan struct{} // capacity 1
@@ -191,10 +196,12 @@ func (f *Feed) Wake() {
 // Poll implements model.Feed.
 func (f *Feed) Poll(dst *model.FeedBatch) error {
 	// Read first: what was applied by now is given by now.
-	applied := dst.Applied[:0]
-	for _, i := range f.of {
-		s := f.owner.shards[i]
-		applied = append(applied, model.ShardIndex{Shard: i, Index: s.Applied()})
+	applied, known := dst.Applied[:0], len(f.of)
+	if err := f.watchNew(); err != nil {
+		f.end(err)
+	}
+	for _, s := range f.of {
+		applied = append(applied, model.ShardIndex{Shard: s.ID(), Index: s.Applied()})
 		s.HandOver()
 	}
 	clear(dst.Series)
@@ -202,7 +209,7 @@ func (f *Feed) Poll(dst *model.FeedBatch) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	*dst, f.mu.batch = f.mu.batch, model.FeedBatch{Series: dst.Series[:0], Samples: dst.Samples[:0], Cut: math.MinInt64}
-	dst.Applied = applied
+	dst.Applied, dst.Reset = applied, dst.Reset || len(f.of) > known
 	f.mu.woken = false
 	return f.mu.err
 }
@@ -228,10 +235,44 @@ func (f *Feed) Close() {
 	f.unwatch()
 }
 
-// unwatch gives the shards' side back.
+// watch adds shards to the feed.
+func (f *Feed) watch(shards ...int) error {
+	f.watching.Lock()
+	defer f.watching.Unlock()
+	for _, i := range shards {
+		if f.watching.ended {
+			return model.ErrClosed
+		}
+		s := f.owner.shards()[i]
+		w, err := s.Watch(f.ctx, f.matchers, f, f.wakeAt >= patientFrom)
+		if err != nil {
+			return err
+		}
+		f.of, f.watching.stop = append(f.of, s), append(f.watching.stop, func() { s.Unwatch(w) })
+		if err := f.failure(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchNew adds the shards that a feed of all shards lacks. A split resets the feed, which wakes its
+// reader, so Poll can call this.
+func (f *Feed) watchNew() (err error) {
+	for f.all && err == nil && len(f.of) < len(f.owner.shards()) {
+		err = f.watch(len(f.of))
+	}
+	return err
+}
+
+// unwatch removes the feed from its shards.
 func (f *Feed) unwatch() {
-	for i, w := range f.watches {
-		f.owner.shards[f.of[i]].Unwatch(w)
+	f.watching.Lock()
+	stop := f.watching.stop
+	f.watching.stop, f.watching.ended = nil, true
+	f.watching.Unlock()
+	for _, fn := range stop {
+		fn()
 	}
 	f.owner.remove(f)
 }

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+var (
+	// ErrSplit means that a shard was split after a reader had chosen its shards. The reader must start
+	// over with more shards. Nodes recognize the error by its text.
+	ErrSplit = errors.New("a shard was split during the read")
+	// ErrNotSplit means that a replica has not yet applied a split that a reader knows of.
+	ErrNotSplit = fmt.Errorf("%w: the replica has not applied the split of its shard yet", model.ErrUnavailable)
+)
+
+// verify fails unless the shard at position i has the series that the reader expects there. Otherwise, the
+// read would omit series or return them twice.
+func (p *part) verify(i int, has *shard.Partition) error {
+	if p.layout.Shards == 0 {
+		return nil
+	}
+	switch want := p.layout.LastSplit(p.shards[i].ID()); {
+	case has.LastSplit() > want:
+		return ErrSplit
+	case has.LastSplit() < want:
+		return ErrNotSplit
+	}
+	return nil
+}
+
+// fanOutVerified is fanOut for reads that do not expose their selections.
+func fanOutVerified[T any](ctx context.Context, p *part, read func(context.Context, *shard.Shard) (T, error)) ([]T, error) {
+	return fanOut(ctx, p, func(ctx context.Context, i int) (out T, err error) {
+		s := p.shards[i]
+		if err = p.verify(i, s.Partition()); err == nil {
+			out, err = read(ctx, s)
+		}
+		if err == nil {
+			err = p.verify(i, s.Partition())
+		}
+		return out, err
+	})
+}
+
+// whole returns a reader of the current shards. With Options.Replicate, some of them may be empty.
+func (db *DB) whole() *part {
+	p := &part{db: db, shards: db.shards()}
+	if db.opts.Replicate == nil {
+		p.layout = db.layoutOf(len(p.shards))
+	}
+	return p
+}
+
+// readAll calls read with all shards, and repeats it if a split interferes.
+func readAll[T any](ctx context.Context, db *DB, read func(*part) (T, error)) (T, error) {
+	for settled := 0; ; {
+		p := db.whole()
+		out, err := read(p)
+		if !errors.Is(err, ErrSplit) && !errors.Is(err, ErrNotSplit) || ctx.Err() != nil || len(p.shards) == settled {
+			return out, err
+		}
+		db.applying.Lock() // waits for the split
+		if errors.Is(err, ErrNotSplit) {
+			settled = len(p.shards)
+		}
+		db.applying.Unlock()
+	}
+}
+
+// Select returns the series that match req and may have samples in its time range, sorted by
+// labels. The caller must close the selection.
+func (db *DB) Select(ctx context.Context, req *model.SelectRequest) (*model.Selection, error) {
+	return model.Select(ctx, db, req)
+}
+
+// SelectAll implements model.Reader. It reads all shards at one instant, so it sees either all of a
+// batch or none of it. With Options.Replicate, this holds only per shard.
+func (db *DB) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+	return readAll(ctx, db, func(p *part) ([]*model.Selection, error) { return p.SelectAll(ctx, reqs) })
+}
+
+// SelectSharded implements model.ShardedReader.
+func (db *DB) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
+	return readAll(ctx, db, func(p *part) ([]*model.ShardedSelection, error) { return p.SelectSharded(ctx, reqs) })
+}
+
+// LabelNames implements model.Reader.
+func (db *DB) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
+	return readAll(ctx, db, func(p *part) ([]string, error) { return p.LabelNames(ctx, req) })
+}
+
+// LabelValues implements model.Reader.
+func (db *DB) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
+	return readAll(ctx, db, func(p *part) ([]string, error) { return p.LabelValues(ctx, name, req) })
+}
+
+// Exemplars implements model.Reader.
+func (db *DB) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
+	return readAll(ctx, db, func(p *part) ([]model.SeriesExemplars, error) { return p.Exemplars(ctx, req) })
+}
+
+// Changes implements model.ChangesReader.
+func (db *DB) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
+	return db.whole().Changes(ctx, req)
+}
+
+// Reader returns a reader that also implements model.StreamReader, so that an aggregation holds
+// only its groups in memory rather than all input series. DB itself does not implement that
+// interface, because streaming would bypass a type that embeds DB and overrides SelectAll.
+func (db *DB) Reader() model.Reader { return &streamingReader{db, db} }
+
+type streamingReader struct {
+	model.ShardedReader
+	db *DB
+}
+
+var (
+	_ model.StreamReader  = (*streamingReader)(nil)
+	_ model.ChangesReader = (*streamingReader)(nil)
+	_ model.Placed        = (*streamingReader)(nil)
+)
+
+func (r *streamingReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	return readAll(ctx, r.db, func(p *part) ([]*model.Stream, error) { return p.SelectStreams(ctx, reqs, together) })
+}
+
+func (r *streamingReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
+	return r.db.Changes(ctx, req)
+}
+
+func (r *streamingReader) PairLabel() string { return r.db.pairLabel }
