@@ -18,6 +18,7 @@
 //	feed_         feeds of applied samples, merged from several nodes
 //	replica_      local replicas (groups): starting, rejoining, removal, backups and the object-store tier
 //	move_         plans that move replicas between nodes, their coordinator and automatic healing
+//	split_        shard splits: proposing them, forking replicas, and reads while nodes disagree on the shards
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back
 //

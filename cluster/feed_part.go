@@ -42,7 +42,7 @@ func (j *joinedFeed) open(ctx context.Context, name string, shards []int, first 
 	}
 	cctx, cancel := context.WithTimeout(ctx, j.n.opts.CommitTimeout)
 	defer cancel()
-	b, err := x.link.Call(cctx, rpc.KindFeed, 0, req)
+	b, err := x.link.Call(cctx, rpc.KindFeed, splitsOf(j.n.replicas.Layout()), req)
 	if err != nil {
 		x.leave()
 		return err

@@ -45,6 +45,7 @@ func selectFed[S interface{ Close() }](ctx context.Context, n *Node, reqs []*mod
 	for _, req := range reqs {
 		feeds = append(feeds, n.feeds.withMatchers(req.Matchers)...)
 	}
+	n.awaitSplit(ctx)
 	p := n.readingFor(feeds)
 	if err := n.catchUpWithLeaders(ctx, p.untold()); err != nil {
 		return nil, err
@@ -66,9 +67,9 @@ func selectFed[S interface{ Close() }](ctx context.Context, n *Node, reqs []*mod
 // places, as while one after another moves. Such a shard is read at a node that comes first to what
 // the leader has: only that has all that came before each of the feeds began.
 func (n *Node) readingFor(feeds []*joinedFeed) *reading {
-	p := &reading{n: n, wanted: Wanted{Level: Leader}, here: map[int]*group{}}
+	p := &reading{n: n, wanted: Wanted{Level: Leader}, layout: n.replicas.Layout(), here: map[int]*group{}}
 	p.mu.at = map[int]synced{}
-	for _, g := range n.readableGroups() {
+	for _, g := range n.groupsFor(p.layout) {
 		p.here[int(g.id)] = g
 	}
 	from := map[int][]synced{}

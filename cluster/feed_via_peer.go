@@ -105,9 +105,9 @@ func (r *feedRoutes) viaPeer(shard int) bool {
 	return r.n.anyUnheard([]int{shard})
 }
 
-// split is splitShards for feeds.
+// split is locateShards for feeds.
 func (r *feedRoutes) split() (here, elsewhere []int) {
-	here, elsewhere = r.n.splitShards()
+	here, elsewhere = r.n.locateShards(r.n.replicas.Len())
 	here = slices.DeleteFunc(here, func(s int) bool {
 		if !r.viaPeer(s) {
 			return false

@@ -44,6 +44,7 @@ type group struct {
 	fence       fence
 	recoverTo   atomic.Uint64 // index that the replica must apply before it serves reads; see recovering
 	quarantined atomic.Bool   // the replica has diverged, and another begins in its place
+	skipsSplit  atomic.Bool   // the leader has offered a snapshot in place of a split; see awaitChildren
 	stuckCount  int           // how often in a row unstick saw a candidate with a leader; its own
 	handing     struct {
 		sync.Mutex
@@ -84,7 +85,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.ended = make(chan struct{})
 	context.AfterFunc(g.ctx, func() { close(g.ended) })
 	g.fsm = newFSM(g.ctx, m, n.fail)
-	g.fsm.hashAtMark, g.fsm.rejectDivergedState = g.hashAtMark, g.rejectDivergedState
+	g.fsm.hashAtMark, g.fsm.applySplit, g.fsm.rejectDivergedState = g.hashAtMark, g.applySplit, g.rejectDivergedState
 	g.store = raftlog.New(&raftlog.Options{Log: log, Stream: wal.StreamID(id), Fail: n.fail, Observer: n.opts.tap, Leads: g.storesOwnEntries, SendsEarly: g.sendsEarly, Flushed: m.mark, Applied: g.fsm.consumed})
 	g.cached = raftlog.NewCached(g.store, func() int { return cacheBytes / max(1, len(n.groups.running())) })
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}

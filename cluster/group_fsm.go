@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -20,12 +21,14 @@ type fsm struct {
 	ctx                 context.Context // of the replica's life here: an install takes long, and ends with it
 	machine             machine
 	fail                func(error)
-	hashAtMark          func(index uint64, data []byte) error // takes a mark; see repair_marks.go
-	rejectDivergedState func(theirs *engine.Mark) error       // whether a leader's state may replace this one; see repair_diverged.go
-	installing          atomic.Bool                           // a state that comes from another node
+	hashAtMark          func(index uint64, data []byte) error    // takes a mark; see repair_marks.go
+	applySplit          func(*raft.Log, *engine.Partition) error // see split_replica.go
+	rejectDivergedState func(theirs *engine.Mark) error          // whether a leader's state may replace this one; see repair_diverged.go
+	installing          atomic.Bool                              // a state that comes from another node
 	mu                  struct {
 		sync.Mutex
-		index, term uint64 // of the last entry that came by
+		index, term uint64                // of the last entry that came by
+		members     raftlog.Configuration // the last that came by; zero if none has
 		moved       chan struct{}
 		broken      error // an entry could not be applied: nothing after it may be
 	}
@@ -62,14 +65,13 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 func (f *fsm) Apply(l *raft.Log) any {
 	f.mu.Lock()
 	err := f.mu.broken
+	if err == nil && l.Type == raft.LogConfiguration {
+		f.mu.members = raftlog.Configuration{Index: l.Index, Data: slices.Clone(l.Data)}
+	}
 	f.mu.Unlock()
 	a := applied{term: l.Term}
 	if err == nil && l.Type == raft.LogCommand {
-		if isMark(l.Data) {
-			err = f.hashAtMark(l.Index, l.Data)
-		} else {
-			a.result, err = f.machine.apply(l.Index, l.Data)
-		}
+		a.result, err = f.applyCommand(l)
 	}
 	if err != nil {
 		f.breakOff(fmt.Errorf("entry %d: %w", l.Index, err))
@@ -80,6 +82,22 @@ func (f *fsm) Apply(l *raft.Log) any {
 	return a
 }
 
+func (f *fsm) applyCommand(l *raft.Log) (any, error) {
+	if isMark(l.Data) {
+		return nil, f.hashAtMark(l.Index, l.Data)
+	}
+	p, err := engine.ParseSplit(l.Data)
+	if p != nil {
+		return nil, f.applySplit(l, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.machine.apply(l.Index, l.Data)
+}
+
+// breakOff rejects all further entries. It stops the node, unless the replica was halted while an entry
+// was waiting: the next replica applies that entry again.
 func (f *fsm) breakOff(err error) {
 	f.mu.Lock()
 	first := f.mu.broken == nil
@@ -87,7 +105,7 @@ func (f *fsm) breakOff(err error) {
 		f.mu.broken = err
 	}
 	f.mu.Unlock()
-	if first {
+	if first && !(f.ctx.Err() != nil && errors.Is(err, context.Canceled)) {
 		f.fail(err)
 	}
 }
@@ -107,6 +125,13 @@ func (f *fsm) position() raftlog.Position {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return raftlog.Position{Term: f.mu.term, Index: f.mu.index}
+}
+
+// members returns the last configuration that was consumed since the replica started.
+func (f *fsm) members() raftlog.Configuration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.members
 }
 
 // term returns the term of the last entry that was consumed.

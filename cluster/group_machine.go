@@ -78,6 +78,9 @@ func (m *shardMachine) restore(ctx context.Context, at engine.Mark, data []byte)
 	if d.Bad {
 		return rpc.ErrMessage
 	}
+	if err := m.node.awaitChildren(ctx, int(m.id), d.B); err != nil {
+		return err
+	}
 	m.node.opts.Logger.Info("cluster: installing a shard from another node", "shard", m.id, "from", from, "index", at.Applied)
 	err := m.r.Install(ctx, d.B, at, m.node.fetches.blocksOf(m.id, from))
 	if errors.Is(err, model.ErrFailed) {

@@ -54,7 +54,7 @@ func TestFourthNode(t *testing.T) {
 	c.flush("n1")
 	c.mustWrite("n2", 50, 10)
 	c.join("n4", "n2")
-	if near, _ := c.nodes["n4"].node.splitShards(); len(near) > 0 {
+	if near, _ := c.nodes["n4"].node.locateShards(c.nodes["n4"].node.replicas.Len()); len(near) > 0 {
 		t.Fatalf("the new node holds %v", near)
 	}
 	c.mustWrite("n4", 60, 10)
@@ -66,7 +66,7 @@ func TestFourthNode(t *testing.T) {
 	c.planEnds(placement.PlanDone)
 	c.checkAll()
 	c.sameHashes()
-	if near, _ := c.nodes["n4"].node.splitShards(); !slices.Equal(near, []int{2}) {
+	if near, _ := c.nodes["n4"].node.locateShards(c.nodes["n4"].node.replicas.Len()); !slices.Equal(near, []int{2}) {
 		t.Errorf("the new node holds %v", near)
 	}
 	c.await("the files' end", func() error {

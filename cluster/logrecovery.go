@@ -198,7 +198,7 @@ func (lr *logRecovery) requestTails(ctx context.Context, mine *tails, reports ma
 			continue
 		}
 		there, err := lr.n.hello(ctx, name)
-		if err != nil {
+		if err != nil || lr.n.replicas.Grow(there.shards()) != nil { // this node may have lost splits too
 			continue
 		}
 		lr.n.starts.learnRemembered(name, there.Known)

@@ -32,7 +32,8 @@ type admission struct {
 	Grown     bool              `json:"grown,omitempty"`
 	Addresses map[string]string `json:"addresses"`
 	PairLabel string            `json:"pairLabel,omitempty"`
-	Level     int               `json:"level,omitempty"` // to which the folder must be raised
+	Level     int               `json:"level,omitempty"`  // to which the folder must be raised
+	Layout    *model.Layout     `json:"layout,omitempty"` // nil if no shard has been split
 }
 
 // enter asks a member to write this node into the cluster's map. It then follows the
@@ -67,6 +68,11 @@ func (n *Node) enter(ctx context.Context, me *self, at string) (waits []string, 
 	if err := n.replicas.AdoptPairLabel(a.PairLabel); err != nil {
 		return nil, err
 	}
+	if a.Layout != nil {
+		if err := n.replicas.AdoptLayout(*a.Layout); err != nil {
+			return nil, err
+		}
+	}
 	if err := n.replicas.RaiseLevel(a.Level); err != nil {
 		return nil, err
 	}
@@ -90,7 +96,8 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	if n.wasRemoved() { // it would never hear that the other has entered
 		return nil, fmt.Errorf("%w: node %s was removed from this cluster; set cluster-join to a current member", model.ErrUnavailable, n.name)
 	}
-	if e.Shards != n.replicas.Len() {
+	layout := n.replicas.Layout()
+	if e.Shards < layout.Base || e.Shards > layout.Shards {
 		return nil, fmt.Errorf("%w: this cluster has %d shards, but node %s was started with %d; restart it with the cluster's shards setting and an empty data directory",
 			ErrIdentity, n.replicas.Len(), e.Name, e.Shards)
 	}
@@ -125,6 +132,9 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	}
 	me := n.identity.get()
 	a := admission{Cluster: me.Cluster, Members: me.Members, Grown: me.Grown, Addresses: map[string]string{n.name: n.addr}, PairLabel: label, Level: m.Level.Level}
+	if layout.Shards > layout.Base {
+		a.Layout = &layout
+	}
 	for name := range m.Nodes {
 		if at := n.addresses.addressesOf(name); len(at) > 0 && name != e.Name {
 			a.Addresses[name] = at[0]

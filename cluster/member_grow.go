@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -139,11 +138,7 @@ func (n *Node) flushAllWith(ctx context.Context, c *raft.Configuration) error {
 	}
 	for _, m := range n.machines() {
 		at, _ := m.mark()
-		term := max(1, at.Term) // of a log that was lost no term is left, and none may be below an entry's
-		if b, ok := log.Value(wal.StreamID(m.id), raftlog.KeyCurrentTerm); ok && len(b) == 8 && binary.LittleEndian.Uint64(b) >= term {
-			continue
-		}
-		if err := log.SetValue(wal.StreamID(m.id), raftlog.KeyCurrentTerm, raftlog.EncodeTerm(term)); err != nil {
+		if err := raiseTerm(log, wal.StreamID(m.id), max(1, at.Term)); err != nil { // a log that was lost has no term
 			return err
 		}
 	}

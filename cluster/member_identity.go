@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
@@ -86,15 +87,22 @@ func (id *identity) setGroup(group uint64, state replicaState) error {
 	if id.get().Groups[group] == state {
 		return nil
 	}
-	return id.change(func(s *self) {
-		s.Groups = maps.Clone(s.Groups)
-		if s.Groups == nil {
-			s.Groups = map[uint64]replicaState{}
-		}
-		if s.Groups[group] = state; state == "" {
-			delete(s.Groups, group)
-		}
-	})
+	return id.change(func(s *self) { s.setGroup(group, state) })
+}
+
+// addGroup is setGroup for a replica that a split may be creating concurrently.
+func (id *identity) addGroup(group uint64, state replicaState) error {
+	return id.change(func(s *self) { s.setGroup(group, cmp.Or(s.Groups[group], state)) })
+}
+
+func (s *self) setGroup(group uint64, state replicaState) {
+	s.Groups = maps.Clone(s.Groups)
+	if s.Groups == nil {
+		s.Groups = map[uint64]replicaState{}
+	}
+	if s.Groups[group] = state; state == "" {
+		delete(s.Groups, group)
+	}
 }
 
 // identity is self and its file. Who reads it does not wait for the disk: reads of shards and what

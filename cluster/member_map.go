@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
@@ -18,11 +19,57 @@ type clusterMap struct {
 	n       *Node
 	now     atomic.Pointer[placement.Map]
 	changed *changeSignal
+	grew    atomic.Pointer[time.Time] // when the number of shards last increased
 }
 
-// current returns the map as this node knows it. Before anyone has written it down,
-// it follows from who formed the cluster.
-func (c *clusterMap) current() *placement.Map { return c.now.Load() }
+// current returns the map as this node knows it. Before it is first written, it follows from the nodes
+// that bootstrapped the cluster. It has at least as many shards as the engine had before the call.
+func (c *clusterMap) current() *placement.Map {
+	for {
+		m := c.now.Load()
+		if m == nil || len(m.Shards) >= c.n.replicas.Len() {
+			return m
+		}
+		c.replace(m, m.Inherit(c.n.replicas.Layout()))
+	}
+}
+
+// replace installs a map, unless old is no longer the current one.
+func (c *clusterMap) replace(old, m *placement.Map) bool {
+	if old != nil && len(m.Shards) > len(old.Shards) {
+		now := time.Now()
+		c.grew.Store(&now)
+	}
+	if !c.now.CompareAndSwap(old, m) {
+		return false
+	}
+	c.changed.raise()
+	return true
+}
+
+// grewAt returns when this node last learned of a split, or the zero time.
+func (c *clusterMap) grewAt() time.Time {
+	c.current()
+	if at := c.grew.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
+
+// read builds the map from the local records, and adds the shards that they list to the engine.
+func (c *clusterMap) read() (*placement.Map, error) {
+	records := c.n.replicas.Records(placement.Prefix)
+	shards := placement.RecordedShards(records)
+	if err := c.n.replicas.Grow(shards); err != nil {
+		return nil, err
+	}
+	l := c.n.replicas.Layout()
+	m, err := placement.Read(records, max(shards, l.Shards)) // more than the engine has until it is loaded
+	if err != nil {
+		return nil, err
+	}
+	return m.Inherit(l), nil
+}
 
 // holders returns the nodes that have a replica of a group.
 func (c *clusterMap) holders(id uint64) []string {
@@ -35,7 +82,7 @@ func (c *clusterMap) holders(id uint64) []string {
 
 // load reads the map anew.
 func (c *clusterMap) load() error {
-	m, err := placement.Read(c.n.replicas.Records(placement.Prefix), c.n.replicas.Len())
+	m, err := c.read()
 	if err != nil {
 		return err
 	}
@@ -66,8 +113,8 @@ func (c *clusterMap) load() error {
 			c.n.addresses.noteListed(name, x.Address)
 		}
 	}
-	c.now.Store(m)
-	c.changed.raise()
+	for !c.replace(c.now.Load(), m) {
+	}
 	return nil
 }
 
@@ -94,7 +141,7 @@ func (c *clusterMap) fresh(ctx context.Context) (*placement.Map, error) {
 	if _, err := c.n.readIndex.sync(ctx, &Wanted{Level: Linearizable}, []*group{c.n.groups.meta()}); err != nil {
 		return nil, err
 	}
-	m, err := placement.Read(c.n.replicas.Records(placement.Prefix), c.n.replicas.Len())
+	m, err := c.read()
 	if err == nil && !m.Seeded {
 		err = errForming
 	}

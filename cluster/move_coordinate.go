@@ -57,7 +57,7 @@ func (n *Node) leaderMap(ctx context.Context) (*placement.Map, error) {
 	if err := g.fsm.wait(ctx, 0, g.raft.CurrentTerm()); err != nil {
 		return nil, err
 	}
-	return placement.Read(n.replicas.Records(placement.Prefix), n.replicas.Len())
+	return n.clusterMap.read()
 }
 
 func (c *coordinator) round() (again bool, _ error) {
@@ -186,7 +186,7 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 	var errs []error
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		if m.Moving(i) {
+		if m.Moving(i) || s.Rev == 0 { // see recordShard
 			continue
 		}
 		v, err := c.n.membership.of(ctx, uint64(i))

@@ -21,7 +21,7 @@ func TestZoneFailure(t *testing.T) {
 		m := c.first().clusterMap.current()
 		for _, name := range c.names() {
 			p := &reading{n: c.nodes[name].node}
-			_, remote := p.n.splitShards()
+			_, remote := p.n.locateShards(p.n.replicas.Len())
 			c.await("reads within the zone", func() error {
 				byNode, orphans := p.assign(remote)
 				for from := range byNode {
@@ -214,7 +214,7 @@ func TestRemovedNodeDoesNotServeItsReplicas(t *testing.T) {
 		if err := n.AwaitRemoval(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if here, _ := n.splitShards(); len(here) > 0 || n.Ready() == nil {
+		if here, _ := n.locateShards(n.replicas.Len()); len(here) > 0 || n.Ready() == nil {
 			t.Errorf("it serves shards %v; ready: %v", here, n.Ready())
 		}
 	})

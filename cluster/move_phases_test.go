@@ -27,7 +27,7 @@ func TestFiveAndBack(t *testing.T) {
 	}
 	c.planEnds(placement.PlanDone)
 	for _, name := range []string{"n4", "n5"} {
-		if near, _ := c.nodes[name].node.splitShards(); len(near) == 0 {
+		if near, _ := c.nodes[name].node.locateShards(c.nodes[name].node.replicas.Len()); len(near) == 0 {
 			t.Errorf("%s got no shard", name)
 		}
 	}

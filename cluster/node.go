@@ -75,6 +75,7 @@ type Node struct {
 	metaMarking    sync.Mutex    // held by the one that writes the metadata's cut
 	startStopToken chan struct{} // of the one that starts or stops a group; see wal.Log.write
 	groups         groups
+	splitting      atomic.Int32 // number of groups that are applying a split
 
 	// Writes.
 	forwarder *forwarder
@@ -244,7 +245,7 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 // by their text, which must therefore stay the same across versions.
 var answeredErrors = []error{
 	errUnheard, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
-	ErrIdentity, errBehind, rpc.ErrMessage, model.ErrObjectStore, errNeedsObjects,
+	ErrIdentity, errBehind, rpc.ErrMessage, model.ErrObjectStore, errNeedsObjects, engine.ErrSplit,
 }
 
 func (n *Node) fail(err error) {

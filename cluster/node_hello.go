@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
 )
 
 // helloAnswer is the answer to a hello: who a node is, and how its folder places series.
@@ -22,6 +23,16 @@ type helloAnswer struct {
 	Connected []string `json:"connected,omitempty"`
 	// Placement is nil in versions without zones and automatic plans.
 	Placement *placementReport `json:"placement,omitempty"`
+	// Split is nil until a split has been requested.
+	Split *engine.SplitStatus `json:"split,omitempty"`
+}
+
+// shards returns the number of shards that the node knows of, or 0 if it knows of no split.
+func (a *helloAnswer) shards() int {
+	if a.Split == nil {
+		return 0
+	}
+	return a.Split.Shards
 }
 
 // placementReport is what the coordinator needs to know about a node to start a plan automatically.
@@ -55,6 +66,10 @@ func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
 		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected()}
 	a.Placement = &placementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes()}
+	if n.replicas.Level() >= engine.LevelSplits {
+		split := n.replicas.SplitStatus()
+		a.Split = &split
+	}
 	if state := n.healing.Load(); state != nil {
 		a.Placement.Healing = *state
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -110,7 +111,7 @@ func orElsewhere(respond func([]byte, error)) func([]byte, error) {
 		if model.IsDamage(err) {
 			err = fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 		}
-		for _, e := range []error{model.ErrObjectStore, errNeedsObjects} { // recognized only at the start of the text
+		for _, e := range []error{model.ErrObjectStore, errNeedsObjects, engine.ErrSplit} { // recognized only at the start of the text
 			if errors.Is(err, e) && !strings.HasPrefix(err.Error(), e.Error()) {
 				err = fmt.Errorf("%w: %w", e, err)
 			}
@@ -141,11 +142,11 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindTerms:
 		respond(n.answerTerms(m.Data))
 	case rpc.KindSelect:
-		go func() { orElsewhere(respond)(n.local.answerSelect(ctx, from, m.Data)) }()
+		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerSelect(ctx, from, m.Data) })
 	case rpc.KindRead:
 		go func() { orElsewhere(respond)(n.local.answerRead(from, m.Data)) }()
 	case rpc.KindNames:
-		go func() { orElsewhere(respond)(n.local.answerNames(ctx, m.Data)) }()
+		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerNames(ctx, m.Data) })
 	case rpc.KindRelay:
 		n.forwarder.relay(ctx, m.Group, stamp{}, m.Data, respond)
 	case rpc.KindRelayed:
@@ -156,11 +157,11 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 		}
 		n.forwarder.relay(ctx, m.Group, s, op, respond)
 	case rpc.KindSync:
-		go func() { respond(n.answerSync(ctx, m.Data)) }()
+		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.answerSync(ctx, m.Data) })
 	case rpc.KindClose:
 		respond(n.local.selections.answerEnd(from, m.Data))
 	case rpc.KindFeed:
-		go func() { respond(n.feedServer.open(ctx, from, m.Data)) }()
+		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.feedServer.open(ctx, from, m.Data) })
 	case rpc.KindFeedPoll:
 		go func() { respond(n.feedServer.poll(ctx, from, m.Data)) }()
 	case rpc.KindFeedNudge:
@@ -168,7 +169,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindFeedClose:
 		respond(n.feedServer.feeds.answerEnd(from, m.Data))
 	case rpc.KindWork:
-		go func() { orElsewhere(respond)(n.local.answerWork(ctx, from, m.Data)) }()
+		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerWork(ctx, from, m.Data) })
 	case rpc.KindWorkPoll:
 		go func() { orElsewhere(respond)(n.local.answerWorkPoll(from, m.Data)) }()
 	case rpc.KindWorkEnd:
@@ -236,6 +237,8 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		n.wg.Go(func() { respond(nil, n.answerVerifyObject(ctx, g, m.Data)) }) // it uses the shard's files
 	case rpc.KindUsesTier:
 		go func() { respond(nil, n.answerUsesTier(g)) }()
+	case rpc.KindFlush:
+		n.wg.Go(func() { respond(nil, g.answerFlush(ctx)) })
 	case rpc.KindAllow:
 		go func() { respond(nil, n.answerAllow(m.Group)) }()
 	default:

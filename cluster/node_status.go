@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -38,6 +39,8 @@ type Status struct {
 	Healing string `json:"healing,omitempty"`
 	// HealingPaused reports that an operator has paused automatic plans.
 	HealingPaused bool `json:"healingPaused,omitempty"`
+	// Split reports the number of shards and the progress of a split. SharedBytes covers all reachable nodes.
+	Split *engine.SplitStatus `json:"split,omitempty"`
 }
 
 // NodeStatus describes a node of the map.
@@ -114,7 +117,8 @@ func (n *Node) Status(ctx context.Context) Status {
 	me, m := n.identity.get(), n.clusterMap.current()
 	s := Status{Node: me.Name, Cluster: me.Cluster, Level: m.Level.Level, Staleness: n.Staleness().Seconds(), Plan: m.Plan, Moves: markWaiting(m.Moves)}
 	said, there := n.askStatuses(ctx, m.Members(placement.StateMember, placement.StateDraining))
-	for id := range n.allGroups() {
+	s.Split, m = n.splitStatus(there), n.clusterMap.current()
+	for id := range groupsOf(len(m.Shards)) {
 		g := joinStatuses(groupName(id), said, n.name)
 		if g == nil {
 			g = groupStatusOf(m, id)

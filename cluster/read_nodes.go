@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -23,6 +24,7 @@ type readingKey struct{}
 type reading struct {
 	n      *Node
 	wanted Wanted
+	layout model.Layout // see split_read.go
 	// here are the replicas that Sync brought to what is wanted; nil without a Sync. One
 	// that is complete only since then is read elsewhere.
 	here map[int]*group
@@ -95,6 +97,9 @@ func (p *reading) sync(ctx context.Context) (time.Duration, error) {
 }
 
 func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
+	if !p.wanted.Metadata {
+		p.n.awaitSplit(ctx)
+	}
 	all, elsewhere := p.noteReplicas()
 	groups, unheard := all, []*group(nil)
 	if !p.wanted.Metadata { // nobody else can be asked for that
@@ -143,13 +148,13 @@ func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
 // noteReplicas notes the replicas here that the read is about, and returns them and the shards that
 // lie elsewhere.
 func (p *reading) noteReplicas() (here []*group, elsewhere []int) {
-	p.here = map[int]*group{}
-	for _, g := range p.n.readableGroups() {
+	p.here, p.layout = map[int]*group{}, p.n.replicas.Layout()
+	for _, g := range p.n.groupsFor(p.layout) {
 		if !p.wanted.Metadata || g.id == uint64(metaStream) {
 			here, p.here[int(g.id)] = append(here, g), g
 		}
 	}
-	for s := range p.n.replicas.Len() {
+	for s := range p.layout.Shards {
 		if p.here[s] == nil && !p.wanted.Metadata {
 			elsewhere = append(elsewhere, s)
 		}
@@ -296,7 +301,7 @@ func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) 
 // run calls here for the shards that lie here, and at for the others, by node. A node
 // that Sync did not choose is brought to what is wanted first.
 func (p *reading) run(ctx context.Context, here func(context.Context, []int) error, at func(context.Context, synced, []int) error) error {
-	near, far := p.n.splitShards()
+	near, far := p.n.locateShards(p.layout.Shards)
 	near = slices.DeleteFunc(near, func(s int) bool {
 		if p.replaced(s) {
 			far = append(far, s)
@@ -332,6 +337,9 @@ func (p *reading) nearby(ctx context.Context, near []int, here func(context.Cont
 		err := here(local, near)
 		if err == nil && slices.ContainsFunc(near, p.replaced) {
 			return errNoReplica
+		}
+		if errors.Is(err, engine.ErrNotSplit) && !p.n.holdsAll(near) { // it has been wiped
+			err = errNoReplica
 		}
 		damaged := model.IsDamage(err)
 		if !errors.Is(err, errNoReplica) && !damaged || ctx.Err() != nil {
@@ -411,7 +419,7 @@ func (p *reading) askSync(ctx context.Context, name string, shards []int) (time.
 	for _, s := range shards {
 		req = putUvarints(req, uint64(s))
 	}
-	b, err := n.peers.link(name).Call(ctx, rpc.KindSync, 0, req)
+	b, err := n.peers.link(name).Call(ctx, rpc.KindSync, splitsOf(p.layout), req)
 	if err != nil {
 		return 0, err
 	}
@@ -451,7 +459,7 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 			return nil, errNoReplica
 		}
 		g := n.groups.get(s)
-		if g == nil {
+		if g == nil || n.replicas.Shard(int(s)).Behind(layoutOf(ctx)) {
 			return nil, errNoReplica
 		}
 		groups, ids = append(groups, g), append(ids, s)
@@ -474,7 +482,7 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 func (p *reading) strict() *reading {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q := &reading{n: p.n, wanted: p.wanted, here: p.here, age: p.age}
+	q := &reading{n: p.n, wanted: p.wanted, layout: p.layout, here: p.here, age: p.age}
 	q.wanted.Partial = false
 	q.mu.at, q.mu.bad, q.mu.lax = maps.Clone(p.mu.at), maps.Clone(p.mu.bad), p.mu.lax
 	return q

@@ -139,13 +139,23 @@ func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) 
 func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs []*model.SelectRequest,
 	here selectFunc[S], far func(*model.Selection) S,
 ) (parts [][]S, err error) {
+	err = n.read(ctx, func(ctx context.Context, p *reading) (err error) {
+		for _, part := range parts { // of a read that a split has interrupted
+			closeAll(part)
+		}
+		parts, err = selectWith(ctx, p, reqs, here, far)
+		return err
+	})
+	return parts, err
+}
+
+func selectWith[S interface{ Close() }](ctx context.Context, p *reading, reqs []*model.SelectRequest,
+	here selectFunc[S], far func(*model.Selection) S,
+) (parts [][]S, err error) {
 	var mu sync.Mutex
 	var near []S
+	n := p.n
 	// What is selected outlives the parallel calls: it ends with the caller's context.
-	p, err := n.readingOf(ctx)
-	if err != nil {
-		return nil, err
-	}
 	err = p.run(ctx,
 		func(ctx context.Context, shards []int) error {
 			closeAll(near) // one of their shards has moved away
@@ -190,43 +200,39 @@ func joinSelections(parts [][]*model.Selection, k int) *model.Selection {
 	return out
 }
 
-// names gathers what KindNames gives from everywhere.
-func (r *clusterReader) names(ctx context.Context, what uint64, name string, req *model.SelectRequest,
-	here func(context.Context, model.Reader) error, add func(*decoder),
-) error {
-	n := (*Node)(r)
+// gather returns the local result of a KindNames request, and those of the other nodes.
+func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *model.SelectRequest,
+	here func(context.Context, model.Reader) ([]T, error), parse func(*decoder) []T,
+) (near, far []T, _ error) {
 	var mu sync.Mutex
-	p, err := n.readingOf(ctx)
-	if err != nil {
-		return err
-	}
-	return p.run(ctx, func(ctx context.Context, shards []int) error {
-		err := here(ctx, n.replicas.Reader(shards))
-		if err == nil && !n.holdsAll(shards) {
-			err = errNoReplica
-		}
-		return err
-	}, func(ctx context.Context, at synced, shards []int) error {
-		b, err := n.peers.bulk(at.name).Call(ctx, rpc.KindNames, 0, append(putBytes(putUvarints(nil, at.life, what), name), putSelect(nil, shards, req)...))
-		if err != nil {
+	err := n.read(ctx, func(ctx context.Context, p *reading) error {
+		near, far = nil, nil
+		return p.run(ctx, func(ctx context.Context, shards []int) (err error) {
+			near, err = here(ctx, n.replicas.ReaderOf(p.layout, shards))
+			if err == nil && !n.holdsAll(shards) {
+				err = errNoReplica
+			}
 			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		d := decode(b)
-		add(d)
-		return d.end()
+		}, func(ctx context.Context, at synced, shards []int) error {
+			request := append(putBytes(putUvarints(nil, at.life, what), name), putSelect(nil, shards, req)...)
+			b, err := n.peers.bulk(at.name).Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			d := decode(b)
+			far = append(far, parse(d)...)
+			return d.end()
+		})
 	})
+	return near, far, err
 }
 
 func (r *clusterReader) strings(ctx context.Context, what uint64, name string, req *model.SelectRequest,
 	local func(context.Context, model.Reader) ([]string, error),
 ) ([]string, error) {
-	var far, near []string
-	err := r.names(ctx, what, name, req, func(ctx context.Context, m model.Reader) (err error) {
-		near, err = local(ctx, m)
-		return err
-	}, func(d *decoder) { far = append(far, d.strings()...) })
+	near, far, err := gather(ctx, (*Node)(r), what, name, req, local, (*decoder).strings)
 	if err != nil {
 		return nil, err
 	}
@@ -250,11 +256,10 @@ func (r *clusterReader) LabelValues(ctx context.Context, name string, req *model
 
 // Exemplars implements model.Reader.
 func (r *clusterReader) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
-	var far, near []model.SeriesExemplars
-	err := r.names(ctx, askExemplars, "", req, func(ctx context.Context, m model.Reader) (err error) {
-		near, err = m.Exemplars(ctx, req)
-		return err
-	}, func(d *decoder) { far = append(far, d.exemplars()...) })
+	local := func(ctx context.Context, m model.Reader) ([]model.SeriesExemplars, error) {
+		return m.Exemplars(ctx, req)
+	}
+	near, far, err := gather(ctx, (*Node)(r), askExemplars, "", req, local, (*decoder).exemplars)
 	out := append(far, near...)
 	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })
 	return out, err

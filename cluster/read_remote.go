@@ -79,7 +79,7 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 			}
 		}
 	}
-	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, 0, putSelect(putUvarints(nil, life), shards, reqs...))
+	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, splitsOf(layoutOf(ctx)), putSelect(putUvarints(nil, life), shards, reqs...))
 	if err != nil {
 		return nil, err
 	}

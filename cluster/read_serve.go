@@ -217,7 +217,7 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	if life != 0 && life != l.life || !l.holdsAll(shards) {
 		return nil, errNoReplica
 	}
-	r := l.replicas.Reader(shards)
+	r := l.replicas.ReaderOf(layoutOf(ctx), shards)
 	var out []byte
 	var err error
 	var list []string
@@ -247,7 +247,7 @@ func selectHere[S interface{ Close() }](ctx context.Context, l *localReads, shar
 	if !l.holdsAll(shards) {
 		return nil, errNoReplica
 	}
-	sels, err := sel(ctx, l.replicas.Reader(shards), reqs)
+	sels, err := sel(ctx, l.replicas.ReaderOf(layoutOf(ctx), shards), reqs)
 	if err == nil && !l.holdsAll(shards) {
 		closeAll(sels)
 		return nil, errNoReplica

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -73,7 +74,13 @@ type Wanted struct {
 // model.ErrUnavailable if a group has no leader or no majority within ctx and the commit timeout,
 // unless Partial allows for it.
 func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Duration, error) {
-	if slices.ContainsFunc(w.Applied, func(a model.ShardIndex) bool { return a.Shard >= n.replicas.Len() }) {
+	unknown := func(a model.ShardIndex) bool { return a.Shard >= n.replicas.Len() }
+	if slices.ContainsFunc(w.Applied, unknown) && n.replicas.Level() >= engine.LevelSplits {
+		if err := n.learnShards(ctx); err != nil {
+			return ctx, 0, err
+		}
+	}
+	if slices.ContainsFunc(w.Applied, unknown) {
 		return ctx, 0, ErrForeign
 	}
 	p := &reading{n: n, wanted: w, age: &atomic.Int64{}}

@@ -37,13 +37,19 @@ func (r *clusterReader) Scatter(ctx context.Context, request []byte) ([][]byte, 
 	if len(request) > model.MaxFragmentRequest {
 		return nil, fmt.Errorf("%w: the request is too large to send between nodes (%d bytes)", model.ErrLimit, len(request))
 	}
-	p, err := n.readingOf(ctx)
-	if err != nil {
-		return nil, err
-	}
+	var answers [][]byte
+	err := n.read(ctx, func(ctx context.Context, p *reading) (err error) {
+		answers, err = p.scatter(ctx, request)
+		return err
+	})
+	return answers, err
+}
+
+func (p *reading) scatter(ctx context.Context, request []byte) ([][]byte, error) {
+	n := p.n
 	var mu sync.Mutex
 	var near, far [][]byte
-	err = p.strict().run(ctx, func(ctx context.Context, shards []int) error {
+	err := p.strict().run(ctx, func(ctx context.Context, shards []int) error {
 		near = nil // that of shards of which one has moved away
 		if len(shards) == 0 {
 			return nil
@@ -76,7 +82,7 @@ func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]
 	if !l.holdsAll(shards) {
 		return nil, errNoReplica
 	}
-	b, err := (*f)(model.OmitNothing(ctx), l.replicas.Reader(shards), request)
+	b, err := (*f)(model.OmitNothing(ctx), l.replicas.ReaderOf(layoutOf(ctx), shards), request)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +99,7 @@ func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]
 // from time to time that it is still at it.
 func (n *Node) workAt(ctx context.Context, at synced, shards []int, request []byte) ([]byte, error) {
 	l, id := n.peers.bulk(at.name), rand.Uint64()|1
-	b, err := l.Call(ctx, rpc.KindWork, 0, putWork(&workRequest{id, at.life, timeLeft(ctx), shards, request}))
+	b, err := l.Call(ctx, rpc.KindWork, splitsOf(layoutOf(ctx)), putWork(&workRequest{id, at.life, timeLeft(ctx), shards, request}))
 	return awaitWork(ctx, l, id, b, err)
 }
 

@@ -114,7 +114,7 @@ func TestReadPastDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		if x.ask != "" {
-			_, elsewhere := n.splitShards()
+			_, elsewhere := n.locateShards(n.replicas.Len())
 			if _, err := ctx.Value(readingKey{}).(*reading).askSync(ctx, x.ask, elsewhere); err != nil {
 				t.Fatal(err)
 			}

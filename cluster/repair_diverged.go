@@ -199,23 +199,30 @@ func (g *group) cutOverruled(from uint64) {
 // flushApplied makes durable what a halted replica has applied, so that the next one begins
 // behind it.
 func (g *group) flushApplied() error {
-	at, _ := g.machine.mark()
 	applied := g.fsm.position()
-	if applied.Index <= at.Applied {
+	if at, _ := g.machine.mark(); applied.Index <= at.Applied {
 		return nil
 	}
-	at.Applied, at.Term, at.Terms = applied.Index, applied.Term, g.store.Terms(applied.Index)
-	for _, c := range g.store.History.Configurations() {
-		if c.Index <= at.Applied && c.Index > at.ConfigurationIndex {
-			at.Configuration, at.ConfigurationIndex = c.Data, c.Index
-		}
-	}
-	if len(at.Configuration) == 0 {
-		return fmt.Errorf("%w: %s has applied entry %d but has no membership configuration", ErrIdentity, g.name(), at.Applied)
+	at, err := g.markAt(applied)
+	if err != nil {
+		return err
 	}
 	c := g.machine.freeze()
 	defer c.release()
 	return c.persist(at)
+}
+
+// markAt returns the mark for a flush at the entry that the state machine has applied last, or is applying.
+func (g *group) markAt(p raftlog.Position) (engine.Mark, error) {
+	at, _ := g.machine.mark()
+	at.Applied, at.Term, at.Terms = p.Index, p.Term, g.store.Terms(p.Index)
+	if c := g.fsm.members(); c.Index > at.ConfigurationIndex {
+		at.Configuration, at.ConfigurationIndex = c.Data, c.Index
+	}
+	if len(at.Configuration) == 0 {
+		return at, fmt.Errorf("%w: %s has applied entry %d but has no membership configuration", ErrIdentity, g.name(), at.Applied)
+	}
+	return at, nil
 }
 
 // furthest joins floors.

@@ -56,7 +56,11 @@ func (n *Node) reconcile() (again bool) {
 	for i := range m.Shards {
 		id, s := uint64(i), &m.Shards[i]
 		state := me.Groups[id]
+		if m.Seeded && s.Rev == 0 && state != "" {
+			step(id, n.recordShard(m, i))
+		}
 		switch placed := s.On(n.name) || s.Learner == n.name; {
+		case state == "" && n.awaitsFork(i):
 		case placed && state == "":
 			step(id, n.beginLearning(id))
 			incomplete.Store(true)
@@ -104,7 +108,7 @@ func (n *Node) rejoinIfOut(id uint64) error {
 // beginLearning starts an empty replica, which hears of its group when a leader has
 // added it.
 func (n *Node) beginLearning(id uint64) error {
-	if err := n.identity.setGroup(id, learner); err != nil {
+	if err := n.identity.addGroup(id, learner); err != nil {
 		return err
 	}
 	return n.startGroup(id, nil, true)
@@ -157,9 +161,9 @@ func (n *Node) holdsAll(shards []int) bool {
 	return true
 }
 
-// splitShards tells the shards with a replica here from the others.
-func (n *Node) splitShards() (here, elsewhere []int) {
-	for i := range n.replicas.Len() {
+// locateShards separates the first count shards into those with a local replica and the others.
+func (n *Node) locateShards(count int) (here, elsewhere []int) {
+	for i := range count {
 		if n.holdsShard(i) {
 			here = append(here, i)
 		} else {
@@ -169,7 +173,7 @@ func (n *Node) splitShards() (here, elsewhere []int) {
 	return here, elsewhere
 }
 
-// readableGroups returns the groups from whose replicas here reads are answered.
+// readableGroups returns the groups whose local replicas serve reads.
 func (n *Node) readableGroups() []*group {
 	var out []*group
 	for _, g := range n.groups.running() {

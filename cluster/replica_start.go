@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"iter"
 	"math"
 
 	"github.com/hashicorp/raft"
@@ -74,9 +75,11 @@ func (n *Node) startGroups() error {
 }
 
 // allGroups yields the numbers of all groups of the cluster.
-func (n *Node) allGroups() func(func(uint64) bool) {
+func (n *Node) allGroups() iter.Seq[uint64] { return groupsOf(n.replicas.Len()) }
+
+func groupsOf(shards int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
-		for i := range n.replicas.Len() {
+		for i := range shards {
 			if !yield(uint64(i)) {
 				return
 			}
@@ -198,6 +201,11 @@ func (n *Node) stopGroup(id uint64) error {
 func (n *Node) wipe(id uint64) error {
 	if id != uint64(metaStream) {
 		if err := n.replicas.Shard(int(id)).Wipe(n.ctx); err != nil {
+			return err
+		}
+	}
+	if id != uint64(metaStream) && id >= uint64(n.replicas.Layout().Base) { // see mayFill
+		if err := n.replicas.Log().SetValue(wal.StreamID(id), keyWiped, []byte{1}); err != nil {
 			return err
 		}
 	}

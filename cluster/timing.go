@@ -97,6 +97,13 @@ const (
 	surveyEvery      = 5 * time.Second        // between the coordinator's checks whether to start a plan
 )
 
+// Splits.
+const (
+	splitFlushWait = time.Minute          // for the replicas to flush before a split
+	splitWait      = 2 * time.Second      // for the replicas to apply a split that one of them has applied
+	splitPoll      = 5 * time.Millisecond // between checks whether they have
+)
+
 // Repairs.
 const (
 	repairEvery  = 10 * rejoinPause // a damaged block that could not be repaired is tried again

@@ -153,12 +153,17 @@ func (c *trio) consistent(m *member) error {
 		return err
 	}
 	defer sel.Close()
+	seen := map[string]bool{}
 	for _, s := range sel.Series {
 		var cols model.Columns
 		if err := s.Read(&cols); err != nil {
 			return err
 		}
 		key := s.Labels().String()
+		if seen[key] {
+			c.t.Errorf("%s: %s was returned twice", m.node.name, key)
+		}
+		seen[key] = true
 		c.mu.Lock()
 		for i, t := range cols.T {
 			v := math.Float64bits(cols.V[i])

@@ -119,7 +119,7 @@ func (c *fleet) checkReplicated() {
 	c.checkAll()
 }
 
-// gauge returns the sum of a gauge over the running nodes.
+// gauge returns the sum of a gauge or counter over the running nodes.
 func (c *fleet) gauge(name string) (sum float64) {
 	c.t.Helper()
 	for _, m := range c.nodes {
@@ -131,7 +131,7 @@ func (c *fleet) gauge(name string) (sum float64) {
 		}
 		for _, f := range families {
 			if f.GetName() == name {
-				sum += f.GetMetric()[0].GetGauge().GetValue()
+				sum += f.GetMetric()[0].GetGauge().GetValue() + f.GetMetric()[0].GetCounter().GetValue()
 			}
 		}
 	}

@@ -98,6 +98,9 @@ func putOutcome(dst []byte, index uint64, r *engine.Result, counted bool) []byte
 			dst = putUvarints(dst, uint64(x.Samples), uint64(x.Histograms), uint64(x.Exemplars))
 		}
 	}
+	if r.Shards > 0 { // only after a split, which every node supports by then
+		dst = putUvarints(dst, uint64(r.Shards))
+	}
 	return dst
 }
 
@@ -112,6 +115,9 @@ func (d *decoder) outcome(counted bool) (index uint64, r engine.Result) {
 			x.Samples, x.Histograms, x.Exemplars = d.count(), d.count(), d.count()
 		}
 		r.TooOld = append(r.TooOld, x)
+	}
+	if len(d.B) > 0 {
+		r.Shards = d.count()
 	}
 	return index, r
 }

@@ -59,6 +59,7 @@ const (
 	KindVerifyObject // compares a replica with an uploaded block; replica_tier.go
 	KindUsesTier     // whether a replica needs the object-store tier; replica_tier.go
 	KindRecover      // a step of a live recovery; member_fence.go
+	KindFlush        // flushes a replica before a split; split_propose.go
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their

@@ -170,7 +170,8 @@ func failpoints(t *testing.T) (names []string) {
 				// These two need days of regular scrapes. TestRollupsAfterCrash and
 				// TestDownsamplingCrash in package shard crash at them. Those of the object-store tier
 				// need a store; see TestTierCrash there, and TestTierSIGKILL in e2e.
-				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" && !strings.HasPrefix(name, "tier-") {
+				// Those of a split need a request; see TestSplitSIGKILL.
+				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" && !strings.HasPrefix(name, "tier-") && !strings.HasPrefix(name, "split-") {
 					names = append(names, name)
 				}
 			}

@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Nodes learn of a split at different times. A read therefore has one layout, and every replica verifies
+// that it has exactly the series of its shard in that layout. A replica that is behind is not used. A
+// replica that is ahead fails the read with engine.ErrSplit, which proves that there is one more shard, and
+// the read starts over.
+//
+// Requests carry the number of splits in rpc.Message.Group, which is 0 in versions without splits.
+
+type layoutKey struct{}
+
+// layoutOf returns the layout of the read that a context belongs to.
+func layoutOf(ctx context.Context) model.Layout {
+	l, _ := ctx.Value(layoutKey{}).(model.Layout)
+	return l
+}
+
+func splitsOf(l model.Layout) uint64 { return uint64(l.Shards - l.Base) }
+
+// groupsFor returns the groups whose local replicas can serve a read with a layout.
+func (n *Node) groupsFor(l model.Layout) []*group {
+	return slices.DeleteFunc(n.readableGroups(), func(g *group) bool {
+		return g.id != uint64(metaStream) && (int(g.id) >= l.Shards || n.replicas.Shard(int(g.id)).Behind(l))
+	})
+}
+
+// read calls fn with the read that ctx belongs to, and with a new one after each split that interferes.
+// fn must release what it has selected if it fails with engine.ErrSplit.
+func (n *Node) read(ctx context.Context, fn func(context.Context, *reading) error) error {
+	first, err := n.readingOf(ctx)
+	for p := first; err == nil; {
+		err = fn(context.WithValue(ctx, layoutKey{}, p.layout), p)
+		if !errors.Is(err, engine.ErrSplit) {
+			first.takeWarnings(p)
+			break
+		}
+		if err = n.replicas.Grow(p.layout.Shards + 1); err == nil {
+			p, err = p.renew(ctx)
+		}
+	}
+	return err
+}
+
+// renew returns a read with the same requirements and the current layout.
+func (p *reading) renew(ctx context.Context) (*reading, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.n.opts.CommitTimeout)
+	defer cancel()
+	next := &reading{n: p.n, wanted: p.wanted, age: p.age}
+	age, err := next.sync(ctx)
+	next.noteAge(age)
+	return next, err
+}
+
+func (p *reading) takeWarnings(from *reading) {
+	if from == p {
+		return
+	}
+	from.mu.Lock()
+	defer from.mu.Unlock()
+	for _, text := range from.mu.warnings {
+		p.warn(text)
+	}
+}
+
+// serveRead runs another node's read request in the background, with that node's layout.
+func (n *Node) serveRead(ctx context.Context, m *rpc.Message, respond func([]byte, error), serve func(context.Context) ([]byte, error)) {
+	go func() {
+		l := n.replicas.Layout()
+		if m.Group > placement.MaxShards {
+			respond(nil, rpc.ErrMessage)
+			return
+		}
+		l.Shards = l.Base + int(m.Group)
+		if err := n.replicas.Grow(l.Shards); err != nil {
+			respond(nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err))
+			return
+		}
+		n.awaitSplit(ctx)
+		orElsewhere(respond)(serve(context.WithValue(ctx, layoutKey{}, l)))
+	}()
+}

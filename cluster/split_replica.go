@@ -1,0 +1,168 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/wal"
+)
+
+// A split is one entry in the Raft log of the parent shard (see shard/SPLIT.md). The child's group starts
+// as a copy of the parent's at that entry: same data, index, term and members. Each member forks its own
+// replica of the child when it applies the entry, so no data crosses the network.
+//
+// A member that receives a snapshot of the parent skips the entry. To the child's group, it is a follower
+// that has not received anything yet, and it gets a snapshot of the child too.
+
+// keyWiped marks the stream of a replica that this node has had and deleted.
+const keyWiped = "wiped"
+
+// applySplit applies a split in the group's state machine.
+func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
+	n, child := g.node, uint64(p.Child())
+	n.splitting.Add(1)
+	defer n.splitting.Add(-1)
+	defer n.clusterMap.changed.raise()
+	at, err := g.markAt(raftlog.Position{Term: l.Term, Index: l.Index})
+	if err != nil {
+		return err
+	}
+	if err := n.replicas.Grow(p.Shards); err != nil {
+		return err
+	}
+	select {
+	case n.startStopToken <- struct{}{}:
+		defer func() { <-n.startStopToken }()
+	case <-g.ctx.Done():
+		return g.ctx.Err()
+	}
+	parent, members := n.replicas.Shard(int(g.id)), raft.DecodeConfiguration(at.Configuration)
+	state := suffrageIn(&members, n.raftID)
+	running := n.groups.get(child)
+	if child == g.id || state == nil || !parent.Behind(p.Layout) || !n.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
+		return parent.Split(g.ctx, l.Data, at, false)
+	}
+	if running != nil { // it is waiting for a snapshot
+		if err := running.halt(); err != nil {
+			return err
+		}
+	}
+	if err := raiseTerm(n.replicas.Log(), wal.StreamID(child), at.Term); err != nil {
+		return err
+	}
+	if err := parent.Split(n.ctx, l.Data, at, true); err != nil {
+		return err
+	}
+	if err := n.identity.addGroup(child, *state); err != nil {
+		return err
+	}
+	if err := n.ctx.Err(); err != nil {
+		return err
+	}
+	return n.runGroup(child, nil, n.identity.get().Groups[child] == learner)
+}
+
+// mayFill reports whether a split may create this node's replica of a group. It must not bring back a
+// replica that was deleted: that one would not know that it has left the group, and could elect a second
+// leader together with another such replica.
+func (n *Node) mayFill(id uint64) bool {
+	_, wiped := n.replicas.Log().Value(wal.StreamID(id), keyWiped)
+	return !wiped && n.identity.get().Groups[id] != leaving
+}
+
+// raiseTerm makes a group's current term at least that of its last entry.
+func raiseTerm(log *wal.Log, stream wal.StreamID, term uint64) error {
+	if b, ok := log.Value(stream, raftlog.KeyCurrentTerm); ok && len(b) == 8 && binary.LittleEndian.Uint64(b) >= term {
+		return nil
+	}
+	return log.SetValue(stream, raftlog.KeyCurrentTerm, raftlog.EncodeTerm(term))
+}
+
+// awaitsFork reports whether a local replica will create that of a shard when it catches up. The shard
+// then need not be fetched.
+func (n *Node) awaitsFork(shard int) bool {
+	l := n.replicas.Layout()
+	if shard < l.Base || !n.mayFill(uint64(shard)) {
+		return false
+	}
+	parent := l.Parent(shard)
+	state, g := n.identity.get().Groups[uint64(parent)], n.groups.get(uint64(parent))
+	if state == "" {
+		return n.awaitsFork(parent)
+	}
+	l.Shards = shard + 1
+	return state == voter && g != nil && !g.skipsSplit.Load() && n.replicas.Shard(parent).Behind(l)
+}
+
+// awaitChildren precedes the installation of a snapshot. If the snapshot is from after a split that the
+// replica lacks, the replica's data is this node's only copy of the series that have moved. It must remain
+// until their new shards are here, or a quorum could lose them.
+func (n *Node) awaitChildren(ctx context.Context, shard int, offer []byte) error {
+	p, err := engine.OfferedPartition(offer)
+	if p == nil || err != nil {
+		return err
+	}
+	if err := n.replicas.Grow(p.Shards); err != nil {
+		return err
+	}
+	g, replica := n.groups.get(uint64(shard)), n.replicas.Shard(shard)
+	if g == nil || !replica.Behind(p.Layout) || replica.Applied() == 0 || n.identity.get().Groups[g.id] != voter {
+		return nil
+	}
+	g.skipsSplit.Store(true)
+	n.clusterMap.changed.raise()
+	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	defer cancel()
+	for {
+		missing := n.missingChildren(shard)
+		if len(missing) == 0 {
+			return nil
+		}
+		if err := pause(ctx); err != nil {
+			return errors.Join(fmt.Errorf("%w: shards %v, which were split from shard %d, must be fetched first", errBehind, missing, shard), err)
+		}
+	}
+}
+
+// missingChildren returns the empty shards that belong on this node, and whose series the local replica
+// of a shard still has.
+func (n *Node) missingChildren(shard int) (missing []int) {
+	m, replica := n.clusterMap.current(), n.replicas.Shard(shard)
+	l := n.replicas.Layout()
+	var contained []int
+	for child := l.Base; child < len(m.Shards); child++ {
+		l.Shards = child + 1
+		if parent := l.Parent(child); parent == shard && replica.Behind(l) || slices.Contains(contained, parent) {
+			contained = append(contained, child)
+			if m.Shards[child].On(n.name) && n.replicas.Shard(child).Applied() == 0 {
+				missing = append(missing, child)
+			}
+		}
+	}
+	return missing
+}
+
+// awaitSplit waits briefly while the latest split is under way on this node, so that a read need not fail
+// when all replicas apply it at the same time.
+func (n *Node) awaitSplit(ctx context.Context) {
+	for n.splitting.Load() > 0 || time.Since(n.clusterMap.grewAt()) < splitWait {
+		l := n.replicas.Layout()
+		child := l.Shards - 1
+		if child < l.Base || !n.awaitsFork(child) && n.splitting.Load() == 0 {
+			return
+		}
+		select {
+		case <-time.After(splitPoll):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
