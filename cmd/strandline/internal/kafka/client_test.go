@@ -54,7 +54,7 @@ func TestTLSAndSASL(t *testing.T) {
 			untrusting.stop()
 
 			n := b.newNode(append(flags, "kafka-tls-ca", cert)...).start()
-			n.awaitProblem("Cannot read offsets")
+			n.awaitProblem("check kafka-tls and the kafka-sasl settings")
 			require.NotContains(t, n.logged()+fmt.Sprint(n.Problems()), "secret-")
 			n.stop()
 

@@ -100,6 +100,9 @@ func (c *Consumer) Run(ctx context.Context) {
 			c.o.Logger.Warn("left the Kafka consumer group so that other nodes take over", "rejoin_after", c.rejoinAfter, "err", err)
 			sleep(ctx, c.rejoinAfter)
 		}
+		if ctx.Err() == nil { // The next member may never receive a record that resolves the pause.
+			c.setPaused(nil)
+		}
 	}
 }
 

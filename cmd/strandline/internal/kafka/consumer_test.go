@@ -106,14 +106,30 @@ func TestFailingNodeLeavesGroup(t *testing.T) {
 	failing.awaitProblem("read-only")
 }
 
+func TestNodeRejoinsGroup(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	b.produce(record("t", 0, "a 1"))
+	n := b.newNode("kafka-topics", "t=prometheus")
+	n.o.Clustered, n.leaveAfter, n.rejoinAfter = true, 0, 10*time.Millisecond
+	n.failWith(model.ErrReadOnly)
+	n.start()
+	eventually(t, "leaving", func() bool { return strings.Contains(n.logged(), "left the Kafka consumer group") })
+	n.failWith(nil)
+	n.awaitSamples("a 1 5000")
+	n.awaitMetric(n.metrics.paused, 0)
+}
+
 func TestDecompressionIsBounded(t *testing.T) {
 	t.Parallel()
-	b := newBroker(t, kfake.SeedTopics(2, "t"))
+	b := newBroker(t, kfake.SeedTopics(3, "t"))
 	b.producer = b.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(64<<20))
 	padded := func(name string, size int) string {
 		return name + " 1\n" + strings.Repeat("#"+strings.Repeat(" ", 1022)+"\n", size>>10)
 	}
-	b.produce(record("t", 0, padded("bomb", minBatchBytes+1<<10)))
+	for _, partition := range []int32{0, 2} { // Other records follow only in partition 0.
+		b.produce(record("t", partition, padded("bomb", minBatchBytes+1<<10)))
+	}
 	var want []string
 	for i := range 8 { // One fetch has all of these batches.
 		b.produce(record("t", int32(i%2), padded(fmt.Sprint("m", i), 100<<10)))
@@ -127,7 +143,8 @@ func TestDecompressionIsBounded(t *testing.T) {
 	n.failWith(nil)
 	n.awaitSamples(want...)
 	n.awaitProblem("offsets 0 to 0: the record batch is corrupt or decompresses to more than")
-	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 1)
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 2)
+	eventually(t, "the commit", func() bool { return b.committed("t", 2) == 1 })
 	require.Zero(t, testutil.ToFloat64(n.metrics.errors))
 
 	tiny := []byte(strings.Repeat("\x0c\x00\x00\x00\x01\x01\x00", 2000))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -63,6 +64,9 @@ func (c *Consumer) watchLag(ctx context.Context) {
 		err := c.measureLag(ctx, backlogs)
 		if ctx.Err() != nil {
 			return
+		}
+		if errors.Is(err, io.EOF) {
+			err = fmt.Errorf("the broker closed the connection (%w); check kafka-tls and the kafka-sasl settings", err)
 		}
 		c.status.report(unreachable, err)
 		if err == nil {

@@ -74,15 +74,21 @@ func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if c.status.report(paused, err); err == nil {
-			c.metrics.paused.Set(0)
-			return nil
-		}
-		if c.metrics.paused.Set(1); c.o.Clustered && time.Since(start) >= c.leaveAfter {
+		if c.setPaused(err); err == nil || c.o.Clustered && time.Since(start) >= c.leaveAfter {
 			return err
 		}
 		tasks = slices.DeleteFunc(tasks, func(t task) bool { return t == nil })
 		sleep(ctx, delay)
+	}
+}
+
+// setPaused reports why consumption is paused, or that it is not if err is nil.
+func (c *Consumer) setPaused(err error) {
+	c.status.report(paused, err)
+	if err == nil {
+		c.metrics.paused.Set(0)
+	} else {
+		c.metrics.paused.Set(1)
 	}
 }
 
