@@ -23,7 +23,8 @@ import (
 // because recovery changes that ID. Without Switch, Reform or Expel, it requests a []replicaReport.
 type recoveryRequest struct {
 	To      raft.ServerID `json:"to"`
-	Cluster string        `json:"cluster"` // the recipient's current ID
+	Cluster string        `json:"cluster"`          // the recipient's current ID
+	Shards  int           `json:"shards,omitempty"` // as far as the sender knows
 
 	Switch *clusterSwitch `json:"switch,omitempty"`
 	Reform *reform        `json:"reform,omitempty"`
@@ -54,6 +55,10 @@ type replicaReport struct {
 	Age      float64          `json:"age"` // staleness in seconds; 0: unknown
 	// Waiting is set if the node cannot start until its peers have reported their logs; see logrecovery.go.
 	Waiting bool `json:"waiting"`
+	// Applied is the last entry that a running replica has applied.
+	Applied uint64 `json:"applied,omitempty"`
+	// Forks lists the shards that the node will create by applying splits. Only the metadata group has it.
+	Forks []int `json:"forks,omitempty"`
 
 	node raft.ServerID // set by the receiver
 }
@@ -84,6 +89,8 @@ func (n *Node) answerRecovery(ctx context.Context, data []byte) ([]byte, error) 
 	switch me, waiting := n.identity.get(), n.logRecovery.tails.Load(); {
 	case r.To != n.raftID || r.Cluster != me.Cluster || me.fenced():
 		return nil, fmt.Errorf("%w: the identity of node %s has changed; another recovery may be running", model.ErrUnavailable, n.name)
+	case n.replicas.Grow(r.Shards) != nil:
+		return nil, fmt.Errorf("%w: node %s failed to add shards; see its server log", model.ErrUnavailable, n.name)
 	case r.Expel != "":
 		return nil, n.expel(r.Expel)
 	case r.Switch != nil:
@@ -100,6 +107,12 @@ func (n *Node) answerRecovery(ctx context.Context, data []byte) ([]byte, error) 
 
 func (n *Node) reportReplicas() ([]byte, error) {
 	n.peers.pingAll()
+	var forks []int
+	for i := range n.replicas.Len() { // before the groups are listed, so that a concurrent fork is in one list
+		if n.awaitsFork(i) || n.splitting.Load() > 0 && i >= n.replicas.Layout().Base && n.groups.get(uint64(i)) == nil {
+			forks = append(forks, i)
+		}
+	}
 	var reports []replicaReport
 	for _, g := range n.groups.running() {
 		t, err := tailOf(n.replicas.Log(), g.id, g.machine, g.store.History.Configurations(), 0)
@@ -107,6 +120,9 @@ func (n *Node) reportReplicas() ([]byte, error) {
 			return nil, err
 		}
 		r := n.reportOf(g.id, t)
+		if r.Applied = g.fsm.consumed(); g.id == uint64(metaStream) {
+			r.Forks = forks
+		}
 		if age := g.staleness(n.ageClock.now()); age != neverFresh {
 			r.Age = age.Seconds()
 		}

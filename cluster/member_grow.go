@@ -123,6 +123,13 @@ func (n *Node) flushAllWith(ctx context.Context, c *raft.Configuration) error {
 	}); err != nil {
 		return err
 	}
+	for id := range n.allGroups() { // the log may have contained a split
+		if n.identity.get().Recovering {
+			if err := n.identity.setGroup(id, voter); err != nil {
+				return err
+			}
+		}
+	}
 	meta := &metaMachine{node: n, r: n.replicas}
 	t, err := tailOf(log, uint64(metaStream), meta, nil, 0)
 	if err != nil {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -31,6 +32,8 @@ import (
 //  4. If the metadata group has no quorum, the survivor with the most advanced log becomes its only voter.
 //  5. The lost nodes are removed from the map.
 //  6. Each shard without a quorum is re-formed as in step 4.
+//
+// Steps 5 and 6 are repeated until the re-formed shards have applied their logs, because these may contain splits.
 //
 // No group is re-formed before all survivors have completed step 2. Each run derives its work from the state
 // of the survivors, so an interrupted recovery is completed by running it again on any of them. A node that
@@ -65,6 +68,7 @@ type quorumRecovery struct {
 	fenced    []raft.ServerID
 	resumed   bool                       // an earlier run was interrupted
 	reports   map[uint64][]replicaReport // by group, the most advanced first
+	layout    model.Layout               // that all survivors had when they reported
 }
 
 // PlanRecovery returns what RecoverQuorum would do, and changes nothing.
@@ -147,6 +151,9 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 	for name, hello := range hellos {
 		if hello.Incarnation == m.Nodes[name].Incarnation && !slices.Contains(me.Fenced, serverID(name, hello.Incarnation)) {
 			r.fenced = append(r.fenced, hello.Fenced...)
+			if err := r.n.replicas.Grow(hello.shards()); err != nil {
+				return err
+			}
 		}
 	}
 	if r.n.wasRemoved() || slices.Contains(r.fenced, r.n.raftID) {
@@ -188,7 +195,7 @@ func (r *quorumRecovery) ask(ctx context.Context, id raft.ServerID, req recovery
 	if id != r.n.raftID {
 		link = r.links.link(nodeOf(id))
 	}
-	req.To, req.Cluster = id, r.survivors[id]
+	req.To, req.Cluster, req.Shards = id, r.survivors[id], r.layout.Shards
 	b, err := r.n.askRecovery(ctx, link, &req)
 	if err != nil {
 		return nil, fmt.Errorf("node %s: %w", nodeOf(id), err)
@@ -198,7 +205,7 @@ func (r *quorumRecovery) ask(ctx context.Context, id raft.ServerID, req recovery
 
 // collect requests the reports of all survivors.
 func (r *quorumRecovery) collect(ctx context.Context) error {
-	r.reports = map[uint64][]replicaReport{}
+	r.reports, r.layout = map[uint64][]replicaReport{}, r.n.replicas.Layout()
 	for _, id := range slices.Sorted(maps.Keys(r.survivors)) {
 		b, err := r.ask(ctx, id, recoveryRequest{})
 		if err != nil {
@@ -211,6 +218,14 @@ func (r *quorumRecovery) collect(ctx context.Context) error {
 		for _, x := range reports {
 			x.node = id
 			r.reports[x.Group] = append(r.reports[x.Group], x)
+		}
+	}
+	for id := range r.reports {
+		if id != uint64(metaStream) && id >= uint64(r.layout.Shards) { // a survivor has split a shard
+			if err := r.n.replicas.Grow(int(id) + 1); err != nil {
+				return err
+			}
+			return r.collect(ctx)
 		}
 	}
 	for _, reports := range r.reports {
@@ -259,11 +274,34 @@ func (r *quorumRecovery) source(id uint64) replicaReport {
 	return replicaReport{node: survivors[id%uint64(len(survivors))]}
 }
 
+// hasData reports whether any survivor has a replica of a group that is not empty.
+func (r *quorumRecovery) hasData(id uint64) bool { return r.source(id).End.Index > 0 }
+
+// followsParent reports whether a shard without a quorum must wait, because a split may still create replicas
+// of it.
+func (r *quorumRecovery) followsParent(shard int) bool {
+	if shard < r.layout.Base || shard >= r.layout.Shards || hasQuorum(r.reports[uint64(shard)]) {
+		return false
+	}
+	forks := func(x replicaReport) bool { return slices.Contains(x.Forks, shard) }
+	return slices.ContainsFunc(r.reports[uint64(metaStream)], forks) || !r.hasData(uint64(shard)) && !hasQuorum(r.reports[uint64(r.layout.Parent(shard))])
+}
+
+// origin is like source, but returns the replica of an ancestor if only that still has a shard's series.
+func (r *quorumRecovery) origin(id uint64) replicaReport {
+	for _, x := range r.reports[uint64(metaStream)] {
+		if !r.hasData(id) && slices.Contains(x.Forks, int(id)) {
+			return r.origin(uint64(r.layout.Parent(int(id))))
+		}
+	}
+	return r.source(id)
+}
+
 func (r *quorumRecovery) plan() *QuorumRecovery {
 	p, sum := &QuorumRecovery{Lost: r.lost}, sha256.New()
 	fmt.Fprintln(sum, r.lost)
-	for id := range r.n.allGroups() {
-		if x := r.source(id); !hasQuorum(r.reports[id]) {
+	for id := range groupsOf(r.layout.Shards) {
+		if x := r.origin(id); !hasQuorum(r.reports[id]) {
 			p.Groups = append(p.Groups, RecoveredGroup{Group: groupName(id), Node: nodeOf(x.node), Last: x.End.Index, Complete: x.Complete, Staleness: x.Age})
 			fmt.Fprintln(sum, id, x.node)
 		}
@@ -295,13 +333,8 @@ func (r *quorumRecovery) run(ctx context.Context) (*QuorumRecovery, error) {
 	if err := r.reform(ctx, uint64(metaStream)); err != nil {
 		return nil, err
 	}
-	if err := retry(ctx, func() error { return r.updateMap(ctx) }); err != nil {
+	if err := r.reformShards(ctx); err != nil {
 		return nil, err
-	}
-	for i := range r.n.replicas.Len() {
-		if err := r.reform(ctx, uint64(i)); err != nil {
-			return nil, err
-		}
 	}
 	for id := range r.n.allGroups() {
 		if err := retry(ctx, func() error { _, err := r.n.membership.of(ctx, id); return err }); err != nil {
@@ -309,6 +342,45 @@ func (r *quorumRecovery) run(ctx context.Context) (*QuorumRecovery, error) {
 		}
 	}
 	return p, nil
+}
+
+// reformShards performs steps 5 and 6.
+func (r *quorumRecovery) reformShards(ctx context.Context) error {
+	ends := map[uint64]uint64{} // of the re-formed logs
+	for first := true; ; first = false {
+		var due []uint64
+		var waiting error
+		for i := range r.layout.Shards {
+			switch id := uint64(i); {
+			case r.followsParent(i):
+				waiting = fmt.Errorf("shard %d has not been split from shard %d yet", i, r.layout.Parent(i))
+			case !hasQuorum(r.reports[id]):
+				due, ends[id] = append(due, id), r.source(id).End.Index
+			case !slices.ContainsFunc(r.reports[id], func(x replicaReport) bool { return x.Applied >= ends[id] }):
+				waiting = fmt.Errorf("shard %d has not applied its log yet", i)
+			}
+		}
+		if first || len(due) > 0 {
+			if err := retry(ctx, func() error { return r.updateMap(ctx) }); err != nil {
+				return err
+			}
+		} else if waiting == nil {
+			return nil
+		}
+		for _, id := range due {
+			if err := r.reform(ctx, id); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-time.After(coordinateSoon):
+		case <-ctx.Done():
+			return cmp.Or(waiting, context.Cause(ctx))
+		}
+		if err := r.collect(ctx); err != nil {
+			return err
+		}
+	}
 }
 
 // retry calls fn until it succeeds or ctx ends, and returns its last error.
@@ -382,8 +454,12 @@ func (r *quorumRecovery) putShards(c *model.RecordChange, m *placement.Map, lost
 			return err
 		}
 	}
-	for i, s := range m.Shards {
-		s.Replicas = slices.DeleteFunc(s.Replicas, lost)
+	for i, s := range m.Shards[:r.layout.Shards] {
+		if r.followsParent(i) && !r.hasData(uint64(i)) { // the split may then fill it; see Node.Split
+			c.Changes = append(c.Changes, model.Change{Key: placement.ShardKey(i), Delete: true})
+			continue
+		}
+		s.Replicas = slices.DeleteFunc(slices.Clone(s.Replicas), lost)
 		if source := nodeOf(r.source(uint64(i)).node); !s.On(source) && (len(s.Replicas) == 0 || !hasQuorum(r.reports[uint64(i)])) {
 			s.Replicas = append(s.Replicas, source)
 		}

@@ -238,7 +238,9 @@ func TestFleetSimulation(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 6))
 			withFleet(t, "abcabcabc"[:5+rng.IntN(5)], Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
+				c.requestSplit(fleetShards + 4)
 				c.simulateHealing(rng)
+				c.simulateSplits(rng, 2*fleetShards+2)
 				c.simulateRecovery(rng)
 			})
 		})
@@ -289,9 +291,11 @@ func (c *fleet) simulateHealing(rng *rand.Rand) {
 
 func (c *fleet) simulateRecovery(rng *rand.Rand) {
 	m := c.awaitMap("the map", func(*placement.Map) bool { return true })
-	replicas := slices.Clone(m.Shards[rng.IntN(fleetShards)].Replicas)
+	replicas := slices.Clone(m.Shards[c.first().replicas.SplitStatus().Next+rng.IntN(3)].Replicas)
 	rng.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
 	c.await("a rebalance", func() error { _, err := c.first().Rebalance(c.t.Context(), "", "test"); return err })
+	target := len(m.Shards) + 4
+	c.requestSplit(target)
 	time.Sleep(time.Duration(rng.IntN(600)) * time.Millisecond)
 	c.powerCut(rng, replicas[:2]...)
 	time.Sleep(time.Second)
@@ -317,5 +321,7 @@ func (c *fleet) simulateRecovery(rng *rand.Rand) {
 	}
 	c.writeMore()
 	c.checkAll()
+	c.requestSplit(target) // the request may have been lost with the metadata quorum
+	c.awaitShards(target)
 	c.rebalance()
 }

@@ -31,6 +31,15 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 	if n.clusterMap.current().Moving(shard) {
 		return fmt.Errorf("%w: waiting for a move of the shard to finish", model.ErrUnavailable)
 	}
+	if p.Child() < n.replicas.Len() { // the split is being repeated
+		m, err := n.clusterMap.fresh(ctx)
+		if err != nil {
+			return err
+		}
+		if m.Shards[p.Child()].Rev > 0 {
+			payload = engine.WithoutFork(payload)
+		}
+	}
 	if err := n.flushReplicas(ctx, g); err != nil {
 		return err
 	}

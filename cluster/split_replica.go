@@ -47,7 +47,7 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	parent, members := n.replicas.Shard(int(g.id)), raft.DecodeConfiguration(at.Configuration)
 	state := suffrageIn(&members, n.raftID)
 	running := n.groups.get(child)
-	if child == g.id || state == nil || !parent.Behind(p.Layout) || !n.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
+	if child == g.id || !engine.Forks(l.Data) || state == nil || !parent.Behind(p.Layout) || !n.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
 		return parent.Split(g.ctx, l.Data, at, false)
 	}
 	if running != nil { // it is waiting for a snapshot

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -11,11 +12,54 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// split requests a split at the first running node, and waits until the map lists all shards.
+// split requests a split, and waits until the map lists all shards.
 func (c *fleet) split(target int) {
 	c.t.Helper()
-	c.await("the request", func() error { return c.nodes[c.names()[0]].db.Split(c.t.Context(), target) })
+	c.requestSplit(target)
 	c.awaitShards(target)
+}
+
+func (c *fleet) requestSplit(target int) {
+	c.t.Helper()
+	c.await("the request", func() error { return c.nodes[c.names()[0]].db.Split(c.t.Context(), target) })
+}
+
+// simulateSplits splits shards while nodes lose power, are partitioned and truncate their logs. Every read
+// that succeeds must be complete.
+func (c *fleet) simulateSplits(rng *rand.Rand, target int) {
+	c.requestSplit(target)
+	traffic := func(except string) {
+		names := without(c.names(), except)
+		for range 1 + rng.IntN(6) {
+			_ = c.write(names[rng.IntN(len(names))], c.next.Add(3), 3) // the ledger records the outcome
+			_ = c.consistent(c.nodes[names[rng.IntN(len(names))]])     // it reports missing and duplicate samples
+			time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond)
+			if rng.IntN(3) == 0 {
+				_ = c.nodes[names[rng.IntN(len(names))]].db.Flush(c.t.Context())
+			}
+		}
+	}
+	for round := 0; round < 12 && c.first().replicas.Len() < target; round++ {
+		involved := c.first().clusterMap.current().Shards[c.first().replicas.SplitStatus().Next].Replicas
+		name := involved[rng.IntN(len(involved))]
+		time.Sleep(time.Duration(rng.IntN(250)) * time.Millisecond)
+		switch rng.IntN(4) {
+		case 0:
+			c.net.isolate(c.peers[name], true)
+			traffic("")
+			c.net.isolate(c.peers[name], false)
+		case 1:
+			all := c.names()
+			c.powerCut(rng, all...)
+			c.restart(all...)
+		default:
+			c.powerCut(rng, name)
+			traffic(name)
+			c.restart(name)
+		}
+	}
+	c.awaitShards(target)
+	c.checkReplicated()
 }
 
 func (c *fleet) awaitShards(n int) {
@@ -76,4 +120,38 @@ func TestJoinAfterSplit(t *testing.T) {
 		c.checkReplicated()
 		require.Positive(t, c.first().clusterMap.current().Replicas("n4"))
 	})
+}
+
+// The only survivor was down during the splits. It knows of the new shards, but has all their series in the
+// old ones.
+func TestRecoverReplicaThatMissedSplits(t *testing.T) {
+	const shards = 2*fleetShards + 1
+	for _, live := range []bool{true, false} {
+		t.Run(fmt.Sprint("live=", live), func(t *testing.T) {
+			withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
+				require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
+				c.checkAll()
+				c.stop("n3")
+				c.split(shards)
+				c.stop("n1")
+				c.stop("n2")
+				c.start("n3")
+				require.NoError(t, c.first().replicas.Grow(shards))
+				if live {
+					for _, g := range c.recoverQuorum("n3").Groups {
+						require.Positive(t, g.Last, g.Group)
+					}
+				} else {
+					c.stop("n3")
+					_, err := c.recover("n3", c.memDisk("n3"), true)
+					require.NoError(t, err)
+					c.adjust = func(o *Options) { o.Peers = map[string]string{"n3": c.peers["n3"]} }
+					c.start("n3")
+				}
+				c.awaitShards(shards)
+				c.writeMore()
+				require.NoError(t, c.consistent(c.nodes["n3"]))
+			})
+		})
+	}
 }

@@ -20,6 +20,9 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 	if err := db.replay(skip); err != nil {
 		return err
 	}
+	if err := db.settleSplits(); err != nil {
+		return err
+	}
 	for i, s := range db.shards() {
 		stream, m := wal.StreamID(i), s.Manifest()
 		at := Mark{Applied: m.Applied, Term: m.Term}
@@ -45,4 +48,36 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 		}
 	}
 	return nil
+}
+
+// settleSplits applies the splits that the shards lack. The replica of a node that was down during a split
+// may have the only copy of the child's series.
+func (db *DB) settleSplits() error {
+	l := db.layout()
+	for child := l.Base; child < l.Shards; child++ {
+		for _, i := range []int{l.Parent(child), child} {
+			if err := db.checkLogReaches(); err != nil { // a split may have filled the shard
+				return err
+			}
+			s, stream := db.shards()[i], wal.StreamID(i)
+			if s.Partition().LastSplit() > child {
+				continue
+			}
+			e := wal.Entry{Stream: stream, Index: db.log.Last(stream) + 1, Term: s.Manifest().Term, Data: shard.SplitPayload(db.layoutOf(child+1), db.pairLabel)}
+			if e.Index-1 > db.log.Base(stream) {
+				last, err := db.log.Get(stream, e.Index-1)
+				if err != nil {
+					return err
+				}
+				e.Term = last.Term
+			}
+			if err := db.log.Append([]wal.Entry{e}); err != nil {
+				return err
+			}
+			if _, err := db.applyEntry(s, e.Index, e.Term, e.Data); err != nil {
+				return err
+			}
+		}
+	}
+	return db.checkLogReaches()
 }

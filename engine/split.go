@@ -221,7 +221,7 @@ func (db *DB) applySplit(ctx context.Context, s *shard.Shard, payload []byte, at
 	var child *shard.Shard
 	if s.ID() == p.Child() { // it was lost and has started empty, so it needs only its partition
 		p.Shard = s.ID()
-	} else if fork {
+	} else if fork && shard.Forks(payload) {
 		child = db.shards()[p.Child()]
 	}
 	_ = db.claimSpace(s.FlushBytes()) // the split reports its own errors
@@ -251,6 +251,12 @@ func ParseSplit(payload []byte) (*Partition, error) {
 	}
 	return shard.ParseSplit(payload)
 }
+
+// WithoutFork returns a split that does not fill the new shard, because that already exists independently.
+func WithoutFork(split []byte) []byte { return shard.WithoutFork(split) }
+
+// Forks reports whether a split that ParseSplit has accepted fills the new shard.
+func Forks(split []byte) bool { return shard.Forks(split) }
 
 // OfferedPartition returns the partition of the replica that made an offer, or nil if it has none.
 func OfferedPartition(data []byte) (*Partition, error) { return shard.OfferedPartition(data) }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -60,8 +61,15 @@ func SplitPayload(after model.Layout, pairLabel string) []byte {
 	for _, n := range []int{after.Base, after.Shards, len(pairLabel)} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	return append(b, pairLabel...)
+	return append(append(b, pairLabel...), 1)
 }
+
+// WithoutFork returns a split that restricts the shard, but does not fill the child. It is for a child
+// that already exists independently.
+func WithoutFork(split []byte) []byte { return append(slices.Clone(split[:len(split)-1]), 0) }
+
+// Forks reports whether a valid split fills the child.
+func Forks(split []byte) bool { return split[len(split)-1] == 1 }
 
 // IsSplit reports whether a log entry must be applied with Shard.Split instead of Shard.Apply.
 func IsSplit(payload []byte) bool {
@@ -75,7 +83,7 @@ func ParseSplit(payload []byte) (*Partition, error) {
 	}
 	r := newReader(payload[2:])
 	p := &Partition{Layout: model.Layout{Base: int(r.Uvarint()), Shards: int(r.Uvarint())}, PairLabel: string(r.Bytes())}
-	if p.Shard = p.Child(); r.Bad || len(r.B) > 0 || !p.valid() {
+	if p.Shard = p.Child(); r.Byte() > 1 || r.Bad || len(r.B) > 0 || !p.valid() {
 		return nil, fmt.Errorf("%w: malformed split", ErrBadPayload)
 	}
 	p.Shard = p.Parent(p.Child())

@@ -34,7 +34,7 @@ import (
 //	op seal:   'L' varint minT, varint maxT: see Seal
 //	op adopt:  'A' uvarint seal, uvarint length, key, and unless it is empty, the object; see FORMAT.md
 //	op unseal: 'U' uvarint seal, uvarint adopted
-//	op split:  'H' uvarint base, uvarint shards, uvarint length, label: alone in its payload; see SplitPayload
+//	op split:  'H' uvarint base, uvarint shards, uvarint length, label, byte fork: alone in its payload; see SplitPayload
 //	cutoffs:   uvarint n, n times: set, varint t
 const payloadVersion = 1
 
