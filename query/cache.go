@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
-	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -166,7 +166,7 @@ type answer struct {
 	newest   steps           // those that were computed last
 	torn     bool            // the others are not of the same instant
 	series   []promql.Series // in order of their labels; the floats are all in one array
-	notes    annotations.Annotations
+	notes    []partial.Note
 	order    uint64 // see exec.Result
 	load     load
 	span     int64 // how long a range somebody may ask for, in milliseconds
@@ -189,8 +189,8 @@ func (a *answer) weigh() {
 			a.bytes += int64(unsafe.Sizeof(p)) + int64(p.H.Size())
 		}
 	}
-	for text := range a.notes {
-		a.bytes += 4 * int64(len(text)) // the note has it too, with its place
+	for _, n := range a.notes {
+		a.bytes += int64(unsafe.Sizeof(n)) + int64(len(n.Raw)+len(n.Full))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -37,12 +39,8 @@ const farTime = 1 << 53
 func (e *Engine) cached(q promql.Query, text string, o *QueryOptions, po promql.QueryOpts) {
 	dq := q.(*dispatchedQuery) // the only type that the dispatcher returns
 	stmt, ok := q.Statement().(*parser.EvalStmt)
-	if !ok || e.cache == nil || o.NoCache || o.Stats || dq.source != columnarSource(e.q) {
+	if !ok || e.cache == nil || o.NoCache || o.Stats {
 		return
-	}
-	starts := e.opts.StartTimestamps
-	if o.StartTimestamps != nil {
-		starts = *o.StartTimestamps
 	}
 	step := stmt.Interval.Milliseconds()
 	r := &cachedRange{e: e, q: dq, opts: po}
@@ -55,7 +53,7 @@ func (e *Engine) cached(q promql.Query, text string, o *QueryOptions, po promql.
 	r.grid = grid{step, floorMod(first, step)}
 	r.asked = steps{first, r.grid.floor(last)}
 	r.key = cacheKey{text: text, step: step, phase: r.grid.phase, lookback: stmt.LookbackDelta.Milliseconds(),
-		subqueryStep: e.ng.subqueryStep.Load(), starts: starts}
+		subqueryStep: e.ng.subqueryStep.Load(), starts: dq.startTimestamps}
 	if known := e.cache.place(&r.key, r.asked); known != nil {
 		r.window = known.window
 		return
@@ -193,7 +191,7 @@ func (r *cachedRange) known(a *answer) *promql.Result {
 }
 
 func (r *cachedRange) result(a *answer) *promql.Result {
-	notes := maps.Clone(a.notes)
+	notes := annotationsOf(a.notes)
 	if d := a.downsampled; d != nil && r.asked.first-r.window.back < d.Before {
 		notes = d.Annotate(notes)
 	}
@@ -260,7 +258,7 @@ func (r *cachedRange) forget(ctx context.Context) {
 
 // query returns the query for some of the steps.
 func (r *cachedRange) query(ctx context.Context, at steps) (*dispatchedQuery, error) {
-	q, err := r.e.ng.NewRangeQuery(ctx, r.q.source, r.opts, r.key.text, time.UnixMilli(at.first), time.UnixMilli(at.last), time.Duration(r.grid.step)*time.Millisecond)
+	q, err := r.e.ng.NewRangeQuery(ctx, r.e.source(false), r.opts, r.key.text, time.UnixMilli(at.first), time.UnixMilli(at.last), time.Duration(r.grid.step)*time.Millisecond)
 	if err != nil {
 		return nil, err
 	}
@@ -276,13 +274,9 @@ func (r *cachedRange) part(ctx context.Context, q *dispatchedQuery, res *promql.
 	if !ok || res.Err != nil || len(model.Omitted(ctx)) > 0 {
 		return nil
 	}
-	notes := maps.Clone(res.Warnings)
-	maps.DeleteFunc(notes, func(_ string, note error) bool { return errors.Is(note, downsampled.ErrNote) })
-	for _, note := range notes {
-		// Others may count how often they were merged.
-		if !errors.Is(note, annotations.PossibleNonCounterInfo) {
-			return nil
-		}
+	notes, ok := cacheableNotes(res.Warnings, r.key.text)
+	if !ok {
+		return nil
 	}
 	if r.window.ordered && (q.fallbackReason != nil || q.partialFallback) || r.e.ng.subqueryStep.Load() != r.key.subqueryStep {
 		return nil // the order is not known, or the step has been set anew meanwhile
@@ -294,17 +288,32 @@ func (r *cachedRange) part(ctx context.Context, q *dispatchedQuery, res *promql.
 	return a
 }
 
+// cacheableNotes returns the annotations of a result in an immutable form, sorted, without those about
+// downsampling. It returns false if one of them may depend on the number of steps.
+func cacheableNotes(all annotations.Annotations, query string) ([]partial.Note, bool) {
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(_ string, note error) bool { return errors.Is(note, downsampled.ErrNote) })
+	for _, note := range all {
+		if !errors.Is(note, annotations.PossibleNonCounterInfo) {
+			return nil, false
+		}
+	}
+	notes, err := notesOf(all, query)
+	slices.SortFunc(notes, func(a, b partial.Note) int { return strings.Compare(a.Raw, b.Raw) })
+	return notes, err == nil
+}
+
 // goesWith tells whether the steps of two answers are what one evaluation of all of them gives, and
 // its notes.
 func (a *answer) goesWith(x *answer) bool {
-	return maps.EqualFunc(a.notes, x.notes, func(error, error) bool { return true }) && (!a.window.ordered || a.order == x.order)
+	return slices.EqualFunc(a.notes, x.notes, func(m, n partial.Note) bool { return m.Raw == n.Raw }) && (!a.window.ordered || a.order == x.order)
 }
 
 // keep makes an answer of parts and of the steps round them that hold, and keeps it, unless an
 // evaluation of as many steps may come near to a limit. It returns the steps that have changed
 // before the last part was computed, maybe; no answer if that can't be told.
 func (r *cachedRange) keep(ctx context.Context, x *extension, parts []*answer) (a *answer, torn []steps) {
-	a = &answer{steps: r.asked, window: r.window, revision: x.revision, notes: maps.Clone(parts[0].notes), order: parts[0].order, span: r.asked.last - r.asked.first}
+	a = &answer{steps: r.asked, window: r.window, revision: x.revision, notes: parts[0].notes, order: parts[0].order, span: r.asked.last - r.asked.first}
 	var fresh []steps
 	var pieces []piece
 	for _, p := range parts {

@@ -73,10 +73,10 @@ func (e *dispatcher) dispatch(qry promql.Query, q storage.Queryable, o promql.Qu
 	}
 	dq := &dispatchedQuery{Query: qry, e: e, queryable: q}
 	dq.source, _ = q.(columnarSource)
-	startTimestamps := e.opts.StartTimestamps
+	dq.startTimestamps = e.opts.StartTimestamps
 	if o != nil {
 		if s := o.UseStartTimestamps(); s != nil {
-			startTimestamps = *s
+			dq.startTimestamps = *s
 		}
 		dq.stepStats = e.opts.PerStepStats && o.EnablePerStepStats()
 	}
@@ -85,7 +85,7 @@ func (e *dispatcher) dispatch(qry promql.Query, q storage.Queryable, o promql.Qu
 		dq.fallbackReason = errExternalStorage
 	case e.opts.DelayedNameRemoval:
 		dq.fallbackReason = errDelayedNames
-	case startTimestamps:
+	case dq.startTimestamps:
 		dq.fallbackReason = errStartTimestamps
 	}
 	return dq
@@ -113,6 +113,7 @@ type dispatchedQuery struct {
 	queryable       storage.Queryable
 	source          columnarSource // queryable, if the columnar engine can read it
 	stepStats       bool
+	startTimestamps bool
 	fallbackReason  error        // why the Prometheus engine evaluates the whole query; nil if it does not
 	partialFallback bool         // the Prometheus engine evaluated some subexpressions
 	tracer          *exec.Tracer // nil unless a trace was requested
@@ -145,10 +146,15 @@ func (q *dispatchedQuery) addStats(x *dispatchedQuery) {
 	}
 }
 
-// evaluate computes all steps, without the cache.
+// evaluate computes all steps, without the cache. It must be called at most once.
 func (q *dispatchedQuery) evaluate(ctx context.Context) *promql.Result {
 	ctx, recorder := downsampled.Record(ctx)
-	res := q.runEngine(ctx)
+	var res *promql.Result
+	if s, ok := q.source.(*scattered); ok {
+		res = s.evaluate(ctx, q)
+	} else {
+		res = q.runEngine(ctx)
+	}
 	q.downsampled = recorder.Summary()
 	res.Warnings = q.downsampled.Annotate(res.Warnings)
 	return res

@@ -29,8 +29,8 @@
 //     the samples of x are never all in memory. It adds the series in the same order and with the
 //     same Kahan summation as Prometheus, so the result is identical.
 //
-// If some shards are on other nodes, each node runs stages 3 to 6 on its own shards instead, and
-// the cache is not used. See "Aggregation push-down" below.
+// If some shards are on other nodes, each node runs stages 3 to 6 on its own shards instead. See
+// "Aggregation push-down" below.
 //
 // To see the stages of any query, set QueryOptions.Trace or run "strandline query --trace".
 //

@@ -205,12 +205,8 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	q, parts := storage.Queryable(e.q), e.scatterable(&o)
-	if parts != nil {
-		q = parts
-	}
 	// A query that can't be built never takes a turn in the queue.
-	qry, err := build(ctx, q, promql.NewPrometheusQueryOpts(o.Stats, o.Lookback, o.StartTimestamps))
+	qry, err := build(ctx, e.source(o.Stats), promql.NewPrometheusQueryOpts(o.Stats, o.Lookback, o.StartTimestamps))
 	if err != nil {
 		kind := KindOf(err)
 		if kind == Execution {
@@ -228,10 +224,6 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 	}
 	trace := e.trace(expr, &o)
 	dq.tracer = trace.tracer
-	if parts != nil {
-		parts.tracer = trace.tracer
-		qry = parts.query(qry, expr, o.StartTimestamps)
-	}
 	_, waited := dq.tracer.Stage("wait in the queue")
 	ctx, done, err := e.active.enter(ctx, asked)
 	waited()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/histogram"
@@ -375,10 +376,19 @@ func notesOf(a annotations.Annotations, query string) ([]partial.Note, error) {
 		}
 		out = append(out, n)
 	}
+	a.AsStrings("", 0, 0) // resets the query, which rendering has stored in the annotations
 	return out, nil
 }
 
-// farNote is an annotation that was made at another node.
+// annotationsOf is the inverse of notesOf.
+func annotationsOf(notes []partial.Note) (out annotations.Annotations) {
+	for _, n := range notes {
+		out.Add(newFarNote(n))
+	}
+	return out
+}
+
+// farNote is an annotation that comes from another node or from the cache.
 type farNote struct {
 	partial.Note
 	kind error
@@ -401,6 +411,11 @@ func (n *farNote) Error() string {
 
 // Unwrap tells a warning from an info.
 func (n *farNote) Unwrap() error { return n.kind }
+
+// Is identifies the only kind of annotation that the cache keeps.
+func (n *farNote) Is(target error) bool {
+	return target == annotations.PossibleNonCounterInfo && strings.HasPrefix(n.Raw, target.Error())
+}
 
 // SetQuery is called before the text is shown.
 func (n *farNote) SetQuery(query string) { n.full = query != "" }

@@ -17,16 +17,10 @@ func (e *Engine) Scattered(ctx context.Context, o promql.QueryOpts, expr string,
 	parts := func() int { return len(s.parts) }
 	if step == 0 {
 		q, err := e.ng.NewInstantQuery(ctx, s, o, expr, start)
-		if err != nil {
-			return nil, parts, err
-		}
-		return s.query(q, expr, nil), parts, nil
+		return q, parts, err
 	}
 	q, err := e.ng.NewRangeQuery(ctx, s, o, expr, start, end, step)
-	if err != nil {
-		return nil, parts, err
-	}
-	return s.query(q, expr, nil), parts, nil
+	return q, parts, err
 }
 
 // MaxTop is of how many expressions the cost is known at a time.

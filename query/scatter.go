@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"math/bits"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -23,6 +24,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
@@ -54,52 +56,49 @@ type part struct {
 	took   time.Duration
 }
 
-// scatterable returns the Queryable for a query, nil if no other node is to be asked.
-func (e *Engine) scatterable(o *QueryOptions) *scattered {
-	// The engine's figures per step would lack what the parts took.
-	if e.scatterer == nil || o.Stats && e.opts.PerStepStats || !e.scatterer.Elsewhere() {
-		return nil
+// source returns the Queryable for one query: a scattered one if some shards are on other nodes.
+func (e *Engine) source(stats bool) storage.Queryable {
+	// The per-step statistics would lack the work of the other nodes.
+	if e.scatterer == nil || stats && e.opts.PerStepStats || !e.scatterer.Elsewhere() {
+		return e.q
 	}
 	return &scattered{Queryable: e.q, e: e}
 }
 
-// query returns the query that does what it can of another in parts; starts, if set, says
-// whether rate() and kin use start timestamps.
-func (s *scattered) query(q promql.Query, text string, starts *bool) promql.Query {
-	x := &scatteredQuery{Query: q, s: s, text: text, starts: s.e.opts.StartTimestamps}
-	if starts != nil {
-		x.starts = *starts
-	}
-	return x
-}
-
-type scatteredQuery struct {
-	promql.Query
-	s      *scattered
-	text   string
-	starts bool
-}
-
-// Exec implements promql.Query.
-func (q *scatteredQuery) Exec(ctx context.Context) *promql.Result {
+// evaluate pushes down the aggregations of q, whose Queryable is s, and then evaluates the rest of it.
+func (s *scattered) evaluate(ctx context.Context, q *dispatchedQuery) *promql.Result {
 	if stmt, ok := q.Statement().(*parser.EvalStmt); ok {
-		stage, end := q.s.tracer.Stage("push down aggregations")
-		p := &plan{e: q.s.e, stmt: stmt, text: q.text, starts: q.starts}
-		q.s.scatter(ctx, p)
+		s.tracer = q.tracer
+		stage, end := s.tracer.Stage("push down aggregations")
+		p := &plan{e: s.e, stmt: stmt, text: q.String(), starts: q.startTimestamps}
+		s.scatter(ctx, p)
 		end()
-		if q.s.tracer != nil {
-			stage.Parts = q.s.trace(p)
+		if s.tracer != nil {
+			stage.Parts = s.trace(p)
 		}
 	}
 	a := allowanceOf(ctx)
-	a.spent = q.s.spent.Load()
+	a.spent = s.spent.Load()
 	a.tell(a.spent)
 	if err := a.check(a.spent); err != nil {
 		return &promql.Result{Err: err}
 	}
-	res := q.Query.Exec(a.Context(ctx))
-	q.s.adjust(q.Query.Stats())
+	res := q.runEngine(a.Context(ctx))
+	s.adjust(q.Stats())
+	q.order += s.order()
 	return res
+}
+
+// order is the equivalent of exec.Result.Order for the aggregations that were pushed down.
+func (s *scattered) order() (sum uint64) {
+	for _, x := range s.parts {
+		var order uint64
+		for _, g := range x.result.Groups {
+			order = bits.RotateLeft64(order, 7)*0x9e3779b97f4a7c15 + g.First.Hash()
+		}
+		sum += order
+	}
+	return sum
 }
 
 // scatter works out what can be done in parts and changes the query accordingly. What
@@ -145,6 +144,9 @@ func (s *scattered) scatter(ctx context.Context, p *plan) {
 				LabelMatchers: []*labels.Matcher{x.marker}, PosRange: x.at.PosRange,
 			}})
 			s.parts = append(s.parts, x)
+			x.result.Notes = slices.DeleteFunc(x.result.Notes, func(n partial.Note) bool {
+				return downsampled.RecorderOf(ctx).ReadNote(n.Raw)
+			})
 		}
 	}
 }
@@ -378,11 +380,7 @@ func (*partSet) Err() error { return nil }
 
 // Warnings implements storage.SeriesSet.
 func (s *partSet) Warnings() annotations.Annotations {
-	var out annotations.Annotations
-	for _, n := range s.part.result.Notes {
-		out.Add(newFarNote(n))
-	}
-	return out
+	return annotationsOf(s.part.result.Notes)
 }
 
 // partSeries is one group: a sample at each step, a stale marker where there is none, so

@@ -8,7 +8,7 @@ import "context"
 type ChangesReader interface {
 	Reader
 	// Changes returns the changes since a revision that are visible to reads with ctx. It returns
-	// nil if they are unknown, for example because some shards are remote. It is cheap and safe for
+	// nil if they are unknown, for example because a node is unreachable. It is cheap and safe for
 	// concurrent use.
 	//
 	// A read returns data that is at least as recent as its start. A result is therefore valid for
@@ -32,14 +32,18 @@ type Changes struct {
 	Labelled bool
 }
 
-// Revision counts the changes to each shard. It is valid only for the Reader and process that
-// returned it.
+// Revision identifies a state of a Reader's data. Its layout is private to the Reader, and it is valid
+// only for the Reader and process that returned it.
 type Revision []uint64
 
-// Since reports whether r is equal to or later than x in all shards.
+// Since reports whether r is equal to or later than x in all shards. Revisions of different lengths are
+// unrelated, because the number of shards has changed.
 func (r Revision) Since(x Revision) bool {
+	if len(x) > 0 && len(r) != len(x) {
+		return false
+	}
 	for i := range x {
-		if i >= len(r) || r[i] < x[i] {
+		if r[i] < x[i] {
 			return false
 		}
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -108,6 +110,30 @@ func (r *Recorder) Read(function string, estimates []model.Estimate) {
 	if text := warning(function, estimates); text != "" {
 		s.warnings = []string{text}
 	}
+	r.add(s)
+}
+
+// ReadNote records an annotation that Annotate created on another node. It returns false if text is not
+// such an annotation.
+func (r *Recorder) ReadNote(text string) bool {
+	if r == nil {
+		return false
+	}
+	if w, ok := strings.CutPrefix(text, fmt.Sprintf("%v: %v: ", annotations.PromQLWarning, ErrNote)); ok {
+		r.add(&Summary{Before: math.MinInt64, warnings: []string{w}}) // the info annotation has the time
+		return true
+	}
+	rest, ok := strings.CutPrefix(text, fmt.Sprintf("%v: %v: samples before ", annotations.PromQLInfo, ErrNote))
+	rest, _, _ = strings.Cut(rest, " ")
+	before, err := time.Parse(time.RFC3339, rest)
+	if !ok || err != nil {
+		return false
+	}
+	r.add(&Summary{Before: before.UnixMilli()})
+	return true
+}
+
+func (r *Recorder) add(s *Summary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.summary = r.mu.summary.Merge(s)
