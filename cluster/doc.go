@@ -73,6 +73,8 @@
 //     snapshot. It also fails if corruption is found only when the samples are read. The block is
 //     repaired in the background.
 //
+// The query cache learns what has changed from the same replicas (read_changes.go).
+//
 // Feeds work in the same way. FeedReader reads each shard from the node that supplies its feed, so
 // there is no gap between the read and the feed.
 //

@@ -147,6 +147,8 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 		go func() { orElsewhere(respond)(n.local.answerRead(from, m.Data)) }()
 	case rpc.KindNames:
 		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerNames(ctx, m.Data) })
+	case rpc.KindChanges:
+		go func() { respond(n.local.answerChanges(ctx, m.Data)) }()
 	case rpc.KindRelay:
 		n.forwarder.relay(ctx, m.Group, stamp{}, m.Data, respond)
 	case rpc.KindRelayed:

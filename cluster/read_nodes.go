@@ -31,7 +31,9 @@ type reading struct {
 	// age is how old the data may be that was read, in nanoseconds; unknownAge tops all. It is
 	// that of Sync at first. Nil without a Sync.
 	age *atomic.Int64
-	mu  struct {
+	// failedOver is set by noteFailover. Nil without a Sync.
+	failedOver *atomic.Bool
+	mu         struct {
 		sync.Mutex
 		at       map[int]synced  // where shards are as fresh as is wanted
 		bad      map[string]bool // nodes that failed
@@ -315,6 +317,7 @@ func (p *reading) run(ctx context.Context, here func(context.Context, []int) err
 			if len(late) == 0 {
 				return at(ctx, synced{name, life}, of)
 			}
+			p.noteFailover()
 			age, err := p.askSync(ctx, name, late)
 			if err != nil {
 				return err
@@ -482,7 +485,7 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 func (p *reading) strict() *reading {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	q := &reading{n: p.n, wanted: p.wanted, layout: p.layout, here: p.here, age: p.age}
+	q := &reading{n: p.n, wanted: p.wanted, layout: p.layout, here: p.here, age: p.age, failedOver: p.failedOver}
 	q.wanted.Partial = false
 	q.mu.at, q.mu.bad, q.mu.lax = maps.Clone(p.mu.at), maps.Clone(p.mu.bad), p.mu.lax
 	return q

@@ -116,24 +116,6 @@ func (r *clusterReader) SelectSharded(ctx context.Context, reqs []*model.SelectR
 	return out, nil
 }
 
-// Changes implements model.ChangesReader, for a context of Sync and while all shards are read here:
-// what another node shows may be older or newer than what has changed here. A read with warnings
-// may lack something.
-func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
-	n := (*Node)(r)
-	p, ok := ctx.Value(readingKey{}).(*reading)
-	if !ok || len(Warnings(ctx)) > 0 {
-		return nil
-	}
-	all := make([]int, n.replicas.Len())
-	for s := range all {
-		if all[s] = s; !n.holdsShard(s) || p.replaced(s) || !n.replicas.Shard(s).Sound() {
-			return nil
-		}
-	}
-	return model.ChangesOf(ctx, n.replicas.Reader(all), req)
-}
-
 // selectEverywhere returns, by node, the selections for each request, also those that there are
 // when it fails. Those of other nodes are brought into the form of those here.
 func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs []*model.SelectRequest,

@@ -83,7 +83,7 @@ func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Durati
 	if slices.ContainsFunc(w.Applied, unknown) {
 		return ctx, 0, ErrForeign
 	}
-	p := &reading{n: n, wanted: w, age: &atomic.Int64{}}
+	p := &reading{n: n, wanted: w, age: &atomic.Int64{}, failedOver: &atomic.Bool{}}
 	groups := []uint64{uint64(metaStream)}
 	if !w.Metadata {
 		groups = nil

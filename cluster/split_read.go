@@ -60,6 +60,7 @@ func (p *reading) renew(ctx context.Context) (*reading, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.n.opts.CommitTimeout)
 	defer cancel()
+	p.noteFailover()
 	next := &reading{n: p.n, wanted: p.wanted, age: p.age}
 	age, err := next.sync(ctx)
 	next.noteAge(age)

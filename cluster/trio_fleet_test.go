@@ -30,7 +30,7 @@ type fleet struct {
 
 // withFleet bootstraps the nodes n1, n2, ... in the zones that the letters name. "-" is no zone. The cluster
 // has some flushed and some unflushed samples when test is called.
-func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fleet)) {
+func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fleet), configure ...func(*engine.Options)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, began := &fleet{zones: map[string]string{}}, time.Now()
 		o.CommitTimeout, o.TrailingLogs, o.passed = 2*time.Second, 4, func() time.Duration { return time.Since(began) }
@@ -47,6 +47,9 @@ func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fle
 		}
 		c.engine = func(name string, o *engine.Options) {
 			o.Shards, o.SegmentBytes, o.MinFreeBytes = fleetShards, 64<<10, 1<<20
+			for _, f := range configure {
+				f(o)
+			}
 			o.OnFailure = func(err error) {
 				if c.stopped.Store(name, err); !errors.Is(err, ErrIdentity) {
 					t.Errorf("%s failed: %v", name, err)

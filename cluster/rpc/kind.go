@@ -60,6 +60,7 @@ const (
 	KindUsesTier     // whether a replica needs the object-store tier; replica_tier.go
 	KindRecover      // a step of a live recovery; member_fence.go
 	KindFlush        // flushes a replica before a split; split_propose.go
+	KindChanges      // which time ranges of some shards have changed; read_changes.go
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their
