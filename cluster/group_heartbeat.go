@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -16,14 +17,13 @@ import (
 // ticker, which is the same for all groups, and go out together: one frame to a peer, answered in
 // one. So an idle node is woken only by its ticker and by those of the others.
 
-// heartbeatTicker lets goroutines go on together at the multiples of a period. Without any that
-// wait it does nothing.
+// heartbeatTicker runs functions at the multiples of a period. It is idle while none is scheduled.
 type heartbeatTicker struct {
 	every time.Duration
 	start time.Time
 	mu    struct {
 		sync.Mutex
-		next chan struct{} // closed at the next tick; nil: nobody waits
+		due []func()
 	}
 }
 
@@ -31,15 +31,20 @@ func newHeartbeatTicker(every time.Duration) *heartbeatTicker {
 	return &heartbeatTicker{every: every, start: time.Now()}
 }
 
-// wait returns at the next tick, or when ctx ends.
-func (b *heartbeatTicker) wait(ctx context.Context) {
+// schedule calls fn at the next tick. All functions share one goroutine, so fn must not block.
+func (b *heartbeatTicker) schedule(fn func()) {
 	b.mu.Lock()
-	if b.mu.next == nil {
-		b.mu.next = make(chan struct{})
+	defer b.mu.Unlock()
+	if len(b.mu.due) == 0 {
 		time.AfterFunc(b.every-time.Since(b.start)%b.every, b.tick)
 	}
-	next := b.mu.next
-	b.mu.Unlock()
+	b.mu.due = append(b.mu.due, fn)
+}
+
+// wait returns at the next tick, or when ctx ends.
+func (b *heartbeatTicker) wait(ctx context.Context) {
+	next := make(chan struct{})
+	b.schedule(func() { close(next) })
 	select {
 	case <-next:
 	case <-ctx.Done():
@@ -48,9 +53,12 @@ func (b *heartbeatTicker) wait(ctx context.Context) {
 
 func (b *heartbeatTicker) tick() {
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	close(b.mu.next)
-	b.mu.next = nil
+	due := b.mu.due
+	b.mu.due = make([]func(), 0, len(due))
+	b.mu.Unlock()
+	for _, fn := range due {
+		fn()
+	}
 }
 
 // isHeartbeat tells the requests of Raft's heartbeat loop, which say nothing of the log.
@@ -151,54 +159,95 @@ func (t *followers) followedUntil(voters []raft.Server, me raft.ServerID, term u
 // vote. Then a leader that has been overruled may not know it yet, for the time of its lease at
 // most. Only the metadata has such members, and no sample is read of that.
 
-// sendHeartbeat is one call of Raft's heartbeat loop. While the follower answers it stays
-// for heartbeatsHeld ticks, each with a heartbeat: the loop's own timer wakes the node less
-// often, and Raft hears of the answers within half its lease.
+// heartbeat is one call of Raft's heartbeat loop. While the follower responds promptly, it covers
+// heartbeatsHeld ticks and sends a heartbeat at each, so Raft learns of the responses within half its lease.
+// The ticker sends and the link's reader receives, which wakes Raft's goroutine only at the end.
+type heartbeat struct {
+	t       *transport
+	target  raft.ServerAddress
+	term    uint64
+	request []byte // the part that is the same at every tick
+	left    int    // heartbeats to send
+	sent    time.Time
+	echo    echo // from the last response
+	resp    raft.AppendEntriesResponse
+	done    chan error // capacity 1
+}
+
 func (t *transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	for range heartbeatsHeld {
-		var last followerState
-		t.followers.change(target, func(f *followerState) { last = *f })
-		lately := last.term == args.Term && t.node.ageClock.now().Sub(last.sent) < t.node.heartbeats.every
-		if lately {
-			t.node.heartbeats.wait(t.ctx)
-		}
-		if err := t.sendHeartbeatOnce(id, target, args, last.echo, resp); err != nil || !lately || !resp.Success {
-			return err
-		}
+	h := &heartbeat{t: t, target: target, term: args.Term, request: putAppend(forMember(id), args), left: 1, done: make(chan error, 1)}
+	var last followerState
+	t.followers.change(target, func(f *followerState) { last = *f })
+	ticker, wait := t.node.heartbeats, shortWait
+	if h.echo = last.echo; last.term == args.Term && t.node.ageClock.now().Sub(last.sent) < ticker.every {
+		h.left, wait = heartbeatsHeld, wait+heartbeatsHeld*ticker.every
+		ticker.schedule(h.send)
+	} else {
+		h.send()
 	}
-	return nil
-}
-
-// sendHeartbeatOnce sends a heartbeat and takes in its answer. What has been committed since the
-// last one but one and not told is announced: Raft itself takes its CommitTimeout. A leader
-// that can't answer for its commit index says nothing of how fresh the follower is.
-func (t *transport) sendHeartbeatOnce(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, echoed echo, resp *raft.AppendEntriesResponse) error {
-	committed, sent := t.led(args.Term), t.node.ageClock.now()
-	if committed == 0 {
-		echoed = echo{}
-	}
-	if t.followers.claimIdleCommit(target, committed) {
-		t.announce(committed, target)
-	}
-	*resp = raft.AppendEntriesResponse{}
-	d, err := t.call(target, shortWait, rpc.KindHeartbeat, putEcho(putUvarints(putAppend(forMember(id), args), committed), echoed))
-	if err != nil {
+	timeout := time.NewTimer(wait)
+	defer timeout.Stop()
+	select {
+	case err := <-h.done:
+		*resp = h.resp
 		return err
+	case <-timeout.C:
+		return rpc.ErrSilent
+	case <-t.ctx.Done():
+		return errNoReplica
 	}
-	d.appendResponse(resp)
-	echo := d.echo()
-	if err = d.end(); err == nil && resp.Success {
-		t.followers.change(target, func(f *followerState) { f.term, f.sent, f.echo = args.Term, sent, echo })
-	}
-	if err == nil && resp.Term > args.Term {
-		return errLaterTerm
-	}
-	return err
 }
 
-// receiveHeartbeat answers a heartbeat beside Raft's main goroutine, which may be writing, if this
-// node is a follower in the heartbeat's term. Any other heartbeat changes the state and the term,
-// and is left to the main goroutine. Handled beside it
+// send sends one heartbeat, and does not block. It also announces a commit index that has not changed since the
+// previous heartbeat, which Raft would do only after its CommitTimeout. A leader that cannot vouch for its commit
+// index omits the echo, so the follower learns nothing about its staleness.
+func (h *heartbeat) send() {
+	t := h.t
+	if t.node.stalled() || t.ctx.Err() != nil {
+		h.done <- cmp.Or(t.ctx.Err(), errStalled)
+		return
+	}
+	committed := t.led(h.term)
+	if h.sent = t.node.ageClock.now(); committed == 0 {
+		h.echo = echo{}
+	}
+	if t.followers.claimIdleCommit(h.target, committed) {
+		go t.announce(committed, h.target) // it may read the WAL
+	}
+	t.node.peers.link(string(h.target)).Start(rpc.KindHeartbeat, t.group, putEcho(putUvarints(h.request, committed), h.echo), h.receive)
+}
+
+// receive handles the response to a heartbeat.
+func (h *heartbeat) receive(b []byte, err error) {
+	if err == nil {
+		d := decode(b)
+		d.appendResponse(&h.resp)
+		h.echo = d.echo()
+		err = d.end()
+	}
+	if err == nil && h.resp.Term > h.term {
+		err = errLaterTerm
+	}
+	if err != nil || !h.resp.Success {
+		h.done <- err
+		return
+	}
+	h.t.followers.change(h.target, func(f *followerState) {
+		if h.sent.After(f.sent) || h.term > f.term { // a response can arrive after its timeout
+			f.term, f.sent, f.echo = h.term, h.sent, h.echo
+		}
+	})
+	ticker := h.t.node.heartbeats
+	if h.left--; h.left > 0 && h.t.node.ageClock.now().Sub(h.sent) < ticker.every {
+		ticker.schedule(h.send)
+		return
+	}
+	h.done <- nil
+}
+
+// receiveHeartbeat handles a heartbeat on the connection's reader if this node is a follower in the
+// heartbeat's term. That writes nothing to disk, and does not wait for Raft's main goroutine, which may be
+// writing. Any other heartbeat changes the state and the term, and is left to the main goroutine. Otherwise
 //
 //  1. a leader that waits for something to do would make its next entry in the term of the one that
 //     overruled it, and
@@ -218,10 +267,7 @@ func (t *transport) receiveHeartbeat(d *decoder, respond func([]byte, error)) {
 		respond(nil, errBusy)
 		return
 	}
-	t.node.wg.Go(func() { // joined: Raft may save a term, which must not meet a closed log
-		if follows {
-			(*handle)(toRaft)
-		}
+	finish := func() {
 		a, ok := t.answerFromRaft(answers, func(b []byte, err error) {
 			if err == nil {
 				b = putEcho(b, now)
@@ -231,5 +277,13 @@ func (t *transport) receiveHeartbeat(d *decoder, respond func([]byte, error)) {
 		if ok && a.Success && echoed.life == now.life {
 			t.fresh.heard(t.node.ageClock.start.Add(time.Duration(echoed.clock)), committed, t.consumed())
 		}
-	})
+	}
+	if follows {
+		(*handle)(toRaft)
+	}
+	if len(answers) > 0 {
+		finish()
+	} else {
+		t.node.wg.Go(finish)
+	}
 }
