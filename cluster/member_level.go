@@ -79,8 +79,8 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	there, err := n.hello(n.ctx, name)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: node %s must confirm that it supports this operation, but is unreachable; start it, or remove it from the cluster",
-			model.ErrUnavailable, name)
+		return fmt.Errorf("%w: node %s must confirm that it supports this operation, but is unreachable; %s",
+			model.ErrUnavailable, name, startOrRemove(n.clusterMap.current(), name))
 	case there.Level < level && there.Held:
 		return fmt.Errorf("%w: this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
 			model.ErrUnavailable, level, name, there.Level)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,7 +52,7 @@ func (n *Node) Rebalance(ctx context.Context, id, why string) (*placement.Propos
 	if err != nil {
 		return nil, err
 	}
-	if err := checkProposal(p, id); err != nil {
+	if err := cmp.Or(checkProposal(p, id), n.checkDestinations(ctx, m, p)); err != nil {
 		return nil, err
 	}
 	return p, n.beginPlan(ctx, m, p, why, nil)
@@ -195,7 +196,7 @@ func (n *Node) changeNodeState(ctx context.Context, name string, state placement
 	if err != nil {
 		return nil, err
 	}
-	if err := checkProposal(p, id); err != nil {
+	if err := cmp.Or(checkProposal(p, id), n.checkDestinations(ctx, m, p)); err != nil {
 		return nil, err
 	}
 	if !changed {

@@ -32,6 +32,7 @@ type healer struct {
 	surveyed time.Time
 	down     map[string]time.Time // since when
 	healed   time.Time            // when a healing plan was last seen in progress
+	warned   string               // the last result of reportVacant that was logged
 }
 
 // survey is the state of the nodes, as they report it.
@@ -95,11 +96,60 @@ func (c *coordinator) automate(ctx context.Context, m *placement.Map) error {
 	}
 	h.noteDown(silent, &s)
 	state, err := c.heal(ctx, m, &s)
+	state = strings.Join(without([]string{state, c.reportVacant(m)}, ""), "; ")
 	n.healing.Store(&state)
 	if why != "" && len(silent) == 0 {
 		return c.rebalance(ctx, m, &s, why)
 	}
 	return err
+}
+
+// vacant reports whether a member neither stores a shard nor is involved in a move.
+func vacant(m *placement.Map, name string) bool {
+	return !m.Planned(name) && !slices.ContainsFunc(m.Shards, func(s placement.ShardRecord) bool { return s.On(name) || s.Learner == name })
+}
+
+// startOrRemove tells the operator what to do about an unreachable member.
+func startOrRemove(m *placement.Map, name string) string {
+	if vacant(m, name) {
+		return fmt.Sprintf("start it, or run `strandline cluster remove %s`", name)
+	}
+	return fmt.Sprintf("start it, or run `strandline cluster remove %s --force` if it is permanently lost", name)
+}
+
+// reportVacant describes the members that are down and store nothing, as after healing. They are not removed
+// automatically, because that is irreversible. While they are members they block a higher feature level, because
+// they could return with a version that does not support it.
+func (c *coordinator) reportVacant(m *placement.Map) string {
+	var all, overdue []string
+	for _, name := range slices.Sorted(maps.Keys(c.healer.down)) {
+		if !vacant(m, name) {
+			continue
+		}
+		text := fmt.Sprintf("node %s is down and has no replicas, but is still a member, which blocks rebalancing and feature upgrades; %s", name, startOrRemove(m, name))
+		if all = append(all, text); time.Since(c.healer.down[name]) >= c.n.opts.HealAfter {
+			overdue = append(overdue, text)
+		}
+	}
+	if text := strings.Join(overdue, "; "); text != c.healer.warned {
+		if c.healer.warned = text; text != "" {
+			c.n.opts.Logger.Warn("cluster: " + text)
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// checkDestinations rejects moves to a member that is down and stores nothing. They would wait indefinitely.
+func (n *Node) checkDestinations(ctx context.Context, m *placement.Map, p *placement.Proposal) error {
+	for _, x := range p.Nodes {
+		if x.After == 0 || !vacant(m, x.Node) {
+			continue
+		}
+		if _, err := n.hello(ctx, x.Node); err != nil {
+			return fmt.Errorf("%w: the plan moves replicas to node %s, which is unreachable; %s", ErrRefused, x.Node, startOrRemove(m, x.Node))
+		}
+	}
+	return nil
 }
 
 // noteDown updates the nodes that are down: those that neither the coordinator nor another node reaches.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
 )
 
 // TestZoneFailure bootstraps with all initial metadata voters in two zones. The cluster must spread voters and
@@ -97,10 +98,28 @@ func TestHealing(t *testing.T) {
 			}
 			return nil
 		})
+		c.checkVacantMember("n5")
 		c.start("n5")
 		c.await("the outdated replicas are deleted", func() error { return c.hostsOnly("n5") })
 		c.checkAll()
 	})
+}
+
+// checkVacantMember checks that a healed node does not block garbage collection, and that the operations that it
+// does block name the remedy.
+func (c *fleet) checkVacantMember(name string) {
+	c.t.Helper()
+	n, ctx, remedy := c.first(), c.t.Context(), "run `strandline cluster remove "+name+"`"
+	c.awaitHealing(remedy)
+	if uses, err := n.ObjectUses(ctx); err != nil || len(uses) != 3*fleetShards {
+		c.t.Errorf("%d replicas reported their objects; error: %v", len(uses), err)
+	}
+	if _, err := n.Rebalance(ctx, "", "test"); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), remedy) {
+		c.t.Errorf("rebalance: got error %v", err)
+	}
+	if err := n.whyNotLevel(name, engine.LevelNewest); err == nil || !strings.Contains(err.Error(), remedy) {
+		c.t.Errorf("feature level: got error %v", err)
+	}
 }
 
 // TestNodeReturnsDuringHealing checks that the node keeps the replicas that have not moved yet.

@@ -13,7 +13,8 @@ import (
 var _ engine.ObjectUser = (*Node)(nil)
 
 // ObjectUses implements engine.ObjectUser. A node that is down may still refer to objects that the others
-// have replaced, so it must respond or be removed from the cluster.
+// have replaced, so it must respond or be removed from the cluster. The exception is a node whose replicas have all
+// been rebuilt elsewhere: if it returns, it deletes its copies.
 func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 	defer cancel()
@@ -27,8 +28,8 @@ func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err erro
 		if err == nil {
 			err = json.Unmarshal(b, &uses)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("node %s did not report its objects: %w", name, err)
+		if err != nil && !vacant(m, name) {
+			return nil, fmt.Errorf("node %s did not report its objects; %s: %w", name, startOrRemove(m, name), err)
 		}
 		all = append(all, uses...)
 	}

@@ -35,7 +35,8 @@ type Status struct {
 	UnderReplicated []int `json:"underReplicated,omitempty"`
 	// ZoneWarnings describes where replicas or metadata voters are not spread across zones.
 	ZoneWarnings []string `json:"zoneWarnings,omitempty"`
-	// Healing describes when the replicas of a node that is down will be rebuilt, or why they will not.
+	// Healing describes when the replicas of a node that is down will be rebuilt, or why they will not. It
+	// also names the members that are down and have no replicas left.
 	Healing string `json:"healing,omitempty"`
 	// HealingPaused reports that an operator has paused automatic plans.
 	HealingPaused bool `json:"healingPaused,omitempty"`

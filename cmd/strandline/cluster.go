@@ -135,7 +135,8 @@ func writeRedundancy(w io.Writer, s *cluster.Status) {
 	}
 	if s.Healing != "" {
 		fmt.Fprintf(w, "\n%s\n", s.Healing)
-	} else if s.HealingPaused {
+	}
+	if s.HealingPaused && !strings.Contains(s.Healing, "resume-healing") {
 		fmt.Fprintln(w, "\nhealing is paused; run `strandline cluster resume-healing` after the maintenance")
 	}
 	for _, warning := range s.ZoneWarnings {
