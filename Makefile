@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-objects bench-cluster bench-live bench-import bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-objects bench-cluster bench-scaling bench-live bench-import bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -270,6 +270,9 @@ bench-write-path: build ## compare the CPU time of relabeling and of Kafka with 
 
 bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover and re-replication
 	go run ./bench cluster $(call save,cluster)
+
+bench-scaling: build ## measure five nodes in three zones: idle CPU, query cache, zone loss, healing and joining
+	go run ./bench scaling $(call save,scaling)
 
 bench-live: build ## measure live queries and dashboards during ingestion: latency, memory and CPU time
 	go run ./bench live $(call save,live)

@@ -10,6 +10,7 @@
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster                              three nodes: CPU time, fsyncs, latency and failover
+//	go run ./bench scaling [--only idle,...]            five nodes in three zones: idle CPU, query cache, zone loss and healing
 //	go run ./bench live [--only realtime,...]           live queries and polling during ingestion
 //	go run ./bench write-path                           CPU time with relabeling rules and from Kafka, compared with plain HTTP
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
