@@ -109,18 +109,22 @@ func (g *gaps) String() string {
 // writeToAny sends requests until ctx ends: each to the node that took the last, and
 // to the others in turn while it does not.
 func (c *trio) writeToAny(ctx context.Context, l *ledger, writer int, ms int64, g *gaps) int64 {
+	return writeToAny(ctx, c.addrs[:], l, writer, ms, g)
+}
+
+func writeToAny(ctx context.Context, addrs []string, l *ledger, writer int, ms int64, g *gaps) int64 {
 	client := &http.Client{Timeout: clientPatience}
-	at := writer % len(c.addrs)
+	at := writer % len(addrs)
 	for ; ctx.Err() == nil; ms++ {
 		body, done := l.request(writer, faultSeries, ms)
 		for status := 0; status/100 != 2; {
 			var err error
-			status, _, err = post(ctx, client, "http://"+c.addrs[at], v1, body)
+			status, _, err = post(ctx, client, "http://"+addrs[at], v1, body)
 			if ctx.Err() != nil {
 				return ms
 			}
 			if err != nil || status/100 != 2 {
-				at = (at + 1) % len(c.addrs)
+				at = (at + 1) % len(addrs)
 			}
 		}
 		done()
