@@ -107,6 +107,32 @@ func TestRemovedByMistake(t *testing.T) {
 	c.sameHashes()
 }
 
+// TestTwoRemovedByMistake removes two nodes from the metadata group. Each must find the leader, although the other
+// cannot answer and comes first in the list of nodes.
+func TestTwoRemovedByMistake(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
+		id, n := uint64(metaStream), c.nodes["n3"].node
+		c.await("n3 as the only member", func() error {
+			v, err := n.membership.of(t.Context(), id)
+			if err != nil || len(v.Servers) == 1 {
+				return err
+			}
+			change := groupChange{Transfer: "n3"}
+			if v.Leader == "n3" {
+				change = groupChange{Remove: v.Servers[0].ID}
+			}
+			return errors.Join(errBehind, n.membership.change(t.Context(), id, &change))
+		})
+		c.await("three voters", func() error {
+			if voters := n.leaders.voters(id); len(voters) != 3 {
+				return fmt.Errorf("the voters are %v", voters)
+			}
+			return nil
+		})
+	})
+}
+
 // TestRemovalOverruled: a move does not end while its source is a member, also when it has left
 // before.
 func TestRemovalOverruled(t *testing.T) {

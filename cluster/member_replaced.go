@@ -20,24 +20,36 @@ func (n *Node) askIfReplaced() {
 	if !n.lacksLeader(uint64(metaStream)) {
 		return
 	}
+	was := n.askOwnRecord()
+	if was != nil && !n.retireIfReplaced(was) && was.Incarnation != "" && n.votesInMeta() {
+		if err := n.rejoinIfOut(uint64(metaStream)); err != nil {
+			n.opts.Logger.Debug("cluster: failed to determine whether this node is a member of the metadata group", "err", err)
+		}
+	}
+}
+
+// askOwnRecord returns this node's record from the first node that has a current map, or nil. It asks all nodes
+// concurrently, because one that cannot reach the metadata leader responds only after a timeout.
+func (n *Node) askOwnRecord() *placement.NodeRecord {
 	ctx, cancel := context.WithTimeout(n.ctx, attemptWait)
 	defer cancel()
-	for _, name := range n.clusterMap.current().Members(placement.StateMember, placement.StateDraining) {
-		if name == n.name {
-			continue
-		}
-		b, err := n.peers.link(name).Call(ctx, rpc.KindNode, 0, []byte(n.name))
-		if err != nil {
-			continue // it has no majority either, or its binary does not know of the question
-		}
-		var was placement.NodeRecord
-		if json.Unmarshal(b, &was) == nil && !n.retireIfReplaced(&was) && was.Incarnation != "" && n.votesInMeta() {
-			if err := n.rejoinIfOut(uint64(metaStream)); err != nil {
-				n.opts.Logger.Debug("cluster: failed to determine whether this node is a member of the metadata group", "err", err)
+	names := without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name)
+	records := make(chan *placement.NodeRecord, len(names))
+	for _, name := range names {
+		n.wg.Go(func() {
+			record := &placement.NodeRecord{}
+			if b, err := n.peers.link(name).Call(ctx, rpc.KindNode, 0, []byte(n.name)); err != nil || json.Unmarshal(b, record) != nil {
+				record = nil // it has no quorum either, or runs a release without this request
 			}
-		}
-		return
+			records <- record
+		})
 	}
+	for range names {
+		if record := <-records; record != nil {
+			return record
+		}
+	}
+	return nil
 }
 
 // votesInMeta tells whether this node takes itself for more than one that is about to enter.
