@@ -3,8 +3,11 @@ package server
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"io"
 	"log/slog"
+	"net"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -64,6 +67,26 @@ func TestInfluxCredentials(t *testing.T) {
 	}
 	require.Contains(t, log.String(), "denied")
 	require.NotContains(t, log.String(), "s3cret")
+}
+
+func TestInvalidRequestLineIsNotLogged(t *testing.T) {
+	for _, line := range []string{"POST /write?p=s3cret", "POST /write?p=s3cret\x01 HTTP/1.1", "POST write?p=s3cret HTTP/1.1", "POST /write?p=my s3cret HTTP/1.1"} {
+		s, log := influxServer(t)
+		client, conn := net.Pipe()
+		var response []byte
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			_, _ = io.WriteString(client, line+"\r\nHost: a\r\n\r\n") // A failure shows in the response.
+			response, _ = io.ReadAll(client)
+		})
+		err := s.http.ServeConn(conn)
+		wg.Wait()
+		require.Error(t, err)
+		s.http.Logger.Printf("error when serving connection: %v", err) // as fasthttp.Server.Serve does
+		require.Contains(t, string(response), "400 Bad Request")
+		require.Contains(t, log.String(), "error when reading request headers")
+		require.NotContains(t, log.String()+string(response), "s3cret")
+	}
 }
 
 func TestInfluxStartupChecks(t *testing.T) {

@@ -117,11 +117,20 @@ func New(o *Options) (*Server, error) {
 	return s, nil
 }
 
-// quiet takes what fasthttp says of broken connections: of use only when looking for it.
+// quiet logs fasthttp's messages about broken connections at debug level.
 type quiet struct{ log *slog.Logger }
 
-// Printf implements fasthttp.Logger.
-func (q quiet) Printf(format string, args ...any) { q.log.Debug(fmt.Sprintf(format, args...)) }
+// Printf implements fasthttp.Logger. It cuts errors off at the first quotation mark. Even with
+// SecureErrorLogMessage, they quote an invalid request line, whose parameters can contain a password.
+func (q quiet) Printf(format string, args ...any) {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if err, ok := arg.(error); ok {
+			args[i], _, _ = strings.Cut(err.Error(), `"`)
+		}
+	}
+	q.log.Debug(fmt.Sprintf(format, args...))
+}
 
 // MountServices installs the handlers of the route table and makes the server ready. A service
 // receives only the requests that the table assigns to it. The caller must not modify services.

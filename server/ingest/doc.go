@@ -1,5 +1,5 @@
-// Package ingest receives samples over remote write 1.0 and 2.0, and implements the text formats for
-// import and export.
+// Package ingest receives samples over remote write 1.0 and 2.0, and through the write APIs of InfluxDB
+// and the Pushgateway. It also implements the text formats for import and export.
 //
 // A remote write body is decompressed into pooled memory and scanned in place. The columns of a
 // model.Batch are filled without allocating per series or sample. For 1.0, a series key references the
