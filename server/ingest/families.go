@@ -16,8 +16,12 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// metricMemoryPerByte is the memory that decoding takes per byte of a Metric message with empty buckets.
-const metricMemoryPerByte = 96
+// Decoding a Metric message of empty buckets or exemplars takes this much memory per byte, and is
+// charged as this much expansion per byte.
+const (
+	metricMemoryPerByte = 96
+	metricCostPerByte   = 16
+)
 
 // Field numbers of io.prometheus.client.MetricFamily.
 const (
@@ -127,6 +131,9 @@ func familyTypeName(typ dto.MetricType) string {
 
 func (p *familyParser) parseMetric(b []byte, typ dto.MetricType) error {
 	if err := p.out.budget.grow(&p.reserved, metricMemoryPerByte*int64(len(b))); err != nil {
+		return err
+	}
+	if err := p.out.budget.expand(costRecord + metricCostPerByte*int64(len(b))); err != nil {
 		return err
 	}
 	var m dto.Metric

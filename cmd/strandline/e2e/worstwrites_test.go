@@ -25,11 +25,13 @@ func worstWrites(t *testing.T) []worstInput {
 	for path, header := range map[string]map[string]string{
 		"/api/v1/write": protobuf, "/api/v1/otlp/v1/metrics": protobuf,
 		"/api/v1/import": nil, "/api/v1/import/prometheus": nil, "/write": nil, "/api/v2/write": nil,
+		"/metrics/job/a": nil, "/metrics/job@base64/YQ": nil,
+		"/api/v1/import/prometheus/metrics/job/a": nil, "/api/v1/import/prometheus/metrics/job@base64/YQ": nil,
 	} {
 		inputs = append(inputs, worstInput{name: path[1:] + " garbage", method: http.MethodPost, path: path, header: header,
 			body: bytes.Repeat([]byte{0xff}, 1<<16), status: http.StatusBadRequest})
 	}
-	return slices.Concat(inputs, worstRemoteWrites(), worstOTLP(t), worstTexts(t))
+	return slices.Concat(inputs, worstRemoteWrites(), worstOTLP(t), worstPushes(t), worstTexts(t))
 }
 
 func worstRemoteWrites() []worstInput {
@@ -87,6 +89,27 @@ func worstOTLP(t *testing.T) []worstInput {
 		input("many attributes in every point", request("a", gauge(joinIndexed(8, "{"+now+`,"attributes":[`+joinIndexed(2000, `{"key":"a@","value":{"stringValue":"x"}}`, ",")+"]}", ","))), 200),
 		input("long attribute in every bucket", request("a", `{"name":"h","histogram":{"aggregationTemporality":2,"dataPoints":[{`+now+
 			`,"attributes":[{"key":"a","value":{"stringValue":"`+long+`"}}],"bucketCounts":[`+joinIndexed(10_000, "0", ",")+`],"explicitBounds":[`+joinIndexed(10_000, "@", ",")+`]}]}}`), 413),
+	}
+}
+
+func worstPushes(t *testing.T) []worstInput {
+	header := map[string]string{"Content-Encoding": "gzip", "Content-Type": "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited"}
+	input := func(name, body string, status int) worstInput {
+		return worstInput{name: "push " + name, method: http.MethodPut, path: "/metrics/job/a", header: header, body: gzipText(t, body), status: status}
+	}
+	histograms := func(metrics string) string {
+		return string(protowire.AppendString(nil, protoFields("h", 1)+"\x18\x04"+metrics))
+	}
+	const n = 15 << 20
+	return []worstInput{
+		input("empty families", strings.Repeat("\x03\x0a\x01a", 1<<20), 200),
+		input("empty metrics", histograms(strings.Repeat(protoFields("", 4, 7), n/2)), 413),
+		input("empty labels", histograms(protoFields(strings.Repeat("\x0a\x00", 900_000), 4)), 413),
+		input("empty buckets", histograms(protoFields(strings.Repeat("\x1a\x00", n), 4, 7)), 413),
+		input("empty buckets within the limit", histograms(protoFields(strings.Repeat("\x1a\x00", 200_000), 4, 7)), 200),
+		input("empty exemplars", histograms(strings.Repeat(protoFields("\x62\x00"+strings.Repeat("\x82\x01\x00", 300_000), 4, 7), 30)), 413),
+		{name: "push many grouping labels", method: http.MethodPut, path: "/metrics/job/a" + joinIndexed(1500, "/a@/b", ""),
+			body: gzipText(t, strings.Repeat("a 1\nb 1\n", 100_000)), status: 413},
 	}
 }
 
