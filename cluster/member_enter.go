@@ -98,7 +98,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	}
 	layout := n.replicas.Layout()
 	if e.Shards < layout.Base || e.Shards > layout.Shards {
-		return nil, fmt.Errorf("%w: this cluster has %d shards, but node %s was started with %d; restart it with the cluster's shards setting and an empty data directory",
+		return nil, fmt.Errorf("%w: this cluster has %d shards, but node %s was started with %d; restart it with shards set to %[2]d and an empty data directory",
 			ErrIdentity, n.replicas.Len(), e.Name, e.Shards)
 	}
 	label := n.replicas.PairLabel()

@@ -70,6 +70,9 @@ func figures() []figure {
 			}
 			return 0
 		}},
+		{"strandline_shards", "Number of shards, including those on other nodes.", g, func(s *Stats) float64 { return float64(s.Split.Shards) }},
+		{"strandline_shards_target", "Number of shards after the split in progress. It equals strandline_shards if there is none.", g, func(s *Stats) float64 { return float64(s.Split.Target) }},
+		{"strandline_split_shared_bytes", "Size of this node's blocks that still contain series of another shard after a split, in bytes. A block counts once for each shard.", g, func(s *Stats) float64 { return float64(s.Split.SharedBytes) }},
 		{"strandline_feeds", "Number of open sample feeds.", g, func(s *Stats) float64 { return float64(s.Feeds) }},
 		{"strandline_log_fsyncs_total", "Total number of WAL fsyncs.", c, func(s *Stats) float64 { return float64(s.Log.Fsyncs) }},
 		{"strandline_log_fsync_seconds_total", "Total time spent in WAL fsyncs, in seconds.", c, func(s *Stats) float64 { return s.Log.SyncTime.Seconds() }},

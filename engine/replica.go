@@ -204,11 +204,7 @@ func (r *Replica) Wipe(ctx context.Context) error { return r.s.Wipe(ctx) }
 // Bytes returns the size of the replica on disk and in memory.
 func (r *Replica) Bytes() int64 {
 	s := r.s.Stats()
-	n := s.HeadBytes
-	for _, b := range s.BlockBytes {
-		n += b
-	}
-	return n
+	return localBytes(&s)
 }
 
 // Manifest returns the durable state. The caller must not modify the data it refers to.

@@ -43,7 +43,8 @@ type SplitStatus struct {
 	// equal Shards.
 	From   int `json:"from"`
 	Target int `json:"target"`
-	// Doubled is the target that completes the current doubling of the shards, or the next one.
+	// Doubled is the target that completes the current doubling of the shards, or the next one. It is at
+	// most 1024.
 	Doubled int `json:"doubled"`
 	// Next is the shard that splits next. It is meaningful only if Target is above Shards.
 	Next int `json:"next"`
@@ -93,7 +94,7 @@ func (db *DB) CancelSplit(ctx context.Context) error {
 // SplitStatus returns the progress of Split.
 func (db *DB) SplitStatus() SplitStatus {
 	l := db.layout()
-	st := SplitStatus{Shards: l.Shards, From: l.Shards, Target: l.Shards, Doubled: 2 * l.Round(), Next: l.Parent(l.Shards)}
+	st := SplitStatus{Shards: l.Shards, From: l.Shards, Target: l.Shards, Doubled: min(2*l.Round(), maxShards), Next: l.Parent(l.Shards)}
 	if plan := db.splitPlan(); plan.Target > l.Shards {
 		st.From, st.Target = plan.From, plan.Target
 		if err := db.splitErr.Load(); err != nil {
@@ -104,6 +105,21 @@ func (db *DB) SplitStatus() SplitStatus {
 		st.SharedBytes += s.SharedBytes()
 	}
 	return st
+}
+
+// ShardBytes returns the size of shard i on this node's disks and in memory, and its additional size in the
+// object-store tier. i must be less than the number of shards.
+func (db *DB) ShardBytes(i int) (local, tiered int64) {
+	s := db.shards()[i].Stats()
+	return localBytes(&s), s.Objects.Bytes
+}
+
+func localBytes(s *shard.Stats) int64 {
+	n := s.HeadBytes
+	for _, b := range s.BlockBytes {
+		n += b
+	}
+	return n
 }
 
 // SplitStatus is DB.SplitStatus.

@@ -32,6 +32,8 @@ type Stats struct {
 	RulesPending bool
 	// Tier describes the object-store tier.
 	Tier TierStatus
+	// Split describes the progress of DB.Split.
+	Split SplitStatus
 }
 
 // Stats returns a snapshot of the engine's statistics.
@@ -53,7 +55,7 @@ func (db *DB) Stats() Stats {
 		}
 		t.add(&x)
 	}
-	t.Tier = db.tier.status(&t)
+	t.Tier, t.Split = db.tier.status(&t), db.SplitStatus()
 	return t
 }
 

@@ -15,7 +15,7 @@ import (
 
 func newCluster() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Inspect and manage a cluster, and create its certificates"}
-	cmd.AddCommand(newClusterStatus(), newClusterHash(), newCerts(), newClusterRecover())
+	cmd.AddCommand(newClusterStatus(), newClusterHash(), newCerts(), newClusterRecover(), newClusterSplit())
 	cmd.AddCommand(newClusterChanges()...)
 	return cmd
 }
@@ -110,6 +110,7 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		}
 	}
 	writeRedundancy(w, &s)
+	writeSplitStatus(w, s.Split)
 	if s.Plan == nil {
 		return nil
 	}

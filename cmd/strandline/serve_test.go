@@ -234,8 +234,9 @@ func TestServeReloadsAccess(t *testing.T) {
 		}
 	}
 	status(200)
-	hangUp("tokens:\n- {name: ci, sha256: " + strings.Repeat("ab", 32) + ", role: admin}\nshards: 4\n")
-	if line := p.waitFor("restart"); !strings.Contains(line, "shards") {
+	hangUp("tokens:\n- {name: ci, sha256: " + strings.Repeat("ab", 32) + ", role: admin}\nshards: 16\nwarm-after: 1d\n")
+	p.waitFor("cluster split")
+	if line := p.waitFor("restart"); !strings.Contains(line, "warm-after") || strings.Contains(line, "shards") {
 		t.Errorf("got %s", line)
 	}
 	status(401)

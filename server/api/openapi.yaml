@@ -72,6 +72,7 @@ parameters:
   state: {type: string, description: Return only the targets in this state}
   stats: {type: string, description: "Include query statistics: true, or all for per-step statistics"}
   step: {$ref: "#/components/schemas/Duration", description: Time between evaluations}
+  target: {type: integer, description: "Number of shards after the split; at most status.doubled of the split plan"}
   time: {$ref: "#/components/schemas/Time", description: Evaluation time; defaults to the current time}
   timeout: {$ref: "#/components/schemas/Duration", description: Evaluation timeout}
   timestamp: {type: integer, description: "Timestamp for samples that have none, in Unix milliseconds"}

@@ -73,6 +73,8 @@ type Options struct {
 	Hashes func(context.Context) (any, error)
 	// Administer changes the cluster: what is to be done, and its parameters by name.
 	Administer func(ctx context.Context, what string, param func(name string) string) (any, error)
+	// Splitter splits shards. Nil: splits are disabled.
+	Splitter Splitter
 	// Backup makes a backup of all data under a name. Nil: it is turned off.
 	Backup func(ctx context.Context, name string) (any, error)
 	// Delete deletes samples durably, TryDelete tells what that would remove, and Purge frees the

@@ -272,6 +272,12 @@ func clusterRoutes() []Route {
 			action("plan!", ref("ClusterRecovery"))),
 		handle("POST", "/api/v1/admin/cluster/pause-healing", auth.Admin, (*API).administer, "Stop starting replica moves automatically", action("", empty)),
 		handle("POST", "/api/v1/admin/cluster/resume-healing", auth.Admin, (*API).administer, "Start replica moves automatically again", action("", empty)),
+		handle("GET POST", "/api/v1/admin/cluster/split-plan", auth.Admin, (*API).splitPlan, "Get the progress of a shard split and its remaining steps, or the plan for the next one. Also works on a standalone server",
+			action("", ref("SplitPlan"))),
+		handle("POST", "/api/v1/admin/cluster/split", auth.Admin, (*API).split, "Start splitting shards. Also works on a standalone server",
+			action("target!", empty)),
+		handle("POST", "/api/v1/admin/cluster/cancel-split", auth.Admin, (*API).cancelSplit, "Stop a split after the current shard. Also works on a standalone server",
+			action("", empty)),
 	}
 }
 

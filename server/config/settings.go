@@ -127,7 +127,7 @@ func storing() []Setting {
 		{Name: "series-idle-after", Type: "duration", Default: "15m", Help: "Time without a sample after which a series becomes inactive and is evicted from memory.", set: duration(func(c *Config) *time.Duration { return &c.SeriesIdleAfter }, false)},
 		{Name: "index-cache-bytes", Type: "size", Default: "32MiB", Help: "Size of the cache for recently read parts of block indexes.", set: size(func(c *Config) *int64 { return &c.IndexCacheBytes }, 1)},
 		{Name: "max-future", Type: "duration", Default: "0s", Help: "Maximum time by which a sample's timestamp may be ahead of the server's clock. 0 means no limit.", set: duration(func(c *Config) *time.Duration { return &c.MaxFuture }, true)},
-		{Name: "shards", Type: "int", Default: "8", Help: "Number of shards (hash partitions) in a new data directory. An existing directory keeps its number of shards.", set: count(func(c *Config) *int { return &c.Shards }, 1, 1024)},
+		{Name: "shards", Type: "int", Default: "8", Help: "Number of shards (hash partitions) in a new data directory. It has no effect on an existing directory; use `strandline cluster split` to add shards.", set: count(func(c *Config) *int { return &c.Shards }, 1, 1024)},
 		{Name: "scrub-rate", Type: "size", Default: "1MiB", Help: "Rate, in bytes per second, at which blocks are read in the background to detect corruption. A cluster reads the same amount again to compare replicas. 0 disables scrubbing.", set: size(func(c *Config) *int64 { return &c.ScrubRate }, 0)},
 		{Name: "min-free-bytes", Type: "size", Default: "256MiB", Help: "Free disk space below which writes are rejected. 0 disables the check.", set: size(func(c *Config) *int64 { return &c.MinFreeBytes }, 0)},
 	}

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -57,7 +58,11 @@ func (in *instance) reload() error {
 	}
 	env.reloads.succeeded(env.cfg.InForce(next.Config))
 	env.log.Info("config reloaded")
-	if names := env.cfg.NeedRestart(next.Config); len(names) > 0 {
+	if in.services != nil {
+		in.services.store.checkShardsSetting(env.log, next.Shards)
+	}
+	hasNoEffect := func(name string) bool { return name == "shards" } // even after a restart
+	if names := slices.DeleteFunc(env.cfg.NeedRestart(next.Config), hasNoEffect); len(names) > 0 {
 		env.log.Warn("some changed settings require a restart", "keys", names)
 	}
 	return nil

@@ -131,6 +131,11 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 		"POST /api/v1/admin/cluster/pause-healing", "POST /api/v1/admin/cluster/resume-healing"} {
 		c.check(node, request, "", 200)
 	}
+	for _, server := range []*fixture{f, node} {
+		c.check(server, "GET /api/v1/admin/cluster/split-plan", "", 200)
+		c.check(server, "POST /api/v1/admin/cluster/split?target=1000", "", 400)
+		c.check(server, "POST /api/v1/admin/cluster/cancel-split", "", 200)
+	}
 
 	for name, s := range c.doc.Components.Schemas {
 		require.NotEmpty(t, s, "responseSchemas has no type for %s", name)

@@ -50,6 +50,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		}
 	}()
 
+	store.checkShardsSetting(env.log, c.Shards)
 	reader := store.reader()
 	if c.ReplicaLabel != "" {
 		pairs := query.NewPairReader(reader, c.ReplicaLabel)
@@ -132,7 +133,7 @@ func responseSchemas() map[string]any {
 	all := map[string]any{
 		"Backup": engine.Backup{}, "Capacity": engine.Capacity{}, "CorruptBlocks": []engine.Remains{},
 		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ClusterRecovery": cluster.QuorumRecovery{}, "ShardHashes": []cluster.Hash{},
-		"ManualPages": []manualPage{},
+		"ManualPages": []manualPage{}, "SplitPlan": SplitPlan{},
 	}
 	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), alertmanager.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {
 		maps.Copy(all, more)

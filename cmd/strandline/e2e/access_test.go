@@ -165,6 +165,9 @@ func (g *guarded) roles(t *testing.T) {
 		{"DELETE /api/v1/dashboards/x", " admin", 403},
 		{"GET /api/v1/admin/cluster/hash", " admin", 403},
 		{"GET /api/v1/admin/cluster/plan", " admin", 403},
+		{"GET /api/v1/admin/cluster/split-plan", " admin", 403},
+		{"POST /api/v1/admin/cluster/split", " admin", 403},
+		{"POST /api/v1/admin/cluster/cancel-split", " admin", 403},
 		{"GET /debug/pprof/", " admin", 403},
 		{"GET /debug/pprof/cmdline", " admin", 403},
 	} {

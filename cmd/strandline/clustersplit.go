@@ -1,0 +1,236 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/strandline-db/strandline/cmd/strandline/app"
+	"github.com/strandline-db/strandline/engine"
+)
+
+var (
+	errSplitCanceled = errors.New("the split was canceled")
+	errSplitTarget   = errors.New("invalid --target")
+)
+
+const (
+	splitPollInterval = 250 * time.Millisecond
+	splitPollTimeout  = 15 * time.Second
+	// splitRetryLimit is how long the command waits for a server that is down or unavailable.
+	splitRetryLimit = 10 * time.Minute
+)
+
+// splitCommand is `strandline cluster split`.
+type splitCommand struct {
+	changeCommand
+	dryRun, cancel bool
+	target         int
+}
+
+func newClusterSplit() *cobra.Command {
+	c := &splitCommand{}
+	cmd := &cobra.Command{
+		Use: "split", Short: "Double the number of shards of a running cluster or standalone server",
+		Long: `Show the plan for doubling the number of shards, run it after confirmation, and follow its progress.
+Reads and writes continue. A split cannot be undone.
+
+The servers run the split, so it continues if you interrupt this command or a node restarts.
+If a split is already in progress, the command follows it instead of starting another.`,
+		Example: `  strandline cluster split --dry-run
+  strandline cluster split --target 16 --yes`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd) },
+	}
+	c.clusterFlags(cmd)
+	fl := cmd.Flags()
+	fl.BoolVar(&c.yes, "yes", false, "skip the confirmation prompt")
+	fl.BoolVar(&c.dryRun, "dry-run", false, "show the plan or the current progress, and change nothing")
+	fl.BoolVar(&c.cancel, "cancel", false, "stop the split after the current shard; completed splits are kept")
+	fl.IntVar(&c.target, "target", 0, "number of shards after the split, which makes the command safe to repeat in scripts (default: complete the next doubling)")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "dry-run")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "target")
+	return cmd
+}
+
+func (c *splitCommand) run(cmd *cobra.Command) error {
+	if c.format != "table" && c.format != "json" {
+		return fmt.Errorf("%w, got %q", errFormat, c.format)
+	}
+	ctx := cmd.Context()
+	p, response, err := c.fetchPlan(ctx)
+	if err != nil {
+		return err
+	}
+	if c.format == "json" {
+		if err := writeJSON(cmd.OutOrStdout(), response); err != nil {
+			return err
+		}
+		cmd.SetOut(cmd.ErrOrStderr()) // standard output has only the plan
+	}
+	w, status := cmd.OutOrStdout(), p.Status
+	if c.cancel {
+		return c.cancelSplit(ctx, w, status)
+	}
+	target := status.Doubled
+	if status.Target > status.Shards {
+		target = status.Target
+	}
+	if cmd.Flags().Changed("target") {
+		target = c.target
+	}
+	switch {
+	case status.Target > status.Shards && target != status.Target:
+		return fmt.Errorf("%w: a split to %d shards is in progress; wait for it, or stop it with --cancel", errSplitTarget, status.Target)
+	case status.Target > status.Shards && c.dryRun:
+		_, err = fmt.Fprintln(w, splitProgress(status))
+		return err
+	case status.Target > status.Shards:
+		fmt.Fprintln(w, "A split is already in progress.")
+		return c.follow(ctx, w, p, target)
+	case target < status.Shards || target > status.Doubled:
+		return fmt.Errorf("%w: %d is not between the current %d shards and %d", errSplitTarget, target, status.Shards, status.Doubled)
+	case target == status.Shards:
+		_, err = fmt.Fprintf(w, "There are already %d shards; nothing to split.\n", target)
+		return err
+	}
+	if err := writeSplitPlan(w, status, p.Splits[:min(len(p.Splits), target-status.Shards)]); err != nil || c.dryRun {
+		return err
+	}
+	if err := c.confirm(cmd, "\nThis will split the shards permanently."); err != nil {
+		return err
+	}
+	if _, err := c.ask(ctx, adminPath+"split", url.Values{"target": {strconv.Itoa(target)}}); err != nil {
+		return err
+	}
+	fmt.Fprintln(w, "\nThe split has started. It continues if you interrupt this command.")
+	return c.follow(ctx, w, p, target)
+}
+
+// fetchPlan also returns the response if the server reported an error.
+func (c *splitCommand) fetchPlan(ctx context.Context) (*app.SplitPlan, *answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, splitPollTimeout)
+	defer cancel()
+	response, err := c.ask(ctx, adminPath+"split-plan", nil)
+	if err != nil {
+		return nil, response, err
+	}
+	p := &app.SplitPlan{}
+	return p, response, json.Unmarshal(response.Data, p)
+}
+
+func (c *splitCommand) cancelSplit(ctx context.Context, w io.Writer, status engine.SplitStatus) error {
+	if status.Target <= status.Shards {
+		_, err := fmt.Fprintf(w, "No split is in progress; there are %d shards.\n", status.Shards)
+		return err
+	}
+	if _, err := c.ask(ctx, adminPath+"cancel-split", nil); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(w, "The split stops after the current shard. Completed splits are kept; run `strandline cluster split` to continue.")
+	return err
+}
+
+// follow prints each change of the progress until there are target shards. It retries while the server is
+// down or unavailable.
+func (c *splitCommand) follow(ctx context.Context, w io.Writer, plan *app.SplitPlan, target int) error {
+	for printed, reached := "", time.Now(); ; {
+		p, response, err := c.fetchPlan(ctx)
+		var line string
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("the split continues; run the command again with --target %d to follow it: %w", target, ctx.Err())
+		case err == nil && p.Status.Shards >= target:
+			return writeSplitDone(w, p.Status.Shards, len(plan.Splits) > 0 && len(plan.Splits[0].Nodes) > 0)
+		case err == nil && p.Status.Target < target:
+			return fmt.Errorf("%w at %d of %d shards", errSplitCanceled, p.Status.Shards, target)
+		case err == nil:
+			line, reached = splitProgress(p.Status), time.Now()
+		case isTemporary(response) && time.Since(reached) < splitRetryLimit:
+			line, _, _ = strings.Cut("waiting for the server: "+err.Error(), " (request ") // the ID differs each time
+		default:
+			return fmt.Errorf("cannot follow the split; run the command again with --target %d: %w", target, err)
+		}
+		if line != printed {
+			fmt.Fprintln(w, line)
+			printed = line
+		}
+		select {
+		case <-time.After(splitPollInterval):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// isTemporary reports whether a failed request may succeed later. response is nil if it did not come from
+// the API, for example because the server is down or a proxy returned an error page.
+func isTemporary(response *answer) bool {
+	return response == nil || response.ErrorType == "unavailable" || response.ErrorType == "timeout"
+}
+
+// splitProgress describes a split that is in progress.
+func splitProgress(s engine.SplitStatus) string {
+	text := fmt.Sprintf("splitting %d shards into %d: %d of %d done, next is shard %d", s.From, s.Target, s.Shards-s.From, s.Target-s.From, s.Next)
+	if s.Error != "" {
+		text += "; retrying after an error: " + s.Error
+	}
+	return text
+}
+
+func writeSplitPlan(w io.Writer, status engine.SplitStatus, splits []app.ShardSplit) error {
+	fmt.Fprintf(w, "Split %d shards into %d:\n\n", status.Shards, status.Shards+len(splits))
+	var largest, tiered int64
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "SHARD\tBECOMES\tSIZE\tNODES")
+	for _, s := range splits {
+		fmt.Fprintf(t, "%d\t%[1]d and %d\t% .1f\t%s\n", s.Shard, s.NewShard, decor.SizeB1024(s.Bytes), cmp.Or(strings.Join(s.Nodes, " "), "this server"))
+		largest, tiered = max(largest, s.Bytes), tiered+s.TierBytes
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, `
+- Shards split one at a time. Reads and writes continue, but writes wait briefly during each split.
+- A split cannot be undone. Afterwards, versions without feature level %d cannot open the data.
+- Both halves share their blocks until compaction has rewritten them in the background. This temporarily
+  requires up to % .1f more disk space per server.
+`, engine.LevelSplits, decor.SizeB1024(largest/2))
+	if tiered > 0 {
+		fmt.Fprintf(w, "- % .1f in the object-store tier will be downloaded and rewritten in the background.\n", decor.SizeB1024(tiered))
+	}
+	if len(splits) > 0 && len(splits[0].Nodes) > 0 {
+		fmt.Fprintln(w, "- No data moves between nodes. Run `strandline cluster rebalance` afterwards to spread the new shards.")
+	}
+	return nil
+}
+
+func writeSplitDone(w io.Writer, shards int, clustered bool) error {
+	text := fmt.Sprintf("The split is complete: there are %d shards. Compaction separates their blocks in the background.\n", shards)
+	if clustered {
+		text += "Run `strandline cluster rebalance` to spread the new shards.\n"
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// writeSplitStatus is the part of `cluster status` about splits. Older servers report no status.
+func writeSplitStatus(w io.Writer, s *engine.SplitStatus) {
+	switch {
+	case s == nil:
+	case s.Target > s.Shards:
+		fmt.Fprintf(w, "\n%s\n", splitProgress(*s))
+	case s.SharedBytes > 0:
+		fmt.Fprintf(w, "\ncompaction is separating % .1f of blocks that shards share after a split; no action is required\n", decor.SizeB1024(s.SharedBytes))
+	}
+}
