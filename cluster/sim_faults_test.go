@@ -309,6 +309,10 @@ func (s *sim) equal() error {
 	var first []Hash
 	for _, name := range s.names() {
 		r := s.run(name)
+		if split := r.db.SplitStatus(); split.Target > split.Shards {
+			s.paceSplits()
+			return fmt.Errorf("%w: %s is still splitting: %+v", errApart, name, split)
+		}
 		if !r.node.whole() {
 			return fmt.Errorf("%w: %s is not a member of every group again", errApart, name)
 		}
@@ -322,6 +326,9 @@ func (s *sim) equal() error {
 		}
 		if first == nil {
 			first = hs
+		}
+		if len(hs) != len(first) {
+			return fmt.Errorf("%w: n1 has the shards %v, and %s has %v", errApart, first, name, hs)
 		}
 		for i, h := range hs {
 			if h.Index != first[i].Index {
@@ -390,6 +397,9 @@ func simulate(t *testing.T, seed uint64) *sim {
 	for i, c := range s.corrections {
 		clients.Go(func() { s.correct(c, rand.New(rand.NewPCG(seed, uint64(30+i)))) })
 	}
+	if seed >= simSplitSeeds {
+		clients.Go(func() { s.split(rand.New(rand.NewPCG(seed, 50))) })
+	}
 	s.schedule()
 	cancel()
 	clients.Wait()
@@ -399,6 +409,7 @@ func simulate(t *testing.T, seed uint64) *sim {
 	}
 	synctest.Wait()
 	s.judge()
+	s.counts["splits"] = s.run("n1").node.replicas.Len() - simShards
 	if res := porcupine.CheckOperationsTimeout(registerModel, s.history.ops, 0); res != porcupine.Ok {
 		t.Errorf("the register's history of %d operations is %s", len(s.history.ops), res)
 	}

@@ -34,12 +34,13 @@ var (
 )
 
 const (
-	simShards  = 2
-	simSegment = 16 << 10
-	simFaults  = 5                // a seed
-	simResume  = 30 * time.Second // from the end of the faults to a write at every node, at most
-	simSettle  = 60 * time.Second // and to equal replicas
-	simPatient = 2 * time.Second  // of a client
+	simShards     = 2
+	simSplitSeeds = 1 << 30 // seeds from here on also split shards, which TestReplay cannot replay
+	simSegment    = 16 << 10
+	simFaults     = 5                // a seed
+	simResume     = 30 * time.Second // from the end of the faults to a write at every node, at most
+	simSettle     = 60 * time.Second // and to equal replicas
+	simPatient    = 2 * time.Second  // of a client
 )
 
 // sim is three nodes on virtual time, over a network and disks that fail by a seed.
@@ -78,6 +79,7 @@ type sim struct {
 
 // simRun is one life of a node.
 type simRun struct {
+	clock  *clock.Manual // of the engine
 	proc   *simProc
 	db     *engine.DB
 	node   *Node
@@ -145,7 +147,7 @@ func (s *sim) names() []string { return slices.Sorted(maps.Keys(s.peers)) }
 
 // start begins a life of a node.
 func (s *sim) start(name string) {
-	r := &simRun{opened: make(chan struct{}), proc: &simProc{n: s.net, addr: s.peers[name]}}
+	r := &simRun{clock: clock.NewManual(time.Now()), opened: make(chan struct{}), proc: &simProc{n: s.net, addr: s.peers[name]}}
 	r.rng.Rand = rand.New(rand.NewPCG(s.rng.Uint64(), 4))
 	r.slow.Store(int64(time.Millisecond))
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -165,7 +167,7 @@ func (s *sim) start(name string) {
 	s.wg.Go(func() {
 		defer close(r.opened)
 		db, err := engine.Open(o.Dir, &engine.Options{
-			Shards: simShards, Retention: -1, MinFreeBytes: -1, SegmentBytes: simSegment, Logger: o.Logger, FS: o.FS, Clock: clock.NewManual(time.Now()),
+			Shards: simShards, Retention: -1, MinFreeBytes: -1, SegmentBytes: simSegment, Logger: o.Logger, FS: o.FS, Clock: r.clock,
 			OnFailure: func(err error) {
 				if !r.ghost.Load() && !errors.Is(err, errStalled) {
 					s.t.Errorf("%s failed: %v", name, err)
@@ -304,6 +306,27 @@ func (s *sim) client(rng *rand.Rand) {
 			s.sleep(time.Duration(50*(try+1)) * time.Millisecond)
 		}
 		s.sleep(time.Duration(rng.IntN(200)) * time.Millisecond)
+	}
+}
+
+// split requests one more shard from time to time. It also advances the engines' clocks, which pace the splits.
+func (s *sim) split(rng *rand.Rand) {
+	for s.ctx.Err() == nil {
+		s.sleep(time.Duration(rng.IntN(400)) * time.Millisecond)
+		s.paceSplits()
+		if r := s.anyUp(rng); r != nil && rng.IntN(6) == 0 {
+			ctx, cancel := context.WithTimeout(r.ctx, simPatient)
+			_ = r.db.Split(ctx, r.db.SplitStatus().Shards+1) // it fails during some faults
+			cancel()
+		}
+	}
+}
+
+func (s *sim) paceSplits() {
+	for _, name := range s.names() {
+		if r := s.run(name); r != nil {
+			r.clock.Advance(200 * time.Millisecond)
+		}
 	}
 }
 

@@ -24,7 +24,11 @@ func TestSimulation(t *testing.T) {
 		seeds = simFound()
 	}
 	for seed := *simFirst; seed < *simFirst+*simSeeds; seed++ {
-		seeds = append(seeds, seed)
+		if seed%5 == 4 && seed < simSplitSeeds {
+			seeds = append(seeds, simSplitSeeds+seed)
+		} else {
+			seeds = append(seeds, seed)
+		}
 	}
 	for _, seed := range seeds {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) {

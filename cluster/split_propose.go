@@ -127,12 +127,11 @@ func (n *Node) recordShard(m *placement.Map, shard int) error {
 	if g == nil || !g.leads() {
 		return errNotLeader
 	}
-	var record placement.ShardRecord
-	for _, s := range g.voters() {
-		if name := string(s.Address); m.Nodes[name].State != placement.StateRemoved {
-			record.Replicas = append(record.Replicas, name)
-		}
+	record := placement.ShardRecord{Replicas: slices.Clone(m.Shards[shard].Replicas)} // one of them may have no vote yet
+	for _, s := range g.voters() { // a concurrent move may have changed the parent
+		record.Replicas = append(record.Replicas, string(s.Address))
 	}
+	record.Replicas = slices.DeleteFunc(record.Replicas, func(name string) bool { return m.Nodes[name].State == placement.StateRemoved })
 	slices.Sort(record.Replicas)
 	record.Replicas = slices.Compact(record.Replicas)
 	return n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.ShardKey(shard), 0, &record) })
