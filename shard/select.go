@@ -324,13 +324,13 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 	if sel.hidesSeries() {
 		visible = model.TimeRange{MinT: 0, MaxT: -1}
 	}
-	scan := b.r.WithContext(ctx).CachedScan()
+	scan, shared := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit()
 	for _, ord := range ords {
 		within, err := scan.SeekWithin(ord, visible.MinT, visible.MaxT)
 		if err != nil {
 			return err
 		}
-		if !within && !anyChunk(scan.Chunks, lo, hi) {
+		if !within && !anyChunk(scan.Chunks, lo, hi) || shared && !sel.partition.has(scan.Key) {
 			continue
 		}
 		x := f.get(scan.Key)
