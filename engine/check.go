@@ -20,7 +20,7 @@ import (
 // treated as a cluster node's and is not replayed; the function itself is not called. Check returns
 // an error only if it could not run, for example because a server is using the directory.
 func Check(dir string, o *Options, report func(path string, err error)) (err error) {
-	db := &DB{dir: dir}
+	db := newDB(dir)
 	if o != nil {
 		db.opts = *o
 	}

@@ -64,6 +64,7 @@ type DB struct {
 	failure      atomic.Pointer[error]
 	level        atomic.Int32              // of the folder; see LevelFirst
 	formatting   chanMutex                 // held to change FORMAT
+	filesClosed  bool                      // guarded by formatting
 	splitting    chanMutex                 // held while this node proposes a split
 	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
@@ -414,6 +415,9 @@ func (db *DB) Close() error {
 }
 
 func (db *DB) closeFiles() error {
+	db.formatting.lock() // a request of another node may be adding a shard
+	db.filesClosed = true
+	db.formatting.unlock()
 	var errs []error
 	if db.log != nil {
 		errs = append(errs, db.log.Close())

@@ -51,6 +51,9 @@ func (db *DB) grow(count int) error {
 	db.formatting.lock()
 	defer db.formatting.unlock()
 	list := db.shards()
+	if db.filesClosed {
+		return model.ErrClosed
+	}
 	if count <= len(list) {
 		return nil
 	}

@@ -57,17 +57,19 @@ func (db *DB) whole() *part {
 
 // readAll calls read with all shards, and repeats it if a split interferes.
 func readAll[T any](ctx context.Context, db *DB, read func(*part) (T, error)) (T, error) {
-	for settled := 0; ; {
+	for awaited := 0; ; {
 		p := db.whole()
 		out, err := read(p)
-		if !errors.Is(err, ErrSplit) && !errors.Is(err, ErrNotSplit) || ctx.Err() != nil || len(p.shards) == settled {
+		switch {
+		case ctx.Err() != nil:
+			return out, err
+		case errors.Is(err, ErrNotSplit) && len(p.shards) > awaited:
+			db.applying.Lock() // waits for the split
+			awaited = len(p.shards)
+			db.applying.Unlock()
+		case !errors.Is(err, ErrSplit):
 			return out, err
 		}
-		db.applying.Lock() // waits for the split
-		if errors.Is(err, ErrNotSplit) {
-			settled = len(p.shards)
-		}
-		db.applying.Unlock()
 	}
 }
 

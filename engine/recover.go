@@ -42,7 +42,7 @@ const recoveringName = "RECOVERING"
 //
 // If Recover is interrupted, the directory cannot be opened until Recover is run again.
 func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding) bool) (found []Finding, err error) {
-	db := &DB{dir: dir}
+	db := newDB(dir)
 	if o != nil {
 		db.opts = *o
 	}
