@@ -77,6 +77,9 @@ func (c *clusterMap) holders(id uint64) []string {
 	if id == uint64(metaStream) {
 		return m.Members(placement.StateMember, placement.StateDraining)
 	}
+	if id >= uint64(len(m.Shards)) { // another node knows of a later split
+		return nil
+	}
 	return m.Shards[id].Replicas
 }
 

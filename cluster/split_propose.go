@@ -128,7 +128,7 @@ func (n *Node) recordShard(m *placement.Map, shard int) error {
 		return errNotLeader
 	}
 	record := placement.ShardRecord{Replicas: slices.Clone(m.Shards[shard].Replicas)} // one of them may have no vote yet
-	for _, s := range g.voters() { // a concurrent move may have changed the parent
+	for _, s := range g.voters() {                                                    // a concurrent move may have changed the parent
 		record.Replicas = append(record.Replicas, string(s.Address))
 	}
 	record.Replicas = slices.DeleteFunc(record.Replicas, func(name string) bool { return m.Nodes[name].State == placement.StateRemoved })

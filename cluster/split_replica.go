@@ -153,10 +153,10 @@ func (n *Node) missingChildren(shard int) (missing []int) {
 // awaitSplit waits briefly while the latest split is under way on this node, so that a read need not fail
 // when all replicas apply it at the same time.
 func (n *Node) awaitSplit(ctx context.Context) {
-	for n.splitting.Load() > 0 || time.Since(n.clusterMap.grewAt()) < splitWait {
+	for start := time.Now(); n.splitting.Load() > 0 || time.Since(n.clusterMap.grewAt()) < splitWait; {
 		l := n.replicas.Layout()
 		child := l.Shards - 1
-		if child < l.Base || !n.awaitsFork(child) && n.splitting.Load() == 0 {
+		if child < l.Base || !n.awaitsFork(child) && n.splitting.Load() == 0 || time.Since(start) > n.opts.CommitTimeout/2 {
 			return
 		}
 		select {

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,10 +15,16 @@ const MaxShards = 1024
 // RecordedShards returns the number of shards that the records prove to exist.
 func RecordedShards(records []model.Record) (shards int) {
 	for i := range records {
+		shard := -1
 		if number, ok := strings.CutPrefix(records[i].Key, shardPrefix); ok {
-			if n, err := strconv.Atoi(number); err == nil && n < MaxShards {
-				shards = max(shards, n+1)
+			if n, err := strconv.Atoi(number); err == nil {
+				shard = n
 			}
+		} else if x := (Move{}); strings.HasPrefix(records[i].Key, movePrefix) && json.Unmarshal(records[i].Value, &x) == nil {
+			shard = x.Shard // it may have no record yet
+		}
+		if shard < MaxShards {
+			shards = max(shards, shard+1)
 		}
 	}
 	return shards
