@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -24,8 +25,9 @@ func Warnings(c *config.Config) []string {
 }
 
 // newScraper returns a scraper that has no jobs until services.apply sets them.
-func newScraper(env *environment, front *frontend, store *storage) *scraper.Scraper {
-	o := scraper.Options{Appender: front.ingest, Node: env.cfg.ClusterNode, UserAgent: "Strandline/" + env.version, Logger: env.log, Registerer: env.reg}
+func newScraper(env *environment, front *frontend, store *storage, q *query.Engine) *scraper.Scraper {
+	o := scraper.Options{Appender: front.ingest, Storage: q.Queryable(), Node: env.cfg.ClusterNode,
+		UserAgent: "Strandline/" + env.version, Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{store.cluster}
 	}

@@ -65,7 +65,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		store.cluster.Work(s.query.Fragment)
 	}
 
-	s.scraper = newScraper(env, front, store)
+	s.scraper = newScraper(env, front, store, s.query)
 	o := apiOptions(env, store, s.scraper)
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err

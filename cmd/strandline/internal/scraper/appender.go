@@ -14,12 +14,13 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// scrapeBatch is the result of one scrape. Until seriesTable.resolve sets the keys of its entries,
-// there is one entry for each element of samples.
+// scrapeBatch is the result of one scrape. Until seriesTable.resolve has run, Series has one entry for
+// each element of samples.
 type scrapeBatch struct {
 	model.Batch
 	samples []sample
 	time    int64     // of the scrape, in milliseconds
+	keys    []byte    // memory of the keys
 	listed  []*series // scratch space of seriesTable.resolve
 }
 
@@ -32,7 +33,15 @@ type sample struct {
 func (b *scrapeBatch) reset() {
 	b.Batch.Reset()
 	clear(b.samples)
-	b.samples = b.samples[:0]
+	b.samples, b.keys = b.samples[:0], b.keys[:0]
+}
+
+// key encodes labels without allocating. Keys are not cached between scrapes, because that would add
+// a fifth to the server's memory and save little CPU time.
+func (b *scrapeBatch) key(ls labels.Labels) []byte {
+	start := len(b.keys)
+	b.keys = model.AppendKey(b.keys, ls)
+	return b.keys[start:len(b.keys):len(b.keys)]
 }
 
 // appender collects one scrape. It implements storage.AppenderV2.
@@ -40,7 +49,7 @@ type appender struct {
 	scraper *Scraper
 	term    *term // in which the scrape began; nil if this node was not scraping
 	target  *scrape.Target
-	batch   *scrapeBatch // nil until the response has arrived
+	batch   *scrapeBatch // nil until the response has arrived; holds one of the scraper's slots
 }
 
 // AppenderV2 implements storage.AppendableV2. The scrape package calls it before it sends a request.
@@ -57,17 +66,18 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, _, t int64, v f
 		return 0, nil
 	}
 	if a.batch == nil {
+		a.scraper.slots <- struct{}{}
 		a.batch = a.scraper.batches.Get().(*scrapeBatch)
 	}
 	b := a.batch
-	entry := model.BatchSeries{From: len(b.T), HFrom: len(b.Hist), EFrom: len(b.Exemplars)}
+	entry := model.BatchSeries{Key: b.key(ls), From: len(b.T), HFrom: len(b.Hist), EFrom: len(b.Exemplars)}
 	if h != nil || fh != nil {
 		b.Hist = append(b.Hist, model.HistogramSample{T: t, H: h, FH: fh})
 	} else {
 		b.T, b.V = append(b.T, t), append(b.V, v)
 	}
 	for _, e := range o.Exemplars {
-		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: model.AppendKey(nil, e.Labels)})
+		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: b.key(e.Labels)})
 	}
 	entry.To, entry.HTo, entry.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
 	b.Series = append(b.Series, entry)
@@ -103,6 +113,7 @@ func (a *appender) Rollback() error {
 		a.batch.reset()
 		a.scraper.batches.Put(a.batch)
 		a.batch = nil
+		<-a.scraper.slots
 	}
 	return nil
 }

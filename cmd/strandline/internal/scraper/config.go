@@ -1,6 +1,7 @@
 package scraper
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,12 +70,8 @@ func Load(s Sources) (*Config, error) {
 	}
 	for _, name := range c.jobNames() {
 		job := c.jobs[name]
-		if job.BodySizeLimit == 0 {
-			job.BodySizeLimit = units.Base2Bytes(s.MaxBodyBytes)
-		}
-		if job.SampleLimit == 0 {
-			job.SampleLimit = uint(max(1, int64(max(job.BodySizeLimit, units.Base2Bytes(s.MaxBodyBytes)))/bytesPerSample))
-		}
+		job.BodySizeLimit = cmp.Or(job.BodySizeLimit, units.Base2Bytes(s.MaxBodyBytes))
+		job.SampleLimit = cmp.Or(job.SampleLimit, uint(max(int64(job.BodySizeLimit), s.MaxBodyBytes, bytesPerSample)/bytesPerSample))
 		if job.ScrapeFailureLogFile != "" {
 			c.warnf("job %q: scrape_failure_log_file is not supported and is ignored; set log-level to debug to log failed scrapes", name)
 			job.ScrapeFailureLogFile = ""
@@ -237,6 +234,9 @@ func (c *Config) addStaticJob(addresses []string) error {
 // checkJob finds the errors that the scrape and discovery managers would only log after they have
 // replaced the previous configuration.
 func (c *Config) checkJob(job *config.ScrapeConfig, clustered bool) error {
+	if job.BodySizeLimit < 0 {
+		return errors.New("body_size_limit must not be negative")
+	}
 	if _, err := commonconfig.NewClientFromConfig(job.HTTPClientConfig, job.JobName); err != nil {
 		return err
 	}

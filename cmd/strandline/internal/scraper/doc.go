@@ -5,7 +5,7 @@
 //
 //   - Loading of the configuration, with an error or a warning for everything unsupported (config.go).
 //   - The conversion of each scrape to one model.Batch (appender.go).
-//   - Stale markers (series.go, term.go). The scrape package writes markers speculatively and relies
+//   - Stale markers (series.go, term.go, inherit.go). The scrape package writes markers speculatively and relies
 //     on the storage to reject those that are out of order. Strandline accepts out-of-order samples,
 //     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
 //   - The assignment of targets in a cluster (scraper.go). Every node runs discovery, and the leader

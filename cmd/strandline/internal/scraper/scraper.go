@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/scrape"
+	"github.com/prometheus/prometheus/storage"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/ingest"
@@ -25,6 +27,9 @@ const (
 	reactionTime = 100 * time.Millisecond
 	// closeWait limits how long Close waits for targets that do not respond.
 	closeWait = time.Second
+	// minSlots is the minimum number of scrapes that can be parsed and written concurrently. It exceeds
+	// the number of processors because most of them wait for the same fsync.
+	minSlots = 16
 )
 
 // Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
@@ -40,8 +45,9 @@ type Cluster interface {
 // Options configure a Scraper. Only Appender is required.
 type Options struct {
 	Appender   ingest.Appender
-	Cluster    Cluster // nil in standalone mode
-	Node       string  // name of this node in the cluster
+	Storage    storage.Queryable // to find the series of a target that went down before this node took over
+	Cluster    Cluster           // nil in standalone mode
+	Node       string            // name of this node in the cluster
 	UserAgent  string
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -54,6 +60,7 @@ type Scraper struct {
 	term          atomic.Pointer[term] // nil while this node does not scrape
 	metrics       metrics
 	batches       sync.Pool
+	slots         chan struct{} // limits the batches in use, so that slow writes cannot exhaust the memory
 	seed          maphash.Seed
 	writeWarnings rate.Sometimes
 
@@ -76,6 +83,7 @@ func New(o Options) *Scraper {
 	o.Logger = slog.New(redactingHandler{o.Logger.Handler()})
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{})
+	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
 		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})
@@ -203,12 +211,14 @@ func (s *Scraper) setLeading(leads bool) (changed bool) {
 	case leads == (current != nil):
 		return false
 	case leads:
-		s.term.Store(startTerm(s))
+		t := newTerm(s)
+		t.watcher.Go(t.watchRemovals)
+		s.term.Store(t)
 		s.o.Logger.Info("started scraping on this node")
 	default:
 		s.term.Store(nil)
 		current.cancel()
-		<-current.done
+		current.watcher.Wait()
 		s.o.Logger.Info("stopped scraping on this node")
 	}
 	return true

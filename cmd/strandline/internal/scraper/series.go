@@ -2,7 +2,6 @@ package scraper
 
 import (
 	"math"
-	"unsafe"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -25,16 +24,12 @@ func trackTimestampsRule() *relabel.Config {
 // series is a series that was in the last scrape of some target.
 type series struct {
 	labels    labels.Labels // shares its memory with the scrape cache
-	key       string
-	scrape    uint32 // ID of the last scrape that had the series; that scrape's target owns it
-	index     int32  // in the owner's seriesList
-	exemplars uint32 // fingerprint of the last exemplars written
-	tracked   bool   // gets a stale marker when it disappears
-	removed   bool   // from the table
+	scrape    uint32        // ID of the last scrape that had the series; that scrape's target owns it
+	index     int32         // in the owner's seriesList
+	exemplars uint32        // fingerprint of the last exemplars written
+	tracked   bool          // gets a stale marker when it disappears
+	removed   bool          // from the table
 }
-
-// keyBytes returns the key without copying it. The write path never modifies a key.
-func (s *series) keyBytes() []byte { return unsafe.Slice(unsafe.StringData(s.key), len(s.key)) }
 
 // seriesList has the series of one target.
 type seriesList struct {
@@ -47,17 +42,15 @@ type seriesList struct {
 // seriesTable has the series of all targets. It is shared because a series can move between targets,
 // for example when a reload changes a target's URL. It is not safe for concurrent use.
 type seriesTable struct {
-	byKey      map[string]*series
+	byHash     map[uint64]*series
 	lastScrape uint32
-	key        []byte // scratch space
 }
 
-// resolve completes the batch of a target's scrape. It sets the keys, removes repeated samples and
-// exemplars, and adds stale markers for the series that disappeared. The caller must call stored or
-// failed after it has written the batch.
+// resolve completes the batch of a target's scrape. It removes repeated samples and exemplars, and
+// adds stale markers for the series that disappeared. The caller must call stored or failed after it
+// has written the batch.
 func (t *seriesTable) resolve(list *seriesList, b *scrapeBatch, trackTimestamps bool) (duplicates, markers int) {
-	t.lastScrape = max(1, t.lastScrape+1) // 0 is the ID of a new series
-	id, next := t.lastScrape, 0
+	id, next := t.nextID(), 0
 	entries, listed := b.Series[:0], b.listed[:0]
 	for i, entry := range b.Series {
 		x := &b.samples[i]
@@ -80,7 +73,6 @@ func (t *seriesTable) resolve(list *seriesList, b *scrapeBatch, trackTimestamps 
 		} else if x.exemplars != 0 {
 			s.exemplars = x.exemplars
 		}
-		entry.Key = s.keyBytes()
 		entries = append(entries, entry)
 	}
 	b.Series, list.live = entries, len(listed)
@@ -93,7 +85,7 @@ func (t *seriesTable) resolve(list *seriesList, b *scrapeBatch, trackTimestamps 
 		listed = append(listed, s)
 		if s.tracked {
 			markers++
-			b.Series = append(b.Series, model.BatchSeries{Key: s.keyBytes(), From: len(b.T), To: len(b.T) + 1})
+			b.Series = append(b.Series, model.BatchSeries{Key: b.key(s.labels), From: len(b.T), To: len(b.T) + 1})
 			b.T, b.V = append(b.T, b.time), append(b.V, math.Float64frombits(value.StaleNaN))
 		}
 	}
@@ -104,13 +96,34 @@ func (t *seriesTable) resolve(list *seriesList, b *scrapeBatch, trackTimestamps 
 	return duplicates, markers
 }
 
-// find returns the series with the given labels, which it adds if necessary.
+func (t *seriesTable) nextID() uint32 {
+	t.lastScrape = max(1, t.lastScrape+1) // 0 means that a series has no owner
+	return t.lastScrape
+}
+
+// adopt fills an empty list with those of the given series that no other target owns.
+func (t *seriesTable) adopt(list *seriesList, all []labels.Labels) {
+	list.scrape = t.nextID()
+	for _, ls := range all {
+		if s := t.find(ls); s.scrape == 0 {
+			s.scrape, s.index, s.tracked = list.scrape, int32(len(list.series)), true
+			list.series = append(list.series, s)
+		}
+	}
+	list.live, list.written = len(list.series), len(list.series)
+}
+
+// find returns the series with the given labels, which it adds if necessary. After a hash collision,
+// the second series is only in its target's list.
 func (t *seriesTable) find(ls labels.Labels) *series {
-	t.key = model.AppendKey(t.key[:0], ls)
-	s := t.byKey[string(t.key)]
-	if s == nil {
-		s = &series{key: string(t.key)}
-		t.byKey[s.key] = s
+	hash := ls.Hash()
+	known := t.byHash[hash]
+	if known != nil && labels.Equal(known.labels, ls) {
+		return known
+	}
+	s := &series{labels: ls}
+	if known == nil {
+		t.byHash[hash] = s
 	}
 	return s
 }
@@ -133,9 +146,9 @@ func (t *seriesTable) failed(list *seriesList) {
 // truncate keeps the first n series of a list.
 func (t *seriesTable) truncate(list *seriesList, n int) {
 	for _, s := range list.series[n:] {
-		if s.scrape == list.scrape {
+		if hash := s.labels.Hash(); s.scrape == list.scrape && t.byHash[hash] == s {
 			s.removed = true
-			delete(t.byKey, s.key)
+			delete(t.byHash, hash)
 		}
 	}
 	clear(list.series[n:])

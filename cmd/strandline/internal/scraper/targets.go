@@ -3,6 +3,7 @@ package scraper
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -80,16 +81,19 @@ func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *label
 }
 
 func (s *Scraper) localMetadata(q api.TargetMetadataQuery) (out []api.TargetMetadata, _ error) {
-	if s.term.Load() == nil {
-		return nil, nil
-	}
 	var matchers []*labels.Matcher
 	for _, m := range q.Matchers { // compiled again, because a forwarded matcher has only its exported fields
+		if m == nil || m.Type < labels.MatchEqual || m.Type > labels.MatchNotRegexp {
+			return nil, errors.New("invalid label matcher")
+		}
 		compiled, err := labels.NewMatcher(m.Type, m.Name, m.Value)
 		if err != nil {
 			return nil, err
 		}
 		matchers = append(matchers, compiled)
+	}
+	if s.term.Load() == nil {
+		return nil, nil
 	}
 	b, active := labels.NewBuilder(labels.EmptyLabels()), s.manager.TargetsActive()
 	for _, pool := range slices.Sorted(maps.Keys(active)) {

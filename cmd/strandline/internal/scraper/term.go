@@ -29,7 +29,7 @@ type term struct {
 	scraper *Scraper
 	ctx     context.Context // canceled when the term ends
 	cancel  context.CancelFunc
-	done    chan struct{} // closed when the background goroutine has returned
+	watcher sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -50,17 +50,18 @@ type targetState struct {
 	metadataTime time.Time // when the metadata was last stored
 }
 
-func startTerm(s *Scraper) *term {
-	t := &term{scraper: s, done: make(chan struct{})}
+func newTerm(s *Scraper) *term {
+	t := &term{scraper: s}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.mu.table.byKey, t.mu.targets = map[string]*series{}, map[*scrape.Target]*targetState{}
-	go func() {
-		defer close(t.done)
-		for sleep(t.ctx, removalCheckInterval) {
-			t.markRemovedTargets(time.Now(), s.manager.TargetsActive)
-		}
-	}()
+	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
 	return t
+}
+
+// watchRemovals marks the series of removed targets stale until the term ends.
+func (t *term) watchRemovals() {
+	for sleep(t.ctx, removalCheckInterval) {
+		t.markRemovedTargets(time.Now(), t.scraper.manager.TargetsActive)
+	}
 }
 
 // sleep returns false if ctx ends before d has passed.
@@ -78,11 +79,12 @@ func (t *term) commit(target *scrape.Target, b *scrapeBatch) {
 	up, metadataSize := target.Health() != scrape.HealthBad, target.SizeMetadata()
 	t.mu.Lock()
 	state := t.mu.targets[target]
+	t.mu.Unlock()
 	if state == nil {
-		interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
-		state = &targetState{interval: time.Duration(interval)}
-		t.mu.targets[target] = state
+		state = t.newTargetState(target, up, b.time)
 	}
+	t.mu.Lock()
+	t.mu.targets[target] = state
 	state.lastScrape, state.writing = time.UnixMilli(b.time), true
 	duplicates, markers := t.mu.table.resolve(&state.list, b, target.GetValue(trackTimestampsLabel) != "")
 	describe := up && (metadataSize != state.metadataSize || time.Since(state.metadataTime) > metadataInterval)
@@ -108,6 +110,23 @@ func (t *term) commit(target *scrape.Target, b *scrapeBatch) {
 	if describe {
 		state.metadataSize, state.metadataTime = metadataSize, time.Now()
 	}
+}
+
+// newTargetState returns the state of a target before its first scrape in this term is stored.
+func (t *term) newTargetState(target *scrape.Target, up bool, now int64) *targetState {
+	interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
+	state, o := &targetState{interval: time.Duration(interval)}, &t.scraper.o
+	if up || o.Storage == nil {
+		return state
+	}
+	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), now)
+	if err != nil && t.ctx.Err() == nil {
+		o.Logger.Warn("failed to find the series of a target that is down; they get no stale markers", "target", target, "err", err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.table.adopt(&state.list, inherited)
+	return state
 }
 
 // write stores a batch, and retries temporary failures until the deadline.

@@ -1,0 +1,212 @@
+package scraper
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func TestMain(m *testing.M) {
+	// The scrape and discovery managers do not close idle connections when they stop.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"))
+}
+
+type syncBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+}
+
+func (b *syncBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+func (b *syncBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}
+
+func startScraper(t *testing.T, o Options, config string) (*Scraper, *recorder, *syncBuffer) {
+	r, log := &recorder{}, &syncBuffer{}
+	o.Appender, o.Logger = r, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	s := New(o)
+	t.Cleanup(s.Close)
+	c, err := load(t, Sources{}, config)
+	require.NoError(t, err)
+	require.NoError(t, s.Apply(c))
+	return s, r, log
+}
+
+func startExporter(t *testing.T, handler http.HandlerFunc) string {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+func eventually(t *testing.T, check func(*assert.CollectT)) {
+	t.Helper()
+	require.EventuallyWithT(t, check, time.Minute, 10*time.Millisecond)
+}
+
+func TestCredentialsAreRedacted(t *testing.T) {
+	var sent atomic.Value
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/discovery" {
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprintf(w, `[{"targets": [%q]}]`, r.Host)
+			return
+		}
+		sent.Store(r.URL.RawQuery)
+		panic(http.ErrAbortHandler) // the client's error then contains the URL
+	})
+	s, _, log := startScraper(t, Options{}, fmt.Sprintf(`
+scrape_configs:
+- job_name: a
+  scrape_interval: 100ms
+  basic_auth: {username: ann, password: hunter2}
+  params: {token: [hunter2], target: ["https://ann:hunter2@site.invalid/"]}
+  http_sd_configs: [{url: "http://ann:hunter2@%[1]s/discovery"}]
+  static_configs: [{targets: [%[1]q], labels: {source: static, __param_secret: hunter2}}]
+  relabel_configs: [{target_label: __param_password, replacement: hunter2}]
+`, addr))
+	var targets *api.Targets
+	eventually(t, func(c *assert.CollectT) {
+		targets, _ = s.Targets(t.Context(), api.TargetQuery{Active: true})
+		require.Len(c, targets.Active, 2)
+		require.Contains(c, targets.Active[0].LastError, "token=xxxxx")
+	})
+	require.Contains(t, sent.Load(), "password=hunter2")
+	config, err := s.PoolConfig("a")
+	require.NoError(t, err)
+	rules, err := s.RelabelRules("a")
+	require.NoError(t, err)
+	visible, err := json.Marshal([]any{targets, config, rules, log.String()})
+	require.NoError(t, err)
+	require.Contains(t, log.String(), "Scrape failed")
+	require.NotContains(t, string(visible), "hunter2")
+}
+
+func TestDefaultLimits(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/plain")
+		for i := 0; r.URL.Path == "/many" && i < 40_000; i++ {
+			fmt.Fprintf(w, "m%d 1\n", i)
+		}
+		for r.URL.Path == "/endless" && r.Context().Err() == nil {
+			fmt.Fprint(w, strings.Repeat("#\n", 1<<16))
+			time.Sleep(time.Millisecond)
+		}
+	})
+	s, r, _ := startScraper(t, Options{}, fmt.Sprintf(`
+global: {scrape_interval: 500ms}
+scrape_configs:
+- {job_name: endless, metrics_path: /endless, static_configs: [{targets: [%[1]q]}]}
+- {job_name: many, metrics_path: /many, static_configs: [{targets: [%[1]q]}]}
+`, addr))
+	eventually(t, func(c *assert.CollectT) {
+		targets, _ := s.Targets(t.Context(), api.TargetQuery{Active: true})
+		require.Len(c, targets.Active, 2)
+		require.Equal(c, "body size limit exceeded", targets.Active[0].LastError)
+		require.Equal(c, "sample limit exceeded", targets.Active[1].LastError)
+	})
+	require.NotContains(t, r.take(), "m0")
+}
+
+// member is a node of a cluster whose leader the test sets.
+type member struct {
+	name   string
+	leader *atomic.Pointer[Scraper]
+}
+
+func (m member) Leads() bool { return m.leader.Load() != nil && m.leader.Load().o.Node == m.name }
+
+func (m member) ConfirmLeadership(context.Context) error {
+	if !m.Leads() {
+		return model.ErrUnavailable
+	}
+	return nil
+}
+
+func (m member) RequestLeader(_ context.Context, path, query string) (int, []byte, error) {
+	leader := m.leader.Load()
+	if leader == nil {
+		return 0, nil, model.ErrUnavailable
+	}
+	status, body := leader.ServeForwarded(path, query)
+	return status, body, nil
+}
+
+func TestLeadershipMovesAndReturns(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "# TYPE m gauge\nm 1\n") })
+	config := fmt.Sprintf("scrape_configs: [{job_name: a, scrape_interval: 200ms, static_configs: [{targets: [%q]}]}]", addr)
+	var leader atomic.Pointer[Scraper]
+	n1, r1, log := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, config)
+	n2, r2, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, config)
+	n3, _, _ := startScraper(t, Options{Node: "n3", Cluster: member{"n3", &leader}}, "")
+	_, err := n1.Targets(t.Context(), api.TargetQuery{})
+	require.ErrorIs(t, err, model.ErrUnavailable)
+	_, err = n3.Targets(t.Context(), api.TargetQuery{})
+	require.NoError(t, err, "a node without jobs")
+
+	recorders := map[*Scraper]*recorder{n1: r1, n2: r2}
+	for _, next := range []*Scraper{n1, n2, n1} {
+		require.NotContains(t, recorders[next].take(), "up stale")
+		leader.Store(next)
+		var written []string
+		eventually(t, func(c *assert.CollectT) { // for longer than a removed target waits for its markers
+			written = append(written, recorders[next].take()...)
+			require.Greater(c, strings.Count(strings.Join(written, ","), "up"), 4)
+			for _, s := range []*Scraper{n1, n2, n3} {
+				targets, err := s.Targets(t.Context(), api.TargetQuery{Active: true})
+				require.NoError(c, err)
+				require.Len(c, targets.Active, 1)
+				require.Equal(c, next.o.Node, targets.Active[0].Node)
+				require.Equal(c, s == next, s.term.Load() != nil)
+			}
+		})
+		require.NotContains(t, written, "up stale")
+	}
+	for pattern, want := range map[string]int{"a|b": 1, "b": 0} {
+		list, err := n2.TargetMetadata(t.Context(), api.TargetMetadataQuery{Limit: 9, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "job", pattern)}})
+		require.NoError(t, err)
+		require.Len(t, list, want)
+	}
+
+	leader.Store(n3)
+	n1.checkLeaderJobs(t.Context())
+	require.Contains(t, log.String(), "scrape jobs are not running")
+	n1.Close()
+	require.NotContains(t, slices.Concat(r1.take(), r2.take()), "up stale")
+}
+
+func FuzzServeForwarded(f *testing.F) {
+	f.Add(`{"Pool": "a", "Active": true}`)
+	f.Add(`{"Matchers": [null, {"Type": 9}, {"Type": 2, "Name": "a", "Value": "("}], "Limit": 1}`)
+	f.Add(`{"Matchers": [{"Type": 9}], "Limit": 1}`)
+	s := New(Options{})
+	f.Fuzz(func(_ *testing.T, query string) {
+		for _, path := range []string{pathTargets, pathMetadata, pathPools} {
+			s.ServeForwarded(path, query)
+		}
+	})
+}
