@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-objects bench-cluster bench-scaling bench-live bench-import bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-live bench-import bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -258,6 +258,9 @@ bench-months: build peers ## compare queries over months and years with Victoria
 
 bench-histograms: build setup ## compare native histograms with Prometheus: queries, disk, CPU time and memory
 	go run ./bench histograms $(call save,histograms)
+
+bench-scrape: build setup ## compare the CPU time and memory of scraping with Prometheus
+	go run ./bench scrape $(call save,scrape)
 
 bench-objects: build setup ## measure continuous backup and the object-store tier; DATA=DIR as for bench-months
 	go run ./bench objects $(if $(DATA),--data $(DATA)) $(call save,objects)

@@ -8,6 +8,7 @@
 //	go run ./bench query [--quick]                      query latency and CPU time
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
+//	go run ./bench scrape [--targets N] [--series N]    CPU time and memory of scraping, compared with Prometheus
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster                              three nodes: CPU time, fsyncs, latency and failover
 //	go run ./bench scaling [--only idle,...]            five nodes in three zones: idle CPU, query cache, zone loss and healing

@@ -51,10 +51,13 @@ func VictoriaMetrics(binary string, extra ...string) Spec {
 }
 
 // Prometheus runs a Prometheus that takes remote-write and scrapes nothing.
-func Prometheus(binary string) Spec {
+func Prometheus(binary string) Spec { return PrometheusWithConfig(binary, "global: {}\n") }
+
+// PrometheusWithConfig is like Prometheus, with the given contents of prometheus.yml.
+func PrometheusWithConfig(binary, contents string) Spec {
 	return Spec{Name: "prometheus", Binary: binary, Ready: "/-/ready", args: func(dir, addr string) ([]string, error) {
 		config := filepath.Join(dir, "prometheus.yml")
-		if err := os.WriteFile(config, []byte("global: {}\n"), 0o644); err != nil {
+		if err := os.WriteFile(config, []byte(contents), 0o644); err != nil {
 			return nil, err
 		}
 		return []string{"--config.file=" + config, "--storage.tsdb.path=" + filepath.Join(dir, "data"),
