@@ -11,7 +11,7 @@ var (
 	// errDiffer: two servers answer differently, which compare has printed.
 	errDiffer = errors.New("the results differ")
 	// errFormat: there is no such output format.
-	errFormat = errors.New("unknown format: expected table, json or csv")
+	errFormat = errors.New("unknown format: expected table, json, csv or csv-labels")
 	// errAnswer: the server rejected a request, or its response cannot be parsed.
 	errAnswer = errors.New("request failed")
 )

@@ -20,16 +20,17 @@ import (
 
 // exportFlags are the flags of the export command.
 type exportFlags struct {
-	data, match, start, end string
-	maxRows                 int
-	engine                  engine.Options
+	data, format      string
+	match, start, end string
+	maxRows           int
+	engine            engine.Options
 }
 
 func newExport() *cobra.Command {
 	var f exportFlags
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Write the samples and exemplars in a stopped server's data directory as JSON lines",
+		Short: "Write the samples in a stopped server's data directory as JSON lines or CSV",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runExport(cmd.Context(), &f, cmd.OutOrStdout())
@@ -37,6 +38,7 @@ func newExport() *cobra.Command {
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.data, "data", "./data", "data directory")
+	formatFlag(fl, &f.format, "jsonl", "output format: jsonl (samples and exemplars), or csv (samples, with one column per label)")
 	fl.StringVar(&f.match, "match", `{__name__!=""}`, "series selector")
 	fl.StringVar(&f.start, "start", "", "start time, as RFC 3339 or Unix seconds (default: the oldest sample)")
 	fl.StringVar(&f.end, "end", "", "end time, as RFC 3339 or Unix seconds (default: the newest sample)")
@@ -51,6 +53,12 @@ func runExport(ctx context.Context, f *exportFlags, w io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
+	switch {
+	case f.format != "jsonl" && f.format != "csv":
+		return fmt.Errorf("--format: expected jsonl or csv, got %q", f.format)
+	case f.format == "csv" && f.maxRows != 0:
+		return errors.New("--max-rows-per-line applies only to --format jsonl")
+	}
 	if err := requireStore(f.data); err != nil {
 		return err
 	}
@@ -61,7 +69,11 @@ func runExport(ctx context.Context, f *exportFlags, w io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	out := bufio.NewWriter(w)
-	for line, err := range api.ExportLines(ctx, db, minT, maxT, [][]*labels.Matcher{match}, f.maxRows) {
+	lines := api.ExportLines(ctx, db, minT, maxT, [][]*labels.Matcher{match}, f.maxRows)
+	if f.format == "csv" {
+		lines = api.ExportCSV(ctx, db, minT, maxT, [][]*labels.Matcher{match})
+	}
+	for line, err := range lines {
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/server/tracing"
 )
@@ -35,7 +37,7 @@ func newQuery() *cobra.Command {
 		Use:   "query EXPR",
 		Short: "Run a PromQL query on a server",
 		Example: `  strandline query 'sum(up)'
-  strandline query 'rate(process_cpu_seconds_total[5m])' --range 1h --step 1m --format csv`,
+  strandline query 'rate(process_cpu_seconds_total[5m])' --range 1h --step 1m --format csv-labels`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.stderr = cmd.ErrOrStderr()
@@ -45,7 +47,7 @@ func newQuery() *cobra.Command {
 	fl := cmd.Flags()
 	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the server; may contain user:password@")
 	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
-	formatFlag(fl, &f.format, "table", "output format: table, json (the data field of the response) or csv")
+	formatFlag(fl, &f.format, "table", "output format: table, json (the data field of the response), csv (one column for the series) or csv-labels (one column per label, for spreadsheets)")
 	fl.StringVar(&f.at, "time", "", "evaluation time or end of the range, as RFC 3339 or Unix seconds (default: now)")
 	fl.StringVar(&f.over, "range", "", "run a range query over this duration, such as 1h, ending at --time")
 	fl.StringVar(&f.step, "step", "15s", "resolution step of a range query")
@@ -55,12 +57,15 @@ func newQuery() *cobra.Command {
 
 func runQuery(ctx context.Context, f *queryFlags, expr string, w io.Writer) error {
 	write, ok := map[string]func(io.Writer, *answer) error{"table": writeTable, "json": writeJSON, "csv": writeCSV}[f.format]
-	if !ok {
+	if !ok && f.format != "csv-labels" {
 		return fmt.Errorf("%w, got %q", errFormat, f.format)
 	}
 	path, form, err := f.form(expr, time.Now())
 	if err != nil {
 		return err
+	}
+	if f.format == "csv-labels" {
+		return f.copyCSV(ctx, path, form, w)
 	}
 	a, err := f.ask(ctx, path, form)
 	if err != nil {
@@ -76,6 +81,33 @@ func runQuery(ctx context.Context, f *queryFlags, expr string, w io.Writer) erro
 		return err
 	}
 	return writeTrace(f.stderr, a.Trace)
+}
+
+// copyCSV requests a query result as CSV and copies it to w.
+func (f *queryFlags) copyCSV(ctx context.Context, path string, form url.Values, w io.Writer) error {
+	if f.trace {
+		return errors.New("--trace cannot be used with --format csv-labels")
+	}
+	form.Set("format", "csv")
+	req, err := f.newPost(ctx, path, form)
+	if err != nil {
+		return err
+	}
+	res, err := f.send(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK || !strings.HasPrefix(res.Header.Get("Content-Type"), "text/csv") {
+		_, err := decodeResponse(res)
+		return cmp.Or(err, errors.New("the server does not support --format csv-labels: upgrade it, or use --format csv"))
+	}
+	for _, quoted := range res.Header.Values(api.HeaderWarning) {
+		text, _ := strconv.Unquote(quoted) // If a proxy has changed it, the header is printed as it is.
+		fmt.Fprintln(f.stderr, "note:", cmp.Or(text, quoted))
+	}
+	_, err = io.Copy(w, res.Body)
+	return err
 }
 
 // form returns the path and the parameters of the request.
@@ -138,12 +170,20 @@ type answer struct {
 }
 
 func (f *queryFlags) ask(ctx context.Context, path string, form url.Values) (*answer, error) {
+	req, err := f.newPost(ctx, path, form)
+	if err != nil {
+		return nil, err
+	}
+	return f.do(req)
+}
+
+func (f *queryFlags) newPost(ctx context.Context, path string, form url.Values) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(f.server, "/")+path, strings.NewReader(form.Encode()))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	return f.do(req)
+	return req, nil
 }
 
 // get asks an endpoint that takes no POST, and reads the data of the answer.
@@ -160,14 +200,24 @@ func (f *queryFlags) get(ctx context.Context, path string, form url.Values, data
 }
 
 func (f *queryFlags) do(req *http.Request) (*answer, error) {
-	if err := f.headers.apply(req, f.token); err != nil {
-		return nil, err
-	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := f.send(req)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
+	return decodeResponse(res)
+}
+
+// send sends a request with the credentials. The caller must close the body of the response.
+func (f *queryFlags) send(req *http.Request) (*http.Response, error) {
+	if err := f.headers.apply(req, f.token); err != nil {
+		return nil, err
+	}
+	return http.DefaultClient.Do(req)
+}
+
+// decodeResponse decodes the JSON envelope, and returns an error unless it reports success.
+func decodeResponse(res *http.Response) (*answer, error) {
 	if res.StatusCode == http.StatusNoContent {
 		return &answer{Status: "success"}, nil
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // export responds with all samples and exemplars of the series that match[] selects, in the JSON
-// lines format of VictoriaMetrics.
+// lines format of VictoriaMetrics, or with their samples as CSV.
 func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	start, end, err := f.span()
 	if err != nil {
@@ -33,8 +33,9 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	if len(sets) == 0 {
 		return nil, badData(errors.New("no match[] parameter provided"))
 	}
-	if s := f.get("format"); s != "" && s != "jsonl" {
-		return nil, badParam(errors.New("the only supported format is jsonl"), "format")
+	format := cmp.Or(f.get("format"), "jsonl")
+	if format != "jsonl" && format != "csv" {
+		return nil, badParam(errors.New("expected jsonl or csv"), "format")
 	}
 	maxRows, err := strconv.Atoi(cmp.Or(f.get("max_rows_per_line"), "0"))
 	if err != nil {
@@ -43,6 +44,11 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	ctx, release, err := a.readers.Acquire(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if format == "csv" {
+		return a.stream(ctx, release, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
+			return ExportCSV(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets)
+		})
 	}
 	return a.stream(ctx, release, f.rc, "application/stream+json; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
 		return ExportLines(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets, maxRows)
@@ -56,10 +62,7 @@ const exemplarMetrics = 16
 // series that match any of the selectors, as ingest.EncodeJSONLines encodes them with maxRows.
 func ExportLines(ctx context.Context, r model.Reader, minT, maxT int64, selectors [][]*labels.Matcher, maxRows int) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		reqs := make([]*model.SelectRequest, len(selectors))
-		for i, ms := range selectors {
-			reqs[i] = &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms}
-		}
+		reqs := selectRequests(minT, maxT, selectors)
 		sels, err := r.SelectAll(ctx, reqs)
 		if err != nil {
 			yield(nil, err)
@@ -73,6 +76,14 @@ func ExportLines(ctx context.Context, r model.Reader, minT, maxT int64, selector
 			}
 		}
 	}
+}
+
+func selectRequests(minT, maxT int64, selectors [][]*labels.Matcher) []*model.SelectRequest {
+	reqs := make([]*model.SelectRequest, len(selectors))
+	for i, ms := range selectors {
+		reqs[i] = &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms}
+	}
+	return reqs
 }
 
 // exporter exports one selector. Its methods report whether the export continues.

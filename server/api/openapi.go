@@ -125,6 +125,9 @@ func (r *Route) responses() object {
 	all := object{"default": failure}
 	add := func(status int, content object) {
 		response := object{"description": http.StatusText(status)}
+		if s.orCSV {
+			content[csvType] = object{}
+		}
 		if content != nil {
 			response["content"] = content
 		}

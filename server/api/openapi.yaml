@@ -20,7 +20,7 @@ parameters:
   extra_label: {type: string, description: "Label to add to each series, as name=value; can be repeated"}
   "file[]": {type: array, items: {type: string}, description: Return only the rules in these files}
   force: {type: boolean, description: Remove a permanently lost node and discard its replicas}
-  format: {type: string, description: "Data format: json, yaml or grafana for dashboards, and jsonl for exports; imports detect it if omitted"}
+  format: {type: string, description: "Data format: json, yaml or grafana for dashboards, jsonl or csv for exports, and csv for query results; imports detect it if omitted"}
   from: {type: string, description: Node that has the replica}
   fuzz_alg: {enum: [subsequence, jarowinkler], description: Fuzzy matching algorithm}
   fuzz_threshold: {type: integer, minimum: 0, maximum: 100, description: "Minimum similarity of a fuzzy match, from 0 to 100"}

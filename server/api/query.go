@@ -101,7 +101,7 @@ func queryOptions(f *form, limit int) (query.QueryOptions, error) {
 		}
 		o.StartTimestamps = &use
 	}
-	return o, nil
+	return o, checkQueryFormat(f, &o)
 }
 
 func queryAnswer(f *form, expr string, res *query.Result, err error) (*answer, error) {
@@ -121,6 +121,10 @@ func queryAnswer(f *form, expr string, res *query.Result, err error) (*answer, e
 		notes.Add(fmt.Errorf("value %q for parameter \"stats\" is deprecated and will be rejected in the next major release, use %q or %q", param, "true", "all"))
 	}
 	ans := &answer{notes: notes, expr: expr, done: res.Close, trace: res.Trace}
+	if f.get("format") == "csv" {
+		useCSV(f, ans, res.Value)
+		return ans, nil
+	}
 	ans.data = func(e *encoder) error {
 		e.raw(`{"resultType":`)
 		e.html(string(res.Value.Type()))

@@ -68,6 +68,7 @@ type spec struct {
 	content     string // media type of a response without the envelope
 	status      int    // default: 200 if data or content is set, otherwise 204
 	orNoContent bool   // the status can also be 204
+	orCSV       bool   // the response is CSV if the request has format=csv
 
 	// The remaining fields apply only to ServiceAPI.
 	strict       bool // parameters that are not listed are rejected

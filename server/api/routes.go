@@ -32,14 +32,14 @@ func Routes() []Route {
 
 func queryRoutes() []Route {
 	const (
-		evaluation = "timeout limit lookback_delta stats trace"
+		evaluation = "timeout limit lookback_delta stats trace format"
 		search     = "search[] match[] start end limit batch_size sort_by sort_dir include_score case_sensitive fuzz_threshold fuzz_alg"
 	)
 	return []Route{
 		handle("GET POST", "/api/v1/query", auth.Read, (*API).query, "Evaluate an instant query",
-			spec{group: "query", params: "query! time " + evaluation, reads: true, data: ref("QueryResult")}),
+			spec{group: "query", params: "query! time " + evaluation, reads: true, orCSV: true, data: ref("QueryResult")}),
 		handle("GET POST", "/api/v1/query_range", auth.Read, (*API).queryRange, "Evaluate a range query",
-			spec{group: "query_range", params: "query! start! end! step! " + evaluation + " nocache", reads: true, data: ref("QueryResult")}),
+			spec{group: "query_range", params: "query! start! end! step! " + evaluation + " nocache", reads: true, orCSV: true, data: ref("QueryResult")}),
 		handle("GET POST", "/api/v1/query_exemplars", auth.Read, (*API).exemplars, "Query exemplars",
 			spec{params: "query! start end", reads: true, data: ref("Exemplars")}),
 		handle("GET POST", "/api/v1/format_query", auth.Read, (*API).formatQuery, "Format an expression",
@@ -64,8 +64,8 @@ func queryRoutes() []Route {
 			spec{params: "start! end! limit match[]", data: ref("Changes")}),
 		handle("POST", "/api/v1/read", auth.Read, (*API).remoteRead, "Read samples with Prometheus remote read",
 			spec{body: protobuf, reads: true, textErrors: true, noWarnings: true, content: protobuf}),
-		handle("GET POST", "/api/v1/export", auth.Read, (*API).export, "Export samples and exemplars as JSON lines",
-			spec{params: "match[]! start end format max_rows_per_line reduce_mem_usage", strict: true, reads: true, noWarnings: true, content: "application/stream+json"}),
+		handle("GET POST", "/api/v1/export", auth.Read, (*API).export, "Export samples and exemplars as JSON lines, or samples as CSV",
+			spec{params: "match[]! start end format max_rows_per_line reduce_mem_usage", strict: true, reads: true, noWarnings: true, orCSV: true, content: "application/stream+json"}),
 		handle("GET", "/federate", auth.Read, (*API).federate, "Federate the latest samples to another Prometheus server",
 			spec{params: "match[]!", reads: true, textErrors: true, noWarnings: true, content: plainText}),
 	}
