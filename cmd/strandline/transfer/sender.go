@@ -52,6 +52,7 @@ type Sender struct {
 		sync.Mutex
 		answered        bool
 		stored, refused int
+		dropped         int      // by relabeling
 		rejections      int      // requests that were rejected in part
 		reasons         []string // the first few
 	}
@@ -105,6 +106,13 @@ func (s *Sender) Stored() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.stored
+}
+
+// Dropped returns the number of samples that the server's relabeling rules dropped.
+func (s *Sender) Dropped() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.dropped
 }
 
 // Refusals returns an error for what the server did not store, nil if it stored all.
