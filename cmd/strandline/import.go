@@ -1,16 +1,13 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
-	"math"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
-	"time"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/spf13/cobra"
@@ -19,15 +16,14 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/promdata"
 	"github.com/strandline-db/strandline/cmd/strandline/remotedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
-	"github.com/strandline-db/strandline/server/ingest"
-	"github.com/strandline-db/strandline/server/textfile"
 )
 
-// guessBytes are how much of a file may tell its format.
-const guessBytes = 1 << 20
-
-// formatTSDB names the data folder of a Prometheus; the other formats are those of ingest.
-const formatTSDB = "prometheus-tsdb"
+const (
+	// formatTSDB is the format of a Prometheus data directory.
+	formatTSDB = "prometheus-tsdb"
+	// importFormats are the values of --format.
+	importFormats = "csv, influx, jsonl, openmetrics, prometheus or " + formatTSDB
+)
 
 // importFlags are the flags of the import command.
 type importFlags struct {
@@ -37,6 +33,8 @@ type importFlags struct {
 	match, start, end        string
 	labels                   map[string]string
 	blockLabels, strict, all bool
+	file                     fileFlags
+	preview                  importPreview // the result of a dry run
 }
 
 func newImport() *cobra.Command {
@@ -46,20 +44,22 @@ func newImport() *cobra.Command {
 		Short: "Import samples into a running server from a file, a Prometheus data directory or another server",
 		Long: `Import samples into a running server. The source is one of:
 
-  - a file of JSON lines, OpenMetrics or Prometheus text (- reads standard input)
+  - a file of CSV, InfluxDB line protocol (including influx_inspect export), JSON lines, OpenMetrics or
+    Prometheus text; - reads standard input
   - a Prometheus data directory or snapshot
   - another server, read through remote read or the VictoriaMetrics export API
 
 Data read from a server is verified against that server's own counts. The exit status is 1 if anything was
-rejected, corrupt or missing. Repeating an import is safe, and an interrupted import from a directory or
-server resumes where it stopped.`,
+rejected, corrupt or missing. Repeating an import is safe, and an interrupted import from a directory, a
+server, or a CSV or line protocol file resumes where it stopped.`,
 		Example: `  strandline import /var/lib/prometheus
+  strandline import readings.csv --timezone Europe/Berlin --dry-run
   strandline import --from http://prometheus:9090 --match '{job="node"}' --start 2025-01-01T00:00:00Z`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, args) },
 	}
 	fl := cmd.Flags()
-	formatFlag(fl, &f.format, "", "input format: jsonl, openmetrics, prometheus or "+formatTSDB+" (default: detected)")
+	formatFlag(fl, &f.format, "", "input format: "+importFormats+" (default: detected)")
 	serverFlag(fl, &f.server, "http://127.0.0.1:9595", "URL of the destination server; may contain user:password@")
 	fl.StringVar(&f.token, "token-file", "", "file that contains a bearer token")
 	fl.Var((*serverURL)(&f.from), "from", "URL of a Prometheus, VictoriaMetrics or Strandline server to import from; may contain user:password@")
@@ -68,10 +68,11 @@ server resumes where it stopped.`,
 	fl.StringVar(&f.match, "match", "", "series selector, for a directory or --from (default: all series)")
 	fl.StringVar(&f.start, "start", "", "start time for a directory or --from, as RFC 3339 or Unix seconds (default: the oldest sample)")
 	fl.StringVar(&f.end, "end", "", "end time for a directory or --from, as RFC 3339 or Unix seconds (default: the newest sample)")
-	fl.StringToStringVar(&f.labels, "label", nil, "name=value label to add to series from a directory that lack it, such as an external label")
+	fl.StringToStringVar(&f.labels, "label", nil, "name=value label to add to the series from a directory, CSV or line protocol that lack it")
 	fl.BoolVar(&f.blockLabels, "block-labels", false, "add the Thanos external labels from each block's meta.json")
-	fl.BoolVar(&f.strict, "strict", false, "stop at corrupt data in a directory instead of skipping it")
+	fl.BoolVar(&f.strict, "strict", false, "stop at corrupt data in a directory, or at an invalid line of CSV or line protocol, instead of skipping it")
 	fl.BoolVar(&f.all, "restart", false, "import everything again instead of resuming an interrupted import")
+	f.file.register(fl)
 	return cmd
 }
 
@@ -79,12 +80,13 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if (len(args) == 0) == (f.from == "") {
 		return errors.New("specify exactly one source: a file, a directory, or a server with --from")
 	}
-	if err := f.fit(cmd.Flags(), args); err != nil {
+	if err := f.checkFlags(cmd.Flags(), args); err != nil {
 		return err
 	}
 	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: func(r *http.Request) error { return bearer(r, f.token) }})
 	defer s.Close()
 	var name string
+	var notes []string
 	var err error
 	switch {
 	case f.from != "":
@@ -95,80 +97,55 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		err = f.importFolder(cmd, s, name)
 	default:
 		name = args[0]
-		err = f.importFile(cmd, s, name)
+		notes, err = f.importFile(cmd, s, name)
 	}
-	if err != nil && !transfer.IsPartial(err) {
+	if n := s.Dropped(); n > 0 {
+		notes = append(notes, fmt.Sprintf("%d samples were dropped by the server's write-relabel-configs", n))
+	}
+	if s.Stored()+s.Dropped()+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
+		notes = append(notes, "found no samples to import in "+name)
+	}
+	for _, note := range notes {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
+	}
+	switch failed := err != nil && !transfer.IsPartial(err); {
+	case failed && f.file.dryRun:
+		return fmt.Errorf("%s: %w", name, err)
+	case failed:
 		return errors.Join(fmt.Errorf("%s: after %d samples: %w", name, s.Stored(), err), s.Refusals())
-	}
-	if s.Stored() == 0 && err == nil && s.Refusals() == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "note: found no samples to import in %s\n", name)
+	case f.file.dryRun:
+		return errors.Join(f.preview.write(cmd.OutOrStdout()), err)
 	}
 	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%d samples stored\n", s.Stored())
 	return errors.Join(werr, s.Refusals(), err)
 }
 
-// fit refuses flags that would have no effect.
-func (f *importFlags) fit(given *pflag.FlagSet, args []string) error {
-	useless := []string{"from-token-file", "from-header", "match", "start", "end", "label", "block-labels", "strict", "restart"}
+// checkFlags rejects flags that would have no effect on a server or a directory. The flags for a file
+// are checked when its format is known.
+func (f *importFlags) checkFlags(given *pflag.FlagSet, args []string) error {
 	switch {
 	case f.from != "":
-		useless = []string{"format", "label", "block-labels", "strict"}
+		return onlyFlags(given, "a server", []string{"from", "from-token-file", "from-header", "match", "start", "end", "restart"})
 	case f.isFolder(args[0]):
-		useless = useless[:2]
-	}
-	for _, name := range useless {
-		if given.Changed(name) {
-			return fmt.Errorf("--%s does not apply to this source: see strandline help import", name)
-		}
+		return onlyFlags(given, "a directory", []string{"format", "match", "start", "end", "label", "block-labels", "strict", "restart"})
 	}
 	return nil
+}
+
+// onlyFlags returns an error if a flag is set that is neither allowed nor about the destination.
+func onlyFlags(given *pflag.FlagSet, source string, allowed []string) (err error) {
+	given.Visit(func(flag *pflag.Flag) {
+		if !slices.Contains(allowed, flag.Name) && !slices.Contains([]string{"server", "token-file"}, flag.Name) && flag.Value.String() != "" {
+			err = fmt.Errorf("--%s does not apply to %s: see strandline help import", flag.Name, source)
+		}
+	})
+	return err
 }
 
 // isFolder reports whether the name is that of a Prometheus' data folder.
 func (f *importFlags) isFolder(name string) bool {
 	st, err := os.Stat(name)
 	return f.format == formatTSDB || f.format == "" && err == nil && st.IsDir()
-}
-
-// importFile sends a text.
-func (f *importFlags) importFile(cmd *cobra.Command, s *transfer.Sender, name string) error {
-	in := cmd.InOrStdin()
-	if name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		var done func()
-		if in, done, err = progress(file, cmd.ErrOrStderr()); err != nil {
-			return err
-		}
-		defer done()
-	}
-	return sendText(ingest.Format(f.format), in, s)
-}
-
-func sendText(format ingest.Format, packed io.Reader, s *transfer.Sender) error {
-	plain, err := textfile.NewReader(packed)
-	if err != nil {
-		return err
-	}
-	in := bufio.NewReaderSize(plain, guessBytes)
-	if format == "" {
-		begins, err := in.Peek(guessBytes)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		if format, err = ingest.Guess(begins); err != nil {
-			return err
-		}
-	}
-	if format == ingest.JSONLines { // VictoriaMetrics exports a whole series as one line by default
-		err = ingest.ParseJSONLinesLimit(in, math.MaxInt32, s.Send)
-	} else {
-		err = ingest.Parse(format, in, time.Now().UnixMilli(), s.Send)
-	}
-	return errors.Join(err, s.Flush())
 }
 
 // selection parses --match, --start and --end.
@@ -232,7 +209,7 @@ func withoutPassword(text string) string {
 
 // transfer sends the parts of a source, and goes on where it was broken off.
 func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source string, parts []transfer.Part) error {
-	state, err := f.state(cmd, source, len(parts))
+	state, err := f.state(cmd, source)
 	if err != nil {
 		return err
 	}
@@ -252,9 +229,9 @@ func (f *importFlags) transfer(cmd *cobra.Command, s *transfer.Sender, source st
 	return errors.Join(damaged...)
 }
 
-// state returns what is known of an earlier run of the same command. It counts for nothing where the
-// server does not show what was sent, as after its data was removed.
-func (f *importFlags) state(cmd *cobra.Command, source string, parts int) (*transfer.State, error) {
+// state returns the progress of an earlier run of the same command. The progress is discarded if the
+// server does not have the last sample that was sent, for example because its data was removed.
+func (f *importFlags) state(cmd *cobra.Command, source string) (*transfer.State, error) {
 	source += f.fromHeaders.String() // A header can select the tenant.
 	state, err := transfer.OpenState(statePath(source, f.server, f.match, f.start, f.end, fmt.Sprint(f.labels, f.blockLabels)))
 	if err != nil || state.Len() == 0 {
@@ -263,6 +240,6 @@ func (f *importFlags) state(cmd *cobra.Command, source string, parts int) (*tran
 	if f.all || !f.has(cmd.Context(), state.Last()) {
 		return state, state.Forget()
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "note: resuming: %d of %d parts are already imported; --restart imports everything again\n", state.Len(), parts)
+	fmt.Fprintf(cmd.ErrOrStderr(), "note: resuming: %d parts are already imported; --restart imports everything again\n", state.Len())
 	return state, nil
 }

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
+	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/server/textfile"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// fileFlags are the flags of the import command that apply only to files.
+type fileFlags struct {
+	filedata.Options
+	encoding string
+	dryRun   bool
+}
+
+func (f *fileFlags) register(fl *pflag.FlagSet) {
+	fl.BoolVar(&f.dryRun, "dry-run", false, "read a file and print how it is interpreted, without storing anything")
+	fl.StringVar(&f.encoding, "encoding", "", "encoding of a file that is not UTF-8 or UTF-16, such as windows-1252")
+	fl.StringVar(&f.Precision, "precision", "", "unit of the timestamps in line protocol or CSV: ns, us, ms, s, m, h, or serial for a spreadsheet's day numbers (default: detected)")
+	fl.StringVar(&f.Delimiter, "delimiter", "", `CSV: cell delimiter: comma, semicolon, tab or "|" (default: detected)`)
+	fl.StringVar(&f.Decimal, "decimal", "", "CSV: decimal separator: point or comma (default: detected)")
+	fl.IntVar(&f.HeaderLine, "header-line", 0, "CSV: number of the line with the column names (default: detected)")
+	fl.StringVar(&f.Timezone, "timezone", "", "CSV: time zone of dates without an offset, such as Europe/Berlin, UTC, +01:00 or local")
+	fl.StringVar(&f.DateOrder, "date-order", "", "CSV: order of day, month and year in dates such as 03/04/2026: dmy, mdy or ymd (default: detected)")
+	fl.StringVar(&f.RepeatedHour, "repeated-hour", "", "CSV: meaning of local times that occur twice when clocks are set back: earlier or later (default: inferred from the row order)")
+	fl.StringVar(&f.Metric, "metric", "", "CSV: metric name, or its prefix if there are several value columns (default: from the header or the metric column)")
+	fl.StringVar(&f.MetricColumn, "metric-column", "", "CSV: name or number of the column with the metric name (default: detected)")
+	fl.StringSliceVar(&f.TimeColumns, "time-column", nil, "CSV: name or number of the time column, or DATE,TIME for two columns (default: detected)")
+	fl.StringSliceVar(&f.LabelColumns, "label-columns", nil, "CSV: names or numbers of columns that hold labels; other columns are still detected")
+	fl.StringSliceVar(&f.ValueColumns, "value-columns", nil, "CSV: names or numbers of columns that hold values; other columns are still detected")
+	fl.StringSliceVar(&f.IgnoreColumns, "ignore-columns", nil, "CSV: names or numbers of columns to skip")
+}
+
+// fileFlagNames returns the flags that apply to a file of the given format.
+func fileFlagNames(format ingest.Format) []string {
+	names := []string{"format", "dry-run", "encoding"}
+	if format == filedata.CSV || format == ingest.LineProtocol {
+		names = append(names, "precision", "label", "strict", "restart")
+	}
+	if format == filedata.CSV {
+		names = append(names, csvFlagNames()...)
+	}
+	return names
+}
+
+func csvFlagNames() []string {
+	return []string{"delimiter", "decimal", "header-line", "timezone", "date-order", "repeated-hour",
+		"metric", "metric-column", "time-column", "label-columns", "value-columns", "ignore-columns"}
+}
+
+// textInput is an open file or standard input.
+type textInput struct {
+	text   io.Reader // decompressed and in UTF-8
+	format ingest.Format
+	id     string // identifies the contents of a regular file; empty for other input
+}
+
+// importFile sends the samples of a file, or describes them in a dry run.
+func (f *importFlags) importFile(cmd *cobra.Command, s *transfer.Sender, name string) (notes []string, err error) {
+	raw, in := cmd.InOrStdin(), textInput{}
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		if in.id, err = fileID(file); err != nil {
+			return nil, err
+		}
+		var done func()
+		if raw, done, err = progress(file, cmd.ErrOrStderr()); err != nil {
+			return nil, err
+		}
+		defer done()
+	}
+	if in.text, in.format, err = f.openText(cmd.Flags(), name, raw); err != nil {
+		return nil, err
+	}
+	if err := onlyFlags(cmd.Flags(), "a file in the "+string(in.format)+" format", fileFlagNames(in.format)); err != nil {
+		return nil, err
+	}
+	switch {
+	case in.format == filedata.CSV || in.format == ingest.LineProtocol:
+		return f.importParts(cmd, s, &in)
+	case f.file.dryRun:
+		f.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
+		return nil, parseText(&in, f.preview.add)
+	}
+	return nil, errors.Join(parseText(&in, s.Send), s.Flush())
+}
+
+// fileID returns a string that changes when a regular file is replaced or modified.
+func fileID(file *os.File) (string, error) {
+	st, err := file.Stat()
+	if err != nil || !st.Mode().IsRegular() {
+		return "", err
+	}
+	path, err := filepath.Abs(file.Name())
+	return fmt.Sprintf("%s %d %d", path, st.Size(), st.ModTime().UnixNano()), err
+}
+
+// openText decompresses and decodes the input, and detects its format unless --format is set.
+func (f *importFlags) openText(given *pflag.FlagSet, name string, raw io.Reader) (io.Reader, ingest.Format, error) {
+	format := ingest.Format(f.format)
+	if !slices.Contains([]ingest.Format{"", filedata.CSV, ingest.LineProtocol, ingest.JSONLines, ingest.OpenMetrics, ingest.Prometheus}, format) {
+		return nil, "", fmt.Errorf("--format: expected %s, got %q", importFormats, f.format)
+	}
+	plain, err := textfile.NewReader(raw)
+	if err != nil {
+		return nil, "", err
+	}
+	if plain, err = filedata.Decode(plain, f.file.encoding); err != nil || format != "" {
+		return plain, format, err
+	}
+	in := bufio.NewReaderSize(plain, filedata.HeadBytes)
+	head, err := in.Peek(filedata.HeadBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, "", err
+	}
+	if format = filedata.Detect(name, head); format != "" {
+		return in, format, nil
+	}
+	if slices.ContainsFunc(csvFlagNames(), given.Changed) { // A file with another delimiter is not detected.
+		return in, filedata.CSV, nil
+	}
+	format, err = ingest.Guess(head)
+	return in, format, err
+}
+
+// parseText parses JSON lines, OpenMetrics or the Prometheus text format.
+func parseText(in *textInput, emit func(*model.Batch) error) error {
+	if in.format == ingest.JSONLines { // VictoriaMetrics exports a whole series as one line by default.
+		return ingest.ParseJSONLinesLimit(in.text, math.MaxInt32, emit)
+	}
+	return ingest.Parse(in.format, in.text, time.Now().UnixMilli(), emit)
+}
+
+// importParts imports CSV or line protocol, and resumes an interrupted import of the same file.
+func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *textInput) (notes []string, err error) {
+	o := f.file.Options
+	if _, o.OmitDB = f.labels["db"]; in.format == ingest.LineProtocol {
+		if o.Naming, err = f.influxNaming(cmd.Context()); err != nil && !f.file.dryRun {
+			return nil, err
+		} else if err != nil {
+			notes = append(notes, fmt.Sprintf("assuming the default metric names: %v", err))
+		}
+	}
+	settings := fmt.Sprintf("%s %s %#v", in.format, f.file.encoding, o)
+	o.Labels, o.Strict, o.Now = labels.FromMap(f.labels), f.strict, time.Now().UnixMilli()
+	r, err := filedata.Open(in.text, in.format, &o)
+	if err != nil {
+		return notes, err
+	}
+	if f.file.dryRun {
+		for last := false; !last && err == nil; {
+			last, _, err = r.ReadPart(f.preview.add)
+		}
+		f.preview.properties = r.Describe()
+	} else {
+		err = f.sendParts(cmd, s, r, in.id, settings)
+	}
+	if skipped := r.Err(); err != nil && skipped != nil && !f.strict {
+		notes = append(notes, skipped.Error())
+	}
+	return append(notes, r.Notes()...), cmp.Or(err, r.Err())
+}
+
+func (f *importFlags) sendParts(cmd *cobra.Command, s *transfer.Sender, r *filedata.Reader, id, settings string) (err error) {
+	run := transfer.Run{Sender: s}
+	if id != "" {
+		if run.State, err = f.state(cmd, id+"\n"+settings); err != nil {
+			return err
+		}
+	}
+	if err = run.Stream(cmd.Context(), r); err != nil && run.State != nil && run.State.Len() > 0 {
+		return fmt.Errorf("%w\nrun the same command again to resume", err)
+	}
+	return err
+}
+
+// influxNaming returns the server's settings for line protocol, which it reports in response to an
+// empty write. Imported history then continues in the series that Influx clients write.
+func (f *importFlags) influxNaming(ctx context.Context) (ingest.InfluxNaming, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(f.server, "/")+"/write", nil)
+	if err != nil {
+		return ingest.InfluxNaming{}, err
+	}
+	res, err := (&queryFlags{token: f.token}).send(req)
+	if err == nil {
+		defer res.Body.Close()
+		if header := res.Header.Get(ingest.HeaderInfluxNaming); header != "" || res.StatusCode == http.StatusNoContent {
+			return ingest.ParseInfluxNaming(header), nil
+		}
+		err = fmt.Errorf("POST /write returned %s: check --server and the credentials", res.Status)
+	}
+	return ingest.InfluxNaming{}, fmt.Errorf("cannot get the server's settings for InfluxDB metric names: %w", err)
+}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
+)
+
+func tempFile(t *testing.T, name, content string) string {
+	path := filepath.Join(t.TempDir(), name)
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+// TestCSVRoundTrip imports a file as Excel saves it, exports it in all three ways, and imports that again.
+func TestCSVRoundTrip(t *testing.T) {
+	var saved []byte
+	for _, u := range utf16.Encode([]rune("\ufeffMessung\r\n\r\nZeit\tRaum\tGerät\ttemp\r\n14.03.2024 11:00\t=Küche\t007\t21,5\r\n")) {
+		saved = append(saved, byte(u), byte(u>>8))
+	}
+	file, data := tempFile(t, "saved.txt", string(saved)), filepath.Join(t.TempDir(), "data")
+	p := start(t, data, "--retention", "0", "--self-scrape-interval", "0")
+	preview := tool(t, "import", file, "--timezone", "Europe/Berlin", "--dry-run", "--server", p.url)
+	require.Regexp(t, `(?s)line 3.*decimal comma.*"Zeit": time .*Europe/Berlin.*"Gerät": label.*2024-03-14T10:00:00Z +21.5\n\n1 samples in 1 series`, preview)
+	_, body := p.get("/api/v1/export?match[]=temp")
+	require.Empty(t, body)
+	require.Equal(t, "1 samples stored\n", tool(t, "import", file, "--timezone", "Europe/Berlin", "--server", p.url))
+
+	const want = "\ufefftime,__name__,Gerät,Raum,value\r\n2024-03-14T10:00:00.000Z,temp,'007,'=Küche,21.5\r\n"
+	require.Equal(t, want, tool(t, "query", "temp", "--time", "2024-03-14T10:00:00Z", "--format", "csv-labels", "--server", p.url))
+	require.Equal(t, "1 samples stored\n", tool(t, "import", tempFile(t, "export", want), "--server", p.url))
+	_, body = p.get("/api/v1/export?match[]=temp&format=csv")
+	require.Equal(t, want, body, "the import of the export must not create another series")
+	p.stop()
+	require.Equal(t, want, tool(t, "export", "--data", data, "--format", "csv"))
+}
+
+// TestImportInfluxNames checks that a file and the write endpoint produce the same series.
+func TestImportInfluxNames(t *testing.T) {
+	p := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0", "--influx-value-suffix")
+	file := tempFile(t, "export", "# DML\n# CONTEXT-DATABASE:home\nW,room=a value=1,text=\"x\" 1700000000\nW,room=a value=x\n")
+	out, err := exec.Command(binary, "import", file, "--server", p.url).CombinedOutput()
+	require.Error(t, err)
+	require.Regexp(t, `(?s)skipped 1 string fields.*1 samples stored.*line 4: `, string(out))
+	res, err := http.Post(p.url+"/write?db=home&precision=s", "text/plain", strings.NewReader("W,room=a value=2 1700000001"))
+	require.NoError(t, err)
+	require.NoError(t, res.Body.Close())
+	_, body := p.get(`/api/v1/export?match[]={room="a"}`)
+	require.Equal(t, `{"metric":{"__name__":"W_value","db":"home","room":"a"},"values":[1,2],"timestamps":[1700000000000,1700000001000]}`+"\n", body)
+
+	out, err = exec.Command(binary, "import", file, "--timezone", "UTC", "--server", p.url).CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "--timezone does not apply to a file in the influx format")
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"text/tabwriter"
+	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// previewExamples is the number of series of which a dry run prints a sample.
+	previewExamples = 10
+	// previewMaxSeries is the number of series at which a dry run stops counting them.
+	previewMaxSeries = 1_000_000
+)
+
+// importPreview collects the output of import --dry-run.
+type importPreview struct {
+	properties []filedata.Property
+	series     map[uint64]struct{} // hashes of the keys
+	examples   []point
+	samples    int
+	minT, maxT int64
+}
+
+func (p *importPreview) add(b *model.Batch) error {
+	if p.series == nil {
+		p.series = map[uint64]struct{}{}
+	}
+	for _, s := range b.Series {
+		before := len(p.series)
+		if before < previewMaxSeries && (s.From < s.To || s.HFrom < s.HTo) {
+			p.series[model.HashKey(s.Key)] = struct{}{}
+		}
+		if len(p.series) == before || len(p.examples) == previewExamples {
+			continue
+		}
+		example := point{series: seriesName(model.KeyLabels(s.Key).Map())}
+		if s.From < s.To {
+			example.time, example.value = previewTime(b.T[s.From]), strconv.FormatFloat(b.V[s.From], 'f', -1, 64)
+		} else {
+			example.time, example.value = previewTime(b.Hist[s.HFrom].T), "native histogram"
+		}
+		p.examples = append(p.examples, example)
+	}
+	for _, t := range b.T {
+		p.count(t)
+	}
+	for _, h := range b.Hist {
+		p.count(h.T)
+	}
+	return nil
+}
+
+func (p *importPreview) count(t int64) {
+	if p.samples++; p.samples == 1 {
+		p.minT, p.maxT = t, t
+	}
+	p.minT, p.maxT = min(p.minT, t), max(p.maxT, t)
+}
+
+func previewTime(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339Nano) }
+
+func (p *importPreview) write(w io.Writer) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, x := range p.properties {
+		fmt.Fprintf(t, "%s:\t%s\n", x.Name, x.Value)
+	}
+	if p.samples > 0 {
+		fmt.Fprintf(t, "Time range:\t%s to %s\n\nSERIES\tTIME\tVALUE\n", previewTime(p.minT), previewTime(p.maxT))
+	}
+	for _, x := range p.examples {
+		fmt.Fprintf(t, "%s\t%s\t%s\n", x.series, x.time, x.value)
+	}
+	series := fmt.Sprint(len(p.series))
+	if len(p.series) == previewMaxSeries {
+		series = "at least " + series
+	}
+	fmt.Fprintf(t, "\n%d samples in %s series; nothing was stored\n", p.samples, series)
+	return t.Flush()
+}

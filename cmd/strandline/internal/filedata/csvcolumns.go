@@ -1,0 +1,340 @@
+package filedata
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/strandline-db/strandline/server/textfile"
+)
+
+const metricName = "__name__"
+
+// role is the meaning of a column.
+type role string
+
+const (
+	roleTime    role = "time"
+	roleClock   role = "time of day"
+	roleMetric  role = "metric name"
+	roleLabel   role = "label"
+	roleValue   role = "value"
+	roleIgnored role = "ignored"
+	roleEmpty   role = "empty"
+)
+
+// kind is the type of a cell.
+type kind int
+
+const (
+	kindNone kind = iota // empty, a missing value or a spreadsheet error
+	kindNumber
+	kindCode // digits with a leading zero
+	kindDate
+	kindClock
+	kindQuantity // a Boolean, or a number with a unit
+	kindText
+	kindCount
+)
+
+var (
+	quantity = regexp.MustCompile(`^(?i:true|false)$|^[-+(]?\p{Sc}[ \x{a0}]?-?\d[\d., ]*\)?$|^\(\d[\d., ]*\)$|` +
+		`^[-+\x{2212}]?\d[\d.,]*([ \x{a0}]?(%|\p{Sc}|°\pL?|-|[kKMGT]i?B|[mµn]?s)|[ \x{a0}]\pL{1,3}(/\pL+)?)$`)
+	spreadsheetError = regexp.MustCompile(`^#[A-Z/0]+[!?]$|^#+$|^Err:\d+$`)
+	identifierName   = regexp.MustCompile(`(?i)(^|[ _-])id$`)
+)
+
+func kindOf(s string) kind {
+	if s == "" {
+		return kindNone
+	}
+	if len(s) > 1 && s[0] == '0' && allDigits(s) {
+		return kindCode
+	}
+	if isNumber(s) {
+		return kindNumber
+	}
+	if _, ok := parseDate(s); ok {
+		return kindDate
+	}
+	if _, ok := parseClock(s); ok {
+		return kindClock
+	}
+	switch {
+	case isMissing(s) || spreadsheetError.MatchString(s):
+		return kindNone
+	case quantity.MatchString(s):
+		return kindQuantity
+	}
+	return kindText
+}
+
+func isNumber(s string) bool {
+	_, number := anyNumber(s)
+	_, special := specialValue(s)
+	return number || special || isHistogram(s)
+}
+
+// column is a column of the table, with statistics of its cells at the start of the file.
+type column struct {
+	index    int
+	name     string
+	role     role
+	detected bool // the role is not from a flag
+
+	counts      [kindCount]int
+	first       [kindCount]row // the first cell of each kind
+	filled      int
+	unixTimes   int
+	hasFraction bool // a number is not only digits
+	hasClock    bool // a date has a time of day
+}
+
+// String returns the name, or else the number, for use in a flag.
+func (c *column) String() string {
+	if c.name == "" || strings.ContainsAny(c.name, `,"`) || len(c.name) > 60 {
+		return strconv.Itoa(c.index + 1)
+	}
+	return strconv.Quote(c.name)
+}
+
+func (c *column) mostly(k kind) bool { return c.counts[k] > 0 && 2*c.counts[k] >= c.filled }
+
+type columns []*column
+
+func (cs columns) where(keep func(*column) bool) columns {
+	return slices.DeleteFunc(slices.Clone(cs), func(c *column) bool { return !keep(c) })
+}
+
+func (cs columns) withRole(r role) columns {
+	return cs.where(func(c *column) bool { return c.role == r })
+}
+
+// named returns the columns without a role that have the name, in any letter case.
+func (cs columns) named(name string) columns {
+	return cs.where(func(c *column) bool { return c.role == "" && strings.EqualFold(c.name, name) })
+}
+
+// measure computes the statistics of the columns.
+func (cs columns) measure(rows []row) {
+	for _, c := range cs {
+		*c = column{index: c.index, name: c.name, role: c.role, detected: c.detected}
+	}
+	for _, r := range rows {
+		for i, cell := range r.cells[:min(len(r.cells), len(cs))] {
+			c, k := cs[i], kindOf(cell)
+			if k == kindNone {
+				continue
+			}
+			if c.counts[k]++; c.counts[k] == 1 {
+				c.first[k] = row{r.line, r.cells[i : i+1]}
+			}
+			if c.filled++; k == kindNumber && isTimestamp(cell) {
+				c.unixTimes++
+			}
+			c.hasFraction = c.hasFraction || k == kindNumber && !allDigits(cell)
+			c.hasClock = c.hasClock || k == kindDate && strings.Contains(cell, ":")
+		}
+	}
+}
+
+// findColumns assigns a role to each column. It also returns the rows that have a time.
+func findColumns(l *layout, o *Options) (columns, []row, error) {
+	cs := make(columns, len(l.header.cells))
+	for i, cell := range l.header.cells {
+		cs[i] = &column{index: i, name: textfile.CellText(cell), detected: true}
+	}
+	if err := cs.applyFlags(o); err != nil {
+		return nil, nil, err
+	}
+	cs.measure(l.rows)
+	if err := cs.findTime(); err != nil {
+		return nil, nil, fmt.Errorf("line %d: %w", l.header.line, err)
+	}
+	at := cs.withRole(roleTime)[0].index
+	rows := slices.DeleteFunc(slices.Clone(l.rows), func(r row) bool {
+		k := kindOf(cellAt(r.cells, at))
+		return k != kindDate && k != kindNumber && k != kindCode || len(r.cells) > len(cs)
+	})
+	cs.measure(rows) // without units, totals and repeated headers
+	if err := cs.findRoles(o); err != nil {
+		return nil, nil, err
+	}
+	if len(cs.withRole(roleValue)) == 0 {
+		return nil, nil, fmt.Errorf("line %d: no column holds numbers: specify --value-columns, or check --delimiter", l.header.line)
+	}
+	return cs, rows, nil
+}
+
+func (cs columns) applyFlags(o *Options) error {
+	if len(o.TimeColumns) > 2 {
+		return errors.New("--time-column: expected one column, or a date column and a time of day column")
+	}
+	var metric []string
+	if o.MetricColumn != "" {
+		metric = []string{o.MetricColumn}
+	}
+	n := min(1, len(o.TimeColumns))
+	for _, f := range []struct {
+		flag  string
+		role  role
+		names []string
+	}{
+		{"time-column", roleTime, o.TimeColumns[:n]}, {"time-column", roleClock, o.TimeColumns[n:]}, {"metric-column", roleMetric, metric},
+		{"label-columns", roleLabel, o.LabelColumns}, {"value-columns", roleValue, o.ValueColumns}, {"ignore-columns", roleIgnored, o.IgnoreColumns},
+	} {
+		for _, name := range f.names {
+			c, err := cs.lookup(strings.TrimSpace(name))
+			if err != nil {
+				return fmt.Errorf("--%s: %w", f.flag, err)
+			}
+			if c.role != "" && c.role != f.role {
+				return fmt.Errorf("--%s: column %s is already specified as %s", f.flag, c, c.role)
+			}
+			c.role, c.detected = f.role, false
+		}
+	}
+	return nil
+}
+
+// lookup finds a column by its exact name, by its name in any letter case, or by its number.
+func (cs columns) lookup(name string) (*column, error) {
+	found := cs.where(func(c *column) bool { return c.name == name })
+	if len(found) == 0 {
+		found = cs.where(func(c *column) bool { return strings.EqualFold(c.name, name) })
+	}
+	if n, err := strconv.Atoi(name); len(found) == 0 && err == nil && n >= 1 && n <= len(cs) {
+		return cs[n-1], nil
+	}
+	switch len(found) {
+	case 0:
+		return nil, fmt.Errorf("the header has no column %q; its columns are %.500s", name, fmt.Sprint(cs))
+	case 1:
+		return found[0], nil
+	}
+	return nil, fmt.Errorf("columns %d and %d are both named %q: specify the number", found[0].index+1, found[1].index+1, name)
+}
+
+// findTime selects the time column, and the column with the time of day if that is separate.
+func (cs columns) findTime() error {
+	isUnix := func(c *column) bool { return c.unixTimes > 0 && 2*c.unixTimes >= c.filled }
+	isExport := len(cs.named(metricName)) > 0 // Its labels can have any name.
+	for _, fits := range []func(*column) bool{
+		func(c *column) bool { return isExport && c.index == 0 && c.name == "time" },
+		func(c *column) bool { return isTimeName(c.name) && (c.mostly(kindDate) || isUnix(c)) },
+		func(c *column) bool { return c.mostly(kindDate) },
+		func(c *column) bool { return isTimeName(c.name) },
+		func(c *column) bool { return c.index == 0 && isUnix(c) },
+	} {
+		if len(cs.withRole(roleTime)) > 0 {
+			break
+		}
+		switch found := cs.where(func(c *column) bool { return c.role == "" && fits(c) }); {
+		case len(found) == 1:
+			found[0].role = roleTime
+		case len(found) > 1:
+			return fmt.Errorf("both column %s and column %s could hold the time: specify --time-column", found[0], found[1])
+		}
+	}
+	found := cs.withRole(roleTime)
+	if len(found) == 0 {
+		return errors.New("no column holds dates or Unix times: specify --time-column")
+	}
+	clocks := cs.where(func(c *column) bool { return c.role == "" && c.mostly(kindClock) && isTimeName(c.name) })
+	if t := found[0]; t.mostly(kindDate) && !t.hasClock && len(clocks) == 1 && len(cs.withRole(roleClock)) == 0 {
+		clocks[0].role = roleClock
+	}
+	return nil
+}
+
+// findRoles assigns the remaining roles. A table is long if it has a column named value, and otherwise wide.
+func (cs columns) findRoles(o *Options) error {
+	isExport := len(cs.named(metricName)) > 0
+	var value *column
+	if found := cs.named("value"); len(found) > 0 {
+		value = found[len(found)-1] // An export can also have a label with that name.
+		value.role = roleValue
+	}
+	names := []string{metricName, "metric", "metric_name", "metric name"}
+	if value != nil {
+		names = append(names, "series", "measurement", "name")
+	}
+	for _, name := range names {
+		found := cs.named(name).where(func(c *column) bool {
+			return c.name == metricName || !isExport && o.Metric == "" && !c.mostly(kindNumber)
+		})
+		if len(found) > 0 && len(cs.withRole(roleMetric)) == 0 {
+			found[0].role = roleMetric
+		}
+	}
+	hasMetric := len(cs.withRole(roleMetric)) > 0
+	for _, c := range cs.withRole("") {
+		switch {
+		case c.name == "" && c.filled == 0:
+			c.role = roleEmpty
+		case c.name == "":
+			return fmt.Errorf("column %s has data but no name: name it in the header, or specify --ignore-columns %[1]s", c)
+		case value != nil && (isExport || c.filled == 0 || hasMetric && c.index < value.index && !c.hasFraction && c.counts[kindDate]+c.counts[kindClock] == 0):
+			c.role = roleLabel
+		default:
+			if err := c.roleFromCells(value != nil); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// roleFromCells makes a column of numbers a value and a column of text a label, and fails for any other.
+func (c *column) roleFromCells(isLong bool) error {
+	ambiguous := func(k kind, why string) error {
+		return fmt.Errorf("line %d: column %s contains %.60q, %s: specify it in --label-columns, --value-columns or --ignore-columns", c.first[k].line, c, c.first[k].cells[0], why)
+	}
+	switch numbers := c.counts[kindNumber]; {
+	case identifierName.MatchString(c.name), c.counts[kindCode] > 0 && !c.hasFraction:
+		c.role = roleLabel
+	case c.mostly(kindDate):
+		return ambiguous(kindDate, "but it is not the time column")
+	case c.mostly(kindClock):
+		return ambiguous(kindClock, "which could be a time of day (see --time-column) or a duration")
+	case c.mostly(kindQuantity):
+		return ambiguous(kindQuantity, "which could be a label or a value (values must not have a unit)")
+	case numbers > 0 && numbers < c.filled:
+		for k := kindText; ; k-- {
+			if c.counts[k] > 0 {
+				return ambiguous(k, "but also numbers")
+			}
+		}
+	case numbers > 0 && isLong:
+		return ambiguous(kindNumber, "but another column is named value")
+	case numbers == c.filled:
+		c.role = roleValue
+	default:
+		c.role = roleLabel
+	}
+	return nil
+}
+
+// findDecimal returns the decimal separator that the value columns imply, or 0 if they imply none.
+func (cs columns) findDecimal(rows []row) (decimal byte, err error) {
+	var example string
+	for _, r := range rows {
+		for i, cell := range r.cells {
+			if cs[i].role != roleValue {
+				continue
+			}
+			switch implied := impliedDecimal(cell); {
+			case implied == 0 || implied == decimal:
+			case decimal == 0:
+				decimal, example = implied, fmt.Sprintf("%.60q in line %d", cell, r.line)
+			default:
+				return 0, fmt.Errorf("line %d: %.60q in column %s implies a %s, but %s implies a %s: specify --decimal, or --label-columns if they are not both values",
+					r.line, cell, cs[i], decimalName(implied), example, decimalName(decimal))
+			}
+		}
+	}
+	return decimal, nil
+}

@@ -1,0 +1,154 @@
+package filedata
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/server/textfile"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// keyCacheBytes is the estimated memory at which the cache of series keys is emptied.
+const keyCacheBytes = 24 << 20
+
+// seriesNamer finds the series of each value cell.
+type seriesNamer struct {
+	metric       string  // the value of --metric
+	metricColumn *column // nil if there is none
+	labels       columns
+	values       columns
+	headers      []labels.Labels // the name and the labels in the header of each value column
+
+	// cache has the keys of the value columns by the metric and label cells of a row. Each key is nil
+	// until it is needed.
+	cache     map[string][][]byte
+	cacheSize int
+	signature []byte
+}
+
+func newSeriesNamer(cs columns, o *Options) (*seriesNamer, error) {
+	n := &seriesNamer{metric: o.Metric, labels: cs.withRole(roleLabel), values: cs.withRole(roleValue), cache: map[string][][]byte{}}
+	if found := cs.withRole(roleMetric); len(found) > 0 {
+		n.metricColumn = found[0]
+	}
+	seen := map[string]*column{}
+	for _, c := range slices.Concat(n.labels, n.values) {
+		if err := checkUTF8(c.name); err != nil {
+			return nil, err
+		}
+		id := string(c.role) + c.name
+		if other := seen[id]; other != nil {
+			return nil, fmt.Errorf("columns %d and %d are both named %.60q: rename one, or specify its number in --ignore-columns", other.index+1, c.index+1, c.name)
+		}
+		seen[id] = c
+	}
+	for _, c := range n.values {
+		header := parseSeries(c.name)
+		if strings.EqualFold(c.name, "value") {
+			header = labels.EmptyLabels()
+		}
+		if !header.Has(metricName) && n.metricColumn == nil && n.metric == "" {
+			return nil, fmt.Errorf("column %s does not name a metric: specify the name with --metric, or the column that holds it with --metric-column", c)
+		}
+		n.headers = append(n.headers, header)
+	}
+	return n, nil
+}
+
+func checkUTF8(s string) error {
+	if utf8.ValidString(s) {
+		return nil
+	}
+	return needsFlag("%.60q is not valid UTF-8: specify the encoding of the file, such as --encoding windows-1252, or save it as CSV UTF-8", s)
+}
+
+// parseSeries parses a selector such as up{job="node"}. Any other text is a metric name.
+func parseSeries(s string) labels.Labels {
+	if strings.HasSuffix(s, "}") {
+		if ls, err := parser.NewParser(parser.Options{}).ParseMetric(s); err == nil {
+			return ls
+		}
+	}
+	return model.KeyLabels(model.AppendKey(nil, labels.FromStrings(metricName, s)))
+}
+
+// rowKeys returns the cache entry of a row, for key.
+func (n *seriesNamer) rowKeys(cells []string) [][]byte {
+	n.signature = n.signature[:0]
+	if n.metricColumn != nil {
+		n.signature = append(n.signature, cellAt(cells, n.metricColumn.index)...)
+	}
+	for _, c := range n.labels {
+		n.signature = append(append(n.signature, 0xff), cellAt(cells, c.index)...) // 0xff is not valid in UTF-8.
+	}
+	if n.cacheSize > keyCacheBytes {
+		clear(n.cache)
+		n.cacheSize = 0
+	}
+	keys, ok := n.cache[string(n.signature)]
+	if !ok {
+		keys = make([][]byte, len(n.values))
+		n.cache[string(n.signature)] = keys
+		n.cacheSize += 100 + len(n.signature) + 24*len(keys)
+	}
+	return keys
+}
+
+// key returns the key of the series of value column i in a row. keys is the result of rowKeys.
+func (n *seriesNamer) key(keys [][]byte, cells []string, i int) ([]byte, error) {
+	if keys[i] != nil {
+		return keys[i], nil
+	}
+	key, err := n.buildKey(cells, i)
+	if err == nil && n.cacheSize <= keyCacheBytes {
+		keys[i] = key
+		n.cacheSize += cap(key)
+	}
+	return key, err
+}
+
+func (n *seriesNamer) buildKey(cells []string, i int) ([]byte, error) {
+	b := labels.NewScratchBuilder(len(n.labels) + 1)
+	add := func(ls labels.Labels) (name string) {
+		ls.DropReserved(func(name string) bool { return name == metricName }).Range(func(l labels.Label) { b.Add(l.Name, l.Value) })
+		return ls.Get(metricName)
+	}
+	name := n.metric
+	if c := n.metricColumn; c != nil {
+		cell := cellAt(cells, c.index)
+		if err := checkUTF8(cell); err != nil {
+			return nil, err
+		}
+		if cell = textfile.CellText(cell); c.name != metricName {
+			cell = add(parseSeries(cell))
+		}
+		if name = cmp.Or(cell, name); name == "" {
+			return nil, needsFlag("column %s has no metric name: specify one with --metric", c)
+		}
+	}
+	if field := add(n.headers[i]); name == "" {
+		name = field
+	} else if field != "" && len(n.values) > 1 {
+		name += "_" + field
+	}
+	b.Add(metricName, name)
+	for _, c := range n.labels {
+		cell := cellAt(cells, c.index)
+		if err := checkUTF8(cell); err != nil {
+			return nil, err
+		}
+		b.Add(c.name, textfile.CellText(cell))
+	}
+	b.Sort()
+	key := model.AppendKey(nil, b.Labels())
+	if len(key) > model.MaxLabels {
+		return nil, fmt.Errorf("the labels are longer than %d bytes", model.MaxLabels)
+	}
+	return key, model.CheckKey(key)
+}

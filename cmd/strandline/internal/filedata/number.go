@@ -1,0 +1,176 @@
+package filedata
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/server/ingest"
+)
+
+// parseNumber parses a decimal number with the given decimal separator. It may have thousands
+// separators and an exponent.
+func parseNumber(s string, decimal byte) (float64, bool) {
+	plain := make([]byte, 0, 32)
+	if rest, ok := strings.CutPrefix(s, "\u2212"); ok {
+		plain, s = append(plain, '-'), rest
+	} else if s != "" && (s[0] == '-' || s[0] == '+') {
+		plain, s = append(plain, s[0]), s[1:]
+	}
+	var thousands rune
+	digits, rest := 0, "" // digits are counted since the last separator
+	for i, r := range s {
+		if r >= '0' && r <= '9' {
+			plain = append(plain, byte(r))
+			digits++
+			continue
+		}
+		if r == rune(decimal) || !strings.ContainsRune(",. '\u2019\u00a0\u202f\u2009", r) {
+			rest = s[i:]
+			break
+		}
+		if first := thousands == 0; first && (digits == 0 || digits > 3 || s[0] == '0') || !first && (digits != 3 || r != thousands) {
+			return 0, false
+		}
+		thousands, digits = r, 0
+	}
+	if thousands != 0 && digits != 3 {
+		return 0, false
+	}
+	if rest != "" && rest[0] == decimal {
+		plain, rest = append(plain, '.'), rest[1:]
+	}
+	for _, c := range []byte(rest) {
+		if !isDigit(c) && c != 'e' && c != 'E' && c != '+' && c != '-' {
+			return 0, false
+		}
+	}
+	v, err := strconv.ParseFloat(string(append(plain, rest...)), 64)
+	return v, err == nil
+}
+
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
+
+func allDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+
+// anyNumber parses a number with either decimal separator.
+func anyNumber(s string) (float64, bool) {
+	if v, ok := parseNumber(s, '.'); ok {
+		return v, true
+	}
+	return parseNumber(s, ',')
+}
+
+// impliedDecimal returns the decimal separator if s is a number with only one of them, and otherwise 0.
+func impliedDecimal(s string) byte {
+	_, point := parseNumber(s, '.')
+	_, comma := parseNumber(s, ',')
+	switch {
+	case point == comma:
+		return 0
+	case point:
+		return '.'
+	}
+	return ','
+}
+
+// specialValue parses NaN, the infinities and the staleness marker. An export puts an apostrophe before a sign.
+func specialValue(s string) (float64, bool) {
+	switch strings.ToLower(strings.TrimPrefix(s, "'")) {
+	case "nan":
+		return math.NaN(), true
+	case "inf", "+inf", "infinity", "+infinity", "∞":
+		return math.Inf(1), true
+	case "-inf", "-infinity", "-∞":
+		return math.Inf(-1), true
+	case ingest.CSVStaleMarker:
+		return math.Float64frombits(value.StaleNaN), true
+	}
+	return 0, false
+}
+
+// isMissing reports whether a cell is a placeholder for a missing value.
+func isMissing(s string) bool {
+	switch strings.ToLower(s) {
+	case "-", "--", "–", "—", "na", "n/a", "#n/a", "#nv", "null", "none", "undefined", `\n`:
+		return true
+	}
+	return false
+}
+
+func isHistogram(s string) bool { return strings.HasPrefix(s, "{{") && strings.HasSuffix(s, "}}") }
+
+// valueParser parses the cells of value columns.
+type valueParser struct {
+	decimal byte // 0 if the file has not shown it
+	// preferPoint reads 1.234 as a fraction if decimal is 0. This is the rule in comma-separated files.
+	preferPoint bool
+}
+
+// parse returns the value of a cell that is not empty. ok is false if the value is missing.
+func (p valueParser) parse(s string) (_ sample, ok bool, _ error) {
+	if v, ok, err := p.number(s); ok || err != nil {
+		return sample{v: v}, ok, err
+	}
+	if v, ok := specialValue(s); ok {
+		return sample{v: v}, true, nil
+	}
+	switch {
+	case isMissing(s):
+		return sample{}, false, nil
+	case strings.EqualFold(s, "true"):
+		return sample{v: 1}, true, nil
+	case strings.EqualFold(s, "false"):
+		return sample{}, true, nil
+	case isHistogram(s):
+		x, err := parseHistogram(s)
+		return x, err == nil, err
+	}
+	if _, ok := anyNumber(s); ok {
+		return sample{}, false, fmt.Errorf("%.60q is not a number with a %s; --decimal sets the separator", s, decimalName(p.decimal))
+	}
+	return sample{}, false, fmt.Errorf("%.60q is not a number; if the column holds labels, specify it in --label-columns", s)
+}
+
+func (p valueParser) number(s string) (v float64, ok bool, err error) {
+	if p.decimal != 0 {
+		v, ok = parseNumber(s, p.decimal)
+		return v, ok, nil
+	}
+	point, isPoint := parseNumber(s, '.')
+	if isPoint && !strings.Contains(s, ",") && (p.preferPoint || !strings.Contains(s, ".")) {
+		return point, true, nil
+	}
+	comma, isComma := parseNumber(s, ',')
+	switch {
+	case isPoint && isComma:
+		return 0, false, needsFlag("%.60q is ambiguous: specify --decimal point to read it as %v, or --decimal comma to read it as %v", s, point, comma)
+	case isPoint:
+		return point, true, nil
+	}
+	return comma, isComma, nil
+}
+
+func decimalName(c byte) string {
+	if c == ',' {
+		return "decimal comma"
+	}
+	return "decimal point"
+}
+
+// parseHistogram parses the notation of ingest.CSVEncoder.
+func parseHistogram(s string) (sample, error) {
+	// The notation can also repeat a histogram any number of times, which a cell must not do.
+	if strings.Count(s, "{") != 2 || strings.Count(s, "}") != 2 {
+		return sample{}, fmt.Errorf("%.60q is not a single native histogram", s)
+	}
+	_, values, err := parser.NewParser(parser.Options{}).ParseSeriesDesc("{} " + s)
+	if err != nil || len(values) != 1 || values[0].Histogram == nil {
+		return sample{}, fmt.Errorf("%.60q is not a valid native histogram", s)
+	}
+	return sample{h: values[0].Histogram.Compact(0)}, nil
+}
