@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-live bench-import bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -270,6 +270,9 @@ bench-import: build peers $(PEERS)/vmctl ## compare migration from Prometheus wi
 
 bench-write-path: build ## compare the CPU time of relabeling and of Kafka with plain remote write
 	go run ./bench write-path $(call save,write-path)
+
+bench-files: build ## measure memory while importing line protocol and CSV files of 5 GB; SIZE_MB=N changes the size
+	go run ./bench files $(if $(SIZE_MB),--size-mb $(SIZE_MB)) $(call save,files)
 
 bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover and re-replication
 	go run ./bench cluster $(call save,cluster)

@@ -17,6 +17,7 @@
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
 //	go run ./bench flood                                one user's latency while another overloads the server
 //	go run ./bench import                               migration of a Prometheus data directory, compared with vmctl
+//	go run ./bench files [--size-mb N] [--files LIST]   memory while importing line protocol and CSV files
 //
 // Each subcommand prints a Markdown report with its command, the hardware and the versions of the
 // peers. With --save NAME, it also writes the report to bench/results. `make figures` then updates

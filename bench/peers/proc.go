@@ -31,6 +31,11 @@ func Anon(pid int) (int64, error) { return memory(pid, "RssAnon:") }
 // PeakRSS returns the highest resident memory that a process has had, in bytes.
 func PeakRSS(pid int) (int64, error) { return memory(pid, "VmHWM:") }
 
+// ExitedPeakRSS is PeakRSS for a child process that has exited.
+func ExitedPeakRSS(state *os.ProcessState) int64 {
+	return state.SysUsage().(*syscall.Rusage).Maxrss << 10
+}
+
 // memory returns a figure of /proc/PID/status, in bytes.
 func memory(pid int, name string) (int64, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
