@@ -228,6 +228,10 @@ func TestInfluxLabels(t *testing.T) {
 			[]string{`{__name__="pg", db="shop"}`, `{__name__="pg", db="crm"}`, `{__name__="pg", db="telegraf"}`}},
 		{"/write?db=", "pg,db=shop value=1\n", []string{`{__name__="pg", db="shop"}`}},
 		{"/write?extra_label=db=x&db=y&extra_label=A=1&extra_label=z=2", "pg,db=shop,e=f value=1\n", []string{`{A="1", __name__="pg", db="x", e="f", z="2"}`}},
+		{"/write?extra_label=__name__=x", "m,A=1 f=1\n", []string{`{A="1", __name__="x"}`}},
+		{"/write?db=d", "m,A=1,__name__=n f=1,value=2\nm,A=1,__name__=n g=1\nm f=1\n", []string{
+			`{A="1", __name__="m_f", db="d"}`, `{A="1", __name__="m", db="d"}`, `{A="1", __name__="m_g", db="d"}`, `{__name__="m_f", db="d"}`,
+		}},
 		{"/api/v1/import?format=influx", "m,b=1,a=2,b=3 f=1 1700000000000000000\n", []string{`{__name__="m_f", a="2", b="3"}`}},
 	} {
 		s := &recorder{}

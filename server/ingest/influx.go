@@ -71,12 +71,13 @@ type lineParser struct {
 	// truncated, if not nil, is called for each sample whose timestamp is finer than milliseconds.
 	truncated func(key []byte, ms, nanoseconds int64)
 
-	d *lineprotocol.Decoder
+	d        *lineprotocol.Decoder
+	template keyTemplate
 
 	// The current point.
-	measurement string
-	tags        []labels.Label
-	size        int // of the measurement and the tags as labels
+	series      []byte // the measurement and the tag names and values, separated by NUL, which they cannot contain
+	suffixes    []byte // of the fields' metric names
+	size        int    // of the measurement and the tags as labels
 	fields      []field
 	ms          int64
 	nanoseconds int64 // valid if precise
@@ -84,8 +85,8 @@ type lineParser struct {
 }
 
 type field struct {
-	suffix string // of the metric name
-	value  float64
+	suffixEnd int // in lineParser.suffixes
+	value     float64
 }
 
 func (p *lineParser) parse(r io.Reader) error {
@@ -117,8 +118,8 @@ func (p *lineParser) readPoint() error {
 	if err != nil {
 		return err
 	}
-	p.measurement, p.tags, p.fields = string(raw), p.tags[:0], p.fields[:0]
-	p.size = labelSize(metricName, p.measurement)
+	p.series, p.suffixes, p.fields = append(p.series[:0], raw...), p.suffixes[:0], p.fields[:0]
+	p.size = labelSize([]byte(metricName), raw)
 	for {
 		key, value, err := p.d.NextTag()
 		if err != nil {
@@ -127,11 +128,10 @@ func (p *lineParser) readPoint() error {
 		if key == nil {
 			break
 		}
-		tag := labels.Label{Name: string(key), Value: string(value)}
-		if p.size += labelSize(tag.Name, tag.Value); p.size > model.MaxLabels {
+		if p.size += labelSize(key, value); p.size > model.MaxLabels {
 			return fmt.Errorf("%w: tags are longer than %d bytes", ErrTooLarge, model.MaxLabels)
 		}
-		p.tags = append(p.tags, tag)
+		p.series = append(append(append(append(p.series, 0), key...), 0), value...)
 	}
 	for {
 		key, value, err := p.d.NextField()
@@ -145,11 +145,10 @@ func (p *lineParser) readPoint() error {
 			return fmt.Errorf("%w: a field name is too long (%d bytes)", ErrTooLarge, len(key))
 		}
 		if v, ok := number(value); ok {
-			f := field{value: v}
 			if p.naming.ValueSuffix || string(key) != "value" {
-				f.suffix = "_" + string(key)
+				p.suffixes = append(append(p.suffixes, '_'), key...)
 			}
-			p.fields = append(p.fields, f)
+			p.fields = append(p.fields, field{len(p.suffixes), v})
 		}
 	}
 }
@@ -183,18 +182,11 @@ func (p *lineParser) readTime() error {
 		return err
 	}
 	if p.ms, err = toMilliseconds(n, p.unit, p.plausible); err != nil {
-		return fmt.Errorf("measurement %.100q: %w", p.measurement, err)
+		measurement, _, _ := strings.Cut(string(p.series), "\x00")
+		return fmt.Errorf("measurement %.100q: %w", measurement, err)
 	}
 	p.nanoseconds, p.precise = n*int64(p.unit), p.unit < time.Millisecond
 	return nil
-}
-
-// tagLabels returns the tags of the point as labels. If a tag is repeated, its last value is used.
-// Setting them one by one in a labels.Builder would take quadratic time.
-func (p *lineParser) tagLabels() labels.Labels {
-	slices.Reverse(p.tags)
-	slices.SortStableFunc(p.tags, func(a, b labels.Label) int { return strings.Compare(a.Name, b.Name) })
-	return labels.New(slices.CompactFunc(p.tags, func(a, b labels.Label) bool { return a.Name == b.Name })...)
 }
 
 // addPoint adds a sample per field to the batch. Each of them repeats the measurement and the tags.
@@ -202,9 +194,13 @@ func (p *lineParser) addPoint() error {
 	if err := p.out.budget.expand(int64(len(p.fields)) * int64(p.size+costSample)); err != nil {
 		return err
 	}
-	series := labels.NewBuilder(p.tagLabels())
+	if len(p.fields) > 0 && string(p.series) != p.template.series {
+		p.template.set(string(p.series), p.out)
+	}
+	start := 0
 	for _, f := range p.fields {
-		ok, err := p.out.begin(series.Set(metricName, p.measurement+f.suffix).Labels())
+		p.out.key, start = p.template.appendKey(p.out.key[:0], p.suffixes[start:f.suffixEnd]), f.suffixEnd
+		ok, err := p.out.beginKey()
 		if ok {
 			if p.precise && p.truncated != nil {
 				p.truncated(p.out.key, p.ms, p.nanoseconds)
@@ -217,4 +213,55 @@ func (p *lineParser) addPoint() error {
 		}
 	}
 	return nil
+}
+
+// keyTemplate builds the keys of a point's fields, which differ only in the metric name. Consecutive
+// points with the same measurement and tags reuse it.
+type keyTemplate struct {
+	series      string // see lineParser.series
+	measurement string
+	key         []byte // with the measurement as the metric name
+	// The metric name label is key[nameFrom:nameTo]. Both are 0 if an extra label overrides it.
+	nameFrom, nameTo int
+
+	tags    []labels.Label
+	builder labels.ScratchBuilder
+}
+
+func (k *keyTemplate) set(series string, out *textBatch) {
+	var rest string
+	k.series, k.tags = series, k.tags[:0]
+	for k.measurement, rest, _ = strings.Cut(series, "\x00"); rest != ""; {
+		var tag labels.Label
+		tag.Name, rest, _ = strings.Cut(rest, "\x00")
+		tag.Value, rest, _ = strings.Cut(rest, "\x00")
+		k.tags = append(k.tags, tag)
+	}
+	// If a tag is repeated, its last value is used. A labels.Builder would take quadratic time for that.
+	k.tags = append(k.tags, labels.Label{Name: metricName, Value: k.measurement})
+	slices.SortStableFunc(k.tags, func(a, b labels.Label) int { return strings.Compare(a.Name, b.Name) })
+	k.builder.Reset()
+	for i, tag := range k.tags {
+		if i+1 == len(k.tags) || k.tags[i+1].Name != tag.Name {
+			k.builder.Add(tag.Name, tag.Value)
+		}
+	}
+	k.key, k.nameFrom, k.nameTo = out.appendKey(k.key[:0], k.builder.Labels()), 0, 0
+	if slices.ContainsFunc(out.extra, func(x extraLabel) bool { return x.Name == metricName && x.override }) {
+		return
+	}
+	for name, _, rest, ok := model.NextKeyLabel(k.key); ok; name, _, rest, ok = model.NextKeyLabel(rest) {
+		if k.nameFrom, k.nameTo = k.nameTo, len(k.key)-len(rest); string(name) == metricName {
+			break
+		}
+	}
+}
+
+// appendKey appends the key of the metric whose name is the measurement followed by suffix.
+func (k *keyTemplate) appendKey(key, suffix []byte) []byte {
+	if k.nameTo == 0 {
+		return append(key, k.key...)
+	}
+	key = model.AppendKeyLabel(append(key, k.key[:k.nameFrom]...), metricName, k.measurement+string(suffix))
+	return append(key, k.key[k.nameTo:]...)
 }

@@ -63,7 +63,17 @@ func (t *textBatch) lineReader(r io.Reader) *recordReader {
 // begin makes ls the current series. If it returns true, the caller adds samples and then calls end.
 // A series with invalid labels or without a metric name is rejected.
 func (t *textBatch) begin(ls labels.Labels) (ok bool, err error) {
-	if err := t.setKey(ls); err != nil {
+	t.key = t.appendKey(t.key[:0], ls)
+	return t.beginKey()
+}
+
+// beginKey is begin for the series in t.key, which includes the extra labels.
+func (t *textBatch) beginKey() (ok bool, err error) {
+	size := 0
+	for _, x := range t.extra {
+		size += labelSize(x.Name, x.Value)
+	}
+	if err := t.budget.expand(int64(size)); err != nil {
 		return false, err
 	}
 	if n := len(t.d.batch.Series); n > 0 && bytes.Equal(t.d.batch.Series[n-1].Key, t.key) {
@@ -81,12 +91,11 @@ func (t *textBatch) begin(ls labels.Labels) (ok bool, err error) {
 	return true, nil
 }
 
-// setKey merges ls and the extra labels into t.key.
-func (t *textBatch) setKey(ls labels.Labels) error {
-	t.key = t.key[:0]
+// appendKey appends the key that has ls and the extra labels.
+func (t *textBatch) appendKey(key []byte, ls labels.Labels) []byte {
 	add := func(l labels.Label) {
 		if l.Value != "" {
-			t.key = model.AppendKeyLabel(t.key, l.Name, l.Value)
+			key = model.AppendKeyLabel(key, l.Name, l.Value)
 		}
 	}
 	extra := t.extra
@@ -103,11 +112,7 @@ func (t *textBatch) setKey(ls labels.Labels) error {
 	for _, x := range extra {
 		add(x.Label)
 	}
-	size := 0
-	for _, x := range t.extra {
-		size += labelSize(x.Name, x.Value)
-	}
-	return t.budget.expand(int64(size))
+	return key
 }
 
 func (t *textBatch) addSeries() {

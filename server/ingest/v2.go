@@ -156,7 +156,7 @@ func (d *decoder) keyV2(refs []uint32) (key []byte, name uint32, bad, err error)
 }
 
 // labelSize returns the number of bytes that model.AppendKeyLabel appends.
-func labelSize(name, value string) int {
+func labelSize[T string | []byte](name, value T) int {
 	field := func(n int) int { return 1 + protowire.SizeBytes(n) }
 	return field(field(len(name)) + field(len(value)))
 }
