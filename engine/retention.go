@@ -35,10 +35,12 @@ func (db *DB) retained(now time.Time) span {
 	if db.opts.RetentionBytes > 0 {
 		var blocks []shard.BlockRef
 		for _, s := range db.shards() {
+			m := s.Manifest()
 			for _, b := range s.BlocksOnDisk() {
 				if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
 					b.Bytes += b.Object.Size
 				}
+				b.Bytes >>= m.PendingSplits(b.Name) // a shared block must count only once in total
 				blocks = append(blocks, b)
 			}
 		}

@@ -106,6 +106,18 @@ func (s *Shard) Partition() *Partition { return s.head.partition.Load() }
 // Partition returns the shard's partition at the time of the selection.
 func (sel *Selection) Partition() *Partition { return sel.partition }
 
+// PendingSplits returns the number of splits that a block has not been rewritten for. Each has given about
+// half of the block's series to another shard, which has the same block.
+func (m *Manifest) PendingSplits(block string) int {
+	splits := m.Deletes.those(func(d *Delete) bool { return d.Outside != nil })
+	for i := 0; i < len(m.Blocks) && len(splits) > 0; i++ {
+		if b := &m.Blocks[i]; b.Name == block {
+			return len(splits.those(func(d *Delete) bool { return d.reaches(b) }))
+		}
+	}
+	return 0
+}
+
 // SharedBytes returns the size of the blocks and objects that still contain series of another shard.
 func (s *Shard) SharedBytes() (bytes int64) {
 	m := s.blocks.durable.Load()
