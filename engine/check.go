@@ -25,6 +25,7 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 		db.opts = *o
 	}
 	db.opts.EnsureDefaults()
+	db.opts.Passive = true // it must not continue a plan of splits
 	fsys := db.opts.FS
 	if !exists(fsys, path.Join(dir, formatName)) && !exists(fsys, path.Join(dir, "shards")) {
 		return fmt.Errorf("%s is not a data directory: it has no file %s", dir, formatName)

@@ -129,8 +129,21 @@ func (o *Overlay) Rename(oldname, newname string) error {
 	return nil
 }
 
-// Link implements FS: there are no second names.
-func (o *Overlay) Link(string, string) error { return errors.ErrUnsupported }
+// Link implements FS, for the files of base. Opening either name for writing separates the two.
+func (o *Overlay) Link(oldname, newname string) error {
+	here, below := o.here(oldname)
+	if _, err := o.Stat(oldname); err != nil {
+		return err
+	}
+	if _, err := o.Stat(newname); err == nil {
+		return &fs.PathError{Op: "link", Path: newname, Err: fs.ErrExist}
+	}
+	if here {
+		return errors.ErrUnsupported
+	}
+	o.set(newname, below)
+	return nil
+}
 
 // MkdirAll implements FS.
 func (o *Overlay) MkdirAll(dir string) error { return o.mem.MkdirAll(dir) }

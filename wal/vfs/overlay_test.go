@@ -25,13 +25,13 @@ func TestOverlay(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = f.WriteAt([]byte("x"), 1)
-	if err := errors.Join(err, f.Close(), o.Rename("d/b", "d/e"), o.Remove("d/c"), o.MkdirAll("d/sub"), WriteFile(o, "d/sub/g", []byte("g")), WriteFile(o, "d/b", []byte("new"))); err != nil {
+	if err := errors.Join(err, f.Close(), o.Link("d/c", "d/f"), o.Rename("d/b", "d/e"), o.Remove("d/c"), o.MkdirAll("d/sub"), WriteFile(o, "d/sub/g", []byte("g")), WriteFile(o, "d/b", []byte("new"))); err != nil {
 		t.Fatal(err)
 	}
-	if names, err := o.List("d"); err != nil || !slices.Equal(names, []string{"a", "b", "e", "sub"}) {
+	if names, err := o.List("d"); err != nil || !slices.Equal(names, []string{"a", "b", "e", "f", "sub"}) {
 		t.Fatal(names, err)
 	}
-	for name, want := range map[string]string{"d/a": "ax", "d/b": "new", "d/e": "b", "d/sub/g": "g"} {
+	for name, want := range map[string]string{"d/a": "ax", "d/b": "new", "d/e": "b", "d/f": "c", "d/sub/g": "g"} {
 		if b, err := ReadFile(o, name); err != nil || string(b) != want {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}
