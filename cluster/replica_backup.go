@@ -64,7 +64,7 @@ func (n *Node) copyFrom(ctx context.Context, name string, shard uint64, copy fun
 func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data []byte) ([]byte, error) {
 	d := decode(data)
 	id := d.Uvarint()
-	if err := d.end(); err != nil || id == 0 || shard >= uint64(n.replicas.Len()) {
+	if err := d.end(); err != nil || id == 0 || shard >= placement.MaxShards {
 		return nil, rpc.ErrMessage
 	}
 	return n.local.startWork(ctx, from, id, 0, func(ctx context.Context) ([]byte, error) {

@@ -55,7 +55,8 @@ type BackupOptions struct {
 
 // Backup writes a backup to the subdirectory name of o.Dir while the engine keeps running. The
 // backup contains every write that was acknowledged before the call. Each shard is copied as of one
-// log index, and all records as of one revision. Blocks in the object-store tier are downloaded.
+// log index, and all records as of one revision. Blocks in the object-store tier are downloaded. A shard
+// that is split after it was copied may be copied again.
 //
 // It fails with ErrBackupRuns, ErrBackupName, ErrBackupExists, model.ErrUnavailable, or an error
 // from o.Sync or o.Holds, and then leaves no partial backup. After a crash, a directory with the
@@ -84,7 +85,7 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 		return nil, err
 	}
 	b := &backup{db: db, o: o, dir: final + db.unfinishedSuffix(o), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
-		Shards: len(db.shards()), HashVersion: hashVersion(db.pairLabel)}}
+		HashVersion: hashVersion(db.pairLabel)}}
 	defer func() {
 		if err != nil {
 			db.opts.Logger.Error("backup failed", "name", name, "err", err)
@@ -109,14 +110,14 @@ type backup struct {
 	info   Backup
 	former string // folder of the newest backup that is there; "": none
 	copied int64  // bytes not linked
+	// synced holds the shards that had a local replica before the last call of o.Sync.
+	synced map[int]bool
 }
 
 func (b *backup) make(ctx context.Context) error {
 	b.db.opts.Logger.Info("backup started", "name", b.info.Name)
-	if b.o.Sync != nil {
-		if err := b.o.Sync(ctx); err != nil {
-			return err
-		}
+	if err := b.retry(ctx, func() error { return b.sync(ctx) }); err != nil {
+		return err
 	}
 	fsys := b.db.opts.FS
 	shards := path.Join(b.dir, "shards")
@@ -127,10 +128,8 @@ func (b *backup) make(ctx context.Context) error {
 	if err := b.addMeta(); err != nil {
 		return err
 	}
-	for i := range b.db.shards() {
-		if err := b.addShard(ctx, i); err != nil {
-			return fmt.Errorf("failed to back up shard %d: %w", i, err)
-		}
+	if err := b.addShards(ctx); err != nil {
+		return err
 	}
 	if err := b.addFormat(); err != nil {
 		return err
@@ -147,7 +146,7 @@ func (b *backup) make(ctx context.Context) error {
 
 // addFormat writes the folder's format, behind the shards: its level is then that of all they hold.
 func (b *backup) addFormat() error {
-	form, err := b.db.format(int(b.db.level.Load()))
+	form, err := encodeFormat(b.info.layout(), b.db.pairLabel, int(b.db.level.Load()))
 	if err != nil {
 		return err
 	}
@@ -159,7 +158,7 @@ func (b *backup) addMeta() error {
 	image := b.db.meta.image()
 	image.Applied = 0 // of a log that it is not restored with
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
-		return strings.HasPrefix(r.Key, objectRecords) || b.o.Skip != nil && b.o.Skip(r.Key)
+		return strings.HasPrefix(r.Key, objectRecords) || r.Key == splitRecord || b.o.Skip != nil && b.o.Skip(r.Key)
 	})
 	b.info.Revision = image.Rev
 	raw, err := encodeValue(&image)
@@ -172,80 +171,6 @@ func (b *backup) addMeta() error {
 func (b *backup) addFile(name string, content []byte) error {
 	b.info.Files = append(b.info.Files, shard.CopiedFile{Path: name, Size: int64(len(content)), CRC: crc32.Checksum(content, castagnoli)})
 	return vfs.WriteFile(b.db.opts.FS, path.Join(b.dir, name), content)
-}
-
-func (b *backup) addShard(ctx context.Context, i int) error {
-	files, index, err := b.copyHere(ctx, i)
-	var away *awayError
-	if errors.As(err, &away) && b.o.Elsewhere != nil {
-		files, index, err = b.copyElsewhere(ctx, i)
-	}
-	if err == nil {
-		err = shard.Localize(ctx, b.db.opts.FS, b.db.bucket, path.Join(b.dir, shardPath(i)), files, b.formerFile, b.reserve())
-	}
-	if err != nil {
-		return err
-	}
-	for _, f := range files {
-		f.Path = strings.TrimPrefix(f.Path, path.Clean(b.dir)+"/")
-		if !f.Linked {
-			b.copied += f.Size
-		}
-		b.info.Files = append(b.info.Files, f)
-	}
-	b.info.Indexes = append(b.info.Indexes, index)
-	b.db.opts.Logger.Info("shard backup completed", "name", b.info.Name, "shard", i, "of", len(b.db.shards()),
-		"index", index, "files", len(files), "elsewhere", away != nil)
-	return nil
-}
-
-// awayError is what Holds says.
-type awayError struct{ error }
-
-func (e *awayError) Unwrap() error { return e.error }
-
-func (b *backup) holds(i int) error {
-	if b.o.Holds == nil {
-		return nil
-	}
-	if err := b.o.Holds(i); err != nil {
-		return &awayError{err}
-	}
-	return nil
-}
-
-// copyHere copies the replica here.
-func (b *backup) copyHere(ctx context.Context, i int) (_ []shard.CopiedFile, index uint64, err error) {
-	if err := b.holds(i); err != nil {
-		return nil, 0, err
-	}
-	s, least, noSpace := b.db.shards()[i], uint64(0), false
-	if !b.o.SkipHead {
-		least = s.Applied()
-		err := ErrNoSpace
-		if b.db.roomToFlush(s) {
-			err = b.db.flushShard(ctx, i)
-		}
-		if noSpace = errors.Is(err, ErrNoSpace); err != nil && !noSpace {
-			return nil, 0, err
-		}
-	}
-	offer, err := s.Offer(ctx)
-	if err != nil {
-		return nil, 0, err
-	}
-	defer func() { err = errors.Join(err, offer.Release()) }()
-	if err := b.holds(i); err != nil { // it may have gone meanwhile
-		return nil, 0, err
-	}
-	if offer.Manifest.Applied < least && noSpace {
-		return b.copyWithWAL(ctx, i, offer, least)
-	}
-	if offer.Manifest.Applied < least {
-		return nil, 0, fmt.Errorf("%w: entry %d is durable, but entry %d is required; retry later", model.ErrUnavailable, offer.Manifest.Applied, least)
-	}
-	files, err := offer.CopyTo(ctx, path.Join(b.dir, shardPath(i)), b.formerFile, b.reserve())
-	return files, offer.Manifest.Applied, err
 }
 
 // findFormer looks for the newest backup that is there: on another disk than the data's, what has
@@ -263,25 +188,29 @@ func (b *backup) findFormer() {
 	}
 }
 
-// formerFile returns the former backup's file for one of this; "" without a former one.
-func (b *backup) formerFile(name string) string {
-	if b.former == "" {
+// formerFiles returns a function that finds an earlier copy of a file of shard i, or returns "". That is the
+// file with the same name in the previous backup, or in an ancestor of the shard in either backup.
+func (b *backup) formerFiles(i int) func(name string) string {
+	var dirs []string
+	for id, l := i, b.db.layout(); ; id = l.Parent(id) {
+		if id != i {
+			dirs = append(dirs, path.Join(b.dir, shardPath(id)))
+		}
+		if b.former != "" {
+			dirs = append(dirs, path.Join(b.former, shardPath(id)))
+		}
+		if id < l.Base {
+			break
+		}
+	}
+	return func(name string) string {
+		for _, dir := range dirs {
+			if file := dir + strings.TrimPrefix(name, path.Join(b.dir, shardPath(i))); exists(b.db.opts.FS, file) {
+				return file
+			}
+		}
 		return ""
 	}
-	return path.Join(b.former, strings.TrimPrefix(name, path.Clean(b.dir)+"/"))
-}
-
-// copyElsewhere copies another replica.
-func (b *backup) copyElsewhere(ctx context.Context, i int) (files []shard.CopiedFile, index uint64, err error) {
-	dir := path.Join(b.dir, shardPath(i))
-	err = b.o.Elsewhere(ctx, i, func(data []byte, fetch Fetch) (err error) {
-		if err := vfs.RemoveAll(b.db.opts.FS, dir); err != nil { // of a copy that failed
-			return err
-		}
-		files, index, err = shard.CopyOffer(ctx, b.db.opts.FS, i, dir, data, fetch, b.reserve())
-		return err
-	})
-	return files, index, err
 }
 
 // reserve is how much of the disk stays free.

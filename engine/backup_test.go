@@ -513,7 +513,7 @@ func FuzzBackupManifest(f *testing.F) {
 	f.Add([]byte(`{"shards":1,"indexes":[1],"files":[{"path":"FORMAT","size":1,"crc":1},{"path":"META"}]}`))
 	f.Add([]byte(`{"shards":1,"indexes":[1],"files":[{"path":"FORMAT"},{"path":"META"},{"path":"../x"}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		b, err := decodeBackup("x", sealed(body))
+		b, err := decodeBackup("x", sealed(backupVersion, body))
 		if err != nil {
 			return
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -17,11 +19,12 @@ import (
 
 // The file BACKUP makes a folder a backup: see FORMAT.md. It is written last.
 const (
-	backupName    = "BACKUP"
-	backupMagic   = "SLBK"
-	backupVersion = 1
-	backupHead    = 16
-	imageName     = "META" // the metadata and records
+	backupName  = "BACKUP"
+	backupMagic = "SLBK"
+	// A backup of split shards has its own version, because earlier releases check FORMAT only at startup.
+	backupVersion, splitBackupVersion = 1, 2
+	backupHead                        = 16
+	imageName                         = "META" // the metadata and records
 )
 
 // Backup describes a backup.
@@ -29,9 +32,11 @@ type Backup struct {
 	Name string    `json:"name"`
 	Made time.Time `json:"made"` // start time
 	// Store is the ID of the store or cluster that made the backup. Early versions did not record it.
-	Store       string `json:"store,omitempty"`
-	Shards      int    `json:"shards"`
-	HashVersion int    `json:"hashVersion"`
+	Store  string `json:"store,omitempty"`
+	Shards int    `json:"shards"`
+	// BaseShards is the number of shards before the first split, or 0 if there was none.
+	BaseShards  int `json:"baseShards,omitempty"`
+	HashVersion int `json:"hashVersion"`
 	// Indexes holds, for each shard, the index of the last log entry in the backup. Each shard has
 	// its own sequence of indexes.
 	Indexes []uint64 `json:"indexes"`
@@ -48,18 +53,25 @@ func (b *Backup) Bytes() (n int64) {
 	return n
 }
 
+func (b *Backup) layout() model.Layout {
+	return model.Layout{Base: cmp.Or(b.BaseShards, b.Shards), Shards: b.Shards}
+}
+
 func encodeBackup(x *Backup) ([]byte, error) {
 	body, err := json.Marshal(x)
 	if err != nil {
 		return nil, err
 	}
-	return sealed(body), nil
+	if x.BaseShards > 0 {
+		return sealed(splitBackupVersion, body), nil
+	}
+	return sealed(backupVersion, body), nil
 }
 
 // sealed puts magic, version, length and checksum before a body.
-func sealed(body []byte) []byte {
+func sealed(version uint32, body []byte) []byte {
 	b := append([]byte(nil), backupMagic...)
-	b = binary.LittleEndian.AppendUint32(b, backupVersion)
+	b = binary.LittleEndian.AppendUint32(b, version)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
 	crc := crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, body)
 	return append(binary.LittleEndian.AppendUint32(b, crc), body...)
@@ -74,8 +86,8 @@ func decodeBackup(name string, b []byte) (*Backup, error) {
 		return nil, bad(0, "the file is too short (%d bytes)", len(b))
 	case string(b[:4]) != backupMagic:
 		return nil, bad(0, "not a backup manifest")
-	case binary.LittleEndian.Uint32(b[4:]) != backupVersion:
-		return nil, bad(4, "unsupported version %d", binary.LittleEndian.Uint32(b[4:]))
+	case !slices.Contains([]uint32{backupVersion, splitBackupVersion}, binary.LittleEndian.Uint32(b[4:])):
+		return nil, bad(4, "unsupported version %d; if a newer version of strandline made the backup, use that version", binary.LittleEndian.Uint32(b[4:]))
 	case int64(binary.LittleEndian.Uint32(b[8:])) != int64(len(b)-backupHead):
 		return nil, bad(8, "the recorded length does not match the file size")
 	}
@@ -88,6 +100,9 @@ func decodeBackup(name string, b []byte) (*Backup, error) {
 	}
 	if x.Shards < 1 || x.Shards > maxShards || len(x.Indexes) != x.Shards {
 		return nil, bad(backupHead, "%d shards with %d indexes", x.Shards, len(x.Indexes))
+	}
+	if x.BaseShards < 0 || x.BaseShards > x.Shards {
+		return nil, bad(backupHead, "%d shards cannot result from splits of %d", x.Shards, x.BaseShards)
 	}
 	seen := map[string]bool{}
 	for _, f := range x.Files {

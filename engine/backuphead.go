@@ -22,7 +22,7 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 		return nil, 0, fmt.Errorf("%w: %w", model.ErrReadOnly, err)
 	}
 	defer func() { err = errors.Join(err, vfs.RemoveAll(db.opts.FS, staging)) }()
-	former := func(name string) string { return b.formerFile(dir + name[len(staging):]) }
+	former := func(name string) string { return b.formerFiles(i)(dir + name[len(staging):]) }
 	staged, err := offer.CopyTo(ctx, staging, former, b.reserve())
 	if err != nil {
 		return nil, 0, err
@@ -56,7 +56,8 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 }
 
 // replayInto applies WAL entries up to the index last to a copy of a shard. The live shard must have
-// applied them, so an entry that is not a shard payload belongs to the Committer.
+// applied them, so an entry that is not a shard payload belongs to the Committer. A split flushes the shard,
+// so a split entry after the manifest is a repetition without effect.
 func (db *DB) replayInto(ctx context.Context, s *shard.Shard, last uint64) error {
 	header := shard.PayloadHeader(nil)
 	for index := s.Applied() + 1; index <= last; index++ {
@@ -67,7 +68,7 @@ func (db *DB) replayInto(ctx context.Context, s *shard.Shard, last uint64) error
 		if errors.Is(err, wal.ErrNotFound) {
 			return fmt.Errorf("%w: the WAL changed during the backup; try again: %w", model.ErrUnavailable, err)
 		}
-		if err == nil && e.Type == 0 && bytes.HasPrefix(e.Data, header) {
+		if err == nil && e.Type == 0 && bytes.HasPrefix(e.Data, header) && !shard.IsSplit(e.Data) {
 			_, err = s.Apply(index, e.Data)
 		}
 		if err != nil {

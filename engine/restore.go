@@ -48,8 +48,12 @@ func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path
 	for i := range b.Shards {
 		at := path.Join(dir, shardPath(i))
 		shard.Check(ctx, shard.Options{ID: i, Dir: at, FS: fsys}, report)
-		if m, err := shard.ReadManifest(fsys, at); err == nil && m.Applied != b.Indexes[i] {
+		switch m, err := shard.ReadManifest(fsys, at); {
+		case err != nil: // Check has reported it
+		case m.Applied != b.Indexes[i]:
 			report(at, fmt.Errorf("%w: it ends at entry %d, not %d", ErrBackup, m.Applied, b.Indexes[i]))
+		case m.Partition.LastSplit() != b.layout().LastSplit(i):
+			report(at, fmt.Errorf("%w: its series are not those of shard %d of %d", ErrBackup, i, b.Shards))
 		}
 	}
 	return b, ctx.Err()

@@ -182,14 +182,14 @@ func (db *DB) runSplits(ctx context.Context) {
 // the plan, that includes an earlier one that a shard has lost in a disaster recovery.
 func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
 	splitter, ok := db.committer.(Splitter)
-	if !ok || db.opts.Passive {
+	if !ok || db.opts.Passive && db.opts.Replicate != nil {
 		return false, nil
 	}
 	db.splitting.lock()
 	defer db.splitting.unlock()
 	shards := db.shards()
 	l, last := db.layoutOf(len(shards)), len(shards)-1
-	if db.splitPlan().Target > l.Shards {
+	if !db.opts.Passive && db.splitPlan().Target > l.Shards {
 		pending, last = true, l.Shards
 	}
 	for child := l.Base; child <= last; child++ {
@@ -285,8 +285,13 @@ func (r *Replica) Split(ctx context.Context, payload []byte, at Mark, fork bool)
 	if err == nil && forked {
 		err = r.db.log.Reset(wal.StreamID(p.Child()), at.Applied)
 	}
-	if err == nil {
-		r.db.objects.log.noteApplied(wal.Entry{Stream: r.id, Index: at.Applied, Data: payload})
+	if err != nil {
+		return err
 	}
-	return err
+	applied := []wal.Entry{{Stream: r.id, Index: at.Applied, Data: payload}}
+	if forked {
+		applied = append(applied, wal.Entry{Stream: wal.StreamID(p.Child()), Index: at.Applied})
+	}
+	r.db.objects.log.noteApplied(applied...)
+	return nil
 }
