@@ -37,13 +37,15 @@ type streamProgress struct {
 	Shipped uint64 `json:"shipped,omitempty"`
 	Time    int64  `json:"time,omitempty"`  // no entry above Shipped had been applied by then
 	Limit   uint64 `json:"limit,omitempty"` // the bucket has no entry or state above it
+	// LastSplit is that of the shard's partition at Shipped; see model.Layout.LastSplit.
+	LastSplit int `json:"lastSplit,omitempty"`
 	// The counters of objectState that the last section of this shard follows.
 	segmentCounts
 	// Broken is the recovery point while the chain is incomplete, or 0 if there has never been one.
 	Broken int64 `json:"broken,omitempty"`
 
 	Uploader string          `json:"uploader,omitempty"` // the node that uploads states
-	State    *publishedState `json:"state,omitempty"`    // the last one
+	State    *publishedState `json:"state,omitempty"`    // the last one, or the parent's last before the split
 }
 
 type publishedState struct {
@@ -159,8 +161,9 @@ func (db *DB) SyncObjects(ctx context.Context) error {
 			return err
 		}
 		s, done := db.owner.current(), pass > 0
-		for i := range db.shards() {
-			done = done && (!db.owner.holds(i) || s.Streams[i].complete() && s.Streams[i].Shipped >= bounds[i].last)
+		for i := range bounds.last {
+			p := s.stream(i)
+			done = done && (!db.owner.holds(i) || p.complete() && p.Shipped >= bounds.of(i))
 		}
 		if done {
 			return nil
@@ -234,5 +237,10 @@ func (db *DB) putEncoded(ctx context.Context, key bucket.Key, encode func() ([]b
 
 // bucketFormat must be called after the contents of an object are determined, so that the level covers them.
 func (db *DB) bucketFormat() bucket.Format {
-	return bucket.Format{Shards: len(db.shards()), PairLabel: db.pairLabel, Level: int(db.level.Load())}
+	l := db.layout()
+	f := bucket.Format{Shards: l.Shards, PairLabel: db.pairLabel, Level: int(db.level.Load())}
+	if l.Shards > l.Base {
+		f.BaseShards = l.Base
+	}
+	return f
 }

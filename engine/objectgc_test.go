@@ -107,6 +107,7 @@ func TestGarbageCollectionCrashes(t *testing.T) {
 	skipIfShort(t)
 	for seed := range *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: gcTestKeep})
+		h.maxShards = 5
 		var crashes []*history
 		h.must(h.db.Close())
 		h.opts.Failpoint = func(name string) {
@@ -117,7 +118,10 @@ func TestGarbageCollectionCrashes(t *testing.T) {
 		h.open()
 		kinds := map[bucket.Kind]bool{}
 		for day := range 6 {
-			h.workForADay()
+			if h.workForADay(); day == 1 {
+				h.split()
+				h.sync()
+			}
 			deleted, err := h.collect()
 			if err := errors.Join(err, h.checkKept(h.store, day == 5)); err != nil {
 				t.Fatalf("seed %d, day %d: %v", seed, day, err)
@@ -391,6 +395,9 @@ func TestGarbageCollectionWithTier(t *testing.T) {
 				h.writeAt(start.AddDate(0, 0, -120).Add(time.Duration(4*day+i) * time.Minute))
 			}
 			h.must(errors.Join(h.db.Flush(t.Context()), h.db.Maintain(t.Context()), h.db.MaintainTier(t.Context())))
+			if day == 1 || day == 4 {
+				h.split()
+			}
 			if h.deleteSeries(); keep > 0 {
 				h.sync()
 			}

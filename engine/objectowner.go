@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klauspost/compress/s2"
+
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -20,6 +22,8 @@ const (
 	// objectRecords is the prefix of the records that describe the bucket. Backups omit them.
 	objectRecords  = "objects/"
 	objectStateKey = objectRecords + "state"
+	// compressedState precedes an objectState that is stored as an S2 block of at most maxStateBytes.
+	compressedState, maxStateBytes = "s2", 16 << 20
 	// standaloneNode is the node name of a standalone server.
 	standaloneNode = "standalone"
 
@@ -57,7 +61,16 @@ type objectState struct {
 
 	segmentCounts
 	Nodes   map[string]nodeClaims `json:"nodes"`
-	Streams []streamProgress      `json:"streams"` // one per shard, and then one for the metadata
+	Streams []streamProgress      `json:"streams"` // one per shard, and then one for the metadata; see stream
+}
+
+// encode returns the value of the record. It is JSON, unless the streams of very many shards make that too large.
+func (s *objectState) encode() ([]byte, error) {
+	text, err := json.Marshal(s)
+	if len(text) > model.MaxRecordValue {
+		return append([]byte(compressedState), s2.EncodeBetter(nil, text)...), nil
+	}
+	return text, err
 }
 
 // segmentCounts count the events after which even an idle shard needs a section, because only a section
@@ -150,8 +163,8 @@ type verifiedClaim struct {
 func newStoreOwner(db *DB) *storeOwner {
 	o := &storeOwner{db: db, session: bucket.NewID(), started: db.opts.Clock.Now(), claiming: make(chan struct{}, 1)}
 	s := o.read()
-	for i := range db.shards() {
-		if db.opts.Replicate == nil && s.Streams[i].Limit > db.log.Last(wal.StreamID(i)) {
+	for i := range s.shards() {
+		if db.opts.Replicate == nil && s.stream(i).Limit > db.log.Last(wal.StreamID(i)) {
 			o.outdated = s.Store
 		}
 	}
@@ -171,7 +184,12 @@ func (o *storeOwner) node() string {
 	return node
 }
 
+// holds reports whether this node has a complete replica of a shard. A new shard is empty, and has no log,
+// until its split is applied here.
 func (o *storeOwner) holds(shard int) bool {
+	if db := o.db; shard >= db.baseShards && (db.shards()[shard].Partition() == nil || db.log.Last(wal.StreamID(shard)) == 0) {
+		return false
+	}
 	m, ok := o.db.committer.(Member)
 	return !ok || m.Holds(shard) == nil
 }
@@ -188,13 +206,18 @@ func (o *storeOwner) ready() bool {
 }
 
 func (o *storeOwner) emptyState() *objectState {
-	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, len(o.db.shards())+1)}
+	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, o.db.baseShards+1)}
 }
 
 // parse treats an invalid record as missing, which leads to a new store.
 func (o *storeOwner) parse(r model.Record) *objectState {
-	s := &objectState{}
-	if json.Unmarshal(r.Value, s) != nil || s.Nodes == nil || len(s.Streams) != len(o.db.shards())+1 {
+	s, text := &objectState{}, r.Value
+	if compressed, ok := bytes.CutPrefix(text, []byte(compressedState)); ok {
+		if n, err := s2.DecodedLen(compressed); err == nil && n <= maxStateBytes {
+			text, _ = s2.Decode(nil, compressed) // nil is invalid JSON
+		}
+	}
+	if json.Unmarshal(text, s) != nil || s.Nodes == nil || s.shards() < o.db.baseShards {
 		return o.emptyState()
 	}
 	return s
@@ -236,7 +259,7 @@ func (o *storeOwner) update(ctx context.Context, store string, fn func(*objectSt
 		} else if err != nil {
 			return nil, err
 		}
-		value, err := json.Marshal(s)
+		value, err := s.encode()
 		c := &model.RecordChange{Guards: []model.Guard{{Key: objectStateKey, Rev: r.Rev}}, Changes: []model.Change{{Key: objectStateKey, Value: value}}}
 		if err = errors.Join(err, c.Validate(), o.db.claimSpace(0)); err == nil {
 			err = o.db.committer.ChangeRecords(ctx, c)

@@ -34,6 +34,7 @@ type stateUploader struct {
 type shardUploads struct {
 	checked time.Time         // when the last state was found to be current
 	held    time.Time         // when this node last had a replica
+	shared  time.Time         // when this node first found that the shard shares blocks with its parent
 	sums    map[string]string // the SHA-256 by File.Source, until a state names the files
 }
 
@@ -44,16 +45,21 @@ type seenNode struct {
 }
 
 func newStateUploader(db *DB) *stateUploader {
-	u := &stateUploader{db: db, uploading: make(chan struct{}, 1), shards: make([]shardUploads, len(db.shards())), nodes: map[string]seenNode{}}
-	for i := range u.shards {
-		u.shards[i].held = db.opts.Clock.Now()
-	}
+	u := &stateUploader{db: db, uploading: make(chan struct{}, 1), nodes: map[string]seenNode{}}
+	u.grow()
 	return u
+}
+
+// grow adds the shards that the uploader does not know yet.
+func (u *stateUploader) grow() {
+	for len(u.shards) < len(u.db.shards()) {
+		u.shards = append(u.shards, shardUploads{held: u.db.opts.Clock.Now()})
+	}
 }
 
 // takes reports whether this node is the uploader of a shard that it holds, or should become it.
 func (u *stateUploader) takes(s *objectState, i int) bool {
-	name := s.Streams[i].Uploader
+	name := s.stream(i).Uploader
 	if name == "" || name == u.db.owner.node() {
 		return true
 	}
@@ -71,6 +77,7 @@ func (u *stateUploader) uploadDue(ctx context.Context, now bool) (err error) {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	u.grow()
 	for i := range u.shards {
 		// A failure must not keep the other shards from being uploaded.
 		if failure := u.uploadIfDue(ctx, i, now); failure != nil && err == nil {
@@ -82,7 +89,7 @@ func (u *stateUploader) uploadDue(ctx context.Context, now bool) (err error) {
 
 func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error {
 	db, own, state := u.db, &u.shards[i], u.db.owner.current()
-	p, me := &state.Streams[i], db.owner.node()
+	p, me := state.stream(i), db.owner.node()
 	if !db.owner.holds(i) {
 		if p.Uploader != me || !db.elapsed(own.held, nodeAbsence) {
 			return nil
@@ -95,15 +102,20 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 		return nil
 	}
 	if p.Uploader != me {
-		if err := u.assign(ctx, state.Store, i, p.Uploader, me); err != nil || db.owner.current().Streams[i].Uploader != me {
+		if err := u.assign(ctx, state.Store, i, p.Uploader, me); err != nil || db.owner.current().stream(i).Uploader != me {
 			return err
 		}
 	} else if p.complete() && !now && !db.elapsed(own.checked, stateInterval) {
 		return nil
 	}
+	if p.complete() && u.awaitsRewrite(i) {
+		return nil
+	}
 	m := db.shards()[i].Manifest()
 	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && db.elapsed(time.UnixMilli(p.State.Time), idleStateInterval) {
-		if err := u.upload(ctx, state.Store, i, p); err != nil {
+		if err := u.upload(ctx, state.Store, i, p); errors.Is(err, errSplitNotShipped) {
+			return nil
+		} else if err != nil {
 			return err
 		}
 	}
@@ -111,13 +123,27 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 	return nil
 }
 
+// awaitsRewrite reports whether a shard was split off and still has blocks with its parent's series. The
+// bucket has those under the parent, and compaction soon replaces them. If not, the wait ends after a day.
+func (u *stateUploader) awaitsRewrite(i int) bool {
+	own := &u.shards[i]
+	if i < u.db.baseShards || u.db.shards()[i].SharedBytes() == 0 {
+		own.shared = time.Time{}
+		return false
+	}
+	if own.shared.IsZero() {
+		own.shared = u.db.opts.Clock.Now()
+	}
+	return !u.db.elapsed(own.shared, idleStateInterval)
+}
+
 // assign changes the uploader of a shard, unless another node has done so first.
 func (u *stateUploader) assign(ctx context.Context, store string, i int, from, to string) error {
 	_, err := u.db.owner.update(ctx, store, func(s *objectState) error {
-		if s.Streams[i].Uploader != from {
+		if s.stream(i).Uploader != from {
 			return errUnchanged
 		}
-		s.Streams[i].Uploader = to
+		s.stream(i).Uploader = to
 		return nil
 	})
 	return err
@@ -137,9 +163,16 @@ func blocksDigest(m *shard.Manifest) string {
 	return digest(string(text))
 }
 
+// errSplitNotShipped postpones a state. A child inherits its parent's last state when the split is shipped,
+// so that state must be from before the split.
+var errSplitNotShipped = errors.New("the log of the shard has not been uploaded up to its split")
+
 // upload writes a new state of shard i, after the files that the bucket lacks.
 func (u *stateUploader) upload(ctx context.Context, store string, i int, p *streamProgress) (err error) {
 	db := u.db
+	if db.shards()[i].Partition().LastSplit() > p.LastSplit {
+		return errSplitNotShipped
+	}
 	newest, err := u.newestState(ctx, store, i)
 	if err != nil {
 		return err
@@ -155,6 +188,9 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 	defer func() { err = errors.Join(err, offer.Release()) }()
 	state := &bucket.State{Format: db.bucketFormat(), Node: db.owner.node(), Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
 		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: bucket.Millis(db.opts.Clock.Now()), ID: bucket.NewID()}}
+	if state.LastSplit = offer.Manifest.Partition.LastSplit(); state.LastSplit > p.LastSplit {
+		return errSplitNotShipped
+	}
 	if state.Offer, _, err = offer.Split(); err != nil {
 		return err
 	}
@@ -308,7 +344,7 @@ func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f sh
 func (u *stateUploader) publish(ctx context.Context, state *bucket.State, blocks string) error {
 	db, key := u.db, state.Key
 	s, err := db.owner.claim(ctx, func(s *objectState) {
-		s.Streams[key.Shard].Limit = max(s.Streams[key.Shard].Limit, key.Index)
+		s.stream(key.Shard).Limit = max(s.stream(key.Shard).Limit, key.Index)
 	})
 	if err != nil {
 		return err
@@ -320,14 +356,14 @@ func (u *stateUploader) publish(ctx context.Context, state *bucket.State, blocks
 	if err != nil {
 		return err
 	}
-	if newest.Seq+1 != key.Seq || s.Streams[key.Shard].Uploader != state.Node {
+	if newest.Seq+1 != key.Seq || s.stream(key.Shard).Uploader != state.Node {
 		return fmt.Errorf("%w: another upload of the shard has superseded this one", model.ErrUnavailable)
 	}
 	if err := db.putEncoded(ctx, key, state.Encode); err != nil {
 		return err
 	}
 	_, err = db.owner.update(ctx, key.Store, func(s *objectState) error {
-		if p := &s.Streams[key.Shard]; p.Uploader == state.Node {
+		if p := s.stream(key.Shard); p.Uploader == state.Node {
 			if !p.complete() {
 				s.Chains++
 			}

@@ -56,15 +56,16 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 	now := bucket.Millis(db.opts.Clock.Now())
 	point := now
 	st.Restorable, st.Gaps = true, b.log.gaps.Load()
-	for i := range s.Streams {
-		switch p := &s.Streams[i]; {
+	l := db.layout()
+	for i := metaStream; i < l.Shards; i++ {
+		switch p := s.stream(s.covering(l, i)); {
 		case !b.log.holds(i):
-		case i == len(db.shards()) && p.Shipped == 0, i < len(db.shards()) && p.State == nil:
+		case i == metaStream && p.Shipped == 0, i != metaStream && p.State == nil:
 			st.Restorable, point = false, min(point, st.Since.UnixMilli())
-		case i < len(db.shards()) && !p.complete():
+		case i != metaStream && !p.complete():
 			point = min(point, max(p.Broken, s.Since))
 		default:
-			point = min(point, b.log.streams[i].oldestPending(p, now))
+			point = min(point, b.log.stream(i).oldestPending(p, now))
 		}
 	}
 	st.RecoveryPointAge = time.Duration(now-point) * time.Millisecond

@@ -46,13 +46,15 @@ func (ms applyMarks) merge(resolution int64, limit int) (applyMarks, int64) {
 type keptEntries struct {
 	first, last uint64
 	data        []byte
+	split       int // the number of shards after the last entry, if that is a split
 }
 
 // shipStream holds what the WAL does not know about the unshipped entries of one shard, or the unshipped
 // changes of the metadata. It is safe for concurrent use.
 type shipStream struct {
 	maxMarks  int
-	recovered uint64 // the last index in the WAL at startup
+	recovered uint64   // the last index in the WAL at startup
+	wait      shipWait // guarded by logShipper.mu
 
 	mu struct {
 		sync.Mutex
@@ -92,6 +94,14 @@ func (s *shipStream) forget(shipped uint64) (freed int64) {
 		s.mu.kept = slices.Clone(s.mu.kept[1:])
 	}
 	return freed
+}
+
+// bound returns the last applied index for a shipment that starts now.
+func (s *shipStream) bound() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.bytes = 0
+	return s.mu.last
 }
 
 // snapshot returns the last applied index, the bytes applied since the last shipment, and the kept entries.

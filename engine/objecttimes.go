@@ -36,15 +36,16 @@ func encodeTimes(shards []applyMarks) ([]byte, error) {
 	return vfs.Seal(b), err
 }
 
+// decodeTimes accepts fewer shards than there are, because a split may have followed the last save.
 func decodeTimes(b []byte, shards int) ([]applyMarks, error) {
 	var saved savedTimes
 	if err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, &saved)); err != nil {
 		return nil, err
 	}
-	if saved.Version != timesVersion || len(saved.Shards) != shards {
+	if saved.Version != timesVersion || len(saved.Shards) > shards {
 		return nil, errors.New("unsupported version or wrong number of shards")
 	}
-	all := make([]applyMarks, shards)
+	all := make([]applyMarks, len(saved.Shards))
 	for i, pairs := range saved.Shards {
 		for k, pair := range pairs {
 			if pair[0] <= 0 || pair[1] < 0 || pair[1] > 1<<60 || k > 0 && pair[0] <= pairs[k-1][0] {
@@ -68,8 +69,8 @@ func (l *logShipper) loadTimes() {
 	}
 	for i, marks := range shards {
 		for _, m := range marks {
-			if m.index <= l.streams[i].recovered {
-				l.streams[i].note(m.index, 0, m.time)
+			if m.index <= l.stream(i).recovered {
+				l.stream(i).note(m.index, 0, m.time)
 			}
 		}
 	}
@@ -78,9 +79,9 @@ func (l *logShipper) loadTimes() {
 // saveTimes replaces the file if it has changed. The file is optional, so it is not synced, and a failure
 // is ignored until the next call. Calls must not be concurrent.
 func (l *logShipper) saveTimes() {
-	shards := make([]applyMarks, l.meta())
+	shards := make([]applyMarks, len(l.db.shards()))
 	for i := range shards {
-		shards[i] = l.streams[i].marks()
+		shards[i] = l.stream(i).marks()
 	}
 	b, err := encodeTimes(shards)
 	if err != nil || bytes.Equal(b, l.savedTimes) || l.db.readOnly.Load() {

@@ -26,7 +26,7 @@ var (
 // ObjectBackup describes the continuous backup of one standalone server or cluster.
 type ObjectBackup struct {
 	StoreID string `json:"storeId"`
-	Shards  int    `json:"shards"` // 0 if no state can be read
+	Shards  int    `json:"shards"` // after the newest split; 0 if no state can be read
 	// Objects and Bytes count everything under the store ID, including the object-store tier.
 	Objects int   `json:"objects"`
 	Bytes   int64 `json:"bytes"`
@@ -107,7 +107,7 @@ func loadCatalog(ctx context.Context, store objstore.Store, storeID string) (*ca
 }
 
 func describeCatalog(c *catalog.Catalog) *ObjectBackup {
-	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Format.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: []TimeRange{}}
+	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Layout.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: []TimeRange{}}
 	for _, r := range c.Ranges() {
 		b.Ranges = append(b.Ranges, TimeRange{utc(r.From), utc(r.To)})
 	}

@@ -74,6 +74,9 @@ func readStoredState(ctx context.Context, store objstore.Store, o catalog.Object
 	if m.Shard != o.Shard || m.Applied != o.Index {
 		return nil, corruptObject(o.Key, "the manifest is that of shard %d at entry %d", m.Shard, m.Applied)
 	}
+	if m.Partition.LastSplit() != state.LastSplit {
+		return nil, corruptObject(o.Key, "the manifest was last split at %d shards, not %d", m.Partition.LastSplit(), state.LastSplit)
+	}
 	uploaded := map[string]download{}
 	for _, f := range state.Files {
 		uploaded[f.Name] = fileDownload(f)

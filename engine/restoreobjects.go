@@ -16,13 +16,9 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
-
-// replayFlushBytes is the size of the payloads after which a restore flushes a shard, to limit its memory.
-const replayFlushBytes = 256 << 20
 
 // ObjectRestoreOptions configure RestoreFromObjects and VerifyObjectBackup. A nil pointer or a zero
 // field selects the default.
@@ -119,6 +115,7 @@ type objectRestore struct {
 	states    []*storedState // by shard
 	downloads map[bucket.Key]download
 	format    []byte
+	pairLabel string
 	image     *MetaImage
 }
 
@@ -139,7 +136,10 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog, b *Obje
 		return fmt.Errorf("%w %s: %w\n  %s", ErrNotRecoverable, target, err, strings.Join(details, "\n  "))
 	}
 	level := LevelFirst
-	r.downloads = map[bucket.Key]download{}
+	if r.plan.Layout.Shards > r.plan.Layout.Base {
+		level = LevelSplits
+	}
+	r.downloads, r.pairLabel = map[bucket.Key]download{}, c.PairLabel
 	for _, p := range r.plan.Shards {
 		st, err := readStoredState(ctx, r.store, p.State)
 		if err != nil {
@@ -156,7 +156,7 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog, b *Obje
 			r.downloads[s.Segment.Key], level = segmentDownload(s.Segment), max(level, s.Segment.Header.Format.Level)
 		}
 	}
-	if r.format, err = encodeFormat(model.Layout{Base: c.Format.Shards, Shards: c.Format.Shards}, c.Format.PairLabel, level); err != nil {
+	if r.format, err = encodeFormat(r.plan.Layout, c.PairLabel, level); err != nil {
 		return err
 	}
 	r.image, err = plannedImage(ctx, r.store, r.plan)
@@ -203,7 +203,7 @@ func readStoredMeta(ctx context.Context, store objstore.Store, o catalog.Object)
 // id returns a value that is equal for restores with the same result.
 func (r *objectRestore) id() []byte {
 	h := sha256.New()
-	fmt.Fprintln(h, r.plan.Point, r.opts.Time.IsZero(), r.plan.Meta.Key, r.plan.NextMeta)
+	fmt.Fprintln(h, r.plan.Point, r.plan.Layout, r.opts.Time.IsZero(), r.plan.Meta.Key, r.plan.NextMeta)
 	for _, p := range r.plan.Shards {
 		fmt.Fprintln(h, p.State.Key)
 		for _, s := range p.Sections {
@@ -244,7 +244,7 @@ func (r *objectRestore) run(ctx context.Context) (downloaded int64, err error) {
 func (r *objectRestore) build(ctx context.Context, d *downloader) error {
 	fsys := r.opts.FS
 	for i := range r.plan.Shards {
-		if err := r.buildShard(ctx, d, i); err != nil {
+		if err := (&shardRestore{objectRestore: r, files: d, target: i}).build(ctx); err != nil {
 			return fmt.Errorf("shard %d: %w", i, err)
 		}
 		r.opts.Failpoint("restore-after-shard")
@@ -253,56 +253,4 @@ func (r *objectRestore) build(ctx context.Context, d *downloader) error {
 		return err
 	}
 	return vfs.WriteFile(fsys, path.Join(r.dir, formatName), r.format)
-}
-
-func (r *objectRestore) buildShard(ctx context.Context, d *downloader, i int) error {
-	fsys, dir, st := r.opts.FS, path.Join(r.dir, shardPath(i)), r.states[i]
-	files := map[string]string{}
-	for name, f := range st.files {
-		files[name] = d.path(f.key)
-	}
-	if err := shard.Assemble(ctx, fsys, i, dir, st.manifest, files); err != nil {
-		return err
-	}
-	s, err := shard.Open(shard.Options{ID: i, Dir: dir, FS: fsys, Failpoint: r.opts.Failpoint})
-	if err != nil {
-		return err
-	}
-	if err = replayPlan(ctx, d, &r.plan.Shards[i], s); err == nil {
-		_, err = s.Flush(ctx)
-	}
-	if err := errors.Join(err, s.Close()); err != nil {
-		return err
-	}
-	return shard.Detach(fsys, dir)
-}
-
-// replayPlan applies the entries of a plan that the shard lacks.
-func replayPlan(ctx context.Context, d *downloader, p *catalog.ShardPlan, s *shard.Shard) error {
-	reached, unflushed := errors.New("the point in time is reached"), 0
-	apply := func(e bucket.Entry) error {
-		switch {
-		case e.Index <= s.Applied():
-			return nil
-		case !p.Includes(e):
-			return reached
-		}
-		if _, err := s.Apply(e.Index, e.Data); err != nil {
-			return fmt.Errorf("failed to apply log entry %d: %w", e.Index, err)
-		}
-		if unflushed += len(e.Data); unflushed < replayFlushBytes {
-			return context.Cause(ctx)
-		}
-		unflushed = 0
-		_, err := s.Flush(ctx)
-		return err
-	}
-	for _, section := range p.Sections {
-		if err := readSection(d.fs, d.path(section.Segment.Key), section.Segment.Header, *section.Section, apply); errors.Is(err, reached) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -66,6 +66,8 @@ type history struct {
 	db     *DB
 	now    contents
 	points []pastPoint
+	// maxShards is the number of shards up to which work splits them.
+	maxShards int
 }
 
 func newHistory(t *testing.T, seed uint64, objects ObjectOptions) *history {
@@ -148,6 +150,12 @@ func (h *history) changeRecord() {
 	})
 }
 
+// split adds one or two shards.
+func (h *history) split() {
+	h.t.Helper()
+	h.change(func() error { return splitTo(h.db, len(h.db.shards())+1+h.rng.IntN(2)) })
+}
+
 // sync ends with a write, so that all recorded points are recoverable.
 func (h *history) sync() {
 	h.t.Helper()
@@ -160,6 +168,9 @@ func (h *history) sync() {
 func (h *history) work(n int) {
 	h.t.Helper()
 	for range n {
+		if len(h.db.shards()) < h.maxShards && h.rng.IntN(8) == 0 {
+			h.split()
+		}
 		switch h.rng.IntN(10) {
 		case 0:
 			h.deleteSeries()
@@ -199,30 +210,44 @@ func compareDir(fsys vfs.FS, dir string, want contents) error {
 	return compareDB(db, want)
 }
 
-func compareDB(db *DB, want contents) error {
-	sel, err := db.Select(context.Background(), &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
-	if err != nil {
-		return err
-	}
-	defer sel.Close()
+// contentsOf fails if a series is in the wrong shard.
+func contentsOf(db *DB) (contents, error) {
 	got := contents{map[string]map[int64]uint64{}, map[string]string{}}
-	for _, s := range sel.Series {
-		var c model.Columns
-		if err := s.Read(&c); err != nil {
-			return err
+	sels, err := db.SelectSharded(context.Background(), []*model.SelectRequest{{MinT: math.MinInt64, MaxT: math.MaxInt64}})
+	if err != nil {
+		return got, err
+	}
+	defer sels[0].Close()
+	for _, part := range sels[0].Shards {
+		for _, s := range part.Series {
+			if db.place(db.layout(), s.Key(), model.HashKey(s.Key())) != part.Shard {
+				return got, fmt.Errorf("%s is in shard %d", s.Labels(), part.Shard)
+			}
+			var c model.Columns
+			if err := s.Read(&c); err != nil {
+				return got, err
+			}
+			samples := map[int64]uint64{}
+			for i, t := range c.T {
+				samples[t] = math.Float64bits(c.V[i])
+			}
+			got.samples[s.Labels().String()] = samples
 		}
-		samples := map[int64]uint64{}
-		for i, t := range c.T {
-			samples[t] = math.Float64bits(c.V[i])
-		}
-		got.samples[s.Labels().String()] = samples
 	}
 	for _, r := range db.Records("") {
 		if db.owner == nil || isBackedUp(r.Key) {
 			got.records[r.Key] = string(r.Value)
 		}
 	}
-	if got, want = got.clone(), want.clone(); !maps.Equal(got.records, want.records) {
+	return got.clone(), nil
+}
+
+func compareDB(db *DB, want contents) error {
+	got, err := contentsOf(db)
+	if err != nil {
+		return err
+	}
+	if want = want.clone(); !maps.Equal(got.records, want.records) {
 		return fmt.Errorf("records are %v, want %v", got.records, want.records)
 	}
 	if !reflect.DeepEqual(got.samples, want.samples) {
@@ -255,8 +280,9 @@ func problemsOf(store objstore.Store) (keys []string, err error) {
 }
 
 func TestRestoreEveryPointInTime(t *testing.T) {
-	for seed := range *histories {
+	for seed := range 2 * *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: 24 * time.Hour})
+		h.maxShards = int(seed%2) * 8
 		h.work(25)
 		h.must(h.db.Close())
 		h.open()

@@ -79,6 +79,6 @@ func restoreFromBucket(cmd *cobra.Command, f *bucketFlags, url, dir, at string) 
 		newer = fmt.Sprintf(" (some shards up to %s)", p.Newest.Format(time.RFC3339Nano))
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored store %s as of %s%s into %s: %d shards, %d bytes downloaded; last log index per shard %v\n",
-		p.Backup.StoreID, p.Time.Format(time.RFC3339Nano), newer, dir, p.Backup.Shards, p.Downloaded, p.Indexes)
+		p.Backup.StoreID, p.Time.Format(time.RFC3339Nano), newer, dir, len(p.Indexes), p.Downloaded, p.Indexes)
 	return err
 }

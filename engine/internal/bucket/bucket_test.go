@@ -161,7 +161,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		_, _ = decode(key, b)
-		_, _ = decode(key, frame(s2.Encode(nil, b)))
+		_, _ = decode(key, frame(firstVersion, s2.Encode(nil, b)))
 		c, last := Section{First: 41, Last: 46, Size: int64(len(b)), CRC: crc32.Checksum(b, castagnoli)}, uint64(40)
 		_ = new(Segment).Entries(c, b, func(e Entry) error {
 			if e.Index <= last || e.Index > c.Last {

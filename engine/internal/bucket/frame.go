@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 
@@ -13,8 +14,10 @@ import (
 )
 
 const (
-	magic   = "SLOB"
-	version = 1
+	magic = "SLOB"
+	// splitVersion marks the objects of a store whose shards have been split. Earlier releases would skip
+	// them because of their shard count, and restore only the time before the split.
+	firstVersion, splitVersion = 1, 2
 
 	// FrameBytes is the number of bytes at the start of an object that HeaderBytes requires.
 	FrameBytes = 16
@@ -29,7 +32,7 @@ func corrupt(key Key, offset int64, err error) error {
 }
 
 // encodeHeader returns the frame and the compressed JSON of v.
-func encodeHeader(v any) ([]byte, error) {
+func encodeHeader(version uint32, v any) ([]byte, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return nil, err
@@ -37,10 +40,10 @@ func encodeHeader(v any) ([]byte, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("the object has %d bytes, more than the maximum of %d", len(text), MaxBytes)
 	}
-	return frame(s2.EncodeBetter(nil, text)), nil
+	return frame(version, s2.EncodeBetter(nil, text)), nil
 }
 
-func frame(body []byte) []byte {
+func frame(version uint32, body []byte) []byte {
 	b := binary.LittleEndian.AppendUint32([]byte(magic), version)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
 	b = binary.LittleEndian.AppendUint32(b, crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, body))
@@ -55,7 +58,7 @@ func HeaderBytes(key Key, b []byte) (int, error) {
 		return 0, corrupt(key, 0, errTruncated)
 	case string(b[:4]) != magic:
 		return 0, corrupt(key, 0, errors.New("not a Strandline backup object"))
-	case binary.LittleEndian.Uint32(b[4:]) != version:
+	case !slices.Contains([]uint32{firstVersion, splitVersion}, binary.LittleEndian.Uint32(b[4:])):
 		return 0, fmt.Errorf("%s has version %d: %w", key, binary.LittleEndian.Uint32(b[4:]), model.ErrVersion)
 	case binary.LittleEndian.Uint32(b[8:]) > MaxBytes:
 		return 0, corrupt(key, 8, errors.New("invalid header length"))

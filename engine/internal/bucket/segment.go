@@ -25,6 +25,9 @@ type Section struct {
 	Shard int    `json:"shard"`
 	First uint64 `json:"first"`
 	Last  uint64 `json:"last"`
+	// LastSplit is that of the shard's partition before the entry First; see model.Layout.LastSplit. Only
+	// the last entry of a section can be a split.
+	LastSplit int `json:"lastSplit,omitempty"`
 	// Until is a time, in Unix milliseconds, by which the writer had applied no entry above Last.
 	Until int64  `json:"until"`
 	Size  int64  `json:"size"`
@@ -88,7 +91,7 @@ func (s *Segment) Encode(sections ...[][]byte) (_ []byte, err error) {
 			c.Size, c.CRC = c.Size+int64(len(b)), crc32.Update(c.CRC, castagnoli, b)
 		}
 	}
-	if parts[0], err = encodeHeader(s); err != nil {
+	if parts[0], err = encodeHeader(s.Format.version(), s); err != nil {
 		return nil, err
 	}
 	return bytes.Join(parts, nil), nil
@@ -105,7 +108,7 @@ func DecodeSegment(key Key, b []byte) (*Segment, error) {
 	offset, previous := int64(size), -1
 	for i := range s.Sections {
 		c := &s.Sections[i]
-		if s.Format.validate(c.Shard) != nil || c.Shard <= previous || c.First == 0 || c.First-1 > c.Last || c.Size < 0 || c.Size > MaxBytes-offset {
+		if s.Format.validate(c.Shard, c.LastSplit) != nil || c.Shard <= previous || c.First == 0 || c.First-1 > c.Last || c.Size < 0 || c.Size > MaxBytes-offset {
 			return nil, corrupt(key, FrameBytes, fmt.Errorf("invalid section for shard %d", c.Shard))
 		}
 		c.Offset, offset, previous = offset, offset+c.Size, c.Shard

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -8,14 +9,31 @@ import (
 
 // Format holds what a restored data directory's FORMAT file must specify.
 type Format struct {
-	Shards    int    `json:"shards"`
-	PairLabel string `json:"pairLabel,omitempty"`
-	Level     int    `json:"level"` // the feature level that is required to read the object's contents
+	Shards     int    `json:"shards"`
+	BaseShards int    `json:"baseShards,omitempty"` // before the first split; 0 if there was none
+	PairLabel  string `json:"pairLabel,omitempty"`
+	Level      int    `json:"level"` // the feature level that is required to read the object's contents
 }
 
-func (f Format) validate(shard int) error {
+// Layout returns the assignment of series to shards that the writer knew of.
+func (f Format) Layout() model.Layout {
+	return model.Layout{Base: cmp.Or(f.BaseShards, f.Shards), Shards: f.Shards}
+}
+
+func (f Format) version() uint32 {
+	if f.BaseShards > 0 {
+		return splitVersion
+	}
+	return firstVersion
+}
+
+// validate checks the format, and the number and last split of a shard in it.
+func (f Format) validate(shard, lastSplit int) error {
 	if f.Shards > 1<<16 || f.Level < 0 || shard < 0 || shard >= f.Shards {
 		return fmt.Errorf("invalid shard %d of %d, or feature level %d", shard, f.Shards, f.Level)
+	}
+	if f.BaseShards < 0 || f.BaseShards > f.Shards || lastSplit < 0 || lastSplit > f.Layout().LastSplit(shard) {
+		return fmt.Errorf("shard %d cannot have been split at %d shards, with %d initial and %d current ones", shard, lastSplit, f.BaseShards, f.Shards)
 	}
 	return nil
 }
@@ -26,6 +44,8 @@ type State struct {
 	Key    Key    `json:"key"`
 	Format Format `json:"format"`
 	Node   string `json:"node,omitempty"` // the cluster node that uploaded it
+	// LastSplit is that of the manifest's partition; see model.Layout.LastSplit.
+	LastSplit int `json:"lastSplit,omitempty"`
 	// Offer is the shard's manifest, as the data for shard.CopyOffer. It never includes the series table.
 	Offer []byte `json:"offer"`
 	// Files are the manifest's series table and local blocks.
@@ -44,7 +64,7 @@ type File struct {
 }
 
 // Encode returns the object.
-func (s *State) Encode() ([]byte, error) { return encodeHeader(s) }
+func (s *State) Encode() ([]byte, error) { return encodeHeader(s.Format.version(), s) }
 
 // DecodeState decodes the object that was read from key.
 func DecodeState(key Key, b []byte) (*State, error) {
@@ -52,7 +72,7 @@ func DecodeState(key Key, b []byte) (*State, error) {
 	if _, err := decodeHeader(key, b, s, &s.Key); err != nil {
 		return nil, err
 	}
-	if err := s.Format.validate(key.Shard); err != nil {
+	if err := s.Format.validate(key.Shard, s.LastSplit); err != nil {
 		return nil, corrupt(key, FrameBytes, err)
 	}
 	for _, f := range s.Files {
@@ -81,7 +101,7 @@ type Change struct {
 }
 
 // Encode returns the object.
-func (m *Meta) Encode() ([]byte, error) { return encodeHeader(m) }
+func (m *Meta) Encode() ([]byte, error) { return encodeHeader(firstVersion, m) }
 
 // DecodeMeta decodes the object that was read from key.
 func DecodeMeta(key Key, b []byte) (*Meta, error) {

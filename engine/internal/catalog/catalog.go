@@ -95,9 +95,10 @@ type Problem struct {
 // state summarizes a bucket.State.
 type state struct {
 	Object
-	format bucket.Format
-	refs   []unique.Handle[reference] // consecutive states share most of them
-	usable bool
+	format    bucket.Format
+	lastSplit int
+	refs      []unique.Handle[reference] // consecutive states share most of them
+	usable    bool
 }
 
 // reference is a file or a tier object that a state needs.
@@ -121,13 +122,14 @@ type Section struct {
 // Catalog describes the backup of one store ID.
 type Catalog struct {
 	Listing Listing
-	// Format is that of the newest state. It is zero if no state can be read.
-	Format   bucket.Format
-	Segments []*Segment // those that were read
-	Problems []Problem
+	// Layout has the highest number of shards in any object. It is zero if no state can be read.
+	Layout    model.Layout
+	PairLabel string
+	Segments  []*Segment // those that were read
+	Problems  []Problem
 
-	states   map[int][]*state  // by shard, oldest generation first
-	sections map[int][]Section // by shard, ordered by first index
+	states   map[int][]*state  // by shard, oldest generation first; see statesOf
+	sections map[int][]Section // by shard; see sectionsOf
 	// unreadable holds the states and segments whose contents are unknown.
 	unreadable map[bucket.Key]error
 }
@@ -255,7 +257,7 @@ func (ld *loader) addStateLocked(o Object, b []byte) error {
 	if err != nil {
 		return err
 	}
-	st := state{Object: o, format: decoded.Format, usable: true}
+	st := state{Object: o, format: decoded.Format, lastSplit: decoded.LastSplit, usable: true}
 	for _, f := range decoded.Files {
 		st.refs = append(st.refs, unique.Make(reference{f.Key, f.Size}))
 	}
@@ -291,11 +293,12 @@ func (c *Catalog) report(key bucket.Key, err error) {
 func (c *Catalog) addStates(states map[bucket.Key]state) {
 	keys := slices.SortedFunc(maps.Keys(states), compareKeys)
 	if len(keys) > 0 {
-		c.Format = states[slices.MaxFunc(keys, func(a, b bucket.Key) int { return cmp.Compare(a.Time, b.Time) })].format
+		newest := states[slices.MaxFunc(keys, func(a, b bucket.Key) int { return cmp.Compare(a.Time, b.Time) })].format
+		c.Layout, c.PairLabel = newest.Layout(), newest.PairLabel
 	}
 	for _, key := range keys {
 		st := states[key]
-		st.usable = c.matchesFormat(key, st.format)
+		st.usable = c.addFormat(key, st.format)
 		c.states[key.Shard] = append(c.states[key.Shard], &st)
 	}
 }
@@ -303,7 +306,7 @@ func (c *Catalog) addStates(states map[bucket.Key]state) {
 func (c *Catalog) addSegments(segments []*Segment) {
 	slices.SortFunc(segments, func(a, b *Segment) int { return compareKeys(a.Key, b.Key) })
 	for _, s := range segments {
-		if len(c.states) == 0 || !c.matchesFormat(s.Key, s.Header.Format) {
+		if len(c.states) == 0 || !c.addFormat(s.Key, s.Header.Format) {
 			continue
 		}
 		c.Segments = append(c.Segments, s)
@@ -312,18 +315,17 @@ func (c *Catalog) addSegments(segments []*Segment) {
 			c.sections[section.Shard] = append(c.sections[section.Shard], Section{section, s})
 		}
 	}
-	for _, sections := range c.sections {
-		slices.SortStableFunc(sections, func(a, b Section) int { return cmp.Compare(a.First, b.First) })
-	}
 }
 
-// matchesFormat reports whether an object assigns series to shards like the newest state.
-func (c *Catalog) matchesFormat(key bucket.Key, f bucket.Format) bool {
-	ok := f.Shards == c.Format.Shards && f.PairLabel == c.Format.PairLabel
-	if !ok {
-		c.report(key, corrupt(key, "the shard count or the replica label differs from the newest state's"))
+// addFormat reports whether an object assigns series to shards like the newest state, apart from splits.
+// If so, it adds those to the layout.
+func (c *Catalog) addFormat(key bucket.Key, f bucket.Format) bool {
+	if f.Layout().Base != c.Layout.Base || f.PairLabel != c.PairLabel {
+		c.report(key, corrupt(key, "the initial shard count or the replica label differs from the newest state's"))
+		return false
 	}
-	return ok
+	c.Layout.Shards = max(c.Layout.Shards, f.Shards)
+	return true
 }
 
 // checkReferences marks the states as unusable whose files or tier objects are missing or have a

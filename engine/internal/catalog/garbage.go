@@ -1,9 +1,9 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -67,15 +67,11 @@ func (e *Expiry) Problems() []Problem { return e.catalog.Problems }
 func (e *Expiry) Garbage(deletable, inUse func(bucket.Key) bool) (garbage Listing) {
 	c := e.catalog
 	needed := map[bucket.Key]bool{}
-	lowest := map[int]uint64{} // by shard, the lowest index of a kept state
-	for shard := range c.states {
-		lowest[shard] = math.MaxUint64
-	}
 	for _, o := range c.Listing.Of(bucket.KindState) {
 		if e.expired(&o) && deletable(o.Key) {
 			garbage = append(garbage, o)
 		} else {
-			needed[o.Key], lowest[o.Shard] = true, min(lowest[o.Shard], o.Index)
+			needed[o.Key] = true
 		}
 	}
 	for _, states := range c.states {
@@ -87,7 +83,7 @@ func (e *Expiry) Garbage(deletable, inUse func(bucket.Key) bool) (garbage Listin
 		}
 	}
 	if e.oldest != nil {
-		garbage = slices.Concat(garbage, e.expiredMetas(deletable), e.expiredSegments(lowest))
+		garbage = slices.Concat(garbage, e.expiredMetas(deletable), e.expiredSegments(needed))
 	}
 	for _, o := range c.Listing.Of(bucket.KindFile) {
 		if !needed[o.Key] && o.Seq < e.generation(o.Shard) { // others may belong to an upload in progress
@@ -111,8 +107,8 @@ func (e *Expiry) generation(shard int) uint64 {
 }
 
 func (e *Expiry) expired(state *Object) bool {
-	return e.oldest != nil && state.Shard < len(e.oldest.Shards) && state.Key != e.oldest.Shards[state.Shard].State.Key &&
-		state.written() < e.oldest.Point && state.Seq < e.generation(state.Shard)
+	return e.oldest != nil && state.written() < e.oldest.Point && state.Seq < e.generation(state.Shard) &&
+		!slices.ContainsFunc(e.oldest.Shards, func(p ShardPlan) bool { return p.State.Key == state.Key })
 }
 
 // expiredMetas returns a prefix of the Metas, because a missing one in the middle would go unnoticed.
@@ -124,12 +120,20 @@ func (e *Expiry) expiredMetas(deletable func(bucket.Key) bool) Listing {
 }
 
 // expiredSegments returns the old segments whose entries all kept states include.
-func (e *Expiry) expiredSegments(lowest map[int]uint64) (expired Listing) {
-	for _, s := range e.catalog.Segments {
-		needed := func(c bucket.Section) bool {
-			return c.Last > lowest[c.Shard] && c.First <= c.Last || e.oldest.Shards[c.Shard].end.Segment == s
+func (e *Expiry) expiredSegments(kept map[bucket.Key]bool) (expired Listing) {
+	lowest := make([]uint64, e.catalog.Layout.Shards) // the lowest index of a kept state, or 0 if there is none
+	for shard := range lowest {
+		if states := slices.DeleteFunc(e.catalog.statesOf(shard), func(st *state) bool { return !kept[st.Key] }); len(states) > 0 {
+			lowest[shard] = slices.MinFunc(states, func(a, b *state) int { return cmp.Compare(a.Index, b.Index) }).Index
 		}
-		if s.written() < e.oldest.Point && !slices.ContainsFunc(s.Header.Sections, needed) {
+	}
+	ends := map[*Segment]bool{}
+	for _, p := range e.oldest.Shards {
+		ends[p.end.Segment] = true
+	}
+	needed := func(c bucket.Section) bool { return c.Last > lowest[c.Shard] && c.First <= c.Last }
+	for _, s := range e.catalog.Segments {
+		if s.written() < e.oldest.Point && !ends[s] && !slices.ContainsFunc(s.Header.Sections, needed) {
 			expired = append(expired, s.Object)
 		}
 	}

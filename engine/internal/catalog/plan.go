@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Range is a range of times that can be restored, including both ends.
@@ -16,6 +17,7 @@ type Range struct{ From, To int64 }
 // run is a maximal range of a shard's log that sections cover without a gap.
 type run struct {
 	after uint64  // the index before the first entry
+	shard int     // of the first section, which may be an ancestor's
 	end   Section // the newest section with the last entry
 }
 
@@ -23,9 +25,9 @@ func (r run) contains(index uint64) bool { return r.after <= index && index <= r
 
 // runs returns the runs of a shard in log order.
 func (c *Catalog) runs(shard int) (runs []run) {
-	for _, s := range c.sections[shard] {
+	for _, s := range c.sectionsOf(shard) {
 		if len(runs) == 0 || s.First-1 > runs[len(runs)-1].end.Last {
-			runs = append(runs, run{s.First - 1, s})
+			runs = append(runs, run{s.First - 1, s.Shard, s})
 		} else if r := &runs[len(runs)-1]; compareEnds(s, r.end) > 0 {
 			r.end = s
 		}
@@ -41,11 +43,11 @@ func compareEnds(a, b Section) int {
 // Ranges returns the times to which every shard and the records can be restored, oldest first.
 func (c *Catalog) Ranges() []Range {
 	metas := c.Listing.Of(bucket.KindMeta)
-	if len(metas) == 0 || c.Format.Shards == 0 {
+	if len(metas) == 0 || c.Layout.Shards == 0 {
 		return nil
 	}
 	common := []Range{{metas[0].Time, math.MaxInt64}}
-	for shard := range c.Format.Shards {
+	for shard := range c.Layout.Shards {
 		var both []Range
 		for _, a := range c.shardRanges(shard) {
 			for _, b := range common {
@@ -60,9 +62,10 @@ func (c *Catalog) Ranges() []Range {
 }
 
 func (c *Catalog) shardRanges(shard int) (ranges []Range) {
+	states := c.statesOf(shard)
 	for _, r := range c.runs(shard) {
-		if i := slices.IndexFunc(c.states[shard], func(st *state) bool { return st.usable && r.contains(st.Index) }); i >= 0 {
-			ranges = append(ranges, Range{c.states[shard][i].Time, r.end.Until})
+		if i := slices.IndexFunc(states, func(st *state) bool { return st.usable && r.contains(st.Index) }); i >= 0 {
+			ranges = append(ranges, Range{states[i].Time, r.end.Until})
 		}
 	}
 	return ranges
@@ -89,13 +92,14 @@ type Gap struct {
 
 // Gaps returns the gaps of all shards.
 func (c *Catalog) Gaps() (gaps []Gap) {
-	for shard := range c.Format.Shards {
-		if len(c.states[shard]) == 0 {
+	for shard := range c.Layout.Shards {
+		states := c.statesOf(shard)
+		if len(states) == 0 {
 			continue
 		}
-		covered := c.states[shard][0].Index
+		covered := states[0].Index
 		for _, r := range c.runs(shard) {
-			if r.after > covered {
+			if r.after > covered && r.shard == shard {
 				gaps = append(gaps, Gap{shard, covered + 1, r.after})
 			}
 			covered = max(covered, r.end.Last)
@@ -108,20 +112,23 @@ func (c *Catalog) Gaps() (gaps []Gap) {
 type Plan struct {
 	// Point is a time by which all acknowledged writes are included. Newest is a time after which none is.
 	Point, Newest int64
+	Layout        model.Layout // at that point
 	Shards        []ShardPlan
 	// Meta holds the records. If NextMeta is not nil, its changes up to Point apply to them.
 	Meta     Object
 	NextMeta *Object
 }
 
-// ShardPlan describes how to restore one shard.
+// ShardPlan describes how to restore one shard. The state and the first sections may be those of its
+// ancestors. The caller must then follow the splits in the log, and add those of Plan.Layout that it lacks.
 type ShardPlan struct {
 	State Object
 	// Sections continue the state without a gap. They may overlap each other and the state.
 	Sections []Section
 
-	until int64   // the requested time
-	end   Section // proves that the plan reaches the time
+	until     int64   // the requested time
+	end       Section // proves that the plan reaches the time
+	lastSplit int     // the newest that the state or end follows
 }
 
 // Includes reports whether an entry of Sections is part of the restored point. The first entry that is
@@ -140,12 +147,8 @@ func (c *Catalog) At(t int64) (*Plan, error) {
 		return nil, errors.New("the time is outside the recoverable ranges")
 	}
 	p := &Plan{Point: t, Newest: t}
-	for shard := range c.Format.Shards {
-		sp, ok := c.shardAt(shard, t)
-		if !ok {
-			return nil, fmt.Errorf("no state of shard %d leads to this time, probably because the server's clock was changed", shard)
-		}
-		p.Shards = append(p.Shards, sp)
+	if err := c.planShards(p, func(shard int) (ShardPlan, error) { return c.shardAt(shard, t) }); err != nil {
+		return nil, err
 	}
 	metas := c.Listing.Of(bucket.KindMeta)
 	i := metaAt(metas, t)
@@ -165,25 +168,29 @@ func metaAt(metas Listing, t int64) (at int) {
 	return at
 }
 
-func (c *Catalog) shardAt(shard int, t int64) (ShardPlan, bool) {
+func (c *Catalog) shardAt(shard int, t int64) (ShardPlan, error) {
 	// The closest section is the right one even if others were written with a wrong clock.
 	var end Section
-	for _, s := range c.sections[shard] {
+	for _, s := range c.sectionsOf(shard) {
 		if s.Until >= t && (end.Section == nil || cmp.Or(cmp.Compare(end.Until, s.Until), compareEnds(s, end)) > 0) {
 			end = s
 		}
 	}
-	if end.Section == nil {
-		return ShardPlan{}, false
-	}
-	runs := c.runs(shard)
-	r := runs[slices.IndexFunc(runs, func(r run) bool { return r.contains(end.Last) })]
-	for _, st := range slices.Backward(c.states[shard]) {
-		if st.usable && st.Time <= t && r.after <= st.Index && st.Index <= end.Last {
-			return ShardPlan{st.Object, c.path(shard, st.Index, end.Last), t, end}, true
+	if end.Section != nil {
+		runs := c.runs(shard)
+		r := runs[slices.IndexFunc(runs, func(r run) bool { return r.contains(end.Last) })]
+		for _, st := range slices.Backward(c.statesOf(shard)) {
+			if st.usable && st.Time <= t && r.after <= st.Index && st.Index <= end.Last {
+				return c.shardPlan(shard, st, end.Last, t, end), nil
+			}
 		}
 	}
-	return ShardPlan{}, false
+	return ShardPlan{}, fmt.Errorf("no state of shard %d leads to this time, probably because the server's clock was changed", shard)
+}
+
+// shardPlan returns the plan that continues a state up to the index last, or the time until.
+func (c *Catalog) shardPlan(shard int, st *state, last uint64, until int64, end Section) ShardPlan {
+	return ShardPlan{State: st.Object, Sections: c.path(shard, st.Index, last), until: until, end: end, lastSplit: max(st.lastSplit, end.LastSplit)}
 }
 
 // path returns sections with the entries after the index from, up to the index to, which must be in
@@ -191,7 +198,7 @@ func (c *Catalog) shardAt(shard int, t int64) (ShardPlan, bool) {
 // exact times.
 func (c *Catalog) path(shard int, from, to uint64) (path []Section) {
 	var candidates []Section
-	for rest := c.sections[shard]; from < to; from = path[len(path)-1].Last {
+	for rest := c.sectionsOf(shard); from < to; from = path[len(path)-1].Last {
 		for ; len(rest) > 0 && rest[0].First-1 <= from; rest = rest[1:] {
 			candidates = append(candidates, rest[0])
 		}
@@ -209,12 +216,10 @@ func (c *Catalog) Latest() (*Plan, error) {
 	}
 	metas := c.Listing.Of(bucket.KindMeta)
 	p := &Plan{Point: math.MaxInt64, Meta: metas[len(metas)-1]}
-	for shard := range c.Format.Shards {
-		sp, err := c.shardLatest(shard)
-		if err != nil {
-			return nil, err
-		}
-		p.Shards = append(p.Shards, sp)
+	if err := c.planShards(p, c.shardLatest); err != nil {
+		return nil, err
+	}
+	for _, sp := range p.Shards {
 		p.Point, p.Newest = min(p.Point, sp.end.Until), max(p.Newest, sp.end.Until)
 		if sp.State.Index > sp.end.Last {
 			p.Newest = max(p.Newest, sp.State.Time)
@@ -241,9 +246,13 @@ func (c *Catalog) shardLatest(shard int) (ShardPlan, error) {
 			last = max(last, o.Index)
 		}
 	}
-	for _, st := range slices.Backward(c.states[shard]) {
+	states := c.statesOf(shard)
+	for _, st := range states {
+		last = max(last, st.Index)
+	}
+	for _, st := range slices.Backward(states) {
 		if st.usable && (st.Index == last || r.contains(st.Index) && r.end.Last == last) {
-			return ShardPlan{st.Object, c.path(shard, st.Index, last), math.MaxInt64, r.end}, nil
+			return c.shardPlan(shard, st, last, math.MaxInt64, r.end), nil
 		}
 	}
 	return ShardPlan{}, fmt.Errorf("the log of shard %d has a gap before entry %d, and no usable state follows the gap", shard, last)
@@ -251,12 +260,12 @@ func (c *Catalog) shardLatest(shard int) (ShardPlan, error) {
 
 // checkComplete returns an error unless the store has records and a usable state of every shard.
 func (c *Catalog) checkComplete() error {
-	if c.Format.Shards == 0 {
+	if c.Layout.Shards == 0 {
 		return errors.New("no shard has a readable state")
 	}
-	for shard := range c.Format.Shards {
-		if !slices.ContainsFunc(c.states[shard], func(st *state) bool { return st.usable }) {
-			return fmt.Errorf("shard %d of %d is missing: its first upload has not finished, or objects were lost", shard, c.Format.Shards)
+	for shard := range c.Layout.Shards {
+		if !slices.ContainsFunc(c.statesOf(shard), func(st *state) bool { return st.usable }) {
+			return fmt.Errorf("shard %d of %d is missing: its first upload has not finished, or objects were lost", shard, c.Layout.Shards)
 		}
 	}
 	if len(c.Listing.Of(bucket.KindMeta)) == 0 {

@@ -1,0 +1,234 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// shipBounds are the last entries of the streams that were applied by the time until.
+type shipBounds struct {
+	last  []uint64 // by shard
+	meta  uint64
+	until int64
+}
+
+func (b *shipBounds) of(stream int) uint64 {
+	if stream == metaStream {
+		return b.meta
+	}
+	return b.last[stream]
+}
+
+func (l *logShipper) bounds() *shipBounds {
+	l.db.applying.Lock() // so that all shards include the same writes
+	defer l.db.applying.Unlock()
+	b := &shipBounds{until: l.now(), meta: l.stream(metaStream).bound()}
+	for i := range l.db.shards() {
+		b.last = append(b.last, l.stream(i).bound())
+	}
+	return b
+}
+
+// shipment is one claim, and the uploads that follow it.
+type shipment struct {
+	state  *objectState  // after the last change by this shipment
+	counts segmentCounts // when the bounds were taken, plus the segments of this shipment
+	bounds *shipBounds
+	shards []int // those that this node has taken
+	// force requests a segment even if there are no entries.
+	force bool
+	split bool // whether a split was shipped
+}
+
+// ship makes a claim, and uploads what had been applied before it in the streams that this node takes. With
+// all, it takes every stream that it can and always writes a segment.
+func (l *logShipper) ship(ctx context.Context, all bool) error {
+	select {
+	case l.shipping <- struct{}{}:
+		defer func() { <-l.shipping }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for {
+		sh := &shipment{counts: l.db.owner.current().segmentCounts, force: all}
+		sh.bounds = l.bounds()
+		// The log of a new shard needs a claim of its own, after its split.
+		if err := l.claimAndShip(ctx, sh, all); err != nil || !sh.split {
+			return err
+		}
+	}
+}
+
+func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (err error) {
+	before := l.db.owner.current()
+	var skipped []int
+	var withMeta bool
+	sh.state, err = l.db.owner.claim(ctx, func(s *objectState) {
+		sh.shards, skipped, withMeta = nil, nil, false
+		s.grow(len(sh.bounds.last))
+		for i := metaStream; i < len(sh.bounds.last); i++ {
+			if !l.takes(s, i, all) {
+				continue
+			}
+			if l.begin(s, i, sh.bounds) {
+				skipped = append(skipped, i)
+			}
+			if p := s.stream(i); i == metaStream {
+				withMeta = sh.bounds.meta > p.Shipped
+			} else {
+				sh.shards, sh.force = append(sh.shards, i), sh.force || p.segmentCounts != s.segmentCounts
+			}
+		}
+	})
+	if len(skipped) > 0 && l.db.owner.current().stream(skipped[0]).Start > before.stream(skipped[0]).Start {
+		l.gaps.Add(1)
+		l.db.opts.Logger.Warn("the WAL was truncated before its entries were uploaded; the backup resumes with the next upload of blocks, and cannot restore to a time within the gap", "shards", skipped)
+	}
+	if err != nil {
+		return err
+	}
+	if sh.state.Store != before.Store {
+		sh.counts = segmentCounts{}
+	}
+	if withMeta {
+		err = l.shipMeta(ctx, sh.state)
+	}
+	return errors.Join(err, l.shipLog(ctx, sh))
+}
+
+// begin makes this node the shipper of a stream, and reports whether it had to skip entries.
+func (l *logShipper) begin(s *objectState, i int, b *shipBounds) (skipped bool) {
+	p := s.stream(i)
+	if i != metaStream {
+		if skipped = p.Shipper != "" && l.hasGap(i, p); skipped && p.complete() {
+			p.Broken = p.Time
+		}
+		if skipped || p.Shipper == "" {
+			m := l.db.shards()[i].Manifest()
+			s.passSplits(l.db.layout(), i, m.Partition.LastSplit(), false)
+			p = s.stream(i)
+			p.Shipped = max(p.Shipped, m.Applied)
+			p.Start = p.Shipped
+		}
+		p.Limit = max(p.Limit, p.Shipped, b.of(i))
+	}
+	if p.Shipper = l.db.owner.node(); b.of(i) <= p.Shipped {
+		p.Time = b.until
+	}
+	return skipped
+}
+
+// shipLog uploads segments until the shards have reached their bounds, or have no more entries here.
+func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
+	for ; ; sh.force = false {
+		sections, err := l.buildSections(sh)
+		hasEntries := slices.ContainsFunc(sections, func(c *sectionBuilder) bool { return c.last >= c.first })
+		if err != nil || !hasEntries && !sh.force {
+			return err
+		}
+		segment, err := l.putSegment(ctx, sh, sections)
+		if err != nil {
+			return err
+		}
+		count := uint64(0)
+		if hasEntries {
+			count = 1
+		}
+		sh.counts.Segments += count
+		sh.state, err = l.db.owner.update(ctx, sh.state.Store, func(s *objectState) error {
+			s.Segments += count
+			for k, c := range segment.Sections {
+				p, split := s.stream(c.Shard), sections[k].split
+				if c.Last < p.Shipped {
+					continue
+				}
+				if p.Shipped, p.Time = c.Last, c.Until; split == 0 {
+					p.segmentCounts = sh.counts
+				} else { // Both shards still need a section that reaches the present.
+					s.passSplits(l.db.layout(), c.Shard, split, true)
+					sh.split = true
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		l.forget(sh.state)
+	}
+}
+
+// buildSections returns the sections of the next segment.
+func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ error) {
+	room := segmentBytes
+	current := l.db.owner.ready() // A replica that is behind only appears to be idle.
+	for i, bound := range sh.bounds.last {
+		p := sh.state.stream(i)
+		idle := current && bound <= p.Shipped && p.Shipper != "" && l.holds(i)
+		if !idle && !slices.Contains(sh.shards, i) {
+			continue
+		}
+		c := &sectionBuilder{shard: i, first: p.Shipped + 1, last: p.Shipped, limit: bound, marks: l.stream(i).marks()}
+		_, _, kept := l.stream(i).snapshot()
+		for _, k := range kept {
+			if k.first <= c.last+1 && c.last < k.last && k.last <= c.limit && room > segmentBytes/2 {
+				c.first, c.last, c.kept, room = min(c.first, k.first), k.last, append(c.kept, k.data), room-len(k.data)
+				if c.split = k.split; k.split > 0 {
+					c.limit = c.last
+				}
+			}
+		}
+		sections = append(sections, c)
+	}
+	return sections, l.fill(sections, room)
+}
+
+// putSegment uploads a segment, and returns its header.
+func (l *logShipper) putSegment(ctx context.Context, sh *shipment, sections []*sectionBuilder) (*bucket.Segment, error) {
+	key := bucket.Key{Store: sh.state.Store, Kind: bucket.KindLog, Seq: l.db.meta.revision(), Time: l.now(), ID: bucket.NewID()}
+	segment := &bucket.Segment{Key: key, Format: l.db.bucketFormat(), Node: l.db.owner.node()}
+	var data [][][]byte
+	for _, c := range sections {
+		p, until := sh.state.stream(c.shard), sh.bounds.until
+		next := c.last + 1
+		if c.split > 0 { // The child may have had writes at any time after the split.
+			next = c.last
+		}
+		if next <= c.limit && len(c.marks.from(next)) > 0 {
+			until = l.stream(c.shard).oldestPending(&streamProgress{Shipped: next - 1, Time: p.Time}, until) - 1
+		}
+		segment.Sections = append(segment.Sections, bucket.Section{Shard: c.shard, First: c.first, Last: c.last, LastSplit: p.LastSplit, Until: until})
+		data = append(data, append(c.kept, c.w.Blocks()...))
+	}
+	return segment, l.db.putEncoded(ctx, key, func() ([]byte, error) { return segment.Encode(data...) })
+}
+
+func (l *logShipper) shipMeta(ctx context.Context, state *objectState) error {
+	image := l.db.meta.image()
+	m := &bucket.Meta{
+		Key:      bucket.Key{Store: state.Store, Kind: bucket.KindMeta, Seq: image.Rev, Time: l.now(), ID: bucket.NewID()},
+		Metadata: image.Metadata,
+		Records:  slices.DeleteFunc(image.Records, func(r model.Record) bool { return !isBackedUp(r.Key) }),
+	}
+	l.mu.Lock()
+	for _, c := range l.mu.changes {
+		if c.rev > state.stream(metaStream).Shipped && c.rev <= image.Rev {
+			m.Changes = append(m.Changes, c.Change)
+		}
+	}
+	l.mu.Unlock()
+	if err := l.db.putEncoded(ctx, m.Key, m.Encode); err != nil {
+		return err
+	}
+	_, err := l.db.owner.update(ctx, state.Store, func(s *objectState) error {
+		if p := s.stream(metaStream); image.Rev > p.Shipped {
+			p.Shipped, p.Time = image.Rev, m.Key.Time
+		}
+		return nil
+	})
+	return err
+}
