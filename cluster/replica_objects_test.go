@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -79,18 +78,7 @@ func (c *backedUpTrio) checkRestore(store string, at time.Time) {
 	fsys := vfs.NewMem()
 	_, err := engine.RestoreFromObjects(c.t.Context(), c.store.Clone(), "restored", &engine.ObjectRestoreOptions{FS: fsys, StoreID: store, Time: at})
 	require.NoError(c.t, err)
-	db, err := engine.Open("restored", &engine.Options{FS: fsys, Retention: -1, SegmentBytes: 1 << 20})
-	require.NoError(c.t, err)
-	defer db.Close()
-	missing := map[string]map[int64]uint64{}
-	for key, samples := range c.acked {
-		missing[key] = maps.Clone(samples)
-	}
-	require.NoError(c.t, takeFound(db, missing))
-	for key, samples := range missing {
-		require.Empty(c.t, samples, "missing samples of %s", key)
-	}
-	require.Empty(c.t, db.Records(placement.Prefix))
+	requireRestored(c.t, fsys, "restored", c.ackedNow())
 }
 
 // heal ends a node's partition and waits until it has caught up.

@@ -189,6 +189,9 @@ func (w *pairWorld) encode(b *model.Batch) []byte {
 	w.op.Reset()
 	w.replicas[0].Encode(&w.op, b, items, &lim)
 	for _, s := range b.Series {
+		if !w.replicas[0].Partition().has(s.Key) {
+			continue
+		}
 		in, cut := w.model[string(s.Key)], w.cutoffOf(string(s.Key))
 		if in == nil {
 			in = map[int64]pairSample{}

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/pair"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 )
@@ -24,6 +26,8 @@ type tierWorld struct {
 	keys    int
 
 	adopted, resealed, confirmed int
+	// inherited counts the seals that a new shard got while they were open, or not applied to its blocks.
+	inherited int
 }
 
 func newTierWorld(w *pairWorld) *tierWorld {
@@ -162,6 +166,47 @@ func (w *tierWorld) release() {
 	}
 }
 
+// split splits the shard, and continues with the half that has more series.
+func (w *tierWorld) split() {
+	w.t.Helper()
+	id := w.replicas[0].ID()
+	p := &Partition{Layout: model.Layout{Base: 1, Shards: w.replicas[0].Partition().LastSplit() + 1}, Shard: id, PairLabel: senderLabel}
+	for p.Shards < 2 || p.Parent(p.Child()) != id {
+		p.Shards++
+	}
+	half, moved := *p, maps.Clone(w.model)
+	maps.DeleteFunc(moved, func(key string, _ map[int64]pairSample) bool { return p.has([]byte(key)) })
+	if 2*len(moved) >= len(w.model) || w.rng.IntN(3) == 0 && len(moved) > 0 {
+		half.Shard = p.Child()
+		for _, u := range w.uploads { // Their adoption would be in the parent's log.
+			w.must(u.Close())
+		}
+		w.uploads = nil
+	}
+	maps.DeleteFunc(w.model, func(key string, _ map[int64]pairSample) bool { return !half.has([]byte(key)) })
+	w.log = append(w.log, PayloadHeader(nil)) // No replica replays it, because a split flushes.
+	for _, r := range w.replicas {
+		if r.cut != nil {
+			r.Unfreeze(r.cut)
+			r.cut = nil
+		}
+		var child *Shard
+		if half.Shard != id {
+			r.opts.ID, r.opts.Dir = half.Shard, fmt.Sprint("s", half.Shard)
+			var err error
+			child, err = Open(r.opts)
+			w.must(err)
+		}
+		_, err := r.Split(w.t.Context(), p, Mark{Applied: uint64(len(w.log)), Term: 1}, child)
+		if w.must(err); child != nil {
+			w.must(r.Close())
+			r.Shard = child
+			m := r.Manifest()
+			w.inherited += len(m.Seals.without(m.settled))
+		}
+	}
+}
+
 // collect immediately deletes every object that no replica needs.
 func (w *tierWorld) collect() {
 	for _, o := range w.store.Objects("") {
@@ -231,14 +276,18 @@ func (w *tierWorld) checkPairs(r *pairReplica, whole bool) {
 	}
 }
 
-// TestTierModel mixes seals and adoptions with late samples, deletes, retention and deduplications, while
-// replicas flush, compact, restart, install snapshots and repair blocks independently.
+// TestTierModel mixes seals and adoptions with late samples, deletes, retention, deduplications and splits,
+// while replicas flush, compact, restart, install snapshots and repair blocks independently.
 func TestTierModel(t *testing.T) {
-	var adopted, resealed, confirmed int
+	var adopted, resealed, confirmed, inherited int
 	for seed := range seedCount(*tierSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newTierWorld(newPairWorld(t, 32000+seed, 3))
+			steps, splits := 0, []int{15 + w.rng.IntN(20), 35 + w.rng.IntN(20)}
 			w.run(60, func() {
+				if steps++; slices.Contains(splits, steps) {
+					w.split()
+				}
 				past := w.now - w.rng.Int64N(40*pair.Bucket)
 				switch w.rng.IntN(16) {
 				case 0:
@@ -257,10 +306,11 @@ func TestTierModel(t *testing.T) {
 				}
 			}, w.checkPairs)
 			adopted, resealed, confirmed = adopted+w.adopted, resealed+w.resealed, confirmed+w.confirmed
+			inherited += w.inherited
 		})
 	}
-	if adopted == 0 || resealed == 0 || confirmed == 0 {
-		t.Errorf("%d objects were adopted, %d windows sealed again and %d hashes confirmed", adopted, resealed, confirmed)
+	if adopted == 0 || resealed == 0 || confirmed == 0 || inherited == 0 {
+		t.Errorf("%d objects were adopted, %d windows sealed again, %d hashes confirmed and %d seals inherited", adopted, resealed, confirmed, inherited)
 	}
 }
 
