@@ -21,13 +21,8 @@ var (
 		`((mon|tue|wed|thu|fri|sat|sun)\pL*,? +)?` + months + `[ ./,-]*\d[\d ./,:-]*([ap]m)?$|` +
 		`(true|false|wahr|falsch|vrai|faux|verdadero|verdadeiro|falso|vero|waar|onwaar)$)`)
 	// address matches the usual instance label, which starts with a digit but is never converted.
-	address = regexp.MustCompile(`^\d+\.\d+\.\d+\.\d+:\d+$`)
-	// formula matches the start of a formula. Some locales split cells at semicolons and tabs, even
-	// inside quotes, so a formula can also start after one of those.
-	formula = regexp.MustCompile(`(^|[;\t\n])('*[ "]*[=+\-@])`)
-	// markedFormula matches the start of a formula that has an apostrophe.
-	markedFormula = regexp.MustCompile(`(^|[;\t\n])'('*[ "]*[=+\-@])`)
-	codePoint     = regexp.MustCompile(`\\u[0-9a-f]{4}`)
+	address   = regexp.MustCompile(`^\d+\.\d+\.\d+\.\d+:\d+$`)
+	codePoint = regexp.MustCompile(`\\u[0-9a-f]{4}`)
 )
 
 // AppendCell appends s as a CSV field that a spreadsheet keeps as text. Text that would be evaluated or
@@ -45,25 +40,42 @@ func escapeCell(s string) string {
 	for i, r := range s {
 		atEdge := i == 0 || i+utf8.RuneLen(r) == len(s)
 		if unicode.IsControl(r) && r != '\t' && r != '\n' || atEdge && unicode.IsSpace(r) ||
-			r == '\\' && codePoint.MatchString(s[i:min(i+6, len(s))]) {
+			r == '\\' && strings.HasPrefix(s[i:], `\u`) && codePoint.MatchString(s[i:min(i+6, len(s))]) {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)
 		}
 	}
-	if s = b.String(); strings.ContainsAny(s, "=+-@") {
-		s = formula.ReplaceAllString(s, "$1'$2")
-	}
-	if isConvertible(s) {
+	if s = replaceFormulas(b.String(), func(formula string) string { return "'" + formula }); isConvertible(s) {
 		return "'" + s
 	}
 	return s
 }
 
+// replaceFormulas replaces each part of s that is a formula once leading apostrophes are removed. Some
+// locales split cells at semicolons and tabs, even inside quotes, so a formula can also start after those.
+func replaceFormulas(s string, replace func(string) string) string {
+	var b strings.Builder
+	for s != "" {
+		part := s
+		if i := strings.IndexAny(s, ";\t\n"); i >= 0 {
+			part = s[:i+1]
+		}
+		s = s[len(part):]
+		if text := strings.TrimLeft(strings.TrimLeft(part, "'"), ` "`); text != "" && strings.IndexByte("=+-@", text[0]) >= 0 {
+			part = replace(part)
+		}
+		b.WriteString(part)
+	}
+	return b.String()
+}
+
 // isConvertible ignores leading apostrophes, so that text that already has one gets another.
 func isConvertible(s string) bool {
+	const maxLength = 64 // Regular expressions are slow, and the start of a long text is enough.
 	s = strings.TrimLeft(s, "'")
-	return convertible.MatchString(s) && !address.MatchString(s)
+	s = s[:min(len(s), maxLength)]
+	return s != "" && convertible.MatchString(s) && !address.MatchString(s)
 }
 
 // CellText returns the text for which AppendCell writes the given unquoted field. A field that
@@ -76,7 +88,8 @@ func CellText(field string) string {
 	if isConvertible(s) {
 		s = strings.TrimPrefix(s, "'")
 	}
-	s = codePoint.ReplaceAllStringFunc(markedFormula.ReplaceAllString(s, "$1$2"), func(escape string) string {
+	s = replaceFormulas(s, func(formula string) string { return strings.TrimPrefix(formula, "'") })
+	s = codePoint.ReplaceAllStringFunc(s, func(escape string) string {
 		r, _ := strconv.ParseUint(escape[2:], 16, 16) // The pattern only matches valid numbers.
 		return string(rune(r))
 	})
