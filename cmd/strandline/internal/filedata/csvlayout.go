@@ -150,6 +150,9 @@ func findHeader(rows []row, o *Options) (int, error) {
 		}
 		return at, nil
 	}
+	if len(rows) > 0 && cellAt(rows[0].cells, 1) == metricName { // an export, whose labels can have any name
+		return 0, nil
+	}
 	if at := headerWithTimeColumn(rows, o); at >= 0 {
 		return at, nil
 	}

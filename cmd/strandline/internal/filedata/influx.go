@@ -81,7 +81,7 @@ func (p *influxParser) readRecord() (n int, err error) {
 	if err := p.appendLine(start, firstLine); err != nil {
 		return 0, err
 	}
-	line := bytes.TrimSpace(p.chunk[start:])
+	line := bytes.Trim(p.chunk[start:], " \t\r\n") // Other white space can be part of a name.
 	if len(line) == 0 || line[0] == '#' || p.inDDL && ddlStatement.Match(line) {
 		n, p.chunk = len(p.chunk)-start, p.chunk[:start]
 		return n, p.directive(line)
@@ -94,6 +94,10 @@ func (p *influxParser) readRecord() (n int, err error) {
 			return 0, err
 		}
 		open = p.scanStrings(p.chunk[next:], true)
+	}
+	if p.isTruncated(p.chunk[start:]) {
+		p.chunk = p.chunk[:start]
+		return 0, p.out.reject(firstLine, errors.New("the last point has neither a line break nor a complete timestamp: the file may be truncated"))
 	}
 	if p.text.Precision == 0 {
 		if err := p.detectPrecision(p.chunk[start:]); err != nil {
@@ -180,11 +184,28 @@ func (p *influxParser) directive(line []byte) error {
 	return err
 }
 
-// detectPrecision sets the precision from the timestamp of a point, if it has one.
-func (p *influxParser) detectPrecision(point []byte) error {
+// timestampOf returns the timestamp of a point, if it has one.
+func timestampOf(point []byte) (int64, bool) {
 	point = bytes.TrimSpace(point)
 	n, err := strconv.ParseInt(string(point[bytes.LastIndexByte(point, ' ')+1:]), 10, 64)
-	if err != nil || !bytes.Contains(point, []byte("=")) {
+	return n, err == nil && bytes.Contains(point, []byte("="))
+}
+
+// isTruncated reports whether a file with timestamps ends in the middle of a point. The rest of the point
+// can be valid, but would be stored with a shorter value or at the wrong time.
+func (p *influxParser) isTruncated(point []byte) bool {
+	if point[len(point)-1] == '\n' || p.text.Precision == 0 || p.o.Precision != "" {
+		return false
+	}
+	n, ok := timestampOf(point)
+	unit, _ := ingest.LikelyPrecision(n)
+	return !ok || unit != p.text.Precision
+}
+
+// detectPrecision sets the precision from the timestamp of a point, if it has one.
+func (p *influxParser) detectPrecision(point []byte) error {
+	n, ok := timestampOf(point)
+	if !ok {
 		return nil // The point has no timestamp, or the parser reports it.
 	}
 	unit, ok := ingest.LikelyPrecision(n)

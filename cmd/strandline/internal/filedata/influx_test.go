@@ -58,6 +58,20 @@ func TestInfluxInvalidLines(t *testing.T) {
 	require.Regexp(t, `^line 65538: `, err.Error())
 }
 
+func TestInfluxTruncated(t *testing.T) {
+	const first, last = "m v=1 1700000000000000000\n", "m v=1234 1700000001000000000"
+	for n := 1; n <= len(last); n++ {
+		got, _, err := readAll(strings.NewReader(first+last[:n]), ingest.LineProtocol, Options{})
+		if n == len(last) {
+			require.NoError(t, err)
+			require.Len(t, got, 2)
+		} else {
+			require.ErrorContains(t, err, "line 2: the last point")
+			require.Len(t, got, 1)
+		}
+	}
+}
+
 func TestInfluxReportsOverwrites(t *testing.T) {
 	_, notes, err := readAll(strings.NewReader("m v=1 1700000000000000001\nm v=5 1600000000000000000\nm v=2 1700000000000000002\n"), ingest.LineProtocol, Options{})
 	require.NoError(t, err)

@@ -172,5 +172,8 @@ func parseHistogram(s string) (sample, error) {
 	if err != nil || len(values) != 1 || values[0].Histogram == nil {
 		return sample{}, fmt.Errorf("%.60q is not a valid native histogram", s)
 	}
+	if err := values[0].Histogram.Validate(); err != nil {
+		return sample{}, fmt.Errorf("%.60q is not a valid native histogram: %w", s, err)
+	}
 	return sample{h: values[0].Histogram.Compact(0)}, nil
 }

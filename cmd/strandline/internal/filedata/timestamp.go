@@ -190,7 +190,7 @@ func (p *timeParser) number(s string, n float64) (instant, error) {
 		if n < 61 || n > 1e6 { // Spreadsheets disagree about dates before March 1900.
 			return instant{}, fmt.Errorf("%.60q is not a valid serial date", s)
 		}
-		return p.local(s, int64(math.Round((n-serialUnixEpoch)*day/1000))*1000)
+		return p.local(s, int64(math.Round((n-serialUnixEpoch)*day)))
 	}
 	if mantissa, _, ok := strings.Cut(strings.ToLower(s), "e"); ok && len(mantissa) < len("1.700000000") {
 		return instant{}, fmt.Errorf("time %.60q may have been rounded by a spreadsheet: format the column as a number without an exponent, and save the file again", s)
