@@ -19,7 +19,7 @@ type escapingWriter struct {
 	w  io.Writer
 	mu struct {
 		sync.Mutex
-		partial []byte // the start of a character that the next write completes
+		partial []byte // the start of a character or a line ending that the next write completes
 	}
 }
 
@@ -29,7 +29,7 @@ func (e *escapingWriter) Write(p []byte) (int, error) {
 	defer e.mu.Unlock()
 	in := append(e.mu.partial, p...)
 	out := make([]byte, 0, len(in))
-	for utf8.FullRune(in) {
+	for utf8.FullRune(in) && string(in) != "\r" {
 		r, size := utf8.DecodeRune(in)
 		in = in[size:]
 		if lineEnd := r == '\n' || r == '\r' && len(in) > 0 && in[0] == '\n'; unicode.IsControl(r) && r != '\t' && !lineEnd {

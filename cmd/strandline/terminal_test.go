@@ -25,11 +25,11 @@ func TestEscapingWriter(t *testing.T) {
 	}
 	var out strings.Builder
 	w := &escapingWriter{w: &out}
-	for _, b := range []byte("é\u009b😀") {
+	for _, b := range []byte("é\u009b😀\r\n") {
 		_, err := w.Write([]byte{b})
 		require.NoError(t, err)
 	}
-	require.Equal(t, `é\u009b😀`, out.String(), "characters that span writes")
+	require.Equal(t, `é\u009b😀`+"\r\n", out.String(), "characters and line endings that span writes")
 }
 
 func TestQueryOutputIsInert(t *testing.T) {
