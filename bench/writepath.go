@@ -20,8 +20,23 @@ import (
 	"github.com/strandline-db/strandline/bench/workload"
 )
 
-// tenRules change every series of the fleet and drop none, so that all cases store the same samples.
-const tenRules = `write-relabel-configs:
+// filteringRules are typical of cardinality control. They remove a label from some series of the fleet.
+// No rule drops one of its series, so that all cases store the same number of samples.
+const filteringRules = `write-relabel-configs:
+- {source_labels: [__name__], regex: 'debug_.*|go_gc_.*', action: drop}
+- {source_labels: [__name__], regex: '(apiserver|etcd)_.*_bucket', action: drop}
+- {source_labels: [__name__, handler], regex: 'http_requests_total;/debug/.*', action: drop}
+- {source_labels: [__name__, user_id], regex: 'http_.*;.+', action: drop}
+- {source_labels: [mountpoint], regex: '/(run|snap)/.*', action: drop}
+- {source_labels: [device], regex: 'veth[0-9a-f]+|loop\d+', action: drop}
+- {source_labels: [instance], regex: '.+', action: keep}
+- {regex: 'pod_template_hash|revision|team', action: labeldrop}
+- {source_labels: [handler], regex: '/api/users/\d+', target_label: handler, replacement: /api/users/:id}
+- {source_labels: [__name__], regex: 'queue_(.*)', target_label: __name__, replacement: 'app_queue_$1'}
+`
+
+// rewritingRules also add two labels to every series.
+const rewritingRules = `write-relabel-configs:
 - {source_labels: [__name__], regex: 'debug_.*|go_gc_.*', action: drop}
 - {source_labels: [__name__, handler], regex: 'http_requests_total;/debug/.*', action: drop}
 - {source_labels: [__name__], regex: '.+', action: keep}
@@ -36,19 +51,19 @@ const tenRules = `write-relabel-configs:
 
 // writeCase is one way to deliver the workload to a server.
 type writeCase struct {
-	name         string
-	rules, kafka bool
-	rate         float64 // samples per second; 0: as fast as possible
+	name, rules string
+	kafka       bool
+	rate        float64 // samples per second; 0: as fast as possible
 }
 
 func writePathBench(ctx context.Context, out *report, args []string) (err error) {
 	var servers serverFlags
 	fs := out.flags()
 	servers.register(fs, "strandline")
-	series := fs.Int("series", 100_000, "number of series")
-	scrapes := fs.Int("scrapes", 120, "samples per series at full speed; the steady cases send a quarter of that")
+	series := fs.Int("series", 50_000, "number of series")
+	scrapes := fs.Int("scrapes", 180, "samples per series at full speed; the steady cases send a quarter of that")
 	rounds := fs.Int("rounds", 3, "number of runs at full speed, of which the median is reported")
-	rate := fs.Float64("rate", 200_000, "samples per second in the steady cases")
+	rate := fs.Float64("rate", 100_000, "samples per second in the steady cases")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -63,14 +78,16 @@ func writePathBench(ctx context.Context, out *report, args []string) (err error)
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	out.begin("Relabeling and Kafka")
 	out.printf("- Workload: %d series in remote write requests of 2,000 samples, over %d connections or partitions\n", *series, lanes)
-	out.printf("\nCPU time is that of the server, in seconds per million samples, and includes the first sample of each series. The rules\n"+
-		"change every series and drop none. The broker is kfake, in another process than the server. At full speed, the server\n"+
-		"consumes a backlog, and each figure is the median of %d runs. At the steady rate, records arrive one by one.\n", *rounds)
+	out.printf("\nCPU time is that of the server, in seconds per million samples, and includes the first sample of each series. No rule\n"+
+		"drops a series of the workload. The filtering rules change some series, and the rewriting rules add two labels to all.\n"+
+		"The broker is kfake, outside the server's process. At full speed, the server consumes a backlog, and each figure is the\n"+
+		"median of %d runs. At the steady rate, records arrive one by one.\n", *rounds)
 	out.table("Case", "Samples", "CPU", "Relative to HTTP")
 	steady := fmt.Sprintf(", %.0f samples per second", *rate)
 	return errors.Join(
 		compareWrites(ctx, out, specs[0], dir, workload.FleetOptions{Series: *series, Scrapes: *scrapes}, *rounds,
-			writeCase{name: "HTTP"}, writeCase{name: "HTTP with ten relabeling rules", rules: true}, writeCase{name: "Kafka", kafka: true}),
+			writeCase{name: "HTTP"}, writeCase{name: "HTTP, ten filtering rules", rules: filteringRules},
+			writeCase{name: "HTTP, ten rewriting rules", rules: rewritingRules}, writeCase{name: "Kafka", kafka: true}),
 		compareWrites(ctx, out, specs[0], dir, workload.FleetOptions{Series: *series, Scrapes: *scrapes / 4}, 1,
 			writeCase{name: "HTTP" + steady, rate: *rate}, writeCase{name: "Kafka" + steady, kafka: true, rate: *rate}))
 }
@@ -103,9 +120,9 @@ func compareWrites(ctx context.Context, out *report, s peers.Spec, dir string, f
 // measure returns the CPU time that a new server needs to store the workload.
 func (c writeCase) measure(ctx context.Context, s peers.Spec, dir, path string, info workload.Info) (_ time.Duration, err error) {
 	var topic *kafkaTopic
-	if c.rules {
+	if c.rules != "" {
 		file := dir + ".yml"
-		if err := os.WriteFile(file, []byte(tenRules), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(c.rules), 0o600); err != nil {
 			return 0, err
 		}
 		s = s.WithArgs("--config", file)
@@ -139,7 +156,7 @@ func (c writeCase) measure(ctx context.Context, s peers.Spec, dir, path string, 
 	if err := errors.Join(err, cpuErr); err != nil {
 		return 0, err
 	}
-	if c.rules {
+	if c.rules != "" {
 		info.Names = append(slices.Clone(info.Names), "app_queue_depth")
 	}
 	stored, err := visible(ctx, p, info)
