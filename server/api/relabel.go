@@ -47,6 +47,7 @@ func PreviewRelabeling(rules []*relabel.Config, series []string) (*RelabelPrevie
 		return nil, errors.New(`specify at least one series, such as up{job="node"}`)
 	}
 	out, inputs := &RelabelPreview{Rules: len(rules)}, map[string]string{} // by output
+	compiled := relabeler.Compile(rules)
 	p, size := parser.NewParser(parser.Options{}), 0
 	for _, text := range series {
 		if size += len(text); size > maxRelabelInput {
@@ -62,7 +63,7 @@ func PreviewRelabeling(rules []*relabel.Config, series []string) (*RelabelPrevie
 		if err != nil {
 			return nil, fmt.Errorf(`%.200q: %w; expected a series such as up{job="node"}`, text, err)
 		}
-		s := relabelSeries(rules, ls)
+		s := relabelSeries(compiled, ls)
 		if other, ok := inputs[s.Output]; !ok {
 			inputs[s.Output] = s.Input
 		} else if s.Output != "" && other != s.Input {
@@ -73,11 +74,11 @@ func PreviewRelabeling(rules []*relabel.Config, series []string) (*RelabelPrevie
 	return out, nil
 }
 
-func relabelSeries(rules []*relabel.Config, ls labels.Labels) RelabeledSeries {
+func relabelSeries(rules relabeler.Rules, ls labels.Labels) RelabeledSeries {
 	s := RelabeledSeries{Input: ls.String(), Steps: []RelabelStep{}}
-	ls, err := relabeler.Evaluate(rules, ls, func(i int, after labels.Labels) {
+	ls, err := rules.Evaluate(ls, func(i int, after labels.Labels) {
 		step := RelabelStep{Rule: i + 1, Action: string(rules[i].Action)}
-		if !relabeler.IsFilter(rules[i]) {
+		if !relabeler.IsFilter(rules[i].Config) {
 			step.Output = after.String()
 		}
 		s.Steps = append(s.Steps, step)

@@ -1,10 +1,12 @@
 package relabeler
 
 import (
-	"hash/maphash"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/zeebo/xxh3"
 )
 
 const (
@@ -20,7 +22,7 @@ const (
 	idleMinutes   = 10
 )
 
-// fingerprint is a 96-bit hash of a key. With random seeds, the probability that a new series is
+// fingerprint is a 96-bit hash of a key. With a random seed, the probability that a new series is
 // mistaken for one of 10 million others is about 1e-22.
 type fingerprint struct {
 	low  uint64
@@ -42,7 +44,7 @@ func stamp(t time.Time) uint32 { return uint32(uint64(t.Unix()/60)%255) + 1 }
 // cache maps fingerprints to outcomes. Three quarters of its memory are for slots, and the rest is for
 // outcomes. While either part is full, new series are not cached.
 type cache struct {
-	seeds           [2]maphash.Seed
+	seed            uint64
 	maxSlots        int
 	maxOutcomeBytes int
 	mu              struct {
@@ -53,14 +55,15 @@ type cache struct {
 }
 
 func newCache(bytes int64, now time.Time) *cache {
-	c := &cache{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
+	c := &cache{seed: rand.Uint64(),
 		maxSlots: int(min(max(minSlots, bytes/4*3/slotBytes), 1<<30)), maxOutcomeBytes: int(min(bytes/4, maxOutcomes*outcomeBytes/2))}
 	c.mu.table, c.mu.swept = newTable(minSlots), now
 	return c
 }
 
 func (c *cache) fingerprint(key []byte) fingerprint {
-	return fingerprint{maphash.Bytes(c.seeds[0], key), uint32(maphash.Bytes(c.seeds[1], key))}
+	hash := xxh3.Hash128Seed(key, c.seed)
+	return fingerprint{hash.Lo, uint32(hash.Hi)}
 }
 
 // lookup sets the outcome of each item that is cached.

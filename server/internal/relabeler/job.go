@@ -78,8 +78,8 @@ func (j *job) resolve(ctx context.Context, s *ruleSet, b *model.Batch, reserve f
 			}
 			o := s.evaluate(b, i)
 			if it.outcome = fresh[o]; it.outcome == nil {
-				it.outcome = new(o)
-				fresh[o], memory = it.outcome, memory+int64(o.bytes())
+				it.outcome = o.compact()
+				fresh[*it.outcome], memory = it.outcome, memory+int64(o.bytes())
 			}
 		}
 		j.keyBytes += it.outcome.size

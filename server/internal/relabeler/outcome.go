@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -28,8 +27,15 @@ type outcome struct {
 
 const literalOffset = 1<<32 - 1
 
+// compact returns a copy whose strings are adjacent, so that applying it reads fewer cache lines.
+func (o outcome) compact() *outcome {
+	both := o.rules + o.edit
+	o.rules, o.edit = both[:len(o.rules)], both[len(o.rules):]
+	return &o
+}
+
 // seriesOutcome evaluates the rules for a key, which need not be canonical.
-func seriesOutcome(rules []*relabel.Config, key []byte) (o outcome) {
+func seriesOutcome(rules Rules, key []byte) (o outcome) {
 	canonical := key
 	if model.CheckKey(key) != nil {
 		var err error
@@ -37,8 +43,8 @@ func seriesOutcome(rules []*relabel.Config, key []byte) (o outcome) {
 			return o // The storage rejects it and reports the reason.
 		}
 	}
-	var applied []byte
-	ls, err := Evaluate(rules, model.KeyLabels(canonical), func(rule int, _ labels.Labels) {
+	applied := make([]byte, 0, 64)
+	ls, err := rules.Evaluate(model.KeyLabels(canonical), func(rule int, _ labels.Labels) {
 		applied = binary.LittleEndian.AppendUint32(applied, uint32(rule))
 	})
 	if err != nil {
@@ -56,7 +62,7 @@ func (o *outcome) setEdit(key []byte, ls labels.Labels) {
 	if len(key) > maxSearchedKey {
 		key = nil
 	}
-	var edit, label []byte
+	edit, label := make([]byte, 0, 256), make([]byte, 0, 256)
 	from, to := 0, 0 // the part of key that is not in edit yet
 	endCopy := func() {
 		if to > from {
@@ -107,7 +113,7 @@ func (o *outcome) count(counts []int, n int) {
 }
 
 // familyOutcome evaluates nameRules for metadata. The edit is the new name of the family.
-func familyOutcome(rules []*relabel.Config, m *model.Metadata) outcome {
+func familyOutcome(rules Rules, m *model.Metadata) outcome {
 	name := familyName(rules, m)
 	if name == m.Metric {
 		return outcome{}

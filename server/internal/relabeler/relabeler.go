@@ -32,7 +32,7 @@ type Relabeler struct {
 
 // ruleSet is a list of rules with its cache and counters.
 type ruleSet struct {
-	rules, nameRules []*relabel.Config
+	rules, nameRules Rules
 	cache            *cache
 	counters         []prometheus.Counter // by rule
 
@@ -75,7 +75,8 @@ func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
 		r.rules.Store(nil)
 		return
 	}
-	s := &ruleSet{rules: rules, nameRules: nameRules(rules), cache: newCache(cacheBytes, r.clock.Now()), text: string(text), cacheBytes: cacheBytes}
+	compiled := Compile(rules)
+	s := &ruleSet{rules: compiled, nameRules: nameRules(compiled), cache: newCache(cacheBytes, r.clock.Now()), text: string(text), cacheBytes: cacheBytes}
 	for i, rule := range rules {
 		counters := r.changed
 		if IsFilter(rule) {

@@ -29,6 +29,8 @@ import (
 const everyAction = `
 - {source_labels: [__name__], regex: 'debug_.*', action: drop}
 - {source_labels: [job], regex: 'api|db|', action: keep}
+- {source_labels: [b, job, user_id], separator: /, regex: '(?i)/DB/2+', action: drop}
+- {target_label: site, replacement: fra}
 - {source_labels: [a], target_label: b, action: dropequal}
 - {source_labels: [job], target_label: job, action: keepequal}
 - {source_labels: [instance], regex: '(.*):\d+', target_label: host}
@@ -51,9 +53,10 @@ func parseRules(t testing.TB, text string) (rules []*relabel.Config) {
 
 type fixture struct {
 	*Relabeler
-	t      testing.TB
-	time   *clock.Manual
-	logged bytes.Buffer
+	t       testing.TB
+	configs []*relabel.Config
+	time    *clock.Manual
+	logged  bytes.Buffer
 }
 
 func newFixture(t testing.TB, rules string) *fixture {
@@ -62,7 +65,8 @@ func newFixture(t testing.TB, rules string) *fixture {
 	f.Relabeler, err = New(slog.New(slog.NewTextHandler(&f.logged, nil)), nil)
 	require.NoError(t, err)
 	f.clock = f.time
-	f.Set(parseRules(t, rules), 1<<20)
+	f.configs = parseRules(t, rules)
+	f.Set(f.configs, 1<<20)
 	return f
 }
 
@@ -99,7 +103,7 @@ func (f *fixture) requireLikePrometheus(b *model.Batch) {
 			continue
 		}
 		lb := labels.NewBuilder(model.KeyLabels(key))
-		if !relabel.ProcessBuilder(lb, f.rules.Load().rules...) || !lb.Labels().Has(nameLabel) {
+		if !relabel.ProcessBuilder(lb, f.configs...) || !lb.Labels().Has(nameLabel) {
 			assert.NotContains(f.t, got, i)
 			continue
 		}

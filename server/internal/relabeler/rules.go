@@ -25,21 +25,63 @@ var (
 	errTooMany = fmt.Errorf("%w: the labelmap action of write-relabel-configs accepts at most %d labels", model.ErrBadLabels, maxMappedLabels)
 )
 
-// Evaluate applies validated rules to one series, and calls step for each rule that changes or drops
-// it. The labels of a dropped series are empty. An error wraps model.ErrBadLabels, and means that the
-// series must be rejected.
-func Evaluate(rules []*relabel.Config, ls labels.Labels, step func(rule int, after labels.Labels)) (labels.Labels, error) {
+// Rules is a compiled list of rules. It is safe for concurrent use.
+type Rules []rule
+
+type rule struct {
+	*relabel.Config
+	// matcher is equivalent to Regex, but much faster for lists of alternatives, prefixes and suffixes.
+	matcher *labels.FastRegexMatcher
+}
+
+// Compile prepares rules, which must be validated and must not be changed afterwards.
+func Compile(configs []*relabel.Config) (rules Rules) {
+	for _, c := range configs {
+		matcher, _ := labels.NewFastRegexMatcher(c.Regex.String()) // Without it, the rule is never skipped.
+		rules = append(rules, rule{c, matcher})
+	}
+	return rules
+}
+
+// skips reports whether r certainly has no effect on a series, which is true of most rules and series.
+func (r rule) skips(ls labels.Labels) bool {
+	if r.matcher == nil {
+		return false
+	}
+	switch r.Action {
+	case relabel.Drop, relabel.Keep, relabel.Replace:
+		value := ""
+		for i, name := range r.SourceLabels {
+			if i == 0 {
+				value = ls.Get(string(name))
+			} else {
+				value += r.Separator + ls.Get(string(name))
+			}
+		}
+		return r.matcher.MatchString(value) == (r.Action == relabel.Keep)
+	case relabel.LabelDrop, relabel.LabelKeep, relabel.LabelMap:
+		skip := true
+		ls.Range(func(l labels.Label) { skip = skip && r.matcher.MatchString(l.Name) == (r.Action == relabel.LabelKeep) })
+		return skip
+	}
+	return false
+}
+
+// Evaluate applies the rules to one series, and calls step for each rule that changes or drops it. The
+// labels of a dropped series are empty. An error wraps model.ErrBadLabels, and means that the series
+// must be rejected.
+func (rules Rules) Evaluate(ls labels.Labels, step func(rule int, after labels.Labels)) (labels.Labels, error) {
 	b := labels.NewBuilder(ls)
-	for i, rule := range rules {
-		if rule.Action == relabel.LabelMap && ls.Len() > maxMappedLabels {
+	for i, r := range rules {
+		if r.skips(ls) {
+			continue
+		}
+		if r.Action == relabel.LabelMap && ls.Len() > maxMappedLabels {
 			return ls, errTooMany
 		}
-		if !relabel.ProcessBuilder(b, rule) {
+		if !relabel.ProcessBuilder(b, r.Config) {
 			step(i, labels.EmptyLabels())
 			return labels.EmptyLabels(), nil
-		}
-		if IsFilter(rule) {
-			continue
 		}
 		size := 0
 		b.Range(func(l labels.Label) { size += len(l.Name) + len(l.Value) })
@@ -48,9 +90,9 @@ func Evaluate(rules []*relabel.Config, ls labels.Labels, step func(rule int, aft
 		}
 		if after := b.Labels(); !labels.Equal(after, ls) {
 			ls = after
+			b.Reset(ls)
 			step(i, ls)
 		}
-		b.Reset(ls)
 	}
 	if !ls.Has(nameLabel) {
 		return ls, errNoName
@@ -68,19 +110,19 @@ func IsFilter(rule *relabel.Config) bool {
 }
 
 // nameRules returns the rules that read and write only the metric name.
-func nameRules(rules []*relabel.Config) []*relabel.Config {
-	return slices.DeleteFunc(slices.Clone(rules), func(rule *relabel.Config) bool {
-		writesName := rule.TargetLabel == nameLabel || rule.Action == relabel.Drop || rule.Action == relabel.Keep
-		return !writesName || !slices.Equal(rule.SourceLabels, commonmodel.LabelNames{nameLabel})
+func nameRules(rules Rules) Rules {
+	return slices.DeleteFunc(slices.Clone(rules), func(r rule) bool {
+		writesName := r.TargetLabel == nameLabel || r.Action == relabel.Drop || r.Action == relabel.Keep
+		return !writesName || !slices.Equal(r.SourceLabels, commonmodel.LabelNames{nameLabel})
 	})
 }
 
 // familyName returns the name of a metric family after nameRules, or "" if they drop all of its
 // metrics. Metadata has no labels and can arrive without its series, so other rules cannot apply to it.
-func familyName(rules []*relabel.Config, m *model.Metadata) string {
+func familyName(rules Rules, m *model.Metadata) string {
 	family := ""
 	for _, suffix := range suffixes(m) {
-		ls, err := Evaluate(rules, labels.FromStrings(nameLabel, m.Metric+suffix), func(int, labels.Labels) {})
+		ls, err := rules.Evaluate(labels.FromStrings(nameLabel, m.Metric+suffix), func(int, labels.Labels) {})
 		if err != nil || ls.IsEmpty() {
 			continue
 		}
