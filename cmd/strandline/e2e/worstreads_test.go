@@ -51,6 +51,9 @@ func worstParameters() []worstInput {
 	add(http.MethodPost, http.StatusBadRequest, "admin/tsdb/snapshot", "skip_head")
 	add(http.MethodPost, http.StatusBadRequest, "admin/recover", "block", "confirm")
 	add(http.MethodPost, http.StatusBadRequest, "admin/retention/dry_run", "rules", "retention")
+	add(http.MethodPost, http.StatusBadRequest, "relabel/dry_run", "series[]")
+	inputs = append(inputs, worstInput{name: "relabel/dry_run many series", method: http.MethodGet, status: http.StatusOK,
+		path: "/api/v1/relabel/dry_run?" + strings.Repeat("series[]=a&", 9900)})
 	add(http.MethodPost, http.StatusNoContent, "admin/tsdb/clean_tombstones")
 	add(http.MethodPost, http.StatusBadRequest, `admin/cluster/hash admin/cluster/plan admin/cluster/move admin/cluster/transfer-leader
 		admin/cluster/rebalance admin/cluster/drain admin/cluster/add admin/cluster/remove admin/cluster/pause admin/cluster/resume
