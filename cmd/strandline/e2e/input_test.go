@@ -64,7 +64,7 @@ func (p *tab) paste(text string) {
 // editAll focuses a query editor and selects its text.
 func (p *tab) editAll(editor string) {
 	p.t.Helper()
-	p.read(`document.querySelector(` + quote(editor) + `).focus()`)
+	p.await("the editor", `document.querySelector(`+quote(editor)+`).focus(); true`)
 	p.ctrlKey("a")
 	p.await("the selection", `document.getSelection().toString().trim() === document.querySelector(`+quote(editor)+`).innerText.trim()`)
 }

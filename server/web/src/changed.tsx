@@ -1,7 +1,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base } from './address'
-import { matcher } from './complete'
+import { matcher } from './matchers'
 import { short } from './format'
 import { keyOf, type Labels } from './result'
 import { errorMessage } from './server'

@@ -1,4 +1,5 @@
 import { CompletionContext } from '@codemirror/autocomplete'
+import { ensureSyntaxTree } from '@codemirror/language'
 import { EditorState } from '@codemirror/state'
 import { PromQLExtension } from '@prometheus-io/codemirror-promql/dist/esm/promql'
 import { expect, test } from 'vitest'
@@ -9,7 +10,9 @@ const server = { search: () => Promise.resolve({ results: [{ name: 'found' }] })
 
 /** Returns the suggestions for a query in which | marks the cursor. */
 async function suggestions(query: string, explicit = false): Promise<string[]> {
-  const state = EditorState.create({ doc: query.replace('|', ''), extensions: new PromQLExtension().activateLinter(false).asExtension() })
+  const initial = EditorState.create({ doc: query.replace('|', ''), extensions: new PromQLExtension().activateLinter(false).asExtension() })
+  ensureSyntaxTree(initial, initial.doc.length, 60_000) // the first parse stops after 20 ms
+  const { state } = initial.update({})
   const result = await new Completer(server, () => ({ start: 0, end: 1 })).promQL(new CompletionContext(state, query.indexOf('|'), explicit))
   return result?.options.map(o => o.label) ?? []
 }

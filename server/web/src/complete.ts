@@ -2,19 +2,11 @@ import type { Completion, CompletionContext, CompletionResult } from '@codemirro
 import { newCompleteStrategy } from '@prometheus-io/codemirror-promql/dist/esm/complete'
 import type { PrometheusClient } from '@prometheus-io/codemirror-promql/dist/esm/client'
 import { EqlRegex, EqlSingle, Neq, NeqRegex } from '@prometheus-io/lezer-promql'
+import { matcher } from './matchers'
 import type { Params, Server } from './server'
 
 const most = '100' // names that are asked for and offered
 const operators = new Map([[EqlSingle, '='], [Neq, '!='], [EqlRegex, '=~'], [NeqRegex, '!~']])
-
-/** A matcher of a selector; names and values may hold anything. */
-export const matcher = (name: string, op: string, value: string): string => `${JSON.stringify(name)}${op}${JSON.stringify(value)}`
-
-/** A regular expression for what holds the typed parts in their order: http_total finds http_requests_total. */
-export function loosely(typed: string): string {
-  const parts = typed.split(/[_:.\s]+/).filter(p => p !== '').map(p => p.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'))
-  return parts.length === 0 ? '.+' : `(?i).*${parts.join('.*')}.*`
-}
 
 /** Completes PromQL while the user types. It requests only the matching names from the server. */
 export class Completer {

@@ -1,127 +1,46 @@
-import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion } from '@codemirror/autocomplete'
-import { defaultKeymap, history, historyKeymap, insertNewline, selectAll } from '@codemirror/commands'
-import { bracketMatching, ensureSyntaxTree, syntaxHighlighting } from '@codemirror/language'
-import { setDiagnostics } from '@codemirror/lint'
-import { EditorState, Prec } from '@codemirror/state'
-import { EditorView, keymap, placeholder } from '@codemirror/view'
-import { classHighlighter } from '@lezer/highlight'
-import { PromQLExtension } from '@prometheus-io/codemirror-promql'
-import { useEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
-import type { Completer } from './complete'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { queryPlaceholder, type Draft, type EditorProps } from './editorprops'
+import { useLazy } from './lazy'
 
-interface Props {
-  label: string
-  text: string
-  error: string
-  completer: Completer
-  focus: boolean // take the focus and select the text when the editor appears
-  runOnBlur?: boolean // for forms, which would otherwise lose an edit that does not parse
-  run: (text: string, typing: boolean) => void
+const loadCodeMirror = async () => (await import('./codemirror')).CodeMirror
+
+function draftOf(field: HTMLTextAreaElement): Draft {
+  const { value, selectionStart: start, selectionEnd: end } = field
+  const [anchor, head] = field.selectionDirection === 'backward' ? [end, start] : [start, end]
+  return { text: value, anchor, head, focused: document.activeElement === field }
 }
 
-const pause = 250 // ms after an edit that parses, before it is asked for
-
-/** The nonce that the server gave this page for its styles. */
-const nonce = document.querySelector<HTMLMetaElement>('meta[name=styles]')?.nonce ?? ''
-
-function parses(state: EditorState): boolean {
-  const tree = ensureSyntaxTree(state, state.doc.length, 50)
-  let good = tree !== null
-  tree?.iterate({ enter: n => { if (n.type.isError) good = false } })
-  return good
-}
-
-/** Reports whether the selected suggestion is already typed in full, so that accepting it would change nothing. */
-function typedInFull(state: EditorState): boolean {
-  const { head } = state.selection.main
-  const label = selectedCompletion(state)?.label
-  return label !== undefined && /[\w:]*$/.exec(state.sliceDoc(Math.max(0, head - label.length - 1), head))?.[0] === label
-}
-
-/** Replaces the selection with a typed letter. Chromium would add an inline style, which the Content Security Policy forbids. */
-function typeOverSelection(e: InputEvent, view: EditorView): boolean {
-  if (e.inputType !== 'insertText' || e.data === null || !/^\w+$/.test(e.data) || view.state.selection.main.empty) return false
-  view.dispatch(view.state.replaceSelection(e.data), { userEvent: 'input.type' })
-  return true
-}
-
-/** An editor for one query. Enter runs it; so does an edit that parses, after a moment. */
-export function Editor(props: Props): JSX.Element {
-  const place = useRef<HTMLDivElement>(null)
-  const editor = useRef<EditorView | null>(null)
-  const now = useRef(props)
-  now.current = props
-  // What the page knows of the text: it hears of edits later than they are made, and must not undo
-  // those made meanwhile.
-  const known = useRef(props.text)
-
-  useEffect(() => {
-    let timer = 0
-    const submit = (view: EditorView, typing: boolean): boolean => {
-      clearTimeout(timer)
-      known.current = view.state.doc.toString()
-      now.current.run(known.current, typing)
-      return true
-    }
-    const run = (view: EditorView): boolean => {
-      closeCompletion(view)
-      return submit(view, false)
-    }
-    const view = new EditorView({
-      parent: place.current ?? document.body,
-      doc: now.current.text,
-      extensions: [
-        EditorView.cspNonce.of(nonce),
-        EditorView.contentAttributes.of({ 'aria-label': `Query ${now.current.label}` }),
-        EditorView.lineWrapping,
-        history(), bracketMatching(), closeBrackets(), syntaxHighlighting(classHighlighter),
-        placeholder('Enter a PromQL query, such as rate(http_requests_total[5m])'),
-        Prec.highest(keymap.of([{ key: 'Enter', run: v => typedInFull(v.state) && run(v) }])),
-        autocompletion({ icons: false, maxRenderedOptions: 50 }),
-        new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: now.current.completer }).asExtension(),
-        Prec.high(keymap.of([{ key: 'Tab', run: acceptCompletion }])),
-        EditorView.domEventHandlers({ beforeinput: typeOverSelection, blur: (_, v) => {
-          if (now.current.runOnBlur && v.state.doc.toString() !== known.current) submit(v, false)
-        } }),
-        keymap.of([...completionKeymap, { key: 'Enter', run }, { key: 'Mod-Enter', run }, { key: 'Shift-Enter', run: insertNewline }, ...closeBracketsKeymap, ...historyKeymap, ...defaultKeymap]),
-        EditorView.updateListener.of(u => {
-          if (!u.docChanged || !u.transactions.some(t => t.isUserEvent('input') || t.isUserEvent('delete') || t.isUserEvent('undo') || t.isUserEvent('redo'))) return
-          clearTimeout(timer)
-          timer = setTimeout(() => {
-            if (completionStatus(view.state) === null && parses(view.state)) submit(view, true)
-          }, pause)
-        }),
-      ],
-    })
-    editor.current = view
-    if (now.current.focus) {
-      selectAll(view)
-      view.focus()
-    }
-    return () => {
-      clearTimeout(timer)
-      view.destroy()
-    }
+/**
+ * An editor for one query. CodeMirror is more than half of the UI's code, so a plain text field accepts input until it has
+ * loaded, and remains if it fails to load.
+ */
+export function Editor(props: EditorProps): JSX.Element {
+  const { label, text, focus, runOnBlur, run } = props
+  const field = useRef<HTMLTextAreaElement>(null)
+  const draft = useRef<Draft | null>(null)
+  const submitted = useRef<string | null>(null)
+  const [composing, setComposing] = useState(false) // replacing the field would cancel the input method's composition
+  const { loaded: CodeMirror } = useLazy(loadCodeMirror)
+  useLayoutEffect(() => {
+    if (field.current && text !== submitted.current) field.current.value = submitted.current = text
+  }, [text])
+  useLayoutEffect(() => {
+    if (!focus) return
+    field.current?.focus()
+    field.current?.select()
   }, [])
 
-  useEffect(() => {
-    const view = editor.current
-    if (!view || props.text === known.current) return
-    known.current = props.text
-    view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: props.text } })
-  }, [props.text])
+  if (CodeMirror && !composing && field.current) draft.current = draftOf(field.current)
+  if (CodeMirror && draft.current) return <CodeMirror {...props} draft={draft.current} />
 
-  useEffect(() => {
-    const view = editor.current
-    if (!view) return
-    // The server says where: "1:5: parse error: ...".
-    const [, line, column] = /^(?:.*?\s)?(\d+):(\d+): /.exec(props.error) ?? []
-    const size = view.state.doc.length
-    let from = -1
-    if (line && Number(line) >= 1 && Number(line) <= view.state.doc.lines) from = Math.min(view.state.doc.line(Number(line)).from + Number(column) - 1, Math.max(0, size - 1))
-    view.dispatch(setDiagnostics(view.state, from < 0 || size === 0 ? [] : [{ from, to: Math.min(from + 1, size), severity: 'error', message: props.error }]))
-  }, [props.error])
-
-  return <div class="editor" ref={place} />
+  const submit = (value: string): void => run(submitted.current = value, false)
+  const onKey = (e: KeyboardEvent & { currentTarget: HTMLTextAreaElement }): void => {
+    if (e.key !== 'Enter' || e.shiftKey || e.isComposing) return
+    e.preventDefault()
+    submit(e.currentTarget.value)
+  }
+  return <div class="editor"><textarea ref={field} rows={1} aria-label={`Query ${label}`} placeholder={queryPlaceholder} spellcheck={false} autocapitalize="off"
+    onKeyDown={onKey} onCompositionStart={() => setComposing(true)} onCompositionEnd={() => setComposing(false)}
+    onBlur={e => runOnBlur && !draft.current && e.currentTarget.value !== submitted.current && submit(e.currentTarget.value)} /></div>
 }

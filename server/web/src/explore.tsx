@@ -7,7 +7,6 @@ import { beforeName, compareOffsets, beside, spanBefore } from './before'
 import { Changed } from './changed'
 import { serverNow } from './clock'
 import { Colours } from './colours'
-import { Completer } from './complete'
 import { downloadCSV, selector, timeTable } from './csv'
 import { SaveView } from './dashboards/save'
 import { Events, useEvents } from './events'
@@ -60,13 +59,9 @@ export function Explore(): JSX.Element {
   const overlay = useMemo((): Overlay => ({ plot: null, drawn: () => undefined }), [])
   const now = useRef(view)
   now.current = view
-  const { queries, earlier, completer, colours } = useMemo(() => {
-    const span = (): { start: number, end: number } => {
-      const end = now.current.end ?? Math.ceil(serverNow())
-      return { start: end - Math.max(3600, now.current.range), end }
-    }
+  const { queries, earlier, colours } = useMemo(() => {
     const make = (): Queries => new Queries(session, () => redraw(n => n + 1), exploreLimit)
-    return { queries: make(), earlier: make(), completer: new Completer(session.server, span), colours: new Colours() }
+    return { queries: make(), earlier: make(), colours: new Colours() }
   }, [])
   useEffect(() => () => {
     queries.close()
@@ -76,7 +71,7 @@ export function Explore(): JSX.Element {
     const key = (e: KeyboardEvent): void => {
       if (e.key !== '/' || e.ctrlKey || e.metaKey || e.altKey || (e.target as HTMLElement).matches('input, select, textarea, [contenteditable=true]')) return
       e.preventDefault()
-      document.querySelector<HTMLElement>('.cm-content')?.focus()
+      document.querySelector<HTMLElement>('.editor :is(textarea, .cm-content)')?.focus()
     }
     addEventListener('keydown', key)
     return () => removeEventListener('keydown', key)
@@ -119,7 +114,7 @@ export function Explore(): JSX.Element {
   }
 
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view} completer={completer}
+    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
       {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}
     <div class="tools">

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import type { Completer } from './complete'
+import { serverNow } from './clock'
 import { Editor } from './editor'
 import { Explain } from './explain'
 import { plural } from './format'
@@ -14,20 +14,23 @@ interface Props {
   text: string
   pane: Pane | undefined
   span: Span
-  completer: Completer
   run: (text: string, typing?: boolean) => void
   end: (p: Pane) => void
   remove?: () => void // none: it is the only one
 }
 
 /** A query editor with its statistics, errors and hints. */
-export function Query({ letter, text, pane, span, completer, run, end, remove }: Props): JSX.Element {
+export function Query({ letter, text, pane, span, run, end, remove }: Props): JSX.Element {
   const { denied } = useSession()
   const [explained, explain] = useState(false)
   const ready = pane?.ready && !denied
+  const completionSpan = (): { start: number, end: number } => {
+    const end = span.end ?? Math.ceil(serverNow())
+    return { start: end - Math.max(3600, span.range), end }
+  }
   return <section class="query" aria-label={`Query ${letter}`}>
     <b aria-hidden="true">{letter}</b>
-    <Editor label={letter} text={text} error={pane?.error ?? ''} completer={completer} focus={text === ''} run={run} />
+    <Editor label={letter} text={text} error={pane?.error ?? ''} span={completionSpan} focus={text === ''} run={run} />
     <span class="facts">
       {!denied && <QueryStats pane={pane} end={end} />}
       {ready && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}

@@ -1,5 +1,5 @@
 import { createContext } from 'preact'
-import { useContext, useEffect, useState } from 'preact/hooks'
+import { useContext, useLayoutEffect, useState } from 'preact/hooks'
 import { Live } from './live'
 import { denied, Server, type Role, type Who } from './server'
 import type { Told } from './suggest'
@@ -79,11 +79,11 @@ export class Session {
 const context = createContext<Session | null>(null)
 export const SessionOf = context.Provider
 
-/** The session of the page; the component is drawn anew when its state changes. */
+/** The session of the page; the component is rendered again when its state changes. */
 export function useSession(): Session {
   const session = useContext(context)
   if (!session) throw new Error('no session')
   const [, redraw] = useState(0)
-  useEffect(() => session.listen(() => redraw(n => n + 1)), [session])
+  useLayoutEffect(() => session.listen(() => redraw(n => n + 1)), [session]) // useEffect would miss a change before the first paint
   return session
 }

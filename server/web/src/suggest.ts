@@ -1,5 +1,5 @@
 import { parser } from '@prometheus-io/lezer-promql'
-import { loosely, matcher } from './complete'
+import { loosely, matcher } from './matchers'
 import { duration, seconds, type Unit } from './format'
 import { detectIn } from './interval'
 import type { Labels } from './result'

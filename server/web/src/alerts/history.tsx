@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { serverNow } from '../clock'
-import { matcher } from '../complete'
+import { matcher } from '../matchers'
 import { duration, plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { base } from '../address'
-import { matcher } from '../complete'
+import { matcher } from '../matchers'
 import { exact, short } from '../format'
 import { manualLink } from '../manual'
 import { PollStatus, usePolled } from '../polled'

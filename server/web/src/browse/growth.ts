@@ -1,4 +1,4 @@
-import { matcher } from '../complete'
+import { matcher } from '../matchers'
 import { duration } from '../format'
 import { number, type Labels } from '../result'
 import type { Server } from '../server'

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { matcher } from '../complete'
+import { matcher } from '../matchers'
 import { short } from '../format'
 import { graphOf } from '../parts'
 import { usePolled } from '../polled'

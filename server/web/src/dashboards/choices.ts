@@ -1,5 +1,5 @@
 import { serverNow } from '../clock'
-import { loosely, matcher } from '../complete'
+import { loosely, matcher } from '../matchers'
 import type { Labels } from '../result'
 import type { Server } from '../server'
 import type { Span } from '../span'

@@ -1,9 +1,6 @@
-import { useMemo } from 'preact/hooks'
 import type { ComponentChildren, JSX } from 'preact'
 import { serverNow } from '../clock'
-import { Completer } from '../complete'
 import { Editor } from '../editor'
-import { useSession } from '../session'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
 import { placeholderQuery, put } from './drafts'
 import { Check, Field, Pick } from './fields'
@@ -13,6 +10,8 @@ import { sizeOf } from './place'
 const units = ['bytes', 'bytes/s', 'decimal bytes', 'bits/s', 'seconds', 'milliseconds', 'ratio', 'percent', 'number', 'integer', 'date', 'requests/s']
 const legendValues = ['min', 'avg', 'max', 'last', 'sum'] as const
 const numbered = ['number', 'gauge', 'bar']
+
+const lastHour = (): { start: number, end: number } => ({ start: Math.floor(serverNow()) - 3600, end: Math.ceil(serverNow()) })
 
 interface Props {
   panel: Panel
@@ -98,13 +97,11 @@ function kind(p: Panel, type: Panel['type']): void {
 }
 
 function Queries({ queries, errors, change }: { queries: Query[], errors: string[], change: (f: (all: Query[]) => void) => void }): JSX.Element {
-  const session = useSession()
-  const completer = useMemo(() => new Completer(session.server, () => ({ start: Math.floor(serverNow()) - 3600, end: Math.ceil(serverNow()) })), [])
   const one = (i: number, f: (q: Query) => void): void => change(all => all[i] && f(all[i]))
   return <>
     {queries.map((q, i) => <div class="query" key={i}>
       <b aria-hidden="true">{nameOf(q, i)}</b>
-      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} completer={completer} focus={q.expr === placeholderQuery} runOnBlur run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
+      <Editor label={nameOf(q, i)} text={q.expr} error={errors[i] ?? ''} span={lastHour} focus={q.expr === placeholderQuery} runOnBlur run={text => text.trim() !== '' && text !== q.expr && one(i, x => x.expr = text)} />
       <Field label="Legend" size={16} placeholder="{{label}}" value={q.legend} set={text => one(i, x => put(x, 'legend', text))} />
       {queries.length > 1 && <button type="button" class="quiet" aria-label={`Remove query ${nameOf(q, i)}`} onClick={() => change(all => all.splice(i, 1))}>×</button>}
       {errors[i] && <p class="error" role="alert">{errors[i]}</p>}

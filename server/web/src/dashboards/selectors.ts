@@ -1,5 +1,5 @@
 import { parser } from '@prometheus-io/lezer-promql'
-import { matcher } from '../complete'
+import { matcher } from '../matchers'
 
 const string = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|`[^`]*`/.source
 /** Matches strings and comments, so that they are skipped, and selectors with braces. Variables can occur anywhere. */

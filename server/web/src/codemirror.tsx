@@ -1,0 +1,121 @@
+import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion } from '@codemirror/autocomplete'
+import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands'
+import { bracketMatching, ensureSyntaxTree, syntaxHighlighting } from '@codemirror/language'
+import { setDiagnostics } from '@codemirror/lint'
+import { EditorState, Prec } from '@codemirror/state'
+import { EditorView, keymap, placeholder } from '@codemirror/view'
+import { classHighlighter } from '@lezer/highlight'
+import { PromQLExtension } from '@prometheus-io/codemirror-promql'
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
+import type { JSX } from 'preact'
+import { Completer } from './complete'
+import { queryPlaceholder, type Draft, type EditorProps } from './editorprops'
+import { useSession } from './session'
+
+const pause = 250 // ms from an edit that parses until the query runs
+
+/** The nonce that the server gave this page for its styles. */
+const nonce = document.querySelector<HTMLMetaElement>('meta[name=styles]')?.nonce ?? ''
+
+function parses(state: EditorState): boolean {
+  const tree = ensureSyntaxTree(state, state.doc.length, 50)
+  let good = tree !== null
+  tree?.iterate({ enter: n => { if (n.type.isError) good = false } })
+  return good
+}
+
+/** Reports whether the selected suggestion is already typed in full, so that accepting it would change nothing. */
+function typedInFull(state: EditorState): boolean {
+  const { head } = state.selection.main
+  const label = selectedCompletion(state)?.label
+  return label !== undefined && /[\w:]*$/.exec(state.sliceDoc(Math.max(0, head - label.length - 1), head))?.[0] === label
+}
+
+/** Replaces the selection with a typed letter. Chromium would add an inline style, which the Content Security Policy forbids. */
+function typeOverSelection(e: InputEvent, view: EditorView): boolean {
+  if (e.inputType !== 'insertText' || e.data === null || !/^\w+$/.test(e.data) || view.state.selection.main.empty) return false
+  view.dispatch(view.state.replaceSelection(e.data), { userEvent: 'input.type' })
+  return true
+}
+
+/** The PromQL editor. Enter runs the query, and so does a pause after an edit that parses. */
+export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
+  const { server } = useSession()
+  const place = useRef<HTMLDivElement>(null)
+  const editor = useRef<EditorView | null>(null)
+  const now = useRef(props)
+  now.current = props
+  // The text that the parent last received or set. Its updates lag behind typing, and must not undo newer edits.
+  const known = useRef(props.text)
+
+  useLayoutEffect(() => { // in the task that removes the plain text field, so that no keystroke is lost
+    const { draft } = props
+    let timer = 0
+    const submit = (view: EditorView, typing: boolean): boolean => {
+      clearTimeout(timer)
+      known.current = view.state.doc.toString()
+      now.current.run(known.current, typing)
+      return true
+    }
+    const run = (view: EditorView): boolean => {
+      closeCompletion(view)
+      return submit(view, false)
+    }
+    const runAfterPause = (): void => {
+      clearTimeout(timer)
+      timer = setTimeout(() => {
+        if (completionStatus(view.state) === null && parses(view.state)) submit(view, true)
+      }, pause)
+    }
+    const view = new EditorView({
+      parent: place.current ?? document.body,
+      doc: draft.text,
+      selection: { anchor: draft.anchor, head: draft.head },
+      extensions: [
+        EditorView.cspNonce.of(nonce),
+        EditorView.contentAttributes.of({ 'aria-label': `Query ${now.current.label}` }),
+        EditorView.lineWrapping,
+        history(), bracketMatching(), closeBrackets(), syntaxHighlighting(classHighlighter),
+        placeholder(queryPlaceholder),
+        Prec.highest(keymap.of([{ key: 'Enter', run: v => typedInFull(v.state) && run(v) }])),
+        autocompletion({ icons: false, maxRenderedOptions: 50 }),
+        new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: new Completer(server, () => now.current.span()) }).asExtension(),
+        Prec.high(keymap.of([{ key: 'Tab', run: acceptCompletion }])),
+        EditorView.domEventHandlers({ beforeinput: typeOverSelection, blur: (_, v) => {
+          if (now.current.runOnBlur && v.state.doc.toString() !== known.current) submit(v, false)
+        } }),
+        keymap.of([...completionKeymap, { key: 'Enter', run }, { key: 'Mod-Enter', run }, { key: 'Shift-Enter', run: insertNewline }, ...closeBracketsKeymap, ...historyKeymap, ...defaultKeymap]),
+        EditorView.updateListener.of(u => {
+          if (u.docChanged && u.transactions.some(t => ['input', 'delete', 'undo', 'redo'].some(e => t.isUserEvent(e)))) runAfterPause()
+        }),
+      ],
+    })
+    editor.current = view
+    if (draft.focused) view.focus()
+    if (draft.text !== known.current) runAfterPause()
+    return () => {
+      clearTimeout(timer)
+      view.destroy()
+    }
+  }, [])
+
+  useEffect(() => {
+    const view = editor.current
+    if (!view || props.text === known.current) return
+    known.current = props.text
+    view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: props.text } })
+  }, [props.text])
+
+  useEffect(() => {
+    const view = editor.current
+    if (!view) return
+    // The server says where: "1:5: parse error: ...".
+    const [, line, column] = /^(?:.*?\s)?(\d+):(\d+): /.exec(props.error) ?? []
+    const size = view.state.doc.length
+    let from = -1
+    if (line && Number(line) >= 1 && Number(line) <= view.state.doc.lines) from = Math.min(view.state.doc.line(Number(line)).from + Number(column) - 1, Math.max(0, size - 1))
+    view.dispatch(setDiagnostics(view.state, from < 0 || size === 0 ? [] : [{ from, to: Math.min(from + 1, size), severity: 'error', message: props.error }]))
+  }, [props.error])
+
+  return <div class="editor" ref={place} />
+}

@@ -1,0 +1,15 @@
+/** The properties of a query editor. */
+export interface EditorProps {
+  label: string
+  text: string
+  error: string
+  span: () => { start: number, end: number } // the time range in which autocompletion looks for names
+  focus: boolean // take the focus and select the text when the editor appears
+  runOnBlur?: boolean // for forms, which would otherwise lose an edit that does not parse
+  run: (text: string, typing: boolean) => void
+}
+
+/** The state that CodeMirror takes over from the plain text field. */
+export interface Draft { text: string, anchor: number, head: number, focused: boolean }
+
+export const queryPlaceholder = 'Enter a PromQL query, such as rate(http_requests_total[5m])'
