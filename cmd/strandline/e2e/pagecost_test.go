@@ -29,14 +29,22 @@ func TestPageCost(t *testing.T) {
 	t.Run("viewers", manyViewers)
 }
 
-// firstView: a browser that has never been here.
+// firstView measures the first page load with an empty cache.
 func firstView(t *testing.T) {
 	s := serve(t, t.TempDir())
 	p := newTab(t)
+	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"})
+	// The page records these times itself, because polling would delay it.
+	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `addEventListener('focusin', e => {
+		window.acceptsInput ??= performance.now()
+		if (e.target.matches('.cm-content')) window.hasEditor ??= performance.now()
+	})`})
 	p.open(s.base)
-	p.await("the editor", `document.activeElement.matches('.cm-content')`)
-	p.await("the first paint", `performance.getEntriesByName('first-contentful-paint').length === 1`)
-	fmt.Printf("first view, cold: %s ms until it is there\n", p.read(`Math.round(performance.getEntriesByName('first-contentful-paint')[0].startTime)`))
+	time.Sleep(2 * time.Second)
+	const paint = `performance.getEntriesByName('first-contentful-paint')[0].startTime`
+	p.await("the first paint and the editor", paint+` > 0 && window.hasEditor > 0`)
+	fmt.Printf("first page load: first paint after %s ms, accepts input after %s ms, autocompletion after %s ms; %.0f ms of the main thread in total\n",
+		p.read(`Math.round(`+paint+`)`), p.read(`Math.round(acceptsInput)`), p.read(`Math.round(hasEditor)`), 1000*busy(t, p))
 }
 
 // manySeries: a graph of 1,000 series with 500 points each.
@@ -56,7 +64,10 @@ func manySeries(t *testing.T) {
 	}
 	p := newTab(t)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"})
-	p.open(s.base + "/graph?g0.expr=many&g0.range_input=1000s&g0.tab=values&g0.end_input=" + now.UTC().Format("2006-01-02T15:04:05"))
+	p.open(s.base + "/graph?g0.expr=none")
+	p.click(".tabs button", "Values")
+	tab := p.read(`new URLSearchParams(location.search).get('g0.tab')`) // differs between releases
+	p.open(s.base + "/graph?g0.expr=many&g0.range_input=1000s&g0.tab=" + tab + "&g0.end_input=" + now.UTC().Format("2006-01-02T15:04:05"))
 	p.await("the series", `document.querySelector('.legend th').innerText.startsWith('1,000 series')`)
 	time.Sleep(time.Second)
 	before := busy(t, p)

@@ -76,33 +76,31 @@ export function exact(v: number | null): string {
 
 const clock: Intl.DateTimeFormatOptions = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' }
 
-/** How times are written in a zone. */
+/** Formats times in a time zone. Intl formatters are expensive to create and to call, so they are created on first use. */
 class Writer {
   readonly zone: string
   private readonly clock: Intl.DateTimeFormat
-  private readonly dated: Intl.DateTimeFormat
-  private readonly day: Intl.DateTimeFormat
-  private readonly offsets: Intl.DateTimeFormat | null
+  private dated?: Intl.DateTimeFormat
+  private offsets?: Intl.DateTimeFormat
 
-  constructor(zone: string) {
-    const at = zone === '' ? {} : { timeZone: zone }
-    this.clock = new Intl.DateTimeFormat(undefined, { ...clock, ...at })
-    this.dated = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', ...clock, ...at })
-    this.day = new Intl.DateTimeFormat(undefined, { dateStyle: 'short', ...at })
-    this.offsets = zone === '' ? null : new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset', ...at })
+  constructor(private readonly options: { timeZone?: string }) {
+    this.clock = new Intl.DateTimeFormat(undefined, { ...clock, ...options })
     this.zone = this.clock.resolvedOptions().timeZone
   }
 
   utcOffset(t: number): number {
     const d = new Date(t * 1000)
-    if (!this.offsets) return -60 * d.getTimezoneOffset()
+    if (this.options.timeZone === undefined) return -60 * d.getTimezoneOffset()
+    this.offsets ??= new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset', ...this.options })
     const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d\d):(\d\d)/.exec(this.offsets.format(d)) ?? []
     return (sign === '-' ? -60 : 60) * (60 * Number(hours) + Number(minutes))
   }
 
   time(t: number): string {
-    const d = new Date(t * 1000)
-    return (this.day.format(d) === this.day.format(serverNow() * 1000) ? this.clock : this.dated).format(d)
+    const day = (at: number): number => Math.floor((at + this.utcOffset(at)) / 86400)
+    if (day(t) === day(serverNow())) return this.clock.format(t * 1000)
+    this.dated ??= new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', ...clock, ...this.options })
+    return this.dated.format(t * 1000)
   }
 }
 
@@ -111,7 +109,7 @@ const writers = new Map<string, Writer>() // by zone, because they are expensive
 function writer(): Writer {
   const { zone } = preferences()
   let w = writers.get(zone)
-  if (!w) writers.set(zone, w = new Writer(zone))
+  if (!w) writers.set(zone, w = new Writer(zone === '' ? {} : { timeZone: zone }))
   return w
 }
 

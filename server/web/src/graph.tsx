@@ -1,9 +1,9 @@
 import uPlot from 'uplot'
 import type { JSX } from 'preact'
-import { useRef } from 'preact/hooks'
+import { useMemo, useRef } from 'preact/hooks'
 import { colourCount, look, lookCount } from './colours'
 import { short, time, type Unit } from './format'
-import { line } from './line'
+import { drawThinLines, line } from './line'
 import { Plot, type Moves, type Parts } from './plot'
 import type { Frame, Row } from './result'
 import { drawable, heights, isLog, limitsOf, plotted, sides, type Side } from './stack'
@@ -121,9 +121,10 @@ export function Graph(props: Props): JSX.Element {
   const now = useRef(props)
   now.current = props
   const { frame, rows, slots, plan } = props
+  const shape = useMemo(() => JSON.stringify([rows.map(r => [slots.get(r.id) ?? 0, r.unit, r.looks, r.then !== undefined]), widthOf(frame, rows)]), [rows, slots, frame])
   return <Plot {...props} drawn={rows} together={plan?.together}
     parts={colour => parts(props, now, colour)}
-    shape={JSON.stringify([rows.map(r => [slots.get(r.id) ?? 0, r.unit, r.looks, r.then !== undefined]), widthOf(frame, rows), plan])}
+    shape={shape + JSON.stringify(plan)}
     data={() => [frame.times, ...plotted(rows), ...rows.flatMap(r => r.then ? [r.then.map(drawable)] : [])]}
     label={`Graph of ${rows.length} series until ${time(frame.end)}; the Values view lists them.`} />
 }
@@ -164,6 +165,8 @@ function styleOf({ looks }: Row, stroke: string, dash: number[], log: boolean): 
   return { paths: (u, i) => line(u, i, dash, log) }
 }
 
+const isPlainLine = ({ looks }: Row): boolean => (looks?.draw ?? 'lines') === 'lines' && !looks?.stack && !looks?.bound
+
 /** Returns the filled areas between stacked rows, and between the bounds of an envelope. */
 function bandsOf(rows: Row[]): uPlot.Band[] {
   if (!rows.some(r => r.looks?.stack !== undefined || r.looks?.bound)) return []
@@ -184,7 +187,14 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
     ...(plan?.marks ?? []).map(m => ({ scale: 'y0' as const, at: m.value, colour: colour(m.colour) })),
     ...moments.map(t => ({ scale: 'x' as const, ...t })),
   ]
+  const width = widthOf(frame, rows)
+  const styles = rows.map(r => {
+    const { colour: usual, dash } = look(slots.get(r.id) ?? 0)
+    return { row: r, stroke: colour(r.looks?.colour ?? usual), dash, scale: scale(r), log: logRows.has(r) }
+  })
+  const thin = Math.abs(width * devicePixelRatio - 1) < 0.01 && rows.every(isPlainLine)
   return {
+    ...thin && { plugins: [drawThinLines(styles)] },
     padding: [moments.length > 0 ? 16 : 12, axes.length > 1 ? 0 : plan ? 20 : 32, 0, 0],
     scales: Object.fromEntries(axes.map((side, i) => [`y${i}`, scaleOf(side, plan)])),
     axes: axes.map(({ unit, label, rows: own }, i): uPlot.Axis => ({
@@ -195,13 +205,8 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
       values: (_, at) => rows.length === 0 ? at.map(() => '') : values(at, unit, plan?.decimals),
       ...own.some(r => r.looks?.log) ? { splits: (_u, _axis, min, max) => decades(min, max), filter: (_, at) => at } : /^(bytes|.iB)/.test(unit) ? { incrs: powers } : {},
     })),
-    series: [{}, ...rows.map(r => {
-      const { colour: usual, dash } = look(slots.get(r.id) ?? 0)
-      const stroke = colour(r.looks?.colour ?? usual)
-      return {
-        scale: scale(r), stroke, width: widthOf(frame, rows), dash, points: { show: () => false, filter: lonely, size: 4, fill: stroke },
-        ...styleOf(r, stroke, dash, logRows.has(r)),
-      }
+    series: [{}, ...styles.map(({ row, stroke, dash, scale, log }): uPlot.Series => thin ? { scale, stroke, paths: () => null, points: { show: false, fill: stroke } } : {
+      scale, stroke, width, dash, points: { show: () => false, filter: lonely, size: 4, fill: stroke }, ...styleOf(row, stroke, dash, log),
     }), ...rows.filter(r => r.then).map(r => (
       { scale: scale(r), stroke: colour(look(slots.get(r.id) ?? 0).colour), width: 1, alpha: 0.45, paths: (u: uPlot, i: number) => line(u, i, []), points: { show: false } }))],
     bands: bandsOf(rows),

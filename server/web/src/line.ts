@@ -1,4 +1,5 @@
 import type uPlot from 'uplot'
+import { Raster } from './raster'
 
 const jagged = 8 // pixels up and down for each one to the right, from which on a line looks like a band
 
@@ -31,4 +32,33 @@ export function line(u: uPlot, series: number, dash: number[], log = false): uPl
   }
   own.dash = climbed > jagged * width ? [] : dash
   return { stroke }
+}
+
+/** How a series is drawn. stroke is a computed color, such as rgb(0, 114, 178). */
+interface LineStyle { stroke: string, dash: number[], scale: string, log: boolean }
+
+function packColour(stroke: string): number {
+  const [red = 0, green = 0, blue = 0] = stroke.match(/\d+/g)?.map(Number) ?? []
+  return blue << 16 | green << 8 | red
+}
+
+/** Returns a plugin that draws the first series of a plot as lines of one device pixel, several times faster than paths. */
+export function drawThinLines(styles: LineStyle[]): uPlot.Plugin {
+  const colours = new Map([...new Set(styles.map(s => s.stroke))].map(stroke => [stroke, packColour(stroke)]))
+  const draw = (u: uPlot): void => {
+    const [left, top, width, height] = [Math.round(u.bbox.left), Math.round(u.bbox.top), Math.round(u.bbox.width) + 1, Math.round(u.bbox.height) + 1]
+    if (width <= 1 || height <= 1) return
+    const { min: start = 0, max: end = 1 } = u.scales.x ?? {}
+    const columns = new Int32Array(u.data[0].length).map((_, i) => Math.round(((u.data[0][i] ?? 0) - start) / (end - start) * (width - 1)))
+    const raster = new Raster(width, height, Math.round(devicePixelRatio))
+    styles.forEach(({ stroke, dash, scale, log }, i) => {
+      const { min = 0, max = 1 } = u.scales[scale] ?? {}
+      raster.draw(columns, { values: u.data[i + 1] ?? [], top: max, bottom: min, log, rgb: colours.get(stroke) ?? 0, dash })
+    })
+    const image = new ImageData(width, height)
+    raster.copyTo(image.data.buffer)
+    u.ctx.putImageData(image, left, top)
+    u.ctx.globalCompositeOperation = 'destination-over' // putImageData replaces pixels, so the grid is drawn later, underneath
+  }
+  return { hooks: { drawClear: draw, drawAxes: u => { u.ctx.globalCompositeOperation = 'source-over' } } }
 }

@@ -46,6 +46,7 @@ export class Result {
   latest: number | null = null // time of the result of putLatest
   begun = Infinity // what a live query was asked to begin with
   private kept = 0
+  private lastSeries: Series[] = [] // consecutive steps with the same series share this array, which saves memory and lookups
 
   /** Pinned series can exceed the limit by up to the same number again. */
   constructor(readonly step: number, readonly most = maxSeries, private readonly pinned: (labels: Labels) => boolean = () => false) {}
@@ -75,6 +76,8 @@ export class Result {
       step.series.push(s)
       step.values.push(number(v))
     }
+    if (step.series.length === this.lastSeries.length && step.series.every((s, i) => s === this.lastSeries[i])) step.series = this.lastSeries
+    this.lastSeries = step.series
     this.steps.set(Math.round(t * 1000), step)
     this.newest = Math.max(this.newest, t)
   }
@@ -170,18 +173,23 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
   results.forEach((r, query) => {
     if (!r) return
     const found = new Map<Series, Row>()
+    const rowOf = (s: Series): Row => {
+      let row = found.get(s)
+      if (!row) {
+        row = { id: `${query}${s.key}`, query, unit: unit(s.labels, query), labels: s.labels, values: new Array<number | null>(times.length).fill(null), partial, last: null, min: null, max: null, avg: null }
+        found.set(s, row)
+        rows.push(row)
+      }
+      return row
+    }
+    let series: Series[] = []
+    let targets: Row['values'][] = [] // of those series
     times.forEach((t, i) => {
       const at = r.steps.get(Math.round((i === count ? r.latest ?? t : t) * 1000))
-      if (at?.histogram.size) histograms[i]?.push(...at.histogram.values())
-      at?.series.forEach((s, k) => {
-        let row = found.get(s)
-        if (!row) {
-          row = { id: `${query}${s.key}`, query, unit: unit(s.labels, query), labels: s.labels, values: new Array<number | null>(times.length).fill(null), partial, last: null, min: null, max: null, avg: null }
-          found.set(s, row)
-          rows.push(row)
-        }
-        row.values[i] = at.values[k] ?? null
-      })
+      if (!at) return
+      if (at.histogram.size > 0) histograms[i]?.push(...at.histogram.values())
+      if (at.series !== series) targets = (series = at.series).map(s => rowOf(s).values)
+      for (let k = 0; k < targets.length; k++) (targets[k] ?? [])[i] = at.values[k] ?? null
     })
   })
   rows.forEach(summarize)
@@ -190,18 +198,19 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
 
 /** Sets the last, minimum, maximum and average value of a row. */
 export function summarize(r: Row): void {
-  let n = 0
-  let sum = 0
+  let n = 0, sum = 0, min = Infinity, max = -Infinity
   for (const v of r.values) {
-    if (v === null) continue
-    r.last = v
-    if (Number.isNaN(v)) continue
-    r.min = r.min === null ? v : Math.min(r.min, v)
-    r.max = r.max === null ? v : Math.max(r.max, v)
+    if (v === null || Number.isNaN(v)) continue
+    if (v < min) min = v
+    if (v > max) max = v
     sum += v
     n++
   }
-  if (n > 0) r.avg = sum / n
+  r.last = r.values.findLast(v => v !== null) ?? null
+  if (n === 0) return
+  r.min = min
+  r.max = max
+  r.avg = sum / n
 }
 
 /** Parts the labels of series into those that all share and the names of those that differ. */

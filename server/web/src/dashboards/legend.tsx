@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { exact } from '../format'
 import { calculate, shown, type Line } from './looks'
@@ -9,6 +9,35 @@ interface Props {
   panel: Panel
   lines: Line[]
   entry: (line: Line) => JSX.Element // the button that names and selects a series
+}
+
+interface ListProps extends Pick<Props, 'lines' | 'entry'> {
+  appearance: unknown[] // everything that the entries depend on, except their values
+}
+
+/**
+ * A legend with the last value of each series. Rendering every entry again for each live point is expensive, so the entries are
+ * memoized, and the values are written directly into their empty <b> elements.
+ */
+export function LegendList({ lines, entry, appearance }: ListProps): JSX.Element {
+  const list = useRef<HTMLUListElement>(null)
+  const entries = useMemo(() => lines.map(l => <li key={l.id}>{entry(l)}</li>), appearance)
+  const cells = useRef<HTMLElement[]>([])
+  useLayoutEffect(() => {
+    cells.current = [...list.current?.querySelectorAll('b') ?? []]
+  }, [entries])
+  useLayoutEffect(() => cells.current.forEach((cell, i) => {
+    const line = lines[i]
+    if (!line) return
+    const { text } = shown(line.last, line.show, line.unit)
+    const node = cell.firstChild ?? cell.appendChild(new Text())
+    if (node.nodeValue !== text) node.nodeValue = text
+  }), [lines, entries])
+  const showExact = (e: PointerEvent): void => {
+    const i = cells.current.indexOf(e.target as HTMLElement)
+    cells.current[i]?.setAttribute('title', exact(lines[i]?.last ?? null))
+  }
+  return <ul class="key" aria-label="Legend" ref={list} onPointerMove={showExact}>{entries}</ul>
 }
 
 /** A legend with one sortable column per calculation. */

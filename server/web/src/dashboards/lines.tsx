@@ -2,13 +2,13 @@ import { useContext, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { go, useAddress } from '../address'
 import { Colours, colourCount, look } from '../colours'
-import { exact, short, time } from '../format'
+import { short, time } from '../format'
 import { Graph, type Plan, type Pointed } from '../graph'
 import { howToPick, pick, shownOf } from '../picked'
 import type { Frame } from '../result'
 import { Markers } from './annotations'
-import { LegendTable } from './legend'
-import { paint, shown, type Line } from './looks'
+import { LegendList, LegendTable } from './legend'
+import { paint, type Line } from './looks'
 import type { Panel } from './model'
 import { interpolate, type Scope } from './variables'
 import { Tip } from '../tip'
@@ -52,22 +52,26 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
     decimals: panel.decimals, together, ...panel.axisLabel ? { label: interpolate(panel.axisLabel, scope) } : {},
     marks: (panel.thresholds ?? []).flatMap(t => t.value === undefined ? [] : [{ value: t.value, colour: paint(t.color) }]),
   }
-  const choose = (l: Line, click: MouseEvent): void => {
+  // The legend list keeps its buttons across renders, so their handlers must not capture this render's values.
+  const choose = useRef<(lineID: string, click: MouseEvent) => void>(() => undefined)
+  choose.current = (lineID, click) => {
+    const line = lines.find(l => l.id === lineID)
+    if (!line) return
     const p = new URLSearchParams(address)
-    const next = pick(lines, picked, l, click)
+    const next = pick(lines, picked, line, click)
     if (next === '') p.delete(`series-${id}`)
     else p.set(`series-${id}`, next)
     go(`dashboards?${p.toString()}`)
   }
-  const entry = (l: Line): JSX.Element => <button aria-pressed={rows.includes(l)} title={`${l.name}\n${howToPick}`} onClick={e => choose(l, e)}>
-    <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span>{!panel.legendValues && <b title={exact(l.last)}>{shown(l.last, l.show, l.unit).text}</b>}
+  const entry = (l: Line): JSX.Element => <button aria-pressed={rows.includes(l)} title={`${l.name}\n${howToPick}`} onClick={e => choose.current(l.id, e)}>
+    <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span>{!panel.legendValues && <b />}
   </button>
   const legend = panel.legend ?? 'bottom'
   return <div class={`plot ${legend}`}>
     <Graph frame={frame} rows={rows} slots={slots} old={old} zoom={zoom} back={back} plan={plan} point={(index, at) => point(index === null || !at ? null : { index, at })} />
     {at && at.index < frame.times.length && <Beside at={at.at} index={at.index} frame={frame} lines={rows} slots={slots} />}
     {legend !== 'none' && (panel.legendValues ? <LegendTable panel={panel} lines={lines} entry={entry} />
-    : <ul class="key" aria-label="Legend">{lines.map(l => <li key={l.id}>{entry(l)}</li>)}</ul>)}
+    : <LegendList lines={lines} entry={entry} appearance={[picked, ...lines.flatMap(l => [l.id, l.name, l.looks?.colour, slots.get(l.id)])]} />)}
   </div>
 }
 

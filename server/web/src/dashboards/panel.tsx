@@ -77,7 +77,7 @@ export function PanelView(props: Props): JSX.Element {
   const { queries, scope } = useResults(panel, board, pixels, near)
   const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
-  const explore = linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
+  const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
   const { newest } = newestOf(queries)
   useEffect(() => props.reportNewest(newest), [newest])
   const picture = <section class={`panel kind-${panel.type}`} id={`panel-${id}`} ref={section} aria-label={name}
@@ -88,7 +88,7 @@ export function PanelView(props: Props): JSX.Element {
       {panel.links && <span class="links"><Links links={panel.links} scope={scope} /></span>}
       <span class="acts">{panel.description && <Menu label={`About ${name}`} text={<i class="about">i</i>} stays>{() => <Markdown text={interpolate(panel.description ?? '', scope)} />}</Menu>}
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>
-        {panel.type !== 'text' && <a href={base + explore}>Open in Explore</a>}
+        {panel.type !== 'text' && <a href={base + explore()}>Open in Explore</a>}
         {panel.type !== 'text' && panel.type !== 'table' && <a href={base + link({ table: !table })}>{table ? 'Show visualization' : 'Show as table'}</a>}
         {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => downloadCSV(name, cellsOf(panel, queries.frame, scope))}>Download CSV</button>}
         <a href={base + link({ full: !full })}>{full ? 'Back to all panels' : 'View full width'}</a>
