@@ -90,7 +90,7 @@ func pack(plain []byte) []byte {
 // Prometheus' page, so that its links and bookmarks lead to what is like it.
 func IsView(path string) bool {
 	switch path {
-	case "/", "/graph", "/query", "/browse", "/tsdb-status", "/dashboards", "/alerts", "/rules", "/cluster", "/manual", "/status", "/targets":
+	case "/", "/graph", "/query", "/browse", "/tsdb-status", "/dashboards", "/alerts", "/rules", "/cluster", "/manual", "/status", "/targets", "/service-discovery":
 		return true
 	}
 	return false

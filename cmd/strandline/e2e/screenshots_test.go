@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cluster"
 )
 
 var screenshots = flag.String("screenshots", "", "the folder that TestScreenshots writes to")
@@ -49,6 +51,12 @@ var views = []struct{ name, path, ready string }{
 	{"subscribe", "alerts?show=subscriptions", `document.querySelector('.subscribe') !== null || document.querySelector('main button')?.click()`},
 	{"server", "cluster", `document.querySelectorAll('.line .spark').length === 4`},
 	{"cluster", "{cluster}/cluster", `document.querySelectorAll('[aria-label=Servers] .line .spark').length >= 8 && document.querySelectorAll('.problems li').length === 1`},
+	{"large-cluster", "{large cluster}/cluster", `document.querySelector('.matrix td') !== null`},
+	{"shards", "{large cluster}/cluster", `document.querySelector('.matrix').scrollIntoView({ block: 'center' }); true`},
+	{"targets", "{scraper}/targets", `document.querySelector('.row.target .down') !== null && document.querySelector('.choice .unknown') === null`},
+	{"target", "{scraper}/targets?pool=db", `document.querySelector('.details') !== null || document.querySelector('.row.target')?.click()`},
+	{"dropped-target", "{scraper}/targets?health=dropped", `document.querySelector('.details code') !== null || document.querySelector('.row[aria-expanded=false]')?.click()`},
+	{"no-targets", "targets", `document.querySelector('.no-targets') !== null`},
 	{"values", "graph?g0.expr=http_requests_total&g0.range_input=1h&g0.tab=values", `document.querySelectorAll('.values td').length > 5`},
 	{"table", "graph?g0.expr=http_requests_total&g0.tab=table", `document.querySelectorAll('.instant tbody tr').length === 5`},
 	{"exemplars", "graph?g0.expr=histogram_quantile(0.99,%20sum%20by%20(le)%20(rate(http_request_duration_seconds_bucket%5B5m%5D)))&g0.range_input=1h&g0.show_exemplars=1", `document.querySelector('.exemplar-details') !== null || document.querySelector('.exemplar')?.click()`},
@@ -93,6 +101,8 @@ func TestScreenshots(t *testing.T) {
 	if status, text := sendV1(t, s.base, shop(now)); status/100 != 2 {
 		t.Fatal(status, text)
 	}
+	scraper := serve(t, t.TempDir(), scrapeTargets(t, 40))
+	largeCluster := mockCluster(t, scraper, func() cluster.Status { return degradedCluster(70) })
 	axe, err := os.ReadFile("../../../server/web/node_modules/axe-core/axe.min.js")
 	if err != nil {
 		t.Fatalf("%v: make screenshots installs it", err)
@@ -106,6 +116,8 @@ func TestScreenshots(t *testing.T) {
 				p.t = t
 				p.open(strings.NewReplacer(
 					s.base+"/{cluster}", c.nodes[0].base,
+					s.base+"/{large cluster}", largeCluster,
+					s.base+"/{scraper}", scraper.base,
 					"{an hour ago}", fmt.Sprint(now.Add(-time.Hour).Unix()),
 					"{20 minutes ago}", now.UTC().Add(-20*time.Minute).Format("2006-01-02T15:04:05")).Replace(s.base + "/" + v.path))
 				p.await(v.name, v.ready)

@@ -16,6 +16,7 @@ const tabs: Target[] = [
   { kind: 'View', name: 'Cardinality', text: 'Series counts by metric and label (TSDB status)', to: 'browse?show=size' },
   { kind: 'View', name: 'Rules', text: 'Alerting and recording rules', to: 'alerts?show=rules' },
   { kind: 'View', name: 'SLOs', text: 'Error budgets', to: 'alerts?show=objectives' },
+  { kind: 'View', name: 'Dropped targets', text: 'Scrape targets that relabeling dropped', to: 'targets?health=dropped' },
   { kind: 'View', name: 'Subscriptions', text: 'Alert subscriptions', to: 'alerts?show=subscriptions' },
 ]
 
@@ -35,9 +36,10 @@ function best(all: Target[], words: string[]): Target[] {
 async function others(session: Session): Promise<Target[]> {
   const { server } = session
   const ask = async (path: string): Promise<unknown> => server.ask(path).catch(() => null)
-  const [dashboards, rules, nodes, manual] = await Promise.all([
+  const [dashboards, rules, pools, nodes, manual] = await Promise.all([
     ask('dashboards') as Promise<{ dashboards: { id: string, title: string, tags?: string[] }[] | null } | null>,
     ask('rules') as Promise<{ groups: { name: string, rules: { name: string, query: string, type: string }[] }[] } | null>,
+    ask('scrape_pools') as Promise<{ scrapePools: string[] } | null>,
     ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
     readManual(server).catch(() => []),
   ])
@@ -45,6 +47,7 @@ async function others(session: Session): Promise<Target[]> {
   return [
     ...(dashboards?.dashboards ?? []).map(d => ({ kind: 'Dashboard', name: d.title, text: (d.tags ?? []).join(' '), to: `dashboards?id=${encodeURIComponent(d.id)}` })),
     ...(rules?.groups ?? []).flatMap(g => g.rules.map(r => ({ kind: r.type === 'alerting' ? 'Alert' : 'Rule', name: r.name, text: g.name, to: `alerts?show=rules&search=${encodeURIComponent(r.name)}` }))),
+    ...(pools?.scrapePools ?? []).map(name => ({ kind: 'Scrape pool', name, text: '', to: `targets?pool=${encodeURIComponent(name)}` })),
     ...(nodes?.nodes ?? []).map(n => ({ kind: 'Node', name: n.name, text: n.address, to: 'cluster' })),
     ...manual.flatMap(entriesOf).map(entry),
   ]
@@ -95,8 +98,8 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
 
   const views = [...places.map(p => ({ kind: 'View', name: p.name, text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs]
   const named = views.filter(v => v.name.toLowerCase().startsWith(words.join(' ')))
-  const kinds = ['Dashboard', 'Alert', 'Rule', 'Node', 'Setting', 'Manual']
-  const found = words.length === 0 ? views : [...named, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]
+  const kinds = ['Dashboard', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting', 'Manual']
+  const found = !open ? [] : words.length === 0 ? views : [...named, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]
   const navigate = (t: Target | undefined): void => {
     if (!t) return
     dialog.current?.close()
@@ -118,6 +121,6 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
       ref={e => {
         if (i === at) e?.scrollIntoView({ block: 'nearest' })
       }} onClick={() => navigate(t)}><b>{t.name}</b><span>{t.text}</span><i>{t.kind}</i></li>)}</ul>
-    {words.length > 0 && found.length === 0 && <p class="note">{rest ? 'No results.' : 'Searching…'}</p>}
+    {open && words.length > 0 && found.length === 0 && <p class="note">{rest ? 'No results.' : 'Searching…'}</p>}
   </dialog>
 }

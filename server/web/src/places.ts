@@ -1,7 +1,7 @@
 import type { ComponentType } from 'preact'
 import { Firing } from './firing'
 
-export type PlaceName = 'Explore' | 'Metrics' | 'Dashboards' | 'Alerts' | 'Cluster' | 'Manual'
+export type PlaceName = 'Explore' | 'Metrics' | 'Dashboards' | 'Alerts' | 'Targets' | 'Cluster' | 'Manual'
 
 /** A top-level view of the UI. Views import the navigation bar, so app.tsx, not this file, maps them to components. */
 export interface Place {
@@ -18,7 +18,8 @@ export const places: Place[] = [
   { path: 'browse', aliases: ['tsdb-status'], name: 'Metrics' },
   { path: 'dashboards', name: 'Dashboards' },
   { path: 'alerts', aliases: ['rules'], name: 'Alerts', badge: Firing },
-  { path: 'cluster', aliases: ['status', 'targets'], name: 'Cluster' },
+  { path: 'targets', aliases: ['service-discovery'], name: 'Targets' },
+  { path: 'cluster', aliases: ['status'], name: 'Cluster' },
   { path: 'manual', name: 'Manual', inFooter: true },
 ]
 

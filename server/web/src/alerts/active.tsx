@@ -2,6 +2,7 @@ import type { ComponentChildren, JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { duration, exact, plural, short, time } from '../format'
+import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
 import { Rows } from '../rows'
@@ -10,7 +11,7 @@ import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../pa
 import { active, alerting, idOf, own, ruleOf, seriesLabels, states, type Alert, type Group, type Groups, type Placed } from './rules'
 import { AlertSilences } from './silenceform'
 import { silencer, type Silences } from './silences'
-import { searched, type Show, type View } from './state'
+import { type Show, type View } from './state'
 
 interface Vector { result: { metric: Labels, value: [number, string] }[] }
 
@@ -63,7 +64,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
   const now = useMemo(() => active(groups), [polled.data])
   const all = useMemo(() => withPast(view.end === null ? now : then, history, rules), [now, then, view.end, history.periods, rules])
   const found = useMemo(() => {
-    const matches = searched(view.search)
+    const matches = labelFilter(view.search)
     return all.filter(a => matches(a.labels, ...Object.values(a.annotations)))
   }, [all, view.search])
   const { shared, differ } = useMemo(() => compare(all.map(a => a.labels)), [all])

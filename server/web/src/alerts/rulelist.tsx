@@ -2,11 +2,12 @@ import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { base } from '../address'
 import { duration, short } from '../format'
+import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled } from '../polled'
 import { Rows } from '../rows'
 import { ago, Choice, Expression, Marks, Prose, State } from '../parts'
 import type { Group, Groups, Placed, Rule } from './rules'
-import { linkTo, searched, type Show, type View } from './state'
+import { linkTo, type Show, type View } from './state'
 
 const stateOf = (r: Rule): string => r.health === 'err' ? 'failing' : r.type === 'recording' ? 'recording' : r.state ?? 'inactive'
 const states = ['failing', 'firing', 'pending', 'inactive', 'recording']
@@ -31,7 +32,7 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
     return states.map(name => ({ name, count: all.filter(s => s === name).length })).filter(c => c.count > 0 || c.name === view.state)
   }, [polled.data, view.state])
   const lines = useMemo(() => {
-    const has = searched(view.search)
+    const has = labelFilter(view.search)
     return linesOf(groups, ({ rule, group }) => (view.state === '' || stateOf(rule) === view.state) && has(rule.labels ?? {}, rule.name, rule.query, group.name, group.file))
   }, [polled.data, view.search, view.state])
 

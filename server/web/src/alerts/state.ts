@@ -1,5 +1,4 @@
 import { go, type Way } from '../address'
-import type { Labels } from '../result'
 import { parseSpan, putSpan, type Span } from '../span'
 
 export const tabs = { alerts: 'Alerts', rules: 'Rules', objectives: 'SLOs', subscriptions: 'Subscriptions' } as const
@@ -38,15 +37,3 @@ export function linkTo(v: View): string {
 /** Changes what is shown. */
 export type Show = (change: Partial<View>, way?: Way) => void
 export const showFrom = (v: View): Show => (change, way) => go(linkTo({ ...v, ...change }), way)
-
-type Fits = (labels: Labels, ...more: string[]) => boolean
-
-/** Tells what has all words of a search in it; name=value wants just that. */
-export function searched(search: string): Fits {
-  const words = (search.toLowerCase().match(/\S*"[^"]*"|\S+/g) ?? []).map((w): Fits => {
-    const [text = '', value] = w.replaceAll('"', '').split(/=(.*)/s)
-    if (value !== undefined) return labels => Object.entries(labels).some(([n, v]) => n.toLowerCase() === text && v.toLowerCase() === value)
-    return (labels, ...more) => Object.values(labels).some(v => v.toLowerCase().includes(text)) || more.some(m => m.toLowerCase().includes(text))
-  })
-  return (labels, ...more) => words.every(fits => fits(labels, ...more))
-}

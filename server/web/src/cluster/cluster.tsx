@@ -13,6 +13,7 @@ import { Retention } from './retention'
 import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion } from './settings'
 import { Moves, Shards } from './shards'
+import { SplitProgress } from './split'
 
 /** The status of the cluster or standalone server: problems, nodes, shards, queries and limits. */
 export function Cluster(): JSX.Element {
@@ -39,6 +40,7 @@ export function Cluster(): JSX.Element {
     {backup !== '' && <p class="note">{backup}</p>}
     {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={settings.data['self-scrape-interval'] !== '0s'} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
+    {status.data?.split && <SplitProgress split={status.data.split} />}
     <ActiveQueries />
     {status.data && <Shards status={status.data} />}
     <TopQueries by={address.searchParams.get('by') ?? ''} order={by => show('by', by === 'time' ? '' : by)} />

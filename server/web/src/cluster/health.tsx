@@ -4,6 +4,7 @@ import type { Silences } from '../alerts/silences'
 import { serverNow } from '../clock'
 import { usePolled, type Polled } from '../polled'
 import { number } from '../result'
+import type { TargetList } from '../targets/model'
 import { failureCounters, increases, losses, type Sample } from './losses'
 import { problems, type Health } from './problems'
 import { useQuotas } from './quotas'
@@ -54,6 +55,7 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const now = usePolled<Vector>('query', { query: `${selector(failureCounters)} > 0 or on (__name__) ${selector(Object.values(gauges))}` }, minute / 4)
   const before = usePolled<Vector>('query', { query: `${selector(failureCounters)} offset ${lossMinutes}m > 0` }, minute / 4)
   const notifications = usePolled<{ text: string }[]>('notifications', {}, minute / 4)
+  const targets = usePolled<TargetList>('targets', { state: 'active' }, minute / 4)
 
   const local = ownSamples(own.data ?? [], me)
   const isRemote = (s: Sample): boolean => (s.labels.node ?? '') !== me
@@ -75,12 +77,14 @@ export function useOverview(silences: Polled<Silences>): Overview {
     },
     unreachable: silences.data?.alertmanagers.filter(m => m.unreachable) ?? [],
     losses: [...useTotals ? losses(local, 'since startup') : [], ...losses(useTotals ? recent.filter(isRemote) : recent, `in the last ${lossMinutes} minutes`)],
+    kafka: notifications.data?.map(n => n.text).filter(text => text.includes('Kafka')) ?? [],
+    targets: targets.data?.activeTargets ?? [],
     quotas: useQuotas(),
     free: byNode(usePolled<Vector>('query', { query: `min by (node) (${free})` }, minute)),
     full: byNode(usePolled<Vector>('query', { query: full }, minute)),
     reloaded: runtime.data?.reloadConfigSuccess ?? true,
   }
-  const checks = [settings, runtime, own, now, before, silences]
+  const checks = [settings, runtime, own, now, before, silences, targets]
   const found = problems(health, status.data)
   const failed = checks.find(c => c.error !== '')
   if (failed) found.push({ what: 'Some health checks failed, so there may be other problems.', remedy: failed.error })
@@ -89,6 +93,6 @@ export function useOverview(silences: Polled<Silences>): Overview {
 
 export function Problems({ found }: { found: Problem[] }): JSX.Element | null {
   return found.length === 0 ? null : <ul class="problems" aria-label="Problems">{found.map(t => <li key={t.what}>
-    <b class="error">{t.what}</b> {t.remedy} {t.command && <code>{t.command}</code>} {t.manual && <a href={base + t.manual}>Learn more</a>}
+    <b class="error">{t.what}</b> {t.remedy} {t.command && <code>{t.command}</code>} {t.view && <a href={base + t.view.to}>{t.view.name}</a>} {t.manual && <a href={base + t.manual}>Learn more</a>}
   </li>)}</ul>
 }

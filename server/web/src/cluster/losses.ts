@@ -52,6 +52,13 @@ const failures: Record<string, Failure> = {
     what: (n, l) => `Samples of ${plural(n, 'series', 'series')} were rejected (${reasons[l.reason ?? ''] ?? 'other reasons'})`,
     remedy: 'Senders do not retry them. The server log lists affected series.', manual: writes,
   },
+  strandline_scrape_dropped_samples_total: {
+    what: n => `${were(n, 'scraped sample')} dropped`, remedy: 'The write failed, or a target exposed duplicate series. The server log shows the cause.', manual: writes,
+  },
+  strandline_kafka_skipped_records_total: {
+    what: (n, l) => `${were(n, 'record')} skipped in the Kafka topic ${l.topic ?? ''}`,
+    remedy: 'They were invalid, or Kafka deleted them before they were consumed. The server log shows the cause.', manual: writes,
+  },
   strandline_samples_too_old_total: {
     what: n => `${were(n, 'sample')} dropped for being older than the retention period`, remedy: 'Check the clocks of the senders, or increase the retention setting.', manual: writes,
   },

@@ -6,7 +6,7 @@ import { Queries } from '../queries'
 import type { Row } from '../result'
 import { useSession } from '../session'
 import { Spark } from '../spark'
-import type { Node, Status } from './status'
+import { inZoneOrder, type Node, type Status } from './status'
 import { span, type Health } from './problems'
 
 const own = '{job="strandline"}'
@@ -44,7 +44,7 @@ function stateOf({ answers, state, replicas }: Node): string {
 /** The status and resource usage of each node. A standalone server has one row. */
 export function Nodes({ status, name, health, stores }: { status: Status | null, name: string, health: Health, stores: boolean }): JSX.Element {
   const figure = useFigures()
-  const nodes: { key: string, name: string, node?: Node }[] = status?.nodes.map(node => ({ key: node.name, name: node.name, node })) ?? [{ key: '', name }]
+  const nodes: { key: string, name: string, node?: Node }[] = status ? inZoneOrder(status.nodes).map(node => ({ key: node.name, name: node.name, node })) : [{ key: '', name }]
   return <div class="wide-table" tabIndex={0} role="region" aria-label="Servers"><table>
     <thead><tr>
       <th scope="col">{status ? 'Node' : 'Server'}</th>

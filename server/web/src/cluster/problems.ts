@@ -1,5 +1,6 @@
 import { duration, plural, short } from '../format'
 import { manualLink } from '../manual'
+import { summarize, type ActiveTarget } from '../targets/model'
 import { objectStoreProblems, type ObjectStoreHealth } from './objectstore'
 import { near, type Quota } from './quotas'
 import { moveError, type Problem, type Status } from './status'
@@ -14,6 +15,8 @@ export interface Health {
   objectStore: ObjectStoreHealth
   unreachable: { url: string, error?: string }[] // Alertmanagers
   losses: Problem[]
+  kafka: string[] // problems of the connected node's Kafka consumer
+  targets: ActiveTarget[]
   quotas: Quota[]
   free: ReadonlyMap<string, number> // bytes of disk
   full: ReadonlyMap<string, number> // seconds until the disk is full
@@ -25,7 +28,7 @@ const diskWarningTime = 14 * 86400 // seconds; report a disk that will be full w
 const at = (node: string): string => node === '' ? '' : ` on ${node}`
 
 /** Returns all current problems, most severe first. */
-export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...lossProblems(health), ...objectStoreProblems(health.objectStore), ...serverProblems(health, status !== null), ...status ? moveProblems(status) : []]
+export const problems = (health: Health, status: Status | null): Problem[] => [...status ? clusterProblems(status) : [], ...lossProblems(health), ...objectStoreProblems(health.objectStore), ...serverProblems(health, status !== null), ...targetProblems(health.targets), ...status ? moveProblems(status) : []]
 
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1).replaceAll('`', '')}.`
 
@@ -48,10 +51,11 @@ function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [
   return found
 }
 
-function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL }: Health): Problem[] {
+function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL, kafka }: Health): Problem[] {
   const found: Problem[] = unreachable.map(m => ({ what: `Alertmanager ${m.url} is unreachable, so it receives no alerts.`, remedy: 'Check the alertmanagers setting, and that Alertmanager is running. The error is:', command: m.error ?? '' }))
   for (const [node, ok] of backupSucceeded) if (ok === 0) found.push({ what: `The last scheduled backup${at(node)} failed.`, remedy: 'Check the backup-dir setting and the free space on its disk. The server log shows the cause.', manual: manualLink('backup', 'scheduled-backups') })
   for (const [node, n] of corruptWAL) if (n > 0) found.push({ what: `WAL corruption was detected${at(node)} at startup.`, remedy: 'Check the disk. The startup messages in the server log show which samples were lost.', manual: manualLink('recovery') })
+  for (const what of kafka) found.push({ what, remedy: '', manual: manualLink('kafka', 'monitoring') })
   return [...found, ...losses]
 }
 
@@ -74,10 +78,19 @@ function serverProblems({ readOnly, corrupt, withheld, quotas, free, full, reloa
   return found
 }
 
-function moveProblems({ nodes, plan, moves = [] }: Status): Problem[] {
+function targetProblems(targets: ActiveTarget[]): Problem[] {
+  const found: Problem[] = []
+  const [down, failing] = [summarize(targets, 'down'), summarize(targets, 'error')]
+  if (down) found.push({ what: `${down.targets} ${down.count === 1 ? 'is' : 'are'} down (${down.pools}).`, remedy: '', view: { name: 'Show the targets', to: 'targets?health=down' } })
+  if (failing) found.push({ what: `Samples of ${failing.targets} were not stored (${failing.pools}).`, remedy: '', view: { name: 'Show the errors', to: 'targets?health=error' } })
+  return found
+}
+
+function moveProblems({ nodes, plan, moves = [], split }: Status): Problem[] {
   const open = plan !== undefined && plan.state !== 'done' && plan.state !== 'cancelled'
   return [
     ...moves.filter(m => moveError(m) !== '' && plan?.state !== 'paused').map(m => ({ what: `The move of shard ${m.shard} is blocked: ${moveError(m)}`, remedy: 'The move is retried automatically.' })),
+    ...split?.error ? [{ what: `The shard split is blocked: ${split.error}`, remedy: 'It is retried automatically.' }] : [],
     ...nodes.filter(n => n.state === 'draining' && n.replicas > 0 && !open).map(n => ({ what: `${n.name} is marked as draining, but no shard moves are in progress.`, remedy: 'To keep the node, run strandline cluster add. To continue draining, run:', command: 'strandline cluster rebalance' })),
   ]
 }

@@ -5,22 +5,45 @@ import { State } from '../parts'
 import { usePolled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { byNode, leaderOf, moveError, type Member, type Move, type Status, type Vector } from './status'
+import { byNode, inZoneOrder, leaderOf, moveError, type Member, type Move, type Shard, type Status, type Vector } from './status'
 
 const normalLag = 10 // Raft log entries; nodes are polled at slightly different times, so a small lag is normal
 
-/** Shows the role and lag of every replica. */
-export function Shards({ status: { nodes, groups } }: { status: Status }): JSX.Element {
-  const members = groups.flatMap(g => g.members ?? [])
+const maxExpandedGroups = 20
+
+/** Returns the problems of a group as states and their labels. */
+function problemsOf(g: Shard, { nodes, underReplicated = [], zoneWarnings = [] }: Status): [string, string][] {
+  const found: [string, string][] = []
+  if (g.leader === '') found.push(['error', 'no leader'])
+  if (underReplicated.some(shard => g.group === `shard ${shard}`)) found.push(['error', 'under-replicated'])
+  // The server decides whether the zones are a problem. During a move, for example, a shard has an extra replica.
+  if (zoneWarnings.length === 0) return found
+  const zones = (g.members ?? []).filter(m => m.voter).map(m => nodes.find(n => n.name === m.address)?.zone ?? '')
+  for (const zone of new Set(zones)) {
+    const count = zones.filter(z => z === zone).length
+    if (zone !== '' && count >= Math.max(2, zones.length / 2)) found.push(['ticket', `${count} replicas in zone ${zone}`])
+  }
+  return found
+}
+
+/** Shows the role and lag of every replica. Groups with problems come first. */
+export function Shards({ status }: { status: Status }): JSX.Element {
+  const nodes = inZoneOrder(status.nodes)
+  const groups = status.groups.map(g => ({ g, problems: problemsOf(g, status) }))
+  const severity = (problems: [string, string][]): number => problems.reduce((sum, [state]) => sum + (state === 'error' ? 2 : 1), 0)
+  groups.sort((a, b) => severity(b.problems) - severity(a.problems))
+  // Decided only once, so that a split or a repair does not collapse the table while it is being read.
+  const [open] = useState(groups.length <= maxExpandedGroups || groups.some(g => g.problems.length > 0))
+  const members = status.groups.flatMap(g => g.members ?? [])
   const up = new Set(nodes.filter(n => n.answers).map(n => n.name))
   const unreachable = members.filter(m => !up.has(m.address)).length
   const lagging = members.filter(m => m.lag > normalLag).length
-  return <details open={groups.length <= 20}>
+  return <details open={open}>
     <summary><b>Shards</b> <i>{plural(groups.length, 'Raft group')}, {unreachable > 0 && `${plural(unreachable, 'replica')} unreachable, `}{lagging === 0 ? 'none lagging' : `${plural(lagging, 'replica')} lagging`}</i></summary>
-    <div class="wide-table" tabIndex={0} role="region" aria-label="Shards"><table class="even">
-      <thead><tr><th scope="col">Group</th>{nodes.map(n => <th key={n.name} scope="col">{n.name}</th>)}</tr></thead>
-      <tbody>{groups.map(g => <tr key={g.group}>
-        <th scope="row">{g.group}{g.leader === '' && <> <State is="error" word="no leader" /></>}</th>
+    <div class="wide-table matrix" tabIndex={0} role="region" aria-label="Shards"><table>
+      <thead><tr><th scope="col">Group</th>{nodes.map(n => <th key={n.name} scope="col"><b>{n.name}</b>{n.zone && <> <i>{n.zone}</i></>}</th>)}</tr></thead>
+      <tbody>{groups.map(({ g, problems }) => <tr key={g.group}>
+        <th scope="row">{g.group}{problems.map(([state, word]) => <> <State is={state} word={word} /></>)}</th>
         {nodes.map(n => <td key={n.name} class="word"><Replica of={g.members?.find(m => m.address === n.name)} leads={leaderOf(g) === n.name} up={n.answers} /></td>)}
       </tr>)}</tbody>
     </table></div>

@@ -12,7 +12,11 @@ export interface Status {
   zoneWarnings?: string[]
   healing?: string // when the replicas of a node that is down will be rebuilt, or why they will not
   healingPaused?: boolean
+  split?: Split
 }
+
+/** The number of shards. A split is in progress while target is greater than shards. */
+export interface Split { shards: number, from: number, target: number, next: number, sharedBytes: number, error?: string }
 
 export interface Node {
   name: string
@@ -46,6 +50,10 @@ export interface Move { shard: number, from?: string, to?: string, phase: string
 /** Returns the error that blocks a move, or "" if it has none or is only waiting for a node to catch up. */
 export const moveError = ({ error = '', waiting }: Move): string => waiting ? '' : error
 
+/** Sorts nodes by zone and name, so that n10 follows n9. */
+export const inZoneOrder = (nodes: Node[]): Node[] =>
+  nodes.toSorted((a, b) => (a.zone ?? '').localeCompare(b.zone ?? '') || a.name.localeCompare(b.name, 'en', { numeric: true }))
+
 export const leaderOf = (s: Shard): string => s.leader.split('@')[0] ?? ''
 
 /** A metric as /api/v1/status/self_metrics tells it. */
@@ -64,4 +72,4 @@ export const byNode = (polled: Polled<Vector>): Map<string, number> =>
   new Map(polled.data?.result.map(r => [r.metric.node ?? '', number(r.value[1])]))
 
 /** A problem and how to fix it. */
-export interface Problem { what: string, remedy: string, command?: string, manual?: string }
+export interface Problem { what: string, remedy: string, command?: string, manual?: string, view?: { name: string, to: string } }

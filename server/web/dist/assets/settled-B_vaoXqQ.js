@@ -1,1 +1,0 @@
-import{Ot as e,kt as t}from"./index-Ci9ymUry.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
