@@ -75,10 +75,12 @@ func TestFiles(t *testing.T) {
 		if b, err := io.ReadAll(r); err != nil || !bytes.Equal(b, plain.Body()) || len(b) == 0 {
 			t.Errorf("%s: compressed it is another one (%v)", m[1], err)
 		}
-		sum += len(packed.Body())
 		if kind, cache := string(packed.Header.ContentType()), string(packed.Header.Peek("Cache-Control")); kind != kinds[m[2]] || cache != forever {
 			t.Errorf("%s: %s, %s", m[1], kind, cache)
 		}
+	}
+	for _, f := range p.files { // including the scripts that are loaded on demand
+		sum += len(f.packed())
 	}
 	if sum > most {
 		t.Errorf("the page takes %d bytes, more than %d", sum, most)
