@@ -50,7 +50,7 @@ var views = []struct{ name, path, ready string }{
 	{"objectives", "alerts?show=objectives", `document.querySelectorAll('main td a').length > 2`},
 	{"subscribe", "alerts?show=subscriptions", `document.querySelector('.subscribe') !== null || document.querySelector('main button')?.click()`},
 	{"server", "cluster", `document.querySelectorAll('.line .spark').length === 4`},
-	{"cluster", "{cluster}/cluster", `document.querySelectorAll('[aria-label=Servers] .line .spark').length >= 8 && document.querySelectorAll('.problems li').length === 1`},
+	{"cluster", "{cluster}/cluster", `document.querySelectorAll('[aria-label=Servers] .line .spark').length >= 8 && document.querySelector('.problems').innerText.includes('n3 is unreachable')`},
 	{"large-cluster", "{large cluster}/cluster", `document.querySelector('.matrix td') !== null`},
 	{"shards", "{large cluster}/cluster", `document.querySelector('.matrix').scrollIntoView({ block: 'center' }); true`},
 	{"targets", "{scraper}/targets", `document.querySelector('.row.target .down') !== null && document.querySelector('.choice .unknown') === null`},
