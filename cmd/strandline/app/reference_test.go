@@ -119,17 +119,20 @@ func parameterType(s schema) string {
 
 // describe formats the body of a response.
 func (doc *openAPI) describe(response content) string {
-	for mediaType, body := range response.Content {
+	var forms []string
+	for _, mediaType := range slices.Sorted(maps.Keys(response.Content)) {
+		body := response.Content[mediaType]
 		fields, _ := body.Schema["properties"].(schema)
 		switch {
 		case body.Schema == nil:
-			return " with `" + mediaType + "`"
+			forms = append(forms, " with `"+mediaType+"`")
 		case fields["status"] != nil:
-			return " with `data` of the form `" + doc.outline(fields["data"].(schema), 2) + "`"
+			forms = append(forms, " with `data` of the form `"+doc.outline(fields["data"].(schema), 2)+"`")
+		default:
+			forms = append(forms, " with JSON of the form `"+doc.outline(body.Schema, 2)+"`")
 		}
-		return " with JSON of the form `" + doc.outline(body.Schema, 2) + "`"
 	}
-	return ""
+	return strings.Join(forms, ", or")
 }
 
 // outline formats the field names of a schema, down to depth levels of objects.
