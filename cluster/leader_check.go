@@ -27,16 +27,31 @@ func (n *Node) onPeerGone(name string) {
 // is refused the vote of one that has not, and then rests as long: with many groups, one of them
 // took seconds.
 func (n *Node) checkLeaders() {
-	for n.ctx.Err() == nil {
+	for tick := 0; n.ctx.Err() == nil; tick++ {
 		n.heartbeats.wait(n.ctx)
 		for _, g := range n.groups.running() {
+			g.preemptTimers(tick)
 			g.checkLeaderTimeout(n.opts.Heartbeat + n.heartbeats.every)
 		}
 	}
 }
 
-// checkLeaderTimeout makes Raft look at once when a follower has not heard its leader for a
-// time. Raft does when it is told that its timeout has become shorter.
+// preemptTimers does the work of Raft's randomized timers at a tick, before they fire. Each of them would
+// otherwise wake the process separately, which is most of the CPU time of an idle node. A leader's heartbeat loops
+// skip their next pause, and a follower that is in contact with its leader restarts its election timer.
+func (g *group) preemptTimers(tick int) {
+	r := g.started.Load()
+	if r == nil {
+		return
+	}
+	switch state := r.State(); {
+	case state == raft.Leader && tick%heartbeatsHeld == 0,
+		state == raft.Follower && tick%(heartbeatsPerTimeout-1) == 0 && time.Since(r.LastContact()) < 2*g.node.heartbeats.every:
+		g.expireTimer(r)
+	}
+}
+
+// checkLeaderTimeout makes a follower's Raft check immediately if the leader has been silent for the timeout.
 func (g *group) checkLeaderTimeout(timeout time.Duration) {
 	r := g.started.Load()
 	if r == nil || r.State() != raft.Follower {
@@ -46,6 +61,11 @@ func (g *group) checkLeaderTimeout(timeout time.Duration) {
 	if leader, _ := r.LeaderWithID(); leader == "" || last.IsZero() || time.Since(last) < timeout {
 		return
 	}
+	g.expireTimer(r)
+}
+
+// expireTimer makes Raft act as if its heartbeat timer had fired, which it does when the timeout becomes shorter.
+func (g *group) expireTimer(r *raft.Raft) {
 	c := r.ReloadableConfig()
 	for _, next := range []time.Duration{g.node.opts.Heartbeat + 1, g.node.opts.Heartbeat} {
 		c.HeartbeatTimeout, c.ElectionTimeout = next, next
