@@ -308,7 +308,7 @@ func (n *Node) Ready() error {
 		return fmt.Errorf("%w: the metadata replica is not complete yet", model.ErrUnavailable)
 	}
 	if n.replicas.ReadOnly() && n.peerAcceptsWrites(m) {
-		return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrUnavailable)
+		return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrReadOnly)
 	}
 	return nil
 }
