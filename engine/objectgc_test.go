@@ -107,7 +107,7 @@ func TestGarbageCollectionCrashes(t *testing.T) {
 	skipIfShort(t)
 	for seed := range *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: gcTestKeep})
-		h.maxShards = 5
+		h.maxShards = int(seed % 8)
 		var crashes []*history
 		h.must(h.db.Close())
 		h.opts.Failpoint = func(name string) {
