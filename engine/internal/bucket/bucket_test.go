@@ -172,3 +172,23 @@ func FuzzDecode(f *testing.F) {
 		})
 	})
 }
+
+// Releases without splits reject an object only if its version differs.
+func TestObjectsOfSplitShards(t *testing.T) {
+	for _, c := range []struct {
+		base, lastSplit int
+		version         byte // 0 if the object is invalid
+	}{{0, 0, firstVersion}, {2, 0, splitVersion}, {2, 4, splitVersion}, {0, 4, 0}, {2, 5, 0}, {2, -1, 0}, {6, 0, 0}, {-1, 0, 0}} {
+		f := Format{Shards: 5, BaseShards: c.base}
+		state, err := (&State{Key: stateKey, Format: f, LastSplit: c.lastSplit}).Encode()
+		segment, segmentErr := (&Segment{Key: logKey, Format: f, Sections: []Section{{Shard: 3, First: 1, LastSplit: c.lastSplit}}}).Encode(nil)
+		if err := errors.Join(err, segmentErr); err != nil {
+			t.Fatal(err)
+		}
+		for key, b := range map[Key][]byte{stateKey: state, logKey: segment} {
+			if _, err := decode(key, b); (err == nil) != (c.version > 0) || err == nil && b[4] != c.version {
+				t.Errorf("%+v: %s has version %d: %v", c, key.Kind, b[4], err)
+			}
+		}
+	}
+}
