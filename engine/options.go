@@ -26,7 +26,7 @@ type Options struct {
 	Registerer prometheus.Registerer // nil: no metrics
 
 	// Shards is the number of hash partitions in a new data directory. An existing directory keeps
-	// the number it was created with. Default: 8.
+	// its number, which only DB.Split changes. Default: 8.
 	Shards int
 	// PairLabel is the label that distinguishes the replicas of an HA pair. A new data directory
 	// ignores it when assigning series to shards, so that both replicas of a series are in the same
