@@ -70,7 +70,9 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 	}
 	ctx := cmd.Context()
 	p, response, err := c.fetchPlan(ctx)
-	if err != nil {
+	if response != nil && response.ErrorType == "not_found" {
+		return fmt.Errorf("the server does not support splits; upgrade it and all other nodes: %w", err)
+	} else if err != nil {
 		return err
 	}
 	if c.format == "json" {
@@ -204,10 +206,10 @@ func writeSplitPlan(w io.Writer, status engine.SplitStatus, splits []app.ShardSp
 - Shards split one at a time. Reads and writes continue, but writes wait briefly during each split.
 - A split cannot be undone. Afterwards, versions without feature level %d cannot open the data.
 - Both halves share their blocks until compaction has rewritten them in the background. This temporarily
-  requires up to % .1f more disk space per server.
+  requires about % .1f more disk space per server.
 `, engine.LevelSplits, decor.SizeB1024(largest/2))
 	if tiered > 0 {
-		fmt.Fprintf(w, "- % .1f in the object-store tier will be downloaded and rewritten in the background.\n", decor.SizeB1024(tiered))
+		fmt.Fprintf(w, "- % .1f in the object-store tier will be rewritten in the background.\n", decor.SizeB1024(tiered))
 	}
 	if len(splits) > 0 && len(splits[0].Nodes) > 0 {
 		fmt.Fprintln(w, "- No data moves between nodes. Run `strandline cluster rebalance` afterwards to spread the new shards.")
