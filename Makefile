@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-live bench-import bench-files bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -229,7 +229,7 @@ soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 12h -run 'TestScatter|TestPlaces' ./query -args -seeds $$(($(SEEDS) / 100))
 	go test -count=1 -tags invariants -timeout 12h -run TestMonthsAgainstPrometheus ./query -args -seeds $$(($(SEEDS) / 200))
 	go test -count=1 -tags invariants -timeout 12h -run TestAgainstPrometheus ./query/exec -args -expressions $(SEEDS)
-	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v ./cmd/strandline/e2e -run 'TestKillUnderIngest|TestPowerCut|TestFailpoints|TestClusterFaults|TestPartitions|TestLinks|TestLinearizable|TestBlackout|TestRejoin|TestLive|TestLaggards|TestRestoreFromBucket|TestKillDuringUpload' -args -soak -rounds $(ROUNDS)
+	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v ./cmd/strandline/e2e -run 'TestKillUnderIngest|TestPowerCut|TestFailpoints|TestClusterFaults|TestSplitKeepsReadsCorrect|TestPartitions|TestLinks|TestLinearizable|TestBlackout|TestRejoin|TestLive|TestLaggards|TestRestoreFromBucket|TestKillDuringUpload' -args -soak -rounds $(ROUNDS)
 	go test -count=1 -tags invariants -timeout 1h ./engine -run 'TestRestoreEveryPointInTime|TestRestore.*OfSplits|TestGarbageCollectionCrashes' -args -histories 100
 
 # The peers are kept outside PATH, so that the tests use the system's version.
@@ -279,6 +279,9 @@ bench-cluster: build ## measure three nodes: CPU time, fsyncs, latency, failover
 
 bench-scaling: build ## measure five nodes in three zones: idle CPU, query cache, zone loss, healing and joining
 	go run ./bench scaling $(call save,scaling)
+
+bench-split: build ## measure the write pause while shards are split, standalone and on five nodes
+	go run ./bench split $(call save,split)
 
 bench-live: build ## measure live queries and dashboards during ingestion: latency, memory and CPU time
 	go run ./bench live $(call save,live)

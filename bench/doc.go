@@ -12,6 +12,7 @@
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier
 //	go run ./bench cluster                              three nodes: CPU time, fsyncs, latency and failover
 //	go run ./bench scaling [--only idle,...]            five nodes in three zones: idle CPU, query cache, zone loss and healing
+//	go run ./bench split [--only cluster] [--series N]  write pause while shards are split
 //	go run ./bench live [--only realtime,...]           live queries and polling during ingestion
 //	go run ./bench write-path                           CPU time with relabeling rules and from Kafka, compared with plain HTTP
 //	go run ./bench pair                                 disk usage of an HA pair, before and after compaction
