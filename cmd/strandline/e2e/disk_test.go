@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -152,8 +153,8 @@ func writeUntilRefused(ctx context.Context, base string, l *ledger, writer int, 
 	}
 }
 
-// failpoints are the names in the sources, so that none is forgotten.
-func failpoints(t *testing.T) (names []string) {
+// sourceFailpoints returns the names in the sources, so that none is forgotten.
+func sourceFailpoints(t *testing.T) (names []string) {
 	t.Helper()
 	call := regexp.MustCompile(`(?:\.fail|\.Failpoint)\("([a-z-]+)"\)`)
 	for _, dir := range []string{"wal", "shard"} {
@@ -167,17 +168,21 @@ func failpoints(t *testing.T) (names []string) {
 				t.Fatal(err)
 			}
 			for _, m := range call.FindAllSubmatch(text, -1) {
-				// These two need days of regular scrapes. TestRollupsAfterCrash and
-				// TestDownsamplingCrash in package shard crash at them. Those of the object-store tier
-				// need a store; see TestTierCrash there, and TestTierSIGKILL in e2e.
-				// Those of a split need a request; see TestSplitSIGKILL.
-				if name := string(m[1]); name != "rollups-before-finish" && name != "block-before-verify" && !strings.HasPrefix(name, "tier-") && !strings.HasPrefix(name, "split-") {
-					names = append(names, name)
-				}
+				names = append(names, string(m[1]))
 			}
 		}
 	}
 	return names
+}
+
+// failpoints returns those that need no special setup. The first two exceptions need days of regular scrapes;
+// see TestRollupsAfterCrash and TestDownsamplingCrash in package shard. For the others, see TestTierSIGKILL and
+// TestSplitSIGKILL.
+func failpoints(t *testing.T) []string {
+	t.Helper()
+	return slices.DeleteFunc(sourceFailpoints(t), func(name string) bool {
+		return name == "rollups-before-finish" || name == "block-before-verify" || strings.HasPrefix(name, "tier-") || strings.HasPrefix(name, "split-")
+	})
 }
 
 // TestFailpoints is fault 2: SIGKILL at every named failpoint that a node comes to under

@@ -136,6 +136,19 @@ func writeToAny(ctx context.Context, addrs []string, l *ledger, writer int, ms i
 	return ms
 }
 
+// startWriters starts two clients that write to any of the servers. stop is idempotent.
+func startWriters(t *testing.T, addrs []string, l *ledger, first int64, g *gaps) (stop func() (last int64)) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	ends := make([]int64, 2)
+	for w := range ends {
+		writers.Go(func() { ends[w] = writeToAny(ctx, addrs, l, w, first, g) })
+	}
+	stop = func() int64 { cancel(); writers.Wait(); return slices.Max(ends) }
+	t.Cleanup(func() { stop() })
+	return stop
+}
+
 // strike inflicts a fault on a node, waits for progress in spite of it, and mends it.
 func (c *trio) strike(t *testing.T, f fault, i int, what string, progress func(what string)) {
 	t.Helper()
@@ -199,11 +212,11 @@ func (c *trio) suffer(t *testing.T, seed uint64, n int, faults []fault) {
 	t.Logf("%d rounds %v: %d requests of %d samples acknowledged, 0 lost, 0 phantom, %v", n, c.counts, g.acked.Load(), faultSeries, g)
 }
 
-// TestClusterFaults is fault 11 on loopback: nodes are killed and paused.
+// TestClusterFaults is fault 11 on loopback: nodes are killed and paused, also during splits.
 func TestClusterFaults(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, nil)
-	c.suffer(t, 11, rounds(10, 500), []fault{killed, paused})
+	c.suffer(t, 11, rounds(10, 500), []fault{killed, paused, duringSplit(killed), duringSplit(paused)})
 	for i := range c.nodes {
 		c.nodes[i].terminate(t)
 	}

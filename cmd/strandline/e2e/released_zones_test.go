@@ -1,13 +1,11 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -19,6 +17,7 @@ import (
 // zonedCluster is five processes in three zones, with two clients that write continuously.
 type zonedCluster struct {
 	dir, peers string
+	flags      []string      // additional flags of every node
 	addrs      []string      // of the HTTP servers
 	nodes      []*strandline // nil once it is permanently lost
 
@@ -32,26 +31,26 @@ const nodeZones = "aabbc"
 
 // newZonedCluster bootstraps a cluster with the given binary, and starts the clients.
 func newZonedCluster(t *testing.T, binary string) *zonedCluster {
-	c := &zonedCluster{dir: t.TempDir(), nodes: make([]*strandline, len(nodeZones)), ledger: newLedger(), gaps: &gaps{}}
+	c := formZonedCluster(t, binary)
+	c.ledger, c.gaps, c.first = newLedger(), &gaps{}, time.Now().Add(-time.Hour).Truncate(time.Second).UnixMilli()
+	c.stopWrites = startWriters(t, c.addrs, c.ledger, c.first, c.gaps)
+	return c
+}
+
+// formZonedCluster bootstraps a cluster without clients.
+func formZonedCluster(t *testing.T, binary string, flags ...string) *zonedCluster {
+	c := &zonedCluster{dir: t.TempDir(), flags: flags, nodes: make([]*strandline, len(nodeZones))}
 	var peers []string
 	for i := range c.nodes {
 		c.addrs, peers = append(c.addrs, freeAddr(t)), append(peers, fmt.Sprintf("n%d=%s", i+1, freeAddr(t)))
 	}
-	c.peers, c.first = strings.Join(peers, ","), time.Now().Add(-time.Hour).Truncate(time.Second).UnixMilli()
+	c.peers = strings.Join(peers, ",")
 	for i := range c.nodes {
 		c.launch(t, i, binary)
 	}
 	for _, n := range c.nodes {
 		awaitReady(t, n.child, n.base+"/-/ready")
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var writers sync.WaitGroup
-	ends := make([]int64, 2)
-	for w := range ends {
-		writers.Go(func() { ends[w] = writeToAny(ctx, c.addrs, c.ledger, w, c.first, c.gaps) })
-	}
-	c.stopWrites = func() int64 { cancel(); writers.Wait(); return slices.Max(ends) }
-	t.Cleanup(func() { c.stopWrites() })
 	return c
 }
 
@@ -64,7 +63,7 @@ func (c *zonedCluster) launch(t *testing.T, i int, binary string) {
 	if binary == program {
 		args = append(args, "--cluster-zone", nodeZones[i:i+1], "--cluster-heal-after=1s")
 	}
-	c.nodes[i] = &strandline{child: start(t, binary, args...), base: "http://" + c.addrs[i]}
+	c.nodes[i] = &strandline{child: start(t, binary, append(args, c.flags...)...), base: "http://" + c.addrs[i]}
 }
 
 // restart restarts nodes one at a time with the given binary. Writes must succeed before and after each start.
@@ -94,9 +93,14 @@ func (c *zonedCluster) command(t *testing.T, node int, args ...string) (out stri
 
 func (c *zonedCluster) awaitStatus(t *testing.T, what string, ok func(*cluster.Status) bool) {
 	t.Helper()
+	awaitClusterStatus(t, c.nodes[4], what, ok)
+}
+
+func awaitClusterStatus(t *testing.T, n *strandline, what string, ok func(*cluster.Status) bool) {
+	t.Helper()
 	awaitMaintenance(t, what, func() bool {
 		var s cluster.Status
-		return getJSON(t.Context(), c.nodes[4].base+"/api/v1/cluster/status", &s) == nil && ok(&s)
+		return getJSON(t.Context(), n.base+"/api/v1/cluster/status", &s) == nil && ok(&s)
 	})
 }
 
@@ -185,8 +189,9 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 	})
 	c.command(t, 4, "remove", "n1", "--yes")
 
-	// Every member now runs this version, and the clients are still writing. Steps that raise the feature level
-	// belong here.
+	c.gaps.next("the split")
+	c.command(t, 4, "split", "--yes", "--target=16")
+	c.cacheHits(t, 1)
 
 	c.verify(t)
 }
