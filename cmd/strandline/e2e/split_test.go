@@ -55,16 +55,18 @@ func splitStatus(ctx context.Context, s *strandline) (engine.SplitStatus, error)
 	return plan.Status, err
 }
 
-// awaitShards waits until a server has exactly that many shards and no split is in progress.
+// hasShards returns nil if a server has exactly that many shards and no split is in progress.
+func hasShards(ctx context.Context, s *strandline, shards int) error {
+	status, err := splitStatus(ctx, s)
+	if err == nil && (status.Shards != shards || status.Target != shards) {
+		err = fmt.Errorf("%+v", status)
+	}
+	return err
+}
+
 func awaitShards(t *testing.T, s *strandline, shards int) {
 	t.Helper()
-	await(t, fmt.Sprint(shards, " shards"), func() error {
-		status, err := splitStatus(t.Context(), s)
-		if err == nil && (status.Shards != shards || status.Target != shards) {
-			err = fmt.Errorf("%+v", status)
-		}
-		return err
-	})
+	await(t, fmt.Sprint(shards, " shards"), func() error { return hasShards(t.Context(), s, shards) })
 }
 
 // startSplit runs `strandline cluster split` in the background.

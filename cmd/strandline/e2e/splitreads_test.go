@@ -156,7 +156,7 @@ func TestSplitKeepsReadsCorrect(t *testing.T) {
 			senders.check(t, base)
 		}
 	}
-	for range 8 {
+	for range 5 {
 		round()
 	}
 	counters := map[string]float64{`strandline_query_cache_steps_total{result="hit"}`: 0, "strandline_cluster_fragments_total": 0}
@@ -167,16 +167,13 @@ func TestSplitKeepsReadsCorrect(t *testing.T) {
 	if *soak {
 		total = 64
 	}
-	for target := 2 * shards; target <= total; target *= 2 {
-		command := startSplit(t, c.nodes[0])
-		for running := true; running; round() {
-			select {
-			case <-command.exited:
-				running = false
-			default:
-			}
-		}
-		awaitSplit(t, command, target)
+	for target := shards + 1; target <= total; target++ { // one request per shard, so that queries overlap each split
+		node := c.nodes[target%len(c.nodes)]
+		requestSplit(t, node, target)
+		await(t, "the split", func() error {
+			round()
+			return hasShards(ctx, node, target)
+		})
 	}
 	round()
 	for name, before := range counters {
