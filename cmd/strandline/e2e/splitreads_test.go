@@ -86,7 +86,8 @@ func (p *pairLoad) check(t *testing.T, base string) {
 	}
 }
 
-// sendUntilAvailable posts a request and repeats it after status 503. headers are pairs of name and value.
+// sendUntilAvailable posts a request and repeats it after status 503 or a broken connection. headers are pairs
+// of name and value.
 func sendUntilAvailable(t *testing.T, target string, body []byte, headers ...string) (res *http.Response) {
 	t.Helper()
 	await(t, target, func() error {
@@ -95,10 +96,8 @@ func sendUntilAvailable(t *testing.T, target string, body []byte, headers ...str
 		for i := 0; i < len(headers); i += 2 {
 			req.Header.Set(headers[i], headers[i+1])
 		}
-		res, err = http.DefaultClient.Do(req)
-		require.NoError(t, err)
-		if res.StatusCode != http.StatusServiceUnavailable {
-			return nil
+		if res, err = http.DefaultClient.Do(req); err != nil || res.StatusCode != http.StatusServiceUnavailable {
+			return err
 		}
 		defer res.Body.Close()
 		var text bytes.Buffer
