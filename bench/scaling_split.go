@@ -19,6 +19,7 @@ const (
 	splitFlushedScrapes   = 100
 	splitUnflushedScrapes = 40
 	splitLoadInterval     = 200 * time.Millisecond // between two requests of 10,000 samples
+	splitLoadConnections  = 4                      // so that retries cannot pile up on a slow machine
 )
 
 // splitBench measures the write pause while the shards of a standalone server or of five nodes are doubled.
@@ -44,7 +45,7 @@ func runSplitBench(ctx context.Context, out *report, args []string) (err error) 
 	}
 	out.begin("Write pause during a shard split")
 	out.printf("- Workload: %d series in %d shards, each with %d samples in blocks and %d in memory\n", *series, *shards, splitFlushedScrapes, splitUnflushedScrapes)
-	out.printf("\nThe shards are doubled while the series receive 50,000 samples per second. Write latency is measured with a request to\n"+
+	out.printf("\nThe shards are doubled while the series receive up to 50,000 samples per second. Write latency is measured with a request to\n"+
 		"all shards every %v, including its retries. The cluster has five nodes. They and the load generator share one machine.\n", probeInterval)
 	out.table("Measurement", "Result")
 	for name := range strings.SplitSeq(*only, ",") {
@@ -126,6 +127,7 @@ func (b *splitBench) fill(ctx context.Context) error {
 func (b *splitBench) slowestWrite(ctx context.Context, fn func() error) (time.Duration, error) {
 	latencies, err := b.probeDuring(ctx, func() error {
 		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(1 + splitLoadConnections)
 		done := make(chan struct{})
 		g.Go(func() error { defer close(done); return fn() })
 		for bodies, tick := b.fleet.Lane(0), time.Tick(splitLoadInterval); ; b.next++ {
