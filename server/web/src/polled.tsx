@@ -15,7 +15,8 @@ export interface Polled<T> {
   again: () => void
 }
 
-const share = 20 // a page asks for a twentieth of the time at most
+const backoff = 20 // minimum pause after a request, as a multiple of its duration
+const maxStatusPause = 30_000 // ms; a status is slow when a node is overloaded or down, which is when it must be current
 
 /** Asks anew at each interval while the page is visible, and never faster than the server answers. */
 class Poll {
@@ -67,9 +68,10 @@ class Poll {
       this.error = errorMessage(e)
     }
     this.changed()
+    const pause = Math.min(backoff * (performance.now() - begun), 'query' in this.params ? Infinity : maxStatusPause)
     if (this.every > 0) this.timer = setTimeout(() => {
       if (!document.hidden) this.again()
-    }, Math.max(this.every, share * (performance.now() - begun)))
+    }, Math.max(this.every, pause))
   }
 }
 
