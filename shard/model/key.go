@@ -100,6 +100,10 @@ func keySpan(key []byte, name string) (from, to int) {
 // AppendKeyLabel appends one label to a key under construction. The caller
 // appends labels in order of name.
 func AppendKeyLabel(dst []byte, name, value string) []byte {
+	if inner := 4 + len(name) + len(value); inner < 0x80 { // every length takes one byte
+		dst = append(append(dst, 0x0a, byte(inner), 0x0a, byte(len(name))), name...)
+		return append(append(dst, 0x12, byte(len(value))), value...)
+	}
 	inner := 1 + uvarintLen(len(name)) + len(name) + 1 + uvarintLen(len(value)) + len(value)
 	dst = append(dst, 0x0a)
 	dst = binary.AppendUvarint(dst, uint64(inner))
