@@ -120,7 +120,7 @@ func sumOfMetric(t *testing.T, nodes []*strandline, name string) (sum float64) {
 }
 
 // TestSplitKeepsReadsCorrect splits five nodes under load, and checks aggregations, the results cache,
-// read-your-writes tokens, HA deduplication and live subscriptions on every node throughout.
+// read-your-writes tokens and HA deduplication on every node throughout, and live subscriptions on two.
 func TestSplitKeepsReadsCorrect(t *testing.T) {
 	t.Parallel()
 	const shards = 4
@@ -140,7 +140,7 @@ func TestSplitKeepsReadsCorrect(t *testing.T) {
 		live.writers = append(live.writers, w)
 		writing.Go(func() { w.run(ctx, stop) })
 	}
-	for i := range live.bases {
+	for _, i := range []int{0, 4} { // n5 is the only node of its zone, so only n1 depends on remote shards
 		live.follow(t, ctx, &following, live.bases[i:i+1])
 	}
 	for _, f := range live.samples {
