@@ -141,11 +141,13 @@ func (c *coordinator) reportVacant(m *placement.Map) string {
 
 // checkDestinations rejects moves to a member that is down and stores nothing. They would wait indefinitely.
 func (n *Node) checkDestinations(ctx context.Context, m *placement.Map, p *placement.Proposal) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*helloWait) // a node that has just started may not be connected yet
+	defer cancel()
 	for _, x := range p.Nodes {
 		if x.After == 0 || !vacant(m, x.Node) {
 			continue
 		}
-		if _, err := n.hello(ctx, x.Node); err != nil {
+		if retry(ctx, func() error { _, err := n.hello(ctx, x.Node); return err }) != nil {
 			return fmt.Errorf("%w: the plan moves replicas to node %s, which is unreachable; %s", ErrRefused, x.Node, startOrRemove(m, x.Node))
 		}
 	}
