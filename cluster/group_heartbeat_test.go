@@ -135,6 +135,7 @@ func TestHeartbeatDeposes(t *testing.T) {
 	c.mustWrite("n1", 0, 10)
 	leader, other := c.leaderOf(0)
 	g, n := c.nodes[leader].node.groups.get(0), c.nodes[other].node
+	c.await("a connection", func() error { _, err := n.hello(t.Context(), leader); return err })
 	log, before := g.node.replicas.Log(), g.raft.LastIndex()
 	term := g.raft.CurrentTerm() + 100 // which nobody comes to by an election
 	req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.raftID), Addr: []byte(n.name)}, Term: term}

@@ -117,8 +117,8 @@ func TestJoinAfterSplit(t *testing.T) {
 		c.join("n4", "n1")
 		require.Equal(t, c.first().replicas.Layout(), c.nodes["n4"].node.replicas.Layout())
 		c.await("the moves", func() error { _, err := c.first().AddNode(t.Context(), "n4", ""); return err })
+		c.awaitMap("replicas on n4", func(m *placement.Map) bool { return m.Replicas("n4") > 0 && !m.Plan.Open() })
 		c.checkReplicated()
-		require.Positive(t, c.first().clusterMap.current().Replicas("n4"))
 	})
 }
 

@@ -161,8 +161,14 @@ func TestKafkaRebalance(t *testing.T) {
 		k.awaitMembers(t, 2)
 		k.ShufflePartitionLeaders()
 
-		c.nodes[stopped].terminate(t) // The last node has all partitions, but no quorum.
-		k.awaitMembers(t, 1)
+		c.nodes[stopped].terminate(t) // The last node has no quorum.
+		// It may pause before the group has rebalanced, which then waits for it.
+		await(t, "the pause", func() error {
+			if metric(t, c.nodes[(round+2)%3], "strandline_kafka_paused") != "1" {
+				return errors.New("the node is still consuming")
+			}
+			return nil
+		})
 		for _, i := range []int{killed, stopped} {
 			c.launch(t, i)
 		}

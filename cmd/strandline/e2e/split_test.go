@@ -127,7 +127,9 @@ func TestSplitSIGKILL(t *testing.T) {
 	require.NotEmpty(t, names)
 	for _, name := range names {
 		t.Run(name+"/standalone", func(t *testing.T) { t.Parallel(); killStandaloneInSplit(t, name) })
-		t.Run(name+"/cluster", func(t *testing.T) { t.Parallel(); killNodesInSplit(t, name) })
+		if *soak || strings.HasSuffix(name, "-manifest") { // on both sides of the commit point
+			t.Run(name+"/cluster", func(t *testing.T) { t.Parallel(); killNodesInSplit(t, name) })
+		}
 	}
 }
 
