@@ -34,17 +34,16 @@ func firstView(t *testing.T) {
 	s := serve(t, t.TempDir())
 	p := newTab(t)
 	p.call("Performance.enable", map[string]any{"timeDomain": "threadTicks"})
-	// The page records these times itself, because polling would delay it.
-	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `addEventListener('focusin', e => {
-		window.acceptsInput ??= performance.now()
-		if (e.target.matches('.cm-content')) window.hasEditor ??= performance.now()
-	})`})
+	// The page records the time itself, because polling would delay it.
+	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `new MutationObserver((_, observer) => {
+		if (document.querySelector('.cm-content')) { window.hasEditor = performance.now(); observer.disconnect() }
+	}).observe(document, {childList: true, subtree: true})`})
 	p.open(s.base)
 	time.Sleep(2 * time.Second)
-	const paint = `performance.getEntriesByName('first-contentful-paint')[0].startTime`
-	p.await("the first paint and the editor", paint+` > 0 && window.hasEditor > 0`)
-	fmt.Printf("first page load: first paint after %s ms, accepts input after %s ms, autocompletion after %s ms; %.0f ms of the main thread in total\n",
-		p.read(`Math.round(`+paint+`)`), p.read(`Math.round(acceptsInput)`), p.read(`Math.round(hasEditor)`), 1000*busy(t, p))
+	p.await("the editor", `document.activeElement.matches('.cm-content')`)
+	p.await("the first paint", `performance.getEntriesByName('first-contentful-paint').length === 1`)
+	fmt.Printf("first page load: first paint after %s ms, autocompletion after %s ms; %.0f ms of the main thread in total\n",
+		p.read(`Math.round(performance.getEntriesByName('first-contentful-paint')[0].startTime)`), p.read(`Math.round(window.hasEditor ?? NaN)`), 1000*busy(t, p))
 }
 
 // manySeries: a graph of 1,000 series with 500 points each.
