@@ -28,7 +28,7 @@ type fsm struct {
 	mu                  struct {
 		sync.Mutex
 		index, term uint64                // of the last entry that came by
-		members     raftlog.Configuration // the last that came by; zero if none has
+		members     raftlog.Configuration // the last that was consumed; zero if there was none
 		moved       chan struct{}
 		broken      error // an entry could not be applied: nothing after it may be
 	}

@@ -32,7 +32,7 @@ type admission struct {
 	Grown     bool              `json:"grown,omitempty"`
 	Addresses map[string]string `json:"addresses"`
 	PairLabel string            `json:"pairLabel,omitempty"`
-	Level     int               `json:"level,omitempty"`  // to which the folder must be raised
+	Level     int               `json:"level,omitempty"`  // to which the data directory must be raised
 	Layout    *model.Layout     `json:"layout,omitempty"` // nil if no shard has been split
 }
 

@@ -109,7 +109,7 @@ func vacant(m *placement.Map, name string) bool {
 	return !m.Planned(name) && !slices.ContainsFunc(m.Shards, func(s placement.ShardRecord) bool { return s.On(name) || s.Learner == name })
 }
 
-// startOrRemove tells the operator what to do about an unreachable member.
+// startOrRemove returns the advice for an operator about an unreachable member.
 func startOrRemove(m *placement.Map, name string) string {
 	if vacant(m, name) {
 		return fmt.Sprintf("start it, or run `strandline cluster remove %s`", name)

@@ -150,7 +150,7 @@ func (n *Node) missingChildren(shard int) (missing []int) {
 	return missing
 }
 
-// awaitSplit waits briefly while the latest split is under way on this node, so that a read need not fail
+// awaitSplit waits briefly while the latest split is in progress on this node, so that a read need not fail
 // when all replicas apply it at the same time.
 func (n *Node) awaitSplit(ctx context.Context) {
 	for start := time.Now(); n.splitting.Load() > 0 || time.Since(n.clusterMap.grewAt()) < splitWait; {
