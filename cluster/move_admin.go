@@ -112,7 +112,7 @@ func (n *Node) beginPlan(ctx context.Context, m *placement.Map, p *placement.Pro
 		}
 		return putMoves(c, m.Moves, p.Moves)
 	})
-	return n.clusterMap.unlessDone(ctx, err, func(m *placement.Map) bool { return m.Plan != nil && m.Plan.Made.Equal(now) })
+	return n.clusterMap.unlessDone(ctx, err, func(m *placement.Map) bool { return m.Plan != nil && m.Plan.Made.Equal(now) && m.Plan.Why == why })
 }
 
 // putMoves adds to c that moves take the place of those that were.
