@@ -228,8 +228,8 @@ func (db *DB) tryUpkeep(ctx context.Context) {
 // deduplication, and the dropping of idle series. In read-only mode, it proposes
 // only retention cutoffs, because they free disk space.
 func (db *DB) proposeUpkeep(ctx context.Context) error {
-	db.proposing.Lock()
-	defer db.proposing.Unlock()
+	db.proposing.lock()
+	defer db.proposing.unlock()
 	full := db.writable() != nil
 	if db.failure.Load() != nil || db.opts.Passive {
 		return nil

@@ -69,7 +69,7 @@ type DB struct {
 	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
 	policy       atomic.Pointer[retentionPolicy]
-	proposing    sync.Mutex               // held during upkeep, and to replace the policy
+	proposing    chanMutex                // held during upkeep, and to replace the policy
 	withheld     atomic.Pointer[Withheld] // nil: the retention is in force
 	forgotten    atomic.Bool              // see forgetNotices
 	flushing     chan struct{}            // a flush of a shard for each core at a time; a disk may hold them up for long
@@ -88,7 +88,7 @@ func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 
 func newDB(dir string) *DB {
 	return &DB{dir: dir, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
-		formatting: make(chanMutex, 1), splitting: make(chanMutex, 1)}
+		formatting: make(chanMutex, 1), splitting: make(chanMutex, 1), proposing: make(chanMutex, 1)}
 }
 
 func open(dir string, o *Options, early *early) (_ *DB, err error) {

@@ -74,8 +74,8 @@ func (db *DB) grow(count int) error {
 	return nil
 }
 
-// chanMutex is a mutex that is held during disk writes. Waiting for a sync.Mutex would stop the clock in
-// tests that use virtual time.
+// chanMutex is a mutex that is held during disk writes or commits. Waiting for a sync.Mutex would stop the
+// clock in tests that use virtual time.
 type chanMutex chan struct{}
 
 func (m chanMutex) lock()   { m <- struct{}{} }

@@ -129,8 +129,8 @@ func (db *DB) SetRetentionRules(ctx context.Context, rules []model.RetentionRule
 
 // replacePolicy sets the policy, and reports whether it has changed.
 func (db *DB) replacePolicy(p *retentionPolicy) bool {
-	db.proposing.Lock()
-	defer db.proposing.Unlock()
+	db.proposing.lock()
+	defer db.proposing.unlock()
 	if p.id() == db.policy.Load().id() {
 		return false
 	}
