@@ -36,62 +36,64 @@ func (c *trio) purge(name string) error {
 // node. Then what is deleted is gone on all nodes, also on one that was down, and whether a node has
 // freed its disk of it or not.
 func TestDelete(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	c.old = "n3"
-	c.startAll()
-	c.mustWrite("n1", 0, 100)
-	c.await("readiness", c.nodes["n1"].node.Ready)
-	if err := c.tryDelete("n1", "1", math.MinInt64, math.MaxInt64); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "node n3") {
-		t.Fatal(err)
-	}
-	c.checkAll()
-	c.stop("n3")
-	c.old = ""
-	c.start("n3")
-	c.delete("n2", "1", math.MinInt64, math.MaxInt64)
-	c.flush("n2")
-	c.checkAll()
-
-	c.stop("n3")
-	c.delete("n1", "2", 10_000, 50_000)
-	c.mustWrite("n2", 20, 10) // at times that were deleted
-	if err := c.purge("n1"); err != nil {
-		t.Fatal(err)
-	}
-	c.delete("n2", "3", 0, 70_000)
-	c.start("n3")
-	c.checkAll()
-	c.sameHashes()
-	for _, name := range []string{"n3", "n2"} {
-		if err := c.purge(name); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.old = "n3"
+		c.startAll()
+		c.mustWrite("n1", 0, 100)
+		c.await("readiness", c.nodes["n1"].node.Ready)
+		if err := c.tryDelete("n1", "1", math.MinInt64, math.MaxInt64); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "node n3") {
 			t.Fatal(err)
 		}
-		if n := c.nodes[name].db.Stats().Deletes; n > 0 {
-			t.Errorf("%s has %d deletes left to do", name, n)
+		c.checkAll()
+		c.stop("n3")
+		c.old = ""
+		c.start("n3")
+		c.delete("n2", "1", math.MinInt64, math.MaxInt64)
+		c.flush("n2")
+		c.checkAll()
+
+		c.stop("n3")
+		c.delete("n1", "2", 10_000, 50_000)
+		c.mustWrite("n2", 20, 10) // at times that were deleted
+		if err := c.purge("n1"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.checkAll()
-	c.sameHashes()
+		c.delete("n2", "3", 0, 70_000)
+		c.start("n3")
+		c.checkAll()
+		c.sameHashes()
+		for _, name := range []string{"n3", "n2"} {
+			if err := c.purge(name); err != nil {
+				t.Fatal(err)
+			}
+			if n := c.nodes[name].db.Stats().Deletes; n > 0 {
+				t.Errorf("%s has %d deletes left to do", name, n)
+			}
+		}
+		c.checkAll()
+		c.sameHashes()
+	})
 }
 
 // TestPurgedSeriesLeaveLimit checks that a purge at any node makes room under max-series-per-metric.
 func TestPurgedSeriesLeaveLimit(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	c.flush("n2")
-	db := c.nodes["n2"].db
-	db.SetSeriesLimits(engine.SeriesLimits{PerMetric: 10})
-	write := func() error {
-		return db.Write(t.Context(), labels.FromStrings("__name__", "m", "s", "10"), time.Unix(1, 0), 1)
-	}
-	if err := write(); !errors.Is(err, model.ErrSeriesLimit) {
-		t.Fatalf("got %v, want ErrSeriesLimit", err)
-	}
-	c.delete("n1", "1", math.MinInt64, math.MaxInt64)
-	c.await("a purge", func() error { return c.purge("n2") })
-	if err := write(); err != nil {
-		t.Error(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		c.flush("n2")
+		db := c.nodes["n2"].db
+		db.SetSeriesLimits(engine.SeriesLimits{PerMetric: 10})
+		write := func() error {
+			return db.Write(t.Context(), labels.FromStrings("__name__", "m", "s", "10"), time.Unix(1, 0), 1)
+		}
+		if err := write(); !errors.Is(err, model.ErrSeriesLimit) {
+			t.Fatalf("got %v, want ErrSeriesLimit", err)
+		}
+		c.delete("n1", "1", math.MinInt64, math.MaxInt64)
+		c.await("a purge", func() error { return c.purge("n2") })
+		if err := write(); err != nil {
+			t.Error(err)
+		}
+	})
 }

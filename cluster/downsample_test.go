@@ -19,63 +19,64 @@ import (
 // TestDownsampling checks that every node returns the same downsampled data: one that has compacted, one
 // that was down, and one that has no replicas and reads from the others.
 func TestDownsampling(t *testing.T) {
-	t.Parallel()
-	clk := clock.NewManual(time.Unix(20*24*3600, 0))
-	c := emptyTrio(t, Options{CommitTimeout: 20 * time.Second}, nil)
-	rules := []model.RetentionRule{{Keep: -1}} // raises the feature level, which requires all nodes
-	c.engine = func(_ string, o *engine.Options) { o.Clock, o.RetentionRules = clk, rules }
-	c.startAll()
-	c.mustWrite("n1", 0, 3700)
-	c.join("n4", "n1")
-	c.awaitRules()
-	c.flush("n1")
-	aligned := []string{`sum by (s) (rate(m[5m]))`, `increase(m[30m])`, `m`}
-	raw := map[string]string{}
-	for _, expr := range aligned {
-		raw[expr], _ = c.evaluate(c.working()["n1"], "n1", expr, 30*time.Minute)
-	}
-
-	rules = []model.RetentionRule{{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "s", "[0-6]")}, DownsampleAfter: 8 * 24 * time.Hour}}
-	for _, m := range c.nodes {
-		if err := m.db.SetRetentionRules(t.Context(), rules); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c.awaitGracePeriod("n1")
-	c.stop("n3")
-	clk.Advance(time.Hour + time.Minute)
-	c.await("the downsampling", func() error {
-		c.upkeep()
-		if n := c.downsampledSeries("n1"); n != 7 {
-			return fmt.Errorf("%d series are downsampled", n)
-		}
-		return nil
-	})
-	c.mustWrite("n2", 600, 1) // a retry
-	c.flush("n1")
-	c.upkeep()
-	c.start("n3")
-	c.sameHashes()
-	if got := c.nodes["n1"].db.Stats().BlockSamples; got[0]+got[1]+got[2] > 4*3700 {
-		t.Errorf("n1 has %v samples on disk", got)
-	}
-	engines := c.working()
-	for name, q := range engines {
-		if n := c.downsampledSeries(name); n != 7 {
-			t.Errorf("%s: %d series are downsampled", name, n)
-		}
+	inVirtualTime(t, func(t *testing.T) {
+		clk := clock.NewManual(time.Unix(20*24*3600, 0))
+		c := emptyTrio(t, Options{CommitTimeout: 20 * time.Second}, nil)
+		rules := []model.RetentionRule{{Keep: -1}} // raises the feature level, which requires all nodes
+		c.engine = func(_ string, o *engine.Options) { o.Clock, o.RetentionRules = clk, rules }
+		c.startAll()
+		c.mustWrite("n1", 0, 3700)
+		c.join("n4", "n1")
+		c.awaitRules()
+		c.flush("n1")
+		aligned := []string{`sum by (s) (rate(m[5m]))`, `increase(m[30m])`, `m`}
+		raw := map[string]string{}
 		for _, expr := range aligned {
-			if got, _ := c.evaluate(q, name, expr, 30*time.Minute); got != raw[expr] {
-				t.Errorf("%s: %s is\n%s\nwant\n%s", name, expr, got, raw[expr])
+			raw[expr], _ = c.evaluate(c.working()["n1"], "n1", expr, 30*time.Minute)
+		}
+
+		rules = []model.RetentionRule{{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "s", "[0-6]")}, DownsampleAfter: 8 * 24 * time.Hour}}
+		for _, m := range c.nodes {
+			if err := m.db.SetRetentionRules(t.Context(), rules); err != nil {
+				t.Fatal(err)
 			}
 		}
-		for _, expr := range append(aligned, `max(changes(m[5m]))`) {
-			want, wantNotes := c.evaluate(engines["n1"], "n1", expr, 7*time.Minute)
-			if got, notes := c.evaluate(q, name, expr, 7*time.Minute); got != want || len(notes) == 0 || !reflect.DeepEqual(notes, wantNotes) {
-				t.Errorf("%s: %s is\n%s with %q\nwant\n%s with %q", name, expr, got, notes, want, wantNotes)
+		c.awaitGracePeriod("n1")
+		c.stop("n3")
+		clk.Advance(time.Hour + time.Minute)
+		c.await("the downsampling", func() error {
+			c.upkeep()
+			if n := c.downsampledSeries("n1"); n != 7 {
+				return fmt.Errorf("%d series are downsampled", n)
+			}
+			return nil
+		})
+		c.mustWrite("n2", 600, 1) // a retry
+		c.flush("n1")
+		c.upkeep()
+		c.start("n3")
+		c.sameHashes()
+		if got := c.nodes["n1"].db.Stats().BlockSamples; got[0]+got[1]+got[2] > 4*3700 {
+			t.Errorf("n1 has %v samples on disk", got)
+		}
+		engines := c.working()
+		for name, q := range engines {
+			if n := c.downsampledSeries(name); n != 7 {
+				t.Errorf("%s: %d series are downsampled", name, n)
+			}
+			for _, expr := range aligned {
+				if got, _ := c.evaluate(q, name, expr, 30*time.Minute); got != raw[expr] {
+					t.Errorf("%s: %s is\n%s\nwant\n%s", name, expr, got, raw[expr])
+				}
+			}
+			for _, expr := range append(aligned, `max(changes(m[5m]))`) {
+				want, wantNotes := c.evaluate(engines["n1"], "n1", expr, 7*time.Minute)
+				if got, notes := c.evaluate(q, name, expr, 7*time.Minute); got != want || len(notes) == 0 || !reflect.DeepEqual(notes, wantNotes) {
+					t.Errorf("%s: %s is\n%s with %q\nwant\n%s with %q", name, expr, got, notes, want, wantNotes)
+				}
 			}
 		}
-	}
+	})
 }
 
 // evaluate returns the result of a query over the first hour, and its annotations about downsampling.

@@ -283,37 +283,38 @@ func TestLiveElsewhere(t *testing.T) {
 // TestLiveAfterRestart: what is computed from the samples at a node that has just started has
 // all that was acknowledged before, though the node has not heard of it yet.
 func TestLiveAfterRestart(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{CommitTimeout: 5 * time.Second})
-	c.stop("n1")
-	c.mustWrite("n2", 0, 1)
-	c.net.isolate(c.peers["n1"], true)
-	c.start("n1")
-	n := c.nodes["n1"].node
-	ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
-	feed, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer feed.Close()
-	req := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Matchers: ms}
-	if sel, err := model.Select(t.Context(), n.FeedReader(), req); !errors.Is(err, model.ErrUnavailable) {
-		t.Errorf("while it hears of nobody: got %v, %v", sel, err)
-	}
-	if streams, err := model.SelectStreams(t.Context(), n.FeedReader(), []*model.SelectRequest{req}, ""); !errors.Is(err, model.ErrUnavailable) {
-		t.Errorf("SelectStreams on an isolated node: got %v, %v", streams, err)
-	}
-	c.net.isolate(c.peers["n1"], false)
-	c.await("a read", func() error {
-		sel, err := model.Select(t.Context(), n.FeedReader(), req)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{CommitTimeout: 5 * time.Second})
+		c.stop("n1")
+		c.mustWrite("n2", 0, 1)
+		c.net.isolate(c.peers["n1"], true)
+		c.start("n1")
+		n := c.nodes["n1"].node
+		ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
+		feed, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
 		if err != nil {
-			return err
+			t.Fatal(err)
 		}
-		defer sel.Close()
-		if len(sel.Series) != 10 {
-			t.Errorf("got %d series", len(sel.Series))
+		defer feed.Close()
+		req := &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64, Matchers: ms}
+		if sel, err := model.Select(t.Context(), n.FeedReader(), req); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("while it hears of nobody: got %v, %v", sel, err)
 		}
-		return nil
+		if streams, err := model.SelectStreams(t.Context(), n.FeedReader(), []*model.SelectRequest{req}, ""); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("SelectStreams on an isolated node: got %v, %v", streams, err)
+		}
+		c.net.isolate(c.peers["n1"], false)
+		c.await("a read", func() error {
+			sel, err := model.Select(t.Context(), n.FeedReader(), req)
+			if err != nil {
+				return err
+			}
+			defer sel.Close()
+			if len(sel.Series) != 10 {
+				t.Errorf("got %d series", len(sel.Series))
+			}
+			return nil
+		})
 	})
 }
 
@@ -411,198 +412,202 @@ func (f *keeper) hasAll(from int64) error {
 // TestFeedElsewhere: what a Select shows the feed has been given, and what comes after it
 // the feed brings: each sample once, with its labels told before; too many series are told.
 func TestFeedElsewhere(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{CommitTimeout: 10 * time.Second})
-	c.await("a first write", func() error { return c.write("n1", 0, 3) })
-	c.join("n4", "n1")
-	f := c.keep(c.nodes["n4"].node)
-	defer f.feed.Close()
-	stop := make(chan struct{})
-	wrote := make(chan error, 1)
-	go func() {
-		for i := int64(3); ; i++ {
-			select {
-			case <-stop:
-				wrote <- nil
-				return
-			default:
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{CommitTimeout: 10 * time.Second})
+		c.await("a first write", func() error { return c.write("n1", 0, 3) })
+		c.join("n4", "n1")
+		f := c.keep(c.nodes["n4"].node)
+		defer f.feed.Close()
+		stop := make(chan struct{})
+		wrote := make(chan error, 1)
+		go func() {
+			for i := int64(3); ; i++ {
+				select {
+				case <-stop:
+					wrote <- nil
+					return
+				default:
+				}
+				if err := c.write("n2", i, 1); err != nil && !errors.Is(err, model.ErrUnavailable) {
+					wrote <- err
+					return
+				}
 			}
-			if err := c.write("n2", i, 1); err != nil && !errors.Is(err, model.ErrUnavailable) {
-				wrote <- err
-				return
-			}
-		}
-	}()
-	for range 20 {
-		f.look(3000)
-	}
-	close(stop)
-	if err := <-wrote; err != nil {
-		t.Fatal(err)
-	}
-	c.await("all samples", func() error {
-		if f.poll(); f.reset {
+		}()
+		for range 20 {
 			f.look(3000)
 		}
-		return f.hasAll(3000)
-	})
-	few := *f.req
-	few.MaxSeries = 1
-	c.await("more series than allowed", func() error {
-		feed, err := f.n.Feeder().Subscribe(t.Context(), &few)
-		if err == nil {
-			feed.Close()
-			t.Error("more series than allowed: there is a feed")
-		} else if !errors.Is(err, model.ErrLimit) {
-			return err
+		close(stop)
+		if err := <-wrote; err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		c.await("all samples", func() error {
+			if f.poll(); f.reset {
+				f.look(3000)
+			}
+			return f.hasAll(3000)
+		})
+		few := *f.req
+		few.MaxSeries = 1
+		c.await("more series than allowed", func() error {
+			feed, err := f.n.Feeder().Subscribe(t.Context(), &few)
+			if err == nil {
+				feed.Close()
+				t.Error("more series than allowed: there is a feed")
+			} else if !errors.Is(err, model.ErrLimit) {
+				return err
+			}
+			return nil
+		})
 	})
 }
 
 // TestFeedEnds: a feed ends with its context, and is closed any number of times.
 func TestFeedEnds(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{CommitTimeout: 10 * time.Second})
-	c.await("a first write", func() error { return c.write("n1", 0, 1) })
-	c.join("n4", "n1")
-	f := c.keep(c.nodes["n4"].node)
-	defer f.feed.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	var ended model.Feed
-	c.await("a feed", func() (err error) {
-		ended, err = f.n.Feeder().Subscribe(ctx, f.req)
-		return err
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{CommitTimeout: 10 * time.Second})
+		c.await("a first write", func() error { return c.write("n1", 0, 1) })
+		c.join("n4", "n1")
+		f := c.keep(c.nodes["n4"].node)
+		defer f.feed.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		var ended model.Feed
+		c.await("a feed", func() (err error) {
+			ended, err = f.n.Feeder().Subscribe(ctx, f.req)
+			return err
+		})
+		cancel()
+		for {
+			err := ended.Next(t.Context(), &f.batch)
+			if err == nil { // what came before
+				continue
+			}
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("after its context has ended: %v", err)
+			}
+			break
+		}
+		ended.Close()
+		ended.Close()
 	})
-	cancel()
-	for {
-		err := ended.Next(t.Context(), &f.batch)
-		if err == nil { // what came before
-			continue
-		}
-		if !errors.Is(err, context.Canceled) {
-			t.Errorf("after its context has ended: %v", err)
-		}
-		break
-	}
-	ended.Close()
-	ended.Close()
 }
 
 // TestFeedGoesToWhoLags: a feed that goes on at a node that lags brings nothing twice: it
 // waits there until that node has all that the feed has brought.
 func TestFeedGoesToWhoLags(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{CommitTimeout: 10 * time.Second}, 1)
-	n := c.nodes["n4"].node
-	ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
-	f, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	got, names := map[string]int{}, map[uint32]string{}
-	var b model.FeedBatch
-	poll := func() error {
-		if err := f.Poll(&b); err != nil {
-			return err
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{CommitTimeout: 10 * time.Second}, 1)
+		n := c.nodes["n4"].node
+		ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
+		f, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
+		if err != nil {
+			t.Fatal(err)
 		}
-		for _, s := range b.Series {
-			names[s.ID] = s.Labels.String()
-		}
-		for _, s := range b.Samples {
-			k := fmt.Sprint(names[s.Series], " ", s.T)
-			if got[k]++; got[k] > 1 {
-				t.Fatalf("%s came %d times", k, got[k])
+		defer f.Close()
+		got, names := map[string]int{}, map[uint32]string{}
+		var b model.FeedBatch
+		poll := func() error {
+			if err := f.Poll(&b); err != nil {
+				return err
 			}
+			for _, s := range b.Series {
+				names[s.ID] = s.Labels.String()
+			}
+			for _, s := range b.Samples {
+				k := fmt.Sprint(names[s.Series], " ", s.T)
+				if got[k]++; got[k] > 1 {
+					t.Fatalf("%s came %d times", k, got[k])
+				}
+			}
+			return nil
 		}
-		return nil
-	}
-	first := n.servers()[0]
-	p := &reading{n: n, wanted: Wanted{Level: Leader}}
-	p.fail(first, nil)
-	byNode, _ := p.assign([]int{0, 1, 2, 3})
-	next := slices.Collect(maps.Keys(byNode))
-	if len(next) != 1 || next[0] == first {
-		t.Fatalf("the shards are at %s, then at %v", first, next)
-	}
-	lags := c.nodes[next[0]]
-	hang := make(chan struct{})
-	lags.hang.Store(&hang)
-	release := sync.OnceFunc(func() { lags.hang.Store(nil); close(hang) })
-	t.Cleanup(release)
-	c.mustWrite(first, 10, 20)
-	c.await("samples", func() error {
-		if err := poll(); err != nil || len(got) == 200 {
-			return err
+		first := n.servers()[0]
+		p := &reading{n: n, wanted: Wanted{Level: Leader}}
+		p.fail(first, nil)
+		byNode, _ := p.assign([]int{0, 1, 2, 3})
+		next := slices.Collect(maps.Keys(byNode))
+		if len(next) != 1 || next[0] == first {
+			t.Fatalf("the shards are at %s, then at %v", first, next)
 		}
-		return fmt.Errorf("%d came", len(got))
-	})
-	c.stop(first)
-	for range 30 { // time for a feed that does not wait to go on
-		if slices.Contains(n.servers(), next[0]) {
-			break
+		lags := c.nodes[next[0]]
+		hang := make(chan struct{})
+		lags.hang.Store(&hang)
+		release := sync.OnceFunc(func() { lags.hang.Store(nil); close(hang) })
+		t.Cleanup(release)
+		c.mustWrite(first, 10, 20)
+		c.await("samples", func() error {
+			if err := poll(); err != nil || len(got) == 200 {
+				return err
+			}
+			return fmt.Errorf("%d came", len(got))
+		})
+		c.stop(first)
+		for range 30 { // time for a feed that does not wait to go on
+			if slices.Contains(n.servers(), next[0]) {
+				break
+			}
+			time.Sleep(100 * time.Millisecond)
 		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	release()
-	c.await("the feed elsewhere", func() error {
-		if len(n.servers()) == 0 {
-			return errors.New("it has no part")
-		}
-		return poll()
-	})
-	c.start(first)
-	at := int64(100)
-	c.await("what is written then", func() error {
-		c.mustWrite(first, at, 1) // again and again: the feed may move once more, and lack some
-		at++
-		if err := poll(); err != nil || len(got) > 200 {
-			return err
-		}
-		return fmt.Errorf("%d came", len(got))
+		release()
+		c.await("the feed elsewhere", func() error {
+			if len(n.servers()) == 0 {
+				return errors.New("it has no part")
+			}
+			return poll()
+		})
+		c.start(first)
+		at := int64(100)
+		c.await("what is written then", func() error {
+			c.mustWrite(first, at, 1) // again and again: the feed may move once more, and lack some
+			at++
+			if err := poll(); err != nil || len(got) > 200 {
+				return err
+			}
+			return fmt.Errorf("%d came", len(got))
+		})
 	})
 }
 
 // TestAppliedElsewhere: a subscriber at one node that shows the token of a write at another
 // is served the write.
 func TestAppliedElsewhere(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{CommitTimeout: 10 * time.Second})
-	const base = 1_000_000
-	c.mustWrite("n1", base-10, 1)
-	c.join("n4", "n1")
-	for i, name := range []string{"n2", "n3", "n4"} {
-		at := base + int64(i)
-		b := &model.Batch{T: []int64{at * 1000}, V: []float64{float64(at)}}
-		b.Series = []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "token")), To: 1}}
-		res, err := c.nodes["n1"].db.Append(t.Context(), b)
-		if err != nil || len(res.Applied) == 0 {
-			t.Fatalf("%v, applied %v", err, res.Applied)
-		}
-		if _, _, err := c.nodes[name].node.Sync(t.Context(), Wanted{Level: Stale, Applied: res.Applied, Held: true}); err != nil {
-			t.Fatal(err)
-		}
-		l := c.live(name, time.Unix(at, int64(900*time.Millisecond)))
-		s, err := l.Subscribe(t.Context(), live.Request{Query: "token", Backfill: time.Second})
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.await("the step at "+name, func() error {
-			for _, ev := range s.Poll(nil) {
-				if ev.Kind == live.ErrorKind {
-					return ev.Err
-				}
-				if ev.Kind == live.DataKind && ev.Step.T == at*1000 {
-					if ev.Step.Rev != 0 || len(ev.Step.Values) != 1 || ev.Step.Values[0].V != float64(at) {
-						t.Fatalf("%s: %+v", name, ev.Step)
-					}
-					return nil
-				}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{CommitTimeout: 10 * time.Second})
+		const base = 1_000_000
+		c.mustWrite("n1", base-10, 1)
+		c.join("n4", "n1")
+		for i, name := range []string{"n2", "n3", "n4"} {
+			at := base + int64(i)
+			b := &model.Batch{T: []int64{at * 1000}, V: []float64{float64(at)}}
+			b.Series = []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", "token")), To: 1}}
+			res, err := c.nodes["n1"].db.Append(t.Context(), b)
+			if err != nil || len(res.Applied) == 0 {
+				t.Fatalf("%v, applied %v", err, res.Applied)
 			}
-			return errors.New("not yet")
-		})
-		s.Close()
-		l.close(t)
-	}
+			if _, _, err := c.nodes[name].node.Sync(t.Context(), Wanted{Level: Stale, Applied: res.Applied, Held: true}); err != nil {
+				t.Fatal(err)
+			}
+			l := c.live(name, time.Unix(at, int64(900*time.Millisecond)))
+			s, err := l.Subscribe(t.Context(), live.Request{Query: "token", Backfill: time.Second})
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.await("the step at "+name, func() error {
+				for _, ev := range s.Poll(nil) {
+					if ev.Kind == live.ErrorKind {
+						return ev.Err
+					}
+					if ev.Kind == live.DataKind && ev.Step.T == at*1000 {
+						if ev.Step.Rev != 0 || len(ev.Step.Values) != 1 || ev.Step.Values[0].V != float64(at) {
+							t.Fatalf("%s: %+v", name, ev.Step)
+						}
+						return nil
+					}
+				}
+				return errors.New("not yet")
+			})
+			s.Close()
+			l.close(t)
+		}
+	})
 }

@@ -65,86 +65,88 @@ func TestLiveViaPeer(t *testing.T) {
 // TestFeedsFromTwoNodes: while feeds of one selector come from different nodes, of which one
 // is behind, a Select shows what came before the other's feed began.
 func TestFeedsFromTwoNodes(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{CommitTimeout: 10 * time.Second}, 1)
-	n := c.nodes["n4"].node
-	ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
-	var feeds []*joinedFeed
-	for range 2 {
-		f, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{CommitTimeout: 10 * time.Second}, 1)
+		n := c.nodes["n4"].node
+		ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
+		var feeds []*joinedFeed
+		for range 2 {
+			f, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			feeds = append(feeds, f.(*joinedFeed))
 		}
-		defer f.Close()
-		feeds = append(feeds, f.(*joinedFeed))
-	}
-	server := n.servers()[0]
-	behind := map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}[server]
-	for _, name := range []string{"n1", "n2", "n3"} {
-		if name != behind {
-			c.net.part(c.peers[behind], c.peers[name], true)
+		server := n.servers()[0]
+		behind := map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}[server]
+		for _, name := range []string{"n1", "n2", "n3"} {
+			if name != behind {
+				c.net.part(c.peers[behind], c.peers[name], true)
+			}
 		}
-	}
-	feeds[1].mu.Lock()
-	for _, x := range feeds[1].mu.parts {
-		x.node, x.life = behind, c.nodes[behind].node.life
-	}
-	feeds[1].mu.Unlock()
-	c.mustWrite(server, 100, 1)
-	for range 10 { // the feeds have no order
-		sel, err := model.Select(t.Context(), n.FeedReader(), &model.SelectRequest{MinT: 100_000, MaxT: math.MaxInt64, Matchers: ms})
-		if err != nil {
-			t.Fatal(err)
+		feeds[1].mu.Lock()
+		for _, x := range feeds[1].mu.parts {
+			x.node, x.life = behind, c.nodes[behind].node.life
 		}
-		if len(sel.Series) != 10 {
-			t.Errorf("%d series", len(sel.Series))
+		feeds[1].mu.Unlock()
+		c.mustWrite(server, 100, 1)
+		for range 10 { // the feeds have no order
+			sel, err := model.Select(t.Context(), n.FeedReader(), &model.SelectRequest{MinT: 100_000, MaxT: math.MaxInt64, Matchers: ms})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(sel.Series) != 10 {
+				t.Errorf("%d series", len(sel.Series))
+			}
+			sel.Close()
 		}
-		sel.Close()
-	}
+	})
 }
 
 // TestFeedFromIsolated: a node that hears nothing of a leader tells its feeds so: a subscriber
 // there is told that it may lack something, and one elsewhere gets its feed from who hears.
 func TestFeedFromIsolated(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{CommitTimeout: 5 * time.Second}, 1)
-	ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
-	open := func(name string) *follower {
-		f, err := c.nodes[name].node.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{CommitTimeout: 5 * time.Second}, 1)
+		ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
+		open := func(name string) *follower {
+			f, err := c.nodes[name].node.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return &follower{f: f}
 		}
-		return &follower{f: f}
-	}
-	far := open("n4")
-	defer far.f.Close()
-	c.await("a feed from another node", func() error { return far.poll(false) })
-	isolated := c.nodes["n4"].node.servers()[0]
-	near := open(isolated)
-	defer near.f.Close()
-	c.await("a feed without a lack", func() error { return near.poll(false) })
-	others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(name string) bool { return name == isolated })
-	apart := func(name string, yes bool) {
-		for _, other := range others {
-			c.net.part(c.peers[name], c.peers[other], yes)
+		far := open("n4")
+		defer far.f.Close()
+		c.await("a feed from another node", func() error { return far.poll(false) })
+		isolated := c.nodes["n4"].node.servers()[0]
+		near := open(isolated)
+		defer near.f.Close()
+		c.await("a feed without a lack", func() error { return near.poll(false) })
+		others := slices.DeleteFunc([]string{"n1", "n2", "n3"}, func(name string) bool { return name == isolated })
+		apart := func(name string, yes bool) {
+			for _, other := range others {
+				c.net.part(c.peers[name], c.peers[other], yes)
+			}
 		}
-	}
-	apart(isolated, true)
-	c.await("the isolated node to say so", func() error { return near.poll(true) })
-	at := int64(100)
-	c.await("a feed from a node that hears", func() error {
-		c.mustWrite(others[0], at, 1)
-		at++
-		if err := far.poll(false); err != nil || far.samples > 0 {
-			return err
-		}
-		return errors.New("it brings nothing")
+		apart(isolated, true)
+		c.await("the isolated node to say so", func() error { return near.poll(true) })
+		at := int64(100)
+		c.await("a feed from a node that hears", func() error {
+			c.mustWrite(others[0], at, 1)
+			at++
+			if err := far.poll(false); err != nil || far.samples > 0 {
+				return err
+			}
+			return errors.New("it brings nothing")
+		})
+		apart("n4", true) // it sees the isolated one alone
+		c.await("what sees an isolated node alone to say so", func() error { return far.poll(true) })
+		apart("n4", false)
+		apart(isolated, false)
+		c.await("feeds without a lack", func() error { return errors.Join(near.poll(false), far.poll(false)) })
 	})
-	apart("n4", true) // it sees the isolated one alone
-	c.await("what sees an isolated node alone to say so", func() error { return far.poll(true) })
-	apart("n4", false)
-	apart(isolated, false)
-	c.await("feeds without a lack", func() error { return errors.Join(near.poll(false), far.poll(false)) })
 }
 
 // follower polls a feed.
@@ -171,77 +173,79 @@ func (f *follower) poll(lacks bool) error {
 // TestFeedWhileOneComes: while a replica that has come here can't be brought to what its leader
 // has, the feed goes on with the others.
 func TestFeedWhileOneComes(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{CommitTimeout: 5 * time.Second})
-	c.mustWrite("n1", 0, 1)
-	n := c.nodes["n1"].node
-	came := -1
-	c.await("a shard that another node leads", func() error {
-		for s := range n.replicas.Len() {
-			if leader := n.leaders.localName(uint64(s)); leader != "" && leader != "n1" {
-				came = s
-				return nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{CommitTimeout: 5 * time.Second})
+		c.mustWrite("n1", 0, 1)
+		n := c.nodes["n1"].node
+		came := -1
+		c.await("a shard that another node leads", func() error {
+			for s := range n.replicas.Len() {
+				if leader := n.leaders.localName(uint64(s)); leader != "" && leader != "n1" {
+					came = s
+					return nil
+				}
 			}
+			return errNotLeader
+		})
+		j := &joinedFeed{n: n, ready: make(chan struct{}, 1), failed: make(chan struct{}, 1), release: func() bool { return true }}
+		j.ctx, j.cancel = context.WithCancelCause(t.Context())
+		if err := j.arrange(true); err != nil {
+			t.Fatal(err)
 		}
-		return errNotLeader
+		defer j.Close()
+		j.mu.local.here = slices.DeleteFunc(slices.Clone(j.mu.local.here), func(s int) bool { return s == came })
+		c.net.isolate(c.peers["n1"], true)
+		if err := j.arrange(false); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("a leader that can't be reached: %v", err)
+		}
+		f := &follower{f: j}
+		if err := f.poll(true); err != nil || j.mu.local.feed == nil {
+			t.Errorf("%v; there is a feed of the others: %t", err, j.mu.local.feed != nil)
+		}
+		c.net.isolate(c.peers["n1"], false)
+		c.await("all of them", func() error { return errors.Join(j.arrange(false), f.poll(false)) })
+		if !f.reset {
+			t.Error("it has not begun anew")
+		}
 	})
-	j := &joinedFeed{n: n, ready: make(chan struct{}, 1), failed: make(chan struct{}, 1), release: func() bool { return true }}
-	j.ctx, j.cancel = context.WithCancelCause(t.Context())
-	if err := j.arrange(true); err != nil {
-		t.Fatal(err)
-	}
-	defer j.Close()
-	j.mu.local.here = slices.DeleteFunc(slices.Clone(j.mu.local.here), func(s int) bool { return s == came })
-	c.net.isolate(c.peers["n1"], true)
-	if err := j.arrange(false); !errors.Is(err, model.ErrUnavailable) {
-		t.Errorf("a leader that can't be reached: %v", err)
-	}
-	f := &follower{f: j}
-	if err := f.poll(true); err != nil || j.mu.local.feed == nil {
-		t.Errorf("%v; there is a feed of the others: %t", err, j.mu.local.feed != nil)
-	}
-	c.net.isolate(c.peers["n1"], false)
-	c.await("all of them", func() error { return errors.Join(j.arrange(false), f.poll(false)) })
-	if !f.reset {
-		t.Error("it has not begun anew")
-	}
 }
 
 // TestFeedWithoutOneShard: a feed goes on elsewhere with what can be had, if one shard can't.
 func TestFeedWithoutOneShard(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{CommitTimeout: 5 * time.Second}, 1)
-	n := c.nodes["n4"].node
-	j, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer j.Close()
-	f := &follower{f: j}
-	c.await("a feed", func() error { return f.poll(false) })
-	const gone = 0
-	for _, name := range []string{"n1", "n2", "n3"} {
-		if err := c.nodes[name].node.stopGroup(gone); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{CommitTimeout: 5 * time.Second}, 1)
+		n := c.nodes["n4"].node
+		j, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	c.await("a feed of the other shards", func() error {
-		if err := f.poll(true); err != nil {
-			return err
-		}
-		for _, a := range f.b.Applied {
-			if a.Shard == gone {
-				return fmt.Errorf("it still has %v", f.b.Applied)
+		defer j.Close()
+		f := &follower{f: j}
+		c.await("a feed", func() error { return f.poll(false) })
+		const gone = 0
+		for _, name := range []string{"n1", "n2", "n3"} {
+			if err := c.nodes[name].node.stopGroup(gone); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if len(f.b.Applied) != n.replicas.Len()-1 {
-			return fmt.Errorf("it has %v", f.b.Applied)
+		c.await("a feed of the other shards", func() error {
+			if err := f.poll(true); err != nil {
+				return err
+			}
+			for _, a := range f.b.Applied {
+				if a.Shard == gone {
+					return fmt.Errorf("it still has %v", f.b.Applied)
+				}
+			}
+			if len(f.b.Applied) != n.replicas.Len()-1 {
+				return fmt.Errorf("it has %v", f.b.Applied)
+			}
+			return nil
+		})
+		for _, name := range []string{"n1", "n2", "n3"} {
+			c.stop(name)
+			c.start(name)
 		}
-		return nil
+		c.await("all of them", func() error { return f.poll(false) })
 	})
-	for _, name := range []string{"n1", "n2", "n3"} {
-		c.stop(name)
-		c.start(name)
-	}
-	c.await("all of them", func() error { return f.poll(false) })
 }

@@ -15,96 +15,99 @@ import (
 // TestChangeOfMembersSeen: a change that was meant for members that are others by now is
 // refused.
 func TestChangeOfMembersSeen(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	lead, follower := c.leaderOf(0)
-	leader, n := c.nodes[lead].node, c.nodes[follower].node
-	v, err := leader.membership.of(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v.Index == 0 {
-		t.Fatal("the leader does not say at which entry the members are those")
-	}
-	if err := leader.membership.change(t.Context(), 0, &groupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.membership.change(t.Context(), 0, &groupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
-		t.Error("a change was made that was meant for members of before")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		lead, follower := c.leaderOf(0)
+		leader, n := c.nodes[lead].node, c.nodes[follower].node
+		v, err := leader.membership.of(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v.Index == 0 {
+			t.Fatal("the leader does not say at which entry the members are those")
+		}
+		if err := leader.membership.change(t.Context(), 0, &groupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.membership.change(t.Context(), 0, &groupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
+			t.Error("a change was made that was meant for members of before")
+		}
+	})
 }
 
 // TestMembersTellCommitted: a leader tells of no change of its members that is in its log alone:
 // who is to go would delete what it holds, and be a member still if the next leader overrules that.
 func TestMembersTellCommitted(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	lead, follower := c.leaderOf(0)
-	leader, gone := c.nodes[lead].node, c.nodes[follower].node
-	disk := make(chan struct{})
-	for _, m := range c.nodes {
-		if m.node != leader {
-			m.hang.Store(&disk)
-		}
-	}
-	changed := make(chan error, 1)
-	go func() { changed <- leader.membership.change(t.Context(), 0, &groupChange{Remove: gone.raftID}) }()
-	c.await("the change in the leader's log", func() error {
-		for _, x := range leader.groups.get(0).store.History.Configurations() {
-			if !slices.ContainsFunc(x.Servers(), func(s raft.Server) bool { return s.ID == gone.raftID }) {
-				return nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		lead, follower := c.leaderOf(0)
+		leader, gone := c.nodes[lead].node, c.nodes[follower].node
+		disk := make(chan struct{})
+		for _, m := range c.nodes {
+			if m.node != leader {
+				m.hang.Store(&disk)
 			}
 		}
-		return errors.New("not yet")
-	})
-	v, err := gone.membership.of(t.Context(), 0)
-	if err == nil && v.find(gone.raftID) == nil {
-		t.Error("the leader tells of a change that no other log has")
-	}
-	for _, m := range c.nodes {
-		m.hang.Store(nil)
-	}
-	close(disk)
-	<-changed // it has failed if there is another leader by now, and is asked for again
-	c.await("the change", func() error {
+		changed := make(chan error, 1)
+		go func() { changed <- leader.membership.change(t.Context(), 0, &groupChange{Remove: gone.raftID}) }()
+		c.await("the change in the leader's log", func() error {
+			for _, x := range leader.groups.get(0).store.History.Configurations() {
+				if !slices.ContainsFunc(x.Servers(), func(s raft.Server) bool { return s.ID == gone.raftID }) {
+					return nil
+				}
+			}
+			return errors.New("not yet")
+		})
 		v, err := gone.membership.of(t.Context(), 0)
-		if err == nil && v.find(gone.raftID) != nil {
-			err = errors.Join(errBehind, gone.membership.change(t.Context(), 0, &groupChange{Remove: gone.raftID}))
+		if err == nil && v.find(gone.raftID) == nil {
+			t.Error("the leader tells of a change that no other log has")
 		}
-		return err
+		for _, m := range c.nodes {
+			m.hang.Store(nil)
+		}
+		close(disk)
+		<-changed // it has failed if there is another leader by now, and is asked for again
+		c.await("the change", func() error {
+			v, err := gone.membership.of(t.Context(), 0)
+			if err == nil && v.find(gone.raftID) != nil {
+				err = errors.Join(errBehind, gone.membership.change(t.Context(), 0, &groupChange{Remove: gone.raftID}))
+			}
+			return err
+		})
 	})
 }
 
 // TestRemovedByMistake: a replica that was taken out of its group although it is to lie where it
 // lies gets its vote back.
 func TestRemovedByMistake(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	for _, id := range []uint64{0, uint64(metaStream)} {
-		var n *Node
-		c.await("the removal from "+groupName(id), func() error {
-			lead, follower := c.leaderOf(id)
-			n = c.nodes[follower].node
-			if _, err := n.clusterMap.fresh(t.Context()); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		for _, id := range []uint64{0, uint64(metaStream)} {
+			var n *Node
+			c.await("the removal from "+groupName(id), func() error {
+				lead, follower := c.leaderOf(id)
+				n = c.nodes[follower].node
+				if _, err := n.clusterMap.fresh(t.Context()); err != nil {
+					return err
+				}
+				return c.nodes[lead].node.membership.change(t.Context(), id, &groupChange{Remove: n.raftID})
+			})
+			c.await("the vote in "+groupName(id), func() error {
+				v, err := n.membership.of(t.Context(), id)
+				if err == nil && !v.votes(n.raftID) {
+					g := n.groups.get(id)
+					err = fmt.Errorf("%s is a %v with leader %q, and the group is %+v", n.name, g.raft.State(), g.leader(), v)
+				}
 				return err
-			}
-			return c.nodes[lead].node.membership.change(t.Context(), id, &groupChange{Remove: n.raftID})
-		})
-		c.await("the vote in "+groupName(id), func() error {
-			v, err := n.membership.of(t.Context(), id)
-			if err == nil && !v.votes(n.raftID) {
-				g := n.groups.get(id)
-				err = fmt.Errorf("%s is a %v with leader %q, and the group is %+v", n.name, g.raft.State(), g.leader(), v)
-			}
-			return err
-		})
-	}
-	c.mustWrite("n1", 100, 10)
-	c.checkAll()
-	c.sameHashes()
+			})
+		}
+		c.mustWrite("n1", 100, 10)
+		c.checkAll()
+		c.sameHashes()
+	})
 }
 
 // TestTwoRemovedByMistake removes two nodes from the metadata group. Each must find the leader, although the other
@@ -136,58 +139,60 @@ func TestTwoRemovedByMistake(t *testing.T) {
 // TestRemovalOverruled: a move does not end while its source is a member, also when it has left
 // before.
 func TestRemovalOverruled(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{}, 10)
-	from := c.nodes["n1"].node.raftID
-	var once sync.Once
-	c.setOnPhase(func(n *Node, m *placement.Move) {
-		if m.Phase == placement.PhaseDeleting {
-			once.Do(func() {
-				if err := n.membership.change(n.ctx, 1, &groupChange{Add: from}); err != nil {
-					t.Error(err)
-				}
-			})
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{}, 10)
+		from := c.nodes["n1"].node.raftID
+		var once sync.Once
+		c.setOnPhase(func(n *Node, m *placement.Move) {
+			if m.Phase == placement.PhaseDeleting {
+				once.Do(func() {
+					if err := n.membership.change(n.ctx, 1, &groupChange{Add: from}); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+		})
+		if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
+			t.Fatal(err)
 		}
+		c.planEnds(placement.PlanDone)
+		c.await("members", func() error {
+			v, err := c.nodes["n2"].node.membership.of(t.Context(), 1)
+			if err == nil && v.find(from) != nil {
+				t.Fatalf("the move is done, and its source is a member: %+v", v.Servers)
+			}
+			return err
+		})
+		c.checkAll()
+		c.sameHashes()
 	})
-	if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
-		t.Fatal(err)
-	}
-	c.planEnds(placement.PlanDone)
-	c.await("members", func() error {
-		v, err := c.nodes["n2"].node.membership.of(t.Context(), 1)
-		if err == nil && v.find(from) != nil {
-			t.Fatalf("the move is done, and its source is a member: %+v", v.Servers)
-		}
-		return err
-	})
-	c.checkAll()
-	c.sameHashes()
 }
 
 // TestRemovedStaysOut: a node that was removed while it follows the metadata without a vote does
 // not take itself in again.
 func TestRemovedStaysOut(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{}, 10)
-	n4 := c.nodes["n4"].node
-	c.await("the fourth node", n4.Ready)
-	n := c.nodes["n1"].node
-	if err := n.RemoveNode(t.Context(), "n4", false); err != nil {
-		t.Fatal(err)
-	}
-	c.await("word of the removal", func() error {
-		v, err := n.membership.of(t.Context(), uint64(metaStream))
-		if err == nil && (v.find(n4.raftID) != nil || !n4.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
-			err = errors.New("none")
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{}, 10)
+		n4 := c.nodes["n4"].node
+		c.await("the fourth node", n4.Ready)
+		n := c.nodes["n1"].node
+		if err := n.RemoveNode(t.Context(), "n4", false); err != nil {
+			t.Fatal(err)
 		}
-		return err
+		c.await("word of the removal", func() error {
+			v, err := n.membership.of(t.Context(), uint64(metaStream))
+			if err == nil && (v.find(n4.raftID) != nil || !n4.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
+				err = errors.New("none")
+			}
+			return err
+		})
+		n4.reconcile()
+		v, err := n.membership.of(t.Context(), uint64(metaStream))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if v.find(n4.raftID) != nil {
+			t.Error("a removed node has had itself taken in again")
+		}
 	})
-	n4.reconcile()
-	v, err := n.membership.of(t.Context(), uint64(metaStream))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v.find(n4.raftID) != nil {
-		t.Error("a removed node has had itself taken in again")
-	}
 }

@@ -30,26 +30,27 @@ func TestCutSuperseded(t *testing.T) {
 // TestMetaCutSuperseded: the metadata's cut does not go back when one that was taken before an
 // install is written after it: its log begins behind the newer one.
 func TestMetaCutSuperseded(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	g := c.nodes["n1"].node.groups.meta()
-	var at engine.Mark
-	c.await("a flush", func() (err error) {
-		if err = g.flush(t.Context()); err == nil {
-			var ok bool
-			if at, ok = g.machine.mark(); !ok {
-				err = errors.New("there was nothing to flush yet")
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		g := c.nodes["n1"].node.groups.meta()
+		var at engine.Mark
+		c.await("a flush", func() (err error) {
+			if err = g.flush(t.Context()); err == nil {
+				var ok bool
+				if at, ok = g.machine.mark(); !ok {
+					err = errors.New("there was nothing to flush yet")
+				}
 			}
+			return err
+		})
+		older := at
+		older.Applied--
+		if err := g.machine.freeze().persist(older); !errors.Is(err, engine.ErrSuperseded) {
+			t.Errorf("an older cut: %v", err)
 		}
-		return err
+		if now, ok := g.machine.mark(); !ok || now.Applied != at.Applied {
+			t.Errorf("the cut at entry %d has become one at %d, %t", at.Applied, now.Applied, ok)
+		}
 	})
-	older := at
-	older.Applied--
-	if err := g.machine.freeze().persist(older); !errors.Is(err, engine.ErrSuperseded) {
-		t.Errorf("an older cut: %v", err)
-	}
-	if now, ok := g.machine.mark(); !ok || now.Applied != at.Applied {
-		t.Errorf("the cut at entry %d has become one at %d, %t", at.Applied, now.Applied, ok)
-	}
 }

@@ -25,30 +25,31 @@ func largeAppend() *raft.AppendEntriesRequest {
 // TestLargeAppends: a follower answers a request for more than goes over at once. Raft goes by
 // what of the request was sent.
 func TestLargeAppends(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	x, to := c.nodes["n1"].node.groups.get(0).trans, c.nodes["n2"].node
-	req, resp := largeAppend(), &raft.AppendEntriesResponse{}
-	if err := x.AppendEntries(to.raftID, "n2", req, resp); err != nil || resp.Term == 0 { // that term is over
-		t.Errorf("%+v, %v", resp, err)
-	}
-	if n := len(req.Entries); n == 0 || n > 2 {
-		t.Errorf("%d entries of 5 MiB went together", n)
-	}
-	p, err := x.AppendEntriesPipeline(to.raftID, "n2")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
-	req = largeAppend()
-	if _, err := p.AppendEntries(req, &raft.AppendEntriesResponse{}); err != nil {
-		t.Fatal(err)
-	}
-	f := <-p.Consumer()
-	if err := f.Error(); err != nil || f.Response().Term == 0 || f.Response().Success || len(f.Request().Entries) != len(largeAppend().Entries) {
-		t.Errorf("%+v, %v", f.Response(), err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		x, to := c.nodes["n1"].node.groups.get(0).trans, c.nodes["n2"].node
+		req, resp := largeAppend(), &raft.AppendEntriesResponse{}
+		if err := x.AppendEntries(to.raftID, "n2", req, resp); err != nil || resp.Term == 0 { // that term is over
+			t.Errorf("%+v, %v", resp, err)
+		}
+		if n := len(req.Entries); n == 0 || n > 2 {
+			t.Errorf("%d entries of 5 MiB went together", n)
+		}
+		p, err := x.AppendEntriesPipeline(to.raftID, "n2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		req = largeAppend()
+		if _, err := p.AppendEntries(req, &raft.AppendEntriesResponse{}); err != nil {
+			t.Fatal(err)
+		}
+		f := <-p.Consumer()
+		if err := f.Error(); err != nil || f.Response().Term == 0 || f.Response().Success || len(f.Request().Entries) != len(largeAppend().Entries) {
+			t.Errorf("%+v, %v", f.Response(), err)
+		}
+	})
 }
 
 // TestPieces: the pieces of a request are together what it is, and each follows on the one before.
@@ -124,17 +125,18 @@ func TestOwnFirst(t *testing.T) {
 // TestPipelineEnds: after an append that failed a pipeline takes no more, even if nobody
 // reads its answers.
 func TestPipelineEnds(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	p, err := c.nodes["n1"].node.groups.get(0).trans.AppendEntriesPipeline("nobody", "nowhere:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
-	for range 4 * pipelineCap {
-		if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}); errors.Is(err, raft.ErrPipelineShutdown) {
-			return
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		p, err := c.nodes["n1"].node.groups.get(0).trans.AppendEntriesPipeline("nobody", "nowhere:1")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	t.Fatal("the pipeline goes on")
+		defer p.Close()
+		for range 4 * pipelineCap {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{}); errors.Is(err, raft.ErrPipelineShutdown) {
+				return
+			}
+		}
+		t.Fatal("the pipeline goes on")
+	})
 }

@@ -17,19 +17,20 @@ import (
 // TestEndedGroupAnswers: a request that came before its group ended here is answered,
 // though Raft does not.
 func TestEndedGroupAnswers(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	n := c.nodes["n1"].node
-	ctx, cancel := context.WithCancel(t.Context())
-	x := &transport{node: n, ctx: ctx, rpcs: make(chan raft.RPC, 1), rejectDiverged: func(any) error { return nil }, covers: func(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse { return nil }}
-	answers := make(chan error, 1)
-	x.receive(&rpc.Message{Kind: rpc.KindInstall, Data: putInstall(forMember(n.raftID), &raft.InstallSnapshotRequest{}, nil)},
-		func(_ []byte, err error) { answers <- err })
-	<-x.rpcs // Raft has it, and is shut down
-	cancel()
-	if err := <-answers; !errors.Is(err, errNoReplica) {
-		t.Error(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		n := c.nodes["n1"].node
+		ctx, cancel := context.WithCancel(t.Context())
+		x := &transport{node: n, ctx: ctx, rpcs: make(chan raft.RPC, 1), rejectDiverged: func(any) error { return nil }, covers: func(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse { return nil }}
+		answers := make(chan error, 1)
+		x.receive(&rpc.Message{Kind: rpc.KindInstall, Data: putInstall(forMember(n.raftID), &raft.InstallSnapshotRequest{}, nil)},
+			func(_ []byte, err error) { answers <- err })
+		<-x.rpcs // Raft has it, and is shut down
+		cancel()
+		if err := <-answers; !errors.Is(err, errNoReplica) {
+			t.Error(err)
+		}
+	})
 }
 
 // TestMixedAppends: a follower takes no request that its leader has put together while its log

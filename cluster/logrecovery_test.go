@@ -75,119 +75,122 @@ func (c *trio) damage(name string, flip bool, back int64) {
 // that node loses its last batch and the leader is away: the node does not vote for the
 // third one, which lacks it, until it has heard the leader's log.
 func TestLostTail(t *testing.T) {
-	t.Parallel()
-	for _, flip := range []bool{true, false} {
-		c := newTrio(t, Options{CommitTimeout: 2 * time.Second})
-		c.mustWrite("n1", 0, 10)
-		c.checkAll()
-		c.stop("n3") // n3 lacks what follows
-		c.mustWrite("n1", 100, 10)
-		c.stop("n1")
-		c.stop("n2")
-		c.damage("n2", flip, 10)
+	inVirtualTime(t, func(t *testing.T) {
+		for _, flip := range []bool{true, false} {
+			c := newTrio(t, Options{CommitTimeout: 2 * time.Second})
+			c.mustWrite("n1", 0, 10)
+			c.checkAll()
+			c.stop("n3") // n3 lacks what follows
+			c.mustWrite("n1", 100, 10)
+			c.stop("n1")
+			c.stop("n2")
+			c.damage("n2", flip, 10)
 
-		opened := make(chan *member, 1)
-		go func() {
-			m, err := c.open("n2")
-			if err != nil {
-				t.Errorf("n2: %v", err)
+			opened := make(chan *member, 1)
+			go func() {
+				m, err := c.open("n2")
+				if err != nil {
+					t.Errorf("n2: %v", err)
+				}
+				opened <- m
+			}()
+			c.start("n3")
+			if err := c.write("n3", 200, 1); err == nil {
+				t.Fatal("n2 and n3 made a majority without the log that n2 lost")
 			}
-			opened <- m
-		}()
-		c.start("n3")
-		if err := c.write("n3", 200, 1); err == nil {
-			t.Fatal("n2 and n3 made a majority without the log that n2 lost")
-		}
-		select {
-		case <-opened:
-			t.Fatal("n2 took part before it had heard all others")
-		default:
-		}
-		c.start("n1")
-		c.nodes["n2"] = <-opened
-		c.mustWrite("n3", 300, 10)
-		c.checkAll()
-		for deadline := time.Now().Add(20 * time.Second); len(c.nodes["n2"].node.identity.get().Floors) > 0; time.Sleep(20 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("floors stay: %v", c.nodes["n2"].node.identity.get().Floors)
+			select {
+			case <-opened:
+				t.Fatal("n2 took part before it had heard all others")
+			default:
+			}
+			c.start("n1")
+			c.nodes["n2"] = <-opened
+			c.mustWrite("n3", 300, 10)
+			c.checkAll()
+			for deadline := time.Now().Add(20 * time.Second); len(c.nodes["n2"].node.identity.get().Floors) > 0; time.Sleep(20 * time.Millisecond) {
+				if time.Now().After(deadline) {
+					t.Fatalf("floors stay: %v", c.nodes["n2"].node.identity.get().Floors)
+				}
+			}
+			c.stop("n1") // n2 must count again
+			c.mustWrite("n2", 400, 10)
+			c.checkAll()
+			for _, name := range []string{"n2", "n3"} {
+				c.stop(name)
 			}
 		}
-		c.stop("n1") // n2 must count again
-		c.mustWrite("n2", 400, 10)
-		c.checkAll()
-		for _, name := range []string{"n2", "n3"} {
-			c.stop(name)
-		}
-	}
+	})
 }
 
 // TestLogRecoveryOnAllNodes: three nodes whose last batches are all corrupt recover automatically.
 func TestLogRecoveryOnAllNodes(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 20)
-	c.checkAll() // so that the last batches, which are lost, hold nothing but what was sent after
-	c.acked = map[string]map[int64]uint64{}
-	for name := range c.peers {
-		c.stop(name)
-		c.damage(name, true, 5)
-	}
-	c.startAll()
-	c.mustWrite("n1", 100, 10)
-	c.checkAll()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 20)
+		c.checkAll() // so that the last batches, which are lost, hold nothing but what was sent after
+		c.acked = map[string]map[int64]uint64{}
+		for name := range c.peers {
+			c.stop(name)
+			c.damage(name, true, 5)
+		}
+		c.startAll()
+		c.mustWrite("n1", 100, 10)
+		c.checkAll()
+	})
 }
 
 // TestPowerCutOnAll: three nodes lose power at once under writes, and come back with all
 // that was acknowledged.
 func TestPowerCutOnAll(t *testing.T) {
-	t.Parallel()
-	rng := rand.New(rand.NewPCG(12, 34))
-	disks := &memDisks{}
-	c := newTrioOn(t, Options{}, disks.of)
-	for round := range int64(4) {
-		var wg sync.WaitGroup
-		stop := make(chan struct{})
-		for w, name := range []string{"n1", "n2", "n3"} {
-			wg.Go(func() {
-				for i := int64(0); ; i++ {
-					select {
-					case <-stop:
-						return
-					default:
+	inVirtualTime(t, func(t *testing.T) {
+		rng := rand.New(rand.NewPCG(12, 34))
+		disks := &memDisks{}
+		c := newTrioOn(t, Options{}, disks.of)
+		for round := range int64(4) {
+			var wg sync.WaitGroup
+			stop := make(chan struct{})
+			for w, name := range []string{"n1", "n2", "n3"} {
+				wg.Go(func() {
+					for i := int64(0); ; i++ {
+						select {
+						case <-stop:
+							return
+						default:
+						}
+						if c.write(name, round*100000+int64(w)*10000+i, 1) != nil {
+							return
+						}
 					}
-					if c.write(name, round*100000+int64(w)*10000+i, 1) != nil {
-						return
-					}
-				}
-			})
-		}
-		time.Sleep(150 * time.Millisecond) // of writes
-		// What is acknowledged after this instant may be gone.
-		c.mu.Lock()
-		acked := map[string]map[int64]uint64{}
-		for key, samples := range c.acked {
-			acked[key] = map[int64]uint64{}
-			for at, v := range samples {
-				acked[key][at] = v
+				})
 			}
+			time.Sleep(150 * time.Millisecond) // of writes
+			// What is acknowledged after this instant may be gone.
+			c.mu.Lock()
+			acked := map[string]map[int64]uint64{}
+			for key, samples := range c.acked {
+				acked[key] = map[int64]uint64{}
+				for at, v := range samples {
+					acked[key][at] = v
+				}
+			}
+			cuts := map[string]*vfs.MemFS{}
+			for name := range c.peers {
+				cuts[name] = disks.of(name).(*vfs.MemFS).CrashClone(rng, 50)
+			}
+			c.mu.Unlock()
+			close(stop)
+			wg.Wait()
+			for name := range c.peers {
+				c.stop(name)
+			}
+			disks.mu.Lock()
+			disks.mu.by = cuts
+			disks.mu.Unlock()
+			c.acked = acked
+			c.startAll()
+			c.checkAll()
 		}
-		cuts := map[string]*vfs.MemFS{}
-		for name := range c.peers {
-			cuts[name] = disks.of(name).(*vfs.MemFS).CrashClone(rng, 50)
-		}
-		c.mu.Unlock()
-		close(stop)
-		wg.Wait()
-		for name := range c.peers {
-			c.stop(name)
-		}
-		disks.mu.Lock()
-		disks.mu.by = cuts
-		disks.mu.Unlock()
-		c.acked = acked
-		c.startAll()
-		c.checkAll()
-	}
+	})
 }
 
 // TestWhoMustAnswer: a recovering node must reach all members of the newest configuration that is
@@ -277,48 +280,49 @@ func FuzzTails(f *testing.F) {
 // what it has sent out: the one that asks may have acknowledged that and lost it, and its word
 // counts when the leader's log has come to it.
 func TestTailsAwaitLate(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 10)
-	leader, follower := c.leaderOf(0)
-	l, f := c.nodes[leader], c.nodes[follower].node
-	release := make(chan struct{})
-	l.hang.Store(&release)
-	durable := l.node.replicas.Log().Last(0)
-	g := l.node.groups.get(0)
-	entry := until(g, g.raft.Apply(g.join(nil, nil), time.Second))
-	ended := func() uint64 {
-		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		defer cancel()
-		b, err := f.peers.link(leader).Call(ctx, rpc.KindTails, 0, nil)
-		if err != nil {
-			return 0
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 10)
+		leader, follower := c.leaderOf(0)
+		l, f := c.nodes[leader], c.nodes[follower].node
+		release := make(chan struct{})
+		l.hang.Store(&release)
+		durable := l.node.replicas.Log().Last(0)
+		g := l.node.groups.get(0)
+		entry := until(g, g.raft.Apply(g.join(nil, nil), time.Second))
+		ended := func() uint64 {
+			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+			defer cancel()
+			b, err := f.peers.link(leader).Call(ctx, rpc.KindTails, 0, nil)
+			if err != nil {
+				return 0
+			}
+			said, err := parseTails(b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return said.groups[0].end.Index
 		}
-		said, err := parseTails(b)
-		if err != nil {
-			t.Fatal(err)
+		c.await("the follower to have the entry", func() error {
+			if f.replicas.Log().Last(0) <= durable {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		if end := ended(); end != 0 && end <= durable {
+			t.Errorf("the leader says that its log ends at %d, while a follower has what it sent behind that", end)
 		}
-		return said.groups[0].end.Index
-	}
-	c.await("the follower to have the entry", func() error {
-		if f.replicas.Log().Last(0) <= durable {
-			return errors.New("not yet")
+		l.hang.Store(nil)
+		close(release)
+		if err := entry.Error(); err != nil {
+			t.Log(err) // it was away for too long, on a slow machine
 		}
-		return nil
+		c.await("the leader's answer", func() error {
+			if end := ended(); end <= durable {
+				return fmt.Errorf("ends at %d", end)
+			}
+			return nil
+		})
+		c.checkAll()
 	})
-	if end := ended(); end != 0 && end <= durable {
-		t.Errorf("the leader says that its log ends at %d, while a follower has what it sent behind that", end)
-	}
-	l.hang.Store(nil)
-	close(release)
-	if err := entry.Error(); err != nil {
-		t.Log(err) // it was away for too long, on a slow machine
-	}
-	c.await("the leader's answer", func() error {
-		if end := ended(); end <= durable {
-			return fmt.Errorf("ends at %d", end)
-		}
-		return nil
-	})
-	c.checkAll()
 }

@@ -22,19 +22,21 @@ func TestGrow(t *testing.T) {
 	t.Parallel()
 	for _, flush := range []bool{true, false} {
 		t.Run(fmt.Sprint(flush), func(t *testing.T) {
-			c := emptyTrio(t, Options{}, nil)
-			c.single(flush)
-			c.startAll()
-			c.joined("n2")
-			c.joined("n3")
-			c.mustWrite("n2", 5000, 10)
-			c.checkAll()
-			c.equalHashes()
-			c.stop("n1") // the others are a majority, and have everything
-			c.mustWrite("n3", 6000, 10)
-			c.checkAll()
-			c.start("n1")
-			c.checkAll()
+			inVirtualTime(t, func(t *testing.T) {
+				c := emptyTrio(t, Options{}, nil)
+				c.single(flush)
+				c.startAll()
+				c.joined("n2")
+				c.joined("n3")
+				c.mustWrite("n2", 5000, 10)
+				c.checkAll()
+				c.equalHashes()
+				c.stop("n1") // the others are a majority, and have everything
+				c.mustWrite("n3", 6000, 10)
+				c.checkAll()
+				c.start("n1")
+				c.checkAll()
+			})
 		})
 	}
 }
@@ -42,158 +44,163 @@ func TestGrow(t *testing.T) {
 // TestGrowWithoutTheFirst: while the node is away whose folder the cluster began with, one that
 // has not come yet is let in by those that have.
 func TestGrowWithoutTheFirst(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	c.single(true)
-	c.start("n1")
-	c.start("n2")
-	c.join("n4", "n1")
-	for _, name := range []string{"n2", "n4"} {
-		c.await("three that vote for the metadata", func() error {
-			if !c.nodes[name].node.voting(uint64(metaStream)) {
-				return errors.New("not " + name)
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.single(true)
+		c.start("n1")
+		c.start("n2")
+		c.join("n4", "n1")
+		for _, name := range []string{"n2", "n4"} {
+			c.await("three that vote for the metadata", func() error {
+				if !c.nodes[name].node.voting(uint64(metaStream)) {
+					return errors.New("not " + name)
+				}
+				return nil
+			})
+		}
+		c.joined("n2")
+		c.stop("n1")
+		c.start("n3")
+		c.await("n3 in the map", func() error {
+			if x := c.nodes["n4"].node.clusterMap.current().Nodes["n3"]; x.State != placement.StateMember {
+				return fmt.Errorf("it is %+v", x)
 			}
 			return nil
 		})
-	}
-	c.joined("n2")
-	c.stop("n1")
-	c.start("n3")
-	c.await("n3 in the map", func() error {
-		if x := c.nodes["n4"].node.clusterMap.current().Nodes["n3"]; x.State != placement.StateMember {
-			return fmt.Errorf("it is %+v", x)
-		}
-		return nil
+		c.start("n1") // without it the shards have no majority
+		c.await("n3 with all its replicas", c.nodes["n3"].node.Ready)
+		c.mustWrite("n3", 5000, 10)
+		c.checkAll()
 	})
-	c.start("n1") // without it the shards have no majority
-	c.await("n3 with all its replicas", c.nodes["n3"].node.Ready)
-	c.mustWrite("n3", 5000, 10)
-	c.checkAll()
 }
 
 // TestGrowBeside: of two folders with the data of single nodes, as after a restore on each
 // host, one begins a cluster. The other does not begin one beside it, nor when it is told to
 // enter: it is empty that a node comes into a cluster.
 func TestGrowBeside(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	c.single(true)
-	if err := os.CopyFS(filepath.Join(c.dir, "n2"), os.DirFS(filepath.Join(c.dir, "n1"))); err != nil {
-		t.Fatal(err)
-	}
-	c.start("n1")
-	refused := func(want string) {
-		t.Helper()
-		m, err := c.open("n2")
-		if err == nil {
-			err = errors.Join(errors.New("it started"), m.db.Close())
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.single(true)
+		if err := os.CopyFS(filepath.Join(c.dir, "n2"), os.DirFS(filepath.Join(c.dir, "n1"))); err != nil {
+			t.Fatal(err)
 		}
-		if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), want) {
-			t.Fatalf("got %v, want %q", err, want)
+		c.start("n1")
+		refused := func(want string) {
+			t.Helper()
+			m, err := c.open("n2")
+			if err == nil {
+				err = errors.Join(errors.New("it started"), m.db.Close())
+			}
+			if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), want) {
+				t.Fatalf("got %v, want %q", err, want)
+			}
 		}
-	}
-	refused("node n1 already belongs to cluster " + c.nodes["n1"].node.identity.get().Cluster)
-	c.joining["n2"] = c.peers["n1"]
-	refused("empty the directory first")
-	delete(c.joining, "n2")
-	if err := os.RemoveAll(filepath.Join(c.dir, "n2")); err != nil {
-		t.Fatal(err)
-	}
-	c.start("n2")
-	c.start("n3")
-	c.joined("n2")
-	c.joined("n3")
-	c.mustWrite("n2", 5000, 10)
-	c.checkAll()
+		refused("node n1 already belongs to cluster " + c.nodes["n1"].node.identity.get().Cluster)
+		c.joining["n2"] = c.peers["n1"]
+		refused("empty the directory first")
+		delete(c.joining, "n2")
+		if err := os.RemoveAll(filepath.Join(c.dir, "n2")); err != nil {
+			t.Fatal(err)
+		}
+		c.start("n2")
+		c.start("n3")
+		c.joined("n2")
+		c.joined("n3")
+		c.mustWrite("n2", 5000, 10)
+		c.checkAll()
+	})
 }
 
 // TestGrowUnseen: a host that is set up anew runs alone at first, and then as a node while it is cut off
 // from its cluster. It stops once it reaches that, does not start again, and enters with an empty folder.
 func TestGrowUnseen(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.stop("n1")
-	c.loseFolder("n1")
-	c.single(false)
-	stopped := make(chan error, 1)
-	c.engine = func(_ string, o *engine.Options) { o.OnFailure = func(err error) { stopped <- err } }
-	c.net.isolate(c.peers["n1"], true)
-	c.start("n1")
-	c.mustWrite("n1", 1000, 1)
-	c.net.isolate(c.peers["n1"], false)
-	theirs := "belongs to cluster " + c.nodes["n2"].node.identity.get().Cluster
-	select {
-	case err := <-stopped:
-		if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), theirs) {
-			t.Fatalf("it stopped with %v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.stop("n1")
+		c.loseFolder("n1")
+		c.single(false)
+		stopped := make(chan error, 1)
+		c.engine = func(_ string, o *engine.Options) { o.OnFailure = func(err error) { stopped <- err } }
+		c.net.isolate(c.peers["n1"], true)
+		c.start("n1")
+		c.mustWrite("n1", 1000, 1)
+		c.net.isolate(c.peers["n1"], false)
+		theirs := "belongs to cluster " + c.nodes["n2"].node.identity.get().Cluster
+		select {
+		case err := <-stopped:
+			if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), theirs) {
+				t.Fatalf("it stopped with %v", err)
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("it goes on beside the cluster")
 		}
-	case <-time.After(time.Minute):
-		t.Fatal("it goes on beside the cluster")
-	}
-	if err := c.write("n1", 2000, 1); !errors.Is(err, model.ErrFailed) {
-		t.Errorf("a write after that: %v", err)
-	}
-	c.stop("n1")
-	c.engine = nil
-	if _, err := c.open("n1"); !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), theirs) {
-		t.Fatalf("a second start: %v", err)
-	}
+		if err := c.write("n1", 2000, 1); !errors.Is(err, model.ErrFailed) {
+			t.Errorf("a write after that: %v", err)
+		}
+		c.stop("n1")
+		c.engine = nil
+		if _, err := c.open("n1"); !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), theirs) {
+			t.Fatalf("a second start: %v", err)
+		}
 
-	c.alone = true // what it has taken is still there
-	c.start("n1")
-	c.check("n1")
-	c.stop("n1")
+		c.alone = true // what it has taken is still there
+		c.start("n1")
+		c.check("n1")
+		c.stop("n1")
 
-	c.alone, c.acked = false, map[string]map[int64]uint64{}
-	c.loseFolder("n1")
-	c.start("n1")
-	c.joined("n1")
-	c.mustWrite("n1", 3000, 10)
-	c.checkAll()
+		c.alone, c.acked = false, map[string]map[int64]uint64{}
+		c.loseFolder("n1")
+		c.start("n1")
+		c.joined("n1")
+		c.mustWrite("n1", 3000, 10)
+		c.checkAll()
+	})
 }
 
 // TestGrownStays: once a second node has entered, a third that is of another cluster keeps none from starting.
 func TestGrownStays(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	c.single(true)
-	c.start("n1")
-	c.start("n2")
-	c.await("that the first knows of the second", func() error {
-		if c.nodes["n1"].node.identity.get().Alone {
-			return errors.New("it is alone")
-		}
-		return nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.single(true)
+		c.start("n1")
+		c.start("n2")
+		c.await("that the first knows of the second", func() error {
+			if c.nodes["n1"].node.identity.get().Alone {
+				return errors.New("it is alone")
+			}
+			return nil
+		})
+		c.alone = true
+		c.start("n3")
+		c.alone = false
+		c.stop("n1")
+		c.start("n1")
+		c.mustWrite("n1", 5000, 10)
+		c.check("n1")
 	})
-	c.alone = true
-	c.start("n3")
-	c.alone = false
-	c.stop("n1")
-	c.start("n1")
-	c.mustWrite("n1", 5000, 10)
-	c.check("n1")
 }
 
 // TestGrowCrash: the growing breaks off at each of its steps; the folder still serves as
 // a single node's, and the next attempt succeeds.
 func TestGrowCrash(t *testing.T) {
-	t.Parallel()
-	for fail := uint64(1); ; fail += 7 {
-		c := emptyTrio(t, Options{}, nil)
-		c.single(true)
-		grown := c.growUntil(fail)
-		c.acked = map[string]map[int64]uint64{}
-		if !grown {
-			c.single(false) // as a single node
+	inVirtualTime(t, func(t *testing.T) {
+		for fail := uint64(1); ; fail += 7 {
+			c := emptyTrio(t, Options{}, nil)
+			c.single(true)
+			grown := c.growUntil(fail)
+			c.acked = map[string]map[int64]uint64{}
+			if !grown {
+				c.single(false) // as a single node
+			}
+			c.start("n1")
+			c.mustWrite("n1", 9000, 1)
+			c.check("n1")
+			c.stop("n1")
+			if grown {
+				return
+			}
 		}
-		c.start("n1")
-		c.mustWrite("n1", 9000, 1)
-		c.check("n1")
-		c.stop("n1")
-		if grown {
-			return
-		}
-	}
+	})
 }
 
 // growUntil starts n1 on a disk that fails at some operation after the log is open, and

@@ -16,46 +16,47 @@ import (
 // machine's power. Then the folder is as before, or the node doesn't start; the next recovery
 // brings all back that was there.
 func TestRecoverKilled(t *testing.T) {
-	t.Parallel()
-	disks := &memDisks{}
-	c := newTrioOn(t, Options{}, disks.of)
-	c.mustWrite("n1", 0, 50)
-	c.checkAll()
-	c.flush("n1")
-	c.markShards()
-	c.mustWrite("n2", 50, 20)
-	c.checkAll() // n1 has it all
-	for name := range c.peers {
-		c.stop(name)
-	}
-	before := disks.of("n1").(*vfs.MemFS)
-	rng := rand.New(rand.NewPCG(1, 2))
-	begun := 0
-	for at := 1; ; at += 7 { // some 30 of 220 operations, each way to crash among them
-		disk := before.CrashClone(rng, 100)
-		if c.killRecover(disk, at) {
-			if begun == 0 {
-				t.Fatal("it was never killed in its middle")
+	inVirtualTime(t, func(t *testing.T) {
+		disks := &memDisks{}
+		c := newTrioOn(t, Options{}, disks.of)
+		c.mustWrite("n1", 0, 50)
+		c.checkAll()
+		c.flush("n1")
+		c.markShards()
+		c.mustWrite("n2", 50, 20)
+		c.checkAll() // n1 has it all
+		for name := range c.peers {
+			c.stop(name)
+		}
+		before := disks.of("n1").(*vfs.MemFS)
+		rng := rand.New(rand.NewPCG(1, 2))
+		begun := 0
+		for at := 1; ; at += 7 { // some 30 of 220 operations, each way to crash among them
+			disk := before.CrashClone(rng, 100)
+			if c.killRecover(disk, at) {
+				if begun == 0 {
+					t.Fatal("it was never killed in its middle")
+				}
+				return
 			}
-			return
+			disk = disk.CrashClone(rng, []int{0, 50, 100}[at%3])
+			me, err := loadIdentity(&Options{FS: disk, Dir: filepath.Join(c.dir, "n1"), Name: "n1"})
+			if errors.Is(err, ErrIdentity) {
+				begun++
+			} else if err != nil || !me.get().Started {
+				t.Fatalf("killed at operation %d: %v", at, err)
+			}
+			if _, err := c.recover("n1", disk, true); err != nil {
+				t.Fatalf("again, after it was killed at operation %d: %v", at, err)
+			}
+			disks.mu.Lock()
+			disks.mu.by["n1"] = disk
+			disks.mu.Unlock()
+			c.start("n1")
+			c.check("n1")
+			c.stop("n1")
 		}
-		disk = disk.CrashClone(rng, []int{0, 50, 100}[at%3])
-		me, err := loadIdentity(&Options{FS: disk, Dir: filepath.Join(c.dir, "n1"), Name: "n1"})
-		if errors.Is(err, ErrIdentity) {
-			begun++
-		} else if err != nil || !me.get().Started {
-			t.Fatalf("killed at operation %d: %v", at, err)
-		}
-		if _, err := c.recover("n1", disk, true); err != nil {
-			t.Fatalf("again, after it was killed at operation %d: %v", at, err)
-		}
-		disks.mu.Lock()
-		disks.mu.by["n1"] = disk
-		disks.mu.Unlock()
-		c.start("n1")
-		c.check("n1")
-		c.stop("n1")
-	}
+	})
 }
 
 // killRecover runs a recovery of n1 on a disk that does nothing more from an operation on,

@@ -29,60 +29,61 @@ func (c *trio) recover(name string, fsys vfs.FS, yes bool) (*Survivor, error) {
 // all that it had, which new nodes enter, and an old one can't. Broken off in its middle,
 // it is done again.
 func TestRecover(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 50)
-	c.checkAll()
-	c.flush("n2")
-	c.markShards()
-	c.mustWrite("n2", 50, 20)
-	c.checkAll() // n1 has it all
-	for name := range c.peers {
-		c.stop(name)
-	}
-	old := filepath.Join(c.dir, "old")
-	if err := os.Rename(filepath.Join(c.dir, "n2"), old); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(c.dir, "n3")); err != nil {
-		t.Fatal(err)
-	}
-	found, err := c.recover("n1", vfs.OS{}, false)
-	if !errors.Is(err, ErrDeclined) || len(found.Groups) != 5 || found.Node != "n1" {
-		t.Fatal(found, err)
-	}
-	for _, g := range found.Groups {
-		if !g.Whole || g.Last == 0 || len(g.Members) != 3 {
-			t.Fatalf("%+v", g)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 50)
+		c.checkAll()
+		c.flush("n2")
+		c.markShards()
+		c.mustWrite("n2", 50, 20)
+		c.checkAll() // n1 has it all
+		for name := range c.peers {
+			c.stop(name)
 		}
-	}
-	c.breakRecover()
-	if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
-		t.Fatal(err)
-	}
-	c.start("n1") // alone
-	c.check("n1")
-	c.mustWrite("n1", 100, 10)
-	c.start("n2") // on an empty folder
-	c.start("n3")
-	c.joined("n2")
-	c.joined("n3")
-	c.mustWrite("n2", 200, 10)
-	c.checkAll()
-	c.equalHashes()
-	c.stop("n1")
-	c.mustWrite("n3", 300, 10)
-	c.stop("n3")
-	if err := os.RemoveAll(filepath.Join(c.dir, "n3")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(old, filepath.Join(c.dir, "n3")); err != nil {
-		t.Fatal(err)
-	}
-	if m, err := c.open("n3"); err == nil { // it is n2's folder
-		c.nodes["n3"] = m
-		t.Fatal("a folder of the old cluster came into the new one")
-	}
+		old := filepath.Join(c.dir, "old")
+		if err := os.Rename(filepath.Join(c.dir, "n2"), old); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.RemoveAll(filepath.Join(c.dir, "n3")); err != nil {
+			t.Fatal(err)
+		}
+		found, err := c.recover("n1", vfs.OS{}, false)
+		if !errors.Is(err, ErrDeclined) || len(found.Groups) != 5 || found.Node != "n1" {
+			t.Fatal(found, err)
+		}
+		for _, g := range found.Groups {
+			if !g.Whole || g.Last == 0 || len(g.Members) != 3 {
+				t.Fatalf("%+v", g)
+			}
+		}
+		c.breakRecover()
+		if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
+			t.Fatal(err)
+		}
+		c.start("n1") // alone
+		c.check("n1")
+		c.mustWrite("n1", 100, 10)
+		c.start("n2") // on an empty folder
+		c.start("n3")
+		c.joined("n2")
+		c.joined("n3")
+		c.mustWrite("n2", 200, 10)
+		c.checkAll()
+		c.equalHashes()
+		c.stop("n1")
+		c.mustWrite("n3", 300, 10)
+		c.stop("n3")
+		if err := os.RemoveAll(filepath.Join(c.dir, "n3")); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Rename(old, filepath.Join(c.dir, "n3")); err != nil {
+			t.Fatal(err)
+		}
+		if m, err := c.open("n3"); err == nil { // it is n2's folder
+			c.nodes["n3"] = m
+			t.Fatal("a folder of the old cluster came into the new one")
+		}
+	})
 }
 
 // markShards puts a mark into the log of each shard, as a move does.
@@ -140,38 +141,40 @@ func TestRecoverDamagedFiles(t *testing.T) {
 	t.Parallel()
 	for file, cost := range map[string]bool{"FORMAT": false, "shards/*/MANIFEST": false, "shards/*/*.tbl": false, "shards/*/*.blk": true} {
 		t.Run(path.Base(file), func(t *testing.T) {
-			c := emptyTrio(t, Options{}, nil)
-			c.alone = true
-			c.start("n1")
-			c.mustWrite("n1", 0, 50)
-			c.flush("n1")
-			c.stop("n1")
-			dir := filepath.Join(c.dir, "n1")
-			files, err := filepath.Glob(filepath.Join(dir, file))
-			if err != nil || len(files) == 0 {
-				t.Fatal(files, err)
-			}
-			for _, f := range files {
-				flipByte(t, f, func(size int64) int64 { return size / 2 })
-			}
-			before := contents(t, dir)
-			found, err := c.recover("n1", vfs.OS{}, false)
-			if !errors.Is(err, ErrDeclined) || len(found.Damage) < len(files) {
-				t.Fatal(found, err)
-			}
-			if !maps.Equal(contents(t, dir), before) {
-				t.Fatal("the folder was changed although that was declined")
-			}
-			if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
-				t.Fatal(err)
-			}
-			if cost {
-				c.acked = map[string]map[int64]uint64{}
-			}
-			c.start("n1")
-			c.check("n1")
-			c.mustWrite("n1", 100, 10)
-			c.check("n1")
+			inVirtualTime(t, func(t *testing.T) {
+				c := emptyTrio(t, Options{}, nil)
+				c.alone = true
+				c.start("n1")
+				c.mustWrite("n1", 0, 50)
+				c.flush("n1")
+				c.stop("n1")
+				dir := filepath.Join(c.dir, "n1")
+				files, err := filepath.Glob(filepath.Join(dir, file))
+				if err != nil || len(files) == 0 {
+					t.Fatal(files, err)
+				}
+				for _, f := range files {
+					flipByte(t, f, func(size int64) int64 { return size / 2 })
+				}
+				before := contents(t, dir)
+				found, err := c.recover("n1", vfs.OS{}, false)
+				if !errors.Is(err, ErrDeclined) || len(found.Damage) < len(files) {
+					t.Fatal(found, err)
+				}
+				if !maps.Equal(contents(t, dir), before) {
+					t.Fatal("the folder was changed although that was declined")
+				}
+				if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
+					t.Fatal(err)
+				}
+				if cost {
+					c.acked = map[string]map[int64]uint64{}
+				}
+				c.start("n1")
+				c.check("n1")
+				c.mustWrite("n1", 100, 10)
+				c.check("n1")
+			})
 		})
 	}
 }

@@ -23,18 +23,22 @@ import (
 func TestOldFolder(t *testing.T) {
 	t.Parallel()
 	t.Run("a voter", func(t *testing.T) {
-		c := newTrio(t, Options{})
-		c.mustWrite("n1", 0, 10)
-		c.oldFolderIsTold("n3", func() {})
+		inVirtualTime(t, func(t *testing.T) {
+			c := newTrio(t, Options{})
+			c.mustWrite("n1", 0, 10)
+			c.oldFolderIsTold("n3", func() {})
+		})
 	})
 	t.Run("without shards", func(t *testing.T) {
-		c := newTrio(t, Options{})
-		c.join("n4", "n1")
-		c.await("the fourth node", c.nodes["n4"].node.Ready)
-		c.oldFolderIsTold("n4", func() {
-			if err := c.nodes["n1"].node.RemoveNode(t.Context(), "n4", true); err != nil {
-				t.Fatal(err)
-			}
+		inVirtualTime(t, func(t *testing.T) {
+			c := newTrio(t, Options{})
+			c.join("n4", "n1")
+			c.await("the fourth node", c.nodes["n4"].node.Ready)
+			c.oldFolderIsTold("n4", func() {
+				if err := c.nodes["n1"].node.RemoveNode(t.Context(), "n4", true); err != nil {
+					t.Fatal(err)
+				}
+			})
 		})
 	})
 }
@@ -95,79 +99,81 @@ func TestRegisterBehindTheMap(t *testing.T) {
 // TestRemovedSaysSo: a node that was removed is not ready from the moment that its map says
 // so, while it still knows of leaders that it follows no longer.
 func TestRemovedSaysSo(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.join("n4", "n1")
-	n4 := c.nodes["n4"].node
-	c.await("the fourth node", n4.Ready)
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := n4.AwaitRemoval(ended); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v of a node that was not removed", err)
-	}
-	told := make(chan error, 1)
-	go func() { told <- n4.AwaitRemoval(t.Context()) }()
-	if err := c.nodes["n1"].node.RemoveNode(t.Context(), "n4", false); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-told; err != nil {
-		t.Error(err)
-	}
-	c.await("word of the removal", func() error {
-		known := n4.clusterMap.current().Nodes["n4"].State == placement.StateRemoved
-		err := n4.Ready()
-		switch {
-		case err != nil && strings.Contains(err.Error(), "was removed from the cluster"):
-			return nil
-		case known:
-			t.Fatalf("the map says that it was removed, the node: %v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.join("n4", "n1")
+		n4 := c.nodes["n4"].node
+		c.await("the fourth node", n4.Ready)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n4.AwaitRemoval(ended); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v of a node that was not removed", err)
 		}
-		return fmt.Errorf("ready: %v", err)
+		told := make(chan error, 1)
+		go func() { told <- n4.AwaitRemoval(t.Context()) }()
+		if err := c.nodes["n1"].node.RemoveNode(t.Context(), "n4", false); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-told; err != nil {
+			t.Error(err)
+		}
+		c.await("word of the removal", func() error {
+			known := n4.clusterMap.current().Nodes["n4"].State == placement.StateRemoved
+			err := n4.Ready()
+			switch {
+			case err != nil && strings.Contains(err.Error(), "was removed from the cluster"):
+				return nil
+			case known:
+				t.Fatalf("the map says that it was removed, the node: %v", err)
+			}
+			return fmt.Errorf("ready: %v", err)
+		})
 	})
 }
 
 // TestRemovedWhileDown: a node that was drained and removed while it was down hears of it when it
 // comes back, and does not try to become a member again where its old map has it.
 func TestRemovedWhileDown(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{}, 10)
-	n1 := c.nodes["n1"].node
-	for _, change := range []func() error{
-		func() error { return n1.MoveShard(t.Context(), 0, "n2", "n4") },
-		func() error {
-			c.await("n4 hears that the shard is its own", func() error {
-				if !c.nodes["n4"].node.clusterMap.current().Shards[0].On("n4") {
-					return errors.New("it has not")
-				}
-				return nil
-			})
-			c.stop("n4")
-			_, err := n1.DrainNode(t.Context(), "n4", "")
-			return err
-		},
-	} {
-		if err := change(); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{}, 10)
+		n1 := c.nodes["n1"].node
+		for _, change := range []func() error{
+			func() error { return n1.MoveShard(t.Context(), 0, "n2", "n4") },
+			func() error {
+				c.await("n4 hears that the shard is its own", func() error {
+					if !c.nodes["n4"].node.clusterMap.current().Shards[0].On("n4") {
+						return errors.New("it has not")
+					}
+					return nil
+				})
+				c.stop("n4")
+				_, err := n1.DrainNode(t.Context(), "n4", "")
+				return err
+			},
+		} {
+			if err := change(); err != nil {
+				t.Fatal(err)
+			}
+			c.planEnds(placement.PlanDone)
+		}
+		if err := n1.RemoveNode(t.Context(), "n4", false); err != nil {
 			t.Fatal(err)
 		}
-		c.planEnds(placement.PlanDone)
-	}
-	if err := n1.RemoveNode(t.Context(), "n4", false); err != nil {
-		t.Fatal(err)
-	}
-	c.start("n4")
-	n4 := c.nodes["n4"].node
-	if err := n4.AwaitRemoval(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !n4.clusterMap.current().Shards[0].On("n4") {
-		t.Error("its map is not that of before")
-	}
-	if n4.reconcile() {
-		t.Error("it tries to become what it was")
-	}
-	if s := n1.Status(t.Context()); slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.Name == "n4" }) {
-		t.Errorf("the status of others has it: %+v", s.Nodes)
-	}
-	c.mustWrite("n1", 20, 10)
-	c.check("n2")
+		c.start("n4")
+		n4 := c.nodes["n4"].node
+		if err := n4.AwaitRemoval(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !n4.clusterMap.current().Shards[0].On("n4") {
+			t.Error("its map is not that of before")
+		}
+		if n4.reconcile() {
+			t.Error("it tries to become what it was")
+		}
+		if s := n1.Status(t.Context()); slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.Name == "n4" }) {
+			t.Errorf("the status of others has it: %+v", s.Nodes)
+		}
+		c.mustWrite("n1", 20, 10)
+		c.check("n2")
+	})
 }

@@ -177,26 +177,27 @@ func formWithout(_ *testing.T, c *founders) {
 // TestEmptyMajorityWaits: two nodes that have lost their folders, and reach each other but not the
 // third, form no second cluster.
 func TestEmptyMajorityWaits(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.net.isolate(c.peers["n1"], true)
-	for _, name := range []string{"n2", "n3"} {
-		c.stop(name)
-		c.loseFolder(name)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	var rounds atomic.Int64 // in which one has heard the other
-	c.ctx, c.opts.OnWait = ctx, func(why string) {
-		if strings.Contains(why, "for n1") && !strings.Contains(why, ", n2") && !strings.Contains(why, ", n3") && rounds.Add(1) == 2 {
-			cancel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.net.isolate(c.peers["n1"], true)
+		for _, name := range []string{"n2", "n3"} {
+			c.stop(name)
+			c.loseFolder(name)
 		}
-	}
-	for _, o := range []*opening{c.opening("n2"), c.opening("n3")} {
-		if err := <-o.ended; !errors.Is(err, context.Canceled) {
-			t.Errorf("%s has not waited for n1: %v", o.name, err)
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		var rounds atomic.Int64 // in which one has heard the other
+		c.ctx, c.opts.OnWait = ctx, func(why string) {
+			if strings.Contains(why, "for n1") && !strings.Contains(why, ", n2") && !strings.Contains(why, ", n3") && rounds.Add(1) == 2 {
+				cancel()
+			}
 		}
-	}
+		for _, o := range []*opening{c.opening("n2"), c.opening("n3")} {
+			if err := <-o.ended; !errors.Is(err, context.Canceled) {
+				t.Errorf("%s has not waited for n1: %v", o.name, err)
+			}
+		}
+	})
 }
 
 // TestNeverTwoClusters: nodes start in any order, with links cut and folders lost, and with any

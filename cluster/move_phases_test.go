@@ -76,193 +76,199 @@ func TestFiveAndBack(t *testing.T) {
 // TestCancelMove cancels a move in each of its phases: it is undone, or, once its source
 // has left, ends.
 func TestCancelMove(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 100)
-	c.flush("n1")
-	c.join("n4", "n1")
-	for _, in := range []placement.Phase{placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving} {
-		var once sync.Once
-		c.setOnPhase(func(n *Node, m *placement.Move) {
-			if n.clusterMap.current().Moves[0].Phase == in && m.Phase != in {
-				once.Do(func() {
-					if err := n.SetPlan(context.Background(), placement.PlanCancelling); err != nil {
-						t.Errorf("%s: %v", in, err)
-					}
-				})
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 100)
+		c.flush("n1")
+		c.join("n4", "n1")
+		for _, in := range []placement.Phase{placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving} {
+			var once sync.Once
+			c.setOnPhase(func(n *Node, m *placement.Move) {
+				if n.clusterMap.current().Moves[0].Phase == in && m.Phase != in {
+					once.Do(func() {
+						if err := n.SetPlan(context.Background(), placement.PlanCancelling); err != nil {
+							t.Errorf("%s: %v", in, err)
+						}
+					})
+				}
+			})
+			if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
+				t.Fatal(err)
 			}
-		})
-		if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
-			t.Fatal(err)
+			c.planEnds(placement.PlanCancelled)
+			want := "n1"
+			if in == placement.PhaseRemoving {
+				want = "n4"
+			}
+			m, err := c.nodes["n2"].node.clusterMap.fresh(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !m.Shards[1].On(want) || len(m.Shards[1].Replicas) != 3 {
+				t.Fatalf("cancelled in %s: shard 1 is %+v, the move %+v", in, m.Shards[1], m.Moves)
+			}
+			c.await("members", func() error { return c.members("n2") })
+			c.mustWrite("n3", 1000, 10)
+			c.checkAll()
+			c.sameHashes()
 		}
-		c.planEnds(placement.PlanCancelled)
-		want := "n1"
-		if in == placement.PhaseRemoving {
-			want = "n4"
-		}
-		m, err := c.nodes["n2"].node.clusterMap.fresh(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !m.Shards[1].On(want) || len(m.Shards[1].Replicas) != 3 {
-			t.Fatalf("cancelled in %s: shard 1 is %+v, the move %+v", in, m.Shards[1], m.Moves)
-		}
-		c.await("members", func() error { return c.members("n2") })
-		c.mustWrite("n3", 1000, 10)
-		c.checkAll()
-		c.sameHashes()
-	}
+	})
 }
 
 // TestRemoveTarget: a node that a plan is yet to give something can't be removed before
 // the plan is cancelled: its moves would lead nowhere.
 func TestRemoveTarget(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.join("n4", "n1")
-	var once sync.Once
-	c.setOnPhase(func(n *Node, _ *placement.Move) {
-		once.Do(func() { // the phase is not noted any more: the move stays planned
-			if err := n.SetPlan(context.Background(), placement.PlanPaused); err != nil {
-				t.Error(err)
-			}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.join("n4", "n1")
+		var once sync.Once
+		c.setOnPhase(func(n *Node, _ *placement.Move) {
+			once.Do(func() { // the phase is not noted any more: the move stays planned
+				if err := n.SetPlan(context.Background(), placement.PlanPaused); err != nil {
+					t.Error(err)
+				}
+			})
 		})
-	})
-	n1 := c.nodes["n1"].node
-	if err := n1.MoveShard(t.Context(), 1, "n2", "n4"); err != nil {
-		t.Fatal(err)
-	}
-	c.await("the pause", func() error {
-		m, err := n1.clusterMap.fresh(t.Context())
-		if err == nil && m.Plan.State != placement.PlanPaused {
-			err = fmt.Errorf("%+v", m.Plan)
+		n1 := c.nodes["n1"].node
+		if err := n1.MoveShard(t.Context(), 1, "n2", "n4"); err != nil {
+			t.Fatal(err)
 		}
-		return err
+		c.await("the pause", func() error {
+			m, err := n1.clusterMap.fresh(t.Context())
+			if err == nil && m.Plan.State != placement.PlanPaused {
+				err = fmt.Errorf("%+v", m.Plan)
+			}
+			return err
+		})
+		if err := n1.RemoveNode(t.Context(), "n4", false); !errors.Is(err, ErrRefused) {
+			t.Fatalf("removed a node that a plan leads to: %v", err)
+		}
+		if err := n1.SetPlan(t.Context(), placement.PlanCancelling); err != nil {
+			t.Fatal(err)
+		}
+		c.planEnds(placement.PlanCancelled)
+		if err := n1.RemoveNode(t.Context(), "n4", false); err != nil {
+			t.Fatal(err)
+		}
 	})
-	if err := n1.RemoveNode(t.Context(), "n4", false); !errors.Is(err, ErrRefused) {
-		t.Fatalf("removed a node that a plan leads to: %v", err)
-	}
-	if err := n1.SetPlan(t.Context(), placement.PlanCancelling); err != nil {
-		t.Fatal(err)
-	}
-	c.planEnds(placement.PlanCancelled)
-	if err := n1.RemoveNode(t.Context(), "n4", false); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // TestMoveOutlivesCoordinator stops the node that leads the metadata in each phase of
 // a move: the next one carries it on.
 func TestMoveOutlivesCoordinator(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 100)
-	c.flush("n1")
-	c.join("n4", "n1")
-	from, to := "n1", "n4"
-	for _, in := range []placement.Phase{placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving, placement.PhaseDeleting, placement.PhaseDone} {
-		stop := make(chan string, 1)
-		var once sync.Once
-		c.setOnPhase(func(n *Node, m *placement.Move) {
-			if m.Phase == in {
-				once.Do(func() {
-					stop <- n.name
-					<-n.ctx.Done()
-				})
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 100)
+		c.flush("n1")
+		c.join("n4", "n1")
+		from, to := "n1", "n4"
+		for _, in := range []placement.Phase{placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving, placement.PhaseDeleting, placement.PhaseDone} {
+			stop := make(chan string, 1)
+			var once sync.Once
+			c.setOnPhase(func(n *Node, m *placement.Move) {
+				if m.Phase == in {
+					once.Do(func() {
+						stop <- n.name
+						<-n.ctx.Done()
+					})
+				}
+			})
+			if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, from, to); err != nil {
+				t.Fatal(err)
 			}
-		})
-		if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, from, to); err != nil {
-			t.Fatal(err)
+			var name string
+			select {
+			case name = <-stop:
+			case <-time.After(30 * time.Second):
+				t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.current().Moves)
+			}
+			c.stop(name)
+			var other string
+			for other = range c.nodes {
+				break
+			}
+			c.mustWrite(other, 2000, 10)
+			c.start(name)
+			c.planEnds(placement.PlanDone)
+			m, err := c.nodes[other].node.clusterMap.fresh(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if m.Moves[0].Phase != placement.PhaseDone || m.Shards[1].On(from) || !m.Shards[1].On(to) {
+				t.Fatalf("%s: shard 1 is %+v, the move %+v", in, m.Shards[1], m.Moves)
+			}
+			c.await("members", func() error { return c.members(other) })
+			c.checkAll()
+			c.sameHashes()
+			from, to = to, from
 		}
-		var name string
-		select {
-		case name = <-stop:
-		case <-time.After(30 * time.Second):
-			t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.current().Moves)
-		}
-		c.stop(name)
-		var other string
-		for other = range c.nodes {
-			break
-		}
-		c.mustWrite(other, 2000, 10)
-		c.start(name)
-		c.planEnds(placement.PlanDone)
-		m, err := c.nodes[other].node.clusterMap.fresh(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if m.Moves[0].Phase != placement.PhaseDone || m.Shards[1].On(from) || !m.Shards[1].On(to) {
-			t.Fatalf("%s: shard 1 is %+v, the move %+v", in, m.Shards[1], m.Moves)
-		}
-		c.await("members", func() error { return c.members(other) })
-		c.checkAll()
-		c.sameHashes()
-		from, to = to, from
-	}
+	})
 }
 
 // TestOtherPlan: a node whose moves are not those that were looked at is neither drained nor
 // marked as one that is to be.
 func TestOtherPlan(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	n := c.nodes["n1"].node
-	c.await("the map", n.Ready)
-	if _, err := n.DrainNode(t.Context(), "n3", "of another day"); !errors.Is(err, ErrRefused) {
-		t.Errorf("got %v", err)
-	}
-	m, err := n.clusterMap.fresh(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if m.Nodes["n3"].State != placement.StateMember || m.Plan != nil {
-		t.Errorf("it is %s, plan %+v", m.Nodes["n3"].State, m.Plan)
-	}
-	p, err := n.Propose(t.Context(), "n3", true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.DrainNode(t.Context(), "n3", p.ID); err != nil {
-		t.Error(err)
-	}
-	c.planEnds(placement.PlanDone)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		n := c.nodes["n1"].node
+		c.await("the map", n.Ready)
+		if _, err := n.DrainNode(t.Context(), "n3", "of another day"); !errors.Is(err, ErrRefused) {
+			t.Errorf("got %v", err)
+		}
+		m, err := n.clusterMap.fresh(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m.Nodes["n3"].State != placement.StateMember || m.Plan != nil {
+			t.Errorf("it is %s, plan %+v", m.Nodes["n3"].State, m.Plan)
+		}
+		p, err := n.Propose(t.Context(), "n3", true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := n.DrainNode(t.Context(), "n3", p.ID); err != nil {
+			t.Error(err)
+		}
+		c.planEnds(placement.PlanDone)
+	})
 }
 
 // TestCancelDuringInstall: a replica that is to go does not first fetch all that it was to hold.
 func TestCancelDuringInstall(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{TrailingLogs: 1})
-	n := c.nodes["n2"].node
-	c.holdInstall("n4", "n1")
-	c.await("the cancel", func() error { return n.SetPlan(t.Context(), placement.PlanCancelling) })
-	c.planEnds(placement.PlanCancelled)
-	c.await("members", func() error { return c.members("n2") })
-	c.await("nothing at n4", func() error { return c.hostsOnly("n4") })
-	c.checkAll()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{TrailingLogs: 1})
+		n := c.nodes["n2"].node
+		c.holdInstall("n4", "n1")
+		c.await("the cancel", func() error { return n.SetPlan(t.Context(), placement.PlanCancelling) })
+		c.planEnds(placement.PlanCancelled)
+		c.await("members", func() error { return c.members("n2") })
+		c.await("nothing at n4", func() error { return c.hostsOnly("n4") })
+		c.checkAll()
+	})
 }
 
 // TestWriteDuringInstall: a node whose replica of a shard is being made takes writes for the
 // shard also when another node leads it since.
 func TestWriteDuringInstall(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{TrailingLogs: 1})
-	release := c.holdInstall("n4", "n1")
-	old, _ := c.leaderOf(0)
-	other := map[string]string{"n1": "n2", "n2": "n3", "n3": "n2"}[old]
-	c.await("the other leader", func() error {
-		if err := c.nodes[other].node.TransferLeader(t.Context(), 0, other); err != nil {
-			return err
-		}
-		if !c.nodes[other].node.groups.get(0).leads() {
-			return errNotLeader
-		}
-		return nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{TrailingLogs: 1})
+		release := c.holdInstall("n4", "n1")
+		old, _ := c.leaderOf(0)
+		other := map[string]string{"n1": "n2", "n2": "n3", "n3": "n2"}[old]
+		c.await("the other leader", func() error {
+			if err := c.nodes[other].node.TransferLeader(t.Context(), 0, other); err != nil {
+				return err
+			}
+			if !c.nodes[other].node.groups.get(0).leads() {
+				return errNotLeader
+			}
+			return nil
+		})
+		c.mustWrite("n4", 10_000, 10)
+		release()
+		c.planEnds(placement.PlanDone)
+		c.checkAll()
 	})
-	c.mustWrite("n4", 10_000, 10)
-	release()
-	c.planEnds(placement.PlanDone)
-	c.checkAll()
 }
 
 // holdInstall begins to move shard 0 from a node to one that it lets enter, and returns while
@@ -303,47 +309,49 @@ func (c *trio) holdInstall(to, from string) (release func()) {
 
 // TestPlanBesideRemoval: a plan does not lead to a node that was removed while it was made.
 func TestPlanBesideRemoval(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{}, 10)
-	n := c.nodes["n2"].node
-	m, err := n.clusterMap.fresh(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.RemoveNode(t.Context(), "n4", false); err != nil {
-		t.Fatal(err)
-	}
-	p := &placement.Proposal{Moves: []placement.Move{{Shard: 1, From: "n1", To: "n4", Phase: placement.PhasePlanned}}}
-	if err := n.beginPlan(t.Context(), m, p, "test", nil); !errors.Is(err, ErrRefused) {
-		t.Errorf("a plan with a move to a node that was removed: %v", err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{}, 10)
+		n := c.nodes["n2"].node
+		m, err := n.clusterMap.fresh(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.RemoveNode(t.Context(), "n4", false); err != nil {
+			t.Fatal(err)
+		}
+		p := &placement.Proposal{Moves: []placement.Move{{Shard: 1, From: "n1", To: "n4", Phase: placement.PhasePlanned}}}
+		if err := n.beginPlan(t.Context(), m, p, "test", nil); !errors.Is(err, ErrRefused) {
+			t.Errorf("a plan with a move to a node that was removed: %v", err)
+		}
+	})
 }
 
 // TestOverruledCoordinator: one that goes by what the map was takes out nobody whom the next one
 // has brought in.
 func TestOverruledCoordinator(t *testing.T) {
-	t.Parallel()
-	c := newQuartet(t, Options{}, 10)
-	n, n4 := c.nodes["n2"].node, c.nodes["n4"].node
-	was, err := n.clusterMap.fresh(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
-		t.Fatal(err)
-	}
-	c.planEnds(placement.PlanDone)
-	c.await("all members", func() error { return c.members("n2") })
-	before := c.view("n2", 1)
-	old := &coordinator{n: n}
-	if err := old.removeStrays(t.Context(), was); err == nil {
-		t.Error("it found nothing to do")
-	}
-	if ok, err := (&mover{n: n}).ensureOut(t.Context(), 1, "n4", before); ok || err == nil {
-		t.Error("it took out a member")
-	}
-	after := c.view("n2", 1)
-	if after.Index != before.Index || !after.votes(n4.raftID) {
-		t.Errorf("%+v, and before %+v", after, before)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newQuartet(t, Options{}, 10)
+		n, n4 := c.nodes["n2"].node, c.nodes["n4"].node
+		was, err := n.clusterMap.fresh(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
+			t.Fatal(err)
+		}
+		c.planEnds(placement.PlanDone)
+		c.await("all members", func() error { return c.members("n2") })
+		before := c.view("n2", 1)
+		old := &coordinator{n: n}
+		if err := old.removeStrays(t.Context(), was); err == nil {
+			t.Error("it found nothing to do")
+		}
+		if ok, err := (&mover{n: n}).ensureOut(t.Context(), 1, "n4", before); ok || err == nil {
+			t.Error("it took out a member")
+		}
+		after := c.view("n2", 1)
+		if after.Index != before.Index || !after.votes(n4.raftID) {
+			t.Errorf("%+v, and before %+v", after, before)
+		}
+	})
 }

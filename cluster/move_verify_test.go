@@ -16,92 +16,94 @@ import (
 // a member: the move begins anew with its next one, and its source stays until that one is
 // what it was.
 func TestTargetLosesFolder(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 100)
-	c.flush("n1")
-	c.join("n4", "n1")
-	for _, in := range []placement.Phase{placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover} {
-		came, lost := make(chan struct{}), make(chan struct{})
-		var once sync.Once
-		c.setOnPhase(func(n *Node, m *placement.Move) {
-			if m.Phase == in {
-				once.Do(func() {
-					close(came)
-					select {
-					case <-lost:
-					case <-n.ctx.Done():
-					}
-				})
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 100)
+		c.flush("n1")
+		c.join("n4", "n1")
+		for _, in := range []placement.Phase{placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover} {
+			came, lost := make(chan struct{}), make(chan struct{})
+			var once sync.Once
+			c.setOnPhase(func(n *Node, m *placement.Move) {
+				if m.Phase == in {
+					once.Do(func() {
+						close(came)
+						select {
+						case <-lost:
+						case <-n.ctx.Done():
+						}
+					})
+				}
+			})
+			if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
+				t.Fatal(err)
 			}
-		})
-		if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
-			t.Fatal(err)
-		}
-		select {
-		case <-came:
-		case <-time.After(30 * time.Second):
-			t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.current().Moves)
-		}
-		c.stop("n4")
-		if err := os.RemoveAll(filepath.Join(c.dir, "n4")); err != nil {
-			t.Fatal(err)
-		}
-		c.start("n4")
-		c.await("the new folder", func() error {
-			n4 := c.nodes["n4"].node
-			if _, _, same := n4.registration(c.nodes["n2"].node.clusterMap.current()); !same {
-				return errors.New("the map has the old one")
+			select {
+			case <-came:
+			case <-time.After(30 * time.Second):
+				t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.current().Moves)
 			}
-			return nil
-		})
-		c.setOnPhase(func(_ *Node, m *placement.Move) {
-			if m.Phase == placement.PhaseRemoving && !c.nodes["n4"].node.groups.get(1).votes(c.nodes["n4"].node.raftID) {
-				t.Errorf("lost in %s: the source leaves before the new folder has a vote", in)
+			c.stop("n4")
+			if err := os.RemoveAll(filepath.Join(c.dir, "n4")); err != nil {
+				t.Fatal(err)
 			}
-		})
-		close(lost)
-		c.planEnds(placement.PlanDone)
-		c.await("members", func() error { return c.members("n2") })
-		c.mustWrite("n3", 1000, 10)
-		c.checkAll()
-		c.sameHashes()
-		if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n4", "n1"); err != nil {
-			t.Fatal(err)
+			c.start("n4")
+			c.await("the new folder", func() error {
+				n4 := c.nodes["n4"].node
+				if _, _, same := n4.registration(c.nodes["n2"].node.clusterMap.current()); !same {
+					return errors.New("the map has the old one")
+				}
+				return nil
+			})
+			c.setOnPhase(func(_ *Node, m *placement.Move) {
+				if m.Phase == placement.PhaseRemoving && !c.nodes["n4"].node.groups.get(1).votes(c.nodes["n4"].node.raftID) {
+					t.Errorf("lost in %s: the source leaves before the new folder has a vote", in)
+				}
+			})
+			close(lost)
+			c.planEnds(placement.PlanDone)
+			c.await("members", func() error { return c.members("n2") })
+			c.mustWrite("n3", 1000, 10)
+			c.checkAll()
+			c.sameHashes()
+			if err := c.nodes["n2"].node.MoveShard(t.Context(), 1, "n4", "n1"); err != nil {
+				t.Fatal(err)
+			}
+			c.planEnds(placement.PlanDone)
 		}
-		c.planEnds(placement.PlanDone)
-	}
+	})
 }
 
 // TestMarkLost: a replica that does not know of a mark any more, or could not hash at it,
 // is compared at another.
 func TestMarkLost(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 100)
-	n := c.nodes["n2"].node
-	co := &mover{n: n}
-	verify := func() error {
-		m, err := n.clusterMap.fresh(t.Context())
-		if err != nil {
-			return err
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 100)
+		n := c.nodes["n2"].node
+		co := &mover{n: n}
+		verify := func() error {
+			m, err := n.clusterMap.fresh(t.Context())
+			if err != nil {
+				return err
+			}
+			v, err := n.membership.of(t.Context(), 1)
+			if err != nil {
+				return err
+			}
+			m.Plan = &placement.Plan{ID: "test"}
+			return co.verify(t.Context(), m, &placement.Move{Shard: 1, To: "n3", Phase: placement.PhaseVerifying}, v)
 		}
-		v, err := n.membership.of(t.Context(), 1)
-		if err != nil {
-			return err
+		c.await("equal hashes", verify)
+		marks := &c.nodes["n3"].node.groups.get(1).marks
+		for _, lose := range []func(){
+			func() { marks.mu.kept = nil }, // as by a restart behind it
+			func() { marks.mu.kept[len(marks.mu.kept)-1].err = fmt.Errorf("a damaged block") },
+		} {
+			marks.mu.Lock()
+			lose()
+			marks.mu.Unlock()
+			c.await("equal hashes at another mark", verify)
 		}
-		m.Plan = &placement.Plan{ID: "test"}
-		return co.verify(t.Context(), m, &placement.Move{Shard: 1, To: "n3", Phase: placement.PhaseVerifying}, v)
-	}
-	c.await("equal hashes", verify)
-	marks := &c.nodes["n3"].node.groups.get(1).marks
-	for _, lose := range []func(){
-		func() { marks.mu.kept = nil }, // as by a restart behind it
-		func() { marks.mu.kept[len(marks.mu.kept)-1].err = fmt.Errorf("a damaged block") },
-	} {
-		marks.mu.Lock()
-		lose()
-		marks.mu.Unlock()
-		c.await("equal hashes at another mark", verify)
-	}
+	})
 }

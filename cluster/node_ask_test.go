@@ -11,54 +11,56 @@ import (
 
 // TestAsk: a node asks the metadata's leader, wherever that is, and tells it for which request.
 func TestAsk(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	for name, m := range c.nodes {
-		m.node.Answer(func(ctx context.Context, path, query string) (int, []byte) {
-			return 404, []byte(name + path + query + model.RequestOf(ctx))
-		})
-	}
-	for name, m := range c.nodes {
-		c.await("an answer at "+name, func() error {
-			status, body, err := m.node.AskMetadataLeader(context.WithValue(t.Context(), model.RequestKey{}, " of "+name), "/p", "a=b")
-			if err != nil {
-				return err
-			}
-			leader := c.nodes[string(body[:2])]
-			if status != 404 || string(body[2:]) != "/pa=b of "+name || leader == nil || !leader.node.LeadsMetadata() {
-				return fmt.Errorf("%d %s", status, body)
-			}
-			return nil
-		})
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		for name, m := range c.nodes {
+			m.node.Answer(func(ctx context.Context, path, query string) (int, []byte) {
+				return 404, []byte(name + path + query + model.RequestOf(ctx))
+			})
+		}
+		for name, m := range c.nodes {
+			c.await("an answer at "+name, func() error {
+				status, body, err := m.node.AskMetadataLeader(context.WithValue(t.Context(), model.RequestKey{}, " of "+name), "/p", "a=b")
+				if err != nil {
+					return err
+				}
+				leader := c.nodes[string(body[:2])]
+				if status != 404 || string(body[2:]) != "/pa=b of "+name || leader == nil || !leader.node.LeadsMetadata() {
+					return fmt.Errorf("%d %s", status, body)
+				}
+				return nil
+			})
+		}
+	})
 }
 
 // TestAskAcrossFailover: one question outlives the leader that would have answered it.
 func TestAskAcrossFailover(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	leader, asker := "", ""
-	c.await("a leader that all know", func() error {
-		for name, m := range c.nodes {
-			if m.node.Ready() != nil {
-				return errors.New("not yet")
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		leader, asker := "", ""
+		c.await("a leader that all know", func() error {
+			for name, m := range c.nodes {
+				if m.node.Ready() != nil {
+					return errors.New("not yet")
+				}
+				m.node.Answer(func(context.Context, string, string) (int, []byte) { return 200, []byte(name) })
+				if m.node.LeadsMetadata() {
+					leader = name
+				} else {
+					asker = name
+				}
 			}
-			m.node.Answer(func(context.Context, string, string) (int, []byte) { return 200, []byte(name) })
-			if m.node.LeadsMetadata() {
-				leader = name
-			} else {
-				asker = name
+			if leader == "" {
+				return errors.New("none")
 			}
+			return nil
+		})
+		c.stop(leader)
+		if _, body, err := c.nodes[asker].node.AskMetadataLeader(t.Context(), "/p", ""); err != nil || string(body) == leader {
+			t.Errorf("got %s %v", body, err)
 		}
-		if leader == "" {
-			return errors.New("none")
-		}
-		return nil
 	})
-	c.stop(leader)
-	if _, body, err := c.nodes[asker].node.AskMetadataLeader(t.Context(), "/p", ""); err != nil || string(body) == leader {
-		t.Errorf("got %s %v", body, err)
-	}
 }
 
 func FuzzAnswer(f *testing.F) {

@@ -16,76 +16,78 @@ import (
 // TestClocksAside: of three nodes one's clock is an hour ahead and one's an hour behind. Writes
 // and reads go on, and of each shard that is removed which is too old by the third's clock.
 func TestClocksAside(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	now := time.Date(2026, 1, 2, 12, 30, 0, 0, time.UTC) // between the hours at which is cut
-	clocks := map[string]*clock.Manual{
-		"n1": clock.NewManual(now.Add(time.Hour)), "n2": clock.NewManual(now), "n3": clock.NewManual(now.Add(-time.Hour))}
-	c.engine = func(name string, o *engine.Options) { o.Clock, o.Retention = clocks[name], 2*time.Hour }
-	c.startAll()
-	ago := func(minutes int64) int64 { return now.Unix() - 60*minutes }
-	c.mustWrite("n2", ago(100), 10) // what n1 takes for too old
-	c.mustWrite("n1", ago(0), 10)
-	c.mustWrite("n3", ago(1), 10)
-	for name := range clocks {
-		c.leads(name, true)
-	}
-	c.upkeep()
-	c.checkAll()
-
-	for _, m := range clocks {
-		m.Advance(time.Hour)
-	}
-	c.await("what is too old is gone", func() error { // a shard may change its leader meanwhile
-		if c.upkeep(); c.holds(ago(100)*1000, ago(95)*1000) {
-			return errors.New("it is there")
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		now := time.Date(2026, 1, 2, 12, 30, 0, 0, time.UTC) // between the hours at which is cut
+		clocks := map[string]*clock.Manual{
+			"n1": clock.NewManual(now.Add(time.Hour)), "n2": clock.NewManual(now), "n3": clock.NewManual(now.Add(-time.Hour))}
+		c.engine = func(name string, o *engine.Options) { o.Clock, o.Retention = clocks[name], 2*time.Hour }
+		c.startAll()
+		ago := func(minutes int64) int64 { return now.Unix() - 60*minutes }
+		c.mustWrite("n2", ago(100), 10) // what n1 takes for too old
+		c.mustWrite("n1", ago(0), 10)
+		c.mustWrite("n3", ago(1), 10)
+		for name := range clocks {
+			c.leads(name, true)
 		}
-		return nil
+		c.upkeep()
+		c.checkAll()
+
+		for _, m := range clocks {
+			m.Advance(time.Hour)
+		}
+		c.await("what is too old is gone", func() error { // a shard may change its leader meanwhile
+			if c.upkeep(); c.holds(ago(100)*1000, ago(95)*1000) {
+				return errors.New("it is there")
+			}
+			return nil
+		})
 	})
 }
 
 // TestNoticeOfRetention: a retention that is much shorter than what is stored takes effect an hour
 // after the first node saw it, though that is gone by then.
 func TestNoticeOfRetention(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{}, nil)
-	clk := clock.NewManual(time.Date(2026, 1, 2, 12, 30, 0, 0, time.UTC))
-	retention := time.Duration(-1)
-	c.engine = func(_ string, o *engine.Options) { o.Clock, o.Retention = clk, retention }
-	c.startAll()
-	old := clk.Now().Unix() - 3*86400
-	c.mustWrite("n1", old, 10)
-	c.mustWrite("n1", clk.Now().Unix(), 10)
-	there := func() bool { return c.holds(old*1000, old*1000+10_000) }
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		clk := clock.NewManual(time.Date(2026, 1, 2, 12, 30, 0, 0, time.UTC))
+		retention := time.Duration(-1)
+		c.engine = func(_ string, o *engine.Options) { o.Clock, o.Retention = clk, retention }
+		c.startAll()
+		old := clk.Now().Unix() - 3*86400
+		c.mustWrite("n1", old, 10)
+		c.mustWrite("n1", clk.Now().Unix(), 10)
+		there := func() bool { return c.holds(old*1000, old*1000+10_000) }
 
-	retention = time.Hour
-	for _, name := range []string{"n1", "n2", "n3"} {
-		c.stop(name)
-		c.start(name)
-	}
-	c.await("the notice", func() error {
-		c.upkeep()
-		for name, m := range c.nodes {
-			if w := m.db.Stats().Withheld; w == nil || w.Until.IsZero() || w.Samples == 0 {
-				return fmt.Errorf("%s has %+v", name, w)
+		retention = time.Hour
+		for _, name := range []string{"n1", "n2", "n3"} {
+			c.stop(name)
+			c.start(name)
+		}
+		c.await("the notice", func() error {
+			c.upkeep()
+			for name, m := range c.nodes {
+				if w := m.db.Stats().Withheld; w == nil || w.Until.IsZero() || w.Samples == 0 {
+					return fmt.Errorf("%s has %+v", name, w)
+				}
 			}
+			return nil
+		})
+		clk.Advance(50 * time.Minute)
+		c.stop("n1")
+		for name := range c.nodes {
+			c.leads(name, true)
 		}
-		return nil
-	})
-	clk.Advance(50 * time.Minute)
-	c.stop("n1")
-	for name := range c.nodes {
-		c.leads(name, true)
-	}
-	if c.upkeep(); !there() {
-		t.Fatal("the samples went before the hour was over")
-	}
-	clk.Advance(11 * time.Minute)
-	c.await("the cut", func() error {
-		if c.upkeep(); there() {
-			return errors.New("what is too old is there")
+		if c.upkeep(); !there() {
+			t.Fatal("the samples went before the hour was over")
 		}
-		return nil
+		clk.Advance(11 * time.Minute)
+		c.await("the cut", func() error {
+			if c.upkeep(); there() {
+				return errors.New("what is too old is there")
+			}
+			return nil
+		})
 	})
 }
 
@@ -126,24 +128,25 @@ func (c *trio) holds(from, to int64) bool {
 
 // TestStaleAfterSuspension: data has aged by as long as the machine was suspended.
 func TestStaleAfterSuspension(t *testing.T) {
-	t.Parallel()
-	var suspended atomic.Int64
-	c := newTrio(t, Options{passed: func() time.Duration { return clock.SinceBoot() + time.Duration(suspended.Load()) }})
-	c.mustWrite("n1", 0, 10)
-	n := c.nodes["n1"].node
-	c.await("fresh data", func() error {
-		if age := n.Staleness(); age > time.Minute {
-			return fmt.Errorf("it is %v old", age)
+	inVirtualTime(t, func(t *testing.T) {
+		var suspended atomic.Int64
+		c := newTrio(t, Options{passed: func() time.Duration { return clock.SinceBoot() + time.Duration(suspended.Load()) }})
+		c.mustWrite("n1", 0, 10)
+		n := c.nodes["n1"].node
+		c.await("fresh data", func() error {
+			if age := n.Staleness(); age > time.Minute {
+				return fmt.Errorf("it is %v old", age)
+			}
+			return nil
+		})
+		c.stop("n2")
+		c.stop("n3")
+		suspended.Store(int64(time.Hour))
+		if age := n.Staleness(); age < time.Hour {
+			t.Errorf("after an hour in which the machine was suspended the data is %v old", age)
 		}
-		return nil
+		if _, _, err := n.Sync(t.Context(), Wanted{MaxStaleness: time.Minute, Held: true}); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("data of before is read as fresh: %v", err)
+		}
 	})
-	c.stop("n2")
-	c.stop("n3")
-	suspended.Store(int64(time.Hour))
-	if age := n.Staleness(); age < time.Hour {
-		t.Errorf("after an hour in which the machine was suspended the data is %v old", age)
-	}
-	if _, _, err := n.Sync(t.Context(), Wanted{MaxStaleness: time.Minute, Held: true}); !errors.Is(err, model.ErrUnavailable) {
-		t.Errorf("data of before is read as fresh: %v", err)
-	}
 }

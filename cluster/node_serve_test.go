@@ -23,31 +23,32 @@ import (
 // does the cluster. Raft's own messages and proposals, which it believes a peer, are not among
 // them.
 func TestMalformedRequests(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	c.mustWrite("n1", 0, 20)
-	n := c.nodes["n1"].node
-	a, b := net.Pipe()
-	defer b.Close()
-	w := rpc.NewWire(a, &rpc.Buffers{})
-	kinds := []rpc.Kind{
-		rpc.KindTerms, rpc.KindReadIndex, rpc.KindLeader, rpc.KindConfig, rpc.KindAllow, rpc.KindVerify, rpc.KindHashOf, rpc.KindSync, rpc.KindSelect, rpc.KindRead, rpc.KindClose, rpc.KindNames,
-		rpc.KindStatus, rpc.KindHolds, rpc.KindOffer, rpc.KindRelease, rpc.KindFeed, rpc.KindFeedPoll, rpc.KindFeedNudge, rpc.KindFeedClose, rpc.KindAsk, rpc.KindWork, rpc.KindWorkPoll,
-		rpc.KindWorkEnd, rpc.KindCut, rpc.KindNode, rpc.KindTails, rpc.KindFetch, rpc.KindTails + 50,
-	}
-	g := &gibberish{rand.New(rand.NewPCG(3, 4)), n.life}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	var open sync.WaitGroup
-	for id := range uint64(10_000) {
-		m := &rpc.Message{Kind: kinds[g.rng.IntN(len(kinds))], ID: id, Group: g.number(), Data: g.data()}
-		open.Add(1)
-		n.handle(ctx, w, m, func([]byte, error) { open.Done() })
-	}
-	open.Wait()
-	w.Close()
-	c.mustWrite("n1", 20, 40)
-	c.checkAll()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		c.mustWrite("n1", 0, 20)
+		n := c.nodes["n1"].node
+		a, b := net.Pipe()
+		defer b.Close()
+		w := rpc.NewWire(a, &rpc.Buffers{})
+		kinds := []rpc.Kind{
+			rpc.KindTerms, rpc.KindReadIndex, rpc.KindLeader, rpc.KindConfig, rpc.KindAllow, rpc.KindVerify, rpc.KindHashOf, rpc.KindSync, rpc.KindSelect, rpc.KindRead, rpc.KindClose, rpc.KindNames,
+			rpc.KindStatus, rpc.KindHolds, rpc.KindOffer, rpc.KindRelease, rpc.KindFeed, rpc.KindFeedPoll, rpc.KindFeedNudge, rpc.KindFeedClose, rpc.KindAsk, rpc.KindWork, rpc.KindWorkPoll,
+			rpc.KindWorkEnd, rpc.KindCut, rpc.KindNode, rpc.KindTails, rpc.KindFetch, rpc.KindTails + 50,
+		}
+		g := &gibberish{rand.New(rand.NewPCG(3, 4)), n.life}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		var open sync.WaitGroup
+		for id := range uint64(10_000) {
+			m := &rpc.Message{Kind: kinds[g.rng.IntN(len(kinds))], ID: id, Group: g.number(), Data: g.data()}
+			open.Add(1)
+			n.handle(ctx, w, m, func([]byte, error) { open.Done() })
+		}
+		open.Wait()
+		w.Close()
+		c.mustWrite("n1", 20, 40)
+		c.checkAll()
+	})
 }
 
 // gibberish makes data that decodes for a while.
@@ -109,28 +110,29 @@ func TestAcceptOutlivesShortage(t *testing.T) {
 // TestStrangersFrames: who has not shown that it is of this cluster can't make a node wait for a
 // large frame with the memory for it, while a member can.
 func TestStrangersFrames(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	n := c.nodes["n1"].node
-	for cluster, member := range map[string]bool{"": false, n.identity.get().Cluster: true} {
-		peer := &identity{}
-		peer.now.Store(&self{Name: "n2", Cluster: cluster})
-		ours, theirs := net.Pipe()
-		ended := make(chan error, 1)
-		go func() { ended <- n.serve(t.Context(), ours) }()
-		if err := peer.sendGreeting(theirs, "", "n1", startsSaid{}); err != nil {
-			t.Fatal(err)
-		}
-		head := binary.LittleEndian.AppendUint32(nil, rpc.StrangerFrame+1)
-		if _, err := theirs.Write(append(head, 0, 0, 0, 0)); err != nil {
-			t.Fatal(err)
-		}
-		if member {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		n := c.nodes["n1"].node
+		for cluster, member := range map[string]bool{"": false, n.identity.get().Cluster: true} {
+			peer := &identity{}
+			peer.now.Store(&self{Name: "n2", Cluster: cluster})
+			ours, theirs := net.Pipe()
+			ended := make(chan error, 1)
+			go func() { ended <- n.serve(t.Context(), ours) }()
+			if err := peer.sendGreeting(theirs, "", "n1", startsSaid{}); err != nil {
+				t.Fatal(err)
+			}
+			head := binary.LittleEndian.AppendUint32(nil, rpc.StrangerFrame+1)
+			if _, err := theirs.Write(append(head, 0, 0, 0, 0)); err != nil {
+				t.Fatal(err)
+			}
+			if member {
+				_ = theirs.Close()
+			}
+			if err := <-ended; errors.Is(err, rpc.ErrMessage) == member {
+				t.Errorf("member: %v, got %v", member, err)
+			}
 			_ = theirs.Close()
 		}
-		if err := <-ended; errors.Is(err, rpc.ErrMessage) == member {
-			t.Errorf("member: %v, got %v", member, err)
-		}
-		_ = theirs.Close()
-	}
+	})
 }

@@ -70,12 +70,13 @@ func TestMoveDuringSelect(t *testing.T) {
 
 // TestReadyWithMap: what a node can be asked for once it is ready includes the cluster's map.
 func TestReadyWithMap(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	for name, m := range c.nodes {
-		c.await(name+" to be ready", m.node.Ready)
-		if _, err := m.node.Propose(t.Context(), "", false); err != nil {
-			t.Errorf("%s: %v", name, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		for name, m := range c.nodes {
+			c.await(name+" to be ready", m.node.Ready)
+			if _, err := m.node.Propose(t.Context(), "", false); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
+	})
 }

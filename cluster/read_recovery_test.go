@@ -32,43 +32,45 @@ func restartAlone(t *testing.T, flushAgain bool) (*trio, *Node) {
 }
 
 func TestRecoveringReplicaRejectsReads(t *testing.T) {
-	t.Parallel()
-	c, n := restartAlone(t, false)
-	for _, w := range []Wanted{{}, {Held: true}, {Partial: true, NoWarnings: true}} {
-		if _, _, err := n.Sync(t.Context(), w); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "has not caught up") {
-			t.Errorf("%+v: got error %v", w, err)
+	inVirtualTime(t, func(t *testing.T) {
+		c, n := restartAlone(t, false)
+		for _, w := range []Wanted{{}, {Held: true}, {Partial: true, NoWarnings: true}} {
+			if _, _, err := n.Sync(t.Context(), w); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "has not caught up") {
+				t.Errorf("%+v: got error %v", w, err)
+			}
 		}
-	}
-	if _, err := n.answerSync(t.Context(), putUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, model.ErrUnavailable) {
-		t.Errorf("read from another node: got error %v", err)
-	}
-	all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
-	if _, err := n.feedServer.open(t.Context(), nil, putSelect(putUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
-		t.Errorf("feed for another node: got error %v", err)
-	}
+		if _, err := n.answerSync(t.Context(), putUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("read from another node: got error %v", err)
+		}
+		all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
+		if _, err := n.feedServer.open(t.Context(), nil, putSelect(putUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("feed for another node: got error %v", err)
+		}
 
-	ctx, age, err := n.Sync(t.Context(), Wanted{Partial: true})
-	if w := Warnings(ctx); err != nil || age != unknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
-		t.Errorf("partial read: age %v, warnings %q, error %v", age, w, err)
-	}
-	if model.ChangesOf(ctx, n.Reader(), &model.ChangesRequest{}) != nil {
-		t.Error("the result of a partial read can be cached")
-	}
+		ctx, age, err := n.Sync(t.Context(), Wanted{Partial: true})
+		if w := Warnings(ctx); err != nil || age != unknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
+			t.Errorf("partial read: age %v, warnings %q, error %v", age, w, err)
+		}
+		if model.ChangesOf(ctx, n.Reader(), &model.ChangesRequest{}) != nil {
+			t.Error("the result of a partial read can be cached")
+		}
 
-	c.start("n2")
-	c.await("a quorum", func() error {
-		_, _, err := n.Sync(t.Context(), Wanted{})
-		return err
+		c.start("n2")
+		c.await("a quorum", func() error {
+			_, _, err := n.Sync(t.Context(), Wanted{})
+			return err
+		})
+		c.checkRead("n1", Wanted{})
 	})
-	c.checkRead("n1", Wanted{})
 }
 
 func TestFlushedReplicaServesReadsWithoutQuorum(t *testing.T) {
-	t.Parallel()
-	c, n := restartAlone(t, true)
-	ctx, age, err := n.Sync(t.Context(), Wanted{})
-	if err != nil || age != unknownAge || Age(ctx) != unknownAge || len(Warnings(ctx)) > 0 {
-		t.Errorf("age %v, warnings %q, error %v", age, Warnings(ctx), err)
-	}
-	c.checkRead("n1", Wanted{})
+	inVirtualTime(t, func(t *testing.T) {
+		c, n := restartAlone(t, true)
+		ctx, age, err := n.Sync(t.Context(), Wanted{})
+		if err != nil || age != unknownAge || Age(ctx) != unknownAge || len(Warnings(ctx)) > 0 {
+			t.Errorf("age %v, warnings %q, error %v", age, Warnings(ctx), err)
+		}
+		c.checkRead("n1", Wanted{})
+	})
 }

@@ -18,107 +18,109 @@ import (
 // TestCompareReplicas: replicas find out by themselves that one differs. Where a majority tells
 // which, that one is fetched anew; otherwise it is reported.
 func TestCompareReplicas(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{compareEvery: 200 * time.Millisecond}, nil)
-	c.engine = func(_ string, o *engine.Options) { o.ScrubRate = 1 << 40 }
-	c.startAll()
-	c.mustWrite("n1", 0, 50)
-	c.flush("n2")
-	c.mustWrite("n1", 50, 10)
-	c.checkAll()
-	group := "shard 0"
-	noted := func(name, what string) func() error {
-		return func() error {
-			for _, g := range c.nodes[name].node.Status(t.Context()).Groups {
-				for _, m := range g.Members {
-					if g.Group == group && m.Address == name && strings.Contains(m.Note, what) {
-						return nil
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{compareEvery: 200 * time.Millisecond}, nil)
+		c.engine = func(_ string, o *engine.Options) { o.ScrubRate = 1 << 40 }
+		c.startAll()
+		c.mustWrite("n1", 0, 50)
+		c.flush("n2")
+		c.mustWrite("n1", 50, 10)
+		c.checkAll()
+		group := "shard 0"
+		noted := func(name, what string) func() error {
+			return func() error {
+				for _, g := range c.nodes[name].node.Status(t.Context()).Groups {
+					for _, m := range g.Members {
+						if g.Group == group && m.Address == name && strings.Contains(m.Note, what) {
+							return nil
+						}
 					}
 				}
+				return errors.New("not yet")
 			}
-			return errors.New("not yet")
 		}
-	}
-	lose := func(name string) {
-		if err := c.nodes[name].node.replicas.Shard(0).Wipe(t.Context()); err != nil {
-			t.Fatal(err)
+		lose := func(name string) {
+			if err := c.nodes[name].node.replicas.Shard(0).Wipe(t.Context()); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	lose("n2")
-	c.await("the replica in quarantine", noted("n2", "was quarantined"))
-	c.await("readiness", c.nodes["n2"].node.Ready)
-	c.checkAll()
-	c.sameHashes()
+		lose("n2")
+		c.await("the replica in quarantine", noted("n2", "was quarantined"))
+		c.await("readiness", c.nodes["n2"].node.Ready)
+		c.checkAll()
+		c.sameHashes()
 
-	c.stop("n1")
-	lose("n3")
-	c.await("a report", noted("n2", "no majority to determine"))
-	c.await("a report", noted("n3", "no majority to determine"))
-	c.start("n1")
-	c.await("the replica in quarantine", noted("n3", "was quarantined"))
-	c.await("readiness", c.nodes["n3"].node.Ready)
-	c.checkAll()
-	c.sameHashes()
+		c.stop("n1")
+		lose("n3")
+		c.await("a report", noted("n2", "no majority to determine"))
+		c.await("a report", noted("n3", "no majority to determine"))
+		c.start("n1")
+		c.await("the replica in quarantine", noted("n3", "was quarantined"))
+		c.await("readiness", c.nodes["n3"].node.Ready)
+		c.checkAll()
+		c.sameHashes()
 
-	group = "metadata"
-	c.putRecord("n1", "right")
-	n := c.nodes["n2"].node
-	c.await("the record", func() error {
-		wrong := []model.RecordChange{{Changes: []model.Change{{Key: "k", Value: []byte("wrong")}}}}
-		if got := n.replicas.Records("k"); len(got) != 1 {
-			return errors.New("not yet")
-		}
-		_, err := n.replicas.ChangeRecords(0, wrong)
-		return err
+		group = "metadata"
+		c.putRecord("n1", "right")
+		n := c.nodes["n2"].node
+		c.await("the record", func() error {
+			wrong := []model.RecordChange{{Changes: []model.Change{{Key: "k", Value: []byte("wrong")}}}}
+			if got := n.replicas.Records("k"); len(got) != 1 {
+				return errors.New("not yet")
+			}
+			_, err := n.replicas.ChangeRecords(0, wrong)
+			return err
+		})
+		c.await("the replica in quarantine", noted("n2", "was quarantined"))
+		c.await("readiness", n.Ready)
+		c.await("the record", func() error {
+			if got := n.replicas.Records("k"); len(got) != 1 || string(got[0].Value) != "right" {
+				return fmt.Errorf("%+v", got)
+			}
+			return nil
+		})
+		c.mustWrite("n2", 200, 10)
+		c.checkAll()
 	})
-	c.await("the replica in quarantine", noted("n2", "was quarantined"))
-	c.await("readiness", n.Ready)
-	c.await("the record", func() error {
-		if got := n.replicas.Records("k"); len(got) != 1 || string(got[0].Value) != "right" {
-			return fmt.Errorf("%+v", got)
-		}
-		return nil
-	})
-	c.mustWrite("n2", 200, 10)
-	c.checkAll()
 }
 
 // TestAllDiffer: of three replicas that hold three different things, two come to what the third
 // has, and keep what they held.
 func TestAllDiffer(t *testing.T) {
-	t.Parallel()
-	c := emptyTrio(t, Options{compareEvery: 200 * time.Millisecond}, nil)
-	c.engine = func(_ string, o *engine.Options) { o.ScrubRate = 0 } // nothing is compared
-	c.startAll()
-	c.mustWrite("n1", 0, 10)
-	for i, name := range []string{"n2", "n3"} {
-		c.flush(name)
-		if err := c.nodes[name].node.replicas.Shard(0).Wipe(t.Context()); err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{compareEvery: 200 * time.Millisecond}, nil)
+		c.engine = func(_ string, o *engine.Options) { o.ScrubRate = 0 } // nothing is compared
+		c.startAll()
+		c.mustWrite("n1", 0, 10)
+		for i, name := range []string{"n2", "n3"} {
+			c.flush(name)
+			if err := c.nodes[name].node.replicas.Shard(0).Wipe(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			b := &model.Batch{}
+			for s := range 40 {
+				key := model.AppendKey(nil, labels.FromStrings("__name__", "new", "i", fmt.Sprint(i), "s", fmt.Sprint(s)))
+				b.Series = append(b.Series, model.BatchSeries{Key: key, From: s, To: s + 1})
+				b.T, b.V = append(b.T, 1), append(b.V, 1)
+			}
+			if _, err := c.nodes["n1"].db.Append(t.Context(), b); err != nil {
+				t.Fatal(err)
+			}
+			c.note(c.sent, b)
 		}
-		b := &model.Batch{}
-		for s := range 40 {
-			key := model.AppendKey(nil, labels.FromStrings("__name__", "new", "i", fmt.Sprint(i), "s", fmt.Sprint(s)))
-			b.Series = append(b.Series, model.BatchSeries{Key: key, From: s, To: s + 1})
-			b.T, b.V = append(b.T, 1), append(b.V, 1)
+		for name := range c.peers {
+			c.flush(name)
 		}
-		if _, err := c.nodes["n1"].db.Append(t.Context(), b); err != nil {
-			t.Fatal(err)
+		for name := range c.peers {
+			c.stop(name)
 		}
-		c.note(c.sent, b)
-	}
-	for name := range c.peers {
-		c.flush(name)
-	}
-	for name := range c.peers {
-		c.stop(name)
-	}
-	c.engine = func(_ string, o *engine.Options) { o.ScrubRate = 1 << 40 }
-	c.startAll()
-	c.await("equal replicas", c.equal)
-	if missing := c.missing(); len(missing) > 0 {
-		t.Fatalf("neither in the cluster nor in quarantine: %v", missing)
-	}
+		c.engine = func(_ string, o *engine.Options) { o.ScrubRate = 1 << 40 }
+		c.startAll()
+		c.await("equal replicas", c.equal)
+		if missing := c.missing(); len(missing) > 0 {
+			t.Fatalf("neither in the cluster nor in quarantine: %v", missing)
+		}
+	})
 }
 
 // TestRangeBelow: the ranges of a pass follow each other from the newest samples to the oldest, and

@@ -89,137 +89,141 @@ func (c *backedUpTrio) heal(name string) {
 }
 
 func TestClusterUploadsEachShardOnce(t *testing.T) {
-	t.Parallel()
-	c := newBackedUpTrio(t, "n3")
-	c.startAll()
-	c.mustWrite("n3", 0, 20)
-	c.markShards()
-	for name := range c.nodes {
-		c.flush(name)
-	}
-	store := c.catchUp(time.Second, "n1", "n2")
-	files := c.store.Objects(store + "/files/")
-	require.Len(t, c.store.Objects(store+"/state/"), 4)
-	require.Len(t, files, 2*len(c.blocksOf("n1")), "one replica's blocks, each with its shard's series table")
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBackedUpTrio(t, "n3")
+		c.startAll()
+		c.mustWrite("n3", 0, 20)
+		c.markShards()
+		for name := range c.nodes {
+			c.flush(name)
+		}
+		store := c.catchUp(time.Second, "n1", "n2")
+		files := c.store.Objects(store + "/files/")
+		require.Len(t, c.store.Objects(store+"/state/"), 4)
+		require.Len(t, files, 2*len(c.blocksOf("n1")), "one replica's blocks, each with its shard's series table")
 
-	for shard := range 4 {
-		c.await("a leadership transfer", func() error { return c.nodes["n1"].node.TransferLeader(t.Context(), shard, "n3") })
-	}
-	c.mustWrite("n3", 20, 5)
-	c.markShards()
-	c.catchUp(5*time.Second, "n1", "n2")
-	require.Equal(t, files, c.store.Objects(store+"/files/"))
+		for shard := range 4 {
+			c.await("a leadership transfer", func() error { return c.nodes["n1"].node.TransferLeader(t.Context(), shard, "n3") })
+		}
+		c.mustWrite("n3", 20, 5)
+		c.markShards()
+		c.catchUp(5*time.Second, "n1", "n2")
+		require.Equal(t, files, c.store.Objects(store+"/files/"))
 
-	// A node ships all of its shards when it stops, because the last one has no quorum.
-	c.mustWrite("n3", 25, 5)
-	c.check("n2")
-	c.stop("n2")
-	c.checkRestore(store, time.Time{})
+		// A node ships all of its shards when it stops, because the last one has no quorum.
+		c.mustWrite("n3", 25, 5)
+		c.check("n2")
+		c.stop("n2")
+		c.checkRestore(store, time.Time{})
+	})
 }
 
 func TestPartitionDuringUpload(t *testing.T) {
-	t.Parallel()
-	c := newBackedUpTrio(t, "")
-	c.startAll()
-	c.mustWrite("n1", 0, 20)
-	for name := range c.nodes {
-		c.flush(name)
-	}
-	// n1 takes every role, and is partitioned while it uploads its first file.
-	var once sync.Once
-	uploading, resume := make(chan struct{}), make(chan struct{})
-	c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
-		if r.Method == objstoretest.Put && strings.Contains(r.Key, "/files/") {
-			once.Do(func() { close(uploading); <-resume })
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBackedUpTrio(t, "")
+		c.startAll()
+		c.mustWrite("n1", 0, 20)
+		for name := range c.nodes {
+			c.flush(name)
 		}
-		return objstoretest.Fault{}
+		// n1 takes every role, and is partitioned while it uploads its first file.
+		var once sync.Once
+		uploading, resume := make(chan struct{}), make(chan struct{})
+		c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
+			if r.Method == objstoretest.Put && strings.Contains(r.Key, "/files/") {
+				once.Do(func() { close(uploading); <-resume })
+			}
+			return objstoretest.Fault{}
+		})
+		synced := make(chan error, 1)
+		go func() { synced <- c.nodes["n1"].db.SyncObjects(t.Context()) }()
+		<-uploading
+		c.net.isolate(c.peers["n1"], true)
+		close(resume)
+		require.ErrorIs(t, <-synced, model.ErrUnavailable)
+		store := c.nodes["n1"].db.ObjectStatus().Store
+		require.Empty(t, c.store.Objects(store+"/state/"), "a partitioned node published a state")
+
+		c.mustWrite("n2", 20, 5)
+		c.catchUp(time.Minute, "n2", "n3")
+
+		// The flush truncates the logs of the others before they take over from a partitioned shipper.
+		c.heal("n1")
+		c.await("n1 as the shipper", func() error { return c.nodes["n1"].db.SyncObjects(t.Context()) })
+		c.net.isolate(c.peers["n1"], true)
+		for i := range int64(3) {
+			c.mustWrite("n2", 25+i, 1)
+		}
+		c.flush("n2")
+		c.flush("n3")
+		require.Equal(t, store, c.catchUp(5*time.Second, "n2", "n3"))
+		require.Zero(t, c.nodes["n2"].db.ObjectStatus().Gaps+c.nodes["n3"].db.ObjectStatus().Gaps)
+		c.heal("n1")
+		require.Equal(t, store, c.catchUp(time.Second, "n1", "n2", "n3"))
 	})
-	synced := make(chan error, 1)
-	go func() { synced <- c.nodes["n1"].db.SyncObjects(t.Context()) }()
-	<-uploading
-	c.net.isolate(c.peers["n1"], true)
-	close(resume)
-	require.ErrorIs(t, <-synced, model.ErrUnavailable)
-	store := c.nodes["n1"].db.ObjectStatus().Store
-	require.Empty(t, c.store.Objects(store+"/state/"), "a partitioned node published a state")
-
-	c.mustWrite("n2", 20, 5)
-	c.catchUp(time.Minute, "n2", "n3")
-
-	// The flush truncates the logs of the others before they take over from a partitioned shipper.
-	c.heal("n1")
-	c.await("n1 as the shipper", func() error { return c.nodes["n1"].db.SyncObjects(t.Context()) })
-	c.net.isolate(c.peers["n1"], true)
-	for i := range int64(3) {
-		c.mustWrite("n2", 25+i, 1)
-	}
-	c.flush("n2")
-	c.flush("n3")
-	require.Equal(t, store, c.catchUp(5*time.Second, "n2", "n3"))
-	require.Zero(t, c.nodes["n2"].db.ObjectStatus().Gaps+c.nodes["n3"].db.ObjectStatus().Gaps)
-	c.heal("n1")
-	require.Equal(t, store, c.catchUp(time.Second, "n1", "n2", "n3"))
 }
 
 // With four nodes, no node holds all shards. An idle shard must not limit the times that can be restored.
 func TestIdleShardOnAnotherNode(t *testing.T) {
-	t.Parallel()
-	c := newBackedUpTrio(t, "")
-	c.startAll()
-	c.join("n4", "n1")
-	c.mustWrite("n1", 0, 5)
-	c.check("n1")
-	idle := slices.IndexFunc([]int{0, 1, 2, 3}, func(i int) bool { return c.nodes["n1"].node.replicas.Shard(i).Bytes() == 0 })
-	require.NotEqual(t, -1, idle, "the test needs a shard without series")
-	c.await("a move", func() error { return c.nodes["n1"].node.MoveShard(t.Context(), idle, "n1", "n4") })
-	c.planEnds(placement.PlanDone)
-	c.catchUp(5*time.Second, "n1", "n2")
-	c.await("n1 as the shipper of its shards", func() error { return c.nodes["n1"].db.SyncObjects(t.Context()) })
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBackedUpTrio(t, "")
+		c.startAll()
+		c.join("n4", "n1")
+		c.mustWrite("n1", 0, 5)
+		c.check("n1")
+		idle := slices.IndexFunc([]int{0, 1, 2, 3}, func(i int) bool { return c.nodes["n1"].node.replicas.Shard(i).Bytes() == 0 })
+		require.NotEqual(t, -1, idle, "the test needs a shard without series")
+		c.await("a move", func() error { return c.nodes["n1"].node.MoveShard(t.Context(), idle, "n1", "n4") })
+		c.planEnds(placement.PlanDone)
+		c.catchUp(5*time.Second, "n1", "n2")
+		c.await("n1 as the shipper of its shards", func() error { return c.nodes["n1"].db.SyncObjects(t.Context()) })
 
-	c.clock.Advance(time.Second)
-	c.mustWrite("n1", 5, 5)
-	c.checkAll() // Each replica notes its own times.
-	at, store := c.clock.Now().Add(time.Millisecond), c.nodes["n1"].db.ObjectStatus().Store
-	c.clock.Advance(time.Second)
-	require.NoError(t, c.nodes["n1"].db.SyncObjects(t.Context()))
-	c.advanceUntil("a range that includes the write", 2*time.Second, func() error {
-		backups, err := engine.ListObjectBackups(t.Context(), c.store, store)
-		if err == nil && !slices.ContainsFunc(backups[0].Ranges, func(r engine.TimeRange) bool { return r.To.After(at) }) {
-			err = fmt.Errorf("the ranges are %v", backups[0].Ranges)
-		}
-		return err
+		c.clock.Advance(time.Second)
+		c.mustWrite("n1", 5, 5)
+		c.checkAll() // Each replica notes its own times.
+		at, store := c.clock.Now().Add(time.Millisecond), c.nodes["n1"].db.ObjectStatus().Store
+		c.clock.Advance(time.Second)
+		require.NoError(t, c.nodes["n1"].db.SyncObjects(t.Context()))
+		c.advanceUntil("a range that includes the write", 2*time.Second, func() error {
+			backups, err := engine.ListObjectBackups(t.Context(), c.store, store)
+			if err == nil && !slices.ContainsFunc(backups[0].Ranges, func(r engine.TimeRange) bool { return r.To.After(at) }) {
+				err = fmt.Errorf("the ranges are %v", backups[0].Ranges)
+			}
+			return err
+		})
+		c.checkRestore(store, at)
 	})
-	c.checkRestore(store, at)
 }
 
 func TestStoreIDAfterGrowthAndRecovery(t *testing.T) {
-	t.Parallel()
-	c := newBackedUpTrio(t, "")
-	o := &engine.Options{Shards: 4, Retention: -1, FS: vfs.NewFault(vfs.OS{}, nil), SegmentBytes: 1 << 20}
-	c.engine("n1", o)
-	db, err := engine.Open(filepath.Join(c.dir, "n1"), o)
-	require.NoError(t, err)
-	require.NoError(t, errors.Join(c.writeAt(&member{db: db}, 0, 20), db.SyncObjects(t.Context()), db.Close()))
-	store := db.ObjectStatus().Store
+	inVirtualTime(t, func(t *testing.T) {
+		c := newBackedUpTrio(t, "")
+		o := &engine.Options{Shards: 4, Retention: -1, FS: vfs.NewFault(vfs.OS{}, nil), SegmentBytes: 1 << 20}
+		c.engine("n1", o)
+		db, err := engine.Open(filepath.Join(c.dir, "n1"), o)
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(c.writeAt(&member{db: db}, 0, 20), db.SyncObjects(t.Context()), db.Close()))
+		store := db.ObjectStatus().Store
 
-	c.start("n1")
-	c.mustWrite("n1", 20, 5)
-	require.Equal(t, store, c.catchUp(5*time.Second, "n1"))
-	c.start("n2")
-	c.start("n3")
-	c.joined("n2")
-	c.joined("n3")
-	c.mustWrite("n2", 25, 5)
-	require.Equal(t, store, c.catchUp(5*time.Second, "n1", "n2"))
+		c.start("n1")
+		c.mustWrite("n1", 20, 5)
+		require.Equal(t, store, c.catchUp(5*time.Second, "n1"))
+		c.start("n2")
+		c.start("n3")
+		c.joined("n2")
+		c.joined("n3")
+		c.mustWrite("n2", 25, 5)
+		require.Equal(t, store, c.catchUp(5*time.Second, "n1", "n2"))
 
-	for name := range c.peers {
-		c.stop(name)
-	}
-	before := c.store.Objects(store)
-	_, err = c.recover("n1", vfs.OS{}, true)
-	require.NoError(t, err)
-	c.start("n1")
-	c.mustWrite("n1", 30, 5)
-	require.NotEqual(t, store, c.catchUp(5*time.Second, "n1"))
-	require.Equal(t, before, c.store.Objects(store))
+		for name := range c.peers {
+			c.stop(name)
+		}
+		before := c.store.Objects(store)
+		_, err = c.recover("n1", vfs.OS{}, true)
+		require.NoError(t, err)
+		c.start("n1")
+		c.mustWrite("n1", 30, 5)
+		require.NotEqual(t, store, c.catchUp(5*time.Second, "n1"))
+		require.Equal(t, before, c.store.Objects(store))
+	})
 }

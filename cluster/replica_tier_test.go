@@ -89,178 +89,183 @@ func (c *tierTrio) tierBytes() (bytes int64) {
 }
 
 func TestTierStoresOneCopy(t *testing.T) {
-	t.Parallel()
-	c := newTierTrio(t, Options{TrailingLogs: 1}, "")
-	c.awaitTier(1, 1, "n1", "n2", "n3")
-	if stored, one := c.tierBytes(), c.nodes["n1"].db.Stats().Tier.Bytes; stored != one {
-		t.Errorf("the bucket has %d bytes for a block of %d", stored, one)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTierTrio(t, Options{TrailingLogs: 1}, "")
+		c.awaitTier(1, 1, "n1", "n2", "n3")
+		if stored, one := c.tierBytes(), c.nodes["n1"].db.Stats().Tier.Bytes; stored != one {
+			t.Errorf("the bucket has %d bytes for a block of %d", stored, one)
+		}
 
-	if n := c.nodes["n1"].node.Status(t.Context()).Nodes[2]; n.TierBytes != c.tierBytes() || n.TierError != "" {
-		t.Errorf("the status has %+v", n)
-	}
+		if n := c.nodes["n1"].node.Status(t.Context()).Nodes[2]; n.TierBytes != c.tierBytes() || n.TierError != "" {
+			t.Errorf("the status has %+v", n)
+		}
 
-	gets := c.store.Requests(objstoretest.Get)
-	c.mustWrite("n2", 1000, 1)
-	c.join("n4", "n1")
-	if err := c.nodes["n2"].node.MoveShard(t.Context(), 0, "n1", "n4"); err != nil {
-		t.Fatal(err)
-	}
-	c.planEnds(placement.PlanDone)
-	c.awaitTier(1, 1, "n2", "n3", "n4")
-	if c.sameHashes(); c.store.Requests(objstoretest.Get) != gets {
-		t.Errorf("moving and comparing replicas took %d downloads", c.store.Requests(objstoretest.Get)-gets)
-	}
-	c.check("n4")
+		gets := c.store.Requests(objstoretest.Get)
+		c.mustWrite("n2", 1000, 1)
+		c.join("n4", "n1")
+		if err := c.nodes["n2"].node.MoveShard(t.Context(), 0, "n1", "n4"); err != nil {
+			t.Fatal(err)
+		}
+		c.planEnds(placement.PlanDone)
+		c.awaitTier(1, 1, "n2", "n3", "n4")
+		if c.sameHashes(); c.store.Requests(objstoretest.Get) != gets {
+			t.Errorf("moving and comparing replicas took %d downloads", c.store.Requests(objstoretest.Get)-gets)
+		}
+		c.check("n4")
 
-	// The objects stay in use until the last replica has turned the tier off.
-	c.restartWith("n2", engine.ObjectOptions{Store: c.store})
-	c.restartWith("n3", engine.ObjectOptions{Store: c.store})
-	c.awaitTier(0, 1, "n2", "n3")
-	c.awaitTier(1, 1, "n4")
-	c.sameHashes()
-	c.restartWith("n4", engine.ObjectOptions{Store: c.store})
-	c.awaitTier(0, 0, "n2", "n3", "n4")
-	gets = c.store.Requests(objstoretest.Get)
-	if c.checkAll(); c.store.Requests(objstoretest.Get) != gets {
-		t.Error("reads use the store after the tier was turned off")
-	}
+		// The objects stay in use until the last replica has turned the tier off.
+		c.restartWith("n2", engine.ObjectOptions{Store: c.store})
+		c.restartWith("n3", engine.ObjectOptions{Store: c.store})
+		c.awaitTier(0, 1, "n2", "n3")
+		c.awaitTier(1, 1, "n4")
+		c.sameHashes()
+		c.restartWith("n4", engine.ObjectOptions{Store: c.store})
+		c.awaitTier(0, 0, "n2", "n3", "n4")
+		gets = c.store.Requests(objstoretest.Get)
+		if c.checkAll(); c.store.Requests(objstoretest.Get) != gets {
+			t.Error("reads use the store after the tier was turned off")
+		}
+	})
 }
 
 // TestTierUploaderIsPartitioned lets a deposed leader finish its upload after the new one has.
 func TestTierUploaderIsPartitioned(t *testing.T) {
-	t.Parallel()
-	c := newTierTrio(t, Options{}, "")
-	var first atomic.Bool
-	uploading, resume, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
-		if r.Method == objstoretest.Put && strings.Contains(r.Key, "/tier/") && !first.Swap(true) {
-			close(uploading)
-			select {
-			case <-resume:
-			case <-ctx.Done():
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTierTrio(t, Options{}, "")
+		var first atomic.Bool
+		uploading, resume, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+		c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
+			if r.Method == objstoretest.Put && strings.Contains(r.Key, "/tier/") && !first.Swap(true) {
+				close(uploading)
+				select {
+				case <-resume:
+				case <-ctx.Done():
+				}
 			}
+			return objstoretest.Fault{}
+		})
+		var leader string
+		c.await("an upload", func() error {
+			leader, _ = c.leaderOf(0)
+			c.flush(leader)
+			db := c.nodes[leader].db
+			go func() { done <- db.MaintainTier(t.Context()) }()
+			select {
+			case <-uploading:
+				return nil
+			case err := <-done:
+				return fmt.Errorf("the tier returned %v", err)
+			}
+		})
+		c.net.isolate(c.peers[leader], true)
+		deposed, others := c.nodes[leader], []string{}
+		delete(c.nodes, leader)
+		defer func() { c.nodes[leader] = deposed }()
+		for name := range c.nodes {
+			others = append(others, name)
 		}
-		return objstoretest.Fault{}
-	})
-	var leader string
-	c.await("an upload", func() error {
-		leader, _ = c.leaderOf(0)
-		c.flush(leader)
-		db := c.nodes[leader].db
-		go func() { done <- db.MaintainTier(t.Context()) }()
-		select {
-		case <-uploading:
-			return nil
-		case err := <-done:
-			return fmt.Errorf("the tier returned %v", err)
-		}
-	})
-	c.net.isolate(c.peers[leader], true)
-	deposed, others := c.nodes[leader], []string{}
-	delete(c.nodes, leader)
-	defer func() { c.nodes[leader] = deposed }()
-	for name := range c.nodes {
-		others = append(others, name)
-	}
-	c.await("a write", func() error { return c.write(others[0], 400, 50) })
-	c.awaitTier(1, 1, others...)
-	adopted := c.tierBytes()
+		c.await("a write", func() error { return c.write(others[0], 400, 50) })
+		c.awaitTier(1, 1, others...)
+		adopted := c.tierBytes()
 
-	c.net.isolate(c.peers[leader], false)
-	c.nodes[leader] = deposed
-	c.await("the end of the partition", func() error { return deposed.node.SyncAll(t.Context()) })
-	c.check(leader)
-	close(resume)
-	if err := <-done; err == nil || !strings.Contains(err.Error(), "no quorum") || c.tierBytes() != adopted {
-		t.Errorf("the deposed leader returned %v, and left %d bytes in the bucket instead of %d", err, c.tierBytes(), adopted)
-	}
-	c.awaitTier(1, 1, "n1", "n2", "n3")
-	c.sameHashes()
-	c.checkAll()
+		c.net.isolate(c.peers[leader], false)
+		c.nodes[leader] = deposed
+		c.await("the end of the partition", func() error { return deposed.node.SyncAll(t.Context()) })
+		c.check(leader)
+		close(resume)
+		if err := <-done; err == nil || !strings.Contains(err.Error(), "no quorum") || c.tierBytes() != adopted {
+			t.Errorf("the deposed leader returned %v, and left %d bytes in the bucket instead of %d", err, c.tierBytes(), adopted)
+		}
+		c.awaitTier(1, 1, "n1", "n2", "n3")
+		c.sameHashes()
+		c.checkAll()
+	})
 }
 
 func TestTierRequiresAQuorum(t *testing.T) {
-	t.Parallel()
-	c := newTierTrio(t, Options{}, "n3")
-	c.awaitTierError("node n3 runs an older version")
-	if c.tierBytes() > 0 || c.raised("n1") {
-		t.Fatal("the tier has started in a cluster with an old node")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTierTrio(t, Options{}, "n3")
+		c.awaitTierError("node n3 runs an older version")
+		if c.tierBytes() > 0 || c.raised("n1") {
+			t.Fatal("the tier has started in a cluster with an old node")
+		}
 
-	c.old = ""
-	for _, name := range []string{"n2", "n3"} {
-		c.restartWith(name, engine.ObjectOptions{Store: objstoretest.NewMem(time.Now), TierAfter: time.Hour})
-	}
-	c.awaitTierError("check that all nodes have the same object-store settings")
-	for name, m := range c.nodes {
-		if st := m.db.Stats().Tier; st.Windows > 0 {
-			t.Errorf("%s has %+v, although no two nodes share a bucket", name, st)
+		c.old = ""
+		for _, name := range []string{"n2", "n3"} {
+			c.restartWith(name, engine.ObjectOptions{Store: objstoretest.NewMem(time.Now), TierAfter: time.Hour})
 		}
-	}
+		c.awaitTierError("check that all nodes have the same object-store settings")
+		for name, m := range c.nodes {
+			if st := m.db.Stats().Tier; st.Windows > 0 {
+				t.Errorf("%s has %+v, although no two nodes share a bucket", name, st)
+			}
+		}
 
-	// A node that cannot read the object keeps its blocks.
-	c.restartWith("n2", engine.ObjectOptions{Store: c.store, TierAfter: time.Hour})
-	c.restartWith("n3", engine.ObjectOptions{})
-	c.await("the tier", func() error {
-		if c.nodes["n3"].node.Leads(0) {
-			_ = c.nodes["n3"].node.groups.get(0).handLeadershipTo("*")
+		// A node that cannot read the object keeps its blocks.
+		c.restartWith("n2", engine.ObjectOptions{Store: c.store, TierAfter: time.Hour})
+		c.restartWith("n3", engine.ObjectOptions{})
+		c.await("the tier", func() error {
+			if c.nodes["n3"].node.Leads(0) {
+				_ = c.nodes["n3"].node.groups.get(0).handLeadershipTo("*")
+			}
+			err := c.maintain()
+			if st := c.nodes["n3"].db.Stats().Tier; st.Pending != 1 || !strings.Contains(st.Error, "object-store.url") {
+				return errors.Join(err, fmt.Errorf("n3 has %+v", st))
+			}
+			return nil
+		})
+		if n := c.nodes["n1"].node.Status(t.Context()).Nodes[2]; !strings.Contains(n.TierError, "object-store.url") {
+			t.Errorf("the status has %+v", n)
 		}
-		err := c.maintain()
-		if st := c.nodes["n3"].db.Stats().Tier; st.Pending != 1 || !strings.Contains(st.Error, "object-store.url") {
-			return errors.Join(err, fmt.Errorf("n3 has %+v", st))
-		}
-		return nil
+		c.sameHashes()
+		c.checkAll()
 	})
-	if n := c.nodes["n1"].node.Status(t.Context()).Nodes[2]; !strings.Contains(n.TierError, "object-store.url") {
-		t.Errorf("the status has %+v", n)
-	}
-	c.sameHashes()
-	c.checkAll()
 }
 
 // TestPurgeOnAFollowerWaitsForTheTier runs in real time, so the leader uploads the window automatically.
 func TestPurgeOnAFollowerWaitsForTheTier(t *testing.T) {
-	t.Parallel()
-	c, store := emptyTrio(t, Options{}, nil), objstoretest.NewMem(time.Now)
-	c.engine = func(_ string, o *engine.Options) {
-		o.Shards, o.Objects = 1, engine.ObjectOptions{Store: store, TierAfter: time.Hour}
-	}
-	c.startAll()
-	c.await("readiness", c.nodes["n1"].node.Ready)
-	c.mustWrite("n1", 0, 300)
-	(&tierTrio{trio: c}).awaitTier(1, 1, "n1", "n2", "n3")
-	_, name := c.leaderOf(0)
-	follower := c.nodes[name]
-	samples := follower.db.Stats().Objects.Samples
-	if err := follower.db.Delete(t.Context(), [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "s", "0")}}, 0, 0); err != nil {
-		t.Fatal(err)
-	}
-	err := follower.db.Purge(t.Context(), follower.node.SyncAll)
-	if st := follower.db.Stats(); err != nil || st.Deletes > 0 || st.Objects.Samples != samples-1 {
-		t.Errorf("Purge returned %v, and left %d deletes and %d of %d samples", err, st.Deletes, st.Objects.Samples, samples)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c, store := emptyTrio(t, Options{}, nil), objstoretest.NewMem(time.Now)
+		c.engine = func(_ string, o *engine.Options) {
+			o.Shards, o.Objects = 1, engine.ObjectOptions{Store: store, TierAfter: time.Hour}
+		}
+		c.startAll()
+		c.await("readiness", c.nodes["n1"].node.Ready)
+		c.mustWrite("n1", 0, 300)
+		(&tierTrio{trio: c}).awaitTier(1, 1, "n1", "n2", "n3")
+		_, name := c.leaderOf(0)
+		follower := c.nodes[name]
+		samples := follower.db.Stats().Objects.Samples
+		if err := follower.db.Delete(t.Context(), [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "s", "0")}}, 0, 0); err != nil {
+			t.Fatal(err)
+		}
+		err := follower.db.Purge(t.Context(), follower.node.SyncAll)
+		if st := follower.db.Stats(); err != nil || st.Deletes > 0 || st.Objects.Samples != samples-1 {
+			t.Errorf("Purge returned %v, and left %d deletes and %d of %d samples", err, st.Deletes, st.Objects.Samples, samples)
+		}
+	})
 }
 
 func TestConfirmObjectComparesSamples(t *testing.T) {
-	t.Parallel()
-	c := newTierTrio(t, Options{}, "")
-	var compared atomic.Bool
-	c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
-		if r.Method != objstoretest.Put || !strings.Contains(r.Key, "/tier/") {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTierTrio(t, Options{}, "")
+		var compared atomic.Bool
+		c.store.Inject(func(ctx context.Context, r objstoretest.Request) objstoretest.Fault {
+			if r.Method != objstoretest.Put || !strings.Contains(r.Key, "/tier/") {
+				return objstoretest.Fault{}
+			}
+			var seal uint64
+			_, _ = fmt.Sscanf(path.Base(r.Key), "%d-", &seal)
+			err := c.nodes["n1"].node.ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
+			if err == nil {
+				t.Error("an object with other samples was confirmed")
+			} else if strings.Contains(err.Error(), "but those in the object have 0000000000000001") {
+				compared.Store(true)
+			}
 			return objstoretest.Fault{}
+		})
+		if c.awaitTier(1, 1, "n1", "n2", "n3"); !compared.Load() {
+			t.Error("no replica has compared the hashes")
 		}
-		var seal uint64
-		_, _ = fmt.Sscanf(path.Base(r.Key), "%d-", &seal)
-		err := c.nodes["n1"].node.ConfirmObject(ctx, 0, seal, engine.ObjectRef{Content: 1})
-		if err == nil {
-			t.Error("an object with other samples was confirmed")
-		} else if strings.Contains(err.Error(), "but those in the object have 0000000000000001") {
-			compared.Store(true)
-		}
-		return objstoretest.Fault{}
 	})
-	if c.awaitTier(1, 1, "n1", "n2", "n3"); !compared.Load() {
-		t.Error("no replica has compared the hashes")
-	}
 }

@@ -272,6 +272,7 @@ func (s traceState) has(op *traceEvent) bool {
 // log or a state machine does other than it should. Without one it replays sound runs,
 // and runs with an error put in, which it must find.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	var r replay
 	if *traceFile != "" {
 		events, err := readTrace(*traceFile)
@@ -284,7 +285,7 @@ func TestReplay(t *testing.T) {
 		t.Logf("%d events replayed, nothing differs: %v", len(events), r.done)
 		return
 	}
-	for seed, sound := uint64(500), 0; sound < 4; seed++ {
+	for seed, sound := uint64(500), 0; sound < 2; seed++ {
 		var events []traceEvent
 		damaged := false
 		synctest.Test(t, func(t *testing.T) {

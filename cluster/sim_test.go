@@ -13,6 +13,7 @@ import (
 // equal at the same entry, and when the faults end all nodes take writes again. What Raft
 // draws is not the seed's, so a run that fails saves its trace: see TestReplay.
 func TestSimulation(t *testing.T) {
+	t.Parallel()
 	var total struct {
 		sync.Mutex
 		acked, corrections, ops, stale, deletes int

@@ -118,55 +118,57 @@ func TestContinuousBackupDuringSplit(t *testing.T) {
 
 // One replica has not replaced its blocks with the object when the shard is split, and another misses the split.
 func TestTierAfterSplit(t *testing.T) {
-	t.Parallel()
-	c := newTierTrio(t, Options{}, "")
-	leader, pending := c.leaderOf(0)
-	c.await("the first object", func() error {
-		c.flush(leader)
-		if err := c.nodes[leader].db.MaintainTier(t.Context()); err != nil || c.nodes[leader].db.Stats().Tier.Blocks == 0 {
-			return errors.Join(err, errors.New("no block is in the tier"))
-		}
-		return nil
-	})
-	first := c.nodes[leader].node.replicas.Shard(0).Manifest()
-	shared, down := first.Objects()[0].Key, without(without([]string{"n1", "n2", "n3"}, leader), pending)[0]
-	require.NoError(t, c.nodes[leader].node.RequireLevel(t.Context(), engine.LevelSplits))
-	c.stop(down)
-	require.NoError(t, c.nodes[leader].db.Split(t.Context(), 2))
-	users := func() (shards map[int]int, _ error) {
-		uses, err := c.nodes[leader].node.ObjectUses(t.Context())
-		shards = map[int]int{}
-		for _, use := range uses {
-			if len(use.Keys) > 0 && use.Keys[0] == shared {
-				shards[use.Shard]++
-			}
-		}
-		return shards, err
-	}
-	awaitUsers := func(want map[int]int) {
-		c.await("the users of the object", func() error {
-			if got, err := users(); err != nil || !maps.Equal(got, want) {
-				return errors.Join(err, fmt.Errorf("the object has %v replicas by shard", got))
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTierTrio(t, Options{}, "")
+		var leader, pending string
+		c.await("the first object", func() error {
+			leader, pending = c.leaderOf(0)
+			c.flush(leader)
+			if err := c.nodes[leader].db.MaintainTier(t.Context()); err != nil || c.nodes[leader].db.Stats().Tier.Blocks == 0 {
+				return errors.Join(err, errors.New("no block is in the tier"))
 			}
 			return nil
 		})
-	}
-	c.await("the split", func() error { return c.nodes[pending].node.SyncAll(t.Context()) })
-	c.start(down)
-	awaitUsers(map[int]int{0: 3, 1: 3})
-	c.sameHashes()
-
-	c.await("objects of their own", func() error {
-		err := c.maintain()
-		for name, m := range c.nodes {
-			if err = errors.Join(err, m.db.Maintain(t.Context())); m.db.SplitStatus().SharedBytes > 0 {
-				err = errors.Join(err, fmt.Errorf("%s shares blocks", name))
+		first := c.nodes[leader].node.replicas.Shard(0).Manifest()
+		shared, down := first.Objects()[0].Key, without(without([]string{"n1", "n2", "n3"}, leader), pending)[0]
+		require.NoError(t, c.nodes[leader].node.RequireLevel(t.Context(), engine.LevelSplits))
+		c.stop(down)
+		require.NoError(t, c.nodes[leader].db.Split(t.Context(), 2))
+		users := func() (shards map[int]int, _ error) {
+			uses, err := c.nodes[leader].node.ObjectUses(t.Context())
+			shards = map[int]int{}
+			for _, use := range uses {
+				if len(use.Keys) > 0 && use.Keys[0] == shared {
+					shards[use.Shard]++
+				}
 			}
+			return shards, err
 		}
-		return err
+		awaitUsers := func(want map[int]int) {
+			c.await("the users of the object", func() error {
+				if got, err := users(); err != nil || !maps.Equal(got, want) {
+					return errors.Join(err, fmt.Errorf("the object has %v replicas by shard", got))
+				}
+				return nil
+			})
+		}
+		c.await("the split", func() error { return c.nodes[pending].node.SyncAll(t.Context()) })
+		c.start(down)
+		awaitUsers(map[int]int{0: 3, 1: 3})
+		c.sameHashes()
+
+		c.await("objects of their own", func() error {
+			err := c.maintain()
+			for name, m := range c.nodes {
+				if err = errors.Join(err, m.db.Maintain(t.Context())); m.db.SplitStatus().SharedBytes > 0 {
+					err = errors.Join(err, fmt.Errorf("%s shares blocks", name))
+				}
+			}
+			return err
+		})
+		c.awaitTier(2, 2, "n1", "n2", "n3")
+		awaitUsers(nil)
+		c.sameHashes()
+		c.checkAll()
 	})
-	c.awaitTier(2, 2, "n1", "n2", "n3")
-	awaitUsers(nil)
-	c.sameHashes()
-	c.checkAll()
 }

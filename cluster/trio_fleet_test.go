@@ -32,8 +32,8 @@ type fleet struct {
 // has some flushed and some unflushed samples when test is called.
 func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fleet), configure ...func(*engine.Options)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, began := &fleet{zones: map[string]string{}}, time.Now()
-		o.CommitTimeout, o.TrailingLogs, o.passed = 2*time.Second, 4, func() time.Duration { return time.Since(began) }
+		c := &fleet{zones: map[string]string{}}
+		o.CommitTimeout, o.TrailingLogs = 2*time.Second, 4
 		c.trio = emptyTrio(t, o, c.disks.of)
 		for i, zone := range zones {
 			name := fmt.Sprint("n", i+1)

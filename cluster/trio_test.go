@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -63,6 +64,14 @@ func (m *member) sync(op vfs.Op) error {
 	return nil
 }
 
+// inVirtualTime runs a test in parallel with others, on a clock that advances only while all nodes are
+// idle. A busy machine therefore causes no elections or timeouts, and waiting takes no real time.
+// Tests that need writes to overlap with other work (see load) use the real clock instead.
+func inVirtualTime(t *testing.T, test func(*testing.T)) {
+	t.Parallel()
+	synctest.Test(t, test)
+}
+
 func newTrio(t testing.TB, o Options) *trio { return newTrioOn(t, o, nil) }
 
 // newQuartet is newTrio with a fourth node. That one enters after a write of n samples a series,
@@ -83,6 +92,9 @@ func newTrioOn(t testing.TB, o Options, disk func(name string) vfs.FS) *trio {
 
 // emptyTrio has started no node.
 func emptyTrio(t testing.TB, o Options, disk func(name string) vfs.FS) *trio {
+	if began := time.Now(); o.passed == nil {
+		o.passed = func() time.Duration { return time.Since(began) }
+	}
 	c := &trio{disk: disk, t: t, ctx: context.Background(), dir: t.TempDir(), net: newMemNetwork(), opts: o, joining: map[string]string{}, nodes: map[string]*member{}, acked: map[string]map[int64]uint64{}, sent: map[string]map[int64]uint64{}}
 	c.peers = map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"}
 	t.Cleanup(func() {

@@ -31,68 +31,69 @@ func keyWith(name string, bytes int) []byte {
 // leader: the rest of it is stored. What an earlier leader has put into the log stops no
 // replica, at no start and in no recovery.
 func TestEarlierVersionsHaveNoLimits(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	leader, follower := c.leaderOf(0)
-	long := []model.Metadata{{Metric: "before", Type: "gauge"}, {Metric: strings.Repeat("m", 33_000)}, {Metric: "behind", Type: "gauge"}}
-	for _, name := range []string{leader, follower} {
-		n := c.nodes[name].node // its Commit is what such an engine calls
-		ops := []engine.Op{{Bytes: unlimited(keyWith("before", 1), keyWith("long", model.MaxLabels), keyWith("behind", 1))}}
-		if err := n.Commit(t.Context(), ops); err != nil {
-			t.Fatal(err)
-		}
-		if r := ops[0].Result.Refused; len(r) != 1 || r[0].Series != 1 || r[0].Gone {
-			t.Errorf("%s: refused %+v", name, r)
-		}
-		if err := n.Describe(t.Context(), long); err != nil {
-			t.Fatal(err)
-		}
-	}
-	apply := func(id uint64, op []byte) {
-		c.await("an entry", func() error { // leadership may be handed over meanwhile
-			name, _ := c.leaderOf(id)
-			g := c.nodes[name].node.groups.get(id)
-			return until(g, g.raft.Apply(g.join(nil, op), 10*time.Second)).Error()
-		})
-	}
-	op, err := json.Marshal(long)
-	if err != nil {
-		t.Fatal(err)
-	}
-	apply(uint64(metaStream), op)
-	apply(0, unlimited(keyWith("longest", 2*model.MaxLabels)))
-	check := func(when string) {
-		t.Helper()
-		for name, m := range c.nodes {
-			c.await(when, func() error {
-				_, _, err := m.node.Sync(t.Context(), Wanted{Level: Linearizable, Held: true})
-				return err
-			})
-			sel, err := m.db.Select(t.Context(), &model.SelectRequest{MaxT: math.MaxInt64})
-			if err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		leader, follower := c.leaderOf(0)
+		long := []model.Metadata{{Metric: "before", Type: "gauge"}, {Metric: strings.Repeat("m", 33_000)}, {Metric: "behind", Type: "gauge"}}
+		for _, name := range []string{leader, follower} {
+			n := c.nodes[name].node // its Commit is what such an engine calls
+			ops := []engine.Op{{Bytes: unlimited(keyWith("before", 1), keyWith("long", model.MaxLabels), keyWith("behind", 1))}}
+			if err := n.Commit(t.Context(), ops); err != nil {
 				t.Fatal(err)
 			}
-			if len(sel.Series) != 3 {
-				t.Errorf("%s, %s: %d series", when, name, len(sel.Series))
+			if r := ops[0].Result.Refused; len(r) != 1 || r[0].Series != 1 || r[0].Gone {
+				t.Errorf("%s: refused %+v", name, r)
 			}
-			sel.Close()
-			if md, err := m.db.Metadata(t.Context(), ""); err != nil || len(md) != 2 {
-				t.Errorf("%s, %s: metadata of %d metrics: %v", when, name, len(md), err)
+			if err := n.Describe(t.Context(), long); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
-	check("stored")
-	for name := range c.peers {
-		c.stop(name)
-	}
-	c.startAll()
-	check("replayed")
-	for name := range c.peers {
-		c.stop(name)
-	}
-	if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
-		t.Fatal(err)
-	}
-	c.start("n1")
-	check("recovered")
+		apply := func(id uint64, op []byte) {
+			c.await("an entry", func() error { // leadership may be handed over meanwhile
+				name, _ := c.leaderOf(id)
+				g := c.nodes[name].node.groups.get(id)
+				return until(g, g.raft.Apply(g.join(nil, op), 10*time.Second)).Error()
+			})
+		}
+		op, err := json.Marshal(long)
+		if err != nil {
+			t.Fatal(err)
+		}
+		apply(uint64(metaStream), op)
+		apply(0, unlimited(keyWith("longest", 2*model.MaxLabels)))
+		check := func(when string) {
+			t.Helper()
+			for name, m := range c.nodes {
+				c.await(when, func() error {
+					_, _, err := m.node.Sync(t.Context(), Wanted{Level: Linearizable, Held: true})
+					return err
+				})
+				sel, err := m.db.Select(t.Context(), &model.SelectRequest{MaxT: math.MaxInt64})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if len(sel.Series) != 3 {
+					t.Errorf("%s, %s: %d series", when, name, len(sel.Series))
+				}
+				sel.Close()
+				if md, err := m.db.Metadata(t.Context(), ""); err != nil || len(md) != 2 {
+					t.Errorf("%s, %s: metadata of %d metrics: %v", when, name, len(md), err)
+				}
+			}
+		}
+		check("stored")
+		for name := range c.peers {
+			c.stop(name)
+		}
+		c.startAll()
+		check("replayed")
+		for name := range c.peers {
+			c.stop(name)
+		}
+		if _, err := c.recover("n1", vfs.OS{}, true); err != nil {
+			t.Fatal(err)
+		}
+		c.start("n1")
+		check("recovered")
+	})
 }

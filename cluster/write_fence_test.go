@@ -90,44 +90,46 @@ func other(a, b string) string {
 // by another way and overwritten since, does not undo the newer write. So it is if the sender
 // has no replica.
 func TestLateDuplicate(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	leader, follower := c.leaderOf(0)
-	via := other(leader, follower)
-	c.mustWrite("n1", 0, 1)
-	c.join("n4", "n1")
-	key := c.lateSeries(0)
-	for i, from := range []string{follower, "n4"} {
-		at := int64(10 * i)
-		c.mustPut(from, key, at+1, 1)
-		h := c.hold(from, leader)
-		c.mustPut(from, key, at+2, 1)
-		c.mustPut(via, key, at+2, 2)
-		c.net.letGo(h)
-		c.mustPut(leader, key, at+3, 3) // behind it, if it was taken
-		c.mustHave(key, at+2, 2)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		leader, follower := c.leaderOf(0)
+		via := other(leader, follower)
+		c.mustWrite("n1", 0, 1)
+		c.join("n4", "n1")
+		key := c.lateSeries(0)
+		for i, from := range []string{follower, "n4"} {
+			at := int64(10 * i)
+			c.mustPut(from, key, at+1, 1)
+			h := c.hold(from, leader)
+			c.mustPut(from, key, at+2, 1)
+			c.mustPut(via, key, at+2, 2)
+			c.net.letGo(h)
+			c.mustPut(leader, key, at+3, 3) // behind it, if it was taken
+			c.mustHave(key, at+2, 2)
+		}
+	})
 }
 
 // TestLateTerm: a leader takes nothing that was sent for an earlier term, nor makes an entry of
 // what it took in one.
 func TestLateTerm(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	leader, _ := c.leaderOf(0)
-	g := c.nodes[leader].node.groups.get(0)
-	earlier := stamp{term: g.raft.CurrentTerm() - 1, life: 1, number: 1}
-	var got error
-	p := &proposal{g: g, stamp: earlier, done: func(_ uint64, _ engine.Result, err error) { got = err }}
-	if g.submit(p); !errors.Is(got, errOvertaken) && !errors.Is(got, errNotLeader) {
-		t.Errorf("it was taken: %v", got)
-	}
-	p.g, got = g, nil
-	if answered, _ := g.node.queue.propose(p); !errors.Is(got, errOvertaken) {
-		t.Errorf("it was made an entry: %v", got)
-	} else {
-		<-answered
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		leader, _ := c.leaderOf(0)
+		g := c.nodes[leader].node.groups.get(0)
+		earlier := stamp{term: g.raft.CurrentTerm() - 1, life: 1, number: 1}
+		var got error
+		p := &proposal{g: g, stamp: earlier, done: func(_ uint64, _ engine.Result, err error) { got = err }}
+		if g.submit(p); !errors.Is(got, errOvertaken) && !errors.Is(got, errNotLeader) {
+			t.Errorf("it was taken: %v", got)
+		}
+		p.g, got = g, nil
+		if answered, _ := g.node.queue.propose(p); !errors.Is(got, errOvertaken) {
+			t.Errorf("it was made an entry: %v", got)
+		} else {
+			<-answered
+		}
+	})
 }
 
 // hold is the network's, and ends with the test at the latest.
@@ -207,71 +209,72 @@ func TestLeadAnswer(t *testing.T) {
 
 // TestEarlierVersion: a node of an earlier version gets proposals that it understands.
 func TestEarlierVersion(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t, Options{})
-	n := c.nodes["n1"].node
-	ln, err := memHost{c.net, "old:1"}.Listen("old:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := make(chan rpc.Message, 2)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		conn, err := ln.Accept()
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		if _, err := c.nodes["n2"].node.identity.readGreeting(conn); err != nil {
-			t.Error(err)
-		}
-		w := rpc.NewWire(conn, &rpc.Buffers{})
-		wrote := make(chan error, 1)
-		go func() { wrote <- w.Write() }()
-		_ = w.Read(func(m *rpc.Message) { // until it is closed
-			a := &rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())}
-			if m.Kind == rpc.KindPropose || m.Kind == rpc.KindRelay {
-				got <- *m
-				a = &rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putOutcome(nil, 7, &engine.Result{TooOld: []engine.Loss{{Series: 2}}}, false)}
-			}
-			w.Answer(a)
-		})
-		w.Close()
-		<-wrote
-	}()
-	l := n.peers.link("old:1")
-	c.await("the connection", func() error {
-		if !l.Up() {
-			return errors.New("there is none")
-		}
-		return nil
-	})
-	for k, want := range map[rpc.Kind]rpc.Kind{rpc.KindWrite: rpc.KindPropose, rpc.KindRelayed: rpc.KindRelay} {
-		answered := make(chan error, 1)
-		send := func() error {
-			n.forwarder.forwardTo("old:1", k, 3, &proposal{op: []byte("op"), done: func(index uint64, r engine.Result, err error) {
-				if err == nil && (index != 7 || len(r.TooOld) != 1 || r.TooOld[0].Series != 2) {
-					err = fmt.Errorf("stored at %d: %+v", index, r)
-				}
-				answered <- err
-			}})
-			return <-answered
-		}
-		err := send()
-		if errors.Is(err, errEarlier) { // known from the first answer on
-			err = send()
-		}
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		n := c.nodes["n1"].node
+		ln, err := memHost{c.net, "old:1"}.Listen("old:1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m := <-got; m.Kind != want || m.Group != 3 || string(m.Data) != "op" {
-			t.Errorf("kind %d of group %d: %q", m.Kind, m.Group, m.Data)
+		got := make(chan rpc.Message, 2)
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			conn, err := ln.Accept()
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			if _, err := c.nodes["n2"].node.identity.readGreeting(conn); err != nil {
+				t.Error(err)
+			}
+			w := rpc.NewWire(conn, &rpc.Buffers{})
+			wrote := make(chan error, 1)
+			go func() { wrote <- w.Write() }()
+			_ = w.Read(func(m *rpc.Message) { // until it is closed
+				a := &rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())}
+				if m.Kind == rpc.KindPropose || m.Kind == rpc.KindRelay {
+					got <- *m
+					a = &rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putOutcome(nil, 7, &engine.Result{TooOld: []engine.Loss{{Series: 2}}}, false)}
+				}
+				w.Answer(a)
+			})
+			w.Close()
+			<-wrote
+		}()
+		l := n.peers.link("old:1")
+		c.await("the connection", func() error {
+			if !l.Up() {
+				return errors.New("there is none")
+			}
+			return nil
+		})
+		for k, want := range map[rpc.Kind]rpc.Kind{rpc.KindWrite: rpc.KindPropose, rpc.KindRelayed: rpc.KindRelay} {
+			answered := make(chan error, 1)
+			send := func() error {
+				n.forwarder.forwardTo("old:1", k, 3, &proposal{op: []byte("op"), done: func(index uint64, r engine.Result, err error) {
+					if err == nil && (index != 7 || len(r.TooOld) != 1 || r.TooOld[0].Series != 2) {
+						err = fmt.Errorf("stored at %d: %+v", index, r)
+					}
+					answered <- err
+				}})
+				return <-answered
+			}
+			err := send()
+			if errors.Is(err, errEarlier) { // known from the first answer on
+				err = send()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if m := <-got; m.Kind != want || m.Group != 3 || string(m.Data) != "op" {
+				t.Errorf("kind %d of group %d: %q", m.Kind, m.Group, m.Data)
+			}
 		}
-	}
-	if err := ln.Close(); err != nil {
-		t.Error(err)
-	}
-	l.Drop()
-	<-ended
+		if err := ln.Close(); err != nil {
+			t.Error(err)
+		}
+		l.Drop()
+		<-ended
+	})
 }
