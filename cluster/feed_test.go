@@ -234,50 +234,51 @@ func (r *liveRounds) come(sum string) error {
 // TestLiveElsewhere: a node without shards serves live queries equal to those of the others,
 // also while what it gets its feeds from restarts, and when a shard comes to it.
 func TestLiveElsewhere(t *testing.T) {
-	t.Parallel()
-	rounds, n4, server := liveElsewhere(t)
-	c := rounds.c
-	defer n4.close(t)
-	var witness string // holds everything, and does not restart
-	for _, name := range []string{"n1", "n2", "n3"} {
-		if name != server {
-			witness = name
-		}
-	}
-	other := rounds.live(witness)
-	defer other.close(t)
-	rounds.begin(n4, other)
-	round := func(what string) { t.Helper(); rounds.run(what, witness) }
-	round("the first")
-	round("the second")
-	c.stop(server)
-	round("without the serving node")
-	c.start(server)
-	round("with it again")
-	if err := c.nodes[witness].node.MoveShard(t.Context(), 0, server, "n4"); err != nil {
-		t.Fatal(err)
-	}
-	round("while a shard moves")
-	c.planEnds(placement.PlanDone)
-	round("after the move")
-	if err := c.nodes[witness].node.MoveShard(t.Context(), 0, "n4", server); err != nil {
-		t.Fatal(err)
-	}
-	c.planEnds(placement.PlanDone)
-	round("after the move back")
-	rounds.end()
-	if len(rounds.seen) == 0 {
-		t.Error("no sample came")
-	}
-	n4.close(t)
-	for name, m := range c.nodes {
-		c.await("no feed left open at "+name, func() error {
-			if n := m.node.feedServer.feeds.count(); n > 0 {
-				return fmt.Errorf("%d are", n)
+	inVirtualTime(t, func(t *testing.T) {
+		rounds, n4, server := liveElsewhere(t)
+		c := rounds.c
+		defer n4.close(t)
+		var witness string // holds everything, and does not restart
+		for _, name := range []string{"n1", "n2", "n3"} {
+			if name != server {
+				witness = name
 			}
-			return nil
-		})
-	}
+		}
+		other := rounds.live(witness)
+		defer other.close(t)
+		rounds.begin(n4, other)
+		round := func(what string) { t.Helper(); rounds.run(what, witness) }
+		round("the first")
+		round("the second")
+		c.stop(server)
+		round("without the serving node")
+		c.start(server)
+		round("with it again")
+		if err := c.nodes[witness].node.MoveShard(t.Context(), 0, server, "n4"); err != nil {
+			t.Fatal(err)
+		}
+		round("while a shard moves")
+		c.planEnds(placement.PlanDone)
+		round("after the move")
+		if err := c.nodes[witness].node.MoveShard(t.Context(), 0, "n4", server); err != nil {
+			t.Fatal(err)
+		}
+		c.planEnds(placement.PlanDone)
+		round("after the move back")
+		rounds.end()
+		if len(rounds.seen) == 0 {
+			t.Error("no sample came")
+		}
+		n4.close(t)
+		for name, m := range c.nodes {
+			c.await("no feed left open at "+name, func() error {
+				if n := m.node.feedServer.feeds.count(); n > 0 {
+					return fmt.Errorf("%d are", n)
+				}
+				return nil
+			})
+		}
+	})
 }
 
 // TestLiveAfterRestart: what is computed from the samples at a node that has just started has

@@ -17,49 +17,50 @@ import (
 // TestLiveViaPeer: a node that can't hear the leader of a shard while another one can gets its
 // feeds of it from there, and so does a node without shards that had them from the first.
 func TestLiveViaPeer(t *testing.T) {
-	t.Parallel()
-	rounds, n4, isolated := liveElsewhere(t)
-	c := rounds.c
-	defer n4.close(t)
-	var unheard, witness string
-	c.await("another that leads a shard with series", func() error {
-		n := c.nodes[isolated].node
-		for i := range n.replicas.Len() {
-			names, err := n.replicas.Reader([]int{i}).LabelNames(t.Context(), everything())
-			if leader := n.leaders.localName(uint64(i)); leader != "" && leader != isolated && len(names) > 0 {
-				unheard = leader
-				return nil
-			} else if err != nil {
-				return err
+	inVirtualTime(t, func(t *testing.T) {
+		rounds, n4, isolated := liveElsewhere(t)
+		c := rounds.c
+		defer n4.close(t)
+		var unheard, witness string
+		c.await("another that leads a shard with series", func() error {
+			n := c.nodes[isolated].node
+			for i := range n.replicas.Len() {
+				names, err := n.replicas.Reader([]int{i}).LabelNames(t.Context(), everything())
+				if leader := n.leaders.localName(uint64(i)); leader != "" && leader != isolated && len(names) > 0 {
+					unheard = leader
+					return nil
+				} else if err != nil {
+					return err
+				}
+			}
+			return errors.New("none")
+		})
+		for _, name := range []string{"n1", "n2", "n3"} {
+			if name != isolated && name != unheard {
+				witness = name
 			}
 		}
-		return errors.New("none")
-	})
-	for _, name := range []string{"n1", "n2", "n3"} {
-		if name != isolated && name != unheard {
-			witness = name
+		first, last := rounds.live(isolated), rounds.live(witness)
+		defer first.close(t)
+		defer last.close(t)
+		rounds.begin(first, n4, last)
+		rounds.run("before", witness)
+		for i := range 2 {
+			c.net.part(c.peers[isolated], c.peers[unheard], true)
+			rounds.run(fmt.Sprint("while two are apart ", i), witness)
+			rounds.run(fmt.Sprint("still apart ", i), unheard)
+			c.net.part(c.peers[isolated], c.peers[unheard], false)
+			rounds.run(fmt.Sprint("together again ", i), isolated)
 		}
-	}
-	first, last := rounds.live(isolated), rounds.live(witness)
-	defer first.close(t)
-	defer last.close(t)
-	rounds.begin(first, n4, last)
-	rounds.run("before", witness)
-	for i := range 2 {
-		c.net.part(c.peers[isolated], c.peers[unheard], true)
-		rounds.run(fmt.Sprint("while two are apart ", i), witness)
-		rounds.run(fmt.Sprint("still apart ", i), unheard)
-		c.net.part(c.peers[isolated], c.peers[unheard], false)
-		rounds.run(fmt.Sprint("together again ", i), isolated)
-	}
-	c.await("feeds of its own", func() error {
-		if s := c.nodes[isolated].node.servers(); len(s) > 0 {
-			return fmt.Errorf("%s has feeds from %v", isolated, s)
-		}
-		return nil
+		c.await("feeds of its own", func() error {
+			if s := c.nodes[isolated].node.servers(); len(s) > 0 {
+				return fmt.Errorf("%s has feeds from %v", isolated, s)
+			}
+			return nil
+		})
+		rounds.run("in the end", unheard)
+		rounds.end()
 	})
-	rounds.run("in the end", unheard)
-	rounds.end()
 }
 
 // TestFeedsFromTwoNodes: while feeds of one selector come from different nodes, of which one
