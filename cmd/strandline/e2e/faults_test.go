@@ -37,7 +37,7 @@ var (
 		return func() { c.launch(t, i) }
 	}}
 	paused = fault{"pause", func(_ *testing.T, c *trio, i int) func() {
-		c.nodes[i].signal(syscall.SIGSTOP)
+		c.nodes[i].pause()
 		return func() { c.nodes[i].signal(syscall.SIGCONT) }
 	}}
 )

@@ -176,7 +176,7 @@ func (c *liveCluster) pauseLive(t *testing.T, ctx context.Context, i int, wait t
 	t.Helper()
 	c.awaitStep(t, time.Now().Add(wait), all)
 	c.writers[i%clusterWriters].correct(ctx)
-	c.node(i).signal(syscall.SIGSTOP)
+	c.node(i).pause()
 	defer c.node(i).signal(syscall.SIGCONT)
 	c.awaitStep(t, time.Now().Add(3*time.Second+wait), func(bases []string) bool { return len(bases) == 1 && bases[0] != c.bases[i] })
 }

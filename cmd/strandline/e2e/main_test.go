@@ -48,6 +48,7 @@ func prepare(dir string) (err error) {
 	http.DefaultTransport = struct{ http.RoundTripper }{transport}
 	return errors.Join(
 		os.Setenv("XDG_CACHE_HOME", filepath.Join(dir, "cache")),                  // where imports note how far they are
+		os.Setenv("GODEBUG", "memprofilerate=0"),                                  // heap needs only the totals, and formatting the samples takes seconds
 		os.Setenv("GORACE", fmt.Sprintf("halt_on_error=1 exitcode=%d", raceExit)), // this process has read it before
 	)
 }

@@ -150,7 +150,11 @@ func TestScrapeTakeover(t *testing.T) {
 			}
 		}},
 		{"pause", func(node int, on bool) {
-			c.nodes[node].signal(map[bool]syscall.Signal{true: syscall.SIGSTOP, false: syscall.SIGCONT}[on])
+			if on {
+				c.nodes[node].pause()
+			} else {
+				c.nodes[node].signal(syscall.SIGCONT)
+			}
 		}},
 	} {
 		from, to := c.isolateDuringScrape(func() { fault.set(scraper, true) })

@@ -69,6 +69,18 @@ func startCommand(t *testing.T, cmd *exec.Cmd) *child {
 // signal ignores errors: the process may have ended already, and callers look at exited.
 func (c *child) signal(s syscall.Signal) { _ = c.cmd.Process.Signal(s) }
 
+// pause stops the process, and waits until the signal has taken effect.
+func (c *child) pause() {
+	c.signal(syscall.SIGSTOP)
+	for {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.cmd.Process.Pid))
+		if err != nil || bytes.Contains(stat, []byte(") T ")) {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // judge fails the test if the process, which has ended, has a data race.
 func (c *child) judge(t *testing.T) {
 	t.Helper()
