@@ -49,6 +49,7 @@ const maxPlaces = 4
 type kept struct {
 	key cacheKey
 	*answer
+	encoded encoding // the latest of Result.KeepEncoded
 }
 
 // CacheStats are the statistics of the range query cache.
@@ -117,9 +118,14 @@ func (c *cache) put(key cacheKey, a *answer) {
 	if a.bytes+int64(len(key.text)) > c.most {
 		return
 	}
-	k := &kept{key, a}
+	k := &kept{key: key, answer: a}
 	c.mu.answers[key] = c.mu.used.PushFront(k)
-	for c.mu.bytes += k.size(); c.mu.bytes > c.most; {
+	c.growLocked(k.size())
+}
+
+// growLocked adds to the size of the cache, and evicts the least recently used entries until it fits.
+func (c *cache) growLocked(bytes int64) {
+	for c.mu.bytes += bytes; c.mu.bytes > c.most; {
 		c.dropLocked(c.mu.used.Back())
 	}
 }
@@ -178,7 +184,7 @@ type answer struct {
 // answerOverhead is what an answer takes beside its series, with its places in the cache.
 const answerOverhead = int64(unsafe.Sizeof(answer{})+unsafe.Sizeof(kept{})+unsafe.Sizeof(list.Element{})) + 2*int64(unsafe.Sizeof(cacheKey{}))
 
-func (k *kept) size() int64 { return k.bytes + int64(len(k.key.text)) }
+func (k *kept) size() int64 { return k.bytes + int64(len(k.key.text)+len(k.encoded.data)) }
 
 // weigh sets the bytes of an answer.
 func (a *answer) weigh() {

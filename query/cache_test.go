@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
+	"github.com/stretchr/testify/require"
 
 	storage "github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
@@ -397,4 +398,29 @@ func TestCacheBesideWrites(t *testing.T) {
 		}
 		w.clock.Advance(15 * time.Second)
 	}
+}
+
+func TestEncodedResult(t *testing.T) {
+	const limit = 1 << 20
+	w := newCacheWorld(t, 1, query.Options{CacheBytes: limit})
+	end := w.clock.Now()
+	run := func() *query.Result {
+		res, err := w.cached.Range(t.Context(), "sum(gauge)", end.Add(-10*time.Minute), end, time.Minute, query.QueryOptions{})
+		require.NoError(t, err)
+		t.Cleanup(res.Close)
+		return res
+	}
+	run().KeepEncoded("text", []byte("evaluated"))
+	require.Nil(t, run().Encoded("text"))
+
+	old := run()
+	old.KeepEncoded("text", []byte("cached"))
+	run().KeepEncoded("text", make([]byte, limit))
+	require.Equal(t, "cached", string(run().Encoded("text")))
+	require.Nil(t, run().Encoded("other"))
+
+	w.write(end.UnixMilli(), 1, "__name__", "gauge", "instance", "new")
+	run()
+	old.KeepEncoded("text", []byte("outdated"))
+	require.Nil(t, run().Encoded("text"))
 }

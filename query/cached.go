@@ -184,7 +184,7 @@ func (r *cachedRange) changes(ctx context.Context, since model.Revision, of step
 
 // known answers from the cache alone.
 func (r *cachedRange) known(a *answer) *promql.Result {
-	r.q.cacheHit = true
+	r.q.cacheHit = &cacheHit{r.key, a, r.asked}
 	r.e.cache.whole.Add(1)
 	r.e.cache.hits.Add(r.grid.count(r.asked))
 	return r.result(a)

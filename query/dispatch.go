@@ -118,7 +118,7 @@ type dispatchedQuery struct {
 	partialFallback bool         // the Prometheus engine evaluated some subexpressions
 	tracer          *exec.Tracer // nil unless a trace was requested
 	cached          *cachedRange // nil if the cache is not used
-	cacheHit        bool         // all steps came from the cache
+	cacheHit        *cacheHit    // nil unless all steps came from the cache
 	order           uint64       // see exec.Result
 
 	downsampled *downsampled.Summary // of the steps that were evaluated
@@ -228,7 +228,7 @@ func (q *dispatchedQuery) evaluateColumnar(ctx context.Context, stmt *parser.Eva
 func (q *dispatchedQuery) cost() cost {
 	c := cost{engine: "columns"}
 	switch {
-	case q.cacheHit:
+	case q.cacheHit != nil:
 		c.engine = "cache"
 	case q.fallbackReason != nil || q.partialFallback:
 		c.engine = "prometheus"

@@ -66,6 +66,8 @@ type Result struct {
 	Trace *Trace
 
 	query promql.Query
+	cache *cache
+	hit   *cacheHit // nil unless Value is an unmodified part of a cached answer
 }
 
 // Close releases the result's memory. The value must not be read afterwards.
@@ -245,7 +247,9 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 		return nil, failed
 	}
 	r := &Result{Result: res, Stats: qry.Stats(), Trace: trace.finish(took, res.Value), query: qry}
-	r.truncate(o.Limit)
+	if r.truncate(o.Limit); !r.Truncated {
+		r.cache, r.hit = e.cache, dq.cacheHit
+	}
 	return r, nil
 }
 

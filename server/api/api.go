@@ -125,6 +125,9 @@ func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt *Route) {
 		rc.SetContentType(ans.kind)
 		return
 	}
+	if err == nil && sendCached(rc, ans) {
+		return
+	}
 	e := a.newEncoder()
 	defer a.free(e)
 	defer a.stopPacking(rc, e) // of an answer that was not sent
@@ -144,4 +147,5 @@ func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt *Route) {
 	}
 	rc.SetContentType(cmp.Or(ans.kind, "application/json"))
 	a.body(rc, e)
+	cacheResponse(rc, ans)
 }

@@ -36,6 +36,8 @@ type answer struct {
 	warnings []string
 	trace    *query.Trace // nil: not asked for
 	done     func()       // called when the answer is encoded
+	// result is set if the response consists only of its value and annotations, and can therefore be cached with it.
+	result *query.Result
 }
 
 // encoder appends JSON to a buffer of bounded size.

@@ -125,6 +125,9 @@ func queryAnswer(f *form, expr string, res *query.Result, err error) (*answer, e
 		useCSV(f, ans, res.Value)
 		return ans, nil
 	}
+	if param == "" && res.Trace == nil && f.get("format") == "" {
+		ans.result = res
+	}
 	ans.data = func(e *encoder) error {
 		e.raw(`{"resultType":`)
 		e.html(string(res.Value.Type()))
