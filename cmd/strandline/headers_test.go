@@ -56,7 +56,7 @@ func TestHeadersAreSentOnlyToTheOldServer(t *testing.T) {
 	require.NoError(t, res.Body.Close())
 
 	const header = "X-Scope-OrgID: team-a"
-	require.Equal(t, "1 samples stored\n", tool(t, "import", "--server", destination, "--from", old, "--from-header", header))
+	require.Equal(t, "1 sample stored\n", tool(t, "import", "--server", destination, "--from", old, "--from-header", header))
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	require.NoError(t, os.WriteFile(rules, []byte("groups: [{name: g, rules: [{record: r, expr: m}]}]"), 0o600))
 	require.Contains(t, tool(t, "compare", "--server", destination, "--with", old, "--with-header", header, rules), "1 match")

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -50,8 +51,12 @@ func newImport() *cobra.Command {
   - another server, read through remote read or the VictoriaMetrics export API
 
 Data read from a server is verified against that server's own counts. The exit status is 1 if anything was
-rejected, corrupt or missing. Repeating an import is safe, and an interrupted import from a directory, a
-server, or a CSV or line protocol file resumes where it stopped.`,
+rejected, corrupt or missing. An interrupted import from a directory, a server, or a CSV or line protocol
+file resumes where it stopped. Repeating an import stores nothing twice, except lines without a timestamp,
+which get the time of each import.
+
+For line protocol, --dry-run contacts --server to get its settings for metric names. If that fails, it
+prints a note and assumes the defaults.`,
 		Example: `  strandline import /var/lib/prometheus
   strandline import readings.csv --timezone Europe/Berlin --dry-run
   strandline import --from http://prometheus:9090 --match '{job="node"}' --start 2025-01-01T00:00:00Z`,
@@ -100,7 +105,7 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		notes, err = f.importFile(cmd, s, name)
 	}
 	if n := s.Dropped(); n > 0 {
-		notes = append(notes, fmt.Sprintf("%d samples were dropped by the server's write-relabel-configs", n))
+		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs", english.Plural(n, "sample was", "samples were")))
 	}
 	if s.Stored()+s.Dropped()+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
 		notes = append(notes, "found no samples to import in "+name)
@@ -112,11 +117,11 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	case failed && f.file.dryRun:
 		return fmt.Errorf("%s: %w", name, err)
 	case failed:
-		return errors.Join(fmt.Errorf("%s: after %d samples: %w", name, s.Stored(), err), s.Refusals())
+		return errors.Join(fmt.Errorf("%s: after %s: %w", name, english.Plural(s.Stored(), "sample", ""), err), s.Refusals())
 	case f.file.dryRun:
 		return errors.Join(f.preview.write(cmd.OutOrStdout()), err)
 	}
-	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%d samples stored\n", s.Stored())
+	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%s stored\n", english.Plural(s.Stored(), "sample", ""))
 	return errors.Join(werr, s.Refusals(), err)
 }
 

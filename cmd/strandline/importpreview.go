@@ -7,6 +7,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -80,6 +82,6 @@ func (p *importPreview) write(w io.Writer) error {
 	if len(p.series) == previewMaxSeries {
 		series = "at least " + series
 	}
-	fmt.Fprintf(t, "\n%d samples in %s series; nothing was stored\n", p.samples, series)
+	fmt.Fprintf(t, "\n%s in %s series; nothing was stored\n", english.Plural(p.samples, "sample", ""), series)
 	return t.Flush()
 }

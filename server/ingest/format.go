@@ -36,6 +36,11 @@ var jsonFiner = regexp.MustCompile(`^[^\n]*"timestamps"\s*:\s*\[\s*[1-9][0-9]{15
 // jsonList is how a list of what should be lines begins.
 var jsonList = regexp.MustCompile(`^\s*\[\s*\{`)
 
+// csvHeader matches a first line that looks like the column names of a CSV file.
+var csvHeader = regexp.MustCompile(`^[^\n{=#]*[,;\t] *"?\pL[^\n{=]*(\n|$)`)
+
+const csvAdvice = "to import CSV, run `strandline import FILE`"
+
 // ErrSeconds: JSON lines have milliseconds, and a text seems to have seconds.
 var ErrSeconds = errors.New("timestamps look like seconds, but JSON lines use milliseconds; if they really are in 1970, specify the format jsonl")
 
@@ -93,7 +98,7 @@ func parse(f Format, r io.Reader, defaultTS int64, out *textBatch) error {
 	case OpenMetrics, Prometheus:
 		return parseExposition(r, f == OpenMetrics, defaultTS, out)
 	}
-	return fmt.Errorf("%w: unknown format: expected jsonl, openmetrics or prometheus, got %.100q", ErrMalformed, f)
+	return fmt.Errorf("%w: unknown format: expected influx, jsonl, openmetrics or prometheus, got %.100q; %s", ErrMalformed, f, csvAdvice)
 }
 
 // guessOpen is for a line that Prometheus' format does not have, or that is at fault in both, or

@@ -239,7 +239,7 @@ func (h *Handler) Append(ctx context.Context, b *model.Batch) (model.AppendResul
 // refused is the error for n things that were not stored. It begins with the reason: senders log
 // the first 256 bytes, of which the labels of a series may take all.
 func refused(n int, things string, why error, first string) error {
-	return fmt.Errorf("%w; %w: %d %s, the rest was stored; first error: %s", why, errRefused, n, things, first)
+	return fmt.Errorf("%w; %w: %d %s, starting with %s", why, errRefused, n, things, first)
 }
 
 // undescribed is the error for metadata that was not stored, nil if all was.

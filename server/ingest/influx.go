@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/influxdata/line-protocol/v2/lineprotocol"
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -28,7 +29,7 @@ type BadLines struct {
 
 // Error implements error.
 func (e *BadLines) Error() string {
-	return fmt.Sprintf("failed to parse %d lines, the rest were stored; first error: %v", e.Count, e.First)
+	return fmt.Sprintf("failed to parse and skipped %s; first error: %v", english.Plural(e.Count, "line", ""), e.First)
 }
 
 // Unwrap makes errors.Is(err, ErrMalformed) true.

@@ -169,9 +169,9 @@ func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
 	if err != nil {
 		return err
 	}
+	var start []byte
 	if o.Format == "" {
-		start, err := io.ReadAll(io.LimitReader(in, batchBytes))
-		if err != nil {
+		if start, err = io.ReadAll(io.LimitReader(in, batchBytes)); err != nil {
 			return err
 		}
 		if o.Format, err = Guess(start); err != nil {
@@ -180,7 +180,11 @@ func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
 		in = io.MultiReader(bytes.NewReader(start), in)
 	}
 	if o.Format != LineProtocol {
-		return parse(o.Format, in, o.DefaultTimestamp, out)
+		err := parse(o.Format, in, o.DefaultTimestamp, out)
+		if errors.Is(err, ErrMalformed) && csvHeader.Match(start) {
+			return fmt.Errorf("%w: the input looks like CSV, which the server does not parse; %s", ErrMalformed, csvAdvice)
+		}
+		return err
 	}
 	parser := newLineParser(o, r.h.o.Influx, out)
 	parser.truncated = func(key []byte, ms, exact int64) { r.h.overwrites.observe(r.Context(), key, ms, exact) }

@@ -45,13 +45,16 @@ func TestTexts(t *testing.T) {
 		{path: "/api/v1/import/prometheus", body: "a 1 1700000000\n# EOF\n", code: 204, want: `{__name__="a"}`, at: 1700000000000},
 		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[1],"timestamps":[1700000000]}`, code: 400, says: "look like seconds"},
 		{path: "/api/v1/import?format=jsonl", body: `{"metric":{"__name__":"a"},"values":[1],"timestamps":[1700000000]}`, code: 204, want: `{__name__="a"}`, at: 1700000000},
-		{path: "/api/v1/import?format=csv", body: "a 1\n", code: 400, says: "unknown format"},
+		{path: "/api/v1/import?format=csv", body: "a 1\n", code: 400, says: "expected influx, jsonl, openmetrics or prometheus, got \"csv\"; to import CSV, run `strandline import FILE`"},
+		{path: "/api/v1/import", body: "time,room,temp\n1700000000,a,1\n", code: 400, says: "looks like CSV"},
+		{path: "/api/v1/import", body: "Date Time;Temp\r\n14.03.2024 10:00;1,5\r\n", code: 400, says: "looks like CSV"},
+		{path: "/api/v1/import", body: "a 1,5\n", code: 400, says: "line 1: malformed"},
 		{path: "/api/v1/import/prometheus", body: "a 1\nb c d\n", code: 400, says: "line 2: malformed"},
 		{path: "/api/v1/import?extra_labels=a", body: "a 1\n", code: 400, says: `unknown parameter "extra_labels"`},
 		{path: "/write?db=d&precision=s", body: "cpu,host=a\\ b idle=3i,value=2,up=t,os=\"x\" 1700000000\n", code: 204,
 			want: `{__name__="cpu_idle", db="d", host="a b"}{__name__="cpu", db="d", host="a b"}{__name__="cpu_up", db="d", host="a b"}`, at: 1700000000000},
 		{path: "/api/v2/write?org=o&bucket=b", body: "m value=2 1700000000123456789\n", code: 204, want: `{__name__="m"}`, at: 1700000000123},
-		{path: "/api/v2/write", body: "m value=1 1000000\nm value=\nm value=3 2000000\n", code: 400, want: `{__name__="m"}`, at: 1, says: "failed to parse 1 lines, the rest were stored; first error: at line 2"},
+		{path: "/api/v2/write", body: "m value=1 1000000\nm value=\nm value=3 2000000\n", code: 400, want: `{__name__="m"}`, at: 1, says: "failed to parse and skipped 1 line; first error: at line 2"},
 		{path: "/api/v1/import/prometheus", body: "# HELP a x\ra 1 1700000000000\r", code: 204, want: `{__name__="a"}`, at: 1700000000000},
 		{path: "/write?precision=ms", body: "m value=2 1700000000123456789\n", code: 400, says: "expected ms, but it looks like ns"},
 		{path: "/write?precision=y", body: "m value=2\n", code: 400, says: `{"error":"malformed request: precision: expected`},
@@ -64,7 +67,7 @@ func TestTexts(t *testing.T) {
 		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"values":[NaN],"timestamps":[1.5]}`, code: 400, says: "unexpected number 1.5 in timestamps: expected"},
 		{path: "/api/v1/import", body: `{"metric":{"__name__":"a"},"value":[1700000000,"1"]}`, code: 400, says: "line 1: malformed request: timestamps are missing"},
 		{path: "/api/v1/import", body: `[{"metric":{}}]`, code: 400, says: "jq -c"},
-		{path: "/api/v1/import", body: "a 1\n", rejected: []model.Rejection{{Err: model.ErrTooOld}}, code: 400, want: `{__name__="a"}`, says: "sample is older than the retention; rejected: 1 series (fully or partially), the rest was stored; first error: {__name__=\"a\"}"},
+		{path: "/api/v1/import", body: "a 1\n", rejected: []model.Rejection{{Err: model.ErrTooOld}}, code: 400, want: `{__name__="a"}`, says: "sample is older than the retention; rejected: 1 series (fully or partially), starting with {__name__=\"a\"}"},
 	} {
 		s := &store{rejected: c.rejected}
 		h, err := New(s, nil)

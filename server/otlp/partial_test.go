@@ -69,6 +69,8 @@ func TestPartialSuccess(t *testing.T) {
 	for message, metrics := range map[string][]string{
 		"3 observations found in buckets, but the Count field is 4": {invalidHistogram, gauge(validPoint)},
 		"no timestamp":        {gauge(`{"asInt":"2"}`, validPoint)},
+		"like milliseconds":   {gauge(`{"timeUnixNano":"1700000000000","asInt":"2"}`, validPoint)},
+		"like seconds":        {gauge(`{"timeUnixNano":"1700000000","asInt":"2"}`, validPoint)},
 		"empty key":           {gauge(`{"timeUnixNano":"1","attributes":[{}]}`, validPoint)},
 		"invalid temporality": {`{"name":"s","sum":{"aggregationTemporality":0,"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
 		"scale":               {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","scale":-5`, 1), gauge(validPoint)},

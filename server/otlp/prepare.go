@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/pcommon"
 	"go.opentelemetry.io/collector/pdata/pmetric"
 
+	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -152,6 +153,9 @@ func (p *plan) addPoint(dp dataPoint, samples int, sharedSize int64) error {
 	case emptyKey:
 		return errEmptyKey
 	}
+	if err := checkUnit(dp.Timestamp()); err != nil {
+		return err
+	}
 	const ms = pcommon.Timestamp(time.Millisecond)
 	p.expansion += int64(samples)*(sampleOverhead+sharedSize+size) + labelWork(attributes.Len(), size)
 	t := p.defaultTS
@@ -161,6 +165,18 @@ func (p *plan) addPoint(dp dataPoint, samples int, sharedSize int64) error {
 	p.points = append(p.points, point{start: int64(dp.StartTimestamp()) / int64(ms), t: t})
 	dp.SetStartTimestamp(pcommon.Timestamp(len(p.points)) * ms)
 	dp.SetTimestamp(pcommon.Timestamp(len(p.resources)) * ms)
+	return nil
+}
+
+// checkUnit rejects a timestamp that is plausible only in a unit other than nanoseconds.
+func checkUnit(t pcommon.Timestamp) error {
+	if t >= 1e18 { // after 2001; this avoids reading the clock for valid points
+		return nil
+	}
+	if unit, ok := ingest.LikelyPrecision(int64(t)); ok {
+		name := map[time.Duration]string{time.Second: "seconds", time.Millisecond: "milliseconds", time.Microsecond: "microseconds"}[unit]
+		return fmt.Errorf("timestamp %d has the wrong precision: time_unix_nano must be in nanoseconds, but it looks like %s", uint64(t), name)
+	}
 	return nil
 }
 

@@ -122,7 +122,7 @@ func (s *Sender) Refusals() error {
 	if len(s.mu.reasons) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w %d of the samples and stored the rest; first errors:\n%s", ErrRefused, s.mu.refused, strings.Join(s.mu.reasons, "\n"))
+	return fmt.Errorf("%w %d of the samples; first errors:\n%s", ErrRefused, s.mu.refused, strings.Join(s.mu.reasons, "\n"))
 }
 
 func (s *Sender) rejections() int {

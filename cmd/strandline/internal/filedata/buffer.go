@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -162,5 +163,6 @@ func (s *bufferedSeries) sort() {
 }
 
 func (b *buffer) describeOverwrites() string {
-	return fmt.Sprintf("at least %d samples were overwritten by a later value for the same series and millisecond, first %s", b.overwritten, b.firstOverwrite)
+	return fmt.Sprintf("at least %s overwritten by a later value for the same series and millisecond, first %s",
+		english.Plural(b.overwritten, "sample was", "samples were"), b.firstOverwrite)
 }

@@ -282,9 +282,9 @@ func (p *csvParser) describe() []Property {
 }
 
 func (p *csvParser) notes() []string {
-	return slices.Concat(counted(p.above, "skipped %d rows above the header"),
-		counted(p.textRows, "skipped %d rows of text, such as units, between the header and the data"),
-		counted(p.missing, "skipped %d cells that mark a missing value, such as N/A"))
+	return slices.Concat(counted(p.above, "row", "skipped %s above the header"),
+		counted(p.textRows, "row", "skipped %s of text, such as units, between the header and the data"),
+		counted(p.missing, "cell", "skipped %s with a missing value, such as N/A"))
 }
 
 // recordLimiter bounds the memory of a csv.Reader, which reads a record of any length.

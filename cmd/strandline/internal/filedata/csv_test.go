@@ -152,10 +152,10 @@ func TestCSVInvalidRows(t *testing.T) {
 	got, notes, err := readAll(strings.NewReader(withTimes("time,a,b\nT1,#DIV/0!,1\nT2,n/a,2\"\nT2,n/a,2\nTotal,0,3\nT2,3")), CSV, Options{})
 	require.Equal(t, samples{"b 2024-03-14T10:00:00 1", "b 2024-03-14T10:01:00 2"}, got)
 	require.Regexp(t, `cannot read 4 .*\nline 2: column "a": "#DIV/0!" .*\nline 3: bare ".*\nline 5: "Total" is not a time.*\nline 6: .*truncated`, err.Error())
-	require.Equal(t, []string{"skipped 1 cells that mark a missing value, such as N/A"}, notes)
+	require.Equal(t, []string{"skipped 1 cell with a missing value, such as N/A"}, notes)
 
 	_, err = readCSV(withTimes("time,a\nT1,1\nT1,2\n"), Options{})
-	require.ErrorContains(t, err, "at least 1 samples were overwritten")
+	require.ErrorContains(t, err, "at least 1 sample was overwritten")
 }
 
 // TestCSVAmbiguousAfterHead checks that a cell is not guessed if detection has not seen it.

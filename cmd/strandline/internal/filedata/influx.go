@@ -289,8 +289,8 @@ func (p *influxParser) describe() []Property {
 }
 
 func (p *influxParser) notes() []string {
-	notes := append(counted(p.stringFields, "skipped %d string fields, because only numbers and Booleans can be stored"),
-		counted(p.statements, "skipped %d DDL statements, because databases and retention policies are not created")...)
+	notes := append(counted(p.stringFields, "string field", "skipped %s, because only numbers and Booleans can be stored"),
+		counted(p.statements, "DDL statement", "skipped %s, because databases and retention policies are not created")...)
 	if p.context.merged != "" {
 		notes = append(notes, fmt.Sprintf("the retention policies of database %q share the same series; to separate them, "+
 			"export each with influx_inspect export -retention NAME and import it with --label rp=NAME", p.context.merged))

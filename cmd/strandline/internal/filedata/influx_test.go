@@ -27,7 +27,7 @@ func TestInfluxExport(t *testing.T) {
 		`temp{db="own", room="hall"} 2023-11-14T22:13:20 -3`,
 	}, got)
 	require.Len(t, notes, 3)
-	require.Regexp(t, `skipped 1 string fields.*skipped 3 DDL.*retention policies of database "telegraf"`, strings.Join(notes, " "))
+	require.Regexp(t, `skipped 1 string field.*skipped 3 DDL.*retention policies of database "telegraf"`, strings.Join(notes, " "))
 }
 
 func TestInfluxOptions(t *testing.T) {
@@ -75,7 +75,7 @@ func TestInfluxTruncated(t *testing.T) {
 func TestInfluxReportsOverwrites(t *testing.T) {
 	_, notes, err := readAll(strings.NewReader("m v=1 1700000000000000001\nm v=5 1600000000000000000\nm v=2 1700000000000000002\n"), ingest.LineProtocol, Options{})
 	require.NoError(t, err)
-	require.Contains(t, notes[0], "at least 1 samples were overwritten")
+	require.Contains(t, notes[0], "at least 1 sample was overwritten")
 }
 
 // FuzzInflux checks that splitting valid line protocol into parts does not change its samples.

@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
@@ -140,10 +142,10 @@ func (o *output) reject(line int, reason error) error {
 
 func (o *output) needsExample() bool { return len(o.examples) < maxExamples }
 
-// counted returns a note about n things, or nothing if n is 0.
-func counted(n int, format string) []string {
+// counted returns a note about n things, or nothing if n is 0. The number and the noun replace %s.
+func counted(n int, noun, format string) []string {
 	if n == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf(format, n)}
+	return []string{fmt.Sprintf(format, english.Plural(n, noun, ""))}
 }

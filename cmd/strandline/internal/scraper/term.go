@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
@@ -165,11 +166,11 @@ func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res
 		}
 		return fmt.Errorf("the scrape was not stored: %w", err)
 	case len(res.Rejected) > 0:
-		return fmt.Errorf("%d series were rejected, and the rest was stored; first error: %w", len(res.Rejected), res.Rejected[0].Err)
+		return fmt.Errorf("%s rejected; first error: %w", english.Plural(len(res.Rejected), "series was", "series were"), res.Rejected[0].Err)
 	case duplicates > 0:
-		return fmt.Errorf("%d samples were dropped because their series occurs more than once after metric relabeling", duplicates)
+		return fmt.Errorf("dropped %s whose series occurs more than once after metric relabeling", english.Plural(duplicates, "sample", ""))
 	case len(res.Undescribed) > 0:
-		return fmt.Errorf("the metadata of %d metrics was rejected; first error: %w", len(res.Undescribed), res.Undescribed[0].Err)
+		return fmt.Errorf("the metadata of %s was rejected; first error: %w", english.Plural(len(res.Undescribed), "metric", ""), res.Undescribed[0].Err)
 	}
 	return nil
 }
