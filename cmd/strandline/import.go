@@ -107,6 +107,10 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if n := s.Dropped(); n > 0 {
 		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs", english.Plural(n, "sample was", "samples were")))
 	}
+	if n := s.Merged(); n > 0 {
+		notes = append(notes, fmt.Sprintf("%s merged into another series by the server's write-relabel-configs; "+
+			"at equal timestamps, only the last value is kept (see `strandline manual relabeling`)", english.Plural(n, "sample was", "samples were")))
+	}
 	if s.Stored()+s.Dropped()+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
 		notes = append(notes, "found no samples to import in "+name)
 	}

@@ -58,3 +58,13 @@ func TestImportInfluxNames(t *testing.T) {
 	require.Error(t, err)
 	require.Contains(t, string(out), "--timezone does not apply to a file in the influx format")
 }
+
+func TestImportReportsRelabeling(t *testing.T) {
+	rules := tempFile(t, "rules.yml", "write-relabel-configs: [{source_labels: [hash], regex: dd, action: drop}, {regex: hash, action: labeldrop}]")
+	p := start(t, t.TempDir(), "--config", rules, "--retention", "0", "--self-scrape-interval", "0")
+	file := tempFile(t, "c.csv", "time,hash,m\n1700000000,aa,1\n1700000000,bb,2\n1700000000,cc,3\n1700000000,dd,4\n")
+	out, err := exec.Command(binary, "import", file, "--server", p.url).CombinedOutput()
+	require.NoError(t, err)
+	require.Regexp(t, `note: 1 sample was dropped.*\nnote: 2 samples were merged`, string(out))
+	p.stop()
+}

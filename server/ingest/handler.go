@@ -28,6 +28,9 @@ const headerApplied = "X-Strandline-Applied"
 // headerDropped is the number of float and histogram samples that relabeling dropped from a request.
 const headerDropped = "X-Strandline-Samples-Dropped"
 
+// headerMerged is the number of samples that relabeling wrote to the series of another input.
+const headerMerged = "X-Strandline-Samples-Merged"
+
 // The headers of 2.0 that tell what was written.
 const (
 	headerSamples    = "X-Prometheus-Remote-Write-Samples-Written"

@@ -55,6 +55,9 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		if n := r.dropped.Samples + r.dropped.Histograms; n > 0 {
 			rc.Response.Header.Set(headerDropped, strconv.Itoa(n))
 		}
+		if n := r.dropped.Merged; n > 0 {
+			rc.Response.Header.Set(headerMerged, strconv.Itoa(n))
+		}
 	}()
 	return handle(r)
 }
@@ -127,6 +130,7 @@ func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	r.dropped.Samples += dropped.Samples
 	r.dropped.Histograms += dropped.Histograms
 	r.dropped.Exemplars += dropped.Exemplars
+	r.dropped.Merged += dropped.Merged
 	h.metrics.samples.Add(float64(res.Samples))
 	h.metrics.histograms.Add(float64(res.Histograms))
 	h.metrics.exemplars.Add(float64(res.Exemplars))

@@ -17,6 +17,9 @@ var headerWritten = [...]string{"X-Prometheus-Remote-Write-Samples-Written", "X-
 // headerDropped is the number of written samples that relabeling dropped.
 const headerDropped = "X-Strandline-Samples-Dropped"
 
+// headerMerged is the number of samples that relabeling wrote to the series of another input.
+const headerMerged = "X-Strandline-Samples-Merged"
+
 // insist sends a request until the server takes it, refuses it, or patience ends.
 func (s *Sender) insist(packed []byte, r *request) error {
 	pause, begin := 100*time.Millisecond, time.Now()
@@ -76,16 +79,17 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 	defer s.mu.Unlock()
 	s.mu.answered = true
 	dropped, _ := strconv.Atoi(res.Header.Get(headerDropped)) // 0 if the header is absent
+	merged, _ := strconv.Atoi(res.Header.Get(headerMerged))
 	if res.StatusCode/100 == 2 {
 		// A redirect turns the POST into a GET without a body, typically of a login page.
 		if res.Request.Method != http.MethodPost || strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") && len(text) > 0 {
 			return false, 0, fmt.Errorf("%s is not a remote write endpoint: it returned a web page or a redirect; check --server and the credentials", res.Request.URL.Redacted())
 		}
-		s.mu.stored, s.mu.dropped = s.mu.stored+r.samples-dropped, s.mu.dropped+dropped
+		s.mu.stored, s.mu.dropped, s.mu.merged = s.mu.stored+r.samples-dropped, s.mu.dropped+dropped, s.mu.merged+merged
 		return false, 0, nil
 	}
 	if stored, ok := written(res.Header); ok && res.StatusCode == http.StatusBadRequest {
-		s.mu.stored, s.mu.dropped = s.mu.stored+stored-dropped, s.mu.dropped+dropped
+		s.mu.stored, s.mu.dropped, s.mu.merged = s.mu.stored+stored-dropped, s.mu.dropped+dropped, s.mu.merged+merged
 		s.mu.refused += r.samples - stored
 		s.mu.rejections++
 		if len(s.mu.reasons) < maxReasons {

@@ -52,7 +52,7 @@ type Sender struct {
 		sync.Mutex
 		answered        bool
 		stored, refused int
-		dropped         int      // by relabeling
+		dropped, merged int      // by relabeling
 		rejections      int      // requests that were rejected in part
 		reasons         []string // the first few
 	}
@@ -113,6 +113,13 @@ func (s *Sender) Dropped() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.dropped
+}
+
+// Merged returns the number of samples that the server's relabeling rules wrote to the series of another input.
+func (s *Sender) Merged() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.merged
 }
 
 // Refusals returns an error for what the server did not store, nil if it stored all.

@@ -99,7 +99,7 @@ func (j *job) resolve(ctx context.Context, s *ruleSet, b *model.Batch, reserve f
 // evaluate returns the outcome of item i of b.
 func (s *ruleSet) evaluate(b *model.Batch, i int) outcome {
 	if i < len(b.Series) {
-		return seriesOutcome(s.rules, b.Series[i].Key)
+		return s.seriesOutcome(b.Series[i].Key)
 	}
 	m := &b.Metadata[i-len(b.Series)]
 	if m.CheckName() != nil {
@@ -116,6 +116,9 @@ func (j *job) build(b *model.Batch, rules int) {
 	for i, s := range b.Series {
 		o := j.items[i].outcome
 		o.count(j.counts, s.To-s.From+s.HTo-s.HFrom)
+		if o.merged {
+			j.dropped.Merged += s.To - s.From + s.HTo - s.HFrom
+		}
 		switch {
 		case o.dropped:
 			j.dropped.Samples += s.To - s.From
@@ -144,25 +147,16 @@ func (j *job) build(b *model.Batch, rules int) {
 	}
 }
 
-// collisions counts the new series that rules have given the same labels as another new series, and
-// returns the indexes in b of one such pair. Checking cached series too would cost time for every sample.
-func (j *job) collisions(b *model.Batch) (n, first, second int) {
-	if len(j.misses) < 2 || j.keyBytes == 0 {
-		return 0, 0, 0
-	}
-	seen := map[uint64]int{} // index in b, by hash of the new key
+// collisions counts the new series that have the same labels as an earlier series after relabeling,
+// and returns the index of one of them.
+func (j *job) collisions() (n, example int) {
+	seen := map[fingerprint]bool{} // A batch can repeat a series.
 	for _, i := range j.misses {
-		at, kept := slices.BinarySearch(j.sources[:len(j.out.Series)], i)
-		if !kept {
-			continue
+		if it := j.items[i]; it.outcome.merged {
+			seen[it.id], example = true, i
 		}
-		hash := model.HashKey(j.out.Series[at].Key)
-		if other, ok := seen[hash]; ok && string(b.Series[other].Key) != string(b.Series[i].Key) {
-			n, first, second = n+1, other, i
-		}
-		seen[hash] = i
 	}
-	return n, first, second
+	return len(seen), example
 }
 
 // translate changes the indexes in res from those of j.out to those of the original batch, which has

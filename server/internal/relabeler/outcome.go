@@ -17,6 +17,7 @@ const maxSearchedKey = 4 << 10
 // outcomes, because an edit refers to the old key by position, so the cache stores each only once.
 type outcome struct {
 	dropped bool
+	merged  bool   // an earlier series has the same labels after relabeling
 	err     error  // why the series is rejected
 	rules   string // the indexes of the rules that took effect, as 32-bit integers
 	// edit builds the new key. It is a sequence of operations, each a 32-bit length and either a
@@ -35,7 +36,7 @@ func (o outcome) compact() *outcome {
 }
 
 // seriesOutcome evaluates the rules for a key, which need not be canonical.
-func seriesOutcome(rules Rules, key []byte) (o outcome) {
+func (s *ruleSet) seriesOutcome(key []byte) (o outcome) {
 	canonical := key
 	if model.CheckKey(key) != nil {
 		var err error
@@ -44,13 +45,15 @@ func seriesOutcome(rules Rules, key []byte) (o outcome) {
 		}
 	}
 	applied := make([]byte, 0, 64)
-	ls, err := rules.Evaluate(model.KeyLabels(canonical), func(rule int, _ labels.Labels) {
+	input := model.KeyLabels(canonical)
+	ls, err := s.rules.Evaluate(input, func(rule int, _ labels.Labels) {
 		applied = binary.LittleEndian.AppendUint32(applied, uint32(rule))
 	})
 	if err != nil {
 		return outcome{err: err}
 	}
 	o.rules, o.dropped = string(applied), ls.IsEmpty()
+	o.merged = !o.dropped && s.origins.collides(input.Hash(), ls.Hash())
 	if !o.dropped && len(applied) > 0 {
 		o.setEdit(key, ls)
 	}

@@ -34,6 +34,7 @@ type Relabeler struct {
 type ruleSet struct {
 	rules, nameRules Rules
 	cache            *cache
+	origins          origins
 	counters         []prometheus.Counter // by rule
 
 	text       string // identifies the rules
@@ -52,7 +53,7 @@ func New(log *slog.Logger, reg prometheus.Registerer) (*Relabeler, error) {
 		misses: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_relabel_cache_misses_total",
 			Help: "Total number of times that write-relabel-configs was evaluated because the series was not in the cache."}),
 		collisions: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_relabel_collisions_total",
-			Help: "Total number of new series that had the same labels as another new series of the same request after relabeling."}),
+			Help: "Total number of new series that had the same labels as another recent series after relabeling."}),
 	}
 	r.jobs.New = func() any { return &job{} }
 	if reg == nil {
@@ -87,8 +88,12 @@ func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
 	r.rules.Store(s)
 }
 
-// Dropped counts what the rules dropped.
-type Dropped struct{ Samples, Histograms, Exemplars int }
+// Dropped counts the data that is lost, or may be lost, because of the rules.
+type Dropped struct {
+	Samples, Histograms, Exemplars int
+	// Merged is the number of samples and histograms that are written to the series of another input.
+	Merged int
+}
 
 // Append relabels b and passes the result to store, unless nothing is left. The indexes in the result
 // refer to b, and its counts do not include what was dropped. Before Append allocates memory, it calls
@@ -112,9 +117,9 @@ func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(tot
 	}
 	r.misses.Add(float64(len(j.misses)))
 	j.build(b, len(s.rules))
-	if n, first, second := j.collisions(b); n > 0 {
+	if n, i := j.collisions(); n > 0 {
 		r.collisions.Add(float64(n))
-		r.collisionLogged.Do(func() { r.logCollision(ctx, b.Series[first].Key, b.Series[second].Key) })
+		r.collisionLogged.Do(func() { r.logCollision(ctx, b.Series[i].Key, j.items[i].outcome) })
 	}
 	if len(j.out.Series)+len(j.out.Metadata) > 0 {
 		if res, err = store(&j.out); err != nil {
@@ -129,11 +134,15 @@ func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(tot
 	return j.translate(res, len(b.Series)), j.dropped, nil
 }
 
-func (r *Relabeler) logCollision(ctx context.Context, first, second []byte) {
+func (r *Relabeler) logCollision(ctx context.Context, key []byte, o *outcome) {
+	output := key
+	if o.edit != "" {
+		output = o.appendKey(nil, key)
+	}
 	text := func(key []byte) string {
 		s := model.UnsortedKeyLabels(key).String()
 		return s[:min(len(s), 512)]
 	}
 	r.log.WarnContext(ctx, "write-relabel-configs gives different series the same labels, so their samples are mixed; "+
-		"drop the series instead, or keep a label that distinguishes them (logged at most once per minute)", "series", text(first), "other", text(second))
+		"drop the series instead, or keep a label that distinguishes them (logged at most once per minute)", "series", text(key), "stored_as", text(output))
 }

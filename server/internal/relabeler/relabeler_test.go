@@ -213,7 +213,29 @@ func TestCollisionsAreReported(t *testing.T) {
 	require.Empty(t, f.logged.String(), "a repeated series is no collision")
 	require.Len(t, f.stored(batchOf(series("c", "1"), series("c", "2"), series("c", ""))), 3)
 	require.Equal(t, 2.0, testutil.ToFloat64(f.collisions))
+	require.Contains(t, f.logged.String(), `stored_as="{__name__=\"c\"}"`)
+}
+
+func TestCollisionsAcrossBatches(t *testing.T) {
+	f := newFixture(t, `[{regex: id, action: labeldrop}]`)
+	merged := func(id string) int {
+		ls := labels.FromStrings(nameLabel, "a", "id", id)
+		_, dropped, err := f.Append(t.Context(), batchOf(ls, ls), unlimited, func(*model.Batch) (model.AppendResult, error) { return model.AppendResult{}, nil })
+		require.NoError(t, err)
+		return dropped.Merged
+	}
+	require.Equal(t, []int{0, 2, 2, 0, 2}, []int{merged("1"), merged("2"), merged("3"), merged("1"), merged("2")})
+	require.Equal(t, 2.0, testutil.ToFloat64(f.collisions))
 	require.Contains(t, f.logged.String(), `id=\"2\"`)
+}
+
+func TestOriginsAreBounded(t *testing.T) {
+	var o origins
+	for i := range uint64(2*recentSeries + 1) {
+		o.collides(i, i)
+	}
+	require.True(t, o.collides(1, recentSeries))
+	require.False(t, o.collides(1, 0), "the oldest series are forgotten")
 }
 
 func TestReloadKeepsStateOfEqualRules(t *testing.T) {
