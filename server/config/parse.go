@@ -59,7 +59,7 @@ func mapping(n *yaml.Node, where string, table map[string]func(*yaml.Node) []err
 		read, known := table[k.Value]
 		switch {
 		case !known:
-			errs = append(errs, fmt.Errorf("line %d: %s%w %q", k.Line, where, ErrUnknownKey, k.Value))
+			errs = append(errs, fmt.Errorf("line %d: %s%w %q%s", k.Line, where, ErrUnknownKey, k.Value, keyAdvice(k.Value, table)))
 		case seen[k.Value]:
 			errs = append(errs, fmt.Errorf("line %d: %s%s: %w: key is repeated", k.Line, where, k.Value, ErrBadValue))
 		default:
@@ -68,6 +68,21 @@ func mapping(n *yaml.Node, where string, table map[string]func(*yaml.Node) []err
 		}
 	}
 	return errs
+}
+
+// keyAdvice returns the end of the error for a key that is not in table, or "" if there is no advice.
+func keyAdvice(key string, table map[string]func(*yaml.Node) []error) string {
+	lower := strings.ToLower(key)
+	for _, similar := range []string{strings.ReplaceAll(lower, "_", "-"), strings.ReplaceAll(lower, "-", "_")} {
+		if table[similar] != nil {
+			return fmt.Sprintf(": use %q", similar)
+		}
+	}
+	if table["scrape-config"] != nil && (key == "global" || key == "scrape_configs" || key == "scrape_config_files") {
+		return ": this is a section of a Prometheus configuration file; pass such a file with --scrape-config " +
+			"(to validate it: strandline check config /dev/null --scrape-config FILE)"
+	}
+	return ""
 }
 
 func (c *Config) scalar(s Setting) func(*yaml.Node) []error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -66,7 +67,22 @@ func readRelabelRule(n *yaml.Node, rule *relabel.Config) error {
 	if (rule.Action == relabel.Drop || rule.Action == relabel.Keep) && len(rule.SourceLabels) == 0 {
 		return fmt.Errorf("%s without source_labels would match either all series or none; for metric names, add source_labels: [__name__]", rule.Action)
 	}
+	if rule.Action == relabel.Drop && matchesEverySeries(rule) {
+		advice := "set regex to the values to drop"
+		if !slices.Contains(rule.SourceLabels, commonmodel.MetricNameLabel) {
+			present := strings.Join(slices.Repeat([]string{".+"}, len(rule.SourceLabels)), regexp.QuoteMeta(rule.Separator))
+			advice += ", or use `regex: " + present + "` to drop the series that have the source labels"
+		}
+		return fmt.Errorf("drop with the regex %q would discard every series; %s", rule.Regex, advice)
+	}
 	return rule.Validate(commonmodel.UTF8Validation)
+}
+
+// matchesEverySeries recognizes the default regex and its usual equivalents.
+func matchesEverySeries(rule *relabel.Config) bool {
+	neverEmpty := slices.Contains(rule.SourceLabels, commonmodel.MetricNameLabel) || len(rule.SourceLabels) > 1 && rule.Separator != ""
+	pattern := strings.Trim(rule.Regex.String(), "^$()")
+	return pattern == ".*" || pattern == ".+" && neverEmpty
 }
 
 func removesName(rule *relabel.Config) bool {

@@ -137,8 +137,22 @@ func (c *Config) loadMainFile(path string) error {
 	return nil
 }
 
-// unknownDiscovery matches the decoder's error for a discovery type that is not registered.
-var unknownDiscovery = regexp.MustCompile(`field (\w+_sd_configs) not found in type [\w.]+`)
+// explainYAMLError rewrites the decoder's errors, which name Go types.
+func explainYAMLError(text string) string {
+	for _, rewrite := range [][2]string{
+		{`field (\w+_sd_configs) not found in type .*`, "$1 is not supported; use static_configs, file_sd_configs, dns_sd_configs or http_sd_configs, " +
+			"or scrape this job with an agent that sends remote write (see `strandline manual scraping`)"},
+		{`field ((?:static|\w*relabel|\w+_sd)_config) not found in type .*`, `unknown key "$1": use "${1}s"`},
+		{`field (.*) not found in type .*`, `unknown key "$1"`},
+		{`field (.*) already set in type .*`, `key "$1" is repeated`},
+		{`cannot unmarshal .* into (\[\]|model\.LabelNames).*`, "expected a list"},
+		{`cannot unmarshal .* into (bool|string|u?int|float)\d*`, "expected a single value of type $1"},
+		{`cannot unmarshal !!(\w+).* into .*`, "a value of the YAML type $1 is not valid here"},
+	} {
+		text = regexp.MustCompile(rewrite[0]).ReplaceAllString(text, rewrite[1])
+	}
+	return text
+}
 
 // readYAML decodes a file strictly, as Prometheus does, and returns its text.
 func readYAML(path string, out any) ([]byte, error) {
@@ -150,9 +164,7 @@ func readYAML(path string, out any) ([]byte, error) {
 		err = textfile.OneDocument(text)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %s", path, unknownDiscovery.ReplaceAllString(err.Error(),
-			"$1 is not supported; use static_configs, file_sd_configs, dns_sd_configs or http_sd_configs, "+
-				"or scrape this job with an agent that sends remote write (see `strandline manual scraping`)"))
+		return nil, fmt.Errorf("%s: %s", path, explainYAMLError(err.Error()))
 	}
 	return text, nil
 }

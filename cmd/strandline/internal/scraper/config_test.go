@@ -74,6 +74,11 @@ var invalidConfigs = map[string]string{
 	"scrape_config_files: [included.yml]":                                                                 "line 1: ec2_sd_configs is not supported",
 	"scrape_config: []":                                                                                   `unknown section "scrape_config"`,
 	"global: {scrape_intervall: 1s}":                                                                      "scrape_intervall",
+	"scrape_configs: [{job_name: a, static_config: []}]":                                                  `unknown key "static_config": use "static_configs"`,
+	"scrape_configs: [{job_name: a, static_configs: [{target: [a]}]}]":                                    `line 1: unknown key "target"`,
+	"scrape_configs: [{job_name: a, static_configs: [{targets: a}]}]":                                     "line 1: expected a list",
+	"scrape_configs: [{job_name: a, honor_labels: maybe}]":                                                "expected a single value of type bool",
+	"scrape_configs: [a]":                                                                                 "a value of the YAML type str is not valid here",
 	"scrape_configs: [~]":                                                                                 "empty or null",
 	"scrape_configs: [{job_name: a}, {job_name: a}]":                                                      `"a" is used more than once`,
 	"scrape_configs: [{job_name: static}]":                                                                `"static" is used more than once`,
@@ -91,7 +96,7 @@ func TestLoadErrors(t *testing.T) {
 	for text, want := range invalidConfigs {
 		_, err := load(t, Sources{Targets: []string{"a:1"}}, text, "included.yml", "scrape_configs: [{job_name: a, ec2_sd_configs: [{}]}]")
 		require.ErrorContains(t, err, want, text)
-		require.NotContains(t, err.Error(), "hunter2")
+		require.NotRegexp(t, "hunter2|in type|unmarshal !!", err.Error())
 	}
 }
 
