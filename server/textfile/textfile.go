@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -58,6 +59,8 @@ func unpacked(r *bufio.Reader) (io.Reader, error) {
 		plain, err = gzip.NewReader(r)
 	case m == "\x28\xb5\x2f\xfd", m == "\x50\x2a\x4d\x18": // pzstd begins with a frame that is skipped
 		plain, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1))
+	case m == "\xd0\xcf\x11\xe0", m == "PK\x03\x04" && isSpreadsheetZip(r): // the first is the container of xls
+		return nil, errors.New("the input is a spreadsheet (xlsx, ods or xls), not text: open it and save it as CSV")
 	case m == "\xfd7zX", m == "PK\x03\x04":
 		return nil, errors.New("xz and zip compression are not supported: decompress the input, or compress it with gzip or zstd")
 	default:
@@ -67,6 +70,15 @@ func unpacked(r *bufio.Reader) (io.Reader, error) {
 		return nil, fmt.Errorf("%w: %w", ErrPacked, err)
 	}
 	return unpacking{plain}, nil
+}
+
+// spreadsheetEntry matches the name that an xlsx or ods file has for its first zip entry.
+var spreadsheetEntry = regexp.MustCompile(`^(\[Content_Types]\.xml|_rels/|docProps/|xl/|mimetypeapplication/vnd\.oasis\.opendocument\.spreadsheet)`)
+
+func isSpreadsheetZip(r *bufio.Reader) bool {
+	const nameOffset = 30
+	head, _ := r.Peek(128) // A shorter input is matched as it is.
+	return spreadsheetEntry.Match(head[min(nameOffset, len(head)):])
 }
 
 // unpacking tells faults as those of the packing, whose own words ("unexpected EOF") don't.

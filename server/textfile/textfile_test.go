@@ -12,6 +12,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
@@ -142,4 +143,19 @@ func FuzzCheckAliases(f *testing.F) {
 			todo = append(todo, n.Content...)
 		}
 	})
+}
+
+func TestSpreadsheetsAreNamed(t *testing.T) {
+	header := "PK\x03\x04" + strings.Repeat("\x00", 26)
+	for file, want := range map[string]string{
+		header + "[Content_Types].xml":                                    "save it as CSV",
+		header + "xl/workbook.xml":                                        "save it as CSV",
+		header + "mimetypeapplication/vnd.oasis.opendocument.spreadsheet": "save it as CSV",
+		"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1":                                "save it as CSV",
+		header + "data.csv":                                               "decompress the input",
+		"PK\x03\x04":                                                      "decompress the input",
+	} {
+		_, err := NewReader(strings.NewReader(file))
+		require.ErrorContains(t, err, want)
+	}
 }

@@ -249,6 +249,9 @@ func (p *csvParser) readCell(keys [][]byte, cells []string, i int, t instant) er
 		return nil
 	}
 	x, ok, err := p.values.parse(cell)
+	if errors.Is(err, errNotNumber) && c.detected && !strings.EqualFold(c.name, "value") {
+		err = fmt.Errorf("%w; if the column holds labels, specify it in --label-columns", err)
+	}
 	if err != nil {
 		return p.out.reject(p.line, fmt.Errorf("column %s: %w", c, err))
 	}

@@ -70,6 +70,9 @@ func TestCSVTimes(t *testing.T) {
 		{"04/04/2024", "2024-04-03T22:00:00", berlin},
 		{"03/04/2024", "2024-03-03T23:00:00", Options{Timezone: "Europe/Berlin", DateOrder: "mdy"}},
 		{"03/04/99", "1999-04-03T00:00:00", Options{Timezone: "UTC", DateOrder: "dmy"}},
+		{"26.12.20 10:00", "2020-12-26T10:00:00", Options{Timezone: "UTC", DateOrder: "dmy"}},
+		{"26.12.20 10:00", "2026-12-20T10:00:00", Options{Timezone: "UTC", DateOrder: "ymd"}},
+		{"03.04.99", "1999-04-03T00:00:00", Options{Timezone: "UTC"}},
 		{"14-Mar-24", "2024-03-13T23:00:00", berlin},
 		{"March 4, 2024 10:00 UTC", "2024-03-04T10:00:00", Options{}},
 		{"202403141000", "2024-03-14T10:00:00", Options{Timezone: "UTC", DateOrder: "ymd"}},
@@ -114,6 +117,10 @@ func TestCSVColumns(t *testing.T) {
 func TestCSVAmbiguous(t *testing.T) {
 	for text, want := range map[string]string{
 		"time,m\n01/01/2026,1\n03/04/2026,1\n":           `line 3: date "03/04/2026" is ambiguous: specify --date-order dmy or mdy`,
+		"time;m\n26.12.20 10:00;1\n":                     "line 2: .* --date-order dmy or ymd",
+		"when,m\n2026-04-03 10:00 CEST,1\n":              "line 2: .*time zone abbreviation CEST",
+		"time,metric,value\nT1,m,#DIV/0!\n":              "line 2: .*is a spreadsheet error: correct or clear",
+		"time,metric,value\nT1,m,high\n":                 `line 2: .*"high" is not a number$`,
 		"time,m\n14/03/24,1\n":                           "line 2: .* --date-order dmy or ymd",
 		"time,m\n13/01/2026,1\n01/13/2026,1\n":           "line 3: .* line 2 has the order dmy.*--date-order",
 		"time,m\nT1,5\nT2,\"1,234\"\n":                   `line 3: column "m": "1,234" is ambiguous: specify --decimal point to read it as 1234`,

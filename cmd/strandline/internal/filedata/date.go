@@ -45,9 +45,10 @@ type date struct {
 
 // clock is a time of day.
 type clock struct {
-	ms        int64
-	offset    int64 // from UTC, in milliseconds
-	hasOffset bool
+	ms           int64
+	offset       int64 // from UTC, in milliseconds
+	hasOffset    bool
+	abbreviation string // of a time zone, such as CEST
 }
 
 // cutDigits splits a number of at most limit digits off s. Its width is 0 if there is none.
@@ -187,7 +188,9 @@ func parseClock(s string) (c clock, ok bool) {
 	if c.ms += int64(h)*hour + int64(m)*minute; c.ms > day { // 24:00 is the end of the day.
 		return c, false
 	}
-	c.offset, c.hasOffset = parseOffset(s)
+	if c.offset, c.hasOffset = parseOffset(s); !c.hasOffset && len(s) >= 2 && len(s) <= 5 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" {
+		c.abbreviation, s = s, ""
+	}
 	return c, s == "" || c.hasOffset
 }
 

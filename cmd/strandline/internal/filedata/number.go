@@ -1,6 +1,7 @@
 package filedata
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -133,8 +134,13 @@ func (p valueParser) parse(s string) (_ sample, ok bool, _ error) {
 	if _, ok := anyNumber(s); ok {
 		return sample{}, false, fmt.Errorf("%.60q is not a number with a %s; --decimal sets the separator", s, decimalName(p.decimal))
 	}
-	return sample{}, false, fmt.Errorf("%.60q is not a number; if the column holds labels, specify it in --label-columns", s)
+	if spreadsheetError.MatchString(s) {
+		return sample{}, false, fmt.Errorf("%.60q is a spreadsheet error: correct or clear the cell, and save the file again", s)
+	}
+	return sample{}, false, fmt.Errorf("%.60q is %w", s, errNotNumber)
 }
+
+var errNotNumber = errors.New("not a number")
 
 func (p valueParser) number(s string) (v float64, ok bool, err error) {
 	if p.decimal != 0 {

@@ -93,8 +93,8 @@ func (p *timeParser) learn(rows []row, cell func([]string) string) error {
 				p.unit = unixUnit(n)
 			}
 		}
-		d, ok := parseDate(s)
-		if !ok || p.orderIsSet || !p.dependsOnOrder(&d) || d.validOrders(anyOrder) == 0 {
+		d, ok := p.parseDate(s)
+		if !ok || p.orderIsSet || !d.dependsOnOrder() || d.validOrders(anyOrder) == 0 {
 			continue
 		}
 		switch valid := d.validOrders(p.orders); {
@@ -112,18 +112,29 @@ func (p *timeParser) learn(rows []row, cell func([]string) string) error {
 	return nil
 }
 
-// dependsOnOrder reports whether the notation of a date leaves the order open. Dates with dots always
-// start with the day, unless the flag specifies otherwise.
-func (p *timeParser) dependsOnOrder(d *date) bool {
-	return d.orders&(d.orders-1) != 0 && (!d.dotted || p.orderIsSet)
+// parseDate parses a date. A numeric date with dots does not start with the month, unless the flag
+// specifies that.
+func (p *timeParser) parseDate(s string) (date, bool) {
+	d, ok := parseDate(s)
+	if d.dotted && d.dependsOnOrder() && !p.orderIsSet {
+		d.orders &^= monthFirst
+	}
+	return d, ok
 }
+
+// dependsOnOrder reports whether the notation of a date leaves the order open.
+func (d *date) dependsOnOrder() bool { return d.orders&(d.orders-1) != 0 }
 
 func (p *timeParser) compactDates() bool {
 	return p.orderIsSet && p.orders == yearFirst && !p.unitFromFlag
 }
 
 func (p *timeParser) parse(s string) (instant, error) {
-	if d, ok := parseDate(s); ok {
+	if d, ok := p.parseDate(s); ok {
+		if name := d.clock.abbreviation; name != "" {
+			return instant{}, fmt.Errorf("time %q has the time zone abbreviation %s, and abbreviations are ambiguous: "+
+				"replace it with an offset such as +02:00, or remove it and specify --timezone", s, name)
+		}
 		wall, err := p.wall(s, &d)
 		if err != nil {
 			return instant{}, err
@@ -145,8 +156,8 @@ func (p *timeParser) parse(s string) (instant, error) {
 
 // wall returns the wall clock time of a date, which must be the same in all orders that are possible.
 func (p *timeParser) wall(s string, d *date) (wall int64, err error) {
-	orders := d.orders & -d.orders // the only order, or dayFirst for a date with dots
-	if p.dependsOnOrder(d) {
+	orders := d.orders
+	if d.dependsOnOrder() {
 		orders, p.sawUnordered = d.orders&p.orders, true
 	}
 	found := false
