@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
@@ -109,10 +110,13 @@ func csvError(err error) error {
 	return err
 }
 
-// checkQueryFormat validates the format parameter of a query. Values other than csv are ignored, as in
-// Prometheus.
+// format returns the format parameter in lowercase.
+func (f *form) format() string { return strings.ToLower(f.get("format")) }
+
+// checkQueryFormat validates the format parameter of a query. An unknown value is not an error,
+// because Prometheus ignores the parameter.
 func checkQueryFormat(f *form, o *query.QueryOptions) error {
-	if f.get("format") == "csv" && (o.Trace || f.get("stats") != "") {
+	if f.format() == "csv" && (o.Trace || f.get("stats") != "") {
 		return badParam(errors.New("CSV cannot include a trace or statistics: remove the trace and stats parameters"), "format")
 	}
 	return nil

@@ -33,7 +33,7 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	if len(sets) == 0 {
 		return nil, badData(errors.New("no match[] parameter provided"))
 	}
-	format := cmp.Or(f.get("format"), "jsonl")
+	format := cmp.Or(f.format(), "jsonl")
 	if format != "jsonl" && format != "csv" {
 		return nil, badParam(errors.New("expected jsonl or csv"), "format")
 	}

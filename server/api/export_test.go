@@ -67,3 +67,16 @@ func TestCSV(t *testing.T) {
 	resp, _ = f.ours(t, call{"GET", "query?query=1&trace=1&format=csv", ""}.request(t))
 	require.Equal(t, 400, resp.StatusCode)
 }
+
+func TestFormatParameter(t *testing.T) {
+	f := newFixture(t, nil)
+	for _, path := range []string{"query?query=1&format=CSV", "export?match[]=up&format=Csv"} {
+		resp, _ := f.ours(t, call{"GET", path, ""}.request(t))
+		require.Equal(t, "text/csv; charset=utf-8", resp.Header.Get("Content-Type"), path)
+	}
+	resp, body := f.ours(t, call{"GET", "query?query=1&format=xml", ""}.request(t))
+	require.Equal(t, 200, resp.StatusCode)
+	require.Contains(t, string(body), `"warnings":["value \"xml\" for parameter \"format\" is ignored`)
+	_, body = f.ours(t, call{"GET", "query?query=1&format=JSON", ""}.request(t))
+	require.NotContains(t, string(body), "warnings")
+}

@@ -120,8 +120,12 @@ func queryAnswer(f *form, expr string, res *query.Result, err error) (*answer, e
 	if param != "" && param != "true" && param != "all" {
 		notes.Add(fmt.Errorf("value %q for parameter \"stats\" is deprecated and will be rejected in the next major release, use %q or %q", param, "true", "all"))
 	}
+	format := f.format()
+	if format != "" && format != "json" && format != "csv" {
+		notes.Add(fmt.Errorf("value %.100q for parameter \"format\" is ignored: expected json or csv", f.get("format")))
+	}
 	ans := &answer{notes: notes, expr: expr, done: res.Close, trace: res.Trace}
-	if f.get("format") == "csv" {
+	if format == "csv" {
 		useCSV(f, ans, res.Value)
 		return ans, nil
 	}
