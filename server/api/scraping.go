@@ -44,6 +44,8 @@ type Targets struct {
 	Active        []Target        `json:"activeTargets"`
 	Dropped       []DroppedTarget `json:"droppedTargets"`
 	DroppedCounts map[string]int  `json:"droppedTargetCounts"`
+	// Warnings explain why targets may be missing. They become the warnings of the response.
+	Warnings []string `json:"-"`
 }
 
 // Target is a target that is being scraped. All fields except Node are those of Prometheus.
@@ -143,7 +145,11 @@ func (a *API) targets(ctx context.Context, f *form) (*answer, error) {
 	if out.Active, out.Dropped = nonNil(out.Active), nonNil(out.Dropped); !q.Dropped {
 		out.DroppedCounts = nil
 	}
-	return reflected(out), nil
+	ans := reflected(out)
+	for _, warning := range out.Warnings {
+		ans.notes.Add(errors.New(warning))
+	}
+	return ans, nil
 }
 
 func (a *API) targetMetadata(ctx context.Context, f *form) (_ *answer, err error) {

@@ -67,6 +67,8 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 
 	s.scraper = newScraper(env, front, store, s.query)
 	o := apiOptions(env, store, s.scraper)
+	others := o.Notifications
+	o.Notifications = func() []api.Notification { return append(others(), s.scraper.Notifications()...) }
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err
 	}

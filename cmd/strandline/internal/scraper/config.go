@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"log/slog"
 	"maps"
 	"net"
@@ -53,11 +54,14 @@ type Config struct {
 
 	global config.GlobalConfig
 	jobs   map[string]*config.ScrapeConfig
+	// digests has a hash of each job, for comparison with other nodes. It does not depend on secrets
+	// or on the directory of the file.
+	digests map[string]uint64
 }
 
 // Load reads and validates a scrape configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
-	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}}
+	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}}
 	if s.File == "" {
 		c.global.ScrapeInterval = model.Duration(staticInterval)
 	} else if err := c.loadMainFile(s.File); err != nil {
@@ -228,8 +232,10 @@ func (c *Config) addJob(job *config.ScrapeConfig) error {
 	if c.jobs[job.JobName] != nil {
 		return fmt.Errorf("the job name %q is used more than once; rename one of the jobs", job.JobName)
 	}
-	c.jobs[job.JobName] = job
-	return nil
+	hash := fnv.New64a()
+	err := yaml.NewEncoder(hash).Encode(job)
+	c.jobs[job.JobName], c.digests[job.JobName] = job, hash.Sum64()
+	return err
 }
 
 func (c *Config) addStaticJob(addresses []string) error {
@@ -313,10 +319,13 @@ func (c *Config) forScrapeManager() (*config.Config, error) {
 	return out, nil
 }
 
-func (c *Config) forDiscoveryManager() map[string]discovery.Configs {
+func (c *Config) forDiscoveryManager(failures *discoveryFailures) map[string]discovery.Configs {
 	out := map[string]discovery.Configs{}
 	for name, job := range c.jobs {
-		out[name] = job.ServiceDiscoveryConfigs
+		out[name] = nil
+		for _, sd := range job.ServiceDiscoveryConfigs {
+			out[name] = append(out[name], failures.watch(sd))
+		}
 	}
 	return out
 }

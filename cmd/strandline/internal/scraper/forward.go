@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
-	"time"
 
 	"github.com/golang/snappy"
 
@@ -18,11 +16,8 @@ import (
 const (
 	pathTargets  = "/scrape/targets"
 	pathMetadata = "/scrape/metadata"
-	pathPools    = "/scrape/pools"
+	pathPools    = "/scrape/pools" // only sent by the previous release
 )
-
-// jobCheckInterval is how often a node compares its jobs with those of the node that scrapes.
-const jobCheckInterval = time.Minute
 
 // onLeader runs local on the node that scrapes. That node's ServeForwarded must map path to local.
 func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local func(Q) (R, error)) (out R, _ error) {
@@ -43,7 +38,8 @@ func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local
 	case len(s.config.Load().jobs) == 0: // a cluster that does not scrape has no targets, even without a leader
 		return local(q)
 	case err != nil:
-		return out, fmt.Errorf("cannot reach the node that scrapes: %w", err)
+		return out, fmt.Errorf("cannot reach the node that scrapes, which is the leader of the metadata group; "+
+			"check that a quorum of nodes is running with `strandline cluster status` (cause: %w)", err)
 	case status == http.StatusNotFound:
 		return out, fmt.Errorf("%w: the leader of the metadata group runs a release that cannot scrape; upgrade it", model.ErrUnavailable)
 	}
@@ -58,7 +54,7 @@ func (s *Scraper) ServeForwarded(path, query string) (status int, body []byte) {
 	case pathMetadata:
 		return serve(query, s.localMetadata)
 	case pathPools:
-		return serve(query, s.localPools)
+		return serve(query, func(struct{}) ([]string, error) { return s.Pools(), nil })
 	}
 	return http.StatusNotFound, nil
 }
@@ -76,26 +72,4 @@ func serve[Q, R any](query string, local func(Q) (R, error)) (status int, body [
 		return http.StatusInternalServerError, []byte(err.Error())
 	}
 	return http.StatusOK, snappy.Encode(nil, body)
-}
-
-func (s *Scraper) localPools(struct{}) ([]string, error) { return s.Pools(), nil }
-
-// watchLeaderJobs warns of jobs that no node scrapes because the leader does not have them.
-func (s *Scraper) watchLeaderJobs(ctx context.Context) {
-	for wait := jobCheckInterval / 6; sleep(ctx, wait); wait = jobCheckInterval {
-		s.checkLeaderJobs(ctx)
-	}
-}
-
-func (s *Scraper) checkLeaderJobs(ctx context.Context) {
-	scraped, err := onLeader(ctx, s, pathPools, struct{}{}, s.localPools)
-	missing := slices.DeleteFunc(s.Pools(), func(job string) bool { return slices.Contains(scraped, job) })
-	switch {
-	case len(missing) == 0 || ctx.Err() != nil:
-	case err != nil:
-		s.o.Logger.Warn("failed to verify that the scrape jobs are running", "err", err)
-	default:
-		s.o.Logger.Warn("scrape jobs are not running because the leader of the metadata group does not have them; "+
-			"use the same scrape configuration on all nodes", "jobs", missing)
-	}
 }

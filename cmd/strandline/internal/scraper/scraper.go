@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 )
 
@@ -63,6 +64,8 @@ type Scraper struct {
 	slots         chan struct{} // limits the batches in use, so that slow writes cannot exhaust the memory
 	seed          maphash.Seed
 	writeWarnings rate.Sometimes
+	failures      discoveryFailures
+	mismatch      atomic.Pointer[api.Notification] // nil if the node that scrapes has the same jobs
 
 	// These are set by the first configuration that has a job, before any term starts.
 	manager   *scrape.Manager
@@ -82,7 +85,7 @@ func New(o Options) *Scraper {
 	}
 	o.Logger = slog.New(redactingHandler{o.Logger.Handler()})
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
-	s.config.Store(&Config{})
+	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
@@ -117,7 +120,7 @@ func (s *Scraper) Apply(c *Config) error {
 	}
 	err = s.manager.ApplyConfig(converted)
 	s.config.Store(c)
-	return errors.Join(err, s.discovery.ApplyConfig(c.forDiscoveryManager()))
+	return errors.Join(err, s.discovery.ApplyConfig(c.forDiscoveryManager(&s.failures)))
 }
 
 // start starts the scrape and discovery managers.

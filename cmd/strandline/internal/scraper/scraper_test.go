@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -160,7 +162,7 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "# TYPE m gauge\nm 1\n") })
 	config := fmt.Sprintf("scrape_configs: [{job_name: a, scrape_interval: 200ms, static_configs: [{targets: [%q]}]}]", addr)
 	var leader atomic.Pointer[Scraper]
-	n1, r1, log := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, config)
+	n1, r1, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, config)
 	n2, r2, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, config)
 	n3, _, _ := startScraper(t, Options{Node: "n3", Cluster: member{"n3", &leader}}, "")
 	_, err := n1.Targets(t.Context(), api.TargetQuery{})
@@ -179,6 +181,7 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 			for _, s := range []*Scraper{n1, n2, n3} {
 				targets, err := s.Targets(t.Context(), api.TargetQuery{Active: true})
 				require.NoError(c, err)
+				assert.True(t, len(targets.Active) > 0 || strings.Contains(strings.Join(targets.Warnings, ""), "Scraping is moving"), "an empty list needs a warning")
 				require.Len(c, targets.Active, 1)
 				require.Equal(c, next.o.Node, targets.Active[0].Node)
 				require.Equal(c, s == next, s.term.Load() != nil)
@@ -193,10 +196,47 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 	}
 
 	leader.Store(n3)
-	n1.checkLeaderJobs(t.Context())
-	require.Contains(t, log.String(), "scrape jobs are not running")
+	targets, err := n1.Targets(t.Context(), api.TargetQuery{})
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(targets.Warnings, ""), `different configuration than node n1 for the jobs ["a"]`)
 	n1.Close()
 	require.NotContains(t, slices.Concat(r1.take(), r2.take()), "up stale")
+}
+
+func TestDifferingJobsAreReported(t *testing.T) {
+	const config = "scrape_configs: [{job_name: same, file_sd_configs: [{files: [a.json]}]}, {job_name: changed, metrics_path: /%s}, {job_name: %[1]s}]"
+	var leader atomic.Pointer[Scraper]
+	n1, _, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, fmt.Sprintf(config, "old"))
+	n2, _, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, fmt.Sprintf(config, "new"))
+	leader.Store(n1)
+	notifications := func() []api.Notification {
+		_, err := n2.Targets(t.Context(), api.TargetQuery{})
+		require.NoError(t, err)
+		return n2.Notifications()
+	}
+	require.Len(t, notifications(), 1)
+	require.Contains(t, notifications()[0].Text, `["changed" "new" "old"]`)
+	require.NoError(t, n1.Apply(n2.config.Load()))
+	require.Empty(t, notifications())
+}
+
+func TestDiscoveryFailuresAreReported(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "targets.json")
+	require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, path) })
+	s, _, _ := startScraper(t, Options{}, fmt.Sprintf(`scrape_configs:
+- {job_name: a, file_sd_configs: [{files: [%q]}]}
+- {job_name: b, http_sd_configs: [{url: "http://%s/", refresh_interval: 200ms}]}`, path, addr))
+	eventually(t, func(c *assert.CollectT) {
+		list := s.Notifications()
+		require.Len(c, list, 2)
+		require.Regexp(c, `file_sd_configs of job "a" failed.*targets.json: unexpected end of JSON`, list[0].Text)
+		require.Regexp(c, `http_sd_configs of job "b" failed.*: unexpected end of JSON`, list[1].Text)
+	})
+	require.Empty(t, s.failures.list(time.Now().Add(time.Hour)), "errors expire unless they are repeated")
+	require.NoError(t, os.WriteFile(path+".new", []byte(`[{"targets": []}]`), 0o600))
+	require.NoError(t, os.Rename(path+".new", path))
+	eventually(t, func(c *assert.CollectT) { require.Empty(c, s.Notifications()) })
 }
 
 func FuzzServeForwarded(f *testing.F) {

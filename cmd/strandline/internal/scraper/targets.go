@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"time"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
@@ -26,7 +27,19 @@ func (s *Scraper) Pools() []string { return s.config.Load().jobNames() }
 
 // Targets implements api.Scraper.
 func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets, error) {
-	return onLeader(ctx, s, pathTargets, q, s.localTargets)
+	report, err := onLeader(ctx, s, pathTargets, q, s.localTargets)
+	if err != nil {
+		return nil, err
+	}
+	report.Warnings = append(report.Problems, s.compareJobs(report.Jobs)...)
+	return &report.Targets, nil
+}
+
+// targetReport is the response of the node that scrapes. The previous release sends only Targets.
+type targetReport struct {
+	api.Targets
+	Problems []string
+	Jobs     map[string]uint64 // see Config.digests
 }
 
 // TargetMetadata implements api.Scraper.
@@ -34,8 +47,14 @@ func (s *Scraper) TargetMetadata(ctx context.Context, q api.TargetMetadataQuery)
 	return onLeader(ctx, s, pathMetadata, q, s.localMetadata)
 }
 
-func (s *Scraper) localTargets(q api.TargetQuery) (*api.Targets, error) {
-	out, t := &api.Targets{DroppedCounts: map[string]int{}}, s.term.Load()
+func (s *Scraper) localTargets(q api.TargetQuery) (targetReport, error) {
+	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().digests}, s.term.Load()
+	if s.isTakingOver(t) {
+		out.Problems = []string{fmt.Sprintf("Scraping is moving to or from node %s, so targets may be missing. Retry in a few seconds.", s.o.Node)}
+	}
+	for _, n := range s.failures.list(time.Now()) {
+		out.Problems = append(out.Problems, n.Text)
+	}
 	if t == nil {
 		return out, nil
 	}
@@ -64,6 +83,19 @@ func (s *Scraper) localTargets(q api.TargetQuery) (*api.Targets, error) {
 		}
 	}
 	return out, nil
+}
+
+// takeoverTime limits how long a new term can lack its targets. Discovery delivers them every 5 seconds.
+const takeoverTime = 10 * time.Second
+
+// isTakingOver reports whether the scrape manager may not have received the targets of term t yet.
+func (s *Scraper) isTakingOver(t *term) bool {
+	jobs := s.Pools()
+	if s.o.Cluster == nil || len(jobs) == 0 || t != nil && time.Since(t.started) > takeoverTime {
+		return false
+	}
+	active, dropped := s.manager.TargetsActive(), s.manager.TargetsDroppedCounts()
+	return t == nil || slices.ContainsFunc(jobs, func(job string) bool { return len(active[job])+dropped[job] == 0 })
 }
 
 func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *labels.Builder) api.Target {

@@ -31,6 +31,7 @@ type term struct {
 	ctx     context.Context // canceled when the term ends
 	cancel  context.CancelFunc
 	watcher sync.WaitGroup
+	started time.Time
 
 	mu struct {
 		sync.Mutex
@@ -52,7 +53,7 @@ type targetState struct {
 }
 
 func newTerm(s *Scraper) *term {
-	t := &term{scraper: s}
+	t := &term{scraper: s, started: time.Now()}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
 	return t
