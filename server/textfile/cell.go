@@ -27,7 +27,8 @@ var (
 
 // AppendCell appends s as a CSV field that a spreadsheet keeps as text. Text that would be evaluated or
 // converted gets a leading apostrophe. Control characters other than tabs and line feeds, and white space
-// at either end, are written as \u001b and similar. CellText reverses both.
+// at either end, are written as \u001b and similar. CellText reverses both. The web UI has the same
+// rules in server/web/src/csv.ts.
 func AppendCell(b []byte, s string) []byte {
 	if s = escapeCell(s); !strings.ContainsAny(s, "\",;\t\n") {
 		return append(b, s...)

@@ -2,6 +2,8 @@ package textfile
 
 import (
 	"encoding/csv"
+	"encoding/json"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,18 +12,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var cells = map[string]string{
-	"node": "node", "10.0.0.1:9100": "10.0.0.1:9100", "mariadb-1": "mariadb-1", "n1": "n1", "/var": "/var", "a=b": "a=b", "": "",
-	"'s-Hertogenbosch": "'s-Hertogenbosch", `C:\users`: `C:\users`,
-	"=1+1": "'=1+1", "+Inf": "'+Inf", "-a": "'-a", "@a": "'@a", "'=a": "''=a", "a;=b": `"a;'=b"`, "a\t\"@b": "\"a\t'\"\"@b\"",
-	"007": "'007", "'007": "''007", "1e5": "'1e5", "0.5": "'0.5", ".5": "'.5", "1-2": "'1-2", "12:30": "'12:30", "(5)": "'(5)",
-	"192.168.100.200": "'192.168.100.200", "$5": "'$5", "CHF 5": "'CHF 5", "MARCH1": "'MARCH1", "Sept-2": "'Sept-2",
-	"Dezember 2024": "'Dezember 2024", "true": "'true", "#N/A": "'#N/A",
-	`a,"b"`: `"a,""b"""`, "a\r\nb": "\"a\\u000d\nb\"", " =a ": `\u0020=a\u0020`, "\x1b[2J": `\u001b[2J`, `\u001b`: `\u005cu001b`,
+// cells maps texts to their fields. The tests of the web UI's CSV download use the same file.
+func cells(t testing.TB) (fields map[string]string) {
+	data, err := os.ReadFile("testdata/cells.json")
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(data, &fields))
+	return fields
 }
 
 func TestAppendCell(t *testing.T) {
-	for text, want := range cells {
+	for text, want := range cells(t) {
 		require.Equal(t, want, string(AppendCell(nil, text)))
 	}
 }
@@ -34,7 +34,7 @@ func TestCellTextKeepsForeignText(t *testing.T) {
 
 // FuzzCell checks that a cell is read back unchanged and that no part of it starts a formula.
 func FuzzCell(f *testing.F) {
-	for text := range cells {
+	for text := range cells(f) {
 		f.Add(text)
 	}
 	unsafe := regexp.MustCompile(`(^|[;\t\r\n])[\s"]*[=+\-@]|^\s*\d+$`)

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import cells from '../../textfile/testdata/cells.json'
 import { selector, timeTable, toCSV } from './csv'
 
 test.each([
-  ['=1+1', "'=1+1"], ['+a', "'+a"], ['-a', "'-a"], ['@a', "'@a"], [' =a', "' =a"], ['a;=b', `"a;'=b"`],
-  ['a,"b"', '"a,""b"""'], ['a\nb', '"a\nb"'], ['a=b', 'a=b'], [-1.5, '-1.5'], [-Infinity, "'-Inf"], [NaN, 'NaN'], [null, ''],
+  ...Object.entries(cells), [-1.5, '-1.5'], [-Infinity, "'-Inf"], [NaN, 'NaN'], [null, ''],
 ])('the cell %j is written as %j', (cell, want) => {
   expect(toCSV([[cell]])).toBe(`${want}\r\n`)
 })

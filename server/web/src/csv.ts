@@ -2,15 +2,33 @@ import { download } from './download'
 import { exact } from './format'
 import type { Labels } from './result'
 
-export type Cell = string | number | null
+export type Cell = string | number | Date | null
 
-/** Formats a cell. Text that a spreadsheet would evaluate as a formula gets a leading apostrophe. */
+// The rules for text are those of server/textfile/cell.go, so that `strandline import` reverses them.
+const months = '(jan|jän|ene|gen|feb|fev|fév|mar|mär|mrz|mrt|maa|apr|avr|abr|may|mai|mag|mei|jun|jul|jui|giu|lug|aug|ago|aoû|sep|set|oct|okt|ott|out|nov|dec|dez|déc|dic)' +
+  '(uary?|v|vier|ero|naio|eiro|ruar[yi]?|uari|r|rier|rero|braio|ereiro|ch?|z|s|zo|ço|rt|ile?|o|gio|e|i|io|ho|y|n|l|llet|gno|lio|u|us|ust|ustus|sto|t|t?[ie]?embe?r[eo]?|ober|obre|ubr[eo])?'
+/** Text that a spreadsheet may convert to a number, a date, a time, a currency amount, a Boolean or an error. */
+const convertible = new RegExp(String.raw`^([\p{Nd}\p{Sc}#\u2212]|[.,(%] *[\d\p{Sc}]|\p{L}{1,3}\.?[ $][\d .,]+$|` +
+  String.raw`((mon|tue|wed|thu|fri|sat|sun)\p{L}*,? +)?${months}[ ./,-]*\d[\d ./,:-]*([ap]m)?$|` +
+  '(true|false|wahr|falsch|vrai|faux|verdadero|verdadeiro|falso|vero|waar|onwaar)$)', 'iu')
+const address = /^\d+\.\d+\.\d+\.\d+:\d+$/
+
+/** Escapes invisible characters, and adds an apostrophe to text that a spreadsheet would evaluate or convert. */
+function escapeText(raw: string): string {
+  const text = raw
+    .replace(/(?![\t\n])\p{Cc}|^\p{White_Space}|\p{White_Space}$|\\(?=u[0-9a-f]{4})/gu, c => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    // Some locales split at semicolons and tabs, even inside quotes, so a formula can also start there.
+    .replace(/(^|[;\t\n])(?='*[ "]*[=+\-@])/g, "$1'")
+  const start = text.replace(/^'+/, '').slice(0, 64)
+  return convertible.test(start) && !address.test(start) ? `'${text}` : text
+}
+
 function field(cell: Cell): string {
   if (cell === null) return ''
+  if (cell instanceof Date) return cell.toISOString()
   if (typeof cell === 'number' && Number.isFinite(cell)) return String(cell)
-  // Some locales split at semicolons and tabs, even inside quotes, so a formula can also start there.
-  const text = (typeof cell === 'number' ? exact(cell) : cell).replace(/(^|[;\t\r\n])(?=[\s"]*[=+\-@])/g, "$1'")
-  return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
+  const text = escapeText(typeof cell === 'number' ? exact(cell) : cell)
+  return /[",;\t\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 
 /** Encodes rows as in RFC 4180. */
@@ -18,7 +36,7 @@ export const toCSV = (rows: Cell[][]): string => rows.map(row => row.map(field).
 
 /** Returns a header and one row per timestamp, with exact values and times in UTC. */
 export const timeTable = (times: number[], series: { name: string, values: (number | null)[] }[]): Cell[][] =>
-  [['Time', ...series.map(s => s.name)], ...times.map((t, i) => [new Date(t * 1000).toISOString(), ...series.map(s => s.values[i] ?? null)])]
+  [['Time', ...series.map(s => s.name)], ...times.map((t, i) => [new Date(t * 1000), ...series.map(s => s.values[i] ?? null)])]
 
 /** Formats labels as a PromQL selector. */
 export function selector({ __name__: metric = '', ...labels }: Labels): string {

@@ -39,7 +39,7 @@ export function InstantTable({ query, end }: { query: string, end: number | null
   }
   const at = (rows[0]?.value ?? rows[0]?.histogram)?.[0]
   const download = (t: number): void => downloadCSV('Explore', [['Time', ...names.map(title), 'Value'], ...rows.map(s =>
-    [new Date(t * 1000).toISOString(), ...names.map(n => s.metric[n] ?? null), s.value && data?.resultType !== 'string' ? number(s.value[1]) : valueOf(s)])])
+    [new Date(t * 1000), ...names.map(n => s.metric[n] ?? null), s.value && data?.resultType !== 'string' ? number(s.value[1]) : valueOf(s)])])
   // The caption replaces the warning about the limit.
   const warnings = [...polled.warnings, ...polled.infos].filter(w => w !== truncationWarning)
   return <>

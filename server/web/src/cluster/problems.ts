@@ -16,6 +16,7 @@ export interface Health {
   unreachable: { url: string, error?: string }[] // Alertmanagers
   losses: Problem[]
   kafka: string[] // problems of the connected node's Kafka consumer
+  scraping: string[] // problems of the connected node's service discovery and scrape configuration
   targets: ActiveTarget[]
   quotas: Quota[]
   free: ReadonlyMap<string, number> // bytes of disk
@@ -51,11 +52,12 @@ function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [
   return found
 }
 
-function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL, kafka }: Health): Problem[] {
+function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL, kafka, scraping }: Health): Problem[] {
   const found: Problem[] = unreachable.map(m => ({ what: `Alertmanager ${m.url} is unreachable, so it receives no alerts.`, remedy: 'Check the alertmanagers setting, and that Alertmanager is running. The error is:', command: m.error ?? '' }))
   for (const [node, ok] of backupSucceeded) if (ok === 0) found.push({ what: `The last scheduled backup${at(node)} failed.`, remedy: 'Check the backup-dir setting and the free space on its disk. The server log shows the cause.', manual: manualLink('backup', 'scheduled-backups') })
   for (const [node, n] of corruptWAL) if (n > 0) found.push({ what: `WAL corruption was detected${at(node)} at startup.`, remedy: 'Check the disk. The startup messages in the server log show which samples were lost.', manual: manualLink('recovery') })
   for (const what of kafka) found.push({ what, remedy: '', manual: manualLink('kafka', 'monitoring') })
+  for (const what of scraping) found.push({ what, remedy: '', manual: manualLink('troubleshooting', 'scraping') })
   return [...found, ...losses]
 }
 
