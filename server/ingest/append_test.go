@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -33,4 +34,21 @@ func TestAppendSharesSlotsAndMetrics(t *testing.T) {
 	require.Equal(t, 2.0, testutil.ToFloat64(h.metrics.samples))
 	require.Equal(t, 1.0, testutil.ToFloat64(h.metrics.refused.WithLabelValues("too_old")))
 	require.Zero(t, testutil.ToFloat64(h.metrics.inFlight))
+}
+
+func TestAppliedHeaderCoversAllBatches(t *testing.T) {
+	s := &store{}
+	h, err := New(s, nil)
+	require.NoError(t, err)
+	ctx := &fasthttp.RequestCtx{}
+	ctx.Request.Header.SetMethod("POST")
+	h.Take(ctx, func(_ []byte, emit func(*model.Batch) error) error {
+		for _, token := range []string{"0:5,2:7", "1:3,2:9", "2:8"} {
+			s.applied, err = model.ParseApplied(token)
+			require.NoError(t, err)
+			require.NoError(t, emit(&model.Batch{}))
+		}
+		return nil
+	})
+	require.Equal(t, "0:5,1:3,2:9", string(ctx.Response.Header.Peek(headerApplied)))
 }

@@ -122,9 +122,6 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 		head.Set(headerHistograms, strconv.Itoa(res.Histograms))
 		head.Set(headerExemplars, strconv.Itoa(res.Exemplars))
 	}
-	if len(res.Applied) > 0 {
-		ctx.Response.Header.SetBytesV(headerApplied, res.Applied.Append(nil))
-	}
 	h.conclude(ctx, p, err)
 }
 

@@ -19,6 +19,7 @@ type store struct {
 	err      error
 	rejected []model.Rejection
 	unnamed  []model.MetadataRejection
+	applied  model.Applied
 	hook     func(context.Context)
 }
 
@@ -30,7 +31,7 @@ func (s *store) Append(ctx context.Context, b *model.Batch) (model.AppendResult,
 		return model.AppendResult{}, s.err
 	}
 	s.got = copyBatch(b)
-	return model.AppendResult{Samples: len(b.T), Histograms: len(b.Hist), Exemplars: len(b.Exemplars), Rejected: s.rejected, Undescribed: s.unnamed}, nil
+	return model.AppendResult{Samples: len(b.T), Histograms: len(b.Hist), Exemplars: len(b.Exemplars), Rejected: s.rejected, Undescribed: s.unnamed, Applied: s.applied}, nil
 }
 
 func copyBatch(b *model.Batch) model.Batch {

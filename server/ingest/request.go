@@ -1,9 +1,11 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -31,6 +33,8 @@ type Request struct {
 	dropped       relabeler.Dropped
 	relabelMemory int64 // reserved for relabeling one batch
 
+	applied model.Applied // of all batches
+
 	stored      int    // samples
 	rejected    int    // series with rejected samples
 	firstErr    error  // why the first of them was rejected
@@ -57,6 +61,9 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		}
 		if n := r.dropped.Merged; n > 0 {
 			rc.Response.Header.Set(headerMerged, strconv.Itoa(n))
+		}
+		if len(r.applied) > 0 {
+			rc.Response.Header.SetBytesV(headerApplied, r.applied.Append(nil))
 		}
 	}()
 	return handle(r)
@@ -127,6 +134,7 @@ func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	if end(err); err != nil {
 		return res, err
 	}
+	r.applied = mergeApplied(r.applied, res.Applied)
 	r.dropped.Samples += dropped.Samples
 	r.dropped.Histograms += dropped.Histograms
 	r.dropped.Exemplars += dropped.Exemplars
@@ -136,6 +144,16 @@ func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	h.metrics.exemplars.Add(float64(res.Exemplars))
 	h.refusals.noteAll(ctx, b, res.Rejected)
 	return res, nil
+}
+
+// mergeApplied returns the highest index of each shard in a and b.
+func mergeApplied(a, b model.Applied) model.Applied {
+	if len(a) == 0 {
+		return b
+	}
+	all := slices.Concat(a, b)
+	slices.SortFunc(all, func(x, y model.ShardIndex) int { return cmp.Or(x.Shard-y.Shard, cmp.Compare(y.Index, x.Index)) })
+	return slices.CompactFunc(all, func(x, y model.ShardIndex) bool { return x.Shard == y.Shard })
 }
 
 // Append relabels and stores a batch, and counts and logs the series that are rejected. The indexes in
