@@ -130,12 +130,18 @@ func (db *DB) stopObjects() {
 	}
 	b.stop()
 	b.wg.Wait()
-	if b.log == nil || db.failure.Load() != nil || !b.log.anyPending() {
+	if b.log == nil || db.failure.Load() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(db.life, finalShipTimeout)
 	defer cancel()
-	if err := b.log.ship(ctx, true); err != nil {
+	var err error
+	if db.opts.Replicate == nil && !db.ObjectStatus().Restorable { // The log is useless without the first states.
+		err = db.SyncObjects(ctx)
+	} else if b.log.anyPending() {
+		err = b.log.ship(ctx, true)
+	}
+	if err != nil {
 		b.log.saveTimes()
 		db.opts.Logger.Warn("failed to upload the last log entries to the object store; the backup continues after the next start", "err", err)
 	}

@@ -451,6 +451,28 @@ func TestShutdownWithUnreachableBucket(t *testing.T) {
 	})
 }
 
+// A shutdown at any point of the first upload leaves a complete backup.
+func TestShutdownDuringFirstUpload(t *testing.T) {
+	for after := time.Duration(0); after < 3*tick; after += tick / 20 {
+		synctest.Test(t, func(t *testing.T) {
+			u := newUploader(t)
+			u.store.Inject(func(ctx context.Context, _ objstoretest.Request) objstoretest.Fault {
+				time.Sleep(tick / 25)
+				return objstoretest.Fault{Err: ctx.Err()}
+			})
+			u.wait(after)
+			u.write(1)
+			u.must(errors.Join(u.Flush(t.Context()), u.Close()))
+			u.expect(u.owner.storeID(), u.written)
+			u.open()
+			u.wait(3 * tick)
+			if u.expectCurrent(); u.objects.log.gaps.Load() > 0 {
+				t.Errorf("a shutdown after %v left a gap", after)
+			}
+		})
+	}
+}
+
 func TestEntryTimesSurviveACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUploader(t)
