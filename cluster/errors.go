@@ -22,6 +22,12 @@ var (
 	ErrTLS = rpc.ErrTLS
 )
 
+// unavailable returns a model.ErrUnavailable without that error's text, for causes other than unreachable
+// replicas. It must not be sent to a peer, which recognizes errors by their text.
+func unavailable(format string, args ...any) error {
+	return fmt.Errorf("%.0w%s", model.ErrUnavailable, fmt.Sprintf(format, args...))
+}
+
 // Who leads a group, and who is in it.
 var (
 	// errNotLeader: a request for a group's leader went to another member.

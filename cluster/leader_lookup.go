@@ -152,7 +152,7 @@ func (l *leaders) find(ctx context.Context, id uint64) (lead, error) {
 			return who, nil
 		}
 	}
-	return lead{}, fmt.Errorf("%w: no node knows the leader of %s", model.ErrUnavailable, groupName(id))
+	return lead{}, fmt.Errorf("%w: %s has no leader: it has no quorum, or an election is in progress", model.ErrUnavailable, groupName(id))
 }
 
 // call asks the leader of a group, wherever it is. Its own answer that it leads no

@@ -98,8 +98,8 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	}
 	layout := n.replicas.Layout()
 	if e.Shards < layout.Base || e.Shards > layout.Shards {
-		return nil, fmt.Errorf("%w: this cluster has %d shards, but node %s was started with %d; restart it with shards set to %[2]d and an empty data directory",
-			ErrIdentity, n.replicas.Len(), e.Name, e.Shards)
+		return nil, fmt.Errorf("%w: this cluster was created with %d shards, but the data directory of node %s was created with %d; empty that directory, and restart the node with shards set to %[2]d",
+			ErrIdentity, layout.Base, e.Name, e.Shards)
 	}
 	label := n.replicas.PairLabel()
 	if e.PairLabel == nil && label != "" {

@@ -216,11 +216,11 @@ func (n *Node) reformGroup(r *reform) error {
 	return err
 }
 
-// fenced reports whether a recovery has removed this data directory from its cluster.
+// fenced reports whether this data directory was removed from its cluster.
 func (s *self) fenced() bool { return slices.Contains(s.Fenced, serverID(s.Name, s.Incarnation)) }
 
 func errFenced(dir string) error {
-	return fmt.Errorf("%w: this node was removed by `strandline cluster recover`; to rejoin, move %s away and start with an empty data directory", ErrIdentity, dir)
+	return fmt.Errorf("%.0wthis node was removed by `strandline cluster remove` or `strandline cluster recover`; to rejoin, move %s away and start with an empty data directory", ErrIdentity, dir)
 }
 
 // notifyFenced stops a fenced node whose connection was rejected. The survivors are safe without this, but
@@ -244,10 +244,15 @@ func (n *Node) expel(by raft.ServerID) error {
 	if slices.Contains(n.identity.get().Fenced, by) {
 		return nil
 	}
-	err := n.identity.change(func(s *self) { s.Fenced = append(slices.Clone(s.Fenced), n.raftID) })
+	err := n.fenceSelf()
 	n.toldRemoved.Store(true)
 	n.fail(stopError{errFenced(n.opts.Dir)})
 	return err
+}
+
+// fenceSelf prevents this data directory from starting again.
+func (n *Node) fenceSelf() error {
+	return n.identity.change(func(s *self) { s.Fenced = append(slices.Clone(s.Fenced), n.raftID) })
 }
 
 // askRecovery sends a request over a link, or to this node if the link is nil.

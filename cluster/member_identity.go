@@ -57,7 +57,7 @@ type self struct {
 	Founding string   `json:"founding,omitempty"`
 	// Recovering says that Recover has begun and not ended.
 	Recovering bool `json:"recovering,omitempty"`
-	// Fenced are the nodes that a live recovery has removed; see member_quorum.go.
+	// Fenced are the nodes that a live recovery has removed (see member_quorum.go), and this node after Retire.
 	Fenced []raft.ServerID `json:"fenced,omitempty"`
 	// Started says that every group has its first configuration. Before that no vote
 	// was given and nothing acknowledged.

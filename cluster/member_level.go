@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
@@ -43,7 +42,7 @@ func (n *Node) RequireLevel(ctx context.Context, level int) error {
 			if err := n.whyNotLevel(behind, level); err != nil {
 				return err
 			}
-			return fmt.Errorf("%w: node %s has not yet upgraded its data format as this operation requires; retry later", model.ErrUnavailable, behind)
+			return unavailable("node %s has not yet upgraded its data format as this operation requires; retry later", behind)
 		}
 	}
 }
@@ -79,13 +78,13 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	there, err := n.hello(n.ctx, name)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: node %s must confirm that it supports this operation, but is unreachable; %s",
-			model.ErrUnavailable, name, startOrRemove(n.clusterMap.current(), name))
+		return unavailable("node %s must confirm that it supports this operation, but is unreachable; %s",
+			name, startOrRemove(n.clusterMap.current(), name))
 	case there.Level < level && there.Held:
-		return fmt.Errorf("%w: this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
-			model.ErrUnavailable, level, name, there.Level)
+		return unavailable("this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
+			level, name, there.Level)
 	case there.Level < level:
-		return fmt.Errorf("%w: node %s runs an older version of strandline, which does not support this operation; upgrade it", model.ErrUnavailable, name)
+		return unavailable("node %s runs an older version of strandline, which does not support this operation; upgrade it", name)
 	}
 	return nil
 }

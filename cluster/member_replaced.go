@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -64,8 +66,8 @@ func (n *Node) wasRemoved() bool {
 	return n.toldRemoved.Load() || was.State == placement.StateRemoved && was.Incarnation == n.identity.get().Incarnation
 }
 
-// AwaitRemoval waits until this node was removed from the cluster. The error is that of ctx. A node
-// that was removed still serves, with what others hold, until it is stopped.
+// AwaitRemoval waits until this node was removed from the cluster. The error is that of ctx. The caller
+// must then stop serving clients, and call Retire.
 func (n *Node) AwaitRemoval(ctx context.Context) error {
 	for seen := uint64(0); !n.wasRemoved(); {
 		if !n.clusterMap.changed.wait(ctx, &seen, reconcileEvery) { // it may be told so by a node, without a map
@@ -73,6 +75,26 @@ func (n *Node) AwaitRemoval(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Retire waits until a removed node has also left the metadata group, whose quorum may depend on it until
+// then. It fences the data directory, so that the node cannot start again. The caller must close the node.
+func (n *Node) Retire(ctx context.Context) error {
+	for !n.leftMetadataGroup(ctx) {
+		select {
+		case <-time.After(rejoinPause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return n.fenceSelf()
+}
+
+func (n *Node) leftMetadataGroup(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	defer cancel()
+	v, err := n.membership.of(ctx, uint64(metaStream))
+	return err == nil && v.find(n.raftID) == nil
 }
 
 // answerNode says what the map has of a node, with all that was acknowledged before the
@@ -105,6 +127,11 @@ func (n *Node) retireIfReplaced(was *placement.NodeRecord) bool {
 // stopError stops a node as a failure of its storage does, and says why: the disk is
 // in order.
 type stopError struct{ error }
+
+// Error omits the text of ErrIdentity, which only peers need.
+func (e stopError) Error() string {
+	return strings.TrimPrefix(e.error.Error(), ErrIdentity.Error()+": ")
+}
 
 // Unwrap makes it both of what callers ask for.
 func (e stopError) Unwrap() []error { return []error{e.error, model.ErrFailed} }

@@ -66,7 +66,7 @@ func (c *trio) oldFolderIsTold(name string, down func()) {
 	c.start(name)
 	select {
 	case err := <-failed:
-		if !errors.Is(err, ErrIdentity) || !errors.Is(err, model.ErrFailed) || !strings.HasPrefix(err.Error(), fmt.Sprintf("cluster: cluster identity: node %s has since rejoined with a different data directory", name)) {
+		if !errors.Is(err, ErrIdentity) || !errors.Is(err, model.ErrFailed) || !strings.HasPrefix(err.Error(), fmt.Sprintf("cluster: node %s has since rejoined with a different data directory", name)) {
 			c.t.Fatal(err)
 		}
 	case <-time.After(40 * time.Second):

@@ -83,13 +83,16 @@ func (c *coordinator) automate(ctx context.Context, m *placement.Map) error {
 	if _, ok := healingNode(m); ok {
 		h.healed = time.Now()
 	}
-	if time.Since(h.surveyed) < surveyEvery {
-		return nil
-	}
-	h.surveyed = time.Now()
 	nodes := m.Members(placement.StateMember, placement.StateDraining)
 	silent := slices.DeleteFunc(without(nodes, n.name), func(name string) bool { return n.peers.link(name).Answers() })
 	why := c.rebalanceReason(m)
+	// The zone rules do not hold before the initial rebalance, and the status must not name a removed node.
+	urgent := why == whyInitial && len(silent) == 0 ||
+		slices.ContainsFunc(m.Members(placement.StateRemoved), func(name string) bool { return !h.down[name].IsZero() })
+	if !urgent && time.Since(h.surveyed) < surveyEvery {
+		return nil
+	}
+	h.surveyed = time.Now()
 	var s survey
 	if len(silent) > 0 && n.opts.HealAfter > 0 || why != "" {
 		s.groups, s.hellos = n.askStatuses(ctx, nodes)

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -236,6 +238,65 @@ func TestRemovedNodeDoesNotServeItsReplicas(t *testing.T) {
 		if here, _ := n.locateShards(n.replicas.Len()); len(here) > 0 || n.Ready() == nil {
 			t.Errorf("it serves shards %v; ready: %v", here, n.Ready())
 		}
+		require.EqualError(t, n.Ready(), "this node was removed from the cluster")
+		require.NoError(t, n.Retire(t.Context()))
+		c.stop("n4")
+		_, err := c.open("n4")
+		require.ErrorIs(t, err, ErrIdentity)
+		require.ErrorContains(t, err, "was removed by")
+	})
+}
+
+// A removed node must not exit while the quorum of the metadata group still depends on it.
+func TestRemovedLeadersRetire(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
+		for len(c.nodes) > 1 {
+			leader, err := c.first().leaders.find(t.Context(), uint64(metaStream))
+			require.NoError(t, err)
+			n := c.nodes[leader.name].node
+			_, err = n.DrainNode(t.Context(), n.name, "")
+			require.NoError(t, err)
+			c.await("the removal", func() error { return n.RemoveNode(t.Context(), n.name, false) })
+			require.NoError(t, n.AwaitRemoval(t.Context()))
+			require.NoError(t, n.Retire(t.Context()))
+			c.stop(n.name)
+			c.awaitMap("the end of the plan", func(m *placement.Map) bool { return !m.Plan.Open() })
+			c.writeMore()
+		}
+	})
+}
+
+// Every node reports the shard that blocks a split, not only the one with the surviving replica.
+func TestStatusWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
+		for _, name := range c.first().clusterMap.current().Shards[0].Replicas[:2] {
+			c.stop(name)
+		}
+		c.requestSplit(2 * fleetShards)
+		for _, m := range c.nodes {
+			c.await("the reason", func() error {
+				if s := m.node.Status(t.Context()); !strings.Contains(s.Split.Error, "shard 0 has no leader, because it has no quorum") || s.Groups[len(s.Groups)-1].LacksQuorum() {
+					return fmt.Errorf("%+v, %+v", s.Split, s.Groups)
+				}
+				return nil
+			})
+		}
+	})
+}
+
+func TestStatusForgetsRemovedNode(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
+		c.join("n4", "n1")
+		c.await("n4", c.nodes["n4"].node.Ready)
+		c.stop("n4")
+		c.awaitHealing("still a member")
+		require.NoError(t, c.first().RemoveNode(t.Context(), "n4", false))
+		time.Sleep(coordinateEvery)
+		require.Empty(t, c.first().Status(t.Context()).Healing)
 	})
 }
 
@@ -249,6 +310,8 @@ func TestFullDiskReadiness(t *testing.T) {
 			}
 			return c.nodes["n2"].node.Ready()
 		})
+		nodes := c.nodes["n2"].node.Status(t.Context()).Nodes
+		require.Equal(t, []bool{true, false}, []bool{nodes[0].DiskFull, nodes[1].DiskFull})
 		c.memDisk("n2").SetFree(900 << 10)
 		c.memDisk("n3").SetFree(900 << 10)
 		c.await("ready when all disks are full", c.first().Ready)

@@ -61,6 +61,7 @@ type NodeStatus struct {
 	TierError string `json:"tierError,omitempty"` // a current failure of the tier
 	Zone      string `json:"zone,omitempty"`
 	Weight    int    `json:"weight"`
+	DiskFull  bool   `json:"diskFull,omitempty"` // less than min-free-bytes is free, so the node rejects writes
 }
 
 // PeerStatus describes another node.
@@ -89,6 +90,20 @@ type GroupStatus struct {
 	// TierBytes and TierError are those of NodeStatus, for the replica on From.
 	TierBytes int64  `json:"tierBytes,omitempty"`
 	TierError string `json:"tierError,omitempty"`
+}
+
+// LacksQuorum reports whether the group has no leader, and too few reachable voters to elect one.
+func (g *GroupStatus) LacksQuorum() bool {
+	voters, reachable := 0, 0
+	for _, m := range g.Members {
+		if m.Voter {
+			voters++
+		}
+		if m.Voter && m.Answers {
+			reachable++
+		}
+	}
+	return g.Leader == "" && voters > 0 && reachable <= voters/2
 }
 
 // Member of a group; what the node itself has not said is missing.
@@ -126,13 +141,14 @@ func (n *Node) Status(ctx context.Context) Status {
 		}
 		s.Groups = append(s.Groups, *g)
 	}
+	explainBlockedSplit(s.Split, &s.Groups[s.Split.Next])
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 		x := n.nodeStatus(m, name, said)
 		x.Waits, x.Level = there[name].Waits, max(x.Level, there[name].Level)
-		s.Nodes = append(s.Nodes, x)
-		if p := there[name].Placement; p != nil && p.Healing != "" {
-			s.Healing = p.Healing
+		if p := there[name].Placement; p != nil {
+			s.Healing, x.DiskFull = cmp.Or(p.Healing, s.Healing), p.Spare < 0
 		}
+		s.Nodes = append(s.Nodes, x)
 		if name != me.Name {
 			at := append(n.addresses.addressesOf(name), "")[0]
 			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.link(name).Answers()})
@@ -278,21 +294,21 @@ func (g *group) status(now time.Time) GroupStatus {
 // other nodes. If none of them accepts writes, it stays ready for reads and deletes.
 func (n *Node) Ready() error {
 	if why := n.waits.Load(); why != nil && *why != "" { // it was found to run on an older copy of its folder
-		return fmt.Errorf("%w: %s", model.ErrUnavailable, *why)
+		return unavailable("%s", *why)
 	}
 	if err := n.checkLost(); err != nil {
 		return err
 	}
 	if n.wasRemoved() {
-		return fmt.Errorf("%w: this node was removed from the cluster", model.ErrUnavailable)
+		return unavailable("this node was removed from the cluster")
 	}
 	now := n.ageClock.now()
 	for _, g := range n.readableGroups() {
 		if addr, _ := g.raft.LeaderWithID(); addr == "" {
-			return fmt.Errorf("%w: %s has no leader", model.ErrUnavailable, g.name())
+			return unavailable("%s has no leader", g.name())
 		}
 		if age := g.staleness(now); age > readyAge {
-			return fmt.Errorf("%w: the local replica of %s is behind its leader", model.ErrUnavailable, g.name())
+			return unavailable("the local replica of %s is behind its leader", g.name())
 		}
 	}
 	m := n.clusterMap.current()
@@ -301,11 +317,11 @@ func (n *Node) Ready() error {
 	}
 	for i := range m.Shards {
 		if n.lacksShard(m, i) {
-			return fmt.Errorf("%w: the replica of shard %d is not complete yet", model.ErrUnavailable, i)
+			return unavailable("the replica of shard %d is not complete yet", i)
 		}
 	}
 	if n.lacksMetaVote(m) {
-		return fmt.Errorf("%w: the metadata replica is not complete yet", model.ErrUnavailable)
+		return unavailable("the metadata replica is not complete yet")
 	}
 	if n.replicas.ReadOnly() && n.peerAcceptsWrites(m) {
 		return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrReadOnly)

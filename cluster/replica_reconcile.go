@@ -21,8 +21,8 @@ func (n *Node) reconcileReplicas() {
 		n.askIfReplaced()
 		reconciling := n.reconcile()
 		if n.wasRemoved() && !told {
-			n.opts.Logger.Warn("cluster: this node was removed from the cluster and its data is no longer used; stop it, or restart it with an empty data directory and cluster-join to rejoin",
-				"folder", n.opts.Dir)
+			n.opts.Logger.Warn("cluster: this node was removed from the cluster and its data is no longer used; to rejoin, start it with an empty data directory and cluster-join",
+				"dir", n.opts.Dir)
 			told = true
 		}
 		if reconciling {

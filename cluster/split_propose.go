@@ -163,8 +163,16 @@ func (n *Node) splitStatus(there map[string]helloAnswer) *engine.SplitStatus {
 			st.Error = "node " + name + ": " + h.Split.Error
 		}
 	}
-	if st.Target > st.Shards && st.Error == "" && n.leaders.known(uint64(st.Next)).name == "" && n.groups.get(uint64(st.Next)) != nil {
-		st.Error = fmt.Sprintf("shard %d has no leader", st.Next)
-	}
 	return &st
+}
+
+// explainBlockedSplit sets the error if the next shard has no leader, because then no node attempts to split it.
+func explainBlockedSplit(st *engine.SplitStatus, next *GroupStatus) {
+	switch {
+	case st.Target <= st.Shards:
+	case next.LacksQuorum():
+		st.Error = next.Group + " has no leader, because it has no quorum"
+	case next.Leader == "" && st.Error == "":
+		st.Error = next.Group + " has no leader"
+	}
 }

@@ -29,7 +29,7 @@ func (*refusing) Time(_ context.Context, now time.Time) time.Time { return now }
 // TestUpkeepRefused: what a committer says of a retention cut, be it that the node it went to
 // has failed, is no failure of this engine, which asks again the next time.
 func TestUpkeepRefused(t *testing.T) {
-	for _, refusal := range []error{model.ErrOverloaded, model.ErrReadOnly, fmt.Errorf("%w (from another node)", model.ErrFailed), errors.New("of another kind")} {
+	for _, refusal := range []error{model.ErrOverloaded, model.ErrReadOnly, fmt.Errorf("%w (reported by another node)", model.ErrFailed), errors.New("of another kind")} {
 		c := &refusing{err: refusal}
 		db, err := Open("data", &Options{FS: vfs.NewMem(), Clock: clock.NewManual(start), Shards: 1, Retention: time.Hour,
 			Replicate: func(*Replicas) (Committer, error) { return c, nil }})

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/alecthomas/units"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/engine/feed"
@@ -375,7 +376,7 @@ func (db *DB) writable() error {
 		return *f
 	}
 	if db.readOnly.Load() {
-		return fmt.Errorf("%w: less than %d bytes of disk space are free (min-free-bytes)", model.ErrReadOnly, db.opts.MinFreeBytes)
+		return fmt.Errorf("%w: less than %s of disk space is free (min-free-bytes)", model.ErrReadOnly, units.Base2Bytes(db.opts.MinFreeBytes))
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (db *DB) loadFormat() error {
 	}
 	if f.PairLabel != db.opts.PairLabel && db.opts.PairLabel != "" {
 		db.opts.Logger.Info("replica-label differs from the value that the data directory was created with; HA pairs are deduplicated at query time but not on disk",
-			"folder", f.PairLabel, "set", db.opts.PairLabel)
+			"created_with", f.PairLabel, "setting", db.opts.PairLabel)
 	}
 	return nil
 }

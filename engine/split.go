@@ -134,6 +134,10 @@ func (db *DB) splitPlan() (plan splitPlan) {
 	return plan
 }
 
+// ApplyingSplit reports whether SplitStatus already counts a shard whose split is still being applied. It is
+// meaningful only on a standalone server.
+func (db *DB) ApplyingSplit() bool { return db.lacksSplit() }
+
 // lacksSplit reports whether the manifest of any shard is older than the layout.
 func (db *DB) lacksSplit() bool {
 	l := db.layout()

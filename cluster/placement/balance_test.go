@@ -192,3 +192,16 @@ func TestZoneWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestZoneWarningsDuringBootstrap(t *testing.T) {
+	m := &Map{Nodes: map[string]NodeRecord{}, Topology: map[string]Topology{}, Shards: []ShardRecord{{Replicas: []string{"a1", "a2", "b1"}}}}
+	for _, name := range []string{"a1", "a2", "b1", "c1"} {
+		m.Nodes[name], m.Topology[name] = NodeRecord{Name: name, State: StateMember}, Topology{Zone: name[:1]}
+	}
+	m.Automation.Initial = true
+	for want, plan := range map[string]*Plan{"starts automatically": nil, "plan in progress": {State: PlanRunning}, "cluster rebalance": {State: PlanCancelled}} {
+		if m.Plan = plan; !strings.Contains(m.ZoneWarnings(nil)[0], want) {
+			t.Errorf("%q lacks %q", m.ZoneWarnings(nil), want)
+		}
+	}
+}

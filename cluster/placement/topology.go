@@ -107,9 +107,14 @@ func (m *Map) ZoneWarnings(voters []string) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("no cluster-zone is set on %s; each of these nodes is treated as a zone of its own", strings.Join(unzoned, ", ")))
 	}
 	rebalance, wait := "run `strandline cluster rebalance`", "the voters are reassigned automatically when the nodes in the other zones are reachable"
-	if m.ZoneLimit(Replication) > 1 {
+	switch {
+	case m.ZoneLimit(Replication) > 1:
 		rebalance = "add nodes so that there are three zones"
 		wait = rebalance
+	case m.Plan.Open():
+		rebalance = "wait for the plan in progress"
+	case m.Automation.Initial && !m.Automation.Paused && m.Plan == nil:
+		rebalance = "a rebalance starts automatically when all nodes are running"
 	}
 	shared := map[string]int{}
 	for i := range m.Shards {

@@ -269,7 +269,7 @@ func (l *Link) answer(m *Message) {
 func (o *LinkOptions) remoteError(text string) error {
 	for _, e := range o.Errors {
 		if len(text) >= len(e.Error()) && text[:len(e.Error())] == e.Error() {
-			return fmt.Errorf("%w%s (from another node)", e, text[len(e.Error()):])
+			return fmt.Errorf("%w%s (reported by another node)", e, text[len(e.Error()):])
 		}
 	}
 	return fmt.Errorf("%w: %s", ErrPeer, text)

@@ -77,7 +77,11 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tADDRESS\tHTTP\tSTATE\tLEVEL\tREACHABLE\tREPLICAS\tGROUPS LED\tBYTES\tWEIGHT\tZONE")
 	for _, n := range s.Nodes {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%v\t%d\t%d\t%d\t%d\t%s\n", n.Name, n.Address, n.HTTP, n.State, n.Level, n.Answers, n.Replicas, n.Leads, n.Bytes, n.Weight, n.Zone)
+		level := "?"
+		if n.Answers {
+			level = fmt.Sprint(n.Level)
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%v\t%d\t%d\t%d\t%d\t%s\n", n.Name, n.Address, n.HTTP, n.State, level, n.Answers, n.Replicas, n.Leads, n.Bytes, n.Weight, n.Zone)
 	}
 	fmt.Fprintln(t, "\t\t\t\t\t\t\t\t\nGROUP\tLEADER\tTERM\tCOMMITTED\tFLUSHED\tREPLICAS (LAG)\t\t\t")
 	for i := range s.Groups {
@@ -129,8 +133,23 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 	return nil
 }
 
-// writeRedundancy reports missing replicas, the state of healing and violations of the zone rules.
+// writeRedundancy reports lost quorums, full disks, missing replicas, the state of healing and violations of
+// the zone rules.
 func writeRedundancy(w io.Writer, s *cluster.Status) {
+	var blocked []string
+	for i := range s.Groups {
+		if s.Groups[i].LacksQuorum() {
+			blocked = append(blocked, s.Groups[i].Group)
+		}
+	}
+	if len(blocked) > 0 {
+		fmt.Fprintf(w, "\nwarning: no quorum for %s; start the unreachable nodes, or run `strandline cluster recover --server URL` if they are permanently lost\n", strings.Join(blocked, ", "))
+	}
+	for i := range s.Nodes {
+		if s.Nodes[i].DiskFull {
+			fmt.Fprintf(w, "\nwarning: node %s has less than min-free-bytes of disk space and rejects writes; free some space\n", s.Nodes[i].Name)
+		}
+	}
 	if len(s.UnderReplicated) > 0 {
 		fmt.Fprintf(w, "\nunder-replicated shards: %s\n", strings.Trim(fmt.Sprint(s.UnderReplicated), "[]"))
 	}

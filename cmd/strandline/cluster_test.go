@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster"
 )
@@ -87,4 +88,33 @@ func TestStatusOfStoppedDrain(t *testing.T) {
 			t.Errorf("%s: %s", state, out.String())
 		}
 	}
+}
+
+func TestStatusWarnings(t *testing.T) {
+	members := []cluster.Member{{Address: "n1", Voter: true, Answers: true}, {Address: "n2", Voter: true}, {Address: "n3", Voter: true}, {Address: "n4", Answers: true}}
+	s := cluster.Status{
+		Nodes:  []cluster.NodeStatus{{Name: "n1", Zone: "a", Answers: true, DiskFull: true}, {Name: "n2", Zone: "b"}, {Name: "n5", Zone: "a"}},
+		Groups: []cluster.GroupStatus{{Group: "shard 0", Members: members}, {Group: "shard 1", Members: members[:1]}}, // the second is electing
+	}
+	b, err := json.Marshal(s)
+	require.NoError(t, err)
+	var out strings.Builder
+	require.NoError(t, writeStatus(&out, b))
+	require.Regexp(t, `(?s)n2 +\? +false.*no quorum for shard 0; .*recover --server.*node n1 has less than min-free-bytes`, out.String())
+
+	out.Reset()
+	warnOfSharedZone(&out, &s, "0", "n1", "n5")
+	require.Empty(t, out.String())
+	warnOfSharedZone(&out, &s, "0", "n2", "n5")
+	require.Contains(t, out.String(), "shard 0 will have more than one replica in zone a")
+}
+
+func TestOfflineRecoveryMentionsServer(t *testing.T) {
+	cmd := newClusterRecover()
+	cmd.SilenceUsage, cmd.SilenceErrors = true, true
+	cmd.SetArgs([]string{"--data", t.TempDir()})
+	require.ErrorContains(t, cmd.ExecuteContext(t.Context()), "--server")
+	var out strings.Builder
+	writeSurvivor(&out, &cluster.Survivor{})
+	require.Contains(t, out.String(), "--server")
 }

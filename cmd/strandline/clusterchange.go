@@ -42,9 +42,7 @@ func newClusterChanges() []*cobra.Command {
 			return c.planned(cmd, "drain", url.Values{"node": a, "drained": {"true"}}, url.Values{"node": a})
 		}),
 		changeOf("remove NODE", 1, "Permanently remove a drained node, or a lost node with --force", removeNode),
-		changeOf("move SHARD FROM TO", 3, "Move a shard replica from one node to another", func(c *changeCommand, cmd *cobra.Command, a []string) error {
-			return c.post(cmd, "move", url.Values{"shard": a[:1], "from": a[1:2], "to": a[2:]})
-		}),
+		changeOf("move SHARD FROM TO", 3, "Move a shard replica from one node to another", moveShard),
 		changeOf("transfer-leader SHARD NODE", 2, `Transfer leadership of a shard to a node; "-" restores automatic selection`, func(c *changeCommand, cmd *cobra.Command, a []string) error {
 			return c.post(cmd, "transfer-leader", url.Values{"shard": a[:1], "node": {strings.TrimPrefix(a[1], "-")}})
 		}),
@@ -135,6 +133,32 @@ func (c *changeCommand) planned(cmd *cobra.Command, what string, of, form url.Va
 	return c.post(cmd, what, form)
 }
 
+func moveShard(c *changeCommand, cmd *cobra.Command, a []string) error {
+	var s cluster.Status
+	if err := c.get(cmd.Context(), "/api/v1/cluster/status", nil, &s); err != nil {
+		return err
+	}
+	if err := c.post(cmd, "move", url.Values{"shard": a[:1], "from": a[1:2], "to": a[2:]}); err != nil {
+		return err
+	}
+	warnOfSharedZone(cmd.ErrOrStderr(), &s, a[0], a[1], a[2])
+	return nil
+}
+
+// warnOfSharedZone warns if a move puts a replica into the zone of another replica of the shard.
+func warnOfSharedZone(w io.Writer, s *cluster.Status, shard, from, to string) {
+	zones := map[string]string{}
+	for i := range s.Nodes {
+		zones[s.Nodes[i].Name] = s.Nodes[i].Zone
+	}
+	shares := func(m cluster.Member) bool { return m.Address != from && zones[m.Address] == zones[to] }
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Group == "shard "+shard && zones[to] != "" && slices.ContainsFunc(g.Members, shares) {
+			fmt.Fprintf(w, "warning: %s will have more than one replica in zone %s, and lose its quorum if that zone fails; `strandline cluster rebalance` spreads the replicas again\n", g.Group, zones[to])
+		}
+	}
+}
+
 func removeNode(c *changeCommand, cmd *cobra.Command, a []string) error {
 	form := url.Values{"node": a}
 	if c.force {
@@ -169,6 +193,15 @@ func (c *changeCommand) post(cmd *cobra.Command, what string, form url.Values) e
 	if _, err := c.ask(cmd.Context(), adminPath+what, form); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), "accepted; run `strandline cluster status` to see the progress")
+	result := "accepted; run `strandline cluster status` to see the progress"
+	switch what {
+	case "pause-healing":
+		result = "healing is paused; run `strandline cluster resume-healing` after the maintenance"
+	case "resume-healing":
+		result = "healing is resumed"
+	case "remove":
+		result = "accepted; the node is removed, and exits if it is running"
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), result)
 	return err
 }

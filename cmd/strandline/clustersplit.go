@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cmd/strandline/app"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -59,8 +60,7 @@ If a split is already in progress, the command follows it instead of starting an
 	fl.BoolVar(&c.dryRun, "dry-run", false, "show the plan or the current progress, and change nothing")
 	fl.BoolVar(&c.cancel, "cancel", false, "stop the split after the current shard; completed splits are kept")
 	fl.IntVar(&c.target, "target", 0, "number of shards after the split, which makes the command safe to repeat in scripts (default: complete the next doubling)")
-	cmd.MarkFlagsMutuallyExclusive("cancel", "dry-run")
-	cmd.MarkFlagsMutuallyExclusive("cancel", "target")
+	cmd.PreRunE = exclusiveFlags("cancel", "dry-run", "target")
 	return cmd
 }
 
@@ -101,13 +101,15 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 	case status.Target > status.Shards:
 		fmt.Fprintln(w, "A split is already in progress.")
 		return c.follow(ctx, w, p, target)
-	case target < status.Shards || target > status.Doubled:
-		return fmt.Errorf("%w: %d is not between the current %d shards and %d", errSplitTarget, target, status.Shards, status.Doubled)
+	case target < status.Shards || target > placement.MaxShards:
+		return fmt.Errorf("%w: %d is not between the current %d shards and the maximum of %d", errSplitTarget, target, status.Shards, placement.MaxShards)
+	case target > status.Doubled:
+		return fmt.Errorf("%w: one split can increase the %d shards to at most %d; run it with --target %[3]d, and then split again to reach %d", errSplitTarget, status.Shards, status.Doubled, target)
 	case target == status.Shards:
 		_, err = fmt.Fprintf(w, "There are already %d shards; nothing to split.\n", target)
 		return err
 	}
-	if err := writeSplitPlan(w, status, p.Splits[:min(len(p.Splits), target-status.Shards)]); err != nil || c.dryRun {
+	if err := writeSplitPlan(w, p, target); err != nil || c.dryRun {
 		return err
 	}
 	if err := c.confirm(cmd, "\nThis will split the shards permanently."); err != nil {
@@ -153,6 +155,8 @@ func (c *splitCommand) follow(ctx context.Context, w io.Writer, plan *app.SplitP
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("the split continues; run the command again with --target %d to follow it: %w", target, ctx.Err())
+		case err == nil && p.Status.Shards == target && p.Starting:
+			line, reached = fmt.Sprintf("waiting for shard %d to start", target-1), time.Now()
 		case err == nil && p.Status.Shards >= target:
 			return writeSplitDone(w, p.Status.Shards, len(plan.Splits) > 0 && len(plan.Splits[0].Nodes) > 0)
 		case err == nil && p.Status.Target < target:
@@ -190,7 +194,12 @@ func splitProgress(s engine.SplitStatus) string {
 	return text
 }
 
-func writeSplitPlan(w io.Writer, status engine.SplitStatus, splits []app.ShardSplit) error {
+func writeSplitPlan(w io.Writer, p *app.SplitPlan, target int) error {
+	status, splits := p.Status, p.Splits[:min(len(p.Splits), target-p.Status.Shards)]
+	clustered, where := len(splits) > 0 && len(splits[0].Nodes) > 0, ""
+	if clustered {
+		where = " per node"
+	}
 	fmt.Fprintf(w, "Split %d shards into %d:\n\n", status.Shards, status.Shards+len(splits))
 	var largest, tiered int64
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -206,13 +215,16 @@ func writeSplitPlan(w io.Writer, status engine.SplitStatus, splits []app.ShardSp
 - Shards split one at a time. Reads and writes continue, but writes wait briefly during each split.
 - A split cannot be undone. Afterwards, versions without feature level %d cannot open the data.
 - Both halves share their blocks until compaction has rewritten them in the background. This temporarily
-  requires about % .1f more disk space per server.
-`, engine.LevelSplits, decor.SizeB1024(largest/2))
+  requires about % .1f more disk space%s.
+`, engine.LevelSplits, decor.SizeB1024(largest/2), where)
 	if tiered > 0 {
 		fmt.Fprintf(w, "- % .1f in the object-store tier will be rewritten in the background.\n", decor.SizeB1024(tiered))
 	}
-	if len(splits) > 0 && len(splits[0].Nodes) > 0 {
+	if clustered {
 		fmt.Fprintln(w, "- No data moves between nodes. Run `strandline cluster rebalance` afterwards to spread the new shards.")
+	}
+	if len(p.Warnings) > 0 {
+		fmt.Fprintf(w, "\nwarning: %s\n", strings.Join(p.Warnings, "\nwarning: "))
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ func TestSplitCommand(t *testing.T) {
 			{"shard":0,"newShard":2,"nodes":["a","b"],"bytes":4096,"tierBytes":1024},{"shard":1,"newShard":3,"bytes":1024}]}}`, shards, target, failure)
 	}
 	failure := func(kind string) string { return `{"status":"error","errorType":"` + kind + `","error":"no"}` }
+	with := func(plan, field string) string { return strings.Replace(plan, `"splits"`, field+`,"splits"`, 1) }
 	idle, running, done := plan(2, 2, ""), plan(2, 4, ""), plan(4, 4, "")
 	for _, c := range []struct {
 		name, args string
@@ -29,11 +30,14 @@ func TestSplitCommand(t *testing.T) {
 		want       string // in the output or the error
 		fails      bool
 	}{
-		{"dry run", "--dry-run", []string{idle}, "", "about 2.0 KiB more disk space per server.\n- 1.0 KiB in the object-store tier", false},
+		{"dry run", "--dry-run", []string{idle}, "", "about 2.0 KiB more disk space per node.\n- 1.0 KiB in the object-store tier", false},
 		{"not confirmed", "", []string{idle}, "", "not confirmed", true},
 		{"confirmed", "--yes", []string{idle, done}, "split target=4", "cluster rebalance", false},
 		{"partial", "--yes --target 3", []string{idle, plan(3, 3, "")}, "split target=3", "Split 2 shards into 3", false},
-		{"two doublings", "--yes --target 8", []string{idle}, "", "invalid --target", true},
+		{"two doublings", "--yes --target 8", []string{idle}, "", "--target 4, and then split again to reach 8", true},
+		{"conflicting flags", "--cancel --dry-run", nil, "", "--cancel cannot be combined with --dry-run", true},
+		{"warnings", "", []string{with(idle, `"warnings":["node b is down"]`)}, "", "warning: node b is down\n\nThis will split", true},
+		{"last shard starting", "", []string{running, with(done, `"starting":true`), done}, "", "waiting for shard 3 to start\nThe split is complete", false},
 		{"in progress", "--yes", []string{running, plan(3, 4, "disk full"), done}, "", "1 of 2 done, next is shard 0; retrying after an error: disk full", false},
 		{"in progress with another target", "--yes --target 3", []string{running}, "", "a split to 4 shards is in progress", true},
 		{"server restarts", "", []string{running, "Bad Gateway", failure("unavailable"), done}, "", "The split is complete", false},

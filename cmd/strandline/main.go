@@ -18,6 +18,18 @@ func main() {
 	}
 }
 
+// exclusiveFlags returns a PreRunE that rejects a flag in combination with any of the others.
+func exclusiveFlags(flag string, others ...string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		for _, other := range others {
+			if cmd.Flags().Changed(flag) && cmd.Flags().Changed(other) {
+				return fmt.Errorf("--%s cannot be combined with --%s", flag, other)
+			}
+		}
+		return nil
+	}
+}
+
 // newRoot returns the command tree; cobra adds completion by itself.
 func newRoot() *cobra.Command {
 	root := &cobra.Command{

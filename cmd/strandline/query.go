@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -227,6 +228,9 @@ func decodeResponse(res *http.Response) (*answer, error) {
 	}
 	if id := res.Header.Get(tracing.HeaderRequest); id != "" && res.StatusCode >= 500 { // by which it is found in the log
 		a.Error += " (request " + id + ")"
+	}
+	if reason, ok := strings.CutPrefix(a.Error, cluster.ErrRefused.Error()+": "); ok { // API clients may match this prefix
+		return &a, fmt.Errorf("%w: %s: rejected: %s", errAnswer, res.Status, reason)
 	}
 	if a.Status != "success" {
 		return &a, fmt.Errorf("%w: %s: %s: %s", errAnswer, res.Status, a.ErrorType, a.Error)

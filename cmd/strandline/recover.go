@@ -167,7 +167,7 @@ has lost all or part of its Raft log.`,
 	fl.BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	fl.StringVar(&o.WarmDir, "warm-dir", "", "directory of the warm tier, if it is outside the data directory")
 	fl.StringVar(&o.ColdDir, "cold-dir", "", "directory of the cold tier, if it is outside the data directory")
-	cmd.MarkFlagsMutuallyExclusive("server", "data")
+	cmd.PreRunE = exclusiveFlags("server", "data")
 	return cmd
 }
 
@@ -226,6 +226,8 @@ func writeRecovery(w io.Writer, p *cluster.QuorumRecovery, now time.Time) error 
 	return t.Flush()
 }
 
+const liveRecoveryHint = "If any node of the cluster can still run, use `strandline cluster recover --server URL` instead: it keeps the data of all surviving nodes."
+
 // recoverCluster makes a node's folder the first of a new cluster.
 func recoverCluster(cmd *cobra.Command, dir string, yes bool, o engine.Options) error {
 	if err := setPairLabel(&o); err != nil {
@@ -241,7 +243,7 @@ func recoverCluster(cmd *cobra.Command, dir string, yes bool, o engine.Options) 
 		return errUnconfirmed
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("%w\n%s", err, liveRecoveryHint)
 	}
 	_, err = fmt.Fprintf(out, "%s is now the data directory of a new cluster.\n", dir)
 	return err
@@ -269,18 +271,19 @@ func writeSurvivor(w io.Writer, s *cluster.Survivor) {
 	writeFindings(w, s.Damage)
 	fmt.Fprintln(w, "Entries after LAST that the old cluster acknowledged are lost.")
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "GROUP\tFLUSHED\tLAST\tTERM\tHERE\tMEMBERS")
+	fmt.Fprintln(t, "GROUP\tFLUSHED\tLAST\tTERM\tLOCAL REPLICA\tMEMBERS")
 	for _, g := range s.Groups {
-		here := "whole"
+		here := "complete"
 		switch {
 		case !g.Held:
-			here = "nothing: all of it is lost"
+			here = "none: all data of this shard will be lost"
 		case !g.Whole:
 			here = "possibly incomplete: the replica is non-voting or was still catching up"
 		}
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\n", g.Group, g.Flushed, g.Last, g.Term, here, strings.Join(g.Members, " "))
 	}
 	_ = t.Flush() // as little as the lines above
+	fmt.Fprintln(w, "This bootstraps a new cluster from this directory only.", liveRecoveryHint)
 }
 
 // blockRecovery gives up one block, of a folder or of a running server.

@@ -43,7 +43,7 @@ The command uses the rules in effect on a running server, or those in the file g
 	}
 	f.clusterFlags(cmd)
 	cmd.Flags().StringVar(&f.file, "config", "", "configuration file with the rules to try; no server is needed")
-	cmd.MarkFlagsMutuallyExclusive("config", "server")
+	cmd.PreRunE = exclusiveFlags("config", "server")
 	return cmd
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -64,8 +63,9 @@ func (c *Config) ensureDefaults() {
 	c.Version = cmp.Or(c.Version, "dev")
 }
 
-// Run runs a server until ctx is canceled, an administrator requests POST /-/quit, or the storage
-// fails. It returns nil after a graceful shutdown, which drains requests and flushes the head.
+// Run runs a server until ctx is canceled, an administrator requests POST /-/quit or removes the node from
+// its cluster, or the storage fails. It returns nil after a graceful shutdown, which drains requests and
+// flushes the head.
 // Unless c.OwnsProcess is set, the listener and the data directory are released when it returns.
 func Run(ctx context.Context, c Config) error {
 	c.ensureDefaults()
@@ -134,6 +134,7 @@ type instance struct {
 // serve handles events until the server stops.
 func (in *instance) serve(ctx context.Context) error {
 	var pollReady <-chan time.Time
+	retired := make(chan struct{})
 	for started := in.startup.done; ; {
 		select {
 		case <-started:
@@ -141,13 +142,16 @@ func (in *instance) serve(ctx context.Context) error {
 				return errors.Join(err, in.abort())
 			}
 			started, pollReady = nil, in.reportReady()
+			defer background(func(ctx context.Context) { in.retireIfRemoved(ctx, retired) })()
+		case <-retired:
+			return in.stop("removed from the cluster")
 		case <-pollReady:
 			pollReady = in.reportReady()
 		case err := <-in.front.served:
 			return errors.Join(err, in.abort())
 		case err := <-in.failed:
 			in.env.log.Error("stopping", "err", err)
-			return errors.Join(fmt.Errorf("%w: %w", ErrStorage, err), in.abort())
+			return errors.Join(storageError(err), in.abort())
 		case <-ctx.Done():
 			return in.stop(context.Cause(ctx).Error())
 		case _, ok := <-in.config.Reload:
@@ -179,6 +183,20 @@ func (in *instance) finishStartup() error {
 		in.env.log.Info("started; not ready yet", "err", err)
 	}
 	return nil
+}
+
+// retireIfRemoved rejects all reads and writes as soon as the node is removed from its cluster, and closes
+// retired when the cluster no longer needs its vote.
+func (in *instance) retireIfRemoved(ctx context.Context, retired chan<- struct{}) {
+	node := in.env.health.cluster.Load()
+	if node == nil || node.AwaitRemoval(ctx) != nil {
+		return
+	}
+	in.front.server.Unmount()
+	if err := node.Retire(ctx); err != nil && ctx.Err() == nil {
+		in.env.log.Warn("failed to mark the data directory as removed", "err", err)
+	}
+	close(retired)
 }
 
 // reportReady announces that the server is ready. If it is not, it returns when to check again.

@@ -1,10 +1,23 @@
 package app
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/strandline-db/strandline/cluster"
+)
 
 // ErrStorage is returned by Run when the storage stops while serving: a write or sync failed, or
 // another data directory has replaced this node in the cluster.
 var ErrStorage = errors.New("stopped unexpectedly")
+
+// storageError wraps ErrStorage. It omits that text if the cluster has stopped the node intentionally.
+func storageError(cause error) error {
+	if errors.Is(cause, cluster.ErrIdentity) {
+		return fmt.Errorf("%.0w%w", ErrStorage, cause)
+	}
+	return fmt.Errorf("%w: %w", ErrStorage, cause)
+}
 
 var (
 	// errOpenCluster means that traffic between nodes would be unencrypted and unauthenticated.

@@ -78,7 +78,6 @@ func (l *liveService) close() error {
 }
 
 // watchRemoval asks live clients to reconnect elsewhere when this node is removed from its cluster.
-// The node keeps serving new requests from remote shards.
 func watchRemoval(node *cluster.Node, clients *live.Server, log *slog.Logger) (stop func()) {
 	if node == nil {
 		return func() {}

@@ -17,6 +17,10 @@ type SplitPlan struct {
 	Status engine.SplitStatus `json:"status"`
 	// Splits lists the remaining steps until there are Status.Doubled shards, in order.
 	Splits []ShardSplit `json:"splits"`
+	// Starting reports that the last of Status.Shards does not accept writes yet.
+	Starting bool `json:"starting,omitempty"`
+	// Warnings describes the node failures that would delay a split.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ShardSplit describes the split of one shard.
@@ -36,17 +40,22 @@ type splitter struct{ *storage }
 
 // Plan implements api.Splitter.
 func (s splitter) Plan(ctx context.Context) (any, error) {
-	status, groups, err := s.status(ctx)
+	status, all, err := s.status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	p := SplitPlan{Status: status, Splits: []ShardSplit{}}
+	if all == nil {
+		p.Starting = s.db.ApplyingSplit()
+	} else {
+		p.Starting, p.Warnings = all.Groups[status.Shards-1].Leader == "", splitWarnings(all)
+	}
 	for i := range status.Doubled - status.Shards {
 		step := ShardSplit{Shard: status.Next + i, NewShard: status.Shards + i}
-		if s.cluster == nil {
+		if all == nil {
 			step.Bytes, step.TierBytes = s.db.ShardBytes(step.Shard)
-		} else if step.Shard < len(groups) {
-			g := &groups[step.Shard]
+		} else {
+			g := &all.Groups[step.Shard]
 			step.Bytes, step.TierBytes = g.Bytes, g.TierBytes
 			for _, m := range g.Members {
 				step.Nodes = append(step.Nodes, m.Address)
@@ -58,9 +67,25 @@ func (s splitter) Plan(ctx context.Context) (any, error) {
 	return p, nil
 }
 
-// status returns the progress and, in a cluster, the Raft group of each shard. It reflects every earlier
+func splitWarnings(s *cluster.Status) (warnings []string) {
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; !n.Answers {
+			warnings = append(warnings, fmt.Sprintf("node %s is unreachable; start it before you split", n.Name))
+		} else if n.DiskFull {
+			warnings = append(warnings, fmt.Sprintf("node %s is out of disk space; the split waits at its shards until you free some", n.Name))
+		}
+	}
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.LacksQuorum() {
+			warnings = append(warnings, g.Group+" has no quorum, and cannot split until it has one")
+		}
+	}
+	return warnings
+}
+
+// status returns the progress and, in a cluster, the cluster's status. It reflects every earlier
 // Start and Cancel on any node. Otherwise, a client could mistake a node that is behind for a canceled split.
-func (s splitter) status(ctx context.Context) (engine.SplitStatus, []cluster.GroupStatus, error) {
+func (s splitter) status(ctx context.Context) (engine.SplitStatus, *cluster.Status, error) {
 	if s.cluster == nil {
 		return s.db.SplitStatus(), nil, nil
 	}
@@ -68,7 +93,7 @@ func (s splitter) status(ctx context.Context) (engine.SplitStatus, []cluster.Gro
 		return engine.SplitStatus{}, nil, err
 	}
 	all := s.cluster.Status(ctx)
-	return *all.Split, all.Groups[:len(all.Groups)-1], nil // the metadata group is last
+	return *all.Split, &all, nil
 }
 
 // Start implements api.Splitter. A split cannot be undone, so one request doubles the shards at most once.

@@ -158,7 +158,9 @@ func TestFourthProcess(t *testing.T) {
 	replicas("n4", func(n int) bool { return n == 0 })
 	write(n4)
 	command("accepted", "remove", "n4", "--yes")
-	n4.terminate(t)
+	if err := n4.awaitExit(t); err != nil {
+		t.Errorf("the removed node exited with %v", err)
+	}
 	write(c.nodes[0])
 	for _, n := range c.nodes {
 		l.check(t, n.base, 1000, at)
