@@ -69,7 +69,9 @@ export function useOverview(silences: Polled<Silences>): Overview {
   const useTotals = settings.data?.['self-scrape-interval'] === '0s' || serverNow() * 1000 - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
   const recent = before.data ? increases(storedSamples(now), storedSamples(before)) : []
   const health: Health = {
-    readOnly: gauge(gauges.readOnly), corrupt: gauge(gauges.corrupt), withheld: gauge(gauges.withheld),
+    // A node with a full disk cannot store its metrics.
+    readOnly: new Map([...gauge(gauges.readOnly), ...status.data?.nodes.filter(n => n.diskFull).map(n => [n.name, 1] as const) ?? []]),
+    corrupt: gauge(gauges.corrupt), withheld: gauge(gauges.withheld),
     backupSucceeded: gauge(gauges.backupSucceeded), corruptWAL: gauge(gauges.corruptWAL),
     objectStore: {
       age: gauge(gauges.recoveryPointAge), restorable: gauge(gauges.restorable), failing: gauge(gauges.uploadsFailing),

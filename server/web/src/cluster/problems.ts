@@ -3,7 +3,7 @@ import { manualLink } from '../manual'
 import { summarize, type ActiveTarget } from '../targets/model'
 import { objectStoreProblems, type ObjectStoreHealth } from './objectstore'
 import { near, type Quota } from './quotas'
-import { moveError, type Problem, type Status } from './status'
+import { lacksQuorum, moveError, type Node, type Problem, type Status } from './status'
 
 /** Health indicators by node name. The name of a standalone server is "". */
 export interface Health {
@@ -33,13 +33,21 @@ export const problems = (health: Health, status: Status | null): Problem[] => [.
 
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1).replaceAll('`', '')}.`
 
-function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], healing, healingPaused }: Status): Problem[] {
+function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean): Omit<Problem, 'what'> {
+  if (quorumLost) return { remedy: 'Restart the node if you can.' }
+  if (replicas === 0) return { remedy: 'It has no replicas: any that it had were rebuilt on other nodes. Restart it and rebalance, or remove it:', command: `strandline cluster remove ${name}`, manual: manualLink('scaling', 'automatic-healing') }
+  return { remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') }
+}
+
+export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], healing, healingPaused }: Status): Problem[] {
   const found: Problem[] = []
-  const leaderless = groups.filter(g => g.leader === '').map(g => g.group)
+  const blocked = groups.filter(lacksQuorum).map(g => g.group)
+  if (blocked.length > 0) found.push({ what: `No quorum for ${blocked.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') })
+  const leaderless = groups.filter(g => g.leader === '' && !lacksQuorum(g)).map(g => g.group)
   if (leaderless.length > 0) found.push({ what: `No leader for ${leaderless.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'A quorum of replicas must be running and able to reach each other.' })
   for (const n of nodes) {
     if (n.waits) found.push({ what: `${n.name} is starting: ${n.waits}`, remedy: '' })
-    else if (!n.answers) found.push({ what: `${n.name} is unreachable.`, remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${n.name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') })
+    else if (!n.answers) found.push({ what: `${n.name} is unreachable.`, ...unreachableRemedy(n, blocked.length > 0) })
   }
   if (underReplicated.length > 0) {
     const what = `${plural(underReplicated.length, 'shard')} ${underReplicated.length === 1 ? 'has' : 'have'} fewer than three available replicas.`

@@ -28,6 +28,7 @@ export interface Node {
   leads: number
   bytes: number
   zone?: string
+  diskFull?: boolean
 }
 
 /** A group: a shard, or the metadata. */
@@ -53,6 +54,12 @@ export const moveError = ({ error = '', waiting }: Move): string => waiting ? ''
 /** Sorts nodes by zone and name, so that n10 follows n9. */
 export const inZoneOrder = (nodes: Node[]): Node[] =>
   nodes.toSorted((a, b) => (a.zone ?? '').localeCompare(b.zone ?? '') || a.name.localeCompare(b.name, 'en', { numeric: true }))
+
+/** Reports whether a group has no leader, and too few reachable voters to elect one. */
+export function lacksQuorum({ leader, members }: Shard): boolean {
+  const voters = members?.filter(m => m.voter) ?? []
+  return leader === '' && voters.length > 0 && voters.filter(m => m.answers).length <= voters.length / 2
+}
 
 export const leaderOf = (s: Shard): string => s.leader.split('@')[0] ?? ''
 

@@ -1,0 +1,19 @@
+import { expect, test, vi } from 'vitest'
+import { clusterProblems } from './problems'
+
+// These modules require a browser.
+vi.mock('./quotas', () => ({}))
+vi.mock('../polled', () => ({}))
+
+/** Returns the commands that are recommended for one shard on n1, n2 and n3 while some of four nodes are down. */
+function commands(leader: string, ...down: string[]): string[] {
+  const nodes = ['n1', 'n2', 'n3', 'n4'].map(name => ({ name, address: '', state: 'member', answers: !down.includes(name), replicas: name === 'n4' ? 0 : 1, leads: 0, bytes: 0 }))
+  const members = nodes.slice(0, 3).map(n => ({ address: n.name, voter: true, answers: n.answers, lag: 0 }))
+  return clusterProblems({ node: 'n1', nodes, groups: [{ group: 'shard 0', leader, members }] }).flatMap(p => p.command ?? [])
+}
+
+test('the remedy for an unreachable node depends on its replicas and the quorum', () => {
+  expect(commands('', 'n2')).toEqual(['strandline cluster remove n2 --force && strandline cluster rebalance'])
+  expect(commands('', 'n2', 'n3')).toEqual(['strandline cluster recover --server URL'])
+  expect(commands('n1', 'n4')).toEqual(['strandline cluster remove n4'])
+})
