@@ -61,7 +61,7 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 		switch p := s.stream(s.covering(l, i)); {
 		case !b.log.holds(i):
 		// A restore needs a shard's first state, and a log segment that was written after it.
-		case i == metaStream && p.Shipped == 0, i != metaStream && (p.State == nil || p.Chains == 0):
+		case i == metaStream && p.Shipped == 0, i != metaStream && (p.State == nil || p.Chains == 0 && p.Broken == 0):
 			st.Restorable, point = false, min(point, st.Since.UnixMilli())
 		case i != metaStream && !p.complete():
 			point = min(point, max(p.Broken, s.Since))
