@@ -46,6 +46,9 @@ func TestMalformedRequests(t *testing.T) {
 		}
 		open.Wait()
 		w.Close()
+		if got := n.replicas.Len(); got != 4 {
+			t.Fatalf("the node has %d shards, want 4", got)
+		}
 		c.mustWrite("n1", 20, 40)
 		c.checkAll()
 	})

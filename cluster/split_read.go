@@ -86,7 +86,11 @@ func (n *Node) serveRead(ctx context.Context, m *rpc.Message, respond func([]byt
 			respond(nil, rpc.ErrMessage)
 			return
 		}
-		l.Shards = l.Base + int(m.Group)
+		// Adding shards cannot be undone, so the request alone is not enough evidence of a split.
+		if l.Shards = l.Base + int(m.Group); l.Shards > n.replicas.Len() && l.Shards > n.replicas.SplitStatus().Target {
+			respond(nil, fmt.Errorf("%w: this node does not know of a split into %d shards", model.ErrUnavailable, l.Shards))
+			return
+		}
 		if err := n.replicas.Grow(l.Shards); err != nil {
 			respond(nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err))
 			return
