@@ -211,6 +211,7 @@ func TestBoundOfLeader(t *testing.T) {
 			t.Errorf("a leader that can be confirmed: %v, %v", age, err)
 		}
 		c.net.isolate(c.peers[leader], true)
+		time.Sleep(time.Millisecond) // so that the last confirmation is older than the bound
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if age, err := n.readIndex.sync(ctx, w, []*group{g}); err == nil {
