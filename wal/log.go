@@ -21,6 +21,8 @@ type Log struct {
 	dir  string
 	lock io.Closer
 
+	readBuffers sync.Pool // *[]byte for Get, which reads a batch of all streams for each entry
+
 	// The batch that gathers while another is being written.
 	mu struct {
 		sync.Mutex

@@ -145,11 +145,16 @@ func (l *Log) get(s *stream, id StreamID, index uint64) (out Entry, err error) {
 	if !ok {
 		return out, fmt.Errorf("%w: stream %d contains entries %d to %d, but entry %d was requested", ErrNotFound, id, s.base+1, s.last, index)
 	}
-	r, err := openSegment(l.fs, l.dir, p.seq, nil)
+	buf, _ := l.readBuffers.Get().(*[]byte)
+	if buf == nil {
+		buf = new([]byte)
+	}
+	defer l.readBuffers.Put(buf)
+	r, err := openSegment(l.fs, l.dir, p.seq, *buf)
 	if err != nil {
 		return out, err
 	}
-	defer func() { err = errors.Join(err, r.f.Close()) }()
+	defer func() { *buf, err = r.buf, errors.Join(err, r.f.Close()) }()
 	r.off = int64(p.off)
 	body, _, off, err := r.next()
 	if err != nil {
