@@ -18,6 +18,7 @@ import (
 type clusterMap struct {
 	n       *Node
 	now     atomic.Pointer[placement.Map]
+	decoder placement.Decoder
 	changed *changeSignal
 	grew    atomic.Pointer[time.Time] // when the number of shards last increased
 }
@@ -59,12 +60,12 @@ func (c *clusterMap) grewAt() time.Time {
 // read builds the map from the local records, and adds the shards that they list to the engine.
 func (c *clusterMap) read() (*placement.Map, error) {
 	records := c.n.replicas.Records(placement.Prefix)
-	shards := placement.RecordedShards(records)
+	shards := c.decoder.RecordedShards(records)
 	if err := c.n.replicas.Grow(shards); err != nil {
 		return nil, err
 	}
 	l := c.n.replicas.Layout()
-	m, err := placement.Read(records, max(shards, l.Shards)) // more than the engine has until it is loaded
+	m, err := c.decoder.Read(records, max(shards, l.Shards)) // more than the engine has until it is loaded
 	if err != nil {
 		return nil, err
 	}

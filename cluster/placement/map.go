@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -145,23 +146,24 @@ func ShardKey(i int) string { return fmt.Sprintf(shardPrefix+numberFormat, i) }
 // MoveKey is the key of the plan's move with a number.
 func MoveKey(i int) string { return fmt.Sprintf(movePrefix+numberFormat, i) }
 
-// Read makes a map of records.
+// Read builds a map from records.
 func Read(records []model.Record, shards int) (*Map, error) {
+	return new(Decoder).Read(records, shards)
+}
+
+// Read builds a map from records. The caller may modify it.
+func (d *Decoder) Read(records []model.Record, shards int) (*Map, error) {
 	m := &Map{Nodes: map[string]NodeRecord{}, Topology: map[string]Topology{}, Shards: make([]ShardRecord, shards)}
 	for i := range records {
 		r := &records[i]
-		if err := m.add(r); err != nil {
+		if err := m.add(d, r); err != nil {
 			return nil, fmt.Errorf("record %q: %w", r.Key, err)
 		}
 	}
 	return m, nil
 }
 
-func (m *Map) add(r *model.Record) error {
-	number := func(prefix string) (i int, err error) {
-		_, err = fmt.Sscanf(strings.TrimPrefix(r.Key, prefix), "%d", &i)
-		return i, err
-	}
+func (m *Map) add(d *Decoder, r *model.Record) error {
 	switch {
 	case strings.HasPrefix(r.Key, NodePrefix):
 		var x NodeRecord
@@ -171,12 +173,14 @@ func (m *Map) add(r *model.Record) error {
 		x.Rev = r.Rev
 		m.Nodes[x.Name] = x
 	case strings.HasPrefix(r.Key, shardPrefix):
-		i, err := number(shardPrefix)
+		i, err := strconv.Atoi(strings.TrimPrefix(r.Key, shardPrefix))
 		if err != nil || i < 0 || i >= len(m.Shards) {
 			return fmt.Errorf("there is no such shard: %w", err)
 		}
-		m.Seeded, m.Shards[i].Rev = true, r.Rev
-		return json.Unmarshal(r.Value, &m.Shards[i])
+		x, err := d.shards.decode(r)
+		x.Rev, x.Replicas = r.Rev, slices.Clone(x.Replicas)
+		m.Seeded, m.Shards[i] = true, x
+		return err
 	case strings.HasPrefix(r.Key, TopologyPrefix):
 		x := Topology{Rev: r.Rev}
 		if err := json.Unmarshal(r.Value, &x); err != nil {
@@ -193,10 +197,11 @@ func (m *Map) add(r *model.Record) error {
 		m.Plan = &Plan{Rev: r.Rev}
 		return json.Unmarshal(r.Value, m.Plan)
 	case strings.HasPrefix(r.Key, movePrefix):
-		x := Move{Rev: r.Rev}
-		if err := json.Unmarshal(r.Value, &x); err != nil {
+		x, err := d.moves.decode(r)
+		if err != nil {
 			return err
 		}
+		x.Rev = r.Rev
 		m.Moves = append(m.Moves, x) // records come in order of their keys
 	}
 	return nil

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,15 +12,17 @@ import (
 const MaxShards = 1024
 
 // RecordedShards returns the number of shards that the records prove to exist.
-func RecordedShards(records []model.Record) (shards int) {
+func (d *Decoder) RecordedShards(records []model.Record) (shards int) {
 	for i := range records {
 		shard := -1
 		if number, ok := strings.CutPrefix(records[i].Key, shardPrefix); ok {
 			if n, err := strconv.Atoi(number); err == nil {
 				shard = n
 			}
-		} else if x := (Move{}); strings.HasPrefix(records[i].Key, movePrefix) && json.Unmarshal(records[i].Value, &x) == nil {
-			shard = x.Shard // it may have no record yet
+		} else if strings.HasPrefix(records[i].Key, movePrefix) {
+			if x, err := d.moves.decode(&records[i]); err == nil {
+				shard = x.Shard // it may have no record yet
+			}
 		}
 		if shard < MaxShards {
 			shards = max(shards, shard+1)
