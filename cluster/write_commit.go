@@ -165,11 +165,21 @@ func (c *commit) takeOutcome(o *outcome) (done bool, _ error) {
 		c.try(o.op)
 	default:
 		s.timer.Stop()
-		s.wait = min(max(retryWait, 2*s.wait), 10*retryWait)
+		s.wait = retryDelay(s.wait, o.err)
 		number := s.number.Load()
 		s.timer = time.AfterFunc(s.wait, func() { c.report(outcome{op: o.op, number: number, err: errAgain}) })
 	}
 	return false, nil
+}
+
+// retryDelay returns the pause before the next attempt, given the previous pause. It grows slowly if there is no
+// leader, because a leadership transfer or a split usually ends within milliseconds.
+func retryDelay(previous time.Duration, err error) time.Duration {
+	next := max(retryWait/4, previous+previous/4)
+	if errors.Is(err, model.ErrOverloaded) {
+		next = max(retryWait, 2*previous)
+	}
+	return min(next, 10*retryWait)
 }
 
 // end leaves what has not been answered: what this node sends later overtakes it.
