@@ -82,7 +82,9 @@ func runScalingBench(ctx context.Context, out *report, args []string) (err error
 	out.begin("Five nodes in three zones")
 	out.printf("- Workload: %d series, %d samples, %d shards\n", b.info.Series, b.info.Series*scalingScrapes, *shards)
 	out.printf("\nAll nodes and the load generator share one machine. Zones a and b have two nodes each, and zone c has one, which\n"+
-		"stores every shard. Write latency is measured with a request to all shards every %v, including its retries.\n", probeInterval)
+		"stores every shard. Write latency is measured with a request to all shards every %v, including its retries.\n"+
+		"Normal latency is that of the 30 seconds before healing, and varies widely between runs. Healing includes the leader\n"+
+		"transfers that follow it.\n", probeInterval)
 	out.table("Measurement", "Result")
 	for name := range strings.SplitSeq(*only, ",") {
 		if err := measurements[name](ctx); err != nil {
@@ -101,7 +103,7 @@ func (b *scalingBench) generate(series int) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := workload.Steady(probes, workload.SteadyOptions{Series: probeSeries, Ticks: 2000, Interval: probeInterval, Start: end, Lanes: 1}); err != nil {
+	if _, err := workload.Steady(probes, workload.SteadyOptions{Series: probeSeries, Ticks: 4000, Interval: probeInterval, Start: end, Lanes: 1}); err != nil {
 		return err
 	}
 	if b.fleet, err = workload.Open(fleet, 1); err != nil {
@@ -278,7 +280,7 @@ func (b *scalingBench) healing(ctx context.Context) error {
 	if _, err := b.settled(ctx); err != nil {
 		return err
 	}
-	normal, err := b.probeDuring(ctx, func() error { time.Sleep(10 * time.Second); return nil })
+	normal, err := b.probeDuring(ctx, func() error { time.Sleep(30 * time.Second); return nil })
 	if err = errors.Join(err, b.kill(0)); err != nil {
 		return err
 	}
@@ -286,8 +288,13 @@ func (b *scalingBench) healing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var took time.Duration
 	during, err := b.probeDuring(ctx, func() (err error) {
 		s, err = b.await(ctx, "healing to finish", func(s *cluster.Status) bool { return !s.Plan.Open() })
+		if err == nil {
+			took = time.Since(s.Plan.Made)
+			_, err = b.settled(ctx) // the leaders are balanced afterwards
+		}
 		return err
 	})
 	if err != nil {
@@ -296,7 +303,7 @@ func (b *scalingBench) healing(ctx context.Context) error {
 	p99 := func(sorted []time.Duration) time.Duration { return sorted[len(sorted)*99/100] }
 	b.out.result("99th percentile of write latency during healing, relative to normal", "%.2f (%v of %d writes, and %v of %d)",
 		ratio(p99(during), p99(normal)), ms(p99(during)), len(during), ms(p99(normal)), len(normal))
-	b.out.result("Time to rebuild the replicas of a node", "%.0f s for %d replicas with %.0f MiB", time.Since(s.Plan.Made).Seconds(), len(s.Moves), mib(movedBytes(s)))
+	b.out.result("Time to rebuild the replicas of a node", "%.0f s for %d replicas with %.0f MiB", took.Seconds(), len(s.Moves), mib(movedBytes(s)))
 	if err := b.administer(ctx, "remove?node="+nodeName(0)); err != nil {
 		return err
 	}
