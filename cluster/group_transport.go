@@ -37,6 +37,7 @@ type transport struct {
 	led              func(term uint64) uint64 // see group.ledIndex
 	// announce tells a follower that an entry is committed, if it is one of this term.
 	announce  func(index uint64, to raft.ServerAddress)
+	pause     func(to string, entries []*raft.Log, size int, took time.Duration) time.Duration // see group.healPause
 	fresh     freshness
 	pipelines pipelines
 	floor     atomic.Pointer[raftlog.Position] // see logrecovery.go; nil: none
@@ -84,6 +85,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	t.followers.noteCommit(target, args.LeaderCommitIndex)
 	n, size := fitting(args.Entries)
 	args.Entries = args.Entries[:n]
+	began := time.Now()
 	d, err := t.call(target, appendWait+time.Duration(size/slowest)*time.Second, rpc.KindAppend, putAppend(forMember(id), args))
 	if err != nil {
 		return err
@@ -92,6 +94,12 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err = d.end(); err == nil {
 		if err = t.ownFirst(args); err != nil {
 			resp.Success = false
+		}
+	}
+	if wait := t.pause(string(target), args.Entries, size, time.Since(began)); wait > 0 && resp.Success {
+		select {
+		case <-time.After(wait):
+		case <-t.ctx.Done():
 		}
 	}
 	return err

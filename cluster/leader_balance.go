@@ -9,11 +9,12 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
-// balance hands the leadership of groups to the nodes that should have it, one at a
-// time, once they are there and have caught up, and looks after candidates.
+// balance transfers the leadership of groups to their preferred nodes, one at a time, once those have
+// caught up. It also restarts stuck elections.
 func (n *Node) balance() {
 	tick := time.NewTicker(balanceEvery)
 	defer tick.Stop()
+	var moves moveActivity
 	for {
 		select {
 		case <-tick.C:
@@ -27,13 +28,34 @@ func (n *Node) balance() {
 			n.handOverAll(n.ctx)
 			continue
 		}
-		want := n.leadersWanted()
+		m := n.clusterMap.current()
+		want, moving := n.leadersWanted(), moves.recent(m)
 		for _, g := range n.groups.running() {
+			if moving && g.id < uint64(len(m.Shards)) && m.Shards[g.id].Leader == "" {
+				continue
+			}
 			if n.handOverTo(g, want[g.id]) {
 				break
 			}
 		}
 	}
+}
+
+// moveActivity tracks the progress of a plan. Each move changes the preferred leaders of many shards, and each
+// transfer pauses writes, so leaders are balanced only when the plan has ended or is advancing slowly.
+type moveActivity struct {
+	revision uint64 // of the latest change to a move
+	changed  time.Time
+}
+
+// recent reports whether a move of the plan in progress has changed within balanceDelay.
+func (a *moveActivity) recent(m *placement.Map) bool {
+	for i := range m.Moves {
+		if x := &m.Moves[i]; x.Rev > a.revision && x.Error == "" {
+			a.revision, a.changed = x.Rev, time.Now()
+		}
+	}
+	return m.Plan.Open() && time.Since(a.changed) < balanceDelay
 }
 
 // leadersWanted returns the node that should lead each group.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -25,6 +27,9 @@ const (
 	whyAutoAdd = "automatically add "
 	whyInitial = "apply zones and weights"
 )
+
+// healIdleRatio is the ratio of pauses to work while a replica that is being healed replays the Raft log.
+const healIdleRatio = 4
 
 // healer is the coordinator's record of node failures. A new coordinator starts without one, which can
 // only delay healing.
@@ -64,11 +69,28 @@ func healingNode(m *placement.Map) (name string, ok bool) {
 	return strings.CutPrefix(m.Plan.Why, whyHeal)
 }
 
-// isHealing reports whether this node is receiving a shard as part of a healing plan.
-func (n *Node) isHealing(shard uint64) bool {
+// isHealing reports whether a node is receiving a shard as part of a healing plan.
+func (n *Node) isHealing(shard uint64, name string) bool {
 	m := n.clusterMap.current()
+	if m == nil || shard >= uint64(len(m.Shards)) || m.Shards[shard].Learner != name {
+		return false
+	}
 	_, ok := healingNode(m)
-	return ok && shard < uint64(len(m.Shards)) && m.Shards[shard].Learner == n.name
+	return ok
+}
+
+// healPause returns how long the leader waits after it has sent entries to a node, which took the given time.
+// Replaying the Raft log costs much more per byte than fetching blocks, so it gets only a share of the time.
+// Entries from after the node was added are not delayed, so it always catches up.
+func (g *group) healPause(to string, entries []*raft.Log, size int, took time.Duration) time.Duration {
+	rate := g.node.opts.HealRate
+	if rate <= 0 || len(entries) == 0 || !g.node.isHealing(g.id, to) {
+		return 0
+	}
+	if members, _ := g.members(); entries[0].Index >= members.Index {
+		return 0
+	}
+	return max(healIdleRatio*took, time.Duration(int64(size)*int64(time.Second)/rate)-took)
 }
 
 // replaced reports whether a node is down and no longer needed for any shard.

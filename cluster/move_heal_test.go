@@ -317,3 +317,31 @@ func TestFullDiskReadiness(t *testing.T) {
 		c.await("ready when all disks are full", c.first().Ready)
 	})
 }
+
+// The heal rate also applies to the Raft log. The blocks of this test fit into the limiter's burst.
+func TestHealRateLimitsLogReplay(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "----", Options{HealAfter: time.Second, HealRate: 1}, func(t *testing.T, c *fleet) {
+		c.writeMore()
+		c.stop("n4")
+		c.awaitMap("healing", func(m *placement.Map) bool { _, ok := healingNode(m); return ok })
+		time.Sleep(10 * time.Second)
+		require.True(t, c.first().clusterMap.current().Plan.Open())
+		c.writeMore()
+	})
+}
+
+func TestLeadersWaitForMoves(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var a moveActivity
+		m := &placement.Map{Plan: &placement.Plan{State: placement.PlanRunning}, Moves: []placement.Move{{Rev: 1}}}
+		require.True(t, a.recent(m))
+		time.Sleep(balanceDelay)
+		m.Moves[0] = placement.Move{Rev: 2, Error: "no quorum"}
+		require.False(t, a.recent(m), "a blocked plan")
+		m.Moves[0] = placement.Move{Rev: 3}
+		require.True(t, a.recent(m))
+		m.Plan.State = placement.PlanDone
+		require.False(t, a.recent(m))
+	})
+}

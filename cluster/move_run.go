@@ -54,6 +54,7 @@ func (n *Node) dispatchMoves(movers map[int]*mover) error {
 	}
 	var next []int
 	seen, receiving := map[int]bool{}, map[string]bool{}
+	_, healing := healingNode(m) // then the next copy also waits for the verification of the previous one
 	for i := range m.Moves {
 		x := &m.Moves[i]
 		if x.Ended() || seen[x.Shard] {
@@ -66,7 +67,7 @@ func (n *Node) dispatchMoves(movers map[int]*mover) error {
 			if copies(x) && x.Phase != placement.PhasePlanned { // resumed after a pause or a change of coordinator
 				receiving[x.To] = true
 			}
-		case copies(x) && !c.blocked.Load() && time.Since(c.began) < moveTurn:
+		case (healing || copies(x)) && !c.blocked.Load() && time.Since(c.began) < moveTurn:
 			receiving[x.To] = true
 		}
 	}

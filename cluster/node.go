@@ -195,7 +195,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.feedRoutes, n.feedServer = newFeedRoutes(n), newFeedServer(n)
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
-	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), n.isHealing
+	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return n.isHealing(shard, n.name) }
 	n.offers, n.notes = newOffers(n.ctx, r, n.opts.Logger), newNotes()
 	n.hashToken = make(chan struct{}, 1)
 	return n, nil

@@ -40,7 +40,7 @@ const (
 	roundPace = 4 * time.Millisecond  // between the starts of rounds, for each proposal too many
 	roundMost = 20 * time.Millisecond // between them, however many there are
 
-	retryWait   = 20 * time.Millisecond  // after a refusal; doubles up to ten times that
+	retryWait   = 20 * time.Millisecond  // between attempts; see also retryDelay
 	leaderWait  = 100 * time.Millisecond // between looks whether another leads meanwhile
 	attemptWait = time.Second            // for an answer, if no leader is known; doubles
 )
@@ -48,6 +48,7 @@ const (
 // Leaders, and the disk of one.
 const (
 	balanceEvery = time.Second      // between looks whether another node should lead
+	balanceDelay = 5 * time.Second  // after a step of a move, during which leaders are not balanced
 	stallDrop    = time.Second      // of a hung write to the log, after which this node leads nothing
 	stallExit    = 10 * time.Second // after which it stops
 )
