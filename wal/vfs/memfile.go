@@ -15,7 +15,8 @@ import (
 type inode struct {
 	mu struct {
 		sync.RWMutex
-		data     []byte
+		size     int64
+		data     []byte           // The rest of the file, up to size, is zeros that use no memory.
 		safeSize int64            // size at the last Sync
 		old      map[int64][]byte // sectors written since the last Sync, as they were then
 		lost     map[int64][]byte // those that a Sync which failed gave up, as the disk may have them for ever
@@ -25,7 +26,7 @@ type inode struct {
 func (f *inode) size() int64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return int64(len(f.mu.data))
+	return f.mu.size
 }
 
 // crashClone returns the content after a power cut.
@@ -33,21 +34,22 @@ func (f *inode) crashClone(keep func() bool) *inode {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	out := &inode{}
-	size := int64(len(f.mu.data))
+	size := f.mu.size
 	if size != f.mu.safeSize && !keep() {
 		size = f.mu.safeSize
 	}
-	out.mu.data = make([]byte, size)
-	copy(out.mu.data, f.mu.data)
+	out.mu.data = slices.Clone(f.mu.data[:min(size, int64(len(f.mu.data)))])
 	for _, sectors := range []map[int64][]byte{f.mu.old, f.mu.lost} {
 		for _, s := range slices.Sorted(maps.Keys(sectors)) {
 			if at := s * sectorSize; at < size && !keep() {
-				clear(out.mu.data[at:min(at+sectorSize, size)])
+				end := min(at+sectorSize, size)
+				out.extendLocked(end)
+				clear(out.mu.data[at:end])
 				copy(out.mu.data[at:], sectors[s])
 			}
 		}
 	}
-	out.mu.safeSize = size
+	out.mu.size, out.mu.safeSize = size, size
 	return out
 }
 
@@ -84,23 +86,24 @@ func (f *inode) truncate(size int64) error {
 }
 
 func (f *inode) resizeLocked(size int64) {
-	old := int64(len(f.mu.data))
-	if size < old {
+	if size < f.mu.size {
+		end, stored := f.mu.size, int64(len(f.mu.data))
+		keep := min(size, stored)
 		if len(f.mu.lost) == 0 { // an end of zeros, as preallocated files have, need not be remembered
-			old = size + int64(len(trimZeros(f.mu.data[size:])))
+			end = max(size, keep+int64(len(trimZeros(f.mu.data[keep:]))))
 		}
-		f.rememberLocked(size, old)
-		clear(f.mu.data[size:old])
-		f.mu.data = f.mu.data[:size]
-		return
+		f.rememberLocked(size, end)
+		f.mu.data = f.mu.data[:keep]
 	}
-	if size <= int64(cap(f.mu.data)) {
-		f.mu.data = f.mu.data[:size] // cleared when it was cut
-		return
+	f.mu.size = size
+}
+
+// extendLocked makes data, and the file, at least end bytes long.
+func (f *inode) extendLocked(end int64) {
+	if missing := end - int64(len(f.mu.data)); missing > 0 {
+		f.mu.data = append(f.mu.data, make([]byte, missing)...)
 	}
-	grown := make([]byte, size, max(size, min(2*old, old+1<<20)))
-	copy(grown, f.mu.data)
-	f.mu.data = grown
+	f.mu.size = max(f.mu.size, end)
 }
 
 // trimZeros returns b without the whole sectors of zeros at its end.
@@ -126,10 +129,11 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.closed {
 		return 0, fs.ErrClosed
 	}
-	if off >= int64(len(f.inode.mu.data)) {
+	if off >= f.inode.mu.size {
 		return 0, io.EOF
 	}
-	n := copy(p, f.inode.mu.data[off:])
+	data, n := f.inode.mu.data, int(min(int64(len(p)), f.inode.mu.size-off))
+	clear(p[copy(p, data[min(off, int64(len(data))):]):n])
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -145,9 +149,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	}
 	end := off + int64(len(p))
 	f.rememberLocked(off, end)
-	if end > int64(len(f.inode.mu.data)) {
-		f.resizeLocked(end)
-	}
+	f.extendLocked(end)
 	return copy(f.inode.mu.data[off:], p), nil
 }
 
@@ -171,7 +173,7 @@ func (f *memFile) Sync() error {
 		return fs.ErrClosed
 	}
 	clear(f.inode.mu.old)
-	f.inode.mu.safeSize = int64(len(f.inode.mu.data))
+	f.inode.mu.safeSize = f.inode.mu.size
 	return nil
 }
 
@@ -197,9 +199,7 @@ func (f *memFile) Preallocate(size int64) error {
 	if err := f.writableLocked(); err != nil {
 		return err
 	}
-	if size > int64(len(f.inode.mu.data)) {
-		f.resizeLocked(size)
-	}
+	f.inode.mu.size = max(f.inode.mu.size, size)
 	return nil
 }
 
