@@ -374,6 +374,9 @@ func (g *group) proposeTermStarts() {
 			} else {
 				term = g.raft.CurrentTerm()
 				g.raft.Apply(g.join(nil, nil), g.node.opts.CommitTimeout)
+				if g.id == uint64(metaStream) { // The coordinator must act before balance can transfer leadership back.
+					g.node.clusterMap.changed.raise()
+				}
 			}
 		case <-g.ctx.Done():
 			return

@@ -76,7 +76,9 @@ func (n *Node) leadersWanted() map[uint64]string {
 	var voters []string
 	if g := n.groups.meta(); g != nil {
 		for _, s := range g.voters() {
-			voters = append(voters, string(s.Address))
+			if name := string(s.Address); m.Nodes[name].State == placement.StateMember {
+				voters = append(voters, name)
+			}
 		}
 	}
 	out := map[uint64]string{}
