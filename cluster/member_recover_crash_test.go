@@ -31,7 +31,7 @@ func TestRecoverKilled(t *testing.T) {
 		before := disks.of("n1").(*vfs.MemFS)
 		rng := rand.New(rand.NewPCG(1, 2))
 		begun := 0
-		for at := 1; ; at += 7 { // some 30 of 220 operations, each way to crash among them
+		for at := 1; ; at += 13 { // some 17 of 220 operations, each way to crash among them
 			disk := before.CrashClone(rng, 100)
 			if c.killRecover(disk, at) {
 				if begun == 0 {

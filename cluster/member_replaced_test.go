@@ -159,6 +159,7 @@ func TestRemovedWhileDown(t *testing.T) {
 		if err := n1.RemoveNode(t.Context(), "n4", false); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(15 * time.Second) // The leader makes a last attempt to replicate to a removed member.
 		c.start("n4")
 		n4 := c.nodes["n4"].node
 		if err := n4.AwaitRemoval(t.Context()); err != nil {
