@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -143,9 +143,10 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 
 # -count=1: the end-to-end tests build the binary themselves, so the test cache would miss changes.
 # -vet=off: make check runs go vet, and go test would analyze every dependency again.
+# -ldflags=-w: debug information takes most of the time of linking.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
 test/%:
-	@echo "testing $*"; $(LAZY_GC) go test -count=1 -vet=off -tags invariants -timeout 14m -parallel 4 ./$*
+	@echo "testing $*"; $(LAZY_GC) go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 14m -parallel 4 ./$*
 
 # These tests start servers or measure memory, so they use the default GC settings.
 test/cmd/strandline test/cmd/strandline/e2e test/server test/server/live: LAZY_GC :=
@@ -160,12 +161,14 @@ quick: ## run the short tests, using the test cache; installs nothing
 	@$(LAZY_GC) go test -short -tags invariants -vet=off -ldflags=-w $(addprefix ./,$(filter-out $(SKIPPED),$(TESTED)))
 	@echo "Skipped $(SKIPPED). Run one with, for example, make test/cluster."
 
-check: api-check ## formatting, vet, staticcheck, import direction, API compatibility; the web UI if Node is installed
+check: ## formatting, vet, staticcheck, import direction, API compatibility; the web UI if Node is installed
+	@$(MAKE) $(QUEUE) go-check web-check
+
+go-check: api-check
 	@out=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$out" ] || { echo "gofmt: $$out"; exit 1; }
 	$(LAZY_GC) go vet -stdmethods=false -tags invariants ./...  # stdmethods mistakes chunkenc.Iterator.Seek for io.Seeker
 	$(LAZY_GC) go run $(STATICCHECK) -tags invariants ./...
-	$(LAZY_GC) go test -vet=off -tags invariants -run TestImportDirection ./cmd/strandline
-	@$(MAKE) --no-print-directory web-check
+	$(LAZY_GC) go test -vet=off -ldflags=-w -tags invariants -run TestImportDirection ./cmd/strandline
 
 # The end-to-end tests build the binary with the detector too; -count=1 as in test.
 race: ## run all tests under the race detector
