@@ -336,7 +336,7 @@ func (p *reading) run(ctx context.Context, here func(context.Context, []int) err
 // partial, here without what is damaged.
 func (p *reading) nearby(ctx context.Context, near []int, here func(context.Context, []int) error, elsewhere func(context.Context, string, []int) error) error {
 	local := model.OmitSamplesOnly(ctx)
-	for again := false; ; again = true {
+	for retries := len(near); ; retries-- {
 		err := here(local, near)
 		if err == nil && slices.ContainsFunc(near, p.replaced) {
 			return errNoReplica
@@ -356,7 +356,7 @@ func (p *reading) nearby(ctx context.Context, near []int, here func(context.Cont
 			lost = append(lost, s)
 			return true
 		})
-		if damaged && len(lost) == 0 && again { // a block may have been repaired meanwhile, but not each time
+		if damaged && len(lost) == 0 && retries <= 0 { // each shard may have been repaired since its read failed
 			return err
 		}
 		if !damaged {
