@@ -93,10 +93,11 @@ func TestFeedsFromTwoNodes(t *testing.T) {
 		feeds[1].mu.Unlock()
 		c.mustWrite(server, 100, 1)
 		for range 10 { // the feeds have no order
-			sel, err := model.Select(t.Context(), n.FeedReader(), &model.SelectRequest{MinT: 100_000, MaxT: math.MaxInt64, Matchers: ms})
-			if err != nil {
-				t.Fatal(err)
-			}
+			var sel *model.Selection
+			c.await("a read", func() (err error) {
+				sel, err = model.Select(t.Context(), n.FeedReader(), &model.SelectRequest{MinT: 100_000, MaxT: math.MaxInt64, Matchers: ms})
+				return err
+			})
 			if len(sel.Series) != 10 {
 				t.Errorf("%d series", len(sel.Series))
 			}

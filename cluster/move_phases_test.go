@@ -84,7 +84,7 @@ func TestCancelMove(t *testing.T) {
 		for _, in := range []placement.Phase{placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving} {
 			var once sync.Once
 			c.setOnPhase(func(n *Node, m *placement.Move) {
-				if n.clusterMap.current().Moves[0].Phase == in && m.Phase != in {
+				if before, err := n.clusterMap.read(); err == nil && before.Moves[0].Phase == in && m.Phase != in {
 					once.Do(func() {
 						if err := n.SetPlan(context.Background(), placement.PlanCancelling); err != nil {
 							t.Errorf("%s: %v", in, err)

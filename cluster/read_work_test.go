@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -179,6 +180,7 @@ func TestWorkSeesWrites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		var tokens model.Applied // A token covers only the shards of its own write.
 		for i := range int64(30) {
 			b := &model.Batch{T: []int64{i * 5000}, V: []float64{1}}
 			b.Series = append(b.Series, model.BatchSeries{Key: model.AppendKey(nil, labels.FromStrings("__name__", "w", "i", fmt.Sprint(i))), To: 1})
@@ -186,7 +188,8 @@ func TestWorkSeesWrites(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, _, err := c.ask(q, "n4", Wanted{Level: Stale, Applied: res.Applied}, `count(last_over_time(w[1h]))`, i*5)
+			tokens = append(slices.DeleteFunc(tokens, func(a model.ShardIndex) bool { return a.Shard == res.Applied[0].Shard }), res.Applied...)
+			got, _, err := c.ask(q, "n4", Wanted{Level: Stale, Applied: tokens}, `count(last_over_time(w[1h]))`, i*5)
 			if want := fmt.Sprintf("%d @[%d]", i+1, i*5000); err != nil || !strings.HasSuffix(got, want) {
 				t.Fatalf("after write %d: %v, %s", i, err, got)
 			}
