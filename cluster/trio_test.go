@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -87,6 +89,11 @@ func newQuartet(t testing.TB, o Options, n int) *trio {
 func newTrioOn(t testing.TB, o Options, disk func(name string) vfs.FS) *trio {
 	c := emptyTrio(t, o, disk)
 	c.startAll()
+	for from, m := range c.nodes {
+		for _, to := range without(slices.Collect(maps.Keys(c.peers)), from) {
+			c.await("a connection to "+to, func() error { _, err := m.node.hello(c.ctx, to); return err })
+		}
+	}
 	return c
 }
 
