@@ -339,15 +339,20 @@ func TestGarbageCollectionOfInheritedTierObjects(t *testing.T) {
 func TestSplitDuringTierUpload(t *testing.T) {
 	for _, step := range []string{"tier-before-build", "tier-before-adopt", "tier-after-adopt", "tier-after-download"} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newTierServer(t)
+			s, restarted := newTierServer(t), make(chan struct{})
 			s.more = func(o *Options) {
 				o.Failpoint = func(name string) {
-					if name == step && len(s.shards()) == uploaderShards {
+					if name != step {
+						return
+					}
+					<-restarted // s.DB is set only then
+					if len(s.shards()) == uploaderShards {
 						s.must(splitTo(s.DB, 2*uploaderShards))
 					}
 				}
 			}
 			s.restart()
+			close(restarted)
 			s.wait(3 * maintainTick)
 			st := s.Stats()
 			require.Len(t, s.shards(), 2*uploaderShards)
