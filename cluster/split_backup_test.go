@@ -87,7 +87,7 @@ func TestContinuousBackupDuringSplit(t *testing.T) {
 		id, points := c.nodes["n1"].db.ObjectStatus().Store, map[time.Time]map[string]map[int64]uint64{}
 		require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
 		require.NoError(t, c.nodes["n2"].db.Split(t.Context(), 2*fleetShards+1))
-		for i := 0; c.first().replicas.Len() < 2*fleetShards+1; i++ {
+		for i := 0; i <= 2 || c.first().replicas.Len() < 2*fleetShards+1; i++ {
 			require.Less(t, i, 200)
 			if c.writeMore(); i == 2 {
 				c.stop("n5")
