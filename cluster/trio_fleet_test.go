@@ -65,6 +65,7 @@ func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fle
 			c.flush(name)
 		}
 		c.writeMore()
+		c.settle()
 		test(t, c)
 	})
 }

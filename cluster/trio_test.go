@@ -42,7 +42,7 @@ type trio struct {
 	old     string            // the node that says nothing of levels
 	opts    Options
 	engine  func(name string, o *engine.Options) // nil: nothing to change
-	disk    func(name string) vfs.FS             // nil: the machine's
+	disk    func(name string) vfs.FS             // nil: unsyncedOS
 	nodes   map[string]*member
 	onPhase atomic.Pointer[func(*Node, *placement.Move)]
 	next    atomic.Int64 // time of a write under load
@@ -94,7 +94,29 @@ func newTrioOn(t testing.TB, o Options, disk func(name string) vfs.FS) *trio {
 			c.await("a connection to "+to, func() error { _, err := m.node.hello(c.ctx, to); return err })
 		}
 	}
+	c.settle()
 	return c
+}
+
+// settle waits until every group has its preferred leader, so that a test always starts from the same state.
+// It also waits until every replica knows its staleness, because reads bypass it until then.
+func (c *trio) settle() {
+	c.t.Helper()
+	c.await("a settled cluster", func() (err error) {
+		for name, m := range c.nodes {
+			want := m.node.leadersWanted()
+			for _, g := range m.node.groups.running() {
+				m.node.handOverTo(g, want[g.id]) // balance would transfer one group per tick
+				if leader, _ := g.raft.LeaderWithID(); string(leader) != want[g.id] {
+					err = fmt.Errorf("%s: %s is led by %q, want %s", name, groupName(g.id), leader, want[g.id])
+				}
+			}
+			if m.node.Staleness() == neverFresh {
+				err = fmt.Errorf("the staleness of %s is unknown", name)
+			}
+		}
+		return err
+	})
 }
 
 // emptyTrio has started no node.
@@ -167,7 +189,7 @@ func (c *trio) openWhile(name string, meanwhile func(*member)) (*member, error) 
 		level = slog.LevelDebug
 	}
 	o.Logger = slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: level})).With("node", name)
-	o.FS = vfs.OS{}
+	o.FS = unsyncedOS{}
 	if c.disk != nil {
 		o.FS = c.disk(name)
 	}
@@ -538,24 +560,4 @@ func (c *trio) leads(name string, some bool) {
 		}
 		return nil
 	})
-}
-
-// memDisks gives each node a file system that a power cut can be asked of.
-type memDisks struct {
-	mu struct {
-		sync.Mutex
-		by map[string]*vfs.MemFS
-	}
-}
-
-func (d *memDisks) of(name string) vfs.FS {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.by == nil {
-		d.mu.by = map[string]*vfs.MemFS{}
-	}
-	if d.mu.by[name] == nil {
-		d.mu.by[name] = vfs.NewMem()
-	}
-	return d.mu.by[name]
 }
