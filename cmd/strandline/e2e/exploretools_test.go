@@ -200,7 +200,13 @@ func checkStepAndExemplars(p *tab, base string) {
 	lines := p.downloadCSV(".tools button", "Explore.csv")
 	require.Contains(p.t, []int{11, 12}, len(lines))
 	require.Equal(p.t, `Time,"{job=""checkout""}","{job=""search""}"`, lines[0])
-	require.Regexp(p.t, `^\S+:00.000Z,2,1$`, lines[2])
+	var at string
+	var checkout, search float64
+	_, err := fmt.Sscan(strings.ReplaceAll(lines[2], ",", " "), &at, &checkout, &search)
+	require.NoError(p.t, err, lines[2])
+	require.Regexp(p.t, `:00.000Z$`, at)
+	// The rounding error of rate depends on the offset of the samples from the step.
+	require.InDeltaSlice(p.t, []float64{2, 1}, []float64{checkout, search}, 1e-9)
 	p.read(`document.querySelector('[aria-label=Step]').focus()`)
 	p.press("ArrowUp", 38, "")
 	p.await("a point per 30 seconds", `[20, 21].includes(`+points+`) && `+urlParam("g0.res_step")+` === '30'`)
