@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test test-others check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -122,7 +122,9 @@ setup: ## install Prometheus and two S3 servers for the tests; as root, also ins
 QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
 WEB_TESTS := web-check
 LONGEST := cmd/strandline/e2e cluster engine query shard
-TESTED = $(LONGEST) $(filter-out $(LONGEST),$(shell go list -e -find -tags invariants -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | cut -d/ -f4-))
+# These tests start servers or measure memory, so they use the default GC settings.
+DEFAULT_GC := cmd/strandline/e2e cmd/strandline server/live server
+TESTED = $(shell go list -e -find -tags invariants -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | cut -d/ -f4-)
 FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
@@ -130,7 +132,7 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 # running tests.
 test: setup ## run all tests, deterministically; as root, it first installs the packages that they need
 	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
-	@$(MAKE) $(QUEUE) $(TESTED:%=test/%) $(WEB_TESTS)
+	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(DEFAULT_GC:%=test/%) $(WEB_TESTS)
 	@missing=; \
 	command -v prometheus-node-exporter >/dev/null || missing+=' prometheus-node-exporter (apt-get install prometheus-node-exporter)'; \
 	command -v prometheus-alertmanager >/dev/null || missing+=' prometheus-alertmanager (apt-get install prometheus-alertmanager)'; \
@@ -145,11 +147,16 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 # -vet=off: make check runs go vet, and go test would analyze every dependency again.
 # -ldflags=-w: debug information takes most of the time of linking.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
-test/%:
-	@echo "testing $*"; $(LAZY_GC) go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 14m -parallel 4 ./$*
+GO_TEST := go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 14m -parallel 4
 
-# These tests start servers or measure memory, so they use the default GC settings.
-test/cmd/strandline test/cmd/strandline/e2e test/server test/server/live: LAZY_GC :=
+test/%:
+	@echo "testing $*"; $(LAZY_GC) $(GO_TEST) ./$*
+
+$(DEFAULT_GC:%=test/%): LAZY_GC :=
+
+# For most packages, starting the go command takes longer than their tests.
+test-others:
+	@echo "testing the other packages"; $(LAZY_GC) $(GO_TEST) $(addprefix ./,$(filter-out $(LONGEST) $(DEFAULT_GC),$(TESTED)))
 
 # The suites of these packages are too slow to repeat after every edit of a dependency, so `make quick`
 # runs each only if its own directory has uncommitted changes. It never runs the end-to-end tests.
