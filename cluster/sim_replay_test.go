@@ -312,10 +312,7 @@ func TestReplay(t *testing.T) {
 		if r.done["apply"] < 50 || r.done["hash"] < 3*simShards {
 			t.Fatalf("void: %v", r.done)
 		}
-		i := len(events) - 1 // the last one that a node applied
-		for e := &events[i]; e.Kind != "apply" || e.Group == uint64(metaStream) || len(e.Data) < 30; e = &events[i] {
-			i--
-		}
+		i := lastHashedApply(t, events)
 		if err := r.run(slices.Delete(slices.Clone(events), i, i+1)); err == nil {
 			t.Fatal("an entry that was not applied makes no difference")
 		}
@@ -324,4 +321,22 @@ func TestReplay(t *testing.T) {
 			t.Fatal("an entry applied with other bits makes no difference")
 		}
 	}
+}
+
+// lastHashedApply returns the last apply event of a write that the next event of its replica hashes. Other entries
+// may have no visible effect, because they are duplicates or a snapshot replaces them.
+func lastHashedApply(t *testing.T, events []traceEvent) int {
+	for i, e := range slices.Backward(events) {
+		if e.Kind != "apply" || e.Group == uint64(metaStream) || len(e.Data) < 30 {
+			continue
+		}
+		next := slices.IndexFunc(events[i+1:], func(x traceEvent) bool {
+			return x.Node == e.Node && (x.Kind == "start" || x.Group == e.Group && slices.Contains([]string{"apply", "restore", "hash"}, x.Kind))
+		})
+		if next >= 0 && events[i+1+next].Kind == "hash" {
+			return i
+		}
+	}
+	t.Fatal("no applied entry is followed by a hash")
+	return 0
 }
