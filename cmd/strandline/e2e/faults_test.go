@@ -114,7 +114,10 @@ func (c *trio) writeToAny(ctx context.Context, l *ledger, writer int, ms int64, 
 
 func writeToAny(ctx context.Context, addrs []string, l *ledger, writer int, ms int64, g *gaps) int64 {
 	client := &http.Client{Timeout: clientPatience}
-	at := writer % len(addrs)
+	at, pause := writer%len(addrs), 5*time.Millisecond // so that waiting for a node does not use all cores
+	if *soak {
+		pause = 20 * time.Millisecond // the ledger must hold hours of writes
+	}
 	for ; ctx.Err() == nil; ms++ {
 		body, done := l.request(writer, faultSeries, ms)
 		for status := 0; status/100 != 2; {
@@ -125,13 +128,12 @@ func writeToAny(ctx context.Context, addrs []string, l *ledger, writer int, ms i
 			}
 			if err != nil || status/100 != 2 {
 				at = (at + 1) % len(addrs)
+				time.Sleep(pause)
 			}
 		}
 		done()
 		g.acknowledged()
-		if *soak { // hours of it must fit into the ledger
-			time.Sleep(20 * time.Millisecond)
-		}
+		time.Sleep(pause)
 	}
 	return ms
 }

@@ -162,6 +162,8 @@ func browse(t *testing.T, chromium, url string) string {
 	profile := t.TempDir()
 	cmd := exec.Command(chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-component-extensions-with-background-pages",
+		// The popups of the address bar are web pages, which take most of the CPU time of the startup.
+		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
 		"--remote-debugging-port=0", "--user-data-dir="+profile, url)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	// As root the browser would raise its priority, and starve the servers of other tests. It inherits

@@ -93,7 +93,7 @@ func (b *backedUp) load() (stop func()) {
 		writers.Go(func() {
 			for ms := b.first; ctx.Err() == nil && ms < b.first+readWindow; ms++ {
 				b.write(ctx, w, ms)
-				time.Sleep(2 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond)
 			}
 		})
 	}
