@@ -44,13 +44,32 @@ func newBackedUp(t *testing.T, service string, size int) *backedUp {
 
 func startBackedUp(t *testing.T, service string, size int) *backedUp {
 	b := newBackedUp(t, service, size)
-	for i := range size {
+	b.startAll()
+	return b
+}
+
+func (b *backedUp) startAll() {
+	for i := range b.size {
 		b.start(i)
 	}
-	for i := range size {
-		b.await(t, i)
+	for i := range b.size {
+		b.await(b.t, i)
 	}
-	return b
+}
+
+// writeBlocks runs the servers without a backup until every shard has a block. Otherwise, the first backup could
+// precede the first flush, and then only the log would be uploaded for 30 minutes.
+func (b *backedUp) writeBlocks() {
+	defer func(more func(string) []string) { b.more = more }(b.more)
+	b.more = func(string) []string { return []string{"--shards=2"} }
+	b.startAll()
+	for w := range 4 {
+		b.write(b.t.Context(), deletedWriter-1-w, b.first)
+	}
+	b.point() // waits until all nodes have the samples
+	for _, n := range b.nodes[:b.size] {
+		n.terminate(b.t)
+	}
 }
 
 func (b *backedUp) start(i int) {
@@ -156,7 +175,9 @@ func TestRestoreFromBucket(t *testing.T) {
 		}
 		t.Run(fmt.Sprintf("%s/%d nodes", c.service, c.size), func(t *testing.T) {
 			t.Parallel()
-			b := startBackedUp(t, c.service, c.size)
+			b := newBackedUp(t, c.service, c.size)
+			b.writeBlocks()
+			b.startAll()
 			points, last := b.runAndLoseDisks(c.points)
 			for i, p := range points {
 				dir, at := filepath.Join(b.dir, fmt.Sprint("point", i)), p.at.UTC().Format(time.RFC3339Nano)
