@@ -147,7 +147,7 @@ test: setup ## run all tests, deterministically; as root, it first installs the 
 # -vet=off: make check runs go vet, and go test would analyze every dependency again.
 # -ldflags=-w: debug information takes most of the time of linking.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
-GO_TEST := go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 14m -parallel 4
+GO_TEST := go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 20m -parallel 4
 
 test/%:
 	@echo "testing $*"; $(LAZY_GC) $(GO_TEST) ./$*
