@@ -15,8 +15,9 @@ import (
 )
 
 func TestServesOverTLSUntilShutdown(t *testing.T) {
-	// fasthttp's: they sleep on for seconds after the end, or for ever.
-	defer goleak.VerifyNone(t, goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
+	// Earlier tests can leave idle connections, and two goroutines of fasthttp outlive its server.
+	defer goleak.VerifyNone(t, goleak.IgnoreCurrent(),
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"))
 	dir := t.TempDir()
 	certFile, keyFile := filepath.Join(dir, "c.pem"), filepath.Join(dir, "k.pem")
