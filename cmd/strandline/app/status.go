@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,9 +10,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard"
@@ -55,64 +52,6 @@ func retention(c *config.Config) string {
 		}
 	}
 	return strings.Join(bounds, " or ")
-}
-
-// maxRecoveryPointAge is the threshold of the alert StrandlineBackupBehind.
-const maxRecoveryPointAge = 5 * time.Minute
-
-// notifications returns the conditions that need an operator's attention.
-func notifications(env *environment, db *engine.DB) (list []api.Notification) {
-	add := func(text string, at time.Time) {
-		list = append(list, api.Notification{Text: text, Date: at.UTC(), Active: true})
-	}
-	if at := env.reloads.failedAt(); !at.IsZero() {
-		add("Configuration reload has failed.", at)
-	}
-	stats := db.Stats()
-	if stats.ReadOnly {
-		add("The disk is nearly full: writes are rejected.", time.Now())
-	}
-	for i, setting := range []string{"warm-dir", "cold-dir"} {
-		if stats.TierFull[i+1] && !stats.TierFull[0] {
-			add(fmt.Sprintf("The disk of %s is full: data stays in the previous tier.", setting), time.Now())
-		}
-	}
-	if stats.Tier.Error != "" {
-		add("The object-store tier is failing: "+stats.Tier.Error, time.Now())
-	}
-	if t := stats.Tier; t.Downloading && t.Blocks > 0 {
-		add(fmt.Sprintf("The object-store tier is turned off: %d blocks (%d bytes) remain to be downloaded.", t.Blocks, t.Bytes), time.Now())
-	} else if t.Downloading {
-		add("The object-store tier is turned off on this node, but another node still uses it.", time.Now())
-	}
-	switch w := stats.Withheld; {
-	case w == nil && stats.RulesPending:
-		add("The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.", time.Now())
-	case w == nil || w.Until.IsZero():
-	case stats.RulesPending:
-		add(fmt.Sprintf("The changed retention rules will delete or downsample %d samples at %s. To keep them, restore the previous retention-rules and reload.",
-			w.Samples, w.Until.UTC().Format(time.RFC3339)), time.Now())
-	default:
-		add(fmt.Sprintf("The retention, %s, is much shorter than the age of the stored data: %d samples will be deleted at %s. To keep them, increase the retention and restart.",
-			env.cfg.Retention, w.Samples, w.Until.UTC().Format(time.RFC3339)), time.Now())
-	}
-	if o := db.ObjectStatus(); o != nil {
-		if o.Err != nil {
-			add(fmt.Sprintf("Object store: %v.", o.Err), o.FailingSince)
-		}
-		if o.Previous != "" {
-			add(fmt.Sprintf("Object store: switched from store %s to store %s, because %s.", o.Previous, o.Store, o.Reason), o.Since)
-		}
-		if o.RecoveryPointAge > maxRecoveryPointAge {
-			add(fmt.Sprintf("The continuous backup is behind: a restore would lose the last %v.", o.RecoveryPointAge.Round(time.Second)), time.Now())
-		}
-	}
-	for _, u := range db.LimitUses() {
-		if u.Near() && u.Series > 0 {
-			add(fmt.Sprintf("The active series of %s are above 80 %% of their limit, %d. Drop series at the sender or with write-relabel-configs, or raise %s.", cmp.Or(u.Of, "all metrics"), u.Limit, u.Setting), time.Now())
-		}
-	}
-	return list
 }
 
 // blocks lists the blocks of all shards. Manifests are replaced atomically, so no lock is needed.

@@ -1,0 +1,26 @@
+package app
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/strandline-db/strandline/engine"
+)
+
+// maxRecoveryPointAge is the threshold of the alert StrandlineBackupBehind.
+const maxRecoveryPointAge = 5 * time.Minute
+
+// backupNotifications reports the conditions of the continuous backup.
+func backupNotifications(db *engine.DB, add notifyFunc) {
+	if o := db.ObjectStatus(); o != nil {
+		if o.Err != nil {
+			add(fmt.Sprintf("Object store: %v.", o.Err), o.FailingSince)
+		}
+		if o.Previous != "" {
+			add(fmt.Sprintf("Object store: switched from store %s to store %s, because %s.", o.Previous, o.Store, o.Reason), o.Since)
+		}
+		if o.RecoveryPointAge > maxRecoveryPointAge {
+			add(fmt.Sprintf("The continuous backup is behind: a restore would lose the last %v.", o.RecoveryPointAge.Round(time.Second)), time.Now())
+		}
+	}
+}
