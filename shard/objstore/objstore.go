@@ -43,6 +43,8 @@ type Info struct {
 	Key      string
 	Size     int64
 	Modified time.Time // by the store's clock
+	// Archived is true if the object is in a storage class from which Get cannot read it.
+	Archived bool
 }
 
 // UploadAborter is an optional interface of a Store whose interrupted uploads keep using space.
