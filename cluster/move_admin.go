@@ -83,7 +83,11 @@ func (n *Node) MoveShard(ctx context.Context, shard int, from, to string) error 
 	case from == "" && to == "", to == "" && len(m.Shards[shard].Replicas) == 1:
 		return fmt.Errorf("%w: the move would leave the shard without a replica; specify a destination node", ErrRefused)
 	}
-	return n.beginPlan(ctx, m, &placement.Proposal{Moves: []placement.Move{{Shard: shard, From: from, To: to, Phase: placement.PhasePlanned}}}, "manual move", nil)
+	moves := []placement.Move{{Shard: shard, From: from, To: to, Phase: placement.PhasePlanned}}
+	if err := n.checkRetentionBytes(ctx, m, moves); err != nil {
+		return err
+	}
+	return n.beginPlan(ctx, m, &placement.Proposal{Moves: moves}, "manual move", nil)
 }
 
 // beginPlan writes a plan down in the place of the last one, and with it a node whose state the
@@ -141,11 +145,11 @@ func (n *Node) SetPlan(ctx context.Context, state placement.PlanState) error {
 	if err != nil {
 		return err
 	}
-	return n.setPlan(ctx, m, state)
+	return n.setPlan(ctx, m, state, "")
 }
 
-// setPlan changes the state of the plan in m, unless the plan has changed since.
-func (n *Node) setPlan(ctx context.Context, m *placement.Map, state placement.PlanState) error {
+// setPlan sets Plan.State and Plan.WaitedFor of the plan in m, unless the plan has changed since.
+func (n *Node) setPlan(ctx context.Context, m *placement.Map, state placement.PlanState, waitedFor string) error {
 	if !m.Plan.Open() {
 		return fmt.Errorf("%w: no plan is in progress", ErrRefused)
 	}
@@ -153,7 +157,7 @@ func (n *Node) setPlan(ctx context.Context, m *placement.Map, state placement.Pl
 		return fmt.Errorf("%w: the plan is being cancelled; wait until the cancellation has finished", ErrRefused)
 	}
 	p := *m.Plan
-	p.State = state
+	p.State, p.WaitedFor = state, waitedFor
 	err := n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.PlanKey, p.Rev, &p) })
 	return n.clusterMap.unlessDone(ctx, err, func(m *placement.Map) bool { return m.Plan != nil && m.Plan.ID == p.ID && m.Plan.State == state })
 }

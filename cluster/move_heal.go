@@ -40,12 +40,6 @@ type healer struct {
 	warned   string               // the last result of reportVacant that was logged
 }
 
-// survey is the state of the nodes, as they report it.
-type survey struct {
-	groups map[string][]GroupStatus
-	hellos map[string]helloAnswer
-}
-
 // PauseHealing prevents or allows the start of automatic plans. It does not affect a plan in progress.
 func (n *Node) PauseHealing(ctx context.Context, paused bool) error {
 	m, err := n.clusterMap.fresh(ctx)
@@ -115,16 +109,16 @@ func (c *coordinator) automate(ctx context.Context, m *placement.Map) error {
 		return nil
 	}
 	h.surveyed = time.Now()
-	var s survey
+	s := &survey{}
 	if len(silent) > 0 && n.opts.HealAfter > 0 || why != "" {
-		s.groups, s.hellos = n.askStatuses(ctx, nodes)
+		s = n.survey(ctx, nodes)
 	}
-	h.noteDown(silent, &s)
-	state, err := c.heal(ctx, m, &s)
+	h.noteDown(silent, s)
+	state, err := c.heal(ctx, m, s)
 	state = strings.Join(without([]string{state, c.reportVacant(m)}, ""), "; ")
 	n.healing.Store(&state)
 	if why != "" && len(silent) == 0 {
-		return c.rebalance(ctx, m, &s, why)
+		return c.rebalance(ctx, m, s, why)
 	}
 	return err
 }
@@ -164,7 +158,8 @@ func (c *coordinator) reportVacant(m *placement.Map) string {
 	return strings.Join(all, "; ")
 }
 
-// checkDestinations rejects moves to a member that is down and stores nothing. They would wait indefinitely.
+// checkDestinations rejects moves that would wait indefinitely: to a member that is down and stores nothing, or
+// that would exceed retention-bytes.
 func (n *Node) checkDestinations(ctx context.Context, m *placement.Map, p *placement.Proposal) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*helloWait) // a node that has just started may not be connected yet
 	defer cancel()
@@ -176,7 +171,7 @@ func (n *Node) checkDestinations(ctx context.Context, m *placement.Map, p *place
 			return fmt.Errorf("%w: the plan moves replicas to node %s, which is unreachable; %s", ErrRefused, x.Node, startOrRemove(m, x.Node))
 		}
 	}
-	return nil
+	return n.checkRetentionBytes(ctx, m, p.Moves)
 }
 
 // noteDown updates the nodes that are down: those that neither the coordinator nor another node reaches.
@@ -198,12 +193,16 @@ func (h *healer) noteDown(silent []string, s *survey) {
 // heal starts or cancels a healing plan, and returns the text for Status.Healing.
 func (c *coordinator) heal(ctx context.Context, m *placement.Map, s *survey) (state string, _ error) {
 	h, n := &c.healer, c.n
+	if name := h.blockingNode(m, n.opts.HealAfter); name != "" {
+		n.opts.Logger.Warn("cluster: cancelling an automatic plan that waits for a node that has been down for cluster-heal-after", "plan", m.Plan.ID, "node", name)
+		return "", n.setPlan(ctx, m, placement.PlanCancelling, name)
+	}
 	if name, ok := healingNode(m); ok {
 		if name != n.name && !n.peers.link(name).Answers() || m.Plan.State != placement.PlanRunning {
 			return "", nil
 		}
 		n.opts.Logger.Info("cluster: a node is reachable again; cancelling the rebuild of its remaining replicas", "node", name)
-		return "", n.setPlan(ctx, m, placement.PlanCancelling)
+		return "", n.setPlan(ctx, m, placement.PlanCancelling, "")
 	}
 	down := slices.DeleteFunc(slices.Sorted(maps.Keys(h.down)), func(name string) bool { return m.Replicas(name) == 0 })
 	if len(down) == 0 || n.opts.HealAfter == 0 {
@@ -216,15 +215,45 @@ func (c *coordinator) heal(ctx context.Context, m *placement.Map, s *survey) (st
 	moves := placement.Replace(m, name, s.sizes(m), s.spare())
 	if len(moves) == 0 {
 		return fmt.Sprintf("the replicas on %s are not being rebuilt because no other node can receive them: "+
-			"it needs enough disk space and a suitable zone, and the shard needs a leader", name), nil
+			"it needs enough space, on disk and within retention-bytes, and a suitable zone, and the shard needs a leader", name), nil
 	}
 	// A plan that was cancelled, or could not move every replica, is not repeated immediately.
+	if m.Plan != nil && m.Plan.WaitedFor != "" {
+		h.healed = time.Time{}
+	}
 	if wait := n.opts.HealAfter - min(time.Since(h.down[name]), time.Since(h.healed)); wait > 0 {
 		return fmt.Sprintf("the replicas on %s will be rebuilt on other nodes in %v unless it returns", name, wait.Round(time.Second)), nil
 	}
 	n.opts.Logger.Warn("cluster: a node has been down for cluster-heal-after; rebuilding its replicas on other nodes", "node", name, "replicas", len(moves))
 	h.healed = time.Now()
 	return "", n.beginPlan(ctx, m, &placement.Proposal{Moves: moves}, whyHeal+name, nil)
+}
+
+// blockingNode returns a node that has been down for the given time, if all remaining moves of an automatic plan
+// wait for such nodes. The plan would otherwise prevent healing indefinitely.
+func (h *healer) blockingNode(m *placement.Map, after time.Duration) (name string) {
+	if p := m.Plan; after == 0 || m.Automation.Paused || p == nil || p.State != placement.PlanRunning ||
+		p.Why != whyInitial && !strings.HasPrefix(p.Why, whyHeal) && !strings.HasPrefix(p.Why, whyAutoAdd) {
+		return ""
+	}
+	lost := func(name string) bool { since, down := h.down[name]; return down && time.Since(since) >= after }
+	seen := map[int]bool{}
+	for _, x := range m.Moves {
+		if x.Ended() || seen[x.Shard] {
+			continue
+		}
+		seen[x.Shard] = true
+		needed := []string{x.To}
+		if x.Error != "" && !strings.Contains(x.Error, errBehind.Error()) { // it may wait for the other replicas too
+			needed = append(needed, without(m.Shards[x.Shard].Replicas, x.From)...)
+		}
+		i := slices.IndexFunc(needed, lost)
+		if i < 0 {
+			return ""
+		}
+		name = needed[i]
+	}
+	return name
 }
 
 // obstacle returns why the nodes that are down must not be healed, or "".
@@ -248,36 +277,6 @@ func (h *healer) obstacle(m *placement.Map, s *survey, down []string) string {
 	return ""
 }
 
-// sizes returns the bytes of each shard that has a leader.
-func (s *survey) sizes(m *placement.Map) map[int]int64 {
-	led := map[string]int64{}
-	for _, groups := range s.groups {
-		for i := range groups {
-			if groups[i].Leads {
-				led[groups[i].Group] = groups[i].Bytes
-			}
-		}
-	}
-	sizes := map[int]int64{}
-	for i := range m.Shards {
-		if size, ok := led[groupName(uint64(i))]; ok {
-			sizes[i] = size
-		}
-	}
-	return sizes
-}
-
-// spare returns the usable disk space of each running node.
-func (s *survey) spare() map[string]int64 {
-	spare := map[string]int64{}
-	for name := range s.groups {
-		if p := s.hellos[name].Placement; p != nil {
-			spare[name] = p.Spare
-		}
-	}
-	return spare
-}
-
 // rebalanceReason returns the Plan.Why of the automatic rebalance that is due, or "".
 func (c *coordinator) rebalanceReason(m *placement.Map) string {
 	switch {
@@ -290,7 +289,7 @@ func (c *coordinator) rebalanceReason(m *placement.Map) string {
 	}
 	empty := slices.DeleteFunc(m.Members(placement.StateMember), func(name string) bool { return m.Replicas(name) > 0 })
 	why := whyAutoAdd + strings.Join(empty, ", ")
-	if len(empty) == 0 || m.Plan != nil && m.Plan.Why == why && m.Plan.State == placement.PlanCancelled {
+	if len(empty) == 0 || m.Plan != nil && m.Plan.Why == why && m.Plan.State == placement.PlanCancelled && m.Plan.WaitedFor == "" {
 		return ""
 	}
 	return why
@@ -313,9 +312,14 @@ func (c *coordinator) rebalance(ctx context.Context, m *placement.Map, s *survey
 	}
 	needed := slices.ContainsFunc(p.Nodes, func(x placement.NodeShare) bool { return x.Before == 0 && x.After > 0 })
 	if why == whyInitial {
-		needed = len(m.Topology) > 0 && m.Plan == nil
+		needed = len(m.Topology) > 0 && (m.Plan == nil || m.Plan.WaitedFor != "")
 	}
 	if supported && needed && len(p.Moves) > 0 {
+		if err := c.n.checkRetentionBytes(ctx, m, p.Moves); err != nil {
+			state := fmt.Sprintf("the automatic rebalance cannot start: %v", err)
+			c.n.healing.Store(&state)
+			return err
+		}
 		c.n.opts.Logger.Info("cluster: starting a rebalance", "why", why, "moves", len(p.Moves))
 		return c.n.beginPlan(ctx, m, p, why, nil)
 	}

@@ -141,3 +141,6 @@ func (db *DB) checkTierSpace() {
 		}
 	}
 }
+
+// RetentionBytes returns the limit on the size of this node's blocks that is in effect, or 0 if there is none.
+func (r *Replicas) RetentionBytes() int64 { return max(r.db.opts.RetentionBytes, 0) }

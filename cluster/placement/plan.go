@@ -29,6 +29,9 @@ type Plan struct {
 	Made  time.Time `json:"made"`
 	Moves int       `json:"moves"`
 	Rev   uint64    `json:"-"` // of the record
+
+	// WaitedFor is set if the coordinator has cancelled the plan. It names the node that stayed down.
+	WaitedFor string `json:"waitedFor,omitempty"`
 }
 
 // Open tells whether a plan is under way: there is one, and it has not ended.
@@ -52,9 +55,9 @@ const (
 	PhaseAdding     Phase = "adding"      // To becomes a member without a vote
 	PhaseCatchingUp Phase = "catching up" // it gets the blocks and the log
 	PhaseVerifying  Phase = "verifying"   // it and the leader hash what they hold at one entry
-	PhasePromoting  Phase = "promoting"   // it gets a vote
+	PhasePromoting  Phase = "promoting"   // it gets a vote, and From loses its vote
 	PhaseHandover   Phase = "handing over"
-	PhaseRemoving   Phase = "removing" // From loses its vote and membership
+	PhaseRemoving   Phase = "removing" // From loses its membership
 	PhaseDeleting   Phase = "deleting" // and its files
 	PhaseDone       Phase = "done"
 

@@ -1,0 +1,115 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+)
+
+// A node whose replicas exceed retention-bytes deletes the oldest samples of every shard that it leads. Moves and
+// healing therefore treat that limit like the size of a disk.
+
+// survey is the state of the nodes, as they report it.
+type survey struct {
+	groups map[string][]GroupStatus
+	hellos map[string]helloAnswer
+	limit  int64 // retention-bytes; 0: none
+}
+
+// survey requests the state of the named nodes.
+func (n *Node) survey(ctx context.Context, names []string) *survey {
+	s := &survey{limit: n.replicas.RetentionBytes()}
+	s.groups, s.hellos = n.askStatuses(ctx, names)
+	return s
+}
+
+// size returns the space that a replica needs. The object-store tier counts only against retention-bytes.
+func (s *survey) size(g *GroupStatus) int64 {
+	if s.limit > 0 {
+		return g.Bytes + g.TierBytes
+	}
+	return g.Bytes
+}
+
+// sizes returns the size of each shard that has a leader.
+func (s *survey) sizes(m *placement.Map) map[int]int64 {
+	led := map[string]int64{}
+	for _, groups := range s.groups {
+		for i := range groups {
+			if groups[i].Leads {
+				led[groups[i].Group] = s.size(&groups[i])
+			}
+		}
+	}
+	sizes := map[int]int64{}
+	for i := range m.Shards {
+		if size, ok := led[groupName(uint64(i))]; ok {
+			sizes[i] = size
+		}
+	}
+	return sizes
+}
+
+// used returns the total size of a node's replicas.
+func (s *survey) used(name string) (bytes int64) {
+	for i := range s.groups[name] {
+		bytes += s.size(&s.groups[name][i])
+	}
+	return bytes
+}
+
+// spare returns the space that each running node has for more replicas.
+func (s *survey) spare() map[string]int64 {
+	spare := map[string]int64{}
+	for name := range s.groups {
+		if p := s.hellos[name].Placement; p != nil {
+			if spare[name] = p.Spare; s.limit > 0 {
+				spare[name] = min(p.Spare, s.limit-s.used(name))
+			}
+		}
+	}
+	return spare
+}
+
+// checkRetentionBytes fails with ErrRefused if moves would leave a node with more than retention-bytes.
+func (n *Node) checkRetentionBytes(ctx context.Context, m *placement.Map, moves []placement.Move) error {
+	if n.replicas.RetentionBytes() <= 0 {
+		return nil
+	}
+	var names []string
+	for _, x := range moves {
+		names = append(append(names, m.Shards[x.Shard].Replicas...), x.To)
+	}
+	s := n.survey(ctx, slices.Compact(slices.Sorted(slices.Values(without(names, "")))))
+	sizes, added := s.sizes(m), map[string]int64{}
+	for _, x := range moves {
+		size, known := sizes[x.Shard]
+		if x.To != "" && (!known || s.groups[x.To] == nil) {
+			return unavailable("cannot determine whether shard %d fits into the retention-bytes of node %s, because that node or the shard's leader did not respond", x.Shard, x.To)
+		}
+		added[x.To] += size
+		added[x.From] -= size
+	}
+	delete(added, "")
+	for _, name := range slices.Sorted(maps.Keys(added)) {
+		if total := s.used(name) + added[name]; added[name] > 0 && total > s.limit {
+			return fmt.Errorf("%w: node %s would store %d bytes, so retention-bytes (%d) would delete its oldest samples; raise retention-bytes, or add a node",
+				ErrRefused, name, total, s.limit)
+		}
+	}
+	return nil
+}
+
+// arrivals returns the replicas that the destination of x is about to receive: that of x, and the incomplete copies.
+func arrivals(m *placement.Map, x *placement.Move) []placement.Move {
+	moves := []placement.Move{{Shard: x.Shard, To: x.To}}
+	for i := range m.Moves {
+		if other := &m.Moves[i]; other.To == x.To && other.Phase != placement.PhasePlanned && copies(other) {
+			moves = append(moves, placement.Move{Shard: other.Shard, To: x.To})
+		}
+	}
+	return moves
+}
