@@ -11,7 +11,7 @@
 //	prefix        contents
 //	node_         startup, shutdown, options and status; connections (peers) and liveness
 //	member_       cluster membership: identity, bootstrap, joining, clusterMap, recovery of a lost quorum
-//	group_        one Raft group: state machine, snapshots, messages and membership
+//	group_        one Raft group: state machine, snapshots, messages, membership and votes
 //	leader_       leader lookup (leaders), failure detection and leadership transfer
 //	write_        the write path: Commit, forwarder and proposalQueue
 //	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
@@ -83,7 +83,8 @@
 // The cluster map lists the nodes and the placement of each shard. It is stored as metadata records,
 // and each node starts and stops replicas to match it. The leader of the metadata group is also the
 // coordinator. It runs the moves of different shards in parallel, and records each phase before starting it
-// (move_run.go). It also replaces the replicas of a node that stays down (move_heal.go). Groups that
+// (move_run.go). The leader of a shard passes a vote on in two consecutive entries (group_voters.go).
+// The coordinator also replaces the replicas of a node that stays down (move_heal.go). Groups that
 // have permanently lost their quorum are re-formed at an operator's request (member_quorum.go).
 //
 // Raft and the links identify nodes by name. An address is looked up each time a node is dialed.
@@ -97,7 +98,8 @@
 //  2. A node never votes twice in a term. Its Raft ID consists of its name and its incarnation, a
 //     random number in the data directory, so a node that loses its directory is a new Raft member.
 //  3. A node that may have lost entries or votes does not take part until the other nodes have
-//     reported their terms and log positions (logrecovery.go).
+//     reported their terms and log positions (logrecovery.go). A replica that is created empty does
+//     not vote until it has caught up (group_votes.go).
 //  4. An applied entry is never overwritten. A replica that has applied a different entry than the
 //     leader is set aside and re-replicated (repair_diverged.go).
 //  5. A type of log entry is proposed only when every node supports it (member_level.go).

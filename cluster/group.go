@@ -129,7 +129,7 @@ func (g *group) start(first *raft.Configuration, joining bool) error {
 	}
 	g.recoverTo.Store(recoverTo)
 	g.store.SetReading(true)
-	g.raft, err = raft.NewRaft(c, g.fsm, g.cached, g.store, g.snaps, g.trans)
+	g.raft, err = raft.NewRaft(c, g.fsm, g.cached, selfVoteGuard{g.store, g}, g.snaps, g.trans)
 	g.store.SetReading(false)
 	if err != nil {
 		return err

@@ -39,6 +39,11 @@ func (v *groupView) find(id raft.ServerID) *serverView {
 	return nil
 }
 
+// votesOn reports whether a voter is on the named node.
+func (v *groupView) votesOn(name string) bool {
+	return slices.ContainsFunc(v.Servers, func(s serverView) bool { return s.Voter && s.Node == name })
+}
+
 func (v *groupView) votes(id raft.ServerID) bool {
 	s := v.find(id)
 	return s != nil && s.Voter
@@ -78,13 +83,15 @@ func (g *group) answerConfig(ctx context.Context) ([]byte, error) {
 	return json.Marshal(&v)
 }
 
-// groupChange is one change of a group's members: one of its fields is set.
+// groupChange is a change of a group's members. Only one of Add to Transfer is set.
 type groupChange struct {
 	Add      raft.ServerID `json:"add,omitempty"`     // without a vote
 	Promote  raft.ServerID `json:"promote,omitempty"` // if it has caught up
 	Demote   raft.ServerID `json:"demote,omitempty"`
 	Remove   raft.ServerID `json:"remove,omitempty"`
 	Transfer string        `json:"transfer,omitempty"` // the leadership to a node; "*": to any
+	// Voters, if set, replaces the change by one to exactly these voters. Older versions ignore it.
+	Voters []raft.ServerID `json:"voters,omitempty"`
 	// Prev is the configuration that the change is meant for; 0: any.
 	Prev uint64 `json:"prev,omitempty"`
 }
@@ -110,6 +117,8 @@ func (g *group) answerChange(ctx context.Context, data []byte) error {
 	}
 	var f raft.Future
 	switch {
+	case len(c.Voters) > 0:
+		return g.changeVoters(ctx, &c)
 	case c.Add != "":
 		f = g.raft.AddNonvoter(c.Add, raft.ServerAddress(nodeOf(c.Add)), c.Prev, changeWait)
 	case c.Promote != "":
@@ -194,7 +203,10 @@ func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *groupCha
 		}
 		voters++
 		stay.Go(func() error {
-			if s.ID != g.node.raftID && !g.isNear(ctx, string(s.Address)) {
+			if s.ID == g.node.raftID {
+				return nil
+			}
+			if _, ok := g.isFollowing(ctx, string(s.Address), g.node.opts.TrailingLogs); !ok {
 				mu.Lock()
 				defer mu.Unlock()
 				away = append(away, string(s.Address))
@@ -210,12 +222,6 @@ func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *groupCha
 	return nil
 }
 
-// isNear tells whether a node follows this leader and is near enough to need no state.
-func (g *group) isNear(ctx context.Context, name string) bool {
-	t, err := g.node.peers.askTerms(ctx, name, g.id)
-	return err == nil && t[0].term == g.raft.CurrentTerm() && t[0].consumed+g.node.opts.TrailingLogs >= g.fsm.consumed()
-}
-
 // handLeadershipTo gives the leadership to the named voter; "*": to any other.
 func (g *group) handLeadershipTo(name string) error {
 	for _, s := range g.voters() {
@@ -224,28 +230,6 @@ func (g *group) handLeadershipTo(name string) error {
 		}
 	}
 	return fmt.Errorf("%w: %s cannot currently become the leader of %s", model.ErrUnavailable, name, g.name())
-}
-
-// giveVote makes a member a voter, which first notes that it may be one.
-func (m *membership) giveVote(ctx context.Context, id uint64, sid raft.ServerID, v *groupView) error {
-	if _, err := m.leaders.peers.call(ctx, nodeOf(sid), rpc.KindAllow, id, nil); err != nil {
-		return err
-	}
-	return m.change(ctx, id, &groupChange{Promote: sid, Prev: v.Index})
-}
-
-// answerAllow notes that this node may have a vote from now on.
-func (n *Node) answerAllow(id uint64) error {
-	g := n.groups.get(id)
-	if g == nil {
-		return errNoReplica
-	}
-	g.leaving.Lock()
-	defer g.leaving.Unlock()
-	if g.leaving.on {
-		return errNoReplica
-	}
-	return n.identity.setGroup(id, voter)
 }
 
 // remove takes a node out of a group, which another leads by then.

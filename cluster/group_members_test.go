@@ -154,7 +154,7 @@ func TestNoVoteWhileLeaving(t *testing.T) {
 			asked <- err
 		}()
 		c.await("the vote to be refused", func() error {
-			if err := n.answerAllow(0); !errors.Is(err, errNoReplica) {
+			if err := n.allowVote(t.Context(), 0); !errors.Is(err, errNoReplica) {
 				return fmt.Errorf("it was taken: %v", err)
 			}
 			return nil
@@ -164,7 +164,7 @@ func TestNoVoteWhileLeaving(t *testing.T) {
 		if err := <-asked; err == nil {
 			t.Fatal("a member has left")
 		}
-		if err := n.answerAllow(0); err != nil {
+		if err := n.allowVote(t.Context(), 0); err != nil {
 			t.Error(err)
 		}
 		c.start(old)

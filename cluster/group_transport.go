@@ -40,7 +40,7 @@ type transport struct {
 	pause     func(to string, entries []*raft.Log, size int, took time.Duration) time.Duration // see group.healPause
 	fresh     freshness
 	pipelines pipelines
-	floor     atomic.Pointer[raftlog.Position] // see logrecovery.go; nil: none
+	floor     atomic.Pointer[raftlog.Position] // see group_votes.go; nil: none
 }
 
 var (
@@ -116,7 +116,7 @@ func (t *transport) ownFirst(args *raft.AppendEntriesRequest) error {
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if t.refusesVote(args) {
+	if t.rejectsVote(args) {
 		return errBelowFloor
 	}
 	d, err := t.call(target, shortWait, rpc.KindVote, putVote(forMember(id), args))
@@ -129,7 +129,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.refusesVote(args) {
+	if t.rejectsVote(args) {
 		return errBelowFloor
 	}
 	d, err := t.call(target, shortWait, rpc.KindPreVote, putPreVote(forMember(id), args))
@@ -213,7 +213,7 @@ func (t *transport) receive(m *rpc.Message, respond func([]byte, error)) {
 		respond(nil, err)
 		return
 	}
-	if t.refusesVote(toRaft.Command) {
+	if t.rejectsVote(toRaft.Command) {
 		respond(nil, errBelowFloor)
 		return
 	}

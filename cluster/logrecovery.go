@@ -301,6 +301,16 @@ func (lr *logRecovery) end(mine *tails, reports map[raft.ServerID]*tails) error 
 			return err
 		}
 	}
+	for _, t := range reports {
+		for id := range t.groups {
+			if mine.has(id) {
+				continue
+			}
+			if err := lr.n.markWiped(id); err != nil { // the mark may have been lost too
+				return err
+			}
+		}
+	}
 	if err := lr.n.identity.change(func(s *self) {
 		s.Floors = furthest(s.Floors, floors)
 		s.regain(floors)
@@ -442,61 +452,4 @@ func parseTails(b []byte) (*tails, error) {
 		t.groups[id] = g
 	}
 	return t, d.end()
-}
-
-// belowFloor reports whether a log that ends at p may lack entries that this node acknowledged and
-// lost.
-func (t *transport) belowFloor(p raftlog.Position) bool {
-	f := t.floor.Load()
-	return f != nil && p.Before(*f)
-}
-
-// refusesVote reports whether an incoming or outgoing vote request must be dropped.
-func (t *transport) refusesVote(command any) bool {
-	switch r := command.(type) {
-	case *raft.RequestVoteRequest:
-		return t.belowFloor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
-	case *raft.RequestPreVoteRequest:
-		return t.belowFloor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
-	}
-	return false
-}
-
-// clearFloors periodically removes the floors that the groups' logs have reached.
-func (lr *logRecovery) clearFloors() {
-	tick := time.NewTicker(balanceEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-lr.n.ctx.Done():
-			return
-		}
-		if err := lr.n.forgetFilled(); err != nil {
-			lr.n.fail(err)
-			return
-		}
-		left := map[uint64]raftlog.Position{}
-		for id, floor := range lr.n.identity.get().Floors {
-			if lr.n.identity.get().Groups[id] == "" {
-				continue // the replica was removed
-			}
-			t, err := tailOf(lr.n.replicas.Log(), id, lr.n.machine(id), nil, 0)
-			if err != nil || t.end.Before(floor) {
-				left[id] = floor
-			}
-		}
-		if len(left) == len(lr.n.identity.get().Floors) {
-			continue
-		}
-		if err := lr.n.identity.change(func(s *self) { s.Floors = left }); err != nil {
-			lr.n.fail(err)
-			return
-		}
-		for _, g := range lr.n.groups.running() {
-			if _, below := left[g.id]; !below {
-				g.trans.floor.Store(nil)
-			}
-		}
-	}
 }

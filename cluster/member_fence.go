@@ -52,7 +52,8 @@ type replicaReport struct {
 	Floor    raftlog.Position `json:"floor"`   // see logrecovery.go
 	Servers  []raft.Server    `json:"servers"` // the latest configuration
 	Complete bool             `json:"complete"`
-	Age      float64          `json:"age"` // staleness in seconds; 0: unknown
+	Age      float64          `json:"age"`                // staleness in seconds; 0: unknown
+	Abstains bool             `json:"abstains,omitempty"` // see group_votes.go
 	// Waiting is set if the node cannot start until its peers have reported their logs; see logrecovery.go.
 	Waiting bool `json:"waiting"`
 	// Applied is the last entry that a running replica has applied.
@@ -145,7 +146,7 @@ func (n *Node) reportWaiting(tails *tails) ([]byte, error) {
 func (n *Node) reportOf(id uint64, t tail) replicaReport {
 	me := n.identity.get()
 	_, lost := me.Lost[id]
-	r := replicaReport{Group: id, Term: t.term, End: t.end, Floor: me.Floors[id]}
+	r := replicaReport{Group: id, Term: t.term, End: t.end, Floor: me.Floors[id], Abstains: n.abstains(id)}
 	r.Complete = me.Groups[id] == voter && !lost && !r.End.Before(r.Floor)
 	if len(t.members) > 0 {
 		r.Servers = t.members[len(t.members)-1].Servers()

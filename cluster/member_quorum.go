@@ -249,7 +249,7 @@ func (r *quorumRecovery) collectStarted(ctx context.Context) error {
 
 // hasQuorum reports whether one of the replicas can win an election with the votes of the others.
 func hasQuorum(reports []replicaReport) bool {
-	reports = slices.DeleteFunc(slices.Clone(reports), func(x replicaReport) bool { return x.Waiting })
+	reports = slices.DeleteFunc(slices.Clone(reports), func(x replicaReport) bool { return x.Waiting || x.Abstains })
 	return slices.ContainsFunc(reports, func(candidate replicaReport) bool {
 		c := raft.Configuration{Servers: candidate.Servers}
 		if state := suffrageIn(&c, candidate.node); state == nil || *state != voter || candidate.End.Before(candidate.Floor) {

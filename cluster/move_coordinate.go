@@ -104,8 +104,8 @@ func (c *coordinator) seed(m *placement.Map) error {
 	})
 }
 
-// keepVoters brings the metadata's voters one step nearer to what they should be: as many
-// as Map.Voters returns, chosen by wantedVoters.
+// keepVoters makes the voters of the metadata group those that wantedVoters chooses, and then takes the
+// removed nodes out of the group.
 func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 	n := c.n
 	id := uint64(metaStream)
@@ -114,32 +114,22 @@ func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 		return err
 	}
 	wanted, enough := c.wantedVoters(ctx, m, v)
-	for _, sid := range wanted {
-		if !v.votes(sid) {
-			return n.membership.giveVote(ctx, id, sid, v)
+	for _, s := range v.Servers {
+		if state := m.Nodes[s.Node].State; s.Voter && !slices.Contains(wanted, s.ID) && (state == "" || !enough && state != placement.StateRemoved) {
+			wanted = append(wanted, s.ID)
 		}
 	}
-	for _, s := range v.Servers { // first: one that is dead counts while it is there
+	if slices.ContainsFunc(v.Servers, func(s serverView) bool { return s.Voter != slices.Contains(wanted, s.ID) }) {
+		if err = n.membership.setVoters(ctx, id, wanted, v); err == nil {
+			return nil
+		}
+	}
+	for _, s := range v.Servers {
 		if m.Nodes[s.Node].State == placement.StateRemoved {
 			return n.membership.remove(ctx, id, v, s)
 		}
 	}
-	var errs error
-	for _, s := range v.Servers {
-		if !s.Voter || m.Nodes[s.Node].State == "" || slices.Contains(wanted, s.ID) || !enough {
-			continue
-		}
-		change := groupChange{Demote: s.ID, Prev: v.Index}
-		if s.Node == v.Leader {
-			change = groupChange{Transfer: "*"}
-		}
-		err := n.membership.change(ctx, id, &change)
-		if err == nil {
-			return nil
-		}
-		errs = errors.Join(errs, err) // another may be spared
-	}
-	return errs
+	return err
 }
 
 // wantedVoters returns the members of the metadata group that should vote, and whether there are enough
@@ -173,6 +163,11 @@ func (c *coordinator) wantedVoters(ctx context.Context, m *placement.Map, v *gro
 	choose(others, limit, near)
 	choose(voters, count, func(string) bool { return true })
 	choose(others, count, near)
+	if len(chosen) < count && len(chosen) == len(voters)+1 {
+		if added := slices.IndexFunc(chosen, func(name string) bool { return slices.Contains(others, name) }); m.WeakensVoters(voters, chosen[added]) {
+			wanted = slices.Delete(wanted, added, added+1)
+		}
+	}
 	return wanted, len(wanted) == count && count > 0
 }
 

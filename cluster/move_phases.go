@@ -49,6 +49,9 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 			x.Phase = placement.PhaseHandover
 			return nil, nil
 		}
+		if err := c.n.checkRetentionBytes(ctx, m, arrivals(m, x)); err != nil {
+			return nil, err
+		}
 		x.Phase, s.Learner = placement.PhaseAdding, x.To
 		return &s, nil
 	case placement.PhaseAdding:
@@ -66,7 +69,7 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 		return nil, c.verify(ctx, m, x, v)
 	case placement.PhasePromoting:
 		if !v.votes(to) {
-			return nil, c.n.membership.giveVote(ctx, uint64(x.Shard), to, v)
+			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), x.From, to, v)
 		}
 		x.Phase, s.Learner = placement.PhaseHandover, ""
 		s.Replicas = append(s.Replicas, x.To)
@@ -85,6 +88,10 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 		}
 		return nil, c.awaitDeleted(ctx, m, x, x.From, placement.PhaseDone)
 	case placement.PhaseUndoing:
+		from := serverID(x.From, m.Nodes[x.From].Incarnation)
+		if v.votes(to) && v.find(from) != nil && !v.votes(from) && (x.From == c.n.name || c.n.peers.link(x.From).Answers()) {
+			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), x.To, from, v)
+		}
 		if ok, err := c.ensureOut(ctx, x.Shard, x.To, v); !ok {
 			return nil, err
 		}
@@ -201,7 +208,7 @@ func (c *mover) turnBack(ctx context.Context, x *placement.Move, s *placement.Sh
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(v.Servers, func(m serverView) bool { return m.Node == x.From && m.Voter }) {
+		if !slices.ContainsFunc(v.Servers, func(m serverView) bool { return m.Node == x.From }) {
 			x.Phase = placement.PhaseDeleting
 			return nil, nil
 		}

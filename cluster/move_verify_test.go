@@ -56,7 +56,7 @@ func TestTargetLosesFolder(t *testing.T) {
 				return nil
 			})
 			c.setOnPhase(func(_ *Node, m *placement.Move) {
-				if m.Phase == placement.PhaseRemoving && !c.nodes["n4"].node.groups.get(1).votes(c.nodes["n4"].node.raftID) {
+				if m.Phase == placement.PhaseRemoving && m.To == "n4" && !c.nodes["n4"].node.groups.get(1).votes(c.nodes["n4"].node.raftID) {
 					t.Errorf("lost in %s: the source leaves before the new folder has a vote", in)
 				}
 			})

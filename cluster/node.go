@@ -218,7 +218,7 @@ func (n *Node) runAll() {
 		n.runPlans,                            // runs the moves, likewise
 		n.repairBlocks,                        // brings damaged blocks back
 		n.compareReplicas,                     // has replicas compared that should be equal
-		n.logRecovery.clearFloors,             // removes the vote floors of log recovery
+		n.clearFloors,                         // ends the vote restrictions of replicas that have caught up
 		n.logRecovery.watchStarts,             // detects a rollback of the data directory
 	} {
 		n.wg.Go(run)

@@ -242,7 +242,7 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	case rpc.KindFlush:
 		n.wg.Go(func() { respond(nil, g.answerFlush(ctx)) })
 	case rpc.KindAllow:
-		go func() { respond(nil, n.answerAllow(m.Group)) }()
+		go func() { respond(nil, n.allowVote(ctx, m.Group)) }()
 	default:
 		respond(nil, rpc.ErrMessage)
 	}

@@ -35,6 +35,8 @@ type Status struct {
 	UnderReplicated []int `json:"underReplicated,omitempty"`
 	// ZoneWarnings describes where replicas or metadata voters are not spread across zones.
 	ZoneWarnings []string `json:"zoneWarnings,omitempty"`
+	// DownZone is set if groups lack a quorum only because all nodes of this zone are unreachable.
+	DownZone string `json:"downZone,omitempty"`
 	// Healing describes when the replicas of a node that is down will be rebuilt, or why they will not. It
 	// also names the members that are down and have no replicas left.
 	Healing string `json:"healing,omitempty"`
@@ -87,6 +89,8 @@ type GroupStatus struct {
 	Staleness float64  `json:"stalenessSeconds"`
 	Members   []Member `json:"members"`
 	Note      string   `json:"note,omitempty"` // that of the member which From is
+	// Abstains is set if the replica on From is new, and does not vote before it has caught up.
+	Abstains bool `json:"abstains,omitempty"`
 	// TierBytes and TierError are those of NodeStatus, for the replica on From.
 	TierBytes int64  `json:"tierBytes,omitempty"`
 	TierError string `json:"tierError,omitempty"`
@@ -115,7 +119,7 @@ type Member struct {
 	Applied uint64 `json:"appliedIndex"`
 	Lag     uint64 `json:"lag"` // entries behind what is committed
 	Bytes   int64  `json:"bytes"`
-	Note    string `json:"note,omitempty"` // it has diverged; see repair_diverged.go
+	Note    string `json:"note,omitempty"` // describes a replica that has diverged or was lost
 }
 
 // markWaiting returns a copy of moves with Waiting set, so that clients need not parse Error. The
@@ -135,7 +139,7 @@ func (n *Node) Status(ctx context.Context) Status {
 	said, there := n.askStatuses(ctx, m.Members(placement.StateMember, placement.StateDraining))
 	s.Split, m = n.splitStatus(there), n.clusterMap.current()
 	for id := range groupsOf(len(m.Shards)) {
-		g := joinStatuses(groupName(id), said, n.name)
+		g := joinStatuses(groupName(id), said, there, n.name)
 		if g == nil {
 			g = groupStatusOf(m, id)
 		}
@@ -154,9 +158,46 @@ func (n *Node) Status(ctx context.Context) Status {
 			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.link(name).Answers()})
 		}
 	}
-	s.UnderReplicated = underReplicated(m, func(name string) bool { return said[name] != nil })
+	for i := range m.Shards {
+		if m.MissingReplicas(i, s.Groups[i].hasReplicaOn) > 0 {
+			s.UnderReplicated = append(s.UnderReplicated, i)
+		}
+	}
+	s.DownZone = s.downZone()
 	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.voters(uint64(metaStream))), m.Automation.Paused
 	return s
+}
+
+// hasReplicaOn reports whether a member of the group is running on the named node.
+func (g *GroupStatus) hasReplicaOn(name string) bool {
+	return slices.ContainsFunc(g.Members, func(m Member) bool { return m.Address == name && m.Answers })
+}
+
+// downZone returns the value of DownZone.
+func (s *Status) downZone() string {
+	down, zoneOf := map[string]bool{}, map[string]string{}
+	for _, x := range s.Nodes {
+		zoneOf[x.Name], down[x.Zone] = x.Zone, true
+	}
+	for _, x := range s.Nodes {
+		if x.Answers || x.Zone == "" {
+			delete(down, x.Zone)
+		}
+	}
+	blocked := slices.DeleteFunc(slices.Clone(s.Groups), func(g GroupStatus) bool { return !g.LacksQuorum() })
+	for _, zone := range slices.Sorted(maps.Keys(down)) {
+		stillBlocked := func(g GroupStatus) bool {
+			g.Members = slices.Clone(g.Members)
+			for i, m := range g.Members {
+				g.Members[i].Answers = m.Answers || zoneOf[m.Address] == zone
+			}
+			return g.LacksQuorum()
+		}
+		if len(blocked) > 0 && !slices.ContainsFunc(blocked, stillBlocked) {
+			return zone
+		}
+	}
+	return ""
 }
 
 // underReplicated returns the shards that have too few replicas on nodes that are up.
@@ -233,8 +274,8 @@ func (n *Node) answerStatus() ([]byte, error) {
 	return json.Marshal(groups)
 }
 
-// joinStatuses makes one status of what the nodes say of a group; nil if none knows it.
-func joinStatuses(name string, said map[string][]GroupStatus, asked string) *GroupStatus {
+// joinStatuses combines the nodes' reports on a group. It returns nil if none of them knows the members.
+func joinStatuses(name string, said map[string][]GroupStatus, there map[string]helloAnswer, asked string) *GroupStatus {
 	by := map[string]*GroupStatus{}
 	var best *GroupStatus
 	leads := false
@@ -246,7 +287,7 @@ func joinStatuses(name string, said map[string][]GroupStatus, asked string) *Gro
 			}
 			by[from] = g
 			leads = leads || from == asked && g.Leads
-			if best == nil || g.Leads && (!best.Leads || g.Term > best.Term) || !best.Leads && from == asked {
+			if len(g.Members) > 0 && (best == nil || g.supersedes(best, asked)) {
 				best = g
 			}
 		}
@@ -258,7 +299,11 @@ func joinStatuses(name string, said map[string][]GroupStatus, asked string) *Gro
 	out.Leads = leads
 	for i := range out.Members {
 		x := &out.Members[i]
-		if g := by[x.Address]; g != nil {
+		hello, g := there[x.Address], by[x.Address]
+		switch {
+		case hello.Incarnation != "" && x.ID != string(serverID(x.Address, hello.Incarnation)):
+			x.Note = "is lost, because the node is running with a different data directory"
+		case g != nil && !(x.Voter && g.Abstains):
 			x.Answers, x.Applied, x.Bytes, x.Note = true, g.Applied, g.Bytes, g.Note
 			x.Lag = out.Commit - min(out.Commit, g.Applied)
 		}
@@ -266,11 +311,20 @@ func joinStatuses(name string, said map[string][]GroupStatus, asked string) *Gro
 	return &out
 }
 
+// supersedes reports whether g is a better source for the status than other: a leader, or else the longer log.
+func (g *GroupStatus) supersedes(other *GroupStatus, asked string) bool {
+	if g.Leads || other.Leads {
+		return g.Leads && (!other.Leads || g.Term > other.Term)
+	}
+	return g.Last > other.Last || g.Last == other.Last && g.From == asked
+}
+
 func (g *group) status(now time.Time) GroupStatus {
 	_, leader := g.raft.LeaderWithID()
 	at, _ := g.machine.mark()
 	s := GroupStatus{Group: g.name(), From: g.node.name, Leader: string(leader), Leads: g.leads(), Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(),
-		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.staleness(now).Seconds(), Note: g.node.notes.text(g.id)}
+		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.staleness(now).Seconds(), Note: g.node.notes.text(g.id),
+		Abstains: g.node.abstains(g.id)}
 	if g.id != uint64(metaStream) {
 		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()
 		s.TierBytes, s.TierError = g.node.replicas.Tier(int(g.id))
@@ -342,9 +396,10 @@ func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
 	})
 }
 
-// lacksShard tells whether a shard should have a replica here and has no complete one.
+// lacksShard reports whether a shard should have a replica on this node and has no complete one. The source of a
+// move loses its vote shortly before the map shows that.
 func (n *Node) lacksShard(m *placement.Map, i int) bool {
-	return m.Shards[i].On(n.name) && !(n.holdsShard(i) && n.voting(uint64(i)))
+	return m.Shards[i].On(n.name) && !(n.holdsShard(i) && (n.voting(uint64(i)) || successorOf(m, i, n.name) != ""))
 }
 
 // voting tells whether this node has a vote in a group.
@@ -353,19 +408,15 @@ func (n *Node) voting(id uint64) bool {
 	return g != nil && g.votes(n.raftID)
 }
 
-// lacksMetaVote tells whether this node is to get a vote of the metadata: it has none, and
-// of those that have one too few are nodes as the map knows them.
+// lacksMetaVote reports whether this node is about to become a voter of the metadata group.
 func (n *Node) lacksMetaVote(m *placement.Map) bool {
 	if m.Nodes[n.name].State != placement.StateMember || n.voting(uint64(metaStream)) {
 		return false
 	}
-	members, voters := m.Members(placement.StateMember), 0
-	for _, name := range members {
-		if n.groups.meta().votes(serverID(name, m.Nodes[name].Incarnation)) {
-			voters++
-		}
-	}
-	return voters < m.Voters()
+	voters := slices.DeleteFunc(m.Members(placement.StateMember), func(name string) bool {
+		return !n.groups.meta().votes(serverID(name, m.Nodes[name].Incarnation))
+	})
+	return len(voters) < m.Voters() && !m.WeakensVoters(voters, n.name)
 }
 
 // Down returns the nodes that are to be told of as down, by name with their HTTP addresses: those

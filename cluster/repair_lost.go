@@ -20,6 +20,8 @@ import (
 // dropLost finds such replicas and prepares them. The floors are durable first; done
 // twice it changes nothing.
 func (n *Node) dropLost() error {
+	n.startStopToken <- struct{}{} // see clearReachedFloors
+	defer func() { <-n.startStopToken }()
 	log := n.replicas.Log()
 	floors, lost := maps.Clone(n.identity.get().Floors), maps.Clone(n.identity.get().Lost)
 	found := map[wal.StreamID]uint64{} // and to where its state goes

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/strandline-db/strandline/cluster/placement"
 )
 
 const (
@@ -25,12 +27,11 @@ func (n *Node) rejoinGroup(id uint64) error {
 		if err := n.joinGroup(id); err != nil {
 			return err
 		}
-		if err := g.fsm.wait(ctx, 1, 0); err != nil { // it has heard of the group's state
+		if err := g.fsm.wait(ctx, 1, 0); err != nil { // it has received the group's state
 			return err
 		}
 	}
-	// Noted before it may be true: a voter that loses its log must never start empty.
-	if err := n.identity.setGroup(id, voter); err != nil {
+	if err := n.allowVote(ctx, id); err != nil {
 		return err
 	}
 	if g.votes(n.raftID) {
@@ -48,7 +49,7 @@ func (n *Node) joinGroup(id uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := n.confirmPlace(ctx, id); err != nil { // from here on a move that takes it away changes the members
+	if err := n.confirmPlace(ctx, id, v); err != nil { // from here on a move that takes it away changes the members
 		return err
 	}
 	for _, s := range v.Servers {
@@ -63,10 +64,9 @@ func (n *Node) joinGroup(id uint64) error {
 	return n.membership.change(ctx, id, &groupChange{Add: n.raftID, Prev: v.Index})
 }
 
-// confirmPlace returns nil if a group is to have a replica here by the map as it is now. A
-// node that has just entered reads the past of the map first, in which its name may stand
-// for more.
-func (n *Node) confirmPlace(ctx context.Context, id uint64) error {
+// confirmPlace returns nil if the current map assigns a replica of a group to this node, and no move has given
+// its vote to another node. A node that has just joined replays old versions of the map, which may differ.
+func (n *Node) confirmPlace(ctx context.Context, id uint64, v *groupView) error {
 	if id == uint64(metaStream) {
 		return nil
 	}
@@ -74,8 +74,21 @@ func (n *Node) confirmPlace(ctx context.Context, id uint64) error {
 		return fmt.Errorf("%w: it is not a member of the metadata group yet", errBehind)
 	}
 	m, err := n.clusterMap.fresh(ctx)
-	if err == nil && !m.Shards[id].On(n.name) {
-		err = fmt.Errorf("%w: %s is not assigned to this node", errNoReplica, groupName(id))
+	if err != nil {
+		return err
 	}
-	return err
+	if to := successorOf(m, int(id), n.name); !m.Shards[id].On(n.name) || v.votesOn(to) {
+		return fmt.Errorf("%w: %s is not assigned to this node", errNoReplica, groupName(id))
+	}
+	return nil
+}
+
+// successorOf returns the node to which a move in progress takes the named node's replica of a shard, or "".
+func successorOf(m *placement.Map, shard int, name string) string {
+	for _, x := range m.Moves {
+		if x.Shard == shard && x.From == name && x.Phase != placement.PhasePlanned && !x.Ended() {
+			return x.To
+		}
+	}
+	return ""
 }

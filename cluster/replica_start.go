@@ -196,18 +196,16 @@ func (n *Node) stopGroup(id uint64) error {
 	return g.raft.Shutdown().Error()
 }
 
-// wipe deletes what is left of a replica. Its term and vote stay: should it become a
-// member again, it must not vote twice in a term.
+// wipe deletes the files and the log of a replica. Its term and vote are kept, so that a later replica
+// neither votes twice in a term nor follows a deposed leader. See group_votes.go.
 func (n *Node) wipe(id uint64) error {
 	if id != uint64(metaStream) {
 		if err := n.replicas.Shard(int(id)).Wipe(n.ctx); err != nil {
 			return err
 		}
 	}
-	if id != uint64(metaStream) && id >= uint64(n.replicas.Layout().Base) { // see mayFill
-		if err := n.replicas.Log().SetValue(wal.StreamID(id), keyWiped, []byte{1}); err != nil {
-			return err
-		}
+	if err := n.markWiped(id); err != nil {
+		return err
 	}
 	if err := n.replicas.Log().Reset(wal.StreamID(id), 0); err != nil {
 		return err

@@ -22,9 +22,6 @@ import (
 // A member that receives a snapshot of the parent skips the entry. To the child's group, it is a follower
 // that has not received anything yet, and it gets a snapshot of the child too.
 
-// keyWiped marks the stream of a replica that this node has had and deleted.
-const keyWiped = "wiped"
-
 // applySplit applies a split in the group's state machine.
 func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	n, child := g.node, uint64(p.Child())

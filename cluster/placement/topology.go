@@ -125,7 +125,7 @@ func (m *Map) ZoneWarnings(voters []string) (warnings []string) {
 	for _, zone := range slices.Sorted(maps.Keys(shared)) {
 		warnings = append(warnings, fmt.Sprintf("zone %s has more than one replica of %d of %d shards; %s", zone, shared[zone], len(m.Shards), rebalance))
 	}
-	if zone := m.zoneWith(max(2, (len(voters)+1)/2), voters); zone != "" {
+	if zone := m.quorumZone(voters); zone != "" {
 		warnings = append(warnings, fmt.Sprintf("the metadata group loses its quorum if zone %s fails; %s", zone, wait))
 	}
 	return warnings

@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Replacing a voter takes two Raft configurations, and the first has four voters. If two of them share a zone,
+// the group cannot survive the loss of that zone. The leader therefore makes both changes on one request, and
+// appends the second as soon as the first is committed.
+
+// setVoters asks the leader of a group to make exactly these members its voters. It may make only a part of
+// the change, so the caller repeats it until the view shows the result.
+func (m *membership) setVoters(ctx context.Context, id uint64, voters []raft.ServerID, v *groupView) error {
+	c := &groupChange{Voters: voters, Prev: v.Index}
+	for _, sid := range voters {
+		if v.votes(sid) {
+			continue
+		}
+		if _, err := m.leaders.peers.call(ctx, nodeOf(sid), rpc.KindAllow, id, nil); err != nil {
+			return err
+		}
+		c.Promote = sid
+	}
+	return m.change(ctx, id, c)
+}
+
+// replaceVoter gives a member the vote of the named node, or an additional vote if that node has none.
+func (m *membership) replaceVoter(ctx context.Context, id uint64, name string, by raft.ServerID, v *groupView) error {
+	voters := []raft.ServerID{by}
+	for _, s := range v.Servers {
+		if s.Voter && s.Node != name {
+			voters = append(voters, s.ID)
+		}
+	}
+	return m.setVoters(ctx, id, voters, v)
+}
+
+// changeVoters is the leader's side of setVoters. A leader that is to lose its vote only transfers the
+// leadership. If no remaining voter accepts that, it keeps its vote and makes the other changes.
+func (g *group) changeVoters(ctx context.Context, c *groupChange) error {
+	members, err := g.bindToMembers(c)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(c.Voters, func(id raft.ServerID) bool { return suffrageIn(members, id) == nil }); i >= 0 {
+		return fmt.Errorf("%w: %s is not a member", errBehind, c.Voters[i])
+	}
+	voters, successor := g.probeVoters(ctx, members.Servers, c.Voters)
+	if i := slices.IndexFunc(voters, func(x placement.Voter) bool { return x.Node == g.node.name }); i >= 0 && successor == "" {
+		voters[i].After = true
+	}
+	order, err := g.node.clusterMap.current().OrderVoterChanges(voters)
+	if err != nil {
+		return fmt.Errorf("%w: cannot change the voters of %s yet: %w", model.ErrUnavailable, g.name(), err)
+	}
+	if successor != "" && !slices.Contains(c.Voters, g.node.raftID) {
+		return g.handLeadershipTo(successor)
+	}
+	prev := c.Prev
+	for _, i := range order {
+		var f raft.IndexFuture
+		if s := members.Servers[i]; voters[i].After {
+			f = g.raft.AddVoter(s.ID, s.Address, prev, changeWait)
+		} else {
+			f = g.raft.DemoteVoter(s.ID, prev, changeWait)
+		}
+		if err := until(g, f).Error(); err != nil {
+			return raftError(err)
+		}
+		prev = f.Index()
+	}
+	return nil
+}
+
+// probeVoters describes each member for a change to the wanted voters. successor is another node that remains
+// a voter and can lead, or "".
+func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted []raft.ServerID) (_ []placement.Voter, successor string) {
+	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	defer cancel()
+	voters, canLead := make([]placement.Voter, len(members)), make([]bool, len(members))
+	var wg sync.WaitGroup
+	for i, s := range members {
+		x := &voters[i]
+		*x = placement.Voter{Node: string(s.Address), Before: s.Suffrage == raft.Voter, After: slices.Contains(wanted, s.ID), Healthy: s.ID == g.node.raftID}
+		if x.Healthy || !x.Before && !x.After {
+			continue
+		}
+		wg.Go(func() {
+			lag := uint64(nearEntries)
+			if x.Before {
+				lag = max(lag, g.node.opts.TrailingLogs)
+			}
+			p, ok := g.isFollowing(ctx, x.Node, lag)
+			x.Healthy, canLead[i] = ok, ok && !p.draining && x.Before && x.After
+		})
+	}
+	wg.Wait()
+	if i := slices.Index(canLead, true); i >= 0 {
+		successor = voters[i].Node
+	}
+	return voters, successor
+}
+
+// isFollowing reports whether a node follows this leader and lacks at most lag entries.
+func (g *group) isFollowing(ctx context.Context, name string, lag uint64) (progress, bool) {
+	at := g.fsm.consumed() // before the request, because the response is always somewhat outdated
+	t, err := g.node.peers.askTerms(ctx, name, g.id)
+	if err != nil {
+		return progress{}, false
+	}
+	return t[0], t[0].term == g.raft.CurrentTerm() && t[0].consumed+lag >= at
+}

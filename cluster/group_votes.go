@@ -1,0 +1,185 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/wal"
+)
+
+// Raft assumes that a member never forgets an entry that it has acknowledged. A replica can break that
+// assumption in two ways, and its vote is restricted until it has caught up:
+//
+//  1. It has lost or discarded entries while it was a member. It has a floor, and votes only for a log that
+//     reaches the floor (logrecovery.go).
+//  2. It was removed, deleted and created again under the same Raft ID. A member that has missed these changes
+//     still counts it as a voter, and hashicorp/raft grants any vote while its log is empty. It abstains until
+//     it has applied the current configuration, which follows everything that it acknowledged before.
+//
+// In both cases the replica replays old configurations, in which it may be a voter, so it must not stand for
+// election either.
+
+// keyWiped marks the stream of a shard from a split whose replica this node may have had and deleted.
+const keyWiped = "wiped"
+
+// markWiped records that a new replica of a group would not be this node's first. Only a split can create a
+// voter without entries, so only its shards need the mark.
+func (n *Node) markWiped(id uint64) error {
+	if !n.fromSplit(id) {
+		return nil
+	}
+	return n.replicas.Log().SetValue(wal.StreamID(id), keyWiped, []byte{1})
+}
+
+func (n *Node) fromSplit(id uint64) bool {
+	return id != uint64(metaStream) && id >= uint64(n.replicas.Layout().Base)
+}
+
+// abstains reports whether the local replica of a shard must stay out of elections. The first replica of a
+// shard from a split does not abstain: it is a voter from the start, and its quorum may depend on it.
+func (n *Node) abstains(id uint64) bool {
+	return id != uint64(metaStream) && n.identity.get().Groups[id] == learner && !(n.fromSplit(id) && n.mayFill(id))
+}
+
+// allowVote durably records that the local replica may be a voter, as soon as that is safe. It must precede
+// the promotion, because a voter that loses its log must never start empty.
+func (n *Node) allowVote(ctx context.Context, id uint64) error {
+	g := n.groups.get(id)
+	if g == nil {
+		return errNoReplica
+	}
+	if n.abstains(id) {
+		ctx, cancel := context.WithTimeout(ctx, changeWait)
+		defer cancel()
+		v, err := n.membership.of(ctx, id)
+		if err != nil {
+			return err
+		}
+		if v.find(n.raftID) == nil {
+			return fmt.Errorf("%w: %s is not a member", errBehind, n.raftID)
+		}
+		if err := g.fsm.wait(ctx, v.Index, 0); err != nil {
+			return err
+		}
+	}
+	g.leaving.Lock()
+	defer g.leaving.Unlock()
+	if g.leaving.on || g.ctx.Err() != nil {
+		return errNoReplica
+	}
+	return n.identity.setGroup(id, voter)
+}
+
+// mayVoteFor reports whether this replica may vote for a log that ends at p.
+func (t *transport) mayVoteFor(p raftlog.Position) bool {
+	floor := t.floor.Load()
+	return !t.node.abstains(t.group) && (floor == nil || !p.Before(*floor))
+}
+
+// rejectsVote reports whether an incoming or outgoing vote request must be dropped.
+func (t *transport) rejectsVote(command any) bool {
+	switch r := command.(type) {
+	case *raft.RequestVoteRequest:
+		return !t.mayVoteFor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
+	case *raft.RequestPreVoteRequest:
+		return !t.mayVoteFor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
+	}
+	return false
+}
+
+// selfVoteGuard is the raft.StableStore of a group. It applies the restrictions to a replica's vote for itself,
+// which does not pass through the transport. That vote alone wins an election if an old configuration has no
+// other voter, as in a cluster that grew from one node or was recovered.
+type selfVoteGuard struct {
+	raft.StableStore
+	g *group
+}
+
+// keyVotedFor is the key under which Raft stores the candidate before it grants a vote.
+const keyVotedFor = "LastVoteCand"
+
+// Set implements raft.StableStore.
+func (s selfVoteGuard) Set(key, val []byte) error {
+	if g := s.g; string(key) == keyVotedFor && string(val) == g.node.name {
+		t, err := tailOf(g.node.replicas.Log(), g.id, g.machine, nil, 0)
+		if err != nil {
+			return err
+		}
+		if !g.trans.mayVoteFor(t.end) {
+			g.suspendElections()
+			return errBelowFloor
+		}
+	}
+	return s.StableStore.Set(key, val)
+}
+
+// suspendElections stops a candidate from retrying, because each attempt raises the term and would depose the
+// real leader. expireTimer restores the timeout when the replica follows a leader again.
+func (g *group) suspendElections() {
+	r := g.started.Load()
+	if r == nil || len(g.voters()) > 1 { // a pre-vote precedes the next attempt, and fails
+		return
+	}
+	c := r.ReloadableConfig()
+	c.ElectionTimeout = 24 * time.Hour
+	if err := r.ReloadConfig(c); err != nil {
+		g.node.opts.Logger.Warn("cluster: failed to suspend the elections of an incomplete replica", "group", g.name(), "err", err)
+	}
+}
+
+// clearFloors periodically ends the restrictions of the replicas that have caught up.
+func (n *Node) clearFloors() {
+	tick := time.NewTicker(balanceEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-n.ctx.Done():
+			return
+		}
+		if me := n.identity.get(); len(me.Floors)+len(me.Lost) == 0 {
+			continue
+		}
+		if err := n.clearReachedFloors(); err != nil {
+			n.fail(err)
+			return
+		}
+	}
+}
+
+// clearReachedFloors holds startStopToken, because a floor is recorded before the log that reaches it is
+// discarded.
+func (n *Node) clearReachedFloors() error {
+	n.startStopToken <- struct{}{}
+	defer func() { <-n.startStopToken }()
+	if err := n.forgetFilled(); err != nil {
+		return err
+	}
+	me, reached := n.identity.get(), map[uint64]raftlog.Position{}
+	for id, floor := range me.Floors {
+		if t, err := tailOf(n.replicas.Log(), id, n.machine(id), nil, 0); me.Groups[id] == "" || err == nil && !t.end.Before(floor) {
+			reached[id] = floor
+		}
+	}
+	if len(reached) == 0 {
+		return nil
+	}
+	err := n.identity.change(func(s *self) { // log recovery may have raised a floor meanwhile
+		s.Floors = maps.Clone(s.Floors)
+		maps.DeleteFunc(s.Floors, func(id uint64, floor raftlog.Position) bool { return reached[id] == floor })
+	})
+	if err != nil {
+		return err
+	}
+	for _, g := range n.groups.running() {
+		if _, below := n.identity.get().Floors[g.id]; !below {
+			g.trans.floor.Store(nil)
+		}
+	}
+	return nil
+}
