@@ -234,7 +234,8 @@ released: ## test a cluster that mixes this version with an earlier one (RELEASE
 soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 2h ./shard -run TestTierModel -args -tier-seeds 300
 	RAPID_SEED=0 RAPID_CHECKS=$$(($(SEEDS) / 10)) go test -count=1 -tags invariants -timeout 12h ./query ./shard/chunk ./shard/index
-	go test -count=1 -tags invariants -timeout 12h -run 'TestSimulation|TestFleetSimulation' ./cluster -args -seeds $(SEEDS)
+	go test -count=1 -tags invariants -timeout 12h -run 'TestSimulation|TestFleetSimulation' ./cluster -args -seeds $(SEEDS) \
+		-move-seeds $$(($(SEEDS) / 50)) -recovery-seeds $$(($(SEEDS) / 50))
 	go test -count=1 -tags invariants -timeout 12h -run TestCacheDifferential ./cluster -args -cache-seeds $$(($(SEEDS) / 200))
 	go test -count=1 -tags invariants -timeout 12h -run 'TestScatter|TestPlaces' ./query -args -seeds $$(($(SEEDS) / 100))
 	go test -count=1 -tags invariants -timeout 12h -run TestMonthsAgainstPrometheus ./query -args -seeds $$(($(SEEDS) / 200))

@@ -2,9 +2,7 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +19,7 @@ import (
 func (c *fleet) recoverQuorum(at string) (p *QuorumRecovery) {
 	c.t.Helper()
 	n := c.nodes[at].node
+	c.commits.stop()
 	c.await("the recovery", func() (err error) {
 		if p, err = n.PlanRecovery(c.t.Context()); err == nil && p.ID != "" {
 			_, err = n.RecoverQuorum(c.t.Context(), p.ID)
@@ -226,102 +225,4 @@ func TestHasQuorum(t *testing.T) {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
-}
-
-// TestFleetSimulation runs five to nine nodes in three zones. One node is lost and healed while others are
-// partitioned. Two more are then lost, possibly during moves, and the recovery is interrupted by a
-// power failure of all survivors and run again. Every shard keeps a replica, so no acknowledged sample may be lost.
-// It runs one seed per 200 of -seeds.
-func TestFleetSimulation(t *testing.T) {
-	t.Parallel()
-	for seed := *simFirst; seed < *simFirst+max(1, *simSeeds/200); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(seed, 6))
-			withFleet(t, "abcabcabc"[:5+rng.IntN(5)], Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
-				c.requestSplit(fleetShards + 4)
-				c.simulateHealing(rng)
-				c.simulateSplits(rng, 2*fleetShards+2)
-				c.simulateRecovery(rng)
-			})
-		})
-	}
-}
-
-// powerCut stops nodes, and discards a random part of what they have not synced.
-func (c *fleet) powerCut(rng *rand.Rand, names ...string) {
-	for _, name := range names {
-		c.net.isolate(c.peers[name], true)
-	}
-	for _, name := range names {
-		disk := c.memDisk(name).CrashClone(rng, rng.IntN(101))
-		c.stop(name)
-		c.disks.mu.by[name] = disk
-	}
-	for _, name := range names {
-		c.net.isolate(c.peers[name], false)
-	}
-}
-
-func (c *fleet) restart(names ...string) {
-	var starts []*opening
-	for _, name := range names {
-		starts = append(starts, c.opening(name))
-	}
-	for _, o := range starts {
-		c.opened(o)
-	}
-}
-
-func (c *fleet) simulateHealing(rng *rand.Rand) {
-	c.stop("n1")
-	c.awaitMap("healing", func(m *placement.Map) bool { return m.Plan != nil && m.Plan.Why == whyHeal+"n1" })
-	for range 3 {
-		name := c.names()[rng.IntN(len(c.nodes))]
-		c.net.isolate(c.peers[name], true)
-		_ = c.write(c.names()[rng.IntN(len(c.nodes))], c.next.Add(3), 3) // the ledger records the outcome
-		c.net.isolate(c.peers[name], false)
-		c.writeMore()
-		time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)
-	}
-	c.awaitMap("the end of healing", func(m *placement.Map) bool { return m.Replicas("n1") == 0 && !m.Plan.Open() })
-	c.checkReplicated()
-	c.start("n1")
-	c.await("the outdated replicas are deleted", func() error { return c.hostsOnly("n1") })
-}
-
-func (c *fleet) simulateRecovery(rng *rand.Rand) {
-	m := c.awaitMap("the map", func(*placement.Map) bool { return true })
-	replicas := slices.Clone(m.Shards[c.first().replicas.SplitStatus().Next+rng.IntN(3)].Replicas)
-	rng.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
-	c.await("a rebalance", func() error { _, err := c.first().Rebalance(c.t.Context(), "", "test"); return err })
-	target := len(m.Shards) + 4
-	c.requestSplit(target)
-	time.Sleep(time.Duration(rng.IntN(600)) * time.Millisecond)
-	c.powerCut(rng, replicas[:2]...)
-	time.Sleep(time.Second)
-
-	n, done := c.first(), make(chan struct{})
-	go func() {
-		defer close(done)
-		if p, err := n.PlanRecovery(c.t.Context()); err == nil {
-			_, _ = n.RecoverQuorum(c.t.Context(), p.ID) // it is interrupted
-		}
-	}()
-	time.Sleep(time.Duration(rng.IntN(1500)) * time.Millisecond)
-	survivors := c.names()
-	c.powerCut(rng, survivors...)
-	<-done
-	c.restart(survivors...)
-	if p := c.recoverQuorum(survivors[rng.IntN(len(survivors))]); p.ID == "" { // the moves had preserved every quorum
-		for _, name := range replicas[:2] {
-			if c.first().clusterMap.current().Nodes[name].State != placement.StateRemoved {
-				c.start(name)
-			}
-		}
-	}
-	c.writeMore()
-	c.checkAll()
-	c.requestSplit(target) // the request may have been lost with the metadata quorum
-	c.awaitShards(target)
-	c.rebalance()
 }

@@ -143,6 +143,7 @@ func TestRecoverReplicaThatMissedSplits(t *testing.T) {
 					}
 				} else {
 					c.stop("n3")
+					c.commits.stop()
 					_, err := c.recover("n3", c.memDisk("n3"), true)
 					require.NoError(t, err)
 					c.adjust = func(o *Options) { o.Peers = map[string]string{"n3": c.peers["n3"]} }

@@ -25,6 +25,7 @@ type fleet struct {
 	*trio
 	disks   memDisks
 	zones   map[string]string
+	commits *commitLedger
 	stopped sync.Map // the error of each node that has stopped itself
 }
 
@@ -32,7 +33,7 @@ type fleet struct {
 // has some flushed and some unflushed samples when test is called.
 func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fleet), configure ...func(*engine.Options)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &fleet{zones: map[string]string{}}
+		c := &fleet{zones: map[string]string{}, commits: newCommitLedger(t)}
 		o.CommitTimeout, o.TrailingLogs = 2*time.Second, 4
 		c.trio = emptyTrio(t, o, c.disks.of)
 		for i, zone := range zones {
@@ -41,6 +42,7 @@ func withFleet(t *testing.T, zones string, o Options, test func(*testing.T, *fle
 		}
 		founders := maps.Clone(c.peers)
 		c.adjust = func(o *Options) {
+			o.tap = c.commits.tap(o.Name)
 			if o.Zone = c.zones[o.Name]; o.Join == "" {
 				o.Peers = founders
 			}

@@ -1,0 +1,185 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+)
+
+// zoneMove returns a move of shard 0 within zone a of an "aabc" fleet.
+func (c *fleet) zoneMove() (from, to string) {
+	if c.first().clusterMap.current().Shards[0].On("n1") {
+		return "n1", "n2"
+	}
+	return "n2", "n1"
+}
+
+// checkBriefWindows checks that each configuration with four voters is followed by one with three or five in the
+// very next entry, and returns their number.
+func (c *fleet) checkBriefWindows(group uint64) (windows int) {
+	c.t.Helper()
+	c.writeMore()
+	require.NoError(c.t, c.first().PauseHealing(c.t.Context(), false))
+	cs := c.commits.configurations(group)
+	for i, x := range cs {
+		if len(x.voters) == 4 {
+			windows++
+			require.True(c.t, i+1 < len(cs) && cs[i+1].index == x.index+1 && len(cs[i+1].voters) != 4, "%s: %v", groupName(group), cs)
+		}
+	}
+	return windows
+}
+
+// TestZoneFailsDuringMove stops all of zone a at the start of each phase of a move within that zone.
+func TestZoneFailsDuringMove(t *testing.T) {
+	t.Parallel()
+	for _, phase := range []placement.Phase{placement.PhaseCatchingUp, placement.PhasePromoting, placement.PhaseHandover, placement.PhaseRemoving, placement.PhaseDeleting} {
+		t.Run(string(phase), func(t *testing.T) {
+			withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
+				reached := make(chan struct{})
+				fail := sync.OnceFunc(func() {
+					c.net.isolate("n1:1", true)
+					c.net.isolate("n2:1", true)
+					close(reached)
+				})
+				c.setOnPhase(func(_ *Node, x *placement.Move) {
+					if x.Phase == phase {
+						fail()
+					}
+				})
+				from, to := c.zoneMove()
+				c.beginMove(0, from, to)
+				<-reached
+				c.stop("n1")
+				c.stop("n2")
+				c.writeMore()
+				c.net.isolate("n1:1", false)
+				c.net.isolate("n2:1", false)
+				c.restart("n1", "n2")
+				c.checkReplicated()
+				require.True(t, c.first().clusterMap.current().Shards[0].On(to))
+				require.Positive(t, c.checkBriefWindows(0))
+			}, oneShard)
+		})
+	}
+}
+
+// TestMoveWithinZoneWaitsForMembers: the destination gets no vote while the replica in another zone is down.
+func TestMoveWithinZoneWaitsForMembers(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
+		from, to := c.zoneMove()
+		c.stop("n4")
+		c.beginMove(0, from, to)
+		c.awaitMap("the reason", func(m *placement.Map) bool {
+			return strings.Contains(m.Moves[0].Error, "the quorum would briefly depend on zone a while n4 is down")
+		})
+		v := c.view(from, 0)
+		require.True(t, v.votesOn(from) && !v.votesOn(to), "%+v", v)
+		c.start("n4")
+		c.checkReplicated()
+		require.True(t, c.view(from, 0).votesOn(to))
+	}, oneShard)
+}
+
+// TestHealingNeverHasFourVoters: a source that is down loses its vote first.
+func TestHealingNeverHasFourVoters(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "aabc", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
+		from, _ := c.zoneMove()
+		before := c.checkBriefWindows(0)
+		c.stop(from)
+		c.awaitMap("healing", func(m *placement.Map) bool { return m.Replicas(from) == 0 })
+		c.checkReplicated()
+		require.Equal(t, before, c.checkBriefWindows(0))
+	}, oneShard)
+}
+
+// TestCancelReturnsVote cancels a move after the destination has taken over the vote.
+func TestCancelReturnsVote(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
+		var once sync.Once
+		c.setOnPhase(func(n *Node, x *placement.Move) {
+			if x.Phase == placement.PhaseRemoving {
+				once.Do(func() { require.NoError(t, n.SetPlan(t.Context(), placement.PlanPaused)) })
+			}
+		})
+		from, to := c.zoneMove()
+		before := c.checkBriefWindows(0)
+		c.beginMove(0, from, to)
+		c.awaitMap("the pause", func(m *placement.Map) bool { return m.Plan.State == placement.PlanPaused })
+		time.Sleep(2 * reconcileEvery)
+		v := c.view(from, 0)
+		require.True(t, v.votesOn(to) && !v.votesOn(from), "%+v", v)
+		require.NoError(t, c.nodes[from].node.Ready())
+		require.NoError(t, c.first().SetPlan(t.Context(), placement.PlanCancelling))
+		c.checkReplicated()
+		require.True(t, c.view(from, 0).votesOn(from))
+		require.Equal(t, before+2, c.checkBriefWindows(0))
+	}, oneShard)
+}
+
+// TestMetadataVotersChangeInPairs replaces a voter of the metadata group, and then adds two.
+func TestMetadataVotersChangeInPairs(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "abca", Options{}, func(t *testing.T, c *fleet) {
+		c.await("the drain", func() error { _, err := c.first().DrainNode(t.Context(), "n1", ""); return err })
+		c.awaitStatus("another voter", func(s *Status) bool {
+			return !s.Plan.Open() && !slices.Contains(c.first().leaders.voters(uint64(metaStream)), "n1")
+		})
+		c.zones["n5"], c.zones["n6"] = "b", "c"
+		c.join("n5", "n2")
+		c.join("n6", "n2")
+		c.awaitStatus("five voters", func(*Status) bool { return c.voterZones() == "abbcc" })
+		require.Equal(t, 2, c.checkBriefWindows(uint64(metaStream)))
+	}, oneShard)
+}
+
+// TestStatusNamesDownZone: a quorum that returns with a zone is not reported as lost.
+func TestStatusNamesDownZone(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
+		_, to := c.zoneMove()
+		c.moveShard(0, "", to)
+		c.stop("n1")
+		c.stop("n2")
+		c.awaitStatus("zone a", func(s *Status) bool { return s.Groups[0].LacksQuorum() && s.DownZone == "a" })
+		c.restart("n1", "n2")
+		c.awaitStatus("no zone", func(s *Status) bool { return !s.Groups[0].LacksQuorum() && s.DownZone == "" })
+	}, oneShard)
+}
+
+// TestStatusOfReplacedDirectories: two members of a shard return under their names with empty directories.
+func TestStatusOfReplacedDirectories(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		c.sameHashes()
+		replicas := c.first().clusterMap.current().Shards[0].Replicas
+		for _, name := range replicas[1:] {
+			c.stop(name)
+			c.disks.mu.by[name] = nil
+		}
+		for _, name := range replicas[1:] {
+			c.join(name, replicas[0])
+			c.awaitReplica(name, 0)
+		}
+		time.Sleep(time.Second)
+		for name, m := range c.nodes {
+			s := m.node.Status(t.Context())
+			require.True(t, s.Groups[0].LacksQuorum(), "%s: %+v", name, s.Groups[0])
+			require.Equal(t, []int{0}, s.UnderReplicated)
+			for _, x := range s.Groups[0].Members {
+				require.Equal(t, x.Address != replicas[0], strings.Contains(x.Note, "different data directory"), "%+v", x)
+			}
+		}
+		c.recoverQuorum(replicas[0])
+		c.checkReplicated()
+	}, oneShard)
+}
