@@ -204,7 +204,9 @@ fuzz/%:
 alerts-test: setup ## trigger each built-in alert and verify that it fires and resolves; requires root
 	go test -count=1 -tags invariants -timeout 20m -parallel 6 -v ./cmd/strandline/e2e -run TestProvokedAlerts -args -provoke
 
-RELEASED := b1dddc9
+# The latest release, and an older one that lacks the feature levels above 2, zones and healing.
+RELEASED := fcf1f6b6
+OLDER := b1dddc9
 
 MODULE := github.com/strandline-db/strandline
 # The same build tag as in the tests, so that both use the same compiled packages.
@@ -226,10 +228,13 @@ api-check: $(RELEASED_API) ## fail if the exported Go API has changed incompatib
 	[ -z "$$changes" ] || { echo "Incompatible API changes since $(RELEASED):"; echo "$$changes"; exit 1; }; \
 	echo "The API is compatible with $(RELEASED)."
 
-released: ## test a cluster that mixes this version with an earlier one (RELEASED)
-	@rm -rf $(CACHE)/released; mkdir -p $(CACHE)/released/source; git archive $(RELEASED) | tar -x -C $(CACHE)/released/source
-	cd $(CACHE)/released/source && go build -o ../strandline ./cmd/strandline; rm -rf $(abspath $(CACHE))/released/source
-	go test -count=1 -v ./cmd/strandline/e2e -run TestReleased -args -released $(abspath $(CACHE))/released/strandline
+$(CACHE)/released/%:
+	@rm -rf $@.source; mkdir -p $@.source; git archive $* | tar -x -C $@.source
+	cd $@.source && go build -o $@ ./cmd/strandline
+	@rm -r $@.source
+
+released: $(CACHE)/released/$(RELEASED) $(CACHE)/released/$(OLDER) ## test clusters that mix this version with earlier ones (RELEASED, OLDER)
+	go test -count=1 -v ./cmd/strandline/e2e -run TestReleased -args -previous $(word 1,$^) -released $(word 2,$^)
 
 soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 2h ./shard -run TestTierModel -args -tier-seeds 300

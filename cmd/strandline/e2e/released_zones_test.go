@@ -54,13 +54,13 @@ func formZonedCluster(t *testing.T, binary string, flags ...string) *zonedCluste
 	return c
 }
 
-// launch starts a node. The released version has no zones and no healing.
+// launch starts a node. The version in -released has no zones and no healing.
 func (c *zonedCluster) launch(t *testing.T, i int, binary string) {
 	t.Helper()
 	name := fmt.Sprintf("n%d", i+1)
 	args := []string{"serve", "--data", filepath.Join(c.dir, name), "--listen", c.addrs[i], "--retention=0", "--self-scrape-interval=0",
 		"--cluster-node", name, "--cluster-peers", c.peers, "--consistency=linearizable", "--flush-interval=2s"}
-	if binary == program {
+	if binary != *released {
 		args = append(args, "--cluster-zone", nodeZones[i:i+1], "--cluster-heal-after=1s")
 	}
 	c.nodes[i] = &strandline{child: start(t, binary, append(args, c.flags...)...), base: "http://" + c.addrs[i]}
