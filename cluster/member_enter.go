@@ -68,10 +68,11 @@ func (n *Node) enter(ctx context.Context, me *self, at string) (waits []string, 
 	if err := n.replicas.AdoptPairLabel(a.PairLabel); err != nil {
 		return nil, err
 	}
-	if a.Layout != nil {
-		if err := n.replicas.AdoptLayout(*a.Layout); err != nil {
-			return nil, err
-		}
+	if a.Layout == nil { // an interrupted join of another cluster may have left a layout with splits
+		a.Layout = &model.Layout{Base: n.replicas.Len(), Shards: n.replicas.Len()}
+	}
+	if err := n.replicas.AdoptLayout(*a.Layout); err != nil {
+		return nil, err
 	}
 	if err := n.replicas.RaiseLevel(a.Level); err != nil {
 		return nil, err

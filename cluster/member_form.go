@@ -89,6 +89,9 @@ func (n *Node) askPeers(ctx context.Context) (formed []self, unformed map[string
 
 // found forms a cluster with peers that are new too, or returns what that waits for.
 func (n *Node) found(me *self, unformed map[string]helloAnswer) (waits []string, err error) {
+	if err := n.checkFoundersSharding(unformed); err != nil {
+		return nil, err
+	}
 	without := n.leftOut(me, unformed)
 	members := map[string]string{me.Name: me.Incarnation}
 	var others []self
@@ -99,9 +102,9 @@ func (n *Node) found(me *self, unformed map[string]helloAnswer) (waits []string,
 			waits = append(waits, n.peers.link(name).Awaited())
 		case len(peer.Without) > 0 && !slices.Equal(peer.Without, without):
 			waits = append(waits, fmt.Sprintf("%s (which excludes %s, while this node excludes %s; set the same cluster-without on all nodes)", name, listed(peer.Without), listed(without)))
-		case peer.PairLabel != n.replicas.PairLabel():
-			return nil, fmt.Errorf("%w: the data directory of node %s was created with replica-label %q, but that of this node with %q; restart both with the same replica-label and empty data directories",
-				ErrIdentity, name, peer.PairLabel, n.replicas.PairLabel())
+		case n.shardingOf(&peer) != n.sharding():
+			waits = append(waits, fmt.Sprintf("%s (whose data directory was created with %v, but that of this node with %v; empty the directory of the misconfigured node and restart it with the same settings)",
+				name, n.shardingOf(&peer), n.sharding()))
 		default:
 			members[name], others = peer.Incarnation, append(others, peer.self)
 		}

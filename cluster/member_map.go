@@ -61,15 +61,17 @@ func (c *clusterMap) grewAt() time.Time {
 func (c *clusterMap) read() (*placement.Map, error) {
 	records := c.n.replicas.Records(placement.Prefix)
 	shards := c.decoder.RecordedShards(records)
-	if err := c.n.replicas.Grow(shards); err != nil {
-		return nil, err
-	}
-	l := c.n.replicas.Layout()
-	m, err := c.decoder.Read(records, max(shards, l.Shards)) // more than the engine has until it is loaded
+	m, err := c.decoder.Read(records, max(shards, c.n.replicas.Layout().Shards)) // more than the engine has until it is loaded
 	if err != nil {
 		return nil, err
 	}
-	return m.Inherit(l), nil
+	if err := c.n.checkRecordedShards(m); err != nil {
+		return nil, err
+	}
+	if err := c.n.replicas.Grow(shards); err != nil {
+		return nil, err
+	}
+	return m.Inherit(c.n.replicas.Layout()), nil
 }
 
 // holders returns the nodes that have a replica of a group.

@@ -23,6 +23,10 @@ type helloAnswer struct {
 	Connected []string `json:"connected,omitempty"`
 	// Placement is nil in versions without zones and automatic plans.
 	Placement *placementReport `json:"placement,omitempty"`
+	// BaseShards is the number of shards before any split. It is 0 in older versions.
+	BaseShards int `json:"baseShards,omitempty"`
+	// Advertised has the addresses of the node and of the peers that have connected to it. It is nil in older versions.
+	Advertised map[string]string `json:"advertised,omitempty"`
 	// Split is nil until a split has been requested.
 	Split *engine.SplitStatus `json:"split,omitempty"`
 }
@@ -65,6 +69,7 @@ func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
 		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected()}
+	a.BaseShards, a.Advertised = n.baseShards(), n.addresses.advertised(n.name, n.addr)
 	a.Placement = &placementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes()}
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()

@@ -40,6 +40,9 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 			payload = engine.WithoutFork(payload)
 		}
 	}
+	if err := n.confirmSplit(ctx, g); err != nil {
+		return err
+	}
 	if err := n.flushReplicas(ctx, g); err != nil {
 		return err
 	}

@@ -51,6 +51,8 @@ const (
 	balanceDelay = 5 * time.Second  // after a step of a move, during which leaders are not balanced
 	stallDrop    = time.Second      // of a hung write to the log, after which this node leads nothing
 	stallExit    = 10 * time.Second // after which it stops
+
+	stallCheckEvery = stallDrop / 2 // between checks of the current WAL write
 )
 
 // Feeds and work for other nodes.
@@ -77,6 +79,8 @@ const (
 	statusWait   = 500 * time.Millisecond // for the other nodes to answer for a status
 	recoveryWait = time.Minute            // for a live recovery
 	readyAge     = 5 * time.Second        // of its data, up to which a node counts as ready
+
+	discoverEvery = 2 * time.Second // between searches for the addresses of unreachable members
 
 	// Between attempts to accept a connection that fail.
 	acceptPause        = 5 * time.Millisecond

@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// sharding holds the settings that are fixed when a data directory is created. They determine the shard of
+// each series, so they must be equal on all nodes.
+type sharding struct {
+	baseShards int
+	pairLabel  string
+}
+
+func (s sharding) String() string {
+	return fmt.Sprintf("shards %d and replica-label %q", s.baseShards, s.pairLabel)
+}
+
+// baseShards returns the number of shards before any split.
+func (n *Node) baseShards() int {
+	if n.replicas.Level() < engine.LevelSplits { // a concurrent join may be changing the layout
+		return n.replicas.Len()
+	}
+	return n.replicas.Layout().Base
+}
+
+func (n *Node) sharding() sharding { return sharding{n.baseShards(), n.replicas.PairLabel()} }
+
+// shardingOf returns a peer's settings. An older version does not report its shards, which then count as equal.
+func (n *Node) shardingOf(peer *helloAnswer) sharding {
+	return sharding{cmp.Or(peer.BaseShards, n.baseShards()), peer.PairLabel}
+}
+
+// checkFoundersSharding fails if a quorum of the bootstrapping nodes agrees on other settings than this node's.
+// Without such a quorum, this node may be the correct one, so it must wait instead.
+func (n *Node) checkFoundersSharding(unformed map[string]helloAnswer) error {
+	names := map[sharding][]string{}
+	for _, name := range slices.Sorted(maps.Keys(unformed)) {
+		peer := unformed[name]
+		s := n.shardingOf(&peer)
+		if names[s] = append(names[s], name); s != n.sharding() && 2*len(names[s]) > len(n.opts.Peers) {
+			return fmt.Errorf("%w: this data directory was created with %v, but most nodes of the cluster (%s) use %v; empty %s and restart this node with their settings",
+				ErrIdentity, n.sharding(), listed(names[s]), s, n.opts.Dir)
+		}
+	}
+	return nil
+}
+
+// checkRecordedShards fails if the cluster map has shards that this node lacks, although no shard can have been
+// split. That happens if nodes with an older version bootstrapped the cluster without comparing their shards.
+func (n *Node) checkRecordedShards(m *placement.Map) error {
+	if have := n.replicas.Layout().Shards; len(m.Shards) > have && max(m.Level.Level, n.replicas.Level()) < engine.LevelSplits {
+		return stopError{fmt.Errorf("%w: this data directory was created with shards %d, but other nodes were created with more; empty %s and restart this node with their shards setting",
+			ErrIdentity, have, n.opts.Dir)}
+	}
+	return nil
+}
+
+// confirmSplit checks that a quorum of the group's voters can apply a split from this node, and that no reachable
+// voter cannot. The engine repeats a split based on local state only, and a replica stops at an entry that it
+// cannot apply.
+func (n *Node) confirmSplit(ctx context.Context, g *group) error {
+	voters, confirmed := g.voters(), 0
+	for _, s := range voters {
+		name := string(s.Address)
+		if name != n.name && !n.peers.link(name).Answers() {
+			continue
+		}
+		switch peer, err := n.hello(ctx, name); {
+		case err != nil:
+		case n.shardingOf(&peer) != n.sharding():
+			return fmt.Errorf("%w: the data directory of node %s was created with %v, but that of this node with %v; empty the directory that differs from the other nodes, and restart its node with their settings",
+				ErrIdentity, name, n.shardingOf(&peer), n.sharding())
+		case peer.Split == nil:
+			return fmt.Errorf("%w: node %s has not enabled shard splits; if none was requested, check that all data directories were created with the same shards setting", model.ErrUnavailable, name)
+		default:
+			confirmed++
+		}
+	}
+	if 2*confirmed <= len(voters) {
+		return errCutOff
+	}
+	return nil
+}
