@@ -142,6 +142,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err != nil {
 		return nil, err
 	}
+	n.wg.Go(n.discoverAddresses) // log recovery may have to reach the other nodes
 	if err := n.logRecovery.resolve(ctx); err != nil {
 		return nil, err
 	}

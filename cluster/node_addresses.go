@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,12 +15,14 @@ type addressBook struct {
 		sync.Mutex
 		said   map[string]string // by a node itself, when it last connected to this one
 		listed map[string]string // by the cluster's map
+		// hints holds the addresses that each source last reported; see node_discover.go.
+		hints map[string]map[string]string
 	}
 }
 
 func newAddressBook(seeds map[string]string) *addressBook {
 	b := &addressBook{seeds: seeds}
-	b.mu.said, b.mu.listed = map[string]string{}, map[string]string{}
+	b.mu.said, b.mu.listed, b.mu.hints = map[string]string{}, map[string]string{}, map[string]map[string]string{}
 	return b
 }
 
@@ -31,8 +34,12 @@ func (b *addressBook) addressesOf(name string) []string {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	known := []string{b.mu.said[name], b.mu.listed[name], b.seeds[name]}
+	for _, source := range slices.Sorted(maps.Keys(b.mu.hints)) {
+		known = append(known, b.mu.hints[source][name])
+	}
 	var out []string
-	for _, addr := range []string{b.mu.said[name], b.mu.listed[name], b.seeds[name]} {
+	for _, addr := range known {
 		if addr != "" && !slices.Contains(out, addr) {
 			out = append(out, addr)
 		}
@@ -44,6 +51,23 @@ func (b *addressBook) noteSaid(name, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.said[name] = addr
+}
+
+// noteHints replaces the addresses that a source has reported.
+func (b *addressBook) noteHints(source string, addresses map[string]string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.hints[source] = addresses
+}
+
+// advertised returns this node's address, and those that peers have sent in their greetings. It omits hints,
+// so that an outdated address does not circulate.
+func (b *addressBook) advertised(name, addr string) map[string]string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	addresses := maps.Clone(b.mu.said)
+	addresses[name] = addr
+	return addresses
 }
 
 func (b *addressBook) noteListed(name, addr string) {

@@ -56,6 +56,7 @@ type Link struct {
 	to    string        // a node's name, or an address
 	gone  bool          // nobody listens there; run's own
 	shut  int           // attempts in a row that found the door shut; run's own
+	skip  int           // addresses that the next dial tries last; used only by Run
 	bulk  bool          // for what is large, in frames of lent buffers
 	Plain atomic.Bool   // the peer is of an earlier version, which knows no stamps
 	tried chan struct{} // closed when the first attempt to connect has ended
@@ -160,7 +161,7 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 	ended := make(chan struct{})
 	go func() { defer close(watched); l.watch(w, ended) }()
 	silent := ErrHungUp
-	err = w.Read(func(m *Message) { silent = nil; l.answer(m) })
+	err = w.Read(func(m *Message) { silent, l.skip = nil, 0; l.answer(m) })
 	if silent != nil && l.Silent(SilenceTimeout) { // it did not hang up: watch did
 		silent = ErrSilent
 	}
@@ -192,17 +193,21 @@ func (l *Link) Awaited() string {
 	return fmt.Sprintf("%s (%s)", l.to, oneLine(l.mu.why))
 }
 
-// dial connects to the first address that answers. The error is ECONNREFUSED only if
-// nobody listens at any of them.
+// dial connects to the first address that accepts a connection. If the previous connection ended without a
+// response, it starts after that connection's address, which may now belong to another node. The error is
+// ECONNREFUSED only if nothing listens at any of the addresses.
 func (l *Link) dial(ctx context.Context) (_ net.Conn, name string, err error) {
 	if !strings.Contains(l.to, ":") {
 		name = l.to
 	}
-	for _, addr := range l.o.Addresses(l.to) {
+	addresses := l.o.Addresses(l.to)
+	for i := range addresses {
+		at := (l.skip + i) % len(addresses)
 		dctx, cancel := context.WithTimeout(ctx, time.Second)
-		conn, derr := l.o.Network.Dial(dctx, name, addr)
+		conn, derr := l.o.Network.Dial(dctx, name, addresses[at])
 		cancel()
 		if derr == nil {
+			l.skip = at + 1
 			return conn, name, nil
 		}
 		if err == nil || !errors.Is(derr, syscall.ECONNREFUSED) {
