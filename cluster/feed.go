@@ -191,7 +191,13 @@ func (j *joinedFeed) arrangeFar(far []int, first bool) error {
 // openParts opens parts that bring these shards between them. After the first time each tells
 // that it lacks what was applied before.
 func (j *joinedFeed) openParts(shards []int, first bool) error {
-	p := &reading{n: j.n, wanted: Wanted{Level: Leader}}
+	p := &reading{n: j.n, layout: j.n.replicas.Layout()}
+	if first { // a replica that cannot catch up may serve the first part, so prefer a current one
+		ctx, cancel := context.WithTimeout(j.ctx, j.n.opts.CommitTimeout)
+		_, _ = p.syncAtOnce(ctx, shards) // open reports the errors
+		cancel()
+		p.mu.bad = nil
+	}
 	return p.each(j.ctx, shards, false, func(ctx context.Context, name string, of []int) error {
 		err := j.open(ctx, name, of, first)
 		if err == nil && !first {

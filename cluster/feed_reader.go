@@ -93,7 +93,7 @@ func (n *Node) readingFor(feeds []*joinedFeed) *reading {
 // committed at a known time.
 func (p *reading) untold() (shards []int) {
 	for s, g := range p.here {
-		if g.id != uint64(metaStream) && g.staleness(g.node.ageClock.now()) == neverFresh {
+		if g.id != uint64(metaStream) && g.neverCaughtUp() {
 			shards = append(shards, s)
 		}
 	}

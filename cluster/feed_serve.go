@@ -71,7 +71,7 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		return nil, errNoReplica
 	}
 	if err := f.n.catchUpWithLeaders(ctx, shards); err != nil {
-		if goesOn || f.n.anyRecovering(shards) {
+		if goesOn || f.n.anyRecovering(shards) || f.n.currentElsewhere(ctx, shards) {
 			return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 		}
 		f.n.opts.Logger.Debug("cluster: failed to catch up before starting a feed; using the local data", "err", err)

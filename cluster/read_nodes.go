@@ -103,9 +103,10 @@ func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
 		p.n.awaitSplit(ctx)
 	}
 	all, elsewhere := p.noteReplicas()
-	groups, unheard := all, []*group(nil)
+	groups, bypassed := p.bypassOutdated(ctx, all)
+	var unheard []*group
 	if !p.wanted.Metadata { // nobody else can be asked for that
-		groups, unheard = p.splitUnheard(all)
+		groups, unheard = p.splitUnheard(groups)
 		unheard = p.withoutMeta(unheard)
 	}
 	var age, far time.Duration
@@ -144,7 +145,7 @@ func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
 		}
 		return stalest(all), nil
 	}
-	return max(age, far, past.age), err
+	return max(age, far, past.age, bypassed), err
 }
 
 // noteReplicas notes the replicas here that the read is about, and returns them and the shards that
@@ -185,7 +186,7 @@ func (p *reading) syncAtOnce(ctx context.Context, shards []int) (time.Duration, 
 	var mu sync.Mutex
 	var most time.Duration
 	err := p.each(ctx, shards, true, func(ctx context.Context, name string, of []int) error {
-		age, err := p.askSync(ctx, name, of)
+		age, err := p.syncFreshest(ctx, name, of, nil)
 		if err != nil {
 			return err
 		}
@@ -311,18 +312,23 @@ func (p *reading) run(ctx context.Context, here func(context.Context, []int) err
 		}
 		return false
 	})
-	elsewhere := func(ctx context.Context, name string, of []int) error {
+	p.assignUnsynced(ctx, far)
+	var elsewhere func(context.Context, string, []int) error
+	elsewhere = func(ctx context.Context, name string, of []int) error {
 		for {
 			late, life := p.notSynced(name, of)
 			if len(late) == 0 {
 				return at(ctx, synced{name, life}, of)
 			}
 			p.noteFailover()
-			age, err := p.askSync(ctx, name, late)
+			age, err := p.syncFreshest(ctx, name, late, p.failedNodes())
 			if err != nil {
 				return err
 			}
 			p.noteAge(age)
+			if p.reassigned(name, of) {
+				return p.each(ctx, of, false, elsewhere)
+			}
 		}
 	}
 	eg, ctx := errgroup.WithContext(ctx)
@@ -414,7 +420,15 @@ func (p *reading) notSynced(name string, of []int) (late []int, life uint64) {
 
 // askSync brings replicas at another node to what is wanted, and notes it.
 func (p *reading) askSync(ctx context.Context, name string, shards []int) (time.Duration, error) {
-	n, w := p.n, &p.wanted
+	at, age, err := p.callSync(ctx, name, &p.wanted, shards)
+	if err == nil {
+		p.noteSynced(at, shards)
+	}
+	return age, err
+}
+
+// callSync brings replicas on another node to the consistency w, and returns their maximum staleness.
+func (p *reading) callSync(ctx context.Context, name string, w *Wanted, shards []int) (synced, time.Duration, error) {
 	req := putUvarints(nil, uint64(w.Level), uint64(w.MaxStaleness), uint64(len(w.Applied)))
 	for _, a := range w.Applied {
 		req = putUvarints(req, uint64(a.Shard), a.Index)
@@ -422,29 +436,30 @@ func (p *reading) askSync(ctx context.Context, name string, shards []int) (time.
 	for _, s := range shards {
 		req = putUvarints(req, uint64(s))
 	}
-	b, err := n.peers.link(name).Call(ctx, rpc.KindSync, splitsOf(p.layout), req)
+	b, err := p.n.peers.link(name).Call(ctx, rpc.KindSync, splitsOf(p.layout), req)
 	if err != nil {
-		return 0, err
+		return synced{}, 0, err
 	}
 	d := decode(b)
 	age, life := time.Duration(d.Uvarint()), d.Uvarint()
-	if err := d.end(); err != nil {
-		return 0, err
-	}
+	return synced{name, life}, age, d.end()
+}
+
+// noteSynced assigns shards to a node. It drops the assignments from before a restart of that node.
+func (p *reading) noteSynced(at synced, shards []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.at == nil {
 		p.mu.at = map[int]synced{}
 	}
 	for s, x := range p.mu.at {
-		if x.name == name && x.life != life {
+		if x.name == at.name && x.life != at.life {
 			delete(p.mu.at, s)
 		}
 	}
 	for _, s := range shards {
-		p.mu.at[s] = synced{name, life}
+		p.mu.at[s] = at
 	}
-	return age, nil
 }
 
 // answerSync is the other side of askSync.
@@ -456,6 +471,7 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 	}
 	var groups []*group
 	var ids []uint64
+	var shards []int
 	for len(d.B) > 0 {
 		s := d.Uvarint()
 		if s >= uint64(n.replicas.Len()) || !n.holdsShard(int(s)) {
@@ -465,13 +481,16 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 		if g == nil || n.replicas.Shard(int(s)).Behind(layoutOf(ctx)) {
 			return nil, errNoReplica
 		}
-		groups, ids = append(groups, g), append(ids, s)
+		groups, ids, shards = append(groups, g), append(ids, s), append(shards, int(s))
 	}
 	if err := d.end(); err != nil {
 		return nil, err
 	}
 	p := &reading{n: n, wanted: w}
 	if _, unheard := p.splitUnheard(groups); len(unheard) > 0 { // another may hear them
+		return nil, errUnheard
+	}
+	if w.acceptsAnyAge() && n.currentElsewhere(ctx, shards) {
 		return nil, errUnheard
 	}
 	ctx, cancel := n.liveness.whileMajorityAnswers(ctx, n.opts.CommitTimeout, ids)

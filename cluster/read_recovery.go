@@ -57,7 +57,7 @@ func (g *group) recovering() bool {
 	if g.fsm.consumed() >= g.recoverTo.Load() {
 		return false
 	}
-	if g.staleness(g.node.ageClock.now()) == neverFresh {
+	if g.neverCaughtUp() {
 		return true
 	}
 	g.recoverTo.Store(0)

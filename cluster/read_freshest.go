@@ -1,0 +1,157 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A Stale read without MaxStaleness accepts data of any age, so that it works without a quorum. It must
+// still not use an outdated replica if a current one is reachable. A restarted replica, for example, lacks
+// everything that was committed while it was down, and the leader can take seconds to resume replication.
+//
+//  1. If a remote replica is not current, the reading node compares the shard's replicas and uses the freshest.
+//  2. It does the same if its own replica has not caught up with a leader since it started.
+//  3. Such a replica also rejects reads from other nodes while a current one exists. This protects nodes
+//     with an older version, which use the first replica that responds.
+
+// isCurrent reports whether a staleness is that of a replica that keeps up with its leader.
+func (n *Node) isCurrent(age time.Duration) bool { return age <= n.opts.livenessTimeout() }
+
+// acceptsAnyAge reports whether the read sets no limit on staleness.
+func (w *Wanted) acceptsAnyAge() bool { return w.Level == Stale && w.MaxStaleness == 0 }
+
+// neverCaughtUp reports whether the replica has not caught up with a leader since it started.
+func (g *group) neverCaughtUp() bool { return g.staleness(g.node.ageClock.now()) == neverFresh }
+
+// syncFreshest is askSync, but reassigns each shard that has a fresher replica than the node's. It does not
+// consider the nodes in skip.
+func (p *reading) syncFreshest(ctx context.Context, name string, shards []int, skip map[string]bool) (time.Duration, error) {
+	age, err := p.askSync(ctx, name, shards)
+	if err != nil || !p.wanted.acceptsAnyAge() || p.n.isCurrent(age) {
+		return age, err
+	}
+	return slices.Max(p.chooseFreshest(ctx, shards, age, skip)), nil
+}
+
+// chooseFreshest assigns each shard to its freshest remote replica, if the staleness of that is below limit.
+// It returns the staleness for each shard, which is limit if the shard was not assigned.
+func (p *reading) chooseFreshest(ctx context.Context, shards []int, limit time.Duration, skip map[string]bool) []time.Duration {
+	ages := make([]time.Duration, len(shards))
+	var wg sync.WaitGroup
+	for i, s := range shards {
+		wg.Go(func() {
+			at, age := p.findFreshest(ctx, s, skip)
+			if ages[i] = min(age, limit); age < limit {
+				p.noteSynced(at, []int{s})
+			}
+		})
+	}
+	wg.Wait()
+	return ages
+}
+
+// findFreshest queries the remote replicas of a shard concurrently, and returns the first that is current, or
+// else the freshest. The staleness is neverFresh if no reachable replica has caught up since it started.
+func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]bool) (synced, time.Duration) {
+	type replica struct {
+		at  synced
+		age time.Duration
+	}
+	n := p.n
+	names := slices.DeleteFunc(slices.Clone(n.clusterMap.holders(uint64(shard))), func(name string) bool {
+		if name == n.name || skip[name] {
+			return true
+		}
+		l := n.peers.link(name)
+		return l.Up() && !l.Answers() || n.liveness.unresponsive(name)
+	})
+	// With a limit, a replica that has never caught up fails immediately instead of querying the others in turn.
+	w := &Wanted{MaxStaleness: neverFresh - 1, Applied: p.wanted.Applied}
+	replies := make(chan replica, len(names))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	defer cancel()
+	for _, name := range names {
+		wg.Go(func() {
+			at, age, err := p.callSync(ctx, name, w, []int{shard})
+			if err != nil {
+				age = neverFresh
+			}
+			replies <- replica{at, age}
+		})
+	}
+	best := replica{age: neverFresh}
+	for i := 0; i < len(names) && !n.isCurrent(best.age); i++ {
+		if r := <-replies; r.age < best.age {
+			best = r
+		}
+	}
+	return best.at, best.age
+}
+
+// bypassOutdated assigns to other nodes the shards whose local replicas have never caught up, where a remote
+// replica has. It returns the remaining groups, and the maximum staleness of the replicas that it chose.
+// Recovering replicas have stricter rules; see syncHereOrViaPeer.
+func (p *reading) bypassOutdated(ctx context.Context, groups []*group) (local []*group, age time.Duration) {
+	if !p.wanted.acceptsAnyAge() || p.wanted.Held {
+		return groups, 0
+	}
+	var outdated []int
+	for _, g := range groups {
+		if g.id != uint64(metaStream) && g.neverCaughtUp() && !g.recovering() {
+			outdated = append(outdated, int(g.id))
+		}
+	}
+	if len(outdated) == 0 {
+		return groups, 0
+	}
+	for i, remote := range p.chooseFreshest(ctx, outdated, neverFresh, nil) {
+		if remote != neverFresh {
+			delete(p.here, outdated[i])
+			age = max(age, remote)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return p.here[int(g.id)] == nil }), age
+}
+
+// assignUnsynced chooses the freshest replica of each shard that has none yet, in a Partial read that has
+// given up the requested consistency.
+func (p *reading) assignUnsynced(ctx context.Context, shards []int) {
+	p.mu.Lock()
+	if !p.mu.lax {
+		p.mu.Unlock()
+		return
+	}
+	shards = slices.DeleteFunc(slices.Clone(shards), func(s int) bool { return p.mu.at[s].name != "" })
+	p.mu.Unlock()
+	p.chooseFreshest(ctx, shards, neverFresh, p.failedNodes())
+}
+
+// failedNodes returns the nodes that have failed during the read.
+func (p *reading) failedNodes() map[string]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.mu.bad)
+}
+
+// reassigned reports whether any of the shards is assigned to a node other than name.
+func (p *reading) reassigned(name string, shards []int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(shards, func(s int) bool { return p.mu.at[s].name != "" && p.mu.at[s].name != name })
+}
+
+// currentElsewhere reports whether a local replica of the shards has never caught up, while another node has a
+// current one. ctx is that of serveRead.
+func (n *Node) currentElsewhere(ctx context.Context, shards []int) bool {
+	outdated := slices.DeleteFunc(slices.Clone(shards), func(s int) bool {
+		g := n.groups.get(uint64(s))
+		return g == nil || !g.neverCaughtUp()
+	})
+	p := &reading{n: n, layout: layoutOf(ctx)}
+	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, neverFresh, nil), n.isCurrent)
+}
