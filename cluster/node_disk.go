@@ -1,37 +1,48 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"time"
 )
 
 // stalled tells whether this node must send nothing that keeps it a leader, or makes it one.
 func (n *Node) stalled() bool { return n.replicas.Log().Writing() > stallDrop || n.starts.old.Load() }
 
-// watchDisk stops the node when a write to the log has hung for too long: what it
-// holds in flight can't be answered, and a restart is what may help.
+// watchDisk stops the node when a WAL write has been blocked for stallExit. Its requests in flight cannot
+// complete, and a restart may help.
 func (n *Node) watchDisk() {
-	tick := time.NewTicker(stallDrop / 2)
+	tick := time.NewTicker(stallCheckEvery)
 	defer tick.Stop()
+	if err := awaitStall(n.ctx, tick.C, n.replicas.Log().Writing, n.opts.Logger); err != nil {
+		n.fail(err)
+	}
+}
+
+// awaitStall checks the duration of the current write at each tick. It returns errStalled, or nil when ctx ends.
+//
+// That duration includes any time during which the process was paused, for example by SIGSTOP or the migration
+// of a virtual machine. A ticker drops the ticks that it misses, so each tick counts for at most its period.
+func awaitStall(ctx context.Context, ticks <-chan time.Time, writing func() time.Duration, log *slog.Logger) error {
+	var blocked time.Duration
 	warned := false
 	for {
 		select {
-		case <-tick.C:
-		case <-n.ctx.Done():
-			return
+		case <-ticks:
+		case <-ctx.Done():
+			return nil
 		}
-		hung := n.replicas.Log().Writing()
-		if hung > stallExit {
-			n.fail(fmt.Errorf("%w: a write has been blocked for %v", errStalled, hung.Round(time.Second)))
-			return
+		if blocked = min(writing(), blocked+stallCheckEvery); blocked > stallExit {
+			return fmt.Errorf("%w: a write has been blocked for %v", errStalled, blocked.Truncate(time.Second))
 		}
-		if now := hung > stallDrop; now != warned {
+		if now := blocked > stallDrop; now != warned {
 			warned = now
 			msg := "cluster: the WAL disk is responding again"
 			if now {
 				msg = "cluster: a WAL write is blocked; the node will exit unless the disk responds soon"
 			}
-			n.opts.Logger.Warn(msg, "hangs", now)
+			log.Warn(msg, "hangs", now)
 		}
 	}
 }
