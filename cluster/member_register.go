@@ -14,6 +14,9 @@ func (n *Node) keepRegistered() {
 		if n.register() {
 			wait = rejoinPause
 		}
+		if n.LeadsMetadata() {
+			n.clearRolledBackZones()
+		}
 		if !n.clusterMap.changed.wait(n.ctx, &saw, wait) {
 			return
 		}
@@ -62,6 +65,32 @@ func (n *Node) registration(m *placement.Map) (was, now placement.NodeRecord, sa
 	now = placement.NodeRecord{Name: n.name, Incarnation: n.identity.get().Incarnation, Address: n.addr, HTTP: n.opts.HTTP, State: was.State,
 		Level: n.replicas.Level(), Rev: was.Rev}
 	return was, now, was == now && sameTopology(m.Topology[n.name], n.opts.topology())
+}
+
+// clearRolledBackZones removes the recorded zone of each non-voter that was rolled back to a version without zones.
+// Such a node cannot update the record, and is not ready until the metadata group has placement.MetaVoters voters,
+// which Map.Voters may reduce as long as every member has a zone. The node records its zone again when it is upgraded.
+func (n *Node) clearRolledBackZones() {
+	m := n.clusterMap.current()
+	members := m.Members(placement.StateMember)
+	if m.Voters() == placement.MetaVoters(len(members)) {
+		return
+	}
+	for _, name := range members {
+		if n.groups.meta().votes(serverID(name, m.Nodes[name].Incarnation)) || !n.peers.link(name).Answers() {
+			continue
+		}
+		if peer, err := n.hello(n.ctx, name); err != nil || peer.Placement != nil {
+			continue
+		}
+		t := m.Topology[name]
+		err := n.clusterMap.change(func(c *model.RecordChange) error {
+			return placement.Put(c, placement.TopologyPrefix+name, t.Rev, &placement.Topology{Weight: t.Weight})
+		})
+		if err == nil { // otherwise, the next call retries
+			n.opts.Logger.Warn("cluster: a node runs a version without zones; its zone is ignored until it is upgraded", "node", name, "zone", t.Zone)
+		}
+	}
 }
 
 func sameTopology(a, b placement.Topology) bool { return a.Zone == b.Zone && a.Weight == b.Weight }

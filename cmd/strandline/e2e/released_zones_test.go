@@ -17,6 +17,7 @@ import (
 // zonedCluster is five processes in three zones, with two clients that write continuously.
 type zonedCluster struct {
 	dir, peers string
+	zones      string        // one letter per node
 	flags      []string      // additional flags of every node
 	addrs      []string      // of the HTTP servers
 	nodes      []*strandline // nil once it is permanently lost
@@ -39,7 +40,12 @@ func newZonedCluster(t *testing.T, binary string) *zonedCluster {
 
 // formZonedCluster bootstraps a cluster without clients.
 func formZonedCluster(t *testing.T, binary string, flags ...string) *zonedCluster {
-	c := &zonedCluster{dir: t.TempDir(), flags: flags, nodes: make([]*strandline, len(nodeZones))}
+	return formClusterIn(t, nodeZones, binary, flags...)
+}
+
+// formClusterIn is formZonedCluster with other zones.
+func formClusterIn(t *testing.T, zones, binary string, flags ...string) *zonedCluster {
+	c := &zonedCluster{dir: t.TempDir(), zones: zones, flags: flags, nodes: make([]*strandline, len(zones))}
 	var peers []string
 	for i := range c.nodes {
 		c.addrs, peers = append(c.addrs, freeAddr(t)), append(peers, fmt.Sprintf("n%d=%s", i+1, freeAddr(t)))
@@ -61,7 +67,7 @@ func (c *zonedCluster) launch(t *testing.T, i int, binary string) {
 	args := []string{"serve", "--data", filepath.Join(c.dir, name), "--listen", c.addrs[i], "--retention=0", "--self-scrape-interval=0",
 		"--cluster-node", name, "--cluster-peers", c.peers, "--consistency=linearizable", "--flush-interval=2s"}
 	if binary != *released {
-		args = append(args, "--cluster-zone", nodeZones[i:i+1], "--cluster-heal-after=1s")
+		args = append(args, "--cluster-zone", c.zones[i:i+1], "--cluster-heal-after=1s")
 	}
 	c.nodes[i] = &strandline{child: start(t, binary, append(args, c.flags...)...), base: "http://" + c.addrs[i]}
 }
@@ -194,4 +200,27 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 	c.cacheHits(t, 1)
 
 	c.verify(t)
+}
+
+// TestReleasedRollbackWithThreeVoters rolls back the nodes of a zone that has three of five nodes. Two of them have
+// no vote in the metadata group, and a version without zones is not ready without one.
+func TestReleasedRollbackWithThreeVoters(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	c := formClusterIn(t, "aaabc", program, "--max-feature-level=0", "--cluster-heal-after=0")
+	threeVoters := func(s *cluster.Status) bool {
+		voters := slices.DeleteFunc(s.Groups[len(s.Groups)-1].Members, func(m cluster.Member) bool { return !m.Voter })
+		return len(voters) == 3 && !s.Plan.Open() && len(s.ZoneWarnings) == 0
+	}
+	c.awaitStatus(t, "three metadata voters", threeVoters)
+	c.flags = nil // the released version may not have them
+	for _, binary := range []string{*released, program} {
+		for i := range 3 {
+			c.nodes[i].terminate(t)
+			c.launch(t, i, binary)
+			awaitReady(t, c.nodes[i].child, c.nodes[i].base+"/-/ready")
+		}
+	}
+	c.awaitStatus(t, "three metadata voters after the upgrade", threeVoters)
 }
