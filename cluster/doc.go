@@ -59,7 +59,7 @@
 //
 //  1. there is no local replica,
 //  2. the local replica cannot reach its leader (read_via_peer.go),
-//  3. the local replica is recovering from a restart (read_recovery.go), or
+//  3. the local replica has not caught up since a restart (read_recovery.go, read_freshest.go), or
 //  4. the index of one of its blocks is corrupt.
 //
 // A remote node may be slow or fail during a read. rpc.Link detects unresponsive nodes, and
@@ -87,7 +87,8 @@
 // The coordinator also replaces the replicas of a node that stays down (move_heal.go). Groups that
 // have permanently lost their quorum are re-formed at an operator's request (member_quorum.go).
 //
-// Raft and the links identify nodes by name. An address is looked up each time a node is dialed.
+// Raft and the links identify nodes by name. An address is looked up each time a node is dialed,
+// and requested from other nodes while a member is unreachable (node_discover.go).
 //
 // # Invariants
 //
