@@ -8,5 +8,7 @@
 //  2. Add the field of Config that it sets.
 //  3. Use the field in cmd/strandline/app, usually in options.go. A reloadable setting also needs a
 //     line in frontend.apply or services.apply.
-//  4. Update the manual: go test ./cmd/strandline -run TestManualListsSettings -rewrite
+//  4. Add it to Config.Shared if it must be equal on all nodes of a cluster, and otherwise to the list in
+//     shared_test.go.
+//  5. Update the manual: go test ./cmd/strandline -run TestManualListsSettings -rewrite
 package config
