@@ -9,7 +9,7 @@
 // File names start with their subject, and tests are named after the file that they test.
 //
 //	prefix        contents
-//	node_         startup, shutdown, options and status; connections (peers) and liveness
+//	node_         startup, shutdown, options, settings and status; connections (peers) and liveness
 //	member_       cluster membership: identity, bootstrap, joining, clusterMap, recovery of a lost quorum
 //	group_        one Raft group: state machine, snapshots, messages, membership and votes
 //	leader_       leader lookup (leaders), failure detection and leadership transfer

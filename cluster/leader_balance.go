@@ -34,7 +34,7 @@ func (n *Node) balance() {
 			if moving && g.id < uint64(len(m.Shards)) && m.Shards[g.id].Leader == "" {
 				continue
 			}
-			if n.handOverTo(g, want[g.id]) {
+			if n.handOverTo(g, n.leaderBySettings(g, want[g.id])) {
 				break
 			}
 		}
@@ -126,11 +126,7 @@ func (n *Node) handOverTo(g *group, want string) bool {
 
 // transfer hands a group that this node leads to a voter, if it has caught up and wants it.
 func (n *Node) transfer(g *group, to raft.Server) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, balanceEvery)
-	defer cancel()
-	at := g.fsm.consumed() // before it answers; see checkMayVote
-	t, err := n.peers.askTerms(ctx, string(to.Address), g.id)
-	if err != nil || t[0].draining || t[0].consumed+nearEntries < at {
+	if !n.acceptsLeadership(g, string(to.Address)) {
 		return false
 	}
 	if err := g.transfer(to); err != nil {

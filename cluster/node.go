@@ -56,6 +56,7 @@ type Node struct {
 	addresses     *addressBook
 	peers         *peers
 	liveness      *liveness
+	settings      *settingsTable
 	buffers       rpc.Buffers
 	refusedOthers *rate.Limiter // of warnings: a stranger tries again twice a second
 	refusedUs     *rate.Limiter // of warnings of nodes that refuse this one
@@ -172,8 +173,10 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	}
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	n.metrics = newMetrics(n)
+	n.settings = newSettingsTable()
 	n.name, n.addr, n.life = n.opts.Name, n.opts.Advertise, rand.Uint64()|1
 	n.logRecovery, n.recoveryToken = newLogRecovery(n), make(chan struct{}, 1)
+	n.SetSettings(n.opts.Settings)
 
 	n.addresses = newAddressBook(n.opts.Peers)
 	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
@@ -213,6 +216,7 @@ func (n *Node) runAll() {
 		func() { n.liveness.run(n.ctx) },      // notices nodes that do not answer
 		n.feedRoutes.run,                      // has feeds come via a peer
 		n.keepRegistered,                      // keeps true what the map says of this node
+		n.watchSettings,                       // compares this node's settings with those of the others
 		n.watchAlone,                          // stops a cluster that began beside another
 		n.reconcileReplicas,                   // starts and stops replicas as the map says
 		n.coordinate,                          // maintains the membership, while this node leads the metadata

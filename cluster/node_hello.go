@@ -29,6 +29,8 @@ type helloAnswer struct {
 	Advertised map[string]string `json:"advertised,omitempty"`
 	// Split is nil until a split has been requested.
 	Split *engine.SplitStatus `json:"split,omitempty"`
+	// Settings changes whenever the node's settings do. It is 0 if the node does not report them.
+	Settings uint64 `json:"settings,omitempty"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -68,7 +70,7 @@ func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 // sayHello says another node who we are.
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
-		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected()}
+		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected(), Settings: n.settings.report(n.name).Revision}
 	a.BaseShards, a.Advertised = n.baseShards(), n.addresses.advertised(n.name, n.addr)
 	a.Placement = &placementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes()}
 	if n.replicas.Level() >= engine.LevelSplits {

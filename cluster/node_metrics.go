@@ -15,7 +15,7 @@ type metrics struct {
 
 	repairs, fetched, worked, oldCopies, diverged, differences prometheus.Counter
 
-	connected, leaderless, incomplete, behind, moves, underReplicated, zoneWarnings *prometheus.Desc
+	connected, leaderless, incomplete, behind, moves, underReplicated, zoneWarnings, settingDiffers *prometheus.Desc
 }
 
 func newMetrics(n *Node) *metrics {
@@ -39,6 +39,7 @@ func newMetrics(n *Node) *metrics {
 		incomplete:      desc("strandline_cluster_replicas_incomplete", "Number of replicas on this node that are incomplete, plus replicas that are assigned to no node. Each of those is counted by one node that stores the shard."),
 		underReplicated: desc("strandline_cluster_shards_under_replicated", "Number of shards with fewer than three replicas on the nodes that this node can reach. It is 0 in a cluster of one node."),
 		zoneWarnings:    desc("strandline_cluster_zone_warnings", "Number of warnings in the cluster status about replicas or metadata voters that are not spread across zones."),
+		settingDiffers:  desc("strandline_cluster_setting_differs", "1 if a setting that must be equal on all nodes does not have its most common value on the member. Absent otherwise.", "setting", "member"),
 		behind:          desc("strandline_cluster_staleness_seconds", "Maximum age of the data in this node's replicas; +Inf until all of them have caught up with a leader after a start."),
 		moves:           desc("strandline_cluster_moves", "Number of replica moves in progress, by state. The cluster status reports the errors of failing moves.", "state"),
 	}
@@ -53,7 +54,7 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, c := range m.counters() {
 		ch <- c.Desc()
 	}
-	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves, m.underReplicated, m.zoneWarnings} {
+	for _, d := range []*prometheus.Desc{m.connected, m.leaderless, m.incomplete, m.behind, m.moves, m.underReplicated, m.zoneWarnings, m.settingDiffers} {
 		ch <- d
 	}
 }
@@ -88,6 +89,11 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	up := func(name string) bool { return name == n.name || n.peers.link(name).Answers() }
 	gauge(m.underReplicated, float64(len(underReplicated(cluster, up))))
 	gauge(m.zoneWarnings, float64(len(cluster.ZoneWarnings(n.leaders.voters(uint64(metaStream))))))
+	for _, d := range n.SettingDifferences() {
+		for _, name := range d.outliers() {
+			gauge(m.settingDiffers, 1, d.Setting, name)
+		}
+	}
 	gauge(m.incomplete, float64(incomplete))
 	if age := n.Staleness(); age == neverFresh {
 		gauge(m.behind, math.Inf(1))

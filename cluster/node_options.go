@@ -51,6 +51,8 @@ type Options struct {
 	HealRate int64
 	// AutoAdd starts a rebalance when a member has no replicas. The coordinator's value applies.
 	AutoAdd bool
+	// Settings are the initial values of the settings that must be equal on all nodes. See Node.SetSettings.
+	Settings map[string]Setting
 
 	FS      vfs.FS      // default: the operating system's file system
 	Network rpc.Network // default: TCP

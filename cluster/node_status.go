@@ -44,6 +44,8 @@ type Status struct {
 	HealingPaused bool `json:"healingPaused,omitempty"`
 	// Split reports the number of shards and the progress of a split. SharedBytes covers all reachable nodes.
 	Split *engine.SplitStatus `json:"split,omitempty"`
+	// SettingDifferences lists the settings that must be equal on all nodes but are not.
+	SettingDifferences []SettingDifference `json:"settingDifferences,omitempty"`
 }
 
 // NodeStatus describes a node of the map.
@@ -164,6 +166,7 @@ func (n *Node) Status(ctx context.Context) Status {
 		}
 	}
 	s.DownZone = s.downZone()
+	s.SettingDifferences = n.currentSettingDifferences(ctx, there)
 	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.voters(uint64(metaStream))), m.Automation.Paused
 	return s
 }

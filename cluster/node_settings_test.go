@@ -1,0 +1,173 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+)
+
+func plainSetting(value string) Setting { return Setting{Summary: value, Digest: "digest of " + value} }
+
+func describeDifferences(differences []SettingDifference) (texts []string) {
+	for _, d := range differences {
+		texts = append(texts, d.String())
+	}
+	return texts
+}
+
+func TestCompareSettings(t *testing.T) {
+	list := func(digest string, items map[string]string) Setting {
+		return Setting{Summary: "2 jobs", Digest: digest, Items: items}
+	}
+	many := map[string]string{}
+	for _, name := range "abcdefghijkl" {
+		many[string(name)] = "1"
+	}
+	for _, test := range []struct {
+		values   []Setting // of n1, n2 and so on; without a digest, the node lacks the setting
+		want     string
+		outliers []string
+	}{
+		{values: []Setting{plainSetting("1y"), plainSetting("1y"), {}}},
+		{values: []Setting{{Summary: "1y", Digest: "a"}, {Summary: "365d", Digest: "a"}}},
+		{[]Setting{plainSetting("30d"), plainSetting("1y"), plainSetting("1y")}, "s: 1y on n2, n3; 30d on n1", []string{"n1"}},
+		{[]Setting{plainSetting("30d"), {}, plainSetting("1y")}, "s: 30d on n1; 1y on n3", []string{"n1", "n3"}},
+		{[]Setting{list("a", map[string]string{"same": "1", "changed": "1", "old": "1"}), list("b", map[string]string{"same": "1", "changed": "2", "new": "1"})},
+			"s: 2 jobs on n1; 2 jobs with different contents on n2 (differing: changed, new, old)", []string{"n1", "n2"}},
+		{[]Setting{list("a", many), plainSetting("no jobs")}, "s: 2 jobs on n1; no jobs on n2 (differing: a, b, c, d, e, f, g, h, i, j and 2 more)", []string{"n1", "n2"}},
+	} {
+		reports := map[string]settingsReport{}
+		for i, s := range test.values {
+			settings := map[string]Setting{"equal": plainSetting("x")}
+			if s.Digest != "" {
+				settings["s"] = s
+			}
+			reports[fmt.Sprint("n", i+1)] = settingsReport{Settings: settings}
+		}
+		got := compareSettings(reports)
+		if test.want == "" {
+			require.Empty(t, got)
+			continue
+		}
+		require.Equal(t, []string{test.want}, describeDifferences(got))
+		require.Equal(t, test.outliers, got[0].outliers())
+	}
+}
+
+func FuzzSettingsReport(f *testing.F) {
+	f.Add(`{"revision": 1, "settings": {"s": {"summary": "a", "digest": "b", "items": {"c": "d"}, "enablesLeaderTask": true}}}`)
+	f.Add(`{"settings": {"s": null}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var r settingsReport
+		if json.Unmarshal([]byte(text), &r) != nil {
+			return
+		}
+		for _, d := range compareSettings(map[string]settingsReport{"n1": {Settings: map[string]Setting{"s": plainSetting("a")}}, "n2": r}) {
+			require.Equal(t, []string{"n1", "n2"}, d.outliers(), d.String())
+		}
+	})
+}
+
+// awaitDifferences waits until every running node reports the given differences, without a status request.
+func (c *trio) awaitDifferences(want ...string) {
+	c.t.Helper()
+	c.await("the differences", func() error {
+		for name, m := range c.nodes {
+			if got := describeDifferences(m.node.SettingDifferences()); !slices.Equal(got, want) {
+				return fmt.Errorf("%s reports %q, want %q", name, got, want)
+			}
+		}
+		return nil
+	})
+}
+
+func TestRollingSettingChange(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		retention := func(value string) map[string]Setting { return map[string]Setting{"retention": plainSetting(value)} }
+		c := newTrio(t, Options{Settings: retention("30d")})
+		require.Empty(t, c.nodes["n1"].node.Status(c.ctx).SettingDifferences)
+
+		c.nodes["n1"].node.SetSettings(retention("1y"))
+		c.awaitDifferences("retention: 30d on n2, n3; 1y on n1")
+		c.mustWrite("n1", 0, 1)
+		n3 := c.nodes["n3"].node
+		since := n3.SettingDifferences()[0].Since
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(n3.metrics)
+		families, err := registry.Gather()
+		require.NoError(t, err)
+		var series []string
+		for _, family := range families {
+			for _, m := range family.GetMetric() {
+				if family.GetName() == "strandline_cluster_setting_differs" {
+					series = append(series, fmt.Sprintf("%s %s %v", m.GetLabel()[0].GetValue(), m.GetLabel()[1].GetValue(), m.GetGauge().GetValue()))
+				}
+			}
+		}
+		require.Equal(t, []string{"n1 retention 1"}, series)
+
+		time.Sleep(time.Second)
+		c.nodes["n2"].node.SetSettings(retention("1y"))
+		require.Equal(t, []SettingDifference{{Setting: "retention", Since: since, Values: []SettingValue{{"1y", []string{"n1", "n2"}}, {"30d", []string{"n3"}}}}},
+			n3.Status(c.ctx).SettingDifferences, "the status is current")
+		c.awaitDifferences("retention: 1y on n1, n2; 30d on n3")
+
+		c.stop("n3")
+		c.awaitDifferences()
+		c.start("n3")
+		c.join("n4", "n1")
+		c.awaitDifferences("retention: 1y on n1, n2; 30d on n3, n4")
+		c.nodes["n3"].node.SetSettings(nil) // like a release that does not report settings
+		c.nodes["n4"].node.SetSettings(retention("1y"))
+		c.awaitDifferences()
+	})
+}
+
+func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		with := map[string]Setting{"rule-files": {Summary: "1 rule group", Digest: "a", EnablesLeaderTask: true}}
+		lacking := map[string]Setting{"rule-files": plainSetting("no rule groups")}
+		c := newTrio(t, Options{Settings: with})
+		preferred, _ := c.leaderOf(uint64(metaStream))
+		others := without([]string{"n1", "n2", "n3"}, preferred)
+		staysWith := func(name string) {
+			t.Helper()
+			c.await(name+" as the metadata leader", func() error {
+				if !c.nodes[name].node.LeadsMetadata() {
+					return errNotLeader
+				}
+				return nil
+			})
+			g := c.nodes[name].node.groups.meta()
+			term := g.raft.CurrentTerm()
+			time.Sleep(3 * settingsPoll)
+			require.True(t, g.leads())
+			require.Equal(t, term, g.raft.CurrentTerm())
+		}
+
+		c.nodes[preferred].node.SetSettings(lacking)
+		staysWith(others[0])
+
+		c.nodes[others[0]].node.draining.Store(true)
+		c.nodes[others[0]].node.handOverAll(c.ctx)
+		staysWith(others[1])
+		c.nodes[others[0]].node.draining.Store(false)
+
+		c.stop(others[1])
+		staysWith(others[0])
+		c.start(others[1])
+
+		c.nodes[preferred].node.SetSettings(with)
+		staysWith(preferred)
+
+		c.nodes[preferred].node.SetSettings(lacking)
+		staysWith(others[0])
+		c.nodes[preferred].node.SetSettings(nil) // like a release that does not report settings
+		staysWith(preferred)
+	})
+}
