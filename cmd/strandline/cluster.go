@@ -114,6 +114,7 @@ func writeStatus(w io.Writer, data json.RawMessage) error {
 		}
 	}
 	writeRedundancy(w, &s)
+	writeSettingDifferences(w, s.SettingDifferences)
 	writeSplitStatus(w, s.Split)
 	if s.Plan == nil {
 		return nil
@@ -161,6 +162,16 @@ func writeRedundancy(w io.Writer, s *cluster.Status) {
 	}
 	for _, warning := range s.ZoneWarnings {
 		fmt.Fprintf(w, "\nwarning: %s\n", warning)
+	}
+}
+
+func writeSettingDifferences(w io.Writer, differences []cluster.SettingDifference) {
+	if len(differences) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nwarning: settings differ between nodes; give all nodes the same values, then reload or restart them")
+	for _, d := range differences {
+		fmt.Fprintf(w, "  %s\n", d)
 	}
 }
 

@@ -88,6 +88,7 @@ func TestOwnAlerts(t *testing.T) {
 		"StrandlineKafkaUnreachable":    `strandline_kafka_up{instance="c"} 0x360`,
 		"StrandlineKafkaRecordsSkipped": `strandline_kafka_skipped_records_total{instance="c",topic="metrics",reason="invalid"} 0+1x360`,
 		"StrandlineSettingsNotRead":     `strandline_config_last_reload_successful{instance="c"} 0x360`,
+		"StrandlineSettingsDiffer":      `strandline_cluster_setting_differs{instance="c",setting="retention",member="n2"} 1x360`,
 		"":                              "",
 	}
 	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)

@@ -106,7 +106,7 @@ func Run(ctx context.Context, c Config) error {
 	// 4. Finish opening the storage and start the services. This can take minutes, so it runs in
 	// the background while the main loop handles reloads and shutdown.
 	in.startup = startInBackground(func(ctx context.Context) (*services, error) {
-		store, err := starting.open(ctx, env, front.addr)
+		store, err := starting.open(ctx, env, front.addr, initial)
 		if err != nil {
 			return nil, err
 		}

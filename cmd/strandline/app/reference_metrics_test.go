@@ -30,6 +30,7 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	for _, name := range []string{"strandline_rule_group_last_duration_seconds", "strandline_head_series_by_job", "strandline_kafka_lag_records{"} {
 		standalone.await("/metrics", name)
 	}
+	node.await("/metrics", "strandline_cluster_setting_differs{") // the other nodes have no rules
 	watchCertificates(standalone.registry, slog.New(slog.DiscardHandler), writeCertificate(t, time.Now()))()
 
 	all, kinds := standalone.describeMetrics(), map[string]string{}

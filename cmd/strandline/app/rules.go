@@ -16,6 +16,12 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// The values of rules.GroupSpec.File for the groups that are not from rule-files.
+const (
+	selfAlertsFile = "self-alerts" // see rules.Own
+	sloFile        = "slo"
+)
+
 // loadRules reads rule-files, and adds the self-monitoring alerts and the rules generated for SLOs.
 func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 	p, d := query.NewParser(queryOptions(c, nil)), rules.Defaults{Interval: c.RuleInterval, Offset: c.RuleQueryOffset}
@@ -34,7 +40,7 @@ func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 	if err != nil {
 		return nil, err
 	}
-	more, err := rules.Specs("slo", own, p, d)
+	more, err := rules.Specs(sloFile, own, p, d)
 	return append(groups, more...), err
 }
 

@@ -52,6 +52,16 @@ func (c scrapeCluster) ConfirmLeadership(ctx context.Context) error {
 	return nil
 }
 
+// ConfigWarnings implements scraper.Cluster.
+func (c scrapeCluster) ConfigWarnings() (warnings []string) {
+	for _, d := range c.node.SettingDifferences() {
+		if d.Setting == "scrape" || d.Setting == "scrape-config" {
+			warnings = append(warnings, differenceText(d))
+		}
+	}
+	return warnings
+}
+
 // RequestLeader implements scraper.Cluster.
 func (c scrapeCluster) RequestLeader(ctx context.Context, path, query string) (int, []byte, error) {
 	return c.node.AskMetadataLeader(ctx, path, query)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
@@ -68,7 +69,9 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	s.scraper = newScraper(env, front, store, s.query)
 	o := apiOptions(env, store, s.scraper)
 	others := o.Notifications
-	o.Notifications = func() []api.Notification { return append(others(), s.scraper.Notifications()...) }
+	o.Notifications = func() []api.Notification {
+		return slices.Concat(others(), settingNotifications(store), s.scraper.Notifications())
+	}
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err
 	}
@@ -155,6 +158,9 @@ func (s *services) apply(c *settings, initial *config.Config) {
 	s.dashboards.SetFolder(c.Dashboards)
 	if err := s.scraper.Apply(c.scrape); err != nil {
 		s.env.log.Error("failed to apply the scrape configuration", "err", err)
+	}
+	if s.store.cluster != nil {
+		s.store.cluster.SetSettings(sharedSettings(c, initial))
 	}
 }
 

@@ -57,7 +57,7 @@ func (s *startingStorage) awaitNode(r *engine.Replicas) (engine.Committer, error
 }
 
 // open starts the cluster node, if one is configured, and waits for the engine to replay its WAL.
-func (s *startingStorage) open(ctx context.Context, env *environment, httpAddr string) (*storage, error) {
+func (s *startingStorage) open(ctx context.Context, env *environment, httpAddr string, initial *settings) (*storage, error) {
 	store := &storage{cfg: env.cfg}
 	opened := make(chan error, 1)
 	go func() {
@@ -69,7 +69,7 @@ func (s *startingStorage) open(ctx context.Context, env *environment, httpAddr s
 	case err := <-opened: // a standalone engine, or one that failed before it needed the node
 		return store, err
 	case replicas := <-s.replicas:
-		node, err := startCluster(ctx, env, httpAddr, replicas)
+		node, err := startCluster(ctx, env, httpAddr, initial, replicas)
 		store.cluster = node
 		env.health.cluster.Store(node)
 		s.resume <- startedNode{node, err} // on error, the engine cleans up and returns it
@@ -78,12 +78,13 @@ func (s *startingStorage) open(ctx context.Context, env *environment, httpAddr s
 }
 
 // startCluster bootstraps, joins or rejoins the cluster. Closing the engine closes the node.
-func startCluster(ctx context.Context, env *environment, httpAddr string, r *engine.Replicas) (*cluster.Node, error) {
+func startCluster(ctx context.Context, env *environment, httpAddr string, initial *settings, r *engine.Replicas) (*cluster.Node, error) {
 	o, err := clusterOptions(env.cfg)
 	if err != nil {
 		return nil, err
 	}
 	o.HTTP, o.Logger, o.Registerer, o.Tracer = httpAddr, env.log, env.reg, env.traces.For("cluster")
+	o.Settings = sharedSettings(initial, env.cfg)
 	o.OnWait = func(reason string) { env.health.waiting.Store(&reason) }
 	return cluster.Start(ctx, o, r)
 }

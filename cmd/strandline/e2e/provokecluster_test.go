@@ -171,3 +171,21 @@ func ageCertificate(t *testing.T, d *drill) {
 	require.Contains(t, string(c.nodes[2].wrote()), "a certificate expires soon")
 	strand(t, "cluster", "certs", "--dir", dir, "--renew", "n3")
 }
+
+// omitRuleFiles removes the rules, including the alert itself, from the node that evaluates them.
+func omitRuleFiles(t *testing.T, d *drill) {
+	dir := t.TempDir()
+	config := fmt.Sprintf("rule-files: %q", d.rules)
+	for _, name := range []string{"n1", "n2", "n3"} {
+		write(t, filepath.Join(dir, name), config)
+	}
+	c := newTrio(t, func(name string) []string {
+		return slices.Replace(d.flags(), 0, 2, "--config", filepath.Join(dir, name)) // instead of --rule-files
+	})
+	d.watch(t, c.nodes[:]...)
+	i := c.awaitEvaluator(t)
+	file := filepath.Join(dir, fmt.Sprint("n", i+1))
+	reloadWith(t, c.nodes[i], file, "")
+	d.fires(t)
+	reloadWith(t, c.nodes[i], file, config)
+}

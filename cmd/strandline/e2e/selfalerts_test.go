@@ -47,7 +47,9 @@ func TestSelfAlerts(t *testing.T) {
 		t.Fatalf("%v %d %s", err, status, text)
 	}
 	exprs := selfAlerts(t)
-	for name := range metricsOf(t, exprs) {
+	names := metricsOf(t, exprs)
+	delete(names, "strandline_cluster_setting_differs") // absent while the settings are equal
+	for name := range names {
 		await(t, name, func() error {
 			n, err := ask(name)
 			if err == nil && n == 0 {

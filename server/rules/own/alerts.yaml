@@ -228,3 +228,10 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} failed to reload its configuration and is using the previous one.'
       description: Run `strandline check config FILE` to find the error, fix it, and reload again.
+  - alert: StrandlineSettingsDiffer
+    expr: max without (instance, node) (strandline_cluster_setting_differs) == 1
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The setting {{ $labels.setting }} on node {{ $labels.member }} has differed from other nodes for more than an hour.
+      description: Run `strandline cluster status` to see the values. Give all nodes the same value, then reload or restart them.

@@ -51,17 +51,19 @@ type Sources struct {
 type Config struct {
 	// Warnings describe the parts of the configuration that have no effect or are probably mistakes.
 	Warnings []string
+	// FileJobs identifies the configuration of each job in Sources.File, for comparison with other nodes.
+	// The values do not depend on formatting or on the directory of the file, and contain credentials.
+	FileJobs map[string]string
 
 	global config.GlobalConfig
 	jobs   map[string]*config.ScrapeConfig
-	// digests has a hash of each job, for comparison with other nodes. It does not depend on secrets
-	// or on the directory of the file.
+	// digests has a hash of each job. It does not depend on secrets or on the directory of the file.
 	digests map[string]uint64
 }
 
 // Load reads and validates a scrape configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
-	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}}
+	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}, FileJobs: map[string]string{}}
 	if s.File == "" {
 		c.global.ScrapeInterval = model.Duration(staticInterval)
 	} else if err := c.loadMainFile(s.File); err != nil {
@@ -220,9 +222,23 @@ func (c *Config) addJobs(path string, jobs []*config.ScrapeConfig) error {
 		if err := c.addJob(job); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
+		c.FileJobs[job.JobName] = fmt.Sprintf("%x %q", c.digests[job.JobName], inlineCredentials(&job.HTTPClientConfig))
 		job.SetDirectory(filepath.Dir(path))
 	}
 	return nil
+}
+
+// inlineCredentials returns the password, token or client secret of a job, which its digest omits.
+func inlineCredentials(c *commonconfig.HTTPClientConfig) string {
+	switch {
+	case c.BasicAuth != nil:
+		return string(c.BasicAuth.Password)
+	case c.Authorization != nil:
+		return string(c.Authorization.Credentials)
+	case c.OAuth2 != nil:
+		return string(c.OAuth2.ClientSecret)
+	}
+	return ""
 }
 
 func (c *Config) addJob(job *config.ScrapeConfig) error {

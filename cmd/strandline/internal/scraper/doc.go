@@ -11,7 +11,7 @@
 //   - The assignment of targets in a cluster (scraper.go). Every node runs discovery, and the leader
 //     of the metadata group scrapes.
 //   - The data of the targets endpoints (targets.go, forward.go), without credentials (redact.go).
-//   - Notifications of failing discovery (discovery.go) and of jobs that differ between nodes (mismatch.go).
+//   - Notifications of failing discovery (discovery.go).
 //
 // A Config is immutable. The methods of Scraper are safe for concurrent use, except Apply and Close,
 // which one goroutine must call.

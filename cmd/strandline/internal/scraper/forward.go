@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/golang/snappy"
+	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -44,6 +47,19 @@ func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local
 		return out, fmt.Errorf("%w: the leader of the metadata group runs a release that cannot scrape; upgrade it", model.ErrUnavailable)
 	}
 	return out, fmt.Errorf("the node that scrapes responded with status %d: %s", status, body)
+}
+
+// leaderCheckInterval is how often a node verifies that the leader is able to scrape.
+const leaderCheckInterval = 10 * time.Second
+
+// watchLeader logs a warning while the leader is unreachable or runs a release that cannot scrape.
+func (s *Scraper) watchLeader(ctx context.Context) {
+	logged := rate.Sometimes{Interval: time.Minute}
+	for sleep(ctx, leaderCheckInterval) {
+		if _, err := s.Targets(ctx, api.TargetQuery{}); err != nil && ctx.Err() == nil {
+			logged.Do(func() { s.o.Logger.Warn("failed to verify that the scrape jobs are running", "err", err) })
+		}
+	}
 }
 
 // ServeForwarded responds to a request that another node sent with Cluster.RequestLeader.

@@ -19,7 +19,6 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"golang.org/x/time/rate"
 
-	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 )
 
@@ -39,6 +38,8 @@ type Cluster interface {
 	Leads() bool
 	// ConfirmLeadership returns nil if a quorum confirms, after the call began, that this node leads.
 	ConfirmLeadership(context.Context) error
+	// ConfigWarnings describes how the scrape configuration differs between the nodes.
+	ConfigWarnings() []string
 	// RequestLeader calls Scraper.ServeForwarded on the node that leads.
 	RequestLeader(ctx context.Context, path, query string) (status int, body []byte, err error)
 }
@@ -65,7 +66,6 @@ type Scraper struct {
 	seed          maphash.Seed
 	writeWarnings rate.Sometimes
 	failures      discoveryFailures
-	mismatch      atomic.Pointer[api.Notification] // nil if the node that scrapes has the same jobs
 
 	// These are set by the first configuration that has a job, before any term starts.
 	manager   *scrape.Manager
@@ -146,7 +146,7 @@ func (s *Scraper) start() error {
 	wg.Go(func() { _ = s.manager.Run(assigned) }) // never fails
 	wg.Go(func() { s.assign(ctx, assigned) })
 	if s.o.Cluster != nil {
-		wg.Go(func() { s.watchLeaderJobs(ctx) })
+		wg.Go(func() { s.watchLeader(ctx) })
 	}
 	s.stop = sync.OnceFunc(func() {
 		cancel()

@@ -149,6 +149,8 @@ func (m member) ConfirmLeadership(context.Context) error {
 	return nil
 }
 
+func (m member) ConfigWarnings() []string { return []string{"warning of " + m.name} }
+
 func (m member) RequestLeader(_ context.Context, path, query string) (int, []byte, error) {
 	leader := m.leader.Load()
 	if leader == nil {
@@ -196,28 +198,18 @@ func TestLeadershipMovesAndReturns(t *testing.T) {
 	}
 
 	leader.Store(n3)
-	targets, err := n1.Targets(t.Context(), api.TargetQuery{})
-	require.NoError(t, err)
-	require.Contains(t, strings.Join(targets.Warnings, ""), `different configuration than node n1 for the jobs ["a"]`)
 	n1.Close()
 	require.NotContains(t, slices.Concat(r1.take(), r2.take()), "up stale")
 }
 
-func TestDifferingJobsAreReported(t *testing.T) {
-	const config = "scrape_configs: [{job_name: same, file_sd_configs: [{files: [a.json]}]}, {job_name: changed, metrics_path: /%s}, {job_name: %[1]s}]"
+func TestTargetsIncludeConfigWarnings(t *testing.T) {
 	var leader atomic.Pointer[Scraper]
-	n1, _, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, fmt.Sprintf(config, "old"))
-	n2, _, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, fmt.Sprintf(config, "new"))
+	n1, _, _ := startScraper(t, Options{Node: "n1", Cluster: member{"n1", &leader}}, "")
+	n2, _, _ := startScraper(t, Options{Node: "n2", Cluster: member{"n2", &leader}}, "")
 	leader.Store(n1)
-	notifications := func() []api.Notification {
-		_, err := n2.Targets(t.Context(), api.TargetQuery{})
-		require.NoError(t, err)
-		return n2.Notifications()
-	}
-	require.Len(t, notifications(), 1)
-	require.Contains(t, notifications()[0].Text, `["changed" "new" "old"]`)
-	require.NoError(t, n1.Apply(n2.config.Load()))
-	require.Empty(t, notifications())
+	targets, err := n2.Targets(t.Context(), api.TargetQuery{})
+	require.NoError(t, err)
+	require.Equal(t, []string{"warning of n2"}, targets.Warnings)
 }
 
 func TestDiscoveryFailuresAreReported(t *testing.T) {

@@ -25,13 +25,18 @@ var _ api.Scraper = (*Scraper)(nil)
 // Pools implements api.Scraper.
 func (s *Scraper) Pools() []string { return s.config.Load().jobNames() }
 
+// Notifications returns the scraping problems of this node.
+func (s *Scraper) Notifications() []api.Notification { return s.failures.list(time.Now()) }
+
 // Targets implements api.Scraper.
 func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets, error) {
 	report, err := onLeader(ctx, s, pathTargets, q, s.localTargets)
 	if err != nil {
 		return nil, err
 	}
-	report.Warnings = append(report.Problems, s.compareJobs(report.Jobs)...)
+	if report.Warnings = report.Problems; s.o.Cluster != nil {
+		report.Warnings = append(report.Warnings, s.o.Cluster.ConfigWarnings()...)
+	}
 	return &report.Targets, nil
 }
 
@@ -39,7 +44,7 @@ func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets,
 type targetReport struct {
 	api.Targets
 	Problems []string
-	Jobs     map[string]uint64 // see Config.digests
+	Jobs     map[string]uint64 // Config.digests; only read by releases that do not compare settings
 }
 
 // TargetMetadata implements api.Scraper.

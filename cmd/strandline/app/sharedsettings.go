@@ -1,0 +1,71 @@
+package app
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/rules"
+)
+
+// sharedSettings returns the values in effect of the settings that must be equal on all nodes. Those that
+// require a restart keep their initial values.
+func sharedSettings(loaded *settings, initial *config.Config) map[string]cluster.Setting {
+	shared := map[string]cluster.Setting{}
+	for name, v := range initial.InForce(loaded.Config).Shared(ruleFileContents(loaded.groups), loaded.scrape.FileJobs) {
+		s := cluster.Setting{Summary: v.Summary, Digest: digest(v.Contents), Items: map[string]string{}, EnablesLeaderTask: v.EnablesLeaderTask}
+		for item, contents := range v.Items {
+			s.Items[item] = digest(contents)
+		}
+		shared[name] = s
+	}
+	return shared
+}
+
+func digest(contents string) string {
+	sum := sha256.Sum256([]byte(contents))
+	return hex.EncodeToString(sum[:16])
+}
+
+// ruleFileContents returns the groups from rule-files by name, in a form that does not depend on paths,
+// formatting or the order of groups.
+func ruleFileContents(groups []rules.GroupSpec) map[string]string {
+	byName := map[string][]string{} // different files can use the same group name
+	for _, g := range groups {
+		if g.File == selfAlertsFile || g.File == sloFile {
+			continue
+		}
+		var b strings.Builder
+		fmt.Fprintf(&b, "%d %d %d\n", g.Interval, g.Offset, g.Limit)
+		for _, r := range g.Rules {
+			fmt.Fprintf(&b, "%q %t %q %d %d %s %s\n", r.Name, r.Alerting, r.Query, r.For, r.KeepFiringFor, r.Labels, r.Annotations)
+		}
+		byName[g.Name] = append(byName[g.Name], b.String())
+	}
+	contents := map[string]string{}
+	for name, list := range byName {
+		slices.Sort(list)
+		contents[name] = strings.Join(list, "")
+	}
+	return contents
+}
+
+// settingNotifications returns a notification for each setting that differs between nodes.
+func settingNotifications(store *storage) (list []api.Notification) {
+	if store.cluster == nil {
+		return nil
+	}
+	for _, d := range store.cluster.SettingDifferences() {
+		list = append(list, api.Notification{Text: differenceText(d), Date: d.Since, Active: true})
+	}
+	return list
+}
+
+func differenceText(d cluster.SettingDifference) string {
+	return fmt.Sprintf("Nodes differ in %s. Give all nodes the same value, then reload or restart them.", d)
+}
