@@ -5,6 +5,7 @@ import { plural, time } from '../format'
 import { Page } from '../page'
 import { ago } from '../parts'
 import { PollStatus } from '../polled'
+import { Differences } from './differences'
 import { Problems, useOverview, useSilences } from './health'
 import { Nodes } from './nodes'
 import { backupSummary } from './objectstore'
@@ -39,6 +40,7 @@ export function Cluster(): JSX.Element {
     </p>}
     {backup !== '' && <p class="note">{backup}</p>}
     {settings.data && (me === '' || status.data) && <Nodes status={status.data} name={runtime?.hostname ?? ''} health={health} stores={settings.data['self-scrape-interval'] !== '0s'} />}
+    {status.data?.settingDifferences && <Differences differences={status.data.settingDifferences} />}
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
     <ActiveQueries />

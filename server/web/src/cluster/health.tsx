@@ -68,6 +68,7 @@ export function useOverview(silences: Polled<Silences>): Overview {
   // Without stored values from the start of the period, only the totals since startup are known.
   const useTotals = settings.data?.['self-scrape-interval'] === '0s' || serverNow() * 1000 - Date.parse(runtime.data?.startTime ?? '') < lossMinutes * minute
   const recent = before.data ? increases(storedSamples(now), storedSamples(before)) : []
+  const texts = notifications.data?.map(n => n.text) ?? []
   const health: Health = {
     // A node with a full disk cannot store its metrics.
     readOnly: new Map([...gauge(gauges.readOnly), ...status.data?.nodes.filter(n => n.diskFull).map(n => [n.name, 1] as const) ?? []]),
@@ -75,12 +76,11 @@ export function useOverview(silences: Polled<Silences>): Overview {
     backupSucceeded: gauge(gauges.backupSucceeded), corruptWAL: gauge(gauges.corruptWAL),
     objectStore: {
       age: gauge(gauges.recoveryPointAge), restorable: gauge(gauges.restorable), failing: gauge(gauges.uploadsFailing),
-      node: me, notifications: notifications.data?.map(n => n.text) ?? [],
+      node: me, notifications: texts,
     },
     unreachable: silences.data?.alertmanagers.filter(m => m.unreachable) ?? [],
     losses: [...useTotals ? losses(local, 'since startup') : [], ...losses(useTotals ? recent.filter(isRemote) : recent, `in the last ${lossMinutes} minutes`)],
-    kafka: notifications.data?.map(n => n.text).filter(text => text.includes('Kafka') && !text.startsWith('Scraping:')) ?? [],
-    scraping: notifications.data?.map(n => n.text).filter(text => text.startsWith('Scraping:')) ?? [],
+    notifications: texts,
     targets: targets.data?.activeTargets ?? [],
     quotas: useQuotas(),
     free: byNode(usePolled<Vector>('query', { query: `min by (node) (${free})` }, minute)),

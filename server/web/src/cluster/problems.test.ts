@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { clusterProblems } from './problems'
+import { clusterProblems, notificationProblems } from './problems'
 
 // These modules require a browser.
 vi.mock('./quotas', () => ({}))
@@ -16,4 +16,14 @@ test('the remedy for an unreachable node depends on its replicas and the quorum'
   expect(commands('', 'n2')).toEqual(['strandline cluster remove n2 --force && strandline cluster rebalance'])
   expect(commands('', 'n2', 'n3')).toEqual(['strandline cluster recover --server URL'])
   expect(commands('n1', 'n4')).toEqual(['strandline cluster remove n4'])
+})
+
+test('differing settings are one problem', () => {
+  const settingDifferences = ['retention', 'rule-files'].map(setting => ({ setting, values: [] }))
+  expect(clusterProblems({ node: 'n1', nodes: [], groups: [], settingDifferences }).map(p => p.what)).toEqual(['Settings differ between nodes: retention, rule-files.'])
+})
+
+test('a notification is a problem unless another check reports its condition', () => {
+  const shown = ['The object-store tier is failing: access denied', 'Scraping: discovery failed.']
+  expect(notificationProblems([...shown, 'Configuration reload has failed.', 'Nodes differ in rule-files: (differing: Kafka).']).map(p => p.what)).toEqual(shown)
 })

@@ -15,8 +15,7 @@ export interface Health {
   objectStore: ObjectStoreHealth
   unreachable: { url: string, error?: string }[] // Alertmanagers
   losses: Problem[]
-  kafka: string[] // problems of the connected node's Kafka consumer
-  scraping: string[] // problems of the connected node's service discovery and scrape configuration
+  notifications: string[] // of the connected node
   targets: ActiveTarget[]
   quotas: Quota[]
   free: ReadonlyMap<string, number> // bytes of disk
@@ -39,7 +38,7 @@ function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean): Omit<
   return { remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') }
 }
 
-export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], healing, healingPaused }: Status): Problem[] {
+export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], healing, healingPaused, settingDifferences = [] }: Status): Problem[] {
   const found: Problem[] = []
   const blocked = groups.filter(lacksQuorum).map(g => g.group)
   if (blocked.length > 0) found.push({ what: `No quorum for ${blocked.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') })
@@ -55,18 +54,27 @@ export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarni
     found.push({ what, ...remedy, manual: manualLink('scaling', 'automatic-healing') })
   }
   if (healingPaused) found.push({ what: 'Automatic healing is paused.', remedy: 'After the maintenance, run:', command: 'strandline cluster resume-healing' })
+  if (settingDifferences.length > 0) found.push({ what: `Settings differ between nodes: ${settingDifferences.map(d => d.setting).join(', ')}.`, remedy: 'This is expected during a rolling change. Otherwise, give all nodes the same values, then reload or restart them.', manual: manualLink('cluster', 'settings-that-must-be-equal') })
   for (const warning of zoneWarnings) found.push({ what: sentence(warning), remedy: '', manual: manualLink('scaling', 'zones') })
   for (const g of groups) for (const m of g.members ?? []) if (m.note) found.push({ what: `Replica of ${g.group} on ${m.address}: ${m.note}`, remedy: '' })
   return found
 }
 
-function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL, kafka, scraping }: Health): Problem[] {
+function lossProblems({ unreachable, losses, backupSucceeded, corruptWAL, notifications }: Health): Problem[] {
   const found: Problem[] = unreachable.map(m => ({ what: `Alertmanager ${m.url} is unreachable, so it receives no alerts.`, remedy: 'Check the alertmanagers setting, and that Alertmanager is running. The error is:', command: m.error ?? '' }))
   for (const [node, ok] of backupSucceeded) if (ok === 0) found.push({ what: `The last scheduled backup${at(node)} failed.`, remedy: 'Check the backup-dir setting and the free space on its disk. The server log shows the cause.', manual: manualLink('backup', 'scheduled-backups') })
   for (const [node, n] of corruptWAL) if (n > 0) found.push({ what: `WAL corruption was detected${at(node)} at startup.`, remedy: 'Check the disk. The startup messages in the server log show which samples were lost.', manual: manualLink('recovery') })
-  for (const what of kafka) found.push({ what, remedy: '', manual: manualLink('kafka', 'monitoring') })
-  for (const what of scraping) found.push({ what, remedy: '', manual: manualLink('troubleshooting', 'scraping') })
-  return [...found, ...losses]
+  return [...found, ...notificationProblems(notifications), ...losses]
+}
+
+/** The prefixes of notifications about conditions that other checks report. */
+const reportedElsewhere = ['Configuration reload has failed', 'The disk is nearly full', 'Object store: ', 'The continuous backup is behind', 'Nodes differ in ']
+
+export function notificationProblems(notifications: string[]): Problem[] {
+  return notifications.filter(text => !reportedElsewhere.some(prefix => text.startsWith(prefix))).map(what => {
+    if (what.startsWith('Scraping:')) return { what, remedy: '', manual: manualLink('troubleshooting', 'scraping') }
+    return what.includes('Kafka') ? { what, remedy: '', manual: manualLink('kafka', 'monitoring') } : { what, remedy: '' }
+  })
 }
 
 function serverProblems({ readOnly, corrupt, withheld, quotas, free, full, reloaded }: Health, clustered: boolean): Problem[] {
@@ -79,7 +87,7 @@ function serverProblems({ readOnly, corrupt, withheld, quotas, free, full, reloa
     })
   }
   const expiring = Math.max(0, ...withheld.values())
-  if (expiring > 0) found.push({ what: `The retention period or a retention rule is much shorter than the stored history. ${plural(expiring, 'sample')} will be deleted within an hour.`, remedy: 'To keep the data, restore the previous retention-rules and reload, or increase the retention setting and restart.', manual: manualLink('retention', 'grace-period') })
+  if (expiring > 0) found.push({ what: `The retention period or a retention rule is much shorter than the stored history. ${plural(expiring, 'sample')} will be deleted within an hour.`, remedy: 'To keep the data, restore the previous retention and retention-rules on every node.', manual: manualLink('retention', 'grace-period') })
   for (const [node, left] of full) {
     if (left < diskWarningTime && !readOnly.get(node)) found.push({ what: `The disk${at(node)} will be full in about ${span(left)} at the growth rate of the last 24 hours (${short(free.get(node) ?? null, 'bytes')} free).`, remedy: 'Add disk space or shorten the retention period.' })
   }

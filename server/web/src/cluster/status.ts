@@ -13,6 +13,15 @@ export interface Status {
   healing?: string // when the replicas of a node that is down will be rebuilt, or why they will not
   healingPaused?: boolean
   split?: Split
+  settingDifferences?: SettingDifference[]
+}
+
+/** A setting that must be equal on all nodes but is not. */
+export interface SettingDifference {
+  setting: string
+  values: { value: string, nodes: string[] }[] // the most common value first
+  items?: string[] // rule groups, scrape jobs or other items that differ
+  moreItems?: number
 }
 
 /** The number of shards. A split is in progress while target is greater than shards. */
