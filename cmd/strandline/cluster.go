@@ -143,7 +143,9 @@ func writeRedundancy(w io.Writer, s *cluster.Status) {
 			blocked = append(blocked, s.Groups[i].Group)
 		}
 	}
-	if len(blocked) > 0 {
+	if len(blocked) > 0 && s.DownZone != "" {
+		fmt.Fprintf(w, "\nwarning: no quorum for %s, because zone %s is down; writes resume when it returns, and no data is lost\n", strings.Join(blocked, ", "), s.DownZone)
+	} else if len(blocked) > 0 {
 		fmt.Fprintf(w, "\nwarning: no quorum for %s; start the unreachable nodes, or run `strandline cluster recover --server URL` if they are permanently lost\n", strings.Join(blocked, ", "))
 	}
 	for i := range s.Nodes {

@@ -103,6 +103,12 @@ func TestStatusWarnings(t *testing.T) {
 	require.Regexp(t, `(?s)n2 +\? +false.*no quorum for shard 0; .*recover --server.*node n1 has less than min-free-bytes`, out.String())
 
 	out.Reset()
+	s.DownZone = "b"
+	writeRedundancy(&out, &s)
+	require.Contains(t, out.String(), "no quorum for shard 0, because zone b is down")
+	require.NotContains(t, out.String(), "recover")
+
+	out.Reset()
 	warnOfSharedZone(&out, &s, "0", "n1", "n5")
 	require.Empty(t, out.String())
 	warnOfSharedZone(&out, &s, "0", "n2", "n5")

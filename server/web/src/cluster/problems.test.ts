@@ -18,6 +18,12 @@ test('the remedy for an unreachable node depends on its replicas and the quorum'
   expect(commands('n1', 'n4')).toEqual(['strandline cluster remove n4'])
 })
 
+test('recovery is not recommended for a zone that is down', () => {
+  const members = ['n1', 'n2', 'n3', 'n4'].map((address, i) => ({ address, voter: true, answers: i > 1, lag: 0 }))
+  const found = clusterProblems({ node: 'n3', nodes: [], groups: [{ group: 'shard 0', leader: '', members }], downZone: 'a' })
+  expect(found.map(p => [p.remedy, p.command])).toEqual([['Zone a is down. Writes resume when it returns, and no data is lost.', undefined]])
+})
+
 test('differing settings are one problem', () => {
   const settingDifferences = ['retention', 'rule-files'].map(setting => ({ setting, values: [] }))
   expect(clusterProblems({ node: 'n1', nodes: [], groups: [], settingDifferences }).map(p => p.what)).toEqual(['Settings differ between nodes: retention, rule-files.'])

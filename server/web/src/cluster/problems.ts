@@ -38,10 +38,15 @@ function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean): Omit<
   return { remedy: 'Restart the node, and it will catch up automatically. If it is permanently lost, remove it and re-replicate its shards:', command: `strandline cluster remove ${name} --force && strandline cluster rebalance`, manual: manualLink('cluster', 'failures-and-automatic-repair') }
 }
 
-export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], healing, healingPaused, settingDifferences = [] }: Status): Problem[] {
+function quorumRemedy(downZone: string | undefined): Omit<Problem, 'what'> {
+  if (downZone) return { remedy: `Zone ${downZone} is down. Writes resume when it returns, and no data is lost.`, manual: manualLink('scaling', 'zone-failures-during-a-move') }
+  return { remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') }
+}
+
+export function clusterProblems({ nodes, groups, underReplicated = [], zoneWarnings = [], downZone, healing, healingPaused, settingDifferences = [] }: Status): Problem[] {
   const found: Problem[] = []
   const blocked = groups.filter(lacksQuorum).map(g => g.group)
-  if (blocked.length > 0) found.push({ what: `No quorum for ${blocked.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') })
+  if (blocked.length > 0) found.push({ what: `No quorum for ${blocked.join(', ')}. Affected writes are rejected, and senders will retry.`, ...quorumRemedy(downZone) })
   const leaderless = groups.filter(g => g.leader === '' && !lacksQuorum(g)).map(g => g.group)
   if (leaderless.length > 0) found.push({ what: `No leader for ${leaderless.join(', ')}. Affected writes are rejected, and senders will retry.`, remedy: 'A quorum of replicas must be running and able to reach each other.' })
   for (const n of nodes) {

@@ -10,6 +10,7 @@ export interface Status {
   moves?: Move[]
   underReplicated?: number[] // shards
   zoneWarnings?: string[]
+  downZone?: string // set if groups lack a quorum only because this whole zone is down
   healing?: string // when the replicas of a node that is down will be rebuilt, or why they will not
   healingPaused?: boolean
   split?: Split
