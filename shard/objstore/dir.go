@@ -1,14 +1,18 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -17,11 +21,20 @@ import (
 // uploadSuffix marks a file that Dir is still writing.
 const uploadSuffix = ".strandline-upload"
 
-// Dir is a Store in a directory, such as a network mount, with one file per object. The directory must
-// exist, so that a volume that is not mounted is not mistaken for an empty store.
+// Dir is a Store in a directory, such as a network mount, with one file per object.
+//
+// A volume that is not mounted must not be mistaken for an empty store. All methods therefore fail
+// while the directory is missing, or is not the one that the first call found. Mounting a volume again
+// can change its device number, so a directory that contains a recently used object is accepted too.
 type Dir struct {
 	fs   vfs.FS
 	root string
+
+	mu struct {
+		sync.Mutex
+		root   fs.FileInfo // nil until the directory is found
+		recent [16]string  // keys of recently used objects, newest first
+	}
 }
 
 var (
@@ -30,15 +43,46 @@ var (
 )
 
 // NewDir returns the store in the directory root.
-func NewDir(fsys vfs.FS, root string) *Dir { return &Dir{fsys, path.Clean(root)} }
+func NewDir(fsys vfs.FS, root string) *Dir { return &Dir{fs: fsys, root: path.Clean(root)} }
 
-// check returns an error if the request is canceled or the root directory is missing.
+// check returns an error if the request is canceled or the root directory is missing or replaced.
+// Methods call it before and after their work, because the volume can be unmounted in between.
 func (d *Dir) check(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if _, err := d.fs.Stat(d.root); err != nil {
+	info, err := d.fs.Stat(d.root)
+	if err != nil {
 		return fmt.Errorf("object store directory: %w", err)
+	}
+	d.mu.Lock()
+	known, recent := d.mu.root, d.mu.recent
+	d.mu.Unlock()
+	// SameFile is always false for a file system that is not the operating system's.
+	if known != nil && os.SameFile(known, known) && !os.SameFile(known, info) && !slices.ContainsFunc(recent[:], d.exists) {
+		return fmt.Errorf("object store directory %s was unmounted or replaced; mount it again, or restart to use the new directory", d.root)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.root = info
+	return nil
+}
+
+func (d *Dir) exists(key string) bool {
+	info, err := d.fs.Stat(path.Join(d.root, key))
+	return err == nil && !info.IsDir()
+}
+
+// confirm is like check, and records that the directory contains an object.
+func (d *Dir) confirm(ctx context.Context, key string) error {
+	if err := d.check(ctx); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Contains(d.mu.recent[:], key) {
+		copy(d.mu.recent[1:], d.mu.recent[:])
+		d.mu.recent[0] = key
 	}
 	return nil
 }
@@ -71,7 +115,10 @@ func (d *Dir) Put(ctx context.Context, key string, r io.ReaderAt, size int64) er
 	if err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", key, err), d.fs.Remove(temp))
 	}
-	return d.fs.SyncDir(path.Dir(name))
+	if err := d.fs.SyncDir(path.Dir(name)); err != nil {
+		return err
+	}
+	return d.confirm(ctx, key)
 }
 
 // Get implements Store.
@@ -88,7 +135,7 @@ func (d *Dir) Get(ctx context.Context, key string, off, length int64) (io.ReadCl
 	}
 	f, err := d.fs.Open(path.Join(d.root, key))
 	if err != nil {
-		return nil, classify(key, err)
+		return nil, cmp.Or(d.check(ctx), classify(key, err))
 	}
 	return Exactly(struct {
 		io.Reader
@@ -107,9 +154,9 @@ func (d *Dir) Stat(ctx context.Context, key string) (Info, error) {
 		err = fs.ErrNotExist
 	}
 	if err != nil {
-		return Info{}, classify(key, err)
+		return Info{}, cmp.Or(d.check(ctx), classify(key, err))
 	}
-	return Info{Key: key, Size: info.Size(), Modified: info.ModTime()}, nil
+	return Info{Key: key, Size: info.Size(), Modified: info.ModTime()}, d.confirm(ctx, key)
 }
 
 // List implements Store.
@@ -141,6 +188,7 @@ func (d *Dir) walk(ctx context.Context, dir, prefix string, fn func(Info) error)
 	if err != nil {
 		return err
 	}
+	var last string
 	for _, name := range names {
 		key := path.Join(dir, name)
 		matches := strings.HasPrefix(key, prefix)
@@ -159,9 +207,13 @@ func (d *Dir) walk(ctx context.Context, dir, prefix string, fn func(Info) error)
 			if err := fn(Info{Key: key, Size: info.Size(), Modified: info.ModTime()}); err != nil {
 				return err
 			}
+			last = key
 		}
 	}
-	return nil
+	if last == "" {
+		return d.check(ctx)
+	}
+	return d.confirm(ctx, last)
 }
 
 // Delete implements Store.
@@ -173,7 +225,7 @@ func (d *Dir) Delete(ctx context.Context, key string) error {
 	if err := d.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return classify(key, err)
 	}
-	return nil
+	return d.check(ctx)
 }
 
 // classify converts a file system error to the corresponding error of a Store.

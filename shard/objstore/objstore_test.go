@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -18,14 +20,67 @@ func TestDir(t *testing.T) { objstoretest.Conformance(t, objstore.NewDir(vfs.OS{
 
 func TestMem(t *testing.T) { objstoretest.Conformance(t, objstoretest.NewMem(time.Now)) }
 
-func TestMissingDirIsNotAnEmptyStore(t *testing.T) {
-	d := objstore.NewDir(vfs.OS{}, filepath.Join(t.TempDir(), "unmounted"))
-	_, statErr := d.Stat(t.Context(), "a")
-	for _, err := range []error{statErr, d.Put(t.Context(), "a", strings.NewReader("x"), 1), d.List(t.Context(), "", nil), d.Delete(t.Context(), "a")} {
-		if err == nil || errors.Is(err, objstore.ErrNotFound) {
-			t.Errorf("got %v; want an error about the directory", err)
-		}
+func wantDirectoryErrors(t *testing.T, d *objstore.Dir) {
+	t.Helper()
+	_, statErr := d.Stat(t.Context(), "s/a")
+	_, getErr := d.Get(t.Context(), "s/a", 0, 1)
+	for _, err := range []error{statErr, getErr, d.Put(t.Context(), "s/b", strings.NewReader("x"), 1), d.List(t.Context(), "", nil),
+		d.Delete(t.Context(), "s/a"), d.AbortUploads(t.Context(), "", time.Now())} {
+		require.ErrorContains(t, err, "object store directory")
+		require.NotErrorIs(t, err, objstore.ErrNotFound)
 	}
+}
+
+func TestMissingDirIsNotAnEmptyStore(t *testing.T) {
+	root := filepath.Join(t.TempDir(), "unmounted")
+	wantDirectoryErrors(t, objstore.NewDir(vfs.OS{}, root))
+	require.NoDirExists(t, root)
+}
+
+// unmount leaves an empty directory in place of root, and returns the new path of its contents.
+func unmount(t *testing.T, root string) string {
+	volume := filepath.Join(t.TempDir(), "volume")
+	require.NoError(t, errors.Join(os.Rename(root, volume), os.Mkdir(root, 0o700)))
+	return volume
+}
+
+func TestUnmountedDirIsNotAnEmptyStore(t *testing.T) {
+	root := t.TempDir()
+	d := objstore.NewDir(vfs.OS{}, root)
+	require.NoError(t, d.Put(t.Context(), "s/a", strings.NewReader("x"), 1))
+	volume := unmount(t, root)
+	wantDirectoryErrors(t, d)
+	require.NoDirExists(t, filepath.Join(root, "s"))
+
+	// The volume returns with the same contents and another identity.
+	require.NoError(t, os.CopyFS(root, os.DirFS(volume)))
+	require.NoError(t, d.Delete(t.Context(), "s/a"))
+	_, err := d.Stat(t.Context(), "s/a")
+	require.ErrorIs(t, err, objstore.ErrNotFound)
+}
+
+// hookFS calls a function before each listing.
+type hookFS struct {
+	vfs.OS
+	beforeList func()
+}
+
+func (f hookFS) List(dir string) ([]string, error) {
+	f.beforeList()
+	return f.OS.List(dir)
+}
+
+func TestUnmountDuringListing(t *testing.T) {
+	root := t.TempDir()
+	d := objstore.NewDir(hookFS{beforeList: func() { unmount(t, root) }}, root)
+	require.NoError(t, d.Put(t.Context(), "a", strings.NewReader("x"), 1))
+	require.ErrorContains(t, d.List(t.Context(), "", nil), "unmounted or replaced")
+}
+
+func TestDirInMemory(t *testing.T) {
+	fsys := vfs.NewMem()
+	require.NoError(t, fsys.MkdirAll("/store"))
+	objstoretest.Conformance(t, objstore.NewDir(fsys, "/store"))
 }
 
 func TestDirAbortsOnlyOldUploads(t *testing.T) {
