@@ -188,12 +188,15 @@ func (b *Bucket) get(ctx context.Context, key string, buf []byte, off int64) err
 }
 
 func (b *Bucket) request(ctx context.Context, key string, buf []byte, off int64) (interrupted bool, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	timer := time.AfterFunc(b.timeout, cancel)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(b.timeout, func() { cancel(b.timeoutError()) })
 	defer func() {
 		if timer.Stop(); err != nil && ctx.Err() != nil {
-			interrupted, err = false, b.timeoutError()
+			// The store's error can include the failure that it was retrying.
+			if interrupted = false; !errors.Is(err, context.Cause(ctx)) {
+				err = b.timeoutError()
+			}
 		}
 	}()
 	reads := model.ObjectReadsOf(ctx)

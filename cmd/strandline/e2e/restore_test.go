@@ -228,18 +228,16 @@ func (b *backedUp) runAndLoseDisks(n int) (points []ledgerAt, last *ledger) {
 func (b *backedUp) restoreWithInterruptions(want *ledger) {
 	dir := filepath.Join(b.dir, "latest")
 	args := []string{"restore", "--from", s3test.URL("p"), "--data", dir}
-	for _, fault := range []s3test.Fault{{Truncate: true}, {Corrupt: true}} {
-		b.bucket.Inject(func(r *http.Request) s3test.Fault {
-			if strings.Contains(r.URL.Path, "/files/") {
-				return fault
-			}
-			return s3test.Fault{}
-		})
-		if out, err := b.cli("", args...); err == nil || !strings.Contains(out, "run it again") {
-			b.t.Fatalf("%+v: %v: %s", fault, err, out)
-		}
+	b.bucket.Inject(func(r *http.Request) s3test.Fault {
+		return s3test.Fault{Corrupt: strings.Contains(r.URL.Path, "/files/")}
+	})
+	if out, err := b.cli("", args...); err == nil || !strings.Contains(out, "run it again") {
+		b.t.Fatalf("%v: %s", err, out)
 	}
-	b.bucket.Inject(nil)
+	b.bucket.Inject(func(r *http.Request) s3test.Fault { // downloads resume
+		return s3test.Fault{Truncate: strings.Contains(r.URL.Path, "/files/")}
+	})
+	defer b.bucket.Inject(nil)
 	for _, step := range []string{"restore-after-download:2", "restore-after-shard:1", "restore-after-shard:2", "restore-before-cleanup:1"} {
 		if out, err := b.cli(step, args...); err == nil || !strings.Contains(err.Error(), "killed") {
 			b.t.Fatalf("%s: %v: %s", step, err, out)

@@ -39,7 +39,6 @@ func TestTieredQueryFaults(t *testing.T) {
 			path := "/api/v1/query_range?" + params.Encode()
 			for text, fault := range map[string]s3test.Fault{
 				"wrong bytes":           {Corrupt: true},
-				"incomplete response":   {Truncate: true},
 				"probably deleted":      {Status: http.StatusNotFound, Code: "NoSuchKey"},
 				"archive storage class": {Status: http.StatusForbidden, Code: "InvalidObjectState"},
 			} {
@@ -53,7 +52,7 @@ func TestTieredQueryFaults(t *testing.T) {
 			x.bucket.Inject(func(*http.Request) s3test.Fault { return s3test.Fault{Delay: patience} })
 			want(path+"&timeout=200ms", http.StatusServiceUnavailable, "timeout")
 
-			x.bucket.Inject(nil)
+			x.bucket.Inject(func(*http.Request) s3test.Fault { return s3test.Fault{Truncate: true} }) // downloads resume
 			var result struct{ Data struct{ Result matrix } }
 			if err := json.Unmarshal([]byte(want(path+"&trace=1", http.StatusOK, `"objectRequests":1,`)), &result); err != nil || len(result.Data.Result) != 1 {
 				t.Errorf("after the faults, the result is %v, %v", result, err)

@@ -23,7 +23,7 @@ type Fault struct {
 	// such as 503 and SlowDown.
 	Status int
 	Code   string
-	// Truncate breaks the connection after half of the response body.
+	// Truncate breaks the connection after half of the response body, rounded up.
 	Truncate bool
 	// Corrupt inverts every byte of the response body.
 	Corrupt bool
@@ -105,7 +105,7 @@ func (p *Proxy) serve(w http.ResponseWriter, r *http.Request) {
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", p.backend },
 		Transport: p.transport, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
 		ModifyResponse: func(response *http.Response) error {
-			response.Body = &faultyBody{response.Body, fault, response.ContentLength / 2}
+			response.Body = &faultyBody{response.Body, fault, (response.ContentLength + 1) / 2}
 			return nil
 		},
 	}).ServeHTTP(w, r)

@@ -3,6 +3,7 @@
 package s3test
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -17,7 +18,11 @@ import (
 const (
 	Versitygw = "versitygw"
 	Rclone    = "rclone" // ignores conditions, and responds to a range request with status 200
+	MinIO     = "minio"  // supports encryption; make setup does not install it
 )
+
+// KMSKeyID is the key with which MinIO supports SSE-KMS.
+const KMSKeyID = "s3test-key"
 
 // The bucket and the credentials of every server.
 const (
@@ -29,7 +34,7 @@ const (
 // Server is a running S3 server with one bucket.
 type Server struct {
 	*Proxy
-	// Dir is the bucket's directory, which contains one file per object.
+	// Dir is the bucket's directory, which contains one file per object, except with MinIO.
 	Dir string
 
 	cmd    *exec.Cmd
@@ -78,6 +83,11 @@ func start(program, dir string) (*Server, error) {
 	if program == Rclone {
 		s.cmd = exec.Command(program, "serve", "s3", "--config", "", "--cache-dir", filepath.Join(dir, "cache"),
 			"--addr", addr, "--auth-key", AccessKey+","+SecretKey, root)
+	}
+	if program == MinIO {
+		s.cmd = exec.Command(program, "server", "--quiet", "--address", addr, "--certs-dir", filepath.Join(dir, "certs"), root)
+		s.cmd.Env = append(os.Environ(), "MINIO_ROOT_USER="+AccessKey, "MINIO_ROOT_PASSWORD="+SecretKey, "MINIO_UPDATE=off", "MINIO_BROWSER=off",
+			"MINIO_KMS_SECRET_KEY="+KMSKeyID+":"+base64.StdEncoding.EncodeToString(make([]byte, 32)))
 	}
 	log, err := os.Create(logName)
 	if err = errors.Join(err, l.Close()); err != nil {

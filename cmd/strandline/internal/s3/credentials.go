@@ -71,6 +71,13 @@ func (c *credentialChain) use(p credentials.Provider, v credentials.Value) {
 	}
 }
 
+// latest returns the credentials that were retrieved last.
+func (c *credentialChain) latest() credentials.Value {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.secrets[0]
+}
+
 // Retrieve implements credentials.Provider.
 func (c *credentialChain) Retrieve() (credentials.Value, error) {
 	return c.RetrieveWithCredContext(nil)

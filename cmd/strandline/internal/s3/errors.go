@@ -47,14 +47,14 @@ func errorCode(err error) string {
 
 // finish records the outcome of an operation, and converts its error to one of package objstore.
 func (s *store) finish(ctx context.Context, op operation, key string, err error) error {
-	if err == nil || errorCode(err) == minio.NoSuchKey {
-		s.bucketSeen.Store(true)
-	}
-	switch {
+	switch cause := context.Cause(ctx); {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil:
-		err = context.Cause(ctx)
+	case cause != nil && (errors.Is(err, cause) || errors.Is(err, ctx.Err())):
+		err = cause
+	case cause != nil: // the caller stopped waiting for the retries
+		s.metrics.errors.WithLabelValues(string(op)).Inc()
+		err = fmt.Errorf("%w; last error: %v", cause, s.explain(op, err))
 	default:
 		if err = s.explain(op, err); !errors.Is(err, objstore.ErrNotFound) {
 			s.metrics.errors.WithLabelValues(string(op)).Inc()
@@ -69,24 +69,23 @@ func (s *store) explain(op operation, err error) error {
 	if errors.Is(err, objstore.ErrDenied) { // from the credential chain
 		return err
 	}
-	text := s.credentials.redact(err.Error())
 	var response minio.ErrorResponse
 	if !errors.As(err, &response) {
-		return errors.New(text)
+		return errors.New(s.credentials.redact(err.Error()))
 	}
-	text = fmt.Sprintf("%s: %s", s.credentials.redact(response.Code), strings.Join(strings.Fields(text), " "))
+	text := fmt.Sprintf("%s: %s", s.credentials.redact(response.Code), strings.Join(strings.Fields(s.credentials.redact(response.Error())), " "))
 	switch response.Code {
 	case minio.NoSuchKey:
 		return objstore.ErrNotFound
 	case minio.NoSuchBucket:
-		return fmt.Errorf("bucket %s does not exist; create it, or check the URL and the endpoint", s.bucket)
+		return fmt.Errorf("bucket %s does not exist; create it, or check the URL, the endpoint and the addressing style", s.bucket)
 	case "InvalidObjectState":
 		return objstore.ErrArchived
 	case "RequestTimeTooSkewed":
 		return fmt.Errorf("the clock of this host differs too much from the object store's (%s)", text)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
 		return fmt.Errorf("%w: the credentials are invalid or have expired (%s)", objstore.ErrDenied, text)
-	case minio.AuthorizationHeaderMalformed, "PermanentRedirect":
+	case minio.AuthorizationHeaderMalformed, "PermanentRedirect", "TemporaryRedirect", "IllegalLocationConstraintException":
 		return fmt.Errorf("the bucket is probably in another region; check the region and the endpoint (%s)", text)
 	}
 	if response.StatusCode == http.StatusForbidden {

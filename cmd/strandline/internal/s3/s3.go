@@ -1,24 +1,23 @@
 // Package s3 implements objstore.Store for Amazon S3 and compatible services.
 //
 // It uses only the features that such services have in common: unsigned payloads with Content-MD5,
-// ranged GET and multipart uploads. A request is attempted up to three times, and an attempt fails if
-// the connection makes no progress for stallTimeout. Errors never contain credentials.
+// ranged GET and multipart uploads. No operation has a time limit other than its context. An attempt
+// fails if it makes no progress (stall.go) or if its response is not from S3 (response.go), and
+// temporary errors are retried with backoff (retry.go). Errors never contain credentials.
 package s3
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -26,10 +25,8 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-const (
-	attempts     = 3
-	stallTimeout = 20 * time.Second
-)
+// minArchiveAge is just under the 90 days after which Intelligent-Tiering can archive an object.
+const minArchiveAge = 89 * 24 * time.Hour
 
 // Options select a store.
 type Options struct {
@@ -41,10 +38,18 @@ type Options struct {
 	Region string
 	// InstanceCredentials allows requesting credentials from the EC2, ECS or EKS metadata service.
 	InstanceCredentials bool
+	// AddressingStyle is path, virtual (the bucket is part of the host name) or auto. Default: auto.
+	AddressingStyle string
+	// Encryption is the server-side encryption of new objects: sse-s3 or sse-kms. Default: the bucket's.
+	Encryption string
+	// KMSKeyID selects the key for sse-kms. Default: the service's key.
+	KMSKeyID string
+	// StorageClass is the class of new objects, subject to store.classOf. Default: the bucket's.
+	StorageClass string
 	// Registerer receives the request metrics. It may be nil.
 	Registerer prometheus.Registerer
 
-	stallTimeout time.Duration // for tests
+	transport http.RoundTripper // for tests
 }
 
 // IsURL reports whether s is the URL of a store rather than a path.
@@ -61,7 +66,7 @@ func Open(o Options) (objstore.Store, error) {
 	case u.Scheme != "s3":
 		return nil, fmt.Errorf("%s: the object store URL must be s3://bucket/prefix or file:///path", o.URL)
 	}
-	s := &store{bucket: u.Host, prefix: strings.Trim(u.Path, "/"), metrics: newMetrics(o.Registerer)}
+	s := &store{bucket: u.Host, prefix: strings.Trim(u.Path, "/"), storageClass: o.StorageClass, metrics: newMetrics(o.Registerer)}
 	if err := s3utils.CheckValidBucketName(s.bucket); err != nil {
 		return nil, fmt.Errorf("%s: %w", o.URL, err)
 	}
@@ -71,83 +76,103 @@ func Open(o Options) (objstore.Store, error) {
 		}
 		s.prefix += "/"
 	}
+	if s.encryption, err = newEncryption(o.Encryption, o.KMSKeyID); err != nil {
+		return nil, err
+	}
 	return s, s.connect(o)
 }
 
 type store struct {
 	client         *minio.Core
+	transport      http.RoundTripper
 	bucket, prefix string // the prefix is empty or ends in a slash
+	amazon         bool   // the bucket is a general purpose bucket of Amazon S3
+	explicitHost   string // the configured Amazon S3 endpoint, if any
+	encryption     encrypt.ServerSide
+	storageClass   string
 	credentials    *credentialChain
 	metrics        *metrics
-	bucketSeen     atomic.Bool // a request has shown that the bucket exists
+
+	reached        atomic.Bool // the service has responded to a request
+	locationDenied atomic.Bool // the request for the bucket's region was denied
 }
 
 var _ objstore.UploadAborter = (*store)(nil)
-
-func (s *store) connect(o Options) error {
-	endpoint, err := url.Parse(cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
-		return errors.New("the object store endpoint (or AWS_ENDPOINT_URL) must be an http or https URL without credentials or a path")
-	}
-	region := cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	transport, err := newTransport(cmp.Or(o.stallTimeout, stallTimeout))
-	if err != nil {
-		return err
-	}
-	s.credentials = newCredentialChain(transport, region, o.InstanceCredentials)
-	s.client, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: credentials.New(s.credentials), Secure: endpoint.Scheme == "https", Region: region,
-		Transport: &countingTransport{transport, s.metrics}, MaxRetries: attempts,
-	})
-	return err
-}
-
-// Put implements objstore.Store.
-func (s *store) Put(ctx context.Context, key string, r io.ReaderAt, size int64) error {
-	if err := objstore.CheckKey(key); err != nil {
-		return err
-	}
-	if size > 0 { // the client would send a short body, and retry
-		if n, err := r.ReadAt(make([]byte, 1), size-1); n < 1 {
-			return fmt.Errorf("read the contents of %s: %w", key, err)
-		}
-	}
-	_, err := s.client.Client.PutObject(ctx, s.bucket, s.prefix+key, io.NewSectionReader(r, 0, size), size,
-		minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true})
-	return s.finish(ctx, opPut, key, err)
-}
 
 // Stat implements objstore.Store.
 func (s *store) Stat(ctx context.Context, key string) (objstore.Info, error) {
 	if err := objstore.CheckKey(key); err != nil {
 		return objstore.Info{}, err
 	}
-	info, err := s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
-	if errorCode(err) == minio.NoSuchKey && !s.bucketSeen.Load() {
-		// The response to HEAD has no body, so it is the same for a missing bucket.
-		body, _, _, getErr := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
-		if getErr == nil {
-			_ = body.Close()
+	info, err := s.head(ctx, key)
+	return objstore.Info{Key: key, Size: info.Size, Modified: info.LastModified, Archived: isArchived(info)}, s.finish(ctx, opStat, key, err)
+}
+
+func (s *store) head(ctx context.Context, key string) (info minio.ObjectInfo, err error) {
+	err = s.retry(ctx, func() (err error) {
+		info, err = s.client.StatObject(ctx, s.bucket, s.prefix+key, minio.StatObjectOptions{})
+		if errorCode(err) != minio.NoSuchKey {
+			return err
 		}
-		err = cmp.Or(getErr, err)
-	}
-	return objstore.Info{Key: key, Size: info.Size, Modified: info.LastModified}, s.finish(ctx, opStat, key, err)
+		// The response to HEAD has no body, so it is the same for a missing bucket or a proxy's error page.
+		body, got, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
+		if info = got; err != nil {
+			return err
+		}
+		return body.Close()
+	})
+	info.StorageClass = info.Headers.Get("X-Amz-Storage-Class")
+	return info, err
+}
+
+// isArchived reports whether an object must be restored before it can be read.
+func isArchived(o minio.ObjectInfo) bool {
+	restored := o.Restore != nil && !o.Restore.OngoingRestore
+	return (o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE") && !restored || o.Headers.Get("X-Amz-Archive-Status") != ""
 }
 
 // List implements objstore.Store.
 func (s *store) List(ctx context.Context, prefix string, fn func(objstore.Info) error) error {
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
-		if o.Err != nil {
-			return s.finish(ctx, opList, prefix, o.Err)
-		}
-		// Some services also list directories, or keys that only resemble the prefix.
-		if key, ok := strings.CutPrefix(o.Key, s.prefix); ok && strings.HasPrefix(key, prefix) && objstore.CheckKey(key) == nil {
-			if err := fn(objstore.Info{Key: key, Size: o.Size, Modified: o.LastModified}); err != nil {
-				return err
+	var visitErr error
+	err := s.retry(ctx, func() error {
+		started := false
+		for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, WithRestoreStatus: s.amazon}) {
+			if o.Err != nil && started {
+				return permanentError{o.Err} // clientTransport has already retried the page
+			} else if o.Err != nil {
+				return o.Err
+			}
+			started = true
+			// Some services also list directories, or keys that only resemble the prefix.
+			if key, ok := strings.CutPrefix(o.Key, s.prefix); ok && strings.HasPrefix(key, prefix) && objstore.CheckKey(key) == nil {
+				if visitErr = s.visit(ctx, key, o, fn); visitErr != nil {
+					return nil
+				}
 			}
 		}
+		return ctx.Err() // cancellation ends the iteration without an error
+	})
+	if visitErr != nil {
+		return visitErr
 	}
-	return s.finish(ctx, opList, prefix, ctx.Err()) // cancellation ends the iteration without an error
+	return s.finish(ctx, opList, prefix, err)
+}
+
+// visit calls fn for an entry of a listing. It requests the object's headers if the entry does not
+// show whether the object is archived: only Amazon S3 lists the status of a restore, and no service
+// lists the access tier of Intelligent-Tiering.
+func (s *store) visit(ctx context.Context, key string, o minio.ObjectInfo, fn func(objstore.Info) error) error {
+	info := objstore.Info{Key: key, Size: o.Size, Modified: o.LastModified, Archived: isArchived(o)}
+	if info.Archived && !s.amazon || o.StorageClass == "INTELLIGENT_TIERING" && o.Size >= minBilledBytes && time.Since(o.LastModified) >= minArchiveAge {
+		current, err := s.Stat(ctx, key)
+		if errors.Is(err, objstore.ErrNotFound) { // deleted concurrently
+			return nil
+		} else if err != nil {
+			return err
+		}
+		info.Archived = current.Archived
+	}
+	return fn(info)
 }
 
 // Delete implements objstore.Store.
@@ -155,32 +180,9 @@ func (s *store) Delete(ctx context.Context, key string) error {
 	if err := objstore.CheckKey(key); err != nil {
 		return err
 	}
-	err := s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{})
+	err := s.retry(ctx, func() error { return s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}) })
 	if errorCode(err) == minio.NoSuchKey {
 		err = nil
 	}
 	return s.finish(ctx, opDelete, key, err)
-}
-
-// AbortUploads implements objstore.UploadAborter.
-func (s *store) AbortUploads(ctx context.Context, prefix string, before time.Time) error {
-	for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
-		var err error
-		page, err = s.client.ListMultipartUploads(ctx, s.bucket, s.prefix+prefix, page.NextKeyMarker, page.NextUploadIDMarker, "", 1000)
-		if code := errorCode(err); code == minio.NoSuchUpload || code == minio.NotImplemented {
-			return nil
-		} else if err != nil {
-			return s.finish(ctx, opListUploads, prefix, err)
-		}
-		for _, u := range page.Uploads {
-			key, ok := strings.CutPrefix(u.Key, s.prefix)
-			if !ok || !strings.HasPrefix(key, prefix) || u.Initiated.IsZero() || !u.Initiated.Before(before) {
-				continue
-			}
-			if err := s.client.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID); err != nil && errorCode(err) != minio.NoSuchUpload {
-				return s.finish(ctx, opAbortUpload, key, err)
-			}
-		}
-	}
-	return nil
 }

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -14,20 +13,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// newTransport returns a transport whose requests fail if they make no progress for the given time.
-// A timeout for the whole request would not suit both small ranges and large uploads.
-func newTransport(stall time.Duration) (*http.Transport, error) {
+func newTransport() (*http.Transport, error) {
 	t := &http.Transport{
-		Proxy: http.ProxyFromEnvironment,
-		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := (&net.Dialer{Timeout: stall / 2}).DialContext(ctx, network, addr)
-			if err != nil {
-				return nil, err
-			}
-			return &stallConn{conn, stall}, nil
-		},
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: stallTimeout / 2, Control: limitUnsentBytes}).DialContext,
+		TLSHandshakeTimeout: stallTimeout,
 		MaxIdleConnsPerHost: 64,
-		IdleConnTimeout:     stall * 3 / 4,
+		IdleConnTimeout:     15 * time.Second, // Amazon S3 closes idle connections after about 20 seconds
 		DisableCompression:  true,
 	}
 	if name := os.Getenv("AWS_CA_BUNDLE"); name != "" {
@@ -41,27 +33,6 @@ func newTransport(stall time.Duration) (*http.Transport, error) {
 		}
 	}
 	return t, nil
-}
-
-// stallConn extends the deadline of both directions before each read and write, because the transport
-// is already waiting for the response while it sends a request.
-type stallConn struct {
-	net.Conn
-	timeout time.Duration
-}
-
-func (c *stallConn) Read(b []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Read(b)
-}
-
-func (c *stallConn) Write(b []byte) (int, error) {
-	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Write(b)
 }
 
 type metrics struct {
@@ -87,21 +58,45 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 }
 
-// countingTransport counts requests in the way that providers charge for them.
-type countingTransport struct {
-	next    http.RoundTripper
-	metrics *metrics
+// clientTransport sends the requests of the minio-go client.
+type clientTransport struct{ store *store }
+
+func (t clientTransport) RoundTrip(r *http.Request) (response *http.Response, err error) {
+	r = t.store.restoreHost(r)
+	if !r.URL.Query().Has("continuation-token") {
+		return t.send(r)
+	}
+	// minio-go cannot resume a listing, so the pages after the first are retried here.
+	err = t.store.retry(r.Context(), func() (err error) {
+		response, err = t.send(r)
+		return err
+	})
+	return response, err
 }
 
-func (t *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	method := r.Method
-	if q := r.URL.Query(); method == http.MethodGet && (q.Has("list-type") || q.Has("uploads")) {
+// send checks the response to one request, and counts the request in the way that providers charge for it.
+func (t clientTransport) send(r *http.Request) (*http.Response, error) {
+	s, method, q := t.store, r.Method, r.URL.Query()
+	if method == http.MethodGet && (q.Has("list-type") || q.Has("uploads")) {
 		method = "LIST"
 	}
-	t.metrics.requests.WithLabelValues(method).Inc()
-	response, err := t.next.RoundTrip(r)
-	if err == nil && method == http.MethodPut && response.StatusCode == http.StatusOK {
-		t.metrics.uploaded.Add(float64(max(0, r.ContentLength)))
+	s.metrics.requests.WithLabelValues(method).Inc()
+	response, err := s.transport.RoundTrip(r)
+	if err != nil {
+		return nil, err
 	}
-	return response, err
+	if err := checkResponse(r, response); err != nil {
+		_ = response.Body.Close()
+		return nil, err
+	}
+	if method != http.MethodHead || response.StatusCode == http.StatusOK { // other responses to HEAD cannot be verified
+		s.reached.Store(true)
+	}
+	if q.Has("location") {
+		s.locationDenied.Store(response.StatusCode == http.StatusForbidden)
+	}
+	if method == http.MethodPut && response.StatusCode == http.StatusOK {
+		s.metrics.uploaded.Add(float64(r.ContentLength))
+	}
+	return response, nil
 }
