@@ -29,6 +29,7 @@ func (f *bucketFlags) add(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.s3.Endpoint, "endpoint", "", "URL of an S3-compatible service (default: AWS_ENDPOINT_URL, or Amazon S3)")
 	fl.StringVar(&f.s3.Region, "region", "", "region of the bucket (default: AWS_REGION, or as reported by the service)")
+	fl.StringVar(&f.s3.AddressingStyle, "addressing-style", "auto", "how requests name the bucket: path, virtual (in the host name) or auto")
 	fl.BoolVar(&f.s3.InstanceCredentials, "instance-credentials", false, "request credentials from the EC2, ECS or EKS metadata service")
 	fl.StringVar(&f.storeID, "store-id", "", "store ID of the backup, if the prefix contains more than one")
 }
@@ -40,7 +41,7 @@ func (f *bucketFlags) open(url string) (objstore.Store, error) {
 
 // rejectBucketFlags fails if a flag is set that a backup in a directory would ignore.
 func rejectBucketFlags(cmd *cobra.Command) error {
-	for _, name := range []string{"time", "store-id", "endpoint", "region", "instance-credentials"} {
+	for _, name := range []string{"time", "store-id", "endpoint", "region", "addressing-style", "instance-credentials"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s applies only to a continuous backup, such as s3://bucket/prefix", name)
 		}

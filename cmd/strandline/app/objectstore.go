@@ -17,7 +17,10 @@ func objectOptions(c *config.ObjectStore, reg prometheus.Registerer) (engine.Obj
 	if c.URL == "" {
 		return engine.ObjectOptions{}, nil
 	}
-	store, err := s3.Open(s3.Options{URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, InstanceCredentials: c.InstanceCredentials, Registerer: reg})
+	store, err := s3.Open(s3.Options{
+		URL: c.URL, Endpoint: c.Endpoint, Region: c.Region, InstanceCredentials: c.InstanceCredentials, AddressingStyle: c.AddressingStyle,
+		Encryption: c.Encryption, KMSKeyID: c.KMSKeyID, StorageClass: c.StorageClass, Registerer: reg,
+	})
 	if err != nil {
 		return engine.ObjectOptions{}, fmt.Errorf("object-store: %w", err)
 	}
