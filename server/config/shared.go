@@ -64,12 +64,15 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"max-future":               sharedDuration(c.MaxFuture),
 
 		// Retention and the object store.
-		"retention":                sharedDuration(c.Retention),
-		"retention-rules":          c.sharedRetentionRules(),
-		"retention-bytes":          sharedSize(c.RetentionBytes),
-		"object-store-url":         sharedScalar(strings.TrimRight(c.ObjectStore.URL, "/")),
-		"object-store-backup-keep": sharedDuration(c.ObjectStore.BackupKeep),
-		"object-store-tier-after":  sharedDuration(c.ObjectStore.TierAfter),
+		"retention":                  sharedDuration(c.Retention),
+		"retention-rules":            c.sharedRetentionRules(),
+		"retention-bytes":            sharedSize(c.RetentionBytes),
+		"object-store-url":           sharedScalar(strings.TrimRight(c.ObjectStore.URL, "/")),
+		"object-store-backup-keep":   sharedDuration(c.ObjectStore.BackupKeep),
+		"object-store-tier-after":    sharedDuration(c.ObjectStore.TierAfter),
+		"object-store-encryption":    sharedScalar(c.ObjectStore.Encryption),
+		"object-store-kms-key-id":    sharedScalar(c.ObjectStore.KMSKeyID),
+		"object-store-storage-class": sharedScalar(c.ObjectStore.StorageClass),
 
 		// Queries.
 		"query-lookback-delta": sharedDuration(c.QueryLookbackDelta),

@@ -21,7 +21,8 @@ func perNodeSettings() map[string]string {
 		"the node's listeners":             "insecure tls-cert tls-key hosts cors-origin live-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",
 		"diagnostics":                      "log-level traces-url traces-ratio",
 		"how the node connects to a service": `alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
-			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-instance-credentials`,
+			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-addressing-style
+			object-store-instance-credentials`,
 		"resources and timeouts": `max-connections auto-gomemlimit-ratio write-relabel-cache-bytes flush-interval head-bytes series-idle-after
 			index-cache-bytes scrub-rate min-free-bytes object-store-cache-bytes query-timeout query-max-samples query-max-series
 			query-max-concurrent query-max-response-bytes query-cache-bytes live-max-connections live-max-subscriptions live-max-series
@@ -86,15 +87,18 @@ func TestSharedValues(t *testing.T) {
 		"retention":             {"365d", "1y", "0", "1y", ""},
 		"retention-rules": {"[{match: a, keep: 1y}, {match: b, keep: 0}]", `[{keep: 365d, match: '{__name__="a"}'}, {match: b, keep: 0s}]`,
 			"[{match: b, keep: 0}, {match: a, keep: 1y}]", "2 rules", ""},
-		"retention-bytes":          {"1024GB", "1TiB", "0", "1TiB", ""},
-		"object-store-url":         {"s3://b/p/", "s3://b/p", "s3://b/q", "s3://b/p", ""},
-		"object-store-backup-keep": {"24h", "1d", "0", "1d", store},
-		"object-store-tier-after":  {"60d", "1440h", "0", "60d", store},
-		"query-lookback-delta":     {"60s", "1m", "2m", "1m", ""},
-		"promql-features":          {"promql-experimental-functions", "[promql-experimental-functions]", "[]", "promql-experimental-functions", ""},
-		"replica-label":            {"''", "~", "a", "not set", ""},
-		"consistency":              {"LEADER", "leader", "stale", "leader", ""},
-		"self-alerts":              {"true", "TRUE", "false", "true", ""},
+		"retention-bytes":            {"1024GB", "1TiB", "0", "1TiB", ""},
+		"object-store-url":           {"s3://b/p/", "s3://b/p", "s3://b/q", "s3://b/p", ""},
+		"object-store-backup-keep":   {"24h", "1d", "0", "1d", store},
+		"object-store-tier-after":    {"60d", "1440h", "0", "60d", store},
+		"object-store-encryption":    {"sse-s3", "'sse-s3'", "sse-kms", "sse-s3", store},
+		"object-store-kms-key-id":    {"a", "'a'", "b", "a", store + "object-store-encryption: sse-kms\n"},
+		"object-store-storage-class": {"STANDARD_IA", "'STANDARD_IA'", "ONEZONE_IA", "STANDARD_IA", store},
+		"query-lookback-delta":       {"60s", "1m", "2m", "1m", ""},
+		"promql-features":            {"promql-experimental-functions", "[promql-experimental-functions]", "[]", "promql-experimental-functions", ""},
+		"replica-label":              {"''", "~", "a", "not set", ""},
+		"consistency":                {"LEADER", "leader", "stale", "leader", ""},
+		"self-alerts":                {"true", "TRUE", "false", "true", ""},
 		"slo": {"[{name: a, target: 99, error-ratio: 'avg(rate(m[$window]))'}]", "[{name: a, window: 30d, target: 99.0, error-ratio: 'avg ( rate(m[$window]) )'}]",
 			"[{name: a, target: 99, error-ratio: 'max(rate(m[$window]))'}]", "1 SLO", ""},
 		"rule-interval":           {"60s", "1m", "2m", "1m", ""},
