@@ -96,14 +96,23 @@ type Config struct {
 	Objectives  []slo.Objective
 
 	values         map[string]string // as written, by name; no secrets
+	sources        map[string]source // by name; 0 if a setting was not given
 	retentionLines []int             // the line of each retention rule in the file
 }
+
+// source is where a setting was given.
+type source int
+
+const (
+	fromFile source = iota + 1
+	fromFlag
+)
 
 // Load reads the settings: flags go before the YAML file, the file before the
 // defaults. file may be empty; flags holds only those that were given. It
 // reports every fault at once.
 func Load(file []byte, flags map[string]string) (*Config, error) {
-	c := &Config{values: map[string]string{}}
+	c := &Config{values: map[string]string{}, sources: map[string]source{}}
 	var errs []error
 	for _, s := range Settings() {
 		if s.FileOnly {
@@ -119,6 +128,7 @@ func Load(file []byte, flags map[string]string) (*Config, error) {
 		if !given || s.FileOnly {
 			continue
 		}
+		c.sources[s.Name] = fromFlag
 		if err := c.set(&s, v); err != nil {
 			errs = append(errs, fmt.Errorf("flag --%s: %w", s.Name, err))
 		}
@@ -172,16 +182,30 @@ func (c *Config) relations() (errs []error) {
 // Values returns every setting as it was written, by name, without users and tokens.
 func (c *Config) Values() map[string]string { return maps.Clone(c.values) }
 
-// YAML returns the settings as a file, without users and tokens.
+// Warnings returns the valid settings that probably do not have the intended effect.
+func (c *Config) Warnings() []string {
+	warnings := c.retentionWarnings()
+	if c.sources["object-store-backup-keep"] != 0 && c.ObjectStore.BackupKeep == 0 && c.ObjectStore.URL != "" {
+		warnings = append(warnings, "object-store: backup: keep is 0, which disables continuous backup and does not mean forever; set a duration such as 14d, or remove the setting")
+	}
+	return warnings
+}
+
+// YAML returns the settings as a file, without users and tokens. It omits retention settings that are
+// not set, because their default is not necessarily in effect.
 func (c *Config) YAML() string {
 	var b strings.Builder
+	retention := c.RetentionSettings()
+	unset := map[string]bool{"retention": retention.Retention == nil, "retention-bytes": retention.Bytes == nil}
 	for _, s := range Settings() {
-		if v := c.values[s.Name]; v != "" {
+		if v := c.values[s.Name]; v != "" && !unset[s.Name] {
 			fmt.Fprintf(&b, "%s: %s\n", s.Name, quote(v))
 		}
 	}
 	if len(c.RetentionRules) > 0 {
 		b.WriteString("retention-rules:\n" + c.RetentionRulesYAML())
+	} else if retention.Rules != nil {
+		b.WriteString("retention-rules: []\n")
 	}
 	return b.String() + c.relabelConfigsYAML()
 }
@@ -192,12 +216,13 @@ func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'
 // others as they are in c.
 func (c *Config) InForce(now *Config) *Config {
 	out := *c
-	out.values = maps.Clone(c.values)
+	out.values, out.sources = maps.Clone(c.values), maps.Clone(c.sources)
 	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
 	out.RetentionRules, out.WriteRelabelConfigs = now.RetentionRules, now.WriteRelabelConfigs
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {
 			_ = out.set(&s, now.values[s.Name]) // it was read before
+			out.sources[s.Name] = now.sources[s.Name]
 		}
 	}
 	return &out

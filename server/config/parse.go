@@ -99,6 +99,7 @@ func (c *Config) scalar(s Setting) func(*yaml.Node) []error {
 		} else if n.Kind != yaml.ScalarNode {
 			return []error{fmt.Errorf("line %d: %s: %w: expected a single value", n.Line, s.Name, ErrBadValue)}
 		}
+		c.sources[s.Name] = fromFile
 		if err := c.set(&s, value); err != nil {
 			return []error{fmt.Errorf("line %d: %s: %w", n.Line, s.Name, err)}
 		}

@@ -111,9 +111,9 @@ func clustering() []Setting {
 
 func storing() []Setting {
 	return []Setting{
-		{Name: "retention", Type: "duration", Default: "395d", Help: "How long to keep samples. 0 keeps them forever. A retention much shorter than the age of the stored data takes effect after one hour.", set: duration(func(c *Config) *time.Duration { return &c.Retention }, true)},
-		{Name: "retention-rules", Help: "List of retention rules, each with match (a series selector), keep (a duration; 0 keeps samples forever) and optionally downsample-after. The first matching rule applies instead of retention.", Reloadable: true, FileOnly: true},
-		{Name: "retention-bytes", Type: "size", Default: "0", Help: "Maximum total size of all blocks. Samples more than a day in the future are deleted first, then the oldest samples. 0 means no limit.", set: size(func(c *Config) *int64 { return &c.RetentionBytes }, 0)},
+		{Name: "retention", Type: "duration", Default: "395d", Help: "How long to keep samples. 0 keeps them forever. If it is not set, an existing store keeps its recorded value. A retention much shorter than the age of the stored data takes effect after one hour.", Reloadable: true, set: duration(func(c *Config) *time.Duration { return &c.Retention }, true)},
+		{Name: "retention-rules", Help: "List of retention rules, each with match (a series selector), keep (a duration; 0 keeps samples forever) and optionally downsample-after. The first matching rule applies instead of retention. If it is not set, the recorded rules stay in effect; [] removes them.", Reloadable: true, FileOnly: true},
+		{Name: "retention-bytes", Type: "size", Default: "0", Help: "Maximum total size of all blocks. Samples more than a day in the future are deleted first, then the oldest samples. 0 means no limit. If it is not set, an existing store keeps its recorded value.", Reloadable: true, set: size(func(c *Config) *int64 { return &c.RetentionBytes }, 0)},
 		{Name: "warm-after", Type: "duration", Default: "7d", Help: "Age at which blocks move to the warm tier.", set: duration(func(c *Config) *time.Duration { return &c.WarmAfter }, false)},
 		{Name: "cold-after", Type: "duration", Default: "30d", Help: "Age at which blocks move to the cold tier.", set: duration(func(c *Config) *time.Duration { return &c.ColdAfter }, false)},
 		{Name: "warm-dir", Type: "path", Help: "Directory of the warm tier. If empty, the tier is stored in the data directory.", set: file(func(c *Config) *string { return &c.WarmDir }, true)},

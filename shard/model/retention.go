@@ -3,6 +3,7 @@ package model
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -71,6 +72,62 @@ func (r *RetentionRule) Validate(earlier []RetentionRule, replicaLabel string) e
 		return fmt.Errorf("downsample-after (%s) must be less than keep (%s)", commonmodel.Duration(r.DownsampleAfter), commonmodel.Duration(r.Keep))
 	}
 	return nil
+}
+
+// ShadowedBy returns the position of the first of the rules that provably matches every series that r
+// matches, or -1. It does not detect every such rule, because it compares only simple regular expressions.
+func (r *RetentionRule) ShadowedBy(rules []RetentionRule) int {
+	notImplied := func(m *labels.Matcher) bool {
+		return !(m.Type == labels.MatchRegexp && m.Value == ".*") && !slices.ContainsFunc(r.Matchers, func(own *labels.Matcher) bool { return implies(own, m) })
+	}
+	return slices.IndexFunc(rules, func(e RetentionRule) bool { return !slices.ContainsFunc(e.Matchers, notImplied) })
+}
+
+// Contradictory reports whether two matchers of the rule provably exclude each other.
+func (r *RetentionRule) Contradictory() bool {
+	for _, a := range r.Matchers {
+		values := valuesOf(a)
+		if len(values) > 0 && slices.ContainsFunc(r.Matchers, func(b *labels.Matcher) bool { return a.Name == b.Name && !slices.ContainsFunc(values, b.Matches) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// implies reports whether b provably matches every label that a matches.
+func implies(a, b *labels.Matcher) bool {
+	if a.Name != b.Name {
+		return false
+	}
+	if values := valuesOf(a); len(values) > 0 {
+		return !slices.ContainsFunc(values, func(v string) bool { return !b.Matches(v) })
+	}
+	if b.Type == labels.MatchNotEqual {
+		return !a.Matches(b.Value)
+	}
+	if b.Type == labels.MatchRegexp && b.Value == ".+" {
+		return !a.Matches("")
+	}
+	longer, okA := literalPrefix(a)
+	shorter, okB := literalPrefix(b)
+	return a.Type == b.Type && a.Value == b.Value || okA && okB && strings.HasPrefix(longer, shorter)
+}
+
+// valuesOf returns all values that m matches, or nil if they are not known.
+func valuesOf(m *labels.Matcher) []string {
+	switch m.Type {
+	case labels.MatchEqual:
+		return []string{m.Value}
+	case labels.MatchRegexp:
+		return m.SetMatches()
+	}
+	return nil
+}
+
+// literalPrefix returns the prefix of a matcher of the form =~"prefix.*".
+func literalPrefix(m *labels.Matcher) (string, bool) {
+	prefix, ok := strings.CutSuffix(m.Value, ".*")
+	return prefix, ok && m.Type == labels.MatchRegexp && regexp.QuoteMeta(prefix) == prefix
 }
 
 // ValidateRetentionRules checks a list of rules, and reports the first invalid one.
