@@ -42,8 +42,9 @@ func TestDownsampling(t *testing.T) {
 			}
 		}
 		c.awaitGracePeriod("n1")
-		c.stop("n3")
 		clk.Advance(time.Hour + time.Minute)
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Rules[0].DownsampleAfter > 0 })
+		c.stop("n3")
 		c.await("the downsampling", func() error {
 			c.upkeep()
 			if n := c.downsampledSeries("n1"); n != 7 {

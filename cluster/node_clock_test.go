@@ -46,7 +46,7 @@ func TestClocksAside(t *testing.T) {
 }
 
 // TestNoticeOfRetention: a retention that is much shorter than what is stored takes effect an hour
-// after the first node saw it, though that is gone by then.
+// after the first node saw it, though that has restarted by then.
 func TestNoticeOfRetention(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
@@ -75,6 +75,7 @@ func TestNoticeOfRetention(t *testing.T) {
 		})
 		clk.Advance(50 * time.Minute)
 		c.stop("n1")
+		c.start("n1")
 		for name := range c.nodes {
 			c.leads(name, true)
 		}

@@ -31,6 +31,8 @@ type helloAnswer struct {
 	Split *engine.SplitStatus `json:"split,omitempty"`
 	// Settings changes whenever the node's settings do. It is 0 if the node does not report them.
 	Settings uint64 `json:"settings,omitempty"`
+	// Retention is zero in versions without a recorded retention policy.
+	Retention engine.RetentionReport `json:"retention,omitzero"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -77,6 +79,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 		split := n.replicas.SplitStatus()
 		a.Split = &split
 	}
+	a.Retention = *n.replicas.RetentionReport()
 	if state := n.healing.Load(); state != nil {
 		a.Placement.Healing = *state
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +23,34 @@ func (c *trio) awaitRules() {
 		for name, m := range c.nodes {
 			if st := m.db.Stats(); st.RulesPending {
 				return fmt.Errorf("they are pending on %s; withheld: %+v", name, st.Withheld)
+			}
+		}
+		return nil
+	})
+}
+
+// awaitPolicy runs maintenance until every node has recorded a policy that satisfies a condition.
+func (c *trio) awaitPolicy(ok func(engine.RetentionSettings) bool) {
+	c.t.Helper()
+	c.await("the recorded policy", func() error {
+		c.upkeep()
+		for name, m := range c.nodes {
+			if s := m.db.Retention(); !ok(s) {
+				return fmt.Errorf("%s has %+v; warnings: %q", name, s, m.db.RetentionWarnings())
+			}
+		}
+		return nil
+	})
+}
+
+// awaitWarning runs maintenance until each of the nodes has a retention warning that contains a text.
+func (c *trio) awaitWarning(text string, names ...string) {
+	c.t.Helper()
+	c.await("the warning", func() error {
+		c.upkeep()
+		for _, name := range names {
+			if got := c.nodes[name].db.RetentionWarnings(); !strings.Contains(strings.Join(got, " "), text) {
+				return fmt.Errorf("%s has %q, want %q", name, got, text)
 			}
 		}
 		return nil
@@ -68,7 +97,7 @@ func TestRetentionRules(t *testing.T) {
 		c.mustWrite("n1", clk.Now().Unix(), 10)
 		c.flush("n2")
 		clk.Advance(20 * day)
-		c.awaitGracePeriod("n1")
+		c.awaitWarning("differ from those of n3", "n1", "n2")
 		clk.Advance(2 * time.Hour)
 		c.upkeep()
 		c.checkAll() // not even the default retention applies, because it would delete the series of rule 1
@@ -80,6 +109,8 @@ func TestRetentionRules(t *testing.T) {
 		c.old = ""
 		c.start("n3")
 		c.mustWrite("n2", clk.Now().Unix(), 10)
+		c.awaitGracePeriod("n1")
+		clk.Advance(time.Hour)
 		c.awaitRules()
 		expire("3456789", day)
 		c.checkAll()
@@ -94,18 +125,79 @@ func TestRetentionRules(t *testing.T) {
 		configured["n3"] = nil
 		c.start("n3")
 		c.leads("n3", true)
-		c.awaitGracePeriod("n3")
+		c.awaitWarning("retention-rules is not set", "n3")
+		for range 2 {
+			clk.Advance(time.Hour)
+			c.upkeep()
+		}
 		c.checkAll()
 		c.sameHashes()
+	})
+}
 
-		// After its grace period, n3 applies its own retention to the shards that it leads, on all replicas.
-		clk.Advance(time.Hour)
-		c.await("the removal of the rules", func() error {
-			if c.upkeep(); !c.nodes["n1"].db.Stats().RulesPending {
-				return errors.New("n1 still has its rules in all shards")
+// TestShorterRetentionNeedsEveryMember changes the retention node by node, with a member that has no
+// replicas. It must wait for a member that is down, until that member is removed.
+func TestShorterRetentionNeedsEveryMember(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		clk := clock.NewManual(time.Date(2026, 1, 2, 12, 10, 0, 0, time.UTC))
+		configured := map[string]time.Duration{"n1": 1000 * policyDay, "n2": 1000 * policyDay, "n3": 1000 * policyDay}
+		c := emptyTrio(t, Options{}, nil)
+		c.engine = func(name string, o *engine.Options) { o.Clock, o.Retention = clk, configured[name] }
+		c.startAll()
+		old := clk.Now().Add(-400 * policyDay).Unix()
+		c.mustWrite("n1", old, 10)
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Retention == 1000*policyDay })
+		c.join("n4", "n1")
+		c.awaitWarning("retention is not set", "n4")
+		c.mustWrite("n4", old+10, 10)
+		keepsAll := func() {
+			t.Helper()
+			for range 2 {
+				clk.Advance(time.Hour)
+				c.upkeep()
+			}
+			c.checkAll()
+		}
+		shorten := func(name string) {
+			t.Helper()
+			if err := c.nodes[name].db.SetRetention(t.Context(), engine.RetentionSettings{Retention: 30 * policyDay}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		shorten("n1")
+		c.awaitWarning("differ from those of n1.", "n2", "n3", "n4")
+		keepsAll()
+		shorten("n2")
+		shorten("n3")
+		c.awaitWarning("differ from those of n4.", "n1", "n2", "n3")
+		keepsAll()
+		shorten("n4") // which has no samples that require a grace period
+		c.awaitGracePeriod("n4")
+		c.stop("n4")
+		c.awaitWarning("started or removed: n4", "n1", "n2", "n3")
+		keepsAll()
+		c.await("the removal", func() error { return c.nodes["n1"].node.RemoveNode(t.Context(), "n4", true) })
+		c.await("the deletion", func() error {
+			if c.upkeep(); c.holds(old*1000, (old+20)*1000) {
+				return errors.New("the old samples are still there")
 			}
 			return nil
 		})
-		c.equalHashes()
+	})
+}
+
+// TestNewClusterHasDefaultRetention checks that the default is recorded without waiting for maintenance.
+func TestNewClusterHasDefaultRetention(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.engine = func(_ string, o *engine.Options) { o.Retention = 0 }
+		c.startAll()
+		c.mustWrite("n1", time.Now().Unix(), 10)
+		c.await("the default", func() error {
+			if got := c.nodes["n2"].db.Retention().Retention; got != 395*policyDay {
+				return fmt.Errorf("the retention is %s", got)
+			}
+			return nil
+		})
 	})
 }

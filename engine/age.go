@@ -134,7 +134,7 @@ func (db *DB) upkeepTime(ctx context.Context) (time.Time, error) {
 	log := db.opts.Logger.With("clock", says.UTC(), "retention_goes_by", at.UTC())
 	// Either time may be the wrong one. The later one would expire the samples that are accepted from
 	// here on, so it must not be trusted if it comes back.
-	rewound := db.ages.rewind(db.policy.Load().slack())
+	rewound := db.ages.rewind(db.policy().with(*db.retention.settings.Load()).slack())
 	switch {
 	case rewound != nil:
 		log.Warn("the clock was set back; retention uses the new time")

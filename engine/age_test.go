@@ -126,7 +126,7 @@ func TestFirstStartWithClockAhead(t *testing.T) {
 			restartAt(start.Add(c.ahead))
 			defer func() { must(t, db.Close()) }()
 			if c.cutoff {
-				cut := shard.AppendCutOp(nil, start.Add(c.ahead-db.opts.Retention).UnixMilli())
+				cut := shard.AppendCutOp(nil, start.Add(c.ahead-defaultRetention).UnixMilli())
 				must(t, db.committer.Commit(t.Context(), []Op{{Bytes: cut}}))
 			}
 

@@ -237,7 +237,7 @@ func (a *appender) pending() bool {
 func (db *DB) limits() shard.Limits {
 	now := db.opts.Clock.Now()
 	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: db.seriesErr}
-	if p := db.policy.Load(); db.withheld.Load() == nil {
+	if p := db.policy(); db.retention.withheld.Load() == nil {
 		if len(p.rules) > 0 {
 			lim.SetRules(p.exact(db.ages.now(now)))
 		} else if p.fallback > 0 {

@@ -238,19 +238,13 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	if err != nil {
 		return db.fail(err)
 	}
-	db.heedRetention(ctx, now, full)
-	kept := db.retained(now)
-	rules := db.ruleOps(ctx, now, kept.minT)
+	expire, downsample, deleted := db.retentionOps(ctx, now)
 	var ops []Op
 	for i, s := range db.shards() {
 		if !db.committer.Leads(i) {
 			continue
 		}
-		op := rules[i] // sets the cutoff too
-		if op == nil {
-			op = db.retain(ctx, i, kept, now)
-		}
-		if op != nil {
+		if op := expire[i]; op != nil {
 			ops = append(ops, Op{Shard: i, Bytes: op})
 		}
 		if full {
@@ -259,7 +253,7 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 		if t, due := s.DueDedup(now, db.dedupLabel()); due {
 			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDedupOp(nil, t, db.pairLabel)})
 		}
-		if op := db.downsampleOp(ctx, s, now); op != nil {
+		if op := downsample[i]; op != nil {
 			ops = append(ops, Op{Shard: i, Bytes: op})
 		}
 		ops = appendDrop(ops, i, s.Idle(db.flushesUntilIdle()))
@@ -270,7 +264,12 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	if err := db.claimSpace(0); err != nil {
 		return err
 	}
-	return db.committer.Commit(ctx, ops)
+	deleted.log() // first, because a commit that fails may still take effect
+	if err := db.committer.Commit(ctx, ops); err != nil {
+		return err
+	}
+	deleted.count()
+	return nil
 }
 
 // dedupLabel returns the label by which shards deduplicate senders, "" if they don't: it

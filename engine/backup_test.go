@@ -85,7 +85,7 @@ func TestBackupAndRestore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if b.Shards != 2 || len(b.Indexes) != 2 || b.Indexes[0] == 0 || b.Revision != 1 {
+			if b.Shards != 2 || len(b.Indexes) != 2 || b.Indexes[0] == 0 || b.Revision != 2 {
 				t.Fatalf("%+v", b)
 			}
 			write(100)
@@ -122,7 +122,7 @@ func lives(t *testing.T, fsys vfs.FS, dir string, l *ledger) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	if got := db.Records(""); len(got) != 1 || got[0].Key != "kept/a" || string(got[0].Value) != "1" || got[0].Rev != 1 {
+	if got := db.Records(""); len(got) != 2 || got[0].Key != "kept/a" || string(got[0].Value) != "1" || got[0].Rev != 2 || got[1].Key != policyKey {
 		t.Fatalf("records %+v", got)
 	}
 	if got, err := db.Metadata(t.Context(), "m"); err != nil || len(got) != 1 || got[0].Help != "h" {

@@ -136,11 +136,11 @@ func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
 		return nil
 	}
 	kept := float64(math.MaxInt32)
-	if longest := db.policy.Load().longest(); longest > 0 {
+	if longest := db.policy().longest(); longest > 0 {
 		kept = days(longest)
 	}
-	if db.opts.RetentionBytes > 0 {
-		kept = min(kept, float64(db.opts.RetentionBytes)/growth)
+	if limit := db.retentionBytes(); limit > 0 {
+		kept = min(kept, float64(limit)/growth)
 	}
 	// Data moves on a whole window at a time: so it may be older by one.
 	windows := db.shardOptions(0)

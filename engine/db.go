@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,13 +68,11 @@ type DB struct {
 	splitting    chanMutex                 // held while this node proposes a split
 	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
-	policy       atomic.Pointer[retentionPolicy]
-	proposing    chanMutex                // held during upkeep, and to replace the policy
-	withheld     atomic.Pointer[Withheld] // nil: the retention is in force
-	forgotten    atomic.Bool              // see forgetNotices
-	flushing     chan struct{}            // a flush of a shard for each core at a time; a disk may hold them up for long
-	backingUp    sync.Mutex               // held by the one backup
-	life         context.Context          // until Close
+	retention    retentionState
+	proposing    chanMutex       // held during upkeep, and to change the retention settings
+	flushing     chan struct{}   // a flush of a shard for each core at a time; a disk may hold them up for long
+	backingUp    sync.Mutex      // held by the one backup
+	life         context.Context // until Close
 	stop         context.CancelFunc
 	wg           sync.WaitGroup
 	closed       sync.Once
@@ -109,7 +106,6 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 		}
 	}()
 	db.histograms.standalone = db.opts.Replicate == nil && !db.opts.Passive
-	db.policy.Store(&retentionPolicy{slices.Clone(db.opts.RetentionRules), db.opts.Retention})
 	db.indexCache = db.opts.newBlockCache()
 	db.seriesErr = seriesLimitError(&db.opts)
 	if db.claim, err = claimDirs(dir, &db.opts, false, "is another strandline running on it?"); err != nil {
@@ -119,7 +115,6 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	if err := db.openFiles(); err != nil {
 		return nil, db.remedy(err)
 	}
-	db.holdRetention()
 	db.SetSeriesLimits(db.opts.SeriesLimits)
 	db.appenders.New = func() any { return db.newAppender() }
 	if err := db.registerMetrics(); err != nil {
@@ -128,7 +123,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	db.life, db.stop = ctx, cancel
 	db.checkDisk()
-	db.upkeepAtStart(ctx)
+	db.startRetention(ctx)
 	db.startObjects()
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
@@ -200,6 +195,7 @@ func (db *DB) openLog() (err error) {
 	if err := db.checkLogReaches(); err != nil {
 		return err
 	}
+	db.initRetention()
 	db.prepareObjects()
 	return nil
 }

@@ -39,6 +39,14 @@
 // With Options.PairLabel, the series of an HA pair are stored in the same shard. Once a week,
 // background maintenance deduplicates the samples that are old enough (shard.Dedup).
 //
+// # Retention
+//
+// One recorded policy decides what is deleted and which writes are too old. It is replicated and backed up
+// like any record (policyrecord.go). A setting that is not set keeps the recorded value. A change that only
+// keeps more needs one node, and any other needs every member and possibly a grace period (policy.go,
+// notice.go). The leader of each shard turns the policy into log entries (retention.go), and logs and counts
+// what they delete (deletions.go).
+//
 // # Directories and disk space
 //
 // Open verifies and locks the data and tier directories before it changes any file, so that it never

@@ -30,11 +30,8 @@ func (p *retentionPolicy) downsamplingAt(now time.Time) shard.Cutoffs {
 }
 
 // downsampleOp returns the downsampling that is due in a shard, or nil.
-func (db *DB) downsampleOp(ctx context.Context, s *shard.Shard, now time.Time) []byte {
-	if db.withheld.Load() != nil {
-		return nil
-	}
-	op := s.DueDownsampling(now, db.policy.Load().downsamplingAt(now), db.dedupLabel())
+func (db *DB) downsampleOp(ctx context.Context, p *retentionPolicy, s *shard.Shard, now time.Time) []byte {
+	op := s.DueDownsampling(now, p.downsamplingAt(now), db.dedupLabel())
 	if op == nil || db.requireLevel(ctx, LevelRules) != nil { // ruleOps logs the error
 		return nil
 	}
@@ -43,8 +40,8 @@ func (db *DB) downsampleOp(ctx context.Context, s *shard.Shard, now time.Time) [
 
 // overdueDownsampling returns the cutoffs that normal aging would have reached in a shard: one block
 // window before those that were due a short while ago.
-func (db *DB) overdueDownsampling(s *shard.Shard, now time.Time) shard.Cutoffs {
-	cs := db.policy.Load().downsampling(func(after time.Duration) time.Time { return now.Add(-after - slackOf(after)) })
+func (db *DB) overdueDownsampling(p *retentionPolicy, s *shard.Shard, now time.Time) shard.Cutoffs {
+	cs := p.downsampling(func(after time.Duration) time.Time { return now.Add(-after - slackOf(after)) })
 	cs = s.RoundDownsampling(now, cs, db.dedupLabel())
 	for i := range cs {
 		cs[i].T = max(cs[i].T, math.MinInt64+1) - 1
@@ -53,24 +50,31 @@ func (db *DB) overdueDownsampling(s *shard.Shard, now time.Time) shard.Cutoffs {
 }
 
 // mayDownsampleAbruptly reports whether countAbruptDownsampling may find samples. It reads no series.
-func (db *DB) mayDownsampleAbruptly(s *shard.Shard, now time.Time) bool {
-	target := db.policy.Load().downsamplingAt(now)
-	return len(target) > 0 && !s.DownsamplingRules().Covers(db.overdueDownsampling(s, now)) && oldestSample(s) < target.Latest()
+func (db *DB) mayDownsampleAbruptly(from, to *retentionPolicy, s *shard.Shard, now time.Time) bool {
+	target := to.downsamplingAt(now)
+	if len(target) == 0 || oldestSample(s) >= target.Latest() {
+		return false
+	}
+	overdue := db.overdueDownsampling(to, s, now)
+	return !s.DownsamplingRules().Covers(overdue) || !from.downsamplingAt(now).Covers(overdue)
 }
 
-// countAbruptDownsampling counts the samples of a shard that the policy downsamples, in the series that
-// the previous downsampling left further behind than normal aging does. They require a grace period.
-// Samples before the retention cutoffs are not counted.
-func (db *DB) countAbruptDownsampling(ctx context.Context, i int, now time.Time, retention shard.Cutoffs) (n int64, err error) {
+// countAbruptDownsampling counts the samples of a shard that a policy downsamples, in the series that the
+// previous policy or the shard's last downsampling left further behind than normal aging does. They
+// require a grace period. Samples before the retention cutoffs are not counted.
+func (db *DB) countAbruptDownsampling(ctx context.Context, from, to *retentionPolicy, i int, now time.Time, retention shard.Cutoffs) (n int64, err error) {
 	s := db.shards()[i]
-	if !db.mayDownsampleAbruptly(s, now) {
+	if !db.mayDownsampleAbruptly(from, to, s, now) {
 		return 0, nil
 	}
-	previous, overdue := s.DownsamplingRules(), db.overdueDownsampling(s, now)
-	target := s.RoundDownsampling(now, db.policy.Load().downsamplingAt(now), db.dedupLabel())
+	applied, previous, overdue := s.DownsamplingRules(), from.downsamplingAt(now), db.overdueDownsampling(to, s, now)
+	target := s.RoundDownsampling(now, to.downsamplingAt(now), db.dedupLabel())
 	for rule := range target {
-		abrupt := func(x model.Series) bool { return previous.Of(model.AppendKey(nil, x.Labels())) < overdue[rule].T }
-		samples, err := countRaw(ctx, &part{db: db, shards: db.shards()[i : i+1]}, target, rule, retention[rule].T, abrupt)
+		abrupt := func(x model.Series) bool {
+			key := model.AppendKey(nil, x.Labels())
+			return min(applied.Of(key), previous.Of(key)) < overdue[rule].T
+		}
+		samples, err := countRaw(ctx, db.shardReader(i), target, rule, retention[rule].T, abrupt)
 		if n += samples; err != nil {
 			return n, err
 		}
@@ -85,7 +89,7 @@ func countRaw(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, minT
 		return 0, nil
 	}
 	var c model.Columns
-	err = eachSeriesOfRule(ctx, r, cs, i, cs[i].T-1, func(s model.Series) error {
+	err = eachSeriesOfRule(ctx, r, cs, i, span{-maxTime, cs[i].T - 1}, func(s model.Series) error {
 		if include != nil && !include(s) {
 			return nil
 		}

@@ -150,7 +150,7 @@ func TestChangeRecords(t *testing.T) {
 	}
 	f.close()
 	f.open()
-	if got := f.DB.Records(""); len(got) != 1 || string(got[0].Value) != "1" || got[0].Rev != 1 {
+	if got := f.DB.Records("x"); len(got) != 1 || string(got[0].Value) != "1" || got[0].Rev != 2 { // after the retention policy
 		t.Fatalf("after a restart: %+v", got)
 	}
 }

@@ -11,6 +11,8 @@ import (
 type collector struct {
 	db    *DB
 	descs []*prometheus.Desc
+
+	deletions, deletedSamples *prometheus.Desc
 }
 
 // figure is one exported number.
@@ -103,6 +105,9 @@ func (db *DB) registerMetrics() error {
 	for _, m := range objectMetrics() {
 		c.descs = append(c.descs, m.desc)
 	}
+	c.deletions = prometheus.NewDesc("strandline_retention_deletions_total", "Total number of times that this node, as the leader of a shard, deleted or downsampled samples because of the retention policy.", []string{"reason"}, nil)
+	c.deletedSamples = prometheus.NewDesc("strandline_retention_deleted_samples_total", "Total number of samples that this node, as the leader of a shard, deleted because of the retention policy. Deletions that reach the object-store tier and downsampling are not included.", []string{"reason"}, nil)
+	c.descs = append(c.descs, c.deletions, c.deletedSamples)
 	if err := db.opts.Registerer.Register(c); err != nil {
 		return err
 	}
@@ -132,6 +137,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	c.collectCapacity(ch)
 	c.collectObjectStatus(ch)
+	for i, reason := range deletionReasons() {
+		counts := &c.db.retention.deleted[i]
+		ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(counts.deletions.Load()), reason)
+		if i != byDownsampling {
+			ch <- prometheus.MustNewConstMetric(c.deletedSamples, prometheus.CounterValue, float64(counts.samples.Load()), reason)
+		}
+	}
 	dirs := c.db.tierDirs()
 	for i, tier := range []string{"hot", "warm", "cold"} {
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)], prometheus.GaugeValue, float64(st.Blocks[i]), tier)

@@ -2,12 +2,14 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/alecthomas/units"
+	commonmodel "github.com/prometheus/common/model"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -19,27 +21,25 @@ import (
 // marks the start of the grace period for all nodes of a cluster.
 const (
 	notice        = time.Hour
-	noticeRecords = "retention/" // see noticeKey; the value of each record is a noticed
+	noticeRecords = "retention/"
+	matchInterval = 10 * time.Minute // between searches for rules that match no series
 )
-
-// noticed is the start of a grace period.
-type noticed struct {
-	Since int64 `json:"since"` // Unix milliseconds
-}
 
 // Withheld describes a change of the retention or of the retention rules that would delete much data,
 // and is waiting for the end of its grace period.
 type Withheld struct {
 	Until   time.Time // when it takes effect; zero if the next maintenance run will decide
 	Samples int64     // the number of samples on this node that it will delete or downsample
+	// Downsampled is the part of Samples that will be downsampled.
+	Downsampled int64
 }
 
-// mayBeTooShort reports whether the policy may delete much more than normal aging does. It reads no
-// series, so with retention rules it can only rule that out.
-func (db *DB) mayBeTooShort(now time.Time) bool {
-	overdue := db.policy.Load().overdue(now)
+// mayNeedGrace reports whether going from one policy to another may delete much more than normal aging
+// does. It reads no series, so with retention rules it can only rule that out.
+func (db *DB) mayNeedGrace(from, to *retentionPolicy, now time.Time) bool {
+	overdue := to.overdue(now)
 	return slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool {
-		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || db.mayDownsampleAbruptly(s, now)
+		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || db.mayDownsampleAbruptly(from, to, s, now)
 	})
 }
 
@@ -55,152 +55,148 @@ func oldestSample(s *shard.Shard) int64 {
 	return max(oldest, st.Cut)
 }
 
-// tooShort reports whether the policy needs a grace period. It compares the policy with the stored
-// series, so it makes no difference whether a rule was added, removed, moved or changed.
-func (db *DB) tooShort(ctx context.Context, now time.Time) bool {
-	if !db.mayBeTooShort(now) {
+// needsGrace reports whether a policy needs a grace period. It compares the policy with the stored
+// series, so it makes no difference whether a rule was added, removed, moved or changed, or whether
+// the samples come from an old backup.
+func (db *DB) needsGrace(ctx context.Context, from, to *retentionPolicy, now time.Time) bool {
+	if !db.mayNeedGrace(from, to, now) {
 		return false
 	}
-	if end, _ := db.noticeEnd(); !end.IsZero() || !db.usesRules() {
+	if len(from.rules)+len(to.rules) == 0 {
 		return true
 	}
-	samples, err := db.countAffected(ctx, now, db.policy.Load().overdue(now))
-	return samples > 0 || err != nil
+	w, err := db.countAffected(ctx, from, to, now, to.overdue(now))
+	return w.Samples > 0 || err != nil
 }
 
-// noticeEnd returns when the retention takes effect, by the record, and that. Without one the time
-// is zero.
-func (db *DB) noticeEnd() (time.Time, model.Record) {
-	for _, r := range db.Records(db.noticeKey()) {
-		var n noticed
-		if r.Key == db.noticeKey() && json.Unmarshal(r.Value, &n) == nil {
-			return time.UnixMilli(n.Since).Add(notice), r
+// reportGrace publishes and logs the state of the grace period.
+func (db *DB) reportGrace(ctx context.Context, d *policyDecision, now time.Time) {
+	was, end := db.retention.withheld.Load(), d.grace.end()
+	switch {
+	case d.pending == nil:
+		if db.retention.withheld.Store(nil); was != nil && !was.Until.IsZero() && d.grace.Policy == d.policy.id {
+			db.opts.Logger.Warn("the grace period has ended; deleting or downsampling older samples", "policy", d.policy.String())
 		}
-	}
-	return time.Time{}, model.Record{Key: db.noticeKey()}
-}
-
-// noticeKey returns the key of the record for the current policy. Removing all rules has a key of its
-// own, so that an earlier grace period for the same retention does not count for it.
-func (db *DB) noticeKey() string {
-	if db.usesRules() {
-		return noticeRecords + "rules-" + db.policy.Load().id()
-	}
-	return noticeRecords + strconv.FormatInt(db.opts.Retention.Milliseconds(), 10)
-}
-
-// holdRetention withholds the retention of an engine that opens until the first upkeep, if it may have to.
-func (db *DB) holdRetention() {
-	now := db.ages.now(db.opts.Clock.Now())
-	if end, _ := db.noticeEnd(); now.Before(end) || end.IsZero() && db.mayBeTooShort(now) {
-		db.withheld.Store(&Withheld{Until: end})
-	}
-}
-
-// heedRetention gives notice of a retention that is too short, and puts it into force after that, or
-// at once where room is needed.
-func (db *DB) heedRetention(ctx context.Context, now time.Time, full bool) {
-	tooShort := db.tooShort(ctx, now)
-	if full && tooShort {
-		db.endNotice(ctx, now)
-	}
-	if full || !tooShort {
-		db.withheld.Store(nil)
-		db.forgetNotices(ctx)
-		return
-	}
-	end, record := db.noticeEnd()
-	if end.IsZero() || end.After(now.Add(notice)) { // the clock was ahead then
-		end = now.Truncate(time.Millisecond).Add(notice) // as the record has it
-		err := db.recordNotice(ctx, record, now)
-		if err != nil && !errors.Is(err, model.ErrConflict) { // another node was first
-			db.opts.Logger.Warn("the retention is much shorter than the age of the stored data; failed to record the start of the grace period, so it is not applied yet", "err", err)
-		}
+	case d.grace.Policy != d.pending.id:
+		db.retention.withheld.Store(&Withheld{})
+	case was == nil || !was.Until.Equal(end):
+		w, err := db.countAffected(ctx, d.policy, d.pending, now, d.pending.exact(now))
+		w.Until = end
+		db.retention.withheld.Store(&w)
+		log := db.opts.Logger.With("policy", d.pending.String(), "samples", w.Samples, "at", end.UTC())
 		if err != nil {
-			db.withheld.Store(&Withheld{})
-			return
+			log = log.With("not_all_counted", err)
+		}
+		if len(d.policy.rules)+len(d.pending.rules) > 0 {
+			log.Warn("the changed retention rules delete or downsample stored data and take effect after a grace period; to keep the samples, restore the previous retention and retention-rules and reload")
+		} else {
+			log.Warn("the retention is much shorter than the age of the stored data and takes effect after a grace period; to keep the samples, set a longer retention and reload")
 		}
 	}
-	log := db.opts.Logger.With("retention", db.opts.Retention)
-	if !now.Before(end) {
-		if was := db.withheld.Swap(nil); was != nil && db.usesRules() {
-			log.Warn("the changed retention rules are taking effect; deleting or downsampling older samples")
-		} else if was != nil {
-			log.Warn("the shorter retention is taking effect; deleting older samples")
-		}
-		return
-	}
-	if was := db.withheld.Load(); was != nil && was.Until.Equal(end) && was.Samples > 0 {
-		return
-	}
-	samples, err := db.countAffected(ctx, now, db.policy.Load().exact(now))
-	db.withheld.Store(&Withheld{Until: end, Samples: samples})
-	log = log.With("samples", samples, "at", end.UTC())
-	if err != nil {
-		log = log.With("not_all_counted", err)
-	}
-	if db.usesRules() {
-		log.Warn("the changed retention rules delete or downsample stored data and take effect after a grace period; to keep the samples, restore the previous retention-rules and reload")
-		return
-	}
-	log.Warn("the retention is much shorter than the age of the stored data and takes effect after a grace period; to keep the samples, restart with a longer retention")
-}
-
-// endNotice records that the notice period is over. A node with a full disk leads no shard, so it
-// depends on the other nodes with the same retention to apply it.
-func (db *DB) endNotice(ctx context.Context, now time.Time) {
-	if end, record := db.noticeEnd(); end.IsZero() || end.After(now) {
-		if err := db.recordNotice(ctx, record, now.Add(-notice)); err != nil && !errors.Is(err, model.ErrConflict) {
-			db.opts.Logger.Warn("failed to record that the shorter retention applies immediately", "err", err)
-		}
-	}
-}
-
-// recordNotice replaces the record of the notice, in read-only mode too.
-func (db *DB) recordNotice(ctx context.Context, old model.Record, since time.Time) error {
-	value, err := json.Marshal(&noticed{Since: since.UnixMilli()})
-	if err = errors.Join(err, db.claimSpace(0)); err != nil {
-		return err
-	}
-	return db.committer.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: old.Key, Rev: old.Rev}}, Changes: []model.Change{{Key: old.Key, Value: value}}})
-}
-
-// forgetNotices removes the records of other policies, so that returning to one of them starts a new
-// grace period. It does so once per policy, because nodes whose settings differ must not keep removing
-// each other's records. Without rules, the records of longer retentions are harmless and stay.
-func (db *DB) forgetNotices(ctx context.Context) {
-	if db.forgotten.Load() || db.writable() != nil {
-		return
-	}
-	c, own, rules := &model.RecordChange{}, db.noticeKey(), len(db.policy.Load().rules) > 0
-	for _, r := range db.Records(noticeRecords) {
-		ms, err := strconv.ParseInt(strings.TrimPrefix(r.Key, noticeRecords), 10, 64)
-		if r.Key != own && (rules || err != nil || db.opts.Retention <= 0 || ms < db.opts.Retention.Milliseconds()) {
-			c.Changes = append(c.Changes, model.Change{Key: r.Key, Delete: true})
-		}
-	}
-	if len(c.Changes) > 0 {
-		if err := db.ChangeRecords(ctx, c); err != nil {
-			return // the next upkeep tries again
-		}
-	}
-	db.forgotten.Store(true)
 }
 
 // countAffected counts the samples on this node that are before their cutoff, or that are downsampled
 // abruptly. It skips corrupt blocks.
-func (db *DB) countAffected(ctx context.Context, now time.Time, cs shard.Cutoffs) (n int64, err error) {
+func (db *DB) countAffected(ctx context.Context, from, to *retentionPolicy, now time.Time, cs shard.Cutoffs) (w Withheld, err error) {
+	ctx = model.AllowOmissions(ctx)
 	for i := range db.shards() {
-		samples, err := db.countAbruptDownsampling(model.AllowOmissions(ctx), i, now, cs)
-		if n += samples; err != nil {
-			return n, err
+		samples, err := db.countAbruptDownsampling(ctx, from, to, i, now, cs)
+		if w.Samples, w.Downsampled = w.Samples+samples, w.Downsampled+samples; err != nil {
+			return w, err
 		}
 		for rule := range cs {
-			_, samples, err := countBefore(model.AllowOmissions(ctx), &part{db: db, shards: db.shards()[i : i+1]}, cs, rule)
-			if n += samples; err != nil {
-				return n, err
+			_, samples, err := countBefore(ctx, db.shardReader(i), cs, rule)
+			if w.Samples += samples; err != nil {
+				return w, err
 			}
 		}
 	}
-	return n, nil
+	return w, nil
+}
+
+// shardReader returns a reader of the local replica of shard i.
+func (db *DB) shardReader(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} }
+
+// RetentionWarnings describes, as of the last maintenance run, the settings that are missing or not in
+// effect, and the rules that match no series. Each warning says what to do. The caller must not modify them.
+func (db *DB) RetentionWarnings() []string {
+	if w := db.retention.warnings.Load(); w != nil {
+		return *w
+	}
+	return nil
+}
+
+// reportWarnings publishes the warnings of a decision, and logs the new ones.
+func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionReport) {
+	own := *db.retention.settings.Load()
+	warnings := d.warnings(own)
+	for _, i := range db.retention.report.Load().Unmatched {
+		unmatched := len(d.differing)+len(d.unreachable) == 0
+		for _, r := range peers {
+			unmatched = unmatched && slices.Contains(r.Unmatched, i)
+		}
+		if unmatched {
+			warnings = append(warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, own.Rules[i].Selector()))
+		}
+	}
+	for _, w := range warnings {
+		if !slices.Contains(db.RetentionWarnings(), w) {
+			db.opts.Logger.Warn("check the retention settings", "warning", w)
+		}
+	}
+	db.retention.warnings.Store(&warnings)
+}
+
+// warnings explains how the recorded policy differs from this node's settings.
+func (a *agreement) warnings(own RetentionSettings) (list []string) {
+	add := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
+	p := a.extended
+	if own.Retention == 0 && p.fallback != defaultRetention {
+		add("retention is not set, so the recorded value, %s, stays in effect. To change it, set it on every node, for example `retention: 395d`.", formatKeep(p.fallback))
+	}
+	if own.Rules == nil && len(p.rules) > 0 {
+		add("retention-rules is not set, so the recorded rules stay in effect; `strandline retention` lists them. To remove them, set `retention-rules: []` on every node.")
+	}
+	if own.Bytes == 0 && p.bytes > 0 {
+		add("retention-bytes is not set, so the recorded limit, %s, stays in effect. To remove it, set `retention-bytes: 0`.", units.Base2Bytes(p.bytes))
+	}
+	if len(a.differing) > 0 {
+		add("The retention settings of this node differ from those of %s. The recorded policy (%s) stays in effect until every node is upgraded and has the same retention, retention-rules and retention-bytes.",
+			strings.Join(a.differing, ", "), p)
+	} else if len(a.unreachable) > 0 && a.wanted.id != p.id {
+		add("The changed retention settings must be confirmed by every node. The recorded policy (%s) stays in effect until these nodes are started or removed: %s.", p, strings.Join(a.unreachable, ", "))
+	}
+	return list
+}
+
+// String summarizes the policy for operators.
+func (p *retentionPolicy) String() string {
+	return fmt.Sprintf("retention: %s, retention-rules: %d, retention-bytes: %s", formatKeep(p.fallback), len(p.rules), units.Base2Bytes(max(0, p.bytes)))
+}
+
+func formatKeep(keep time.Duration) string {
+	if keep < 0 {
+		return "forever"
+	}
+	return commonmodel.Duration(keep).String()
+}
+
+var errMatched = errors.New("a series matches")
+
+// findUnmatchedRules updates RetentionReport.Unmatched when it is due. The caller must hold db.proposing.
+func (db *DB) findUnmatchedRules(ctx context.Context, now time.Time) {
+	r, rules := &db.retention, db.retention.settings.Load().Rules
+	if !r.matched.IsZero() && (len(r.report.Load().Unmatched) == 0 || now.Sub(r.matched).Abs() < matchInterval) {
+		return
+	}
+	cs := newPolicy(noLimit, rules, noLimit).hourly(now)
+	var unmatched []int
+	for i := range rules {
+		found := func(model.Series) error { return errMatched }
+		if eachSeriesOfRule(model.AllowOmissions(ctx), &part{db: db, shards: db.shards()}, cs, i, span{-maxTime, maxTime}, found) == nil {
+			unmatched = append(unmatched, i)
+		}
+	}
+	r.matched = now
+	r.updateReport(func(r *RetentionReport) { r.Unmatched = unmatched })
 }

@@ -558,7 +558,7 @@ func TestMetadataAndRecordsAreBackedUp(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("changes: %v, want %v", got, want)
 		}
-		if m := metas[2]; len(m.Records) != 1 || m.Records[0].Key != "dashboards/b" || len(m.Metadata) != 1 || len(m.Changes) != 0 {
+		if m := metas[2]; len(m.Records) != 2 || m.Records[0].Key != "dashboards/b" || m.Records[1].Key != policyKey || len(m.Metadata) != 1 || len(m.Changes) != 0 {
 			t.Errorf("the last metadata object is %+v", m)
 		}
 	})

@@ -34,18 +34,23 @@ type Options struct {
 	// samples older than WarmAfter are deduplicated on disk, as described in package pair. Default:
 	// none.
 	PairLabel string
-	// Retention is how long samples are kept. A retention much shorter than the age of the stored
-	// data takes effect after one hour; see Stats.Withheld. Default: 395 days. Negative: forever.
+	// Retention is how long samples are kept. Negative: forever. A retention much shorter than the age of
+	// the stored data takes effect after one hour; see Stats.Withheld.
+	//
+	// The store records Retention, RetentionRules and RetentionBytes. A zero field keeps the recorded value,
+	// which in a new store is 395 days, no rules and no size limit. In a cluster, a change that may delete
+	// more samples requires the same values on every node. See DB.SetRetention and DB.RetentionWarnings.
 	Retention time.Duration
-	// RetentionRules override Retention for matching series; the first matching rule applies. Their
-	// first use makes the data directory unreadable for versions without them. See DB.SetRetentionRules.
+	// RetentionRules override Retention for matching series; the first matching rule applies. An empty
+	// slice that is not nil removes the recorded rules. Their first use makes the data directory unreadable
+	// for versions without them.
 	RetentionRules []model.RetentionRule
 	// Passive is for tools that open a server's directory without its settings. The engine then leaves
 	// the retention cutoff, the retention rules and their grace period as they are, and starts no
 	// deduplication.
 	Passive bool
 	// RetentionBytes bounds the blocks, including those in the object-store tier: samples more than a
-	// day ahead of the clock go first, then the oldest. 0: no bound.
+	// day ahead of the clock go first, then the oldest. Negative: no bound.
 	RetentionBytes int64
 	// WarmAfter and ColdAfter are the ages at which data moves to the warm and cold tiers.
 	// Defaults: 7 and 30 days.
@@ -124,7 +129,7 @@ type Options struct {
 	Failpoint func(name string)
 }
 
-// EnsureDefaults sets zero fields to their defaults.
+// EnsureDefaults sets zero fields to their defaults, except for the retention settings.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -136,7 +141,6 @@ func (o *Options) EnsureDefaults() {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	def(&o.Shards, 8)
-	def(&o.Retention, 395*24*time.Hour)
 	def(&o.WarmAfter, 7*24*time.Hour)
 	def(&o.ColdAfter, 30*24*time.Hour)
 	def(&o.FlushInterval, 2*time.Hour)
@@ -168,8 +172,8 @@ func (o *Options) Validate() error {
 	if o.FlushInterval < 0 || o.HeadBytes < 0 {
 		errs = append(errs, errors.New("flush-interval and head-bytes must not be negative"))
 	}
-	if o.RetentionBytes < 0 || o.MaxFuture < 0 || o.SegmentBytes < 0 || o.ScrubRate < 0 {
-		errs = append(errs, errors.New("retention-bytes, max-future, segment-bytes and scrub-rate must not be negative"))
+	if o.MaxFuture < 0 || o.SegmentBytes < 0 || o.ScrubRate < 0 {
+		errs = append(errs, errors.New("max-future, segment-bytes and scrub-rate must not be negative"))
 	}
 	if o.IdleAfter < 0 || o.IndexCacheBytes < 0 || o.PieceSeries < 0 {
 		errs = append(errs, errors.New("series-idle-after, index-cache-bytes and PieceSeries must not be negative"))

@@ -235,7 +235,7 @@ func contentsOf(db *DB) (contents, error) {
 		}
 	}
 	for _, r := range db.Records("") {
-		if db.owner == nil || isBackedUp(r.Key) {
+		if r.Key != policyKey && (db.owner == nil || isBackedUp(r.Key)) {
 			got.records[r.Key] = string(r.Value)
 		}
 	}
@@ -541,7 +541,7 @@ func TestRestoreStartsNewGracePeriod(t *testing.T) {
 	h.must(h.db.Close())
 	h.opts.Retention = 10 * 24 * time.Hour
 	h.open()
-	h.must(h.db.recordNotice(t.Context(), model.Record{Key: h.db.noticeKey()}, start.Add(-2*notice)))
+	h.must(h.db.recordFinishedGracePeriod(t.Context()))
 	h.sync()
 	_, err := h.db.Backup(t.Context(), "b", &BackupOptions{Dir: "backups"})
 	h.must(err)

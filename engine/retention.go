@@ -3,11 +3,13 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
 
@@ -25,29 +27,44 @@ const (
 // span is the time that is kept, in milliseconds, inclusive.
 type span struct{ minT, maxT int64 }
 
-// retained returns what is to be kept at a time. By age it moves in steps of an hour, since
-// each step is a log entry.
-func (db *DB) retained(now time.Time) span {
+// retained returns the time range that a policy keeps of at least one series. By age it moves in
+// steps of an hour, since each step is a log entry.
+func (db *DB) retained(p *retentionPolicy, now time.Time) span {
 	kept := span{math.MinInt64, math.MaxInt64}
-	if longest := db.policy.Load().longest(); longest > 0 && db.withheld.Load() == nil {
+	if longest := p.longest(); longest > 0 {
 		kept.minT = now.Add(-longest).Truncate(time.Hour).UnixMilli()
 	}
-	if db.opts.RetentionBytes > 0 {
-		var blocks []shard.BlockRef
-		for _, s := range db.shards() {
-			m := s.Manifest()
-			for _, b := range s.BlocksOnDisk() {
-				if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
-					b.Bytes += b.Object.Size
-				}
-				b.Bytes >>= m.PendingSplits(b.Name) // a shared block must count only once in total
-				blocks = append(blocks, b)
-			}
-		}
-		kept.fit(blocks, now.UnixMilli(), db.opts.RetentionBytes)
+	if p.bytes > 0 {
+		kept.fit(db.retainedBlocks(), now.UnixMilli(), p.bytes)
 	}
 	return kept
 }
+
+// retainedBlocks returns this node's blocks, with the sizes that count against retention-bytes.
+func (db *DB) retainedBlocks() (blocks []shard.BlockRef) {
+	for _, s := range db.shards() {
+		m := s.Manifest()
+		for _, b := range s.BlocksOnDisk() {
+			if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
+				b.Bytes += b.Object.Size
+			}
+			b.Bytes >>= m.PendingSplits(b.Name) // a shared block must count only once in total
+			blocks = append(blocks, b)
+		}
+	}
+	return blocks
+}
+
+// retainedBytes returns the bytes that count against retentionBytes. The shards must be loaded.
+func (db *DB) retainedBytes() (bytes int64) {
+	for _, b := range db.retainedBlocks() {
+		bytes += b.Bytes
+	}
+	return bytes
+}
+
+// retentionBytes returns the recorded size limit of this node's blocks, or 0 if there is none.
+func (db *DB) retentionBytes() int64 { return max(0, db.policy().bytes) }
 
 // fit narrows what is kept until the blocks have no more than limit bytes. Samples far ahead of
 // the clock make room first, the farthest before the others, since no age would ever remove them.
@@ -82,10 +99,11 @@ func (k *span) fit(blocks []shard.BlockRef, now, limit int64) {
 }
 
 // retain returns the operation by which a shard comes to hold no more than what is kept; nil if
-// there is none to propose.
-func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byte {
+// there is none to propose. It also returns the time range that remains after the operation.
+func (db *DB) retain(ctx context.Context, p *retentionPolicy, i int, kept span, now time.Time) ([]byte, span) {
 	s := db.shards()[i]
-	cut, longest := s.Stats().Cut, db.policy.Load().longest()
+	cut, longest := s.Stats().Cut, p.longest()
+	remains := span{kept.minT, math.MaxInt64}
 	log := db.opts.Logger.With("shard", i, "clock", now.UTC())
 	// Lowering the cutoff deletes nothing, so it does not wait until the clock is trusted.
 	lost := cut > db.ages.latest().Add(cutMargin).UnixMilli() ||
@@ -100,29 +118,59 @@ func (db *DB) retain(ctx context.Context, i int, kept span, now time.Time) []byt
 			log.Warn("the blocks exceed retention-bytes, but samples far in the future cannot be deleted yet", "err", err)
 		case lost:
 			log.Warn("the retention cutoff is later than the current time allows; lowering it", "cut", utc(cut), "to", utc(kept.minT))
-			return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64)
+			return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64), remains
 		default:
 			log.Warn("deleting samples far in the future because the blocks exceed retention-bytes", "from", utc(kept.maxT+1))
-			return shard.AppendKeepOp(nil, max(cut, kept.minT), kept.maxT)
+			return shard.AppendKeepOp(nil, max(cut, kept.minT), kept.maxT), kept
 		}
 	}
 	if kept.minT > cut {
-		return shard.AppendCutOp(nil, kept.minT)
+		return shard.AppendCutOp(nil, kept.minT), remains
 	}
-	return nil
+	return nil, remains
 }
 
-// upkeepAtStart runs upkeep immediately if the cutoff is ahead of the clock or the retention rules have
-// changed, because senders discard samples that are rejected as too old. In a cluster, the leaders'
-// regular upkeep does this.
-func (db *DB) upkeepAtStart(ctx context.Context) {
-	switch st, now := db.Stats(), db.opts.Clock.Now(); {
-	case db.opts.Replicate != nil || !st.RulesPending && st.Cut <= now.Add(cutMargin).UnixMilli():
-	case st.Objects.Blocks > 0 && st.Withheld != nil: // counting the affected samples can read the object store
-		db.wg.Go(func() { db.tryUpkeep(ctx) })
-	default:
-		db.tryUpkeep(ctx)
+// retentionOps returns the operations that apply the recorded policy to the shards that this node leads,
+// and what they delete. The caller must hold db.proposing.
+func (db *DB) retentionOps(ctx context.Context, now time.Time) (expire, downsample map[int][]byte, _ *deletions) {
+	db.findUnmatchedRules(ctx, now)
+	p, withheld, err := db.updatePolicy(ctx, now)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrConflict) { // after a conflict, the next run uses the new record
+		db.opts.Logger.Warn("failed to confirm the retention policy; no samples expire until this succeeds", "err", err)
 	}
+	if p == nil {
+		p, withheld = newPolicy(noLimit, nil, noLimit), true
+	}
+	if withheld {
+		p = newPolicy(noLimit, nil, p.bytes)
+	}
+	kept, deleted := db.retained(p, now), &deletions{db: db}
+	var rules map[int][]byte
+	if !withheld {
+		rules = db.ruleOps(ctx, p, now, kept.minT)
+	}
+	expire, downsample = map[int][]byte{}, map[int][]byte{}
+	for i, s := range db.shards() {
+		if !db.committer.Leads(i) {
+			continue
+		}
+		op, remains, applied := rules[i], span{kept.minT, math.MaxInt64}, p // a rule operation sets the cutoff too
+		if op == nil {
+			op, remains = db.retain(ctx, p, i, kept, now)
+			applied = newPolicy(p.longest(), nil, p.bytes)
+		}
+		if op != nil {
+			expire[i] = op
+			deleted.addExpired(ctx, i, applied.hourly(now), remains)
+		}
+		if db.writable() != nil {
+			continue
+		}
+		if downsample[i] = db.downsampleOp(ctx, p, s, now); downsample[i] != nil {
+			deleted.addDownsampled(i, s.RoundDownsampling(now, p.downsamplingAt(now), db.dedupLabel()).Latest())
+		}
+	}
+	return expire, downsample, deleted
 }
 
 // utc is a time in milliseconds for the log.

@@ -1,8 +1,8 @@
 package engine
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math"
@@ -13,11 +13,13 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// retentionPolicy is the retention that this node is configured with. It is immutable. The rules in
-// effect are those in each shard's log, which its leader derives from its own policy.
+// retentionPolicy decides which samples are deleted. It is immutable; see newPolicy. The rules in
+// effect are those in each shard's log, which its leader derives from the recorded policy.
 type retentionPolicy struct {
 	rules    []model.RetentionRule
 	fallback time.Duration // for series that match no rule; negative: forever
+	bytes    int64         // the size limit of a node's blocks; negative: none
+	id       policyID
 }
 
 // keep returns the retention of rule i, or the fallback for i == len(p.rules). Negative: forever.
@@ -91,15 +93,6 @@ func (p *retentionPolicy) target(now time.Time) shard.Cutoffs {
 	return p.hourly(now)
 }
 
-// id returns a string that is equal for equal policies, on every node.
-func (p *retentionPolicy) id() string {
-	text := fmt.Appendln(nil, int64(p.fallback))
-	for i := range p.rules {
-		text = fmt.Appendln(text, p.rules[i].Selector(), int64(p.keep(i)), int64(p.rules[i].DownsampleAfter))
-	}
-	return fmt.Sprintf("%.12x", sha256.Sum256(text))
-}
-
 // CheckRetentionRules returns the error that SetRetentionRules would return, and changes nothing.
 func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
 	if err := model.ValidateRetentionRules(rules, db.opts.PairLabel); err != nil {
@@ -108,65 +101,23 @@ func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
 	return model.ValidateRetentionRules(rules, db.pairLabel)
 }
 
-// SetRetentionRules replaces Options.RetentionRules. If a rule is invalid, it returns an error and
-// changes nothing. The caller must not modify the matchers afterwards.
-//
-// The rules are applied before it returns, to the shards that this node leads, unless they must wait
-// for the grace period (see Stats.Withheld) or for other nodes. Background maintenance applies them
-// later in that case. See Stats.RulesPending.
-func (db *DB) SetRetentionRules(ctx context.Context, rules []model.RetentionRule) error {
-	if err := db.CheckRetentionRules(rules); err != nil {
-		return err
-	}
-	if db.life.Err() != nil {
-		return model.ErrClosed
-	}
-	if db.replacePolicy(&retentionPolicy{slices.Clone(rules), db.opts.Retention}) {
-		db.tryUpkeep(ctx)
-	}
-	return nil
-}
-
-// replacePolicy sets the policy, and reports whether it has changed.
-func (db *DB) replacePolicy(p *retentionPolicy) bool {
-	db.proposing.lock()
-	defer db.proposing.unlock()
-	if p.id() == db.policy.Load().id() {
-		return false
-	}
-	db.withheld.Store(&Withheld{}) // until the next upkeep has examined the new policy
-	db.policy.Store(p)
-	db.forgotten.Store(false)
-	return true
-}
-
-// usesRules reports whether retention rules are configured, or in effect in a local shard.
-func (db *DB) usesRules() bool {
-	return len(db.policy.Load().rules) > 0 || slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool { return len(s.RetentionRules()) > 0 })
-}
-
 // rulesPending reports whether the rules of a local replica differ from the configured ones.
 func (db *DB) rulesPending() bool {
-	if !db.usesRules() {
-		return false
-	}
-	target, margin := db.policy.Load().target(db.ages.now(db.opts.Clock.Now())), leap.Milliseconds()
+	p := db.policy().with(*db.retention.settings.Load())
+	target, margin := p.target(db.ages.now(db.opts.Clock.Now())), leap.Milliseconds()
 	near := func(a, b shard.Cutoff) bool { return a.T <= b.T+margin && b.T <= a.T+margin }
 	for i, s := range db.shards() {
 		if current := s.RetentionRules(); db.holds(i) && !(current.SameMatchers(target) && slices.EqualFunc(current, target, near)) {
 			return true
 		}
 	}
-	return false
+	return p.id.Rules != db.policy().id.Rules
 }
 
 // ruleOps returns, by shard, the operations that bring the retention rules up to date in the shards
 // that this node leads. cut is the cutoff for all series.
-func (db *DB) ruleOps(ctx context.Context, now time.Time, cut int64) map[int][]byte {
-	if db.withheld.Load() != nil {
-		return nil
-	}
-	target, ops := db.policy.Load().target(now), map[int][]byte{}
+func (db *DB) ruleOps(ctx context.Context, p *retentionPolicy, now time.Time, cut int64) map[int][]byte {
+	target, ops := p.target(now), map[int][]byte{}
 	for i, s := range db.shards() {
 		if !db.committer.Leads(i) {
 			continue
@@ -230,17 +181,39 @@ type RetentionEffect struct {
 	Downsampled int64
 }
 
-// PreviewRetention counts what retention rules would remove now, and changes nothing. retention is
-// like Options.Retention, except that 0 selects the configured value. r is the DB itself, or in a
-// cluster a reader of all shards. Samples that have already expired are not counted.
+// PreviewRetention is like PreviewRetentionSettings for the given rules, where nil means no rules.
+// retention is like Options.Retention, except that 0 selects the configured value.
 func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention time.Duration, rules []model.RetentionRule) ([]RetentionEffect, error) {
-	if err := db.CheckRetentionRules(rules); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrBadRule, err)
+	s := *db.retention.settings.Load()
+	s.Retention, s.Rules = cmp.Or(retention, s.Retention), append([]model.RetentionRule{}, rules...)
+	effects, _, err := db.PreviewRetentionSettings(ctx, r, s)
+	return effects, err
+}
+
+// PreviewRetentionSettings counts what SetRetention would remove now if every member called it, and
+// changes nothing. r is the DB itself, or in a cluster a reader of all shards. Samples that have already
+// expired are not counted. The warnings are those of RetentionWarnings after a call on this node only.
+func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s RetentionSettings) (_ []RetentionEffect, warnings []string, _ error) {
+	if err := db.CheckRetentionRules(s.Rules); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrBadRule, err)
 	}
-	def(&retention, db.opts.Retention)
-	p := &retentionPolicy{rules, retention}
-	now := db.ages.now(db.opts.Clock.Now())
-	cs, downsampling := p.hourly(now), p.downsamplingAt(now)
+	peers, err := db.peerReports(ctx, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	p, now := db.policy().with(s), db.ages.now(db.opts.Clock.Now())
+	a, kept := compareSettings(db.policy(), s, peers), db.retained(p, now)
+	warnings = a.warnings(s)
+	cs := p.hourly(now)
+	if limited := cs.AtLeast(kept.minT); !cs.Covers(limited) || kept.maxT < math.MaxInt64 {
+		cs, warnings = limited, append(warnings, "The blocks of this node exceed retention-bytes. The counts include the oldest samples that the limit would delete, but no samples in the future.")
+	}
+	effects, err := db.effectsOf(ctx, r, p, cs, now)
+	return effects, warnings, err
+}
+
+func (db *DB) effectsOf(ctx context.Context, r model.Reader, p *retentionPolicy, cs shard.Cutoffs, now time.Time) ([]RetentionEffect, error) {
+	downsampling := p.downsamplingAt(now)
 	effects, sampleBytes := make([]RetentionEffect, len(cs)), db.SampleBytes()
 	if sampleBytes == 0 { // there are no blocks yet
 		st := db.Stats()
@@ -248,11 +221,11 @@ func (db *DB) PreviewRetention(ctx context.Context, r model.Reader, retention ti
 	}
 	for i := range effects {
 		e := &effects[i]
-		if i < len(rules) {
-			e.Rule = rules[i]
+		if i < len(p.rules) {
+			e.Rule = p.rules[i]
 		}
 		e.Rule.Keep, e.Cutoff = p.keep(i), cs[i].T
-		err := eachSeriesOfRule(ctx, r, cs, i, maxTime, func(model.Series) error { e.Matched++; return nil })
+		err := eachSeriesOfRule(ctx, r, cs, i, span{-maxTime, maxTime}, func(model.Series) error { e.Matched++; return nil })
 		if err == nil {
 			e.Series, e.Samples, err = countBefore(ctx, r, cs, i)
 		}
@@ -272,9 +245,14 @@ func countBefore(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int) (
 	if cs[i].T == math.MinInt64 {
 		return 0, 0, nil
 	}
+	return countWithin(ctx, r, cs, i, span{-maxTime, cs[i].T - 1})
+}
+
+// countWithin counts the samples of rule i in a time range, and the series that have them.
+func countWithin(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span) (series int, samples int64, err error) {
 	var c model.Columns
-	err = eachSeriesOfRule(ctx, r, cs, i, cs[i].T-1, func(s model.Series) error {
-		err := readCounts(ctx, &c, s, -maxTime, cs[i].T-1)
+	err = eachSeriesOfRule(ctx, r, cs, i, within, func(s model.Series) error {
+		err := readCounts(ctx, &c, s, within.minT, within.maxT)
 		n := int64(len(c.Hist)) + countFloats(&c, 0)
 		if samples += n; n > 0 {
 			series++
@@ -305,9 +283,9 @@ func countFloats(c *model.Columns, from int) (n int64) {
 	return n
 }
 
-// eachSeriesOfRule calls fn with the series that rule i applies to and that have samples up to maxT.
-func eachSeriesOfRule(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, maxT int64, fn func(model.Series) error) error {
-	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{{MinT: -maxTime, MaxT: maxT, Matchers: cs[i].Match}}, "")
+// eachSeriesOfRule calls fn with the series that rule i applies to and that have samples in a time range.
+func eachSeriesOfRule(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span, fn func(model.Series) error) error {
+	streams, err := model.SelectStreams(ctx, r, []*model.SelectRequest{{MinT: within.minT, MaxT: within.maxT, Matchers: cs[i].Match}}, "")
 	if err != nil {
 		return err
 	}

@@ -73,10 +73,11 @@ func (w *ruleWorld) set(rules ...model.RetentionRule) {
 	w.must(w.SetRetentionRules(w.t.Context(), rules))
 }
 
+// restart reopens the engine with explicit rules, even if there are none.
 func (w *ruleWorld) restart(rules ...model.RetentionRule) {
 	w.t.Helper()
 	w.close()
-	w.opts.RetentionRules = rules
+	w.opts.RetentionRules = append([]model.RetentionRule{}, rules...)
 	w.open()
 }
 
@@ -169,7 +170,7 @@ func TestRuleGracePeriod(t *testing.T) {
 	}
 }
 
-// TestEarlierGracePeriodDoesNotCount starts without rules after the same retention had a grace period.
+// TestEarlierGracePeriodDoesNotCount removes the rules after the same retention had a grace period.
 func TestEarlierGracePeriodDoesNotCount(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(30)

@@ -28,7 +28,7 @@ type Stats struct {
 	// ObjectReads describes the reads of tiered blocks.
 	ObjectReads block.BucketStats
 	// RulesPending reports that the retention rules in effect differ from the configured ones: during
-	// a grace period, until all nodes support rules, or because a shard's leader has other rules.
+	// a grace period, until all nodes support rules, or because the nodes do not agree.
 	RulesPending bool
 	// Tier describes the object-store tier.
 	Tier TierStatus
@@ -38,7 +38,7 @@ type Stats struct {
 
 // Stats returns a snapshot of the engine's statistics.
 func (db *DB) Stats() Stats {
-	t := Stats{Shards: len(db.shards()), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.withheld.Load()}
+	t := Stats{Shards: len(db.shards()), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.retention.withheld.Load()}
 	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/vbauerster/mpb/v8/decor"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
@@ -30,13 +29,14 @@ func newRetention() *cobra.Command {
 		Use:   "retention",
 		Short: "Show what each retention rule would remove, without changing anything",
 		Long: `Show the series, samples and bytes that each retention rule would remove from a running server or its
-cluster. This is a dry run. It evaluates the server's own settings, or those given by --config and --retention.`,
+cluster. This is a dry run. It evaluates the server's own settings, or predicts a reload with the file given by --config:
+the server's flags override the file, and a setting that is absent keeps its recorded value.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRetention(cmd, &f) },
 	}
 	f.clusterFlags(cmd)
-	cmd.Flags().StringVar(&f.file, "config", "", "configuration file with the retention-rules, and optionally the retention, to evaluate")
-	cmd.Flags().StringVar(&f.retention, "retention", "", "retention of the series that match no rule (default: that of --config, or of the server)")
+	cmd.Flags().StringVar(&f.file, "config", "", "configuration file whose retention, retention-rules and retention-bytes are evaluated")
+	cmd.Flags().StringVar(&f.retention, "retention", "", "retention of the series that match no rule (overrides --config and the server's settings)")
 	return cmd
 }
 
@@ -54,11 +54,7 @@ func (f *retentionFlags) form() (url.Values, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
-	var given struct{ Retention string } // if the file has none, the server may have a flag for it
-	if err := yaml.Unmarshal(data, &given); err != nil {
-		return nil, fmt.Errorf("%s: %w", f.file, err)
-	}
-	return url.Values{"retention": {cmp.Or(f.retention, given.Retention)}, "rules": {c.RetentionRulesYAML()}}, nil
+	return url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}}, nil
 }
 
 func runRetention(cmd *cobra.Command, f *retentionFlags) error {
@@ -76,6 +72,9 @@ func runRetention(cmd *cobra.Command, f *retentionFlags) error {
 	var p api.RetentionPreview
 	if err := json.Unmarshal(a.Data, &p); err != nil {
 		return err
+	}
+	for _, warning := range a.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 	}
 	return writeRetention(cmd.OutOrStdout(), &p)
 }

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestRetentionCommand previews rules, reloads them, and checks that an invalid rule changes nothing.
@@ -69,4 +71,41 @@ func TestRetentionCommand(t *testing.T) {
 			t.Errorf("%s lacks %s: %.1000s", path, want, body)
 		}
 	}
+}
+
+// TestRetentionReloadsWithRules replaces a short retention and a rule by a long retention and another rule,
+// and then restarts without the file.
+func TestRetentionReloadsWithRules(t *testing.T) {
+	file, data := filepath.Join(t.TempDir(), "config.yml"), t.TempDir()
+	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-rules: [{match: slo, keep: 5y}]\n"), 0o600))
+	p := start(t, data, "--config", file, "--self-scrape-interval=0")
+	p.write("slo", time.Now().AddDate(0, 0, -1000), 1)
+	const next = "retention: 5y\nretention-rules: [{match: '{env=\"dev\"}', keep: 7d}, {match: 'up{env=\"dev\"}', keep: 1y}]\n"
+	require.NoError(t, os.WriteFile(file, []byte(next), 0o600))
+	run := func(args ...string) string {
+		t.Helper()
+		out, err := exec.Command(binary, args...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return strings.Join(strings.Fields(string(out)), " ")
+	}
+	const shadowed, keepsAll = "never applies, because rule 1", "(all other series) 5y 1 0 0"
+	require.Contains(t, run("check", "config", file), shadowed)
+	require.Contains(t, run("retention", "--server", p.url, "--config", file), keepsAll)
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGHUP))
+	p.waitFor(shadowed)
+	p.waitFor("config reloaded")
+	_, body := p.get("/api/v1/status/runtimeinfo")
+	require.Contains(t, body, `"storageRetention":"5y"`)
+	_, body = p.get("/api/v1/notifications")
+	require.Contains(t, body, "applies to no stored series")
+	require.NotContains(t, body, "will delete")
+	p.stop()
+
+	p = start(t, data, "--self-scrape-interval=0")
+	defer p.stop()
+	require.Contains(t, run("retention", "--server", p.url), keepsAll)
+	_, body = p.get("/api/v1/notifications")
+	require.Contains(t, body, "retention is not set, so the recorded value, 5y, stays in effect")
+	require.Contains(t, body, "`retention-rules: []`")
+	p.expect(`count_over_time(slo[5y])`, time.Now(), "1")
 }

@@ -327,8 +327,8 @@ func TestServeTellsOfReloads(t *testing.T) {
 	want(true, "7s", "395d")
 	hangUp("rule-interval: soon\n", "not reloaded")
 	want(false, "7s", "395d")
-	hangUp("rule-interval: 9s\nretention: 7d\n", "require a restart")
-	want(true, "9s", "395d")
+	hangUp("rule-interval: 9s\nretention: 7d\nwarm-after: 1d\n", "require a restart")
+	want(true, "9s", "7d")
 	p.stop()
 }
 

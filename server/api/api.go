@@ -115,7 +115,7 @@ func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt *Route) {
 		tellAge(rc, a.opts.Age(ctx))
 	}
 	if ans != nil {
-		ans.warnings = a.opts.Warnings(ctx)
+		ans.warnings = append(ans.warnings, a.opts.Warnings(ctx)...)
 	}
 	if err == nil && ans == nil {
 		rc.SetStatusCode(fasthttp.StatusNoContent)

@@ -61,6 +61,7 @@ parameters:
   "rule_group[]": {type: array, items: {type: string}, description: Return only these rule groups}
   "rule_name[]": {type: array, items: {type: string}, description: Return only the rules with these names}
   rules: {type: string, description: "Retention rules as a YAML list, or [] for none; if omitted, the configured rules"}
+  config: {type: string, description: "YAML with only the keys retention, retention-rules and retention-bytes, evaluated as a replacement of the server's configuration file"}
   scrapePool: {type: string, description: Name of a scrape pool}
   "search[]": {type: array, items: {type: string}, description: Search terms that a result must contain or resemble}
   "series[]": {type: array, items: {type: string}, description: 'A series with its labels, such as up{job="node"}'}

@@ -40,6 +40,8 @@ type Options struct {
 	Runtime func() (RuntimeInfo, error)
 	// Retention is what bounds the stored data, such as "15d or 10GiB".
 	Retention string
+	// CurrentRetention, if set, replaces Retention, which can change while the server runs.
+	CurrentRetention func() string
 	// Corruptions is how often damage was found in the log.
 	Corruptions int64
 	// Replayed is how many segments of the log the start has read.
@@ -202,10 +204,14 @@ func (o *Options) describeRuntime() func() (RuntimeInfo, error) {
 		if o.Reloads != nil {
 			ok, read = o.Reloads()
 		}
+		retention := o.Retention
+		if o.CurrentRetention != nil {
+			retention = o.CurrentRetention()
+		}
 		return RuntimeInfo{
 			StartTime: start, CWD: dir, Hostname: host, ServerTime: o.Clock.Now().UTC(), ReloadConfigSuccess: ok, LastConfigTime: read.UTC(),
 			CorruptionCount: o.Corruptions, GoroutineCount: runtime.NumGoroutine(), GOMAXPROCS: runtime.GOMAXPROCS(0),
-			GOMEMLIMIT: debug.SetMemoryLimit(-1), GOGC: os.Getenv("GOGC"), GODEBUG: os.Getenv("GODEBUG"), StorageRetention: o.Retention,
+			GOMEMLIMIT: debug.SetMemoryLimit(-1), GOGC: os.Getenv("GOGC"), GODEBUG: os.Getenv("GODEBUG"), StorageRetention: retention,
 		}, errors.Join(err, dirErr)
 	}
 }

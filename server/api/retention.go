@@ -11,12 +11,17 @@ import (
 type RetentionProposal struct {
 	Retention string // a duration
 	Rules     string // a YAML list
+	// Config is a configuration file with only retention settings. It replaces the server's file, so the
+	// server's flags override it, as do the other fields.
+	Config string
 }
 
 // RetentionPreview is the result of a retention dry run.
 type RetentionPreview struct {
 	// Rules are in their configured order. The last element is the default retention.
 	Rules []RulePreview `json:"rules"`
+	// Warnings say why a reload may have another effect. They are sent as the warnings of the response.
+	Warnings []string `json:"-"`
 }
 
 // RulePreview is what one retention rule would remove.
@@ -45,9 +50,13 @@ func (a *API) retentionDryRun(ctx context.Context, f *form) (*answer, error) {
 		return nil, err
 	}
 	defer release()
-	v, err := a.opts.TryRetention(ctx, &RetentionProposal{Retention: f.get("retention"), Rules: f.get("rules")})
+	v, err := a.opts.TryRetention(ctx, &RetentionProposal{Retention: f.get("retention"), Rules: f.get("rules"), Config: f.get("config")})
 	if err != nil {
 		return nil, err
 	}
-	return plain(v)
+	response, err := plain(v)
+	if err == nil {
+		response.warnings = v.Warnings
+	}
+	return response, err
 }

@@ -233,7 +233,7 @@ func adminRoutes() []Route {
 		handle("POST PUT", "/api/v1/admin/tsdb/clean_tombstones", auth.Admin, (*API).cleanTombstones, "Free the disk space used by deleted samples",
 			spec{group: "admin"}),
 		handle("GET POST", "/api/v1/admin/retention/dry_run", auth.Admin, (*API).retentionDryRun, "Count what each retention rule would remove",
-			spec{group: "admin", params: "retention rules", strict: true, reads: true, data: RetentionPreview{}}),
+			spec{group: "admin", params: "retention rules config", strict: true, reads: true, data: RetentionPreview{}}),
 		handle("POST", "/api/v1/admin/recover", auth.Admin, (*API).recover, "List corrupt blocks, or discard one",
 			spec{group: "admin", params: "block confirm", strict: true, data: ref("CorruptBlocks")}),
 	}

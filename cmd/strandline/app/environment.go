@@ -34,7 +34,15 @@ func newEnvironment(c *config.Config, log io.Writer, version string, reg *promet
 	e.log = slog.New(tracing.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: &e.level})))
 	e.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	e.reloads = newReloadStatus(c, e.reg)
+	e.logWarnings(c)
 	return e
+}
+
+// logWarnings logs the settings that probably do not have the intended effect.
+func (e *environment) logWarnings(c *config.Config) {
+	for _, w := range c.Warnings() {
+		e.log.Warn("check the configuration", "warning", w)
+	}
 }
 
 func (e *environment) startTracing() (err error) {

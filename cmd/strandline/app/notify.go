@@ -30,7 +30,7 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 		}
 	}
 	tierNotifications(db, &stats, add)
-	retentionNotifications(env, &stats, add)
+	retentionNotifications(db, &stats, add)
 	backupNotifications(db, add)
 	for _, u := range db.LimitUses() {
 		if u.Near() && u.Series > 0 {

@@ -7,17 +7,28 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// retentionNotifications reports retention changes that are not in effect yet.
-func retentionNotifications(env *environment, stats *engine.Stats, add notifyFunc) {
-	switch w := stats.Withheld; {
-	case w == nil && stats.RulesPending:
-		add("The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.", time.Now())
-	case w == nil || w.Until.IsZero():
-	case stats.RulesPending:
-		add(fmt.Sprintf("The changed retention rules will delete or downsample %d samples at %s. To keep them, restore the previous retention-rules and reload.",
-			w.Samples, w.Until.UTC().Format(time.RFC3339)), time.Now())
-	default:
-		add(fmt.Sprintf("The retention, %s, is much shorter than the age of the stored data: %d samples will be deleted at %s. To keep them, increase the retention and restart.",
-			env.cfg.Retention, w.Samples, w.Until.UTC().Format(time.RFC3339)), time.Now())
+// retentionNotifications reports retention settings that are missing, disputed or not in effect yet.
+func retentionNotifications(db *engine.DB, stats *engine.Stats, add notifyFunc) {
+	warnings := db.RetentionWarnings()
+	for _, w := range warnings {
+		add(w, time.Now())
 	}
+	switch w := stats.Withheld; {
+	case w == nil && stats.RulesPending && len(warnings) == 0:
+		add("The retention rules in effect differ from this node's retention-rules. Check that all nodes are upgraded and have the same rules.", time.Now())
+	case w != nil && !w.Until.IsZero():
+		add(graceNotification(w, stats.RulesPending || len(db.Retention().Rules) > 0), time.Now())
+	}
+}
+
+// graceNotification names the setting that stops a change in its grace period.
+func graceNotification(w *engine.Withheld, rules bool) string {
+	at := w.Until.UTC().Format(time.RFC3339)
+	switch {
+	case w.Downsampled > 0 && w.Downsampled == w.Samples:
+		return fmt.Sprintf("The retention rules will downsample %d samples on this node at %s. To keep them, remove or increase downsample-after in retention-rules and reload.", w.Samples, at)
+	case rules:
+		return fmt.Sprintf("The retention settings will delete or downsample %d samples on this node at %s. To keep them, restore the previous retention and retention-rules and reload.", w.Samples, at)
+	}
+	return fmt.Sprintf("The retention is much shorter than the age of the stored data: %d samples on this node will be deleted at %s. To keep them, set a longer retention and reload.", w.Samples, at)
 }

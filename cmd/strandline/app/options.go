@@ -32,9 +32,10 @@ func orNegative[T int | int64 | time.Duration](v T) T {
 
 func engineOptions(env *environment) *engine.Options {
 	c, memory := env.cfg, debug.SetMemoryLimit(-1)
+	policy := retentionSettings(c.RetentionSettings())
 	o := &engine.Options{
 		Logger: env.log, Registerer: env.reg,
-		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: orNegative(c.Retention), RetentionRules: c.RetentionRules, RetentionBytes: c.RetentionBytes,
+		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
 		FlushInterval: c.FlushInterval, HeadBytes: c.HeadBytes, MemoryShort: memoryShort, MaxSeries: orNegative(maxSeries(c, memory)), SeriesBytes: seriesBytes(memory),
 		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: c.IndexCacheBytes,
@@ -108,7 +109,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Config:           func() string { return env.reloads.current().YAML() },
 		Flags:            env.flags,
 		Reloads:          env.reloads.last,
-		Retention:        retention(env.cfg),
+		CurrentRetention: func() string { return retention(store.db.Retention()) },
 		ExternalLabels:   env.externalLabels,
 		Corruptions:      store.db.Stats().Log.Damaged,
 		Replayed:         store.db.Stats().Log.Segments,

@@ -57,6 +57,7 @@ func (in *instance) reload() error {
 		in.services.apply(next, env.cfg)
 	}
 	env.reloads.succeeded(env.cfg.InForce(next.Config))
+	env.logWarnings(next.Config)
 	env.log.Info("config reloaded")
 	if in.services != nil {
 		in.services.store.checkShardsSetting(env.log, next.Shards)

@@ -10,43 +10,67 @@ import (
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
-// setRetentionRules passes the configured rules to the storage.
-func (s *services) setRetentionRules(rules []model.RetentionRule) {
-	if err := s.store.db.SetRetentionRules(context.Background(), rules); err != nil {
+// retentionSettings converts the settings that were given to those of the engine.
+func retentionSettings(c config.RetentionSettings) engine.RetentionSettings {
+	s := engine.RetentionSettings{Rules: c.Rules}
+	if c.Retention != nil {
+		s.Retention = orNegative(*c.Retention)
+	}
+	if c.Bytes != nil {
+		s.Bytes = orNegative(*c.Bytes)
+	}
+	return s
+}
+
+// setRetention passes the configured retention settings to the storage.
+func (s *services) setRetention(c *config.Config) {
+	if err := s.store.db.SetRetention(context.Background(), retentionSettings(c.RetentionSettings())); err != nil {
 		s.env.log.Error("failed to apply retention-rules; the previous rules stay in effect", "err", err)
 	}
 }
 
-// previewRetention serves /api/v1/admin/retention/dry_run. current has the settings in effect.
-func (s *storage) previewRetention(ctx context.Context, current *config.Config, p *api.RetentionProposal) (_ *api.RetentionPreview, err error) {
-	var retention time.Duration // 0: the configured one
+// proposedRetention returns the settings that this node would have after a proposal.
+func proposedRetention(current *config.Config, p *api.RetentionProposal) (s config.RetentionSettings, warnings []string, err error) {
+	s = current.RetentionSettings()
+	if p.Config != "" {
+		if s, warnings, err = current.RetentionWithFile(p.Config); err != nil {
+			return s, nil, api.BadParam("config", err)
+		}
+	}
 	if p.Retention != "" {
 		d, err := commonmodel.ParseDuration(p.Retention)
 		if err != nil {
-			return nil, api.BadParam("retention", err)
+			return s, nil, api.BadParam("retention", err)
 		}
-		retention = orNegative(time.Duration(d))
+		s.Retention = new(time.Duration(d))
 	}
-	rules := current.RetentionRules
 	if p.Rules != "" {
-		if rules, err = current.ParseRetentionRules(p.Rules); err != nil {
-			return nil, api.BadParam("rules", err)
+		if s.Rules, err = current.ParseRetentionRules(p.Rules); err != nil {
+			return s, nil, api.BadParam("rules", err)
 		}
 	}
-	effects, err := s.db.PreviewRetention(ctx, s.reader(), retention, rules)
+	return s, warnings, nil
+}
+
+// previewRetention serves /api/v1/admin/retention/dry_run. current has the settings in effect.
+func (s *storage) previewRetention(ctx context.Context, current *config.Config, p *api.RetentionProposal) (*api.RetentionPreview, error) {
+	settings, warnings, err := proposedRetention(current, p)
+	if err != nil {
+		return nil, err
+	}
+	effects, more, err := s.db.PreviewRetentionSettings(ctx, s.reader(), retentionSettings(settings))
 	if errors.Is(err, engine.ErrBadRule) {
 		return nil, api.BadParam("rules", err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := &api.RetentionPreview{}
+	out := &api.RetentionPreview{Warnings: append(warnings, more...)}
 	for i, e := range effects {
 		r := api.RulePreview{Keep: "0", MatchedSeries: e.Matched, Series: e.Series, Samples: e.Samples, Bytes: e.Bytes, Downsampled: e.Downsampled}
-		if i < len(rules) {
+		if i < len(effects)-1 {
 			r.Match = e.Rule.Selector()
 		}
 		if e.Rule.Keep > 0 {

@@ -21,7 +21,7 @@ func Warnings(c *config.Config) []string {
 	if err != nil {
 		return nil
 	}
-	return scrape.Warnings
+	return append(c.Warnings(), scrape.Warnings...)
 }
 
 // newScraper returns a scraper that has no jobs until services.apply sets them.

@@ -149,7 +149,7 @@ func responseSchemas() map[string]any {
 // apply applies the reloadable settings, at startup and after each reload.
 func (s *services) apply(c *settings, initial *config.Config) {
 	s.store.db.SetSeriesLimits(seriesLimits(c.Config))
-	s.setRetentionRules(c.RetentionRules)
+	s.setRetention(c.Config)
 	s.query.SetSubqueryStep(c.RuleInterval)
 	s.live.api.SetOrigins(liveOrigins(c.Config, initial))
 	s.live.api.Recheck() // disconnects clients whose user or token was removed

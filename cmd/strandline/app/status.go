@@ -11,8 +11,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/alecthomas/units"
+	commonmodel "github.com/prometheus/common/model"
+
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -43,13 +46,13 @@ func releaseOf(module string) string {
 }
 
 // retention formats the retention limits like Prometheus: "15d or 10GiB".
-func retention(c *config.Config) string {
-	v := c.Values()
+func retention(s engine.RetentionSettings) string {
 	var bounds []string
-	for _, name := range []string{"retention", "retention-bytes"} {
-		if v[name] != "0" && v[name] != "0s" {
-			bounds = append(bounds, v[name])
-		}
+	if s.Retention > 0 {
+		bounds = append(bounds, commonmodel.Duration(s.Retention).String())
+	}
+	if s.Bytes > 0 {
+		bounds = append(bounds, units.Base2Bytes(s.Bytes).String())
 	}
 	return strings.Join(bounds, " or ")
 }

@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
+)
+
+var _ engine.RetentionPeers = (*Node)(nil)
+
+// RetentionReports implements engine.RetentionPeers. Reports are requested for each decision and never
+// stored, so a member that has restarted with other settings cannot agree by its earlier ones.
+func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*engine.RetentionReport, error) {
+	syncCtx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	m, err := n.clusterMap.fresh(syncCtx)
+	if err == nil && shards {
+		_, _, err = n.Sync(syncCtx, Wanted{Level: Linearizable, Held: true})
+	}
+	if err != nil {
+		return nil, err
+	}
+	names := m.Members(placement.StateMember, placement.StateDraining)
+	responses := make([]*engine.RetentionReport, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			if a, err := n.hello(ctx, name); err == nil {
+				responses[i] = &a.Retention
+			}
+		})
+	}
+	wg.Wait()
+	reports := map[string]*engine.RetentionReport{}
+	for i, name := range names {
+		if name != n.name {
+			reports[name] = responses[i]
+		}
+	}
+	return reports, nil
+}
+
+// retentionReport returns this node's part of a hello.
+func (n *Node) retentionReport() engine.RetentionReport {
+	if n.opts.old {
+		return engine.RetentionReport{}
+	}
+	return *n.replicas.RetentionReport()
+}

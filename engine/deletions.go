@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Reasons for which the policy deletes samples.
+const (
+	byAge = iota
+	byRules
+	bySize
+	byFuture
+	byDownsampling
+	reasonCount
+)
+
+// deletionReasons returns the name of each reason in the server log and in metrics.
+func deletionReasons() [reasonCount]string {
+	return [...]string{"retention", "retention-rules", "retention-bytes", "future", "downsampling"}
+}
+
+// deletions collects what the operations of one maintenance run delete.
+type deletions struct {
+	db       *DB
+	byReason [reasonCount]struct {
+		shards    []int
+		cutoff    int64 // the latest one
+		samples   int64
+		uncounted bool // there may be more samples
+	}
+}
+
+func (d *deletions) add(reason, i int, cutoff, samples int64, counted bool) {
+	if samples <= 0 && counted {
+		return
+	}
+	r := &d.byReason[reason]
+	if len(r.shards) == 0 || cutoff > r.cutoff {
+		r.cutoff = cutoff
+	}
+	r.shards, r.samples, r.uncounted = slices.Compact(append(r.shards, i)), r.samples+max(0, samples), r.uncounted || !counted
+}
+
+// addExpired counts what shard i loses by cutoffs, of which the last is that of the series without a
+// rule, and by the size limit, which narrows the time range to remains.
+func (d *deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, remains span) {
+	s := d.db.shards()[i]
+	oldest := oldestSample(s)
+	count := func(reason int, cs shard.Cutoffs, rule int, within span, cutoff int64) {
+		// Counting tiered samples would download their blocks every hour.
+		if slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.MinT <= within.maxT && b.MaxT >= within.minT }) {
+			d.add(reason, i, cutoff, 0, false)
+			return
+		}
+		_, samples, err := countWithin(model.AllowOmissions(ctx), d.db.shardReader(i), cs, rule, within)
+		d.add(reason, i, cutoff, samples, err == nil)
+	}
+	for rule, c := range cs {
+		reason := byRules
+		if rule == len(cs)-1 {
+			reason = byAge
+		}
+		if c.T > oldest {
+			count(reason, cs, rule, span{oldest, c.T - 1}, c.T)
+		}
+		if from := max(oldest, c.T); remains.minT > from {
+			count(bySize, cs, rule, span{from, remains.minT - 1}, remains.minT)
+		}
+	}
+	if remains.maxT < math.MaxInt64 {
+		count(byFuture, shard.Cutoffs{{}}, 0, span{remains.maxT + 1, maxTime}, remains.maxT+1)
+	}
+}
+
+// addDownsampled notes a downsampling of shard i. Counting its samples would read all of the history.
+func (d *deletions) addDownsampled(i int, cutoff int64) {
+	if oldestSample(d.db.shards()[i]) < cutoff {
+		d.add(byDownsampling, i, cutoff, 0, false)
+	}
+}
+
+// log writes one line per reason.
+func (d *deletions) log() {
+	for reason, r := range d.byReason {
+		if len(r.shards) == 0 {
+			continue
+		}
+		level, samples := slog.LevelInfo, "samples"
+		if reason == bySize || reason == byFuture {
+			level = slog.LevelWarn
+		}
+		if r.uncounted {
+			samples = "samples_at_least"
+		}
+		d.db.opts.Logger.Log(context.Background(), level, "deleting samples because of the retention policy",
+			"reason", deletionReasons()[reason], samples, r.samples, "cutoff", utc(r.cutoff), "shards", r.shards)
+	}
+}
+
+// count adds the deletions to the metrics.
+func (d *deletions) count() {
+	for reason, r := range d.byReason {
+		d.db.retention.deleted[reason].deletions.Add(int64(len(r.shards)))
+		d.db.retention.deleted[reason].samples.Add(r.samples)
+	}
+}

@@ -1,0 +1,282 @@
+package engine
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Samples are deleted by one recorded policy, never by the settings of a node. This file has the pure
+// functions that decide how the settings change the record, and policyrecord.go applies their result.
+
+const (
+	defaultRetention = 395 * 24 * time.Hour
+	noLimit          = -1 // as a retention or as a size limit
+)
+
+// RetentionSettings are the retention settings of one node. A zero field is not set, and keeps the
+// value that the store has recorded.
+type RetentionSettings struct {
+	Retention time.Duration         // negative: forever
+	Rules     []model.RetentionRule // empty but not nil: no rules
+	Bytes     int64                 // negative: no limit
+}
+
+// policyID identifies a policy, or the settings of a node. A zero field is not set.
+type policyID struct {
+	Retention time.Duration `json:"retention,omitempty"`
+	Rules     string        `json:"rules,omitempty"` // a digest
+	Bytes     int64         `json:"bytes,omitempty"`
+}
+
+func (s RetentionSettings) id() policyID {
+	id := policyID{Retention: max(s.Retention, noLimit), Bytes: max(s.Bytes, noLimit)}
+	if s.Rules != nil {
+		var text []byte
+		for _, r := range s.Rules {
+			text = fmt.Appendln(text, r.Selector(), int64(max(r.Keep, noLimit)), int64(r.DownsampleAfter))
+		}
+		id.Rules = fmt.Sprintf("%.12x", sha256.Sum256(text))
+	}
+	return id
+}
+
+// over fills the fields that are not set from base.
+func (id policyID) over(base policyID) policyID {
+	return policyID{cmp.Or(id.Retention, base.Retention), cmp.Or(id.Rules, base.Rules), cmp.Or(id.Bytes, base.Bytes)}
+}
+
+func newPolicy(retention time.Duration, rules []model.RetentionRule, bytes int64) *retentionPolicy {
+	s := RetentionSettings{retention, append([]model.RetentionRule{}, rules...), bytes}
+	id := s.id()
+	return &retentionPolicy{rules: s.Rules, fallback: id.Retention, bytes: id.Bytes, id: id}
+}
+
+func defaultPolicy() *retentionPolicy { return newPolicy(defaultRetention, nil, noLimit) }
+
+// with returns the policy that results from applying the settings that are set.
+func (p *retentionPolicy) with(s RetentionSettings) *retentionPolicy {
+	if s.Rules == nil {
+		s.Rules = p.rules
+	}
+	return newPolicy(cmp.Or(s.Retention, p.fallback), s.Rules, cmp.Or(s.Bytes, p.bytes))
+}
+
+// larger returns the larger of two limits. A negative limit is larger than any other.
+func larger[T ~int64](a, b T) T {
+	if a < 0 || b < 0 {
+		return noLimit
+	}
+	return max(a, b)
+}
+
+// rule returns rule i with its effective limits, or the fallback for i == len(p.rules).
+func (p *retentionPolicy) rule(i int) (r model.RetentionRule) {
+	if i < len(p.rules) {
+		r = p.rules[i]
+	}
+	r.Keep, r.DownsampleAfter = max(p.keep(i), noLimit), cmp.Or(r.DownsampleAfter, noLimit)
+	return r
+}
+
+// keepsAllOf reports whether p provably keeps every series, and its raw samples, at least as long as old.
+func (p *retentionPolicy) keepsAllOf(old *retentionPolicy) bool {
+	for i := range len(p.rules) + 1 {
+		for j := range len(old.rules) + 1 {
+			a, b := p.rule(i), old.rule(j)
+			if larger(a.Keep, b.Keep) == a.Keep && larger(a.DownsampleAfter, b.DownsampleAfter) == a.DownsampleAfter {
+				continue
+			}
+			both := model.RetentionRule{Matchers: slices.Concat(a.Matchers, b.Matchers)}
+			if !both.Contradictory() && both.ShadowedBy(p.rules[:i]) < 0 && both.ShadowedBy(old.rules[:j]) < 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// extends reports whether one node may replace the rules of old with those of p. Equivalent rules do not
+// qualify, because two nodes would keep replacing each other's. Neither does the removal of a rule that
+// would protect its series from a shorter retention later.
+func (p *retentionPolicy) extends(old *retentionPolicy) bool {
+	shortest := RetentionSettings{Retention: 1}
+	return p.keepsAllOf(old) && !old.keepsAllOf(p) && p.with(shortest).keepsAllOf(old.with(shortest))
+}
+
+// RetentionReport is what the other members of a cluster need to know about a node's retention
+// settings. It is exchanged as JSON. The zero value represents a node that has set nothing.
+type RetentionReport struct {
+	Settings policyID `json:"settings,omitzero"`
+	// Harmless is an agreed policy that needs no grace period for the samples on this node.
+	Harmless policyID `json:"harmless,omitzero"`
+	// New reports that the node started empty, and knows of no member that did not.
+	New bool `json:"new,omitempty"`
+	// Unmatched are the positions of the node's rules that apply to none of its series.
+	Unmatched []int `json:"unmatched,omitempty"`
+}
+
+// gracePeriod delays a policy that deletes much stored data. The zero value is none.
+type gracePeriod struct {
+	Policy policyID `json:"policy"`
+	Since  int64    `json:"since"` // Unix milliseconds
+}
+
+func (g gracePeriod) end() time.Time { return time.UnixMilli(g.Since).Add(notice) }
+
+// policyInput is the snapshot from which a node decides on the policy.
+type policyInput struct {
+	recorded *retentionPolicy
+	grace    gracePeriod
+	own      RetentionSettings
+	peers    map[string]*RetentionReport // all other members; nil for one that did not respond
+	now      time.Time
+	full     bool // this node's disk
+	// abrupt reports whether going from one policy to another needs a grace period for this node's samples.
+	abrupt func(from, to *retentionPolicy) bool
+}
+
+// agreement compares the settings of the members.
+type agreement struct {
+	extended    *retentionPolicy // the recorded policy with the changes that only keep more
+	wanted      *retentionPolicy // extended with all of this node's settings
+	differing   []string         // members whose settings result in another policy than wanted
+	unreachable []string
+}
+
+// agreed reports whether every member has explicitly set a change that may delete more.
+func (a *agreement) agreed() bool {
+	return a.wanted.id != a.extended.id && len(a.differing)+len(a.unreachable) == 0
+}
+
+// compareSettings requires agreement on the whole policy, because a shorter retention that all members
+// have set must not apply to series that a rule on only one of them keeps.
+func compareSettings(recorded *retentionPolicy, own RetentionSettings, peers map[string]*RetentionReport) (a agreement) {
+	retention, bytes := larger(recorded.fallback, own.Retention), larger(recorded.bytes, own.Bytes)
+	for _, r := range peers {
+		if r != nil {
+			retention, bytes = larger(retention, r.Settings.Retention), larger(bytes, r.Settings.Bytes)
+		}
+	}
+	a.extended = newPolicy(retention, recorded.rules, bytes)
+	if p := a.extended.with(RetentionSettings{Rules: own.Rules}); p.id != a.extended.id && p.extends(a.extended) {
+		a.extended = p
+	}
+	a.wanted = a.extended.with(own)
+	for _, name := range slices.Sorted(maps.Keys(peers)) {
+		if r := peers[name]; r == nil {
+			a.unreachable = append(a.unreachable, name)
+		} else if r.Settings.over(a.extended.id) != a.wanted.id {
+			a.differing = append(a.differing, name)
+		}
+	}
+	return a
+}
+
+// policyDecision is what a node records, and whether it may apply it.
+type policyDecision struct {
+	agreement
+	policy   *retentionPolicy
+	grace    gracePeriod
+	pending  *retentionPolicy // if not nil, no samples expire until this policy has taken effect
+	harmless policyID         // see RetentionReport
+}
+
+// decidePolicy returns the next state of the records.
+func decidePolicy(in *policyInput) policyDecision {
+	d := policyDecision{agreement: compareSettings(in.recorded, in.own, in.peers), grace: in.grace}
+	d.policy = d.extended
+	// A member that is down does not cancel the grace period of a change, but one with other settings does.
+	if d.grace.Policy != d.policy.id && (d.grace.Policy != d.wanted.id || len(d.differing) > 0) {
+		d.grace = gracePeriod{}
+	}
+	target, agreed := d.policy, d.agreed()
+	if agreed {
+		target = d.wanted
+	}
+	switch {
+	case d.grace.Policy == target.id:
+		if d.grace.Since > in.now.Add(notice).UnixMilli() { // the clock was ahead
+			d.grace.Since = in.now.UnixMilli()
+		}
+	case !in.abrupt(d.policy, target):
+		if !agreed {
+			return d
+		}
+		d.harmless = target.id
+		for _, r := range in.peers {
+			if r.Harmless != target.id {
+				d.pending = target
+				return d
+			}
+		}
+		d.policy, d.grace = target, gracePeriod{}
+		return d
+	case !agreed && d.grace != gracePeriod{}: // it belongs to a change that waits for a member
+		d.pending = target
+		return d
+	default:
+		d.grace = gracePeriod{target.id, in.now.UnixMilli()}
+	}
+	// A node with a full disk leads no shard, so it ends the grace period for the other nodes too.
+	if agreed && in.full {
+		d.grace.Since = min(d.grace.Since, in.now.Add(-notice).UnixMilli())
+	}
+	if in.now.Before(d.grace.end()) {
+		d.pending = target
+	} else {
+		d.policy = target
+	}
+	return d
+}
+
+// inferPolicy returns the first policy of a store that has samples but no record. shards has the cutoffs
+// of each shard, of which the last is that of the series without a rule. downsampled reports whether the
+// shards are downsampled as far as this node's rules require.
+//
+// The age of a cutoff does not reveal the retention, because a cutoff stops advancing when the retention
+// is increased. It can only confirm this node's setting or the default. All other series are kept
+// forever, until the members agree on a policy.
+func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings, now time.Time) *retentionPolicy {
+	first := shards[0]
+	if slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return !cs.SameMatchers(first) }) {
+		return newPolicy(noLimit, nil, noLimit)
+	}
+	confirmed := func(i int, candidates ...time.Duration) time.Duration {
+		for _, keep := range candidates {
+			// Cutoffs advance hourly, and now is at most leap after the last maintenance.
+			from, to := now.Add(-keep-leap-time.Hour).UnixMilli(), now.Add(-keep+leap).UnixMilli()
+			if keep > 0 && !slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return cs[i].T < from || cs[i].T > to }) {
+				return keep
+			}
+		}
+		return noLimit
+	}
+	configured := defaultPolicy().with(own)
+	sameRules := configured.hourly(now).SameMatchers(first)
+	rules := make([]model.RetentionRule, len(first)-1)
+	for i := range rules {
+		rules[i] = model.RetentionRule{Matchers: first[i].Match, Keep: noLimit}
+		if sameRules && confirmed(i, configured.keep(i)) > 0 {
+			rules[i].Keep = own.Rules[i].Keep
+		}
+		if sameRules && downsampled {
+			rules[i].DownsampleAfter = own.Rules[i].DownsampleAfter
+		}
+	}
+	return newPolicy(confirmed(len(rules), own.Retention, defaultRetention), rules, noLimit)
+}
+
+// cutoffsOf returns the cutoffs of a shard, with a last one for the series that match no rule.
+func cutoffsOf(s *shard.Shard) shard.Cutoffs {
+	if rules := s.RetentionRules(); len(rules) > 0 {
+		return rules
+	}
+	return shard.Cutoffs{{T: s.Stats().Cut}}
+}

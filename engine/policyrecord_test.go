@@ -1,0 +1,251 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// recordFinishedGracePeriod records that the grace period of the recorded policy has ended.
+func (db *DB) recordFinishedGracePeriod(ctx context.Context) error {
+	d := &policyDecision{policy: db.policy(), grace: gracePeriod{db.policy().id, start.Add(-2 * notice).UnixMilli()}}
+	return db.recordDecision(ctx, d, db.recordedPolicy(), gracePeriod{}, db.meta.record(graceKey).Rev)
+}
+
+func (w *ruleWorld) restartWith(s RetentionSettings) {
+	w.t.Helper()
+	w.close()
+	w.opts.Retention, w.opts.RetentionRules, w.opts.RetentionBytes = s.Retention, s.Rules, s.Bytes
+	w.open()
+}
+
+// afterGracePeriod runs maintenance until any grace period has ended.
+func (w *ruleWorld) afterGracePeriod() {
+	w.t.Helper()
+	w.after(time.Minute)
+	w.after(notice)
+}
+
+func (w *ruleWorld) warnings() string { return strings.Join(w.RetentionWarnings(), "\n") }
+
+func TestAbsentSettingsKeepRecordedPolicy(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		t.Run(fmt.Sprint("full=", full), func(t *testing.T) {
+			w := newRuleWorld(t, 0)
+			w.restartWith(RetentionSettings{410 * oneDay, ruleList(keepRule("a", 5*year)), 1 << 30})
+			w.fill(420)
+			if full {
+				w.opts.MinFreeBytes = roomWanted
+				w.mem.SetFree(roomWanted / 2)
+			}
+			w.restartWith(RetentionSettings{})
+			w.afterGracePeriod()
+			w.has(420, 410, 410)
+			for _, want := range []string{"recorded value, 410d,", "`retention-rules: []`", "recorded limit, 1GiB,"} {
+				require.Contains(t, w.warnings(), want)
+			}
+			require.EqualValues(t, 1<<30, w.retentionBytes())
+			require.Positive(t, w.retainedBytes())
+			require.True(t, full || w.write("a", 4*year) && w.write("b", 400*oneDay) && !w.write("b", 411*oneDay))
+
+			w.restartWith(RetentionSettings{10 * oneDay, ruleList(), -1})
+			if w.after(time.Minute); !full {
+				w.has(421, 411, 410)
+				w.after(notice)
+			}
+			w.has(10, 10, 10)
+			require.Empty(t, w.warnings())
+		})
+	}
+}
+
+func TestRemovingSettingCancelsGracePeriod(t *testing.T) {
+	w := newRuleWorld(t, 0)
+	w.fill(30)
+	w.restartWith(RetentionSettings{Retention: 6 * time.Minute})
+	w.after(50 * time.Minute)
+	w.restartWith(RetentionSettings{})
+	w.afterGracePeriod()
+	w.has(30, 30, 30)
+	require.Nil(t, w.Stats().Withheld)
+}
+
+// TestStoreWithoutRecord starts without settings on a directory like those of earlier versions.
+func TestStoreWithoutRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		before RetentionSettings
+		want   []int
+	}{
+		"default":   {RetentionSettings{}, []int{385, 385, 385}},
+		"forever":   {RetentionSettings{Retention: -1}, []int{420, 420, 420}},
+		"five year": {RetentionSettings{Retention: 5 * year}, []int{420, 420, 420}},
+		"rule":      {RetentionSettings{Rules: ruleList(keepRule("a", 5*year))}, []int{420, 385, 385}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newRuleWorld(t, 0)
+			w.restartWith(c.before)
+			w.fill(420)
+			w.after(time.Minute)
+			w.must(w.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
+			w.clock.Advance(100 * time.Minute)
+			w.restartWith(RetentionSettings{})
+			w.after(10 * oneDay)
+			w.afterGracePeriod()
+			w.has(c.want...)
+			require.Equal(t, name == "default", w.warnings() == "", w.warnings())
+		})
+	}
+}
+
+func TestBackupContainsPolicy(t *testing.T) {
+	w := newRuleWorld(t, 5*year, keepRule("a", -1))
+	w.fill(1)
+	want := w.policy().id
+	_, err := w.Backup(t.Context(), "b", backupOptions("backups"))
+	w.must(err)
+	_, err = Restore(t.Context(), w.mem, "backups/b", "restored")
+	w.must(err)
+	w.dir = "restored"
+	w.restartWith(RetentionSettings{})
+	require.Equal(t, want, w.policy().id)
+}
+
+func TestLargestPolicyIsRecorded(t *testing.T) {
+	var rules []model.RetentionRule
+	for i := range model.MaxRetentionRules {
+		rules = append(rules, model.RetentionRule{Matchers: matcher("s", fmt.Sprint(i, strings.Repeat("<", 4000)))[0], Keep: -1})
+	}
+	w := newRuleWorld(t, oneDay, rules...)
+	w.restartWith(RetentionSettings{})
+	require.Len(t, w.Retention().Rules, len(rules))
+	for _, r := range w.Records(policyRecords) {
+		require.LessOrEqual(t, len(r.Value), model.MaxRecordValue)
+	}
+	w.set()
+	require.Len(t, w.Records(policyRecords), 1)
+	require.Equal(t, RetentionSettings{oneDay, ruleList(), -1}, w.Retention())
+}
+
+// staleLeader leads every shard, but cannot confirm that its records are current.
+type staleLeader struct{ *localLog }
+
+func (staleLeader) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
+	return nil, model.ErrUnavailable
+}
+
+func TestStaleLeaderDeletesNothing(t *testing.T) {
+	w := newRuleWorld(t, 10*oneDay, keepRule("a", 5*oneDay))
+	w.fill(10)
+	local := w.committer.(*localLog)
+	w.committer = staleLeader{local}
+	w.after(13 * time.Hour)
+	w.has(5, 10, 10)
+	w.committer = local
+	w.afterGracePeriod()
+	w.has(4, 9, 9)
+}
+
+// TestRetentionAndRulesChangeTogether replaces a rule by a retention that is as long.
+func TestRetentionAndRulesChangeTogether(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay, keepRule("a", 5*year))
+	w.fill(60)
+	next := RetentionSettings{Retention: 5 * year, Rules: ruleList(keepRule("b", 10*oneDay))}
+	effects, _, err := w.PreviewRetentionSettings(t.Context(), w.Reader(), next)
+	w.must(err)
+	require.Equal(t, []int64{20, 0}, []int64{effects[0].Samples, effects[1].Samples})
+	w.must(w.SetRetention(t.Context(), next))
+	w.afterGracePeriod()
+	w.has(60, 10, 30)
+}
+
+func TestPreviewOfSizeLimit(t *testing.T) {
+	w := newRuleWorld(t, -1)
+	w.fill(60)
+	next := RetentionSettings{Bytes: w.retainedBytes() / 2}
+	effects, warnings, err := w.PreviewRetentionSettings(t.Context(), w.Reader(), next)
+	w.must(err)
+	require.Len(t, warnings, 2) // retention is absent too
+	require.Positive(t, effects[0].Samples)
+	w.must(w.SetRetention(t.Context(), next))
+	left := 60 - int(effects[0].Samples)/3
+	w.has(left, left, left)
+}
+
+// TestReaddedDownsamplingHasGracePeriod imports history while a rule is removed.
+func TestReaddedDownsamplingHasGracePeriod(t *testing.T) {
+	rule := downsampleRule("a", 0, 30*oneDay)
+	w := newRuleWorld(t, -1)
+	w.scrapeHour(start.Add(-100 * oneDay))
+	w.set(rule)
+	w.afterGracePeriod()
+	w.has(8, 60, 60)
+	w.set()
+	w.scrapeHour(start.Add(-200 * oneDay))
+	w.flush()
+	w.set(rule)
+	w.after(59 * time.Minute)
+	w.has(68, 120, 120)
+	require.EqualValues(t, 60, w.Stats().Withheld.Downsampled)
+	w.after(time.Minute)
+	w.has(16, 120, 120)
+}
+
+func TestRuleWithoutSeriesWarns(t *testing.T) {
+	w := newRuleWorld(t, -1)
+	w.fill(1)
+	w.set(keepRule("a", year), keepRule("x", year))
+	require.Len(t, w.RetentionWarnings(), 1)
+	require.Contains(t, w.warnings(), `rule 2, {s=~"x"}, applies to no stored series`)
+	w.write("x", 0)
+	w.after(matchInterval)
+	require.Empty(t, w.warnings())
+}
+
+func TestDeletionsAreLoggedAndCounted(t *testing.T) {
+	var log bytes.Buffer
+	reg := prometheus.NewRegistry()
+	w := newRuleWorld(t, -1)
+	w.opts.Logger, w.opts.Registerer = slog.New(slog.NewTextHandler(&log, nil)), reg
+	w.restart()
+	check := func(reason, logged string, samples float64) {
+		t.Helper()
+		require.Contains(t, log.String(), fmt.Sprintf(`policy" reason=%s %s `, reason, logged))
+		families, err := reg.Gather()
+		w.must(err)
+		got := map[string]float64{}
+		for _, f := range families {
+			for _, m := range f.Metric {
+				if len(m.Label) == 1 && m.Label[0].GetValue() == reason {
+					got[f.GetName()] = m.GetCounter().GetValue()
+				}
+			}
+		}
+		require.Positive(t, got["strandline_retention_deletions_total"], reason)
+		require.Equal(t, samples, got["strandline_retention_deleted_samples_total"], reason)
+	}
+	w.fill(30)
+	w.after(time.Hour)
+	require.NotContains(t, log.String(), "deleting samples")
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 25 * oneDay, Rules: ruleList(keepRule("a", 10*oneDay), downsampleRule("b", -1, 10*oneDay))}))
+	w.afterGracePeriod()
+	w.has(10, 30, 25)
+	check("retention", "samples=5", 5)
+	check("retention-rules", "samples=20", 20)
+	check("downsampling", "samples_at_least=0", 0)
+
+	w.write("a", -10*year)
+	w.flush()
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Bytes: 1}))
+	w.has(0, 0, 0)
+	check("retention-bytes", "samples=65", 65)
+	check("future", "samples=1", 1)
+}
