@@ -41,11 +41,3 @@ func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*e
 	}
 	return reports, nil
 }
-
-// retentionReport returns this node's part of a hello.
-func (n *Node) retentionReport() engine.RetentionReport {
-	if n.opts.old {
-		return engine.RetentionReport{}
-	}
-	return *n.replicas.RetentionReport()
-}

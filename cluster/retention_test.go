@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -97,7 +98,7 @@ func TestRetentionRules(t *testing.T) {
 		c.mustWrite("n1", clk.Now().Unix(), 10)
 		c.flush("n2")
 		clk.Advance(20 * day)
-		c.awaitWarning("differ from those of n3", "n1", "n2")
+		c.awaitGracePeriod("n1")
 		clk.Advance(2 * time.Hour)
 		c.upkeep()
 		c.checkAll() // not even the default retention applies, because it would delete the series of rule 1
@@ -109,8 +110,6 @@ func TestRetentionRules(t *testing.T) {
 		c.old = ""
 		c.start("n3")
 		c.mustWrite("n2", clk.Now().Unix(), 10)
-		c.awaitGracePeriod("n1")
-		clk.Advance(time.Hour)
 		c.awaitRules()
 		expire("3456789", day)
 		c.checkAll()
@@ -186,7 +185,8 @@ func TestShorterRetentionNeedsEveryMember(t *testing.T) {
 	})
 }
 
-// TestNewClusterHasDefaultRetention checks that the default is recorded without waiting for maintenance.
+// TestNewClusterHasDefaultRetention checks that the default is recorded without waiting for maintenance,
+// and is inferred from the shards if there is no record, as after an upgrade.
 func TestNewClusterHasDefaultRetention(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := emptyTrio(t, Options{}, nil)
@@ -199,5 +199,18 @@ func TestNewClusterHasDefaultRetention(t *testing.T) {
 			}
 			return nil
 		})
+		c.await("a cutoff in every shard", func() error {
+			c.upkeep()
+			for i := range 4 {
+				if c.flush("n1"); c.nodes["n1"].node.replicas.Shard(i).Manifest().Cut == math.MinInt64 {
+					return fmt.Errorf("shard %d has none", i)
+				}
+			}
+			return nil
+		})
+		if err := c.nodes["n1"].db.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: "retention-policy/00", Delete: true}}}); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Retention == 395*policyDay })
 	})
 }

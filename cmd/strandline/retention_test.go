@@ -90,7 +90,9 @@ func TestRetentionReloadsWithRules(t *testing.T) {
 	}
 	const shadowed, keepsAll = "never applies, because rule 1", "(all other series) 5y 1 0 0"
 	require.Contains(t, run("check", "config", file), shadowed)
-	require.Contains(t, run("retention", "--server", p.url, "--config", file), keepsAll)
+	preview := run("retention", "--server", p.url, "--config", file)
+	require.Contains(t, preview, keepsAll)
+	require.Contains(t, preview, shadowed)
 	require.NoError(t, p.cmd.Process.Signal(syscall.SIGHUP))
 	p.waitFor(shadowed)
 	p.waitFor("config reloaded")
