@@ -15,8 +15,9 @@ import (
 
 var _ engine.TierCommitter = (*Node)(nil)
 
-// ConfirmObject implements engine.TierCommitter. It asks one voter at a time, because each reads the
-// whole window.
+// ConfirmObject implements engine.TierCommitter. It queries one voter at a time, because each reads the
+// whole window. That can require a download, so there is no deadline: the call fails if the voter stops
+// responding or its download stalls.
 func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engine.ObjectRef) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil {
@@ -32,9 +33,7 @@ func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engi
 		if s.ID == n.raftID || agreed > len(voters)/2 {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, verifyObjectWait(o.Size))
-		_, err := n.peers.call(ctx, string(s.Address), rpc.KindVerifyObject, g.id, request)
-		if cancel(); err != nil {
+		if _, err := n.peers.call(ctx, string(s.Address), rpc.KindVerifyObject, g.id, request); err != nil {
 			errs = append(errs, fmt.Errorf("node %s: %w", s.Address, err))
 		} else {
 			agreed++
@@ -54,7 +53,7 @@ func (n *Node) answerVerifyObject(ctx context.Context, g *group, data []byte) er
 	if d.end() != nil || g.id == uint64(metaStream) {
 		return rpc.ErrMessage
 	}
-	ctx, cancel := context.WithTimeout(ctx, verifyObjectWait(o.Size))
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(g.ctx, cancel)()
 	applied, stop := context.WithTimeout(ctx, n.opts.CommitTimeout)

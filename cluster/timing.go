@@ -120,9 +120,3 @@ const (
 	// help.
 	refetchPause = 24 * time.Hour
 )
-
-// verifyObjectWait is how long a replica may take to hash the samples of an object of the given size.
-func verifyObjectWait(size int64) time.Duration {
-	const slowest = 256 << 10 // bytes per second
-	return 5*time.Minute + time.Duration(size/slowest)*time.Second
-}

@@ -46,6 +46,7 @@ type blockPlan struct {
 	verify    bool    // read the blocks back, because they replace raw samples that are about to be dropped
 
 	staged *pendingBlock // the name and hash of the only block, if it is that of a seal
+	origin block.Origin  // likewise
 }
 
 // inPlaceOf plans blocks for the samples of one, of the same tier and place in the log.
@@ -105,25 +106,21 @@ type pendingBlock struct {
 	hash *xxhash.Digest // of the series, if the plan requires verification
 }
 
+// tierCompression returns block.WriterOptions.Compression for a tier.
+func tierCompression(t Tier) int { return [...]int{Hot: 0, Warm: 1, Cold: 3}[t] }
+
 // newBlock starts a block file.
 func (bw *blockWriter) newBlock(ctx context.Context, p blockPlan) (*pendingBlock, error) {
 	b := p.staged
 	if b == nil {
 		b = &pendingBlock{name: bw.blocks.nextName(), hash: xxhash.New()}
 	}
-	level := 0
-	switch p.tier {
-	case Warm:
-		level = 1
-	case Cold:
-		level = 3
-	}
 	w, err := block.Create(ctx, bw.opts.storage(), path.Join(bw.opts.tierDir(p.tier), b.name), block.WriterOptions{
 		Meta: block.Meta{
 			ID: strings.TrimSuffix(b.name, path.Ext(b.name)), Shard: bw.opts.ID, Tier: uint8(p.tier), Level: int(p.tier),
-			FromIndex: p.from, ToIndex: p.to,
+			FromIndex: p.from, ToIndex: p.to, Origin: p.origin,
 		},
-		Compression: level,
+		Compression: tierCompression(p.tier),
 	})
 	if err != nil {
 		return nil, err

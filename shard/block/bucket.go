@@ -33,6 +33,9 @@ const (
 	memoryCacheBytes = 64 << 20
 	// progressBytes must arrive within each timeout.
 	progressBytes = 256 << 10
+	// transferStall is how long a background transfer can receive nothing. It leaves time for the store's
+	// own retries, and only guards against a store that has no timeout.
+	transferStall = 15 * time.Minute
 )
 
 // BucketOptions configure a Bucket.
@@ -45,7 +48,7 @@ type BucketOptions struct {
 	CacheBytes int64
 	// Reserve is the number of bytes that the cache leaves free on its disk.
 	Reserve int64
-	// Timeout is the time after which a request without progress fails. Default: 10s.
+	// Timeout is the time after which a query's request without progress fails. Default: 10s.
 	Timeout time.Duration
 	Logger  *slog.Logger
 }
@@ -263,11 +266,11 @@ func (p *pageRange) bytes(first, last int) []byte {
 }
 
 // download requests and verifies the pages. It requests invalid pages a second time.
-func (p *pageRange) download(ctx context.Context) error {
+func (p *pageRange) download(ctx context.Context, get func(ctx context.Context, key string, buf []byte, off int64) error) error {
 	p.data, p.valid = make([]byte, p.r.span(p.first, p.last)), make([]bool, p.last-p.first+1)
 	first, last := p.first, p.last
 	for attempt := 0; attempt < 2 && first <= last; attempt++ {
-		if err := p.r.tiered.bucket.get(ctx, p.r.tiered.Key, p.bytes(first, last), p.r.chunkPages[first].off); err != nil {
+		if err := get(ctx, p.r.tiered.Key, p.bytes(first, last), p.r.chunkPages[first].off); err != nil {
 			return err
 		}
 		for n := first; n <= last; n++ {
@@ -335,7 +338,7 @@ func (b *Bucket) run(ctx context.Context, f *fetch) {
 	release, err := b.acquire(ctx, f.r.tiered.Key, f.r.span(f.first, f.last))
 	if err == nil {
 		defer release()
-		err = f.download(ctx)
+		err = f.download(ctx, b.get)
 	}
 	if f.err = err; err != nil {
 		if ctx.Err() != nil {

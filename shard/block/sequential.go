@@ -15,7 +15,8 @@ const (
 )
 
 // Sequential returns a context for reading most of the chunks of tiered blocks in order, as a rewrite
-// does. Such reads request large ranges one at a time, bypass the cache, and ignore plans.
+// does. Such reads request large ranges one at a time, bypass the cache, ignore plans, and
+// fail only if they make no progress.
 func Sequential(ctx context.Context) context.Context {
 	return context.WithValue(ctx, sequentialKey{}, &sequential{ranges: map[*state][]*pageRange{}})
 }
@@ -32,7 +33,7 @@ func (s *sequential) page(ctx context.Context, r *Reader, n int) ([]byte, error)
 	p := s.find(r, n)
 	if p == nil {
 		p = &pageRange{r: r, first: n, last: r.lastWithin(n, sequentialBytes)}
-		if err := p.download(ctx); err != nil {
+		if err := p.download(ctx, r.tiered.bucket.transfer); err != nil {
 			return nil, err
 		}
 	}

@@ -192,18 +192,12 @@ func (r *Reader) copyIndex(w *bufio.Writer, o *Object, descriptor []byte) error 
 	return err
 }
 
-// Download writes a whole object to w and verifies its SHA-256. It bypasses the cache. After an error,
-// the caller must discard the output.
+// Download writes a whole object to w and verifies its SHA-256. It bypasses the cache, and fails only if it
+// makes no progress. After an error, the caller must discard the output.
 func (b *Bucket) Download(ctx context.Context, w io.Writer, o Object) error {
-	hash, buf := sha256.New(), make([]byte, min(o.Size, sequentialBytes))
-	for off := int64(0); off < o.Size; off += sequentialBytes {
-		part := buf[:min(o.Size-off, sequentialBytes)]
-		if err := b.get(ctx, o.Key, part, off); err != nil {
-			return err
-		}
-		if _, err := io.MultiWriter(hash, w).Write(part); err != nil {
-			return err
-		}
+	hash := sha256.New()
+	if err := b.Copy(ctx, io.MultiWriter(hash, w), o.Key, o.Size); err != nil {
+		return err
 	}
 	if !bytes.Equal(hash.Sum(nil), o.SHA256[:]) {
 		return wrongBytes(o.Key, 0, errHash)

@@ -34,6 +34,16 @@ type Meta struct {
 	FromIndex   uint64 `json:"fromIndex"`
 	ToIndex     uint64 `json:"toIndex"`
 	Compression int    `json:"compression"`
+	// Origin is set only in blocks that were built for the object store, except by older versions.
+	Origin Origin `json:"origin,omitzero"`
+}
+
+// Origin describes which series belonged to the shard that wrote a block.
+type Origin struct {
+	Known bool `json:"known"`
+	// Layout and PairLabel assign the series to Meta.Shard. They are zero if the shard has never taken part in a split.
+	Layout    model.Layout `json:"layout,omitzero"`
+	PairLabel string       `json:"pairLabel,omitempty"`
 }
 
 // ChunkMeta says what a chunk holds and where it lies.
