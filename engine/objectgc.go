@@ -2,8 +2,8 @@ package engine
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,30 +17,31 @@ import (
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
-// Garbage collection marks and sweeps. A pass lists this store's objects, deletes the garbage that the
-// previous pass has marked, and marks the rest. Passes are at least a day apart. Their time and the marks
-// are in a record, so that neither a restart nor a change of leader repeats a pass or loses the marks.
+// Garbage collection marks and sweeps. A pass lists this store's objects, deletes the garbage that earlier
+// passes have marked, and marks the rest. Passes are at least a day apart. Their time is in a record and the
+// marks are in an object, so that neither a restart nor a change of leader repeats a pass or loses the marks.
 const (
 	gcRecord   = objectRecords + "gc"
 	gcInterval = 24 * time.Hour
 	// gcStartDelay gives the original of a copied data directory time to reveal itself.
 	gcStartDelay = time.Hour
-	gcTimeout    = 6 * time.Hour
 	// gcBatch is the number of deletes after which the ownership is confirmed again.
 	gcBatch = 500
-	// abandonedUpload is the age at which an unfinished upload is discarded. At minUploadRate, it is the
-	// time to upload 150 GiB.
+	// abandonedUpload is the age at which an unfinished upload is discarded. At 1 Mbit/s, it is the time to
+	// upload 70 GiB.
 	abandonedUpload = 7 * 24 * time.Hour
-	maxGCMarks      = model.MaxRecordValue/8 - 1
 )
 
-// ObjectUse describes the tier objects that one replica needs.
+// ObjectUse describes the objects that one replica needs.
 type ObjectUse struct {
 	Shard int `json:"shard"`
 	shard.ObjectUse
+	// BackupKeep is ObjectOptions.BackupKeep on the replica's node. Older versions do not report it.
+	BackupKeep time.Duration `json:"backupKeep,omitempty"`
 }
 
-// ObjectUser is an optional interface of a replicated Committer. Without it, tier objects are never deleted.
+// ObjectUser is an optional interface of a replicated Committer. Without it, tier objects and backups
+// are never deleted.
 type ObjectUser interface {
 	// ObjectUses returns the results of Replicas.ObjectUses on all nodes. It fails unless every node responds.
 	ObjectUses(ctx context.Context) ([]ObjectUse, error)
@@ -50,28 +51,17 @@ type ObjectUser interface {
 func (r *Replicas) ObjectUses(expected func(shard int) bool) (uses []ObjectUse) {
 	for i, s := range r.db.shards() {
 		if expected(i) || s.Applied() > 0 || s.Manifest().Applied > 0 {
-			uses = append(uses, ObjectUse{i, s.ObjectUse()})
+			uses = append(uses, ObjectUse{i, s.ObjectUse(), r.db.opts.Objects.BackupKeep})
 		}
 	}
 	return uses
 }
 
-// gcState is the value of gcRecord: the time of the last pass in Unix milliseconds, and then the marks,
-// as 64-bit little-endian integers.
+// gcState is the value of gcRecord: the time of the last pass in Unix milliseconds, as a 64-bit little-endian
+// integer. Older versions append their marks, which are ignored.
 type gcState struct {
-	rev   uint64 // of the record; 0 if there is none
-	last  time.Time
-	marks []uint64 // sorted
-}
-
-func gcMark(key bucket.Key) uint64 {
-	sum := sha256.Sum256([]byte(key.String()))
-	return binary.LittleEndian.Uint64(sum[:])
-}
-
-func (s *gcState) marked(key bucket.Key) bool {
-	_, found := slices.BinarySearch(s.marks, gcMark(key))
-	return found
+	rev  uint64 // of the record; 0 if there is none
+	last time.Time
 }
 
 // objectCollector deletes garbage from the object store. Only one goroutine may call its methods.
@@ -79,7 +69,11 @@ type objectCollector struct {
 	db     *DB
 	states catalog.StateCache
 
-	failed atomic.Bool // whether the last pass failed
+	// firstListed is the newest modification time in the first listing of each store by this process.
+	firstListed map[string]int64
+
+	failed                       atomic.Bool // whether the last pass failed
+	deletedObjects, deletedBytes atomic.Int64
 }
 
 // run is the background loop.
@@ -99,24 +93,18 @@ func (c *objectCollector) run(ctx context.Context) {
 func (c *objectCollector) readState() *gcState {
 	r := c.db.meta.record(gcRecord)
 	s := &gcState{rev: r.Rev}
-	if len(r.Value) >= 8 && len(r.Value)%8 == 0 {
+	if len(r.Value) >= 8 {
 		s.last = time.UnixMilli(int64(binary.LittleEndian.Uint64(r.Value)))
-		for mark := range slices.Chunk(r.Value[8:], 8) {
-			s.marks = append(s.marks, binary.LittleEndian.Uint64(mark))
-		}
 	}
 	return s
 }
 
-// writeState replaces the record with the current time and s.marks, unless another node has changed it.
-func (c *objectCollector) writeState(ctx context.Context, s *gcState) error {
+// writeState records the current time together with other changes, unless another node has changed the record.
+func (c *objectCollector) writeState(ctx context.Context, s *gcState, changes ...model.Change) error {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	value := binary.LittleEndian.AppendUint64(nil, uint64(c.now().UnixMilli()))
-	for _, mark := range s.marks {
-		value = binary.LittleEndian.AppendUint64(value, mark)
-	}
-	err := c.db.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: gcRecord, Rev: s.rev}}, Changes: []model.Change{{Key: gcRecord, Value: value}}})
+	changes = append(changes, model.Change{Key: gcRecord, Value: binary.LittleEndian.AppendUint64(nil, uint64(c.now().UnixMilli()))})
+	err := c.db.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: gcRecord, Rev: s.rev}}, Changes: changes})
 	s.rev = c.db.meta.record(gcRecord).Rev
 	return err
 }
@@ -147,8 +135,6 @@ func (c *objectCollector) collect(ctx context.Context) error {
 	if c.writeState(ctx, s) != nil || since < 0 { // The clock was set back, so the day starts again.
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, gcTimeout)
-	defer cancel()
 	err := c.pass(ctx, s)
 	c.failed.Store(err != nil)
 	return err
@@ -165,75 +151,140 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 		return err
 	}
 	listing := listings[id]
-	expiry, err := catalog.LoadExpiry(ctx, o.Store, listing, bucket.Millis(c.now()), o.BackupKeep, &c.states)
+	state, released := db.garbageState(id)
+	m := &marking{pass: state.Marks.Seq + 1, released: released, inherited: c.inherited(id, listing)}
+	if m.marks, err = db.loadMarks(ctx, state.Marks, listing); err != nil {
+		return err
+	}
+	uses, err := db.objectUses(ctx)
+	tier := listing.Of(bucket.KindTier)
+	if err != nil && len(tier) > 0 {
+		db.opts.Logger.Warn("garbage collection keeps all objects of the object-store tier, because it cannot determine which are in use", "err", err)
+	}
+	state.Keep = agreedKeep(state.Keep, uses)
+	expiry, err := catalog.LoadExpiry(ctx, o.Store, listing, bucket.Millis(c.now()), c.backupKeep(state.Keep), &c.states)
 	if err != nil {
 		return err
 	}
 	for _, p := range expiry.Problems() {
 		db.opts.Logger.Error("an object of the backup is corrupt or missing; run strandline backup verify", "object_store", o.Name, "err", p.Err)
 	}
-	inUse := c.tierUse(ctx, listing)
+	inUse := tierUse(uses)
 	c.failpoint("gc-before-delete")
-	deleted := expiry.Garbage(s.marked, inUse)
-	if err := c.sweep(ctx, id, deleted); err != nil {
+	deleted, err := c.sweep(ctx, id, expiry.Garbage(m.deletable, inUse))
+	if err != nil {
 		return err
 	}
-	gone := map[bucket.Key]bool{}
-	for _, o := range deleted {
-		gone[o.Key] = true
-	}
-	s.marks = nil
-	for _, o := range expiry.Garbage(func(bucket.Key) bool { return true }, inUse) {
-		if !gone[o.Key] && len(s.marks) < maxGCMarks { // The rest is marked by a later pass.
-			s.marks = append(s.marks, gcMark(o.Key))
-		}
-	}
-	slices.Sort(s.marks)
-	c.failpoint("gc-before-marks")
-	if err := c.writeState(ctx, s); err != nil {
-		return fmt.Errorf("failed to update the record %s: %w", gcRecord, err)
+	unused := slices.DeleteFunc(expiry.Garbage(func(bucket.Key) bool { return true }, inUse), func(o catalog.Object) bool { return deleted[o.Key] })
+	var marks bucket.Marks
+	marks, state.Held = m.next(unused, tier, len(uses) > 0)
+	state.Marks = bucket.Key{Store: id, Kind: bucket.KindMarks, Seq: m.pass, ID: bucket.NewID()}
+	if err := c.saveMarks(ctx, s, state, marks, listing); err != nil {
+		return err
 	}
 	db.opts.Logger.Info("garbage collection in the object store completed", "object_store", o.Name, "objects", len(listing),
-		"deleted", len(deleted), "deleted_bytes", deleted.Bytes(), "to_delete_next", len(s.marks))
+		"deleted", len(deleted), "unused", len(marks), "held", state.Held.Objects, "held_bytes", state.Held.Bytes)
+	if h := state.Held; h.TierObjects > 0 {
+		db.opts.Logger.Warn("unused tier objects from before this start will be deleted; if this server runs on a copy of a data directory, stop it, because the original may need them",
+			"object_store", o.Name, "store", id, "objects", h.TierObjects, "days_remaining", h.TierDays)
+	}
 	if aborter, ok := o.Store.(objstore.UploadAborter); ok {
 		return aborter.AbortUploads(ctx, id+"/", earlier(c.now(), time.UnixMilli(listing.Newest())).Add(-abandonedUpload))
 	}
 	return nil
 }
 
-// sweep deletes objects in order, and stops at the first error.
-func (c *objectCollector) sweep(ctx context.Context, id string, garbage catalog.Listing) error {
-	for batch := range slices.Chunk(garbage, gcBatch) {
-		if confirmed, err := c.db.owner.confirm(ctx); err != nil {
-			return err
-		} else if confirmed != id {
-			return errStoreChanged
+// inherited returns the objects that may be older than this process. It compares only times of the object
+// store's clock.
+func (c *objectCollector) inherited(id string, listing catalog.Listing) map[bucket.Key]bool {
+	if created := c.db.owner.created.Load(); created != nil && *created == id {
+		return nil
+	}
+	if _, ok := c.firstListed[id]; !ok {
+		c.firstListed = map[string]int64{id: listing.Newest()}
+	}
+	keys := map[bucket.Key]bool{}
+	for _, o := range listing {
+		if o.Modified <= c.firstListed[id] {
+			keys[o.Key] = true
 		}
-		for _, o := range batch {
-			if err := c.db.opts.Objects.Store.Delete(ctx, o.Key.String()); err != nil {
-				return fmt.Errorf("failed to delete %s: %w", o.Key, err)
-			}
-			c.failpoint("gc-after-delete")
+	}
+	return keys
+}
+
+// backupKeep returns the age at which this pass expires backups, or 0 if it expires none.
+func (c *objectCollector) backupKeep(agreed time.Duration) time.Duration {
+	own := c.db.opts.Objects.BackupKeep
+	if own == 0 || agreed == own {
+		return own
+	}
+	c.db.opts.Logger.Warn("object-store.backup.keep is not applied, because not all nodes report the same value; backups are kept for the last agreed or the longest period, or until the nodes agree if there is none",
+		"keep", own, "agreed", agreed)
+	if agreed == 0 {
+		return 0
+	}
+	return max(own, agreed)
+}
+
+// saveMarks completes a pass, and deletes the marks of earlier ones.
+func (c *objectCollector) saveMarks(ctx context.Context, s *gcState, state garbageState, marks bucket.Marks, listing catalog.Listing) error {
+	c.failpoint("gc-before-marks")
+	value, err := json.Marshal(state)
+	if err != nil {
+		return err
+	}
+	if err := c.db.putEncoded(ctx, state.Marks, func() ([]byte, error) { return marks.Encode(), nil }); err != nil {
+		return err
+	}
+	if err := c.writeState(ctx, s, model.Change{Key: garbageRecord, Value: value}); err != nil {
+		return fmt.Errorf("failed to update the record %s: %w", gcRecord, err)
+	}
+	for _, o := range listing.Of(bucket.KindMarks) {
+		if err := c.db.opts.Objects.Store.Delete(ctx, o.Key.String()); err != nil {
+			return fmt.Errorf("failed to delete %s: %w", o.Key, err)
 		}
 	}
 	return nil
 }
 
-// tierUse returns a function that reports whether any replica needs a tier object, or may come to need it.
-func (c *objectCollector) tierUse(ctx context.Context, listing catalog.Listing) func(bucket.Key) bool {
-	keys, closed := map[string]bool{}, map[int]uint64{}
-	if len(listing.Of(bucket.KindTier)) > 0 {
-		uses, err := c.db.objectUses(ctx)
-		if err != nil {
-			c.db.opts.Logger.Warn("garbage collection keeps all objects of the object-store tier, because it cannot determine which are in use", "err", err)
+// sweep deletes objects in order, and stops at the first error. It logs and counts what it has deleted.
+func (c *objectCollector) sweep(ctx context.Context, id string, garbage catalog.Listing) (map[bucket.Key]bool, error) {
+	log, deleted := c.db.opts.Logger.With("object_store", c.db.opts.Objects.Name), map[bucket.Key]bool{}
+	defer func() {
+		if done := garbage[:len(deleted)]; len(done) > 0 {
+			log.Info("deleted unused objects from the object store", "store", id, "objects", len(done), "bytes", done.Bytes())
 		}
-		for _, use := range uses {
-			if other, ok := closed[use.Shard]; !ok || use.Closed < other {
-				closed[use.Shard] = use.Closed
+	}()
+	for batch := range slices.Chunk(garbage, gcBatch) {
+		if confirmed, err := c.db.owner.confirm(ctx); err != nil {
+			return nil, err
+		} else if confirmed != id {
+			return nil, errStoreChanged
+		}
+		for _, o := range batch {
+			if err := c.db.opts.Objects.Store.Delete(ctx, o.Key.String()); err != nil {
+				return nil, fmt.Errorf("failed to delete %s: %w", o.Key, err)
 			}
-			for _, key := range use.Keys {
-				keys[key] = true
+			if deleted[o.Key] = true; o.Kind == bucket.KindTier {
+				log.Info("deleted an unused tier object", "key", o.Key.String(), "bytes", o.Size)
 			}
+			c.deletedObjects.Add(1)
+			c.deletedBytes.Add(o.Size)
+			c.failpoint("gc-after-delete")
+		}
+	}
+	return deleted, nil
+}
+
+// tierUse returns a function that reports whether any replica needs a tier object, or may come to need it.
+func tierUse(uses []ObjectUse) func(bucket.Key) bool {
+	keys, closed := map[string]bool{}, map[int]uint64{}
+	for _, use := range uses {
+		if other, ok := closed[use.Shard]; !ok || use.Closed < other {
+			closed[use.Shard] = use.Closed
+		}
+		for _, key := range use.Keys {
+			keys[key] = true
 		}
 	}
 	return func(key bucket.Key) bool {

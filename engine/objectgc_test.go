@@ -32,7 +32,7 @@ func (h *history) collect() (deleted []string, err error) {
 	err = h.db.gc.collect(h.t.Context())
 	after := h.store.Objects("")
 	for _, o := range before {
-		if !slices.Contains(after, o) && !strings.Contains(o.Key, "/claims/") {
+		if !slices.Contains(after, o) && !strings.Contains(o.Key, "/claims/") && !strings.Contains(o.Key, "/marks/") {
 			deleted = append(deleted, o.Key)
 		}
 	}
@@ -46,6 +46,14 @@ func (h *history) nextDay() (deleted []string) {
 	deleted, err := h.collect()
 	h.must(err)
 	return deleted
+}
+
+// release confirms the deletion of the objects that are held because they are older than the process.
+func (h *history) release() HeldGarbage {
+	h.t.Helper()
+	held, err := h.db.ReleaseGarbage(h.t.Context())
+	h.must(err)
+	return held
 }
 
 // workForADay spreads changes over a day.
@@ -126,6 +134,7 @@ func TestGarbageCollectionCrashes(t *testing.T) {
 			if err := errors.Join(err, h.checkKept(h.store, day == 5)); err != nil {
 				t.Fatalf("seed %d, day %d: %v", seed, day, err)
 			}
+			h.release()
 			for _, name := range deleted {
 				key, _ := bucket.ParseKey(name)
 				kinds[key.Kind] = true
@@ -155,8 +164,9 @@ func withMarkedGarbage(t *testing.T) *history {
 	for range 3 {
 		h.workForADay()
 	}
-	if deleted, err := h.collect(); err != nil || len(deleted) > 0 || len(h.db.gc.readState().marks) == 0 {
-		t.Fatalf("the first pass deleted %v and marked %d objects: %v", deleted, len(h.db.gc.readState().marks), err)
+	h.restart()
+	if deleted, err := h.collect(); err != nil || len(deleted) > 0 || h.release().Objects == 0 {
+		t.Fatalf("the first pass deleted %v, or marked nothing: %v", deleted, err)
 	}
 	h.workForADay()
 	return h
@@ -255,6 +265,7 @@ func TestGarbageCollectionKeepsNewestBackup(t *testing.T) {
 		t.Fatal("the orphan was not deleted a day after it was found")
 	}
 	for range 3 {
+		h.release()
 		h.nextDay()
 	}
 	h.must(errors.Join(h.checkKept(h.store, false), restoreAndCompare(h.store, h.points[len(h.points)-1])))
@@ -316,7 +327,7 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 	orphan, replaced, current, open := object(0, 5), object(0, 5), object(0, 10), object(0, 15)
 	object(1, 5) // No replica of this shard reports.
 	use := func(closed uint64, keys ...string) ObjectUse {
-		return ObjectUse{0, shard.ObjectUse{Keys: keys, Closed: closed}}
+		return ObjectUse{ObjectUse: shard.ObjectUse{Keys: keys, Closed: closed}}
 	}
 	replicas := &replicaUses{Committer: h.db.committer}
 	h.db.committer = replicas
@@ -404,6 +415,7 @@ func TestGarbageCollectionWithTier(t *testing.T) {
 			for _, key := range h.nextDay() {
 				deletedObjects += strings.Count(key, "/tier/")
 			}
+			h.release()
 			h.must(h.db.Close())
 			h.opts.Objects.CacheBytes = -1
 			h.open()

@@ -14,7 +14,8 @@ type ObjectOptions struct {
 	// Name identifies the store in errors and logs, such as "s3://bucket/prefix". It must not contain
 	// credentials.
 	Name string
-	// BackupKeep is how far back a restore can go. 0 disables continuous backup.
+	// BackupKeep is how far back a restore can go. 0 disables continuous backup. In a cluster, a shorter
+	// value takes effect only when all nodes have it.
 	BackupKeep time.Duration
 	// TierAfter is the age at which blocks move to the store. If it is 0, all data is kept on the local
 	// disk, and blocks that were moved earlier are downloaded again.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,7 +32,7 @@ const (
 	claimInterval = 10 * time.Minute
 	// nodeAbsence is how long a node can make no claim before it is considered to be gone.
 	nodeAbsence = 3 * claimInterval
-	// claimTimeout limits a claim, a listing and a change of the record.
+	// claimTimeout limits a claim, a change of the record, and the time that a listing makes no progress.
 	claimTimeout = 30 * time.Second
 	// keptSessions is the number of a node's sessions that are remembered even without a claim in the
 	// bucket, because a request can take effect after its process has ended.
@@ -143,6 +144,7 @@ type storeOwner struct {
 	// outdated is the store, if any, that was ahead of the WAL when the WAL was opened.
 	outdated string
 
+	created  atomic.Pointer[string] // the last store ID that this process chose, which no other has used before
 	parsed   atomic.Pointer[parsedState]
 	verified atomic.Pointer[verifiedClaim] // the last successful claim of this process
 	claiming chan struct{}                 // held during a claim
@@ -296,6 +298,7 @@ func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func
 	if err != nil || s.Store == store {
 		return err
 	}
+	o.created.Store(&s.Store)
 	log := o.db.opts.Logger.With("object_store", o.db.opts.Objects.Name, "store", s.Store)
 	if store == "" {
 		log.Info("created a store ID for the object store")
@@ -466,17 +469,20 @@ func (o *storeOwner) deleteOldClaims(ctx context.Context, n nodeClaims, last *ve
 
 // listObjects returns the size of each object with the prefix. It omits keys that are not Strandline's.
 func (db *DB) listObjects(ctx context.Context, prefix string) (map[bucket.Key]int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(claimTimeout, func() { cancel(fmt.Errorf("timed out after %s without progress", claimTimeout)) })
+	defer stalled.Stop()
 	sizes := map[bucket.Key]int64{}
 	err := db.opts.Objects.Store.List(ctx, prefix, func(info objstore.Info) error {
+		stalled.Reset(claimTimeout)
 		if key, ok := bucket.ParseKey(info.Key); ok {
 			sizes[key] = info.Size
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("failed to list %s: %w", prefix, err)
+		return nil, fmt.Errorf("failed to list %s: %w", prefix, cmp.Or(context.Cause(ctx), err))
 	}
 	return sizes, nil
 }

@@ -36,13 +36,18 @@ type TierStatus struct {
 	Failures int64 `json:"failures"`
 	// Error describes a current failure, or is empty.
 	Error string `json:"error,omitempty"`
+	// Replaced counts the windows whose missing object this node has replaced with a later version since it started.
+	Replaced int64 `json:"replaced"`
+	// Garbage also covers the objects of the continuous backup.
+	Garbage GarbageStatus `json:"garbage"`
 }
 
 // status returns the status, given the totals of the shards.
 func (t *objectTier) status(st *Stats) TierStatus {
 	o := st.Objects
 	out := TierStatus{Blocks: o.Blocks, Bytes: o.Bytes, Windows: o.Windows, Pending: o.Pending, Failures: t.failures.Load(),
-		Downloading: t.db.opts.Objects.TierAfter == 0 && t.db.bucket != nil && o.Windows+o.Blocks > 0}
+		Downloading: t.db.opts.Objects.TierAfter == 0 && t.db.bucket != nil && o.Windows+o.Blocks > 0,
+		Replaced:    t.replaced.Load(), Garbage: t.db.garbageStatus()}
 	for _, o := range t.objects() {
 		if t.foreign(o.Key) {
 			out.Foreign++
@@ -84,6 +89,9 @@ func tierFigures() []figure {
 		{"strandline_object_tier_pending_windows", "Number of time windows that are in the object store, but for which this node still has its own blocks.", g, func(s *Stats) float64 { return float64(s.Tier.Pending) }},
 		{"strandline_object_tier_foreign_blocks", "Number of this node's blocks whose objects have not been copied from an earlier store ID yet.", g, func(s *Stats) float64 { return float64(s.Tier.Foreign) }},
 		{"strandline_object_tier_failures_total", "Total number of failed attempts to move a block to or from the object store, or to find an object.", prometheus.CounterValue, func(s *Stats) float64 { return float64(s.Tier.Failures) }},
+		{"strandline_object_store_gc_deleted_objects_total", "Total number of unused backup and tier objects that this node has deleted from the object store.", prometheus.CounterValue, func(s *Stats) float64 { return float64(s.Tier.Garbage.DeletedObjects) }},
+		{"strandline_object_store_gc_deleted_bytes_total", "Total size of the unused objects that this node has deleted from the object store, in bytes.", prometheus.CounterValue, func(s *Stats) float64 { return float64(s.Tier.Garbage.DeletedBytes) }},
+		{"strandline_object_store_gc_held_bytes", "Size of the unused objects whose deletion is delayed because another copy of the data directory may need them, in bytes.", g, func(s *Stats) float64 { return float64(s.Tier.Garbage.Held.Bytes) }},
 		{"strandline_object_tier_failing", "Whether the object-store tier has an unresolved error (1) or not (0).", g, func(s *Stats) float64 {
 			if s.Tier.Error != "" {
 				return 1
@@ -119,7 +127,7 @@ func (t *objectTier) unconfigured() error {
 	return nil
 }
 
-// stat verifies that an object exists and has the right size.
+// stat verifies that an object exists, has the right size and is not archived.
 func (t *objectTier) stat(ctx context.Context, o ObjectRef) error {
 	ctx, cancel := context.WithTimeout(ctx, tierRequestTimeout)
 	defer cancel()
@@ -128,6 +136,8 @@ func (t *objectTier) stat(ctx context.Context, o ObjectRef) error {
 		return fmt.Errorf("%s does not contain %s: %w; object-store.url has probably changed, or a lifecycle rule has deleted the object", t.name(), o.Key, objstore.ErrNotFound)
 	case err != nil:
 		return fmt.Errorf("failed to access %s: %w", t.name(), err)
+	case info.Archived:
+		return fmt.Errorf("%s in %s cannot be read: %w; remove the lifecycle rule that changes its storage class, and restore the object", o.Key, t.name(), objstore.ErrArchived)
 	case info.Size != o.Size:
 		return fmt.Errorf("%s in %s has %d bytes instead of %d", o.Key, t.name(), info.Size, o.Size)
 	}

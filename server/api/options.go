@@ -93,6 +93,8 @@ type Options struct {
 	// Recover tells what can be read of a damaged block, or of all if none is named, and gives up
 	// the rest of the one that is named if that is confirmed.
 	Recover func(ctx context.Context, block string, confirmed bool) (any, error)
+	// ReleaseObjects lets garbage collection delete the objects that it holds, and describes them.
+	ReleaseObjects func(context.Context) (any, error)
 	// Scraper provides the scrape targets. Default: there are none.
 	Scraper Scraper
 	// Schemas has a value of each response type that is defined outside this package, under the name

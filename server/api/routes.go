@@ -234,6 +234,8 @@ func adminRoutes() []Route {
 			spec{group: "admin"}),
 		handle("GET POST", "/api/v1/admin/retention/dry_run", auth.Admin, (*API).retentionDryRun, "Count what each retention rule would remove",
 			spec{group: "admin", params: "retention rules config", strict: true, reads: true, data: RetentionPreview{}}),
+		handle("POST", "/api/v1/admin/object_store/release", auth.Admin, (*API).releaseObjects, "Let garbage collection delete the unused objects that it holds for a possible original of this data directory",
+			spec{group: "admin", strict: true, data: ref("HeldGarbage")}),
 		handle("POST", "/api/v1/admin/recover", auth.Admin, (*API).recover, "List corrupt blocks, or discard one",
 			spec{group: "admin", params: "block confirm", strict: true, data: ref("CorruptBlocks")}),
 	}

@@ -96,6 +96,9 @@ func (s *storage) snapshot(ctx context.Context, skipHead bool) (string, error) {
 	return name, err
 }
 
+// releaseObjects serves POST /api/v1/admin/object_store/release.
+func (s *storage) releaseObjects(ctx context.Context) (any, error) { return s.db.ReleaseGarbage(ctx) }
+
 // recover serves POST /api/v1/admin/recover.
 func (s *storage) recover(ctx context.Context, block string, confirmed bool) (any, error) {
 	v, err := repair.Blocks(ctx, s.db, block, confirmed)

@@ -122,7 +122,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Scraper:          scraper,
 		Schemas:          responseSchemas(),
 	}
-	o.Recover, o.Splitter = store.recover, splitter{store}
+	o.Recover, o.ReleaseObjects, o.Splitter = store.recover, store.releaseObjects, splitter{store}
 	o.Delete, o.TryDelete, o.Purge, o.Snapshot = store.delete, store.previewDelete, store.purge, store.snapshot
 	o.WriteRelabelConfigs = func() []*relabel.Config { return env.reloads.current().WriteRelabelConfigs }
 	o.TryRetention = func(ctx context.Context, p *api.RetentionProposal) (*api.RetentionPreview, error) {

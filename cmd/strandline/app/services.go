@@ -136,7 +136,7 @@ func (s *services) mount(front *frontend) {
 // package api cannot import them.
 func responseSchemas() map[string]any {
 	all := map[string]any{
-		"Backup": engine.Backup{}, "Capacity": engine.Capacity{}, "CorruptBlocks": []engine.Remains{},
+		"Backup": engine.Backup{}, "Capacity": engine.Capacity{}, "CorruptBlocks": []engine.Remains{}, "HeldGarbage": engine.HeldGarbage{},
 		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ClusterRecovery": cluster.QuorumRecovery{}, "ShardHashes": []cluster.Hash{},
 		"ManualPages": []manualPage{}, "SplitPlan": SplitPlan{},
 	}

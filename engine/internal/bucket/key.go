@@ -20,6 +20,7 @@ const (
 	KindLog   Kind = "log"    // a Segment
 	KindMeta  Kind = "meta"   // a Meta
 	KindTier  Kind = "tier"   // a block of the object-store tier
+	KindMarks Kind = "marks"  // Marks
 )
 
 // Key identifies an object. Fields that its kind does not use are zero.
@@ -28,8 +29,8 @@ type Key struct {
 	Kind  Kind
 	Shard int // files, states and tier objects
 	// Seq orders objects without a clock. It is the generation of a state, the generation that a file
-	// was uploaded for, the counter of a claim, the log index of a tier object's seal, or the revision of
-	// the records when a segment or a Meta was made.
+	// was uploaded for, the counter of a claim, the log index of a tier object's seal, the pass that wrote
+	// Marks, or the revision of the records when a segment or a Meta was made.
 	Seq   uint64
 	Index uint64 // states: the last log index included
 	Time  int64  // states, segments and Metas: Unix milliseconds on the writer's clock; not negative
@@ -92,7 +93,7 @@ func ParseKey(s string) (Key, bool) {
 	k.Seq = number(fields, 0, 64)
 	idLen := 16
 	switch k.Kind {
-	case KindClaim:
+	case KindClaim, KindMarks:
 	case KindTier:
 		k.Shard = int(number(parts, 2, 16))
 	case KindFile:

@@ -48,6 +48,9 @@ func LoadExpiry(ctx context.Context, s objstore.Store, l Listing, now int64, kee
 		}
 	}
 	e := &Expiry{catalog: c}
+	if keep == 0 {
+		return e, nil
+	}
 	for _, r := range slices.Backward(c.Ranges()) {
 		if e.oldest, err = c.At(min(r.To, horizon)); err == nil {
 			break

@@ -1,0 +1,197 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/objstore"
+)
+
+// A process cannot know whether it runs on the original data directory or on an exact copy whose original
+// is stopped. It therefore holds the unused objects that are older than itself for many passes before it
+// deletes them. The delay counts passes instead of time, so that a clock jump cannot shorten it.
+const (
+	tierHoldPasses   = 30 // a tier object can be the only copy of its samples
+	backupHoldPasses = 7
+
+	garbageRecord = objectRecords + "garbage" // a garbageState
+	releaseRecord = objectRecords + "release" // the key of the marks that were current at the last ReleaseGarbage
+)
+
+// GarbageStatus describes the garbage collection in the object store.
+type GarbageStatus struct {
+	// Held describes the unused objects whose deletion is delayed, as of the last run on any node.
+	Held HeldGarbage `json:"held"`
+	// DeletedObjects and DeletedBytes count the deletions by this node since it started.
+	DeletedObjects int64 `json:"deletedObjects"`
+	DeletedBytes   int64 `json:"deletedBytes"`
+}
+
+// HeldGarbage describes unused objects that another copy of the data directory may still need.
+type HeldGarbage struct {
+	Objects int   `json:"objects"`
+	Bytes   int64 `json:"bytes"`
+	// TierObjects counts the Objects that belong to the object-store tier. TierShare is their part of the
+	// tier's bytes, from 0 to 1, and TierDays the minimum number of days until the first is deleted.
+	TierObjects int     `json:"tierObjects"`
+	TierShare   float64 `json:"tierShare"`
+	TierDays    int     `json:"tierDays"`
+}
+
+// garbageState is the result of the last completed pass.
+type garbageState struct {
+	Marks bucket.Key    `json:"marks"` // its Seq is the number of the pass
+	Keep  time.Duration `json:"keep"`  // see agreedKeep
+	Held  HeldGarbage   `json:"held"`
+}
+
+// garbageState returns the record, and the last pass whose marks have been released. Only Keep outlasts a
+// change of the store ID.
+func (db *DB) garbageState(store string) (s garbageState, released uint64) {
+	if json.Unmarshal(db.meta.record(garbageRecord).Value, &s) != nil {
+		return garbageState{}, 0
+	}
+	if s.Marks.Store != store {
+		return garbageState{Keep: s.Keep}, 0
+	}
+	if key, _ := bucket.ParseKey(string(db.meta.record(releaseRecord).Value)); key.Store == store {
+		released = key.Seq
+	}
+	if released >= s.Marks.Seq {
+		s.Held = HeldGarbage{}
+	}
+	return s, released
+}
+
+func (db *DB) garbageStatus() GarbageStatus {
+	if db.owner == nil {
+		return GarbageStatus{}
+	}
+	s, _ := db.garbageState(db.owner.storeID())
+	return GarbageStatus{Held: s.Held, DeletedObjects: db.gc.deletedObjects.Load(), DeletedBytes: db.gc.deletedBytes.Load()}
+}
+
+// ReleaseGarbage confirms that no other copy of the data directory needs the objects in GarbageStatus.Held,
+// and returns them. The next garbage collection deletes those that are still unused. The confirmation does
+// not extend to objects that become unused later, so a later copy cannot inherit it.
+func (db *DB) ReleaseGarbage(ctx context.Context) (HeldGarbage, error) {
+	if db.owner == nil {
+		return HeldGarbage{}, nil
+	}
+	s, _ := db.garbageState(db.owner.storeID())
+	if s.Held.Objects == 0 {
+		return s.Held, nil
+	}
+	if err := db.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: releaseRecord, Value: []byte(s.Marks.String())}}}); err != nil {
+		return HeldGarbage{}, err
+	}
+	db.opts.Logger.Info("released held objects for the next garbage collection", "objects", s.Held.Objects, "bytes", s.Held.Bytes, "tier_objects", s.Held.TierObjects)
+	return s.Held, nil
+}
+
+// agreedKeep returns how long backups are kept, given the recorded value and the settings of all replicas,
+// of which there are none if a node did not respond. Only a value that all of them have can shorten it.
+// It returns 0, which expires no backup, if no value is recorded and a setting is unknown.
+func agreedKeep(recorded time.Duration, uses []ObjectUse) time.Duration {
+	if len(uses) == 0 {
+		return recorded
+	}
+	shortest, longest := uses[0].BackupKeep, uses[0].BackupKeep
+	for _, use := range uses {
+		shortest, longest = min(shortest, use.BackupKeep), max(longest, use.BackupKeep)
+	}
+	switch {
+	case shortest > 0 && shortest == longest:
+		return longest
+	case shortest == 0 && recorded == 0:
+		return 0
+	}
+	return max(recorded, longest)
+}
+
+// marking decides when one pass may delete an unused object.
+type marking struct {
+	pass      uint64
+	marks     bucket.Marks        // of the previous pass
+	released  uint64              // marks up to this pass need no delay
+	inherited map[bucket.Key]bool // the objects that may be older than this process
+}
+
+func gcMark(key bucket.Key) uint64 {
+	sum := sha256.Sum256([]byte(key.String()))
+	return binary.LittleEndian.Uint64(sum[:])
+}
+
+// since returns the pass since which an unused object has been marked.
+func (m *marking) since(key bucket.Key) uint32 {
+	if pass, ok := m.marks[gcMark(key)]; ok {
+		return pass
+	}
+	return uint32(m.pass)
+}
+
+func (m *marking) held(key bucket.Key) bool {
+	return m.inherited[key] && uint64(m.since(key)) > m.released
+}
+
+// remaining returns the number of passes after this one until an unused object is deleted.
+func (m *marking) remaining(key bucket.Key) int {
+	delay := 1
+	if m.held(key) && key.Kind == bucket.KindTier {
+		delay = tierHoldPasses
+	} else if m.held(key) {
+		delay = backupHoldPasses
+	}
+	return max(0, int(m.since(key))+delay-int(m.pass))
+}
+
+func (m *marking) deletable(key bucket.Key) bool { return m.remaining(key) == 0 }
+
+// next returns the marks for the unused objects that remain, and describes those that are held. If the use of
+// the tier objects is unknown, their marks are kept, so that a node that is down does not restart their delay.
+func (m *marking) next(unused, tier catalog.Listing, tierKnown bool) (marks bucket.Marks, held HeldGarbage) {
+	if !tierKnown {
+		unused = slices.Concat(unused, slices.DeleteFunc(slices.Clone(tier), func(o catalog.Object) bool { return uint64(m.since(o.Key)) == m.pass }))
+	}
+	marks, tierBytes := bucket.Marks{}, float64(max(1, tier.Bytes()))
+	for _, o := range unused {
+		if marks[gcMark(o.Key)] = m.since(o.Key); !m.held(o.Key) {
+			continue
+		}
+		if held.Objects, held.Bytes = held.Objects+1, held.Bytes+o.Size; o.Kind != bucket.KindTier {
+			continue
+		}
+		if days := max(1, m.remaining(o.Key)); held.TierObjects == 0 || days < held.TierDays {
+			held.TierDays = days
+		}
+		held.TierObjects, held.TierShare = held.TierObjects+1, held.TierShare+float64(o.Size)/tierBytes
+	}
+	return marks, held
+}
+
+// loadMarks returns no marks if their object is lost or corrupt, which restarts all delays.
+func (db *DB) loadMarks(ctx context.Context, key bucket.Key, listing catalog.Listing) (marks bucket.Marks, err error) {
+	if key.Store == "" {
+		return nil, nil
+	}
+	err = objstore.ErrNotFound
+	if i := slices.IndexFunc(listing, func(o catalog.Object) bool { return o.Key == key }); i >= 0 {
+		var b []byte
+		if b, err = objstore.ReadAll(ctx, db.opts.Objects.Store, key.String(), bucket.MaxBytes); err == nil {
+			marks, err = bucket.DecodeMarks(key, b)
+		}
+	}
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || model.IsDamage(err) {
+		db.opts.Logger.Warn("the list of unused objects is missing or corrupt, so garbage collection restarts their delay", "key", key.String(), "err", err)
+		return nil, nil
+	}
+	return marks, err
+}
