@@ -14,21 +14,24 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // tierTrio is a cluster with one shard whose samples are old enough for the object-store tier. Its clock
 // stands still, so only the test runs the tier.
 type tierTrio struct {
 	*trio
+	clock   *clock.Manual
 	store   *objstoretest.Mem
 	objects map[string]engine.ObjectOptions // overrides by node
 }
 
 func newTierTrio(t *testing.T, o Options, old string) *tierTrio {
 	clk := clock.NewManual(time.Unix(200*24*3600, 0))
-	c := &tierTrio{trio: emptyTrio(t, o, nil), store: objstoretest.NewMem(clk.Now), objects: map[string]engine.ObjectOptions{}}
+	c := &tierTrio{trio: emptyTrio(t, o, nil), clock: clk, store: objstoretest.NewMem(clk.Now), objects: map[string]engine.ObjectOptions{}}
 	c.old, c.engine = old, func(name string, o *engine.Options) {
 		o.Shards, o.Clock, o.Objects = 1, clk, engine.ObjectOptions{Store: c.store, TierAfter: 60 * 24 * time.Hour}
 		if objects, ok := c.objects[name]; ok {
@@ -86,6 +89,67 @@ func (c *tierTrio) tierBytes() (bytes int64) {
 		}
 	}
 	return bytes
+}
+
+// TestClusterSnapshotReadsReplacedObjects restores the disks of all nodes after their object was replaced and deleted.
+func TestClusterSnapshotReadsReplacedObjects(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c, names := newTierTrio(t, Options{}, ""), []string{"n1", "n2", "n3"}
+		c.awaitTier(1, 1, names...)
+		key := func(name string) string {
+			m, err := shard.ReadManifest(vfs.OS{}, path.Join(c.dir, name, "shards", "000"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return m.Objects()[0].Key
+		}
+		lost := key("n1")
+		var putBack []func()
+		for _, name := range names {
+			c.stop(name)
+			putBack = append(putBack, c.copyFolder(name))
+		}
+		c.startAll()
+		c.mustWrite("n1", 300, 600)
+		c.await("a new object", func() error {
+			if err := c.maintain(); key("n1") == lost || key("n2") == lost || key("n3") == lost {
+				return fmt.Errorf("the object is still in use: %v", err)
+			}
+			return nil
+		})
+		for i, name := range names {
+			c.stop(name)
+			putBack[i]()
+		}
+		if err := c.store.Delete(t.Context(), lost); err != nil {
+			t.Fatal(err)
+		}
+		c.startAll()
+		c.clock.Advance(time.Minute) // for the first claim, which changes the store ID
+		c.await("the replacement", func() error {
+			c.clock.Advance(time.Second)
+			if err := c.maintain(); key("n1") == lost || key("n2") == lost || key("n3") == lost {
+				return fmt.Errorf("the missing object is still in use: %v", err)
+			}
+			return nil
+		})
+		c.checkAll()
+		c.sameHashes()
+	})
+}
+
+func TestNodesReportBackupKeep(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTierTrio(t, Options{}, "")
+		c.restartWith("n2", engine.ObjectOptions{Store: c.store, BackupKeep: time.Hour})
+		c.await("the reports", func() error {
+			uses, err := c.nodes["n1"].node.ObjectUses(t.Context())
+			if err != nil || len(uses) != 3 || uses[0].BackupKeep != 0 || uses[1].BackupKeep != time.Hour {
+				return fmt.Errorf("got %+v: %v", uses, err)
+			}
+			return nil
+		})
+	})
 }
 
 func TestTierStoresOneCopy(t *testing.T) {

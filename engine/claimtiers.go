@@ -150,7 +150,7 @@ func (c *claim) verifyPresent(t shard.Tier) error {
 		return nil
 	case at >= 0 && c.tiers[at].token == "", at < 0 && moved:
 		// This is not the directory that was used last.
-	case v.Listed == 1, c.found != nil && c.opts.Replicate != nil:
+	case v.Listed-v.Tiered <= 1, c.found != nil && c.opts.Replicate != nil:
 		return nil // Quarantine and repair handle it like any missing block.
 	}
 	remedy := "if the tier is permanently lost, run `strandline recover` with the same directories"

@@ -58,7 +58,8 @@
 //
 // With Options.Objects, committed log entries and new blocks are uploaded in the background
 // (objectbackup.go). Everything that publishes or deletes objects first verifies that no copy of the
-// data directory uses the same store ID (objectowner.go). See internal/bucket/FORMAT.md.
+// data directory uses the same store ID (objectowner.go). A stopped original cannot be detected, so
+// objects that are older than the process are deleted late (objectgarbage.go). See internal/bucket/FORMAT.md.
 //
 // # Object-store tier
 //

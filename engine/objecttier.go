@@ -49,11 +49,13 @@ func (*localLog) ConfirmLocal(context.Context, int) error { return nil }
 // objectTier moves blocks to the object store and back; see shard/TIER.md. None of its errors stops the
 // engine, and nothing but Purge waits for it.
 type objectTier struct {
-	db       *DB
-	shards   [maxShards]atomic.Pointer[shardTier] // see shard
-	audit    tierAudit
-	failures atomic.Int64
-	started  atomic.Bool // other nodes can send requests before the engine is open
+	db        *DB
+	shards    [maxShards]atomic.Pointer[shardTier] // see shard
+	audit     tierAudit
+	failures  atomic.Int64
+	replaced  atomic.Int64 // see TierStatus.Replaced
+	described sync.Map     // bucket.Key to block.Meta; see describe
+	started   atomic.Bool  // other nodes can send requests before the engine is open
 }
 
 // shardTier is the tier's state for one shard.
@@ -266,9 +268,9 @@ func (t *objectTier) foreignWindows(ctx context.Context, i int, due []shard.DueS
 		if s.Block == nil || !t.foreign(s.Block.Object.Key) || slices.ContainsFunc(due, func(w shard.DueSeal) bool { return w.MinT == s.MinT && !w.Late }) {
 			continue
 		}
-		if statErr := t.stat(ctx, *s.Block.Object); statErr == nil {
+		if _, readErr := t.successors(ctx, i, s); readErr == nil {
 			foreign = append(foreign, shard.DueSeal{TimeRange: model.TimeRange{MinT: s.MinT, MaxT: s.MaxT}})
-		} else if err = statErr; !errors.Is(err, objstore.ErrNotFound) {
+		} else if err = readErr; !shard.IsUnreadable(err) {
 			break
 		}
 	}
@@ -314,6 +316,11 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 // upload stores the object of the open seal key.Seq, and adopts it.
 func (t *objectTier) upload(ctx context.Context, c TierCommitter, key bucket.Key) (err error) {
 	db, s := t.db, t.db.shards()[key.Shard]
+	lost, release, err := t.substitute(ctx, key.Shard)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, release()) }()
 	u, err := s.Upload(ctx, key.Seq, key.String())
 	if err == nil {
 		defer func() { err = errors.Join(err, u.Close()) }()
@@ -330,6 +337,11 @@ func (t *objectTier) upload(ctx context.Context, c TierCommitter, key bucket.Key
 	}
 	if !slices.ContainsFunc(s.Seals(), func(x shard.Seal) bool { return x.Index == key.Seq && x.Adopted > 0 }) {
 		return nil // a later seal has replaced this one, or the window has expired
+	}
+	if lost != "" {
+		t.replaced.Add(1)
+		db.opts.Logger.Warn("replaced a missing tier object with a later version of its window, which includes the writes and deletes of another copy of the data directory",
+			"shard", key.Shard, "missing", lost, "key", u.Object.Key)
 	}
 	db.opts.Logger.Info("moved a block to the object store", "shard", key.Shard, "key", u.Object.Key, "bytes", u.Object.Size)
 	return s.SyncObjects(ctx, true)
@@ -360,7 +372,7 @@ func (t *objectTier) purge(ctx context.Context, i int, deadline time.Time) error
 
 // VerifyObject returns nil if the local replica of a shard has the same samples for an open seal as an
 // object that another replica has uploaded, and can access the object. It must have applied the seal.
-func (r *Replicas) VerifyObject(ctx context.Context, i int, seal uint64, o ObjectRef) error {
+func (r *Replicas) VerifyObject(ctx context.Context, i int, seal uint64, o ObjectRef) (err error) {
 	t := r.db.tier
 	if !t.started.Load() {
 		return fmt.Errorf("%w: the node is starting", model.ErrUnavailable)
@@ -378,6 +390,11 @@ func (r *Replicas) VerifyObject(ctx context.Context, i int, seal uint64, o Objec
 			return err
 		}
 	}
+	_, release, err := t.substitute(ctx, i)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, release()) }()
 	sum, err := r.db.shards()[i].HashSeal(ctx, seal)
 	if err == nil && sum != o.Content {
 		err = fmt.Errorf("its samples have the hash %016x, but those in the object have %016x", sum, o.Content)

@@ -166,6 +166,9 @@ func (r *recovery) judgeBlocks(ctx context.Context) error {
 			r.find(fmt.Errorf("%s/%s: the block is corrupt or missing", shardPath(b.Shard), b.Block),
 				"%d of its %d samples, between %s", b.Samples-b.Kept, b.Samples, model.Span(b.MinT, b.MaxT))
 		}
+		if n := s.Quarantined() - len(damaged); n > 0 {
+			r.find(fmt.Errorf("%s: the local index of %d blocks in the object store is corrupt or missing; the server rebuilds it from the objects when it starts with its object-store settings", shardPath(s.ID()), n), "")
+		}
 	}
 	return nil
 }

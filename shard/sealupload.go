@@ -28,9 +28,10 @@ type tierer struct {
 	head   *head
 	blocks *blockSet
 
-	staged   atomic.Uint64 // number of the last staged file
-	uploaded sync.Map      // object key to the path of its staged file, until Upload.Close
-	missing  atomic.Uint64 // the last seal whose object was not found in the store
+	staged      atomic.Uint64 // number of the last staged file
+	uploaded    sync.Map      // object key to the path of its staged file, until Upload.Close
+	substitutes sync.Map      // key of a lost object to the *liveBlock that stands in for it; see Substitute
+	missing     atomic.Uint64 // the last seal whose object was not found in the store
 }
 
 // stage returns the path of a new staged file.
@@ -76,6 +77,7 @@ func (t *tierer) window(ctx context.Context, index uint64) (*sealedWindow, error
 		if !s.covers(&b.ref) {
 			continue
 		}
+		b = t.substituteFor(b)
 		if why := b.bad.Load(); why != nil {
 			return nil, t.blocks.inQuarantine(b, *why)
 		}
@@ -215,7 +217,10 @@ func (t *tierer) build(ctx context.Context, seal uint64, file string) (_ *BlockR
 		return nil, 0, err
 	}
 	plan := w.plan()
-	plan.staged = &pendingBlock{name: path.Base(file), hash: xxhash.New()}
+	plan.staged, plan.origin = &pendingBlock{name: path.Base(file), hash: xxhash.New()}, block.Origin{Known: true}
+	if p := t.head.partition.Load(); p != nil {
+		plan.origin.Layout, plan.origin.PairLabel = p.Layout, p.PairLabel
+	}
 	refs, _, err := (&blockWriter{opts: t.opts, blocks: w.asOf}).writeBlocks(ctx, src, plan)
 	if err = errors.Join(err, src.err); err != nil || len(refs) == 0 {
 		return nil, plan.staged.hash.Sum64(), err

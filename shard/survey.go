@@ -16,6 +16,7 @@ import (
 type Survey struct {
 	Listed  int // blocks that the manifests list for the tier
 	Present int // listed blocks that have a file in the directory
+	Tiered  int // listed blocks whose file is only an index, which can be rebuilt from the object store
 
 	// Verify sets the remaining fields. The lists contain paths.
 
@@ -38,7 +39,9 @@ func (v *Survey) Count(o Options, t Tier) error {
 		if ref.Tier != t {
 			continue
 		}
-		v.Listed++
+		if v.Listed++; ref.Object != nil {
+			v.Tiered++
+		}
 		if _, found := slices.BinarySearch(names, ref.Name); found {
 			v.Present++
 		}

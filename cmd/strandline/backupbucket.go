@@ -53,6 +53,9 @@ func bucketError(url string, err error) error {
 	if errors.Is(err, engine.ErrAmbiguousBackup) {
 		return fmt.Errorf("%s: %w\nuse --store-id to select one", url, err)
 	}
+	if errors.Is(err, engine.ErrNoBackup) {
+		return fmt.Errorf("%s: %w\nif the server used only the object-store tier, run `strandline restore tier`", url, err)
+	}
 	return fmt.Errorf("%s: %w", url, err)
 }
 

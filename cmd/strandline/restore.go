@@ -45,6 +45,7 @@ object store resumes when you run it again. "strandline backup list" shows the t
 	cmd.Flags().StringVar(&dir, "data", "", "data directory to create; must be empty if it exists")
 	cmd.Flags().StringVar(&at, "time", "", "point in time of a continuous backup to restore, in RFC 3339 format or Unix seconds (default: the latest)")
 	f.add(cmd)
+	cmd.AddCommand(newRestoreTier())
 	for _, name := range []string{"from", "data"} {
 		if err := cmd.MarkFlagRequired(name); err != nil {
 			panic(err) // the flag is defined above

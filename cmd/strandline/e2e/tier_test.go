@@ -3,7 +3,9 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -207,4 +209,41 @@ func TestReleasedClusterWithTier(t *testing.T) {
 		awaitMaintenance(t, "the tier", func() bool { return metric(t, n, "strandline_object_tier_blocks") == "6" })
 		x.check(n)
 	}
+}
+
+// TestTierAfterDiskLoss recovers the samples after losing cold-dir, and then after losing all directories.
+func TestTierAfterDiskLoss(t *testing.T) {
+	t.Parallel()
+	x, cold := newTiered(t, s3test.Versitygw), t.TempDir()
+	flags := append(tierFlags("60d"), "--cold-dir", cold)
+	s := x.serve(flags...)
+	x.addWindow(s)
+	x.addWindow(s)
+	s.terminate(t) // flushes all samples
+	s = x.serve(flags...)
+	x.awaitMetric(s, "blocks", 2)
+	s.terminate(t)
+
+	if err := os.RemoveAll(cold); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := run(t, "recover", "--data", x.dir, "--cold-dir", cold, "--yes"); err != nil || !strings.Contains(out, "the server rebuilds it") {
+		t.Fatalf("recover: %v\n%s", err, out)
+	}
+	s = x.serve(flags...)
+	await(t, "the indexes", func() error {
+		if indexes, err := filepath.Glob(filepath.Join(cold, "*", "*.blk")); len(indexes) < 2 {
+			return fmt.Errorf("found %v: %v", indexes, err)
+		}
+		return nil
+	})
+	s.terminate(t)
+
+	x.dir = t.TempDir()
+	restore := exec.Command(program, "restore", "tier", "--from", s3test.URL("p"), "--data", x.dir)
+	restore.Env = append(restore.Environ(), x.bucket.Env()...)
+	if out, err := restore.CombinedOutput(); err != nil || !strings.Contains(string(out), "in 2 windows") {
+		t.Fatalf("restore tier: %v\n%s", err, out)
+	}
+	x.check(x.serve())
 }

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// tierRestoreLimits follows the report of every restore from tier objects.
+const tierRestoreLimits = `Each window is as it was at its last upload. The tier objects do not record the following:
+  - Samples that had not moved to the bucket, metric metadata, dashboards and rules. They are not restored.
+  - Deletes and retention after a window's last upload. Those samples are visible again, so repeat the deletes.
+  - Whether an object is missing from the bucket. Check that each window above has the shards that you expect.
+Start the server with the original retention settings.`
+
+func newRestoreTier() *cobra.Command {
+	var from, dir string
+	var f bucketFlags
+	o := &engine.TierRestoreOptions{}
+	cmd := &cobra.Command{
+		Use:   "tier",
+		Short: "Create a data directory from the objects of the object-store tier, without a backup",
+		Long: `Create a standalone data directory from the objects of the object-store tier. Use it if all disks are lost and
+there is no backup. It restores only the samples that had moved to the bucket, as of each window's last upload,
+and prints the objects that it used. It does not change the bucket. If it is interrupted, run it again.`,
+		Example: "  strandline restore tier --from s3://bucket/prefix --data /var/lib/strandline",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			store, err := f.open(from)
+			if err != nil {
+				return err
+			}
+			defaults, err := config.Load(nil, nil)
+			if err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("replica-label") {
+				o.PairLabel = defaults.ReplicaLabel
+			}
+			o.StoreIDs, o.Failpoint = strings.FieldsFunc(f.storeID, func(r rune) bool { return r == ',' }), failpoint.FromEnv()
+			r, err := engine.RestoreTier(cmd.Context(), store, dir, o)
+			if errors.Is(err, engine.ErrUnreadableObject) {
+				return fmt.Errorf("%w\nuse --skip-unreadable to restore the other objects", err)
+			} else if err != nil {
+				return bucketError(from, err)
+			}
+			return writeRestoredTier(cmd.OutOrStdout(), dir, r)
+		},
+	}
+	fl := cmd.Flags()
+	fl.StringVar(&from, "from", "", "value of object-store.url, such as s3://bucket/prefix")
+	fl.StringVar(&dir, "data", "", "data directory to create; must be empty if it exists")
+	fl.IntVar(&o.Shards, "shards", 8, "number of shards of the new data directory; need not match the original")
+	fl.StringVar(&o.PairLabel, "replica-label", "", "replica-label setting of the new server (default: that of serve)")
+	fl.BoolVar(&o.SkipUnreadable, "skip-unreadable", false, "omit and list corrupt or archived objects instead of failing")
+	f.add(cmd)
+	fl.Lookup("store-id").Usage = "store ID, if the prefix contains more than one; or a server's successive IDs, newest first and separated by commas"
+	for _, name := range []string{"from", "data"} {
+		if err := cmd.MarkFlagRequired(name); err != nil {
+			panic(err) // the flag is defined above
+		}
+	}
+	return cmd
+}
+
+func writeRestoredTier(w io.Writer, dir string, r *engine.RestoredTier) error {
+	var b strings.Builder
+	var samples int64
+	for _, x := range r.Windows {
+		samples += x.Samples
+		fmt.Fprintf(&b, "%d samples of %d series between %s, from:\n  %s\n", x.Samples, x.Series, model.Span(x.MinT, x.MaxT), strings.Join(x.Objects, "\n  "))
+		if x.UncertainSeries > 0 {
+			fmt.Fprintf(&b, "  %d of the series are only in a replaced object, and may have been deleted\n", x.UncertainSeries)
+		}
+	}
+	for _, err := range r.Skipped {
+		fmt.Fprintf(&b, "skipped, so its samples are missing or outdated: %v\n", err)
+	}
+	_, err := fmt.Fprintf(w, "%srestored %d samples in %d windows into %s\n\n%s\n", &b, samples, len(r.Windows), dir, tierRestoreLimits)
+	return err
+}

@@ -1,0 +1,144 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/objstore"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+var (
+	// ErrNoTier means that an object store has no objects of the object-store tier, or none with the requested store ID.
+	ErrNoTier = errors.New("no tier objects found")
+	// ErrUnreadableObject means that RestoreTier has found a corrupt or archived object.
+	ErrUnreadableObject = errors.New("a tier object is unreadable")
+)
+
+// TierRestoreOptions configure RestoreTier. A nil pointer or a zero field selects the default.
+type TierRestoreOptions struct {
+	FS vfs.FS // default: the operating system's file system
+	// StoreIDs select the objects, and are required if the object store has tier objects of several stores.
+	// More than one is for a server that was lost while it copied its objects to a new store ID: the newest
+	// ID must come first.
+	StoreIDs []string
+	// Shards and PairLabel are as in Options, for the new data directory. They need not match the original.
+	Shards    int
+	PairLabel string
+	// SkipUnreadable omits corrupt and archived objects instead of failing with ErrUnreadableObject. An
+	// earlier version of the window is used if there is one.
+	SkipUnreadable bool
+	// Failpoint is called with the name of each step at which tests can inject a crash.
+	Failpoint func(name string)
+}
+
+// RestoredWindow describes the samples that RestoreTier has recovered for one window.
+type RestoredWindow = shard.RestoredWindow
+
+// RestoredTier describes the result of RestoreTier.
+type RestoredTier struct {
+	Windows []RestoredWindow // oldest first
+	Skipped []error          // one for each unreadable object
+}
+
+// RestoreTier creates a standalone data directory in dir from the objects of the object-store tier, for when
+// all disks are lost and there is no backup. dir must be empty or not exist. Every object is verified, and the
+// object store is only read. After an error or a crash, dir cannot be opened until the function is called again.
+//
+// The result has each window as of its last upload. The objects do not record later writes and deletes, the
+// expiry of a window, or whether another object is missing. They contain no metadata and no records.
+func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *TierRestoreOptions) (_ *RestoredTier, err error) {
+	opts = cmp.Or(opts, &TierRestoreOptions{})
+	o := &Options{FS: opts.FS, Shards: opts.Shards, PairLabel: opts.PairLabel}
+	o.EnsureDefaults()
+	if err := errors.Join(o.Validate(), vacant(o.FS, dir)); err != nil {
+		return nil, err
+	}
+	b, result := block.NewBucket(block.BucketOptions{Store: store}), &RestoredTier{}
+	defer b.Close()
+	skip := func(key string, err error) bool {
+		result.Skipped = append(result.Skipped, fmt.Errorf("%s: %w", key, err))
+		return opts.SkipUnreadable
+	}
+	defer func() {
+		if err != nil && !opts.SkipUnreadable && len(result.Skipped) > 0 {
+			err = fmt.Errorf("%w: %w", ErrUnreadableObject, err)
+		}
+	}()
+	versions, err := listVersions(ctx, b, opts.StoreIDs, skip)
+	if err != nil {
+		return nil, err
+	}
+	lock, err := lockVacant(o.FS, dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	if err := errors.Join(beginRestore(o.FS, dir), vfs.RemoveAll(o.FS, path.Join(dir, downloadsName))); err != nil {
+		return nil, err
+	}
+	db, shards := &DB{opts: *o, dir: dir, baseShards: o.Shards, pairLabel: o.PairLabel}, make([]shard.Options, o.Shards)
+	for i := range shards {
+		shards[i] = o.shardDirs(dir, i)
+		shards[i].Bucket, shards[i].Failpoint = b, opts.Failpoint
+	}
+	place := func(key []byte) int { return db.place(db.layout(), key, model.HashKey(key)) }
+	if result.Windows, err = shard.RestoreVersions(ctx, shards, place, versions, skip); err != nil {
+		return nil, err
+	}
+	if len(result.Windows) == 0 {
+		return nil, errors.Join(append([]error{fmt.Errorf("%w that can be read", ErrNoTier)}, result.Skipped...)...)
+	}
+	// The objects can contain the chunk encodings of all levels below that of the tier.
+	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, &MetaImage{}), db.writeFormat(db.layout(), LevelObjects)); err != nil {
+		return nil, err
+	}
+	return result, unmark(o.FS, dir)
+}
+
+// listVersions describes the tier objects of the stores, newest first.
+func listVersions(ctx context.Context, b *block.Bucket, ids []string, skip func(key string, err error) bool) (versions []shard.Version, err error) {
+	stores, err := catalog.List(ctx, b.Store(), "")
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(stores, func(_ string, l catalog.Listing) bool { return len(l.Of(bucket.KindTier)) == 0 })
+	if len(ids) == 0 {
+		if ids = slices.Sorted(maps.Keys(stores)); len(ids) == 0 {
+			return nil, fmt.Errorf("%w; check the bucket and the prefix", ErrNoTier)
+		} else if len(ids) > 1 {
+			var choices strings.Builder
+			for _, id := range ids {
+				l := stores[id].Of(bucket.KindTier)
+				fmt.Fprintf(&choices, "\n  %s: %d tier objects, %d bytes, last used at %s", id, len(l), l.Bytes(), utc(stores[id].Newest()).Format(time.RFC3339))
+			}
+			return nil, fmt.Errorf("%w:%s", ErrAmbiguousBackup, &choices)
+		}
+	}
+	for _, id := range ids {
+		if stores[id] == nil {
+			return nil, fmt.Errorf("%w for the store ID %q", ErrNoTier, id)
+		}
+		for _, o := range newestFirst(stores[id]) {
+			key := o.Key.String()
+			if meta, err := b.Meta(ctx, key, o.Size); err == nil {
+				versions = append(versions, shard.Version{Key: key, Size: o.Size, Meta: meta})
+			} else if !shard.IsUnreadable(err) || !skip(key, err) {
+				return nil, err
+			}
+		}
+	}
+	return versions, nil
+}

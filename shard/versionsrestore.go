@@ -1,0 +1,144 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"path"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/objstore"
+)
+
+// RestoredWindow describes the samples that were recovered for one cold window.
+type RestoredWindow struct {
+	MinT, MaxT int64    // of the samples, in milliseconds, inclusive
+	Objects    []string // the keys of the objects that the samples are from
+	Series     int
+	Samples    int64
+	// UncertainSeries counts the Series that may have been deleted. They are from an object that an older
+	// version of Strandline has replaced, but a split could also explain why the replacement lacks them.
+	UncertainSeries int
+}
+
+// RestoreVersions fills empty, closed shards with the samples of tier objects, which must be ordered from
+// newest to oldest. The shards need not correspond to those that wrote the objects: place returns the index
+// of each series' shard. All shards must have the same Options.FS and Options.Bucket.
+//
+// If an object is unreadable (see IsUnreadable), RestoreVersions fails unless skip returns true.
+func RestoreVersions(ctx context.Context, shards []Options, place func(key []byte) int, versions []Version, skip func(key string, err error) bool) (report []RestoredWindow, err error) {
+	shards = slices.Clone(shards)
+	for i := range shards {
+		o := &shards[i]
+		o.EnsureDefaults()
+		if err := o.FS.MkdirAll(o.ColdDir); err != nil {
+			return nil, err
+		}
+	}
+	t, windows := &tierer{opts: &shards[0]}, map[int64][]Version{}
+	for _, v := range versions {
+		start := t.opts.windowStart(v.Meta.MinT, t.opts.ColdWindow)
+		windows[start] = append(windows[start], v)
+	}
+	for n, start := range slices.Sorted(maps.Keys(windows)) {
+		w := RestoredWindow{MinT: math.MaxInt64, MaxT: math.MinInt64}
+		vs, err := t.openVersions(ctx, windows[start], skip)
+		for i := 0; i < len(shards) && err == nil; i++ {
+			file := path.Join(shards[i].ColdDir, fmt.Sprintf("%016x%s", n, blockSuffix))
+			err = vs.write(ctx, shards[i].ID, file, func(key []byte) bool { return place(key) == i }, &w)
+		}
+		if err := errors.Join(err, vs.close()); err != nil {
+			return nil, err
+		}
+		if slices.Sort(w.Objects); w.Series > 0 {
+			report = append(report, w)
+		}
+		t.opts.fail("restore-after-window")
+	}
+	for i := range shards {
+		o := &shards[i]
+		rb := rebuilder{opts: o, blocks: newBlockSet(o, nil)}
+		lost, err := rb.manifestOf(0)
+		if err := errors.Join(append(lost, err, o.FS.SyncDir(o.ColdDir))...); err != nil {
+			return nil, err
+		}
+		rb.blocks.manifest.Installed = true
+		if err := writeManifest(o.FS, o.Dir, rb.blocks.manifest); err != nil {
+			return nil, err
+		}
+	}
+	return report, nil
+}
+
+// Substitute makes Upload and HashSeal read later versions of a window in place of its object with the key
+// lost, until release is called. The versions must be ordered from newest to oldest, and be from this
+// shard, its ancestors or its descendants. Substitute downloads them, and does not change the shard.
+func (s *Shard) Substitute(ctx context.Context, lost string, versions []Version) (release func() error, err error) {
+	t, report := s.tierer, &RestoredWindow{}
+	b := &liveBlock{path: t.stage(), storage: s.opts.storage()}
+	b.refs.Store(1)
+	b.dead.Store(true) // so that the last reference removes the file
+	vs, err := t.openVersions(ctx, versions, func(string, error) bool { return false })
+	if err == nil {
+		err = vs.write(ctx, s.ID(), b.path, s.Partition().has, report)
+	}
+	if err == nil {
+		err = s.reportUncovered(lost, vs)
+	}
+	if err = errors.Join(err, vs.close()); err == nil && report.Series == 0 {
+		err = fmt.Errorf("%s: %w, and no later version of its window has series of shard %d", lost, objstore.ErrNotFound, s.ID())
+	}
+	if err == nil {
+		b.r, err = block.Open(s.opts.FS, b.path)
+	}
+	blocks := s.Blocks()
+	i := slices.IndexFunc(blocks, func(ref BlockRef) bool { return ref.Object != nil && ref.Object.Key == lost })
+	if err != nil || i < 0 {
+		return func() error { return nil }, errors.Join(err, b.release())
+	}
+	meta := b.r.Meta()
+	b.ref = blocks[i].Local() // it keeps the place in the log, so that later deletes and samples apply to it
+	b.ref.MinT, b.ref.MaxT, b.ref.Samples, b.ref.Bytes = meta.MinT, meta.MaxT, meta.Samples, meta.Bytes
+	t.substitutes.Store(lost, b)
+	return func() error {
+		_ = t.blocks.maintain.take(context.Background()) // window takes its reference while it holds this
+		t.substitutes.CompareAndDelete(lost, b)
+		t.blocks.maintain.give()
+		return b.release()
+	}, nil
+}
+
+// reportUncovered logs the series of a lost object about which its later versions have no information, as
+// when the objects of one half of a split are lost too. It uses the local index, if that is readable.
+func (s *Shard) reportUncovered(lost string, vs *versionSet) error {
+	view, uncovered := s.blocks.live.acquire(), 0
+	for _, b := range view.blocks {
+		if b.ref.Object == nil || b.ref.Object.Key != lost || b.r == nil || b.r.Load() != nil {
+			continue
+		}
+		scan, meta := b.r.Scan(), b.r.Meta()
+		for ord := uint32(0); int(ord) < meta.Series && scan.Seek(ord) == nil; ord++ {
+			if s.Partition().has(scan.Key) && !slices.ContainsFunc(vs.list, func(v *openVersion) bool { return v.covers(meta.Shard, scan.Key) }) {
+				uncovered++
+			}
+		}
+	}
+	if uncovered > 0 {
+		s.opts.Logger.Error("some series of a missing tier object have no later version, so their samples in its window are lost unless they were deleted",
+			"shard", s.ID(), "missing", lost, "series", uncovered)
+	}
+	return view.release()
+}
+
+// substituteFor returns the block that a seal reads in place of b, which is usually b.
+func (t *tierer) substituteFor(b *liveBlock) *liveBlock {
+	if b.ref.Object != nil {
+		if other, ok := t.substitutes.Load(b.ref.Object.Key); ok {
+			return other.(*liveBlock)
+		}
+	}
+	return b
+}
