@@ -14,30 +14,25 @@ import (
 // TestRetentionBytesLimitsMoves: neither healing nor a move takes a node above retention-bytes.
 func TestRetentionBytesLimitsMoves(t *testing.T) {
 	t.Parallel()
-	var limit int64
 	withFleet(t, "----", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
-		restart := func(bytes int64) {
-			names := c.names()
-			for _, name := range names {
-				c.flush(name)
-			}
-			for _, name := range names {
-				c.stop(name)
-			}
+		var limit int64
+		setLimit := func(bytes int64) {
 			limit = bytes
-			c.restart(names...)
+			for _, m := range c.nodes {
+				require.NoError(t, m.db.SetRetention(t.Context(), engine.RetentionSettings{Retention: -1, Bytes: bytes}))
+			}
 			c.await("the limit", func() error {
 				for _, m := range c.nodes {
 					if m.node.replicas.RetentionBytes() != bytes {
-						time.Sleep(time.Second)
 						return errBehind
 					}
 				}
 				return nil
 			})
 		}
-		restart(1 << 40)
-		c.settle()
+		for _, name := range c.names() {
+			c.flush(name)
+		}
 		var fullest string
 		s := c.first().survey(t.Context(), c.names())
 		for _, name := range c.names() {
@@ -49,8 +44,7 @@ func TestRetentionBytesLimitsMoves(t *testing.T) {
 		for _, name := range c.names() {
 			most = max(most, s.used(name))
 		}
-		restart(most + 1)
-		c.settle()
+		setLimit(most + 1)
 		m := c.first().clusterMap.current()
 		largest := -1
 		for i, size := range s.sizes(m) {
@@ -72,10 +66,10 @@ func TestRetentionBytesLimitsMoves(t *testing.T) {
 			require.LessOrEqual(t, s.used(name), limit, name)
 		}
 		c.checkAll()
-		restart(1 << 40)
+		setLimit(1 << 40)
 		c.awaitMap("healing", func(m *placement.Map) bool { return m.Replicas("n4") == 0 })
 		c.checkReplicated()
-	}, func(o *engine.Options) { o.RetentionBytes = limit })
+	})
 }
 
 // TestAutomaticPlanLosesDestination: a plan that waits for a failed destination ends, and healing continues.

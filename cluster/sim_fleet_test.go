@@ -89,11 +89,15 @@ func (s *moveSimulation) run() {
 	}
 	stop()
 	s.begin(s.down()...)
-	s.await("all nodes to start", func() error {
+	s.await("all nodes to be ready", func() error {
 		if s.pass(0); len(s.starting) > 0 {
 			return fmt.Errorf("%v are starting", slices.Sorted(maps.Keys(s.starting)))
 		}
-		return nil
+		var errs error // a leader resumes replication up to ten seconds after a node has returned
+		for _, m := range s.nodes {
+			errs = errors.Join(errs, m.node.Ready())
+		}
+		return errs
 	})
 	s.checkReplicated()
 }

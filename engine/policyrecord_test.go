@@ -249,3 +249,11 @@ func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	check("retention-bytes", "samples=65", 65)
 	check("future", "samples=1", 1)
 }
+
+// retainedBytes returns the bytes that count against retentionBytes. The shards must be loaded.
+func (db *DB) retainedBytes() (bytes int64) {
+	for _, b := range db.retainedBlocks() {
+		bytes += b.Bytes
+	}
+	return bytes
+}

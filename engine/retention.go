@@ -55,14 +55,6 @@ func (db *DB) retainedBlocks() (blocks []shard.BlockRef) {
 	return blocks
 }
 
-// retainedBytes returns the bytes that count against retentionBytes. The shards must be loaded.
-func (db *DB) retainedBytes() (bytes int64) {
-	for _, b := range db.retainedBlocks() {
-		bytes += b.Bytes
-	}
-	return bytes
-}
-
 // retentionBytes returns the recorded size limit of this node's blocks, or 0 if there is none.
 func (db *DB) retentionBytes() int64 { return max(0, db.policy().bytes) }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"math"
@@ -142,5 +143,8 @@ func (db *DB) checkTierSpace() {
 	}
 }
 
-// RetentionBytes returns the limit on the size of this node's blocks that is in effect, or 0 if there is none.
-func (r *Replicas) RetentionBytes() int64 { return max(r.db.opts.RetentionBytes, 0) }
+// RetentionBytes returns the limit on the size of a node's blocks, or 0 if there is none. Without a recorded
+// limit, it returns this node's setting, which nodes with an older version may be enforcing.
+func (r *Replicas) RetentionBytes() int64 {
+	return cmp.Or(r.db.retentionBytes(), max(r.db.retention.settings.Load().Bytes, 0))
+}
