@@ -4,13 +4,29 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 )
 
-var _ engine.ObjectUser = (*Node)(nil)
+var (
+	_ engine.ObjectUser        = (*Node)(nil)
+	_ engine.StalenessReporter = (*Node)(nil)
+)
+
+// ReplicaStaleness implements engine.StalenessReporter.
+func (n *Node) ReplicaStaleness(shard int) time.Duration {
+	g := n.groups.meta()
+	if shard >= 0 {
+		g = n.groups.get(uint64(shard))
+	}
+	if g == nil {
+		return neverFresh
+	}
+	return g.staleness(n.ageClock.now())
+}
 
 // ObjectUses implements engine.ObjectUser. A node that is down may still refer to objects that the others
 // have replaced, so it must respond or be removed from the cluster. The exception is a node whose replicas have all

@@ -92,14 +92,12 @@ func TestContinuousBackupDuringSplit(t *testing.T) {
 			if c.writeMore(); i == 2 {
 				c.stop("n5")
 			}
-			acked := c.ackedNow()
-			time.Sleep(500 * time.Millisecond) // The shipper notes the time at which it applies a write.
-			points[time.Now()] = acked
+			points[time.Now().Add(time.Millisecond)] = c.ackedNow()
+			time.Sleep(500 * time.Millisecond)
 			for _, name := range c.names() {
 				require.True(t, c.nodes[name].db.ObjectStatus().Restorable, name)
 			}
 		}
-		sync() // n5 would give the writes that it has missed the time of its return
 		c.start("n5")
 		c.checkReplicated()
 		sync()

@@ -14,18 +14,17 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Continuous backup has two independent loops. logShipper uploads committed log entries and the
-// metadata, and stateUploader uploads manifests and their files. In a cluster, the record objectState
-// specifies which node does so for each shard, and how far it has come.
+// Continuous backup has three independent loops. logShipper uploads committed log entries and the
+// metadata, stateUploader uploads manifests and their files, and backupAuditor checks the result. In a
+// cluster, the record objectState specifies which node does so for each shard, and how far it has come.
 
 const (
 	// finalShipTimeout limits the upload of the remaining log entries in Close.
 	finalShipTimeout = 5 * time.Second
-	// minUploadRate, in bytes per second, is the rate below which an upload times out.
-	minUploadRate = 256 << 10
 
 	minRetryDelay      = 2 * time.Second
 	maxShipRetryDelay  = 15 * time.Second
+	maxAuditRetryDelay = time.Minute
 	maxStateRetryDelay = 5 * time.Minute
 )
 
@@ -35,7 +34,7 @@ type streamProgress struct {
 	Shipper string `json:"shipper,omitempty"` // the node that uploads the log; "" before the first attempt
 	Start   uint64 `json:"start,omitempty"`   // the bucket has all entries above Start, up to Shipped
 	Shipped uint64 `json:"shipped,omitempty"`
-	Time    int64  `json:"time,omitempty"`  // no entry above Shipped had been applied by then
+	Time    int64  `json:"time,omitempty"`  // no entry above Shipped was acknowledged before it
 	Limit   uint64 `json:"limit,omitempty"` // the bucket has no entry or state above it
 	// LastSplit is that of the shard's partition at Shipped; see model.Layout.LastSplit.
 	LastSplit int `json:"lastSplit,omitempty"`
@@ -61,10 +60,11 @@ func (p *streamProgress) complete() bool { return p.State != nil && p.State.Inde
 type objectBackup struct {
 	log    *logShipper    // nil unless Objects.BackupKeep is set
 	states *stateUploader // likewise
+	audit  *backupAuditor // likewise
 
-	shipping, uploading retryState
-	stop                context.CancelFunc
-	wg                  sync.WaitGroup
+	shipping, uploading, auditing retryState
+	stop                          context.CancelFunc
+	wg                            sync.WaitGroup
 }
 
 // prepareObjects must be called after the WAL is opened and before anything is appended to it.
@@ -75,6 +75,7 @@ func (db *DB) prepareObjects() {
 	db.owner, db.gc = newStoreOwner(db), &objectCollector{db: db}
 	if db.opts.Objects.BackupKeep > 0 && !db.opts.Passive {
 		db.objects.log, db.objects.states = newLogShipper(db), newStateUploader(db)
+		db.objects.audit = newBackupAuditor(db)
 		db.meta.observe = db.objects.log.noteMeta
 	}
 }
@@ -120,6 +121,8 @@ func (db *DB) startObjects() {
 	every(&b.uploading, maxStateRetryDelay, "failed to upload blocks to the object store",
 		func(bool) bool { return b.shipping.failure.Load() == nil },
 		func(ctx context.Context) error { return b.states.uploadDue(ctx, false) })
+	every(&b.auditing, maxAuditRetryDelay, "failed to audit the backup in the object store",
+		func(failing bool) bool { return failing || b.audit.due() }, b.audit.run)
 }
 
 // stopObjects stops the loops and uploads the remaining log entries. It needs the Committer.
@@ -222,10 +225,8 @@ func (db *DB) elapsed(since time.Time, d time.Duration) bool {
 	return passed >= d || passed < 0
 }
 
-// putObject uploads an object, with a timeout that depends on its size.
+// putObject uploads an object. It has no deadline, because the store fails a transfer that makes no progress.
 func (db *DB) putObject(ctx context.Context, key bucket.Key, r io.ReaderAt, size int64) error {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout+time.Duration(size/minUploadRate)*time.Second)
-	defer cancel()
 	if err := db.opts.Objects.Store.Put(ctx, key.String(), r, size); err != nil {
 		return fmt.Errorf("failed to upload %s: %w", key, err)
 	}

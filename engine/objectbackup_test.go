@@ -199,9 +199,16 @@ func (u *uploader) fail(err error) {
 
 func (u *uploader) hang() {
 	u.store.Inject(func(ctx context.Context, _ objstoretest.Request) objstoretest.Fault {
-		<-ctx.Done()
-		return objstoretest.Fault{Err: ctx.Err()}
+		return stall(ctx)
 	})
+}
+
+// stall blocks a request until it is canceled, or until the store would give up for lack of progress.
+func stall(ctx context.Context) objstoretest.Fault {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	<-ctx.Done()
+	return objstoretest.Fault{Err: ctx.Err()}
 }
 
 func TestLogShippingLosesAtMostAMinute(t *testing.T) {
@@ -364,8 +371,7 @@ func TestBackupSurvivesBucketFaults(t *testing.T) {
 				mu.Unlock()
 				switch {
 				case n == 0:
-					<-ctx.Done()
-					return objstoretest.Fault{Err: ctx.Err()}
+					return stall(ctx)
 				case n <= 2:
 					return objstoretest.Fault{Err: errors.New("500 Internal Server Error"), Applied: n == 1}
 				case n == 3:
@@ -500,15 +506,18 @@ func TestEntryTimesSurviveACrash(t *testing.T) {
 const goldenTimes = `{"version":1,"shards":[[[7,1700000000900],[9,1700000001000]],null],"crc32c":"d518b225"}` + "\n"
 
 func TestTimesFormat(t *testing.T) {
-	b, err := encodeTimes([]applyMarks{{{5, 1700000000100}, {7, 1700000000900}, {9, 1700000001000}}, nil})
-	if err != nil || string(b) != goldenTimes {
+	if got, _, err := decodeTimes([]byte(goldenTimes), 2); err != nil || !slices.Equal(got[0], applyMarks{{7, interval{0, 1700000000900}}, {9, interval{0, 1700000001000}}}) {
+		t.Errorf("decoded %v, %v", got, err)
+	}
+	b, err := encodeTimes([]applyMarks{{{5, interval{50, 100}}, {7, interval{800, 900}}, {9, interval{0, 1000}}}, nil}, nil)
+	if err != nil || !bytes.HasPrefix(b, []byte(`{"version":1,"shards":[[[7,900,50],[9,1000,0]],null],`)) {
 		t.Fatalf("encoded %s, %v", b, err)
 	}
-	if got, err := decodeTimes(b, 2); err != nil || !slices.Equal(got[0], applyMarks{{7, 1700000000900}, {9, 1700000001000}}) {
+	if got, _, err := decodeTimes(b, 2); err != nil || !slices.Equal(got[0], applyMarks{{7, interval{50, 900}}, {9, interval{0, 1000}}}) {
 		t.Errorf("decoded %v, %v", got, err)
 	}
 	for _, torn := range [][]byte{b[:len(b)/2], bytes.Replace(b, []byte("[9"), []byte("[8"), 1)} {
-		if _, err := decodeTimes(torn, 2); err == nil {
+		if _, _, err := decodeTimes(torn, 2); err == nil {
 			t.Errorf("accepted %s", torn)
 		}
 	}
@@ -517,9 +526,9 @@ func TestTimesFormat(t *testing.T) {
 func FuzzDecodeTimes(f *testing.F) {
 	f.Add([]byte(`{"version":1,"shards":[[[7,5],[9,4]],null]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if shards, err := decodeTimes(b, 2); err == nil {
-			if b, err = encodeTimes(shards); err == nil {
-				_, err = decodeTimes(b, 2)
+		if shards, deletion, err := decodeTimes(b, 2); err == nil {
+			if b, err = encodeTimes(shards, deletion); err == nil {
+				_, _, err = decodeTimes(b, 2)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -564,7 +573,7 @@ func TestMetadataAndRecordsAreBackedUp(t *testing.T) {
 	})
 }
 
-func TestApplyMarksAreBoundedAndNeverEarly(t *testing.T) {
+func TestApplyMarksAreBoundedAndContainTheTime(t *testing.T) {
 	s, rng := &shipStream{maxMarks: 64}, rand.New(rand.NewPCG(1, 2))
 	times, now := map[uint64]int64{}, int64(1e12)
 	for index := uint64(1); index <= 5000; index++ {
@@ -572,15 +581,15 @@ func TestApplyMarksAreBoundedAndNeverEarly(t *testing.T) {
 			now -= 3600_000
 		}
 		times[index] = now
-		s.note(index, 0, now)
+		s.note(index, 0, interval{now, now})
 	}
 	marks := s.marks()
 	if len(marks) > 64 {
 		t.Errorf("%d marks", len(marks))
 	}
 	for _, index := range slices.Sorted(maps.Keys(times)) {
-		if late := marks.from(index)[0].time - times[index]; late < 0 || late > 1000 {
-			t.Fatalf("the time of entry %d is off by %d ms", index, late)
+		if m := marks.from(index)[0]; m.earliest > times[index] || m.latest < times[index] || m.latest-m.earliest > 1000 {
+			t.Fatalf("entry %d of the time %d has the interval %v", index, times[index], m.interval)
 		}
 	}
 }

@@ -2,7 +2,9 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
 
@@ -40,6 +43,11 @@ type logShipper struct {
 	db      *DB
 	streams [maxShards + 1]atomic.Pointer[shipStream] // see stream
 
+	host           string
+	started        atomic.Bool  // whether db.committer is set
+	clockOffset    atomic.Int64 // milliseconds from this node's clock to the cluster's
+	clockCorrected atomic.Int64 // when clockOffset last changed
+
 	keptBytes, gaps atomic.Int64
 	maxKept         atomic.Int64
 	savedTimes      []byte        // see saveTimes
@@ -63,23 +71,38 @@ func (w *shipWait) matches(p *streamProgress) bool {
 }
 
 type recordChange struct {
-	rev uint64
-	bucket.Change
+	rev    uint64
+	at     interval
+	record model.Record
 }
 
-func (c *recordChange) size() int { return 64 + len(c.Record.Key) + len(c.Record.Value) }
+func (c *recordChange) size() int { return 64 + len(c.record.Key) + len(c.record.Value) }
 
 func newLogShipper(db *DB) *logShipper {
 	l := &logShipper{db: db, shipping: make(chan struct{}, 1)}
 	l.maxKept.Store(maxKeptBytes)
-	for i := range db.shards() {
-		l.stream(i).recovered = db.log.Last(wal.StreamID(i))
-	}
+	l.host, _ = os.Hostname() // It is only informational.
 	l.loadTimes()
 	return l
 }
 
-func (l *logShipper) now() int64 { return bucket.Millis(l.db.opts.Clock.Now()) }
+// noteUnshippedRecords records the changes that the previous process did not upload. Only its last
+// deletion can be known.
+func (l *logShipper) noteUnshippedRecords(deletion *savedDeletion) {
+	shipped, records := l.db.owner.read().stream(metaStream).Shipped, l.db.meta.list("")
+	if deletion != nil && deletion.Rev <= l.db.meta.revision() {
+		records = append(records, model.Record{Key: deletion.Key, Rev: deletion.Rev})
+	}
+	records = slices.DeleteFunc(records, func(r model.Record) bool { return shipped == 0 || r.Rev <= shipped })
+	slices.SortStableFunc(records, func(a, b model.Record) int { return cmp.Compare(a.Rev, b.Rev) })
+	for _, r := range records {
+		at := interval{latest: l.now()}
+		if deletion != nil && r.Rev <= deletion.Rev {
+			at.latest = deletion.Time
+		}
+		l.noteRecords([]model.Record{r}, 0, at)
+	}
+}
 
 // stream returns the stream of the metadata or of a shard, which a split may just have added.
 func (l *logShipper) stream(i int) *shipStream {
@@ -100,17 +123,25 @@ func (l *logShipper) noteApplied(entries ...wal.Entry) {
 	}
 	now := l.now()
 	for i := range entries {
-		l.stream(int(entries[i].Stream)).note(entries[i].Index, len(entries[i].Data), now)
+		id := int(entries[i].Stream)
+		l.stream(id).note(entries[i].Index, len(entries[i].Data), l.interval(id, now))
+	}
+}
+
+// noteReached records that a stream has reached an index, at an unknown time.
+func (l *logShipper) noteReached(stream int, index uint64) {
+	if l != nil {
+		l.stream(stream).note(index, 0, interval{latest: l.now()})
 	}
 }
 
 // noteRecovered records everything that was applied during startup.
 func (l *logShipper) noteRecovered() {
-	now := l.now()
 	for i, s := range l.db.shards() {
-		l.stream(i).note(s.Applied(), 0, now)
+		l.noteReached(i, s.Applied())
 	}
-	l.stream(metaStream).note(l.db.meta.revision()+1, 0, now)
+	l.noteReached(metaStream, l.db.meta.revision()+1)
+	l.started.Store(true)
 }
 
 func isBackedUp(key string) bool {
@@ -121,22 +152,28 @@ func isBackedUp(key string) bool {
 // does not advance the revision, so only an image with a higher one is certain to contain the change. The
 // claim that precedes each shipment provides it.
 func (l *logShipper) noteMeta(c *metaChange, rev uint64) {
-	now, changed := l.now(), len(c.described) > 0
+	at := l.interval(metaStream, l.now())
+	if l.noteRecords(c.records, rev, at) || len(c.described) > 0 {
+		l.stream(metaStream).note(rev+1, 0, at)
+	}
+}
+
+// noteRecords adds to the history of records, and reports whether one of them is part of the backup. rev is
+// the revision of those that have none.
+func (l *logShipper) noteRecords(records []model.Record, rev uint64, at interval) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, r := range c.records {
+	for _, r := range records {
 		if !isBackedUp(r.Key) {
 			continue
 		}
 		changed = true
 		if l.mu.changeBytes < maxChangeBytes {
-			change := recordChange{rev, bucket.Change{Time: now, Record: r}}
+			change := recordChange{cmp.Or(r.Rev, rev), at, r}
 			l.mu.changes, l.mu.changeBytes = append(l.mu.changes, change), l.mu.changeBytes+change.size()
 		}
 	}
-	if changed {
-		l.stream(metaStream).note(rev+1, 0, now)
-	}
+	return changed
 }
 
 // keep copies a shard's unshipped entries up to the index upto into memory, before the WAL drops them. It
@@ -146,27 +183,28 @@ func (l *logShipper) keep(id wal.StreamID, upto uint64) {
 		return
 	}
 	s, base := l.stream(int(id)), l.db.log.Base(id)
-	s.note(upto, 0, l.now()) // The Committer's own entries must be covered as well.
-	next := max(l.db.owner.read().stream(int(id)).Shipped, base) + 1
+	l.noteReached(int(id), upto) // The Committer's own entries must be covered as well.
+	p := l.db.owner.read().stream(int(id))
+	next, lastTime := max(p.Shipped, base)+1, p.Time
 	if _, _, kept := s.snapshot(); len(kept) > 0 {
-		if next = kept[len(kept)-1].last + 1; next <= base {
+		if next, lastTime = kept[len(kept)-1].last+1, kept[len(kept)-1].lastTime; next <= base {
 			return // There is a gap already.
 		}
 	}
 	for marks := s.marks(); next <= upto && l.keptBytes.Load() < l.maxKept.Load(); {
-		c := &sectionBuilder{shard: int(id), first: next, last: next - 1, limit: upto, marks: marks}
+		c := &sectionBuilder{shard: int(id), first: next, last: next - 1, limit: upto, marks: marks, times: stamper{last: lastTime}}
 		if err := l.fill([]*sectionBuilder{c}, keptPieceBytes); err != nil {
 			l.db.opts.Logger.Warn("failed to read log entries for the backup before a WAL truncation", "shard", id, "err", err)
 		}
 		if c.last < next {
 			return
 		}
-		piece := keptEntries{next, c.last, bytes.Join(c.w.Blocks(), nil), c.split}
+		piece := keptEntries{next, c.last, bytes.Join(c.w.Blocks(), nil), c.split, c.times.last, c.sectionTiming()}
 		l.keptBytes.Add(int64(len(piece.data)))
 		s.mu.Lock()
 		s.mu.kept = append(slices.Clip(s.mu.kept), piece)
 		s.mu.Unlock()
-		next = c.last + 1
+		next, lastTime = c.last+1, c.times.last
 	}
 }
 
@@ -179,6 +217,32 @@ type sectionBuilder struct {
 	marks              applyMarks
 	kept               [][]byte // the entries before those in w
 	w                  bucket.SectionWriter
+	times              stamper
+	timing             bucket.Timing
+}
+
+// add appends an entry that had been requested by the time requested.
+func (c *sectionBuilder) add(e *wal.Entry, at interval, requested int64) {
+	time := c.times.stamp(at)
+	c.w.Add(bucket.Entry{Index: e.Index, Time: time, Data: e.Data})
+	if c.timing.Spread = max(c.timing.Spread, at.latest-time); requested <= time || !hasDelete(e.Data) {
+		return
+	}
+	if n := len(c.timing.Ambiguous); n > 0 && c.timing.Ambiguous[n-1].Contains(time) {
+		c.timing.Ambiguous[n-1].To = max(c.timing.Ambiguous[n-1].To, requested-1)
+	} else {
+		c.timing.Ambiguous = append(c.timing.Ambiguous, bucket.Range{From: time, To: requested - 1})
+	}
+}
+
+func (c *sectionBuilder) sectionTiming() bucket.Timing {
+	c.timing.Add(bucket.Timing{ClockChanged: c.times.clockChanged})
+	return c.timing
+}
+
+func hasDelete(payload []byte) bool {
+	w, _ := shard.Walk(payload, func(shard.Brought) {}) // Shard.Apply reports an invalid payload.
+	return w.Deletes
 }
 
 var errFull = errors.New("the segment is full")
@@ -203,11 +267,11 @@ func (l *logShipper) fill(sections []*sectionBuilder, maxBytes int) error {
 		if e.Type != 0 || !bytes.HasPrefix(e.Data, header) { // It belongs to the Committer.
 			return nil
 		}
-		entry := bucket.Entry{Index: e.Index, Time: now, Data: e.Data}
+		at := interval{latest: now}
 		if c.marks = c.marks.from(e.Index); len(c.marks) > 0 {
-			entry.Time = c.marks[0].time
+			at = c.marks[0].interval
 		}
-		c.w.Add(entry)
+		c.add(e, at, l.requestedBy(at))
 		p, err := ParseSplit(e.Data)
 		if p != nil {
 			c.split, c.limit = p.Shards, c.last

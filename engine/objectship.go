@@ -2,18 +2,17 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// shipBounds are the last entries of the streams that were applied by the time until.
+// shipBounds are the last applied entries of the streams at one moment.
 type shipBounds struct {
-	last  []uint64 // by shard
-	meta  uint64
-	until int64
+	last []uint64 // by shard
+	meta uint64
+	next map[int]interval // by stream: no later entry was acknowledged before its start
 }
 
 func (b *shipBounds) of(stream int) uint64 {
@@ -26,11 +25,20 @@ func (b *shipBounds) of(stream int) uint64 {
 func (l *logShipper) bounds() *shipBounds {
 	l.db.applying.Lock() // so that all shards include the same writes
 	defer l.db.applying.Unlock()
-	b := &shipBounds{until: l.now(), meta: l.stream(metaStream).bound()}
+	// Each interval is read before its bound, because a replica can apply entries in between.
+	now := l.now()
+	b := &shipBounds{next: map[int]interval{metaStream: l.interval(metaStream, now)}}
+	b.meta = l.stream(metaStream).bound()
 	for i := range l.db.shards() {
+		b.next[i] = l.interval(i, now)
 		b.last = append(b.last, l.stream(i).bound())
 	}
 	return b
+}
+
+// until returns a time before which no entry above a stream's bound was acknowledged.
+func (l *logShipper) until(b *shipBounds, stream int, times *stamper) int64 {
+	return times.stamp(interval{b.next[stream].earliest, l.now()})
 }
 
 // shipment is one claim, and the uploads that follow it.
@@ -53,6 +61,7 @@ func (l *logShipper) ship(ctx context.Context, all bool) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	l.syncClock(ctx)
 	for {
 		sh := &shipment{counts: l.db.owner.current().segmentCounts, force: all}
 		sh.bounds = l.bounds()
@@ -66,9 +75,8 @@ func (l *logShipper) ship(ctx context.Context, all bool) error {
 func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (err error) {
 	before := l.db.owner.current()
 	var skipped []int
-	var withMeta bool
 	sh.state, err = l.db.owner.claim(ctx, func(s *objectState) {
-		sh.shards, skipped, withMeta = nil, nil, false
+		sh.shards, skipped = nil, nil
 		s.grow(len(sh.bounds.last))
 		for i := metaStream; i < len(sh.bounds.last); i++ {
 			if !l.takes(s, i, all) {
@@ -77,9 +85,7 @@ func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (
 			if l.begin(s, i, sh.bounds) {
 				skipped = append(skipped, i)
 			}
-			if p := s.stream(i); i == metaStream {
-				withMeta = sh.bounds.meta > p.Shipped
-			} else {
+			if p := s.stream(i); i != metaStream {
 				sh.shards, sh.force = append(sh.shards, i), sh.force || p.segmentCounts != s.segmentCounts
 			}
 		}
@@ -94,10 +100,14 @@ func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (
 	if sh.state.Store != before.Store {
 		sh.counts = segmentCounts{}
 	}
-	if withMeta {
-		err = l.shipMeta(ctx, sh.state)
+	// The claim has brought the records up to date. They precede every segment, whichever node writes it, so that
+	// they are complete at all times that the segment covers.
+	if last, _, _ := l.stream(metaStream).snapshot(); last > sh.state.stream(metaStream).Shipped {
+		if err := l.shipMeta(ctx, sh); err != nil {
+			return err
+		}
 	}
-	return errors.Join(err, l.shipLog(ctx, sh))
+	return l.shipLog(ctx, sh)
 }
 
 // begin makes this node the shipper of a stream, and reports whether it had to skip entries.
@@ -117,7 +127,7 @@ func (l *logShipper) begin(s *objectState, i int, b *shipBounds) (skipped bool) 
 		p.Limit = max(p.Limit, p.Shipped, b.of(i))
 	}
 	if p.Shipper = l.db.owner.node(); b.of(i) <= p.Shipped {
-		p.Time = b.until
+		p.Time = max(p.Time, b.next[i].earliest) // Only an upload may lower it, which reveals the change of the clock.
 	}
 	return skipped
 }
@@ -172,11 +182,13 @@ func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ 
 		if !idle && !slices.Contains(sh.shards, i) {
 			continue
 		}
-		c := &sectionBuilder{shard: i, first: p.Shipped + 1, last: p.Shipped, limit: bound, marks: l.stream(i).marks()}
+		c := &sectionBuilder{shard: i, first: p.Shipped + 1, last: p.Shipped, limit: bound, marks: l.stream(i).marks(), times: stamper{last: p.Time}}
 		_, _, kept := l.stream(i).snapshot()
 		for _, k := range kept {
 			if k.first <= c.last+1 && c.last < k.last && k.last <= c.limit && room > segmentBytes/2 {
 				c.first, c.last, c.kept, room = min(c.first, k.first), k.last, append(c.kept, k.data), room-len(k.data)
+				c.times.last = k.lastTime
+				c.timing.Add(k.timing)
 				if c.split = k.split; k.split > 0 {
 					c.limit = c.last
 				}
@@ -190,25 +202,23 @@ func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ 
 // putSegment uploads a segment, and returns its header.
 func (l *logShipper) putSegment(ctx context.Context, sh *shipment, sections []*sectionBuilder) (*bucket.Segment, error) {
 	key := bucket.Key{Store: sh.state.Store, Kind: bucket.KindLog, Seq: l.db.meta.revision(), Time: l.now(), ID: bucket.NewID()}
-	segment := &bucket.Segment{Key: key, Format: l.db.bucketFormat(), Node: l.db.owner.node()}
+	segment := &bucket.Segment{Key: key, Format: l.db.bucketFormat(), Node: l.db.owner.node(), Host: l.host, Meta: sh.state.stream(metaStream).Shipped}
 	var data [][][]byte
 	for _, c := range sections {
-		p, until := sh.state.stream(c.shard), sh.bounds.until
-		next := c.last + 1
-		if c.split > 0 { // The child may have had writes at any time after the split.
-			next = c.last
+		until := c.times.last
+		if c.split == 0 && c.last >= c.limit { // After a split, the child may have had writes at any time.
+			until = l.until(sh.bounds, c.shard, &c.times)
 		}
-		if next <= c.limit && len(c.marks.from(next)) > 0 {
-			until = l.stream(c.shard).oldestPending(&streamProgress{Shipped: next - 1, Time: p.Time}, until) - 1
-		}
-		segment.Sections = append(segment.Sections, bucket.Section{Shard: c.shard, First: c.first, Last: c.last, LastSplit: p.LastSplit, Until: until})
+		segment.Sections = append(segment.Sections, bucket.Section{Shard: c.shard, First: c.first, Last: c.last,
+			LastSplit: sh.state.stream(c.shard).LastSplit, Until: until, Timing: c.sectionTiming()})
 		data = append(data, append(c.kept, c.w.Blocks()...))
 	}
 	return segment, l.db.putEncoded(ctx, key, func() ([]byte, error) { return segment.Encode(data...) })
 }
 
-func (l *logShipper) shipMeta(ctx context.Context, state *objectState) error {
-	image := l.db.meta.image()
+func (l *logShipper) shipMeta(ctx context.Context, sh *shipment) error {
+	image, state := l.db.meta.image(), sh.state
+	times := stamper{last: state.stream(metaStream).Time}
 	m := &bucket.Meta{
 		Key:      bucket.Key{Store: state.Store, Kind: bucket.KindMeta, Seq: image.Rev, Time: l.now(), ID: bucket.NewID()},
 		Metadata: image.Metadata,
@@ -217,18 +227,23 @@ func (l *logShipper) shipMeta(ctx context.Context, state *objectState) error {
 	l.mu.Lock()
 	for _, c := range l.mu.changes {
 		if c.rev > state.stream(metaStream).Shipped && c.rev <= image.Rev {
-			m.Changes = append(m.Changes, c.Change)
+			m.Changes = append(m.Changes, bucket.Change{Time: times.stamp(c.at), Latest: l.requestedBy(c.at), Record: c.record})
 		}
 	}
 	l.mu.Unlock()
+	until := l.until(sh.bounds, metaStream, &times)
+	m.ClockChanged = times.clockChanged && len(m.Changes) > 0
 	if err := l.db.putEncoded(ctx, m.Key, m.Encode); err != nil {
 		return err
 	}
-	_, err := l.db.owner.update(ctx, state.Store, func(s *objectState) error {
+	updated, err := l.db.owner.update(ctx, state.Store, func(s *objectState) error {
 		if p := s.stream(metaStream); image.Rev > p.Shipped {
-			p.Shipped, p.Time = image.Rev, m.Key.Time
+			p.Shipped, p.Time = image.Rev, until
 		}
 		return nil
 	})
+	if err == nil {
+		sh.state = updated
+	}
 	return err
 }

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -187,7 +189,7 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 	}
 	defer func() { err = errors.Join(err, offer.Release()) }()
 	state := &bucket.State{Format: db.bucketFormat(), Node: db.owner.node(), Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
-		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: bucket.Millis(db.opts.Clock.Now()), ID: bucket.NewID()}}
+		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: db.objects.log.now(), ID: bucket.NewID()}}
 	if state.LastSplit = offer.Manifest.Partition.LastSplit(); state.LastSplit > p.LastSplit {
 		return errSplitNotShipped
 	}
@@ -203,6 +205,11 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 			return err
 		}
 		state.Files = append(state.Files, file)
+	}
+	if !p.complete() {
+		if err := db.objects.audit.checkNewChain(ctx, state.Key, &offer.Manifest); err != nil {
+			return err
+		}
 	}
 	if err := u.publish(ctx, state, blocksDigest(&offer.Manifest)); err != nil {
 		return err
@@ -248,21 +255,26 @@ type storedFiles struct {
 	next     bucket.Key // of a new file, without its ID
 	bySource map[string]bucket.Key
 	bySum    map[string]bucket.Key
-	sizes    map[bucket.Key]int64
-	uploaded int64 // bytes
+	sizes    map[bucket.Key]int64 // of the files that are neither archived nor known to be corrupt
+	uploaded int64                // bytes
 }
 
 // reusableFiles finds the files that the garbage collector keeps: those of the newest state, and those that
-// an interrupted attempt has uploaded for the next one. Files that have disappeared are uploaded again.
+// an interrupted attempt has uploaded for the next one. Unusable files are uploaded again.
 func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_ *storedFiles, err error) {
 	files := &storedFiles{next: bucket.Key{Store: newest.Store, Kind: bucket.KindFile, Shard: newest.Shard, Seq: newest.Seq + 1},
-		bySource: map[string]bucket.Key{}, bySum: map[string]bucket.Key{}}
-	if files.sizes, err = u.db.listObjects(ctx, bucket.ShardPrefix(newest.Store, bucket.KindFile, newest.Shard)); err != nil {
+		bySource: map[string]bucket.Key{}, bySum: map[string]bucket.Key{}, sizes: map[bucket.Key]int64{}}
+	listings, err := catalog.List(ctx, u.db.opts.Objects.Store, bucket.ShardPrefix(newest.Store, bucket.KindFile, newest.Shard))
+	if err != nil {
 		return nil, err
 	}
-	for key := range files.sizes {
-		if key.Seq == files.next.Seq {
-			files.bySum[key.ID] = key
+	corrupt := u.db.auditFinding(newest.Store, newest.Shard).Corrupt
+	for _, o := range listings[newest.Store] {
+		if !o.Archived && !slices.Contains(corrupt, o.Key) {
+			files.sizes[o.Key] = o.Size
+		}
+		if o.Seq == files.next.Seq {
+			files.bySum[o.ID] = o.Key
 		}
 	}
 	if newest.Seq == 0 {
@@ -273,17 +285,13 @@ func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_
 		return nil, err
 	}
 	for _, f := range state.Files {
-		if size, ok := files.sizes[f.Key]; ok && size == f.Size {
-			files.bySource[f.Source], files.bySum[f.Key.ID] = f.Key, f.Key
-		}
+		files.bySource[f.Source], files.bySum[f.Key.ID] = f.Key, f.Key
 	}
 	return files, nil
 }
 
 // readState returns an empty state if the object is unusable, so that the backup continues without it.
 func (u *stateUploader) readState(ctx context.Context, key bucket.Key) (state *bucket.State, err error) {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
 	for range 2 { // Corruption in transit must not cause a full upload.
 		var b []byte
 		b, err = objstore.ReadAll(ctx, u.db.opts.Objects.Store, key.String(), bucket.MaxBytes)
@@ -306,8 +314,9 @@ func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f sh
 	own := &u.shards[stored.next.Shard]
 	file := bucket.File{Name: f.Name, Size: f.Size, Source: digest(u.db.claim.self.Store + " " + f.Identity)}
 	found := func(key bucket.Key, ok bool) bool {
+		size, usable := stored.sizes[key]
 		file.Key = key
-		return ok && stored.sizes[key] == f.Size
+		return ok && usable && size == f.Size
 	}
 	if key, ok := stored.bySource[file.Source]; found(key, ok) {
 		return file, nil
@@ -329,11 +338,14 @@ func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f sh
 			own.sums = map[string]string{}
 		}
 		own.sums[file.Source] = sum
-		if key, ok := stored.bySum[sum]; found(key, ok) {
+		key, known := stored.bySum[sum]
+		if found(key, known) {
 			return nil
 		}
-		file.Key = stored.next
-		file.Key.ID = sum
+		if !known { // Otherwise the upload replaces the unusable object, which also repairs earlier states.
+			file.Key = stored.next
+			file.Key.ID = sum
+		}
 		stored.uploaded += f.Size
 		return u.db.putObject(ctx, file.Key, r, f.Size)
 	})

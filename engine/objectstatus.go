@@ -4,12 +4,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/strandline-db/strandline/engine/internal/bucket"
 )
 
 // storeChangeNotice is how long ObjectStatus reports a change of the store ID.
 const storeChangeNotice = 24 * time.Hour
+
+// unreachableLimit is how long requests can fail before the backup no longer counts as restorable.
+const unreachableLimit = 10 * time.Minute
 
 // ObjectStatus describes this node's use of the object store.
 type ObjectStatus struct {
@@ -18,14 +19,17 @@ type ObjectStatus struct {
 	// Previous is the store ID that was abandoned for the given Reason. Both are set for 24 hours.
 	Previous, Reason string
 
-	Backup bool // whether continuous backup is enabled; the next two fields require it
-	// Restorable reports whether there is a backup of every shard on this node.
+	Backup bool // whether continuous backup is enabled; the next four fields require it
+	// Restorable reports whether there is a backup of every shard on this node, and Problem is empty.
 	Restorable bool
+	// Problem describes why the contents of the object store cannot be restored, as found at ProblemSince.
+	Problem      string
+	ProblemSince time.Time
 	// RecoveryPointAge is the age of the oldest change on this node that a restore would lose, or 0 if there
-	// is none. Until the backup is Restorable, it is the time since the backup began.
+	// is none. Unless the backup is Restorable, it is the time since the backup began.
 	RecoveryPointAge time.Duration
 
-	Err          error // of the last attempt to upload; nil if it succeeded
+	Err          error // of the last attempt to upload or audit; nil if it succeeded
 	FailingSince time.Time
 	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
 
@@ -45,7 +49,7 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 	if db.opts.Clock.Now().Sub(st.Since) < storeChangeNotice {
 		st.Previous, st.Reason = s.Previous, s.Reason
 	}
-	for _, r := range []*retryState{&b.uploading, &b.shipping} {
+	for _, r := range []*retryState{&b.auditing, &b.uploading, &b.shipping} {
 		if f := r.failure.Load(); f != nil {
 			st.Err, st.FailingSince = f.err, f.since
 		}
@@ -53,7 +57,7 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 	if b.log == nil {
 		return st
 	}
-	now := bucket.Millis(db.opts.Clock.Now())
+	now := b.log.now()
 	point := now
 	st.Restorable, st.Gaps = true, b.log.gaps.Load()
 	l := db.layout()
@@ -69,8 +73,27 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 			point = min(point, b.log.stream(i).oldestPending(p, now))
 		}
 	}
+	if st.Problem, st.ProblemSince = db.backupProblem(s); st.Problem != "" {
+		st.Restorable, point = false, min(point, st.Since.UnixMilli())
+	}
 	st.RecoveryPointAge = time.Duration(now-point) * time.Millisecond
 	return st
+}
+
+// backupProblem describes why the backup cannot be restored, or returns "". A restore needs all shards, so
+// every node reports the findings of all nodes.
+func (db *DB) backupProblem(s *objectState) (problem string, since time.Time) {
+	for i := metaStream; i < s.shards(); i++ {
+		if f := db.auditFinding(s.Store, i); f.Problem != "" {
+			return f.Problem, time.UnixMilli(f.Since)
+		}
+	}
+	for _, r := range []*retryState{&db.objects.shipping, &db.objects.auditing} {
+		if f := r.failure.Load(); f != nil && db.opts.Clock.Now().Sub(f.since) >= unreachableLimit {
+			return "its objects cannot be verified, because requests keep failing", f.since
+		}
+	}
+	return "", time.Time{}
 }
 
 // objectMetric is a metric that is exported only with an object store, and with continuous backup if backup is set.
@@ -91,13 +114,13 @@ func objectMetrics() []objectMetric {
 		return 0
 	}
 	return []objectMetric{
-		{desc("strandline_backup_recovery_point_age_seconds", "Age of the oldest change on this node that a restore from the object store would lose, in seconds. Until the first backup is complete, the time since it began."),
+		{desc("strandline_backup_recovery_point_age_seconds", "Age of the oldest change on this node that a restore from the object store would lose, in seconds. While the backup is not restorable, the time since it began."),
 			g, true, func(s *ObjectStatus) float64 { return s.RecoveryPointAge.Seconds() }},
-		{desc("strandline_backup_restorable", "Whether the object store has a backup of every shard on this node (1) or not yet (0)."),
+		{desc("strandline_backup_restorable", "Whether the object store has a backup of every shard on this node and the last audit found no missing, corrupt or archived object (1), or not (0)."),
 			g, true, func(s *ObjectStatus) float64 { return flag(s.Restorable) }},
 		{desc("strandline_backup_gaps_total", "Total number of times that WAL entries were truncated before they could be uploaded to the object store."),
 			c, true, func(s *ObjectStatus) float64 { return float64(s.Gaps) }},
-		{desc("strandline_object_store_failing", "Whether the last backup upload or access check of the object store failed (1) or not (0)."),
+		{desc("strandline_object_store_failing", "Whether the last backup upload, audit or access check of the object store failed (1) or not (0)."),
 			g, false, func(s *ObjectStatus) float64 { return flag(s.Err != nil) }},
 		{desc("strandline_object_store_gc_failing", "Whether this node's last garbage collection in the object store failed (1) or not (0)."),
 			g, false, func(s *ObjectStatus) float64 { return flag(s.GCFailing) }},

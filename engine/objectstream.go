@@ -5,13 +5,14 @@ import (
 	"slices"
 	"sort"
 	"sync"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
 )
 
-// applyMark says that the entries after the previous mark, up to index, were applied by a time in Unix
-// milliseconds.
+// applyMark is the interval of the entries after the previous mark, up to index.
 type applyMark struct {
 	index uint64
-	time  int64
+	interval
 }
 
 type applyMarks []applyMark
@@ -23,8 +24,8 @@ func (ms applyMarks) from(index uint64) applyMarks {
 
 // add appends m, which replaces the last mark if both are in the same interval of the given length.
 func (ms applyMarks) add(m applyMark, resolution int64) applyMarks {
-	if n := len(ms); n > 0 && ms[n-1].time/resolution == m.time/resolution {
-		ms, m.time = ms[:n-1], max(m.time, ms[n-1].time)
+	if n := len(ms); n > 0 && ms[n-1].latest/resolution == m.latest/resolution {
+		ms, m.interval = ms[:n-1], interval{min(m.earliest, ms[n-1].earliest), max(m.latest, ms[n-1].latest)}
 	}
 	return append(ms, m)
 }
@@ -46,15 +47,16 @@ func (ms applyMarks) merge(resolution int64, limit int) (applyMarks, int64) {
 type keptEntries struct {
 	first, last uint64
 	data        []byte
-	split       int // the number of shards after the last entry, if that is a split
+	split       int   // the number of shards after the last entry, if that is a split
+	lastTime    int64 // of the last entry
+	timing      bucket.Timing
 }
 
 // shipStream holds what the WAL does not know about the unshipped entries of one shard, or the unshipped
 // changes of the metadata. It is safe for concurrent use.
 type shipStream struct {
-	maxMarks  int
-	recovered uint64   // the last index in the WAL at startup
-	wait      shipWait // guarded by logShipper.mu
+	maxMarks int
+	wait     shipWait // guarded by logShipper.mu
 
 	mu struct {
 		sync.Mutex
@@ -67,7 +69,7 @@ type shipStream struct {
 }
 
 // note records that the entries up to index have been applied.
-func (s *shipStream) note(index uint64, bytes int, now int64) {
+func (s *shipStream) note(index uint64, bytes int, at interval) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if index <= s.mu.last {
@@ -75,7 +77,7 @@ func (s *shipStream) note(index uint64, bytes int, now int64) {
 	}
 	s.mu.last, s.mu.bytes = index, s.mu.bytes+int64(bytes)
 	s.mu.resolution = max(s.mu.resolution, 1)
-	s.mu.marks = s.mu.marks.add(applyMark{index, now}, s.mu.resolution)
+	s.mu.marks = s.mu.marks.add(applyMark{index, at}, s.mu.resolution)
 	if len(s.mu.marks) > s.maxMarks {
 		s.mu.marks, s.mu.resolution = s.mu.marks.merge(2*s.mu.resolution, s.maxMarks*3/4)
 	}
@@ -122,11 +124,8 @@ func (s *shipStream) oldestPending(p *streamProgress, now int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	marks := s.mu.marks.from(p.Shipped + 1)
-	switch {
-	case len(marks) == 0:
+	if len(marks) == 0 {
 		return now
-	case p.Shipped < s.recovered: // Its mark has the time of the restart.
-		return cmp.Or(p.Time, marks[0].time)
 	}
-	return marks[0].time
+	return cmp.Or(marks[0].earliest, p.Time, marks[0].latest)
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -21,15 +22,24 @@ const (
 
 type savedTimes struct {
 	Version int          `json:"version"`
-	Shards  [][][2]int64 `json:"shards"` // index, time
+	Shards  [][][3]int64 `json:"shards"` // index, latest and optionally earliest time
+	// Deletion is the last unshipped deletion of a record. Without it, a record that was created and deleted
+	// between two uploads would leave no trace, and a restore to the time in between would silently lack it.
+	Deletion *savedDeletion `json:"deletion,omitempty"`
 }
 
-func encodeTimes(shards []applyMarks) ([]byte, error) {
-	saved := savedTimes{Version: timesVersion, Shards: make([][][2]int64, len(shards))}
+type savedDeletion struct {
+	Key  string `json:"key"`
+	Rev  uint64 `json:"rev"`
+	Time int64  `json:"time"`
+}
+
+func encodeTimes(shards []applyMarks, deletion *savedDeletion) ([]byte, error) {
+	saved := savedTimes{Version: timesVersion, Shards: make([][][3]int64, len(shards)), Deletion: deletion}
 	for i, marks := range shards {
 		marks, _ = marks.merge(1000, max(16, maxSavedMarks/len(shards)))
 		for _, m := range marks {
-			saved.Shards[i] = append(saved.Shards[i], [2]int64{int64(m.index), m.time})
+			saved.Shards[i] = append(saved.Shards[i], [3]int64{int64(m.index), m.latest, m.earliest})
 		}
 	}
 	b, err := json.Marshal(&saved)
@@ -37,40 +47,42 @@ func encodeTimes(shards []applyMarks) ([]byte, error) {
 }
 
 // decodeTimes accepts fewer shards than there are, because a split may have followed the last save.
-func decodeTimes(b []byte, shards int) ([]applyMarks, error) {
+func decodeTimes(b []byte, shards int) ([]applyMarks, *savedDeletion, error) {
 	var saved savedTimes
 	if err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, &saved)); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if saved.Version != timesVersion || len(saved.Shards) > shards {
-		return nil, errors.New("unsupported version or wrong number of shards")
+		return nil, nil, errors.New("unsupported version or wrong number of shards")
 	}
 	all := make([]applyMarks, len(saved.Shards))
-	for i, pairs := range saved.Shards {
-		for k, pair := range pairs {
-			if pair[0] <= 0 || pair[1] < 0 || pair[1] > 1<<60 || k > 0 && pair[0] <= pairs[k-1][0] {
-				return nil, errors.New("invalid index or time")
+	for i, marks := range saved.Shards {
+		for k, m := range marks {
+			if m[0] <= 0 || m[2] < 0 || m[2] > m[1] || m[1] > 1<<60 || k > 0 && m[0] <= marks[k-1][0] {
+				return nil, nil, errors.New("invalid index or time")
 			}
-			all[i] = append(all[i], applyMark{uint64(pair[0]), pair[1]})
+			all[i] = append(all[i], applyMark{uint64(m[0]), interval{m[2], m[1]}})
 		}
 	}
-	return all, nil
+	return all, saved.Deletion, nil
 }
 
-// loadTimes notes the saved times of the entries that the WAL has.
+// loadTimes notes the saved times of the entries that the WAL has, and the unshipped changes of records.
 func (l *logShipper) loadTimes() {
+	var deletion *savedDeletion
 	var shards []applyMarks
 	b, err := vfs.ReadFile(l.db.opts.FS, path.Join(l.db.dir, timesName))
 	if err == nil {
-		shards, err = decodeTimes(b, len(l.db.shards()))
+		shards, deletion, err = decodeTimes(b, len(l.db.shards()))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.db.opts.Logger.Info("ignoring the saved times of log entries; the backup uses the time of this start instead", "file", timesName, "err", err)
+		l.db.opts.Logger.Info("ignoring the saved times of log entries; a restore to a time shortly before this start can include later writes", "file", timesName, "err", err)
 	}
+	l.noteUnshippedRecords(deletion)
 	for i, marks := range shards {
 		for _, m := range marks {
-			if m.index <= l.stream(i).recovered {
-				l.stream(i).note(m.index, 0, m.time)
+			if m.index <= l.db.log.Last(wal.StreamID(i)) {
+				l.stream(i).note(m.index, 0, m.interval)
 			}
 		}
 	}
@@ -83,7 +95,15 @@ func (l *logShipper) saveTimes() {
 	for i := range shards {
 		shards[i] = l.stream(i).marks()
 	}
-	b, err := encodeTimes(shards)
+	var deletion *savedDeletion
+	l.mu.Lock()
+	for _, c := range l.mu.changes {
+		if c.record.Value == nil {
+			deletion = &savedDeletion{c.record.Key, c.rev, c.at.latest}
+		}
+	}
+	l.mu.Unlock()
+	b, err := encodeTimes(shards, deletion)
 	if err != nil || bytes.Equal(b, l.savedTimes) || l.db.readOnly.Load() {
 		return
 	}

@@ -173,6 +173,7 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 	if err := r.s.Install(ctx, data, m, fetch); err != nil {
 		return err
 	}
+	r.db.objects.log.noteReached(int(r.id), m.Applied)
 	return r.db.log.Reset(r.id, m.Applied)
 }
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,12 +22,19 @@ var (
 	ErrAmbiguousBackup = errors.New("the prefix contains the backups of several stores; choose one by its store ID")
 	// ErrNotRecoverable means that a continuous backup cannot be restored completely to the requested time.
 	ErrNotRecoverable = errors.New("cannot restore")
+	// ErrMissingObjects accompanies the error of a restore that ObjectRestoreOptions.AllowMissing would complete in part.
+	ErrMissingObjects = errors.New("a part of the backup is missing or corrupt")
+	// ErrPartialRestore means that a restore has created a usable data directory, but without RestoredPoint.Missing.
+	ErrPartialRestore = errors.New("only a part of the backup was restored")
 )
 
 // ObjectBackup describes the continuous backup of one standalone server or cluster.
 type ObjectBackup struct {
 	StoreID string `json:"storeId"`
-	Shards  int    `json:"shards"` // after the newest split; 0 if no state can be read
+	// Hosts are the host names of the nodes that have uploaded the log, sorted. For a node that did not record
+	// its host name, it is the node name.
+	Hosts  []string `json:"hosts,omitempty"`
+	Shards int      `json:"shards"` // after the newest split; 0 if no state can be read
 	// Objects and Bytes count everything under the store ID, including the object-store tier.
 	Objects int   `json:"objects"`
 	Bytes   int64 `json:"bytes"`
@@ -101,16 +109,20 @@ func loadCatalog(ctx context.Context, store objstore.Store, storeID string) (*ca
 	var choices strings.Builder
 	for _, c := range catalogs {
 		b := describeCatalog(c)
-		fmt.Fprintf(&choices, "\n  %s: %s", b.StoreID, b.recoverable())
+		fmt.Fprintf(&choices, "\n  %s: %s", strings.Join(append([]string{b.StoreID}, b.Hosts...), " "), recoverable(b.Ranges))
 	}
 	return nil, fmt.Errorf("%w:%s", ErrAmbiguousBackup, &choices)
 }
 
 func describeCatalog(c *catalog.Catalog) *ObjectBackup {
-	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Layout.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: []TimeRange{}}
-	for _, r := range c.Ranges() {
-		b.Ranges = append(b.Ranges, TimeRange{utc(r.From), utc(r.To)})
+	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Layout.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: timeRanges(c.Ranges())}
+	hosts := map[string]string{} // by node; the newest, because each restart of a container can change it
+	for _, s := range c.Segments {
+		if h := s.Header; h.Host != "" || h.Node != standaloneNode {
+			hosts[h.Node] = cmp.Or(h.Host, hosts[h.Node], h.Node)
+		}
 	}
+	b.Hosts = slices.Compact(slices.Sorted(maps.Values(hosts)))
 	for _, p := range c.Problems {
 		b.Problems = append(b.Problems, p.Err.Error())
 	}
@@ -122,13 +134,21 @@ func describeCatalog(c *catalog.Catalog) *ObjectBackup {
 	return b
 }
 
-// recoverable describes the ranges for an error message.
-func (b *ObjectBackup) recoverable() string {
-	if len(b.Ranges) == 0 {
+func timeRanges(ranges []catalog.Range) []TimeRange {
+	out := []TimeRange{}
+	for _, r := range ranges {
+		out = append(out, TimeRange{utc(r.From), utc(r.To)})
+	}
+	return out
+}
+
+// recoverable describes ranges for an error message.
+func recoverable(ranges []TimeRange) string {
+	if len(ranges) == 0 {
 		return "no recoverable time range"
 	}
 	var texts []string
-	for _, r := range b.Ranges {
+	for _, r := range ranges {
 		texts = append(texts, r.String())
 	}
 	return "recoverable from " + strings.Join(texts, " and from ")

@@ -37,6 +37,11 @@ func fileDownload(f bucket.File) download {
 	return download{key: f.Key, size: f.Size, sha256: f.Key.ID}
 }
 
+func tierDownload(o ObjectRef) download {
+	key, _ := bucket.ParseKey(o.Key)
+	return download{key: key, size: o.Size, sha256: o.SHA256}
+}
+
 func segmentDownload(s *catalog.Segment) download {
 	return download{key: s.Key, size: s.Size, segment: s.Header}
 }
@@ -92,8 +97,7 @@ func readStoredState(ctx context.Context, store objstore.Store, o catalog.Object
 			if ok {
 				st.indexFiles = append(st.indexFiles, d)
 			}
-			key, _ := bucket.ParseKey(ref.Object.Key)
-			d = download{key: key, size: ref.Object.Size, sha256: ref.Object.SHA256}
+			d = tierDownload(*ref.Object)
 		}
 		st.files[ref.Name], sizes[ref.Name] = d, ref.Local().Bytes
 	}
@@ -167,8 +171,8 @@ func totalSize(objects []download) (n int64) {
 }
 
 // mirror makes the directory contain exactly the objects, and returns the number of bytes that it had to
-// download. It calls saved after each download.
-func (d *downloader) mirror(ctx context.Context, objects []download, saved func()) (int64, error) {
+// download. It passes the result of each download to finished, and stops if that returns an error.
+func (d *downloader) mirror(ctx context.Context, objects []download, finished func(download, error) error) (int64, error) {
 	if err := vfs.MakeDir(d.fs, d.dir); err != nil {
 		return 0, err
 	}
@@ -185,10 +189,11 @@ func (d *downloader) mirror(ctx context.Context, objects []download, saved func(
 	}
 	return size, d.each(ctx, missing, func(ctx context.Context, o download) error {
 		err := d.fetch(ctx, o)
-		if err == nil {
-			saved()
+		if catalog.IsUnusable(err) { // It may have been corrupted in transit.
+			d.advance(0, o.size)
+			err = d.fetch(ctx, o)
 		}
-		return err
+		return finished(o, err)
 	})
 }
 

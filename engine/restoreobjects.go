@@ -8,14 +8,17 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -29,6 +32,9 @@ type ObjectRestoreOptions struct {
 	// Time is the point in time to restore, on the clock of the server that made the backup.
 	// Default: the latest.
 	Time time.Time
+	// AllowMissing restores the remaining data if objects are missing, corrupt or archived. If that omits
+	// anything, RestoreFromObjects returns both its result and ErrPartialRestore.
+	AllowMissing bool
 	// Progress, if set, receives the number of bytes that have been read or found on disk, and the
 	// total. Calls are not concurrent.
 	Progress func(done, total int64)
@@ -55,25 +61,46 @@ func (o *ObjectRestoreOptions) withDefaults() (d ObjectRestoreOptions) {
 // RestoredPoint describes the result of a restore from an object store.
 type RestoredPoint struct {
 	Backup *ObjectBackup
-	// Time is the point that was reached: the writes and deletes before it are included. Newest is later
-	// if the backup of some shards goes further and no time was requested.
+	// Time is the point that was reached: the writes and deletes before it are included. No write after
+	// Newest is. Newest is later if the time of some writes is not known exactly, or if no time was requested
+	// and the backup of some shards goes further.
 	Time, Newest time.Time
 	// Indexes holds, for each shard, the index of the last restored log entry.
 	Indexes []uint64
 	// Downloaded is the number of bytes of blocks and log segments that this call downloaded.
 	Downloaded int64
+	// Missing lists the omitted data. It is empty unless the error is ErrPartialRestore.
+	Missing []MissingData
 }
 
 // RestoreFromObjects creates a standalone data directory in dir from a continuous backup. dir must be
 // empty or not exist. It will contain all tiers, including the blocks of the object-store tier, and gets
 // its own store ID. Every object is verified, and the object store is only read.
 //
-// It fails with ErrNoBackup, ErrAmbiguousBackup, ErrNotRecoverable or ErrNotEmpty before it changes dir.
-// After a later error or a crash, dir cannot be opened until the function is called again, which reuses
+// It fails with ErrNoBackup, ErrAmbiguousBackup, ErrNotRecoverable or ErrNotEmpty before it changes dir,
+// unless the backup expires during the restore. After a later error or a crash, dir cannot be opened until the function is called again, which reuses
 // the objects that were already downloaded.
-func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o *ObjectRestoreOptions) (_ *RestoredPoint, err error) {
-	r := &objectRestore{opts: o.withDefaults(), store: store, dir: dir}
-	fsys := r.opts.FS
+func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o *ObjectRestoreOptions) (*RestoredPoint, error) {
+	opts, lost := o.withDefaults(), &lostObjects{errs: map[string]error{}}
+	if opts.AllowMissing {
+		store = storeWithout{store, lost}
+	}
+	for { // Each repetition has found another lost object.
+		point, err := (&objectRestore{opts: opts, store: store, dir: dir, lost: lost}).restore(ctx)
+		switch {
+		case errors.As(err, &errPlanAgain{}):
+		case catalog.IsUnusable(err) && !errors.Is(err, model.ErrVersion) && !errors.Is(err, ErrMissingObjects) && !opts.AllowMissing:
+			return nil, fmt.Errorf("%w: %w", ErrMissingObjects, err)
+		case err == nil && len(point.Missing) > 0:
+			return point, ErrPartialRestore
+		default:
+			return point, err
+		}
+	}
+}
+
+func (r *objectRestore) restore(ctx context.Context) (_ *RestoredPoint, err error) {
+	fsys, store, dir := r.opts.FS, r.store, r.dir
 	if err := vacant(fsys, dir); err != nil {
 		return nil, err
 	}
@@ -82,7 +109,7 @@ func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o
 		return nil, err
 	}
 	point := &RestoredPoint{Backup: describeCatalog(c)}
-	if err := r.prepare(ctx, c, point.Backup); err != nil {
+	if err := r.prepare(ctx, c); err != nil {
 		return nil, err
 	}
 	lock, err := lockVacant(fsys, dir)
@@ -93,7 +120,7 @@ func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o
 	if point.Downloaded, err = r.run(ctx); err != nil {
 		return nil, fmt.Errorf("the restore is incomplete; run it again to resume: %w", err)
 	}
-	point.Time, point.Newest = utc(r.plan.Point), utc(r.plan.Newest)
+	point.Time, point.Newest, point.Missing = utc(r.plan.Point), utc(r.plan.Newest), r.missing
 	for i := range r.plan.Shards {
 		m, err := shard.ReadManifest(fsys, path.Join(dir, shardPath(i)))
 		if err != nil {
@@ -104,13 +131,16 @@ func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o
 	return point, unmark(fsys, dir)
 }
 
-// objectRestore is one run of RestoreFromObjects. It downloads all objects into downloadsName, builds the
+// objectRestore is one attempt of RestoreFromObjects. It downloads all objects into downloadsName, builds the
 // shards from hard links to them, and removes the downloads.
 type objectRestore struct {
 	opts  ObjectRestoreOptions
 	store objstore.Store
 	dir   string
+	lost  *lostObjects
 
+	end       int64 // the requested time, or the time of the newest object
+	missing   []MissingData
 	plan      *catalog.Plan
 	states    []*storedState // by shard
 	downloads map[bucket.Key]download
@@ -119,29 +149,55 @@ type objectRestore struct {
 	image     *MetaImage
 }
 
-// prepare selects the objects, and reads the states and the records.
-func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog, b *ObjectBackup) (err error) {
+// refuse explains why the requested time cannot be restored, and which times can. Those exclude unknown.
+func (r *objectRestore) refuse(c *catalog.Catalog, err error, unknown ...catalog.Range) error {
 	target := "the latest point"
-	if r.opts.Time.IsZero() {
-		r.plan, err = c.Latest()
-	} else {
+	if !r.opts.Time.IsZero() {
 		target = r.opts.Time.UTC().Format(time.RFC3339Nano)
-		r.plan, err = c.At(r.opts.Time.UnixMilli())
 	}
-	if err != nil {
-		details := []string{fmt.Sprintf("store %s: %s", b.StoreID, b.recoverable())}
-		for _, p := range c.Problems[:min(len(c.Problems), 5)] {
-			details = append(details, p.Err.Error())
-		}
-		return fmt.Errorf("%w %s: %w\n  %s", ErrNotRecoverable, target, err, strings.Join(details, "\n  "))
+	details := []string{fmt.Sprintf("store %s: %s", c.Listing[0].Store, recoverable(timeRanges(catalog.Subtract(c.Ranges(), unknown...))))}
+	for _, p := range c.Problems[:min(len(c.Problems), 5)] {
+		details = append(details, p.Err.Error())
+	}
+	return fmt.Errorf("%w %s: %w\n  %s", ErrNotRecoverable, target, err, strings.Join(details, "\n  "))
+}
+
+// selectPlan sets r.plan and r.end.
+func (r *objectRestore) selectPlan(c *catalog.Catalog) (err error) {
+	at := int64(math.MaxInt64)
+	for _, o := range c.Listing {
+		r.end = max(r.end, o.Time)
+	}
+	newest := r.end
+	if !r.opts.Time.IsZero() {
+		at, r.end = r.opts.Time.UnixMilli(), r.opts.Time.UnixMilli()
+	}
+	if r.plan, err = c.At(at); err == nil {
+		return nil
+	}
+	switch partial, partialErr := c.Partial(at); {
+	case partialErr != nil || r.end > newest:
+	case r.opts.AllowMissing:
+		r.plan = partial
+		return nil
+	default:
+		err = fmt.Errorf("%w; %w", err, ErrMissingObjects)
+	}
+	return r.refuse(c, err)
+}
+
+// prepare selects the objects, and reads the states and the records.
+func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog) (err error) {
+	if err := r.selectPlan(c); err != nil {
+		return err
 	}
 	level := LevelFirst
 	if r.plan.Layout.Shards > r.plan.Layout.Base {
 		level = LevelSplits
 	}
 	r.downloads, r.pairLabel = map[bucket.Key]download{}, c.PairLabel
-	for _, p := range r.plan.Shards {
-		st, err := readStoredState(ctx, r.store, p.State)
+	for i, p := range r.plan.Shards {
+		st, err := r.remainingState(ctx, i)
 		if err != nil {
 			return err
 		}
@@ -159,51 +215,20 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog, b *Obje
 	if r.format, err = encodeFormat(r.plan.Layout, c.PairLabel, level); err != nil {
 		return err
 	}
-	r.image, err = plannedImage(ctx, r.store, r.plan)
+	if r.lacksRecords() {
+		r.noteMissing(metaStream, r.plan.Meta.Time, "their newest copy is lost")
+	}
+	var unknown []catalog.Range
+	if r.image, unknown, err = r.plannedImage(ctx); len(unknown) > 0 {
+		return r.refuse(c, catalog.ErrUnknownTime, unknown...)
+	}
 	return err
-}
-
-// plannedImage returns the metadata and records at the point of a plan.
-func plannedImage(ctx context.Context, store objstore.Store, plan *catalog.Plan) (*MetaImage, error) {
-	meta, err := readStoredMeta(ctx, store, plan.Meta)
-	if err != nil {
-		return nil, err
-	}
-	state := newMetaState()
-	state.apply(&metaChange{described: meta.Metadata, records: meta.Records})
-	if plan.NextMeta != nil {
-		next, err := readStoredMeta(ctx, store, *plan.NextMeta)
-		if err != nil {
-			return nil, err
-		}
-		change := &metaChange{described: next.Metadata}
-		for _, c := range next.Changes {
-			if c.Time > plan.Point {
-				break
-			}
-			change.records = append(change.records, c.Record)
-		}
-		state.apply(change)
-	}
-	image := &MetaImage{Metadata: slices.Collect(maps.Values(state.known)), Records: slices.Collect(maps.Values(state.records)), Rev: meta.Key.Seq}
-	for _, r := range image.Records {
-		image.Rev = max(image.Rev, r.Rev)
-	}
-	return image, nil
-}
-
-func readStoredMeta(ctx context.Context, store objstore.Store, o catalog.Object) (*bucket.Meta, error) {
-	b, err := catalog.ReadHeader(ctx, store, o)
-	if err != nil {
-		return nil, err
-	}
-	return bucket.DecodeMeta(o.Key, b)
 }
 
 // id returns a value that is equal for restores with the same result.
 func (r *objectRestore) id() []byte {
 	h := sha256.New()
-	fmt.Fprintln(h, r.plan.Point, r.plan.Layout, r.opts.Time.IsZero(), r.plan.Meta.Key, r.plan.NextMeta)
+	fmt.Fprintln(h, r.plan.Point, r.plan.Layout, r.opts.Time.IsZero(), r.plan.Meta.Key, r.plan.NextMeta, r.missing)
 	for _, p := range r.plan.Shards {
 		fmt.Fprintln(h, p.State.Key)
 		for _, s := range p.Sections {
@@ -226,7 +251,7 @@ func (r *objectRestore) run(ctx context.Context) (downloaded int64, err error) {
 		if err := beginRestore(fsys, r.dir); err != nil {
 			return 0, err
 		}
-		if downloaded, err = d.mirror(ctx, slices.Collect(maps.Values(r.downloads)), func() { r.opts.Failpoint("restore-after-download") }); err != nil {
+		if downloaded, err = r.download(ctx, d); err != nil {
 			return 0, err
 		}
 		if err := r.build(ctx, d); err != nil {
@@ -238,6 +263,24 @@ func (r *objectRestore) run(ctx context.Context) (downloaded int64, err error) {
 	}
 	r.opts.Failpoint("restore-before-cleanup")
 	return downloaded, d.removeAll(ctx)
+}
+
+// download fetches all objects. It continues after a lost one, so that one attempt finds all of them.
+func (r *objectRestore) download(ctx context.Context, d *downloader) (int64, error) {
+	var lost atomic.Pointer[error]
+	size, err := d.mirror(ctx, slices.Collect(maps.Values(r.downloads)), func(o download, err error) error {
+		if err == nil {
+			r.opts.Failpoint("restore-after-download")
+		} else if err = r.noteLost(o.key, err); errors.As(err, &errPlanAgain{}) {
+			lost.Store(&err)
+			return nil
+		}
+		return err
+	})
+	if err == nil && lost.Load() != nil {
+		err = *lost.Load()
+	}
+	return size, err
 }
 
 // build creates the contents of the data directory from the downloads.

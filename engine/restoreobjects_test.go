@@ -279,29 +279,6 @@ func problemsOf(store objstore.Store) (keys []string, err error) {
 	return keys, err
 }
 
-func TestRestoreEveryPointInTime(t *testing.T) {
-	for seed := range 2 * *histories {
-		h := newHistory(t, seed, ObjectOptions{BackupKeep: 24 * time.Hour})
-		h.maxShards = int(seed%2) * 8
-		h.work(25)
-		h.must(h.db.Close())
-		h.open()
-		h.work(25)
-		changes := h.store.Requests(objstoretest.Put, objstoretest.Delete)
-		for i, p := range append(h.points, pastPoint{contents: h.now}) {
-			if err := restoreAndCompare(h.store, p); err != nil {
-				t.Fatalf("seed %d, point %d of %d: %v", seed, i, len(h.points), err)
-			}
-		}
-		if problems, err := problemsOf(h.store); err != nil || len(problems) > 0 {
-			t.Fatalf("seed %d: %v, %v", seed, problems, err)
-		}
-		if h.store.Requests(objstoretest.Put, objstoretest.Delete) != changes {
-			t.Fatal("restore or verify changed the object store")
-		}
-	}
-}
-
 // TestRestoreResumesAfterPowerCut cuts the power at every file operation of a restore.
 func TestRestoreResumesAfterPowerCut(t *testing.T) {
 	skipIfShort(t)

@@ -73,6 +73,8 @@ func (r *shardRestore) replay(ctx context.Context) error {
 			return nil
 		case !p.Includes(e):
 			return errPointReached
+		case p.HasWrongTime(e) && hasDelete(e.Data):
+			return fmt.Errorf("%w this time, because a delete near it was logged while the clock was ahead; select a time a few minutes earlier or later", ErrNotRecoverable)
 		}
 		if err := r.apply(ctx, e); err != nil {
 			return fmt.Errorf("failed to apply log entry %d: %w", e.Index, err)

@@ -28,17 +28,10 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 	if err != nil {
 		return nil, err
 	}
-	b := describeCatalog(c)
 	v := &objectVerifier{downloader: &downloader{fs: opts.FS, store: store, dir: tempDir, progress: opts.Progress}, report: report,
-		objects: map[bucket.Key]download{}, checks: map[bucket.Key]shard.FileCheck{}, reported: map[string]bool{}}
+		objects: map[bucket.Key]download{}, checks: map[bucket.Key]shard.FileCheck{}, reported: map[string]bool{}, notFound: map[bucket.Key]error{}}
 	for _, p := range c.Problems {
 		v.problem(p.Key, p.Err)
-	}
-	for _, g := range c.Gaps() {
-		report(bucket.Prefix(b.StoreID, bucket.KindLog), fmt.Errorf("log entries %d to %d of shard %d are missing, because they were never uploaded or a segment was lost", g.First, g.Last, g.Shard))
-	}
-	if _, err := c.Latest(); err != nil {
-		report(b.StoreID+"/", fmt.Errorf("the latest point cannot be restored: %w", err))
 	}
 	if err := v.readHeaders(ctx, c); err != nil {
 		return nil, err
@@ -51,7 +44,33 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 	if err := v.each(ctx, objects, v.check); err != nil {
 		return nil, err
 	}
-	return b, nil
+	if len(v.notFound) > 0 {
+		if c, err = loadCatalog(ctx, store, c.Listing[0].Store); err != nil {
+			return nil, err
+		}
+	}
+	v.reportMissing(c)
+	return describeCatalog(c), nil
+}
+
+// reportMissing reports what a catalog lacks. Objects that garbage collection has deleted since an earlier
+// catalog are neither listed in it nor needed by it.
+func (v *objectVerifier) reportMissing(c *catalog.Catalog) {
+	for _, p := range c.Problems {
+		v.problem(p.Key, p.Err)
+	}
+	for key, err := range v.notFound {
+		if _, listed := c.Listing.Find(key); listed {
+			v.problem(key.String(), err)
+		}
+	}
+	store := c.Listing[0].Store
+	for _, g := range c.Gaps() {
+		v.report(bucket.Prefix(store, bucket.KindLog), fmt.Errorf("log entries %d to %d of shard %d are missing, because they were never uploaded or a segment was lost", g.First, g.Last, g.Shard))
+	}
+	if _, err := c.Latest(); err != nil {
+		v.report(store+"/", fmt.Errorf("the latest point cannot be restored: %w", err))
+	}
 }
 
 // objectVerifier is one run of VerifyObjectBackup.
@@ -60,9 +79,10 @@ type objectVerifier struct {
 	objects map[bucket.Key]download
 	checks  map[bucket.Key]shard.FileCheck
 
-	reporting sync.Mutex // guards report and reported
+	reporting sync.Mutex // guards the following fields
 	report    func(key string, err error)
 	reported  map[string]bool
+	notFound  map[bucket.Key]error // since the catalog was loaded
 }
 
 // problem reports the first problem of each object.
@@ -77,6 +97,12 @@ func (v *objectVerifier) problem(key string, err error) {
 
 // unlessUnusable reports err if it is a problem of the object, and returns any other error.
 func (v *objectVerifier) unlessUnusable(key bucket.Key, err error) error {
+	if errors.Is(err, objstore.ErrNotFound) {
+		v.reporting.Lock()
+		defer v.reporting.Unlock()
+		v.notFound[key] = err
+		return nil
+	}
 	if catalog.IsUnusable(err) {
 		v.problem(key.String(), err)
 		return nil

@@ -15,6 +15,7 @@ type Brought struct {
 type Walked struct {
 	MaxNo      uint32 // the highest series number that is named
 	MinT, MaxT int64  // of the samples; MinT > MaxT without any
+	Deletes    bool   // whether an operation is a delete
 }
 
 // Walk calls fn with each series of a payload's write operations, and changes nothing.
@@ -58,6 +59,7 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 			r.Bytes()
 		case opDelete:
 			r.deletion()
+			w.Deletes = true
 		case opRetention:
 			r.Varint()
 			r.cutoffs()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func (f *bucketFlags) open(url string) (objstore.Store, error) {
 
 // rejectBucketFlags fails if a flag is set that a backup in a directory would ignore.
 func rejectBucketFlags(cmd *cobra.Command) error {
-	for _, name := range []string{"time", "store-id", "endpoint", "region", "addressing-style", "instance-credentials"} {
+	for _, name := range []string{"time", "allow-missing", "store-id", "endpoint", "region", "addressing-style", "instance-credentials"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("--%s applies only to a continuous backup, such as s3://bucket/prefix", name)
 		}
@@ -102,10 +103,10 @@ func newBackupList() *cobra.Command {
 // writeObjectBackups prints one row per recoverable range.
 func writeObjectBackups(w io.Writer, backups ...*engine.ObjectBackup) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "STORE ID\tSHARDS\tOBJECTS\tBYTES\tRECOVERABLE FROM\tTO")
+	fmt.Fprintln(t, "STORE ID\tHOSTS\tSHARDS\tOBJECTS\tBYTES\tRECOVERABLE FROM\tTO")
 	for _, b := range backups {
 		row := func(from, to string) {
-			fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\n", b.StoreID, b.Shards, b.Objects, b.Bytes, from, to)
+			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", b.StoreID, cmp.Or(strings.Join(b.Hosts, ","), "-"), b.Shards, b.Objects, b.Bytes, from, to)
 		}
 		for _, r := range b.Ranges {
 			row(r.From.Format(time.RFC3339Nano), r.To.Format(time.RFC3339Nano))

@@ -15,6 +15,7 @@ import (
 
 func newRestore() *cobra.Command {
 	var from, dir, at string
+	var allowMissing bool
 	var f bucketFlags
 	cmd := &cobra.Command{
 		Use:   "restore",
@@ -29,7 +30,7 @@ object store resumes when you run it again. "strandline backup list" shows the t
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s3.IsURL(from) {
-				return restoreFromBucket(cmd, &f, from, dir, at)
+				return restoreFromBucket(cmd, &f, from, dir, at, allowMissing)
 			}
 			if err := rejectBucketFlags(cmd); err != nil {
 				return err
@@ -44,6 +45,7 @@ object store resumes when you run it again. "strandline backup list" shows the t
 	cmd.Flags().StringVar(&from, "from", "", "directory of the backup, or URL of a continuous backup such as s3://bucket/prefix")
 	cmd.Flags().StringVar(&dir, "data", "", "data directory to create; must be empty if it exists")
 	cmd.Flags().StringVar(&at, "time", "", "point in time of a continuous backup to restore, in RFC 3339 format or Unix seconds (default: the latest)")
+	cmd.Flags().BoolVar(&allowMissing, "allow-missing", false, "restore the remaining data if objects of a continuous backup are lost, list the missing data, and exit with status 1 if there is any")
 	f.add(cmd)
 	cmd.AddCommand(newRestoreTier())
 	for _, name := range []string{"from", "data"} {
@@ -54,8 +56,8 @@ object store resumes when you run it again. "strandline backup list" shows the t
 	return cmd
 }
 
-func restoreFromBucket(cmd *cobra.Command, f *bucketFlags, url, dir, at string) (err error) {
-	o := &engine.ObjectRestoreOptions{StoreID: f.storeID, Failpoint: failpoint.FromEnv()}
+func restoreFromBucket(cmd *cobra.Command, f *bucketFlags, url, dir, at string, allowMissing bool) (err error) {
+	o := &engine.ObjectRestoreOptions{StoreID: f.storeID, AllowMissing: allowMissing, Failpoint: failpoint.FromEnv()}
 	if cmd.Flags().Changed("time") { // an empty value must not select the latest point, which may follow a delete
 		if o.Time, err = parseTime(at); err != nil || o.Time.IsZero() {
 			return fmt.Errorf("invalid --time %q: expected RFC 3339 format, such as 2026-01-31T09:15:00Z, or Unix seconds", at)
@@ -69,17 +71,35 @@ func restoreFromBucket(cmd *cobra.Command, f *bucketFlags, url, dir, at string) 
 	o.Progress, end = progressOfBytes(cmd.ErrOrStderr())
 	p, err := engine.RestoreFromObjects(cmd.Context(), store, dir, o)
 	end()
-	if errors.Is(err, engine.ErrNotRecoverable) {
-		return fmt.Errorf("%w\nuse --time to select a time within a recoverable range", err)
-	} else if err != nil {
-		return bucketError(url, err)
+	if err != nil && !errors.Is(err, engine.ErrPartialRestore) {
+		return restoreError(url, err)
 	}
 	warnOfProblems(cmd, p.Backup)
 	newer := ""
 	if p.Newest.After(p.Time) {
-		newer = fmt.Sprintf(" (some shards up to %s)", p.Newest.Format(time.RFC3339Nano))
+		newer = fmt.Sprintf(" (can include writes up to %s)", p.Newest.Format(time.RFC3339Nano))
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored store %s as of %s%s into %s: %d shards, %d bytes downloaded; last log index per shard %v\n",
+	report := fmt.Sprintf("restored store %s as of %s%s into %s: %d shards, %d bytes downloaded; last log index per shard %v\n",
 		p.Backup.StoreID, p.Time.Format(time.RFC3339Nano), newer, dir, len(p.Indexes), p.Downloaded, p.Indexes)
+	if err != nil {
+		report, err = "partially "+report, fmt.Errorf("%w; %s can be used, but lacks the data that is listed as missing", err, dir)
+	}
+	for _, m := range p.Missing {
+		report += fmt.Sprintln("missing:", m)
+	}
+	_, writeErr := fmt.Fprint(cmd.OutOrStdout(), report)
+	return errors.Join(err, writeErr)
+}
+
+// restoreError adds the flags that let a failed restore succeed.
+func restoreError(url string, err error) error {
+	if errors.Is(err, engine.ErrNotRecoverable) {
+		err = fmt.Errorf("%w\nuse --time to select a time within a recoverable range", err)
+	} else {
+		err = bucketError(url, err)
+	}
+	if errors.Is(err, engine.ErrMissingObjects) {
+		err = fmt.Errorf("%w\nuse --allow-missing to restore the remaining data and list what is missing", err)
+	}
 	return err
 }

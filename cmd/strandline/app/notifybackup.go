@@ -19,7 +19,9 @@ func backupNotifications(db *engine.DB, add notifyFunc) {
 		if o.Previous != "" {
 			add(fmt.Sprintf("Object store: switched from store %s to store %s, because %s.", o.Previous, o.Store, o.Reason), o.Since)
 		}
-		if o.RecoveryPointAge > maxRecoveryPointAge {
+		if o.Problem != "" {
+			add(fmt.Sprintf("The continuous backup cannot be restored: %s.", o.Problem), o.ProblemSince)
+		} else if o.RecoveryPointAge > maxRecoveryPointAge {
 			add(fmt.Sprintf("The continuous backup is behind: a restore would lose the last %v.", o.RecoveryPointAge.Round(time.Second)), time.Now())
 		}
 	}

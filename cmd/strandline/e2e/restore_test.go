@@ -181,8 +181,12 @@ func TestRestoreFromBucket(t *testing.T) {
 			points, last := b.runAndLoseDisks(c.points)
 			for i, p := range points {
 				dir, at := filepath.Join(b.dir, fmt.Sprint("point", i)), p.at.UTC().Format(time.RFC3339Nano)
-				if out, err := b.cli("", "restore", "--from", s3test.URL("p"), "--data", dir, "--time", at); err != nil || !strings.Contains(out, "as of "+at) {
+				out, err := b.cli("", "restore", "--from", s3test.URL("p"), "--data", dir, "--time", at)
+				if err != nil || !strings.Contains(out, "as of "+at) {
 					t.Fatalf("point %d: %v: %s", i, err, out)
+				}
+				if strings.Contains(out, "can include writes up to") {
+					p.ledger = b.ledger.only(p.snapshot())
 				}
 				b.compare(dir, p.ledger)
 			}
@@ -192,7 +196,7 @@ func TestRestoreFromBucket(t *testing.T) {
 	}
 }
 
-// runAndLoseDisks returns n random points, then the moment before a delete, and what the latest point must contain.
+// runAndLoseDisks returns n random points, which precede a delete, and what the latest point must contain.
 func (b *backedUp) runAndLoseDisks(n int) (points []ledgerAt, last *ledger) {
 	t, rng := b.t, rand.New(rand.NewPCG(32, uint64(n)))
 	b.write(t.Context(), deletedWriter, b.first)
@@ -206,6 +210,7 @@ func (b *backedUp) runAndLoseDisks(n int) (points []ledgerAt, last *ledger) {
 		time.Sleep(time.Duration(rng.IntN(1500/n)) * time.Millisecond)
 		points = append(points, b.point())
 	}
+	b.awaitRecoverable() // The backup now proves that the delete follows all points.
 	strand(t, "delete", "--server", b.nodes[0].base, "--yes", "--match", fmt.Sprintf(`ledger{writer="%d"}`, deletedWriter))
 	acked := b.point().snapshot()
 	b.awaitRecoverable()
@@ -279,6 +284,15 @@ func (b *backedUp) reportsProblems() {
 		return s3test.Fault{Corrupt: strings.Contains(r.URL.Path, "/files/")}
 	})
 	fails("SHA-256 mismatch", "backup", "verify", from)
+	fails("use --allow-missing", "restore", "--from", from, "--data", dir)
+	fails("missing: shard 1: samples with timestamps from", "restore", "--from", from, "--data", dir, "--allow-missing")
+	strand(b.t, "check", "data", dir)
+
+	b.bucket.Inject(nil)
+	host, _ := os.Hostname()
+	if out, err := b.cli("", "backup", "list", from); err != nil || !strings.Contains(out, " "+host+" ") {
+		b.t.Errorf("the list lacks the host %s: %v: %s", host, err, out)
+	}
 }
 
 // TestKillDuringGarbageCollection kills a server at each step of the deletion of expired backups.

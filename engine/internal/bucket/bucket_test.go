@@ -92,7 +92,7 @@ func examples(t testing.TB) []example {
 		Files: []File{{Name: "1.blk", Key: fileKey, Size: 100, Source: "source"}}, Objects: []string{"object"}}
 	record := model.Record{Key: "dashboards/a", Rev: 5, Value: []byte("{}")}
 	meta := &Meta{Key: metaKey, Metadata: []model.Metadata{{Metric: "up", Type: "gauge"}}, Records: []model.Record{record},
-		Changes: []Change{{1700000001000, record}, {1700000002000, model.Record{Key: "dashboards/b", Rev: 6}}}}
+		Changes: []Change{{Time: 1700000001000, Record: record}, {Time: 1700000002000, Record: model.Record{Key: "dashboards/b", Rev: 6}}}}
 	want := &decodedSegment{
 		Sections: []Section{{Shard: 0, First: 8, Last: 7, Until: 9}, {Shard: 3, First: 41, Last: 46, Until: 9}},
 		Entries:  []Entry{{41, 5, []byte("a")}, {42, 7, make([]byte, 256<<10)}, {44, 6, []byte("b")}, {45, 2, []byte("c")}},

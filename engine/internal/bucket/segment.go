@@ -13,10 +13,42 @@ import (
 
 // Segment is the header of an object that holds committed log entries.
 type Segment struct {
-	Key      Key       `json:"key"`
-	Format   Format    `json:"format"`
-	Node     string    `json:"node,omitempty"` // the cluster node that uploaded it
-	Sections []Section `json:"sections"`       // at most one per shard, in order of shards
+	Key    Key    `json:"key"`
+	Format Format `json:"format"`
+	Node   string `json:"node,omitempty"` // the cluster node that uploaded it
+	Host   string `json:"host,omitempty"` // the host name of the uploader
+	// Meta is the revision of a Meta with every change of the records before the sections' Until. It is 0 if
+	// the writer does not guarantee that.
+	Meta     uint64    `json:"meta,omitempty"`
+	Sections []Section `json:"sections"` // at most one per shard, in order of shards
+}
+
+// ClockTolerance, in milliseconds, is how far a time can precede an earlier one before the clock counts as set back.
+const ClockTolerance = 2000
+
+// Range is a range of times in Unix milliseconds, including both ends.
+type Range struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// Contains reports whether t is in the range.
+func (r Range) Contains(t int64) bool { return r.From <= t && t <= r.To }
+
+// Timing describes how precise the times of a section's entries are. In the zero value, they are exact.
+type Timing struct {
+	// Spread is the maximum number of milliseconds by which a write was requested after the time of its entry.
+	Spread int64 `json:"spread,omitempty"`
+	// Ambiguous are the times for which it is unknown whether they precede or follow one of the deletes.
+	Ambiguous []Range `json:"ambiguous,omitempty"`
+	// ClockChanged is set if the clock was set back since the previous section, so that the times are unusable.
+	ClockChanged bool `json:"clockChanged,omitempty"`
+}
+
+// Add extends t to cover the entries of other.
+func (t *Timing) Add(other Timing) {
+	t.Spread, t.Ambiguous = max(t.Spread, other.Spread), append(t.Ambiguous, other.Ambiguous...)
+	t.ClockChanged = t.ClockChanged || other.ClockChanged
 }
 
 // Section covers the log indexes First to Last of one shard. It stores only the entries that must be
@@ -28,10 +60,11 @@ type Section struct {
 	// LastSplit is that of the shard's partition before the entry First; see model.Layout.LastSplit. Only
 	// the last entry of a section can be a split.
 	LastSplit int `json:"lastSplit,omitempty"`
-	// Until is a time, in Unix milliseconds, by which the writer had applied no entry above Last.
-	Until int64  `json:"until"`
-	Size  int64  `json:"size"`
-	CRC   uint32 `json:"crc"`
+	// Until is a time, in Unix milliseconds, before which no entry above Last was acknowledged.
+	Until int64 `json:"until"`
+	Timing
+	Size int64  `json:"size"`
+	CRC  uint32 `json:"crc"`
 	// Offset is the position of the section's Size bytes in the object. DecodeSegment sets it.
 	Offset int64 `json:"-"`
 }
@@ -39,7 +72,7 @@ type Section struct {
 // Entry is a log entry.
 type Entry struct {
 	Index uint64
-	// Time is when the writer applied the entry, in Unix milliseconds, or later if that is not known. It
+	// Time is the earliest time at which the entry can have been acknowledged, in Unix milliseconds. It
 	// decreases if the clock is set back.
 	Time int64
 	Data []byte // the payload for shard.Shard.Apply

@@ -90,13 +90,16 @@ type Meta struct {
 	Metadata []model.Metadata `json:"metadata"`
 	Records  []model.Record   `json:"records"`
 	// Changes are the changes of records since the previous Meta, oldest first. They allow a restore to a
-	// time between the two. The list is incomplete after a restart or a very large change.
+	// time between the two. The list is incomplete after a crash or a very large change.
 	Changes []Change `json:"changes,omitempty"`
+	// ClockChanged is set if the clock was set back since the previous Meta, so that their times are unusable.
+	ClockChanged bool `json:"clockChanged,omitempty"`
 }
 
 // Change is one change of a record. A nil Value means that the record was deleted.
 type Change struct {
-	Time   int64        `json:"time"` // Unix milliseconds
+	Time   int64        `json:"time"`             // as in an Entry
+	Latest int64        `json:"latest,omitempty"` // the change was requested by then; 0 means by Time
 	Record model.Record `json:"record"`
 }
 

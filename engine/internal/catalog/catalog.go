@@ -31,6 +31,7 @@ type Object struct {
 	bucket.Key
 	Size     int64
 	Modified int64 // by the object store's clock
+	Archived bool  // whether its storage class prevents reading it
 }
 
 // Listing holds objects of one store ID. List orders them by kind, shard and sequence number.
@@ -41,7 +42,7 @@ func List(ctx context.Context, s objstore.Store, prefix string) (map[string]List
 	stores := map[string]Listing{}
 	err := s.List(ctx, prefix, func(info objstore.Info) error {
 		if key, ok := bucket.ParseKey(info.Key); ok && info.Size >= 0 {
-			stores[key.Store] = append(stores[key.Store], Object{key, info.Size, bucket.Millis(info.Modified)})
+			stores[key.Store] = append(stores[key.Store], Object{key, info.Size, bucket.Millis(info.Modified), info.Archived})
 		}
 		return nil
 	})
@@ -68,6 +69,14 @@ func (l Listing) Of(kind bucket.Kind) Listing {
 		to++
 	}
 	return l[from:to]
+}
+
+// Find returns the object with a key.
+func (l Listing) Find(key bucket.Key) (Object, bool) {
+	if i, ok := slices.BinarySearchFunc(l, key, func(o Object, key bucket.Key) int { return compareKeys(o.Key, key) }); ok && l[i].Key == key {
+		return l[i], true
+	}
+	return Object{}, false
 }
 
 // Bytes returns the size of all objects.
@@ -98,7 +107,8 @@ type state struct {
 	format    bucket.Format
 	lastSplit int
 	refs      []unique.Handle[reference] // consecutive states share most of them
-	usable    bool
+	readable  bool                       // whether its format matches the catalog
+	usable    bool                       // whether it is readable, and all of its references exist
 }
 
 // reference is a file or a tier object that a state needs.
@@ -132,15 +142,46 @@ type Catalog struct {
 	sections map[int][]Section // by shard; see sectionsOf
 	// unreadable holds the states and segments whose contents are unknown.
 	unreadable map[bucket.Key]error
+
+	logs    []timeline[Section] // by shard
+	records timeline[recordSource]
 }
 
-// StateCache saves reading the same states again in a later Load. The zero value is empty.
-type StateCache struct{ states map[bucket.Key]state }
+// StateCache saves reading the same states and segment headers again. The zero value is empty.
+type StateCache struct {
+	states   map[bucket.Key]state
+	segments map[bucket.Key]*Segment
+}
 
 // Load reads all states of a listing, and the headers of all its segments. It fails if a request fails,
 // unless the cause is one particular object.
+//
+// Garbage collection can delete objects between the listing and the reads. If there seem to be problems,
+// Load therefore lists the store again, and starts over for as long as objects disappear.
 func Load(ctx context.Context, s objstore.Store, l Listing) (*Catalog, error) {
-	return load(ctx, s, l, l.Of(bucket.KindLog), &StateCache{})
+	for cache := (&StateCache{}); ; {
+		c, err := load(ctx, s, l, l.Of(bucket.KindLog), cache)
+		if err != nil || len(c.Problems)+len(c.Gaps()) == 0 {
+			return c, err
+		}
+		listings, err := List(ctx, s, l[0].Store+"/")
+		if err != nil {
+			return nil, err
+		}
+		current := listings[l[0].Store]
+		if len(current) == 0 || !slices.ContainsFunc(l, func(o Object) bool {
+			_, exists := current.Find(o.Key)
+			return !exists && o.Kind != bucket.KindClaim
+		}) {
+			return c, nil
+		}
+		l = current
+	}
+}
+
+// LoadHeaders reads the states and segment headers of a listing, but does not check the references of the states.
+func LoadHeaders(ctx context.Context, s objstore.Store, l Listing, cache *StateCache) (*Catalog, error) {
+	return loadHeaders(ctx, s, l, l.Of(bucket.KindLog), cache)
 }
 
 // loader reads the objects of a catalog concurrently.
@@ -157,9 +198,25 @@ type loader struct {
 }
 
 func load(ctx context.Context, s objstore.Store, l, segments Listing, cache *StateCache) (*Catalog, error) {
+	c, err := loadHeaders(ctx, s, l, segments, cache)
+	if err != nil {
+		return nil, err
+	}
+	c.addTimelines()
+	return c, c.checkReferences(ctx, s)
+}
+
+func loadHeaders(ctx context.Context, s objstore.Store, l, segments Listing, cache *StateCache) (*Catalog, error) {
 	ld := &loader{store: s, memory: semaphore.NewWeighted(bucket.MaxBytes)}
 	ld.mu.states, ld.mu.unreadable = map[bucket.Key]state{}, map[bucket.Key]error{}
-	unread := slices.Clone(segments)
+	var unread Listing
+	for _, o := range segments {
+		if segment := cache.segments[o.Key]; segment != nil && segment.Object == o {
+			ld.mu.segments = append(ld.mu.segments, segment)
+		} else {
+			unread = append(unread, o)
+		}
+	}
 	for _, o := range l.Of(bucket.KindState) {
 		if st, ok := cache.states[o.Key]; ok && st.Object == o {
 			ld.mu.states[o.Key] = st
@@ -174,17 +231,21 @@ func load(ctx context.Context, s objstore.Store, l, segments Listing, cache *Sta
 			g.Go(func() error { return ld.read(gctx, o) })
 		}
 	}
-	if err := cmp.Or(g.Wait(), context.Cause(ctx)); err != nil {
+	err := cmp.Or(g.Wait(), context.Cause(ctx))
+	cache.states, cache.segments = ld.mu.states, map[bucket.Key]*Segment{}
+	for _, segment := range ld.mu.segments {
+		cache.segments[segment.Key] = segment
+	}
+	if err != nil {
 		return nil, err
 	}
-	cache.states = ld.mu.states
 	c := &Catalog{Listing: l, states: map[int][]*state{}, sections: map[int][]Section{}, unreadable: ld.mu.unreadable}
 	for _, key := range slices.SortedFunc(maps.Keys(c.unreadable), compareKeys) {
 		c.report(key, c.unreadable[key])
 	}
 	c.addStates(ld.mu.states)
 	c.addSegments(ld.mu.segments)
-	return c, c.checkReferences(ctx, s)
+	return c, nil
 }
 
 // IsUnusable reports whether err concerns one object, and not the access to the object store.
@@ -257,7 +318,7 @@ func (ld *loader) addStateLocked(o Object, b []byte) error {
 	if err != nil {
 		return err
 	}
-	st := state{Object: o, format: decoded.Format, lastSplit: decoded.LastSplit, usable: true}
+	st := state{Object: o, format: decoded.Format, lastSplit: decoded.LastSplit}
 	for _, f := range decoded.Files {
 		st.refs = append(st.refs, unique.Make(reference{f.Key, f.Size}))
 	}
@@ -298,7 +359,8 @@ func (c *Catalog) addStates(states map[bucket.Key]state) {
 	}
 	for _, key := range keys {
 		st := states[key]
-		st.usable = c.addFormat(key, st.format)
+		st.readable = c.addFormat(key, st.format)
+		st.usable = st.readable
 		c.states[key.Shard] = append(c.states[key.Shard], &st)
 	}
 }
@@ -328,8 +390,8 @@ func (c *Catalog) addFormat(key bucket.Key, f bucket.Format) bool {
 	return true
 }
 
-// checkReferences marks the states as unusable whose files or tier objects are missing or have a
-// different size.
+// checkReferences marks the states as unusable whose files or tier objects are missing, archived or of
+// a different size.
 func (c *Catalog) checkReferences(ctx context.Context, s objstore.Store) error {
 	checked := map[unique.Handle[reference]]bool{}
 	for _, shard := range slices.Sorted(maps.Keys(c.states)) {
@@ -351,19 +413,24 @@ func (c *Catalog) checkReferences(ctx context.Context, s objstore.Store) error {
 }
 
 func (c *Catalog) checkReference(ctx context.Context, s objstore.Store, ref reference) error {
-	var size int64
-	if i, ok := slices.BinarySearchFunc(c.Listing, ref.key, func(o Object, key bucket.Key) int { return compareKeys(o.Key, key) }); ok && c.Listing[i].Key == ref.key {
-		size = c.Listing[i].Size
-	} else {
-		// It may have been uploaded during the listing, or be a tier object of an earlier store ID.
-		info, err := s.Stat(ctx, ref.key.String())
-		if err != nil {
-			return err
-		}
-		size = info.Size
+	o, err := c.Listing.Locate(ctx, s, ref.key)
+	switch {
+	case err != nil:
+		return err
+	case ref.size != unknownSize && o.Size != ref.size:
+		return corrupt(ref.key, "%d bytes instead of %d", o.Size, ref.size)
+	case o.Archived: // It can still be read if the operator has retrieved it from the archive.
+		_, err = readStart(ctx, s, ref.key, min(1, o.Size))
 	}
-	if ref.size != unknownSize && size != ref.size {
-		return corrupt(ref.key, "%d bytes instead of %d", size, ref.size)
+	return err
+}
+
+// Locate is like Find, but it requests an object that is not in the listing. Such an object may have been
+// uploaded during the listing, or be a tier object of an earlier store ID.
+func (l Listing) Locate(ctx context.Context, s objstore.Store, key bucket.Key) (Object, error) {
+	if o, ok := l.Find(key); ok {
+		return o, nil
 	}
-	return nil
+	info, err := s.Stat(ctx, key.String())
+	return Object{key, info.Size, bucket.Millis(info.Modified), info.Archived}, err
 }

@@ -120,20 +120,53 @@ func TestPlanWithOverlappingSegments(t *testing.T) {
 	b.wantPlan(250, behind, again, next)
 }
 
-func TestPlanAfterClockJumps(t *testing.T) {
-	b := newBackup(t)
-	first := b.state(0, 10)
-	segments := []bucket.Key{b.segment(1, 10, 100), b.segment(11, 20, 2*year), b.segment(21, 30, 300), b.segment(31, 40, 5)}
-	b.state(40, 6)
-	b.segment(41, 50, 500)
-	if got := b.load().Ranges(); !slices.Equal(got, []Range{{10, 500}}) {
-		t.Fatal(got)
+func TestRangesAfterClockJumps(t *testing.T) {
+	for name, c := range map[string]struct {
+		untils []int64 // in seconds
+		want   [][2]int64
+	}{
+		"briefly ahead":           {[]int64{100, 3700, 160, 220, 280}, [][2]int64{{10_000, 99_999}, {160_001, 280_000}}},
+		"ahead, and passed again": {[]int64{100, 370, 160, 220, 340, 400, 460}, [][2]int64{{10_000, 99_999}, {160_001, 339_999}, {400_001, 460_000}}},
+		"briefly behind":          {[]int64{100, 160, 220, 280, 340, 5, 400, 460}, [][2]int64{{100_001, 339_999}, {400_001, 460_000}}},
+		"set back permanently":    {[]int64{100, 160, 220, 280, 165, 225, 285, 345}, [][2]int64{{10_000, 159_999}, {165_001, 219_998}, {285_001, 345_000}}},
+		"still behind":            {[]int64{100, 160, 220, 280, 340, 5}, nil},
+	} {
+		b := newBackup(t)
+		b.state(0, 10_000)
+		for i, until := range c.untils {
+			b.segment(uint64(i+1), uint64(i+1), until*1000)
+		}
+		catalog := b.load()
+		var got [][2]int64
+		for _, r := range catalog.Ranges() {
+			got = append(got, [2]int64{r.From, r.To})
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+		for at := int64(0); at < 500_000; at += 500 {
+			listed := slices.ContainsFunc(catalog.Ranges(), func(r Range) bool { return r.Contains(at) })
+			if _, err := catalog.At(at); listed != (err == nil) {
+				t.Errorf("%s: at %d: %v, although the ranges are %v", name, at, err, got)
+			}
+		}
 	}
-	b.wantPlan(50, first, segments[0])
-	p := b.wantPlan(250, first, segments[:3]...)
+}
+
+// Earlier releases do not mark a section in which the clock was changed.
+func TestPlanIncludesUnmarkedEntriesFromTheFuture(t *testing.T) {
+	b := newBackup(t)
+	p := b.wantPlan(250, b.state(0, 10), b.segment(1, 10, 100), b.segment(11, 30, 300))
 	if !p.Includes(bucket.Entry{Index: 15, Time: 2 * year}) || !p.Includes(bucket.Entry{Index: 25, Time: 250}) || p.Includes(bucket.Entry{Index: 26, Time: 251}) {
 		t.Fatal("the replay ends at the wrong entry")
 	}
+}
+
+func TestStateFromAClockThatWasBehind(t *testing.T) {
+	b := newBackup(t)
+	first, a, next := b.state(0, 10_000), b.segment(1, 10, 100_000), b.segment(11, 20, 200_000)
+	b.state(15, 20_000)
+	b.wantPlan(110_000, first, a, next)
 }
 
 func TestLatestDetectsMissingEntries(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Range is a range of times that can be restored, including both ends.
-type Range struct{ From, To int64 }
+type Range = bucket.Range
 
 // run is a maximal range of a shard's log that sections cover without a gap.
 type run struct {
@@ -42,40 +42,77 @@ func compareEnds(a, b Section) int {
 
 // Ranges returns the times to which every shard and the records can be restored, oldest first.
 func (c *Catalog) Ranges() []Range {
-	metas := c.Listing.Of(bucket.KindMeta)
-	if len(metas) == 0 || c.Layout.Shards == 0 {
+	if c.Layout.Shards == 0 {
 		return nil
 	}
-	common := []Range{{metas[0].Time, math.MaxInt64}}
-	for shard := range c.Layout.Shards {
-		var both []Range
-		for _, a := range c.shardRanges(shard) {
-			for _, b := range common {
-				if r := (Range{max(a.From, b.From), min(a.To, b.To)}); r.From <= r.To {
-					both = append(both, r)
-				}
-			}
+	var common []Range
+	for _, p := range c.records.periods {
+		if p.of.complete {
+			common = append(common, p.Range)
 		}
-		common = merge(both)
+	}
+	common = Subtract(merge(common), c.records.unknown...)
+	for shard := range c.Layout.Shards {
+		all := []Range{{From: math.MinInt64, To: math.MaxInt64}}
+		common = Subtract(common, Subtract(all, c.shardRanges(shard)...)...)
 	}
 	return common
 }
 
 func (c *Catalog) shardRanges(shard int) (ranges []Range) {
-	states := c.statesOf(shard)
-	for _, r := range c.runs(shard) {
-		if i := slices.IndexFunc(states, func(st *state) bool { return st.usable && r.contains(st.Index) }); i >= 0 {
-			ranges = append(ranges, Range{states[i].Time, r.end.Until})
+	states, runs := c.statesOf(shard), c.runs(shard)
+	for _, p := range c.logs[shard].periods {
+		from, r := int64(math.MaxInt64), runOf(runs, p.of)
+		for _, st := range states {
+			if st.usable && st.leadsTo(r, p) {
+				if from = min(from, max(p.From, st.Time)); from == p.From {
+					break
+				}
+			}
+		}
+		if from <= p.To {
+			ranges = append(ranges, Range{From: from, To: p.To})
 		}
 	}
-	return ranges
+	return Subtract(merge(ranges), c.logs[shard].unknown...)
 }
 
-// merge sorts ranges and joins those that overlap.
+func runOf(runs []run, s Section) run {
+	return runs[slices.IndexFunc(runs, func(r run) bool { return r.contains(s.Last) })]
+}
+
+// leadsTo reports whether the state, and the entries of r after it, restore the times of a period from st.Time on.
+func (st *state) leadsTo(r run, p period[Section]) bool {
+	// A state that is older than the entries that it contains was written while the clock was behind.
+	plausible := st.Index < p.of.First || st.Time+bucket.ClockTolerance >= p.From
+	return r.after <= st.Index && st.Index <= p.of.Last && plausible
+}
+
+// Subtract returns the parts of sorted, disjoint ranges that are not in one of the holes.
+func Subtract(ranges []Range, holes ...Range) (rest []Range) {
+	holes = merge(slices.Clone(holes))
+next:
+	for _, r := range ranges {
+		for ; len(holes) > 0 && holes[0].From <= r.To; holes = holes[1:] {
+			h := holes[0]
+			if h.From > r.From {
+				rest = append(rest, Range{From: r.From, To: h.From - 1})
+			}
+			if h.To >= r.To {
+				continue next
+			}
+			r.From = max(r.From, h.To+1)
+		}
+		rest = append(rest, r)
+	}
+	return rest
+}
+
+// merge sorts ranges and joins those that overlap or touch. It drops empty ones.
 func merge(ranges []Range) (merged []Range) {
 	slices.SortFunc(ranges, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
-	for _, r := range ranges {
-		if n := len(merged); n > 0 && r.From <= merged[n-1].To {
+	for _, r := range slices.DeleteFunc(ranges, func(r Range) bool { return r.From > r.To }) {
+		if n := len(merged); n > 0 && (r.From <= merged[n-1].To || r.From-1 == merged[n-1].To) {
 			merged[n-1].To = max(merged[n-1].To, r.To)
 		} else {
 			merged = append(merged, r)
@@ -117,6 +154,10 @@ type Plan struct {
 	// Meta holds the records. If NextMeta is not nil, its changes up to Point apply to them.
 	Meta     Object
 	NextMeta *Object
+	// Changing contains Point if changes that NextMeta does not list can precede it. Otherwise it is nil.
+	Changing *Range
+	// LacksRecords is set by Partial if the records are older than Point. Meta is then zero if there are none.
+	LacksRecords bool
 }
 
 // ShardPlan describes how to restore one shard. The state and the first sections may be those of its
@@ -126,6 +167,10 @@ type ShardPlan struct {
 	// Sections continue the state without a gap. They may overlap each other and the state.
 	Sections []Section
 
+	// Lost is set by Partial if the log ends early. It is the time from which changes are missing, or 0 if that is
+	// unknown. State is then zero if the shard has none.
+	Lost *int64
+
 	until     int64   // the requested time
 	end       Section // proves that the plan reaches the time
 	lastSplit int     // the newest that the state or end follows
@@ -134,58 +179,108 @@ type ShardPlan struct {
 // Includes reports whether an entry of Sections is part of the restored point. The first entry that is
 // not ends the replay.
 func (p *ShardPlan) Includes(e bucket.Entry) bool {
-	// An entry that precedes the last section but has a later time was logged while the clock was ahead.
-	return e.Time <= p.until || e.Index < p.end.First && e.Time > p.end.Until
+	return e.Time <= p.until || e.Index < p.end.First || p.HasWrongTime(e)
 }
+
+// HasWrongTime reports whether an entry was logged while the clock was ahead, and may follow the restored
+// point. That occurs only in segments of writers that do not set bucket.Timing.
+func (p *ShardPlan) HasWrongTime(e bucket.Entry) bool {
+	return e.Time > p.until && e.Index >= p.end.First && e.Time > p.end.Until+bucket.ClockTolerance
+}
+
+// Last returns the index of the last entry in the plan's objects.
+func (p *ShardPlan) Last() uint64 { return max(p.State.Index, p.end.Last) }
+
+// ErrUnknownTime means that the objects for a time exist, but do not show which changes precede it.
+var ErrUnknownTime = errors.New("the time is outside the recoverable ranges, because a clock was changed or the exact time of a delete is unknown")
+
+// ErrOutside means that the objects for a time do not exist.
+var ErrOutside = errors.New("the time is outside the recoverable ranges")
 
 // At returns the plan for a time, or an error that explains why there is none.
 func (c *Catalog) At(t int64) (*Plan, error) {
 	if err := c.checkComplete(); err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(c.Ranges(), func(r Range) bool { return r.From <= t && t <= r.To }) {
-		return nil, errors.New("the time is outside the recoverable ranges")
-	}
-	p := &Plan{Point: t, Newest: t}
-	if err := c.planShards(p, func(shard int) (ShardPlan, error) { return c.shardAt(shard, t) }); err != nil {
+	p := &Plan{Point: t}
+	if err := c.planShards(p, func(shard int) (ShardPlan, error) { return c.shardAt(shard, t, isUsable) }); err != nil {
 		return nil, err
 	}
-	metas := c.Listing.Of(bucket.KindMeta)
-	i := metaAt(metas, t)
-	if p.Meta = metas[i]; i+1 < len(metas) {
-		p.NextMeta = &metas[i+1]
-	}
-	return p, nil
+	p.setTimes(t)
+	return p, c.planRecords(p, t)
 }
 
-// metaAt returns the position of the last Meta that was made by t. The first one must have been.
-func metaAt(metas Listing, t int64) (at int) {
-	for i := range metas {
-		if metas[i].Time <= t && metas[i].Time >= metas[at].Time {
-			at = i
-		}
-	}
-	return at
-}
+func isUsable(st *state) bool   { return st.usable }
+func isReadable(st *state) bool { return st.readable }
 
-func (c *Catalog) shardAt(shard int, t int64) (ShardPlan, error) {
-	// The closest section is the right one even if others were written with a wrong clock.
-	var end Section
-	for _, s := range c.sectionsOf(shard) {
-		if s.Until >= t && (end.Section == nil || cmp.Or(cmp.Compare(end.Until, s.Until), compareEnds(s, end)) > 0) {
-			end = s
-		}
+// latest is the time that selects everything in the store.
+const latest = math.MaxInt64
+
+// setTimes sets Point and Newest for the requested time t.
+func (p *Plan) setTimes(t int64) {
+	if p.Point = t; t != latest {
+		p.Newest = t
 	}
-	if end.Section != nil {
-		runs := c.runs(shard)
-		r := runs[slices.IndexFunc(runs, func(r run) bool { return r.contains(end.Last) })]
-		for _, st := range slices.Backward(c.statesOf(shard)) {
-			if st.usable && st.Time <= t && r.after <= st.Index && st.Index <= end.Last {
-				return c.shardPlan(shard, st, end.Last, t, end), nil
+	for _, sp := range p.Shards {
+		for _, s := range sp.Sections {
+			if s.Spread > 0 {
+				p.Newest = max(p.Newest, min(min(t, s.Until)+s.Spread, s.Segment.Time))
 			}
 		}
+		if t != latest || sp.end.Section == nil {
+			continue
+		}
+		if p.Newest = max(p.Newest, sp.end.Until); sp.Lost == nil {
+			p.Point = min(p.Point, sp.end.Until)
+		}
+		if sp.State.Index > sp.end.Last {
+			p.Newest = max(p.Newest, sp.State.Time)
+		}
 	}
-	return ShardPlan{}, fmt.Errorf("no state of shard %d leads to this time, probably because the server's clock was changed", shard)
+	p.Point = min(p.Point, p.Newest)
+}
+
+// planRecords selects the Metas for the time t.
+func (c *Catalog) planRecords(p *Plan, t int64) error {
+	metas := c.Listing.Of(bucket.KindMeta)
+	if t == latest {
+		if len(metas) == 0 || slices.ContainsFunc(c.Segments, func(s *Segment) bool { return s.Header.Meta > metas[len(metas)-1].Seq }) {
+			return errors.New("the newest metadata and records are missing")
+		}
+		p.Meta = metas[len(metas)-1]
+		return nil
+	}
+	at, err := c.records.at(t)
+	if err != nil {
+		return err
+	}
+	if !at.of.complete {
+		return ErrOutside
+	}
+	if p.Meta = metas[at.of.meta]; at.of.meta+1 < len(metas) && t > at.of.settled {
+		p.NextMeta = &metas[at.of.meta+1]
+	}
+	if at.of.changing {
+		p.Changing = &at.Range
+	}
+	return nil
+}
+
+func (c *Catalog) shardAt(shard int, t int64, accept func(*state) bool) (ShardPlan, error) {
+	if t == latest {
+		return c.shardLatest(shard, accept)
+	}
+	p, err := c.logs[shard].at(t)
+	if err != nil {
+		return ShardPlan{}, err
+	}
+	r := runOf(c.runs(shard), p.of)
+	for _, st := range slices.Backward(c.statesOf(shard)) {
+		if accept(st) && st.Time <= t && st.leadsTo(r, p) {
+			return c.shardPlan(shard, st, p.of.Last, t, p.of), nil
+		}
+	}
+	return ShardPlan{}, ErrOutside
 }
 
 // shardPlan returns the plan that continues a state up to the index last, or the time until.
@@ -210,36 +305,27 @@ func (c *Catalog) path(shard int, from, to uint64) (path []Section) {
 
 // Latest returns the plan that restores everything in the store. It fails if the store shows that there
 // were later writes than it can restore.
-func (c *Catalog) Latest() (*Plan, error) {
-	if err := c.checkComplete(); err != nil {
-		return nil, err
+func (c *Catalog) Latest() (*Plan, error) { return c.At(latest) }
+
+// Chain returns the part of Latest for one shard, even if files of its state are missing.
+func (c *Catalog) Chain(shard int) (ShardPlan, error) {
+	if c.Layout.Shards == 0 {
+		return ShardPlan{}, errNoState
 	}
-	metas := c.Listing.Of(bucket.KindMeta)
-	p := &Plan{Point: math.MaxInt64, Meta: metas[len(metas)-1]}
-	if err := c.planShards(p, c.shardLatest); err != nil {
-		return nil, err
-	}
-	for _, sp := range p.Shards {
-		p.Point, p.Newest = min(p.Point, sp.end.Until), max(p.Newest, sp.end.Until)
-		if sp.State.Index > sp.end.Last {
-			p.Newest = max(p.Newest, sp.State.Time)
-		}
-	}
-	for _, o := range c.Listing.Of(bucket.KindLog) {
-		later := func(sp ShardPlan) bool { return compareKeys(o.Key, sp.end.Segment.Key) > 0 }
-		if err := c.unreadable[o.Key]; err != nil && slices.ContainsFunc(p.Shards, later) {
-			return nil, fmt.Errorf("a recent log segment cannot be read: %w", err)
-		}
-	}
-	return p, nil
+	return c.shardLatest(shard, isReadable)
 }
 
-func (c *Catalog) shardLatest(shard int) (ShardPlan, error) {
+func (c *Catalog) shardLatest(shard int, accept func(*state) bool) (ShardPlan, error) {
 	runs := c.runs(shard)
 	if len(runs) == 0 {
 		return ShardPlan{}, fmt.Errorf("no log segment covers shard %d", shard)
 	}
 	r := runs[len(runs)-1]
+	for key, err := range c.unreadable {
+		if key.Kind == bucket.KindLog && compareKeys(key, r.end.Segment.Key) > 0 {
+			return ShardPlan{}, fmt.Errorf("a recent log segment cannot be read: %w", err)
+		}
+	}
 	last := r.end.Last
 	for _, o := range c.Listing.Of(bucket.KindState) {
 		if o.Shard == shard {
@@ -251,20 +337,22 @@ func (c *Catalog) shardLatest(shard int) (ShardPlan, error) {
 		last = max(last, st.Index)
 	}
 	for _, st := range slices.Backward(states) {
-		if st.usable && (st.Index == last || r.contains(st.Index) && r.end.Last == last) {
-			return c.shardPlan(shard, st, last, math.MaxInt64, r.end), nil
+		if accept(st) && (st.Index == last || r.contains(st.Index) && r.end.Last == last) {
+			return c.shardPlan(shard, st, last, latest, r.end), nil
 		}
 	}
 	return ShardPlan{}, fmt.Errorf("the log of shard %d has a gap before entry %d, and no usable state follows the gap", shard, last)
 }
 
+var errNoState = errors.New("no shard has a readable state")
+
 // checkComplete returns an error unless the store has records and a usable state of every shard.
 func (c *Catalog) checkComplete() error {
 	if c.Layout.Shards == 0 {
-		return errors.New("no shard has a readable state")
+		return errNoState
 	}
 	for shard := range c.Layout.Shards {
-		if !slices.ContainsFunc(c.statesOf(shard), func(st *state) bool { return st.usable }) {
+		if !slices.ContainsFunc(c.statesOf(shard), isUsable) {
 			return fmt.Errorf("shard %d of %d is missing: its first upload has not finished, or objects were lost", shard, c.Layout.Shards)
 		}
 	}

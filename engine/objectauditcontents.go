@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/shard/objstore"
+)
+
+const (
+	// auditReads and auditBytes are the number of objects that an audit downloads, and their average total size.
+	// Objects up to smallObject are not limited by their size.
+	auditReads, auditBytes, smallObject = 8, 32 << 20, 1 << 20
+	// recheckInterval is the minimum time between two downloads of an object that has not changed.
+	recheckInterval = 24 * time.Hour
+)
+
+// auditedObject is an object that exists, and the finding that receives its problem.
+type auditedObject struct {
+	listed catalog.Object
+	download
+	finding    *auditFinding
+	wasCorrupt bool
+}
+
+// contentChecker downloads and verifies a limited part of the backup in each audit.
+type contentChecker struct {
+	db     *DB
+	checks map[bucket.Key]*contentCheck
+	credit int64 // bytes; negative after a large object
+}
+
+type contentCheck struct {
+	listed catalog.Object
+	due    time.Time // objects are read in this order
+	err    error     // of the last read
+}
+
+// check verifies the objects that are due, and adds the known corruption of all objects to their findings.
+func (c *contentChecker) check(ctx context.Context, objects []auditedObject) error {
+	now := c.db.opts.Clock.Now()
+	c.schedule(objects, now)
+	slices.SortStableFunc(objects, func(a, b auditedObject) int { return c.checks[a.key].due.Compare(c.checks[b.key].due) })
+	c.credit = min(c.credit+auditBytes, auditBytes)
+	reads, done := 0, map[bucket.Key]bool{}
+	for _, o := range objects {
+		check := c.checks[o.key]
+		// Corruption is confirmed regardless of the limits: after a restart, or if an upload may have repaired it.
+		confirm := o.wasCorrupt && (check.err == nil || o.key.Kind != bucket.KindTier)
+		if !done[o.key] && (confirm || !check.due.After(now) && reads < auditReads && (c.credit > 0 || o.size <= smallObject)) {
+			err := c.verify(ctx, o)
+			if catalog.IsUnusable(err) { // It may have been corrupted in transit.
+				err = c.verify(ctx, o)
+			}
+			if err != nil && !catalog.IsUnusable(err) {
+				return err
+			}
+			check.err, check.due, done[o.key] = err, now.Add(recheckInterval), true
+			reads, c.credit = reads+1, c.credit-o.size
+		}
+		if f := o.finding; check.err != nil && f.add(o.key, check.err) == nil && len(f.Corrupt) < maxCorruptKeys {
+			f.Corrupt = append(f.Corrupt, o.key)
+		}
+	}
+	return nil
+}
+
+// schedule makes c.checks contain exactly the objects. New ones queue behind the others. Strandline does not
+// change objects, so those that were overwritten come first.
+func (c *contentChecker) schedule(objects []auditedObject, now time.Time) {
+	checks := map[bucket.Key]*contentCheck{}
+	for _, o := range objects {
+		switch old := c.checks[o.key]; {
+		case old == nil: // Of the objects that are new together, as after a restart, the most recently modified comes first.
+			checks[o.key] = &contentCheck{listed: o.listed, due: now.Add(-time.Duration(o.listed.Modified / 1000))}
+		case old.listed != o.listed:
+			checks[o.key] = &contentCheck{listed: o.listed}
+		default:
+			checks[o.key] = old
+		}
+	}
+	c.checks = checks
+}
+
+func (c *contentChecker) verify(ctx context.Context, o auditedObject) error {
+	store := c.db.opts.Objects.Store
+	switch o.key.Kind {
+	case bucket.KindState:
+		_, err := readStoredState(ctx, store, o.listed)
+		return err
+	case bucket.KindMeta:
+		_, err := readStoredMeta(ctx, store, o.listed)
+		return err
+	case bucket.KindLog:
+		b := make([]byte, o.size)
+		if err := objstore.ReadAt(ctx, store, o.key.String(), b, 0); err != nil {
+			return err
+		}
+		_, err := bucket.DecodeSegment(o.key, b)
+		for _, s := range o.segment.Sections {
+			if err == nil {
+				err = o.segment.Entries(s, b[s.Offset:s.Offset+s.Size], func(bucket.Entry) error { return nil })
+			}
+		}
+		return err
+	}
+	r, err := store.Get(ctx, o.key.String(), 0, o.size)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	sum := sha256.New()
+	if _, err = io.Copy(sum, objstore.Exactly(r, o.size)); err == nil && hex.EncodeToString(sum.Sum(nil)) != o.sha256 {
+		err = corruptObject(o.key, "SHA-256 mismatch")
+	}
+	return err
+}
