@@ -60,15 +60,15 @@ func expectAlert(t *testing.T, db *DB, problem string) {
 
 func TestAuditFindsAndRepairsObjects(t *testing.T) {
 	for _, kind := range []bucket.Kind{bucket.KindFile, bucket.KindState, bucket.KindLog, bucket.KindMeta} {
-		for _, damage := range []string{"expired", "truncated", "corrupt", "archived"} {
-			t.Run(string(kind)+" "+damage, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { testAuditRepairs(t, kind, damage) })
+		for _, fault := range []string{"expired", "truncated", "corrupt", "archived"} {
+			t.Run(string(kind)+" "+fault, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { testAuditRepairs(t, kind, fault) })
 			})
 		}
 	}
 }
 
-func testAuditRepairs(t *testing.T, kind bucket.Kind, damage string) {
+func testAuditRepairs(t *testing.T, kind bucket.Kind, fault string) {
 	u := &uploader{t: t, fs: vfs.NewMem(), store: objstoretest.NewMem(time.Now)}
 	store := &archivingStore{Mem: u.store}
 	u.adjust = func(o *Options) { o.Objects.Store = store }
@@ -82,7 +82,7 @@ func testAuditRepairs(t *testing.T, kind bucket.Kind, damage string) {
 	want, err := contentsOf(u.DB)
 	u.must(err)
 	for _, key := range u.keys(id, kind) {
-		switch b := u.get(key); damage {
+		switch b := u.get(key); fault {
 		case "expired":
 			u.must(u.store.Delete(t.Context(), key.String()))
 		case "truncated":
