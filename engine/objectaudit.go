@@ -245,9 +245,12 @@ func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objec
 	return needed, nil
 }
 
+// tierDownloads returns the tier objects that a restore needs. It uses the local blocks of the other windows.
 func tierDownloads(m *shard.Manifest) (all []download) {
-	for _, o := range m.Objects() {
-		all = append(all, tierDownload(o))
+	for _, b := range m.Blocks {
+		if b.Object != nil {
+			all = append(all, tierDownload(*b.Object))
+		}
 	}
 	return all
 }

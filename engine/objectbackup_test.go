@@ -258,7 +258,7 @@ func TestIdleServerMakesFewRequests(t *testing.T) {
 		}
 		before := u.store.Requests()
 		u.wait(3 * time.Hour)
-		if n := (u.store.Requests() - before) / 3; n == 0 || n >= 100 {
+		if n := (u.store.Requests() - before) / 3; n == 0 || n >= 40 {
 			t.Errorf("%d requests per hour", n)
 		}
 		if claims := u.keys(store, bucket.KindClaim); len(claims) > 2 {

@@ -112,6 +112,10 @@ func (r *objectRestore) restore(ctx context.Context) (_ *RestoredPoint, err erro
 	if err := r.prepare(ctx, c); err != nil {
 		return nil, err
 	}
+	if r.usesApplyTimes() {
+		point.Backup.Problems = append(point.Backup.Problems, "an earlier release uploaded the log for this time; "+
+			"if its node was down or behind then, the restore lacks the writes that the node had missed")
+	}
 	lock, err := lockVacant(fsys, dir)
 	if err != nil {
 		return nil, err
@@ -147,6 +151,15 @@ type objectRestore struct {
 	format    []byte
 	pairLabel string
 	image     *MetaImage
+}
+
+// usesApplyTimes reports whether the requested time is in a section that has the times at which a cluster node
+// applied the entries. Those can be much later than the acknowledgments.
+func (r *objectRestore) usesApplyTimes() bool {
+	return !r.opts.Time.IsZero() && slices.ContainsFunc(r.plan.Shards, func(p catalog.ShardPlan) bool {
+		s := p.EndSegment()
+		return s != nil && s.Header.Meta == 0 && s.Header.Node != standaloneNode
+	})
 }
 
 // refuse explains why the requested time cannot be restored, and which times can. Those exclude unknown.

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -165,6 +168,36 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 		require.Empty(t, problems)
 		require.Equal(t, changes, h.store.Requests(objstoretest.Put, objstoretest.Delete), "restore or verify changed the object store")
 	}
+}
+
+func TestRestoreWarnsOfTimesFromEarlierRelease(t *testing.T) {
+	h := newHistory(t, 1, ObjectOptions{BackupKeep: 24 * time.Hour})
+	h.sync()
+	restore := func() *ObjectBackup {
+		p, err := RestoreFromObjects(t.Context(), h.store, "restored", &ObjectRestoreOptions{FS: vfs.NewMem(), Time: h.points[0].at})
+		require.NoError(t, err)
+		return p.Backup
+	}
+	host, _ := os.Hostname()
+	require.Equal(t, []string{host}, restore().Hosts)
+	require.Empty(t, restore().Problems)
+	for _, name := range h.keys(bucket.KindLog) {
+		key, _ := bucket.ParseKey(name)
+		b, err := objstore.ReadAll(t.Context(), h.store, name, bucket.MaxBytes)
+		h.must(err)
+		s, err := bucket.DecodeSegment(key, b)
+		h.must(err)
+		var data [][][]byte
+		for _, c := range s.Sections {
+			data = append(data, [][]byte{b[c.Offset : c.Offset+c.Size]})
+		}
+		s.Node, s.Host, s.Meta = "n1", "", 0
+		b, err = s.Encode(data...)
+		h.must(err)
+		h.put(h.store, name, string(b))
+	}
+	require.Equal(t, []string{"n1"}, restore().Hosts)
+	require.Contains(t, restore().Problems[0], "an earlier release")
 }
 
 // A crash loses the history of the records. A write then counts as early, and a deletion makes the times unknown.

@@ -50,7 +50,7 @@ type State struct {
 	Offer []byte `json:"offer"`
 	// Files are the manifest's series table and local blocks.
 	Files []File `json:"files"`
-	// Objects are the keys of the tier objects that the manifest refers to.
+	// Objects are the keys of the tier objects that hold the samples of the manifest's blocks.
 	Objects []string `json:"objects,omitempty"`
 }
 
