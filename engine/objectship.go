@@ -182,6 +182,9 @@ func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ 
 		if !idle && !slices.Contains(sh.shards, i) {
 			continue
 		}
+		if p.LastSplit > l.db.layout().LastSplit(i) { // The segment's format would lack a split that another node has shipped.
+			continue
+		}
 		c := &sectionBuilder{shard: i, first: p.Shipped + 1, last: p.Shipped, limit: bound, marks: l.stream(i).marks(), times: stamper{last: p.Time}}
 		_, _, kept := l.stream(i).snapshot()
 		for _, k := range kept {

@@ -402,3 +402,27 @@ func TestRetentionBytesCountsSharedBlocksOnce(t *testing.T) {
 		require.EqualValues(t, math.MinInt64, s.retained(s.policy(), time.Now()).minT)
 	})
 }
+
+// TestSegmentOmitsUnknownSplit: another node has shipped a split that this node has not applied yet. A section
+// with that split would make the whole segment invalid.
+func TestSegmentOmitsUnknownSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := newUploader(t)
+		u.write(1)
+		u.must(u.SyncObjects(t.Context()))
+		store := u.ObjectStatus().Store
+		_, err := u.owner.update(t.Context(), store, func(s *objectState) error {
+			s.passSplits(model.Layout{Base: s.shards(), Shards: s.shards() + 1}, 0, s.shards()+1, true)
+			return nil
+		})
+		u.must(err)
+		before := len(u.keys(store, bucket.KindLog))
+		u.must(u.objects.log.ship(t.Context(), true))
+		keys := u.keys(store, bucket.KindLog)
+		require.Greater(t, len(keys), before)
+		for _, key := range keys {
+			_, err := bucket.DecodeSegment(key, u.get(key))
+			require.NoError(t, err)
+		}
+	})
+}
