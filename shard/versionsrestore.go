@@ -56,7 +56,7 @@ func RestoreVersions(ctx context.Context, shards []Options, place func(key []byt
 		if slices.Sort(w.Objects); w.Series > 0 {
 			report = append(report, w)
 		}
-		t.opts.fail("restore-after-window")
+		t.opts.fail("tier-restore-after-window")
 	}
 	for i := range shards {
 		o := &shards[i]

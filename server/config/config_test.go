@@ -202,11 +202,11 @@ func TestObjectives(t *testing.T) {
 
 func TestNeedRestart(t *testing.T) {
 	was, _ := Load(nil, nil)
-	now, err := Load([]byte("log-level: debug\nretention: 1y\nshards: 4\n"), nil)
+	now, err := Load([]byte("log-level: debug\nretention: 1y\nmax-future: 1y\nshards: 4\n"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := was.NeedRestart(now); !slices.Equal(got, []string{"retention", "shards"}) {
+	if got := was.NeedRestart(now); !slices.Equal(got, []string{"max-future", "shards"}) {
 		t.Fatalf("got %v", got)
 	}
 }
@@ -219,16 +219,16 @@ func TestNoValueIsEmpty(t *testing.T) {
 }
 
 func TestInForce(t *testing.T) {
-	was, _ := Load([]byte("retention: 1d\nrule-interval: 5s\nhosts: [old]\n"), nil)
-	now, err := Load([]byte("log-level: debug\nretention: 1y\nhosts: [new]\ntokens: [{name: a, sha256: "+strings.Repeat("ab", 32)+", role: read}]\n"), nil)
+	was, _ := Load([]byte("max-future: 1d\nrule-interval: 5s\nhosts: [old]\n"), nil)
+	now, err := Load([]byte("log-level: debug\nmax-future: 1y\nhosts: [new]\ntokens: [{name: a, sha256: "+strings.Repeat("ab", 32)+", role: read}]\n"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := was.InForce(now)
-	if got.Retention != 24*time.Hour || got.LogLevel != "debug" || got.RuleInterval != time.Minute || !slices.Equal(got.Hosts, now.Hosts) || len(got.Tokens) != 1 {
+	if got.MaxFuture != 24*time.Hour || got.LogLevel != "debug" || got.RuleInterval != time.Minute || !slices.Equal(got.Hosts, now.Hosts) || len(got.Tokens) != 1 {
 		t.Errorf("got %+v", got)
 	}
-	if v := got.Values(); v["retention"] != "1d" || v["log-level"] != "debug" || v["hosts"] != "new" {
+	if v := got.Values(); v["max-future"] != "1d" || v["log-level"] != "debug" || v["hosts"] != "new" {
 		t.Errorf("got %v", v)
 	}
 	if v := was.Values(); v["log-level"] != "info" || v["hosts"] != "old" {
