@@ -90,7 +90,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.cached = raftlog.NewCached(g.store, func() int { return cacheBytes / max(1, len(n.groups.running())) })
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}
 	g.trans = &transport{node: n, ctx: g.ctx, group: id, rpcs: make(chan raft.RPC, rpcQueue), consumed: g.fsm.consumed, follows: g.follows, covers: g.covers, rejectDiverged: g.rejectDiverged, rebase: g.store.Rebase, waitSynced: g.store.WaitSynced,
-		led: g.ledIndex, announce: g.announceOwn, pause: g.healPause}
+		led: g.ledIndex, announce: g.announceOwn, pause: g.healPause, admitCandidate: g.admitCandidate}
 	g.join, g.check = engine.JoinPayload, engine.Admit
 	return g
 }

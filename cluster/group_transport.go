@@ -31,6 +31,7 @@ type transport struct {
 	follows          func(term uint64) bool // tells whether this node is a follower in this term
 	covers           func(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse
 	rejectDiverged   func(command any) error // a leader's; see repair_diverged.go
+	admitCandidate   func(command any)       // see group_votes.go
 	rebase           func(*raft.AppendEntriesRequest)
 	waitSynced       func(index uint64) error // waits until the log here holds the group's entries up to it
 	followers        followers
@@ -217,6 +218,7 @@ func (t *transport) receive(m *rpc.Message, respond func([]byte, error)) {
 		respond(nil, errBelowFloor)
 		return
 	}
+	t.admitCandidate(toRaft.Command)
 	if !t.queue(toRaft) {
 		respond(nil, errBusy)
 		return

@@ -54,16 +54,21 @@ func (g *group) changeVoters(ctx context.Context, c *groupChange) error {
 	if i := slices.IndexFunc(c.Voters, func(id raft.ServerID) bool { return suffrageIn(members, id) == nil }); i >= 0 {
 		return fmt.Errorf("%w: %s is not a member", errBehind, c.Voters[i])
 	}
-	voters, successor := g.probeVoters(ctx, members.Servers, c.Voters)
-	if i := slices.IndexFunc(voters, func(x placement.Voter) bool { return x.Node == g.node.name }); i >= 0 && successor == "" {
+	voters, successors := g.probeVoters(ctx, members.Servers, c.Voters)
+	if i := slices.IndexFunc(voters, func(x placement.Voter) bool { return x.Node == g.node.name }); i >= 0 && len(successors) == 0 {
 		voters[i].After = true
 	}
 	order, err := g.node.clusterMap.current().OrderVoterChanges(voters)
 	if err != nil {
 		return fmt.Errorf("%w: cannot change the voters of %s yet: %w", model.ErrUnavailable, g.name(), err)
 	}
-	if successor != "" && !slices.Contains(c.Voters, g.node.raftID) {
-		return g.handLeadershipTo(successor)
+	if len(successors) > 0 && !slices.Contains(c.Voters, g.node.raftID) {
+		for _, name := range successors {
+			if err = g.handLeadershipTo(name); err == nil {
+				break
+			}
+		}
+		return err
 	}
 	prev := c.Prev
 	for _, i := range order {
@@ -81,9 +86,9 @@ func (g *group) changeVoters(ctx context.Context, c *groupChange) error {
 	return nil
 }
 
-// probeVoters describes each member for a change to the wanted voters. successor is another node that remains
-// a voter and can lead, or "".
-func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted []raft.ServerID) (_ []placement.Voter, successor string) {
+// probeVoters describes each member for a change to the wanted voters. successors are the other nodes that
+// remain voters and can lead.
+func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted []raft.ServerID) (_ []placement.Voter, successors []string) {
 	ctx, cancel := context.WithTimeout(ctx, attemptWait)
 	defer cancel()
 	voters, canLead := make([]placement.Voter, len(members)), make([]bool, len(members))
@@ -104,10 +109,12 @@ func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted [
 		})
 	}
 	wg.Wait()
-	if i := slices.Index(canLead, true); i >= 0 {
-		successor = voters[i].Node
+	for i, x := range voters {
+		if canLead[i] {
+			successors = append(successors, x.Node)
+		}
 	}
-	return voters, successor
+	return voters, successors
 }
 
 // isFollowing reports whether a node follows this leader and lacks at most lag entries.

@@ -101,20 +101,70 @@ func TestHealingNeverHasFourVoters(t *testing.T) {
 	}, oneShard)
 }
 
+// pauseAfterVoteChange starts a move within zone a, and pauses it when the destination has taken over the vote.
+func (c *fleet) pauseAfterVoteChange() (from, to string) {
+	var once sync.Once
+	c.setOnPhase(func(n *Node, x *placement.Move) {
+		if x.Phase == placement.PhaseRemoving {
+			once.Do(func() { require.NoError(c.t, n.SetPlan(c.t.Context(), placement.PlanPaused)) })
+		}
+	})
+	from, to = c.zoneMove()
+	c.beginMove(0, from, to)
+	c.awaitMap("the pause", func(m *placement.Map) bool { return m.Plan.State == placement.PlanPaused })
+	return from, to
+}
+
+// TestCancelWhileMemberIsDown: a cancellation ends with the healthy one of source and destination.
+func TestCancelWhileMemberIsDown(t *testing.T) {
+	t.Parallel()
+	for _, down := range []string{"other", "source", "destination"} {
+		t.Run(down, func(t *testing.T) {
+			withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
+				from, to := c.pauseAfterVoteChange()
+				name := map[string]string{"other": "n4", "source": from, "destination": to}[down]
+				c.stop(name)
+				c.await("the cancellation", func() error { return c.first().SetPlan(t.Context(), placement.PlanCancelling) })
+				m := c.awaitMap("the end of the plan", func(m *placement.Map) bool { return !m.Plan.Open() })
+				require.ElementsMatch(t, []string{map[bool]string{true: from, false: to}[name == to], "n3", "n4"}, m.Shards[0].Replicas)
+				c.start(name)
+				c.checkReplicated()
+			}, oneShard)
+		})
+	}
+}
+
+// TestMoveSkipsLaggingSuccessor: the source leads, and the first other voter is too far behind to take over.
+func TestMoveSkipsLaggingSuccessor(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "----", Options{}, func(_ *testing.T, c *fleet) {
+		adjust, names := c.adjust, c.names()
+		c.adjust = func(o *Options) { adjust(o); o.TrailingLogs = 1024 }
+		for _, name := range names {
+			c.stop(name)
+		}
+		c.restart(names...)
+		c.settle()
+		v := c.view("n1", 0)
+		first := slices.IndexFunc(v.Servers, func(s serverView) bool { return s.Node != v.Leader })
+		hang := make(chan struct{})
+		defer close(hang)
+		c.commits.holdApplies(v.Servers[first].Node, 0, hang)
+		for range 2 * nearEntries {
+			c.await("a write", func() error { return c.write(v.Leader, c.next.Add(3), 1) })
+		}
+		to := c.spareNodes(0)[0]
+		c.beginMove(0, v.Leader, to)
+		c.awaitMap("the move", func(m *placement.Map) bool { return m.Shards[0].On(to) && !m.Plan.Open() })
+	}, oneShard)
+}
+
 // TestCancelReturnsVote cancels a move after the destination has taken over the vote.
 func TestCancelReturnsVote(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "aabc", Options{}, func(t *testing.T, c *fleet) {
-		var once sync.Once
-		c.setOnPhase(func(n *Node, x *placement.Move) {
-			if x.Phase == placement.PhaseRemoving {
-				once.Do(func() { require.NoError(t, n.SetPlan(t.Context(), placement.PlanPaused)) })
-			}
-		})
-		from, to := c.zoneMove()
 		before := c.checkBriefWindows(0)
-		c.beginMove(0, from, to)
-		c.awaitMap("the pause", func(m *placement.Map) bool { return m.Plan.State == placement.PlanPaused })
+		from, to := c.pauseAfterVoteChange()
 		time.Sleep(2 * reconcileEvery)
 		v := c.view(from, 0)
 		require.True(t, v.votesOn(to) && !v.votesOn(from), "%+v", v)
@@ -151,7 +201,9 @@ func TestStatusNamesDownZone(t *testing.T) {
 		c.stop("n1")
 		c.stop("n2")
 		c.awaitStatus("zone a", func(s *Status) bool { return s.Groups[0].LacksQuorum() && s.DownZone == "a" })
-		c.restart("n1", "n2")
+		c.stop("n4")
+		c.awaitStatus("two zones", func(s *Status) bool { return s.Groups[0].LacksQuorum() && s.DownZone == "" })
+		c.restart("n1", "n2", "n4")
 		c.awaitStatus("no zone", func(s *Status) bool { return !s.Groups[0].LacksQuorum() && s.DownZone == "" })
 	}, oneShard)
 }

@@ -92,6 +92,29 @@ func (t *transport) rejectsVote(command any) bool {
 	return false
 }
 
+// admitCandidate lets Raft consider a candidate that became a voter in entries that this replica lacks.
+// hashicorp/raft rejects any candidate that is not a voter in the local configuration, so the two could never
+// form a quorum. It uses the ID in a request only for that check, and records the vote by address.
+func (g *group) admitCandidate(command any) {
+	var header *raft.RPCHeader
+	var end raftlog.Position
+	switch r := command.(type) {
+	case *raft.RequestVoteRequest:
+		header, end = &r.RPCHeader, raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex}
+	case *raft.RequestPreVoteRequest:
+		header, end = &r.RPCHeader, raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex}
+	default:
+		return
+	}
+	voters := g.voters()
+	if len(voters) == 0 || g.votes(raft.ServerID(header.ID)) {
+		return
+	}
+	if own, err := tailOf(g.node.replicas.Log(), g.id, g.machine, nil, 0); err == nil && own.end.Before(end) {
+		header.ID = []byte(voters[0].ID)
+	}
+}
+
 // selfVoteGuard is the raft.StableStore of a group. It applies the restrictions to a replica's vote for itself,
 // which does not pass through the transport. That vote alone wins an election if an old configuration has no
 // other voter, as in a cluster that grew from one node or was recovered.

@@ -97,6 +97,38 @@ func TestLateVoteRequest(t *testing.T) {
 	}, oneShard)
 }
 
+// TestNoVoteBeforeCatchingUp delivers the permission to vote to a member that is still fetching its blocks.
+func TestNoVoteBeforeCatchingUp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{TrailingLogs: 1})
+		release := c.holdInstall("n4", "n1")
+		n := c.nodes["n4"].node
+		require.ErrorContains(t, n.allowVote(t.Context(), 0), "has not applied entry")
+		require.True(t, n.abstains(0))
+		release()
+		c.planEnds(placement.PlanDone)
+		require.False(t, n.abstains(0))
+	})
+}
+
+// TestOutdatedVoterElectsNewVoter: x has missed the move that made d a voter, but the two are a quorum.
+func TestOutdatedVoterElectsNewVoter(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(_ *testing.T, c *fleet) {
+		replicas := c.first().clusterMap.current().Shards[0].Replicas
+		x, b, k, d := replicas[0], replicas[1], replicas[2], c.spareNodes(0)[0]
+		c.stop(x)
+		c.moveShard(0, b, d)
+		c.writeMore()
+		c.stop(k)
+		time.Sleep(time.Second) // d is not a leader
+		c.start(x)
+		c.writeMore()
+		c.start(k)
+		c.checkReplicated()
+	}, oneShard)
+}
+
 // TestOldSoleVoterDoesNotLead disconnects a new replica whose log ends with an old configuration, in which its
 // node was the only voter. It must neither elect itself nor keep raising the term.
 func TestOldSoleVoterDoesNotLead(t *testing.T) {

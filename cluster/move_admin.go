@@ -139,7 +139,7 @@ func putMoves(c *model.RecordChange, were, moves []placement.Move) error {
 
 // SetPlan pauses, resumes or cancels the plan under way: the state is PlanPaused,
 // PlanRunning or PlanCancelling. What is cancelled is rolled back for each move in
-// progress, unless its source has already left the group. Completed moves are kept.
+// progress, unless its source has left the group or cannot safely get its vote back. Completed moves are kept.
 func (n *Node) SetPlan(ctx context.Context, state placement.PlanState) error {
 	m, err := n.clusterMap.fresh(ctx)
 	if err != nil {

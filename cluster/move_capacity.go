@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/strandline-db/strandline/cluster/placement"
@@ -74,7 +73,7 @@ func (s *survey) spare() map[string]int64 {
 	return spare
 }
 
-// checkRetentionBytes fails with ErrRefused if moves would leave a node with more than retention-bytes.
+// checkRetentionBytes fails with ErrRefused if moves would take a node above retention-bytes.
 func (n *Node) checkRetentionBytes(ctx context.Context, m *placement.Map, moves []placement.Move) error {
 	if n.replicas.RetentionBytes() <= 0 {
 		return nil
@@ -84,21 +83,38 @@ func (n *Node) checkRetentionBytes(ctx context.Context, m *placement.Map, moves 
 		names = append(append(names, m.Shards[x.Shard].Replicas...), x.To)
 	}
 	s := n.survey(ctx, slices.Compact(slices.Sorted(slices.Values(without(names, "")))))
-	sizes, added := s.sizes(m), map[string]int64{}
+	sizes, used := s.sizes(m), map[string]int64{}
 	for _, x := range moves {
-		size, known := sizes[x.Shard]
-		if x.To != "" && (!known || s.groups[x.To] == nil) {
+		if _, known := sizes[x.Shard]; x.To != "" && (!known || s.groups[x.To] == nil) {
 			return unavailable("cannot determine whether shard %d fits into the retention-bytes of node %s, because that node or the shard's leader did not respond", x.Shard, x.To)
 		}
-		added[x.To] += size
-		added[x.From] -= size
+		used[x.To] = s.used(x.To)
 	}
-	delete(added, "")
-	for _, name := range slices.Sorted(maps.Keys(added)) {
-		if total := s.used(name) + added[name]; added[name] > 0 && total > s.limit {
-			return fmt.Errorf("%w: node %s would store %d bytes, so retention-bytes (%d) would delete its oldest samples; raise retention-bytes, or add a node",
-				ErrRefused, name, total, s.limit)
+	if x := firstMisfit(moves, sizes, used, s.limit); x != nil {
+		return fmt.Errorf("%w: with shard %d, node %s would store %d bytes, so retention-bytes (%d) would delete its oldest samples; raise retention-bytes, or add a node",
+			ErrRefused, x.Shard, x.To, used[x.To]+sizes[x.Shard], s.limit)
+	}
+	return nil
+}
+
+// firstMisfit applies to used every move that fits, until none does, and returns the first remaining one or nil.
+// A destination needs the space before the source frees it, so two full nodes cannot exchange shards.
+func firstMisfit(moves []placement.Move, sizes map[int]int64, used map[string]int64, limit int64) *placement.Move {
+	for len(moves) > 0 {
+		var waiting []placement.Move
+		blocked := map[int]bool{} // the moves of a shard run in order
+		for _, x := range moves {
+			if size := sizes[x.Shard]; blocked[x.Shard] || x.To != "" && used[x.To]+size > limit {
+				waiting, blocked[x.Shard] = append(waiting, x), true
+			} else {
+				used[x.To] += size
+				used[x.From] -= size
+			}
 		}
+		if len(waiting) == len(moves) {
+			return &waiting[0]
+		}
+		moves = waiting
 	}
 	return nil
 }

@@ -109,3 +109,13 @@ func TestAutomaticPlanLosesDestination(t *testing.T) {
 		})
 	})
 }
+
+func TestFirstMisfit(t *testing.T) {
+	ab, ba, bc := placement.Move{From: "a", To: "b"}, placement.Move{Shard: 1, From: "b", To: "a"}, placement.Move{Shard: 1, From: "b", To: "c"}
+	misfit := func(moves ...placement.Move) *placement.Move {
+		return firstMisfit(moves, map[int]int64{0: 4, 1: 4}, map[string]int64{"a": 7, "b": 7, "c": 6}, 10)
+	}
+	require.Equal(t, &ab, misfit(ab, ba), "an exchange between full nodes")
+	require.Nil(t, misfit(ab, bc), "a later move frees the space")
+	require.Nil(t, misfit(ab, placement.Move{Shard: 1, From: "b"}), "a removal frees the space")
+}

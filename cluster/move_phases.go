@@ -88,9 +88,8 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 		}
 		return nil, c.awaitDeleted(ctx, m, x, x.From, placement.PhaseDone)
 	case placement.PhaseUndoing:
-		from := serverID(x.From, m.Nodes[x.From].Incarnation)
-		if v.votes(to) && v.find(from) != nil && !v.votes(from) && (x.From == c.n.name || c.n.peers.link(x.From).Answers()) {
-			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), x.To, from, v)
+		if x.From != "" && v.votes(to) && !v.votesOn(x.From) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v) {
+			return c.returnVote(ctx, m, x, v)
 		}
 		if ok, err := c.ensureOut(ctx, x.Shard, x.To, v); !ok {
 			return nil, err
@@ -193,6 +192,19 @@ func (c *mover) awaitDeleted(ctx context.Context, m *placement.Map, x *placement
 	}
 	x.Phase = then
 	return nil
+}
+
+// returnVote gives the vote of a healthy destination back to the source of a cancelled move. That could wait
+// indefinitely unless all members are healthy, so otherwise the move is completed.
+func (c *mover) returnVote(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) (*placement.ShardRecord, error) {
+	id, from := uint64(x.Shard), serverID(x.From, m.Nodes[x.From].Incarnation)
+	behind := func(s serverView) bool { return !c.n.membership.caughtUp(ctx, s.Node, id, v) }
+	if v.find(from) != nil && !slices.ContainsFunc(v.Servers, behind) {
+		return nil, c.n.membership.replaceVoter(ctx, id, x.To, from, v)
+	}
+	s := m.Shards[x.Shard]
+	x.Phase, s.Replicas = placement.PhaseDeleting, append(without(s.Replicas, x.From), x.To)
+	return &s, nil
 }
 
 // turnBack begins to undo a move, or, when its source is a member no longer, lets it end.

@@ -35,13 +35,14 @@ type settingsReport struct {
 	Settings map[string]Setting `json:"settings"`
 }
 
-func (r settingsReport) leaderTasks() (count int) {
-	for _, s := range r.Settings {
-		if s.EnablesLeaderTask {
-			count++
+// hasTasksOf reports whether r enables every leader task that other does.
+func (r settingsReport) hasTasksOf(other settingsReport) bool {
+	for name, s := range other.Settings {
+		if s.EnablesLeaderTask && !r.Settings[name].EnablesLeaderTask {
+			return false
 		}
 	}
-	return count
+	return true
 }
 
 // settingsTable has the last report of each node, including this one. It is safe for concurrent use.
@@ -69,6 +70,20 @@ func (t *settingsTable) nodes() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.mu.reports))
+}
+
+// leaderRank returns the number of a node's leader tasks, each weighted by the number of nodes that have it.
+func (t *settingsTable) leaderRank(node string) (rank int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, s := range t.mu.reports[node].Settings {
+		for _, r := range t.mu.reports {
+			if s.EnablesLeaderTask && r.Settings[name].EnablesLeaderTask {
+				rank++
+			}
+		}
+	}
+	return rank
 }
 
 // set replaces the report of a node, and compares the reports again.
@@ -195,9 +210,9 @@ func (n *Node) fetchSettings(ctx context.Context, name string, revision uint64) 
 }
 
 // leaderBySettings returns the node to which this node should transfer the leadership of g, or "" to keep
-// it. That is the preferred node, except that the metadata group goes to a voter with more leader tasks
-// and never to one with fewer. Otherwise a node that starts without its configuration file could stop all
-// rules and scrape jobs, including the alert about the difference.
+// it. That is the preferred node, except that the metadata group goes to a voter with a higher leaderRank,
+// and to the preferred node only if that has all tasks of this one. Otherwise a node that starts without its
+// configuration file could stop all rules and scrape jobs, including the alert about the difference.
 //
 // A candidate's report is refreshed first, so that outdated reports cannot move the leadership back and forth.
 func (n *Node) leaderBySettings(g *group, preferred string) string {
@@ -205,8 +220,8 @@ func (n *Node) leaderBySettings(g *group, preferred string) string {
 	if g.id != uint64(metaStream) || !g.leads() || local.Revision == 0 {
 		return preferred
 	}
-	own, m := local.leaderTasks(), n.clusterMap.current()
-	hasMore := func(name string) bool { return n.settings.report(name).leaderTasks() > own }
+	own, m := n.settings.leaderRank(n.name), n.clusterMap.current()
+	hasMore := func(name string) bool { return n.settings.leaderRank(name) > n.settings.leaderRank(n.name) }
 	for _, s := range g.voters() {
 		name := string(s.Address)
 		if m.Nodes[name].State == placement.StateMember && hasMore(name) && n.refreshSettings(name) && hasMore(name) && n.acceptsLeadership(g, name) {
@@ -219,7 +234,7 @@ func (n *Node) leaderBySettings(g *group, preferred string) string {
 	if !n.refreshSettings(preferred) {
 		return ""
 	}
-	if r := n.settings.report(preferred); r.Revision != 0 && r.leaderTasks() < own {
+	if r := n.settings.report(preferred); r.Revision != 0 && !r.hasTasksOf(local) {
 		return ""
 	}
 	return preferred

@@ -165,6 +165,11 @@ func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 		c.nodes[preferred].node.SetSettings(with)
 		staysWith(preferred)
 
+		c.nodes[preferred].node.SetSettings(map[string]Setting{"rule-files": lacking["rule-files"], "self-alerts": with["rule-files"]})
+		staysWith(others[0])
+		c.nodes[preferred].node.SetSettings(with)
+		staysWith(preferred)
+
 		c.nodes[preferred].node.SetSettings(lacking)
 		staysWith(others[0])
 		c.nodes[preferred].node.SetSettings(nil) // like a release that does not report settings

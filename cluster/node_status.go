@@ -186,16 +186,16 @@ func (s *Status) downZone() string {
 			delete(down, x.Zone)
 		}
 	}
-	blocked := slices.DeleteFunc(slices.Clone(s.Groups), func(g GroupStatus) bool { return !g.LacksQuorum() })
-	for _, zone := range slices.Sorted(maps.Keys(down)) {
-		stillBlocked := func(g GroupStatus) bool {
-			g.Members = slices.Clone(g.Members)
-			for i, m := range g.Members {
-				g.Members[i].Answers = m.Answers || zoneOf[m.Address] == zone
+	missing := map[string]bool{} // the zones of the missing voters
+	for _, g := range s.Groups {
+		for _, m := range g.Members {
+			if m.Voter && !m.Answers && g.LacksQuorum() {
+				missing[zoneOf[m.Address]] = true
 			}
-			return g.LacksQuorum()
 		}
-		if len(blocked) > 0 && !slices.ContainsFunc(blocked, stillBlocked) {
+	}
+	for zone := range missing {
+		if len(missing) == 1 && down[zone] {
 			return zone
 		}
 	}

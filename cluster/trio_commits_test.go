@@ -22,6 +22,8 @@ type commitLedger struct {
 		committed map[[2]uint64]loggedEntry // by group and index
 		// voters lists the voters of each committed configuration, by group and in log order.
 		voters map[uint64][]configurationEntry
+		// hold returns a channel for which an apply must wait, or nil.
+		hold func(node string, group uint64) <-chan struct{}
 	}
 }
 
@@ -48,6 +50,18 @@ func (l *commitLedger) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.stopped = true
+}
+
+// holdApplies makes a replica lag until release is closed.
+func (l *commitLedger) holdApplies(node string, group uint64, release <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.hold = func(n string, g uint64) <-chan struct{} {
+		if n == node && g == group {
+			return release
+		}
+		return nil
+	}
 }
 
 // configurations returns the committed configurations of a group. It includes those that a command follows.
@@ -134,7 +148,11 @@ func (m *commitMachine) apply(index uint64, data []byte) (any, error) {
 			delete(pending, i)
 		}
 	}
+	hold := l.mu.hold
 	l.mu.Unlock()
+	if hold != nil && hold(m.p.node, m.group) != nil {
+		<-hold(m.p.node, m.group)
+	}
 	return m.machine.apply(index, data)
 }
 

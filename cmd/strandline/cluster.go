@@ -144,7 +144,7 @@ func writeRedundancy(w io.Writer, s *cluster.Status) {
 		}
 	}
 	if len(blocked) > 0 && s.DownZone != "" {
-		fmt.Fprintf(w, "\nwarning: no quorum for %s, because zone %s is down; writes resume when it returns, and no data is lost\n", strings.Join(blocked, ", "), s.DownZone)
+		fmt.Fprintf(w, "\nwarning: no quorum for %s, because zone %s is down; writes resume when it returns\n", strings.Join(blocked, ", "), s.DownZone)
 	} else if len(blocked) > 0 {
 		fmt.Fprintf(w, "\nwarning: no quorum for %s; start the unreachable nodes, or run `strandline cluster recover --server URL` if they are permanently lost\n", strings.Join(blocked, ", "))
 	}

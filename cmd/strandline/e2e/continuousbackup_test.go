@@ -43,7 +43,7 @@ func TestPageShowsBackupStatus(t *testing.T) {
 		return s3test.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
 	})
 	s := launch()
-	shows(s, "strandline_object_store_failing", "1", "Object store: failed to upload log entries.*access denied", "the first backup is not complete yet")
+	shows(s, "strandline_object_store_failing", "1", "Object store: failed to upload log entries.*access denied", "there is no backup that can be restored")
 	old := filepath.Join(t.TempDir(), "old")
 	s.terminate(t)
 	require.NoError(t, os.CopyFS(old, os.DirFS(dir)))

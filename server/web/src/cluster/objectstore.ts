@@ -20,7 +20,7 @@ const incomplete = (h: ObjectStoreHealth): boolean => [...h.restorable.values()]
 /** Describes the recovery point of the continuous backup, or returns "" if there is no such backup. */
 export function backupSummary(h: ObjectStoreHealth): string {
   if (h.age.size === 0) return ''
-  if (incomplete(h)) return 'Continuous backup: the first backup is not complete yet.'
+  if (incomplete(h)) return 'Continuous backup: there is no backup that can be restored.'
   return oldest(h) === 0 ? 'Continuous backup: up to date.' : `Continuous backup: the recovery point is ${duration(oldest(h))} old.`
 }
 
@@ -31,7 +31,7 @@ export function objectStoreProblems(h: ObjectStoreHealth): Problem[] {
     if (failing > 0 && node !== h.node) found.push({ what: `Uploads from ${node} to the object store are failing.`, remedy: 'Its server log shows the error. To test its access, run:', command: 'strandline check config --test-object-store FILE' })
   }
   if (oldest(h) > maxAge) {
-    found.push({ what: incomplete(h) ? 'The object store has no complete backup yet.' : 'The continuous backup is behind, so a restore would lose recent data.', remedy: 'Uploads continue automatically.', manual })
+    found.push({ what: incomplete(h) ? 'The object store has no backup that can be restored.' : 'The continuous backup is behind, so a restore would lose recent data.', remedy: 'Uploads continue automatically.', manual })
   }
   return found
 }

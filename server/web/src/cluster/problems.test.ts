@@ -21,7 +21,7 @@ test('the remedy for an unreachable node depends on its replicas and the quorum'
 test('recovery is not recommended for a zone that is down', () => {
   const members = ['n1', 'n2', 'n3', 'n4'].map((address, i) => ({ address, voter: true, answers: i > 1, lag: 0 }))
   const found = clusterProblems({ node: 'n3', nodes: [], groups: [{ group: 'shard 0', leader: '', members }], downZone: 'a' })
-  expect(found.map(p => [p.remedy, p.command])).toEqual([['Zone a is down. Writes resume when it returns, and no data is lost.', undefined]])
+  expect(found.map(p => [p.remedy, p.command])).toEqual([['Zone a is down. Writes resume when it returns.', undefined]])
 })
 
 test('differing settings are one problem', () => {

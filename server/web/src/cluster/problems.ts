@@ -39,7 +39,7 @@ function unreachableRemedy({ name, replicas }: Node, quorumLost: boolean): Omit<
 }
 
 function quorumRemedy(downZone: string | undefined): Omit<Problem, 'what'> {
-  if (downZone) return { remedy: `Zone ${downZone} is down. Writes resume when it returns, and no data is lost.`, manual: manualLink('scaling', 'zone-failures-during-a-move') }
+  if (downZone) return { remedy: `Zone ${downZone} is down. Writes resume when it returns.`, manual: manualLink('scaling', 'zone-failures-during-a-move') }
   return { remedy: 'Restart the unreachable nodes. If they are permanently lost, run this with the URL of a surviving node:', command: 'strandline cluster recover --server URL', manual: manualLink('cluster', 'recovering-from-permanent-loss-of-quorum') }
 }
 
