@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -282,7 +281,7 @@ func TestSnapshotReadsReplacedObjects(t *testing.T) {
 	}
 }
 
-func TestSnapshotReportsAMissingHalf(t *testing.T) {
+func TestSnapshotKeepsAWindowWithAMissingHalf(t *testing.T) {
 	x := newOldSamples(t, 1, 1)
 	lost, snapshot := x.keys(bucket.KindTier), x.fs.CrashClone(x.rng, 0)
 	x.must(splitTo(x.db, 2))
@@ -290,12 +289,11 @@ func TestSnapshotReportsAMissingHalf(t *testing.T) {
 	for _, key := range lost {
 		x.must(x.store.Delete(t.Context(), key))
 	}
-	var log strings.Builder
-	x.opts.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))
 	x.rollBack(snapshot)
-	x.moveToTier()
-	x.must(x.db.Close())
-	require.Equal(t, 2, strings.Count(log.String(), "have no later version"))
+	err := x.db.MaintainTier(t.Context())
+	require.ErrorIs(t, err, objstore.ErrNotFound)
+	require.ErrorContains(t, err, "of its series have no later version")
+	require.Zero(t, x.db.Stats().Tier.Replaced)
 }
 
 func TestSnapshotKeepsAMissingObjectWithoutSuccessor(t *testing.T) {

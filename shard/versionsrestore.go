@@ -86,7 +86,7 @@ func (s *Shard) Substitute(ctx context.Context, lost string, versions []Version)
 		err = vs.write(ctx, s.ID(), b.path, s.Partition().has, report)
 	}
 	if err == nil {
-		err = s.reportUncovered(lost, vs)
+		err = s.checkCovered(lost, vs)
 	}
 	if err = errors.Join(err, vs.close()); err == nil && report.Series == 0 {
 		err = fmt.Errorf("%s: %w, and no later version of its window has series of shard %d", lost, objstore.ErrNotFound, s.ID())
@@ -111,9 +111,9 @@ func (s *Shard) Substitute(ctx context.Context, lost string, versions []Version)
 	}, nil
 }
 
-// reportUncovered logs the series of a lost object about which its later versions have no information, as
+// checkCovered fails if the later versions of a lost object have no information about some of its series, as
 // when the objects of one half of a split are lost too. It uses the local index, if that is readable.
-func (s *Shard) reportUncovered(lost string, vs *versionSet) error {
+func (s *Shard) checkCovered(lost string, vs *versionSet) error {
 	view, uncovered := s.blocks.live.acquire(), 0
 	for _, b := range view.blocks {
 		if b.ref.Object == nil || b.ref.Object.Key != lost || b.r == nil || b.r.Load() != nil {
@@ -127,8 +127,7 @@ func (s *Shard) reportUncovered(lost string, vs *versionSet) error {
 		}
 	}
 	if uncovered > 0 {
-		s.opts.Logger.Error("some series of a missing tier object have no later version, so their samples in its window are lost unless they were deleted",
-			"shard", s.ID(), "missing", lost, "series", uncovered)
+		return errors.Join(fmt.Errorf("%s: %w, and %d of its series have no later version", lost, objstore.ErrNotFound, uncovered), view.release())
 	}
 	return view.release()
 }

@@ -52,7 +52,10 @@ and prints the objects that it used. It does not change the bucket. If it is int
 			} else if err != nil {
 				return bucketError(from, err)
 			}
-			return writeRestoredTier(cmd.OutOrStdout(), dir, r)
+			if err := writeRestoredTier(cmd.OutOrStdout(), dir, r); err != nil || len(r.Skipped) == 0 {
+				return err
+			}
+			return fmt.Errorf("the restored directory is usable but incomplete: %d objects were skipped", len(r.Skipped))
 		},
 	}
 	fl := cmd.Flags()

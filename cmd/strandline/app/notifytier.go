@@ -7,16 +7,12 @@ import (
 	"github.com/strandline-db/strandline/engine"
 )
 
-// notableHeldShare is the part of the tier's bytes above which held objects cause a notification. Windows
-// that expire one at a time usually stay below it.
-const notableHeldShare = 0.2
-
 // tierNotifications reports the conditions of the object-store tier.
 func tierNotifications(db *engine.DB, stats *engine.Stats, add notifyFunc) {
 	if stats.Tier.Error != "" {
 		add("The object-store tier is failing: "+stats.Tier.Error, time.Now())
 	}
-	if h := stats.Tier.Garbage.Held; h.TierShare > notableHeldShare {
+	if h := stats.Tier.Garbage.Held; h.TierObjects > 0 {
 		add(fmt.Sprintf("Object store: %d tier objects (%.0f%% of the tier) are no longer used, and their deletion starts in %d days. "+
 			"If this server runs on a copy of a data directory, stop it, because the original may need them. "+
 			"To delete them sooner, send POST /api/v1/admin/object_store/release.", h.TierObjects, 100*h.TierShare, h.TierDays), time.Now())
