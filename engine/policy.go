@@ -243,15 +243,16 @@ func decidePolicy(in *policyInput) policyDecision {
 // The age of a cutoff does not reveal the retention, because a cutoff stops advancing when the retention
 // is increased. It can only confirm this node's setting or the default. All other series are kept
 // forever, until the members agree on a policy.
-func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings, now time.Time) *retentionPolicy {
+func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings, now, latest time.Time) *retentionPolicy {
 	first := shards[0]
 	if slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return !cs.SameMatchers(first) }) {
 		return newPolicy(noLimit, nil, noLimit)
 	}
 	confirmed := func(i int, candidates ...time.Duration) time.Duration {
 		for _, keep := range candidates {
-			// Cutoffs advance hourly, and now is at most leap after the last maintenance.
-			from, to := now.Add(-keep-leap-time.Hour).UnixMilli(), now.Add(-keep+leap).UnixMilli()
+			// Cutoffs advance hourly, and now is at most leap after the last maintenance. now lags while this
+			// node distrusts the clock, but the cutoffs may have followed the latest time.
+			from, to := now.Add(-keep-leap-time.Hour).UnixMilli(), max(now.UnixMilli(), latest.UnixMilli())+(leap-keep).Milliseconds()
 			if keep > 0 && !slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return cs[i].T < from || cs[i].T > to }) {
 				return keep
 			}

@@ -134,7 +134,7 @@ func TestInferPolicy(t *testing.T) {
 		"rules without the file": {shards: []shard.Cutoffs{withRule}, retention: defaultRetention, rules: ruleList(keepRule("a", -1))},
 		"rules with the file":    {shards: []shard.Cutoffs{withRule}, own: RetentionSettings{Rules: ruleList(rule)}, retention: defaultRetention, rules: ruleList(rule)},
 	} {
-		require.Equal(t, newPolicy(cmp.Or(c.retention, -1), c.rules, -1).id, inferPolicy(c.shards, true, c.own, start).id, name)
+		require.Equal(t, newPolicy(cmp.Or(c.retention, -1), c.rules, -1).id, inferPolicy(c.shards, true, c.own, start, start).id, name)
 	}
 }
 

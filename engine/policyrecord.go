@@ -214,7 +214,7 @@ func (db *DB) firstPolicy(peers map[string]*RetentionReport, now time.Time) *ret
 	if len(cutoffs) == 0 {
 		return nil
 	}
-	return inferPolicy(cutoffs, downsampled, own, now)
+	return inferPolicy(cutoffs, downsampled, own, now, db.ages.latest())
 }
 
 // updatePolicy brings the records up to date with the settings of the members. It returns the policy by

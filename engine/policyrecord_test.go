@@ -257,3 +257,20 @@ func (db *DB) retainedBytes() (bytes int64) {
 	}
 	return bytes
 }
+
+// TestFirstPolicyAfterFullDisk: a full disk does not record the time, so the clock is distrusted after the upgrade.
+func TestFirstPolicyAfterFullDisk(t *testing.T) {
+	w := newRuleWorld(t, 0)
+	w.fill(394)
+	w.after(time.Minute)
+	w.opts.MinFreeBytes = roomWanted
+	w.mem.SetFree(roomWanted / 2)
+	w.restartWith(RetentionSettings{})
+	for range 5 {
+		w.after(time.Hour)
+	}
+	w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
+	w.restartWith(RetentionSettings{})
+	w.after(time.Minute)
+	require.Equal(t, defaultRetention, w.Retention().Retention)
+}
