@@ -33,11 +33,12 @@ func (m *membership) setVoters(ctx context.Context, id uint64, voters []raft.Ser
 	return m.change(ctx, id, c)
 }
 
-// replaceVoter gives a member the vote of the named node, or an additional vote if that node has none.
-func (m *membership) replaceVoter(ctx context.Context, id uint64, name string, by raft.ServerID, v *groupView) error {
+// replaceVoter gives a member the vote of the named node, or an additional vote if that node has none. Voters that
+// are not among the shard's replicas lose their votes too, because the move must not wait for a removed node.
+func (m *membership) replaceVoter(ctx context.Context, id uint64, shard *placement.ShardRecord, name string, by raft.ServerID, v *groupView) error {
 	voters := []raft.ServerID{by}
 	for _, s := range v.Servers {
-		if s.Voter && s.Node != name {
+		if s.Voter && s.Node != name && shard.On(s.Node) {
 			voters = append(voters, s.ID)
 		}
 	}

@@ -69,7 +69,7 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 		return nil, c.verify(ctx, m, x, v)
 	case placement.PhasePromoting:
 		if !v.votes(to) {
-			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), x.From, to, v)
+			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), &s, x.From, to, v)
 		}
 		x.Phase, s.Learner = placement.PhaseHandover, ""
 		s.Replicas = append(s.Replicas, x.To)
@@ -200,7 +200,7 @@ func (c *mover) returnVote(ctx context.Context, m *placement.Map, x *placement.M
 	id, from := uint64(x.Shard), serverID(x.From, m.Nodes[x.From].Incarnation)
 	behind := func(s serverView) bool { return !c.n.membership.caughtUp(ctx, s.Node, id, v) }
 	if v.find(from) != nil && !slices.ContainsFunc(v.Servers, behind) {
-		return nil, c.n.membership.replaceVoter(ctx, id, x.To, from, v)
+		return nil, c.n.membership.replaceVoter(ctx, id, &m.Shards[x.Shard], x.To, from, v)
 	}
 	s := m.Shards[x.Shard]
 	x.Phase, s.Replicas = placement.PhaseDeleting, append(without(s.Replicas, x.From), x.To)
