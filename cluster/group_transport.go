@@ -218,7 +218,9 @@ func (t *transport) receive(m *rpc.Message, respond func([]byte, error)) {
 		respond(nil, errBelowFloor)
 		return
 	}
-	t.admitCandidate(toRaft.Command)
+	if m.Kind == rpc.KindVote || m.Kind == rpc.KindPreVote {
+		t.admitCandidate(toRaft.Command)
+	}
 	if !t.queue(toRaft) {
 		respond(nil, errBusy)
 		return

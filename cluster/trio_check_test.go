@@ -82,11 +82,16 @@ func (c *trio) sameHashes() {
 		seen := map[int]Hash{}
 		count := map[int]int{}
 		for name, m := range c.nodes {
+			consumed := map[int]uint64{}
+			for _, g := range m.node.groups.running() {
+				consumed[int(g.id)] = g.fsm.consumed()
+			}
 			hs, err := m.node.Hashes(context.Background())
 			if err != nil {
 				return err
 			}
 			for _, h := range hs {
+				h.Index = max(h.Index, consumed[h.Shard]) // entries without an effect advance a shard's index only at a flush
 				if x, ok := seen[h.Shard]; ok && x.Index != h.Index {
 					return fmt.Errorf("shard %d: %s is at %d, another at %d", h.Shard, name, h.Index, x.Index)
 				} else if ok && x != h {
