@@ -112,13 +112,19 @@ func samplesOf(t *testing.T, base, sender string, begin int64) int {
 	return int(math.Float64frombits(bits))
 }
 
-// grownOld opens the folder of a server that has ended as if three weeks had passed, and
-// lets the storage do what is due.
+// grownOld opens the directory of a stopped server three weeks later, and runs the maintenance that is due.
 func grownOld(t *testing.T, dir string) {
 	t.Helper()
-	db, err := engine.Open(dir, &engine.Options{PairLabel: "__replica__", Clock: clock.NewManual(time.Now().Add(21 * 24 * time.Hour)), Retention: -1})
+	now := clock.NewManual(time.Now().Add(21 * 24 * time.Hour))
+	db, err := engine.Open(dir, &engine.Options{PairLabel: "__replica__", Clock: now, Retention: -1})
 	if err != nil {
 		t.Fatal(err)
+	}
+	for range 26 { // the engine trusts the new time after running with it for a day
+		now.Advance(time.Hour)
+		if err := db.Maintain(t.Context()); err != nil {
+			t.Error(err)
+		}
 	}
 	for range 2 {
 		if err := errors.Join(db.Maintain(t.Context()), db.Flush(t.Context())); err != nil {
