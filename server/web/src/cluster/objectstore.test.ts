@@ -7,7 +7,7 @@ const healthy: ObjectStoreHealth = { age: byNode(3, 42.4), restorable: byNode(1,
 test('the summary shows the oldest recovery point', () => {
   expect(backupSummary(healthy)).toBe('Continuous backup: the recovery point is 42s old.')
   expect(backupSummary({ ...healthy, age: byNode(0, 0) })).toContain('up to date')
-  expect(backupSummary({ ...healthy, restorable: byNode(1, 0) })).toContain('not complete')
+  expect(backupSummary({ ...healthy, restorable: byNode(1, 0) })).toContain('no backup that can be restored')
   expect(backupSummary({ ...healthy, age: byNode() })).toBe('')
 })
 
