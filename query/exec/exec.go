@@ -150,6 +150,36 @@ func EachSeries(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []
 	})
 }
 
+// Span is the part of a result series from its first value to its last.
+type Span struct {
+	Labels labels.Labels
+	// From is the index of the step of Values[0]. Steps outside the span have no value.
+	From int
+	// Values has an element per step, which may be Absent.
+	Values []float64
+	// Histograms is nil for a series of floats. Otherwise it is parallel to Values, and an element is
+	// valid unless the value of its step is Absent.
+	Histograms []histogram.FloatHistogram
+}
+
+// EachSpan is like EachSeries, but its cost does not depend on the steps outside the span of a series.
+// The span is valid until fn returns.
+func EachSpan(ctx context.Context, q *Query, fn func(*Span) error) (*Result, error) {
+	return EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
+		from, to := 0, len(vals)
+		for isAbsent(vals[from]) {
+			from++
+		}
+		for isAbsent(vals[to-1]) {
+			to--
+		}
+		if hists != nil {
+			hists = hists[from:to]
+		}
+		return fn(&Span{Labels: ls, From: from, Values: vals[from:to], Histograms: hists})
+	})
+}
+
 // Absent reports whether a value that Each gives stands for none.
 func Absent(v float64) bool { return isAbsent(v) }
 
