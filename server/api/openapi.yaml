@@ -52,7 +52,8 @@ parameters:
   partial: {type: boolean, description: Return a partial result instead of an error if some data is corrupt or unreachable}
   period: {$ref: "#/components/schemas/Duration", description: Length of the time range}
   plan: {type: string, description: Plan ID from /api/v1/admin/cluster/plan}
-  precision: {enum: [ns, u, µ, us, ms, s, m, h], description: Unit of the timestamps}
+  precision: {enum: [ns, u, µ, us, ms, s, m, h, nanosecond, microsecond, millisecond, second, auto], description: Unit of the timestamps}
+  accept_partial: {type: boolean, description: "If false, nothing is stored when a line is invalid"}
   q: {type: string, description: A CREATE DATABASE or SHOW DATABASES statement}
   query: {type: string, description: PromQL expression}
   reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
