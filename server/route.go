@@ -93,7 +93,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 			httpjson.Error(ctx, 500, "internal", "internal error")
 		}
 		s.logRejectedWrite(ctx, r)
-		if strings.HasPrefix(path, "/api/v1/otlp/") {
+		if r.service == api.ServiceOTLP || strings.HasPrefix(path, "/api/v1/otlp/") {
 			otlphttp.ConvertError(ctx)
 		} else if r.role == auth.Write && influxhttp.IsPath(path) {
 			influxhttp.Finish(ctx)
