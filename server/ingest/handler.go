@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/relabel"
@@ -59,6 +60,9 @@ type Handler struct {
 	slots      chan struct{}
 	failures   *rejectlog.Logger
 	databases  influxDatabases
+
+	firstTenant   atomic.Value // a string
+	tenantsLogged sync.Once
 }
 
 // New checks the options and returns a Handler that stores with a. o may be nil.

@@ -182,11 +182,18 @@ func (p *lineParser) readTime() error {
 	if err != nil {
 		return err
 	}
-	if p.ms, err = toMilliseconds(n, p.unit, p.plausible); err != nil {
+	unit := p.unit
+	if unit == autoPrecision {
+		unit = time.Second
+		for rest := n / autoSeconds; rest != 0 && unit > time.Nanosecond; rest /= 1000 {
+			unit /= 1000
+		}
+	}
+	if p.ms, err = toMilliseconds(n, unit, p.plausible); err != nil {
 		measurement, _, _ := strings.Cut(string(p.series), "\x00")
 		return fmt.Errorf("measurement %.100q: %w", measurement, err)
 	}
-	p.nanoseconds, p.precise = n*int64(p.unit), p.unit < time.Millisecond
+	p.nanoseconds, p.precise = n*int64(unit), unit < time.Millisecond
 	return nil
 }
 

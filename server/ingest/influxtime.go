@@ -6,17 +6,24 @@ import (
 	"time"
 )
 
+// autoPrecision selects the unit of each timestamp from its magnitude, as InfluxDB 3 does: it is the
+// largest of s, ms, us and ns in which the timestamp is less than autoSeconds (the year 2128).
+const (
+	autoPrecision time.Duration = -1
+	autoSeconds                 = 5e9
+)
+
 // ParsePrecision returns the unit of timestamps for a value of InfluxDB's precision parameter.
 // The empty string means nanoseconds.
 func ParsePrecision(name string) (time.Duration, error) {
 	switch strings.ToLower(name) {
-	case "", "ns", "n":
+	case "", "ns", "n", "nanosecond":
 		return time.Nanosecond, nil
-	case "us", "u", "µ":
+	case "us", "u", "µ", "microsecond":
 		return time.Microsecond, nil
-	case "ms":
+	case "ms", "millisecond":
 		return time.Millisecond, nil
-	case "s":
+	case "s", "second":
 		return time.Second, nil
 	case "m":
 		return time.Minute, nil

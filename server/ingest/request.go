@@ -52,6 +52,7 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		return err
 	}
 	defer h.leave()
+	h.checkTenant(ctx, &rc.Request.Header)
 	r := h.newRequest(ctx, rc.PostBody())
 	defer func() {
 		r.release()
@@ -67,6 +68,17 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		}
 	}()
 	return handle(r)
+}
+
+// checkTenant warns once if senders specify different tenants in the header of Mimir or Thanos.
+func (h *Handler) checkTenant(ctx context.Context, header *fasthttp.RequestHeader) {
+	tenant := string(header.Peek("X-Scope-OrgID")) + string(header.Peek("THANOS-TENANT"))
+	if tenant != "" && !h.firstTenant.CompareAndSwap(nil, tenant) && h.firstTenant.Load() != tenant {
+		h.tenantsLogged.Do(func() {
+			h.o.Logger.WarnContext(ctx, "the tenant header is ignored, so series of different tenants with the same labels are merged; "+
+				"add a tenant label in each sender, for example with external_labels (logged once)", "first", h.firstTenant.Load(), "second", tenant)
+		})
+	}
 }
 
 func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {

@@ -15,6 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/internal/influxhttp"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
@@ -43,7 +44,8 @@ func (t *Texts) Handle(ctx *fasthttp.RequestCtx) bool {
 		t.h.writeText(ctx)
 		ctx.Response.Header.Set(HeaderInfluxNaming, t.h.o.Influx.header())
 		influxhttp.Finish(ctx)
-	case path == influxhttp.PathQuery && (ctx.IsPost() || influxhttp.IsGetQuery(string(ctx.Method()), ctx.URI())):
+	case path == influxhttp.Prefix+influxhttp.PathQuery,
+		path == influxhttp.PathQuery && (ctx.IsPost() || influxhttp.IsGetQuery(string(ctx.Method()), ctx.URI())):
 		t.h.influxQuery(ctx)
 		influxhttp.Finish(ctx)
 	default:
@@ -96,6 +98,7 @@ func (o *TextOptions) extraLabels(naming InfluxNaming, overrides map[string]stri
 type textParams struct {
 	TextOptions
 	overrides map[string]string // labels that replace those of every series
+	validate  bool              // store nothing if a line of line protocol is invalid
 }
 
 func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
@@ -103,9 +106,12 @@ func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
 	case "deflate", "br", "snappy": // gzip and zstd are detected from the body, and some scripts put a charset here.
 		return nil, fmt.Errorf("%w: content encoding %q; expected gzip or zstd; send remote write requests to /api/v1/write", ErrUnsupported, encoding)
 	}
-	p := &textParams{TextOptions{DefaultTimestamp: time.Now().UnixMilli()}, map[string]string{}}
-	if influxhttp.IsWritePath(string(ctx.Path())) {
+	p := &textParams{TextOptions: TextOptions{DefaultTimestamp: time.Now().UnixMilli()}, overrides: map[string]string{}}
+	if path := string(ctx.Path()); influxhttp.IsWritePath(path) {
 		p.Format = LineProtocol
+		if path == influxhttp.PathWrite3 || strings.HasPrefix(path, influxhttp.Prefix) {
+			p.Precision = autoPrecision // the default of InfluxDB 3 and of VictoriaMetrics
+		}
 	}
 	for name, value := range ctx.QueryArgs().All() {
 		if err := p.set(string(name), string(value)); err != nil {
@@ -118,13 +124,19 @@ func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
 func (p *textParams) set(name, value string) (err error) {
 	switch name {
 	case "precision":
-		p.Precision, err = ParsePrecision(value)
+		if value == "auto" {
+			p.Precision = autoPrecision
+		} else if value != "" {
+			p.Precision, err = ParsePrecision(value)
+		}
+	case "accept_partial":
+		p.validate = strings.EqualFold(value, "false")
 	case "db":
 		p.DB = value
 	case "bucket":
 		p.Bucket = value
 	case "u", "p": // The server has already checked the credentials.
-	case "rp", "consistency", "org", "orgID", "_": // These have no effect.
+	case "rp", "consistency", "org", "orgID", "no_sync", "_": // These have no effect.
 	case "extra_label":
 		k, v, ok := strings.Cut(value, "=")
 		if !ok {
@@ -150,7 +162,25 @@ func (r *Request) StoreText(body []byte, o TextOptions) error {
 }
 
 func (r *Request) storeText(body []byte, p *textParams) error {
+	if p.validate && p.Format == LineProtocol {
+		if err := r.validateLines(body, p.TextOptions); err != nil {
+			return fmt.Errorf("nothing was stored because accept_partial is false: %w", err)
+		}
+	}
 	return r.storeParsed(p, func(out *textBatch) error { return r.parseText(body, p.TextOptions, out) })
+}
+
+// validateLines parses line protocol without storing it. It has its own budget, so that the body is
+// not charged twice.
+func (r *Request) validateLines(body []byte, o TextOptions) error {
+	trial, out := r.h.newRequest(r.Context(), body), newTextBatch(func(*model.Batch) error { return nil })
+	defer trial.budget.release()
+	in, err := trial.openText(body)
+	if err != nil {
+		return err
+	}
+	out.budget = &trial.budget
+	return newLineParser(o, r.h.o.Influx, out).parse(in)
 }
 
 // storeParsed stores the samples that parse adds to a batch, within the limits of the request.

@@ -16,6 +16,9 @@ import (
 // Path is the path of the OTLP endpoint, as in Prometheus.
 const Path = "/api/v1/otlp/v1/metrics"
 
+// mimirPath is an alias of Path.
+const mimirPath = "/otlp/v1/metrics"
+
 // Handler serves OTLP export requests.
 type Handler struct {
 	in       *ingest.Handler
@@ -40,10 +43,10 @@ func New(in *ingest.Handler, attributes []string) *Handler {
 	}}
 }
 
-// Handle serves the request and returns true if its path is Path. The status is 200 if any data point
+// Handle serves the request and returns true if it has an OTLP path. The status is 200 if any data point
 // was stored, with partial_success if others were rejected, and 400 if all were rejected.
 func (h *Handler) Handle(ctx *fasthttp.RequestCtx) bool {
-	if string(ctx.Path()) != Path {
+	if path := string(ctx.Path()); path != Path && path != mimirPath {
 		return false
 	}
 	var res result

@@ -15,7 +15,10 @@ import (
 const (
 	PathWrite  = "/write"
 	PathWrite2 = "/api/v2/write"
+	PathWrite3 = "/api/v3/write_lp"
 	PathQuery  = "/query"
+	// Prefix can precede the paths of the 1.x and 2.x APIs, as in VictoriaMetrics.
+	Prefix = "/influx"
 )
 
 // version is the InfluxDB version that is reported to clients. 1.8 is the first that has the write and
@@ -23,10 +26,13 @@ const (
 const version = "1.8.0"
 
 // IsWritePath reports whether path accepts line protocol.
-func IsWritePath(path string) bool { return path == PathWrite || path == PathWrite2 }
+func IsWritePath(path string) bool {
+	rest := strings.TrimPrefix(path, Prefix)
+	return rest == PathWrite || rest == PathWrite2 || path == PathWrite3
+}
 
 // IsPath reports whether path is PathQuery or accepts line protocol.
-func IsPath(path string) bool { return IsWritePath(path) || path == PathQuery }
+func IsPath(path string) bool { return IsWritePath(path) || strings.TrimPrefix(path, Prefix) == PathQuery }
 
 // IsGetQuery reports whether a request is an InfluxQL statement sent with GET. Without the parameter q,
 // PathQuery is a view of the web UI.
@@ -68,7 +74,7 @@ func Ready(rc *fasthttp.RequestCtx) {
 }
 
 // Finish completes the response to a path of IsPath. It adds the version headers, and moves the text of
-// an error to the JSON field that clients log: error in the 1.x API, and message in the 2.x API. The
+// an error to the JSON field that clients log: message in the 2.x API, and error in the others. The
 // error may be plain text or in the Prometheus envelope. Calling Finish again changes nothing.
 func Finish(rc *fasthttp.RequestCtx) {
 	setVersion(rc)
@@ -82,7 +88,7 @@ func Finish(rc *fasthttp.RequestCtx) {
 		body = map[string]string{}
 	}
 	text := cmp.Or(body["message"], body["error"], strings.TrimSpace(string(res.Body())))
-	if string(rc.Path()) == PathWrite2 {
+	if bytes.HasSuffix(rc.Path(), []byte(PathWrite2)) {
 		body["code"], body["message"] = errorCode(status), text
 	} else {
 		body["error"] = text
