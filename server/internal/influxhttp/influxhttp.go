@@ -32,7 +32,9 @@ func IsWritePath(path string) bool {
 }
 
 // IsPath reports whether path is PathQuery or accepts line protocol.
-func IsPath(path string) bool { return IsWritePath(path) || strings.TrimPrefix(path, Prefix) == PathQuery }
+func IsPath(path string) bool {
+	return IsWritePath(path) || strings.TrimPrefix(path, Prefix) == PathQuery
+}
 
 // IsGetQuery reports whether a request is an InfluxQL statement sent with GET. Without the parameter q,
 // PathQuery is a view of the web UI.

@@ -36,6 +36,7 @@ type ruleSet struct {
 	cache            *cache
 	origins          origins
 	counters         []prometheus.Counter // by rule
+	labelMaps        int64                // number of labelmap rules
 
 	text       string // identifies the rules
 	cacheBytes int64
@@ -82,10 +83,51 @@ func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
 		counters := r.changed
 		if IsFilter(rule) {
 			counters = r.dropped
+		} else if rule.Action == relabel.LabelMap {
+			s.labelMaps++
 		}
 		s.counters = append(s.counters, counters.WithLabelValues(strconv.Itoa(i+1), string(rule.Action)))
 	}
 	r.rules.Store(s)
+}
+
+// Key returns the key of a series after relabeling, or nil if the series is dropped or rejected.
+func (r *Relabeler) Key(key []byte) []byte {
+	s := r.rules.Load()
+	if s == nil {
+		return key
+	}
+	items := []item{{id: s.cache.fingerprint(key)}}
+	s.cache.lookup(items, r.clock.Now())
+	o := items[0].outcome
+	if o == nil { // It is not cached here, so that Append still counts it as new.
+		o = new(s.seriesOutcome(key))
+	}
+	if o.dropped || o.err != nil {
+		return nil
+	} else if o.edit == "" {
+		return key
+	}
+	return o.appendKey(make([]byte, 0, o.size), key)
+}
+
+// Cost returns the work that labelmap rules need for the series, in bytes that take as long to store.
+// It is quadratic in the number of labels, and negligible for short keys. It does not depend on the
+// cache, so a request has the same cost when it is retried.
+func (r *Relabeler) Cost(series ...model.BatchSeries) (cost int64) {
+	s := r.rules.Load()
+	if s == nil || s.labelMaps == 0 {
+		return 0
+	}
+	for i := range series {
+		if key, n := series[i].Key, int64(0); len(key) > maxFreeKey {
+			for _, _, rest, ok := model.NextKeyLabel(key); ok && n < maxMappedLabels; _, _, rest, ok = model.NextKeyLabel(rest) {
+				n++
+			}
+			cost += s.labelMaps * n * n / 2
+		}
+	}
+	return cost
 }
 
 // Dropped counts the data that is lost, or may be lost, because of the rules.

@@ -16,6 +16,8 @@ const (
 	nameLabel = commonmodel.MetricNameLabel
 	// maxMappedLabels limits the input of the labelmap action, which takes quadratic time.
 	maxMappedLabels = 1000
+	// maxFreeKey is the size in bytes up to which a key has no Cost. It has at most 64 labels.
+	maxFreeKey = 512
 )
 
 // The reasons why relabeling rejects a series.
