@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -51,7 +52,7 @@ func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64
 		return ls, 0, 0, errors.New("the message is not valid UTF-8; expected JSON, not Avro")
 	}
 	var s adapterSample
-	if err := json.Unmarshal(body, &s); err != nil {
+	if err := cmp.Or(json.Unmarshal(body, &s), checkFields[adapterSample](body)); err != nil {
 		return ls, 0, 0, fmt.Errorf(`%w; expected an object with "name", "labels", "value" and an RFC 3339 "timestamp"`, err)
 	}
 	if v, err = strconv.ParseFloat(strings.Trim(string(s.Value), `"`), 64); err != nil {
@@ -63,8 +64,10 @@ func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
 	}
-	if s.Labels[metricName] == "" {
+	if name := s.Labels[metricName]; name == "" {
 		s.Labels[metricName] = s.Name
+	} else if s.Name != "" && s.Name != name {
+		return ls, 0, 0, fmt.Errorf(`"name" is %.100q, but the label __name__ is %.100q; send only one of them`, s.Name, name)
 	}
 	return labels.FromMap(s.Labels), t, v, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"testing"
 
@@ -117,7 +118,11 @@ func TestInvalidFamilies(t *testing.T) {
 		return string(protowire.AppendString(protowire.AppendTag(nil, number, protowire.BytesType), contents))
 	}
 	buckets := func(n int, labels string) string {
-		return string(protowire.AppendString(nil, field(familyName, "m")+"\x18\x04"+field(familyMetric, labels+field(7, strings.Repeat("\x1a\x00", n)))))
+		var list []byte
+		for i := range n { // Equal bounds would be a duplicate series.
+			list = protowire.AppendFixed64(append(list, "\x1a\x09\x11"...), math.Float64bits(float64(i)))
+		}
+		return string(protowire.AppendString(nil, field(familyName, "m")+"\x18\x04"+field(familyMetric, labels+field(7, string(list)))))
 	}
 	for name, c := range map[string]struct {
 		body    string
@@ -131,7 +136,7 @@ func TestInvalidFamilies(t *testing.T) {
 		"nanoseconds":     {family(dto.MetricType_GAUGE, &dto.Metric{Gauge: &dto.Gauge{}, TimestampMs: new(int64(17e17))}), 400, "expected milliseconds"},
 		"duplicate label": {family(dto.MetricType_GAUGE, &dto.Metric{Gauge: &dto.Gauge{}, Label: []*dto.LabelPair{label("1"), label("2")}}), 400, "bad labels"},
 		"missing buckets": {family(dto.MetricType_HISTOGRAM, &dto.Metric{Histogram: &dto.Histogram{PositiveSpan: []*dto.BucketSpan{{Length: new(uint32(2))}}}}), 400, "bad sample: histogram"},
-		"empty buckets":   {buckets(1<<20, ""), 413, "bytes of memory"},
+		"many buckets":    {buckets(1<<18, ""), 413, "bytes of memory"},
 		"repeated labels": {buckets(10_000, field(1, field(1, "a")+field(2, strings.Repeat("x", 100_000)))), 413, "expands to"},
 	} {
 		pool := semaphore.NewWeighted(64 << 20)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -32,6 +33,9 @@ const headerDropped = "X-Strandline-Samples-Dropped"
 // headerMerged is the number of samples that relabeling wrote to the series of another input.
 const headerMerged = "X-Strandline-Samples-Merged"
 
+// headerStringFields is the number of InfluxDB string fields in a request, which are not stored.
+const headerStringFields = "X-Strandline-String-Fields-Ignored"
+
 // The headers of 2.0 that tell what was written.
 const (
 	headerSamples    = "X-Prometheus-Remote-Write-Samples-Written"
@@ -55,19 +59,20 @@ type Handler struct {
 	metrics    *metrics
 	refusals   *refusals
 	overwrites *overwrites
+	seed       maphash.Seed // for series keys
 	relabeler  *relabeler.Relabeler
 	decoders   sync.Pool
 	slots      chan struct{}
 	failures   *rejectlog.Logger
 	databases  influxDatabases
 
-	firstTenant   atomic.Value // a string
-	tenantsLogged sync.Once
+	firstTenant                  atomic.Value // a string
+	tenantsLogged, stringsLogged sync.Once
 }
 
 // New checks the options and returns a Handler that stores with a. o may be nil.
 func New(a Appender, o *Options) (*Handler, error) {
-	h := &Handler{store: a}
+	h := &Handler{store: a, seed: maphash.MakeSeed()}
 	if o != nil {
 		h.o = *o
 	}
@@ -206,7 +211,8 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 	d := h.decoders.Get().(*decoder)
 	d.memory = &r.budget
 	defer h.release(d)
-	if err := d.decode(p, src, n, int(min(unfold*r.budget.maxBody, r.budget.expansionLimit()))); err != nil {
+	err = d.decode(p, src, n, int(min(unfold*r.budget.maxBody, r.budget.expansionLimit())))
+	if r.budget.expanded += int64(d.limit - d.spare - d.budget); err != nil {
 		if statusOf(err) != fasthttp.StatusServiceUnavailable {
 			h.metrics.malformed.Inc()
 		}
@@ -216,6 +222,9 @@ func (h *Handler) write(r *Request, p protocol, src []byte) (res model.AppendRes
 		if res, err = r.append(&d.batch); err != nil {
 			return model.AppendResult{}, err
 		}
+	} else if d.bad == 0 && n > 0 && messageOf(d.body, 0) == 0 {
+		h.metrics.malformed.Inc()
+		return res, fmt.Errorf("%w: the protobuf message has no time series or metadata; expected a remote write request", ErrMalformed)
 	}
 	if d.bad > 0 {
 		h.refusals.note(ctx, d.bad, d.firstBad, func() string { return d.firstKey })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"math"
 	"slices"
@@ -71,6 +72,8 @@ type lineParser struct {
 	out       *textBatch
 	// truncated, if not nil, is called for each sample whose timestamp is finer than milliseconds.
 	truncated func(key []byte, ms, nanoseconds int64)
+	// ignored, if not nil, is called with the name of each string field.
+	ignored func(field []byte)
 
 	d        *lineprotocol.Decoder
 	template keyTemplate
@@ -150,6 +153,8 @@ func (p *lineParser) readPoint() error {
 				p.suffixes = append(append(p.suffixes, '_'), key...)
 			}
 			p.fields = append(p.fields, field{len(p.suffixes), v})
+		} else if p.ignored != nil {
+			p.ignored(key)
 		}
 	}
 }
@@ -249,7 +254,11 @@ func (k *keyTemplate) set(series string, out *textBatch) {
 	k.tags = append(k.tags, labels.Label{Name: metricName, Value: k.measurement})
 	slices.SortStableFunc(k.tags, func(a, b labels.Label) int { return strings.Compare(a.Name, b.Name) })
 	k.builder.Reset()
+	out.input = 0
 	for i, tag := range k.tags {
+		if out.collisions != nil {
+			out.input += maphash.Comparable(out.collisions.seed, tag)
+		}
 		if i+1 == len(k.tags) || k.tags[i+1].Name != tag.Name {
 			k.builder.Add(tag.Name, tag.Value)
 		}

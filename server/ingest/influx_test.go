@@ -108,3 +108,35 @@ func TestShowDatabases(t *testing.T) {
 	}
 	require.LessOrEqual(t, len(h.databases.list().Values), maxDatabases)
 }
+
+func TestPrecisionOfEachPath(t *testing.T) {
+	timestamps := map[string]string{"second": "1700000000", "millisecond": "1700000000000", "microsecond": "1700000000000000", "nanosecond": "1700000000000000000"}
+	for precision, timestamp := range timestamps {
+		for _, uri := range []string{
+			"/api/v3/write_lp?db=d&org=&no_sync=true&accept_partial=false&precision=" + precision,
+			"/api/v3/write_lp?db=d", "/influx/write?db=d&precision=", "/influx/api/v2/write?db=d", "/write?db=d&precision=auto",
+		} {
+			s := &recorder{}
+			code, text := send(newHandler(t, s, nil), uri, "cpu value=1 "+timestamp)
+			require.Equal(t, 204, code, "%s: %s", uri, text)
+			require.Equal(t, []string{`{__name__="cpu", db="d"}`}, s.series())
+			require.Equal(t, []int64{1700000000000}, s.batches[0].T, uri)
+		}
+	}
+}
+
+func TestInvalidLineOnEachPath(t *testing.T) {
+	for uri, c := range map[string]struct {
+		field  string
+		stored int
+	}{
+		"/api/v3/write_lp": {`"error":"failed`, 1}, "/api/v3/write_lp?accept_partial=false": {`"error":"nothing was stored`, 0},
+		"/influx/write": {`"error":"failed`, 1}, "/influx/api/v2/write": {`"message":"failed`, 1},
+	} {
+		s := &recorder{}
+		code, text := send(newHandler(t, s, nil), uri, "m v=1\nm v=\n")
+		require.Equal(t, 400, code)
+		require.Contains(t, text, c.field, uri)
+		require.Len(t, s.series(), c.stored, uri)
+	}
+}

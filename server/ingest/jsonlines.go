@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -227,10 +229,45 @@ func readLine(text []byte) (line jsonLine, err error) {
 	} else if err == nil && slices.Contains(line.Timestamps, 0) && nullTimestamp.Match(text) {
 		err = errors.New("a timestamp is null")
 	}
+	if err == nil {
+		err = checkFields[jsonLine](text)
+	}
 	if err != nil {
 		return line, fmt.Errorf("%w: %s", err, lineForm)
 	}
 	return line, nil
+}
+
+// checkFields rejects a JSON object with a key that the struct T lacks. If such a key has labels,
+// ignoring it would merge series. Unlike a json.Decoder, checkFields does not copy the object.
+func checkFields[T any](object []byte) error {
+	var text []byte // the last string
+	for i, depth := 0, 0; i < len(object); i++ {
+		switch object[i] {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		case '"':
+			start := i + 1
+			for i = start; i < len(object) && object[i] != '"'; i++ {
+				if object[i] == '\\' {
+					i++
+				}
+			}
+			text = object[start:min(i, len(object))]
+		case ':':
+			known := depth > 1
+			for t, k := reflect.TypeFor[T](), 0; !known && k < t.NumField(); k++ {
+				name, _, _ := strings.Cut(t.Field(k).Tag.Get("json"), ",")
+				known = strings.EqualFold(name, view(text))
+			}
+			if !known {
+				return fmt.Errorf("unknown field %.100q", text)
+			}
+		}
+	}
+	return nil
 }
 
 // nullTimestamp matches a timestamp that encoding/json would read as 0.

@@ -21,7 +21,24 @@ type MessageWriter struct {
 	pending *decoder
 	size    int   // bytes of pending, without its float samples
 	failed  error // of the storage
+
+	group budget // totals of the messages since StartGroup
 }
+
+const (
+	// messageRatio is the maximum compression ratio of a message with gzip or zstd. The queue may have
+	// compressed the message again, so the two ratios multiply.
+	messageRatio = 256
+	// memoryPerDecodedByte is how many bytes can be allocated in the time that parsing one byte takes.
+	memoryPerDecodedByte = 256
+)
+
+var errGroupTooLarge = fmt.Errorf("%w: the earlier records of its batch exceed the limits of one request; send smaller batches", ErrTooLarge)
+
+// StartGroup starts a group of messages that the queue may have compressed together, such as a Kafka
+// record batch. Once they exceed the limits of one request whose max-body-bytes is maxBody, the
+// rest of the group is invalid. A group must not depend on timing, so that a retry has the same result.
+func (w *MessageWriter) StartGroup(maxBody int64) { w.group = budget{maxBody: maxBody} }
 
 // WriteMessages calls write with a MessageWriter that holds one of the Handler's slots. If err is nil,
 // all messages are durable, except for the series that rejected describes. Otherwise, nothing is known
@@ -48,10 +65,16 @@ func (h *Handler) WriteMessages(ctx context.Context, write func(*MessageWriter) 
 // invalid is the reason, and the caller continues with the next message. The caller must return err to
 // WriteMessages.
 func (w *MessageWriter) Write(message []byte, decode func(*Request) error) (invalid, err error) {
+	g := &w.group
+	if g.maxBody > 0 && (g.decoded > unfold*g.maxBody || g.expanded > 2*g.expansionLimit()) { // One message that expands too much is not enough.
+		return errGroupTooLarge, nil
+	}
 	r := w.store.h.newRequest(w.store.Context(), message)
 	r.messages = w
 	defer r.release()
 	err = r.decodeSafely(decode)
+	g.wire, g.expanded = g.wire+r.budget.wire, g.expanded+min(r.budget.expanded, r.budget.expansionLimit())
+	g.decoded += r.budget.decoded + r.budget.reserved/memoryPerDecodedByte // A zstd window can be far larger than its data.
 	switch {
 	case w.failed != nil:
 		return nil, w.failed

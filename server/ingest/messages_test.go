@@ -92,8 +92,10 @@ func TestStorageFailureIsNotInvalidMessage(t *testing.T) {
 func TestAdapterJSON(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"timestamp":"2026-01-02T03:04:05.678+01:00","value":"1.5","name":"up","labels":{"__name__":"up","job":"a","empty":""}}`: `{__name__="up", job="a"} 1.5 1767319445678`,
-		`{"value":2,"name":"up"}` + "\r\n":           `{__name__="up"} 2 7`,
-		`{"value":"NaN","labels":{"__name__":"up"}}`: `{__name__="up"} NaN 7`,
+		`{"value":2,"name":"up"}` + "\r\n":                 `{__name__="up"} 2 7`,
+		`{"value":"NaN","labels":{"__name__":"up"}}`:       `{__name__="up"} NaN 7`,
+		`{"name":"up","value":1,"tags":{"host":"a"}}`:      `unknown field "tags"`,
+		`{"name":"a","value":1,"labels":{"__name__":"b"}}`: "send only one of them",
 		`{"name":"up"}`:              `"value" must be a number`,
 		`{"name":"up","value":null}`: `"value" must be a number`,
 		`{"value":"1"}`:              "the metric name is missing",

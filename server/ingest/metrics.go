@@ -17,7 +17,7 @@ type metrics struct {
 	bodyBytes prometheus.Counter
 	inFlight  prometheus.Gauge
 
-	overwritten prometheus.Counter
+	overwritten, stringFields prometheus.Counter
 
 	samples, histograms, exemplars prometheus.Counter // of written
 }
@@ -34,10 +34,11 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		rejected: counter("rejected_series_total", "Total number of series in write requests that were fully or partially rejected."),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "strandline_ingest_refused_series_total", Help: "Total number of series that were fully or partially rejected, by reason."}, []string{"reason"}),
-		malformed:   counter("malformed_requests_total", "Total number of write requests whose body could not be decoded."),
-		wireBytes:   counter("compressed_bytes_total", "Total size of write requests in bytes, as received."),
-		bodyBytes:   counter("body_bytes_total", "Total size of write requests in bytes, after decompression."),
-		overwritten: counter("overwritten_samples_total", "InfluxDB samples that were overwritten by another sample of the same series within the same millisecond."),
+		malformed:    counter("malformed_requests_total", "Total number of write requests whose body could not be decoded."),
+		wireBytes:    counter("compressed_bytes_total", "Total size of write requests in bytes, as received."),
+		bodyBytes:    counter("body_bytes_total", "Total size of write requests in bytes, after decompression."),
+		overwritten:  counter("overwritten_samples_total", "Total number of InfluxDB samples and OTLP deltas that were overwritten by another sample of the same series within the same millisecond."),
+		stringFields: counter("ignored_string_fields_total", "Total number of InfluxDB string fields, which are not stored."),
 		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "strandline_ingest_requests_in_flight", Help: "Number of write requests in flight."}),
 	}
@@ -46,7 +47,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		return m, nil
 	}
 	var errs []error
-	for _, c := range []prometheus.Collector{m.requests, m.written, m.rejected, m.refused, m.malformed, m.wireBytes, m.bodyBytes, m.inFlight, m.overwritten} {
+	for _, c := range []prometheus.Collector{m.requests, m.written, m.rejected, m.refused, m.malformed, m.wireBytes, m.bodyBytes, m.inFlight, m.overwritten, m.stringFields} {
 		errs = append(errs, reg.Register(c))
 	}
 	return m, errors.Join(errs...)

@@ -100,7 +100,9 @@ func groupingLabel(rawName, rawValue string) (name, value string, err error) {
 // storePush stores the body of a push, and then its time if the body is valid.
 func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
 	return r.storeParsed(p, func(out *textBatch) error {
+		out.collisions.strict = true // The path always sets the label job, so collisions are checked.
 		out.trailer = func() error {
+			out.collisions = nil // As in the Pushgateway, this replaces a push time in the body.
 			if ok, err := out.begin(labels.FromStrings(metricName, pushTimeMetric)); !ok {
 				return err
 			}

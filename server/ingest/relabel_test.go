@@ -2,6 +2,8 @@ package ingest
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/golang/snappy"
@@ -49,4 +51,37 @@ func TestDroppedSamplesCountAsWritten(t *testing.T) {
 	res = send()
 	require.Equal(t, fasthttp.StatusBadRequest, res.StatusCode())
 	require.Contains(t, string(res.Body()), `{__name__="old"}`)
+}
+
+func TestLabelMapIsCharged(t *testing.T) {
+	s := &recorder{}
+	h := newHandler(t, s, nil)
+	h.SetRelabeling([]*relabel.Config{{Regex: relabel.MustNewRegexp("l(.*)"), Replacement: "m$1", Action: relabel.LabelMap}}, 1<<20)
+	encode := func(series, labels uint32) []byte {
+		req, refs := writev2.Request{Symbols: []string{"", "__name__"}}, []uint32{}
+		for i := range max(series, labels) {
+			req.Symbols = append(req.Symbols, fmt.Sprintf("l%04d", i))
+		}
+		for i := range labels {
+			refs = append(refs, 2+i, 2)
+		}
+		for i := range series {
+			req.Timeseries = append(req.Timeseries, writev2.TimeSeries{LabelsRefs: append([]uint32{1, 2 + i}, refs...), Samples: []writev2.Sample{{Timestamp: 1}}})
+		}
+		body, err := req.Marshal()
+		require.NoError(t, err)
+		return snappy.Encode(nil, body)
+	}
+	costly, ordinary := encode(200, 990), encode(2000, 40)
+	require.ErrorIs(t, h.newRequest(t.Context(), costly).StoreRemoteWrite(costly), ErrTooLarge)
+	_, err := h.WriteMessages(t.Context(), func(w *MessageWriter) error {
+		for _, body := range [][]byte{costly, ordinary} {
+			invalid, err := w.Write(body, func(r *Request) error { return r.StoreRemoteWrite(body) })
+			require.NoError(t, err, "a retry would fail again")
+			require.Equal(t, len(body) == len(costly), strings.Contains(fmt.Sprint(invalid), "labelmap"), invalid)
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	require.Len(t, s.series(), 2000)
 }

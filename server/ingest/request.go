@@ -32,6 +32,7 @@ type Request struct {
 
 	dropped       relabeler.Dropped
 	relabelMemory int64 // reserved for relabeling one batch
+	stringFields  int   // of line protocol
 
 	applied model.Applied // of all batches
 
@@ -57,12 +58,14 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 	defer func() {
 		r.release()
 		quota.Stored(rc, r.stored)
-		if n := r.dropped.Samples + r.dropped.Histograms; n > 0 {
-			rc.Response.Header.Set(headerDropped, strconv.Itoa(n))
+		report := func(header string, n int) {
+			if n > 0 {
+				rc.Response.Header.Set(header, strconv.Itoa(n))
+			}
 		}
-		if n := r.dropped.Merged; n > 0 {
-			rc.Response.Header.Set(headerMerged, strconv.Itoa(n))
-		}
+		report(headerDropped, r.dropped.Samples+r.dropped.Histograms)
+		report(headerMerged, r.dropped.Merged)
+		report(headerStringFields, r.stringFields)
 		if len(r.applied) > 0 {
 			rc.Response.Header.SetBytesV(headerApplied, r.applied.Append(nil))
 		}
@@ -133,10 +136,16 @@ func (r *Request) Expand(n int64) error { return r.budget.expand(n) }
 
 // append is the write path of every protocol. It relabels and stores a batch, and counts the outcome.
 func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
+	h := r.h
+	// A batch without a body, from a scrape or of merged messages, has no size to compare the cost with.
+	if cost := h.relabeler.Cost(b.Series...); cost > 0 && r.budget.decoded > 0 {
+		if err := r.budget.expand(cost); err != nil {
+			return model.AppendResult{}, fmt.Errorf("labelmap in write-relabel-configs: %w", err)
+		}
+	}
 	if r.messages != nil {
 		return model.AppendResult{}, r.messages.add(b)
 	}
-	h := r.h
 	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
 	defer cancel()
 	ctx, end := tracing.Span(ctx, "store")

@@ -38,11 +38,14 @@ type textBatch struct {
 	budget *budget
 	extra  []extraLabel // sorted by name, without duplicates
 	// trailer, if not nil, adds samples to the last batch once the whole input has been parsed.
-	trailer func() error
+	trailer    func() error
+	collisions *collisions // nil if they are not checked
 
-	key  []byte // of the current series
-	size int    // bytes of the batch's labels, histograms and metadata
-	bad  BadLines
+	key   []byte            // of the current series
+	input uint64            // hash of the current series as sent, if collisions are checked
+	start model.BatchSeries // the ends of the columns when the current series began
+	size  int               // bytes of the batch's labels, histograms and metadata
+	bad   BadLines
 
 	largestHistogram int64 // memory reserved for decoding one histogram
 }
@@ -63,7 +66,9 @@ func (t *textBatch) lineReader(r io.Reader) *recordReader {
 // begin makes ls the current series. If it returns true, the caller adds samples and then calls end.
 // A series with invalid labels or without a metric name is rejected.
 func (t *textBatch) begin(ls labels.Labels) (ok bool, err error) {
-	t.key = t.appendKey(t.key[:0], ls)
+	if t.key = t.appendKey(t.key[:0], ls); t.collisions != nil {
+		t.input = ls.Hash()
+	}
 	return t.beginKey()
 }
 
@@ -76,6 +81,7 @@ func (t *textBatch) beginKey() (ok bool, err error) {
 	if err := t.budget.expand(int64(size)); err != nil {
 		return false, err
 	}
+	t.start = t.d.begin()
 	if n := len(t.d.batch.Series); n > 0 && bytes.Equal(t.d.batch.Series[n-1].Key, t.key) {
 		return true, nil
 	}
@@ -116,15 +122,19 @@ func (t *textBatch) appendKey(key []byte, ls labels.Labels) []byte {
 }
 
 func (t *textBatch) addSeries() {
-	s := t.d.begin()
-	s.Key = append(t.d.allocate(len(t.key)), t.key...)
-	t.d.batch.Series = append(t.d.batch.Series, s)
+	t.start = t.d.begin()
+	t.start.Key = append(t.d.allocate(len(t.key)), t.key...)
+	t.d.batch.Series = append(t.d.batch.Series, t.start)
 	t.size += len(t.key)
 }
 
 // end closes the current series, and emits the batch if it is full.
 func (t *textBatch) end() error {
-	t.closeSeries()
+	if t.closeSeries(); t.collisions != nil {
+		if err := t.collisions.check(t); err != nil {
+			return err
+		}
+	}
 	return t.flushIfFull()
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"maps"
 	"slices"
@@ -187,6 +188,9 @@ func (r *Request) validateLines(body []byte, o TextOptions) error {
 func (r *Request) storeParsed(p *textParams, parse func(*textBatch) error) error {
 	out := newTextBatch(r.store)
 	out.budget, out.extra, out.reject = &r.budget, p.extraLabels(r.h.o.Influx, p.overrides), r.Reject
+	if len(p.overrides) > 0 || p.Format == LineProtocol {
+		out.collisions = &collisions{seed: r.h.seed, seen: map[uint64]seriesRange{}}
+	}
 	err := parse(out)
 	if errors.Is(err, ErrMalformed) {
 		r.h.metrics.malformed.Inc()
@@ -217,6 +221,19 @@ func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
 		return err
 	}
 	parser := newLineParser(o, r.h.o.Influx, out)
-	parser.truncated = func(key []byte, ms, exact int64) { r.h.overwrites.observe(r.Context(), key, ms, exact) }
+	parser.truncated = func(key []byte, ms, exact int64) {
+		r.Overwrites(SampleID{maphash.Bytes(r.h.seed, key), ms}, uint64(exact), func() string { return keyText(key) })
+	}
+	parser.ignored = r.ignoreStringField
 	return parser.parse(in)
+}
+
+// ignoreStringField reports a string field. It is not an error, because Telegraf sends some by default.
+func (r *Request) ignoreStringField(name []byte) {
+	r.stringFields++
+	r.h.metrics.stringFields.Inc()
+	r.h.stringsLogged.Do(func() {
+		r.h.o.Logger.WarnContext(r.Context(), "InfluxDB string fields are not stored; to keep one, send it as a number, "+
+			"or as a tag of a numeric field (logged once)", "field", string(shorten(name)))
+	})
 }
