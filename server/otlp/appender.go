@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,7 +33,11 @@ type appender struct {
 	size      int      // bytes of labels in batch
 	sources   []*point // per series of batch; nil for target_info
 	described map[string]bool
-	failed    error // of the storage
+	failed    error // of the storage or of the request's limits
+
+	samples map[ingest.SampleID]sample // of the whole request
+	flushed int                        // series in earlier batches
+	memory  int64                      // of samples, not reserved yet
 }
 
 var _ storage.AppenderV2 = (*appender)(nil)
@@ -56,22 +61,22 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, pointNumber, re
 		if len(b.T) == s.From {
 			return 0, nil
 		}
-	case h == nil:
-		b.T, b.V, b.ST = append(b.T, source.t), append(b.V, v), append(b.ST, source.start)
+	case h != nil && h.Validate() != nil:
+		a.reject(source, s.Key, fmt.Errorf("%w: histogram at %s: %w", model.ErrBadSample, model.Moment(source.t), h.Validate()))
+		return 0, nil
 	default:
-		if err := h.Validate(); err != nil {
-			source.rejected = true
-			a.request.Reject(s.Key, fmt.Errorf("%w: histogram at %s: %w", model.ErrBadSample, model.Moment(source.t), err))
-			return 0, nil
+		if a.failed = cmp.Or(a.failed, a.add(s.Key, source, v, h)); a.failed != nil {
+			a.stop()
+			return 0, a.failed
 		}
-		b.Hist = append(b.Hist, model.HistogramSample{T: source.t, ST: source.start, H: h})
-		a.size += 8 * (len(h.PositiveBuckets) + len(h.NegativeBuckets))
 	}
 	for _, e := range o.Exemplars {
 		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: model.AppendKey(nil, e.Labels)})
 	}
 	s.To, s.HTo, s.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
-	b.Series, a.sources, a.size = append(b.Series, s), append(a.sources, source), a.size+len(s.Key)
+	if s.To > s.From || s.HTo > s.HFrom || s.ETo > s.EFrom {
+		b.Series, a.sources, a.size = append(b.Series, s), append(a.sources, source), a.size+len(s.Key)
+	}
 	if name := o.MetricFamilyName; name != "" && !a.described[name] {
 		a.described[name] = true
 		b.Metadata = append(b.Metadata, model.Metadata{Metric: name, Type: string(o.Metadata.Type), Help: o.Metadata.Help, Unit: o.Metadata.Unit})
@@ -80,6 +85,14 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, pointNumber, re
 		return 0, nil
 	}
 	return 0, a.flush()
+}
+
+// reject reports a data point that is not stored completely, once.
+func (a *appender) reject(p *point, key []byte, reason error) {
+	if !p.rejected {
+		p.rejected = true
+		a.request.Reject(key, reason)
+	}
 }
 
 // flush stores the batch, unless an earlier one has failed.
@@ -95,6 +108,7 @@ func (a *appender) flush() error {
 			}
 		}
 	}
+	a.flushed += len(a.batch.Series)
 	a.batch, a.sources, a.size = model.Batch{}, a.sources[:0], 0
 	return a.failed
 }

@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -28,31 +29,31 @@ const (
 
 var errDepth = fmt.Errorf("attribute values are nested too deeply (maximum %d levels of messages)", maxDepth)
 
-// decode reserves the memory for the decoded request and then decodes it.
-func decode(contentType string, body []byte, reserve func(int64) error) (pmetric.Metrics, error) {
+// decode reserves the memory for the decoded request and then decodes it. unknown is the first JSON
+// field that OTLP does not define, if any. The decoder ignores such fields, as the protocol requires.
+func decode(contentType string, body []byte, reserve func(int64) error) (_ pmetric.Metrics, unknown []byte, err error) {
 	req := pmetricotlp.NewExportRequest()
 	var size int64
-	var err error
 	unmarshal := req.UnmarshalProto
 	switch contentType {
 	case otlphttp.Protobuf:
 		size, err = measureProto(body, exportRequest, 1)
 	case otlphttp.JSON:
-		size, err = scanJSON(body, func([]byte) error { return nil })
+		size, unknown, err = scanJSON(body, func([]byte) error { return nil })
 		unmarshal = func(body []byte) error { return unmarshalJSON(req, body) }
 	default:
-		return pmetric.Metrics{}, fmt.Errorf("%w: content type %q; expected %s or %s", ingest.ErrUnsupported, contentType, otlphttp.Protobuf, otlphttp.JSON)
+		return pmetric.Metrics{}, nil, fmt.Errorf("%w: content type %q; expected %s or %s", ingest.ErrUnsupported, contentType, otlphttp.Protobuf, otlphttp.JSON)
 	}
 	if err == nil {
 		if err := reserve(size); err != nil {
-			return pmetric.Metrics{}, err
+			return pmetric.Metrics{}, nil, err
 		}
 		err = unmarshal(body)
 	}
 	if err != nil {
-		return pmetric.Metrics{}, fmt.Errorf("%w: %w", ingest.ErrMalformed, err)
+		return pmetric.Metrics{}, nil, fmt.Errorf("%w: %w", ingest.ErrMalformed, err)
 	}
-	return req.Metrics(), nil
+	return req.Metrics(), unknown, nil
 }
 
 // message is a message type of opentelemetry/proto/metrics/v1, or the type of a field's contents.
@@ -184,7 +185,7 @@ func measureProto(b []byte, m message, depth int) (size int64, err error) {
 // unmarshalJSON decodes all documents in body into req. The collector's file exporter writes one per
 // line, and the decoder ignores whatever follows the first.
 func unmarshalJSON(req pmetricotlp.ExportRequest, body []byte) error {
-	_, err := scanJSON(body, func(document []byte) error {
+	_, _, err := scanJSON(body, func(document []byte) error {
 		if !json.Valid(document) { // The decoder accepts some invalid JSON, which can nest without brackets.
 			return json.Unmarshal(document, new(struct{}))
 		}
@@ -194,8 +195,8 @@ func unmarshalJSON(req pmetricotlp.ExportRequest, body []byte) error {
 }
 
 // scanJSON calls each for every top-level object in body, and returns the approximate memory of all of
-// them when decoded. It checks the nesting depth, but does not validate the objects.
-func scanJSON(body []byte, each func(document []byte) error) (size int64, err error) {
+// them when decoded and their first unknown field. It checks the nesting depth, but does not validate them.
+func scanJSON(body []byte, each func(document []byte) error) (size int64, unknown []byte, err error) {
 	var elementSizes []int64 // per open bracket; 0 for an object
 	var lastString []byte
 	start := -1 // of the last document
@@ -203,13 +204,15 @@ func scanJSON(body []byte, each func(document []byte) error) (size int64, err er
 		switch c := body[i]; {
 		case c == ' ' || c == '\t' || c == '\r' || c == '\n':
 		case len(elementSizes) == 0 && c != '{':
-			return 0, fmt.Errorf("invalid character %q at offset %d, expected a JSON object", c, i)
+			return 0, nil, fmt.Errorf("invalid character %q at offset %d, expected a JSON object", c, i)
 		case len(elementSizes) > 2*maxDepth: // A repeated message takes two levels.
-			return 0, errDepth
+			return 0, nil, errDepth
 		case c == '"':
 			end := stringEnd(body, i+1)
 			lastString, i = body[i+1:end], end
 			size += int64(len(lastString)) / 2 // About half of the text is field names, which are not kept.
+		case c == ':' && unknown == nil && !isField(lastString, len(elementSizes) == 1):
+			unknown = lastString
 		case c == '{':
 			if len(elementSizes) == 0 {
 				start = i
@@ -224,15 +227,36 @@ func scanJSON(body []byte, each func(document []byte) error) (size int64, err er
 		case c == '}' || c == ']':
 			if elementSizes = elementSizes[:len(elementSizes)-1]; len(elementSizes) == 0 {
 				if err := each(body[start : i+1]); err != nil {
-					return 0, err
+					return 0, nil, err
 				}
 			}
 		}
 	}
 	if start < 0 || len(elementSizes) > 0 {
-		return 0, errors.New("unexpected end of JSON input")
+		return 0, nil, errors.New("unexpected end of JSON input")
 	}
-	return size, nil
+	return size, unknown, nil
+}
+
+// isField reports whether name is a field of the request, or of any nested message if top is false.
+func isField(name []byte, top bool) bool {
+	if bytes.IndexByte(name, '_') >= 0 { // The names of the protobuf definition are valid too.
+		words := bytes.Split(name[:min(len(name), 64)], []byte("_"))
+		for name = bytes.Clone(words[0]); len(words) > 1 && len(words[1]) > 0; words = words[1:] {
+			name = append(append(name, words[1][0]-'a'+'A'), words[1][1:]...)
+		}
+	}
+	switch string(name) {
+	case "resource", "attributes", "droppedAttributesCount", "entityRefs", "type", "idKeys", "descriptionKeys", "schemaUrl",
+		"scopeMetrics", "deprecatedScopeMetrics", "scope", "name", "version", "metrics", "description", "unit", "metadata",
+		"gauge", "sum", "histogram", "exponentialHistogram", "summary", "dataPoints", "aggregationTemporality", "isMonotonic",
+		"startTimeUnixNano", "timeUnixNano", "asDouble", "asInt", "exemplars", "flags", "count", "bucketCounts", "explicitBounds",
+		"min", "max", "scale", "zeroCount", "zeroThreshold", "positive", "negative", "offset", "quantileValues", "quantile",
+		"filteredAttributes", "spanId", "traceId", "key", "keyStrindex", "value", "values", "stringValue", "stringValueStrindex",
+		"boolValue", "intValue", "doubleValue", "arrayValue", "kvlistValue", "bytesValue":
+		return !top
+	}
+	return top && string(name) == "resourceMetrics"
 }
 
 // stringEnd returns the offset of the quote that closes the string whose contents start at b[i], or len(b).

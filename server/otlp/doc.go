@@ -7,7 +7,8 @@
 //
 //  1. decode scans the body for its nesting depth and the memory it needs, and reserves that memory.
 //  2. prepare removes invalid data points, and checks the size of the translated series.
-//  3. The translator passes the series to an appender, which stores them in batches.
+//  3. The translator passes the series to an appender, which adds up deltas with the same series
+//     and timestamp (merge.go) and stores the samples in batches.
 //
 // A Handler is safe for concurrent use.
 package otlp

@@ -57,11 +57,11 @@ func TestExpensiveRequestsAreRejected(t *testing.T) {
 		{"JSON nested without brackets", typeJSON, `{"resourceMetrics":[{"resource":{"attributes":[{"value":` + strings.Repeat(`,"arrayValue":,"values":,`, 1000) + `}]}}]}`, 400, "invalid character"},
 		{"empty points", typeProtobuf, nest(strings.Repeat("\x0a\x00", 2<<20), 1, 2, 2, 5), 413, "bytes of memory"},
 		{"empty JSON points", typeJSON, request(`{"gauge":{"dataPoints":[` + strings.Repeat("{},", 1<<20) + `{}]}}`), 413, "bytes of memory"},
-		{"long job in every point", typeJSON, strings.Replace(request(gauge(list(1000, `{"timeUnixNano":"1"}`))), "shop", long, 1), 413, "expands to"},
+		{"long job in every point", typeJSON, strings.Replace(request(gauge(list(1000, `{"timeUnixNano":"1","asInt":"1"}`))), "shop", long, 1), 413, "expands to"},
 		{"long attribute in every bucket", typeJSON, request(`{"name":"h","histogram":{"aggregationTemporality":2,"dataPoints":[{"timeUnixNano":"1",
 			"attributes":[{"key":"a","value":{"stringValue":"` + long + `"}}],"bucketCounts":[` + list(1000, "0") + `],"explicitBounds":[` + list(1000, "#") + `]}]}}`), 413, "expands to"},
-		{"many attributes", typeJSON, request(gauge(`{"timeUnixNano":"1","attributes":[` + list(30_000, `{"key":"a#"}`) + `]}`)), 413, "expands to"},
-		{"label too long for labels.Labels", typeJSON, request(gauge(`{"timeUnixNano":"1","attributes":[{"key":"` + strings.Repeat("x", 1<<24) + `"}]}`)), 400, "longer than 1048576 bytes"},
+		{"many attributes", typeJSON, request(gauge(`{"timeUnixNano":"1","asInt":"1","attributes":[` + list(30_000, `{"key":"a#"}`) + `]}`)), 413, "expands to"},
+		{"label too long for labels.Labels", typeJSON, request(gauge(`{"timeUnixNano":"1","asInt":"1","attributes":[{"key":"` + strings.Repeat("x", 1<<24) + `"}]}`)), 400, "longer than 1048576 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, s := ours(t, c.kind, []byte(c.body), true)
@@ -85,7 +85,7 @@ func TestReservationCoversDecodedSize(t *testing.T) {
 	check := func(name any, kind string, body []byte) {
 		var reserved int64
 		before := inUse()
-		md, err := decode(kind, body, func(n int64) error { reserved += n; return nil })
+		md, _, err := decode(kind, body, func(n int64) error { reserved += n; return nil })
 		require.NoError(t, err, name)
 		used := inUse() - before
 		require.Greater(t, used, int64(n), name)
@@ -116,7 +116,7 @@ func FuzzHandler(f *testing.F) {
 	f.Add([]byte(export), true)
 	f.Add([]byte(export+"\n"+request(invalidHistogram)), true)
 	f.Add(toProto(f, export), false)
-	f.Add(toProto(f, request(gauge(`{"timeUnixNano":"1","attributes":[{"key":"a","value":{"arrayValue":{"values":[{"intValue":"1"}]}}}]},{}`))), false)
+	f.Add(toProto(f, request(gauge(`{"timeUnixNano":"1","asInt":"1","attributes":[{"key":"a","value":{"arrayValue":{"values":[{"intValue":"1"}]}}}]},{}`))), false)
 	f.Fuzz(func(t *testing.T, body []byte, isJSON bool) {
 		kind := typeProtobuf
 		if isJSON {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/maphash"
 
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/storage/remote/otlptranslator/prometheusremotewrite"
@@ -22,6 +23,7 @@ const mimirPath = "/otlp/v1/metrics"
 // Handler serves OTLP export requests.
 type Handler struct {
 	in       *ingest.Handler
+	seed     maphash.Seed
 	settings prometheusremotewrite.Settings
 	shared   map[string]bool // the resource attributes that become labels of every series
 }
@@ -34,7 +36,7 @@ func New(in *ingest.Handler, attributes []string) *Handler {
 		shared[name] = true
 	}
 	promoted := prometheusremotewrite.NewPromoteResourceAttributes(config.OTLPConfig{PromoteResourceAttributes: attributes})
-	return &Handler{in: in, shared: shared, settings: prometheusremotewrite.Settings{
+	return &Handler{in: in, seed: maphash.MakeSeed(), shared: shared, settings: prometheusremotewrite.Settings{
 		AddMetricSuffixes:                    true,
 		AllowDeltaTemporality:                true,
 		PromoteResourceAttributes:            promoted,
@@ -51,13 +53,13 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) bool {
 	}
 	var res result
 	h.in.Receive(ctx, func(r *ingest.Request, body []byte) (err error) {
-		if res, err = h.store(r, otlphttp.ContentType(ctx), body, 0); err == nil && res.rejected > 0 && res.rejected == res.points {
+		if res, err = h.store(r, otlphttp.ContentType(ctx), body, 0); err == nil && res.reason != nil && res.rejected == res.points {
 			return fmt.Errorf("%w: %s", ingest.ErrMalformed, res.message())
 		}
 		return err
 	})
 	if ctx.Response.StatusCode() == fasthttp.StatusNoContent {
-		otlphttp.Success(ctx, res.rejected, res.message())
+		otlphttp.Success(ctx, res.rejected+res.overwritten, res.message())
 	} else {
 		otlphttp.ConvertError(ctx)
 	}
@@ -67,11 +69,11 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) bool {
 // Store stores an uncompressed export request that did not arrive over HTTP. contentType is
 // application/x-protobuf or application/json. Data points without a timestamp get defaultTS, in
 // milliseconds, or are rejected if it is not positive. If anything is rejected, the rest is stored and
-// the error wraps ingest.ErrMalformed.
+// the error wraps ingest.ErrMalformed. A request without data points is an error too.
 func (h *Handler) Store(r *ingest.Request, contentType string, body []byte, defaultTS int64) error {
 	res, err := h.store(r, contentType, body, defaultTS)
-	if err == nil && res.reason != nil {
-		return fmt.Errorf("%w: %s", ingest.ErrMalformed, res.message())
+	if err == nil && (res.reason != nil || res.points == 0) {
+		return fmt.Errorf("%w: %s", ingest.ErrMalformed, cmp.Or(res.message(), "there are no data points; expected an OTLP metrics request"))
 	}
 	return err
 }
@@ -79,23 +81,26 @@ func (h *Handler) Store(r *ingest.Request, contentType string, body []byte, defa
 // result is the outcome of a request that was decoded and passed to the storage.
 type result struct {
 	points, rejected int
-	// reason is the first rejection. If no point was rejected, it is one of target_info or of metadata.
+	overwritten      int // deltas of earlier requests that are lost
+	// reason is the first rejection, or a warning if no point was rejected.
 	reason error
 }
 
 func (r result) message() string {
 	if r.reason == nil {
 		return ""
+	} else if r.rejected == 0 {
+		return fmt.Sprintf("%.2000s", r.reason.Error())
 	}
 	return fmt.Sprintf("%d of %d data points were rejected; first error: %.2000s", r.rejected, r.points, r.reason.Error())
 }
 
 func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defaultTS int64) (result, error) {
-	md, err := decode(contentType, body, r.Reserve)
+	md, unknown, err := decode(contentType, body, r.Reserve)
 	if err != nil {
 		return result{}, err
 	}
-	p := prepare(md, h.shared, defaultTS)
+	p := prepare(md, h.shared, h.seed, defaultTS)
 	if err := r.Expand(p.expansion); err != nil {
 		return result{}, err
 	}
@@ -104,7 +109,7 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	a := &appender{request: r, plan: p, stop: cancel, described: map[string]bool{}}
+	a := &appender{request: r, plan: p, stop: cancel, described: map[string]bool{}, samples: map[ingest.SampleID]sample{}}
 	_, untranslated := prometheusremotewrite.NewPrometheusConverter(a).FromMetrics(ctx, md, h.settings)
 	if err := a.flush(); err != nil {
 		return result{}, err
@@ -115,7 +120,7 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 	res := result{points: p.removed + len(p.points), rejected: p.removed, reason: cmp.Or(p.firstErr, firstError(untranslated), r.FirstRejection())}
 	withoutSeries := p.removed
 	for _, point := range p.points {
-		if point.rejected || !point.appended {
+		if point.rejected || !point.appended || point.into != nil && point.into.rejected {
 			res.rejected++
 		}
 		if !point.appended {
@@ -127,6 +132,11 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 	}
 	for range withoutSeries { // The appender has counted and logged the other rejections.
 		r.Reject(nil, res.reason)
+	}
+	res.overwritten, err = a.overwritten()
+	res.reason = cmp.Or(res.reason, err)
+	if unknown != nil && res.reason == nil {
+		res.reason = fmt.Errorf("the unknown field %.100q was ignored; expected an OTLP metrics request, with labels in \"attributes\"", unknown)
 	}
 	return res, nil
 }

@@ -71,7 +71,7 @@ func TestPartialSuccess(t *testing.T) {
 		"no timestamp":        {gauge(`{"asInt":"2"}`, validPoint)},
 		"like milliseconds":   {gauge(`{"timeUnixNano":"1700000000000","asInt":"2"}`, validPoint)},
 		"like seconds":        {gauge(`{"timeUnixNano":"1700000000","asInt":"2"}`, validPoint)},
-		"empty key":           {gauge(`{"timeUnixNano":"1","attributes":[{}]}`, validPoint)},
+		"empty key":           {gauge(`{"timeUnixNano":"1","asInt":"2","attributes":[{}]}`, validPoint)},
 		"invalid temporality": {`{"name":"s","sum":{"aggregationTemporality":0,"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
 		"scale":               {strings.Replace(invalidHistogram, `"count":"4"`, `"count":"3","scale":-5`, 1), gauge(validPoint)},
 		"normalization":       {`{"gauge":{"dataPoints":[` + validPoint + `]}}`, gauge(validPoint)},
@@ -125,14 +125,14 @@ func TestRejectedSeriesCountAsPoints(t *testing.T) {
 func TestTargetInfoSkipsGaps(t *testing.T) {
 	var points []string
 	for _, seconds := range []int64{1700000400, 1, 1700000000, 1700000200} {
-		points = append(points, fmt.Sprintf(`{"timeUnixNano":"%d000000000"}`, seconds))
+		points = append(points, fmt.Sprintf(`{"timeUnixNano":"%d000000000","asInt":"1"}`, seconds))
 	}
 	_, s := ours(t, typeJSON, []byte(request(gauge(points...))), false)
 	require.Equal(t, []int64{1000, 1700000000000, 1700000150000, 1700000300000, 1700000400000}, parseExport(t, []byte(dump(t, s)))["target_info"])
 }
 
 func TestSeveralJSONDocuments(t *testing.T) {
-	first, second := request(gauge(validPoint)), request(gauge(`{"timeUnixNano":"1700000001000000000"}`))
+	first, second := request(gauge(validPoint)), request(gauge(`{"timeUnixNano":"1700000001000000000","asInt":"1"}`))
 	ctx, s := ours(t, typeJSON, []byte(first+"\n"+second+"\n"), false)
 	require.Equal(t, "{}", string(ctx.Response.Body()))
 	want := []int64{1700000000000, 1700000001000}

@@ -3,6 +3,7 @@ package otlp
 import (
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"time"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -28,6 +29,12 @@ type point struct {
 	start, t int64 // milliseconds
 	appended bool  // the translator has produced a sample of it
 	rejected bool  // at least one of its samples was not stored
+	metric   string
+	// delta is 0 unless the point is a delta. Deltas can be added if it is equal, which for classic
+	// histograms means that they have the same buckets.
+	delta  uint64
+	origin uint64 // for a delta, a hash of its resource and its timestamps in nanoseconds
+	into   *point // the earlier point whose samples include this one, if any
 }
 
 // plan lists the data points of a request.
@@ -39,6 +46,8 @@ type point struct {
 // translator then generates one target_info sample per resource, with a start timestamp of 0.
 type plan struct {
 	defaultTS int64 // milliseconds, for points without a timestamp; they are invalid unless it is positive
+	seed      maphash.Seed
+	resource  uint64 // hash of the attributes of the current resource
 	points    []point
 	resources []int // per resource, the index of its first point; then len(points)
 	removed   int   // invalid points, which are not in points
@@ -49,6 +58,7 @@ type plan struct {
 // dataPoint is what all kinds of data points have in common.
 type dataPoint interface {
 	Attributes() pcommon.Map
+	Flags() pmetric.DataPointFlags
 	StartTimestamp() pcommon.Timestamp
 	SetStartTimestamp(pcommon.Timestamp)
 	Timestamp() pcommon.Timestamp
@@ -58,6 +68,8 @@ type dataPoint interface {
 var (
 	errNoTimestamp  = errors.New("the data point has no timestamp (time_unix_nano)")
 	errTemporality  = errors.New("invalid temporality: aggregation_temporality must be cumulative or delta")
+	errNoValue      = errors.New("the data point has no value (as_double or as_int)")
+	errNoType       = errors.New("the metric has no gauge, sum, histogram, exponential_histogram or summary")
 	errUntranslated = errors.New("the data point cannot be translated to a sample")
 	errLabelSize    = fmt.Errorf("the name and the attributes are longer than %d bytes", model.MaxLabels)
 	errEmptyKey     = errors.New("an attribute has an empty key")
@@ -66,12 +78,16 @@ var (
 
 // prepare removes the invalid data points from md and returns the plan of the others. The resource
 // attributes in shared become labels of every series of their resource.
-func prepare(md pmetric.Metrics, shared map[string]bool, defaultTS int64) *plan {
-	p := &plan{defaultTS: defaultTS}
+func prepare(md pmetric.Metrics, shared map[string]bool, seed maphash.Seed, defaultTS int64) *plan {
+	p := &plan{defaultTS: defaultTS, seed: seed}
 	md.ResourceMetrics().RemoveIf(func(rm pmetric.ResourceMetrics) bool {
 		attributes := rm.Resource().Attributes()
 		size, sharedSize := mapSize(attributes), int64(0)
+		p.resource = 0
 		for key, v := range attributes.All() {
+			if size <= model.MaxLabels {
+				p.resource += maphash.Comparable(seed, [2]string{key, v.AsString()})
+			}
 			if shared[key] {
 				sharedSize += labelOverhead + int64(len(key)) + valueSize(v)
 			}
@@ -98,9 +114,13 @@ func prepare(md pmetric.Metrics, shared map[string]bool, defaultTS int64) *plan 
 func (p *plan) addMetric(m pmetric.Metric, sharedSize int64) bool {
 	first := len(p.points)
 	sharedSize += int64(len(m.Name()) + len(m.Unit()))
+	var temporality pmetric.AggregationTemporality
 	remove := func(dp dataPoint, samples int, invalid error) bool {
+		if n, ok := dp.(pmetric.NumberDataPoint); ok && invalid == nil && n.ValueType() == pmetric.NumberDataPointValueTypeEmpty && !n.Flags().NoRecordedValue() {
+			invalid = errNoValue // The translator would store 0.
+		}
 		if invalid == nil {
-			invalid = p.addPoint(dp, samples, sharedSize)
+			invalid = p.addPoint(dp, point{metric: m.Name(), delta: p.deltaKind(temporality, dp)}, samples, sharedSize)
 		}
 		if invalid == nil {
 			return false
@@ -111,22 +131,27 @@ func (p *plan) addMetric(m pmetric.Metric, sharedSize int64) bool {
 		return true
 	}
 	switch m.Type() {
+	case pmetric.MetricTypeEmpty:
+		remove(nil, 0, errNoType)
 	case pmetric.MetricTypeGauge:
 		m.Gauge().DataPoints().RemoveIf(func(dp pmetric.NumberDataPoint) bool { return remove(dp, 1, nil) })
 	case pmetric.MetricTypeSum:
-		invalid := checkTemporality(m.Sum().AggregationTemporality())
+		temporality = m.Sum().AggregationTemporality()
+		invalid := checkTemporality(temporality)
 		m.Sum().DataPoints().RemoveIf(func(dp pmetric.NumberDataPoint) bool {
 			cleanExemplars(dp.Exemplars())
 			return remove(dp, 1, invalid)
 		})
 	case pmetric.MetricTypeHistogram:
-		invalid := checkTemporality(m.Histogram().AggregationTemporality())
+		temporality = m.Histogram().AggregationTemporality()
+		invalid := checkTemporality(temporality)
 		m.Histogram().DataPoints().RemoveIf(func(dp pmetric.HistogramDataPoint) bool {
 			cleanExemplars(dp.Exemplars())
 			return remove(dp, 3+dp.ExplicitBounds().Len(), invalid)
 		})
 	case pmetric.MetricTypeExponentialHistogram:
-		invalid := checkTemporality(m.ExponentialHistogram().AggregationTemporality())
+		temporality = m.ExponentialHistogram().AggregationTemporality()
+		invalid := checkTemporality(temporality)
 		m.ExponentialHistogram().DataPoints().RemoveIf(func(dp pmetric.ExponentialHistogramDataPoint) bool {
 			if dp.Scale() < histogram.ExponentialSchemaMin {
 				return remove(dp, 1, errScale)
@@ -140,8 +165,22 @@ func (p *plan) addMetric(m pmetric.Metric, sharedSize int64) bool {
 	return len(p.points) > first
 }
 
-// addPoint adds a data point that is translated to the given number of samples, or returns why it is invalid.
-func (p *plan) addPoint(dp dataPoint, samples int, sharedSize int64) error {
+// deltaKind returns the value of point.delta.
+func (p *plan) deltaKind(temporality pmetric.AggregationTemporality, dp dataPoint) (kind uint64) {
+	if temporality != pmetric.AggregationTemporalityDelta || dp.Flags().NoRecordedValue() {
+		return 0
+	}
+	if h, ok := dp.(pmetric.HistogramDataPoint); ok {
+		for _, bound := range h.ExplicitBounds().All() {
+			kind += maphash.Comparable(p.seed, bound)
+		}
+	}
+	return kind | 1
+}
+
+// addPoint completes x for a data point that is translated to the given number of samples, and adds it.
+// If the data point is invalid, it returns the reason.
+func (p *plan) addPoint(dp dataPoint, x point, samples int, sharedSize int64) error {
 	attributes := dp.Attributes()
 	size := mapSize(attributes)
 	_, emptyKey := attributes.Get("")
@@ -158,11 +197,11 @@ func (p *plan) addPoint(dp dataPoint, samples int, sharedSize int64) error {
 	}
 	const ms = pcommon.Timestamp(time.Millisecond)
 	p.expansion += int64(samples)*(sampleOverhead+sharedSize+size) + labelWork(attributes.Len(), size)
-	t := p.defaultTS
-	if dp.Timestamp() != 0 {
-		t = int64(dp.Timestamp()) / int64(ms)
+	if x.start, x.t = int64(dp.StartTimestamp())/int64(ms), p.defaultTS; dp.Timestamp() != 0 {
+		x.t = int64(dp.Timestamp()) / int64(ms)
 	}
-	p.points = append(p.points, point{start: int64(dp.StartTimestamp()) / int64(ms), t: t})
+	x.origin = maphash.Comparable(p.seed, [3]uint64{p.resource, uint64(dp.StartTimestamp()), uint64(dp.Timestamp())})
+	p.points = append(p.points, x)
 	dp.SetStartTimestamp(pcommon.Timestamp(len(p.points)) * ms)
 	dp.SetTimestamp(pcommon.Timestamp(len(p.resources)) * ms)
 	return nil

@@ -1,0 +1,205 @@
+package otlp
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/common/expfmt"
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/relabel"
+	"github.com/stretchr/testify/require"
+	metricspb "go.opentelemetry.io/proto/otlp/metrics/v1"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// at returns a data point with the given fields, some nanoseconds after a fixed time.
+func at(nanoseconds int, fields string) string {
+	return fmt.Sprintf(`{"timeUnixNano":"%d",%s}`, 1700000000000000000+int64(nanoseconds), fields)
+}
+
+// deltas returns a metric of a kind such as sum.
+func deltas(name, kind string, points ...string) string {
+	return fmt.Sprintf(`{"name":%q,%q:{"aggregationTemporality":1,"dataPoints":[%s]}}`, name, kind, strings.Join(points, ","))
+}
+
+// fromOtherResource is request with another value of a resource attribute that is not a label.
+func fromOtherResource(metrics ...string) string {
+	return strings.Replace(request(metrics...), "linux", "darwin", 1)
+}
+
+// export sends a JSON request, and returns its partial_success.
+func (h *Handler) export(t *testing.T, body string) (rejected int64, message string) {
+	t.Helper()
+	ctx := jsonRequest("", []byte(body))
+	h.Handle(ctx)
+	partial := partialSuccess(t, typeJSON, ctx)
+	return partial.RejectedDataPoints(), partial.ErrorMessage()
+}
+
+// stored calls each with the name and the le label of every series except target_info, and its batch.
+func stored(t *testing.T, s *querytest.Store, each func(name string, x model.BatchSeries, b *model.Batch)) {
+	t.Helper()
+	require.NoError(t, ingest.ParseJSONLines(strings.NewReader(dump(t, s)), func(b *model.Batch) error {
+		for _, x := range b.Series {
+			if name := string(model.KeyValue(x.Key, "__name__")) + string(model.KeyValue(x.Key, "le")); name != "target_info" {
+				each(name, x, b)
+			}
+		}
+		return nil
+	}))
+}
+
+// totals returns the sum of the float samples of each metric.
+func totals(t *testing.T, s *querytest.Store) map[string]float64 {
+	sums := map[string]float64{}
+	stored(t, s, func(name string, x model.BatchSeries, b *model.Batch) {
+		for _, v := range b.V[x.From:x.To] {
+			sums[name] += v
+		}
+	})
+	return sums
+}
+
+func TestCollisionsWithinRequest(t *testing.T) {
+	classic := func(bound int) string {
+		return deltas("h", "histogram", at(0, fmt.Sprintf(`"count":"3","sum":4,"bucketCounts":["1","2"],"explicitBounds":[%d]`, bound)))
+	}
+	var ten []string
+	for i := range 10 {
+		ten = append(ten, at(i, `"asInt":"1"`))
+	}
+	for name, c := range map[string]struct {
+		body     string
+		want     map[string]float64
+		rejected int64
+	}{
+		"ten deltas":    {request(deltas("d", "sum", ten...)), map[string]float64{"d": 10}, 0},
+		"two resources": {request(deltas("d", "sum", at(0, `"asInt":"5"`))) + fromOtherResource(deltas("d", "sum", at(0, `"asInt":"7"`))), map[string]float64{"d": 12}, 0},
+		"equal buckets": {request(classic(1), classic(1)), map[string]float64{"h_sum": 8, "h_count": 6, "h_bucket1": 2, "h_bucket+Inf": 6}, 0},
+		"other buckets": {request(classic(1), classic(2)), map[string]float64{"h_sum": 4, "h_count": 3, "h_bucket1": 1, "h_bucket2": 1, "h_bucket+Inf": 3}, 1},
+		"gauges":        {request(gauge(at(0, `"asInt":"5"`))) + fromOtherResource(gauge(at(1, `"asInt":"7"`))), map[string]float64{"g": 7}, 1},
+		"equal gauges":  {request(gauge(validPoint, validPoint)), map[string]float64{"g": 1}, 0},
+		"deltas, gauge": {request(deltas("g", "sum", ten...), gauge(validPoint)), map[string]float64{"g": 1}, 10},
+	} {
+		in, s := newIngest(t, nil)
+		h := New(in, nil)
+		for range 2 { // The second request is a retry.
+			rejected, message := h.export(t, c.body)
+			require.Equal(t, c.rejected, rejected, name)
+			require.Equal(t, c.rejected > 0, strings.Contains(message, "service.instance.id"), "%s: %s", name, message)
+			require.Equal(t, c.want, totals(t, s), name)
+		}
+	}
+}
+
+func TestExponentialDeltasAreAdded(t *testing.T) {
+	_, s := ours(t, typeJSON, []byte(request(deltas("e", "exponentialHistogram",
+		at(0, `"startTimeUnixNano":"1699999999000000000","count":"3","sum":4,"scale":1,"positive":{"bucketCounts":["1","2"]}`),
+		at(1, `"startTimeUnixNano":"1699999998000000000","count":"5","sum":15,"zeroCount":"1","positive":{"offset":1,"bucketCounts":["4"]}`)))), false)
+	var got []string
+	stored(t, s, func(_ string, x model.BatchSeries, b *model.Batch) {
+		for _, h := range b.Hist[x.HFrom:x.HTo] {
+			got = append(got, fmt.Sprint(h.FH, " ", h.T-h.ST))
+		}
+	})
+	require.Equal(t, []string{"{count:8, sum:19, [-1e-128,1e-128]:1, (1,2]:3, (2,4]:4} 2000"}, got)
+}
+
+// TestDeltasKeepTheirTotal sends more series than fit in a batch, which relabeling merges or drops.
+func TestDeltasKeepTheirTotal(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 0))
+	var points []string
+	want := 0.0
+	for range 2 * batchSamples {
+		v, pod := rng.IntN(100), rng.IntN(10)
+		if pod > 0 {
+			want += float64(v)
+		}
+		points = append(points, at(rng.IntN(batchSamples*2e6), fmt.Sprintf(`"asInt":"%d","attributes":[{"key":"pod","value":{"intValue":"%d"}}]`, v, pod)))
+	}
+	in, s := newIngest(t, nil)
+	in.SetRelabeling([]*relabel.Config{
+		{Action: relabel.Drop, SourceLabels: commonmodel.LabelNames{"pod"}, Regex: relabel.MustNewRegexp("0")},
+		{Action: relabel.LabelDrop, Regex: relabel.MustNewRegexp("pod")},
+	}, 1<<20)
+	h := New(in, nil)
+	for range 2 {
+		_, message := h.export(t, request(deltas("d", "sum", points...)))
+		require.Empty(t, message)
+		require.Equal(t, map[string]float64{"d": want}, totals(t, s))
+	}
+}
+
+func TestDeltasOfEarlierRequestsAreReported(t *testing.T) {
+	reg := prometheus.NewRegistry()
+	in, s := newIngest(t, &ingest.Options{Registerer: reg})
+	h := New(in, nil)
+	for i, c := range []struct {
+		body string
+		lost int64
+	}{
+		{request(deltas("d", "sum", at(0, `"asInt":"1"`))), 0},
+		{request(deltas("d", "sum", at(0, `"asInt":"1"`))), 0}, // a retry
+		{request(deltas("d", "sum", at(1, `"asInt":"1"`))), 1},
+		{fromOtherResource(deltas("d", "sum", at(1, `"asInt":"1"`))), 1},
+		{fromOtherResource(deltas("d", "sum", at(1, `"asInt":"2"`))), 1},
+		{request(deltas("d", "sum", at(1e6, `"asInt":"3"`))), 0},
+	} {
+		lost, message := h.export(t, c.body)
+		require.Equal(t, c.lost, lost, i)
+		require.Equal(t, c.lost > 0, strings.Contains(message, `metric "d": a delta replaced one of an earlier request`), message)
+	}
+	require.Equal(t, map[string]float64{"d": 5}, totals(t, s))
+	const name = "strandline_ingest_overwritten_samples_total"
+	text, err := testutil.CollectAndFormat(reg, expfmt.TypeTextPlain, name)
+	require.NoError(t, err)
+	require.Contains(t, string(text), name+" 3\n")
+}
+
+func TestIgnoredInputIsReported(t *testing.T) {
+	snakeCase := strings.NewReplacer("resourceMetrics", "resource_metrics", "timeUnixNano", "time_unix_nano").Replace(request(gauge(validPoint)))
+	for _, c := range []struct {
+		body    string
+		code    int
+		message string
+	}{
+		{`{}`, 200, `{}`},
+		{`{"resourceMetrics":[]}`, 200, `{}`},
+		{snakeCase, 200, `{}`},
+		{`{"resourceLogs":[]}`, 400, `unknown field \"resourceLogs\"`},
+		{`{"name":"up","value":1}`, 400, `unknown field \"name\"`},
+		{request(`{"name":"m","intSum":{}}`), 400, "has no gauge, sum"},
+		{request(gauge(at(0, `"value":5`))), 400, "has no value"},
+		{request(gauge(at(0, `"flags":1`))), 200, `{}`},
+		{request(gauge(at(0, `"asInt":"1","labels":[]`))), 200, `unknown field \"labels\"`},
+	} {
+		ctx, _ := ours(t, typeJSON, []byte(c.body), false)
+		require.Equal(t, c.code, ctx.Response.StatusCode(), c.body)
+		require.Contains(t, string(ctx.Response.Body()), c.message, c.body)
+	}
+}
+
+// TestAllFieldsAreKnown compares isField with the protobuf definition.
+func TestAllFieldsAreKnown(t *testing.T) {
+	seen := map[protoreflect.FullName]bool{}
+	var check func(m protoreflect.MessageDescriptor, top bool)
+	check = func(m protoreflect.MessageDescriptor, top bool) {
+		seen[m.FullName()] = true
+		for i := range m.Fields().Len() {
+			f := m.Fields().Get(i)
+			require.True(t, isField([]byte(f.JSONName()), top) && isField([]byte(f.Name()), top), f.FullName())
+			if f.Message() != nil && !seen[f.Message().FullName()] {
+				check(f.Message(), false)
+			}
+		}
+	}
+	check(new(metricspb.MetricsData).ProtoReflect().Descriptor(), true)
+}
