@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,6 +34,9 @@ const (
 // Options configure a Consumer. All fields are required.
 type Options struct {
 	Settings *config.Kafka
+	// InstanceID is unique in the group and stays the same after a restart, so that a process replaces its
+	// predecessor. Otherwise, each killed process stays a member, and the group waits for it to time out.
+	InstanceID string
 	// MaxBodyBytes limits the size of a decompressed record batch, unless it is below 32 MiB.
 	MaxBodyBytes int64
 	// Clustered makes a node that cannot store samples leave the group for a while, so that its
@@ -54,6 +58,9 @@ type Consumer struct {
 	decompressor decompressor
 	metrics      *metrics
 	status       status
+
+	topicIDs, recreatedAt sync.Map                           // kadm.TopicID and time.Time, by topic
+	stopMember            atomic.Pointer[context.CancelFunc] // makes Run start a new group member
 
 	// Tests shorten these.
 	lagInterval time.Duration
@@ -96,10 +103,13 @@ func (c *Consumer) Run(ctx context.Context) {
 	defer lag.Wait()
 	lag.Go(func() { c.watchLag(ctx) })
 	for ctx.Err() == nil {
-		if err := c.consume(ctx); ctx.Err() == nil {
+		member, stop := context.WithCancel(ctx)
+		c.stopMember.Store(&stop)
+		if err := c.consume(member); err != nil && member.Err() == nil {
 			c.o.Logger.Warn("left the Kafka consumer group so that other nodes take over", "rejoin_after", c.rejoinAfter, "err", err)
 			sleep(ctx, c.rejoinAfter)
 		}
+		stop()
 		if ctx.Err() == nil { // The next member may never receive a record that resolves the pause.
 			c.setPaused(nil)
 		}
@@ -107,6 +117,7 @@ func (c *Consumer) Run(ctx context.Context) {
 }
 
 // consume joins the group and stores records, until ctx is canceled or this node must leave the group.
+// It returns nil if only a new client can continue.
 func (c *Consumer) consume(ctx context.Context) error {
 	clientCtx, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
@@ -117,7 +128,13 @@ func (c *Consumer) consume(ctx context.Context) error {
 	}
 	defer func() {
 		defer time.AfterFunc(leaveTimeout, abort).Stop()
+		member, _ := client.GroupMetadata()
 		client.CloseAllowingRebalance() // commits the marked offsets
+		if member != "" {               // A client with an instance ID does not leave. If this fails, its session expires.
+			leave := kmsg.LeaveGroupRequest{Group: c.o.Settings.Group, MemberID: member,
+				Members: []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &c.o.InstanceID}}}
+			_, _ = leave.RequestWith(clientCtx, c.monitor)
+		}
 		c.metrics.assigned.Set(0)
 	}()
 	for {
@@ -130,10 +147,14 @@ func (c *Consumer) consume(ctx context.Context) error {
 		if err := c.storeAll(ctx, client, fetches); err != nil {
 			return err
 		}
-		failed := false
+		failed, deleted := false, false
 		fetches.EachError(func(topic string, partition int32, err error) {
 			failed = !c.handleFetchError(client, partitionID{topic, partition}, err) || failed
+			deleted = deleted || errors.Is(err, kerr.UnknownTopicID)
 		})
+		if deleted { // The topic may have been recreated before checkRecreated first saw it.
+			return nil
+		}
 		client.AllowRebalance()
 		if failed && fetches.NumRecords() == 0 {
 			sleep(ctx, time.Second)
@@ -149,10 +170,10 @@ func (c *Consumer) groupOptions() []kgo.Opt {
 		return n
 	}
 	return []kgo.Opt{
-		kgo.ConsumerGroup(c.o.Settings.Group), kgo.ConsumeTopics(c.topics...),
-		kgo.SessionTimeout(sessionTimeout), kgo.HeartbeatInterval(time.Second),
+		kgo.ConsumerGroup(c.o.Settings.Group), kgo.ConsumeTopics(c.topics...), kgo.AdjustFetchOffsetsFn(c.rewind),
+		kgo.SessionTimeout(sessionTimeout), kgo.InstanceID(c.o.InstanceID), kgo.HeartbeatInterval(time.Second),
 		kgo.MetadataMaxAge(time.Minute), // finds new topics and partitions
-		kgo.FetchMaxBytes(fetchBytes), kgo.WithDecompressor(&c.decompressor),
+		kgo.FetchMaxBytes(fetchBytes), kgo.WithDecompressor(&c.decompressor), kgo.WithPools(batchMarker{}),
 		// Without the markers of transactions, the committed offset would never reach the end.
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.AutoCommitMarks(), kgo.AutoCommitInterval(time.Second), kgo.BlockRebalanceOnPoll(),

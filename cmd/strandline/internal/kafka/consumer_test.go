@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/golang/snappy"
+	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/prompb"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
@@ -15,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 	"go.opentelemetry.io/collector/pdata/pmetric"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -215,4 +218,90 @@ func TestBacklog(t *testing.T) {
 	}
 	require.Len(t, b.update(0, observation{3, time.Unix(10_000, 0)}), 1, "the topic was created again")
 	require.Empty(t, b.update(100_000, observation{100_000, time.Unix(10_000, 0)}))
+}
+
+func TestRecordsWithoutSamplesAreInvalid(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "otlp", "json", "rw"))
+	b.produce(record("otlp", 0, `{"host":"a","load":1}`), record("otlp", 0, `{}`), record("otlp", 0, "\x12\x00"),
+		record("json", 0, `{"name":"up","value":1,"tags":{"host":"a"}}`), record("rw", 0, string(snappy.Encode(nil, []byte("\x32\x00")))))
+	n := b.newNode("kafka-topics", "otlp=otlp,json=adapter-json,rw=remote-write").start()
+	for topic, count := range map[string]float64{"otlp": 3, "json": 1, "rw": 1} {
+		n.awaitMetric(n.metrics.skipped.WithLabelValues(topic, reasonInvalid), count)
+	}
+	require.Empty(t, n.samples())
+}
+
+func TestRecreatedTopicIsConsumed(t *testing.T) {
+	t.Parallel()
+	for name, versions := range map[string]*kversion.Versions{"latest": kversion.Tip(), "commits by name": kversion.V3_9_0(), "fetches by name": kversion.V3_0_0()} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBroker(t, kfake.SeedTopics(1, "t"), kfake.MaxVersions(versions))
+			// The offset stays uncommitted, so that the old client can commit it for the new topic.
+			fault := b.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.UnknownTopicOrPartition, Count: -1})
+			n := b.newNode("kafka-topics", "t=prometheus").start()
+			b.produce(record("t", 0, "a 1"), record("t", 0, "b 1"))
+			n.awaitSamples("a 1 5000", "b 1 5000")
+			n.awaitMetric(n.metrics.up, 1)
+			require.NoError(t, b.DeleteTopic("t"))
+			require.NoError(t, b.CreateTopic("t", 2, nil))
+			fault.Remove()
+			b.producer = b.client()
+			b.produce(record("t", 0, "c 1"), record("t", 0, "d 1"), record("t", 0, "e 1"), record("t", 1, "f 1"))
+			n.awaitSamples("a 1 5000", "b 1 5000", "c 1 5000", "d 1 5000", "e 1 5000", "f 1 5000")
+			n.awaitProblem("deleted and created again: topic t")
+			eventually(t, "the commits", func() bool { return b.committed("t", 0) == 3 && b.committed("t", 1) == 1 })
+		})
+	}
+}
+
+func TestRestartReplacesKilledMember(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	n := b.newNode("kafka-topics", "t=prometheus")
+	// This member does not leave the group, and its session outlasts the test.
+	killed := b.client(kgo.ConsumerGroup("strandline"), kgo.ConsumeTopics("t"), kgo.InstanceID(n.o.InstanceID),
+		kgo.SessionTimeout(5*time.Minute), kgo.RebalanceTimeout(5*time.Minute))
+	_, err := b.WaitGroupStable(t.Context(), "strandline", 1)
+	require.NoError(t, err)
+	killed.Close()
+	require.Len(t, b.GroupInfo("strandline").Members, 1)
+
+	b.produce(record("t", 0, "a 1"))
+	n.start().awaitSamples("a 1 5000")
+	n.stop()
+	require.Empty(t, b.GroupInfo("strandline").Members, "a node that stops releases its partitions")
+}
+
+func TestRecordsOfBatchShareLimits(t *testing.T) {
+	t.Parallel()
+	z, err := zstd.NewWriter(nil)
+	require.NoError(t, err)
+	defer z.Close()
+	rng := rand.New(rand.NewPCG(1, 0))
+	compressed := func(name string, noise int) *kgo.Record { // It decompresses to 1 MiB.
+		text := name + " 1\n#"
+		for range noise / 16 {
+			text += fmt.Sprintf("%032x", [2]uint64{rng.Uint64(), rng.Uint64()})
+		}
+		return record("t", 0, string(z.EncodeAll([]byte(text+strings.Repeat(" ", 1<<20-len(text))), nil)))
+	}
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	b.producer = b.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ManualFlushing())
+	for _, batch := range [][]*kgo.Record{
+		{compressed("a", 8<<10), compressed("b", 8<<10), compressed("c", 8<<10), compressed("d", 8<<10), compressed("e", 8<<10)},
+		{compressed("bomb", 0), compressed("f", 8<<10)},
+	} {
+		for _, r := range batch {
+			b.producer.Produce(t.Context(), r, nil)
+		}
+		require.NoError(t, b.producer.Flush(t.Context()))
+	}
+	n := b.newNode("kafka-topics", "t=prometheus")
+	n.decompressor.limit = 640 << 10 // A batch can decode four times as much.
+	n.start().awaitMetric(n.metrics.consumed, 7)
+	n.awaitSamples("a 1 5000", "b 1 5000", "c 1 5000", "f 1 5000")
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 3)
+	n.awaitProblem("offset 3: request is too large: the earlier records of its batch")
 }

@@ -55,3 +55,13 @@ func countRecords(batch []byte) (n int64) {
 		batch = batch[width+int(length):]
 	}
 }
+
+// batchMarker is a kgo.PoolRecords that pools nothing. With a pool, the records of each batch share a
+// Context, which is the only part of a kgo.Record that identifies its batch.
+type batchMarker struct{}
+
+// GetRecords implements kgo.PoolRecords.
+func (batchMarker) GetRecords(n int) []kgo.Record { return make([]kgo.Record, n) }
+
+// PutRecords implements kgo.PoolRecords.
+func (batchMarker) PutRecords([]kgo.Record) {}

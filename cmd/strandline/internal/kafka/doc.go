@@ -6,7 +6,8 @@
 // samples, which the storage ignores.
 //
 // A Consumer uses two clients. One is the member of the consumer group (consumer.go). The other measures
-// the lag of the whole group (lag.go), and keeps working while the member is paused or has left.
+// the lag of the whole group (lag.go) and detects recreated topics (recreate.go). It keeps working while
+// the member is paused or has left.
 //
 // The methods of a Consumer are safe for concurrent use. Run waits for all of its goroutines.
 package kafka

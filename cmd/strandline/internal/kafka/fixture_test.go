@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -95,7 +96,7 @@ func (b *broker) newNode(flags ...string) *node {
 	n.mu.samples = map[string]bool{}
 	in, err := ingest.New(n, nil)
 	require.NoError(b.t, err)
-	n.Consumer, err = New(Options{Settings: &c.Kafka, MaxBodyBytes: c.MaxBodyBytes, Ingest: in, OTLP: otlp.New(in, nil),
+	n.Consumer, err = New(Options{Settings: &c.Kafka, InstanceID: rand.Text(), MaxBodyBytes: c.MaxBodyBytes, Ingest: in, OTLP: otlp.New(in, nil),
 		Logger: slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug})), Registerer: prometheus.NewRegistry()})
 	require.NoError(b.t, err)
 	n.lagInterval = 20 * time.Millisecond

@@ -86,6 +86,13 @@ func (c *Consumer) measureLag(ctx context.Context, backlogs map[partitionID]back
 		return err
 	}
 	admin := kadm.NewClient(c.monitor)
+	details, err := admin.ListTopics(ctx, c.topics...)
+	if err != nil {
+		return err
+	}
+	for _, d := range details {
+		c.checkRecreated(d)
+	}
 	starts, err1 := admin.ListStartOffsets(ctx, c.topics...)
 	ends, err2 := admin.ListCommittedOffsets(ctx, c.topics...) // the end of committed transactions
 	now := time.Now()

@@ -29,6 +29,7 @@ const (
 	clientFailed
 	skipped
 	lost
+	recreated
 	rejected
 	problemKinds
 )
@@ -49,6 +50,8 @@ func (k problemKind) describe() (string, time.Duration) {
 		return "skipped all or part of an invalid Kafka record", time.Hour
 	case lost:
 		return "Kafka deleted records before they were consumed", time.Hour
+	case recreated:
+		return "a Kafka topic was deleted and created again", time.Hour
 	}
 	return "samples from Kafka were rejected", time.Hour
 }

@@ -99,7 +99,10 @@ func (c *Consumer) store(ctx context.Context, t task) error {
 	rejections, err := c.o.Ingest.WriteMessages(ctx, func(w *ingest.MessageWriter) error {
 		for i, records := range t {
 			format := c.o.Settings.Topics[records[0].Topic]
-			for _, record := range records {
+			for k, record := range records {
+				if k == 0 || record.Context != records[k-1].Context { // see batchMarker
+					w.StartGroup(c.decompressor.limit)
+				}
 				if record.Attrs.IsControl() {
 					continue
 				}
