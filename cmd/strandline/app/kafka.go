@@ -1,6 +1,11 @@
 package app
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+
 	"github.com/strandline-db/strandline/cmd/strandline/internal/kafka"
 	"github.com/strandline-db/strandline/server/api"
 )
@@ -11,7 +16,11 @@ func (s *services) startKafka(front *frontend, o *api.Options) error {
 	if len(c.Kafka.Brokers) == 0 {
 		return nil
 	}
-	consumer, err := kafka.New(kafka.Options{Settings: &c.Kafka, MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
+	// The instance ID is a hash, because Kafka restricts its characters and its length.
+	host, _ := os.Hostname()
+	dir, _ := filepath.Abs(c.Data)
+	id := fmt.Sprintf("strandline-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", host, dir, c.ClusterNode)))
+	consumer, err := kafka.New(kafka.Options{Settings: &c.Kafka, InstanceID: id, MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
 		Ingest: front.ingest, OTLP: front.otlp, Logger: s.env.log, Registerer: s.env.reg})
 	if err != nil {
 		return err
