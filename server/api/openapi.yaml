@@ -1,6 +1,7 @@
 # Parts of the OpenAPI document: the parameters that routes.go lists by name, and the schemas of
 # responses that are encoded without reflection. All other schemas are derived from Go types.
 parameters:
+  accept_partial: {type: boolean, description: "If false, nothing is stored when a line is invalid"}
   agg: {enum: [avg, sum, min, max, rate], description: How to aggregate the samples in each window}
   applied: {type: string, description: "X-Strandline-Applied token of a write that the first results must include"}
   backfill: {$ref: "#/components/schemas/Duration", description: Amount of history to send before live results}
@@ -53,7 +54,6 @@ parameters:
   period: {$ref: "#/components/schemas/Duration", description: Length of the time range}
   plan: {type: string, description: Plan ID from /api/v1/admin/cluster/plan}
   precision: {enum: [ns, u, µ, us, ms, s, m, h, nanosecond, microsecond, millisecond, second, auto], description: Unit of the timestamps}
-  accept_partial: {type: boolean, description: "If false, nothing is stored when a line is invalid"}
   q: {type: string, description: A CREATE DATABASE or SHOW DATABASES statement}
   query: {type: string, description: PromQL expression}
   reduce: {enum: [sum, avg, min, max], description: How to combine the series of a metric}
