@@ -24,6 +24,8 @@ func worstWrites(t *testing.T) []worstInput {
 	protobuf := map[string]string{"Content-Type": "application/x-protobuf"}
 	for path, header := range map[string]map[string]string{
 		"/api/v1/write": protobuf, "/api/v1/otlp/v1/metrics": protobuf,
+		"/api/v1/push": protobuf, "/api/v1/receive": protobuf, "/otlp/v1/metrics": protobuf,
+		"/api/v3/write_lp": nil, "/influx/write": nil, "/influx/api/v2/write": nil, "/influx/query": nil,
 		"/api/v1/import": nil, "/api/v1/import/prometheus": nil, "/write": nil, "/api/v2/write": nil,
 		"/metrics/job/a": nil, "/metrics/job@base64/YQ": nil,
 		"/api/v1/import/prometheus/metrics/job/a": nil, "/api/v1/import/prometheus/metrics/job@base64/YQ": nil,
@@ -66,7 +68,7 @@ func worstOTLP(t *testing.T) []worstInput {
 			`"}},{"key":"os","value":{"stringValue":"linux"}}]},"scopeMetrics":[{"metrics":[` + metrics + `]}]}]}`
 	}
 	gauge := func(points string) string { return `{"name":"g","gauge":{"dataPoints":[` + points + `]}}` }
-	now, long := fmt.Sprintf(`"timeUnixNano":"%d"`, time.Now().UnixNano()), strings.Repeat("x", 500_000)
+	now, long := fmt.Sprintf(`"asInt":"1","timeUnixNano":"%d"`, time.Now().UnixNano()), strings.Repeat("x", 500_000)
 	// Built in reverse, because each level starts with the length of the rest.
 	var nested []byte
 	for i := range 2_000_000 {
@@ -82,8 +84,8 @@ func worstOTLP(t *testing.T) []worstInput {
 		input("empty points within the limit", protoFields(strings.Repeat("\x0a\x00", 1<<20), 1, 2, 2, 5), 400),
 		input("empty JSON points", request("a", gauge(strings.Repeat("{},", 4<<20)+"{}")), 413),
 		input("metrics without a name", request("a", joinIndexed(100_000, `{"gauge":{"dataPoints":[{`+now+`}]}}`, ",")), 400),
-		input("point without a timestamp", request("a", gauge("{},{"+now+"}")), 200),
-		input("points decades apart", request("a", gauge(`{"timeUnixNano":"1"},{`+now+"}")), 200),
+		input("point without a timestamp", request("a", gauge(`{"asInt":"1"},{`+now+"}")), 200),
+		input("points decades apart", request("a", gauge(`{"asInt":"1","timeUnixNano":"1"},{`+now+"}")), 200),
 		input("long job in every point", request(long, gauge(joinIndexed(10_000, "{"+now+"}", ","))), 413),
 		input("many attributes", request("a", gauge("{"+now+`,"attributes":[`+joinIndexed(100_000, `{"key":"@","value":{"stringValue":"x"}}`, ",")+"]}")), 400),
 		input("many attributes in every point", request("a", gauge(joinIndexed(8, "{"+now+`,"attributes":[`+joinIndexed(2000, `{"key":"a@","value":{"stringValue":"x"}}`, ",")+"]}", ","))), 200),
@@ -101,15 +103,19 @@ func worstPushes(t *testing.T) []worstInput {
 		return string(protowire.AppendString(nil, protoFields("h", 1)+"\x18\x04"+metrics))
 	}
 	const n = 15 << 20
+	var exemplars string
+	for timestamp := range byte(30) {
+		exemplars += protoFields(string([]byte{0x30, 1 + timestamp})+protoFields("\x62\x00"+strings.Repeat("\x82\x01\x00", 300_000), 7), 4)
+	}
 	return []worstInput{
 		input("empty families", strings.Repeat("\x03\x0a\x01a", 1<<20), 200),
-		input("empty metrics", histograms(strings.Repeat(protoFields("", 4, 7), n/2)), 413),
+		input("empty metrics", histograms(strings.Repeat(protoFields("", 4, 7), n/2)), 400), // duplicate series
 		input("empty labels", histograms(protoFields(strings.Repeat("\x0a\x00", 900_000), 4)), 413),
 		input("empty buckets", histograms(protoFields(strings.Repeat("\x1a\x00", n), 4, 7)), 413),
-		input("empty buckets within the limit", histograms(protoFields(strings.Repeat("\x1a\x00", 200_000), 4, 7)), 200),
-		input("empty exemplars", histograms(strings.Repeat(protoFields("\x62\x00"+strings.Repeat("\x82\x01\x00", 300_000), 4, 7), 30)), 413),
+		input("empty buckets within the limit", histograms(protoFields(strings.Repeat("\x1a\x00", 200_000), 4, 7)), 400), // duplicate series
+		input("empty exemplars", histograms(exemplars), 413),
 		{name: "push many grouping labels", method: http.MethodPut, path: "/metrics/job/a" + joinIndexed(1500, "/a@/b", ""),
-			body: gzipText(t, strings.Repeat("a 1\nb 1\n", 100_000)), status: 413},
+			body: gzipText(t, joinIndexed(200_000, "a 1 17000000000@\n", "")), status: 413},
 	}
 }
 
