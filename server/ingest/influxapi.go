@@ -42,6 +42,11 @@ type influxSeries struct {
 
 // influxQuery responds to the statements that clients send before they write.
 func (h *Handler) influxQuery(ctx *fasthttp.RequestCtx) {
+	if !ctx.IsGet() && !ctx.IsPost() {
+		ctx.Response.Header.Set("Allow", "GET, POST")
+		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "InfluxQL requests must use GET or POST")
+		return
+	}
 	param := func(name string) string {
 		return cmp.Or(string(ctx.QueryArgs().Peek(name)), string(ctx.PostArgs().Peek(name)))
 	}
