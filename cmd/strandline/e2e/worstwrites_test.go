@@ -115,7 +115,7 @@ func worstPushes(t *testing.T) []worstInput {
 		input("empty buckets within the limit", histograms(protoFields(strings.Repeat("\x1a\x00", 200_000), 4, 7)), 400), // duplicate series
 		input("empty exemplars", histograms(exemplars), 413),
 		{name: "push many grouping labels", method: http.MethodPut, path: "/metrics/job/a" + joinIndexed(1500, "/a@/b", ""),
-			body: gzipText(t, joinIndexed(200_000, "a 1 17000000000@\n", "")), status: 413},
+			body: gzipText(t, joinIndexed(20_000, "a@ 1\n", "")), status: 413},
 	}
 }
 
