@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/prompb"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -238,15 +239,12 @@ func TestRecreatedTopicIsConsumed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newBroker(t, kfake.SeedTopics(1, "t"), kfake.MaxVersions(versions))
-			// The offset stays uncommitted, so that the old client can commit it for the new topic.
-			fault := b.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.UnknownTopicOrPartition, Count: -1})
 			n := b.newNode("kafka-topics", "t=prometheus").start()
 			b.produce(record("t", 0, "a 1"), record("t", 0, "b 1"))
 			n.awaitSamples("a 1 5000", "b 1 5000")
 			n.awaitMetric(n.metrics.up, 1)
 			require.NoError(t, b.DeleteTopic("t"))
 			require.NoError(t, b.CreateTopic("t", 2, nil))
-			fault.Remove()
 			b.producer = b.client()
 			b.produce(record("t", 0, "c 1"), record("t", 0, "d 1"), record("t", 0, "e 1"), record("t", 1, "f 1"))
 			n.awaitSamples("a 1 5000", "b 1 5000", "c 1 5000", "d 1 5000", "e 1 5000", "f 1 5000")
@@ -254,6 +252,23 @@ func TestRecreatedTopicIsConsumed(t *testing.T) {
 			eventually(t, "the commits", func() bool { return b.committed("t", 0) == 3 && b.committed("t", 1) == 1 })
 		})
 	}
+}
+
+func TestOffsetsOfRecreatedTopicAreIgnored(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t", "other"))
+	var commits kadm.Offsets
+	for _, topic := range []string{"t", "other"} {
+		b.produce(record(topic, 0, topic+"_first 1"), record(topic, 0, topic+"_second 1"))
+		commits.AddOffset(topic, 0, 1, -1)
+	}
+	require.NoError(t, kadm.NewClient(b.producer).CommitAllOffsets(t.Context(), "strandline", commits))
+	n := b.newNode("kafka-topics", "t=prometheus,other=prometheus")
+	n.topicIDs.Store("t", kadm.TopicID{1}) // The offset of t belongs to an earlier topic.
+	require.NoError(t, n.measureLag(t.Context(), map[partitionID]backlog{}))
+	n.start()
+	eventually(t, "the commits", func() bool { return b.committed("t", 0) == 2 && b.committed("other", 0) == 2 })
+	require.Equal(t, []string{"other_second 1 5000", "t_first 1 5000", "t_second 1 5000"}, n.samples())
 }
 
 func TestRestartReplacesKilledMember(t *testing.T) {
