@@ -9,7 +9,7 @@
 //	  cachedRange.exec           cached.go          reuse steps whose samples have not changed
 //	    dispatchedQuery.evaluate dispatch.go        choose the columnar or the Prometheus engine
 //	      exec.Run               exec/exec.go       build a tree of nodes and pull series through it
-//	        sumFold              exec/aggregate.go  add each series to one running sum per step
+//	        aggregation          exec/aggregate.go  add each series to one running sum per step
 //	          selector           exec/selector.go   decode each series of x once
 //	            extrapolated     exec/range.go      compute the rate in each 5-minute window
 //

@@ -18,7 +18,7 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node
 		return nil, err
 	}
 	if e.Op.IsSetOperator() {
-		return ev.setOperation(e, left, right, g), nil
+		return ev.setOperation(e, left, right), nil
 	}
 	op := operators[e.Op]
 	if trims(e.Op) && e.LHS.Type() == parser.ValueTypeVector {
@@ -34,13 +34,13 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node
 	scalarLeft, scalarRight := e.LHS.Type() == parser.ValueTypeScalar, e.RHS.Type() == parser.ValueTypeScalar
 	switch {
 	case scalarLeft && scalarRight:
-		return scalars(left, right, op, e.Op.IsComparisonOperator(), g), nil
+		return ev.scalars(left, right, op, e.Op.IsComparisonOperator(), g), nil
 	case scalarRight:
 		return ev.withScalar(e, left, right, op, false, g), nil
 	case scalarLeft:
 		return ev.withScalar(e, right, left, op, true, g), nil
 	}
-	return ev.matched(e, left, right, op, g)
+	return ev.newJoin(e, left, right, op)
 }
 
 func trims(op parser.ItemType) bool { return op == parser.TRIM_UPPER || op == parser.TRIM_LOWER }
@@ -86,8 +86,8 @@ func truth(b bool) float64 {
 }
 
 // scalars is an operator between two scalars; comparisons of these have the modifier bool.
-func scalars(left, right node, op operator, compares bool, g grid) node {
-	return &list{make: func(ctx context.Context) ([]series, error) {
+func (ev *evaluation) scalars(left, right node, op operator, compares bool, g grid) node {
+	return ev.list(traits{}, func(ctx context.Context) ([]series, error) {
 		l, err := scalarValues(ctx, left, g)
 		if err != nil {
 			return nil, err
@@ -103,7 +103,7 @@ func scalars(left, right node, op operator, compares bool, g grid) node {
 			}
 		}
 		return []series{{set: true, vals: l}}, nil
-	}}
+	})
 }
 
 // withScalar is an operator between a vector and a scalar, which stands on the left if swap.
@@ -131,7 +131,7 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 			if isAbsent(v) {
 				continue
 			}
-			l, r := v, with[i]
+			l, r := v, with[s.from+i]
 			if swap {
 				l, r = r, l
 			}
@@ -151,5 +151,5 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 	if filters(e) {
 		return n
 	}
-	return ev.nameless(n)
+	return nameless(n)
 }

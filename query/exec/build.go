@@ -44,7 +44,7 @@ func (ev *evaluation) nodeOrFallback(expr parser.Expr, g grid, use usage) (node,
 func (ev *evaluation) nodeOf(expr parser.Expr, g grid, use usage) (node, error) {
 	switch e := expr.(type) {
 	case *parser.NumberLiteral:
-		return constant(e.Val, g), nil
+		return ev.constant(e.Val, g), nil
 	case *parser.ParenExpr:
 		return ev.buildFor(e.Expr, g, use)
 	case *parser.StepInvariantExpr:
@@ -54,7 +54,7 @@ func (ev *evaluation) nodeOf(expr parser.Expr, g grid, use usage) (node, error) 
 	case *parser.UnaryExpr:
 		return ev.buildUnary(e, g, use)
 	case *parser.AggregateExpr:
-		return ev.buildAggregate(e, g, use)
+		return ev.buildShared(e, g, use)
 	case *parser.BinaryExpr:
 		return ev.buildBinary(e, g, use)
 	case *parser.Call:
@@ -70,15 +70,16 @@ func (ev *evaluation) instant(vs *parser.VectorSelector, g grid, k kernel, f *hi
 		return nil, err
 	}
 	s.stale, s.need, s.function = true, model.NeedLast, downsampled.Instant
+	s.shareable = f != nil // not timestamp()
 	s.useHistograms(f, use)
 	return s, nil
 }
 
 // constant is a scalar that is the same at all steps.
-func constant(v float64, g grid) node {
-	return &list{make: func(context.Context) ([]series, error) {
+func (ev *evaluation) constant(v float64, g grid) node {
+	return ev.list(traits{}, func(context.Context) ([]series, error) {
 		return []series{{set: true, vals: fill(make([]float64, g.n), v)}}, nil
-	}}
+	})
 }
 
 // scalarValues returns the values of a scalar, which has one at each step.
@@ -87,7 +88,7 @@ func scalarValues(ctx context.Context, n node, g grid) ([]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(batch) != 1 {
+	if len(batch) != 1 || len(batch[0].vals) != g.n {
 		return nil, unsupported("a scalar without a value")
 	}
 	return append(make([]float64, 0, g.n), batch[0].vals...), nil
@@ -110,7 +111,7 @@ func (ev *evaluation) buildInvariant(e *parser.StepInvariantExpr, g grid, use us
 		if err := ev.hold(size * g.n); err != nil {
 			return err
 		}
-		s.hists = newHistograms(g.n)
+		s.hists = newHistograms(s)
 		s.hists.padded = once.padded
 		for i := range g.n {
 			s.setHistogram(i, &once.at[0])
@@ -130,19 +131,24 @@ func (ev *evaluation) buildUnary(e *parser.UnaryExpr, g grid, use usage) (node, 
 		}
 		return nil
 	}}
-	return ev.valuesOf(ev.nameless(negated), func(v float64) float64 { return -v }), nil
+	return valuesOf(nameless(negated), func(v float64) float64 { return -v }), nil
 }
 
 // valuesOf applies a function to all values.
-func (*evaluation) valuesOf(n node, fn func(float64) float64) node {
+func valuesOf(n node, fn func(float64) float64) node {
 	return &mapped{from: n, fn: func(s *series) error {
-		for i, v := range s.vals {
-			if !isAbsent(v) {
-				s.vals[i] = fn(v)
-			}
-		}
+		apply(s.vals, fn)
 		return nil
 	}}
+}
+
+// apply replaces the values that are not absent.
+func apply(vals []float64, fn func(float64) float64) {
+	for i, v := range vals {
+		if !isAbsent(v) {
+			vals[i] = fn(v)
+		}
+	}
 }
 
 func (ev *evaluation) buildCall(e *parser.Call, g grid, use usage) (node, error) {
@@ -156,6 +162,7 @@ func (ev *evaluation) buildCall(e *parser.Call, g grid, use usage) (node, error)
 				s, err := ev.newSelector(vs, g, a.Range.Milliseconds(), newKernel)
 				if err == nil {
 					s.need, s.function = cmp.Or(needs[e.Func.Name], s.need), e.Func.Name
+					s.shareable = rangeFunctions[e.Func.Name] != nil
 					s.useHistograms(f, use)
 				}
 				return s, s, err
@@ -212,7 +219,7 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 	if keepsName(name) {
 		return n, nil
 	}
-	return ev.nameless(n), nil
+	return nameless(n), nil
 }
 
 // scalarArgs are the scalars among the arguments of a function of a range.
@@ -264,15 +271,15 @@ func (ev *evaluation) notingGauges(n node, arg parser.Expr, metric string) node 
 		if name == "" || name == last {
 			return nil
 		}
-		last = name
-		for _, suffix := range []string{"_total", "_sum", "_count", "_bucket"} {
-			if strings.HasSuffix(name, suffix) {
-				return nil
-			}
+		if last = name; !namedLikeCounter(name) {
+			ev.notes.Add(annotations.NewPossibleNonCounterInfo(name, pos))
 		}
-		ev.notes.Add(annotations.NewPossibleNonCounterInfo(name, pos))
 		return nil
 	}}
+}
+
+func namedLikeCounter(metric string) bool {
+	return slices.ContainsFunc([]string{"_total", "_sum", "_count", "_bucket"}, func(suffix string) bool { return strings.HasSuffix(metric, suffix) })
 }
 
 // kernelOf returns what makes the kernel of a function of a range; nil if there is none.
@@ -353,6 +360,17 @@ func (ev *evaluation) prometheusWindow(call promql.FunctionCall, exprs parser.Ex
 			enh.Out = vec[:0]
 		}
 	}
+}
+
+// collectNotes returns the annotations that fn adds, instead of adding them to the result. Of two equal
+// annotations, Prometheus reports the position of the one that it evaluates last. An operator that
+// evaluates its right side first must therefore add the annotations of that side last.
+func (ev *evaluation) collectNotes(fn func() error) (annotations.Annotations, error) {
+	outer := ev.notes
+	ev.notes = nil
+	defer func() { ev.notes = outer }()
+	err := fn()
+	return ev.notes, err
 }
 
 // note adds notes from any worker.

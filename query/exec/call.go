@@ -35,7 +35,7 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 			if err != nil {
 				return nil, err
 			}
-			return ev.nameless(n), nil
+			return nameless(n), nil
 		}
 	}
 	if name == "info" || name == "start_timestamp" {
@@ -56,15 +56,15 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 		}
 	}
 	if fn := valueFunctions[name]; fn != nil {
-		return ev.valuesOf(ev.nameless(args[0]), fn), nil
+		return valuesOf(nameless(args[0]), fn), nil
 	}
 	switch name {
 	case "time":
-		return times(g), nil
+		return ev.times(g), nil
 	case "vector":
 		return args[0], nil
 	case "scalar":
-		return toScalar(args[0], g), nil
+		return ev.toScalar(args[0], g), nil
 	case "clamp", "clamp_min", "clamp_max":
 		return ev.clamp(name, args, g), nil
 	case "label_replace":
@@ -72,7 +72,7 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 	case "label_join":
 		return ev.labelJoin(e, args[0])
 	case "histogram_count", "histogram_sum", "histogram_avg":
-		return ev.nameless(&histogramField{args[0], ev, e}), nil
+		return nameless(&histogramField{args[0], ev, e}), nil
 	case "histogram_quantile", "histogram_fraction":
 		return ev.distribution(e, args, g), nil
 	}
@@ -80,29 +80,29 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 }
 
 // times is time().
-func times(g grid) node {
-	return &list{make: func(context.Context) ([]series, error) {
+func (ev *evaluation) times(g grid) node {
+	return ev.list(traits{}, func(context.Context) ([]series, error) {
 		vals := make([]float64, g.n)
 		for i := range vals {
 			vals[i] = float64(g.at(i)) / 1000
 		}
 		return []series{{set: true, vals: vals}}, nil
-	}}
+	})
 }
 
 // toScalar is scalar(): the value where there is one, NaN elsewhere.
-func toScalar(n node, g grid) node {
-	return &list{make: func(ctx context.Context) ([]series, error) {
-		out, several := fill(make([]float64, g.n), absent), make([]bool, g.n)
+func (ev *evaluation) toScalar(n node, g grid) node {
+	return ev.list(traits{}, func(ctx context.Context) ([]series, error) {
+		out := fill(make([]float64, g.n), absent)
 		err := each(ctx, n, func(s *series) error {
 			for i, v := range s.vals {
 				if isAbsent(v) {
 					continue
 				}
-				several[i] = !isAbsent(out[i])
-				if out[i] = v; several[i] {
-					out[i] = math.NaN()
+				if !isAbsent(out[s.from+i]) {
+					v = math.NaN()
 				}
+				out[s.from+i] = v
 			}
 			return nil
 		})
@@ -112,11 +112,11 @@ func toScalar(n node, g grid) node {
 			}
 		}
 		return []series{{set: true, vals: out}}, err
-	}}
+	})
 }
 
 func (ev *evaluation) clamp(name string, args []node, g grid) node {
-	low, high := constant(math.Inf(-1), g), constant(math.Inf(1), g)
+	low, high := ev.constant(math.Inf(-1), g), ev.constant(math.Inf(1), g)
 	switch name {
 	case "clamp":
 		low, high = args[1], args[2]
@@ -126,13 +126,14 @@ func (ev *evaluation) clamp(name string, args []node, g grid) node {
 		high = args[1]
 	}
 	var lows, highs []float64
-	return &mapped{from: ev.nameless(args[0]), prepare: func(ctx context.Context) (err error) {
+	return &mapped{from: nameless(args[0]), prepare: func(ctx context.Context) (err error) {
 		if lows, err = scalarValues(ctx, low, g); err != nil {
 			return err
 		}
 		highs, err = scalarValues(ctx, high, g)
 		return err
 	}, fn: func(s *series) error {
+		lows, highs := lows[s.from:], highs[s.from:]
 		for i, v := range s.vals {
 			switch {
 			case isAbsent(v):
@@ -168,13 +169,13 @@ func (ev *evaluation) labelReplace(e *parser.Call, from node) (node, error) {
 		return nil, unsupported("invalid arguments to label_replace")
 	}
 	b := labels.NewBuilder(labels.EmptyLabels())
-	return ev.distinct(&mapped{from: from, fn: func(s *series) error {
+	return distinct(&mapped{from: from, fn: func(s *series) error {
 		val := s.labels().Get(src)
 		if at := re.FindStringSubmatchIndex(val); at != nil {
 			return s.setLabel(b, dst, string(re.ExpandString(nil, repl, val, at)))
 		}
 		return nil
-	}}, from.alike() || schema.IsMetadataLabel(dst)), nil
+	}}, from.traits().alike || schema.IsMetadataLabel(dst)), nil
 }
 
 func (ev *evaluation) labelJoin(e *parser.Call, from node) (node, error) {
@@ -190,12 +191,12 @@ func (ev *evaluation) labelJoin(e *parser.Call, from node) (node, error) {
 		return nil, unsupported("invalid arguments to label_join")
 	}
 	b, vals := labels.NewBuilder(labels.EmptyLabels()), make([]string, len(src))
-	return ev.distinct(&mapped{from: from, fn: func(s *series) error {
+	return distinct(&mapped{from: from, fn: func(s *series) error {
 		for i, name := range src {
 			vals[i] = s.labels().Get(name)
 		}
 		return s.setLabel(b, dst, strings.Join(vals, sep))
-	}}, from.alike() || schema.IsMetadataLabel(dst)), nil
+	}}, from.traits().alike || schema.IsMetadataLabel(dst)), nil
 }
 
 // prometheusFunction calls a function as Prometheus has it, step by step.
@@ -206,7 +207,7 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 	if strings.HasPrefix(e.Func.Name, "sort") && g.end != g.start {
 		ev.notes.Add(annotations.NewSortInRangeQueryWarning(e.PositionRange()))
 	}
-	return &list{mayAlike: true, make: func(ctx context.Context) ([]series, error) {
+	return ev.list(traits{alike: true}, func(ctx context.Context) ([]series, error) {
 		in := make([][]series, len(args))
 		for i, n := range args {
 			if n == nil {
@@ -218,13 +219,16 @@ func (ev *evaluation) prometheusFunction(e *parser.Call, args []node, g grid) (n
 			}
 		}
 		return ev.callSteps(ctx, e, in, g)
-	}}, nil
+	}), nil
 }
 
 func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]series, g grid) ([]series, error) {
 	call := promql.FunctionCalls[e.Func.Name]
 	enh := &promql.EvalNodeHelper{LookbackDelta: ev.q.Stmt.LookbackDelta}
-	vectors := make([]promql.Vector, len(in))
+	vectors, sweeps := make([]promql.Vector, len(in)), make([]*sweep, len(in))
+	for i := range in {
+		sweeps[i] = newSweep(in[i])
+	}
 	at := map[string]int{}
 	notes := make([]annotations.Annotations, g.n)
 	var out []series
@@ -233,17 +237,15 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 		if err := done(ctx); err != nil {
 			return nil, err
 		}
-		for i, all := range in {
+		for i, active := range sweeps {
 			vectors[i] = vectors[i][:0]
-			for k := range all {
-				if v := all[k].vals[step]; !isAbsent(v) {
-					x := promql.Sample{Metric: all[k].labels(), T: g.at(step), F: v}
-					if h := all[k].hists; h != nil {
-						x.F, x.H = 0, &h.at[step]
-					}
-					vectors[i] = append(vectors[i], x)
+			active.at(step, func(s *series, v float64) {
+				x := promql.Sample{Metric: s.labels(), T: g.at(step), F: v}
+				if s.hists != nil {
+					x.F, x.H = 0, s.histogramAt(step)
 				}
-			}
+				vectors[i] = append(vectors[i], x)
+			})
 		}
 		enh.Ts = g.at(step)
 		vec, annos := call(vectors, nil, e.Args, enh)
@@ -257,15 +259,16 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 			if !seen {
 				k = len(out)
 				at[string(buf)] = k
-				out = append(out, series{lbls: x.Metric, set: true, vals: fill(make([]float64, g.n), absent)})
-				if err := ev.hold(g.n); err != nil {
-					return nil, err
-				}
+				out = append(out, series{lbls: x.Metric, set: true})
 			}
-			if !isAbsent(out[k].vals[step]) {
-				return nil, unsupported("multiple series with the same label set")
+			s := &out[k]
+			if err := ev.hold(1 + s.cover(step, step+1, g.n)/gapsPerSample); err != nil {
+				return nil, err
 			}
-			out[k].vals[step] = x.F
+			if !isAbsent(s.at(step)) {
+				return nil, duplicateSeries
+			}
+			s.vals[step-s.from] = x.F
 		}
 		enh.Out = vec[:0]
 	}
@@ -285,18 +288,18 @@ func (ev *evaluation) noteSteps(notes []annotations.Annotations) {
 
 // absentOverTime is 1 where no series has samples in its window.
 func (ev *evaluation) absentOverTime(n node, arg parser.Expr, g grid) node {
-	return &list{make: func(ctx context.Context) ([]series, error) {
+	return ev.list(traits{}, func(ctx context.Context) ([]series, error) {
 		out := fill(make([]float64, g.n), 1)
 		err := each(ctx, n, func(s *series) error {
 			for i, v := range s.vals {
 				if !isAbsent(v) {
-					out[i] = absent
+					out[s.from+i] = absent
 				}
 			}
 			return nil
 		})
 		return []series{{lbls: absentLabels(arg), set: true, vals: out}}, err
-	}}
+	})
 }
 
 // absentLabels are those that a selector names with one value.

@@ -18,7 +18,7 @@ type classic struct {
 
 type bucket struct {
 	upper float64
-	vals  []float64
+	*series
 }
 
 // classicQuantiles is histogram_quantile over classic buckets. It groups them once for all steps.
@@ -26,10 +26,10 @@ func (ev *evaluation) classicQuantiles(e *parser.Call, qs []float64, all []serie
 	notes := quantileNotes(e, qs)
 	var out []series
 	for _, h := range ev.classics(all, e.Args[1]) {
-		out = append(out, series{lbls: h.lbls, set: true, vals: h.quantiles(qs, e.Args[1], g, notes)})
+		out = append(out, h.quantiles(qs, e.Args[1], g, notes))
 	}
 	ev.noteSteps(notes)
-	return join(withValues(out))
+	return ev.merge(withValues(out), g)
 }
 
 // quantileNotes returns the annotations of each step about the parameter of histogram_quantile.
@@ -62,30 +62,34 @@ func (ev *evaluation) classics(all []series, arg parser.Expr) []*classic {
 			at[string(buf)] = h
 			order = append(order, h)
 		}
-		h.buckets = append(h.buckets, bucket{upper, all[i].vals})
+		h.buckets = append(h.buckets, bucket{upper, &all[i]})
 	}
 	return order
 }
 
-// quantiles works out the quantile at each step, and adds to the step's notes.
-func (h *classic) quantiles(qs []float64, arg parser.Expr, g grid, notes []annotations.Annotations) []float64 {
-	out := make([]float64, g.n)
+// quantiles computes the quantile at each step of the buckets' spans, and adds to the notes of the step.
+func (h *classic) quantiles(qs []float64, arg parser.Expr, g grid, notes []annotations.Annotations) series {
+	from, to := g.n, 0
+	for _, b := range h.buckets {
+		from, to = min(from, b.from), max(to, b.to())
+	}
+	out := make([]float64, to-from)
 	var buckets promql.Buckets
-	for i := range out {
+	for i := from; i < to; i++ {
 		buckets = buckets[:0]
 		for _, b := range h.buckets {
-			if v := b.vals[i]; !isAbsent(v) {
+			if v := b.at(i); !isAbsent(v) {
 				buckets = append(buckets, promql.Bucket{UpperBound: b.upper, Count: v})
 			}
 		}
 		if len(buckets) == 0 {
-			out[i] = absent
+			out[i-from] = absent
 			continue
 		}
 		q, forced, _, low, high, diff := promql.BucketQuantile(qs[i], buckets)
-		if out[i] = q; forced {
+		if out[i-from] = q; forced {
 			notes[i].Add(annotations.NewHistogramQuantileForcedMonotonicityInfo("", arg.PositionRange(), g.at(i), low, high, diff))
 		}
 	}
-	return out
+	return series{lbls: h.lbls, set: true, from: from, vals: out}
 }

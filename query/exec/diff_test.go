@@ -41,10 +41,10 @@ func TestAgainstPrometheus(t *testing.T) {
 		}
 	}
 	t.Logf("%d expressions: %v", all, by)
-	if by["columns"] < all/2 {
+	if by["columns"] < all {
 		t.Error("most expressions had need of Prometheus' engine")
 	}
-	if by["columns, parts by Prometheus"] < all/20 {
+	if by["columns, parts by Prometheus"] < all/10 {
 		t.Error("few expressions were left in part to Prometheus' engine")
 	}
 }
@@ -91,11 +91,19 @@ type times struct {
 	step       time.Duration
 }
 
-// compare asks both engines. What is left to Prometheus' engine whole is not compared with itself.
+// compare evaluates an expression with both engines: once with statistics per step, which must equal
+// those of Prometheus, and once with narrowing and sharing. A query that falls back as a whole is not
+// compared with itself.
 func (c *comparison) compare(where, expr string, at times) {
 	c.t.Helper()
+	c.compareOnce(where, expr, at, true)
+	c.compareOnce(where+", optimized", expr, at, false)
+}
+
+func (c *comparison) compareOnce(where, expr string, at times, stats bool) {
+	c.t.Helper()
 	ctx := context.Background()
-	got, gotErr := c.evaluate(expr, at)
+	got, gotErr := c.evaluateWith(expr, at, query.QueryOptions{Stats: stats, Trace: true})
 	if gotErr == nil {
 		defer got.Close()
 	}
@@ -118,8 +126,8 @@ func (c *comparison) compare(where, expr string, at times) {
 	if diff := difference(got.Value, want.Value, anyOrder); diff != "" && !c.varies(expr, at, want) {
 		c.t.Errorf("%s: %s %+v: %s\ngot  %.2000v\nwant %.2000v", where, expr, at, diff, got.Value, want.Value)
 	}
-	if g, w := got.Stats.Samples, qry.Stats().Samples; g.TotalSeries != w.TotalSeries || g.TotalSamples != w.TotalSamples || g.SamplesRead != w.SamplesRead ||
-		!slices.Equal(g.TotalSamplesPerStep, w.TotalSamplesPerStep) || !slices.Equal(g.SamplesReadPerStep, w.SamplesReadPerStep) {
+	if g, w := got.Stats.Samples, qry.Stats().Samples; stats && (g.TotalSeries != w.TotalSeries || g.TotalSamples != w.TotalSamples || g.SamplesRead != w.SamplesRead ||
+		!slices.Equal(g.TotalSamplesPerStep, w.TotalSamplesPerStep) || !slices.Equal(g.SamplesReadPerStep, w.SamplesReadPerStep)) {
 		c.t.Errorf("%s: %s %+v: statistics %+v, want %+v", where, expr, at, g, w)
 	}
 	if g, w := notes(got.Result, expr), notes(want, expr); !slices.Equal(g, w) {
@@ -129,7 +137,10 @@ func (c *comparison) compare(where, expr string, at times) {
 
 // evaluate has the engine of package query evaluate an expression.
 func (c *comparison) evaluate(expr string, at times) (*query.Result, error) {
-	o := query.QueryOptions{Stats: true, Trace: true}
+	return c.evaluateWith(expr, at, query.QueryOptions{Stats: true, Trace: true})
+}
+
+func (c *comparison) evaluateWith(expr string, at times, o query.QueryOptions) (*query.Result, error) {
 	if at.step == 0 {
 		return c.e.Instant(context.Background(), expr, time.UnixMilli(at.start), o)
 	}
@@ -153,12 +164,21 @@ func (c *comparison) count(res *query.Result, err error) bool {
 			return false
 		}
 	}
+	for _, saving := range []string{"narrowed: added", "narrowed: skipped", "shared: reused the result", "of another selector"} {
+		if hasNote(trace, saving) {
+			c.by[saving]++
+		}
+	}
 	if trace.Engine == "columns" {
 		c.by["columns"]++
 	} else {
 		c.by["columns, parts by Prometheus"]++
 	}
 	return true
+}
+
+func hasNote(trace *query.Trace, text string) bool {
+	return strings.Contains(trace.Note, text) || slices.ContainsFunc(trace.Parts, func(p *query.Trace) bool { return hasNote(p, text) })
 }
 
 func partialFallback(parts []*query.Trace) (why string) {

@@ -8,8 +8,18 @@
 //  2. It calls model.SelectStreams once for all selectors. Large selections arrive in pieces.
 //  3. It pulls batches of series from the root node, which pulls from its children.
 //
-// Between nodes, a series has one value per step, and the stale marker represents a missing value.
-// Series keep the order of the selection, because compensated sums depend on it.
+// Between nodes, a series has a value for each step of its span, which reaches from its first value to
+// its last, and the stale marker represents a missing value. Time and memory therefore follow the number
+// of samples, also if series are short-lived. Series keep the order of the selection, because
+// compensated sums depend on it.
+//
+// # Joins
+//
+// A join holds its "one" side and streams the other side to its consumer. The set operators hold only a
+// bit per signature and step. Series that cannot match are not read (narrow.go), and repeated selectors
+// and aggregations are evaluated once (share.go). Neither changes the result or an error. One kind of
+// annotation can be lost: a warning about native histograms in series that cannot match, if their metric
+// also has floats or is named like a counter.
 //
 // # Native histograms
 //
@@ -26,16 +36,17 @@
 // unsupported subexpression returns floats, only that subexpression falls back, and it reads the
 // series that were selected for the whole query. Otherwise Run returns ErrUnsupported, and the caller
 // must evaluate the statement with the Prometheus engine. The evaluation restarts whenever it finds
-// another unsupported subexpression.
+// another unsupported subexpression. Exceeding Query.MaxSamples is an error, never a fallback.
 //
 // # Files
 //
 //   - selector.go reads series, long ones in batches. It passes the windows to the storage, which
-//     can then use rollups instead of samples (model.WindowedSeries). kernel.go finds the window of each step and distributes the work
-//     across CPU cores. range.go and range_*.go implement the range functions.
-//   - aggregate.go accumulates series into groups as they arrive. topk and quantile need all series
-//     of a group and buffer them (held.go, quantile.go).
-//   - binary.go and match.go implement binary operators and vector matching.
+//     can then use rollups instead of samples (model.WindowedSeries). kernel.go finds the window of
+//     each step, and batch.go distributes the work across CPU cores. range.go and range_*.go implement
+//     the range functions.
+//   - aggregate.go and topk.go accumulate series into groups (grouping.go) as they arrive. quantile
+//     needs all series of a group and buffers them (held.go, quantile.go).
+//   - binary.go, match.go and setop.go implement binary operators and vector matching.
 //   - call.go implements instant vector functions. For those without a columnar implementation, it
 //     calls Prometheus' function once per step.
 //   - histogram_select.go, histogram_range.go and histogram_ops.go extend selectors, range functions

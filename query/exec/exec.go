@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -41,14 +40,15 @@ type Query struct {
 	Reader model.Reader
 	// MaxSeries is the most series of one selector; 0: no limit.
 	MaxSeries int
-	// MaxSamples is about how many points and samples may be held at a time: what needs more is
-	// left to Prometheus' engine, which judges by its own count. 0: no limit.
+	// MaxSamples is the approximate number of samples that may be held at a time. A query that needs
+	// more fails with promql.ErrTooManySamples. Zero means no limit.
 	MaxSamples int64
 	// Workers is how many goroutines evaluate at a time. 0: one a processor.
 	Workers int
 	// SubqueryStep is the step of a subquery that names none, in milliseconds.
 	SubqueryStep int64
-	// StepStats: the statistics are to tell of each step.
+	// StepStats requests statistics per step. It turns off narrowing and sharing, so that the statistics
+	// equal those of the Prometheus engine.
 	StepStats bool
 	// Memory, if set, is used and left for the next query.
 	Memory *Memory
@@ -69,8 +69,8 @@ type Result struct {
 	Order uint64
 	// InPart says that Prometheus' engine has evaluated parts of the expression.
 	InPart bool
-	// Stats are those of Prometheus' engine, but for the peak, which counts the points that are
-	// really held.
+	// Stats are counted as in the Prometheus engine, but only for the series that were read. The peak
+	// counts the points that were really held.
 	Stats *stats.QuerySamples
 	// Summarized, RolledUp and Bytes are the totals of all selectors. See Counts.
 	Summarized, RolledUp, Bytes int64
@@ -82,32 +82,21 @@ type evaluation struct {
 	fallbacks map[parser.Expr]string // subexpressions for the Prometheus engine, with the reasons
 	workers   int
 	selectors []*selection
-	noting    sync.Mutex // held to change notes while workers run
-	notes     annotations.Annotations
-	order     uint64 // see Result
+	// exhaustive turns off narrowing and sharing, so that every selector reads all of its series.
+	exhaustive   bool
+	readers      []*selector
+	aggregations []*sharedAggregation
+	shared       int // points in all copies
+
+	noting sync.Mutex // held to change notes while workers run
+	notes  annotations.Annotations
+	order  uint64 // see Result
 
 	// tally and inside are those of what is being built.
 	tally  *tally
 	inside inside
 
 	held, peak int64
-}
-
-// selection is the series of a selector.
-type selection struct {
-	of      *parser.VectorSelector
-	req     *model.SelectRequest
-	stream  *model.Stream
-	pieces  int            // of it that were taken
-	series  int            // in them
-	list    []model.Series // the last of them
-	tally   *tally         // nil: Prometheus' engine counts them
-	read    int64          // samples, as the tally counts them
-	sources sources
-	// counts are those of the part of a trace that the selector belongs to; nil: none.
-	counts *Counts
-
-	prior priorSelection
 }
 
 // Run evaluates a query. The error is ErrUnsupported, one of the storage, or the context's. There
@@ -125,9 +114,9 @@ func Run(ctx context.Context, q *Query) (*Result, error) {
 	return r, nil
 }
 
-// Each is Run for results that need not be held whole: it calls fn for each series, in the
-// order of the selection, with the value of each step. Where there is none, Absent says so.
-// What fn is given is its own until it returns.
+// Each is Run for results that need not be held whole. It calls fn for each series, in the order of the
+// selection, with a value per step, which may be Absent. fn may change the values, which are valid until
+// it returns.
 func Each(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float64) error) (*Result, error) {
 	return EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
 		if hists != nil {
@@ -140,13 +129,17 @@ func Each(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float6
 // EachSeries is Each for results that may have native histograms. For a series of them, hists has an
 // element per step, which is valid unless the value of the step is Absent. Otherwise hists is nil.
 func EachSeries(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error) (*Result, error) {
-	return run(ctx, q, func(ev *evaluation, root node, _ grid) error {
-		return each(ctx, root, func(s *series) error {
-			if s.hists != nil {
-				return fn(s.labels(), s.vals, s.hists.at)
-			}
-			return fn(s.labels(), s.vals, nil)
-		})
+	g, err := gridOf(q.Stmt)
+	if err != nil {
+		return nil, err
+	}
+	vals := make([]float64, g.n)
+	return EachSpan(ctx, q, func(s *Span) error {
+		copy(fill(vals, absent)[s.From:], s.Values)
+		if s.Histograms == nil {
+			return fn(s.Labels, vals, nil)
+		}
+		return fn(s.Labels, vals, resized(s.Histograms, s.From, g.n))
 	})
 }
 
@@ -165,18 +158,19 @@ type Span struct {
 // EachSpan is like EachSeries, but its cost does not depend on the steps outside the span of a series.
 // The span is valid until fn returns.
 func EachSpan(ctx context.Context, q *Query, fn func(*Span) error) (*Result, error) {
-	return EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
-		from, to := 0, len(vals)
-		for isAbsent(vals[from]) {
-			from++
+	var span Span
+	called := false
+	return run(ctx, q, func(_ *evaluation, root node, _ grid) error {
+		if called { // the evaluation has restarted
+			return unsupported("a restart after the first result")
 		}
-		for isAbsent(vals[to-1]) {
-			to--
-		}
-		if hists != nil {
-			hists = hists[from:to]
-		}
-		return fn(&Span{Labels: ls, From: from, Values: vals[from:to], Histograms: hists})
+		return each(ctx, root, func(s *series) error {
+			called, span = true, Span{Labels: s.labels(), From: s.from, Values: s.vals}
+			if s.hists != nil {
+				span.Histograms = s.hists.at[s.from-s.hists.from:][:len(s.vals)]
+			}
+			return fn(&span)
+		})
 	})
 }
 
@@ -194,8 +188,12 @@ const maxHistogramRestarts = 4
 // Prometheus engine.
 func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
 	fallbacks, forget := map[parser.Expr]string{}, q.Tracer.parts()
-	for restarts := 0; ; {
-		r, err := attempt(ctx, q, fallbacks, drain)
+	for restarts, exhaustive := 0, q.StepStats; ; forget() {
+		r, err := attempt(ctx, &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive}, drain)
+		if errors.Is(err, hiddenAnnotations) && !exhaustive {
+			exhaustive = true
+			continue
+		}
 		var fallback *fallbackError
 		if !errors.As(err, &fallback) || q.Prometheus == nil || !fallback.record(q.Stmt, fallbacks) {
 			return r, err
@@ -205,13 +203,12 @@ func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
 				return r, err
 			}
 		}
-		forget()
 	}
 }
 
-func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, drain drainFunc) (_ *Result, err error) {
+func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, err error) {
 	defer func() { err = recovered(recover(), err) }()
-	expr := q.Stmt.Expr
+	q, expr := ev.q, ev.q.Stmt.Expr
 	switch expr.Type() {
 	case parser.ValueTypeVector, parser.ValueTypeScalar:
 	default:
@@ -224,7 +221,7 @@ func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, dr
 	if err != nil {
 		return nil, err
 	}
-	ev := &evaluation{q: q, fallbacks: fallbacks, workers: cmp.Or(q.Workers, runtime.GOMAXPROCS(0)), tally: newTally(q, g)}
+	ev.workers, ev.tally = cmp.Or(q.Workers, runtime.GOMAXPROCS(0)), newTally(q, g)
 	root, err := ev.buildFor(expr, g, usage{hints: true})
 	if err != nil {
 		return nil, err
@@ -241,9 +238,9 @@ func attempt(ctx context.Context, q *Query, fallbacks map[parser.Expr]string, dr
 			}
 		}
 	}()
-	err = drain(ev, root, g)
+	err = drain(ev, ev.merged(root, g), g)
 	ev.countSelected()
-	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(fallbacks) > 0, Stats: ev.tally.sum()}
+	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(ev.fallbacks) > 0, Stats: ev.tally.sum()}
 	for _, s := range ev.selectors {
 		r.Summarized, r.RolledUp, r.Bytes = r.Summarized+s.sources.summarized, r.RolledUp+s.sources.rolledUp, r.Bytes+s.sources.bytes
 	}
@@ -278,70 +275,6 @@ func gridOf(s *parser.EvalStmt) (grid, error) {
 	return grid{start: start, step: step, end: end, n: int((end-start)/step) + 1}, nil
 }
 
-// selectAll looks up the series of all selectors at one instant, each request once.
-func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
-	if len(ev.selectors) == 0 {
-		return nil, nil
-	}
-	var reqs []*model.SelectRequest
-	of := make([]int, len(ev.selectors))
-	for i, s := range ev.selectors {
-		of[i] = len(reqs)
-		for k, r := range reqs {
-			if r.Equal(s.req) {
-				of[i] = k
-				break
-			}
-		}
-		if of[i] == len(reqs) {
-			reqs = append(reqs, s.req)
-		}
-	}
-	sels, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
-	if err != nil {
-		return nil, fmt.Errorf("expanding series: %w", err)
-	}
-	for i, s := range ev.selectors {
-		s.stream = sels[of[i]]
-		if err := s.take(ctx); err != nil { // mostly that is all, which counts even if it is not read
-			model.CloseStreams(sels)
-			return nil, err
-		}
-	}
-	return sels, nil
-}
-
-// more tells whether there are pieces to take.
-func (s *selection) more() bool { return s.pieces < s.stream.Pieces }
-
-// take makes the next piece the one at hand.
-func (s *selection) take(ctx context.Context) (err error) {
-	s.list = nil // it is garbage while the next is made
-	if s.list, err = s.stream.Piece(ctx, s.pieces); err == nil {
-		err = s.req.Allows(s.series + len(s.list))
-	}
-	if err != nil {
-		return cmp.Or(done(ctx), fmt.Errorf("expanding series: %w", err))
-	}
-	s.pieces, s.series = s.pieces+1, s.series+len(s.list)
-	if s.tally != nil {
-		s.tally.IncrementSeries(int64(len(s.list)))
-	}
-	return nil
-}
-
-// whole returns the piece at hand with all that follow.
-func (s *selection) whole(ctx context.Context) ([]model.Series, error) {
-	all := slices.Clip(s.list)
-	for s.more() {
-		if err := s.take(ctx); err != nil {
-			return nil, err
-		}
-		all = append(all, s.list...)
-	}
-	return all, nil
-}
-
 // value pulls all series of the root into the form of Prometheus' engine.
 func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Value, error) {
 	stmt := ev.q.Stmt
@@ -372,7 +305,7 @@ func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Valu
 		points := make([]promql.FPoint, 0, n)
 		for i, v := range s.vals {
 			if !isAbsent(v) {
-				points = append(points, promql.FPoint{T: g.at(i), F: v})
+				points = append(points, promql.FPoint{T: g.at(s.from + i), F: v})
 			}
 		}
 		matrix = append(matrix, promql.Series{Metric: s.labels(), Floats: points})
@@ -395,12 +328,10 @@ func (ev *evaluation) hold(n int) error {
 	return ev.allows(0)
 }
 
-const overSampleLimit reason = "the sample limit is exceeded"
-
 // allows fails unless n more samples may be held.
 func (ev *evaluation) allows(n int64) error {
 	if ev.q.MaxSamples > 0 && ev.held+n > ev.q.MaxSamples {
-		return overSampleLimit
+		return promql.ErrTooManySamples("query execution")
 	}
 	return nil
 }
@@ -417,43 +348,38 @@ func done(ctx context.Context) error {
 	}
 }
 
-// parallel calls fn for 0 to n-1, some at a time, until the context ends; worker tells them apart,
-// and begins at 0.
+// errStop makes parallel stop without an error.
+var errStop = errors.New("stop")
+
+// parallel calls fn for 0 to n-1 on up to ev.workers goroutines, which are numbered from 0. After an
+// error, or when the context is done, it starts no further calls. The calls that it has started are
+// always those for the lowest numbers.
 func (ev *evaluation) parallel(ctx context.Context, n int, fn func(worker, i int) error) error {
-	workers := min(ev.workers, n)
-	if workers <= 1 {
-		for i := range n {
-			if err := done(ctx); err != nil {
-				return err
-			}
-			if err := fn(0, i); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 	var next atomic.Int64
-	errs := make([]error, workers)
-	var wg sync.WaitGroup
-	for w := range workers {
-		wg.Go(func() {
-			defer func() { errs[w] = recovered(recover(), errs[w]) }()
-			for errs[w] == nil {
-				i := int(next.Add(1)) - 1
-				if i >= n {
-					return
-				}
-				if errs[w] = done(ctx); errs[w] == nil {
-					errs[w] = fn(w, i)
-				}
+	errs := make([]error, max(1, min(ev.workers, n)))
+	work := func(w int) {
+		var err error
+		defer func() {
+			next.Store(int64(n))
+			if err = recovered(recover(), err); err != errStop {
+				errs[w] = err
 			}
-		})
-	}
-	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
+		}()
+		for err == nil {
+			i := int(next.Add(1)) - 1
+			if i >= n {
+				return
+			}
+			if err = done(ctx); err == nil {
+				err = fn(w, i)
+			}
 		}
 	}
-	return nil
+	var wg sync.WaitGroup
+	for w := 1; w < len(errs); w++ {
+		wg.Go(func() { work(w) })
+	}
+	work(0)
+	wg.Wait()
+	return cmp.Or(errs...)
 }

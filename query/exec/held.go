@@ -1,36 +1,22 @@
 package exec
 
 import (
-	"container/heap"
 	"context"
 	"math"
-	"sort"
 	"strconv"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
 )
 
-// buildHeld makes the node of an aggregation that needs all values of a group at once.
+// buildHeld builds the node of an aggregation that is not a fold.
 func (ev *evaluation) buildHeld(e *parser.AggregateExpr, from node, by grouping, g grid) (node, error) {
 	if e.Op == parser.COUNT_VALUES {
 		return ev.countValues(e, from, by, g)
 	}
-	var aggregate func(all []series, of []int, groups []series, param []float64) ([]series, error)
-	switch e.Op {
-	case parser.QUANTILE:
-		aggregate = func(all []series, of []int, groups []series, param []float64) ([]series, error) {
-			ev.noteQuantiles(param, e.Param)
-			return quantiles(all, of, groups, param), nil
-		}
-	case parser.TOPK, parser.BOTTOMK:
-		aggregate = func(all []series, of []int, groups []series, param []float64) ([]series, error) {
-			return selectK(all, of, len(groups), param, e.Op == parser.TOPK)
-		}
-	default:
+	if e.Op != parser.QUANTILE && e.Op != parser.TOPK && e.Op != parser.BOTTOMK {
 		return nil, unsupported(e.Op.String())
 	}
 	if hasFixedTime(e.Param) {
@@ -40,22 +26,25 @@ func (ev *evaluation) buildHeld(e *parser.AggregateExpr, from node, by grouping,
 	if err != nil {
 		return nil, err
 	}
-	return &list{mayAlike: e.Op != parser.QUANTILE && from.alike() || by.keepsNames(), make: func(ctx context.Context) ([]series, error) {
+	is := from.traits()
+	if e.Op == parser.QUANTILE {
+		is = traits{alike: by.keepsNames()}
+	}
+	return ev.list(is, func(ctx context.Context) ([]series, error) {
 		params, err := scalarValues(ctx, param, g)
 		if err != nil {
 			return nil, err
+		}
+		if e.Op != parser.QUANTILE {
+			return ev.selectK(ctx, from, by, params, e.Op == parser.TOPK)
 		}
 		all, err := ev.gather(ctx, from)
 		if err != nil {
 			return nil, err
 		}
-		groups, of := newGroups(by), make([]int, len(all))
-		for i := range all {
-			of[i], _ = groups.of(&all[i])
-		}
-		ev.order += groups.order
-		return aggregate(all, of, groups.list, params)
-	}}, nil
+		ev.noteQuantiles(params, e.Param)
+		return ev.quantiles(all, by, params)
+	}), nil
 }
 
 // hasFixedTime reports whether a selector or subquery in an expression has @. In the parameter of
@@ -93,136 +82,32 @@ func (ev *evaluation) noteQuantiles(params []float64, arg parser.Expr) {
 	}
 }
 
-// quantiles works out the quantile of each group at each step.
-func quantiles(all []series, of []int, groups []series, params []float64) []series {
-	members := make([][]int, len(groups))
-	for i, k := range of {
-		members[k] = append(members[k], i)
-	}
-	var vals []float64
-	for k := range groups {
-		out := fill(make([]float64, len(params)), absent)
-		for step := range out {
-			vals = vals[:0]
-			for _, i := range members[k] {
-				if v := all[i].vals[step]; !isAbsent(v) {
-					vals = append(vals, v)
-				}
-			}
-			if len(vals) > 0 {
-				out[step] = quantile(params[step], vals)
-			}
-		}
-		groups[k].vals = out
-	}
-	return groups
-}
-
-// selectK keeps the values of each step that are among the largest, or smallest, of their group.
-func selectK(all []series, of []int, groups int, params []float64, top bool) ([]series, error) {
-	out := make([]series, len(all))
+// quantiles computes the quantile of each group at each step.
+func (ev *evaluation) quantiles(all []series, by grouping, params []float64) ([]series, error) {
+	groups, members := newGroups(by), [][]series(nil)
 	for i := range all {
-		out[i] = all[i]
-		out[i].vals = fill(make([]float64, len(params)), absent)
+		k, isNew := groups.of(&all[i])
+		if isNew {
+			members = append(members, nil)
+		}
+		members[k] = append(members[k], all[i])
 	}
-	if !anyAtLeastOne(params) {
-		return nil, nil
-	}
-	heaps, order := make([]kHeap, groups), []int(nil)
-	for step, param := range params {
-		if math.IsNaN(param) || param <= math.MinInt64 || param >= math.MaxInt64 {
-			return nil, unsupported("the parameter k is NaN or out of range")
+	ev.order += groups.order
+	var vals []float64
+	for k := range groups.list {
+		out, active := &groups.list[k], newSweep(members[k])
+		from, to := spanOf(members[k])
+		if err := ev.hold(out.cover(from, to, len(params)) / gapsPerSample); err != nil {
+			return nil, err
 		}
-		k := min(int(param), len(all))
-		if k < 1 {
-			continue
-		}
-		for g := range heaps {
-			heaps[g] = kHeap{top: top, items: heaps[g].items[:0]}
-		}
-		for i := range all {
-			if v := all[i].vals[step]; !isAbsent(v) {
-				heaps[of[i]].offer(ranked{i, v}, k)
-			}
-		}
-		for g := range heaps {
-			h := &heaps[g]
-			if len(h.items) > 1 {
-				sort.Sort(sort.Reverse(h))
-			}
-			for _, x := range h.items {
-				out[x.series].vals[step] = x.v
-				order = append(order, x.series)
+		for step := from; step < to; step++ {
+			vals = vals[:0]
+			if active.at(step, func(_ *series, v float64) { vals = append(vals, v) }); len(vals) > 0 {
+				out.vals[step-from] = quantile(params[step], vals)
 			}
 		}
 	}
-	if len(params) > 1 {
-		return out, nil
-	}
-	sorted := make([]series, len(order)) // an instant vector is in order of value
-	for i, k := range order {
-		sorted[i] = out[k]
-	}
-	return sorted, nil
-}
-
-func anyAtLeastOne(params []float64) bool {
-	for _, p := range params {
-		if p >= 1 || math.IsNaN(p) {
-			return true
-		}
-	}
-	return false
-}
-
-// ranked is the value of a series at one step.
-type ranked struct {
-	series int
-	v      float64
-}
-
-// kHeap has the smallest of the largest k on top, or the largest of the smallest. Which of equal
-// values it keeps follows from the order in which they come, as in Prometheus.
-type kHeap struct {
-	top   bool
-	items []ranked
-}
-
-func (h *kHeap) Len() int { return len(h.items) }
-
-func (h *kHeap) Less(i, j int) bool {
-	a, b := h.items[i].v, h.items[j].v
-	switch {
-	case math.IsNaN(a):
-		return true
-	case h.top:
-		return a < b
-	}
-	return a > b
-}
-
-func (h *kHeap) Swap(i, j int) { h.items[i], h.items[j] = h.items[j], h.items[i] }
-func (h *kHeap) Push(x any)    { h.items = append(h.items, x.(ranked)) }
-
-func (h *kHeap) Pop() any {
-	last := h.items[len(h.items)-1]
-	h.items = h.items[:len(h.items)-1]
-	return last
-}
-
-// offer lets a value in if there is room for it or it goes before the one on top.
-func (h *kHeap) offer(x ranked, k int) {
-	if len(h.items) < k {
-		heap.Push(h, x)
-		return
-	}
-	on := h.items[0].v
-	if h.top && on < x.v || !h.top && on > x.v || math.IsNaN(on) && !math.IsNaN(x.v) {
-		h.items[0] = x
-		if k > 1 {
-			heap.Fix(h, 0)
-		}
-	}
+	return groups.list, nil
 }
 
 // countValues makes a series of each value in a group, with the value as a label.
@@ -234,9 +119,8 @@ func (ev *evaluation) countValues(e *parser.AggregateExpr, from node, by groupin
 	if !by.without {
 		by = newGrouping(&parser.AggregateExpr{Grouping: append([]string{label}, by.names...)})
 	}
-	return &list{mayAlike: by.keepsNames(), make: func(ctx context.Context) ([]series, error) {
+	return ev.list(traits{alike: by.keepsNames()}, func(ctx context.Context) ([]series, error) {
 		groups, at := newGroups(by), map[uint64]int{}
-		var out []series
 		b := labels.NewBuilder(labels.EmptyLabels())
 		err := each(ctx, from, func(s *series) error {
 			clear(at) // the output series of each value of s
@@ -244,28 +128,25 @@ func (ev *evaluation) countValues(e *parser.AggregateExpr, from node, by groupin
 				if isAbsent(v) {
 					continue
 				}
-				id := math.Float64bits(v)
+				id, step := math.Float64bits(v), s.from+i
 				k, seen := at[id]
 				if !seen {
 					b.Reset(s.labels())
 					b.Set(label, strconv.FormatFloat(v, 'f', -1, 64))
 					var isNew bool
 					if k, isNew = groups.of(&series{lbls: b.Labels(), set: true}); isNew {
-						out = append(out, series{lbls: groups.list[k].lbls, set: true, vals: fill(make([]float64, g.n), absent)})
-						// Do not fall back to Prometheus' engine, which allocates as much without counting it.
-						if ev.hold(g.n) != nil {
-							return promql.ErrTooManySamples("query execution")
+						if err := ev.hold(g.n); err != nil { // as in CheckCountValues
+							return err
 						}
 					}
 					at[id] = k
 				}
-				if isAbsent(out[k].vals[i]) {
-					out[k].vals[i] = 0
-				}
-				out[k].vals[i]++
+				out := &groups.list[k]
+				out.cover(step, step+1, g.n)
+				_ = addToCount(out.vals[step-out.from:], nil, 0, s.vals[i:i+1]) // never fails
 			}
 			return nil
 		})
-		return out, err
-	}}, nil
+		return groups.list, err
+	}), nil
 }

@@ -84,7 +84,7 @@ func TestHistogramsCountTowardsSampleLimit(t *testing.T) {
 			t.Fatalf("%s: %v, %+v", text, err, res.Stats)
 		}
 		q.MaxSamples = int64(res.Stats.PeakSamples) - 1
-		if _, err := Run(t.Context(), q); !errors.Is(err, overSampleLimit) {
+		if _, err := Run(t.Context(), q); !errors.Is(err, promql.ErrTooManySamples("query execution")) {
 			t.Errorf("%s: error %v with a limit below the peak", text, err)
 		}
 	}

@@ -14,75 +14,34 @@ import (
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
-// histogramFold is sum and avg for the groups that consist of native histograms.
-type histogramFold struct {
-	ev   *evaluation
-	e    *parser.AggregateExpr
-	mode nativehist.Mode
-	sums [][]nativehist.Sum // by group and step; nil for a group of floats
-}
-
-// add adds the series of a batch to their groups. Each worker has some of the steps, so that each group
-// is summed in the order of the selection.
-func (f *histogramFold) add(ctx context.Context, batch []series, groups []int, steps int) error {
-	count, err := f.begin(batch, groups, steps)
-	if count == 0 || err != nil {
-		return err
-	}
+// addHistograms is the part of aggregation.add for the native histograms of a batch, of which there
+// are n.
+func (a *aggregation) addHistograms(ctx context.Context, batch []series, n int) error {
 	var grown atomic.Int64
-	parts := max(1, min(f.ev.workers, steps, steps*count*nativehist.EmptySamples/foldedAtOnce))
-	err = f.ev.parallel(ctx, parts, func(_, part int) error {
-		m := meter{ev: f.ev, total: &grown}
-		for i := range batch {
-			if batch[i].hists != nil {
-				if err := f.addSteps(ctx, &m, f.sums[groups[i]], &batch[i], steps*part/parts, steps*(part+1)/parts); err != nil {
-					return err
-				}
+	err := a.divide(ctx, batch, n*4*nativehist.EmptySamples, func(from, to int) error {
+		m := meter{ev: a.ev, total: &grown}
+		for i, s := range batch {
+			s.clip(from, to)
+			if err := a.addHistogramSeries(ctx, &m, a.of[i], &s); err != nil {
+				return err
 			}
 		}
 		return m.flush(ctx)
 	})
 	if err != nil {
-		return fallbackFor(f.e.Expr, err)
+		return fallbackFor(a.e.Expr, err)
 	}
-	return f.ev.hold(int(grown.Load()))
+	return a.ev.hold(int(grown.Load()))
 }
 
-// begin creates the new groups of a batch, and returns the number of its series that have histograms.
-func (f *histogramFold) begin(batch []series, groups []int, steps int) (count int, _ error) {
-	for i, k := range groups {
-		h := batch[i].hists
-		if k == len(f.sums) {
-			if f.sums = append(f.sums, nil); h != nil {
-				if err := f.ev.hold(steps * new(nativehist.Sum).Samples()); err != nil {
-					return 0, err
-				}
-				f.sums[k] = make([]nativehist.Sum, steps)
-			}
-		}
-		if (h == nil) != (f.sums[k] == nil) {
-			return 0, histogramFallback(f.e.Expr, mixedOperands)
-		}
-		if h != nil {
-			if count++; h.padded {
-				f.mode = nativehist.Padded
-			}
-		}
-	}
-	return count, nil
-}
-
-func (f *histogramFold) addSteps(ctx context.Context, m *meter, sums []nativehist.Sum, s *series, from, to int) error {
-	for i := from; i < to; i++ {
-		if isAbsent(s.vals[i]) {
-			continue
-		}
-		sum := &sums[i]
+func (a *aggregation) addHistogramSeries(ctx context.Context, m *meter, group int, s *series) error {
+	for step, h := range s.eachHistogram {
+		sum := &a.accs[group].hists[step-a.groups.list[group].from]
 		before := sum.Samples()
-		if sum.Add(&s.hists.at[i], f.mode) != nil {
+		if sum.Add(h, a.mode) != nil {
 			return unsupported(mixedBuckets)
 		}
-		if f.e.Op == parser.AVG && sum.Overflowed() {
+		if a.e.Op == parser.AVG && sum.Overflowed() {
 			return unsupported(overflowingMean)
 		}
 		size := sum.Samples()
@@ -93,24 +52,25 @@ func (f *histogramFold) addSteps(ctx context.Context, m *meter, sums []nativehis
 	return nil
 }
 
-// finish sets the histograms of the groups.
-func (f *histogramFold) finish(ctx context.Context, groups []series) error {
-	if !slices.ContainsFunc(f.sums, func(sums []nativehist.Sum) bool { return sums != nil }) {
+// finishHistograms sets the histograms of the groups.
+func (a *aggregation) finishHistograms(ctx context.Context) error {
+	if !slices.ContainsFunc(a.accs, func(acc accumulator) bool { return acc.hists != nil }) {
 		return nil
 	}
-	return f.ev.parallel(ctx, len(f.sums), func(_, k int) error {
-		if f.sums[k] == nil {
+	return a.ev.parallel(ctx, len(a.accs), func(_, k int) error {
+		group, acc := &a.groups.list[k], &a.accs[k]
+		if acc.hists == nil {
 			return nil
 		}
 		var notes histogramNotes
-		groups[k].hists = newHistograms(len(f.sums[k]))
-		for i, h := range groups[k].eachHistogram {
-			sum := &f.sums[k][i]
+		group.hists = newHistograms(group)
+		for step, h := range group.eachHistogram {
+			sum := &acc.hists[step-group.from]
 			notes.addSum(sum)
-			*h = *sum.Result(divisor(sum, f.e.Op == parser.AVG), f.mode)
+			*h = *sum.Result(divisor(sum, a.e.Op == parser.AVG), a.mode)
 		}
-		if f.sums[k] = nil; notes != 0 {
-			f.ev.note(notes.annotations("", f.e.Expr.PositionRange()))
+		if acc.hists = nil; notes != 0 {
+			a.ev.note(notes.annotations("", a.e.Expr.PositionRange()))
 		}
 		return nil
 	})
@@ -143,7 +103,7 @@ func scales(op parser.ItemType, floatFirst bool) bool {
 }
 
 // histogramValues applies the operator to two series, of which at least one has native histograms.
-func (j *joiner) histogramValues(out, left, right *series) error {
+func (j *join) histogramValues(out, left, right *series) error {
 	op, both := j.e.Op, left.hists != nil && right.hists != nil
 	operand := j.e.LHS
 	if left.hists == nil {
@@ -152,15 +112,15 @@ func (j *joiner) histogramValues(out, left, right *series) error {
 	if both && op != parser.ADD && op != parser.SUB || !both && !scales(op, operand == j.e.RHS) {
 		return histogramFallback(operand, ignoredByParent)
 	}
-	out.vals, out.hists = fill(make([]float64, j.steps), absent), newHistograms(j.steps)
+	out.vals, out.hists = fill(out.vals, absent), newHistograms(out)
 	h := &j.scratch
 	for i, l := range left.eachHistogram {
-		if isAbsent(right.vals[i]) {
+		if isAbsent(right.at(i)) {
 			continue
 		}
 		if l.CopyTo(h); !both {
-			scale(h, op, right.vals[i])
-		} else if !combine(h, op, &right.hists.at[i]) {
+			scale(h, op, right.at(i))
+		} else if !combine(h, op, right.histogramAt(i)) {
 			return histogramFallback(operand, annotatedOperand)
 		}
 		out.setHistogram(i, h)
@@ -223,7 +183,7 @@ func (ev *evaluation) applyToHistograms(ctx context.Context, e *parser.Call, par
 				args[p] = params[p][i]
 			}
 			var notes annotations.Annotations
-			if s.vals[i], notes = fn(h, args, pos); notes != nil {
+			if s.vals[i-s.from], notes = fn(h, args, pos); notes != nil {
 				all.Merge(notes)
 			}
 		}
@@ -255,7 +215,7 @@ func (f *histogramField) next(ctx context.Context) ([]series, error) {
 // distribution is histogram_quantile and histogram_fraction. It processes native histograms as they
 // arrive, and holds the buckets of classic histograms.
 func (ev *evaluation) distribution(e *parser.Call, args []node, g grid) node {
-	return &list{make: func(ctx context.Context) ([]series, error) {
+	return ev.list(traits{}, func(ctx context.Context) ([]series, error) {
 		last := len(args) - 1
 		scalars := scalarArgs{nodes: args[:last]}
 		if err := scalars.evaluate(ctx, g); err != nil {
@@ -279,22 +239,25 @@ func (ev *evaluation) distribution(e *parser.Call, args []node, g grid) node {
 				if native {
 					batch[i].dropName()
 				}
+				if err := ev.hold(batch[i].size()); err != nil {
+					return err
+				}
 				all = append(all, batch[i].clone())
 			}
-			return ev.hold(len(batch) * g.n)
+			return nil
 		})
 		switch {
 		case err != nil:
 			return nil, err
 		case e.Func.Name == "histogram_quantile" && native:
 			ev.noteSteps(quantileNotes(e, scalars.vals[0]))
-			return join(all)
+			return ev.merge(all, g)
 		case e.Func.Name == "histogram_quantile":
 			return ev.classicQuantiles(e, scalars.vals[0], all, g)
 		case native:
-			return join(all)
+			return ev.merge(all, g)
 		}
 		bounds := func(i int) []series { return []series{{set: true, vals: scalars.vals[i]}} }
 		return ev.callSteps(ctx, e, [][]series{bounds(0), bounds(1), all}, g)
-	}}
+	})
 }

@@ -134,7 +134,7 @@ func (f *histogramFunction) run(ctx context.Context, r *reading, out *series, m 
 	x, w := &r.scratch, &r.win
 	x.begin(w)
 	out.hists, w.computed = x.result(len(out.vals)), true
-	out.hists.padded = f.padded
+	out.hists.from, out.hists.padded = out.from, f.padded
 	for i := range out.vals {
 		if out.vals[i] = absent; w.lo[i] == w.hi[i] {
 			continue
@@ -153,7 +153,7 @@ func (f *histogramFunction) run(ctx context.Context, r *reading, out *series, m 
 		if err := m.add(ctx, size, size*int(w.hi[i]-w.lo[i])); err != nil {
 			return err
 		}
-		out.setHistogram(i, h)
+		out.setHistogram(out.from+i, h)
 	}
 	if x.notes != 0 {
 		m.ev.note(x.notes.annotations(out.metric(""), f.pos))

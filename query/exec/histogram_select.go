@@ -31,7 +31,7 @@ func (s *selector) readHistograms(ctx context.Context, r *reading, out *series) 
 	w, f := &r.win, s.histograms
 	startsStale := r.hists.Layout[0] == model.StaleLayout
 	w.useHistograms(&r.hists, s.stale)
-	w.locate(s.when, s.width)
+	r.locate(out, s.when, s.width)
 	hints := f != nil && f.hints
 	if hints && !startsStale {
 		if err := s.resolveFirstHint(ctx, r); err != nil {
@@ -52,7 +52,7 @@ func (s *selector) readHistograms(ctx context.Context, r *reading, out *series) 
 
 // fallbackFor limits the fallback for a reason to the expressions that use the histograms of expr.
 func fallbackFor(expr parser.Expr, err error) error {
-	if why, is := errors.AsType[reason](err); is && why != overSampleLimit {
+	if why, is := errors.AsType[reason](err); is {
 		return histogramFallback(expr, string(why))
 	}
 	return err
@@ -165,7 +165,7 @@ func (s *selector) resolveFirstHint(ctx context.Context, r *reading) error {
 		x.prev.CopyTo(&x.out)
 		x.prev = x.out
 		first := r.windows
-		first.Count, first.Need = step+1, model.NeedEnds
+		first.Count, first.Need = w.from+step+1, model.NeedEnds
 		if err := s.readExtra(ctx, r, w.src.src, &first); err != nil {
 			return err
 		}

@@ -36,17 +36,21 @@ type usage struct {
 	summed    bool // it is sum or avg, which accept padded histograms
 }
 
+type floatHistogram = histogram.FloatHistogram
+
 // histograms are the values of a series of native histograms.
 type histograms struct {
-	// at has an element per step, which is valid unless the float value of the step is absent. No two
-	// elements share spans or buckets.
-	at     []histogram.FloatHistogram
+	// at has an element per step from index from on, at least for the span of the series. It is valid
+	// unless the float value of the step is absent. No two elements share spans or buckets.
+	from   int
+	at     []floatHistogram
 	arena  nativehist.Arena
 	padded bool // see nativehist.Padded
 }
 
-func newHistograms(steps int) *histograms {
-	return &histograms{at: make([]histogram.FloatHistogram, steps)}
+// newHistograms allocates the histograms for the span of s.
+func newHistograms(s *series) *histograms {
+	return &histograms{from: s.from, at: make([]floatHistogram, len(s.vals))}
 }
 
 // reset prepares h for another series.
@@ -57,8 +61,8 @@ func (h *histograms) reset(steps int) {
 
 // setHistogram sets the value of a step to a copy of h.
 func (s *series) setHistogram(step int, h *histogram.FloatHistogram) {
-	s.vals[step] = 0
-	s.hists.arena.Copy(&s.hists.at[step], h)
+	s.vals[step-s.from] = 0
+	s.hists.arena.Copy(s.histogramAt(step), h)
 }
 
 // eachHistogram yields the steps that have a value, and the histograms there.
@@ -67,39 +71,18 @@ func (s *series) eachHistogram(yield func(int, *histogram.FloatHistogram) bool) 
 		return
 	}
 	for i, v := range s.vals {
-		if !isAbsent(v) && !yield(i, &s.hists.at[i]) {
+		if !isAbsent(v) && !yield(s.from+i, s.histogramAt(s.from+i)) {
 			return
 		}
 	}
 }
 
-// size returns the number of samples that the series counts for while it is held.
-func (s *series) size() int {
-	if s.hists == nil {
-		return len(s.vals)
-	}
-	n := len(s.vals) * nativehist.EmptySamples
+// histogramSamples is size for a series of native histograms.
+func (s *series) histogramSamples() (n int) {
 	for _, h := range s.eachHistogram {
-		n += nativehist.Samples(h) - nativehist.EmptySamples
+		n += nativehist.Samples(h)
 	}
-	return n
-}
-
-// clone returns a copy of the series that owns its values.
-func (s *series) clone() series {
-	c := *s
-	if c.vals = slices.Clone(s.vals); s.hists == nil {
-		return c
-	}
-	c.hists = newHistograms(len(s.vals))
-	c.hists.padded = s.hists.padded
-	for _, h := range s.eachHistogram {
-		c.hists.arena.Expect(h)
-	}
-	for i, h := range s.eachHistogram {
-		c.setHistogram(i, h)
-	}
-	return c
+	return max(n, len(s.vals)*nativehist.EmptySamples/gapsPerSample)
 }
 
 // histogramPoints returns copies of the histograms of a series.
@@ -131,21 +114,19 @@ func floatsOnly(n node, expr parser.Expr) node {
 func withoutHistograms(n node) node {
 	return &mapped{from: n, fn: func(s *series) error {
 		if s.hists != nil {
-			fill(s.vals, absent)
+			s.vals = nil
 		}
 		return nil
 	}}
 }
 
 // endBatch records the size of the histograms that workers have computed for a batch, and lets them
-// reuse that memory for the next one. It reports whether there were none.
-func (ev *evaluation) endBatch(workers []*reading, held *atomic.Int64) (none bool) {
+// reuse that memory for the next one.
+func (ev *evaluation) endBatch(workers []*reading, held *atomic.Int64) {
 	for _, r := range workers {
 		r.scratch.used = 0
 	}
-	size := held.Swap(0)
-	ev.peak = max(ev.peak, ev.held+size)
-	return size == 0
+	ev.peak = max(ev.peak, ev.held+held.Swap(0))
 }
 
 // meterBatch is the number of samples after which a worker checks the limit and the context.

@@ -97,7 +97,12 @@ func (w *windows) locate(at when, width int64) {
 	}
 	w.lo, w.hi = w.lo[:at.n], w.hi[:at.n]
 	advance(w.hi, w.t, at.first, at.step)
-	advance(w.lo, w.t, at.first-width, at.step)
+	own := at.n
+	if at.step > 0 && width%at.step == 0 { // a window starts where an earlier one ends
+		own = int(min(width/at.step, int64(at.n)))
+	}
+	advance(w.lo[:own], w.t, at.first-width, at.step)
+	copy(w.lo[own:], w.hi)
 }
 
 // advance sets counts[i] to the number of timestamps up to first+i*step. It guesses that each step has
@@ -127,7 +132,7 @@ func advance(counts []int32, ts []int64, first, step int64) {
 func (w *windows) steps(from, to int) *windows {
 	lo, hi := w.lo[from], w.hi[to-1] // both only go forward
 	part := &windows{t: w.t[lo:hi], v: w.v[lo:hi], width: w.width, src: w.src, from: w.from + from, hists: w.hists, skipped: w.skipped + int(lo), computed: w.computed}
-	part.when = when{first: w.when.at(from), step: w.when.step, n: to - from}
+	part.when = w.when.part(from, to)
 	if len(w.before) > 0 {
 		part.before = w.before[lo : hi+1]
 	}
@@ -164,39 +169,4 @@ func (k kernel) run(ctx context.Context, w *windows, out []float64) error {
 		k(part, out[from:to])
 	}
 	return nil
-}
-
-// fewestSteps is how many steps each worker gets at least, if steps are divided among them.
-const fewestSteps = 64
-
-// compute evaluates series in parallel. read loads the samples of one, and told is called when its
-// values are complete. Each worker takes whole series, unless there are so few that workers divide the
-// steps among them. steps is the number of steps, or 0 to prevent that.
-func (ev *evaluation) compute(ctx context.Context, workers []*reading, steps int, all []series, read func(*reading, *series) error, told func(*reading, *series)) error {
-	parts := min(len(workers)/len(all), steps/fewestSteps)
-	if parts < 2 {
-		return ev.parallel(ctx, len(all), func(worker, i int) error {
-			r := workers[worker]
-			if err := read(r, &all[i]); err != nil {
-				return err
-			}
-			if err := r.kernel.run(ctx, &r.win, all[i].vals[r.win.from:]); err != nil {
-				return err
-			}
-			told(r, &all[i])
-			return nil
-		})
-	}
-	if err := ev.parallel(ctx, len(all), func(_, i int) error { return read(workers[i], &all[i]) }); err != nil {
-		return err
-	}
-	err := ev.parallel(ctx, parts*len(all), func(worker, k int) error {
-		i, part := k/parts, k%parts
-		from, to := steps*part/parts, steps*(part+1)/parts
-		return workers[worker].kernel.run(ctx, workers[i].win.steps(from, to), all[i].vals[from:to])
-	})
-	for i := range all {
-		told(workers[i], &all[i])
-	}
-	return err
 }

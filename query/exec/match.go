@@ -4,273 +4,212 @@ import (
 	"context"
 	"slices"
 
-	"github.com/prometheus/prometheus/model/histogram"
-	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
+	"github.com/prometheus/prometheus/util/annotations"
 )
 
-// matched is an operator between two vectors. The work on labels is done once for each pair of
-// series that may meet, the work on values step by step. Whatever Prometheus takes for an error
-// (two series of one match group at one step, on a side that may have one) is left to its engine.
-func (ev *evaluation) matched(e *parser.BinaryExpr, left, right node, op operator, g grid) (node, error) {
+// join is an arithmetic or comparison operator between two vectors. It holds the "one" side of the
+// matching and streams the "many" side, which is the left one in one-to-one matching. Labels are
+// processed once per pair of series. If the matching fails, the query falls back, so that the
+// Prometheus engine reports the error.
+type join struct {
+	ev        *evaluation
+	e         *parser.BinaryExpr
+	op        operator
+	many, one node
+	swap      bool // the many side is on the right
+	narrowing narrowing
+
+	signature grouping
+	kept      grouping // the labels that the result has from the many side
+	included  grouping // and from the one side
+
+	groups map[string]*matchGroup // by signature; nil until the one side has been read
+	held   int64                  // samples in groups
+	notes  annotations.Annotations
+	seen   labelSteps // of the results, unless one-to-one matching already makes them unique
+
+	out       []series
+	base, buf []byte
+	scratch   floatHistogram
+}
+
+// matchGroup is the series of the one side that have the same signature.
+type matchGroup struct {
+	ones    []series // with only the included labels
+	present stepSet  // where they have values; maintained only if there are several
+	matched stepSet  // where one has matched, in one-to-one matching
+}
+
+func (ev *evaluation) newJoin(e *parser.BinaryExpr, left, right node, op operator) (node, error) {
 	m := e.VectorMatching
 	if m.FillValues.LHS != nil || m.FillValues.RHS != nil {
 		return nil, unsupported("fill modifiers")
 	}
-	mayAlike := filters(e) && (left.alike() || right.alike()) || slices.ContainsFunc(m.Include, schema.IsMetadataLabel) ||
-		slices.ContainsFunc(m.MatchingLabels, schema.IsMetadataLabel)
-	return &list{mayAlike: mayAlike, make: func(ctx context.Context) ([]series, error) {
-		l, err := ev.gather(ctx, left)
+	j := &join{ev: ev, e: e, op: op, many: left, one: right, swap: m.Card == parser.CardOneToMany,
+		signature: newSignature(m), kept: resultLabels(e), included: groupingOf(m.Include, false)}
+	if j.swap {
+		j.many, j.one = right, left
+	}
+	j.narrowing = ev.planNarrowing(e)
+	return j, nil
+}
+
+// resultLabels selects the labels that the result of a join has from its many side.
+func resultLabels(e *parser.BinaryExpr) grouping {
+	m := e.VectorMatching
+	by := groupingOf(m.Include, true)
+	if m.Card == parser.CardOneToOne {
+		by = groupingOf(m.MatchingLabels, !m.On)
+	}
+	if filters(e) {
+		return by
+	}
+	return by.intersect(grouping{names: reserved, without: true})
+}
+
+func (j *join) traits() traits {
+	return traits{repeats: true, alike: j.included.keepsNames() || filters(j.e) && j.many.traits().alike}
+}
+
+func (j *join) next(ctx context.Context) ([]series, error) {
+	if j.groups == nil {
+		if err := j.readOneSide(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		batch, err := j.many.next(ctx)
 		if err != nil {
 			return nil, err
 		}
-		r, err := ev.gather(ctx, right)
-		if err != nil || len(l) == 0 || len(r) == 0 {
-			return nil, err
+		if len(batch) == 0 {
+			j.ev.note(j.notes)
+			j.ev.held -= j.held
+			j.groups, j.seen, j.out, j.notes, j.held = map[string]*matchGroup{}, nil, nil, nil, 0
+			return nil, nil
 		}
-		j := &joiner{ev: ev, e: e, op: op, sig: newSignature(m), swap: m.Card == parser.CardOneToMany, steps: g.n}
-		if j.swap {
-			l, r = r, l
+		j.out = j.out[:0]
+		for i := range batch {
+			if err := j.match(&batch[i]); err != nil {
+				return nil, err
+			}
 		}
-		return j.join(l, r)
-	}}, nil
-}
-
-// signature gives what must be equal in two series for them to match.
-type signature struct {
-	names []string
-	on    bool
-	buf   []byte
-}
-
-func newSignature(m *parser.VectorMatching) *signature {
-	s := &signature{names: slices.Clone(m.MatchingLabels), on: m.On}
-	if !m.On {
-		s.names = append(s.names, reserved...)
+		if out := withValues(j.out); len(out) > 0 {
+			return out, nil
+		}
 	}
-	slices.Sort(s.names)
-	return s
 }
 
-func (s *signature) of(ls labels.Labels) []byte {
-	if s.on {
-		s.buf = ls.BytesWithLabels(s.buf, s.names...)
+func (j *join) readOneSide(ctx context.Context) (err error) {
+	j.groups = map[string]*matchGroup{}
+	j.narrowing.narrowHeld()
+	read := func() error { return each(ctx, j.one, j.addOne) }
+	if j.swap {
+		err = read()
 	} else {
-		s.buf = ls.BytesWithoutLabels(s.buf, s.names...)
+		j.notes, err = j.ev.collectNotes(read)
 	}
-	return s.buf
+	j.narrowing.narrowStreamed(func(signature []byte) bool { return j.groups[string(signature)] != nil })
+	return err
 }
 
-// joiner matches the series of the side that may have many of a group with the one of the other.
-type joiner struct {
-	ev    *evaluation
-	e     *parser.BinaryExpr
-	op    operator
-	sig   *signature
-	swap  bool // the many are those on the right
-	steps int
-
-	scratch histogram.FloatHistogram
-}
-
-// matchGroup is what has one signature.
-type matchGroup struct {
-	ones []int
-	// met, for groups with several series on the side of the many: at which steps a series of
-	// these labels has met one.
-	met map[string][]bool
-}
-
-func (j *joiner) join(many, ones []series) ([]series, error) {
-	groups := make(map[string]*matchGroup, len(ones))
-	for i := range ones {
-		sig := j.sig.of(ones[i].labels())
-		x := groups[string(sig)]
-		if x == nil {
-			x = &matchGroup{}
-			groups[string(sig)] = x
+func (j *join) addOne(s *series) error {
+	j.buf = j.signature.key(j.buf[:0], s)
+	g := j.groups[string(j.buf)]
+	if g == nil {
+		g = &matchGroup{}
+		j.groups[string(j.buf)] = g
+	} else {
+		if len(g.ones) == 1 {
+			g.present.addSeries(&g.ones[0])
 		}
-		x.ones = append(x.ones, i)
-	}
-	for _, x := range groups {
-		if !disjoint(ones, x.ones) {
-			return nil, unsupported("duplicate series in a match group")
+		if g.present.addSeries(s) {
+			return unsupported("duplicate series in a match group")
 		}
 	}
-	of, members := make([]*matchGroup, len(many)), map[*matchGroup]int{}
-	for i := range many {
-		of[i] = groups[string(j.sig.of(many[i].labels()))]
-		members[of[i]]++
+	size := s.size()
+	j.held += int64(size)
+	if err := j.ev.hold(size); err != nil {
+		return err
 	}
-	var out []series
-	b := labels.NewBuilder(labels.EmptyLabels())
-	for i, x := range of {
-		if x == nil {
+	c := s.clone()
+	j.buf = j.included.key(j.buf[:0], s)
+	g.ones = append(g.ones, series{key: slices.Clone(j.buf), from: c.from, vals: c.vals, hists: c.hists})
+	return nil
+}
+
+// match appends the results for a series of the many side to j.out.
+func (j *join) match(s *series) error {
+	j.buf = j.signature.key(j.buf[:0], s)
+	g := j.groups[string(j.buf)]
+	if g == nil {
+		return nil
+	}
+	j.base = j.kept.key(j.base[:0], s)
+	for k := range g.ones {
+		many, one := *s, g.ones[k]
+		many.clip(one.from, one.to())
+		if one.clip(many.from, many.to()); len(many.vals) == 0 {
 			continue
 		}
-		for _, k := range x.ones {
-			s := series{lbls: j.labels(b, many[i].labels(), ones[k].labels()), set: true}
-			if members[x] > 1 && !j.meet(x, &s, &many[i], &ones[k]) {
-				return nil, unsupported("multiple matches for a series")
-			}
-			left, right := &many[i], &ones[k]
-			if j.swap {
-				left, right = right, left
-			}
-			if left.hists == nil && right.hists == nil {
-				s.vals = j.values(left.vals, right.vals)
-			} else if err := j.histogramValues(&s, left, right); err != nil {
-				return nil, err
-			}
-			out = append(out, s)
-			if err := j.ev.hold(s.size()); err != nil {
-				return nil, err
-			}
+		key := mergeKeys(make([]byte, 0, len(j.base)+len(one.key)), j.base, one.key)
+		if j.matchesTwice(g, key, &many, &one) {
+			return unsupported("multiple matches for a series")
 		}
+		out := series{key: key, from: many.from, vals: many.vals}
+		if len(g.ones) > 1 || many.hists != nil || one.hists != nil { // s is still needed
+			out.vals = make([]float64, len(many.vals))
+		}
+		left, right := &many, &one
+		if j.swap {
+			left, right = right, left
+		}
+		if left.hists == nil && right.hists == nil {
+			j.values(out.vals, left.vals, right.vals)
+		} else if err := j.histogramValues(&out, left, right); err != nil {
+			return err
+		}
+		j.out = append(j.out, out)
 	}
-	return join(withValues(out))
+	return nil
 }
 
-// disjoint reports whether no two of the series have a value at the same step.
-func disjoint(all []series, some []int) bool {
-	if len(some) < 2 {
-		return true
-	}
-	taken := make([]bool, len(all[some[0]].vals))
-	for _, i := range some {
-		for k, v := range all[i].vals {
-			if isAbsent(v) {
-				continue
-			}
-			if taken[k] {
-				return false
-			}
-			taken[k] = true
+// matchesTwice records the steps at which two series match, and reports whether Prometheus would fail
+// at one of them. That does not depend on the outcome of a comparison.
+func (j *join) matchesTwice(g *matchGroup, result []byte, many, one *series) bool {
+	if m := j.e.VectorMatching; m.Card == parser.CardOneToOne {
+		if g.matched.add(many.from, many.vals, one.vals) {
+			return true
 		}
-	}
-	return true
-}
-
-// meet notes at which steps two series meet. It is false if another pair of the group has done so
-// that gives the same labels, or, where one may match one, any other pair.
-func (j *joiner) meet(x *matchGroup, s *series, many, one *series) bool {
-	key := ""
-	if j.e.VectorMatching.Card != parser.CardOneToOne {
-		key = string(s.lbls.Bytes(nil))
-	}
-	if x.met == nil {
-		x.met = map[string][]bool{}
-	}
-	if x.met[key] == nil {
-		x.met[key] = make([]bool, j.steps)
-	}
-	met := x.met[key]
-	for i, v := range many.vals {
-		if isAbsent(v) || isAbsent(one.vals[i]) {
-			continue
-		}
-		if met[i] {
+		if !slices.ContainsFunc(m.MatchingLabels, schema.IsMetadataLabel) {
 			return false
 		}
-		met[i] = true
 	}
-	return true
+	return j.seen.add(result, many.from, many.vals, one.vals)
 }
 
-// values applies the operator where both have a value.
-func (j *joiner) values(left, right []float64) []float64 {
-	out := make([]float64, len(left))
+// values applies the operator where both operands have a value. out may be one of them.
+func (j *join) values(out, left, right []float64) {
+	out, right = out[:len(left)], right[:len(left)]
+	op, returnBool := j.e.Op, j.e.ReturnBool
 	for i, l := range left {
-		r := right[i]
-		if isAbsent(l) || isAbsent(r) {
+		switch r := right[i]; {
+		case isAbsent(l) || isAbsent(r):
 			out[i] = absent
-			continue
-		}
-		v, keep := j.op(l, r)
-		switch {
-		case j.e.ReturnBool:
-			v = truth(keep)
-		case !keep:
-			v = absent
-		}
-		out[i] = v
-	}
-	return out
-}
-
-// labels returns those of a result.
-func (j *joiner) labels(b *labels.Builder, many, one labels.Labels) labels.Labels {
-	m := j.e.VectorMatching
-	b.Reset(many)
-	if !filters(j.e) {
-		b.Del(reserved...)
-	}
-	if m.Card == parser.CardOneToOne {
-		if m.On {
-			b.Keep(m.MatchingLabels...)
-		} else {
-			b.Del(m.MatchingLabels...)
-		}
-	}
-	for _, name := range m.Include {
-		if v := one.Get(name); v != "" {
-			b.Set(name, v)
-		} else {
-			b.Del(name)
-		}
-	}
-	return b.Labels()
-}
-
-// setOperation is and, or and unless.
-func (ev *evaluation) setOperation(e *parser.BinaryExpr, left, right node, g grid) node {
-	return &list{mayAlike: e.Op == parser.LOR || left.alike(), make: func(ctx context.Context) ([]series, error) {
-		l, err := ev.gather(ctx, left)
-		if err != nil {
-			return nil, err
-		}
-		r, err := ev.gather(ctx, right)
-		if err != nil {
-			return nil, err
-		}
-		sig := newSignature(e.VectorMatching)
-		if e.Op == parser.LOR {
-			without(r, present(l, sig, g.n), sig, true)
-			return join(withValues(append(l, r...)))
-		}
-		without(l, present(r, sig, g.n), sig, e.Op == parser.LUNLESS)
-		return l, nil
-	}}
-}
-
-// present tells at which steps there is a series of each signature.
-func present(all []series, sig *signature, steps int) map[string][]bool {
-	out := make(map[string][]bool, len(all))
-	for i := range all {
-		key := sig.of(all[i].labels())
-		at := out[string(key)]
-		if at == nil {
-			at = make([]bool, steps)
-			out[string(key)] = at
-		}
-		for k, v := range all[i].vals {
-			if !isAbsent(v) {
-				at[k] = true
+		case op == parser.MUL: // the most frequent operators avoid the call
+			out[i] = l * r
+		case op == parser.DIV:
+			out[i] = l / r
+		default:
+			v, keep := j.op(l, r)
+			if returnBool {
+				v = truth(keep)
+			} else if !keep {
+				v = absent
 			}
-		}
-	}
-	return out
-}
-
-// without takes values out where a series of the same signature is present, or is not.
-func without(all []series, present map[string][]bool, sig *signature, where bool) {
-	for i := range all {
-		at := present[string(sig.of(all[i].labels()))]
-		for k := range all[i].vals {
-			if (at != nil && at[k]) == where {
-				all[i].vals[k] = absent
-			}
+			out[i] = v
 		}
 	}
 }

@@ -14,7 +14,6 @@ const keptSamples = 1 << 20
 // concurrent use.
 type Memory struct {
 	readings sync.Pool // *reading
-	values   sync.Pool // *[]float64
 }
 
 func (m *Memory) reading() *reading {
@@ -26,27 +25,17 @@ func (m *Memory) reading() *reading {
 	return &reading{}
 }
 
-// vals returns n values of any content.
-func (m *Memory) vals(n int) []float64 {
-	if m != nil {
-		if v, ok := m.values.Get().(*[]float64); ok && cap(*v) >= n {
-			return (*v)[:n]
-		}
-	}
-	return make([]float64, n)
-}
-
 // size returns the memory that r retains, in samples.
 func (r *reading) size() int {
-	n := cap(r.cols.T) + cap(r.cols.Hist) + 3*(cap(r.hists.T)+cap(r.extra.T)) + (cap(r.hists.Buckets)+cap(r.extra.Buckets))/2
+	n := cap(r.cols.T) + cap(r.arena)/2 + cap(r.cols.Hist) + 3*(cap(r.hists.T)+cap(r.extra.T)) + (cap(r.hists.Buckets)+cap(r.extra.Buckets))/2
 	for _, h := range r.scratch.results {
 		n += cap(h.at)*nativehist.EmptySamples + h.arena.Cap()/2
 	}
 	return n
 }
 
-// keep takes back what a selector had. Nothing may look at it after.
-func (m *Memory) keep(workers []*reading, vals []float64) {
+// keep returns the memory of a selector's workers to the pool. It must not be used afterwards.
+func (m *Memory) keep(workers []*reading) {
 	if m == nil {
 		return
 	}
@@ -57,5 +46,4 @@ func (m *Memory) keep(workers []*reading, vals []float64) {
 			m.readings.Put(r)
 		}
 	}
-	m.values.Put(&vals)
 }

@@ -3,17 +3,25 @@ package exec
 import (
 	"context"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/cespare/xxhash/v2"
 )
 
-// node gives the series of a part of an expression. For one goroutine.
+// node returns the series of a subexpression. It is not safe for concurrent use.
 type node interface {
-	// next returns some more series, in order, each with a value at one step at least; none
-	// at the end. They, and their values, may be changed, and are the caller's until the
-	// next call.
+	// next returns the next batch of series, or none at the end. Each has a value at the first and at
+	// the last step of its span. The caller may change the series and their values, which are valid
+	// until the next call.
 	next(ctx context.Context) ([]series, error)
-	// alike reports whether two of the series may differ in nothing but the metric's name.
-	alike() bool
+	traits() traits
+}
+
+// traits describe the series that a node can return.
+type traits struct {
+	// alike is set if two series can differ only in the metric name.
+	alike bool
+	// repeats is set if several series can have the same labels. No two of them have a value at the same
+	// step. Most operations need not merge them, so only the root and subqueries do.
+	repeats bool
 }
 
 // each pulls all series of a node.
@@ -28,7 +36,7 @@ func each(ctx context.Context, n node, fn func(*series) error) error {
 	})
 }
 
-// eachBatch pulls all series of a node, as many at a time as it gives.
+// eachBatch pulls all batches of a node.
 func eachBatch(ctx context.Context, n node, fn func([]series) error) error {
 	for {
 		if err := done(ctx); err != nil {
@@ -44,7 +52,7 @@ func eachBatch(ctx context.Context, n node, fn func([]series) error) error {
 	}
 }
 
-// gather returns all series of a node, to be kept.
+// gather returns copies of all series of a node.
 func (ev *evaluation) gather(ctx context.Context, n node) (all []series, err error) {
 	err = each(ctx, n, func(s *series) error {
 		if err := ev.hold(s.size()); err != nil {
@@ -56,44 +64,60 @@ func (ev *evaluation) gather(ctx context.Context, n node) (all []series, err err
 	return all, err
 }
 
-// list is a node whose series are made when the first is wanted.
+// list is a node that computes all its series when the first is requested.
 type list struct {
-	make     func(ctx context.Context) ([]series, error)
-	mayAlike bool
-	made     bool
+	ev      *evaluation
+	is      traits
+	compute func(ctx context.Context) ([]series, error) // nil once it has been called
 }
 
-func (l *list) alike() bool { return l.mayAlike }
+func (ev *evaluation) list(is traits, compute func(ctx context.Context) ([]series, error)) node {
+	return &list{ev, is, compute}
+}
+
+func (l *list) traits() traits { return l.is }
 
 func (l *list) next(ctx context.Context) ([]series, error) {
-	if l.made {
+	if l.compute == nil {
 		return nil, nil
 	}
-	l.made = true
-	all, err := l.make(ctx)
+	held := l.ev.held
+	all, err := l.compute(ctx)
+	l.compute, l.ev.held = nil, held // the consumer counts the series that it retains
 	return withValues(all), err
 }
 
-// withValues leaves out the series that have none.
+// withValues trims the spans of the series, and removes those without a value.
 func withValues(all []series) []series {
-	out := all[:0]
+	n := 0
 	for i := range all {
-		if !all[i].empty() {
-			out = append(out, all[i])
+		if all[i].trim(); len(all[i].vals) == 0 {
+			continue
 		}
+		if n != i {
+			all[n] = all[i]
+		}
+		n++
 	}
-	return out
+	return all[:n]
 }
 
-// mapped changes the series of another node one by one.
+// mapped changes the series of another node individually.
 type mapped struct {
 	from node
 	fn   func(*series) error
-	// prepare, if set, is called before the first series.
+	// prepare and finish, if set, are called before the first series and after the last.
 	prepare func(ctx context.Context) error
+	finish  func()
+	is      *traits // nil: those of from
 }
 
-func (m *mapped) alike() bool { return m.from.alike() }
+func (m *mapped) traits() traits {
+	if m.is != nil {
+		return *m.is
+	}
+	return m.from.traits()
+}
 
 func (m *mapped) next(ctx context.Context) ([]series, error) {
 	if m.prepare != nil {
@@ -104,8 +128,15 @@ func (m *mapped) next(ctx context.Context) ([]series, error) {
 	}
 	for {
 		batch, err := m.from.next(ctx)
-		if err != nil || len(batch) == 0 {
+		if err != nil {
 			return nil, err
+		}
+		if len(batch) == 0 {
+			if m.finish != nil {
+				m.finish()
+				m.finish = nil
+			}
+			return nil, nil
 		}
 		for i := range batch {
 			if err := m.fn(&batch[i]); err != nil {
@@ -118,83 +149,92 @@ func (m *mapped) next(ctx context.Context) ([]series, error) {
 	}
 }
 
-// nameless drops the metric's name from the series of a node. Series that are the same then
-// become one if they have no step in common, and are an error otherwise.
-func (ev *evaluation) nameless(n node) node {
+// nameless drops the metric name from the series of a node.
+func nameless(n node) node {
 	dropping := &mapped{from: n, fn: func(s *series) error {
-		if typed(s) {
+		if s.typed() {
 			return unsupported("__type__ or __unit__ labels")
 		}
 		s.dropName()
 		return nil
 	}}
-	if !n.alike() {
+	if !n.traits().alike {
 		return dropping
 	}
-	return ev.distinct(dropping, false)
+	return distinct(dropping, false)
 }
 
-// typed reports whether a series has the labels that go with the metric's name.
-func typed(s *series) bool {
-	if s.nameless {
-		return false
-	}
-	if key := keyOf(s.src); key != nil && !s.set {
-		for len(key) > 0 {
-			name, _, rest, ok := model.NextKeyLabel(key)
-			if !ok || string(name) > "__unit__" { // they are in order
-				return false
-			}
-			if string(name) == "__type__" || string(name) == "__unit__" {
-				return true
-			}
-			key = rest
+// duplicateSeries is the reason for a fallback in which the Prometheus engine reports the error.
+const duplicateSeries reason = "multiple series with the same label set"
+
+// distinct verifies that no two series of a node have the same labels and a value at the same step.
+func distinct(n node, alike bool) node {
+	var seen labelSteps
+	var key []byte
+	return &mapped{from: n, is: &traits{alike: alike, repeats: true}, fn: func(s *series) error {
+		if key = allLabels().key(key[:0], s); seen.add(key, s.from, s.vals, s.vals) {
+			return duplicateSeries
 		}
-		return false
-	}
-	ls := s.labels()
-	return ls.Has("__type__") || ls.Has("__unit__")
+		return nil
+	}}
 }
 
-// distinct joins series of a node that have the same labels; mayAlike is what alike is to tell.
-func (ev *evaluation) distinct(n node, mayAlike bool) node {
-	return &list{mayAlike: mayAlike, make: func(ctx context.Context) ([]series, error) {
+// labelSteps records the steps at which each label set has had a value. It stores only hashes of the
+// labels: a collision causes a fallback at worst.
+type labelSteps map[uint64]stepSet
+
+// add is stepSet.add for the label set with the given key.
+func (m *labelSteps) add(key []byte, from int, a, b []float64) (overlaps bool) {
+	if *m == nil {
+		*m = labelSteps{}
+	}
+	hash := xxhash.Sum64(key)
+	steps := (*m)[hash]
+	overlaps = steps.add(from, a, b)
+	(*m)[hash] = steps
+	return overlaps
+}
+
+// merged returns a node with one series per label set.
+func (ev *evaluation) merged(n node, g grid) node {
+	if !n.traits().repeats || g.n == 1 {
+		return n
+	}
+	return ev.list(traits{alike: n.traits().alike}, func(ctx context.Context) ([]series, error) {
 		all, err := ev.gather(ctx, n)
 		if err != nil {
 			return nil, err
 		}
-		return join(all)
-	}}
+		return ev.merge(all, g)
+	})
 }
 
-// join makes one series of those that have the same labels. Prometheus' engine words the
-// error if two have a value at one step.
-func join(all []series) ([]series, error) {
-	at := make(map[string]int, len(all))
-	out := all[:0]
-	var buf []byte
+// merge combines the series that have the same labels, which must own their values.
+func (ev *evaluation) merge(all []series, g grid) ([]series, error) {
+	groups, out := newGroups(allLabels()), all[:0]
 	for i := range all {
-		s := all[i]
-		buf = s.labels().Bytes(buf)
-		k, seen := at[string(buf)]
-		if !seen {
-			at[string(buf)] = len(out)
-			out = append(out, s)
+		k, isNew := groups.of(&all[i])
+		if isNew {
+			out = append(out, all[i])
 			continue
 		}
-		if (s.hists == nil) != (out[k].hists == nil) {
+		s, into := &all[i], &out[k]
+		if (s.hists == nil) != (into.hists == nil) {
 			return nil, unsupported(mixedSeries)
 		}
-		into := out[k].vals
+		if err := ev.hold(max(0, into.cover(s.from, s.to(), g.n)-len(s.vals)) / gapsPerSample); err != nil {
+			return nil, err
+		}
+		vals := into.vals[s.from-into.from:]
 		for j, v := range s.vals {
 			switch {
 			case isAbsent(v):
-			case isAbsent(into[j]):
-				if into[j] = v; s.hists != nil {
-					out[k].hists.at[j] = s.hists.at[j]
-				}
+			case !isAbsent(vals[j]):
+				return nil, duplicateSeries
 			default:
-				return nil, unsupported("multiple series with the same label set")
+				if vals[j] = v; s.hists != nil {
+					*into.histogramAt(s.from + j) = *s.histogramAt(s.from + j)
+				}
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package exec
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -33,7 +34,7 @@ type Selected struct {
 // fallbackNode returns a node that evaluates expr with the Prometheus engine.
 func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 	selected, took := ev.selectorsOf(expr), ev.tally.part()
-	return &list{mayAlike: true, make: func(ctx context.Context) ([]series, error) {
+	return ev.list(traits{alike: true}, func(ctx context.Context) ([]series, error) {
 		p := &Part{Expr: expr, Start: time.UnixMilli(g.start), End: time.UnixMilli(g.end), Lookback: ev.q.Stmt.LookbackDelta}
 		if g.start != g.end {
 			p.Interval = time.Duration(g.step) * time.Millisecond
@@ -62,6 +63,9 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		if err := done(ctx); err != nil {
 			return nil, err
 		}
+		if tooMany, is := errors.AsType[promql.ErrTooManySamples](res.Err); is {
+			return nil, tooMany
+		}
 		if res.Err != nil { // the whole query is to end in it
 			return nil, unsupported("a subexpression failed")
 		}
@@ -71,8 +75,13 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		if !floats {
 			return nil, histogramFallback(expr, fallbackResult)
 		}
-		return out, ev.hold(len(out) * g.n)
-	}}
+		for i := range out {
+			if err := ev.hold(out[i].size()); err != nil {
+				return nil, err
+			}
+		}
+		return out, nil
+	})
 }
 
 // selectorsOf has the series of the selectors in a part looked up with those of all others.
@@ -129,9 +138,13 @@ func restoring(part parser.Expr) func() {
 // native histograms.
 func columnsOf(v parser.Value, g grid) (out []series, floats bool) {
 	add := func(ls labels.Labels, points ...promql.FPoint) {
-		s := series{lbls: ls, set: true, vals: fill(make([]float64, g.n), absent)}
+		if len(points) == 0 {
+			return
+		}
+		s, step := series{lbls: ls, set: true}, func(p promql.FPoint) int { return int((p.T - g.start) / g.step) }
+		s.cover(step(points[0]), step(points[len(points)-1])+1, g.n)
 		for _, p := range points {
-			s.vals[(p.T-g.start)/g.step] = p.F
+			s.vals[step(p)-s.from] = p.F
 		}
 		out = append(out, s)
 	}

@@ -152,7 +152,7 @@ func TestQuantileWarnings(t *testing.T) {
 	for _, factor := range []string{"2", "-2", "Inf", "-Inf"} {
 		c.compare("warnings", "quantile("+factor+" * time() / time(), vector(time()))", times{0, 1000, time.Second})
 	}
-	if c.by["columns"] != 4 {
+	if c.by["columns"] != 2*4 {
 		t.Errorf("not all expressions were evaluated on columns: %v", c.by)
 	}
 }

@@ -3,7 +3,6 @@ package exec
 import (
 	"context"
 	"slices"
-	"sort"
 	"sync/atomic"
 	"time"
 
@@ -15,12 +14,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// batchPoints is about how many points a batch of series has. It bounds the memory of a query
-// over many series that become few.
-const batchPoints = 1 << 16
-
-// batchHistograms replaces batchPoints for native histograms, and until their presence is known.
-const batchHistograms = 1 << 14
+// maxBatchSeries is the maximum number of series in a batch.
+const maxBatchSeries = 2048
 
 // batchSamples is the number of samples of one series after which the steps so far are computed.
 const batchSamples = 1 << 14
@@ -41,7 +36,21 @@ func lookedAt(g grid, at *int64, offset time.Duration) when {
 	return when{first: g.start - offset.Milliseconds(), step: g.step, n: g.n}
 }
 
+// part returns the steps in [from, to).
+func (w when) part(from, to int) when { return when{first: w.at(from), step: w.step, n: to - from} }
+
 func (w when) last() int64 { return w.at(max(0, w.n-1)) }
+
+// before returns the number of steps that look at a time before t.
+func (w when) before(t int64) int {
+	switch {
+	case t <= w.first:
+		return 0
+	case t > w.last():
+		return w.n
+	}
+	return int((t-w.first-1)/w.step) + 1
+}
 
 // selector reads series and computes their values.
 type selector struct {
@@ -56,33 +65,40 @@ type selector struct {
 	// function is the one that reads the samples, and recorder notes those that are estimates.
 	function string
 	recorder *downsampled.Recorder
-	// prepare, if set, is called before the first series.
-	prepare func(ctx context.Context) error
 
 	histograms *histogramFunction // nil: the kernel computes floats from native histograms
 	fields     model.HistogramFields
 	held       atomic.Int64 // size of the histograms in the current batch
-	floats     bool         // the previous batch had no histograms
 
-	at      int // the next series of the piece at hand
-	workers []*reading
-	vals    []float64
-	out     []series
+	shareable bool              // function identifies the kernel
+	receivers []*selector       // see contained
+	extra     []*labels.Matcher // that the selector which contains this one lacks
+	copies    copies            // that it has computed
+
+	started  bool
+	returned bool // any series
+	workers  []*reading
+	out      []series
 }
 
-// reading is the scratch of one worker.
+// reading is the scratch memory of one worker.
 type reading struct {
 	cols   model.Columns
 	win    windows
 	kernel kernel
-	// samples and read are counted by step if the tally tells of each, in one number if not.
+	// arena has the values of the series that the worker has computed for the current batch, computed is
+	// their number, and load is their size in points.
+	arena          []float64
+	computed, load int
+	// samples and read have an element per step if the tally counts per step, and otherwise one.
 	samples, read []int64
-	// lastSamples and lastRead are those of the series before, if it is counted.
+	// lastSamples and lastRead are those of the previous series, if counted is set.
 	lastSamples, lastRead int64
 	counted               bool
 	sources               sources
 	windows               model.Windows
-	drainAt               int // length of cols at which the next batch of steps is computed
+	drainAt               int    // length of cols at which the next batch of steps is computed
+	signature             []byte // see selection.skips
 
 	hists, extra model.HistogramColumns // of the series, and of resolveFirstHint
 	scratch      histogramScratch
@@ -97,7 +113,7 @@ func (ev *evaluation) newSelector(vs *parser.VectorSelector, g grid, width int64
 	w := lookedAt(g, vs.Timestamp, vs.OriginalOffset)
 	sel := &selection{of: vs, req: ev.request(vs, ev.inside, width), tally: ev.tally}
 	s := &selector{ev: ev, sel: sel, when: w, width: width, kernel: newKernel, need: model.NeedAll, metric: oneMetric(vs.LabelMatchers)}
-	ev.selectors = append(ev.selectors, s.sel)
+	ev.selectors, ev.readers = append(ev.selectors, s.sel), append(ev.readers, s)
 	return s, nil
 }
 
@@ -150,63 +166,60 @@ func oneMetric(ms []*labels.Matcher) string {
 	return ""
 }
 
-func (s *selector) alike() bool { return s.metric == "" }
+func (s *selector) traits() traits { return traits{alike: s.metric == ""} }
 
-// next implements node. A batch is read and computed by all workers.
+// next implements node. All workers read and compute a batch.
 func (s *selector) next(ctx context.Context) ([]series, error) {
-	if s.prepare != nil {
-		if err := s.prepare(ctx); err != nil {
-			return nil, err
+	if !s.started {
+		s.started, s.sel.claimed = true, true
+		s.receivers = s.contained()
+		if out := s.copies.take(s.ev); len(out) > 0 {
+			if out = s.deliver(out); len(out) > 0 {
+				return out, nil
+			}
 		}
-		s.prepare = nil
 	}
-	steps := s.when.n
-	size := min(max(batchPoints/max(steps, 1), 4*s.ev.workers), 4096)
-	if s.sel.stream.Pieces == 1 {
-		size = min(size, len(s.sel.list))
-	}
-	for s.at < len(s.sel.list) || s.sel.more() {
-		if s.at == len(s.sel.list) {
+	for len(s.sel.list) > 0 || s.sel.more() {
+		if len(s.sel.list) == 0 {
 			if err := s.sel.take(ctx); err != nil {
 				return nil, err
 			}
-			s.at = 0
 			continue
 		}
-		n := size
-		if !s.floats {
-			n = min(n, max(batchHistograms/max(steps, 1), 4*s.ev.workers))
+		if s.workers == nil {
+			s.begin(ctx)
 		}
-		batch := s.sel.list[s.at:min(s.at+n, len(s.sel.list))]
-		s.at += len(batch)
-		if s.vals == nil {
-			s.begin(ctx, size)
-		}
-		out := s.out[:len(batch)]
-		for i := range out {
-			out[i] = series{src: batch[i], vals: s.vals[i*steps : (i+1)*steps : (i+1)*steps]}
-		}
-		err := s.ev.compute(ctx, s.workers, s.sharedSteps(), out, s.read, s.count)
-		s.floats = s.ev.endBatch(s.workers, &s.held)
-		s.tell()
-		if err != nil {
+		size := min(len(s.sel.list), maxBatchSeries)
+		s.out = slices.Grow(s.out[:0], size)[:size]
+		n, err := s.ev.compute(ctx, s.workers, !s.long(), s.out, s.read, s.count)
+		s.ev.endBatch(s.workers, &s.held)
+		if s.report(); err != nil {
 			return nil, err
 		}
-		if out = withValues(out); len(out) > 0 {
+		s.sel.list = s.sel.list[n:]
+		if out := s.deliver(s.out[:n]); len(out) > 0 {
 			return out, nil
 		}
 	}
-	s.end()
-	return nil, nil
+	s.ev.q.Memory.keep(s.workers)
+	s.workers, s.out = nil, nil
+	return nil, s.checkAnnotations()
 }
 
-// begin gets the memory for batches of so many series.
-func (s *selector) begin(ctx context.Context, size int) {
+// deliver shares a batch with the contained selectors, and returns its series that have values.
+func (s *selector) deliver(batch []series) []series {
+	s.receivers = slices.DeleteFunc(s.receivers, func(x *selector) bool { return !x.receive(batch) })
+	batch = withValues(batch)
+	s.returned = s.returned || len(batch) > 0
+	return batch
+}
+
+// begin sets up the workers.
+func (s *selector) begin(ctx context.Context) {
 	m, counts := s.ev.q.Memory, 1
 	if s.sel.tally.StepTrackingEnabled() {
 		counts = s.when.n
 	}
-	s.vals, s.out = m.vals(size*s.when.n), make([]series, size)
 	s.workers, s.recorder = make([]*reading, s.ev.workers), downsampled.RecorderOf(ctx)
 	for i := range s.workers {
 		r := m.reading()
@@ -220,18 +233,9 @@ func (s *selector) begin(ctx context.Context, size int) {
 	}
 }
 
-// end gives the memory back.
-func (s *selector) end() {
-	if s.workers == nil {
-		return
-	}
-	s.ev.q.Memory.keep(s.workers, s.vals)
-	s.vals, s.workers, s.out = nil, nil, nil
-}
-
-// tell adds what the workers have counted to the tally: after each batch, so that the tally of a
-// query that is ended is right too.
-func (s *selector) tell() {
+// report adds the counts of the workers to the tally. It is called after each batch, so that the
+// statistics of a canceled query are correct.
+func (s *selector) report() {
 	for _, r := range s.workers {
 		for i, n := range r.samples {
 			s.sel.tally.IncrementSamplesAtStep(i, n)
@@ -245,25 +249,33 @@ func (s *selector) tell() {
 	}
 }
 
-// read loads the samples of one series and locates the windows. For a long series, it also computes
-// all steps before r.win.from.
-func (s *selector) read(r *reading, out *series) error {
-	c := &r.cols
-	c.Reset()
+// read loads the samples of series i of the batch and locates the windows. For a long series, it also
+// computes all steps before r.win.from.
+func (s *selector) read(r *reading, i int) error {
+	c, out := &r.cols, &s.out[i]
+	*out = series{src: s.sel.list[i]}
 	r.win.src, r.win.from, r.drainAt = out, 0, batchSamples
 	r.win.hists, r.win.computed = nil, false
+	if len(s.sel.filters) > 0 && s.sel.skips(out, &r.signature) {
+		*out = series{}
+		r.sources.skipped++
+		return nil
+	}
+	c.Reset()
 	if err := readWindows(out.src, c, &r.windows); err != nil {
 		return err
 	}
-	if !c.ConvertHistograms() || len(r.hists.T) > 0 && r.win.from > 0 {
+	if !c.ConvertHistograms() || len(r.hists.T) > 0 && out.vals != nil {
 		return histogramFallback(s.sel.of, mixedSeries)
 	}
 	s.recorder.Read(s.function, c.Estimates)
-	r.sources.add(sources{c.Summarized, c.RolledUp, c.Bytes})
+	r.sources.add(sources{summarized: c.Summarized, rolledUp: c.RolledUp, bytes: c.Bytes})
 	if len(r.hists.T) > 0 {
+		r.sources.histograms++
 		return s.readHistograms(c.Context, r, out)
 	}
-	s.locate(r, s.when.n)
+	s.useFloats(r)
+	r.locate(out, s.when, s.width)
 	return nil
 }
 
@@ -274,30 +286,20 @@ func readWindows(s model.Series, dst *model.Columns, w *model.Windows) error {
 	return s.Read(dst)
 }
 
-// locate finds the windows of the steps from r.win.from to before to.
-func (s *selector) locate(r *reading, to int) {
+// useFloats makes the floats in r.cols the samples of r.win.
+func (s *selector) useFloats(r *reading) {
 	c, w := &r.cols, &r.win
 	if w.t, w.v, w.n = c.T, c.V, c.N; !s.stale && !c.NoStaleMarkers {
 		w.dropStale()
 		c.T, c.V, c.N = w.t, w.v, w.n
 	}
 	w.addUp()
-	w.locate(when{first: s.when.at(w.from), step: s.when.step, n: to - w.from}, s.width)
 }
 
 // long reports whether series are processed in batches, so that memory does not grow with the range.
 func (s *selector) long() bool {
 	span := s.when.last() - s.when.first
 	return span > (24*time.Hour).Milliseconds() && span/4 > s.width
-}
-
-// sharedSteps returns the number of steps that workers can divide among them. That requires holding
-// the whole series.
-func (s *selector) sharedSteps() int {
-	if s.long() {
-		return 0
-	}
-	return s.when.n
 }
 
 // drain computes the steps whose windows are complete, and drops the samples that only they need.
@@ -309,13 +311,17 @@ func (s *selector) drain(ctx context.Context, r *reading) error {
 	if err := done(ctx); err != nil {
 		return err
 	}
-	newest := c.T[len(c.T)-1]
-	if to := sort.Search(s.when.n-1, func(i int) bool { return s.when.at(i) > newest }); to > w.from {
-		s.locate(r, to)
-		if err := r.kernel.run(ctx, w, w.src.vals[w.from:to]); err != nil {
+	out := w.src
+	if out.vals == nil { // the end of the span is not known yet
+		r.reserve(out, s.when.before(c.T[0]), s.when.n)
+	}
+	if to := min(s.when.n-1, s.when.before(c.T[len(c.T)-1]+1)); to > w.from {
+		s.useFloats(r)
+		w.locate(s.when.part(w.from, to), s.width)
+		if err := r.kernel.run(ctx, w, out.vals[w.from-out.from:to-out.from]); err != nil {
 			return err
 		}
-		s.count(r, w.src)
+		s.count(r, out)
 		n, _ := slices.BinarySearch(c.T, s.when.at(to)-s.width+1)
 		c.Drained += w.count(0, int32(n))
 		c.T, c.V, c.N = slices.Delete(c.T, 0, n), slices.Delete(c.V, 0, n), slices.Delete(c.N, 0, min(n, len(c.N)))
@@ -340,17 +346,38 @@ func (s *selector) count(r *reading, out *series) {
 		r.read[0] += r.lastRead
 		return
 	}
-	if w.from > 0 {
+	if w.from > out.from {
 		n, _ := slices.BinarySearch(w.t, s.when.at(w.from-1)+1)
 		seen = int32(n)
 	}
-	for i, hi := range r.win.hi {
+	switch {
+	case whole:
+		for i, hi := range w.hi {
+			samples, read, seen = samples+int64(hi-w.lo[i]), read+int64(hi-max(seen, w.lo[i])), hi
+		}
+	case s.stale && !byStep && !weighed:
+		computed := series{vals: out.vals[w.from-out.from:][:len(w.hi)]}
+		samples = int64(computed.points())
+		read = samples
+	default:
+		samples, read = s.countSteps(r, out, seen, weighed)
+	}
+	r.samples[0] += samples
+	r.read[0] += read
+	r.counted, r.lastSamples, r.lastRead = whole, samples, read
+}
+
+// countSteps is the general case of count. seen is the end of the previous window. It returns the counts
+// that it has not added to those of a step.
+func (s *selector) countSteps(r *reading, out *series, seen int32, weighed bool) (samples, read int64) {
+	byStep, w := len(r.samples) > 1, &r.win
+	for i, hi := range w.hi {
 		n, fresh := int64(0), int64(0)
 		switch lo := r.win.lo[i]; {
 		case !s.stale:
 			n, fresh = w.count(lo, hi), w.count(max(seen, lo), hi)
 			seen = hi
-		case isAbsent(out.vals[w.from+i]):
+		case isAbsent(out.at(w.from + i)):
 		case weighed:
 			n = w.count(hi-1, hi)
 			fresh = n
@@ -365,9 +392,7 @@ func (s *selector) count(r *reading, out *series) {
 			read += fresh
 		}
 	}
-	r.samples[0] += samples
-	r.read[0] += read
-	r.counted, r.lastSamples, r.lastRead = whole, samples, read
+	return samples, read
 }
 
 // newest is the kernel of an instant selector: the newest sample of each window, unless that is

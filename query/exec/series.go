@@ -2,6 +2,7 @@ package exec
 
 import (
 	"math"
+	"slices"
 
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
@@ -11,8 +12,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// absent stands where a series has no value at a step. No sample that a selector lets
-// through has these bits, and arithmetic can't make them: it gives quiet NaNs only.
+// absent marks a step at which a series has no value. No sample that a selector returns has these
+// bits, and arithmetic cannot produce them, because it returns only quiet NaNs.
 var absent = math.Float64frombits(value.StaleNaN)
 
 func isAbsent(v float64) bool { return math.Float64bits(v) == value.StaleNaN }
@@ -20,62 +21,214 @@ func isAbsent(v float64) bool { return math.Float64bits(v) == value.StaleNaN }
 // grid is the steps at which an expression is evaluated.
 type grid struct {
 	start, step int64 // milliseconds
-	end         int64 // no step lies behind it
+	end         int64 // no step is later
 	n           int
 }
 
 func (g grid) at(i int) int64 { return g.start + int64(i)*g.step }
 
-// once is the first step alone.
+// once returns the grid of only the first step.
 func (g grid) once() grid { return grid{start: g.start, step: g.step, end: g.start, n: min(g.n, 1)} }
 
-// series is a series on its way through the nodes.
+// series is the labels and values that nodes pass to each other.
 type series struct {
-	src      model.Series // has the labels, if lbls is not set
+	// The labels are in lbls if set is true, otherwise in src if it is not nil, and otherwise in key.
+	// Decoding them is expensive, so nodes work on the key where they can.
+	src      model.Series
+	key      []byte // immutable; see encoded
 	lbls     labels.Labels
-	set      bool // lbls is
-	nameless bool // the name is to be dropped from the labels
-	vals     []float64
+	set      bool
+	nameless bool // the metric name still has to be dropped from the labels
+
+	// vals has the values of the steps from index from on, the span of the series. Other steps have
+	// no value, so time and memory do not depend on them.
+	from int
+	vals []float64
 	// hists is set if all values are native histograms. vals then only shows which steps have one.
 	hists *histograms
 }
 
-// labels returns the series' labels.
+// labels returns the labels of the series.
 func (s *series) labels() labels.Labels {
-	if !s.set {
+	switch {
+	case s.set:
+	case s.src != nil:
 		s.lbls, s.set = s.src.Labels(), true
+	default:
+		s.lbls, s.set = model.KeyLabels(s.key), true
 	}
 	if s.nameless {
-		s.lbls, s.nameless = s.lbls.DropReserved(schema.IsMetadataLabel), false
+		s.relabel(s.lbls.DropReserved(schema.IsMetadataLabel))
 	}
 	return s.lbls
 }
 
-// relabel gives the series other labels.
-func (s *series) relabel(ls labels.Labels) { s.lbls, s.set, s.nameless = ls, true, false }
-
-// dropName drops the metric's name, and what goes with it.
-func (s *series) dropName() { s.nameless = true }
-
-// empty reports whether the series has no value at all.
-func (s *series) empty() bool {
-	for _, v := range s.vals {
-		if !isAbsent(v) {
-			return false
-		}
+// encoded returns the labels as a canonical key. It can include the metric name although s.nameless
+// is set.
+func (s *series) encoded() []byte {
+	switch {
+	case s.key != nil:
+	case s.set:
+		s.key = model.AppendKey(nil, s.lbls)
+	case s.src != nil:
+		s.key = keyOf(s.src)
 	}
-	return true
+	return s.key
 }
 
-// points counts the steps at which the series has a value.
+// keyOf returns the labels of a stored series as a canonical key.
+func keyOf(s model.Series) []byte {
+	if k, ok := s.(model.KeyedSeries); ok {
+		if key := k.Key(); key != nil {
+			return key
+		}
+	}
+	return model.AppendKey(nil, s.Labels())
+}
+
+// relabel replaces the labels of the series.
+func (s *series) relabel(ls labels.Labels) { s.lbls, s.set, s.key, s.nameless = ls, true, nil, false }
+
+// dropName drops the metric name and the other reserved labels.
+func (s *series) dropName() { s.nameless = true }
+
+// metric returns the metric name, or "" if there is none. last is the name of the previous series,
+// which is returned without a copy if it is the same.
+func (s *series) metric(last string) string {
+	if s.nameless {
+		return ""
+	}
+	if name := model.KeyValue(s.encoded(), commonmodel.MetricNameLabel); string(name) != last {
+		return string(name)
+	}
+	return last
+}
+
+// typed reports whether the series has a __type__ or __unit__ label.
+func (s *series) typed() bool {
+	if s.nameless {
+		return false
+	}
+	for key := s.encoded(); len(key) > 0; {
+		name, size := firstLabel(key)
+		if len(name) > 0 && name[0] > '_' { // the labels are sorted
+			return false
+		}
+		if string(name) == "__type__" || string(name) == "__unit__" {
+			return true
+		}
+		key = key[size:]
+	}
+	return false
+}
+
+// to returns the index of the first step after the span.
+func (s *series) to() int { return s.from + len(s.vals) }
+
+// at returns the value of any step, which may be absent.
+func (s *series) at(step int) float64 {
+	if i := step - s.from; uint(i) < uint(len(s.vals)) {
+		return s.vals[i]
+	}
+	return absent
+}
+
+// clip restricts the span to the steps in [from, to).
+func (s *series) clip(from, to int) {
+	from = min(max(from, s.from), s.to())
+	to = max(min(to, s.to()), from)
+	s.from, s.vals = from, s.vals[from-s.from:to-s.from]
+}
+
+// histogramAt returns the histogram of a step that has a value.
+func (s *series) histogramAt(step int) *floatHistogram { return &s.hists.at[step-s.hists.from] }
+
+// trim removes the steps without a value from both ends of the span.
+func (s *series) trim() {
+	for len(s.vals) > 0 && isAbsent(s.vals[0]) {
+		s.from, s.vals = s.from+1, s.vals[1:]
+	}
+	for len(s.vals) > 0 && isAbsent(s.vals[len(s.vals)-1]) {
+		s.vals = s.vals[:len(s.vals)-1]
+	}
+}
+
+// cover extends the span to include the steps in [from, to), and returns the number of steps that
+// it has added. It adds some more, up to the given number of steps, so that repeated growth takes
+// linear time.
+func (s *series) cover(from, to, steps int) int {
+	had := len(s.vals)
+	if had > 0 {
+		if from >= s.from && to <= s.to() {
+			return 0
+		}
+		lo, hi := s.from, s.to()
+		if from < lo {
+			lo = max(0, min(from, lo-had/4))
+		}
+		if to > hi {
+			hi = min(steps, max(to, hi+had/4))
+		}
+		from, to = lo, hi
+	}
+	vals := fill(make([]float64, to-from), absent)
+	if had > 0 {
+		copy(vals[s.from-from:], s.vals)
+	}
+	if h := s.hists; h != nil {
+		h.from, h.at = from, resized(h.at[s.from-h.from:][:had], s.from-from, to-from)
+	}
+	s.from, s.vals = from, vals
+	return len(vals) - had
+}
+
+// resized returns a slice of n elements with those of old at the given offset, and zeros elsewhere.
+func resized[T any](old []T, offset, n int) []T {
+	out := make([]T, n)
+	if len(old) > 0 {
+		copy(out[offset:], old)
+	}
+	return out
+}
+
+// points returns the number of steps that have a value.
 func (s *series) points() int {
-	n := 0
+	n := len(s.vals)
 	for _, v := range s.vals {
-		if !isAbsent(v) {
-			n++
+		if isAbsent(v) {
+			n--
 		}
 	}
 	return n
+}
+
+// gapsPerSample is the number of steps without a value that count as one sample for the sample
+// limit. Prometheus does not count them at all, but they use memory here.
+const gapsPerSample = 8
+
+// size returns the number of samples that the series counts for while it is held.
+func (s *series) size() int {
+	if s.hists != nil {
+		return s.histogramSamples()
+	}
+	return max(s.points(), len(s.vals)/gapsPerSample)
+}
+
+// clone returns a copy of the series that owns its values.
+func (s *series) clone() series {
+	c := *s
+	if c.vals = slices.Clone(s.vals); s.hists == nil {
+		return c
+	}
+	c.hists = newHistograms(&c)
+	c.hists.padded = s.hists.padded
+	for _, h := range s.eachHistogram {
+		c.hists.arena.Expect(h)
+	}
+	for step, h := range s.eachHistogram {
+		c.setHistogram(step, h)
+	}
+	return c
 }
 
 func fill(vals []float64, v float64) []float64 {
@@ -83,27 +236,4 @@ func fill(vals []float64, v float64) []float64 {
 		vals[i] = v
 	}
 	return vals
-}
-
-// metric returns the name of the series' metric; "": it has none. last is what it was for the
-// series before, which most have again: then nothing is copied.
-func (s *series) metric(last string) string {
-	if s.nameless {
-		return ""
-	}
-	if key := keyOf(s.src); key != nil && !s.set {
-		if name := model.KeyValue(key, commonmodel.MetricNameLabel); string(name) != last {
-			return string(name)
-		}
-		return last
-	}
-	return s.labels().Get(commonmodel.MetricNameLabel)
-}
-
-// keyOf returns a series' labels as a key, if the storage has them at hand; or nil.
-func keyOf(s model.Series) []byte {
-	if k, ok := s.(model.KeyedSeries); ok {
-		return k.Key()
-	}
-	return nil
 }

@@ -36,7 +36,7 @@ func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel fu
 		inner.n = int((end-start)/step) + 1
 	}
 	if inner.n == 0 {
-		return &list{make: func(context.Context) ([]series, error) { return nil, nil }}, nil
+		return &concatenation{}, nil
 	}
 	tally, outer := ev.tally, ev.inside
 	ev.tally, ev.inside = tally.subquery(g, inner, e.OriginalOffset, e.Range, e.Timestamp), outer.with(e)
@@ -45,7 +45,7 @@ func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel fu
 	if err != nil {
 		return nil, err
 	}
-	return &subquery{ev: ev, from: from, inner: inner, when: at, width: width, kernel: newKernel, expr: e.Expr, histograms: f}, nil
+	return &subquery{ev: ev, from: ev.merged(from, inner), inner: inner, when: at, width: width, kernel: newKernel, expr: e.Expr, histograms: f}, nil
 }
 
 // subquery computes the series that another node has at the steps of inner.
@@ -62,26 +62,29 @@ type subquery struct {
 	held       atomic.Int64 // size of the histograms in the current batch
 
 	workers []*reading
+	rest    []series // of the last batch of from
 }
 
-func (q *subquery) alike() bool { return q.from.alike() }
+func (q *subquery) traits() traits { return traits{alike: q.from.traits().alike} }
 
 // next implements node.
-func (q *subquery) next(ctx context.Context) ([]series, error) {
+func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 	for {
-		batch, err := q.from.next(ctx)
-		if err != nil || len(batch) == 0 {
-			return nil, err
+		if len(q.rest) == 0 {
+			if q.rest, err = q.from.next(ctx); err != nil || len(q.rest) == 0 {
+				return nil, err
+			}
 		}
 		for len(q.workers) < q.ev.workers {
 			q.workers = append(q.workers, &reading{kernel: q.kernel()})
 		}
-		read := func(r *reading, s *series) error { return q.read(ctx, r, s) }
-		err = q.ev.compute(ctx, q.workers, q.when.n, batch, read, func(*reading, *series) {})
+		read := func(r *reading, i int) error { return q.read(ctx, r, &q.rest[i]) }
+		n, err := q.ev.compute(ctx, q.workers, true, q.rest, read, func(*reading, *series) {})
 		if q.ev.endBatch(q.workers, &q.held); err != nil {
 			return nil, err
 		}
-		if batch = withValues(batch); len(batch) > 0 {
+		batch := withValues(q.rest[:n])
+		if q.rest = q.rest[n:]; len(batch) > 0 {
 			return batch, nil
 		}
 	}
@@ -95,7 +98,7 @@ func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
 		c.Reset()
 		for i, v := range s.vals {
 			if !isAbsent(v) {
-				c.T, c.V = append(c.T, q.inner.at(i)), append(c.V, v)
+				c.T, c.V = append(c.T, q.inner.at(s.from+i)), append(c.V, v)
 			}
 		}
 		w.t, w.v = c.T, c.V
@@ -109,8 +112,8 @@ func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
 		}
 		w.useHistograms(&r.hists, false)
 	}
-	w.locate(q.when, q.width)
-	s.vals, s.hists = make([]float64, q.when.n), nil
+	s.vals, s.hists = nil, nil
+	r.locate(s, q.when, q.width)
 	if w.hists == nil || q.histograms == nil {
 		return nil
 	}

@@ -1,7 +1,9 @@
 package exec
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -24,7 +26,7 @@ type Trace struct {
 	// Engine is what evaluated the query: columns or prometheus. Set at the root, and at the parts of
 	// an expression that Prometheus' engine evaluated.
 	Engine string `json:"engine,omitempty"`
-	// Note says why something was not done in the fastest way.
+	// Note explains a fallback, or reports what was narrowed or shared.
 	Note  string   `json:"note,omitempty"`
 	Parts []*Trace `json:"parts,omitempty"`
 }
@@ -43,13 +45,16 @@ type Counts struct {
 	Bytes int64 `json:"bytes,omitempty"`
 }
 
-// sources counts how a selector's samples were read, as Counts does.
-type sources struct{ summarized, rolledUp, bytes int64 }
+// sources counts how the samples of a selector were read, as Counts does, and its series that were
+// skipped, were computed by another selector, or had native histograms.
+type sources struct{ summarized, rolledUp, bytes, skipped, shared, histograms int64 }
 
 func (s *sources) add(x sources) {
 	s.summarized += x.summarized
 	s.rolledUp += x.rolledUp
 	s.bytes += x.bytes
+	s.skipped += x.skipped
+	s.histograms += x.histograms
 }
 
 // Tracer notes what is done for a query. Nil: nobody wants to know. For one goroutine.
@@ -90,6 +95,14 @@ func (t *Tracer) parts() (forget func()) {
 	return func() { in.Parts = in.Parts[:n] }
 }
 
+// current returns the part that is being built, or nil.
+func (t *Tracer) current() *Trace {
+	if t == nil {
+		return nil
+	}
+	return t.at
+}
+
 func (t *Tracer) since(start time.Time) float64 { return t.clock.Now().Sub(start).Seconds() }
 
 // Excerpt returns an expression as it stands in the query.
@@ -119,8 +132,8 @@ func (ev *evaluation) buildFor(expr parser.Expr, g grid, use usage) (node, error
 	m.node, err = ev.nodeOrFallback(expr, g, use)
 	t.at, t.pulls = outer, pulls
 	for _, s := range ev.selectors[known:] {
-		if s.counts == nil { // it is no part's below
-			s.counts = &m.part.Counts
+		if s.part == nil { // it does not belong to a nested part
+			s.part = m.part
 		}
 	}
 	return m, err
@@ -171,12 +184,28 @@ func (m *measured) next(ctx context.Context) ([]series, error) {
 // countSelected adds what the selectors have read to the parts that they belong to.
 func (ev *evaluation) countSelected() {
 	for _, s := range ev.selectors {
-		if s.counts != nil {
-			s.counts.SeriesIn += int64(s.series)
-			s.counts.Samples += s.read
-			s.counts.Summarized += s.sources.summarized
-			s.counts.RolledUp += s.sources.rolledUp
-			s.counts.Bytes += s.sources.bytes
+		if p := s.part; p != nil {
+			p.SeriesIn += int64(s.series)
+			p.Samples += s.read
+			p.Summarized += s.sources.summarized
+			p.RolledUp += s.sources.rolledUp
+			p.Bytes += s.sources.bytes
+			p.Note = cmp.Or(p.Note, s.savings())
 		}
 	}
+}
+
+// savings describes the work that narrowing and sharing have saved a selector.
+func (s *selection) savings() string {
+	var notes []string
+	for _, m := range s.addedMatchers() {
+		notes = append(notes, "narrowed: added "+partName(m.String()))
+	}
+	if n := s.sources.skipped; n > 0 {
+		notes = append(notes, fmt.Sprintf("narrowed: skipped %d series that cannot match", n))
+	}
+	if n := s.sources.shared; n > 0 {
+		notes = append(notes, fmt.Sprintf("shared: reused %d series of another selector", n))
+	}
+	return strings.Join(notes, "; ")
 }

@@ -50,6 +50,9 @@ type SelectRequest struct {
 	Matchers []*labels.Matcher
 	// MaxSeries is the most series the answer may have; more is a *LimitError. 0: no limit.
 	MaxSeries int
+	// Narrowed lists the labels whose matchers the query engine has added to omit series that cannot
+	// affect its result. They do not count for Names.
+	Narrowed []string
 }
 
 // Allows fails with TooManySeries if an answer may not have so many series.
@@ -67,7 +70,7 @@ func TooManySeries(limit int) error {
 
 // Equal reports whether another request asks for the same, with its matchers in the same order.
 func (r *SelectRequest) Equal(x *SelectRequest) bool {
-	return r.MinT == x.MinT && r.MaxT == x.MaxT && r.MaxSeries == x.MaxSeries &&
+	return r.MinT == x.MinT && r.MaxT == x.MaxT && r.MaxSeries == x.MaxSeries && slices.Equal(r.Narrowed, x.Narrowed) &&
 		slices.EqualFunc(r.Matchers, x.Matchers, func(a, b *labels.Matcher) bool {
 			return a.Type == b.Type && a.Name == b.Name && a.Value == b.Value
 		})

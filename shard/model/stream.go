@@ -107,7 +107,8 @@ func (s *Selection) Stream() *Stream {
 	return &Stream{Pieces: 1, Release: s.Close, Piece: func(context.Context, int) ([]Series, error) { return s.Series, nil }}
 }
 
-// Names reports whether any of the matchers refers to the given label.
+// Names reports whether any of the matchers refers to the given label, unless it is in Narrowed.
 func (r *SelectRequest) Names(label string) bool {
-	return slices.ContainsFunc(r.Matchers, func(m *labels.Matcher) bool { return m.Name == label })
+	return !slices.Contains(r.Narrowed, label) &&
+		slices.ContainsFunc(r.Matchers, func(m *labels.Matcher) bool { return m.Name == label })
 }

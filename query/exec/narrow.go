@@ -1,0 +1,259 @@
+package exec
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+)
+
+// narrowing avoids reading the series of a vector matching that cannot match. The held operand is the
+// one that is evaluated first: the "one" side of a join, or the right side of and and unless. There are
+// three steps:
+//
+//  1. Before the selection, matchers on the matching labels are copied to the other operand's selector.
+//  2. If the streamed operand has selected far fewer series, their signatures filter the held one.
+//  3. The signatures that the held operand returns filter the streamed one.
+//
+// Prometheus reports duplicate series even if they match nothing. Where that is possible, no matchers
+// are added, and a series is skipped only if no other selected series has its signature.
+type narrowing struct{ held, streamed origin }
+
+// origin is the selector from which all series of an operand derive.
+type origin struct {
+	sel *selection // nil if there is no such selector
+	// signature selects the labels of a stored series that make up the signature of its results.
+	signature grouping
+	// skippable is set if the results for one signature do not depend on the series of any other.
+	skippable bool
+	// ambiguous is set if the join fails for two results with one signature, and collides if an
+	// operation below it can fail for them.
+	ambiguous, collides bool
+	// computed is set if there is an operation, which could add annotations, above the selector.
+	computed bool
+}
+
+// planNarrowing analyzes the operands of e, whose nodes have been built, and performs step 1.
+func (ev *evaluation) planNarrowing(e *parser.BinaryExpr) (n narrowing) {
+	signature := newSignature(e.VectorMatching)
+	if ev.exhaustive || signature.keepsNames() {
+		return n
+	}
+	held, streamed := e.RHS, e.LHS
+	if e.VectorMatching.Card == parser.CardOneToMany {
+		held, streamed = streamed, held
+	}
+	n.held = ev.originOf(held, origin{signature: signature, ambiguous: !e.Op.IsSetOperator()})
+	n.streamed = ev.originOf(streamed, origin{signature: signature})
+	n.streamed.skippable = n.streamed.skippable && e.Op != parser.LUNLESS
+	if n.held.sel != nil && n.streamed.sel != nil {
+		n.held.addMatchers(&n.streamed)
+		n.streamed.addMatchers(&n.held)
+	}
+	return n
+}
+
+// originOf follows an operand down to its selector. It returns the zero value if it cannot.
+func (ev *evaluation) originOf(expr parser.Expr, o origin) origin {
+	for o.skippable = true; expr != nil; expr = o.descend(expr) {
+		if _, is := ev.fallbacks[expr]; is {
+			break
+		}
+		vs, is := expr.(*parser.VectorSelector)
+		if !is {
+			continue
+		}
+		if i := slices.IndexFunc(ev.selectors, func(s *selection) bool { return s.of == vs }); i >= 0 {
+			single := oneMetric(vs.LabelMatchers) != ""
+			o.sel, o.skippable = ev.selectors[i], o.skippable && (single || !o.computed) && !o.signature.selectsNone()
+			o.ambiguous = o.ambiguous && !(single && o.signature.includes(grouping{names: reserved, without: true}))
+			return o
+		}
+	}
+	return origin{}
+}
+
+// descend returns the operand from which the series of expr derive, or nil, and updates o for it.
+func (o *origin) descend(expr parser.Expr) parser.Expr {
+	switch e := expr.(type) {
+	case *parser.ParenExpr:
+		return e.Expr
+	case *parser.StepInvariantExpr:
+		return e.Expr
+	case *parser.MatrixSelector:
+		return e.VectorSelector
+	}
+	o.computed = true
+	switch e := expr.(type) {
+	case *parser.UnaryExpr:
+		return e.Expr
+	case *parser.AggregateExpr:
+		return o.descendAggregate(e)
+	case *parser.BinaryExpr:
+		return o.descendBinary(e)
+	case *parser.Call:
+		switch name := e.Func.Name; {
+		case name == "label_replace" || name == "label_join":
+			if o.collides = true; !o.signature.selects(text(e.Args[1])) {
+				return e.Args[0]
+			}
+		case valueFunctions[name] != nil, strings.HasPrefix(name, "clamp"), rangeFunctions[name] != nil && name != "absent_over_time":
+			return e.Args[0]
+		}
+	}
+	return nil
+}
+
+func (o *origin) descendAggregate(e *parser.AggregateExpr) parser.Expr {
+	by, onePerGroup := newGrouping(e), true
+	switch e.Op {
+	case parser.COUNT_VALUES:
+		return nil
+	case parser.TOPK, parser.BOTTOMK: // they keep all labels, and the series of a group compete
+		k, is := withoutWrappers(e.Param).(*parser.NumberLiteral)
+		onePerGroup, o.skippable = is && k.Val == 1, o.skippable && by.includes(o.signature)
+	default:
+		o.signature = o.signature.intersect(by)
+	}
+	o.ambiguous = o.ambiguous && !(onePerGroup && o.signature.includes(by))
+	return e.Expr
+}
+
+func (o *origin) descendBinary(e *parser.BinaryExpr) parser.Expr {
+	switch m := e.VectorMatching; {
+	case e.LHS.Type() == parser.ValueTypeScalar:
+		return e.RHS
+	case e.RHS.Type() == parser.ValueTypeScalar, e.Op == parser.LAND, e.Op == parser.LUNLESS:
+		return e.LHS
+	case e.Op == parser.LOR || slices.ContainsFunc(m.Include, o.signature.selects):
+		return nil
+	}
+	o.signature, o.skippable = o.signature.intersect(resultLabels(e)), false // the nested join can fail
+	if e.VectorMatching.Card == parser.CardOneToMany {
+		return e.RHS
+	}
+	return e.LHS
+}
+
+func withoutWrappers(expr parser.Expr) parser.Expr {
+	switch e := expr.(type) {
+	case *parser.ParenExpr:
+		return withoutWrappers(e.Expr)
+	case *parser.StepInvariantExpr:
+		return withoutWrappers(e.Expr)
+	}
+	return expr
+}
+
+// acceptsMatchers reports whether series can be excluded without looking at their labels.
+func (o *origin) acceptsMatchers() bool { return o.skippable && !o.ambiguous && !o.collides }
+
+// addMatchers copies the selective matchers of the other operand that apply to the signature.
+func (o *origin) addMatchers(other *origin) {
+	if !o.acceptsMatchers() {
+		return
+	}
+	for _, m := range other.sel.req.Matchers {
+		selective := (m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp && m.Value != ".+") && !m.Matches("")
+		if selective && other.signature.selects(m.Name) && o.signature.selects(m.Name) {
+			o.addMatcher(m)
+		}
+	}
+}
+
+func (o *origin) addMatcher(m *labels.Matcher) {
+	req := o.sel.req
+	if slices.ContainsFunc(req.Matchers, func(x *labels.Matcher) bool {
+		return sameMatcher(x, m) || x.Name == m.Name && x.Type == labels.MatchEqual
+	}) {
+		return
+	}
+	if !req.Names(m.Name) {
+		req.Narrowed = append(req.Narrowed, m.Name)
+	}
+	req.Matchers = append(slices.Clip(req.Matchers), m)
+	o.sel.computed = o.sel.computed || o.computed
+}
+
+func sameMatcher(a, b *labels.Matcher) bool {
+	return a.Type == b.Type && a.Name == b.Name && a.Value == b.Value
+}
+
+// narrowHeld performs step 2.
+func (n *narrowing) narrowHeld() {
+	held, streamed := n.held.sel, n.streamed.sel
+	if !n.held.skippable || streamed == nil || streamed.stream.Pieces > 1 ||
+		held.stream.Pieces == 1 && len(held.first) < 2*len(streamed.first) {
+		return
+	}
+	wanted := n.streamed.signatures()
+	n.held.filter(func(signature []byte) bool { return wanted[string(signature)] > 0 })
+}
+
+// narrowStreamed performs step 3. matches must be safe for concurrent use.
+func (n *narrowing) narrowStreamed(matches func(signature []byte) bool) {
+	if n.streamed.skippable {
+		n.streamed.filter(matches)
+	}
+}
+
+// signatures counts the selected series by signature. The selection must have one piece.
+func (o *origin) signatures() map[string]int {
+	counts := make(map[string]int, len(o.sel.first))
+	var buf []byte
+	for _, src := range o.sel.first {
+		buf = o.signature.key(buf[:0], &series{src: src})
+		counts[string(buf)]++
+	}
+	return counts
+}
+
+// seriesFilter decides which series of a selection are read.
+type seriesFilter struct {
+	signature grouping
+	keep      func(signature []byte) bool
+}
+
+// filter makes the selector skip the series that do not match and cannot cause an error.
+func (o *origin) filter(matches func(signature []byte) bool) {
+	keep := matches
+	if !o.acceptsMatchers() {
+		if o.sel.stream.Pieces > 1 {
+			return
+		}
+		counts := o.signatures()
+		keep = func(signature []byte) bool { return matches(signature) || counts[string(signature)] > 1 }
+	}
+	o.sel.filters = append(o.sel.filters, seriesFilter{o.signature, keep})
+	o.sel.computed = o.sel.computed || o.computed
+}
+
+// skips reports whether a filter rejects the series. buf is scratch memory.
+func (s *selection) skips(x *series, buf *[]byte) bool {
+	return slices.ContainsFunc(s.filters, func(f seriesFilter) bool {
+		*buf = f.signature.key((*buf)[:0], x)
+		return !f.keep(*buf)
+	})
+}
+
+// addedMatchers returns the matchers that narrowing has added.
+func (s *selection) addedMatchers() []*labels.Matcher {
+	return s.req.Matchers[len(s.of.LabelMatchers):]
+}
+
+// narrowed reports whether the selector has omitted, or may have omitted, any series so far.
+func (s *selection) narrowed() bool { return s.sources.skipped > 0 || len(s.addedMatchers()) > 0 }
+
+// hiddenAnnotations restarts the evaluation without narrowing.
+const hiddenAnnotations reason = "series that cannot match may cause annotations"
+
+// checkAnnotations is called when a selector has returned all its series. Operations on native
+// histograms add annotations that depend on the samples, and rate adds one for the first series of a
+// metric that is not named like a counter. The omitted series cause no others if the metric has floats.
+func (s *selector) checkAnnotations() error {
+	if s.sel.computed && s.sel.narrowed() && (s.sel.sources.histograms > 0 || !s.returned && !namedLikeCounter(s.metric)) {
+		return hiddenAnnotations
+	}
+	return nil
+}

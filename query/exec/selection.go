@@ -1,0 +1,93 @@
+package exec
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// selection is the series that the storage has returned for a selector.
+type selection struct {
+	of      *parser.VectorSelector
+	req     *model.SelectRequest
+	stream  *model.Stream
+	pieces  int            // that have been taken from the stream
+	series  int            // in those pieces
+	list    []model.Series // the unread series of the last of them
+	first   []model.Series // all series, if the stream has one piece
+	tally   *tally         // nil if the Prometheus engine counts the samples
+	read    int64          // samples, as the tally counts them
+	sources sources
+	part    *Trace // that the selector belongs to; nil unless a trace is requested
+
+	filters  []seriesFilter
+	computed bool // it is narrowed below an operation; see origin
+	claimed  bool // it has started, or another node computes its series
+
+	prior priorSelection
+}
+
+// selectAll looks up the series of all selectors in one snapshot, each distinct request once.
+func (ev *evaluation) selectAll(ctx context.Context) ([]*model.Stream, error) {
+	if len(ev.selectors) == 0 {
+		return nil, nil
+	}
+	var reqs []*model.SelectRequest
+	of := make([]int, len(ev.selectors))
+	for i, s := range ev.selectors {
+		if of[i] = slices.IndexFunc(reqs, s.req.Equal); of[i] < 0 {
+			of[i], reqs = len(reqs), append(reqs, s.req)
+		}
+	}
+	sels, err := model.SelectStreams(ctx, ev.q.Reader, reqs, "")
+	if err != nil {
+		return nil, fmt.Errorf("expanding series: %w", err)
+	}
+	for i, s := range ev.selectors {
+		s.stream = sels[of[i]]
+		if err := s.take(ctx); err != nil { // usually the only piece, which counts even if it is not read
+			model.CloseStreams(sels)
+			return nil, err
+		}
+		if s.stream.Pieces == 1 {
+			s.first = s.list
+		}
+	}
+	return sels, nil
+}
+
+// more reports whether the stream has further pieces.
+func (s *selection) more() bool { return s.pieces < s.stream.Pieces }
+
+// take replaces s.list with the next piece.
+func (s *selection) take(ctx context.Context) (err error) {
+	s.list = nil // it can be collected while the next piece is made
+	if s.list, err = s.stream.Piece(ctx, s.pieces); err == nil {
+		err = s.req.Allows(s.series + len(s.list))
+	}
+	if err != nil {
+		return cmp.Or(done(ctx), fmt.Errorf("expanding series: %w", err))
+	}
+	s.pieces, s.series = s.pieces+1, s.series+len(s.list)
+	if s.tally != nil {
+		s.tally.IncrementSeries(int64(len(s.list)))
+	}
+	return nil
+}
+
+// whole returns the current piece and all later ones.
+func (s *selection) whole(ctx context.Context) ([]model.Series, error) {
+	all := slices.Clip(s.list)
+	for s.more() {
+		if err := s.take(ctx); err != nil {
+			return nil, err
+		}
+		all = append(all, s.list...)
+	}
+	return all, nil
+}

@@ -1,0 +1,79 @@
+package exec
+
+import (
+	"context"
+
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/prometheus/prometheus/util/annotations"
+)
+
+// presence records the steps at which any series of each signature has a value. The set operators
+// hold nothing else.
+type presence struct {
+	signature grouping
+	steps     map[string]*stepSet
+	buf       []byte
+}
+
+func (p *presence) add(s *series) error {
+	p.buf = p.signature.key(p.buf[:0], s)
+	steps := p.steps[string(p.buf)]
+	if steps == nil {
+		steps = &stepSet{}
+		p.steps[string(p.buf)] = steps
+	}
+	steps.addSeries(s)
+	return nil
+}
+
+// filter returns a function that keeps the values of a series where its signature is present, or
+// where it is not.
+func (p *presence) filter(present bool) func(*series) error {
+	return func(s *series) error {
+		p.buf = p.signature.key(p.buf[:0], s)
+		steps := p.steps[string(p.buf)]
+		if steps == nil {
+			if present {
+				s.vals = nil
+			}
+			return nil
+		}
+		for i := range s.vals {
+			if steps.has(s.from+i) != present {
+				s.vals[i] = absent
+			}
+		}
+		return nil
+	}
+}
+
+// setOperation is and, or and unless.
+func (ev *evaluation) setOperation(e *parser.BinaryExpr, left, right node) node {
+	p := &presence{signature: newSignature(e.VectorMatching), steps: map[string]*stepSet{}}
+	if e.Op == parser.LOR {
+		return &concatenation{&mapped{from: left, fn: p.add}, &mapped{from: right, fn: p.filter(false)}}
+	}
+	narrowing := ev.planNarrowing(e)
+	var notes annotations.Annotations
+	return &mapped{from: left, fn: p.filter(e.Op == parser.LAND), finish: func() { ev.note(notes) },
+		prepare: func(ctx context.Context) (err error) {
+			narrowing.narrowHeld()
+			notes, err = ev.collectNotes(func() error { return each(ctx, right, p.add) })
+			narrowing.narrowStreamed(func(signature []byte) bool { return p.steps[string(signature)] != nil })
+			return err
+		}}
+}
+
+// concatenation returns the series of several nodes, one node after another.
+type concatenation []node
+
+func (*concatenation) traits() traits { return traits{alike: true, repeats: true} }
+
+func (c *concatenation) next(ctx context.Context) ([]series, error) {
+	for ; len(*c) > 0; *c = (*c)[1:] {
+		if batch, err := (*c)[0].next(ctx); err != nil || len(batch) > 0 {
+			return batch, err
+		}
+	}
+	return nil, nil
+}

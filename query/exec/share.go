@@ -1,0 +1,175 @@
+package exec
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Repeated work is shared at two levels: a selector passes its results to the selectors that it
+// contains, and an aggregation passes its result to identical ones. Every node is still built, so a node
+// that receives nothing, or only some series, computes the rest itself. Sharing therefore never fails a
+// query, and it stops where annotations or native histograms are involved.
+
+// maxSharedPoints limits the points that wait for another node (32 MiB).
+const maxSharedPoints = 1 << 22
+
+// copies are series that wait for the node that returns them.
+type copies struct {
+	list   []series
+	points int
+}
+
+// add appends a copy of s, unless it has native histograms or does not fit.
+func (c *copies) add(ev *evaluation, s *series) bool {
+	n := len(s.vals) + 16 // the series itself is as large as 16 points
+	if s.hists != nil || ev.shared+n > maxSharedPoints || ev.allows(int64(ev.shared+n)) != nil {
+		return false
+	}
+	c.list, c.points, ev.shared = append(c.list, s.clone()), c.points+n, ev.shared+n
+	return true
+}
+
+func (c *copies) take(ev *evaluation) []series {
+	list := c.list
+	ev.shared -= c.points
+	*c = copies{}
+	return list
+}
+
+// contained returns the selectors that have not started, and that compute the same values as s for
+// some or all of its series.
+func (s *selector) contained() (found []*selector) {
+	if s.ev.exhaustive || !s.shareable {
+		return nil
+	}
+	for _, x := range s.ev.readers {
+		if !x.sel.claimed && x.shareable && x.function == s.function && x.when == s.when && x.width == s.width &&
+			x.sel.stream.Pieces == 1 && len(x.sel.list) > 0 && len(missing(s.sel.req.Matchers, x.sel.req.Matchers)) == 0 {
+			x.sel.claimed, x.extra = true, missing(x.sel.req.Matchers, s.sel.req.Matchers)
+			found = append(found, x)
+		}
+	}
+	return found
+}
+
+// missing returns the matchers that are not in the other list.
+func missing(ms, other []*labels.Matcher) []*labels.Matcher {
+	return slices.DeleteFunc(slices.Clone(ms), func(m *labels.Matcher) bool {
+		return slices.ContainsFunc(other, func(x *labels.Matcher) bool { return sameMatcher(x, m) })
+	})
+}
+
+// receive takes over the series that x has selected from a batch of the selector that contains it.
+// Both selections are sorted and of the same snapshot. It returns false if x needs no further batches.
+func (x *selector) receive(batch []series) bool {
+	if x.started {
+		return false
+	}
+	want := keyOf(x.sel.list[0])
+	for i := range batch {
+		s := &batch[i]
+		if s.src == nil || !bytes.Equal(s.encoded(), want) { // src is nil if the series was skipped
+			continue
+		}
+		// A matcher on the replica label turns off HA deduplication, so the samples can differ.
+		lacksLabel := slices.ContainsFunc(x.extra, func(m *labels.Matcher) bool { return !model.KeyHas(want, m.Name) })
+		if lacksLabel || !x.copies.add(x.ev, s) {
+			return false
+		}
+		x.sel.sources.shared++
+		if x.sel.list = x.sel.list[1:]; len(x.sel.list) == 0 {
+			return false
+		}
+		want = keyOf(x.sel.list[0])
+	}
+	return true
+}
+
+// sharedAggregation is the node of an aggregation that may occur again in the query.
+type sharedAggregation struct {
+	node
+	ev        *evaluation
+	e         *parser.AggregateExpr
+	g         grid
+	selectors []*selection // below it
+	part      *Trace       // nil unless a trace is requested
+
+	text    string // of e, once it is needed
+	started bool
+	reused  bool // copies is the result
+	copies  copies
+}
+
+// buildShared is buildAggregate with sharing.
+func (ev *evaluation) buildShared(e *parser.AggregateExpr, g grid, use usage) (node, error) {
+	known := len(ev.selectors)
+	n, err := ev.buildAggregate(e, g, use)
+	if err != nil || ev.exhaustive {
+		return n, err
+	}
+	a := &sharedAggregation{node: n, ev: ev, e: e, g: g, selectors: ev.selectors[known:], part: ev.q.Tracer.current()}
+	ev.aggregations = append(ev.aggregations, a)
+	return a, nil
+}
+
+func (a *sharedAggregation) equals(x *sharedAggregation) bool {
+	if a.g != x.g || a.e.Op != x.e.Op || len(a.selectors) != len(x.selectors) {
+		return false
+	}
+	for _, y := range [...]*sharedAggregation{a, x} {
+		if y.text == "" {
+			y.text = y.e.String()
+		}
+	}
+	return a.text == x.text
+}
+
+func (a *sharedAggregation) next(ctx context.Context) (all []series, _ error) {
+	if a.reused {
+		return a.copies.take(a.ev), nil
+	}
+	if a.started {
+		return nil, nil // an aggregation returns one batch
+	}
+	a.started = true
+	twins := slices.DeleteFunc(slices.Clone(a.ev.aggregations), func(x *sharedAggregation) bool {
+		return x.started || x.reused || !a.equals(x)
+	})
+	if len(twins) == 0 {
+		return a.node.next(ctx)
+	}
+	for _, x := range twins {
+		for _, s := range x.selectors {
+			s.claimed = true
+		}
+	}
+	notes, err := a.ev.collectNotes(func() (err error) {
+		all, err = a.node.next(ctx)
+		return err
+	})
+	if a.ev.note(notes); err == nil && len(notes) == 0 && !slices.ContainsFunc(a.selectors, (*selection).narrowed) {
+		for _, x := range twins {
+			x.reuse(all)
+		}
+	}
+	return all, err
+}
+
+// reuse makes copies of all the result of a, if they fit.
+func (a *sharedAggregation) reuse(all []series) {
+	for i := range all {
+		if !a.copies.add(a.ev, &all[i]) {
+			a.copies.take(a.ev)
+			return
+		}
+	}
+	if a.reused = true; a.part != nil {
+		a.part.Note = "shared: reused the result of an identical aggregation"
+	}
+}

@@ -1,0 +1,95 @@
+package exec
+
+import (
+	"cmp"
+	"slices"
+)
+
+// stepSet is a set of step indexes. Its size depends only on the first and last of them.
+type stepSet struct {
+	first int // the index of words[0] among all words
+	words []uint64
+}
+
+// add adds the steps at which both a and b have a value. They have the same length and start at step
+// from. It reports whether any of those steps was already in the set.
+func (x *stepSet) add(from int, a, b []float64) (overlaps bool) {
+	if len(a) == 0 {
+		return false
+	}
+	lo, hi := from/64, (from+len(a)+63)/64
+	if len(x.words) == 0 {
+		x.first = lo
+	}
+	if end := x.first + len(x.words); lo < x.first || hi > end {
+		lo = min(lo, x.first)
+		x.first, x.words = lo, resized(x.words, x.first-lo, max(hi, end)-lo)
+	}
+	for len(a) > 0 {
+		n := min(len(a), 64-from%64)
+		mask := ^uint64(0) >> (64 - n)
+		for i, v := range b[:n] {
+			if isAbsent(v) || isAbsent(a[i]) {
+				mask &^= 1 << i
+			}
+		}
+		word := &x.words[from/64-x.first]
+		mask <<= from % 64
+		overlaps, *word = overlaps || *word&mask != 0, *word|mask
+		from, a, b = from+n, a[n:], b[n:]
+	}
+	return overlaps
+}
+
+// addSeries adds the steps at which s has a value, like add.
+func (x *stepSet) addSeries(s *series) (overlaps bool) { return x.add(s.from, s.vals, s.vals) }
+
+func (x *stepSet) has(step int) bool {
+	i := step/64 - x.first
+	return uint(i) < uint(len(x.words)) && x.words[i]>>(step%64)&1 != 0
+}
+
+// sweep finds the series whose span includes a step, for operations that work step by step.
+type sweep struct {
+	all     []series
+	waiting []int // indexes in all, ordered by the start of the span
+	active  []int
+}
+
+func newSweep(all []series) *sweep {
+	x := &sweep{all: all, waiting: make([]int, len(all))}
+	for i := range x.waiting {
+		x.waiting[i] = i
+	}
+	slices.SortStableFunc(x.waiting, func(a, b int) int { return cmp.Compare(all[a].from, all[b].from) })
+	return x
+}
+
+// at yields the series that have a value at a step, in their original order, and those values.
+// Steps must not decrease from one call to the next.
+func (x *sweep) at(step int, yield func(*series, float64)) {
+	started := 0
+	for started < len(x.waiting) && x.all[x.waiting[started]].from <= step {
+		started++
+	}
+	if started > 0 {
+		x.active, x.waiting = append(x.active, x.waiting[:started]...), x.waiting[started:]
+		slices.Sort(x.active)
+	}
+	x.active = slices.DeleteFunc(x.active, func(i int) bool { return x.all[i].to() <= step })
+	for _, i := range x.active {
+		if v := x.all[i].at(step); !isAbsent(v) {
+			yield(&x.all[i], v)
+		}
+	}
+}
+
+// spanOf returns the smallest range of steps that includes the spans of all series, of which there
+// must be at least one.
+func spanOf(all []series) (from, to int) {
+	from, to = all[0].from, all[0].to()
+	for i := range all {
+		from, to = min(from, all[i].from), max(to, all[i].to())
+	}
+	return from, to
+}

@@ -1,0 +1,189 @@
+package exec
+
+import (
+	"container/heap"
+	"context"
+	"math"
+	"slices"
+	"sort"
+)
+
+// ranking is topk and bottomk. It processes series as they arrive, and holds only the k best values
+// per group and step.
+type ranking struct {
+	ev     *evaluation
+	k      []int // by step
+	minK   int
+	groups *groups
+	ranks  []groupRanks // by group
+	// candidates are the series that have been among the best at some step, in their original order.
+	// Only those in a groupRanks.few have values.
+	candidates []series
+	heap       kHeap
+	slab       []ranked // memory for new heaps
+}
+
+// groupRanks is the state of one group.
+type groupRanks struct {
+	// few lists the candidates while the group has at most k series, so that all their values remain.
+	few   []int
+	from  int        // the step of heaps[0]
+	heaps [][]ranked // by step; nil until the group has more than k series
+}
+
+// selectK keeps the values of each step that are among the largest, or smallest, of their group.
+func (ev *evaluation) selectK(ctx context.Context, from node, by grouping, params []float64, top bool) ([]series, error) {
+	if !slices.ContainsFunc(params, func(p float64) bool { return p >= 1 || math.IsNaN(p) }) {
+		return nil, eachBatch(ctx, from, func([]series) error { return nil }) // for its errors and annotations
+	}
+	r := &ranking{ev: ev, k: make([]int, len(params)), groups: newGroups(by), heap: kHeap{top: top}}
+	for step, param := range params {
+		if math.IsNaN(param) || param <= math.MinInt64 || param >= math.MaxInt64 {
+			return nil, unsupported("the parameter k is NaN or out of range")
+		}
+		r.k[step] = max(0, int(param))
+	}
+	if len(params) > 1 { // an instant vector is ordered by value, which requires the heaps
+		r.minK = slices.Min(r.k)
+	}
+	if err := each(ctx, from, r.add); err != nil {
+		return nil, err
+	}
+	ev.order += r.groups.order
+	if len(params) == 1 {
+		return r.sorted(), nil
+	}
+	return r.columns()
+}
+
+func (r *ranking) add(s *series) error {
+	k, isNew := r.groups.of(s)
+	if isNew {
+		r.ranks = append(r.ranks, groupRanks{})
+	}
+	g, id := &r.ranks[k], len(r.candidates)
+	if g.heaps == nil && len(g.few) < r.minK {
+		g.few, r.candidates = append(g.few, id), append(r.candidates, s.clone())
+		return r.ev.hold(s.size())
+	}
+	for _, i := range g.few {
+		r.offer(g, i, &r.candidates[i]) // the values are already counted
+		r.candidates[i].vals = nil
+	}
+	g.few = nil
+	added, entered := r.offer(g, id, s)
+	if entered {
+		r.candidates = append(r.candidates, *s)
+		r.candidates[id].vals = nil
+	}
+	return r.ev.hold(added)
+}
+
+// offer ranks the values of candidate id. It returns the number of samples by which the group has grown,
+// and whether any value is among the best so far.
+func (r *ranking) offer(g *groupRanks, id int, s *series) (added int, entered bool) {
+	if had := len(g.heaps); had == 0 {
+		g.from, g.heaps = s.from, make([][]ranked, len(s.vals))
+	} else if s.from < g.from || s.to() > g.from+had {
+		lo, hi := max(0, min(s.from, g.from-had/4)), min(len(r.k), max(s.to(), g.from+had+had/4))
+		g.from, g.heaps = lo, resized(g.heaps, g.from-lo, hi-lo)
+		added = max(0, len(g.heaps)-had-len(s.vals)) / gapsPerSample
+	}
+	h, heaps, ks := &r.heap, g.heaps[s.from-g.from:], r.k[s.from:]
+	for i, v := range s.vals {
+		items := heaps[i]
+		switch {
+		case isAbsent(v):
+		case len(items) < ks[i]:
+			if items == nil {
+				items = r.newHeap(ks[i])
+			}
+			h.items = append(items, ranked{id, v})
+			heap.Fix(h, len(items))
+			heaps[i], added, entered = h.items, added+1, true
+		case len(items) > 0 && h.replaces(v, items[0].v):
+			items[0], h.items, entered = ranked{id, v}, items, true
+			heap.Fix(h, 0)
+		}
+	}
+	return added, entered
+}
+
+// newHeap returns an empty heap without an allocation per step.
+func (r *ranking) newHeap(k int) []ranked {
+	k = min(k, 4)
+	if len(r.slab) < k {
+		r.slab = make([]ranked, 256)
+	}
+	items := r.slab[:0:k]
+	r.slab = r.slab[k:]
+	return items
+}
+
+// sorted returns the result of an instant query: group by group, the best value first.
+func (r *ranking) sorted() (out []series) {
+	for _, g := range r.ranks {
+		r.heap.items = g.heaps[0]
+		sort.Sort(sort.Reverse(&r.heap))
+		for _, x := range r.heap.items {
+			out = append(out, r.candidates[x.series])
+			out[len(out)-1].vals = []float64{x.v}
+		}
+	}
+	return out
+}
+
+// columns returns the result of a range query.
+func (r *ranking) columns() ([]series, error) {
+	for _, g := range r.ranks {
+		for i, items := range g.heaps {
+			grown := 0
+			for _, x := range items {
+				s, step := &r.candidates[x.series], g.from+i
+				grown += s.cover(step, step+1, len(r.k))
+				s.vals[step-s.from] = x.v
+			}
+			if err := r.ev.hold(grown / gapsPerSample); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return r.candidates, nil
+}
+
+// ranked is the value of a candidate at one step.
+type ranked struct {
+	series int
+	v      float64
+}
+
+// kHeap has the worst of the k best values on top. As in Prometheus, the order of arrival determines
+// which of several equal values it keeps.
+type kHeap struct {
+	top   bool
+	items []ranked
+}
+
+func (h *kHeap) Len() int { return len(h.items) }
+
+func (h *kHeap) Less(i, j int) bool {
+	a, b := h.items[i].v, h.items[j].v
+	switch {
+	case math.IsNaN(a):
+		return true
+	case h.top:
+		return a < b
+	}
+	return a > b
+}
+
+func (h *kHeap) Swap(i, j int) { h.items[i], h.items[j] = h.items[j], h.items[i] }
+
+// Push and Pop complete heap.Interface. Only heap.Fix is used, because it does not allocate.
+func (*kHeap) Push(any) {}
+func (*kHeap) Pop() any { return nil }
+
+// replaces reports whether v is better than worst, the value on top of a full heap.
+func (h *kHeap) replaces(v, worst float64) bool {
+	return h.top && worst < v || !h.top && worst > v || math.IsNaN(worst) && !math.IsNaN(v)
+}
