@@ -53,7 +53,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 		return len(all), ev.computeDivided(ctx, workers, all, read, finished)
 	}
 	share := max(batchPoints/len(workers), batchPoints/16)
-	err = ev.parallel(ctx, len(all), func(worker, i int) (err error) {
+	err = parallel(ctx, len(workers), len(all), func(worker, i int) (err error) {
 		r, s := workers[worker], &all[i]
 		if err = read(r, i); err == nil && s.to() > r.win.from {
 			if err = r.kernel.run(ctx, &r.win, s.vals[r.win.from-s.from:]); err == nil {
@@ -79,7 +79,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 
 func (ev *evaluation) computeDivided(ctx context.Context, workers []*reading, all []series,
 	read func(r *reading, i int) error, finished func(*reading, *series)) error {
-	if err := ev.parallel(ctx, len(all), func(_, i int) error { return read(workers[i], i) }); err != nil {
+	if err := parallel(ctx, len(workers), len(all), func(_, i int) error { return read(workers[i], i) }); err != nil {
 		return err
 	}
 	parts := 1
@@ -89,7 +89,7 @@ func (ev *evaluation) computeDivided(ctx context.Context, workers []*reading, al
 			parts = max(parts, min(len(workers)/len(all), steps/minDividedSteps, work/minDividedWork))
 		}
 	}
-	err := ev.parallel(ctx, parts*len(all), func(worker, k int) error {
+	err := parallel(ctx, len(workers), parts*len(all), func(worker, k int) error {
 		s, w, part := &all[k/parts], &workers[k/parts].win, k%parts
 		from, to := len(s.vals)*part/parts, len(s.vals)*(part+1)/parts
 		if from == to {

@@ -351,12 +351,12 @@ func done(ctx context.Context) error {
 // errStop makes parallel stop without an error.
 var errStop = errors.New("stop")
 
-// parallel calls fn for 0 to n-1 on up to ev.workers goroutines, which are numbered from 0. After an
+// parallel calls fn for 0 to n-1 on up to the given number of goroutines, which are numbered from 0. After an
 // error, or when the context is done, it starts no further calls. The calls that it has started are
 // always those for the lowest numbers.
-func (ev *evaluation) parallel(ctx context.Context, n int, fn func(worker, i int) error) error {
+func parallel(ctx context.Context, workers, n int, fn func(worker, i int) error) error {
 	var next atomic.Int64
-	errs := make([]error, max(1, min(ev.workers, n)))
+	errs := make([]error, max(1, min(workers, n)))
 	work := func(w int) {
 		var err error
 		defer func() {

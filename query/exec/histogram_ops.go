@@ -57,7 +57,7 @@ func (a *aggregation) finishHistograms(ctx context.Context) error {
 	if !slices.ContainsFunc(a.accs, func(acc accumulator) bool { return acc.hists != nil }) {
 		return nil
 	}
-	return a.ev.parallel(ctx, len(a.accs), func(_, k int) error {
+	return parallel(ctx, a.ev.workers, len(a.accs), func(_, k int) error {
 		group, acc := &a.groups.list[k], &a.accs[k]
 		if acc.hists == nil {
 			return nil
@@ -172,7 +172,7 @@ var histogramFuncs = map[string]HistogramFunc{
 // has the values of its scalar arguments at each step.
 func (ev *evaluation) applyToHistograms(ctx context.Context, e *parser.Call, params [][]float64, batch []series) error {
 	fn, pos := histogramFuncs[e.Func.Name], e.Args[len(params)].PositionRange()
-	return ev.parallel(ctx, len(batch), func(_, k int) error {
+	return parallel(ctx, ev.workers, len(batch), func(_, k int) error {
 		s, args := &batch[k], make([]float64, len(params))
 		if s.hists == nil {
 			return nil

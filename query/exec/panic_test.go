@@ -7,9 +7,8 @@ import (
 )
 
 func TestRuntimeErrorInWorkerFailsQuery(t *testing.T) {
-	ev := &evaluation{workers: 2}
 	var none []error
-	err := ev.parallel(t.Context(), 2, func(_, i int) error { return none[i] })
+	err := parallel(t.Context(), 2, 2, func(_, i int) error { return none[i] })
 	if _, ok := errors.AsType[runtime.Error](err); !ok {
 		t.Errorf("got %v, want a runtime error", err)
 	}

@@ -214,13 +214,24 @@ func (s *selector) deliver(batch []series) []series {
 	return batch
 }
 
+// small reports whether waking another thread would probably take longer than the work that it could do.
+func (s *selector) small() bool {
+	const interval, perSeries, limit = 30_000, 100, 8192 // an assumed scrape interval; costs in samples
+	samples := (s.when.last()-s.when.first+s.width)/interval + int64(s.when.n)*(1+s.width/interval/64)
+	return !s.sel.more() && samples+perSeries < limit/int64(len(s.sel.list))
+}
+
 // begin sets up the workers.
 func (s *selector) begin(ctx context.Context) {
 	m, counts := s.ev.q.Memory, 1
 	if s.sel.tally.StepTrackingEnabled() {
 		counts = s.when.n
 	}
-	s.workers, s.recorder = make([]*reading, s.ev.workers), downsampled.RecorderOf(ctx)
+	workers := s.ev.workers
+	if s.small() {
+		workers = 1
+	}
+	s.workers, s.recorder = make([]*reading, workers), downsampled.RecorderOf(ctx)
 	for i := range s.workers {
 		r := m.reading()
 		r.kernel, r.samples, r.read = s.kernel(), make([]int64, counts), make([]int64, counts)
