@@ -36,6 +36,8 @@ var panels = []string{
 	`predict_linear(gauge[5m], 600)`, `deriv(gauge[5m])`, `quantile_over_time(0.3, gauge[4m])`, `clamp(gauge, 0.2, 0.6)`, `round(gauge, 0.1)`, `count_values("v", info)`,
 	`sum(sum by (job) (gauge))`, `topk(1, sum by (job) (info))`, `stddev(sum by (instance) (gauge) / sum by (instance) (rate(requests_total[5m])))`,
 	`sum(avg without (instance) (gauge) > 0.4)`, `max_over_time(sum(sum by (job) (gauge))[5m:1m])`,
+	`sum by (version) (requests_total * on(job) group_left(version) info)`, `sum(gauge or requests_total)`,
+	`avg(label_replace(gauge, "x", "$1", "instance", "(.).*"))`,
 	`native`, `sum(native)`, `sum by (job) (rate(native[5m]))`, `sum(histogram_count(rate(native[5m])))`, `native or gauge`,
 	``,
 	`gauge @ end()`, `gauge - gauge @ start()`, `sum(count_values("v", info))`, `sum(topk(2, gauge))`, `sort(gauge)`,

@@ -112,24 +112,42 @@ const boundFunctions = " info sort sort_desc sort_by_label sort_by_label_desc "
 // of sums, among equal values, and for the sign of zero.
 var unorderedOps = []parser.ItemType{parser.COUNT, parser.GROUP}
 
-// order is in what order package exec has the series of an expression.
+// order describes the order in which package exec returns the series of an expression.
 type order int
 
 const (
-	// looseOrder: it depends on where in the range series have values.
+	// looseOrder depends on where in the range the series have values.
 	looseOrder order = iota
-	// groupOrder is that of groups, each at the place of its first series, as exec.Result tells it.
+	// groupOrder is that of groups, each at the position of its first series. See exec.Result.
 	groupOrder
-	// alikeOrder is the order of the selection, where series may differ in the metric's name alone.
+	// repeatedOrder is the order of the selection, in which several series can have the same labels.
+	// It is fixed for each step, but not once those series are merged or grouped.
+	repeatedOrder
+	// alikeOrder is the order of the selection, in which series can differ only in the metric name.
 	alikeOrder
 	// firmOrder is the order of the selection.
 	firmOrder
 )
 
-// nameless is the order once names are dropped: series that are the same then become one, at the
-// place of the first.
+// nameless returns the order after the metric names have been dropped.
 func (o order) nameless() order {
 	if o == alikeOrder {
+		return repeatedOrder
+	}
+	return o
+}
+
+// relabeled returns the order after an operation that can give two series the same labels.
+func (o order) relabeled() order {
+	if o >= repeatedOrder {
+		return repeatedOrder
+	}
+	return looseOrder
+}
+
+// merged returns the order after series with the same labels have been merged.
+func (o order) merged() order {
+	if o == repeatedOrder {
 		return looseOrder
 	}
 	return o
@@ -150,7 +168,7 @@ func orderOf(expr parser.Expr) order {
 	case *parser.MatrixSelector:
 		return orderOf(n.VectorSelector)
 	case *parser.SubqueryExpr:
-		return orderOf(n.Expr)
+		return orderOf(n.Expr).merged()
 	case *parser.ParenExpr:
 		return orderOf(n.Expr)
 	case *parser.UnaryExpr:
@@ -160,7 +178,7 @@ func orderOf(expr parser.Expr) order {
 		case !slices.Contains(singleOps, n.Op):
 		case len(n.Grouping) == 0 && !n.Without:
 			return firmOrder
-		case orderOf(n.Expr) != looseOrder && (n.Without || !slices.ContainsFunc(n.Grouping, isReserved)):
+		case orderOf(n.Expr).merged() != looseOrder && (n.Without || !slices.ContainsFunc(n.Grouping, isReserved)):
 			return groupOrder
 		}
 	case *parser.Call:
@@ -190,6 +208,8 @@ func orderOfCall(n *parser.Call) order {
 		return orderOf(n.Args[of]).nameless()
 	case strings.Contains(valueFunctions, " "+n.Func.Name+" "):
 		return orderOf(n.Args[0]).nameless()
+	case n.Func.Name == "label_replace" || n.Func.Name == "label_join":
+		return orderOf(n.Args[0]).relabeled()
 	}
 	return looseOrder
 }
@@ -211,12 +231,17 @@ func orderOfOperator(n *parser.BinaryExpr) order {
 		return orderOf(vector).nameless()
 	case n.Op == parser.LAND || n.Op == parser.LUNLESS:
 		return orderOf(n.LHS)
-	case n.Op == parser.LOR || m.FillValues.LHS != nil || m.FillValues.RHS != nil || len(m.Include) > 0:
+	case n.Op == parser.LOR:
+		return min(orderOf(n.LHS), orderOf(n.RHS)).relabeled()
+	case m.FillValues.LHS != nil || m.FillValues.RHS != nil:
 		return looseOrder
-	case m.Card == parser.CardOneToMany:
-		return orderOf(n.RHS).nameless()
-	case m.Card == parser.CardManyToOne || !m.On && len(m.MatchingLabels) == 0:
-		return orderOf(n.LHS).nameless()
 	}
-	return looseOrder // what is matched by some labels has those alone, and two may have the same
+	m, many := n.VectorMatching, n.LHS
+	if m.Card == parser.CardOneToMany {
+		many = n.RHS
+	}
+	if len(m.Include) > 0 || m.Card == parser.CardOneToOne && (m.On || len(m.MatchingLabels) > 0) {
+		return orderOf(many).relabeled()
+	}
+	return orderOf(many).nameless()
 }
