@@ -35,7 +35,7 @@ type importFlags struct {
 	labels                   map[string]string
 	blockLabels, strict, all bool
 	file                     fileFlags
-	preview                  importPreview // the result of a dry run
+	preview                  importPreview // how a file was read
 }
 
 func newImport() *cobra.Command {
@@ -51,9 +51,9 @@ func newImport() *cobra.Command {
   - another server, read through remote read or the VictoriaMetrics export API
 
 Data read from a server is verified against that server's own counts. The exit status is 1 if anything was
-rejected, corrupt or missing. An interrupted import from a directory, a server, or a CSV or line protocol
-file resumes where it stopped. Repeating an import stores nothing twice, except lines without a timestamp,
-which get the time of each import.
+rejected, corrupt or missing, or if samples of a file overwrite each other. An interrupted import from a
+directory, a server, or a CSV or line protocol file resumes where it stopped. Repeating an import stores
+nothing twice, except lines without a timestamp, which get the time of each import.
 
 For line protocol, --dry-run contacts --server to get its settings for metric names. If that fails, it
 prints a note and assumes the defaults.`,
@@ -104,12 +104,20 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		name = args[0]
 		notes, err = f.importFile(cmd, s, name)
 	}
+	if !f.file.dryRun {
+		_ = f.preview.writeInterpretation(cmd.ErrOrStderr()) // A failure of standard error cannot be reported.
+	}
 	if n := s.Dropped(); n > 0 {
 		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs", english.Plural(n, "sample was", "samples were")))
 	}
+	var merged error
 	if n := s.Merged(); n > 0 {
-		notes = append(notes, fmt.Sprintf("%s merged into another series by the server's write-relabel-configs; "+
-			"at equal timestamps, only the last value is kept (see `strandline manual relabeling`)", english.Plural(n, "sample was", "samples were")))
+		text := fmt.Sprintf("%s merged into another series by the server's write-relabel-configs", english.Plural(n, "sample was", "samples were"))
+		if f.file.knowsRelabeling {
+			notes = append(notes, text+" (see `strandline manual relabeling`)")
+		} else {
+			merged = fmt.Errorf("%s, and may have overwritten others: keep a label that distinguishes the series (see `strandline manual relabeling`)", text)
+		}
 	}
 	if s.Stored()+s.Dropped()+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
 		notes = append(notes, "found no samples to import in "+name)
@@ -126,7 +134,7 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		return errors.Join(f.preview.write(cmd.OutOrStdout()), err)
 	}
 	_, werr := fmt.Fprintf(cmd.OutOrStdout(), "%s stored\n", english.Plural(s.Stored(), "sample", ""))
-	return errors.Join(werr, s.Refusals(), err)
+	return errors.Join(werr, s.Refusals(), err, merged)
 }
 
 // checkFlags rejects flags that would have no effect on a server or a directory. The flags for a file

@@ -53,7 +53,7 @@ func TestImportAsSaved(t *testing.T) {
 	if got := run(filepath.Join(dir, "old.txt")); !strings.Contains(got, "2 samples stored") || !strings.Contains(got, "rejected 1 of the samples") || !strings.Contains(got, "older than the retention") || !strings.Contains(got, "exit status 1") {
 		t.Error(got)
 	}
-	if got := run(filepath.Join(dir, "zipped")); got != "1 sample stored\n<nil>" {
+	if got := run(filepath.Join(dir, "zipped")); !strings.HasSuffix(got, "Z\n1 sample stored\n<nil>") {
 		t.Error(got)
 	}
 	if got := run("--format", "openmetrics", filepath.Join(dir, "wrong.txt")); !strings.Contains(got, "after 0 samples: line 1: ") || !strings.Contains(got, "Prometheus text format") {

@@ -15,9 +15,12 @@ import (
 	"strings"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
@@ -31,12 +34,14 @@ type fileFlags struct {
 	filedata.Options
 	encoding string
 	dryRun   bool
+	// knowsRelabeling is set if the check for overwritten samples applies the server's relabeling rules.
+	knowsRelabeling bool
 }
 
 func (f *fileFlags) register(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.dryRun, "dry-run", false, "read a file and print how it is interpreted, without storing anything")
 	fl.StringVar(&f.encoding, "encoding", "", "encoding of a file that is not UTF-8 or UTF-16, such as windows-1252")
-	fl.StringVar(&f.Precision, "precision", "", "unit of the timestamps in line protocol or CSV: ns, us, ms, s, m, h, or serial for a spreadsheet's day numbers (default: detected)")
+	fl.StringVar(&f.Precision, "precision", "", "unit of the timestamps in line protocol or CSV: ns, us, ms, s, m, h, or in CSV also serial (a spreadsheet's day numbers) or filetime (Windows) (default: detected)")
 	fl.StringVar(&f.Delimiter, "delimiter", "", `CSV: cell delimiter: comma, semicolon, tab or "|" (default: detected)`)
 	fl.StringVar(&f.Decimal, "decimal", "", "CSV: decimal separator: point or comma (default: detected)")
 	fl.IntVar(&f.HeaderLine, "header-line", 0, "CSV: number of the line with the column names (default: detected)")
@@ -49,6 +54,7 @@ func (f *fileFlags) register(fl *pflag.FlagSet) {
 	fl.StringSliceVar(&f.LabelColumns, "label-columns", nil, "CSV: names or numbers of columns that hold labels; other columns are still detected")
 	fl.StringSliceVar(&f.ValueColumns, "value-columns", nil, "CSV: names or numbers of columns that hold values; other columns are still detected")
 	fl.StringSliceVar(&f.IgnoreColumns, "ignore-columns", nil, "CSV: names or numbers of columns to skip")
+	fl.StringSliceVar(&f.MissingValues, "missing-values", nil, "CSV: additional values that mark a missing sample, such as -999")
 }
 
 // fileFlagNames returns the flags that apply to a file of the given format.
@@ -65,7 +71,7 @@ func fileFlagNames(format ingest.Format) []string {
 
 func csvFlagNames() []string {
 	return []string{"delimiter", "decimal", "header-line", "timezone", "date-order", "repeated-hour",
-		"metric", "metric-column", "time-column", "label-columns", "value-columns", "ignore-columns"}
+		"metric", "metric-column", "time-column", "label-columns", "value-columns", "ignore-columns", "missing-values"}
 }
 
 // textInput is an open file or standard input.
@@ -99,14 +105,51 @@ func (f *importFlags) importFile(cmd *cobra.Command, s *transfer.Sender, name st
 	if err := onlyFlags(cmd.Flags(), "a file in the "+string(in.format)+" format", fileFlagNames(in.format)); err != nil {
 		return nil, err
 	}
-	switch {
-	case in.format == filedata.CSV || in.format == ingest.LineProtocol:
-		return f.importParts(cmd, s, &in)
-	case f.file.dryRun:
-		f.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
-		return nil, parseText(&in, f.preview.add)
+	return f.importText(cmd, s, &in)
+}
+
+// importText imports an open file, prints its interpretation and checks for overwritten samples.
+func (f *importFlags) importText(cmd *cobra.Command, s *transfer.Sender, in *textInput) (notes []string, err error) {
+	var overwrites filedata.Overwrites
+	defer overwrites.Close()
+	emit := f.preview.add
+	if !f.file.dryRun {
+		emit = s.Send
+		overwrites.Rules, f.file.knowsRelabeling = f.relabelRules(cmd.Context())
 	}
-	return nil, errors.Join(parseText(&in, s.Send), s.Flush())
+	observe := func(b *model.Batch) {
+		overwrites.Add(b)
+		f.preview.count(b)
+	}
+	if in.format == filedata.CSV || in.format == ingest.LineProtocol {
+		notes, err = f.importParts(cmd, s, in, observe)
+	} else {
+		f.preview.properties = []filedata.Property{{Name: "Format", Value: string(in.format)}}
+		err = errors.Join(parseText(in, func(b *model.Batch) error {
+			observe(b)
+			return emit(b)
+		}), s.Flush())
+	}
+	if err != nil && !transfer.IsPartial(err) {
+		return notes, err
+	}
+	return notes, errors.Join(err, overwrites.Check())
+}
+
+// relabelRules returns the server's write-relabel-configs. ok is false if they cannot be read, for
+// example with credentials that only allow writing.
+func (f *importFlags) relabelRules(ctx context.Context) (_ []*relabel.Config, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	var status struct{ YAML string }
+	var settings struct {
+		Rules []*relabel.Config `yaml:"write-relabel-configs"`
+	}
+	if (&queryFlags{server: f.server, token: f.token}).get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
+		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
+		return nil, false
+	}
+	return settings.Rules, true
 }
 
 // fileID returns a string that changes when a regular file is replaced or modified.
@@ -156,7 +199,7 @@ func parseText(in *textInput, emit func(*model.Batch) error) error {
 }
 
 // importParts imports CSV or line protocol, and resumes an interrupted import of the same file.
-func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *textInput) (notes []string, err error) {
+func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *textInput, observe func(*model.Batch)) (notes []string, err error) {
 	o := f.file.Options
 	if _, o.OmitDB = f.labels["db"]; in.format == ingest.LineProtocol {
 		if o.Naming, err = f.influxNaming(cmd.Context()); err != nil && !f.file.dryRun {
@@ -166,7 +209,7 @@ func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *te
 		}
 	}
 	settings := fmt.Sprintf("%s %s %#v", in.format, f.file.encoding, o)
-	o.Labels, o.Strict, o.Now = labels.FromMap(f.labels), f.strict, time.Now().UnixMilli()
+	o.Labels, o.Strict, o.Now, o.Observe = labels.FromMap(f.labels), f.strict, time.Now().UnixMilli(), observe
 	r, err := filedata.Open(in.text, in.format, &o)
 	if err != nil {
 		return notes, err
@@ -175,10 +218,10 @@ func (f *importFlags) importParts(cmd *cobra.Command, s *transfer.Sender, in *te
 		for last := false; !last && err == nil; {
 			last, _, err = r.ReadPart(f.preview.add)
 		}
-		f.preview.properties = r.Describe()
 	} else {
 		err = f.sendParts(cmd, s, r, in.id, settings)
 	}
+	f.preview.properties = r.Describe()
 	if skipped := r.Err(); err != nil && skipped != nil && !f.strict {
 		notes = append(notes, skipped.Error())
 	}

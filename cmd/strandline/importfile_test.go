@@ -2,6 +2,9 @@ package main
 
 import (
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,12 +62,68 @@ func TestImportInfluxNames(t *testing.T) {
 	require.Contains(t, string(out), "--timezone does not apply to a file in the influx format")
 }
 
+// importOutput runs an import, and returns both of its outputs and whether it succeeded.
+func importOutput(args ...string) (string, bool) {
+	out, err := exec.Command(binary, append([]string{"import"}, args...)...).CombinedOutput()
+	return string(out), err == nil
+}
+
 func TestImportReportsRelabeling(t *testing.T) {
 	rules := tempFile(t, "rules.yml", "write-relabel-configs: [{source_labels: [hash], regex: dd, action: drop}, {regex: hash, action: labeldrop}]")
 	p := start(t, t.TempDir(), "--config", rules, "--retention", "0", "--self-scrape-interval", "0")
 	file := tempFile(t, "c.csv", "time,hash,m\n1700000000,aa,1\n1700000000,bb,2\n1700000000,cc,3\n1700000000,dd,4\n")
-	out, err := exec.Command(binary, "import", file, "--server", p.url).CombinedOutput()
+	out, ok := importOutput(file, "--server", p.url)
+	require.False(t, ok)
+	require.Regexp(t, `(?s)note: 1 sample was dropped.*\nnote: 2 samples were merged.*2 samples were overwritten.*write-relabel-configs`, out)
+
+	out, ok = importOutput(tempFile(t, "c.csv", "time,hash,n\n1700000000,aa,1\n1700000001,bb,2\n"), "--server", p.url)
+	require.True(t, ok, "series that follow each other lose nothing: %s", out)
+	require.Contains(t, out, "note: 1 sample was merged")
+
+	// Without access to the rules, the server's count of merged samples decides.
+	target, err := url.Parse(p.url)
 	require.NoError(t, err)
-	require.Regexp(t, `note: 1 sample was dropped.*\nnote: 2 samples were merged`, string(out))
+	mux := http.NewServeMux()
+	mux.Handle("/api/v1/write", httputil.NewSingleHostReverseProxy(target))
+	writeOnly := httptest.NewServer(mux)
+	defer writeOnly.Close()
+	out, ok = importOutput(file, "--server", writeOnly.URL)
+	require.False(t, ok)
+	require.Contains(t, out, "may have overwritten others")
 	p.stop()
+}
+
+func TestImportFailsOnOverwrites(t *testing.T) {
+	p := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0")
+	for text, flags := range map[string][]string{
+		"time,a,m\n1700000000,,1\n1700000000,b,2\n":                                                     {"--label", "a=b"},
+		"m,a=b value=1 1700000000\nm,a=b value=2 1700000000\n":                                          nil,
+		"m{a=\"b\"} 1 1700000000000\nn 1\nm{a=\"b\",c=\"\"} 2 1700000000000\n":                          nil,
+		"m{a=\"b\"} 1 1700000000\nm{a=\"b\"} 2 1700000000\n# EOF\n":                                     nil,
+		`{"metric":{"__name__":"m","a":"b"},"values":[1,2],"timestamps":[1700000000000,1700000000000]}`: nil,
+	} {
+		for _, mode := range []string{"--dry-run", "--dry-run=false"} {
+			out, ok := importOutput(append(flags, tempFile(t, "input", text), "--server", p.url, mode)...)
+			require.False(t, ok, text)
+			require.Regexp(t, `(?s)Time range: +2023-11-14T22:13:20Z.*1 sample was overwritten.*{__name__="m", a="b"} at 2023-11-14T22:13:20Z`, out)
+		}
+	}
+}
+
+func TestImportPrintsInterpretation(t *testing.T) {
+	p := start(t, t.TempDir(), "--retention", "0", "--self-scrape-interval", "0")
+	file := tempFile(t, "c.csv", "time;room;temp\n1700000000;a;21,5 °C\n1700000030;a;-999\n1700000060;a;22 °C\n")
+	out, ok := importOutput(file, "--value-columns", "temp", "--missing-values", "-999", "--server", p.url)
+	require.True(t, ok, out)
+	require.Equal(t, `Format:      CSV
+Delimiter:   ';'
+Header:      line 1
+Numbers:     decimal comma
+Column 1:    "time": time (Unix seconds)
+Column 2:    "room": label
+Column 3:    "temp": value (unit °C)
+Time range:  2023-11-14T22:13:20Z to 2023-11-14T22:14:20Z
+note: skipped 1 cell with a missing value, such as N/A
+2 samples stored
+`, out)
 }

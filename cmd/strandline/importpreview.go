@@ -20,7 +20,7 @@ const (
 	previewMaxSeries = 1_000_000
 )
 
-// importPreview collects the output of import --dry-run.
+// importPreview collects the interpretation of a file, and the examples for a dry run.
 type importPreview struct {
 	properties []filedata.Property
 	series     map[uint64]struct{} // hashes of the keys
@@ -49,16 +49,20 @@ func (p *importPreview) add(b *model.Batch) error {
 		}
 		p.examples = append(p.examples, example)
 	}
-	for _, t := range b.T {
-		p.count(t)
-	}
-	for _, h := range b.Hist {
-		p.count(h.T)
-	}
 	return nil
 }
 
-func (p *importPreview) count(t int64) {
+// count adds the samples of a batch to their number and the time range.
+func (p *importPreview) count(b *model.Batch) {
+	for _, t := range b.T {
+		p.countSample(t)
+	}
+	for _, h := range b.Hist {
+		p.countSample(h.T)
+	}
+}
+
+func (p *importPreview) countSample(t int64) {
 	if p.samples++; p.samples == 1 {
 		p.minT, p.maxT = t, t
 	}
@@ -67,13 +71,26 @@ func (p *importPreview) count(t int64) {
 
 func previewTime(t int64) string { return time.UnixMilli(t).UTC().Format(time.RFC3339Nano) }
 
-func (p *importPreview) write(w io.Writer) error {
+// writeInterpretation prints how the file was read.
+func (p *importPreview) writeInterpretation(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, x := range p.properties {
 		fmt.Fprintf(t, "%s:\t%s\n", x.Name, x.Value)
 	}
 	if p.samples > 0 {
-		fmt.Fprintf(t, "Time range:\t%s to %s\n\nSERIES\tTIME\tVALUE\n", previewTime(p.minT), previewTime(p.maxT))
+		fmt.Fprintf(t, "Time range:\t%s to %s\n", previewTime(p.minT), previewTime(p.maxT))
+	}
+	return t.Flush()
+}
+
+// write prints the result of a dry run.
+func (p *importPreview) write(w io.Writer) error {
+	if err := p.writeInterpretation(w); err != nil {
+		return err
+	}
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if p.samples > 0 {
+		fmt.Fprint(t, "\nSERIES\tTIME\tVALUE\n")
 	}
 	for _, x := range p.examples {
 		fmt.Fprintf(t, "%s\t%s\t%s\n", x.series, x.time, x.value)

@@ -2,12 +2,8 @@ package filedata
 
 import (
 	"cmp"
-	"fmt"
-	"math"
 	"slices"
-	"time"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -37,17 +33,13 @@ func (s sample) size() int {
 
 // buffer groups samples by series, and keeps their order within each series.
 type buffer struct {
-	emit   func(*model.Batch) error // nil: samples are discarded
-	labels labels.Labels            // added to series that lack them
+	emit    func(*model.Batch) error // nil while a part is skipped
+	observe func(*model.Batch)       // see Options.Observe
+	labels  labels.Labels            // added to series that lack them
 
 	index  map[string]int // position in series, by key
 	series []bufferedSeries
 	size   int
-
-	// overwritten counts the floats that have the series and the timestamp of a later one in the same
-	// buffer, but a different value.
-	overwritten    int
-	firstOverwrite string
 }
 
 type bufferedSeries struct {
@@ -59,9 +51,6 @@ type bufferedSeries struct {
 
 // add adds a sample to the series with the given canonical key.
 func (b *buffer) add(key []byte, t int64, x sample) error {
-	if b.emit == nil {
-		return nil
-	}
 	s := b.find(key)
 	if x.h != nil {
 		s.hist = append(s.hist, model.HistogramSample{T: t, FH: x.h})
@@ -104,22 +93,30 @@ func (b *buffer) grow(bytes int) error {
 
 // flush emits a batch for each series and empties the buffer.
 func (b *buffer) flush() error {
-	defer func() {
-		clear(b.index)
-		clear(b.series)
-		b.series, b.size = b.series[:0], 0
-	}()
+	defer b.reset()
 	batch := model.Batch{Series: make([]model.BatchSeries, 1)}
 	for i := range b.series {
 		s := &b.series[i]
-		b.countOverwrites(s)
+		s.sort() // The server stores sorted samples faster.
 		batch.T, batch.V, batch.Hist = s.t, s.v, s.hist
 		batch.Series[0] = model.BatchSeries{Key: b.withLabels(s.key), To: len(s.t), HTo: len(s.hist)}
+		if b.observe != nil {
+			b.observe(&batch)
+		}
+		if b.emit == nil {
+			continue
+		}
 		if err := b.emit(&batch); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (b *buffer) reset() {
+	clear(b.index)
+	clear(b.series)
+	b.series, b.size = b.series[:0], 0
 }
 
 func (b *buffer) withLabels(key string) []byte {
@@ -131,23 +128,11 @@ func (b *buffer) withLabels(key string) []byte {
 	return model.AppendKey(nil, all.Labels())
 }
 
-// countOverwrites sorts the floats of a series by time, which also helps the server, and counts those
-// that the next one replaces.
-func (b *buffer) countOverwrites(s *bufferedSeries) {
-	if !slices.IsSorted(s.t) {
-		s.sort()
-	}
-	for i := 1; i < len(s.t); i++ {
-		if s.t[i] != s.t[i-1] || math.Float64bits(s.v[i]) == math.Float64bits(s.v[i-1]) {
-			continue
-		}
-		if b.overwritten++; b.overwritten == 1 {
-			b.firstOverwrite = fmt.Sprintf("%.300s at %s", model.LabelsOf(s.key), time.UnixMilli(s.t[i]).UTC().Format(time.RFC3339Nano))
-		}
-	}
-}
-
+// sort sorts the floats by time, and keeps the order of those with the same time.
 func (s *bufferedSeries) sort() {
+	if slices.IsSorted(s.t) {
+		return
+	}
 	type point struct {
 		t int64
 		v float64
@@ -160,9 +145,4 @@ func (s *bufferedSeries) sort() {
 	for i, p := range points {
 		s.t[i], s.v[i] = p.t, p.v
 	}
-}
-
-func (b *buffer) describeOverwrites() string {
-	return fmt.Sprintf("at least %s overwritten by a later value for the same series and millisecond, first %s",
-		english.Plural(b.overwritten, "sample was", "samples were"), b.firstOverwrite)
 }

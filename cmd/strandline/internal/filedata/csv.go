@@ -7,14 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // utcSuffix matches the end of a column name such as "Time (UTC)".
@@ -39,8 +38,9 @@ type csvParser struct {
 	out     *output
 	partial bool // the input is only the start of the file
 
-	line     int // of the current row
-	repeated repeatedHour
+	line      int // of the current row
+	repeated  repeatedHour
+	numbering numbering
 	// lastTime caches the previous time cell, because a long table repeats it.
 	lastTime struct {
 		cell string
@@ -65,6 +65,7 @@ func openCSV(in io.Reader, head []byte, o *Options, out *output) (*csvParser, er
 		return nil, err
 	}
 	t.rows = nil
+	clear(t.series.cache) // It has the last samples of the probe.
 	return t.newParser(in, out), nil
 }
 
@@ -76,6 +77,7 @@ func detectTable(head []byte, o *Options) (t *table, err error) {
 	if t.values.decimal, err = o.decimal(); err != nil {
 		return nil, err
 	}
+	t.values.markers = o.MissingValues
 	if t.layout, err = findLayout(head, o); err != nil {
 		return nil, err
 	}
@@ -94,22 +96,24 @@ func detectTable(head []byte, o *Options) (t *table, err error) {
 		return nil, err
 	}
 	if t.values.preferPoint = t.delimiter == ','; t.values.decimal == 0 {
-		if t.values.decimal, err = t.columns.findDecimal(rows); err != nil {
+		if t.values.decimal, err = t.columns.findDecimal(rows, &t.values); err != nil {
 			return nil, err
 		}
 	}
 	if t.series, err = newSeriesNamer(t.columns, o); err != nil {
 		return nil, fmt.Errorf("line %d: %w", t.header.line, err)
 	}
-	return t, nil
+	return t, t.checkRowNumbers(rows)
 }
 
 // probe reads the start of the file without emitting samples, so that a missing flag is reported
 // before anything is stored.
 func (t *table) probe(head []byte, partial bool) error {
-	out := &output{buffer: buffer{emit: func(*model.Batch) error { return nil }}, probing: true}
+	var overwrites Overwrites
+	defer overwrites.Close()
+	out := &output{buffer: buffer{observe: overwrites.Add}, probing: true}
 	p := t.newParser(bytes.NewReader(head), out)
-	p.partial = partial
+	p.partial, p.numbering.detailed = partial, true
 	if err := p.readPart(math.MaxInt); !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -119,15 +123,15 @@ func (t *table) probe(head []byte, partial bool) error {
 	if p.samples == 0 && out.invalid > 0 && (!partial || out.invalid > 1) {
 		return errors.New(out.examples[0])
 	}
-	integers := t.series.values.where(func(c *column) bool { return c.detected && c.filled > 0 && !c.hasFraction })
-	if out.overwritten > 0 && len(t.series.values) > 1 && len(integers) > 0 {
-		return fmt.Errorf("line %d: several rows have the same time and labels, so column %s could be a label: specify it in --label-columns or --value-columns", t.header.line, integers[0])
+	overwritten, _, _ := overwrites.merge() // The import itself reports a failure of the temporary file.
+	if err := p.numbering.check(t.series.values, overwritten > 0); err != nil {
+		return fmt.Errorf("line %d: %w", t.header.line, err)
 	}
 	return nil
 }
 
 func (t *table) newParser(in io.Reader, out *output) *csvParser {
-	p := &csvParser{table: t, in: &recordLimiter{r: in}, out: out}
+	p := &csvParser{table: t, in: &recordLimiter{r: in}, out: out, numbering: numbering{columns: make([]numberStats, len(t.series.values))}}
 	p.records = newCSVReader(p.in, t.delimiter)
 	p.records.ReuseRecord = true
 	return p
@@ -200,9 +204,9 @@ func (p *csvParser) readRow(raw []string) error {
 		}
 		p.repeated.previous, p.repeated.hasPrevious = t.earlier, true
 	}
-	keys := p.series.rowKeys(cells)
+	group := p.series.group(cells)
 	for i := range p.series.values {
-		if err := p.readCell(keys, cells, i, t); err != nil {
+		if err := p.readCell(group, cells, i, t); err != nil {
 			return err
 		}
 	}
@@ -229,7 +233,7 @@ func (p *csvParser) checkWidth(written int, cells []string) error {
 // rowWithoutTime skips a repeated header and a row of units, and rejects any other row.
 func (p *csvParser) rowWithoutTime(cells []string, reason error) error {
 	isText := !slices.ContainsFunc(cells, isNumber) && !isAmbiguous(reason)
-	switch {
+	switch cells[0] = strings.TrimPrefix(cells[0], "\ufeff"); { // Concatenated files can each have a byte-order mark.
 	case slices.Equal(cells, p.header.cells):
 		return nil
 	case isText && p.lastTime.cell == "" && p.textRows < 2 && !strings.ContainsAny(p.timeCell(cells), "0123456789"):
@@ -242,15 +246,19 @@ func (p *csvParser) rowWithoutTime(cells []string, reason error) error {
 }
 
 // readCell adds the sample in value column i.
-func (p *csvParser) readCell(keys [][]byte, cells []string, i int, t instant) error {
+func (p *csvParser) readCell(group *rowGroup, cells []string, i int, t instant) error {
 	c := p.series.values[i]
 	cell := cellAt(cells, c.index)
 	if cell == "" {
 		return nil
 	}
+	cell, unit := p.values.cutUnit(c, cell)
 	x, ok, err := p.values.parse(cell)
 	if errors.Is(err, errNotNumber) && c.detected && !strings.EqualFold(c.name, "value") {
 		err = fmt.Errorf("%w; if the column holds labels, specify it in --label-columns", err)
+	}
+	if ok && c.units != nil && (unit != "" || x.v != 0 && !math.IsNaN(x.v)) {
+		err = c.checkUnit(unit, p.series.metricColumn, cells)
 	}
 	if err != nil {
 		return p.out.reject(p.line, fmt.Errorf("column %s: %w", c, err))
@@ -259,10 +267,11 @@ func (p *csvParser) readCell(keys [][]byte, cells []string, i int, t instant) er
 		p.missing++
 		return nil
 	}
-	key, err := p.series.key(keys, cells, i)
+	key, err := p.series.key(group, cells, i)
 	if err != nil {
 		return p.out.reject(p.line, err)
 	}
+	p.numbering.add(group, i, t.earlier, x)
 	if p.samples++; t.earlier != t.later {
 		return p.repeated.hold(p.line, p.lastTime.cell, key, t, x)
 	}
@@ -271,13 +280,17 @@ func (p *csvParser) readCell(keys [][]byte, cells []string, i int, t instant) er
 
 func (p *csvParser) describe() []Property {
 	list := []Property{{"Format", "CSV"}, {"Delimiter", strconv.QuoteRune(p.delimiter)}, {"Header", fmt.Sprint("line ", p.header.line)}}
-	if p.values.decimal != 0 {
-		list = append(list, Property{"Numbers", decimalName(p.values.decimal)})
+	numbers := decimalName(p.values.decimal)
+	if p.values.decimal == 0 && !p.values.preferPoint {
+		numbers = "no decimal separator in the first MiB"
 	}
+	list = append(list, Property{"Numbers", numbers})
 	for _, c := range p.columns {
 		text := string(c.role)
 		if c.role == roleTime {
 			text += " (" + p.times.describe() + ")"
+		} else if units := slices.Compact(slices.Sorted(maps.Values(c.units))); len(units) > 0 {
+			text += fmt.Sprintf(" (unit %.100s)", strings.Join(units, ", "))
 		}
 		list = append(list, Property{fmt.Sprint("Column ", c.index+1), fmt.Sprintf("%.100q: %s", c.name, text)})
 	}

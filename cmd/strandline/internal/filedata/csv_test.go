@@ -39,6 +39,7 @@ var layouts = map[string]string{
 	"title":            "Report \"Q1\",,\nDate,2024-01-01,\nSerial,123456789,2\n,,\ntime,host,temp,\nUTC,,°C\n\nT1,a,1234.5,\n,,\nT2,b,-2\n,,,\n",
 	"unknown names":    "Date,March\n\nSite,Berlin\nwhen,host,temp\nT1,a,1234.5\nT2,b,-2\n",
 	"concatenated":     "time,host,temp\nT1,a,1234.5\ntime,host,temp\nT2,b,-2",
+	"byte-order marks": "time,host,temp\nT1,a,1234.5\n\ufefftime,host,temp\nT2,b,-2",
 	"short rows":       "time,host,temp,other\nT1,a,1234.5\nT2,b,-2\nT2,c\n",
 }
 
@@ -79,6 +80,12 @@ func TestCSVTimes(t *testing.T) {
 		{"1700000000,25", "2023-11-14T22:13:20.25", Options{}},
 		{"1700000000001", "2023-11-14T22:13:20.001", Options{}},
 		{"1700000000001999999", "2023-11-14T22:13:20.001", Options{}},
+		{"2024031424", "2024-03-15T00:00:00", Options{Timezone: "UTC", DateOrder: "ymd"}},
+		{"202403142400", "2024-03-15T00:00:00", Options{Timezone: "UTC", DateOrder: "ymd"}},
+		{"133444736001239999", "2023-11-14T22:13:20.123", Options{Precision: "filetime"}},
+		{"133444736000000000", "1974-03-25T11:58:56", Options{Precision: "ns"}},
+		{"631152000", "1990-01-01T00:00:00", Options{}},
+		{"631152000000", "1990-01-01T00:00:00", Options{}},
 		{"-5", "1969-12-31T23:59:55", Options{Precision: "s"}},
 		{"45365.4166666667", "2024-03-14T09:00:00", Options{Precision: "serial", Timezone: "Europe/Berlin"}},
 		{"2024-10-27 02:30", "2024-10-27T00:30:00", Options{Timezone: "Europe/Berlin", RepeatedHour: "earlier"}},
@@ -105,6 +112,14 @@ func TestCSVColumns(t *testing.T) {
 		{",time,n,kind,v\n0,T1,5,m,1\n", Options{IgnoreColumns: []string{"1"}, LabelColumns: []string{"n"}, MetricColumn: "kind"}, samples{`m{n="5"}` + at + "1"}},
 		{"time;a;b\nT1;1.234;0,5\n", Options{}, samples{"a" + at + "1234", "b" + at + "0.5"}},
 		{"time;a\nT1;1,234\n", Options{Decimal: "comma"}, samples{"a" + at + "1.234"}},
+		{"time,room,class,m\nT1,1A,5xx,1\nT1,2B,2xx,2\n", Options{}, samples{`m{class="2xx", room="2B"}` + at + "2", `m{class="5xx", room="1A"}` + at + "1"}},
+		{"time,peer,m\nT1,10.0.0.1,1.234\nT1,192.168.178.101,2\n", Options{}, samples{`m{peer="10.0.0.1"}` + at + "1.234", `m{peer="192.168.178.101"}` + at + "2"}},
+		{"time;a;b\nT1;1.234.567.890;1.234\n", Options{}, samples{"a" + at + "1.23456789e+09", "b" + at + "1234"}},
+		{"time,metric,value\nT1,a,21.5 °C\nT1,b,48%\nT1,c,3\n", Options{}, samples{"a" + at + "21.5", "b" + at + "48", "c" + at + "3"}},
+		{"time;a;b;c;d\nT1;($1.234,5);-3 m³/h;1,5e3W;7-\n", Options{ValueColumns: []string{"a", "b", "c", "d"}},
+			samples{"a" + at + "-1234.5", "b" + at + "-3", "c" + at + "1500", "d" + at + "-7"}},
+		{"time;a;b;c;d\nT1;-999;-999,00;err;-999,5\n", Options{MissingValues: []string{"-999", "ERR"}}, samples{"d" + at + "-999.5"}},
+		{"time,state,m\nT1,unknown,1\nT1,on,2\n", Options{}, samples{`m{state="on"}` + at + "2", `m{state="unknown"}` + at + "1"}},
 		{"a|b\nx|y\nT1|1\n", Options{Delimiter: "|", HeaderLine: 2}, samples{"y" + at + "1"}},
 	} {
 		got, err := readCSV(withTimes(c.text), c.o)
@@ -120,7 +135,7 @@ func TestCSVAmbiguous(t *testing.T) {
 		"time;m\n26.12.20 10:00;1\n":                     "line 2: .* --date-order dmy or ymd",
 		"when,m\n2026-04-03 10:00 CEST,1\n":              "line 2: .*time zone abbreviation CEST",
 		"time,metric,value\nT1,m,#DIV/0!\n":              "line 2: .*is a spreadsheet error: correct or clear",
-		"time,metric,value\nT1,m,high\n":                 `line 2: .*"high" is not a number$`,
+		"time,metric,value\nT1,m,high\n":                 `line 2: .*"high" is not a number; .*--missing-values$`,
 		"time,m\n14/03/24,1\n":                           "line 2: .* --date-order dmy or ymd",
 		"time,m\n13/01/2026,1\n01/13/2026,1\n":           "line 3: .* line 2 has the order dmy.*--date-order",
 		"time,m\nT1,5\nT2,\"1,234\"\n":                   `line 3: column "m": "1,234" is ambiguous: specify --decimal point to read it as 1234`,
@@ -137,6 +152,17 @@ func TestCSVAmbiguous(t *testing.T) {
 		"time,code,m\nT1,200,1.5\nT1,500,2\n":            `line 1: .*column "code" could be a label.*--label-columns`,
 		"time,load,m\nT1,12%,1\n":                        `line 2: .*"12%".*--value-columns`,
 		"time,metric,value,max\nT1,m,1,2\n":              `line 2: column "max".*--label-columns`,
+		"time,m\n2024031410,1\n2024031499,1\n":           "line 2: .*--date-order ymd",
+		"time,m\n133444736000000000,1\n":                 "line 2: .*--precision ns .*--precision filetime",
+		"time,m\n3908988800,1\n":                         "line 2: .*--precision s if",
+		"time,m\n240314100000,1\n":                       "line 2: .*--precision ms if",
+		"time,x,m\nT1,192.168.178.101,1.234\n":           `line 2: .*IP address.*--label-columns "x"`,
+		"time,x,m\nT1,1.234.567,1.234\n":                 `line 2: .*--label-columns "x", or --decimal comma`,
+		"time,x,m\nT1,900 ms,1\nT2,1.2 s,1\n":            `line 2: .*other units: specify --ignore-columns "x"`,
+		"time,metric,value\nT1,m,900 ms\nT2,m,1.2 s\n":   `line 3: .*the unit is "s", but earlier values have the unit "ms"`,
+		"time,x,m\nT1,unavailable,1\n":                   `line 2: .*a label or a missing value`,
+		"time,x,m\nT1,ERR,1\nT2,1.5,1\n":                 `line 2: .*--missing-values "ERR"`,
+		"row,time,metric,value\n1,T1,m,1\n2,T2,m,1\n":    `column "row" could be a row number`,
 		"time,value\nT1,1\n":                             "line 1: .*--metric",
 		"time,__name__,value\nT1,,1\n":                   "line 2: .*--metric",
 		"time,m,m\nT1,1,2\n":                             "line 1: columns 2 and 3 .*--ignore-columns",
@@ -162,7 +188,7 @@ func TestCSVInvalidRows(t *testing.T) {
 	require.Equal(t, []string{"skipped 1 cell with a missing value, such as N/A"}, notes)
 
 	_, err = readCSV(withTimes("time,a\nT1,1\nT1,2\n"), Options{})
-	require.ErrorContains(t, err, "at least 1 sample was overwritten")
+	require.ErrorContains(t, err, "1 sample was overwritten")
 }
 
 // TestCSVAmbiguousAfterHead checks that a cell is not guessed if detection has not seen it.
@@ -241,6 +267,17 @@ func TestCSVHistogramRoundTrip(t *testing.T) {
 	_, err = enc.AppendHistogram(nil, 0, &histogram.FloatHistogram{PositiveSpans: []histogram.Span{{Length: 1}, {Offset: 1e9, Length: 1}}, PositiveBuckets: []float64{1, 1}})
 	require.ErrorIs(t, err, ingest.ErrCSVLimit)
 	_, err = parseHistogram("{{count:1}}x1000000000 {{count:1}}")
+	require.ErrorContains(t, err, "not a single native histogram")
+}
+
+// TestHistogramCellLimits checks the limits that keep the time for a cell proportional to its size.
+func TestHistogramCellLimits(t *testing.T) {
+	got, err := parseHistogram("{{buckets:[" + strings.Repeat("1 0 ", maxBuckets/2) + "]}}")
+	require.NoError(t, err)
+	require.Len(t, got.h.PositiveSpans, maxBuckets/2)
+	_, err = parseHistogram("{{n_buckets:[1] buckets:[" + strings.Repeat("1 0 ", maxBuckets/2) + "]}}")
+	require.ErrorContains(t, err, "has 16385 buckets")
+	_, err = parseHistogram("{{buckets:[" + strings.Repeat("A", 1000) + "]}}")
 	require.ErrorContains(t, err, "not a single native histogram")
 }
 

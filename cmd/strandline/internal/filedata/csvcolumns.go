@@ -1,8 +1,10 @@
 package filedata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -35,14 +37,13 @@ const (
 	kindCode // digits with a leading zero
 	kindDate
 	kindClock
-	kindQuantity // a Boolean, or a number with a unit
+	kindQuantity // a number with a unit
+	kindBoolean
 	kindText
 	kindCount
 )
 
 var (
-	quantity = regexp.MustCompile(`^(?i:true|false)$|^[-+(]?\p{Sc}[ \x{a0}]?-?\d[\d., ]*\)?$|^\(\d[\d., ]*\)$|` +
-		`^[-+\x{2212}]?\d[\d.,]*([ \x{a0}]?(%|\p{Sc}|°\pL?|-|[kKMGT]i?B|[mµn]?s)|[ \x{a0}]\pL{1,3}(/\pL+)?)$`)
 	spreadsheetError = regexp.MustCompile(`^#[A-Z/0]+[!?]$|^#+$|^Err:\d+$`)
 	identifierName   = regexp.MustCompile(`(?i)(^|[ _-])id$`)
 )
@@ -63,10 +64,12 @@ func kindOf(s string) kind {
 	if _, ok := parseClock(s); ok {
 		return kindClock
 	}
-	switch {
+	switch _, _, isQuantity := splitUnit(s); {
 	case isMissing(s) || spreadsheetError.MatchString(s):
 		return kindNone
-	case quantity.MatchString(s):
+	case strings.EqualFold(s, "true") || strings.EqualFold(s, "false"):
+		return kindBoolean
+	case isQuantity:
 		return kindQuantity
 	}
 	return kindText
@@ -91,6 +94,11 @@ type column struct {
 	unixTimes   int
 	hasFraction bool // a number is not only digits
 	hasClock    bool // a date has a time of day
+	addresses   int  // IPv4 addresses, some of which are also numbers with thousands separators
+	unknown     row  // the first cell such as "unknown", which is a missing value or a label
+	suffixes    suffixStats
+
+	units map[string]string // by the cell of the metric column; nil unless the column is a value with units
 }
 
 // String returns the name, or else the number, for use in a flag.
@@ -119,14 +127,17 @@ func (cs columns) named(name string) columns {
 }
 
 // measure computes the statistics of the columns.
-func (cs columns) measure(rows []row) {
+func (cs columns) measure(rows []row, missing markers) {
 	for _, c := range cs {
 		*c = column{index: c.index, name: c.name, role: c.role, detected: c.detected}
 	}
 	for _, r := range rows {
 		for i, cell := range r.cells[:min(len(r.cells), len(cs))] {
 			c, k := cs[i], kindOf(cell)
-			if k == kindNone {
+			if isUnknown(cell) && c.unknown.line == 0 {
+				c.unknown = row{r.line, r.cells[i : i+1]}
+			}
+			if k == kindNone || missing.match(cell, 0) {
 				continue
 			}
 			if c.counts[k]++; c.counts[k] == 1 {
@@ -137,8 +148,16 @@ func (cs columns) measure(rows []row) {
 			}
 			c.hasFraction = c.hasFraction || k == kindNumber && !allDigits(cell)
 			c.hasClock = c.hasClock || k == kindDate && strings.Contains(cell, ":")
+			if c.suffixes.add(k, cell); strings.Count(cell, ".") == 3 {
+				_, err := netip.ParseAddr(cell)
+				c.addresses += count(err == nil)
+			}
 		}
 	}
+}
+
+func (cs columns) isExport() bool {
+	return slices.ContainsFunc(cs, func(c *column) bool { return c.name == metricName })
 }
 
 // findColumns assigns a role to each column. It also returns the rows that have a time.
@@ -150,7 +169,7 @@ func findColumns(l *layout, o *Options) (columns, []row, error) {
 	if err := cs.applyFlags(o); err != nil {
 		return nil, nil, err
 	}
-	cs.measure(l.rows)
+	cs.measure(l.rows, o.MissingValues)
 	if err := cs.findTime(); err != nil {
 		return nil, nil, fmt.Errorf("line %d: %w", l.header.line, err)
 	}
@@ -159,12 +178,17 @@ func findColumns(l *layout, o *Options) (columns, []row, error) {
 		k := kindOf(cellAt(r.cells, at))
 		return k != kindDate && k != kindNumber && k != kindCode || len(r.cells) > len(cs)
 	})
-	cs.measure(rows) // without units, totals and repeated headers
+	cs.measure(rows, o.MissingValues) // without units, totals and repeated headers
 	if err := cs.findRoles(o); err != nil {
 		return nil, nil, err
 	}
 	if len(cs.withRole(roleValue)) == 0 {
 		return nil, nil, fmt.Errorf("line %d: no column holds numbers: specify --value-columns, or check --delimiter", l.header.line)
+	}
+	for _, c := range cs.withRole(roleValue) {
+		if c.hasUnits() {
+			c.units = map[string]string{}
+		}
 	}
 	return cs, rows, nil
 }
@@ -280,7 +304,7 @@ func (cs columns) findRoles(o *Options) error {
 		case value != nil && (isExport || c.filled == 0 || hasMetric && c.index < value.index && !c.hasFraction && c.counts[kindDate]+c.counts[kindClock] == 0):
 			c.role = roleLabel
 		default:
-			if err := c.roleFromCells(value != nil); err != nil {
+			if err := c.roleFromCells(value != nil, cs); err != nil {
 				return err
 			}
 		}
@@ -289,27 +313,44 @@ func (cs columns) findRoles(o *Options) error {
 }
 
 // roleFromCells makes a column of numbers a value and a column of text a label, and fails for any other.
-func (c *column) roleFromCells(isLong bool) error {
-	ambiguous := func(k kind, why string) error {
-		return fmt.Errorf("line %d: column %s contains %.60q, %s: specify it in --label-columns, --value-columns or --ignore-columns", c.first[k].line, c, c.first[k].cells[0], why)
+func (c *column) roleFromCells(isLong bool, all columns) error {
+	ambiguous := func(example row, why, advice string) error {
+		return fmt.Errorf("line %d: column %s contains %.60q, %s: specify %s", example.line, c, example.cells[0], why,
+			cmp.Or(advice, fmt.Sprintf("--label-columns %s, --value-columns %[1]s or --ignore-columns %[1]s", c)))
 	}
+	labelOrIgnore := fmt.Sprintf("--ignore-columns %s or --label-columns %[1]s", c)
 	switch numbers := c.counts[kindNumber]; {
 	case identifierName.MatchString(c.name), c.counts[kindCode] > 0 && !c.hasFraction:
 		c.role = roleLabel
+	case c.addresses > 0 && c.addresses >= numbers && (numbers < c.filled || deviceName.MatchString(c.name)) && c.addresses+c.counts[kindText] >= c.filled:
+		c.role = roleLabel
+	case c.addresses > 0 && c.addresses == c.filled:
+		return ambiguous(c.first[kindNumber], "which could be an IP address or a number", "")
+	case c.filled == 0 && c.unknown.line > 0:
+		return ambiguous(c.unknown, "which could be a label or a missing value", "")
 	case c.mostly(kindDate):
-		return ambiguous(kindDate, "but it is not the time column")
+		return ambiguous(c.first[kindDate], "but it is not the time column", labelOrIgnore)
 	case c.mostly(kindClock):
-		return ambiguous(kindClock, "which could be a time of day (see --time-column) or a duration")
-	case c.mostly(kindQuantity):
-		return ambiguous(kindQuantity, "which could be a label or a value (values must not have a unit)")
-	case numbers > 0 && numbers < c.filled:
-		for k := kindText; ; k-- {
-			if c.counts[k] > 0 {
-				return ambiguous(k, "but also numbers")
-			}
+		return ambiguous(c.first[kindClock], "which could be a time of day (see --time-column) or a duration", labelOrIgnore)
+	case c.mostly(kindBoolean):
+		return ambiguous(c.first[kindBoolean], "which could be a label or a value", "")
+	case c.hasUnits() && c.suffixes.mixedUnits:
+		return ambiguous(c.first[kindQuantity], "but also other units", labelOrIgnore+", or "+convertUnits)
+	case c.hasUnits():
+		var names []string
+		for _, other := range all.where(func(o *column) bool { return o.role == "" && o.hasUnits() && !o.suffixes.mixedUnits }) {
+			names = append(names, other.String())
 		}
+		return ambiguous(c.first[kindQuantity], "which could be a value with a unit or a label",
+			fmt.Sprintf("--value-columns %s to store the numbers without their units, or --label-columns %s", strings.Join(names, ","), c))
+	case numbers > 0 && numbers < c.filled:
+		k := kindText
+		for c.counts[k] == 0 {
+			k--
+		}
+		return ambiguous(c.first[k], "but also numbers", fmt.Sprintf("--label-columns %s, or --missing-values %.60q if that marks a missing value", c, c.first[k].cells[0]))
 	case numbers > 0 && isLong:
-		return ambiguous(kindNumber, "but another column is named value")
+		return ambiguous(c.first[kindNumber], "but another column is named value", "")
 	case numbers == c.filled:
 		c.role = roleValue
 	default:
@@ -319,14 +360,17 @@ func (c *column) roleFromCells(isLong bool) error {
 }
 
 // findDecimal returns the decimal separator that the value columns imply, or 0 if they imply none.
-func (cs columns) findDecimal(rows []row) (decimal byte, err error) {
+func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err error) {
 	var example string
 	for _, r := range rows {
 		for i, cell := range r.cells {
-			if cs[i].role != roleValue {
+			if cs[i].role != roleValue || p.markers.match(cell, 0) {
 				continue
 			}
+			cell, _ = p.cutUnit(cs[i], cell)
 			switch implied := impliedDecimal(cell); {
+			case implied == ',' && p.preferPoint && !strings.Contains(cell, ","):
+				return 0, fmt.Errorf("line %d: %.60q in column %s is ambiguous: specify --label-columns %[3]s, or --decimal comma if the dots separate thousands", r.line, cell, cs[i])
 			case implied == 0 || implied == decimal:
 			case decimal == 0:
 				decimal, example = implied, fmt.Sprintf("%.60q in line %d", cell, r.line)

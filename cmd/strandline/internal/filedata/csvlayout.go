@@ -76,7 +76,7 @@ func (r row) filled() (n int) {
 func (r row) isData() bool {
 	at := slices.IndexFunc(r.cells, isTimestamp)
 	for i, cell := range r.cells {
-		if at >= 0 && i != at && kindOf(cell) == kindNumber {
+		if at >= 0 && i != at && slices.Contains([]kind{kindNumber, kindQuantity}, kindOf(cell)) {
 			return true
 		}
 	}

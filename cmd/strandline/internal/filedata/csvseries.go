@@ -25,15 +25,26 @@ type seriesNamer struct {
 	values       columns
 	headers      []labels.Labels // the name and the labels in the header of each value column
 
-	// cache has the keys of the value columns by the metric and label cells of a row. Each key is nil
-	// until it is needed.
-	cache     map[string][][]byte
+	cache     map[string]*rowGroup // by the metric and label cells
 	cacheSize int
 	signature []byte
 }
 
+// rowGroup is the state of the rows that have the same metric and label cells.
+type rowGroup struct {
+	series []groupSeries // by value column
+}
+
+type groupSeries struct {
+	key []byte // nil until it is needed
+	// The last sample, if seen is set. See numbering.
+	seen bool
+	t    int64
+	v    float64
+}
+
 func newSeriesNamer(cs columns, o *Options) (*seriesNamer, error) {
-	n := &seriesNamer{metric: o.Metric, labels: cs.withRole(roleLabel), values: cs.withRole(roleValue), cache: map[string][][]byte{}}
+	n := &seriesNamer{metric: o.Metric, labels: cs.withRole(roleLabel), values: cs.withRole(roleValue), cache: map[string]*rowGroup{}}
 	if found := cs.withRole(roleMetric); len(found) > 0 {
 		n.metricColumn = found[0]
 	}
@@ -78,8 +89,8 @@ func parseSeries(s string) labels.Labels {
 	return model.KeyLabels(model.AppendKey(nil, labels.FromStrings(metricName, s)))
 }
 
-// rowKeys returns the cache entry of a row, for key.
-func (n *seriesNamer) rowKeys(cells []string) [][]byte {
+// group returns the cache entry of a row.
+func (n *seriesNamer) group(cells []string) *rowGroup {
 	n.signature = n.signature[:0]
 	if n.metricColumn != nil {
 		n.signature = append(n.signature, cellAt(cells, n.metricColumn.index)...)
@@ -91,23 +102,23 @@ func (n *seriesNamer) rowKeys(cells []string) [][]byte {
 		clear(n.cache)
 		n.cacheSize = 0
 	}
-	keys, ok := n.cache[string(n.signature)]
+	g, ok := n.cache[string(n.signature)]
 	if !ok {
-		keys = make([][]byte, len(n.values))
-		n.cache[string(n.signature)] = keys
-		n.cacheSize += 100 + len(n.signature) + 24*len(keys)
+		g = &rowGroup{make([]groupSeries, len(n.values))}
+		n.cache[string(n.signature)] = g
+		n.cacheSize += 100 + len(n.signature) + 48*len(g.series)
 	}
-	return keys
+	return g
 }
 
-// key returns the key of the series of value column i in a row. keys is the result of rowKeys.
-func (n *seriesNamer) key(keys [][]byte, cells []string, i int) ([]byte, error) {
-	if keys[i] != nil {
-		return keys[i], nil
+// key returns the key of the series of value column i in a row of the group.
+func (n *seriesNamer) key(g *rowGroup, cells []string, i int) ([]byte, error) {
+	if key := g.series[i].key; key != nil {
+		return key, nil
 	}
 	key, err := n.buildKey(cells, i)
 	if err == nil && n.cacheSize <= keyCacheBytes {
-		keys[i] = key
+		g.series[i].key = key
 		n.cacheSize += cap(key)
 	}
 	return key, err

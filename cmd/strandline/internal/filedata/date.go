@@ -222,6 +222,9 @@ func parseCompactDate(s string) (wall int64, ok bool) {
 	if year, err := strconv.Atoi(s[:4]); err != nil || year < 1970 || year > 2099 {
 		return 0, false
 	}
+	if strings.TrimRight(s[8:], "0") == "24" { // the end of the day
+		s, wall = s[:8], day
+	}
 	t, err := time.Parse(layout[:len(s)], s)
-	return t.UnixMilli(), err == nil
+	return wall + t.UnixMilli(), err == nil
 }

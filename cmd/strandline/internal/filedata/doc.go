@@ -8,6 +8,8 @@
 // an interrupted import can skip the parts that are already stored. Samples are grouped by series in a
 // buffer of bounded size, because the server stores runs of samples much faster than single ones.
 //
+// Overwrites finds samples that replace each other, in a file of any format. It uses a temporary file.
+//
 // Line protocol is parsed by package ingest, so series get the same names as with the write endpoint.
 // This package only finds the boundaries of the points and the context in an influx_inspect export.
 //

@@ -222,9 +222,7 @@ func (p *influxParser) parseChunk() error {
 	if len(p.points) == 0 {
 		return nil
 	}
-	if p.context.notePoints(); p.out.emit == nil {
-		return nil
-	}
+	p.context.notePoints()
 	err := ingest.ParseInflux(bytes.NewReader(p.chunk), p.text, p.o.Naming, p.out.addFloats)
 	if bad, ok := errors.AsType[*ingest.BadLines](err); ok {
 		return p.rejectPoints(bad)

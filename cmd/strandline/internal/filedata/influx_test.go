@@ -73,9 +73,8 @@ func TestInfluxTruncated(t *testing.T) {
 }
 
 func TestInfluxReportsOverwrites(t *testing.T) {
-	_, notes, err := readAll(strings.NewReader("m v=1 1700000000000000001\nm v=5 1600000000000000000\nm v=2 1700000000000000002\n"), ingest.LineProtocol, Options{})
-	require.NoError(t, err)
-	require.Contains(t, notes[0], "at least 1 sample was overwritten")
+	_, _, err := readAll(strings.NewReader("m v=1 1700000000000000001\nm v=5 1600000000000000000\nm v=2 1700000000000000002\n"), ingest.LineProtocol, Options{})
+	require.ErrorContains(t, err, "1 sample was overwritten")
 }
 
 // FuzzInflux checks that splitting valid line protocol into parts does not change its samples.

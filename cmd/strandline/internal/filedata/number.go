@@ -1,9 +1,11 @@
 package filedata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -97,10 +99,29 @@ func specialValue(s string) (float64, bool) {
 // isMissing reports whether a cell is a placeholder for a missing value.
 func isMissing(s string) bool {
 	switch strings.ToLower(s) {
-	case "-", "--", "–", "—", "na", "n/a", "#n/a", "#nv", "null", "none", "undefined", `\n`:
+	case "-", "--", "–", "—", "na", "n/a", "#n/a", "#nv", "null", "none", "undefined", `\n`, "[n/a]", "[not supported]":
 		return true
 	}
-	return false
+	return isUnknown(s)
+}
+
+// isUnknown reports whether a cell is one of the states that Home Assistant records instead of a value.
+func isUnknown(s string) bool {
+	return strings.EqualFold(s, "unknown") || strings.EqualFold(s, "unavailable")
+}
+
+// markers are the values of --missing-values.
+type markers []string
+
+// match reports whether a cell is a marker, or the same number in another notation, such as -999,0 for -999.
+// A decimal separator of 0 stands for either.
+func (m markers) match(cell string, decimal byte) bool {
+	return slices.ContainsFunc(m, func(marker string) bool {
+		want, isNumber := anyNumber(marker)
+		point, isPoint := parseNumber(cell, cmp.Or(decimal, '.'))
+		comma, isComma := parseNumber(cell, cmp.Or(decimal, ','))
+		return strings.EqualFold(strings.TrimSpace(marker), cell) || isNumber && (isPoint && point == want || isComma && comma == want)
+	})
 }
 
 func isHistogram(s string) bool { return strings.HasPrefix(s, "{{") && strings.HasSuffix(s, "}}") }
@@ -110,10 +131,14 @@ type valueParser struct {
 	decimal byte // 0 if the file has not shown it
 	// preferPoint reads 1.234 as a fraction if decimal is 0. This is the rule in comma-separated files.
 	preferPoint bool
+	markers     markers
 }
 
 // parse returns the value of a cell that is not empty. ok is false if the value is missing.
 func (p valueParser) parse(s string) (_ sample, ok bool, _ error) {
+	if p.markers.match(s, p.decimal) {
+		return sample{}, false, nil
+	}
 	if v, ok, err := p.number(s); ok || err != nil {
 		return sample{v: v}, ok, err
 	}
@@ -137,7 +162,7 @@ func (p valueParser) parse(s string) (_ sample, ok bool, _ error) {
 	if spreadsheetError.MatchString(s) {
 		return sample{}, false, fmt.Errorf("%.60q is a spreadsheet error: correct or clear the cell, and save the file again", s)
 	}
-	return sample{}, false, fmt.Errorf("%.60q is %w", s, errNotNumber)
+	return sample{}, false, fmt.Errorf("%.60q is %w; if it marks a missing value, specify it in --missing-values", s, errNotNumber)
 }
 
 var errNotNumber = errors.New("not a number")
@@ -168,10 +193,14 @@ func decimalName(c byte) string {
 	return "decimal point"
 }
 
+// maxBuckets is the limit of ingest.CSVEncoder. Compacting the buckets takes quadratic time.
+const maxBuckets = 16384
+
 // parseHistogram parses the notation of ingest.CSVEncoder.
 func parseHistogram(s string) (sample, error) {
-	// The notation can also repeat a histogram any number of times, which a cell must not do.
-	if strings.Count(s, "{") != 2 || strings.Count(s, "}") != 2 {
+	// The notation can also repeat a histogram any number of times, which a cell must not do. The lexer
+	// takes quadratic time for a long word.
+	if strings.Count(s, "{") != 2 || strings.Count(s, "}") != 2 || slices.ContainsFunc(strings.Fields(s), func(word string) bool { return len(word) > 100 }) {
 		return sample{}, fmt.Errorf("%.60q is not a single native histogram", s)
 	}
 	_, values, err := parser.NewParser(parser.Options{}).ParseSeriesDesc("{} " + s)
@@ -180,6 +209,9 @@ func parseHistogram(s string) (sample, error) {
 	}
 	if err := values[0].Histogram.Validate(); err != nil {
 		return sample{}, fmt.Errorf("%.60q is not a valid native histogram: %w", s, err)
+	}
+	if n := len(values[0].Histogram.PositiveBuckets) + len(values[0].Histogram.NegativeBuckets); n > maxBuckets {
+		return sample{}, fmt.Errorf("the native histogram has %d buckets, and the maximum in CSV is %d: use JSON lines", n, maxBuckets)
 	}
 	return sample{h: values[0].Histogram.Compact(0)}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Options configure a Reader. Most fields are the value of the flag of `strandline import` with the same
@@ -18,6 +19,8 @@ type Options struct {
 	Labels    labels.Labels // added to series that lack them
 	Strict    bool          // the first invalid line ends the import
 	PartBytes int           // approximate amount of text per part; default 32 MiB
+	// Observe, if set, receives every batch, including those of parts that are skipped.
+	Observe func(*model.Batch)
 
 	// For line protocol.
 	Naming ingest.InfluxNaming
@@ -31,6 +34,7 @@ type Options struct {
 	Metric, MetricColumn                      string
 	TimeColumns                               []string // a timestamp, or a date and a time of day
 	LabelColumns, ValueColumns, IgnoreColumns []string
+	MissingValues                             []string
 }
 
 func (o *Options) delimiter() (rune, error) {

@@ -43,7 +43,6 @@ type Property struct{ Name, Value string }
 
 // Reader reads a file in parts. It implements transfer.Stream.
 type Reader struct {
-	format    ingest.Format
 	partBytes int
 	parser    formatParser
 	out       *output
@@ -56,7 +55,7 @@ func Open(text io.Reader, format ingest.Format, o *Options) (*Reader, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	r := &Reader{format: format, partBytes: cmp.Or(o.PartBytes, 32<<20), out: &output{buffer: buffer{labels: o.Labels}, strict: o.Strict}}
+	r := &Reader{partBytes: cmp.Or(o.PartBytes, 32<<20), out: &output{buffer: buffer{labels: o.Labels, observe: o.Observe}, strict: o.Strict}}
 	if format == CSV {
 		r.parser, err = openCSV(in, head, o, r.out)
 	} else {
@@ -70,46 +69,33 @@ func Open(text io.Reader, format ingest.Format, o *Options) (*Reader, error) {
 
 // ReadPart implements transfer.Stream. If it fails, the samples before the failure have been emitted.
 func (r *Reader) ReadPart(emit func(*model.Batch) error) (last, complete bool, err error) {
-	before := r.problems()
+	before := r.out.invalid
 	r.out.emit = emit
 	if err = r.parser.readPart(r.partBytes); errors.Is(err, io.EOF) {
 		last, err = true, nil
 	}
 	err = cmp.Or(err, r.out.flush())
-	return last, r.problems() == before, err
-}
-
-// problems returns the number of errors so far. In InfluxDB, a point may replace an earlier one, but in
-// CSV it indicates a wrong interpretation.
-func (r *Reader) problems() int {
-	if r.format == CSV {
-		return r.out.invalid + r.out.overwritten
-	}
-	return r.out.invalid
+	return last, r.out.invalid == before, err
 }
 
 // Describe returns the interpretation of the text that has been read.
 func (r *Reader) Describe() []Property { return r.parser.describe() }
 
 // Notes describes valid input that was not stored.
-func (r *Reader) Notes() []string {
-	notes := r.parser.notes()
-	if r.out.overwritten > 0 && r.format != CSV {
-		notes = append(notes, r.out.describeOverwrites())
-	}
-	return notes
-}
+func (r *Reader) Notes() []string { return r.parser.notes() }
 
-// Err describes the invalid input that was skipped. transfer.IsPartial is true for the error.
-func (r *Reader) Err() error {
-	var errs []error
+// Err describes the invalid input that was skipped, and a column whose role became uncertain after the
+// start of the file. transfer.IsPartial is true for the error.
+func (r *Reader) Err() (err error) {
 	if r.out.invalid > 0 {
-		errs = append(errs, fmt.Errorf("%w %d of the lines or cells, and skipped them; first errors:\n%s", transfer.ErrDamaged, r.out.invalid, strings.Join(r.out.examples, "\n")))
+		err = fmt.Errorf("%w %d of the lines or cells, and skipped them; first errors:\n%s", transfer.ErrDamaged, r.out.invalid, strings.Join(r.out.examples, "\n"))
 	}
-	if r.out.overwritten > 0 && r.format == CSV {
-		errs = append(errs, fmt.Errorf("%w: %s; check that the times include seconds, and name the columns that distinguish the rows with --label-columns", transfer.ErrIncomplete, r.out.describeOverwrites()))
+	if p, ok := r.parser.(*csvParser); ok {
+		if uncertain := p.numbering.check(p.series.values, false); uncertain != nil {
+			return errors.Join(err, fmt.Errorf("%w: %w", transfer.ErrIncomplete, uncertain))
+		}
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // output receives the samples and the errors of a parser.

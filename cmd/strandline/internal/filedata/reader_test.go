@@ -42,6 +42,9 @@ func (s *samples) add(b *model.Batch) error {
 
 // readAll returns the sorted samples, the notes, and both fatal errors and skipped lines.
 func readAll(text io.Reader, format ingest.Format, o Options) (got samples, notes []string, err error) {
+	var overwrites Overwrites
+	defer overwrites.Close()
+	o.Observe = overwrites.Add
 	r, err := Open(text, format, &o)
 	if err != nil {
 		return nil, nil, err
@@ -50,7 +53,7 @@ func readAll(text io.Reader, format ingest.Format, o Options) (got samples, note
 		last, _, err = r.ReadPart(got.add)
 	}
 	slices.Sort(got)
-	return got, r.Notes(), errors.Join(err, r.Err())
+	return got, r.Notes(), errors.Join(err, r.Err(), overwrites.Check())
 }
 
 func TestDetect(t *testing.T) {

@@ -16,6 +16,10 @@ const (
 	serialDays = 24 * time.Hour
 	// serialUnixEpoch is the serial date of 1970-01-01.
 	serialUnixEpoch = 25569
+	// fileTime is the unit of Windows file times, which start in 1601.
+	fileTime = 100 * time.Nanosecond
+	// fileTimeUnixEpoch is the file time of 1970-01-01, in milliseconds.
+	fileTimeUnixEpoch = 11644473600000
 	// maxTimestamp is in the year 5138, in milliseconds.
 	maxTimestamp = 1e14
 )
@@ -47,9 +51,11 @@ func newTimeParser(o *Options) (*timeParser, error) {
 	}
 	if strings.EqualFold(o.Precision, "serial") {
 		p.unit = serialDays
+	} else if strings.EqualFold(o.Precision, "filetime") {
+		p.unit = fileTime
 	} else if p.unitFromFlag {
 		if p.unit, err = ingest.ParsePrecision(o.Precision); err != nil {
-			return nil, fmt.Errorf("--precision: expected ns, us, ms, s, m, h or serial, got %q", o.Precision)
+			return nil, fmt.Errorf("--precision: expected ns, us, ms, s, m, h, serial or filetime, got %q", o.Precision)
 		}
 	}
 	if p.orders = map[string]dateOrder{"": anyOrder, "dmy": dayFirst, "mdy": monthFirst, "ymd": yearFirst}[strings.ToLower(o.DateOrder)]; p.orders == 0 {
@@ -77,12 +83,13 @@ func isTimestamp(s string) bool {
 		return true
 	}
 	n, ok := anyNumber(s)
-	return ok && unixUnit(n) != 0
+	_, compact := parseCompactDate(s)
+	return compact || ok && unixUnit(n) != 0
 }
 
 // learn detects the unit and the date order from the time cells at the start of the file.
 func (p *timeParser) learn(rows []row, cell func([]string) string) error {
-	var numbers, compact, decidedAt int
+	var numbers, compact, unlikely, decidedAt int
 	for _, r := range rows {
 		s := cell(r.cells)
 		if n, ok := anyNumber(s); ok {
@@ -92,6 +99,7 @@ func (p *timeParser) learn(rows []row, cell func([]string) string) error {
 			if numbers++; p.unit == 0 {
 				p.unit = unixUnit(n)
 			}
+			unlikely += count(isUnlikelyUnixTime(s, n))
 		}
 		d, ok := p.parseDate(s)
 		if !ok || p.orderIsSet || !d.dependsOnOrder() || d.validOrders(anyOrder) == 0 {
@@ -105,11 +113,29 @@ func (p *timeParser) learn(rows []row, cell func([]string) string) error {
 			p.orders, decidedAt = valid, r.line
 		}
 	}
-	if compact > 0 && compact == numbers && !p.unitFromFlag && !p.compactDates() {
+	switch {
+	case numbers == 0 || p.unitFromFlag || p.compactDates():
+		return nil
+	case 2*compact >= numbers: // Some of the dates may be invalid.
 		return fmt.Errorf("line %d: time %.60q is ambiguous: specify --date-order ymd if it is a date without separators, or --precision s or ms if it is a Unix time",
 			rows[0].line, cell(rows[0].cells))
+	case 2*unlikely > numbers && p.unit != 0:
+		advice := "convert the column to dates"
+		if p.unit == time.Nanosecond {
+			advice = "--precision filetime if it is a Windows file time"
+		}
+		return fmt.Errorf("line %d: time %.60q is ambiguous: specify --precision %s if it is in %s, or %s",
+			rows[0].line, cell(rows[0].cells), strings.NewReplacer("1", "", "µ", "u").Replace(p.unit.String()), unitName(p.unit), advice)
 	}
 	return nil
+}
+
+// isUnlikelyUnixTime reports whether a number is more likely a time in another notation. s is the cell.
+func isUnlikelyUnixTime(s string, n float64) bool {
+	_, twoDigitYear := parseCompactDate("20" + s)
+	return n >= 1e17 && n < 1e18 || // nanoseconds before 2001: Windows file times and .NET ticks
+		n >= 2.2e9 && n < 1e10 || // seconds after 2039: the epochs of NTP, LabVIEW and classic Mac OS, or yymmddhhmm
+		twoDigitYear && len(s) == 12 && n < 4e11 // milliseconds before 1982
 }
 
 // parseDate parses a date. A numeric date with dots does not start with the month, unless the flag
@@ -214,6 +240,7 @@ func (p *timeParser) number(s string, n float64) (instant, error) {
 		return instant{}, needsFlag("time %.60q is not in %s like the first one: correct it, or specify --precision", s, unitName(p.unit))
 	}
 	ms := n * float64(p.unit) / float64(time.Millisecond)
+	epoch := int64(count(p.unit == fileTime)) * fileTimeUnixEpoch
 	if math.Abs(ms) > maxTimestamp {
 		return instant{}, fmt.Errorf("time %.60q is out of range for %s: check --precision", s, unitName(p.unit))
 	}
@@ -223,13 +250,13 @@ func (p *timeParser) number(s string, n float64) (instant, error) {
 			t = exact / int64(time.Millisecond/p.unit)
 		}
 	}
-	return instant{t, t}, nil
+	return instant{t - epoch, t - epoch}, nil
 }
 
 func unitName(unit time.Duration) string {
 	return map[time.Duration]string{
 		time.Nanosecond: "Unix nanoseconds", time.Microsecond: "Unix microseconds", time.Millisecond: "Unix milliseconds",
-		time.Second: "Unix seconds", time.Minute: "Unix minutes", time.Hour: "Unix hours", serialDays: "serial dates",
+		time.Second: "Unix seconds", time.Minute: "Unix minutes", time.Hour: "Unix hours", serialDays: "serial dates", fileTime: "Windows file times",
 	}[unit]
 }
 

@@ -1,0 +1,240 @@
+package filedata
+
+import (
+	"encoding/csv"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+var proposedFlag = regexp.MustCompile(`(?:specify|or) --([a-z-]+) ((?:"[^"]*",?)+|[a-z0-9]+)`)
+
+// followAdvice reads a file and, for as long as that fails, adds the first flag of the error that is
+// true of the file. facts lists those flags, such as "label-columns sensor". It returns the flags that it added.
+func followAdvice(t *testing.T, text string, o Options, facts []string) (got samples, added []string) {
+	t.Helper()
+	for {
+		got, err := readCSV(text, o)
+		if err == nil {
+			return got, added
+		}
+		require.Empty(t, got, "samples were stored before: %v\n%s", err, text)
+		before := len(added)
+		for _, m := range proposedFlag.FindAllStringSubmatch(err.Error(), -1) {
+			flag, values := m[1], strings.Split(strings.ReplaceAll(strings.TrimSuffix(m[2], ","), `"`, ""), ",")
+			if slices.ContainsFunc(values, func(v string) bool { return !slices.Contains(facts, flag+" "+v) }) {
+				continue
+			}
+			require.NotContains(t, added, m[0], "the flag did not work: %v\n%s", err, text)
+			added = append(added, m[0])
+			if list := map[string]*[]string{"label-columns": &o.LabelColumns, "value-columns": &o.ValueColumns,
+				"ignore-columns": &o.IgnoreColumns, "missing-values": &o.MissingValues}[flag]; list != nil {
+				*list = append(*list, values...)
+			} else {
+				*map[string]*string{"decimal": &o.Decimal, "date-order": &o.DateOrder, "precision": &o.Precision}[flag] = values[0]
+			}
+			break
+		}
+		require.Greater(t, len(added), before, "no proposed flag is correct: %v\n%s", err, text)
+	}
+}
+
+func TestCSVSampleFiles(t *testing.T) {
+	for name, c := range map[string]struct {
+		facts []string // each is needed
+		want  string   // the day is 2026-11-20, unless it is given
+	}{
+		"address-as-number": {nil, `rtt_ms{host="192.168.178.101"} T10:00:00 1.234|rtt_ms{host="192.168.178.101"} T10:01:00 2.051`},
+		"grafana-formatted": {[]string{"value-columns Temp"}, "Temp T10:00:00 12.5|Temp T10:01:00 12.8"},
+		"home-assistant":    {nil, `state{entity_id="sensor.temp"} T10:00:00 21.5|state{entity_id="sensor.temp"} T10:02:00 21.7`},
+		"hour-24":           {[]string{"date-order ymd"}, "kwh T22:00:00 0.5|kwh T23:00:00 0.6|kwh 2026-11-21T00:00:00 0.7|kwh 2026-11-21T01:00:00 0.8"},
+		"numbered-sensors": {[]string{"label-columns sensor"},
+			`temp{sensor="1"} T10:00:01 21.5|temp{sensor="1"} T10:01:01 21.6|temp{sensor="2"} T10:00:02 -18|temp{sensor="2"} T10:01:02 -18.1`},
+		"row-number": {[]string{"ignore-columns entry_id"}, "field1 T10:00:00 21.5|field1 T10:00:20 21.6|field1 T10:00:40 21.7"},
+		"sadf-cpus": {[]string{"label-columns CPU"}, `%user{"# hostname"="h1", CPU="-1"} T10:00:01 1.5|%user{"# hostname"="h1", CPU="0"} T10:00:01 2.5|` +
+			`interval{"# hostname"="h1", CPU="-1"} T10:00:01 600|interval{"# hostname"="h1", CPU="0"} T10:00:01 600`},
+		"units-as-labels": {[]string{"value-columns power", "value-columns pressure", "value-columns rx"}, "power T10:00:00 230|power T10:01:00 245|" +
+			"pressure T10:00:00 29.92|pressure T10:01:00 29.93|rx T10:00:00 12.3|rx T10:01:00 14.1|temp T10:00:00 21.5|temp T10:01:00 21.6"},
+	} {
+		text, err := os.ReadFile("testdata/csv/" + name + ".csv")
+		require.NoError(t, err)
+		got, added := followAdvice(t, string(text), Options{Timezone: "UTC"}, c.facts)
+		require.Equal(t, strings.ReplaceAll(c.want, " T", " 2026-11-20T"), strings.Join(got, "|"), name)
+		require.Len(t, added, min(1, len(c.facts)), name)
+	}
+}
+
+// TestCSVWholeNumbersAreValues checks that ordinary measurements need no flag.
+func TestCSVWholeNumbersAreValues(t *testing.T) {
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var rows []string
+		for i, reading := 0, 10000; i < 2*(20+int(seed)); i++ {
+			reading += 2 + random.IntN(9)
+			rows = append(rows, fmt.Sprintf("%d,host-%d,%d,%d,%d,%d,%d,%d,%d,%d.5\n", 1700000000+i/2*3600, i%2, 4+i%2*4, i/2%24, i/2,
+				random.IntN(100), random.IntN(2), random.IntN(4), reading, random.IntN(30)))
+		}
+		switch seed % 3 {
+		case 1:
+			slices.Reverse(rows)
+		case 2:
+			random.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
+		}
+		got, err := readCSV("time,host,cores,hour,requests_total,cpu,up,uv_index,meter,temp\n"+strings.Join(rows, ""), Options{})
+		require.NoError(t, err, "seed %d", seed)
+		require.Len(t, got, 8*len(rows))
+	}
+}
+
+// generatedFile is a CSV file and the truth about it.
+type generatedFile struct {
+	*rand.Rand
+	comma bool // decimal separator
+	rows  [][]string
+	facts []string
+	want  samples
+}
+
+func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
+
+// addColumn adds a column at a random position.
+func (f *generatedFile) addColumn(name string, cell func(row int) string) {
+	at := f.IntN(len(f.rows[0]) + 1)
+	f.rows[0] = slices.Insert(f.rows[0], at, name)
+	for i := range f.rows[1:] {
+		f.rows[i+1] = slices.Insert(f.rows[i+1], at, cell(i))
+	}
+}
+
+type reading struct {
+	at     time.Time
+	device int
+}
+
+// schedule returns the rows of some devices, interleaved, in blocks or, if shuffle is set, possibly in random order.
+func (f *generatedFile) schedule(devices int, shuffle bool) (rows []reading) {
+	delay := pick(f.Rand, 0, time.Second)
+	for step := range 12 + f.IntN(30) {
+		for device := range devices {
+			rows = append(rows, reading{time.Date(2026, 11, 20, step, 0, 0, 0, time.UTC).Add(time.Duration(device) * delay), device})
+		}
+	}
+	switch f.IntN(3) {
+	case 1:
+		slices.SortStableFunc(rows, func(a, b reading) int { return a.device - b.device })
+	case 2:
+		if shuffle {
+			f.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
+		}
+	}
+	if f.IntN(3) == 0 {
+		slices.Reverse(rows)
+	}
+	return rows
+}
+
+func (f *generatedFile) addTime(rows []reading) {
+	format := pick(f.Rand, time.RFC3339, time.DateTime, "02.01.2006 15:04:05", "1/2/2006 3:04:05 PM", "20060102150405", "s", "ms", "filetime")
+	f.facts = append(f.facts, "date-order ymd", "precision "+format)
+	f.addColumn("time", func(i int) string {
+		at := rows[i].at
+		if n, ok := map[string]int64{"s": at.Unix(), "ms": at.UnixMilli(), "filetime": (at.Unix() + 11644473600) * 1e7}[format]; ok {
+			return fmt.Sprint(n)
+		}
+		if format == "20060102150405" && at.Format("150405") == "000000" {
+			return at.AddDate(0, 0, -1).Format("20060102") + "240000"
+		}
+		return at.Format(format)
+	})
+}
+
+// addValues adds a column of measurements. series returns the labels of a device.
+func (f *generatedFile) addValues(name string, rows []reading, series func(device int) string) {
+	unit := pick(f.Rand, "", "", "", "W", " inHg", " Mbps", " °C", "%", "\u00a0kWh", " m/s")
+	decimals, limit, grouped := pick(f.Rand, 0, 1, 3), pick(f.Rand, 50.0, 900, 90000), f.IntN(2) == 0
+	missing := pick(f.Rand, "", "N/A", "unavailable", "unknown", "-999", "ERR")
+	f.facts = append(f.facts, "value-columns "+name)
+	f.addColumn(name, func(i int) string {
+		if f.IntN(20) == 0 && (missing != "ERR" || unit == "") {
+			return missing
+		}
+		cell := strconv.FormatFloat(f.Float64()*limit, 'f', decimals, 64)
+		v, _ := strconv.ParseFloat(cell, 64)
+		f.want = append(f.want, fmt.Sprintf("%s%s %s %v", name, series(rows[i].device), rows[i].at.Format("2006-01-02T15:04:05"), v))
+		if at := len(strconv.Itoa(int(v))) - 3; grouped && at > 0 && decimals > 0 {
+			cell = cell[:at] + "," + cell[at:]
+		}
+		if f.comma {
+			cell = strings.NewReplacer(".", ",", ",", ".").Replace(cell)
+		}
+		return cell + unit
+	})
+}
+
+func generateFile(seed uint64) (*generatedFile, string) {
+	f := &generatedFile{Rand: rand.New(rand.NewPCG(seed, 1))}
+	f.comma = f.IntN(2) == 0
+	f.facts = []string{"missing-values ERR", "decimal point"}
+	if f.comma {
+		f.facts[1] = "decimal comma"
+	}
+	// A number under an unknown name can only be recognized by the order of the rows, and only if it varies.
+	label, devices := pick(f.Rand, "", "sensor", "index", "meter", "deviceId", "sensor_id", "Channel No", "box", "CPU"), 1+f.IntN(5)
+	format, first := pick(f.Rand, "%d", "%d", "%d", "%03d", "192.168.178.%d", "10.0.0.%d", "dev-%d"), pick(f.Rand, 0, 1, 98, 101)
+	unknownName := label == "box" || label == "CPU"
+	if label == "" {
+		devices = 1
+	} else if unknownName {
+		devices++
+	}
+	rows := f.schedule(devices, !unknownName)
+	f.rows = make([][]string, 1+len(rows))
+	f.addTime(rows)
+	series := func(int) string { return "" }
+	if label != "" {
+		f.facts = append(f.facts, "label-columns "+label)
+		f.addColumn(label, func(i int) string { return fmt.Sprintf(format, first+rows[i].device) })
+		series = func(device int) string {
+			return labelText(label, fmt.Sprintf(format, first+device))
+		}
+	}
+	if name := pick(f.Rand, "", "", "id", "entry_id", "No", "RECORD", "rowId", "#"); name != "" {
+		start := pick(f.Rand, 0, 1, 5000)
+		f.facts = append(f.facts, "ignore-columns "+name)
+		f.addColumn(name, func(i int) string { return strconv.Itoa(start + i) })
+	}
+	for _, name := range []string{"temp", "power", "rx"}[:1+f.IntN(3)] {
+		f.addValues(name, rows, series)
+	}
+	var text strings.Builder
+	w := csv.NewWriter(&text)
+	w.Comma = pick(f.Rand, ',', ';', '\t')
+	_ = w.WriteAll(f.rows) // A strings.Builder cannot fail.
+	slices.Sort(f.want)
+	return f, text.String()
+}
+
+func labelText(name, value string) string {
+	if strings.Contains(name, " ") {
+		name = strconv.Quote(name)
+	}
+	return fmt.Sprintf("{%s=%q}", name, value)
+}
+
+// TestCSVStoresTruthOrAdvises generates files from known samples. Each import must either store exactly
+// those, or store nothing and propose a flag that works.
+func TestCSVStoresTruthOrAdvises(t *testing.T) {
+	for seed := range uint64(500) {
+		f, text := generateFile(seed)
+		got, added := followAdvice(t, text, Options{Timezone: "UTC", MissingValues: []string{"-999"}}, f.facts)
+		require.Equal(t, f.want, got, "seed %d, flags %v\n%s", seed, added, text)
+	}
+}
