@@ -86,6 +86,7 @@ func TestCSVTimes(t *testing.T) {
 		{"133444736000000000", "1974-03-25T11:58:56", Options{Precision: "ns"}},
 		{"631152000", "1990-01-01T00:00:00", Options{}},
 		{"631152000000", "1990-01-01T00:00:00", Options{}},
+		{"2024-03-14\u00a010:00\u00a0UTC", "2024-03-14T10:00:00", Options{}},
 		{"-5", "1969-12-31T23:59:55", Options{Precision: "s"}},
 		{"45365.4166666667", "2024-03-14T09:00:00", Options{Precision: "serial", Timezone: "Europe/Berlin"}},
 		{"2024-10-27 02:30", "2024-10-27T00:30:00", Options{Timezone: "Europe/Berlin", RepeatedHour: "earlier"}},
@@ -119,6 +120,7 @@ func TestCSVColumns(t *testing.T) {
 		{"time;a;b;c;d\nT1;($1.234,5);-3 m³/h;1,5e3W;7-\n", Options{ValueColumns: []string{"a", "b", "c", "d"}},
 			samples{"a" + at + "-1234.5", "b" + at + "-3", "c" + at + "1500", "d" + at + "-7"}},
 		{"time;a;b;c;d\nT1;-999;-999,00;err;-999,5\n", Options{MissingValues: []string{"-999", "ERR"}}, samples{"d" + at + "-999.5"}},
+		{"time,a,b\nT1,(2.5),29.9 in Hg\nT2,1,\n", Options{ValueColumns: []string{"a", "b"}}, samples{"a" + at + "-2.5", "a 2024-03-14T10:01:00 1", "b" + at + "29.9"}},
 		{"time,state,m\nT1,unknown,1\nT1,on,2\n", Options{}, samples{`m{state="on"}` + at + "2", `m{state="unknown"}` + at + "1"}},
 		{"a|b\nx|y\nT1|1\n", Options{Delimiter: "|", HeaderLine: 2}, samples{"y" + at + "1"}},
 	} {

@@ -6,7 +6,6 @@ import (
 	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -101,7 +100,7 @@ func (n *numbering) check(values columns, overwrites bool) error {
 		switch {
 		case s.ruledOut || s.rows == 0 || !c.detected || len(values) == 1:
 			continue
-		case consecutive && rowNumberName.MatchString(c.name) && s.changes[1] == 0 || len(s.distinct) > 9 && len(s.distinct) == s.rows && !overwrites && rowNumberName.MatchString(c.name):
+		case (consecutive || s.rows >= 10) && len(s.distinct) == s.rows && !overwrites && rowNumberName.MatchString(c.name):
 			return rowNumberError(c, "--value-columns")
 		case s.separatesBlocks():
 			why = "it changes where the time starts over"
@@ -151,9 +150,9 @@ func (t *table) checkRowNumbers(rows []row) error {
 		return nil
 	}
 	c := slices.MaxFunc(ids, func(a, b *column) int { return distinct(columns{a}) - distinct(columns{b}) })
-	first, _ := strconv.Atoi(cellAt(rows[0].cells, c.index)) // 0 if it is text
-	last, _ := strconv.Atoi(cellAt(rows[len(rows)-1].cells, c.index))
-	if len(rows) < 10 && max(last-first, first-last) != distinct(columns{c})-1 { // A few rows can be one reading per device.
+	first, _ := anyNumber(cellAt(rows[0].cells, c.index)) // 0 if it is text
+	last, _ := anyNumber(cellAt(rows[len(rows)-1].cells, c.index))
+	if len(rows) < 10 && math.Abs(last-first) != float64(distinct(columns{c})-1) { // A few rows can be one reading per device.
 		return nil
 	}
 	return fmt.Errorf("line %d: %w", t.header.line, rowNumberError(c, "--label-columns"))

@@ -77,6 +77,7 @@ func cutMonth(s string) (month int, rest string) {
 // parseDate parses three fields such as 2024-03-14, 14.03.2024, 3/14/24 or Mar 14, 2024, and the time
 // of day that may follow them.
 func parseDate(s string) (d date, ok bool) {
+	s = strings.ReplaceAll(s, "\u00a0", " ")
 	monthName := -1
 	var separators [3]string
 	for i := range d.fields {

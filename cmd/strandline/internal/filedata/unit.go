@@ -16,7 +16,7 @@ var (
 	// quantity matches a number with a currency symbol before it or a unit after it. A negative amount
 	// can also be in parentheses, or end in a minus sign.
 	quantity = regexp.MustCompile(`^(\(?)([-+\x{2212}]?)(\p{Sc}?)\p{Zs}?(-?\d(?:[\d.,'\x{2019}\p{Zs}]*\d)?(?:[eE][-+]?\d+)?)(-?)\p{Zs}?` +
-		`([\pL\p{Sc}%‰°℃℉][\pL%°²³]{0,11}(?:[/·][\pL²³]{1,8}[23]?)?|m3(?:/\pL+)?)?(\)?)$`)
+		`([\pL\p{Sc}%‰°℃℉][\pL%°²³]{0,11}(?:[/·][\pL²³]{1,8}[23]?)?|m3(?:/\pL+)?|(?:[%°]|deg\pL*|in|mm) \pL+)?(\)?)$`)
 	// notUnit matches the suffixes of HTTP status classes and of ordinals.
 	notUnit      = regexp.MustCompile(`^(xx|XX|st|nd|rd|th)$`)
 	alphanumeric = regexp.MustCompile(`^\d+[a-zA-Z]+$`)
@@ -64,7 +64,7 @@ func (s *suffixStats) add(k kind, cell string) {
 // numbers and one typing error.
 func (c *column) hasUnits() bool {
 	n, s := c.counts[kindQuantity], &c.suffixes
-	return n > count(s.bare) && (s.unmistakable || !s.mixedEndings) && 2*(n+c.counts[kindNumber]) > c.filled
+	return n > count(s.bare && s.first != "") && (s.unmistakable || !s.mixedEndings) && 2*(n+c.counts[kindNumber]) >= c.filled
 }
 
 // cutUnit returns the number and the unit of a cell if the column has units, and otherwise the cell.
