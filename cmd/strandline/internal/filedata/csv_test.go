@@ -121,6 +121,7 @@ func TestCSVColumns(t *testing.T) {
 			samples{"a" + at + "-1234.5", "b" + at + "-3", "c" + at + "1500", "d" + at + "-7"}},
 		{"time;a;b;c;d\nT1;-999;-999,00;err;-999,5\n", Options{MissingValues: []string{"-999", "ERR"}}, samples{"d" + at + "-999.5"}},
 		{"time,a,b\nT1,(2.5),29.9 in Hg\nT2,1,\n", Options{ValueColumns: []string{"a", "b"}}, samples{"a" + at + "-2.5", "a 2024-03-14T10:01:00 1", "b" + at + "29.9"}},
+		{"time,a,b\nT1,1.234.567,\"0,5\"\n", Options{}, samples{"a" + at + "1.234567e+06", "b" + at + "0.5"}},
 		{"time,state,m\nT1,unknown,1\nT1,on,2\n", Options{}, samples{`m{state="on"}` + at + "2", `m{state="unknown"}` + at + "1"}},
 		{"a|b\nx|y\nT1|1\n", Options{Delimiter: "|", HeaderLine: 2}, samples{"y" + at + "1"}},
 	} {

@@ -362,6 +362,7 @@ func (c *column) roleFromCells(isLong bool, all columns) error {
 // findDecimal returns the decimal separator that the value columns imply, or 0 if they imply none.
 func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err error) {
 	var example string
+	var onlyDots error // set while the only sign of a decimal comma is a number such as 1.234.567
 	for _, r := range rows {
 		for i, cell := range r.cells {
 			if cs[i].role != roleValue || p.markers.match(cell, 0) {
@@ -369,16 +370,21 @@ func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err err
 			}
 			cell, _ = p.cutUnit(cs[i], cell)
 			switch implied := impliedDecimal(cell); {
-			case implied == ',' && p.preferPoint && !strings.Contains(cell, ","):
-				return 0, fmt.Errorf("line %d: %.60q in column %s is ambiguous: specify --label-columns %[3]s, or --decimal comma if the dots separate thousands", r.line, cell, cs[i])
-			case implied == 0 || implied == decimal:
+			case implied == 0:
+			case implied == decimal:
+				if strings.Contains(cell, ",") {
+					onlyDots = nil
+				}
 			case decimal == 0:
 				decimal, example = implied, fmt.Sprintf("%.60q in line %d", cell, r.line)
+				if implied == ',' && p.preferPoint && !strings.Contains(cell, ",") {
+					onlyDots = fmt.Errorf("line %d: %.60q in column %s is ambiguous: specify --label-columns %[3]s, or --decimal comma if the dots separate thousands", r.line, cell, cs[i])
+				}
 			default:
 				return 0, fmt.Errorf("line %d: %.60q in column %s implies a %s, but %s implies a %s: specify --decimal, or --label-columns if they are not both values",
 					r.line, cell, cs[i], decimalName(implied), example, decimalName(decimal))
 			}
 		}
 	}
-	return decimal, nil
+	return decimal, onlyDots
 }
