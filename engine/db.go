@@ -281,7 +281,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
-	o.Bucket = db.bucket
+	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.baseShards, db.pairLabel }
 	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.opts.headroom(), db.releaseBallast
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {

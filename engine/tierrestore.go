@@ -23,7 +23,7 @@ import (
 var (
 	// ErrNoTier means that an object store has no objects of the object-store tier, or none with the requested store ID.
 	ErrNoTier = errors.New("no tier objects found")
-	// ErrUnreadableObject means that RestoreTier has found a corrupt or archived object.
+	// ErrUnreadableObject means that RestoreTier has found that an object is missing, corrupt or archived.
 	ErrUnreadableObject = errors.New("a tier object is unreadable")
 )
 
@@ -37,7 +37,7 @@ type TierRestoreOptions struct {
 	// Shards and PairLabel are as in Options, for the new data directory. They need not match the original.
 	Shards    int
 	PairLabel string
-	// SkipUnreadable omits corrupt and archived objects instead of failing with ErrUnreadableObject. An
+	// SkipUnreadable omits missing, corrupt and archived objects instead of failing with ErrUnreadableObject. An
 	// earlier version of the window is used if there is one.
 	SkipUnreadable bool
 	// Failpoint is called with the name of each step at which tests can inject a crash.
@@ -57,8 +57,9 @@ type RestoredTier struct {
 // all disks are lost and there is no backup. dir must be empty or not exist. Every object is verified, and the
 // object store is only read. After an error or a crash, dir cannot be opened until the function is called again.
 //
-// The result has each window as of its last upload. The objects do not record later writes and deletes, the
-// expiry of a window, or whether another object is missing. They contain no metadata and no records.
+// The result has each window as of its last upload. The objects do not record later writes and deletes, or the
+// expiry of a window. They contain no metadata and no records. A shard without an object in a window counts as
+// missing, but the loss of all objects of a window cannot be detected.
 func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *TierRestoreOptions) (_ *RestoredTier, err error) {
 	opts = cmp.Or(opts, &TierRestoreOptions{})
 	o := &Options{FS: opts.FS, Shards: opts.Shards, PairLabel: opts.PairLabel}
@@ -69,7 +70,10 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	b, result := block.NewBucket(block.BucketOptions{Store: store}), &RestoredTier{}
 	defer b.Close()
 	skip := func(key string, err error) bool {
-		result.Skipped = append(result.Skipped, fmt.Errorf("%s: %w", key, err))
+		if key != "" {
+			err = fmt.Errorf("%s: %w", key, err)
+		}
+		result.Skipped = append(result.Skipped, err)
 		return opts.SkipUnreadable
 	}
 	defer func() {
@@ -131,11 +135,21 @@ func listVersions(ctx context.Context, b *block.Bucket, ids []string, skip func(
 		if stores[id] == nil {
 			return nil, fmt.Errorf("%w for the store ID %q", ErrNoTier, id)
 		}
+		previous := map[int]string{} // by shard, according to its newest object
 		for _, o := range newestFirst(stores[id]) {
 			key := o.Key.String()
 			if meta, err := b.Meta(ctx, key, o.Size); err == nil {
 				versions = append(versions, shard.Version{Key: key, Size: o.Size, Meta: meta})
+				if _, ok := previous[o.Shard]; !ok {
+					previous[o.Shard] = meta.Origin.Previous
+				}
 			} else if !shard.IsUnreadable(err) || !skip(key, err) {
+				return nil, err
+			}
+		}
+		for _, old := range slices.Compact(slices.Sorted(maps.Values(previous))) {
+			err := fmt.Errorf("%w: store %s has not copied all windows from store %s; select both, as %[2]s,%[3]s", objstore.ErrNotFound, id, old)
+			if old != "" && !slices.Contains(ids, old) && !skip("", err) {
 				return nil, err
 			}
 		}

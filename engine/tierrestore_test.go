@@ -7,6 +7,8 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"path"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -252,6 +254,67 @@ func TestRestoreTierFromTwoStores(t *testing.T) {
 	require.ErrorIs(t, err, ErrAmbiguousBackup)
 	r := restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{x.db.owner.storeID(), old}}, x.now)
 	require.Len(t, r.Windows[0].Objects, 2)
+	_, err = RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: vfs.NewMem(), StoreIDs: []string{x.db.owner.storeID()}})
+	require.ErrorIs(t, err, ErrUnreadableObject)
+}
+
+// The only shard has copied one of its two windows, so each window of the new store is complete.
+func TestRestoreTierFromPartlyCopiedStore(t *testing.T) {
+	x := newOldSamples(t, 1, 1)
+	old, snapshot := x.db.owner.storeID(), x.fs.CrashClone(x.rng, 0)
+	_, err := x.db.owner.confirm(t.Context())
+	require.NoError(t, err)
+	x.rollBack(snapshot)
+	x.moveToTier()
+	id := x.db.owner.storeID()
+	restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{id}}, x.now)
+
+	x.must(x.store.Delete(t.Context(), x.keys(bucket.KindTier)[1]))
+	_, err = RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: vfs.NewMem(), StoreIDs: []string{id}})
+	require.ErrorIs(t, err, ErrUnreadableObject)
+	require.ErrorContains(t, err, id+","+old)
+	restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{id, old}}, x.now)
+}
+
+// Two stores have the same samples, and the newer one has uploaded only one shard.
+func TestRestoreTierFromStoresWithDifferentShardCounts(t *testing.T) {
+	for _, shards := range [][2]int{{3, 2}, {2, 3}, {4, 1}} {
+		newer, older := newOldSamples(t, 1, shards[0]), newOldSamples(t, 1, shards[1])
+		ids := []string{newer.db.owner.storeID(), older.db.owner.storeID()}
+		for _, from := range []*objstoretest.Mem{newer.store, newer.withoutOrigins()} {
+			for _, store := range []*objstoretest.Mem{older.store.Clone(), older.withoutOrigins()} {
+				for _, o := range from.Objects(bucket.ShardPrefix(ids[0], bucket.KindTier, 0)) {
+					b, err := objstore.ReadAll(t.Context(), from, o.Key, 1<<30)
+					require.NoError(t, err)
+					older.put(store, o.Key, string(b))
+				}
+				restoreTier(t, store, TierRestoreOptions{StoreIDs: ids}, older.now)
+			}
+		}
+	}
+}
+
+func TestRestoreTierDetectsMissingShards(t *testing.T) {
+	x := newOldSamples(t, 1, 3)
+	x.must(splitTo(x.db, 4))
+	replaced := x.store.Objects(bucket.ShardPrefix(x.db.owner.storeID(), bucket.KindTier, 0))
+	x.moveToTier()
+	for _, o := range replaced {
+		x.must(x.store.Delete(t.Context(), o.Key))
+	}
+	for _, complete := range []*objstoretest.Mem{x.store, x.withoutOrigins()} {
+		restoreTier(t, complete, TierRestoreOptions{}, x.now)
+		for _, key := range x.keys(bucket.KindTier) {
+			store := complete.Clone()
+			x.must(store.Delete(t.Context(), key))
+			_, err := RestoreTier(t.Context(), store, "restored", &TierRestoreOptions{FS: vfs.NewMem()})
+			require.ErrorIs(t, err, ErrUnreadableObject, key)
+			r, err := RestoreTier(t.Context(), store, "restored", &TierRestoreOptions{FS: vfs.NewMem(), SkipUnreadable: true})
+			require.NoError(t, err)
+			require.Len(t, r.Skipped, 1)
+			require.Len(t, r.Windows, 2)
+		}
+	}
 }
 
 // TestSnapshotReadsReplacedObjects restores a disk snapshot whose objects have been replaced and collected.
@@ -282,18 +345,39 @@ func TestSnapshotReadsReplacedObjects(t *testing.T) {
 }
 
 func TestSnapshotKeepsAWindowWithAMissingHalf(t *testing.T) {
-	x := newOldSamples(t, 1, 1)
-	lost, snapshot := x.keys(bucket.KindTier), x.fs.CrashClone(x.rng, 0)
-	x.must(splitTo(x.db, 2))
-	x.must(errors.Join(x.db.Flush(t.Context()), x.db.Maintain(t.Context()), x.db.tier.maintain(t.Context(), 0)))
-	for _, key := range lost {
-		x.must(x.store.Delete(t.Context(), key))
+	for _, withIndex := range []bool{true, false} {
+		x := newOldSamples(t, 1, 1)
+		lost, snapshot := x.keys(bucket.KindTier), x.fs.CrashClone(x.rng, 0)
+		for _, b := range x.db.shards()[0].Blocks() {
+			if !withIndex {
+				x.must(snapshot.Remove(path.Join("data", shardPath(0), "cold", b.Name)))
+			}
+		}
+		x.must(splitTo(x.db, 2))
+		x.must(errors.Join(x.db.Flush(t.Context()), x.db.Maintain(t.Context()), x.db.tier.maintain(t.Context(), 0)))
+		x.must(x.db.tier.maintain(t.Context(), 1))
+		withBoth := x.store.Clone()
+		for _, key := range x.keys(bucket.KindTier) {
+			if k, _ := bucket.ParseKey(key); k.Shard == 1 || slices.Contains(lost, key) {
+				x.must(x.store.Delete(t.Context(), key))
+			}
+		}
+		x.rollBack(snapshot)
+		err := x.db.MaintainTier(t.Context())
+		require.ErrorIs(t, err, objstore.ErrNotFound)
+		require.ErrorContains(t, err, "of its series have no later version")
+		require.Zero(t, x.db.Stats().Tier.Replaced)
+
+		for _, o := range withBoth.Objects("") {
+			if strings.Contains(o.Key, "/tier/") && !slices.Contains(lost, o.Key) {
+				b, err := objstore.ReadAll(t.Context(), withBoth, o.Key, 1<<30)
+				x.must(err)
+				x.put(x.store, o.Key, string(b))
+			}
+		}
+		_ = x.db.MaintainTier(t.Context()) // It can report the lost index before it replaces the block.
+		require.NoError(t, compareDB(x.db, x.now))
 	}
-	x.rollBack(snapshot)
-	err := x.db.MaintainTier(t.Context())
-	require.ErrorIs(t, err, objstore.ErrNotFound)
-	require.ErrorContains(t, err, "of its series have no later version")
-	require.Zero(t, x.db.Stats().Tier.Replaced)
 }
 
 func TestSnapshotKeepsAMissingObjectWithoutSuccessor(t *testing.T) {

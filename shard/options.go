@@ -24,6 +24,10 @@ type Options struct {
 	Partition        *Partition    // for Rebuild, if the manifest is lost; nil if the shard has not taken part in a split
 	Symbols          *Symbols      // shared by the shards of a node; nil: this one has its own
 
+	// InitialLayout returns the store's shard count before any split, and its replica label. Tier objects
+	// record them, so that a restore knows the series of a shard that has no Partition. It may be nil.
+	InitialLayout func() (shards int, pairLabel string)
+
 	// A block never crosses a boundary of its tier's window. Each window is a multiple
 	// of the one before. Defaults: 1 day, 7 days, 28 days.
 	HotWindow, WarmWindow, ColdWindow time.Duration

@@ -180,7 +180,7 @@ func (s *Shard) Upload(ctx context.Context, seal uint64, key string) (_ *Upload,
 		}
 	}()
 	s.opts.fail("tier-before-build")
-	ref, content, err := s.tierer.build(ctx, seal, u.file)
+	ref, content, err := s.tierer.build(ctx, seal, u.file, s.origin(seal, key))
 	if err != nil {
 		return nil, err
 	}
@@ -197,9 +197,33 @@ func (s *Shard) Upload(ctx context.Context, seal uint64, key string) (_ *Upload,
 	return u, nil
 }
 
+// assigned is like Partition, but also describes a shard that was never split. It returns nil if that is unknown.
+func (s *Shard) assigned() *Partition {
+	if p := s.Partition(); p != nil || s.opts.InitialLayout == nil {
+		return p
+	}
+	shards, label := s.opts.InitialLayout()
+	return &Partition{Layout: model.Layout{Base: shards, Shards: shards}, Shard: s.ID(), PairLabel: label}
+}
+
+// origin returns the origin of the object with a key, which is for an open seal.
+func (s *Shard) origin(seal uint64, key string) (o block.Origin) {
+	if p := s.assigned(); p != nil {
+		o.Layout, o.PairLabel = p.Layout, p.PairLabel
+	}
+	seals := s.Manifest().Seals
+	open := seals.find(seal)
+	for _, other := range seals {
+		if open != nil && other.MinT != open.MinT && other.Block != nil && storeOf(other.Block.Object.Key) != storeOf(key) {
+			o.Previous = storeOf(other.Block.Object.Key)
+		}
+	}
+	return o
+}
+
 // build writes the block of a seal to a file, and returns the hash of its samples. The block is nil if
 // there are none.
-func (t *tierer) build(ctx context.Context, seal uint64, file string) (_ *BlockRef, content uint64, err error) {
+func (t *tierer) build(ctx context.Context, seal uint64, file string, origin block.Origin) (_ *BlockRef, content uint64, err error) {
 	w, err := t.window(ctx, seal)
 	if err != nil {
 		return nil, 0, err
@@ -217,10 +241,7 @@ func (t *tierer) build(ctx context.Context, seal uint64, file string) (_ *BlockR
 		return nil, 0, err
 	}
 	plan := w.plan()
-	plan.staged, plan.origin = &pendingBlock{name: path.Base(file), hash: xxhash.New()}, block.Origin{Known: true}
-	if p := t.head.partition.Load(); p != nil {
-		plan.origin.Layout, plan.origin.PairLabel = p.Layout, p.PairLabel
-	}
+	plan.staged, plan.origin = &pendingBlock{name: path.Base(file), hash: xxhash.New()}, origin
 	refs, _, err := (&blockWriter{opts: t.opts, blocks: w.asOf}).writeBlocks(ctx, src, plan)
 	if err = errors.Join(err, src.err); err != nil || len(refs) == 0 {
 		return nil, plan.staged.hash.Sum64(), err

@@ -2,11 +2,13 @@ package shard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -22,10 +24,25 @@ type Version struct {
 	Meta block.Meta
 }
 
+// storeOf returns the store ID of an object, which is the first element of its key.
+func storeOf(key string) string {
+	store, _, _ := strings.Cut(key, "/")
+	return store
+}
+
+// recorded returns the partition in the version's origin, or nil if there is no valid one.
+func (v *Version) recorded() *Partition {
+	p := &Partition{Layout: v.Meta.Origin.Layout, Shard: v.Meta.Shard, PairLabel: v.Meta.Origin.PairLabel}
+	if p.Base < 1 || p.Shards < p.Base || p.Shards > maxPartitions || p.Shard < 0 || p.Shard >= p.Shards {
+		return nil
+	}
+	return p
+}
+
 // replaces reports whether v, which is newer, has replaced all of another version of its window.
 func (v *Version) replaces(old *Version) bool {
-	o := v.Meta.Origin
-	return o.Known && v.Meta.Shard == old.Meta.Shard && (o.Layout.Shards == 0 || o == old.Meta.Origin)
+	p, q := v.recorded(), old.recorded()
+	return p != nil && q != nil && *p == *q
 }
 
 // openVersion is a downloaded Version.
@@ -38,11 +55,8 @@ type openVersion struct {
 	partitions []*Partition
 }
 
-// covers reports whether a series that a shard has stored earlier would have to be in v if it had not been removed.
-func (v *openVersion) covers(shard int, key []byte) bool {
-	if o := v.Meta.Origin; o.Known && o.Layout.Shards == 0 {
-		return v.Meta.Shard == shard
-	}
+// covers reports whether a series that was stored earlier would have to be in v if it had not been removed.
+func (v *openVersion) covers(key []byte) bool {
 	return len(v.partitions) > 0 && !slices.ContainsFunc(v.partitions, func(p *Partition) bool { return !p.has(key) })
 }
 
@@ -138,16 +152,18 @@ func (vs *versionSet) remove(versions ...*openVersion) (err error) {
 func (vs *versionSet) close() error { return vs.remove(vs.list...) }
 
 // findPartitions sets the partitions of each version. For one without an origin, it tries every initial
-// number of shards and every label as the replica label, and keeps those that explain all versions.
+// number of shards and every label as the replica label, and keeps those that explain all versions of its store.
 func (vs *versionSet) findPartitions() error {
 	const maxBase = 1024
-	var unknown []*openVersion
+	stores, unknown := map[string][]*openVersion{}, map[string][]*openVersion{}
 	labels := []string{""}
 	for _, v := range vs.list {
-		if o := v.Meta.Origin; !o.Known {
-			unknown = append(unknown, v)
-		} else if p := (&Partition{Layout: o.Layout, Shard: v.Meta.Shard, PairLabel: o.PairLabel}); p.valid() {
-			v.partitions = []*Partition{p}
+		id := storeOf(v.Key)
+		stores[id] = append(stores[id], v)
+		if p := v.recorded(); p != nil {
+			v.partitions, labels = []*Partition{p}, append(labels, p.PairLabel)
+		} else {
+			unknown[id] = append(unknown[id], v)
 		}
 		names, err := v.r.Names()
 		if err != nil {
@@ -157,16 +173,53 @@ func (vs *versionSet) findPartitions() error {
 	}
 	slices.Sort(labels)
 	for _, label := range slices.Compact(labels) {
-		for base := 1; base <= maxBase && len(unknown) > 0; base++ {
-			if slices.ContainsFunc(vs.list, func(v *openVersion) bool { return !v.fits(v.partition(base, label)) }) {
-				continue
-			}
-			for _, v := range unknown {
-				v.partitions = append(v.partitions, v.narrowest(v.partition(base, label)))
+		for id := range unknown {
+			for base := 1; base <= maxBase; base++ {
+				if slices.ContainsFunc(stores[id], func(v *openVersion) bool { return !v.fits(v.partition(base, label)) }) {
+					continue
+				}
+				for _, v := range unknown[id] {
+					v.partitions = append(v.partitions, v.narrowest(v.partition(base, label)))
+				}
 			}
 		}
 	}
 	return nil
+}
+
+// spans reports whether the partitions of the versions include all hashes of want. nil stands for all series.
+func (vs *versionSet) spans(want *Partition) bool {
+	byLabel := map[string][]*Partition{}
+	for _, v := range vs.list {
+		for _, p := range v.partitions {
+			byLabel[p.PairLabel] = append(byLabel[p.PairLabel], p)
+		}
+	}
+	want = cmp.Or(want, &Partition{Layout: model.Layout{Base: 1, Shards: 1}})
+	for _, parts := range byLabel {
+		if includesHashes(parts, want) {
+			return true
+		}
+	}
+	return false
+}
+
+// includesHashes reports whether each hash of want is in one of the partitions. A layout divides the upper
+// 32 bits of the hashes into equal ranges, so it is enough to test the start of each range.
+func includesHashes(parts []*Partition, want *Partition) bool {
+	for start := uint64(0); start < 1<<32; {
+		hash, p := start<<32, want
+		if want.ShardOf(hash) == want.Shard {
+			i := slices.IndexFunc(parts, func(p *Partition) bool { return p.ShardOf(hash) == p.Shard })
+			if i < 0 {
+				return false
+			}
+			p = parts[i]
+		}
+		ranges := uint64(2 * p.Round())
+		start = (uint64(model.ShardOf(hash, int(ranges))+1)<<32 + ranges - 1) / ranges
+	}
+	return true
 }
 
 // merge calls fn in key order for each series that wanted accepts, with the newest version that contains it.
@@ -199,8 +252,8 @@ func (vs *versionSet) merge(ctx context.Context, wanted func(key []byte) bool, f
 			return nil
 		}
 		v, key, newer := vs.list[first], scans[first].Key, vs.list[:first]
-		if wanted(key) && !slices.ContainsFunc(newer, func(n *openVersion) bool { return n.covers(v.Meta.Shard, key) }) {
-			uncertain := slices.ContainsFunc(newer, func(n *openVersion) bool { return n.Meta.Shard == v.Meta.Shard && !n.Meta.Origin.Known })
+		if wanted(key) && !slices.ContainsFunc(newer, func(n *openVersion) bool { return n.covers(key) }) {
+			uncertain := slices.ContainsFunc(newer, func(n *openVersion) bool { return n.Meta.Shard == v.Meta.Shard && n.recorded() == nil })
 			if err := fn(v, scans[first], uncertain); err != nil {
 				return err
 			}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
@@ -28,7 +29,8 @@ type RestoredWindow struct {
 // newest to oldest. The shards need not correspond to those that wrote the objects: place returns the index
 // of each series' shard. All shards must have the same Options.FS and Options.Bucket.
 //
-// If an object is unreadable (see IsUnreadable), RestoreVersions fails unless skip returns true.
+// If an object is unreadable (see IsUnreadable), or a window has no object for some shard, RestoreVersions
+// fails unless skip returns true. In the second case, the key is empty.
 func RestoreVersions(ctx context.Context, shards []Options, place func(key []byte) int, versions []Version, skip func(key string, err error) bool) (report []RestoredWindow, err error) {
 	shards = slices.Clone(shards)
 	for i := range shards {
@@ -46,6 +48,11 @@ func RestoreVersions(ctx context.Context, shards []Options, place func(key []byt
 	for n, start := range slices.Sorted(maps.Keys(windows)) {
 		w := RestoredWindow{MinT: math.MaxInt64, MaxT: math.MinInt64}
 		vs, err := t.openVersions(ctx, windows[start], skip)
+		if err == nil && len(vs.list) > 0 && !vs.spans(nil) {
+			if missing := vs.lacksShards(start, start+t.opts.ColdWindow.Milliseconds()-1); !skip("", missing) {
+				err = missing
+			}
+		}
 		for i := 0; i < len(shards) && err == nil; i++ {
 			file := path.Join(shards[i].ColdDir, fmt.Sprintf("%016x%s", n, blockSuffix))
 			err = vs.write(ctx, shards[i].ID, file, func(key []byte) bool { return place(key) == i }, &w)
@@ -71,6 +78,17 @@ func RestoreVersions(ctx context.Context, shards []Options, place func(key []byt
 		}
 	}
 	return report, nil
+}
+
+// lacksShards returns the error for a window whose versions do not span all series.
+func (vs *versionSet) lacksShards(minT, maxT int64) error {
+	var shards []int
+	for _, v := range vs.list {
+		shards = append(shards, v.Meta.Shard)
+	}
+	slices.Sort(shards)
+	return fmt.Errorf("%w: the window between %s has objects only for the shards %v; those of the other shards are lost, "+
+		"were not uploaded yet or had no samples", objstore.ErrNotFound, model.Span(minT, maxT), slices.Compact(shards))
 }
 
 // Substitute makes Upload and HashSeal read later versions of a window in place of its object with the key
@@ -112,24 +130,27 @@ func (s *Shard) Substitute(ctx context.Context, lost string, versions []Version)
 }
 
 // checkCovered fails if the later versions of a lost object have no information about some of its series, as
-// when the objects of one half of a split are lost too. It uses the local index, if that is readable.
-func (s *Shard) checkCovered(lost string, vs *versionSet) error {
-	view, uncovered := s.blocks.live.acquire(), 0
+// when the objects of one half of a split are lost too. Without a readable local index, they must span the shard.
+func (s *Shard) checkCovered(lost string, vs *versionSet) (err error) {
+	view, uncovered, unread := s.blocks.live.acquire(), 0, true
 	for _, b := range view.blocks {
 		if b.ref.Object == nil || b.ref.Object.Key != lost || b.r == nil || b.r.Load() != nil {
 			continue
 		}
-		scan, meta := b.r.Scan(), b.r.Meta()
-		for ord := uint32(0); int(ord) < meta.Series && scan.Seek(ord) == nil; ord++ {
-			if s.Partition().has(scan.Key) && !slices.ContainsFunc(vs.list, func(v *openVersion) bool { return v.covers(meta.Shard, scan.Key) }) {
+		scan, series, ord := b.r.Scan(), b.r.Meta().Series, 0
+		for ; ord < series && scan.Seek(uint32(ord)) == nil; ord++ {
+			if s.Partition().has(scan.Key) && !slices.ContainsFunc(vs.list, func(v *openVersion) bool { return v.covers(scan.Key) }) {
 				uncovered++
 			}
 		}
+		unread = ord < series
 	}
 	if uncovered > 0 {
-		return errors.Join(fmt.Errorf("%s: %w, and %d of its series have no later version", lost, objstore.ErrNotFound, uncovered), view.release())
+		err = fmt.Errorf("%s: %w, and %d of its series have no later version", lost, objstore.ErrNotFound, uncovered)
+	} else if unread && !vs.spans(s.assigned()) {
+		err = fmt.Errorf("%s: %w, and probably some of its series have no later version", lost, objstore.ErrNotFound)
 	}
-	return view.release()
+	return errors.Join(err, view.release())
 }
 
 // substituteFor returns the block that a seal reads in place of b, which is usually b.

@@ -18,7 +18,7 @@ import (
 const tierRestoreLimits = `Each window is as it was at its last upload. The tier objects do not record the following:
   - Samples that had not moved to the bucket, metric metadata, dashboards and rules. They are not restored.
   - Deletes and retention after a window's last upload. Those samples are visible again, so repeat the deletes.
-  - Whether an object is missing from the bucket. Check that each window above has the shards that you expect.
+  - Whether all objects of a window, or its newest version, are lost. Check that the windows above are those that you expect.
 Start the server with the original retention settings.`
 
 func newRestoreTier() *cobra.Command {
@@ -47,15 +47,18 @@ and prints the objects that it used. It does not change the bucket. If it is int
 			}
 			o.StoreIDs, o.Failpoint = strings.FieldsFunc(f.storeID, func(r rune) bool { return r == ',' }), failpoint.FromEnv()
 			r, err := engine.RestoreTier(cmd.Context(), store, dir, o)
-			if errors.Is(err, engine.ErrUnreadableObject) {
-				return fmt.Errorf("%w\nuse --skip-unreadable to restore the other objects", err)
-			} else if err != nil {
+			switch {
+			case errors.Is(err, engine.ErrUnreadableObject):
+				return fmt.Errorf("%w\nif the server has had several store IDs, use --store-id NEW,OLD; otherwise use --skip-unreadable to restore the other objects", err)
+			case errors.Is(err, engine.ErrAmbiguousBackup):
+				return fmt.Errorf("%w, or --store-id NEW,OLD if they are successive IDs of one server", bucketError(from, err))
+			case err != nil:
 				return bucketError(from, err)
 			}
 			if err := writeRestoredTier(cmd.OutOrStdout(), dir, r); err != nil || len(r.Skipped) == 0 {
 				return err
 			}
-			return fmt.Errorf("the restored directory is usable but incomplete: %d objects were skipped", len(r.Skipped))
+			return errors.New("the restored directory is usable but incomplete: it lacks the data that is listed as skipped")
 		},
 	}
 	fl := cmd.Flags()
@@ -63,7 +66,7 @@ and prints the objects that it used. It does not change the bucket. If it is int
 	fl.StringVar(&dir, "data", "", "data directory to create; must be empty if it exists")
 	fl.IntVar(&o.Shards, "shards", 8, "number of shards of the new data directory; need not match the original")
 	fl.StringVar(&o.PairLabel, "replica-label", "", "replica-label setting of the new server (default: that of serve)")
-	fl.BoolVar(&o.SkipUnreadable, "skip-unreadable", false, "omit and list corrupt or archived objects instead of failing")
+	fl.BoolVar(&o.SkipUnreadable, "skip-unreadable", false, "omit and list missing, corrupt or archived objects instead of failing")
 	f.add(cmd)
 	fl.Lookup("store-id").Usage = "store ID, if the prefix contains more than one; or a server's successive IDs, newest first and separated by commas"
 	for _, name := range []string{"from", "data"} {

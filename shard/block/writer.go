@@ -40,10 +40,11 @@ type Meta struct {
 
 // Origin describes which series belonged to the shard that wrote a block.
 type Origin struct {
-	Known bool `json:"known"`
-	// Layout and PairLabel assign the series to Meta.Shard. They are zero if the shard has never taken part in a split.
+	// Layout and PairLabel assign the series to Meta.Shard. Layout is zero if they are unknown.
 	Layout    model.Layout `json:"layout,omitzero"`
 	PairLabel string       `json:"pairLabel,omitempty"`
+	// Previous is an earlier store ID under which the shard still had the object of another window, or "".
+	Previous string `json:"previous,omitempty"`
 }
 
 // ChunkMeta says what a chunk holds and where it lies.

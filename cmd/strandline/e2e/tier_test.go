@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -246,4 +247,20 @@ func TestTierAfterDiskLoss(t *testing.T) {
 		t.Fatalf("restore tier: %v\n%s", err, out)
 	}
 	x.check(x.serve())
+
+	var corrupt atomic.Pointer[string] // the first object that is read
+	x.bucket.Inject(func(r *http.Request) s3test.Fault {
+		if !strings.Contains(r.URL.Path, "/tier/") {
+			return s3test.Fault{}
+		}
+		corrupt.CompareAndSwap(nil, &r.URL.Path)
+		return s3test.Fault{Corrupt: r.URL.Path == *corrupt.Load()}
+	})
+	dir := t.TempDir()
+	restore = exec.Command(program, "restore", "tier", "--from", s3test.URL("p"), "--data", dir, "--skip-unreadable")
+	restore.Env = append(restore.Environ(), x.bucket.Env()...)
+	if out, _ := restore.CombinedOutput(); restore.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "in 1 windows") {
+		t.Fatalf("restore tier --skip-unreadable: %v\n%s", restore.ProcessState, out)
+	}
+	strand(t, "check", "data", dir)
 }
