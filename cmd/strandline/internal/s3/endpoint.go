@@ -51,7 +51,7 @@ func (s *store) connect(o Options) error {
 	s.amazon = s3utils.IsAmazonEndpoint(*endpoint) && !s3utils.IsS3ExpressBucket(s.bucket)
 	if explicit != "" {
 		s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, "dualstack"))
-		if s.amazon {
+		if s.amazon && endpoint.Hostname() != "s3.amazonaws.com" { // The global name redirects requests for most regions.
 			s.explicitHost = strings.TrimSuffix(endpoint.Host, map[string]string{"http": ":80", "https": ":443"}[endpoint.Scheme])
 		}
 	}

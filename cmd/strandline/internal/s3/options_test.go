@@ -26,7 +26,7 @@ func TestEndpoints(t *testing.T) {
 		{"https://s3.eu-west-1.amazonaws.com:443", "eu-west-1", "path", "s3.eu-west-1.amazonaws.com/bucket/a"},
 		{"https://s3.eu-west-1.amazonaws.com:8443", "eu-west-1", "path", "s3.eu-west-1.amazonaws.com:8443/bucket/a"},
 		{"https://s3.dualstack.eu-west-1.amazonaws.com", "eu-west-1", "", "bucket.s3.dualstack.eu-west-1.amazonaws.com/a"},
-		{"https://s3.amazonaws.com", "eu-west-1", "", "bucket.s3.amazonaws.com/a"},
+		{"https://s3.amazonaws.com", "eu-west-1", "", "bucket.s3.eu-west-1.amazonaws.com/a"},
 		{"https://s3-accelerate.amazonaws.com", "eu-west-1", "", "bucket.s3-accelerate.amazonaws.com/a"},
 		{"https://s3.xx-new-1.amazonaws.com", "xx-new-1", "", "bucket.s3.xx-new-1.amazonaws.com/a"},
 		{"https://s3.cn-north-1.amazonaws.com.cn", "cn-north-1", "", "bucket.s3.cn-north-1.amazonaws.com.cn/a"},
