@@ -22,6 +22,11 @@ var (
 	ErrAmbiguousBackup = errors.New("the prefix contains the backups of several stores; choose one by its store ID")
 	// ErrNotRecoverable means that a continuous backup cannot be restored completely to the requested time.
 	ErrNotRecoverable = errors.New("cannot restore")
+	// ErrNoTimeRange accompanies ErrNotRecoverable if no other time can be selected either.
+	ErrNoTimeRange = errors.New("no recoverable time range")
+	// ErrEarlierRelease accompanies ErrNotRecoverable if the log does not show which writes precede the requested
+	// time. ObjectRestoreOptions.AllowMissing restores the writes that are known to precede it.
+	ErrEarlierRelease = errors.New("an earlier release uploaded the log for this time, so the restore could lack writes that its node applied late")
 	// ErrMissingObjects accompanies the error of a restore that ObjectRestoreOptions.AllowMissing would complete in part.
 	ErrMissingObjects = errors.New("a part of the backup is missing or corrupt")
 	// ErrPartialRestore means that a restore has created a usable data directory, but without RestoredPoint.Missing.
@@ -42,7 +47,7 @@ type ObjectBackup struct {
 	Ranges []TimeRange `json:"ranges"`
 	// Latest is the point that a restore without a time reaches. It is zero if that restore fails.
 	Latest time.Time `json:"latest,omitzero"`
-	// Problems describes the objects that are corrupt or missing. Ranges and Latest do not depend on them.
+	// Problems describes corrupt or missing objects, and unreliable times. Ranges and Latest do not depend on them.
 	Problems []string `json:"problems,omitempty"`
 }
 
@@ -115,7 +120,7 @@ func loadCatalog(ctx context.Context, store objstore.Store, storeID string) (*ca
 }
 
 func describeCatalog(c *catalog.Catalog) *ObjectBackup {
-	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Layout.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: timeRanges(c.Ranges())}
+	b := &ObjectBackup{StoreID: c.Listing[0].Store, Shards: c.Layout.Shards, Objects: len(c.Listing), Bytes: c.Listing.Bytes(), Ranges: timeRanges(exactRanges(c))}
 	hosts := map[string]string{} // by node; the newest, because each restart of a container can change it
 	for _, s := range c.Segments {
 		if h := s.Header; h.Host != "" || h.Node != standaloneNode {
@@ -126,12 +131,20 @@ func describeCatalog(c *catalog.Catalog) *ObjectBackup {
 	for _, p := range c.Problems {
 		b.Problems = append(b.Problems, p.Err.Error())
 	}
+	for _, r := range timeRanges(catalog.Subtract(c.Ranges(), exactRanges(c)...)) {
+		b.Problems = append(b.Problems, fmt.Sprintf("an earlier release uploaded the log from %s, so a restore to these times can be incomplete", r))
+	}
 	if plan, err := c.Latest(); err == nil {
 		b.Latest = utc(plan.Point)
 	} else {
 		b.Problems = append(b.Problems, "the latest point cannot be restored: "+err.Error())
 	}
 	return b
+}
+
+// exactRanges returns the times to which a restore is certain to be complete.
+func exactRanges(c *catalog.Catalog) []catalog.Range {
+	return catalog.Subtract(c.Ranges(), c.LateTimes(standaloneNode)...)
 }
 
 func timeRanges(ranges []catalog.Range) []TimeRange {
@@ -145,7 +158,7 @@ func timeRanges(ranges []catalog.Range) []TimeRange {
 // recoverable describes ranges for an error message.
 func recoverable(ranges []TimeRange) string {
 	if len(ranges) == 0 {
-		return "no recoverable time range"
+		return ErrNoTimeRange.Error()
 	}
 	var texts []string
 	for _, r := range ranges {

@@ -239,7 +239,7 @@ func (d *downloader) removeAll(ctx context.Context) error {
 func (d *downloader) fetch(ctx context.Context, o download) error {
 	r, err := d.store.Get(ctx, o.key.String(), 0, o.size)
 	if err != nil {
-		return err
+		return d.explain(ctx, o, err)
 	}
 	defer r.Close()
 	err = vfs.WriteWith(d.fs, d.path(o.key), func(w io.Writer) error {
@@ -247,9 +247,22 @@ func (d *downloader) fetch(ctx context.Context, o download) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("failed to download %s: %w", o.key, err)
+		return fmt.Errorf("failed to download %s: %w", o.key, d.explain(ctx, o, err))
 	}
 	return d.verify(ctx, o)
+}
+
+// explain replaces the error of a download if the object is truncated. Stores have no common error for that.
+func (d *downloader) explain(ctx context.Context, o download, err error) error {
+	if catalog.IsUnusable(err) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	if info, statErr := d.store.Stat(ctx, o.key.String()); statErr == nil && info.Size < o.size {
+		return corruptObject(o.key, "%d bytes instead of %d", info.Size, o.size)
+	}
+	return err
 }
 
 // verify checks the file of an object.

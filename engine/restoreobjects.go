@@ -112,10 +112,6 @@ func (r *objectRestore) restore(ctx context.Context) (_ *RestoredPoint, err erro
 	if err := r.prepare(ctx, c); err != nil {
 		return nil, err
 	}
-	if r.usesApplyTimes() {
-		point.Backup.Problems = append(point.Backup.Problems, "an earlier release uploaded the log for this time; "+
-			"if its node was down or behind then, the restore lacks the writes that the node had missed")
-	}
 	lock, err := lockVacant(fsys, dir)
 	if err != nil {
 		return nil, err
@@ -153,26 +149,21 @@ type objectRestore struct {
 	image     *MetaImage
 }
 
-// usesApplyTimes reports whether the requested time is in a section that has the times at which a cluster node
-// applied the entries. Those can be much later than the acknowledgments.
-func (r *objectRestore) usesApplyTimes() bool {
-	return !r.opts.Time.IsZero() && slices.ContainsFunc(r.plan.Shards, func(p catalog.ShardPlan) bool {
-		s := p.EndSegment()
-		return s != nil && s.Header.Meta == 0 && s.Header.Node != standaloneNode
-	})
-}
-
 // refuse explains why the requested time cannot be restored, and which times can. Those exclude unknown.
 func (r *objectRestore) refuse(c *catalog.Catalog, err error, unknown ...catalog.Range) error {
 	target := "the latest point"
 	if !r.opts.Time.IsZero() {
 		target = r.opts.Time.UTC().Format(time.RFC3339Nano)
 	}
-	details := []string{fmt.Sprintf("store %s: %s", c.Listing[0].Store, recoverable(timeRanges(catalog.Subtract(c.Ranges(), unknown...))))}
-	for _, p := range c.Problems[:min(len(c.Problems), 5)] {
-		details = append(details, p.Err.Error())
+	ranges := ErrNoTimeRange
+	if rest := catalog.Subtract(exactRanges(c), unknown...); len(rest) > 0 {
+		ranges = errors.New(recoverable(timeRanges(rest)))
 	}
-	return fmt.Errorf("%w %s: %w\n  %s", ErrNotRecoverable, target, err, strings.Join(details, "\n  "))
+	var problems strings.Builder
+	for _, p := range c.Problems[:min(len(c.Problems), 5)] {
+		fmt.Fprint(&problems, "\n  ", p.Err)
+	}
+	return fmt.Errorf("%w %s: %w\n  store %s: %w%s", ErrNotRecoverable, target, err, c.Listing[0].Store, ranges, &problems)
 }
 
 // selectPlan sets r.plan and r.end.
@@ -204,6 +195,10 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog) (err er
 	if err := r.selectPlan(c); err != nil {
 		return err
 	}
+	late := !r.opts.Time.IsZero() && slices.ContainsFunc(c.LateTimes(standaloneNode), func(x catalog.Range) bool { return x.Contains(r.end) })
+	if late && !r.opts.AllowMissing {
+		return r.refuse(c, ErrEarlierRelease)
+	}
 	level := LevelFirst
 	if r.plan.Layout.Shards > r.plan.Layout.Base {
 		level = LevelSplits
@@ -213,6 +208,9 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog) (err er
 		st, err := r.remainingState(ctx, i)
 		if err != nil {
 			return err
+		}
+		if late {
+			r.noteMissing(i, 0, "only those that the uploading node had not applied yet, because it ran an earlier release")
 		}
 		r.states, level = append(r.states, st), max(level, st.level)
 		for _, d := range st.files {

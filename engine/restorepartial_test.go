@@ -92,8 +92,10 @@ func TestRestoreAllowMissing(t *testing.T) {
 		h.must(err)
 		b[len(b)-1] ^= 1
 		store := h.store.Clone()
-		h.put(store, key, string(b))
-		count(h.checkPartial(store, pastPoint{contents: h.now}))
+		for _, size := range []int{len(b), len(b) / 2, 0} {
+			h.put(store, key, string(b[:size]))
+			count(h.checkPartial(store, pastPoint{contents: h.now}))
+		}
 		h.must(store.Delete(t.Context(), key))
 		count(h.checkPartial(store, pastPoint{contents: h.now}))
 		count(h.checkPartial(store, h.points[len(h.points)-2]))

@@ -93,10 +93,13 @@ func restoreFromBucket(cmd *cobra.Command, f *bucketFlags, url, dir, at string, 
 
 // restoreError adds the flags that let a failed restore succeed.
 func restoreError(url string, err error) error {
-	if errors.Is(err, engine.ErrNotRecoverable) {
-		err = fmt.Errorf("%w\nuse --time to select a time within a recoverable range", err)
-	} else {
+	if !errors.Is(err, engine.ErrNotRecoverable) {
 		err = bucketError(url, err)
+	} else if !errors.Is(err, engine.ErrNoTimeRange) {
+		err = fmt.Errorf("%w\nuse --time to select a time within a recoverable range", err)
+	}
+	if errors.Is(err, engine.ErrEarlierRelease) {
+		err = fmt.Errorf("%w\nomit --time to restore the latest point, or use --allow-missing to restore this time anyway", err)
 	}
 	if errors.Is(err, engine.ErrMissingObjects) {
 		err = fmt.Errorf("%w\nuse --allow-missing to restore the remaining data and list what is missing", err)

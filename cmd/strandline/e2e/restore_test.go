@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +28,8 @@ type backedUp struct {
 	bucket *s3test.Server
 	size   int
 	ledger *ledger
-	first  int64 // timestamp of the first sample; all are within readWindow
+	first  int64    // timestamp of the first sample; all are within readWindow
+	sent   sync.Map // "writer/timestamp" to the time of the first attempt to write it
 }
 
 const deletedWriter = 9
@@ -94,6 +97,7 @@ func (b *backedUp) cli(failpoint string, args ...string) (string, error) {
 
 // write sends one request until it is acknowledged.
 func (b *backedUp) write(ctx context.Context, writer int, ms int64) {
+	b.sent.LoadOrStore(fmt.Sprint(writer, "/", ms), time.Now())
 	body, done := b.ledger.request(writer, 4, ms)
 	for ctx.Err() == nil {
 		if status, _, err := post(ctx, http.DefaultClient, "http://"+b.addrs[0], v1, body); err == nil && status/100 == 2 {
@@ -137,6 +141,19 @@ func (b *backedUp) point() ledgerAt {
 	at := time.Now().Truncate(time.Millisecond)
 	time.Sleep(2 * time.Millisecond)
 	return ledgerAt{at, b.ledger.only(acked)}
+}
+
+// sentBy returns the ledger of the samples that were sent up to a time, of which those in acked are required.
+func (b *backedUp) sentBy(at time.Time, acked map[string][]int64) *ledger {
+	l := b.ledger.only(acked)
+	for series, samples := range l.mu.series {
+		writer, _, _ := strings.Cut(series, "/")
+		maps.DeleteFunc(samples, func(ms int64, _ entry) bool {
+			sent, _ := b.sent.Load(fmt.Sprint(writer, "/", ms))
+			return sent.(time.Time).UnixMilli() > at.UnixMilli()
+		})
+	}
+	return l
 }
 
 // awaitRecoverable waits until the end of a recoverable range has passed the current time.
@@ -185,10 +202,13 @@ func TestRestoreFromBucket(t *testing.T) {
 				if err != nil || !strings.Contains(out, "as of "+at) {
 					t.Fatalf("point %d: %v: %s", i, err, out)
 				}
-				if strings.Contains(out, "can include writes up to") {
-					p.ledger = b.ledger.only(p.snapshot())
+				bound := p.at
+				if m := regexp.MustCompile(`can include writes up to (\S+)\)`).FindStringSubmatch(out); m != nil {
+					if bound, err = time.Parse(time.RFC3339Nano, m[1]); err != nil {
+						t.Fatal(err)
+					}
 				}
-				b.compare(dir, p.ledger)
+				b.compare(dir, b.sentBy(bound, p.snapshot()))
 			}
 			b.restoreWithInterruptions(last)
 			b.reportsProblems()

@@ -191,9 +191,6 @@ func (p *ShardPlan) HasWrongTime(e bucket.Entry) bool {
 // Last returns the index of the last entry in the plan's objects.
 func (p *ShardPlan) Last() uint64 { return max(p.State.Index, p.end.Last) }
 
-// EndSegment returns the segment that covers the plan's time, or nil if there is none.
-func (p *ShardPlan) EndSegment() *Segment { return p.end.Segment }
-
 // ErrUnknownTime means that the objects for a time exist, but do not show which changes precede it.
 var ErrUnknownTime = errors.New("the time is outside the recoverable ranges, because a clock was changed or the exact time of a delete is unknown")
 

@@ -152,3 +152,17 @@ func (c *Catalog) recordReadings() (readings []reading[recordSource]) {
 	}
 	return readings
 }
+
+// LateTimes returns the times that a cluster node of an earlier release has uploaded. Its entries have the time
+// at which it applied them, so a plan for such a time can lack writes that the cluster had acknowledged.
+// standalone is the node name of a standalone server.
+func (c *Catalog) LateTimes(standalone string) (ranges []Range) {
+	for _, log := range c.logs {
+		for _, p := range log.periods {
+			if h := p.of.Segment.Header; h.Meta == 0 && h.Node != standalone {
+				ranges = append(ranges, p.Range)
+			}
+		}
+	}
+	return merge(ranges)
+}
