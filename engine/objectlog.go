@@ -123,8 +123,11 @@ func (l *logShipper) noteApplied(entries ...wal.Entry) {
 	}
 	now := l.now()
 	for i := range entries {
-		id := int(entries[i].Stream)
-		l.stream(id).note(entries[i].Index, len(entries[i].Data), l.interval(id, now))
+		e := &entries[i]
+		s, at := l.stream(int(e.Stream)), l.interval(int(e.Stream), now)
+		if late := at.latest - at.earliest; s.note(e.Index, len(e.Data), at) && late > bucket.ClockTolerance && hasDelete(e.Data, late) {
+			s.lateDelete.Store(e.Index)
+		}
 	}
 }
 
@@ -225,7 +228,7 @@ type sectionBuilder struct {
 func (c *sectionBuilder) add(e *wal.Entry, at interval, requested int64) {
 	time := c.times.stamp(at)
 	c.w.Add(bucket.Entry{Index: e.Index, Time: time, Data: e.Data})
-	if c.timing.Spread = max(c.timing.Spread, at.latest-time); requested <= time || !hasDelete(e.Data) {
+	if c.timing.Spread = max(c.timing.Spread, at.latest-time); requested <= time || !hasDelete(e.Data, requested-time) {
 		return
 	}
 	if n := len(c.timing.Ambiguous); n > 0 && c.timing.Ambiguous[n-1].Contains(time) {
@@ -240,9 +243,11 @@ func (c *sectionBuilder) sectionTiming() bucket.Timing {
 	return c.timing
 }
 
-func hasDelete(payload []byte) bool {
+// hasDelete reports whether a payload removes samples that a restore must keep, given the uncertainty of its time
+// in milliseconds. Retention and downsampling run regularly, so for them a small uncertainty is accepted.
+func hasDelete(payload []byte, uncertainty int64) bool {
 	w, _ := shard.Walk(payload, func(shard.Brought) {}) // Shard.Apply reports an invalid payload.
-	return w.Deletes
+	return w.Deletes || w.Expires && uncertainty > bucket.ClockTolerance
 }
 
 var errFull = errors.New("the segment is full")
@@ -321,6 +326,8 @@ func (l *logShipper) takes(s *objectState, i int, all bool) bool {
 		return true
 	case l.db.opts.Replicate != nil && l.hasGap(i, p): // Another replica may still have the entries.
 		return l.waited(i, p, 2*shipTakeover)
+	case l.stream(i).lateDelete.Load() > p.Shipped: // Another replica may know the time of the delete.
+		return all || l.waited(i, p, 2*shipTakeover)
 	}
 	return all || p.Shipper == l.db.owner.node() || l.waited(i, p, shipTakeover)
 }

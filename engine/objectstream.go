@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 )
@@ -57,6 +58,8 @@ type keptEntries struct {
 type shipStream struct {
 	maxMarks int
 	wait     shipWait // guarded by logShipper.mu
+	// lateDelete is the index of the last delete that this replica applied while it was behind.
+	lateDelete atomic.Uint64
 
 	mu struct {
 		sync.Mutex
@@ -68,12 +71,12 @@ type shipStream struct {
 	}
 }
 
-// note records that the entries up to index have been applied.
-func (s *shipStream) note(index uint64, bytes int, at interval) {
+// note records that the entries up to index have been applied, and reports whether that is new.
+func (s *shipStream) note(index uint64, bytes int, at interval) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if index <= s.mu.last {
-		return
+		return false
 	}
 	s.mu.last, s.mu.bytes = index, s.mu.bytes+int64(bytes)
 	s.mu.resolution = max(s.mu.resolution, 1)
@@ -81,6 +84,7 @@ func (s *shipStream) note(index uint64, bytes int, at interval) {
 	if len(s.mu.marks) > s.maxMarks {
 		s.mu.marks, s.mu.resolution = s.mu.marks.merge(2*s.mu.resolution, s.maxMarks*3/4)
 	}
+	return true
 }
 
 // forget drops what is known about the entries up to shipped, and returns the number of kept bytes freed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
@@ -73,7 +74,7 @@ func (r *shardRestore) replay(ctx context.Context) error {
 			return nil
 		case !p.Includes(e):
 			return errPointReached
-		case p.HasWrongTime(e) && hasDelete(e.Data):
+		case p.HasWrongTime(e) && hasDelete(e.Data, math.MaxInt64):
 			return fmt.Errorf("%w this time, because a delete near it was logged while the clock was ahead; select a time a few minutes earlier or later", ErrNotRecoverable)
 		}
 		if err := r.apply(ctx, e); err != nil {

@@ -12,8 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
+	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -170,17 +172,17 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 	}
 }
 
-func TestRestoreWarnsOfTimesFromEarlierRelease(t *testing.T) {
+func TestRestoreRejectsTimesFromEarlierRelease(t *testing.T) {
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: 24 * time.Hour})
 	h.sync()
-	restore := func() *ObjectBackup {
-		p, err := RestoreFromObjects(t.Context(), h.store, "restored", &ObjectRestoreOptions{FS: vfs.NewMem(), Time: h.points[0].at})
+	list := func() *ObjectBackup {
+		backups, err := ListObjectBackups(t.Context(), h.store, "")
 		require.NoError(t, err)
-		return p.Backup
+		return backups[0]
 	}
 	host, _ := os.Hostname()
-	require.Equal(t, []string{host}, restore().Hosts)
-	require.Empty(t, restore().Problems)
+	require.Equal(t, []string{host}, list().Hosts)
+	require.Empty(t, list().Problems)
 	for _, name := range h.keys(bucket.KindLog) {
 		key, _ := bucket.ParseKey(name)
 		b, err := objstore.ReadAll(t.Context(), h.store, name, bucket.MaxBytes)
@@ -196,8 +198,25 @@ func TestRestoreWarnsOfTimesFromEarlierRelease(t *testing.T) {
 		h.must(err)
 		h.put(h.store, name, string(b))
 	}
-	require.Equal(t, []string{"n1"}, restore().Hosts)
-	require.Contains(t, restore().Problems[0], "an earlier release")
+	require.Equal(t, []string{"n1"}, list().Hosts)
+	require.Contains(t, list().Problems[0], "an earlier release")
+	require.Empty(t, list().Ranges)
+	err := restoreAndCompare(h.store, h.points[0])
+	for _, want := range []error{ErrNotRecoverable, ErrEarlierRelease, ErrNoTimeRange} {
+		require.ErrorIs(t, err, want)
+	}
+	require.NoError(t, restoreAndCompare(h.store, pastPoint{contents: h.now}))
+	fsys := vfs.NewMem()
+	p, err := RestoreFromObjects(t.Context(), h.store, "restored", &ObjectRestoreOptions{FS: fsys, Time: h.points[0].at, AllowMissing: true})
+	require.ErrorIs(t, err, ErrPartialRestore)
+	require.Len(t, p.Missing, len(h.db.shards()))
+	require.NoError(t, compareDir(fsys, "restored", h.points[0].contents))
+
+	h.write() // after the upgrade
+	upgraded := h.points[len(h.points)-1]
+	h.sync()
+	require.NoError(t, restoreAndCompare(h.store, upgraded))
+	require.NotErrorIs(t, restoreAndCompare(h.store, h.points[0]), ErrNoTimeRange)
 }
 
 // A crash loses the history of the records. A write then counts as early, and a deletion makes the times unknown.
@@ -231,4 +250,15 @@ func TestRecordChangesBeforeACrash(t *testing.T) {
 	h.crash(3 * time.Second)
 	h.sync()
 	require.ErrorIs(t, restoreAndCompare(h.store, existed), ErrNotRecoverable)
+}
+
+func TestUncertainRetentionMakesTimesAmbiguous(t *testing.T) {
+	for _, op := range [][]byte{shard.AppendCutOp(nil, 1), shard.AppendKeepOp(nil, 1, 2), shard.AppendRetentionOp(nil, 1, nil), shard.AppendDownsampleOp(nil, nil, "")} {
+		c, e := &sectionBuilder{}, &wal.Entry{Index: 1, Data: append(shard.PayloadHeader(nil), op...)}
+		c.add(e, interval{10_000, 10_200}, 10_200)
+		require.Empty(t, c.timing.Ambiguous)
+		e.Index++
+		c.add(e, interval{20_000, 60_000}, 60_000)
+		require.Equal(t, []bucket.Range{{From: 20_000, To: 59_999}}, c.timing.Ambiguous, "%q", op)
+	}
 }

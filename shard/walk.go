@@ -16,6 +16,7 @@ type Walked struct {
 	MaxNo      uint32 // the highest series number that is named
 	MinT, MaxT int64  // of the samples; MinT > MaxT without any
 	Deletes    bool   // whether an operation is a delete
+	Expires    bool   // whether an operation applies retention or downsampling
 }
 
 // Walk calls fn with each series of a payload's write operations, and changes nothing.
@@ -47,9 +48,11 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 			}
 		case opCut:
 			r.Varint()
+			w.Expires = true
 		case opKeep:
 			r.Varint()
 			r.Varint()
+			w.Expires = true
 		case opDrop:
 			for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
 				w.MaxNo = max(w.MaxNo, uint32(r.Uvarint()))
@@ -63,8 +66,10 @@ func Walk(payload []byte, fn func(Brought)) (Walked, error) {
 		case opRetention:
 			r.Varint()
 			r.cutoffs()
+			w.Expires = true
 		case opDownsample:
 			r.downsampling()
+			w.Expires = true
 		case opSeal, opAdopt, opUnseal:
 			r.sealOp(kind, 0)
 		case opPurge:
