@@ -202,3 +202,72 @@ func TestAllNodesReportTheAudit(t *testing.T) {
 		require.Equal(t, store, c.catchUp(5*time.Second, "n1", "n2", "n3"))
 	})
 }
+
+// The node that has uploaded and audited all shards stops, or returns without continuous backup.
+func TestAuditWithoutTheUploader(t *testing.T) {
+	for name, returns := range map[string]bool{"down": false, "earlier release": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) { testAuditWithoutTheUploader(t, returns) })
+		})
+	}
+}
+
+func testAuditWithoutTheUploader(t *testing.T, returns bool) {
+	c := newBackedUpTrio(t, "")
+	configure, enabled := c.engine, map[string]bool{"n1": true}
+	c.engine = func(name string, o *engine.Options) {
+		if configure(name, o); !enabled[name] {
+			o.Objects = engine.ObjectOptions{}
+		}
+	}
+	c.startAll()
+	c.mustWrite("n1", 0, 20)
+	c.flush("n1")
+	store := c.catchUp(time.Second, "n1")
+	c.advanceUntil("an audit", time.Second, func() error {
+		if len(c.nodes["n1"].db.Records("objects/auditor")) == 0 {
+			return errors.New("there was no audit")
+		}
+		return nil
+	})
+	for _, name := range []string{"n2", "n3", "n1"} {
+		enabled[name] = name != "n1"
+		if c.stop(name); name != "n1" || returns {
+			c.start(name)
+			c.await("the restart", c.nodes[name].node.Ready)
+		}
+	}
+	require.True(t, c.nodes["n2"].db.ObjectStatus().Restorable)
+	require.NoError(t, c.store.Delete(t.Context(), c.store.Objects(store + "/files/")[0].Key))
+	began := c.clock.Now()
+	c.advanceUntil("the finding", 10*time.Second, func() error {
+		for _, name := range []string{"n2", "n3"} {
+			if st := c.nodes[name].db.ObjectStatus(); st.Restorable || !strings.Contains(st.Problem, "/files/") {
+				return fmt.Errorf("%s: %+v", name, st)
+			}
+		}
+		return nil
+	})
+	require.Less(t, c.clock.Now().Sub(began), 15*time.Minute, "another node takes over the uploads only after 30 minutes")
+	require.Equal(t, store, c.catchUp(30*time.Second, "n2", "n3"))
+}
+
+// The uploading node misses deletes during a restart, so another node must upload that part of the log.
+func TestClusterRestoresAroundMissedDeletes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newRestoredTrio(t)
+		c.deleteSeries("n2", "4") // The first delete requires all nodes.
+		c.work("n2", 1, false)
+		c.sync("n1")
+		c.stop("n1")
+		for i := range 4 {
+			c.work("n2", 2, false)
+			c.deleteSeries("n2", fmt.Sprint(i))
+		}
+		c.start("n1")
+		time.Sleep(3 * time.Minute)
+		for i, p := range c.points {
+			require.NoError(t, c.restore(p), "point %d", i)
+		}
+	})
+}

@@ -18,11 +18,14 @@ import (
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
-// The uploader of a shard audits the objects that a restore of the latest point needs. It publishes a problem
-// in a record, so that all nodes report it, and starts a new chain if it has the data. Only a later audit that
-// finds no problem removes the record.
+// One node audits the objects that a restore of the latest point needs. It publishes a problem in a record, so
+// that all nodes report it, and makes the uploader start a new chain. Only a later audit that finds no problem
+// removes the record. An audit needs no replica, so any node takes over if the next one is overdue.
 const (
 	backupAuditInterval = 10 * time.Minute
+	auditTakeover       = backupAuditInterval + time.Minute
+	// auditorRecord is a lastAudit.
+	auditorRecord = objectRecords + "auditor"
 	// minAuditDelay is the time until the first audit, and until the first repetition of one that found a problem.
 	minAuditDelay = 10 * time.Second
 	// auditRecords is the prefix of the findings. The number of the stream follows it.
@@ -32,6 +35,13 @@ const (
 	// mountMarker is a file that distinguishes a directory from the empty mount point that it hides.
 	mountMarker = "STRANDLINE-MOUNTED"
 )
+
+// lastAudit describes the last completed audit on any node.
+type lastAudit struct {
+	Store string `json:"store"`
+	Node  string `json:"node"`
+	Time  int64  `json:"time"` // Unix milliseconds
+}
 
 // auditFinding is the record of a problem in the backup of one stream.
 type auditFinding struct {
@@ -88,15 +98,15 @@ func newBackupAuditor(db *DB) *backupAuditor {
 	return &backupAuditor{db: db, last: db.opts.Clock.Now(), delay: minAuditDelay, contents: contentChecker{db: db}}
 }
 
-// streams returns the streams that this node audits now. The uploader of shard 0 audits the metadata.
+// streams returns the streams that can be audited now.
 func (a *backupAuditor) streams(s *objectState) (streams []int) {
-	for i := range min(s.shards(), len(a.db.shards())) {
+	for i := range s.shards() {
 		// A new chain is restorable only after the next segment.
-		if p := s.stream(i); p.Uploader == a.db.owner.node() && p.complete() && p.Chains == s.Chains && a.db.owner.holds(i) {
+		if p := s.stream(i); p.complete() && p.Chains == s.Chains {
 			streams = append(streams, i)
 		}
 	}
-	if slices.Contains(streams, 0) && s.stream(metaStream).Shipped > 0 {
+	if len(streams) > 0 && s.stream(metaStream).Shipped > 0 {
 		streams = append(streams, metaStream)
 	}
 	return streams
@@ -106,6 +116,10 @@ func (a *backupAuditor) due() bool {
 	s := a.db.owner.current()
 	if last := a.db.owner.verified.Load(); last == nil || last.key.Store != s.Store || !a.db.elapsed(a.last, a.delay) {
 		return false
+	}
+	var last lastAudit
+	if json.Unmarshal(a.db.meta.record(auditorRecord).Value, &last) == nil && last.Store == s.Store && last.Node != a.db.owner.node() {
+		return time.UnixMilli(a.db.objects.log.now()).Sub(time.UnixMilli(last.Time)).Abs() >= auditTakeover && len(a.streams(s)) > 0
 	}
 	return slices.ContainsFunc(a.streams(s), func(i int) bool {
 		return a.store != s.Store || a.db.elapsed(a.last, backupAuditInterval) || a.db.auditFinding(s.Store, i).Problem != ""
@@ -139,7 +153,7 @@ func (a *backupAuditor) run(ctx context.Context) error {
 		}
 	}
 	a.last, a.delay, a.store = db.opts.Clock.Now(), delay, s.Store
-	return a.repair(ctx, s, findings)
+	return errors.Join(a.write(ctx, auditorRecord, lastAudit{s.Store, db.owner.node(), db.objects.log.now()}), a.repair(ctx, s, findings))
 }
 
 // inspect returns a finding for each of the streams.
@@ -276,9 +290,12 @@ func (a *backupAuditor) checkMount(ctx context.Context, s *objectState, stream i
 		return nil
 	}
 	switch _, err := o.Store.Stat(ctx, mountMarker); {
+	case err == nil && s.Emptied:
+		_, err = a.db.owner.update(ctx, s.Store, func(s *objectState) error { s.Emptied = false; return nil })
+		return err
 	case !errors.Is(err, objstore.ErrNotFound):
 		return err
-	case s.Reason != reasonMissing:
+	case !s.Emptied:
 		return o.Store.Put(ctx, mountMarker, strings.NewReader(""), 0)
 	}
 	f.Problem = fmt.Sprintf("%s no longer contains the previous backup, so its volume is probably not mounted; "+
@@ -302,25 +319,33 @@ func (a *backupAuditor) checkNewChain(ctx context.Context, state bucket.Key, m *
 }
 
 // publish replaces the finding of a stream.
-func (a *backupAuditor) publish(ctx context.Context, store string, stream int, f *auditFinding) (err error) {
+func (a *backupAuditor) publish(ctx context.Context, store string, stream int, f *auditFinding) error {
 	db, old := a.db, a.db.auditFinding(store, stream)
 	if f.Problem == old.Problem && slices.Equal(f.Corrupt, old.Corrupt) {
 		return nil
 	}
-	change := model.Change{Key: fmt.Sprint(auditRecords, stream), Delete: f.Problem == ""}
-	if log := db.opts.Logger.With("object_store", db.opts.Objects.Name, "store", store); change.Delete {
+	key, log := fmt.Sprint(auditRecords, stream), db.opts.Logger.With("object_store", db.opts.Objects.Name, "store", store)
+	if f.Problem == "" {
 		log.Info("a problem of the continuous backup is resolved", "problem", old.Problem)
-	} else {
-		log.Error("the continuous backup cannot be restored", "problem", f.Problem)
-		f.Store, f.Since = store, cmp.Or(old.Since, db.objects.log.now())
-		change.Value, err = json.Marshal(f)
+		return a.write(ctx, key, nil)
 	}
-	if err = errors.Join(err, db.claimSpace(0)); err != nil {
+	log.Error("the continuous backup cannot be restored", "problem", f.Problem)
+	f.Store, f.Since = store, cmp.Or(old.Since, db.objects.log.now())
+	return a.write(ctx, key, f)
+}
+
+// write sets a record to the JSON encoding of value, or deletes it if value is nil.
+func (a *backupAuditor) write(ctx context.Context, key string, value any) (err error) {
+	change := model.Change{Key: key, Delete: value == nil}
+	if value != nil {
+		change.Value, err = json.Marshal(value)
+	}
+	if err = errors.Join(err, a.db.claimSpace(0)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	return db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{change}})
+	return a.db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{change}})
 }
 
 // repair makes the other loops upload the streams with repairable problems again.

@@ -3,7 +3,9 @@ package engine
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"sync"
@@ -113,6 +115,13 @@ func testAuditRepairs(t *testing.T, kind bucket.Kind, fault string) {
 	st := u.ObjectStatus()
 	require.True(t, st.Restorable && st.RecoveryPointAge == 0 && st.Err == nil && st.Store == id, "%+v", st)
 	require.NoError(t, restoreAndCompare(store, pastPoint{contents: want}))
+	u.must(u.gc.collect(t.Context()))
+	require.NotZero(t, u.gc.readState().last)
+	if kind == bucket.KindState {
+		problems, err := problemsOf(store)
+		require.NoError(t, err)
+		require.Empty(t, problems)
+	}
 }
 
 func TestAuditOfTierObjects(t *testing.T) {
@@ -180,7 +189,46 @@ func TestUnmountedDirectoryIsNotRestorable(t *testing.T) {
 		u.must(mountPoint.Put(t.Context(), mountMarker, strings.NewReader(""), 0))
 		u.wait(backupAuditInterval)
 		u.expectCurrent()
+		u.must(mountPoint.Delete(t.Context(), mountMarker)) // The backup is still there.
+		u.wait(backupAuditInterval)
+		u.expectCurrent()
 	})
+}
+
+// An earlier release has recorded a change of the URL, and has created no marker.
+func TestUpgradedDirectoryIsRestorable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := &uploader{t: t, fs: vfs.NewMem(), store: objstoretest.NewMem(time.Now)}
+		u.open()
+		u.write(1)
+		u.wait(2 * time.Minute)
+		_, err := u.owner.update(t.Context(), u.expectCurrent(), func(s *objectState) error {
+			s.Previous, s.Reason = bucket.NewID(), reasonMissing
+			return nil
+		})
+		u.must(errors.Join(err, u.Close()))
+		u.adjust = func(o *Options) { o.Objects.Name = "file:///mnt" }
+		u.open()
+		u.wait(2 * time.Minute)
+		u.expectCurrent()
+		require.Len(t, u.store.Objects(mountMarker), 1)
+	})
+}
+
+func TestOverwrittenObjectIsAuditedAfterALargeDownload(t *testing.T) {
+	h := newHistory(t, 1, ObjectOptions{BackupKeep: time.Hour})
+	data := strings.Repeat("x", smallObject+1)
+	key := bucket.Key{Store: h.db.owner.storeID(), Kind: bucket.KindFile, ID: fmt.Sprintf("%x", sha256.Sum256([]byte(data)))}
+	o := auditedObject{download: fileDownload(bucket.File{Key: key, Size: int64(len(data))}), finding: &auditFinding{}}
+	c := &contentChecker{db: h.db}
+	for _, data := range []string{data, "y" + data[1:]} {
+		require.Empty(t, o.finding.Problem)
+		h.put(h.store, key.String(), data)
+		o.listed.Modified++
+		require.NoError(t, c.check(t.Context(), []auditedObject{o}))
+		c.credit = -100 * auditBytes
+	}
+	require.Equal(t, []bucket.Key{key}, o.finding.Corrupt)
 }
 
 func TestUnreadableBucketIsNotRestorable(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 const (
 	// auditReads and auditBytes are the number of objects that an audit downloads, and their average total size.
-	// Objects up to smallObject are not limited by their size.
+	// Objects up to smallObject and overwritten ones are not limited by their size.
 	auditReads, auditBytes, smallObject = 8, 32 << 20, 1 << 20
 	// recheckInterval is the minimum time between two downloads of an object that has not changed.
 	recheckInterval = 24 * time.Hour
@@ -38,7 +38,7 @@ type contentChecker struct {
 
 type contentCheck struct {
 	listed catalog.Object
-	due    time.Time // objects are read in this order
+	due    time.Time // objects are read in this order; zero for an overwritten one
 	err    error     // of the last read
 }
 
@@ -53,7 +53,8 @@ func (c *contentChecker) check(ctx context.Context, objects []auditedObject) err
 		check := c.checks[o.key]
 		// Corruption is confirmed regardless of the limits: after a restart, or if an upload may have repaired it.
 		confirm := o.wasCorrupt && (check.err == nil || o.key.Kind != bucket.KindTier)
-		if !done[o.key] && (confirm || !check.due.After(now) && reads < auditReads && (c.credit > 0 || o.size <= smallObject)) {
+		affordable := c.credit > 0 || o.size <= smallObject || check.due.IsZero()
+		if !done[o.key] && (confirm || !check.due.After(now) && reads < auditReads && affordable) {
 			err := c.verify(ctx, o)
 			if catalog.IsUnusable(err) { // It may have been corrupted in transit.
 				err = c.verify(ctx, o)

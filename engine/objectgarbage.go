@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -21,6 +23,8 @@ import (
 const (
 	tierHoldPasses   = 30 // a tier object can be the only copy of its samples
 	backupHoldPasses = 7
+	// unusualShrinkage is the part of the tier whose removal causes a warning. It exceeds one window of a year.
+	unusualShrinkage = 0.1
 
 	garbageRecord = objectRecords + "garbage" // a garbageState
 	releaseRecord = objectRecords + "release" // the key of the marks that were current at the last ReleaseGarbage
@@ -44,6 +48,8 @@ type HeldGarbage struct {
 	TierObjects int     `json:"tierObjects"`
 	TierShare   float64 `json:"tierShare"`
 	TierDays    int     `json:"tierDays"`
+	// Warning explains why the deletion is unusual. It is empty if objects have only expired or been replaced.
+	Warning string `json:"warning,omitempty"`
 }
 
 // garbageState is the result of the last completed pass.
@@ -51,6 +57,47 @@ type garbageState struct {
 	Marks bucket.Key    `json:"marks"` // its Seq is the number of the pass
 	Keep  time.Duration `json:"keep"`  // see agreedKeep
 	Held  HeldGarbage   `json:"held"`
+	// Shortened is the last pass that shortened Keep.
+	Shortened uint64 `json:"shortened,omitempty"`
+	// TierBytes is the maximum size of the tier since it last had no unused objects, or since their release.
+	TierBytes int64 `json:"tierBytes,omitempty"`
+}
+
+func (s *garbageState) setKeep(keep time.Duration, pass uint64) {
+	if keep < s.Keep {
+		s.Shortened = pass
+	}
+	s.Keep = keep
+}
+
+// setHeld sets s.Held, and adds its Warning. Splits, uploads of a window and restarts all cause holds, but none of them
+// makes the tier much smaller or the backups shorter.
+func (s *garbageState) setHeld(held HeldGarbage, m *marking, tier catalog.Listing, uses []ObjectUse) {
+	h, previous, inUse := &s.Held, s.Held, tierUse(uses)
+	*h = held
+	if days := int(s.Shortened) + backupHoldPasses - int(m.pass); s.Shortened > m.released && days > 0 && h.Objects > h.TierObjects {
+		h.Warning = fmt.Sprintf("object-store.backup.keep was shortened, and older backups will be deleted in %d days", days)
+	}
+	if len(uses) == 0 { // The size of the tier is unknown.
+		if h.TierObjects > 0 {
+			h.Warning = cmp.Or(h.Warning, previous.Warning)
+		}
+		return
+	}
+	var used, unused int64
+	for _, o := range tier {
+		if inUse(o.Key) {
+			used += o.Size
+		} else if m.held(o.Key) {
+			unused += o.Size
+		}
+	}
+	if s.TierBytes = max(cmp.Or(s.TierBytes, unused), used); unused == 0 {
+		s.TierBytes = used
+	}
+	if lost := 1 - float64(used)/float64(s.TierBytes); h.TierObjects > 0 && lost > unusualShrinkage {
+		h.Warning = fmt.Sprintf("the tier has shrunk by %.0f%%, and the deletion of %d unused objects starts in %d days", 100*lost, h.TierObjects, h.TierDays)
+	}
 }
 
 // garbageState returns the record, and the last pass whose marks have been released. Only Keep outlasts a

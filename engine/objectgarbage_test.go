@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 )
 
@@ -62,6 +64,7 @@ func TestCopyHoldsTheOriginalsObjects(t *testing.T) {
 		held := c.db.Stats().Tier.Garbage.Held
 		require.Equal(t, []int{2, tierHoldPasses - day}, []int{held.TierObjects, held.TierDays})
 		require.InDelta(t, 1, held.TierShare, 1e-9)
+		require.Contains(t, c.db.ObjectStatus().DeletionWarning, "the tier has shrunk by 100%")
 		if day%4 == 0 {
 			c.restart()
 		}
@@ -117,16 +120,110 @@ func TestCopyHoldsTheOriginalsBackup(t *testing.T) {
 	h.workForADay()
 	h.workForADay()
 	points := h.points
+	h.nextDay()
 	h.opts.Objects.BackupKeep = time.Hour
 	h.restart()
-	for range backupHoldPasses {
+	for day := range backupHoldPasses {
 		h.nextDay()
+		require.Contains(t, h.db.ObjectStatus().DeletionWarning, fmt.Sprintf("deleted in %d days", backupHoldPasses-day))
 	}
 	for _, p := range points {
 		require.NoError(t, restoreAndCompare(h.store, p))
 	}
 	require.NotEmpty(t, h.nextDay())
 	require.ErrorIs(t, restoreAndCompare(h.store, points[0]), ErrNotRecoverable)
+	require.Empty(t, h.db.ObjectStatus().DeletionWarning)
+}
+
+func TestOrdinaryHoldsCauseNoWarning(t *testing.T) {
+	x := newOldSamples(t, 1, 2)
+	for _, change := range []func(){func() { x.must(splitTo(x.db, 4)) }, x.add} {
+		x.restart()
+		change()
+		x.moveToTier()
+		x.nextDay()
+		require.Positive(t, x.db.Stats().Tier.Garbage.Held.TierObjects)
+		require.Empty(t, x.db.ObjectStatus().DeletionWarning)
+	}
+	for group := range 4 {
+		x.deleteGroup(group)
+	}
+	x.nextDay()
+	require.Contains(t, x.db.ObjectStatus().DeletionWarning, "the tier has shrunk")
+	x.release()
+	require.Empty(t, x.db.ObjectStatus().DeletionWarning)
+	x.nextDay()
+	require.Empty(t, x.db.ObjectStatus().DeletionWarning)
+
+	h := newHistory(t, 3, ObjectOptions{BackupKeep: gcTestKeep})
+	for range 3 {
+		h.workForADay()
+	}
+	h.restart()
+	h.nextDay()
+	require.Positive(t, h.db.Stats().Tier.Garbage.Held.Objects)
+	require.Empty(t, h.db.ObjectStatus().DeletionWarning)
+}
+
+// One object is rewritten while it is in use, and the other while it is held.
+func TestRewritingAnObjectDoesNotEndItsHold(t *testing.T) {
+	h := newTieredHistory(t, 1)
+	keys := h.keys(bucket.KindTier)
+	rewrite := func(key string) {
+		b, err := objstore.ReadAll(t.Context(), h.store, key, 1<<20)
+		h.must(err)
+		h.put(h.store, key, string(b))
+	}
+	h.restart()
+	h.nextDay()
+	rewrite(keys[0])
+	h.dropEverything()
+	for range tierHoldPasses {
+		require.Empty(t, h.nextDay())
+		rewrite(keys[1])
+	}
+	require.Equal(t, keys, h.nextDay())
+}
+
+// A state is corrupt when the next one is uploaded. Its files must stay until it expires, in case it is repaired.
+func TestGarbageCollectionWithReplacedState(t *testing.T) {
+	h := newHistory(t, 3, ObjectOptions{BackupKeep: 4 * gcInterval})
+	flush := func() {
+		for range 5 {
+			h.write()
+		}
+		h.must(h.db.Flush(t.Context()))
+		h.sync()
+	}
+	flush()
+	point, key := h.points[len(h.points)-1], slices.Max(h.keys(bucket.KindState))
+	b, err := objstore.ReadAll(t.Context(), h.store, key, 1<<20)
+	h.must(err)
+	h.put(h.store, key, strings.Repeat("x", 100))
+	h.clock.Advance(gcInterval)
+	_, err = h.collect()
+	require.ErrorIs(t, h.db.ObjectStatus().GCErr, err)
+	require.ErrorContains(t, err, key)
+	problems, err := problemsOf(h.store)
+	require.NoError(t, err)
+	require.Contains(t, problems, key)
+
+	for day := range 7 {
+		flush()
+		h.nextDay()
+		require.False(t, h.db.ObjectStatus().GCFailing)
+		problems, err := problemsOf(h.store)
+		require.NoError(t, err)
+		require.Empty(t, problems)
+		if day == 1 {
+			repaired := h.store.Clone()
+			h.put(repaired, key, string(b))
+			problems, err := problemsOf(repaired)
+			require.NoError(t, errors.Join(err, restoreAndCompare(repaired, point)))
+			require.Empty(t, problems)
+		}
+	}
+	require.NotContains(t, h.keys(bucket.KindState), key)
 }
 
 func TestDelayContinuesWhileANodeIsDown(t *testing.T) {

@@ -69,10 +69,11 @@ type objectCollector struct {
 	db     *DB
 	states catalog.StateCache
 
-	// firstListed is the newest modification time in the first listing of each store by this process.
-	firstListed map[string]int64
+	// firstListed holds the remaining objects of this process's first listing of the store firstStore.
+	firstListed map[bucket.Key]bool
+	firstStore  string
 
-	failed                       atomic.Bool // whether the last pass failed
+	failure                      atomic.Pointer[objectFailure] // of the last pass
 	deletedObjects, deletedBytes atomic.Int64
 }
 
@@ -122,7 +123,7 @@ func (c *objectCollector) now() time.Time { return c.db.ages.now(c.db.opts.Clock
 func (c *objectCollector) collect(ctx context.Context) error {
 	db := c.db
 	if !db.committer.Leads(0) || !db.ages.trusted() || db.owner.storeID() == "" {
-		c.failed.Store(false)
+		c.failure.Store(nil)
 		return nil
 	}
 	s := c.readState()
@@ -136,7 +137,11 @@ func (c *objectCollector) collect(ctx context.Context) error {
 		return nil
 	}
 	err := c.pass(ctx, s)
-	c.failed.Store(err != nil)
+	if err == nil {
+		c.failure.Store(nil)
+	} else {
+		c.failure.Store(&objectFailure{err, db.opts.Clock.Now()})
+	}
 	return err
 }
 
@@ -161,7 +166,7 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 	if err != nil && len(tier) > 0 {
 		db.opts.Logger.Warn("garbage collection keeps all objects of the object-store tier, because it cannot determine which are in use", "err", err)
 	}
-	state.Keep = agreedKeep(state.Keep, uses)
+	state.setKeep(agreedKeep(state.Keep, uses), m.pass)
 	expiry, err := catalog.LoadExpiry(ctx, o.Store, listing, bucket.Millis(c.now()), c.backupKeep(state.Keep), &c.states)
 	if err != nil {
 		return err
@@ -176,17 +181,18 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 		return err
 	}
 	unused := slices.DeleteFunc(expiry.Garbage(func(bucket.Key) bool { return true }, inUse), func(o catalog.Object) bool { return deleted[o.Key] })
-	var marks bucket.Marks
-	marks, state.Held = m.next(unused, tier, len(uses) > 0)
+	marks, held := m.next(unused, tier, len(uses) > 0)
+	state.setHeld(held, m, tier, uses)
 	state.Marks = bucket.Key{Store: id, Kind: bucket.KindMarks, Seq: m.pass, ID: bucket.NewID()}
 	if err := c.saveMarks(ctx, s, state, marks, listing); err != nil {
 		return err
 	}
 	db.opts.Logger.Info("garbage collection in the object store completed", "object_store", o.Name, "objects", len(listing),
 		"deleted", len(deleted), "unused", len(marks), "held", state.Held.Objects, "held_bytes", state.Held.Bytes)
-	if h := state.Held; h.TierObjects > 0 {
-		db.opts.Logger.Warn("unused tier objects from before this start will be deleted; if this server runs on a copy of a data directory, stop it, because the original may need them",
-			"object_store", o.Name, "store", id, "objects", h.TierObjects, "days_remaining", h.TierDays)
+	if h, log := state.Held, db.opts.Logger.With("object_store", o.Name, "store", id); h.Warning != "" {
+		log.Warn("unused objects from before this start will be deleted; if this server runs on a copy of a data directory, stop it, because the original may need them", "reason", h.Warning)
+	} else if h.Objects > 0 {
+		log.Info("delaying the deletion of unused objects from before this start", "backup_objects", h.Objects-h.TierObjects, "tier_objects", h.TierObjects, "bytes", h.Bytes)
 	}
 	if aborter, ok := o.Store.(objstore.UploadAborter); ok {
 		return aborter.AbortUploads(ctx, id+"/", earlier(c.now(), time.UnixMilli(listing.Newest())).Add(-abandonedUpload))
@@ -194,21 +200,19 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 	return nil
 }
 
-// inherited returns the objects that may be older than this process. It compares only times of the object
-// store's clock.
+// inherited returns the objects that may be older than this process. It does not use their modification times,
+// because rewriting an object in place, for example to change its encryption, must not shorten its delay.
 func (c *objectCollector) inherited(id string, listing catalog.Listing) map[bucket.Key]bool {
 	if created := c.db.owner.created.Load(); created != nil && *created == id {
 		return nil
 	}
-	if _, ok := c.firstListed[id]; !ok {
-		c.firstListed = map[string]int64{id: listing.Newest()}
-	}
 	keys := map[bucket.Key]bool{}
 	for _, o := range listing {
-		if o.Modified <= c.firstListed[id] {
+		if c.firstStore != id || c.firstListed[o.Key] {
 			keys[o.Key] = true
 		}
 	}
+	c.firstListed, c.firstStore = keys, id
 	return keys
 }
 

@@ -59,6 +59,8 @@ type objectState struct {
 	// Previous is the store that was abandoned for this one, and Reason says why.
 	Previous string `json:"previous,omitempty"`
 	Reason   string `json:"reason,omitempty"`
+	// Emptied is set for reasonMissing until an audit finds the mountMarker. Releases without that file never set it.
+	Emptied bool `json:"emptied,omitempty"`
 
 	segmentCounts
 	Nodes   map[string]nodeClaims `json:"nodes"`
@@ -291,7 +293,7 @@ func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func
 		s.Owner, _ = o.identity()
 		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.db.opts.Clock.Now())
 		if store != "" {
-			s.Previous, s.Reason = store, why
+			s.Previous, s.Reason, s.Emptied = store, why, why == reasonMissing
 		}
 		return nil
 	})

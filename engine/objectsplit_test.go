@@ -213,12 +213,15 @@ func TestSplitDuringBucketOutage(t *testing.T) {
 					h.must(h.db.objects.log.ship(t.Context(), false))
 				}
 				st := h.db.ObjectStatus()
-				require.True(t, st.Restorable)
+				_, err := RestoreFromObjects(t.Context(), h.store, "restored", &ObjectRestoreOptions{FS: vfs.NewMem()})
+				require.Equal(t, !shipped || !gap, err == nil, "%v", err)
+				require.Equal(t, !gap, st.Restorable, "%+v", st)
 				require.Equal(t, shipped && !gap, st.RecoveryPointAge < h.clock.Now().Sub(began)-time.Second, "%+v", st)
 			}
 			h.sync()
 			require.Equal(t, gap, h.db.ObjectStatus().Gaps > 0)
 			require.Zero(t, h.db.ObjectStatus().RecoveryPointAge)
+			require.True(t, h.db.ObjectStatus().Restorable)
 			for i, p := range append(h.points, pastPoint{contents: h.now}) {
 				if err := restoreAndCompare(h.store, p); err != nil && !(gap && i > 0 && i < len(h.points)-1 && errors.Is(err, ErrNotRecoverable)) {
 					t.Fatalf("point %d of %d: %v", i, len(h.points), err)

@@ -188,7 +188,7 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 		return err
 	}
 	defer func() { err = errors.Join(err, offer.Release()) }()
-	state := &bucket.State{Format: db.bucketFormat(), Node: db.owner.node(), Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
+	state := &bucket.State{Format: db.bucketFormat(), Node: db.owner.node(), Replaces: files.unusable, Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
 		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: db.objects.log.now(), ID: bucket.NewID()}}
 	if state.LastSplit = offer.Manifest.Partition.LastSplit(); state.LastSplit > p.LastSplit {
 		return errSplitNotShipped
@@ -257,6 +257,7 @@ type storedFiles struct {
 	bySum    map[string]bucket.Key
 	sizes    map[bucket.Key]int64 // of the files that are neither archived nor known to be corrupt
 	uploaded int64                // bytes
+	unusable string               // the key of the newest state, if it cannot be read
 }
 
 // reusableFiles finds the files that the garbage collector keeps: those of the newest state, and those that
@@ -283,6 +284,9 @@ func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_
 	state, err := u.readState(ctx, newest)
 	if err != nil {
 		return nil, err
+	}
+	if state.Key != newest {
+		files.unusable = newest.String()
 	}
 	for _, f := range state.Files {
 		files.bySource[f.Source], files.bySum[f.Key.ID] = f.Key, f.Key

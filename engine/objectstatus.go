@@ -12,6 +12,8 @@ const storeChangeNotice = 24 * time.Hour
 // unreachableLimit is how long requests can fail before the backup no longer counts as restorable.
 const unreachableLimit = 10 * time.Minute
 
+const logGap = "its log has a gap, so only earlier times can be restored until the current blocks are uploaded"
+
 // ObjectStatus describes this node's use of the object store.
 type ObjectStatus struct {
 	Store string    // the store ID, which is the first element of all keys; "" until it is chosen
@@ -20,20 +22,24 @@ type ObjectStatus struct {
 	Previous, Reason string
 
 	Backup bool // whether continuous backup is enabled; the next four fields require it
-	// Restorable reports whether there is a backup of every shard on this node, and Problem is empty.
+	// Restorable reports whether there is a backup of every shard, and Problem is empty.
 	Restorable bool
 	// Problem describes why the contents of the object store cannot be restored, as found at ProblemSince.
 	Problem      string
 	ProblemSince time.Time
 	// RecoveryPointAge is the age of the oldest change on this node that a restore would lose, or 0 if there
-	// is none. Unless the backup is Restorable, it is the time since the backup began.
+	// is none. If the backup is not Restorable, it is the time since a gap in the log, or else since the backup began.
 	RecoveryPointAge time.Duration
 
 	Err          error // of the last attempt to upload or audit; nil if it succeeded
 	FailingSince time.Time
 	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
 
-	GCFailing bool // whether this node collects garbage, and its last run failed
+	GCFailing bool  // whether this node collects garbage, and its last run failed
+	GCErr     error // of that run
+	GCFailed  time.Time
+	// DeletionWarning is the HeldGarbage.Warning of the last run on any node.
+	DeletionWarning string
 }
 
 // ObjectStatus returns nil if no object store is configured. It makes no request.
@@ -42,7 +48,10 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 		return nil
 	}
 	b, s := &db.objects, db.owner.current()
-	st := &ObjectStatus{Store: s.Store, Since: db.owner.started, Backup: b.log != nil, GCFailing: db.gc.failed.Load()}
+	st := &ObjectStatus{Store: s.Store, Since: db.owner.started, Backup: b.log != nil, DeletionWarning: db.garbageStatus().Held.Warning}
+	if f := db.gc.failure.Load(); f != nil {
+		st.GCFailing, st.GCErr, st.GCFailed = true, f.err, f.since
+	}
 	if s.Store != "" {
 		st.Since = time.UnixMilli(s.Since)
 	}
@@ -60,21 +69,23 @@ func (db *DB) ObjectStatus() *ObjectStatus {
 	now := b.log.now()
 	point := now
 	st.Restorable, st.Gaps = true, b.log.gaps.Load()
-	l := db.layout()
-	for i := metaStream; i < l.Shards; i++ {
+	l, gap := db.layout(), int64(-1)
+	for i := metaStream; i < max(l.Shards, s.shards()); i++ { // A restore needs all shards, not only this node's.
 		switch p := s.stream(s.covering(l, i)); {
-		case !b.log.holds(i):
 		// A restore needs a shard's first state, and a log segment that was written after it.
 		case i == metaStream && p.Shipped == 0, i != metaStream && (p.State == nil || p.Chains == 0 && p.Broken == 0):
 			st.Restorable, point = false, min(point, st.Since.UnixMilli())
 		case i != metaStream && !p.complete():
-			point = min(point, max(p.Broken, s.Since))
-		default:
+			gap = max(p.Broken, s.Since)
+			point = min(point, gap)
+		case i < l.Shards && b.log.holds(i):
 			point = min(point, b.log.stream(i).oldestPending(p, now))
 		}
 	}
 	if st.Problem, st.ProblemSince = db.backupProblem(s); st.Problem != "" {
 		st.Restorable, point = false, min(point, st.Since.UnixMilli())
+	} else if gap >= 0 {
+		st.Restorable, st.Problem, st.ProblemSince = false, logGap, time.UnixMilli(gap)
 	}
 	st.RecoveryPointAge = time.Duration(now-point) * time.Millisecond
 	return st
@@ -114,9 +125,9 @@ func objectMetrics() []objectMetric {
 		return 0
 	}
 	return []objectMetric{
-		{desc("strandline_backup_recovery_point_age_seconds", "Age of the oldest change on this node that a restore from the object store would lose, in seconds. While the backup is not restorable, the time since it began."),
+		{desc("strandline_backup_recovery_point_age_seconds", "Age of the oldest change on this node that a restore from the object store would lose, in seconds. While the backup is not restorable, the time since it began or since the gap in its log."),
 			g, true, func(s *ObjectStatus) float64 { return s.RecoveryPointAge.Seconds() }},
-		{desc("strandline_backup_restorable", "Whether the object store has a backup of every shard on this node and the last audit found no missing, corrupt or archived object (1), or not (0)."),
+		{desc("strandline_backup_restorable", "Whether the object store has a backup of every shard, its log has no open gap, and the last audit found no missing, corrupt or archived object (1), or not (0)."),
 			g, true, func(s *ObjectStatus) float64 { return flag(s.Restorable) }},
 		{desc("strandline_backup_gaps_total", "Total number of times that WAL entries were truncated before they could be uploaded to the object store."),
 			c, true, func(s *ObjectStatus) float64 { return float64(s.Gaps) }},
@@ -124,6 +135,8 @@ func objectMetrics() []objectMetric {
 			g, false, func(s *ObjectStatus) float64 { return flag(s.Err != nil) }},
 		{desc("strandline_object_store_gc_failing", "Whether this node's last garbage collection in the object store failed (1) or not (0)."),
 			g, false, func(s *ObjectStatus) float64 { return flag(s.GCFailing) }},
+		{desc("strandline_object_store_gc_unusual_deletion", "Whether held objects will be deleted because the tier has shrunk by more than 10% or backup.keep was shortened (1), or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.DeletionWarning != "") }},
 		{desc("strandline_object_store_id_changed", "Whether the store ID was replaced in the last 24 hours (1), for example because a copy of the data directory used it, or not (0)."),
 			g, false, func(s *ObjectStatus) float64 { return flag(s.Previous != "") }},
 	}

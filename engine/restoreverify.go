@@ -19,7 +19,8 @@ import (
 // VerifyObjectBackup reads every object of a continuous backup, including the tier objects that it refers
 // to. It verifies all checksums, decodes every block and log segment, and checks that no log entries are
 // missing. It reports each problem with the key of its object, and returns an error only if there is no
-// backup or the verification could not run. It ignores o.Time.
+// backup or the verification could not run. It ignores o.Time. An unusable state that the server has replaced
+// is only listed in the result's Problems, and the result's Ranges omit the times that need it.
 //
 // Up to eight objects at a time are stored in tempDir, which no other call may use concurrently.
 func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir string, o *ObjectRestoreOptions, report func(key string, err error)) (*ObjectBackup, error) {
@@ -30,9 +31,7 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 	}
 	v := &objectVerifier{downloader: &downloader{fs: opts.FS, store: store, dir: tempDir, progress: opts.Progress}, report: report,
 		objects: map[bucket.Key]download{}, checks: map[bucket.Key]shard.FileCheck{}, reported: map[string]bool{}, notFound: map[bucket.Key]error{}}
-	for _, p := range c.Problems {
-		v.problem(p.Key, p.Err)
-	}
+	v.catalogProblems(c)
 	if err := v.readHeaders(ctx, c); err != nil {
 		return nil, err
 	}
@@ -56,9 +55,7 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 // reportMissing reports what a catalog lacks. Objects that garbage collection has deleted since an earlier
 // catalog are neither listed in it nor needed by it.
 func (v *objectVerifier) reportMissing(c *catalog.Catalog) {
-	for _, p := range c.Problems {
-		v.problem(p.Key, p.Err)
-	}
+	v.catalogProblems(c)
 	for key, err := range v.notFound {
 		if _, listed := c.Listing.Find(key); listed {
 			v.problem(key.String(), err)
@@ -70,6 +67,14 @@ func (v *objectVerifier) reportMissing(c *catalog.Catalog) {
 	}
 	if _, err := c.Latest(); err != nil {
 		v.report(store+"/", fmt.Errorf("the latest point cannot be restored: %w", err))
+	}
+}
+
+// catalogProblems reports the problems of a catalog, and exempts the replaced states from all reports.
+func (v *objectVerifier) catalogProblems(c *catalog.Catalog) {
+	for _, p := range c.Problems {
+		v.reported[p.Key] = v.reported[p.Key] || p.Replaced
+		v.problem(p.Key, p.Err)
 	}
 }
 

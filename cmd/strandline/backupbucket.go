@@ -149,6 +149,7 @@ func verifyBucket(cmd *cobra.Command, f *bucketFlags, url string) (err error) {
 	if len(problems) > 0 {
 		return fmt.Errorf("%s: %w: %d", url, errDamaged, len(problems))
 	}
+	warnOfProblems(cmd, b)
 	fmt.Fprintf(out, "the backup in %s is valid\n", url)
 	return writeObjectBackups(out, b)
 }

@@ -31,7 +31,7 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	}
 	tierNotifications(db, &stats, add)
 	retentionNotifications(db, &stats, add)
-	backupNotifications(db, add)
+	backupNotifications(db.ObjectStatus(), add)
 	for _, u := range db.LimitUses() {
 		if u.Near() && u.Series > 0 {
 			add(fmt.Sprintf("The active series of %s are above 80 %% of their limit, %d. Drop series at the sender or with write-relabel-configs, or raise %s.", cmp.Or(u.Of, "all metrics"), u.Limit, u.Setting), time.Now())

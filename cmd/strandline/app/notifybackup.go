@@ -10,9 +10,16 @@ import (
 // maxRecoveryPointAge is the threshold of the alert StrandlineBackupBehind.
 const maxRecoveryPointAge = 5 * time.Minute
 
-// backupNotifications reports the conditions of the continuous backup.
-func backupNotifications(db *engine.DB, add notifyFunc) {
-	if o := db.ObjectStatus(); o != nil {
+// backupNotifications reports the conditions of the continuous backup and of garbage collection. o may be nil.
+func backupNotifications(o *engine.ObjectStatus, add notifyFunc) {
+	if o != nil {
+		if o.GCErr != nil {
+			add(fmt.Sprintf("Object store: garbage collection failed: %v.", o.GCErr), o.GCFailed)
+		}
+		if o.DeletionWarning != "" {
+			add(fmt.Sprintf("Object store: %s. If this server runs on a copy of a data directory, stop it, because the original may need them. "+
+				"To delete them sooner, send POST /api/v1/admin/object_store/release.", o.DeletionWarning), time.Now())
+		}
 		if o.Err != nil {
 			add(fmt.Sprintf("Object store: %v.", o.Err), o.FailingSince)
 		}

@@ -12,11 +12,6 @@ func tierNotifications(db *engine.DB, stats *engine.Stats, add notifyFunc) {
 	if stats.Tier.Error != "" {
 		add("The object-store tier is failing: "+stats.Tier.Error, time.Now())
 	}
-	if h := stats.Tier.Garbage.Held; h.TierObjects > 0 {
-		add(fmt.Sprintf("Object store: %d tier objects (%.0f%% of the tier) are no longer used, and their deletion starts in %d days. "+
-			"If this server runs on a copy of a data directory, stop it, because the original may need them. "+
-			"To delete them sooner, send POST /api/v1/admin/object_store/release.", h.TierObjects, 100*h.TierShare, h.TierDays), time.Now())
-	}
 	if n := stats.Tier.Replaced; n > 0 {
 		add(fmt.Sprintf("The object-store tier has replaced %d missing objects with later versions, which include the writes and deletes of another copy of this data directory.", n), time.Now())
 	}

@@ -52,6 +52,8 @@ type State struct {
 	Files []File `json:"files"`
 	// Objects are the keys of the tier objects that hold the samples of the manifest's blocks.
 	Objects []string `json:"objects,omitempty"`
+	// Replaces is the key of the previous state, if the uploader found it to be corrupt or archived.
+	Replaces string `json:"replaces,omitempty"`
 }
 
 // File is a file of a State. Key.ID is the SHA-256 of its contents.

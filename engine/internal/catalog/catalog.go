@@ -99,6 +99,8 @@ func (l Listing) Newest() (t int64) {
 type Problem struct {
 	Key string
 	Err error
+	// Replaced is set for a state whose uploader has noticed the problem and written a new one.
+	Replaced bool
 }
 
 // state summarizes a bucket.State.
@@ -106,6 +108,7 @@ type state struct {
 	Object
 	format    bucket.Format
 	lastSplit int
+	replaces  string
 	refs      []unique.Handle[reference] // consecutive states share most of them
 	readable  bool                       // whether its format matches the catalog
 	usable    bool                       // whether it is readable, and all of its references exist
@@ -318,7 +321,7 @@ func (ld *loader) addStateLocked(o Object, b []byte) error {
 	if err != nil {
 		return err
 	}
-	st := state{Object: o, format: decoded.Format, lastSplit: decoded.LastSplit}
+	st := state{Object: o, format: decoded.Format, lastSplit: decoded.LastSplit, replaces: decoded.Replaces}
 	for _, f := range decoded.Files {
 		st.refs = append(st.refs, unique.Make(reference{f.Key, f.Size}))
 	}
@@ -348,7 +351,7 @@ func (ld *loader) addSegmentLocked(o Object, b []byte) error {
 }
 
 func (c *Catalog) report(key bucket.Key, err error) {
-	c.Problems = append(c.Problems, Problem{key.String(), err})
+	c.Problems = append(c.Problems, Problem{Key: key.String(), Err: err})
 }
 
 func (c *Catalog) addStates(states map[bucket.Key]state) {
@@ -361,6 +364,9 @@ func (c *Catalog) addStates(states map[bucket.Key]state) {
 		st := states[key]
 		st.readable = c.addFormat(key, st.format)
 		st.usable = st.readable
+		if i := slices.IndexFunc(c.Problems, func(p Problem) bool { return p.Key == st.replaces }); i >= 0 {
+			c.Problems[i].Replaced = !errors.Is(c.Problems[i].Err, model.ErrVersion)
+		}
 		c.states[key.Shard] = append(c.states[key.Shard], &st)
 	}
 }

@@ -3,11 +3,13 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
@@ -32,8 +34,8 @@ type Expiry struct {
 }
 
 // LoadExpiry reads what is needed to expire the backups that are older than keep, by both now and the
-// object store's clock. If keep is 0, no backup expires. It fails if any state cannot be read, because
-// the state could refer to any object.
+// object store's clock. If keep is 0, no backup expires. It fails if a state cannot be read, unless a
+// later one has replaced it.
 func LoadExpiry(ctx context.Context, s objstore.Store, l Listing, now int64, keep time.Duration, cache *StateCache) (*Expiry, error) {
 	horizon := min(now, l.Newest()) - keep.Milliseconds()
 	// Later segments are kept in any case, so they need not be read.
@@ -42,12 +44,12 @@ func LoadExpiry(ctx context.Context, s objstore.Store, l Listing, now int64, kee
 	if err != nil {
 		return nil, err
 	}
+	e := &Expiry{catalog: c}
 	for _, o := range l.Of(bucket.KindState) {
-		if err := c.unreadable[o.Key]; err != nil {
+		if err := c.unreadable[o.Key]; err != nil && (o.Seq >= e.generation(o.Shard) || errors.Is(err, model.ErrVersion)) {
 			return nil, fmt.Errorf("a state cannot be read: %w", err)
 		}
 	}
-	e := &Expiry{catalog: c}
 	if keep == 0 {
 		return e, nil
 	}
@@ -75,6 +77,7 @@ func (e *Expiry) Garbage(deletable, inUse func(bucket.Key) bool) (garbage Listin
 			garbage = append(garbage, o)
 		} else {
 			needed[o.Key] = true
+			c.keepPossibleReferences(o.Key, needed)
 		}
 	}
 	for _, states := range c.states {
@@ -99,6 +102,19 @@ func (e *Expiry) Garbage(deletable, inUse func(bucket.Key) bool) (garbage Listin
 		}
 	}
 	return slices.DeleteFunc(garbage, func(o Object) bool { return !deletable(o.Key) })
+}
+
+// keepPossibleReferences adds the objects to which a state can refer, if it is unreadable. It may yet be
+// retrieved from an archive or from an earlier version.
+func (c *Catalog) keepPossibleReferences(state bucket.Key, needed map[bucket.Key]bool) {
+	if c.unreadable[state] == nil {
+		return
+	}
+	for _, o := range c.Listing {
+		if o.Kind == bucket.KindFile && o.Shard == state.Shard && o.Seq <= state.Seq || o.Kind == bucket.KindTier && o.Seq <= state.Index {
+			needed[o.Key] = true
+		}
+	}
 }
 
 // generation returns the highest generation of a shard's states, or 0 if there is none.
