@@ -314,6 +314,14 @@ func TestRestoreTierDetectsMissingShards(t *testing.T) {
 			require.Len(t, r.Skipped, 1)
 			require.Len(t, r.Windows, 2)
 		}
+		store := complete.Clone() // Without an origin, shard 0 on its own resembles a store with one shard.
+		for _, key := range x.keys(bucket.KindTier) {
+			if k, _ := bucket.ParseKey(key); k.Shard > 0 {
+				x.must(store.Delete(t.Context(), key))
+			}
+		}
+		_, err := RestoreTier(t.Context(), store, "restored", &TierRestoreOptions{FS: vfs.NewMem()})
+		require.ErrorIs(t, err, ErrUnreadableObject)
 	}
 }
 

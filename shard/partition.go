@@ -22,14 +22,16 @@ type Partition struct {
 
 // has reports whether the series with a key belongs to the partition. p may be nil.
 func (p *Partition) has(key []byte) bool {
-	if p == nil {
-		return true
-	}
+	return p == nil || p.ShardOf(p.hash(key)) == p.Shard
+}
+
+// hash returns the hash that assigns the series with a key to a shard.
+func (p *Partition) hash(key []byte) uint64 {
 	hash := model.HashKey(key)
 	if p.PairLabel != "" {
 		hash = model.PairHash(key, hash, p.PairLabel)
 	}
-	return p.ShardOf(hash) == p.Shard
+	return hash
 }
 
 // LastSplit returns p.Shards, or 0 if p is nil. Compare it with model.Layout.LastSplit.

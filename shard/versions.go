@@ -65,6 +65,16 @@ func (v *openVersion) fits(p *Partition) bool {
 	return !slices.ContainsFunc(v.sample, func(key []byte) bool { return !p.has(key) })
 }
 
+// proves reports whether the sample has too many different hashes to fit into a part of them by chance.
+func (v *openVersion) proves(p *Partition) bool {
+	const minHashes = 20
+	hashes := map[uint64]bool{}
+	for _, key := range v.sample {
+		hashes[p.hash(key)] = true
+	}
+	return p.Shards > 1 && len(hashes) >= minHashes
+}
+
 // partition returns the shard's first partition in a store with a number of initial shards.
 func (v *openVersion) partition(base int, pairLabel string) *Partition {
 	return &Partition{Layout: model.Layout{Base: base, Shards: max(base, v.Meta.Shard+1)}, Shard: v.Meta.Shard, PairLabel: pairLabel}
@@ -182,6 +192,11 @@ func (vs *versionSet) findPartitions() error {
 					v.partitions = append(v.partitions, v.narrowest(v.partition(base, label)))
 				}
 			}
+		}
+	}
+	for _, v := range vs.list {
+		if slices.ContainsFunc(v.partitions, v.proves) { // A single shard fits any sample, so it is only the fallback.
+			v.partitions = slices.DeleteFunc(v.partitions, func(p *Partition) bool { return p.Shards == 1 })
 		}
 	}
 	return nil
