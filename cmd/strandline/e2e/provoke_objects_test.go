@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -77,4 +78,44 @@ func emptyStore(t *testing.T, d *drill) {
 	x.restart(t, keepBackups, x.url())
 	d.fires(t)
 	x.restart(t) // otherwise the alert resolves after a day
+}
+
+// restartCollecting restarts the server with a clock that skips to each run of the garbage collector.
+func (x *storeDrill) restartCollecting(t *testing.T, failpoint string, args ...string) {
+	t.Helper()
+	x.server.terminate(t)
+	command := []string{"STRANDLINE_FAILPOINT=" + failpoint, program, "serve", "--data", x.data, "--listen", x.server.addr(), "--retention=0", x.url()}
+	x.server = &strandline{child: start(t, "env", append(command, x.flags(args...)...)...), base: x.server.base}
+}
+
+func corruptOnlyState(t *testing.T, d *drill) {
+	x := newStoreDrill(t, d)
+	stores, err := filepath.Glob(filepath.Join(x.store, "*", "claims"))
+	require.NoError(t, err)
+	state := filepath.Join(filepath.Dir(stores[0]), "state", "000", "000000000001-1-1-0123456789abcdef")
+	require.NoError(t, os.MkdirAll(filepath.Dir(state), 0o700))
+	write(t, state, "corrupt")
+	x.restartCollecting(t, "gc-never:1")
+	d.fires(t)
+	require.NoError(t, os.Remove(state))
+}
+
+func deleteWholeTier(t *testing.T, d *drill) {
+	const tier = "--object-store-tier-after=60d"
+	x := newStoreDrill(t, d)
+	admin := func(path string) {
+		res, err := http.Post(x.server.base+"/api/v1/admin/"+path, "", nil)
+		status, body := answered(t, res, err)
+		require.Less(t, status, 300, body)
+	}
+	fill(t, x.server.base, newLedger(), time.Now().AddDate(0, 0, -100).UnixMilli(), 5)
+	x.restart(t, tier, x.url())
+	d.sees(t, "strandline_object_tier_blocks == 2")
+	admin("tsdb/delete_series?match[]=ledger")
+	admin("tsdb/clean_tombstones")
+	x.restartCollecting(t, "gc-before-delete:2", tier, "--self-scrape-interval=0")
+	require.ErrorContains(t, x.server.awaitExit(t), "killed")
+	x.server = serveAt(t, x.server.addr(), x.data, x.flags(tier, x.url())...)
+	d.fires(t)
+	admin("object_store/release")
 }

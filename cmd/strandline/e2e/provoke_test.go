@@ -33,7 +33,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"BackupFails": blockBackups, "SettingsNotRead": misspellSetting, "TierFull": fillColdDisk, "UnderReplicated": keepNodeDown,
 		"UploadsFail": unmountStore, "BackupBehind": unmountStoreForLong, "ObjectTierFails": unmountTier, "StoreIDChanged": emptyStore,
 		"KafkaLag": holdPartitions, "KafkaUnreachable": denyKafkaAccess, "KafkaRecordsSkipped": produceInvalidRecords,
-		"SettingsDiffer": omitRuleFiles,
+		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")

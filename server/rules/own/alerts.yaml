@@ -221,6 +221,18 @@ groups:
     annotations:
       summary: Strandline has switched to a new store ID in the object store.
       description: A copy of the data directory may be using the same prefix. The server log shows the reason; see `strandline manual object-storage`. The alert resolves after 24 hours.
+  - alert: StrandlineObjectCleanupFails
+    expr: strandline_object_store_gc_failing == 1
+    labels: {severity: warning}
+    annotations:
+      summary: Garbage collection in the object store failed on {{ or $labels.node $labels.instance }}.
+      description: Unused objects stay in the bucket until a daily run succeeds. The web UI and the server log show the error.
+  - alert: StrandlineObjectDeletionPending
+    expr: max without (instance, node) (strandline_object_store_gc_unusual_deletion) == 1
+    labels: {severity: warning}
+    annotations:
+      summary: An unusually large part of the object-store tier or of the backups will be deleted.
+      description: The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.
   - alert: StrandlineSettingsNotRead
     expr: strandline_config_last_reload_successful == 0
     for: 5m
