@@ -23,6 +23,7 @@ type peers struct {
 		sync.Mutex
 		links map[string]*rpc.Link
 		bulks map[string]*rpc.Link // for what is large, so that it keeps nothing else waiting
+		stop  map[*rpc.Link]context.CancelFunc
 	}
 }
 
@@ -31,27 +32,35 @@ type handler func(ctx context.Context, from *rpc.Wire, m *rpc.Message, respond f
 
 func newPeers(ctx context.Context, wg *sync.WaitGroup, me string, o *rpc.LinkOptions, here handler) *peers {
 	p := &peers{me: me, ctx: ctx, wg: wg, options: o, here: here}
-	p.mu.links, p.mu.bulks = map[string]*rpc.Link{}, map[string]*rpc.Link{}
+	p.mu.links, p.mu.bulks, p.mu.stop = map[string]*rpc.Link{}, map[string]*rpc.Link{}, map[*rpc.Link]context.CancelFunc{}
 	return p
 }
 
 // link returns the link to a node, or to an address.
 func (p *peers) link(to string) *rpc.Link { return p.linkIn(p.mu.links, to, false) }
 
-// bulk is link's second connection.
+// bulk returns the second link to a node, for large messages. A link detects a dead connection only while a
+// request waits, so after a power failure of the peer, the next read would hang for rpc.SilenceTimeout.
+// The link is therefore replaced if it has been idle since the first link last connected.
 func (p *peers) bulk(to string) *rpc.Link { return p.linkIn(p.mu.bulks, to, true) }
 
 func (p *peers) linkIn(links map[string]*rpc.Link, to string, bulk bool) *rpc.Link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := links[to]
+	if first := p.mu.links[to]; bulk && l != nil && first != nil && l.IdleSinceConnect(first) {
+		p.mu.stop[l]()
+		delete(p.mu.stop, l)
+		l = nil
+	}
 	if l == nil {
+		ctx, stop := context.WithCancel(p.ctx)
 		l = rpc.NewLink(p.options, to, bulk)
-		links[to] = l
-		if p.ctx.Err() == nil {
-			p.wg.Go(func() { l.Run(p.ctx) })
+		links[to], p.mu.stop[l] = l, stop
+		if ctx.Err() == nil {
+			p.wg.Go(func() { l.Run(ctx) })
 		} else {
-			l.Run(p.ctx) // which has ended: nobody is to wait for it
+			l.Run(ctx) // which has ended: nobody is to wait for it
 		}
 	}
 	return l

@@ -66,6 +66,7 @@ type Link struct {
 		next    uint64
 		pending map[uint64]request
 		heard   time.Time // when the last answer came, or when something began to wait for one
+		since   time.Time // when the last connection was established
 		why     error     // the last connection ended, or there was none
 		mute    bool      // a connection was closed for silence, and no answer has come since
 	}
@@ -82,7 +83,7 @@ type request struct {
 // frames of lent buffers.
 func NewLink(o *LinkOptions, to string, bulk bool) *Link {
 	l := &Link{o: o, to: to, bulk: bulk, tried: make(chan struct{})}
-	l.mu.pending = map[uint64]request{}
+	l.mu.pending, l.mu.heard = map[uint64]request{}, time.Now()
 	return l
 }
 
@@ -152,7 +153,7 @@ func (l *Link) session(ctx context.Context, tried func()) error {
 	defer stop()
 	l.Plain.Store(false)
 	l.mu.Lock()
-	l.mu.w = w
+	l.mu.w, l.mu.since = w, time.Now()
 	l.mu.Unlock()
 	tried()
 	wrote := make(chan error, 1)
@@ -432,6 +433,16 @@ func (l *Link) Answers() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.w != nil && !l.mu.mute
+}
+
+// IdleSinceConnect reports whether l has been unused since before other established its last connection.
+func (l *Link) IdleSinceConnect(other *Link) bool {
+	other.mu.Lock()
+	since := other.mu.since
+	other.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.heard.Before(since)
 }
 
 // Ping asks for a sign of life and does not wait for it.
