@@ -57,6 +57,8 @@ type garbageState struct {
 	Marks bucket.Key    `json:"marks"` // its Seq is the number of the pass
 	Keep  time.Duration `json:"keep"`  // see agreedKeep
 	Held  HeldGarbage   `json:"held"`
+	// NoKeep reports that the pass expired no backups, because its node's backup.keep was not agreed.
+	NoKeep bool `json:"noKeep,omitempty"`
 	// Shortened is the last pass that shortened Keep.
 	Shortened uint64 `json:"shortened,omitempty"`
 	// TierBytes is the maximum size of the tier since it last had no unused objects, or since their release.

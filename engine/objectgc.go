@@ -167,6 +167,7 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 		db.opts.Logger.Warn("garbage collection keeps all objects of the object-store tier, because it cannot determine which are in use", "err", err)
 	}
 	state.setKeep(agreedKeep(state.Keep, uses), m.pass)
+	state.NoKeep = state.Keep == 0 && o.BackupKeep > 0
 	expiry, err := catalog.LoadExpiry(ctx, o.Store, listing, bucket.Millis(c.now()), c.backupKeep(state.Keep), &c.states)
 	if err != nil {
 		return err
