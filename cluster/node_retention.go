@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"sync"
 
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -40,4 +42,26 @@ func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*e
 		}
 	}
 	return reports, nil
+}
+
+// SizeCutoffs implements engine.RetentionPeers. The limit is sent in rpc.Message.Group.
+func (n *Node) SizeCutoffs(ctx context.Context, limit int64) map[string]*int64 {
+	ctx, cancel := context.WithTimeout(ctx, helloWait)
+	defer cancel()
+	cutoffs := map[string]*int64{}
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	for _, name := range without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
+		wg.Go(func() {
+			cutoff := new(int64)
+			if b, err := n.peers.call(ctx, name, rpc.KindSizeCutoff, uint64(limit), nil); err != nil || json.Unmarshal(b, cutoff) != nil {
+				cutoff = nil
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			cutoffs[name] = cutoff
+		})
+	}
+	wg.Wait()
+	return cutoffs
 }

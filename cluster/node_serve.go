@@ -182,6 +182,8 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 		go func() { respond(n.answerStatus()) }()
 	case rpc.KindSettings:
 		go func() { respond(json.Marshal(n.settings.report(n.name))) }()
+	case rpc.KindSizeCutoff:
+		go func() { respond(json.Marshal(n.replicas.SizeCutoff(int64(m.Group)))) }()
 	case rpc.KindObjectUse:
 		go func() { respond(n.answerObjectUse()) }()
 	case rpc.KindNode:

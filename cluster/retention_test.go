@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -212,5 +214,59 @@ func TestNewClusterHasDefaultRetention(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Retention == 395*policyDay })
+	})
+}
+
+// TestDryRunOfSizeLimit queries a node that has no blocks.
+func TestDryRunOfSizeLimit(t *testing.T) {
+	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
+		holders := c.first().clusterMap.current().Shards[0].Replicas
+		empty := c.nodes[c.names()[slices.IndexFunc(c.names(), func(name string) bool { return !slices.Contains(holders, name) })]]
+		var stored int64
+		for _, name := range holders {
+			c.flush(name)
+		}
+		for _, samples := range c.acked {
+			stored += int64(len(samples))
+		}
+		next := engine.RetentionSettings{Retention: -1, Bytes: 1}
+		preview := func() string {
+			t.Helper()
+			effects, warnings, err := empty.db.PreviewRetentionSettings(t.Context(), empty.node.Reader(), next)
+			require.NoError(t, err)
+			require.Equal(t, stored, effects[0].Samples)
+			return fmt.Sprint(warnings)
+		}
+		require.NotContains(t, preview(), "did not report")
+		c.stop(holders[0])
+		c.await("a leader", func() error { return c.consistent(empty) })
+		require.Contains(t, preview(), "did not report the size of their blocks: "+holders[0])
+		c.start(holders[0])
+
+		for _, m := range c.nodes {
+			require.NoError(t, m.db.SetRetention(t.Context(), next))
+		}
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Bytes == 1 })
+		c.upkeep()
+		require.False(t, c.holds(0, math.MaxInt64))
+	}, oneShard)
+}
+
+// TestDifferingSizeLimitsAfterUpgrade removes the record, which a cluster of an older version lacks.
+func TestDifferingSizeLimitsAfterUpgrade(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := emptyTrio(t, Options{}, nil)
+		c.engine = func(name string, o *engine.Options) {
+			o.RetentionBytes = map[string]int64{"n1": 1, "n2": 3 << 30, "n3": 2 << 30}[name]
+		}
+		c.startAll()
+		c.mustWrite("n1", 0, 10)
+		c.flush("n1")
+		largest := func(s engine.RetentionSettings) bool { return s.Bytes == 3<<30 }
+		c.awaitPolicy(largest)
+		require.NoError(t, c.nodes["n1"].db.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: "retention-policy/00", Delete: true}}}))
+		c.checkAll()
+		c.awaitPolicy(largest)
+		c.checkAll()
 	})
 }

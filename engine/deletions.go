@@ -55,7 +55,7 @@ func (d *deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 	count := func(reason int, cs shard.Cutoffs, rule int, within span, cutoff int64) {
 		// Counting tiered samples would download their blocks every hour.
 		if slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.MinT <= within.maxT && b.MaxT >= within.minT }) {
-			d.add(reason, i, cutoff, 0, false)
+			d.add(reason, i, cutoff, 0, !mayHaveSeries(ctx, d.db.shardReader(i), cs, rule, within))
 			return
 		}
 		_, samples, err := countWithin(model.AllowOmissions(ctx), d.db.shardReader(i), cs, rule, within)
@@ -79,9 +79,12 @@ func (d *deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 }
 
 // addDownsampled notes a downsampling of shard i. Counting its samples would read all of the history.
-func (d *deletions) addDownsampled(i int, cutoff int64) {
-	if oldestSample(d.db.shards()[i]) < cutoff {
-		d.add(byDownsampling, i, cutoff, 0, false)
+func (d *deletions) addDownsampled(ctx context.Context, i int, cs shard.Cutoffs) {
+	oldest := oldestSample(d.db.shards()[i])
+	for rule, c := range cs {
+		if oldest < c.T && mayHaveSeries(ctx, d.db.shardReader(i), cs, rule, span{oldest, c.T - 1}) {
+			d.add(byDownsampling, i, c.T, 0, false)
+		}
 	}
 }
 
@@ -91,15 +94,17 @@ func (d *deletions) log() {
 		if len(r.shards) == 0 {
 			continue
 		}
-		level, samples := slog.LevelInfo, "samples"
+		level, samples := slog.LevelInfo, slog.Int64("samples", r.samples)
 		if reason == bySize || reason == byFuture {
 			level = slog.LevelWarn
 		}
-		if r.uncounted {
-			samples = "samples_at_least"
+		if r.uncounted && r.samples == 0 {
+			samples.Value = slog.StringValue("unknown")
+		} else if r.uncounted {
+			samples.Key = "samples_at_least"
 		}
 		d.db.opts.Logger.Log(context.Background(), level, "deleting samples because of the retention policy",
-			"reason", deletionReasons()[reason], samples, r.samples, "cutoff", utc(r.cutoff), "shards", r.shards)
+			"reason", deletionReasons()[reason], samples, "cutoff", utc(r.cutoff), "shards", r.shards)
 	}
 }
 

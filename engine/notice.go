@@ -32,6 +32,10 @@ type Withheld struct {
 	Samples int64     // the number of samples on this node that it will delete or downsample
 	// Downsampled is the part of Samples that will be downsampled.
 	Downsampled int64
+	// OverLimit reports that Samples includes the oldest ones because a node exceeds retention-bytes.
+	OverLimit bool
+	// NodeDown reports that the change also waits for a node that is down, even after Until.
+	NodeDown bool
 }
 
 // mayNeedGrace reports whether going from one policy to another may delete much more than normal aging
@@ -72,22 +76,28 @@ func (db *DB) needsGrace(ctx context.Context, from, to *retentionPolicy, now tim
 // reportGrace publishes and logs the state of the grace period.
 func (db *DB) reportGrace(ctx context.Context, d *policyDecision, now time.Time) {
 	was, end := db.retention.withheld.Load(), d.grace.end()
+	next, down := d.pending, len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
+	if down { // the period keeps running, so the change can take effect as soon as the node returns
+		next = d.wanted
+	}
 	switch {
-	case d.pending == nil:
+	case next == nil:
 		if db.retention.withheld.Store(nil); was != nil && !was.Until.IsZero() && d.grace.Policy == d.policy.id {
 			db.opts.Logger.Warn("the grace period has ended; deleting or downsampling older samples", "policy", d.policy.String())
 		}
-	case d.grace.Policy != d.pending.id:
+	case d.grace.Policy != next.id:
 		db.retention.withheld.Store(&Withheld{})
-	case was == nil || !was.Until.Equal(end):
-		w, err := db.countAffected(ctx, d.policy, d.pending, now, d.pending.exact(now))
-		w.Until = end
+	case was == nil || !was.Until.Equal(end) || was.NodeDown != down:
+		cs := next.exact(now)
+		kept, _ := db.predictSizeLimit(ctx, next.bytes, now)
+		w, err := db.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
+		w.Until, w.OverLimit, w.NodeDown = end, !cs.Covers(cs.AtLeast(kept.minT)), down
 		db.retention.withheld.Store(&w)
-		log := db.opts.Logger.With("policy", d.pending.String(), "samples", w.Samples, "at", end.UTC())
+		log := db.opts.Logger.With("policy", next.String(), "samples", w.Samples, "at", end.UTC())
 		if err != nil {
 			log = log.With("not_all_counted", err)
 		}
-		if len(d.policy.rules)+len(d.pending.rules) > 0 {
+		if len(d.policy.rules)+len(next.rules) > 0 {
 			log.Warn("the changed retention rules delete or downsample stored data and take effect after a grace period; to keep the samples, restore the previous retention and retention-rules and reload")
 		} else {
 			log.Warn("the retention is much shorter than the age of the stored data and takes effect after a grace period; to keep the samples, set a longer retention and reload")
@@ -139,6 +149,11 @@ func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionRepor
 			warnings = append(warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, own.Rules[i].Selector()))
 		}
 	}
+	if db.owner != nil {
+		if s, _ := db.garbageState(db.owner.storeID()); s.NoKeep {
+			warnings = append(warnings, "object-store.backup.keep is not applied, so the last daily garbage collection expired no backups. Upgrade and start every node, and set the same value on all of them.")
+		}
+	}
 	for _, w := range warnings {
 		if !slices.Contains(db.RetentionWarnings(), w) {
 			db.opts.Logger.Warn("check the retention settings", "warning", w)
@@ -183,6 +198,12 @@ func formatKeep(keep time.Duration) string {
 
 var errMatched = errors.New("a series matches")
 
+// mayHaveSeries reports whether rule i applies to a series in a time range, or the search has failed. It
+// reads only indexes.
+func mayHaveSeries(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int, within span) bool {
+	return eachSeriesOfRule(model.AllowOmissions(ctx), r, cs, i, within, func(model.Series) error { return errMatched }) != nil
+}
+
 // findUnmatchedRules updates RetentionReport.Unmatched when it is due. The caller must hold db.proposing.
 func (db *DB) findUnmatchedRules(ctx context.Context, now time.Time) {
 	r, rules := &db.retention, db.retention.settings.Load().Rules
@@ -192,8 +213,7 @@ func (db *DB) findUnmatchedRules(ctx context.Context, now time.Time) {
 	cs := newPolicy(noLimit, rules, noLimit).hourly(now)
 	var unmatched []int
 	for i := range rules {
-		found := func(model.Series) error { return errMatched }
-		if eachSeriesOfRule(model.AllowOmissions(ctx), &part{db: db, shards: db.shards()}, cs, i, span{-maxTime, maxTime}, found) == nil {
+		if !mayHaveSeries(ctx, &part{db: db, shards: db.shards()}, cs, i, span{-maxTime, maxTime}) {
 			unmatched = append(unmatched, i)
 		}
 	}

@@ -168,15 +168,31 @@ func compareSettings(recorded *retentionPolicy, own RetentionSettings, peers map
 	if p := a.extended.with(RetentionSettings{Rules: own.Rules}); p.id != a.extended.id && p.extends(a.extended) {
 		a.extended = p
 	}
-	a.wanted = a.extended.with(own)
+	limit := largestLimit(own, peers)
+	a.wanted = a.extended.with(own).with(RetentionSettings{Bytes: limit})
 	for _, name := range slices.Sorted(maps.Keys(peers)) {
 		if r := peers[name]; r == nil {
 			a.unreachable = append(a.unreachable, name)
-		} else if r.Settings.over(a.extended.id) != a.wanted.id {
+		} else if (policyID{Bytes: limit}).over(r.Settings).over(a.extended.id) != a.wanted.id {
 			a.differing = append(a.differing, name)
 		}
 	}
 	return a
+}
+
+// largestLimit returns the largest size limit of all members if each has set one, and otherwise 0. Unlike a
+// retention, it is agreed even if the values differ, because each member's limit deletes at least as much.
+func largestLimit(own RetentionSettings, peers map[string]*RetentionReport) int64 {
+	smallest, largest := own.Bytes, own.Bytes
+	for _, r := range peers {
+		if r != nil {
+			smallest, largest = min(smallest, r.Settings.Bytes), max(largest, r.Settings.Bytes)
+		}
+	}
+	if smallest <= 0 {
+		return 0
+	}
+	return largest
 }
 
 // policyDecision is what a node records, and whether it may apply it.
@@ -218,10 +234,7 @@ func decidePolicy(in *policyInput) policyDecision {
 		}
 		d.policy, d.grace = target, gracePeriod{}
 		return d
-	case !agreed && d.grace != gracePeriod{}: // it belongs to a change that waits for a member
-		d.pending = target
-		return d
-	default:
+	default: // this also replaces the period of a change that waits for a member, which would delay expiry indefinitely
 		d.grace = gracePeriod{target.id, in.now.UnixMilli()}
 	}
 	// A node with a full disk leads no shard, so it ends the grace period for the other nodes too.
@@ -240,9 +253,9 @@ func decidePolicy(in *policyInput) policyDecision {
 // of each shard, of which the last is that of the series without a rule. downsampled reports whether the
 // shards are downsampled as far as this node's rules require.
 //
-// The age of a cutoff does not reveal the retention, because a cutoff stops advancing when the retention
-// is increased. It can only confirm this node's setting or the default. All other series are kept
-// forever, until the members agree on a policy.
+// The age of a cutoff does not reveal the retention, because older versions stop advancing it when the
+// retention is increased. It can only confirm this node's setting or the default. All other series are kept
+// forever, and no size limit applies, until the members agree on a policy.
 func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings, now, latest time.Time) *retentionPolicy {
 	first := shards[0]
 	if slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return !cs.SameMatchers(first) }) {

@@ -64,6 +64,9 @@ type RetentionPeers interface {
 	// is true, of its replicas too. It then returns the current report of every other member by name, or
 	// nil for a member that does not respond. It is safe for concurrent use.
 	RetentionReports(ctx context.Context, shards bool) (map[string]*RetentionReport, error)
+	// SizeCutoffs returns Replicas.SizeCutoff of every other member by name, or nil for a member that does
+	// not report it. It is safe for concurrent use.
+	SizeCutoffs(ctx context.Context, limit int64) map[string]*int64
 }
 
 // RetentionReport returns this node's report for RetentionPeers. The caller must not modify it.
@@ -328,11 +331,12 @@ func (db *DB) examinePolicy(ctx context.Context) error {
 	return err
 }
 
-// upkeepAtStart updates the policy of a standalone engine. It also runs upkeep if the cutoff is ahead of
-// the clock or the retention rules have changed.
+// upkeepAtStart updates the policy of a standalone engine. It also runs upkeep if the retention rules have
+// changed, or if the cutoff rejects samples that the policy keeps.
 func (db *DB) upkeepAtStart(ctx context.Context) {
 	err := db.examinePolicy(ctx)
-	if st := db.Stats(); err != nil || st.RulesPending || st.Cut > db.opts.Clock.Now().Add(cutMargin).UnixMilli() {
+	oldest := db.policy().exact(db.opts.Clock.Now().Add(cutMargin))
+	if st := db.Stats(); err != nil || st.RulesPending || slices.ContainsFunc(oldest, func(c shard.Cutoff) bool { return st.Cut > c.T }) {
 		db.tryUpkeep(ctx)
 	}
 }

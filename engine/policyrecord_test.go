@@ -102,6 +102,7 @@ func TestStoreWithoutRecord(t *testing.T) {
 			w.afterGracePeriod()
 			w.has(c.want...)
 			require.Equal(t, name == "default", w.warnings() == "", w.warnings())
+			require.Equal(t, name != "rule", w.level.Load() == LevelFirst)
 		})
 	}
 }
@@ -141,6 +142,8 @@ type staleLeader struct{ *localLog }
 func (staleLeader) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
 	return nil, model.ErrUnavailable
 }
+
+func (staleLeader) SizeCutoffs(context.Context, int64) map[string]*int64 { return nil }
 
 func TestStaleLeaderDeletesNothing(t *testing.T) {
 	w := newRuleWorld(t, 10*oneDay, keepRule("a", 5*oneDay))
@@ -240,7 +243,7 @@ func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	w.has(10, 30, 25)
 	check("retention", "samples=5", 5)
 	check("retention-rules", "samples=20", 20)
-	check("downsampling", "samples_at_least=0", 0)
+	check("downsampling", "samples=unknown", 0)
 
 	w.write("a", -10*year)
 	w.flush()
@@ -248,14 +251,6 @@ func TestDeletionsAreLoggedAndCounted(t *testing.T) {
 	w.has(0, 0, 0)
 	check("retention-bytes", "samples=65", 65)
 	check("future", "samples=1", 1)
-}
-
-// retainedBytes returns the bytes that count against retentionBytes. The shards must be loaded.
-func (db *DB) retainedBytes() (bytes int64) {
-	for _, b := range db.retainedBlocks() {
-		bytes += b.Bytes
-	}
-	return bytes
 }
 
 // TestFirstPolicyAfterFullDisk: a full disk does not record the time, so the clock is distrusted after the upgrade.
@@ -273,4 +268,159 @@ func TestFirstPolicyAfterFullDisk(t *testing.T) {
 	w.restartWith(RetentionSettings{})
 	w.after(time.Minute)
 	require.Equal(t, defaultRetention, w.Retention().Retention)
+}
+
+// withPeer gives an engine one other member.
+type withPeer struct {
+	*localLog
+	report *RetentionReport // nil: it is down
+}
+
+func (p *withPeer) RetentionReports(context.Context, bool) (map[string]*RetentionReport, error) {
+	return map[string]*RetentionReport{"n2": p.report}, nil
+}
+
+func (p *withPeer) SizeCutoffs(context.Context, int64) map[string]*int64 {
+	return map[string]*int64{"n2": nil}
+}
+
+// TestGracePeriodWhileNodeIsDown checks that a change stays announced, and that the recorded policy applies.
+func TestGracePeriodWhileNodeIsDown(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	w.fill(30)
+	next := RetentionSettings{Retention: 10 * oneDay}
+	peer := &withPeer{w.committer.(*localLog), &RetentionReport{Settings: next.id()}}
+	w.committer = peer
+	w.must(w.SetRetention(t.Context(), next))
+	want := Withheld{Until: start.Add(notice).Local(), Samples: 60}
+	require.Equal(t, &want, w.Stats().Withheld)
+
+	report := peer.report
+	peer.report, want.NodeDown = nil, true
+	for range 13 {
+		w.after(time.Hour)
+		require.Equal(t, &want, w.Stats().Withheld)
+	}
+	w.has(29, 29, 29)
+	peer.report = report
+	w.after(time.Minute)
+	w.has(9, 9, 9)
+	require.Nil(t, w.Stats().Withheld)
+}
+
+// TestOverdueExpiryWhileNodeIsDown has a recorded policy that needs a grace period while a change waits.
+func TestOverdueExpiryWhileNodeIsDown(t *testing.T) {
+	w := newRuleWorld(t, 30*oneDay)
+	w.fill(30)
+	next := RetentionSettings{Retention: 10 * oneDay}
+	peer := &withPeer{w.committer.(*localLog), &RetentionReport{Settings: next.id()}}
+	w.committer = peer
+	w.must(w.SetRetention(t.Context(), next))
+	peer.report = nil
+	w.after(5 * oneDay)
+	w.after(notice)
+	w.has(25, 25, 25)
+}
+
+func TestGracePeriodCountsSizeLimit(t *testing.T) {
+	w := newRuleWorld(t, -1)
+	w.fill(60)
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 50 * oneDay, Bytes: 1}))
+	require.Equal(t, &Withheld{Until: start.Add(notice).Local(), Samples: 180, OverLimit: true}, w.Stats().Withheld)
+	w.has(60, 60, 60)
+	w.after(notice)
+	w.has(0, 0, 0)
+}
+
+// TestLongerRetentionAcceptsOlderWrites lengthens the retention while expired samples are still in blocks
+// and in the head.
+func TestLongerRetentionAcceptsOlderWrites(t *testing.T) {
+	for _, next := range []RetentionSettings{{Retention: 100 * oneDay}, {Retention: -1}, {Retention: 100 * oneDay, Bytes: 1 << 30}} {
+		for _, restart := range []bool{false, true} {
+			w := newRuleWorld(t, -1)
+			w.fill(60)
+			w.write("c", 41*oneDay)
+			w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 40 * oneDay}))
+			w.clock.Advance(notice)
+			w.must(w.proposeUpkeep(t.Context())) // without a compaction
+			require.False(t, w.write("a", 50*oneDay))
+			require.EqualValues(t, LevelFirst, w.level.Load())
+			if restart {
+				w.restartWith(next)
+			} else {
+				w.opts.Retention = 0
+				w.must(w.SetRetention(t.Context(), next))
+			}
+			w.has(40, 40, 40)
+			require.True(t, w.write("a", 41*oneDay) && w.write("a", 99*oneDay))
+			require.Equal(t, next.Retention < 0, w.write("b", 101*oneDay))
+			want := []int{42, 40, 40}
+			if next.Retention < 0 {
+				want[1]++
+			}
+			for _, step := range []func(){func() {}, func() { w.restartWith(next) }, w.flush, func() { w.after(time.Minute) }} {
+				step()
+				w.has(want...)
+			}
+		}
+	}
+}
+
+// TestCutoffStaysWithoutLongerRetention covers the other states in which the cutoff is later than necessary.
+func TestCutoffStaysWithoutLongerRetention(t *testing.T) {
+	w := newRuleWorld(t, 100*oneDay)
+	w.fill(100)
+	w.after(time.Minute)
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
+	w.after(time.Minute)
+	require.False(t, w.write("a", 101*oneDay), "in a grace period")
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 200 * oneDay, Bytes: w.retainedBytes()}))
+	w.after(time.Minute)
+	require.False(t, w.write("a", 101*oneDay), "at the size limit")
+	require.EqualValues(t, LevelFirst, w.level.Load())
+}
+
+func TestDownsamplingOfNoSeriesIsNotLogged(t *testing.T) {
+	var log bytes.Buffer
+	w := newRuleWorld(t, -1)
+	w.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	w.restart()
+	w.fill(30)
+	w.write("x", 0)
+	w.set(downsampleRule("x", -1, 10*oneDay))
+	w.afterGracePeriod()
+	require.NotEmpty(t, w.shards()[0].DownsamplingRules())
+	require.NotContains(t, log.String(), "deleting samples")
+	require.Zero(t, w.retention.deleted[byDownsampling].deletions.Load())
+}
+
+func TestExpiryInTierIsLogged(t *testing.T) {
+	var log bytes.Buffer
+	x := newOldSamples(t, 1, 1)
+	x.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	x.restart()
+	expire := func(s RetentionSettings) {
+		x.must(x.db.SetRetention(t.Context(), s))
+		x.clock.Advance(notice)
+		x.must(x.db.Maintain(t.Context()))
+	}
+	expire(RetentionSettings{Rules: ruleList(keepRule("none", oneDay))})
+	require.NotEmpty(t, x.db.shards()[0].RetentionRules())
+	require.NotContains(t, log.String(), "deleting samples")
+	expire(RetentionSettings{Retention: 140 * oneDay})
+	require.Contains(t, log.String(), "reason=retention samples=unknown ")
+}
+
+// TestUnknownBackupKeepWarns has a replica that does not report backup.keep, as those of older versions.
+func TestUnknownBackupKeepWarns(t *testing.T) {
+	h := newHistory(t, 3, ObjectOptions{BackupKeep: time.Hour})
+	h.workForADay()
+	replicas := &replicaUses{Committer: h.db.committer}
+	h.db.committer = replicas
+	for _, other := range []time.Duration{0, time.Hour} {
+		replicas.uses = keeps(time.Hour, other)
+		h.nextDay()
+		h.must(h.db.Maintain(t.Context()))
+		require.Equal(t, other == 0, strings.Contains(fmt.Sprint(h.db.RetentionWarnings()), "expired no backups"))
+	}
 }

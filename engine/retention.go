@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -40,6 +41,29 @@ func (db *DB) retained(p *retentionPolicy, now time.Time) span {
 	return kept
 }
 
+// SizeCutoff returns the time, in milliseconds, before which a size limit would delete the samples of the
+// shards that this node leads, or math.MinInt64 if its blocks fit.
+func (r *Replicas) SizeCutoff(limit int64) int64 {
+	return r.db.retained(newPolicy(noLimit, nil, limit), r.db.ages.now(r.db.opts.Clock.Now())).minT
+}
+
+// predictSizeLimit returns the time range that a size limit would keep. Any node can become the leader of
+// its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
+func (db *DB) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
+	kept = db.retained(newPolicy(noLimit, nil, limit), now)
+	if c, ok := db.committer.(RetentionPeers); ok && limit > 0 {
+		cutoffs := c.SizeCutoffs(ctx, limit)
+		for _, name := range slices.Sorted(maps.Keys(cutoffs)) {
+			if cutoffs[name] == nil {
+				unknown = append(unknown, name)
+			} else {
+				kept.minT = max(kept.minT, *cutoffs[name])
+			}
+		}
+	}
+	return kept, unknown
+}
+
 // retainedBlocks returns this node's blocks, with the sizes that count against retention-bytes.
 func (db *DB) retainedBlocks() (blocks []shard.BlockRef) {
 	for _, s := range db.shards() {
@@ -53,6 +77,14 @@ func (db *DB) retainedBlocks() (blocks []shard.BlockRef) {
 		}
 	}
 	return blocks
+}
+
+// retainedBytes returns the total size of retainedBlocks.
+func (db *DB) retainedBytes() (bytes int64) {
+	for _, b := range db.retainedBlocks() {
+		bytes += b.Bytes
+	}
+	return bytes
 }
 
 // retentionBytes returns the recorded size limit of this node's blocks, or 0 if there is none.
@@ -122,6 +154,28 @@ func (db *DB) retain(ctx context.Context, p *retentionPolicy, i int, kept span, 
 	return nil, remains
 }
 
+// lowerCutoffOp returns the operation that lets shard i accept writes within a retention that has become
+// longer, or nil. The operation keeps expired samples hidden, even if they are still on disk.
+func (db *DB) lowerCutoffOp(ctx context.Context, p *retentionPolicy, i int, kept span) []byte {
+	// The margin and the latest time keep a leader whose clock is slow or distrusted from lowering the cutoff.
+	cut := db.shards()[i].Stats().Cut
+	if cut <= kept.minT || p.longest() > 0 && cut <= db.ages.latest().Add(cutMargin-p.longest()).UnixMilli() {
+		return nil
+	}
+	if p.fallback < 0 && db.retention.settings.Load().Retention >= 0 { // it may only be inferred, which must not raise the feature level
+		return nil
+	}
+	if p.bytes > 0 && db.retainedBytes() > p.bytes-p.bytes/10 { // older samples would be the first to be deleted
+		return nil
+	}
+	if err := db.requireLevel(ctx, LevelLowerCut); err != nil {
+		db.opts.Logger.Warn("the retention cutoff cannot be lowered yet; samples before it are rejected as too old", "shard", i, "cut", utc(cut), "err", err)
+		return nil
+	}
+	db.opts.Logger.Info("lowering the retention cutoff to accept older samples", "shard", i, "cut", utc(cut), "retention", formatKeep(p.longest()))
+	return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64)
+}
+
 // retentionOps returns the operations that apply the recorded policy to the shards that this node leads,
 // and what they delete. The caller must hold db.proposing.
 func (db *DB) retentionOps(ctx context.Context, now time.Time) (expire, downsample map[int][]byte, _ *deletions) {
@@ -154,12 +208,14 @@ func (db *DB) retentionOps(ctx context.Context, now time.Time) (expire, downsamp
 		if op != nil {
 			expire[i] = op
 			deleted.addExpired(ctx, i, applied.hourly(now), remains)
+		} else if !withheld {
+			expire[i] = db.lowerCutoffOp(ctx, p, i, kept)
 		}
 		if db.writable() != nil {
 			continue
 		}
 		if downsample[i] = db.downsampleOp(ctx, p, s, now); downsample[i] != nil {
-			deleted.addDownsampled(i, s.RoundDownsampling(now, p.downsamplingAt(now), db.dedupLabel()).Latest())
+			deleted.addDownsampled(ctx, i, s.RoundDownsampling(now, p.downsamplingAt(now), db.dedupLabel()))
 		}
 	}
 	return expire, downsample, deleted

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -202,11 +203,14 @@ func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s Re
 		return nil, nil, err
 	}
 	p, now := db.policy().with(s), db.ages.now(db.opts.Clock.Now())
-	a, kept := compareSettings(db.policy(), s, peers), db.retained(p, now)
+	a, cs := compareSettings(db.policy(), s, peers), p.hourly(now)
 	warnings = a.warnings(s)
-	cs := p.hourly(now)
+	kept, unknown := db.predictSizeLimit(ctx, p.bytes, now)
+	if len(unknown) > 0 {
+		warnings = append(warnings, fmt.Sprintf("retention-bytes may delete more samples than shown, because these nodes did not report the size of their blocks: %s.", strings.Join(unknown, ", ")))
+	}
 	if limited := cs.AtLeast(kept.minT); !cs.Covers(limited) || kept.maxT < math.MaxInt64 {
-		cs, warnings = limited, append(warnings, "The blocks of this node exceed retention-bytes. The counts include the oldest samples that the limit would delete, but no samples in the future.")
+		cs, warnings = limited, append(warnings, "The blocks of a node exceed retention-bytes. The counts include the oldest samples that the limit would delete, but no samples in the future.")
 	}
 	effects, err := db.effectsOf(ctx, r, p, cs, now)
 	return effects, warnings, err

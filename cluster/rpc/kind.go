@@ -62,6 +62,7 @@ const (
 	KindFlush        // flushes a replica before a split; split_propose.go
 	KindChanges      // which time ranges of some shards have changed; read_changes.go
 	KindSettings     // the settings that must be equal on all nodes; node_settings.go
+	KindSizeCutoff   // the cutoff that a size limit would cause; node_retention.go
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their
