@@ -24,7 +24,12 @@ func retentionNotifications(db *engine.DB, stats *engine.Stats, add notifyFunc) 
 // graceNotification names the setting that stops a change in its grace period.
 func graceNotification(w *engine.Withheld, rules bool) string {
 	at := w.Until.UTC().Format(time.RFC3339)
+	if w.NodeDown {
+		at += ", or as soon as every node is running after that time"
+	}
 	switch {
+	case w.OverLimit:
+		return fmt.Sprintf("The retention settings will delete or downsample %d samples on this node at %s, including the oldest ones because a node exceeds retention-bytes. To keep them, restore the previous retention, retention-rules and retention-bytes and reload.", w.Samples, at)
 	case w.Downsampled > 0 && w.Downsampled == w.Samples:
 		return fmt.Sprintf("The retention rules will downsample %d samples on this node at %s. To keep them, remove or increase downsample-after in retention-rules and reload.", w.Samples, at)
 	case rules:

@@ -107,7 +107,9 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		MaxResponseBytes: int(env.cfg.QueryMaxResponseBytes),
 		Version:          buildInfo(env.version),
 		Config:           func() string { return env.reloads.current().YAML() },
-		Flags:            env.flags,
+		Flags: func() map[string]string {
+			return withRecordedRetention(env.flags(), env.reloads.current(), store.db.Retention())
+		},
 		Reloads:          env.reloads.last,
 		CurrentRetention: func() string { return retention(store.db.Retention()) },
 		ExternalLabels:   env.externalLabels,

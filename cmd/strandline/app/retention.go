@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/alecthomas/units"
 	commonmodel "github.com/prometheus/common/model"
 
 	"github.com/strandline-db/strandline/engine"
@@ -22,6 +23,18 @@ func retentionSettings(c config.RetentionSettings) engine.RetentionSettings {
 		s.Bytes = orNegative(*c.Bytes)
 	}
 	return s
+}
+
+// withRecordedRetention replaces the defaults of absent retention settings in values by the recorded policy.
+func withRecordedRetention(values map[string]string, c *config.Config, recorded engine.RetentionSettings) map[string]string {
+	given := c.RetentionSettings()
+	if given.Retention == nil {
+		values["retention"] = commonmodel.Duration(max(0, recorded.Retention)).String()
+	}
+	if given.Bytes == nil && recorded.Bytes > 0 {
+		values["retention-bytes"] = units.Base2Bytes(recorded.Bytes).String()
+	}
+	return values
 }
 
 // setRetention passes the configured retention settings to the storage.
