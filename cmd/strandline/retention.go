@@ -2,11 +2,13 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/url"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -40,11 +42,12 @@ the server's flags override the file, and a setting that is absent keeps its rec
 	return cmd
 }
 
-// form returns the parameters of the request. It includes only the retention settings of a
-// configuration file, because the file may contain secrets.
-func (f *retentionFlags) form() (url.Values, error) {
+// dryRun sends the request. It includes only the retention settings of a configuration file, because the
+// file may contain secrets.
+func (f *retentionFlags) dryRun(ctx context.Context) (*answer, error) {
+	const path = "/api/v1/admin/retention/dry_run"
 	if f.file == "" {
-		return url.Values{"retention": {f.retention}}, nil
+		return f.ask(ctx, path, url.Values{"retention": {f.retention}})
 	}
 	data, err := textfile.Read(f.file)
 	if err != nil {
@@ -54,15 +57,22 @@ func (f *retentionFlags) form() (url.Values, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
-	return url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}}, nil
+	a, err := f.ask(ctx, path, url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}})
+	if a == nil || !strings.HasPrefix(a.Error, `unknown parameter "config"`) {
+		return a, err
+	}
+	retention := f.retention
+	if retention == "" && c.RetentionSettings().Retention != nil {
+		retention = c.Values()["retention"]
+	}
+	if a, err = f.ask(ctx, path, url.Values{"retention": {retention}, "rules": {c.RetentionRulesYAML()}}); err == nil {
+		a.Warnings = append(a.Warnings, "The server runs an older release, so the result ignores retention-bytes and any flags of the server that override the file.")
+	}
+	return a, err
 }
 
 func runRetention(cmd *cobra.Command, f *retentionFlags) error {
-	form, err := f.form()
-	if err != nil {
-		return err
-	}
-	a, err := f.ask(cmd.Context(), "/api/v1/admin/retention/dry_run", form)
+	a, err := f.dryRun(cmd.Context())
 	if err != nil {
 		return err
 	}

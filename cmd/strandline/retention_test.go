@@ -1,6 +1,9 @@
 package main
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -80,7 +83,7 @@ func TestRetentionReloadsWithRules(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-rules: [{match: slo, keep: 5y}]\n"), 0o600))
 	p := start(t, data, "--config", file, "--self-scrape-interval=0")
 	p.write("slo", time.Now().AddDate(0, 0, -1000), 1)
-	const next = "retention: 5y\nretention-rules: [{match: '{env=\"dev\"}', keep: 7d}, {match: 'up{env=\"dev\"}', keep: 1y}]\n"
+	const next = "retention: 5y\nretention-bytes: 1GiB\nretention-rules: [{match: '{env=\"dev\"}', keep: 7d}, {match: 'up{env=\"dev\"}', keep: 1y}]\n"
 	require.NoError(t, os.WriteFile(file, []byte(next), 0o600))
 	run := func(args ...string) string {
 		t.Helper()
@@ -97,7 +100,7 @@ func TestRetentionReloadsWithRules(t *testing.T) {
 	p.waitFor(shadowed)
 	p.waitFor("config reloaded")
 	_, body := p.get("/api/v1/status/runtimeinfo")
-	require.Contains(t, body, `"storageRetention":"5y"`)
+	require.Contains(t, body, `"storageRetention":"5y or 1GiB"`)
 	_, body = p.get("/api/v1/notifications")
 	require.Contains(t, body, "applies to no stored series")
 	require.NotContains(t, body, "will delete")
@@ -109,5 +112,26 @@ func TestRetentionReloadsWithRules(t *testing.T) {
 	_, body = p.get("/api/v1/notifications")
 	require.Contains(t, body, "retention is not set, so the recorded value, 5y, stays in effect")
 	require.Contains(t, body, "`retention-rules: []`")
+	_, body = p.get("/api/v1/status/flags")
+	require.Contains(t, body, `"retention":"5y"`)
+	require.Contains(t, body, `"retention-bytes":"1GiB"`)
 	p.expect(`count_over_time(slo[5y])`, time.Now(), "1")
+}
+
+// TestRetentionCommandWithOlderServer uses a server that rejects the config parameter.
+func TestRetentionCommandWithOlderServer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("config") != "" {
+			http.Error(w, `{"status":"error","errorType":"bad_data","error":"unknown parameter \"config\": valid parameters are retention, rules"}`, http.StatusBadRequest)
+			return
+		}
+		fmt.Fprintf(w, `{"status":"success","data":{"rules":[{"match":%q,"keep":%q}]}}`, strings.TrimSpace(r.FormValue("rules")), r.FormValue("retention"))
+	}))
+	defer server.Close()
+	file := filepath.Join(t.TempDir(), "config.yml")
+	require.NoError(t, os.WriteFile(file, []byte("retention: 30d\nretention-rules: [{match: slo, keep: 5y}]\n"), 0o600))
+	out, err := exec.Command(binary, "retention", "--server", server.URL, "--config", file).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), `- {match: '{__name__="slo"}', keep: 5y}  30d`)
+	require.Contains(t, string(out), "warning: The server runs an older release")
 }
