@@ -140,8 +140,8 @@ func TestReleasedRollbackWithRules(t *testing.T) {
 	rejectsNewerFormat(t, start(t, *released, "serve", "--data", dir, "--listen", addr))
 }
 
-// TestReleasedClusterWithRules checks that retention rules wait for a node of the released version,
-// and that the other nodes can be rolled back until then.
+// TestReleasedClusterWithRules checks that retention rules wait for a node of the released version, which
+// cannot agree to them, and that the other nodes can be rolled back until then.
 func TestReleasedClusterWithRules(t *testing.T) {
 	if *released == "" {
 		t.Skip("make released runs it")
@@ -178,7 +178,7 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	c.nodes[0].signal(syscall.SIGHUP)
 	c.nodes[1].signal(syscall.SIGHUP)
 	awaitMaintenance(t, "the warning about n3", func() bool {
-		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "node n3 runs an older version")
+		return strings.Contains(string(c.nodes[0].wrote())+string(c.nodes[1].wrote()), "differ from those of n3")
 	})
 	change(0, *released)
 	l.check(t, c.nodes[0].base, now, now+1)
@@ -193,6 +193,50 @@ func TestReleasedClusterWithRules(t *testing.T) {
 	c.programs[2] = *released
 	c.launch(t, 2)
 	rejectsNewerFormat(t, c.nodes[2].child)
+}
+
+// TestReleasedClusterWithLongerRetention lowers the cutoff while one replica runs the released version. That
+// replica must accept the older samples too, and must not return the expired ones.
+func TestReleasedClusterWithLongerRetention(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	retention := "30d"
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	c.more = func(string) []string { return []string{"--retention", retention, "--shards", "4"} }
+	c.place(t)
+	c.form(t)
+	old := time.Now().Add(-(30*24 + 2) * time.Hour).UnixMilli()
+	write := func(writer int) {
+		body, _ := newLedger().request(writer, 100, old)
+		if _, _, err := post(t.Context(), http.DefaultClient, c.nodes[0].base, v1, body); err != nil {
+			t.Fatal(err)
+		}
+	}
+	stored := func(n *strandline, writer string) int {
+		series := map[string]map[int64]uint64{}
+		if err := readBack(t.Context(), n.base, writer, old, old+1, series); err != nil {
+			t.Fatal(err)
+		}
+		return len(series)
+	}
+	if write(1); stored(c.nodes[2], "1") == 0 {
+		t.Fatal("no sample was stored before the first cutoff")
+	}
+	awaitMaintenance(t, "the expiry", func() bool { return stored(c.nodes[2], "1") == 0 })
+	retention = "90d"
+	for i := range c.nodes {
+		c.nodes[i].terminate(t)
+		c.launch(t, i)
+		c.await(t, i)
+	}
+	awaitMaintenance(t, "an accepted sample", func() bool { write(2); return stored(c.nodes[2], "2") > 0 })
+	for i, n := range c.nodes {
+		if got := stored(n, "1"); got != 0 {
+			t.Errorf("n%d returns %d expired samples", i+1, got)
+		}
+	}
+	c.sameHashes(t)
 }
 
 // awaitMaintenance waits for a result of background maintenance, which runs once per minute.
