@@ -201,8 +201,8 @@ func TestReleasedClusterWithLongerRetention(t *testing.T) {
 	if *released == "" {
 		t.Skip("make released runs it")
 	}
-	retention := "30d"
-	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
+	retention := "31d"
+	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, program}}
 	c.more = func(string) []string { return []string{"--retention", retention, "--shards", "4"} }
 	c.place(t)
 	c.form(t)
@@ -221,15 +221,19 @@ func TestReleasedClusterWithLongerRetention(t *testing.T) {
 		return len(series)
 	}
 	if write(1); stored(c.nodes[2], "1") == 0 {
-		t.Fatal("no sample was stored before the first cutoff")
+		t.Fatal("no sample was stored")
 	}
+	restart := func(with, third string) {
+		retention, c.programs[2] = with, third
+		for i := range c.nodes {
+			c.nodes[i].terminate(t)
+			c.launch(t, i)
+			c.await(t, i)
+		}
+	}
+	restart("30d", program) // too small a change for a grace period
 	awaitMaintenance(t, "the expiry", func() bool { return stored(c.nodes[2], "1") == 0 })
-	retention = "90d"
-	for i := range c.nodes {
-		c.nodes[i].terminate(t)
-		c.launch(t, i)
-		c.await(t, i)
-	}
+	restart("90d", *released)
 	awaitMaintenance(t, "an accepted sample", func() bool { write(2); return stored(c.nodes[2], "2") > 0 })
 	for i, n := range c.nodes {
 		if got := stored(n, "1"); got != 0 {
