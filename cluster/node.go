@@ -52,15 +52,16 @@ type Node struct {
 	toldRemoved atomic.Bool // the map says that this node was removed
 
 	// The other nodes.
-	listener      net.Listener
-	addresses     *addressBook
-	peers         *peers
-	liveness      *liveness
-	settings      *settingsTable
-	buffers       rpc.Buffers
-	refusedOthers *rate.Limiter // of warnings: a stranger tries again twice a second
-	refusedUs     *rate.Limiter // of warnings of nodes that refuse this one
-	answerer      atomic.Pointer[Answerer]
+	listener          net.Listener
+	addresses         *addressBook
+	peers             *peers
+	liveness          *liveness
+	settings          *settingsTable
+	extendedFragments sync.Map // by node name: the bool of its last hello response
+	buffers           rpc.Buffers
+	refusedOthers     *rate.Limiter // of warnings: a stranger tries again twice a second
+	refusedUs         *rate.Limiter // of warnings of nodes that refuse this one
+	answerer          atomic.Pointer[Answerer]
 
 	// The cluster's map.
 	clusterMap *clusterMap

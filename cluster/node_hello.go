@@ -33,6 +33,8 @@ type helloAnswer struct {
 	Settings uint64 `json:"settings,omitempty"`
 	// Retention is zero in versions without a recorded retention policy.
 	Retention engine.RetentionReport `json:"retention,omitzero"`
+	// ExtendedFragments is false in older versions. See model.ExtendedScatterer.
+	ExtendedFragments bool `json:"extendedFragments,omitempty"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -79,6 +81,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 		split := n.replicas.SplitStatus()
 		a.Split = &split
 	}
+	a.ExtendedFragments = !n.opts.old
 	a.Retention = *n.replicas.RetentionReport()
 	if state := n.healing.Load(); state != nil {
 		a.Placement.Healing = *state

@@ -181,6 +181,7 @@ func (n *Node) refreshAllSettings() {
 // refreshSettings updates the report of another node, and returns whether it is now current.
 func (n *Node) refreshSettings(name string) bool {
 	hello, err := n.hello(n.ctx, name)
+	n.extendedFragments.Store(name, hello.ExtendedFragments)
 	if err == nil {
 		return n.fetchSettings(n.ctx, name, hello.Settings)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -18,7 +19,7 @@ const (
 // Work sets who works on what is asked of the shards here, by this node and by others.
 func (n *Node) Work(f model.FragmentFunc) { n.local.worker.Store(&f) }
 
-var _ model.Scatterer = (*clusterReader)(nil)
+var _ model.ExtendedScatterer = (*clusterReader)(nil)
 
 // Elsewhere implements model.Scatterer.
 func (r *clusterReader) Elsewhere() bool {
@@ -31,10 +32,21 @@ func (r *clusterReader) Elsewhere() bool {
 	return false
 }
 
+// Extended implements model.ExtendedScatterer. It uses the hello responses that watchSettings receives.
+func (r *clusterReader) Extended() bool {
+	n := (*Node)(r)
+	for _, name := range without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
+		if ok, _ := n.extendedFragments.Load(name); ok != true && n.peers.link(name).Answers() {
+			return false
+		}
+	}
+	return true
+}
+
 // Scatter implements model.Scatterer.
 func (r *clusterReader) Scatter(ctx context.Context, request []byte) ([][]byte, error) {
 	n := (*Node)(r)
-	if len(request) > model.MaxFragmentRequest {
+	if len(request) > model.MaxExtendedFragmentRequest || len(request) > model.MaxFragmentRequest && !r.Extended() {
 		return nil, fmt.Errorf("%w: the request is too large to send between nodes (%d bytes)", model.ErrLimit, len(request))
 	}
 	var answers [][]byte
@@ -133,7 +145,7 @@ func putWork(w *workRequest) []byte {
 
 func (d *decoder) work() *workRequest {
 	w := &workRequest{id: d.Uvarint(), life: d.Uvarint(), left: time.Duration(d.Uvarint()), shards: d.shards(), request: d.Bytes()}
-	if w.id == 0 || w.left < 0 || len(w.request) > model.MaxFragmentRequest {
+	if w.id == 0 || w.left < 0 || len(w.request) > model.MaxExtendedFragmentRequest {
 		d.Bad = true
 	}
 	return w

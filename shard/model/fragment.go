@@ -6,6 +6,8 @@ import "context"
 const (
 	MaxFragmentRequest = 128 << 10
 	MaxFragmentAnswer  = 32 << 20
+	// MaxExtendedFragmentRequest replaces MaxFragmentRequest if ExtendedScatterer.Extended returns true.
+	MaxExtendedFragmentRequest = 4 << 20
 )
 
 // Scatterer is a Reader whose data is spread over several nodes. It can run a computation on the
@@ -21,6 +23,14 @@ type Scatterer interface {
 	// the work. If any node fails, Scatter returns an error, and the caller can fall back to
 	// Select.
 	Scatter(ctx context.Context, request []byte) ([][]byte, error)
+}
+
+// ExtendedScatterer is a Scatterer that knows which requests its nodes support.
+type ExtendedScatterer interface {
+	Scatterer
+	// Extended reports whether all reachable nodes accept version 5 of the requests in package
+	// query/partial, up to MaxExtendedFragmentRequest bytes. It must not block.
+	Extended() bool
 }
 
 // Placed is a Reader of one partition of the data that reports how series are partitioned.
