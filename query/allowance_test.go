@@ -26,6 +26,8 @@ func TestAllowance(t *testing.T) {
 			for expr, reads := range map[string]int64{
 				"m[10s]": 500, "sum(rate(m[10s]))": 500, "rate(m[10s]) / rate(m[10s])": 500,
 				"sum(rate(m[10s])) + max(rate(m[20s]))": 1500, "sum(rate(m[10s])) + stddev(rate(m[20s]))": 1500,
+				"topk(2, rate(m[10s]))": 500, `sum(rate(m[10s]) unless on (i) max by (i) (rate(m{i="1"}[20s])))`: 520,
+				`sum(rate(m[10s]) * on () group_left rate(m{i="1"}[20s]))`: 520,
 			} {
 				for _, allowed := range []int64{reads, reads - 1, 1} {
 					m := &meter{}

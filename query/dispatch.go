@@ -151,7 +151,7 @@ func (q *dispatchedQuery) evaluate(ctx context.Context) *promql.Result {
 	ctx, recorder := downsampled.Record(ctx)
 	var res *promql.Result
 	if s, ok := q.source.(*scattered); ok {
-		res = s.evaluate(ctx, q)
+		res = s.evaluate(ctx, q, q.runEngine)
 	} else {
 		res = q.runEngine(ctx)
 	}

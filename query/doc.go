@@ -51,20 +51,29 @@
 // If the reader is a [model.Scatterer] with remote shards, the nodes that store the data aggregate
 // it, and only partial results cross the network:
 //
-//  1. plan.go finds each sum, avg, min, max, count or group whose operand can be computed for each
-//     series independently.
+//  1. plan.go finds each sum, avg, min, max, count, group, topk or bottomk whose argument can be
+//     computed for each series independently.
 //  2. scatter.go sends a request for it, called a fragment, to the nodes. Identical fragments are
 //     sent once.
-//  3. Each node runs [Engine.Fragment], which accumulates its series in a partial.Fold.
-//     Options.MaxSamples limits the groups and the batch of series that it holds.
+//  3. Each node runs [Engine.Fragment], which accumulates its series in a partial.Fold. A group
+//     occupies only the steps from its first value to its last. Options.MaxSamples limits the groups
+//     and the batch of series that a node holds.
 //  4. partial.Merge combines the responses. The aggregation is replaced by a selector for that
-//     result, and the rest of the query is evaluated as usual.
+//     result (computed.go), and the rest of the query is evaluated as usual. For topk and bottomk, the
+//     nodes return candidates, which replace only the argument. Ties are therefore resolved as on one
+//     node.
 //
-// The result equals that of a single evaluation, except for the last bits of sums. Each fragment
-// reads its own snapshot. If a fragment fails or its result could differ, the query reads the raw
-// samples instead. Results could differ for native histograms with different zero thresholds or
-// custom bounds, for sums that may overflow, and for HA pairs whose series may be stored on different
-// nodes.
+// The argument may contain joins, including "and" and "unless" (scatter_join.go). The nodes first count
+// the series of both sides. If one side is small, the querying node evaluates it and sends the result
+// with the fragment, and each node joins its own series of the other side with it.
+//
+// The result equals that of a single evaluation, except for the last bits of sums. Each fragment and
+// each small side reads its own snapshot. If a fragment fails or its result could differ, the query
+// reads the raw samples instead, which also produces all errors. Results could differ for native
+// histograms with different zero thresholds or custom bounds, for sums that may overflow, for series
+// that a join could make identical, and for HA pairs whose series may be stored on different nodes.
+//
+// topk, bottomk, joins and sparse groups require a [model.ExtendedScatterer] whose nodes all support them.
 //
 // The reader decides which node serves a shard, and handles slow or unreachable nodes. See package
 // cluster.

@@ -213,6 +213,17 @@ func TestReadingDownsampledData(t *testing.T) {
 		t.Error("no result came from the cache")
 	}
 	checkOnlyRealSamples(h, engines["columnar"])
+
+	far, _ := spreadEngine(t, h.dbs[0], 3, nil)
+	for _, old.expr = range []string{
+		"topk(1, changes(up[1h]))", `count({__name__=~"up|load"} and on () stddev_over_time(load[1h]))`, "sum(changes(up[1h]) and on () vector(1))",
+	} {
+		want, wantWarnings, _ := h.run(engines["columnar"], old)
+		got, warnings, infos := h.run(far, old)
+		if !sameMatrix(got, want, true) || len(warnings) != 1 || !slices.Equal(warnings, wantWarnings) || !slices.Equal(infos, []string{info}) {
+			t.Errorf("pushed down, %s has the infos %q and the warnings %q: %s", old.expr, infos, warnings, firstDifference(got, want))
+		}
+	}
 }
 
 // checkOnlyRealSamples reads a range vector, and reads through the Queryable as remote read does.

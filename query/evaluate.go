@@ -1,18 +1,18 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
-	commonmodel "github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
+	"github.com/prometheus/prometheus/util/stats"
 
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
@@ -56,7 +56,7 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	a, err := e.evaluateAllowed(ctx, r, req)
 	took := cost{objects: model.ObjectReadsOf(ctx).Take()}
 	if a != nil {
-		a.Cost.Objects = took.objects
+		a.Cost.Objects, a.Extended = took.objects, req.Extended
 		took.series, took.samples = a.Cost.Series, a.Cost.SamplesRead
 	}
 	ended := context.Cause(ctx) // before done, which ends it in any case
@@ -99,7 +99,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 		r, alone = e.joined(r, alone), "" // all senders of a series are in r
 	}
 	from := NewQueryable(r, &Limits{MaxSeries: req.MaxSeries, MaxSamples: int64(e.opts.MaxSamples)})
-	if a, err := e.fold(ctx, from, req, alone); !errors.Is(err, exec.ErrUnsupported) {
+	if a, err := e.fold(ctx, from, req, alone); !errors.Is(err, exec.ErrUnsupported) || req.Op.Ranks() || len(req.Operands) > 0 {
 		return a, err
 	}
 	ctx, recorder := downsampled.Record(ctx)
@@ -119,7 +119,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 			res.Err = foldResult(fold, req, res.Value)
 		}
 		if s := qry.Stats().Samples; s != nil {
-			out.Cost.Add(partial.Cost{Series: s.TotalSeries, Samples: s.TotalSamples, SamplesRead: s.SamplesRead, Peak: int64(s.PeakSamples)})
+			out.Cost.Add(costOf(s))
 		}
 		notes.Merge(res.Warnings)
 		qry.Close()
@@ -133,7 +133,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 	return out, err
 }
 
-// fold works out a request by package exec, which gives one series after another.
+// fold evaluates a request with the columnar engine, which streams the series into the partial result.
 func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request, alone string) (*partial.Answer, error) {
 	if req.StartTimestamps {
 		return nil, exec.ErrUnsupported
@@ -144,26 +144,21 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	}
 	defer qry.Close()
 	stmt := *qry.Statement().(*parser.EvalStmt) // build makes no others
+	if req.Measure {
+		return measureJoins(ctx, from, &stmt)
+	}
+	joins, err := newFragmentJoins(&stmt, req)
+	if err != nil {
+		return nil, err
+	}
 	fold := partial.NewFold(req, e.opts.MaxSamples)
 	q := e.ng.columnarQuery(&stmt, from, false)
-	q.Reader = checkedReader(q.Reader, func(list []model.Series) error {
-		return (&batches{req: req, alone: alone, fold: fold}).check(list)
-	})
-	stored := storedLabels(req)
+	q.Reader = model.Wrap(checkedReader(q.Reader, func(list []model.Series) error {
+		return cmp.Or((&batches{req: req, alone: alone, fold: fold}).check(list), joins.register(list))
+	}), model.Middleware{Select: joins.operands.selectStreams})
 	ctx, recorder := downsampled.Record(ctx)
-	res, err := exec.EachSeries(ctx, q, func(ls labels.Labels, vals []float64, hists []histogram.FloatHistogram) error {
-		p := fold.Series(ls, stored(ls))
-		if p != nil {
-			for i, v := range vals[:req.Steps()] {
-				switch {
-				case exec.Absent(v):
-				case hists != nil:
-					fold.AddHistogram(p, i, &hists[i])
-				default:
-					fold.Float(p, i, v)
-				}
-			}
-		}
+	res, err := exec.EachSpan(ctx, q, func(s *exec.Span) error {
+		fold.AddSpan(s.Labels, joins.storedLabels(s.Labels), s.From, s.Values, s.Histograms)
 		if why := fold.Unfit(); why != "" {
 			return fmt.Errorf("%w: %s", errUnfit, why)
 		}
@@ -172,13 +167,16 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	if err != nil {
 		return nil, err
 	}
-	s := res.Stats
-	out := &partial.Answer{Groups: fold.Groups(), Cost: partial.Cost{Series: s.TotalSeries, Samples: s.TotalSamples, SamplesRead: s.SamplesRead, Peak: int64(s.PeakSamples)}}
-	if req.Trace {
+	out := &partial.Answer{Groups: fold.Groups(), Candidates: fold.Candidates(), Cost: costOf(res.Stats)}
+	if joins.finish(out); req.Trace {
 		out.Cost.Sources = partial.Sources{Summarized: res.Summarized, RolledUp: res.RolledUp, Bytes: res.Bytes}
 	}
 	out.Notes, err = notesOf(recorder.Summary().Annotate(res.Notes), req.Text)
 	return out, err
+}
+
+func costOf(s *stats.QuerySamples) partial.Cost {
+	return partial.Cost{Series: s.TotalSeries, Samples: s.TotalSamples, SamplesRead: s.SamplesRead, Peak: int64(s.PeakSamples)}
 }
 
 // checkedReader returns a reader that fails if check rejects any of the selected series.
@@ -192,18 +190,6 @@ func checkedReader(r model.Reader, check func([]model.Series) error) model.Reade
 			return streams, err
 		},
 	})
-}
-
-// storedLabels returns what gives the labels that a result's series is stored with.
-func storedLabels(req *partial.Request) func(labels.Labels) labels.Labels {
-	b := labels.NewBuilder(labels.EmptyLabels())
-	return func(ls labels.Labels) labels.Labels {
-		if req.Metric == "" {
-			return ls
-		}
-		b.Reset(ls)
-		return b.Set(commonmodel.MetricNameLabel, req.Metric).Labels()
-	}
 }
 
 // stepsOf is how many points a series may have.
@@ -253,7 +239,7 @@ func (e *Engine) build(ctx context.Context, q storage.Queryable, req *partial.Re
 
 // foldResult adds the result of a batch.
 func foldResult(f *partial.Fold, req *partial.Request, v any) error {
-	stored := storedLabels(req)
+	stored := req.StoredLabels()
 	switch v := v.(type) {
 	case promql.Vector:
 		for _, s := range v {

@@ -78,7 +78,8 @@ func TestRollupsAreUsed(t *testing.T) {
 		e, err := query.New(query.NewPairReader(nodes, replicaLabel), nil)
 		h.must(err)
 		nodes.work = e.Fragment
-		for _, expr := range []string{"sum(rate(steady_total[2h30s]))", "max(rate(ha_steady_total[2h1m]))", "min(steady_gauge)"} {
+		for _, expr := range []string{"sum(rate(steady_total[2h30s]))", "max(rate(ha_steady_total[2h1m]))", "min(steady_gauge)",
+			"topk(1, rate(steady_total[2h30s]))", "sum(rate(steady_total[2h30s]) and on () vector(1))"} {
 			trace := check(t, e, h.alignedQuery(expr, 2*hourMs, hourMs))
 			i := slices.IndexFunc(trace.Parts, func(p *query.Trace) bool { return p.Name == "push down aggregations" })
 			if i < 0 || trace.Parts[i].Parts[0].RolledUp == 0 {
@@ -87,6 +88,7 @@ func TestRollupsAreUsed(t *testing.T) {
 		}
 		// Older nodes reject traced requests. The aggregation must still be pushed down.
 		var served atomic.Int64
+		nodes.old = true
 		nodes.work = func(ctx context.Context, r model.Reader, request []byte) ([]byte, error) {
 			if request[0] != 1 {
 				return nil, partial.ErrMalformed

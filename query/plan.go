@@ -17,42 +17,47 @@ import (
 // keep its position in the query, so it can be as long as the query.
 const maxFragmentText = 16 << 20
 
-// plan finds the aggregations of a query that can be done in parts.
+// plan finds the aggregations of a query that can be pushed down.
 type plan struct {
-	e      *Engine
-	stmt   *parser.EvalStmt
-	text   string
-	starts bool // rate() and kin use start timestamps
-	parts  []*part
+	e        *Engine
+	stmt     *parser.EvalStmt
+	text     string
+	starts   bool // rate() and similar functions use start timestamps
+	extended bool // all nodes support partial.Request.Extended
+	noJoins  bool // the query is the small side of a join
+	parts    []*part
 }
 
-// walk looks for aggregations in an expression, the outermost that will do. once says
-// that it is evaluated at the first step alone; put replaces it. What is inside of a
-// subquery is evaluated at other times, and info() looks at the expression itself.
-func (p *plan) walk(expr parser.Expr, once bool, put func(parser.Expr)) {
-	switch n := expr.(type) {
+// walk finds the outermost aggregations in an expression that can be pushed down. once is set if the
+// expression is evaluated only at the first step. It skips subqueries, which have other steps, and
+// info(), which inspects its arguments.
+func (p *plan) walk(expr *parser.Expr, once bool) {
+	switch n := (*expr).(type) {
 	case *parser.AggregateExpr:
-		if req := p.request(n, once); req != nil {
-			p.parts = append(p.parts, &part{req: req, place: put, at: n})
+		if x := p.part(n, once); x != nil {
+			if x.slot = expr; x.req.Op.Ranks() {
+				x.slot = &n.Expr // the nodes only reduce its input
+			}
+			p.parts = append(p.parts, x)
 			return
 		}
-		p.walk(n.Expr, once, func(x parser.Expr) { n.Expr = x })
-		p.walk(n.Param, once, func(x parser.Expr) { n.Param = x })
+		p.walk(&n.Expr, once)
+		p.walk(&n.Param, once)
 	case *parser.BinaryExpr:
-		p.walk(n.LHS, once, func(x parser.Expr) { n.LHS = x })
-		p.walk(n.RHS, once, func(x parser.Expr) { n.RHS = x })
+		p.walk(&n.LHS, once)
+		p.walk(&n.RHS, once)
 	case *parser.Call:
 		for i := range n.Args {
 			if n.Func.Name != "info" {
-				p.walk(n.Args[i], once, func(x parser.Expr) { n.Args[i] = x })
+				p.walk(&n.Args[i], once)
 			}
 		}
 	case *parser.ParenExpr:
-		p.walk(n.Expr, once, func(x parser.Expr) { n.Expr = x })
+		p.walk(&n.Expr, once)
 	case *parser.UnaryExpr:
-		p.walk(n.Expr, once, func(x parser.Expr) { n.Expr = x })
+		p.walk(&n.Expr, once)
 	case *parser.StepInvariantExpr:
-		p.walk(n.Expr, true, func(x parser.Expr) { n.Expr = x })
+		p.walk(&n.Expr, true)
 	}
 }
 
@@ -61,18 +66,16 @@ var reserved = []string{commonmodel.MetricNameLabel, "__type__", "__unit__"}
 
 func isReserved(label string) bool { return slices.Contains(reserved, label) }
 
-// partialOps are the aggregations that can be done in parts. The others are not: quantile
-// needs all values of a group at one place, and stddev and stdvar are computed in one
-// pass whose rounding depends on the order of the series. What topk, bottomk, limitk and
-// limit_ratio pick among equal values depends on that order too, and equal ones are
-// common: zeros of counters that stand still. count_values would make a group of each value.
+// partialOps are the aggregations that can be pushed down. quantile needs all values of a group, the
+// rounding of stddev and stdvar depends on the order of the series, and count_values would create a
+// group per value.
 var partialOps = map[parser.ItemType]partial.Op{
-	parser.SUM: partial.Sum, parser.AVG: partial.Avg, parser.MIN: partial.Min,
-	parser.MAX: partial.Max, parser.COUNT: partial.Count, parser.GROUP: partial.Group,
+	parser.SUM: partial.Sum, parser.AVG: partial.Avg, parser.MIN: partial.Min, parser.MAX: partial.Max,
+	parser.COUNT: partial.Count, parser.GROUP: partial.Group, parser.TOPK: partial.TopK, parser.BOTTOMK: partial.BottomK,
 }
 
-// request returns what to ask for an aggregation, nil if it can't be done in parts.
-func (p *plan) request(n *parser.AggregateExpr, once bool) *partial.Request {
+// part returns the part for an aggregation, or nil if it cannot be pushed down.
+func (p *plan) part(n *parser.AggregateExpr, once bool) *part {
 	op, ok := partialOps[n.Op]
 	if !ok || p.stmt.Interval > 0 && p.stmt.Interval < time.Millisecond || !partial.Plain(p.stmt.Start) || !partial.Plain(p.stmt.End) {
 		return nil
@@ -80,18 +83,30 @@ func (p *plan) request(n *parser.AggregateExpr, once bool) *partial.Request {
 	if len(p.parts)*len(p.text) > maxFragmentText {
 		return nil
 	}
-	s := &separable{}
+	// Nodes evaluate joins and topk only with the columnar engine.
+	columnar := p.extended && !p.starts && !p.e.opts.DelayedNameRemoval
+	s := &separable{noJoins: !columnar || once || p.noJoins}
 	if !s.expr(n.Expr) {
 		return nil
 	}
 	text, ok := p.excerpt(n.Expr)
+	for i := 0; ok && i < len(s.joins); i++ {
+		s.joins[i].text, ok = p.excerpt(*s.joins[i].operand)
+	}
 	if !ok {
 		return nil
 	}
 	req := &partial.Request{
 		Op: op, Grouping: slices.Clone(n.Grouping), Without: n.Without, Text: text, Once: once,
 		Start: p.stmt.Start, End: p.stmt.End, Step: p.stmt.Interval, Lookback: p.stmt.LookbackDelta,
-		StartTimestamps: p.starts, MaxSeries: p.e.opts.MaxSeries,
+		StartTimestamps: p.starts, MaxSeries: p.e.opts.MaxSeries, Extended: p.extended, Histograms: p.extended,
+	}
+	if op.Ranks() {
+		k, ok := n.Param.(*parser.NumberLiteral)
+		if !ok || !columnar || !(k.Val >= 1 && k.Val <= partial.MaxK) {
+			return nil
+		}
+		req.K = int(k.Val)
 	}
 	req.SkipBuckets = s.selector.SkipHistogramBuckets
 	if n.Without {
@@ -115,7 +130,7 @@ func (p *plan) request(n *parser.AggregateExpr, once bool) *partial.Request {
 	if !slices.ContainsFunc(s.selector.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == label }) {
 		req.ReplicaLabel = label // otherwise the series are seen as they are stored
 	}
-	return req
+	return &part{req: req, at: n, joins: s.joins}
 }
 
 // excerpt cuts an expression out of the query. It is told whether it could be: what is
@@ -139,12 +154,14 @@ func (p *plan) excerpt(x parser.Expr) (string, bool) {
 	return string(text), err == nil && again.String() == x.String()
 }
 
-// separable tells whether an expression can be worked out for each series by itself. What is
-// not is read: other aggregations inside of one, and operators between vectors, whose
-// series may lie at different nodes.
+// separable checks whether an expression can be evaluated for each series of one selector
+// independently, given the results of the small sides of its joins. Nodes repeat the check to find
+// these joins, so what it accepts as a join is part of the request format.
 type separable struct {
-	selector *parser.VectorSelector // its only one
-	drops    bool                   // it may drop the metric's name
+	noJoins  bool
+	selector *parser.VectorSelector
+	drops    bool         // the expression may drop the metric name
+	joins    []vectorJoin // outermost first
 }
 
 func (s *separable) expr(x parser.Expr) bool {
@@ -156,18 +173,20 @@ func (s *separable) expr(x parser.Expr) bool {
 		return s.expr(n.VectorSelector)
 	case *parser.SubqueryExpr:
 		// Without a step it would have that of the node's own settings.
+		s.noJoins = true // operands have the steps of the query
 		return n.Step > 0 && s.expr(n.Expr)
 	case *parser.ParenExpr:
 		return s.expr(n.Expr)
 	case *parser.StepInvariantExpr:
+		s.noJoins = true
 		return s.expr(n.Expr)
 	case *parser.UnaryExpr:
 		s.drops = true
 		return s.expr(n.Expr)
 	case *parser.BinaryExpr:
-		s.drops = true
+		s.drops = s.drops || !n.Op.IsSetOperator()
 		return n.Op != parser.TRIM_UPPER && n.Op != parser.TRIM_LOWER &&
-			(constant(n.LHS) && s.expr(n.RHS) || constant(n.RHS) && s.expr(n.LHS))
+			(constant(n.LHS) && s.expr(n.RHS) || constant(n.RHS) && s.expr(n.LHS) || s.join(n))
 	case *parser.Call:
 		if !strings.Contains(separableFunctions, " "+n.Func.Name+" ") || len(n.Args) == 0 {
 			return false

@@ -35,15 +35,16 @@ func TestScatterHistograms(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name               string
-		work               model.FragmentFunc
-		pushDown, rejected bool
+		name                    string
+		work                    model.FragmentFunc
+		old, pushDown, rejected bool
 	}{
-		{"new nodes", far.Fragment, true, false},
-		{"an old node with histograms", withOldNode("cannot push down the aggregation: the series contain native histograms"), false, false},
-		{"an old node without", withOldNode(""), false, true},
+		{"new nodes", far.Fragment, false, true, false},
+		{"nodes with version 4", far.Fragment, true, true, false},
+		{"an old node with histograms", withOldNode("cannot push down the aggregation: the series contain native histograms"), true, false, false},
+		{"an old node without", withOldNode(""), true, false, true},
 	} {
-		s.work = c.work
+		s.work, s.old = c.work, c.old
 		for _, expr := range []string{
 			`sum(hist)`, `avg by (job) (rate(hist[3m]))`, `histogram_quantile(0.9, sum by (job) (rate(hist[3m])))`,
 			`histogram_count(sum(rate(hist[3m])))`, `sum(increase(hist[3m] @ 600))`,

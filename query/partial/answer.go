@@ -25,6 +25,8 @@ const (
 	unfitTie        = "values are equal but not bit-identical, so the result depends on the order of the series"
 	unfitNotes      = "nodes returned different versions of the same annotation"
 	unfitLarge      = "too many groups"
+	unfitOrder      = "the series were not evaluated in the order of the selection"
+	unfitJoin       = "series on different nodes differ only in labels that the join removes or replaces"
 )
 
 // Answer is what one node has to say to a request.
@@ -35,6 +37,16 @@ type Answer struct {
 	Cost   Cost
 	Notes  []Note
 	Groups []*Points
+
+	// Extended is set in the response to such a request. The fields below require it.
+	Extended bool
+	// Candidates replace Groups for TopK and BottomK. They are the input that can affect the result.
+	Candidates []*Series
+	// JoinKeys has a hash of each selected series, without the labels that joins remove or replace. Equal
+	// keys on two nodes could cause an error that neither node detects.
+	JoinKeys []uint64
+	// Nodes is the number of responses that Merge has combined.
+	Nodes int
 }
 
 // Cost is what an evaluation took, in the words of Prometheus' statistics.
@@ -46,6 +58,8 @@ type Cost struct {
 	Sources Sources
 	// Objects is zero unless Request.Objects is set.
 	Objects model.ObjectCounts
+	// OperandSeries counts the series that the small sides of joins select. It requires Request.Measure.
+	OperandSeries int64
 }
 
 // Sources counts the samples that were read from chunk statistics and from rollups, and the bytes
@@ -58,6 +72,7 @@ func (c *Cost) Add(o Cost) {
 	c.Samples += o.Samples
 	c.SamplesRead += o.SamplesRead
 	c.Metered += o.Metered
+	c.OperandSeries += o.OperandSeries
 	c.Sources.Summarized += o.Sources.Summarized
 	c.Sources.RolledUp += o.Sources.RolledUp
 	c.Sources.Bytes += o.Sources.Bytes
@@ -75,6 +90,9 @@ func (c *Cost) fields(version byte) []*int64 {
 	if version >= objectsVersion {
 		fields = append(fields, &c.Objects.Requests, &c.Objects.Bytes)
 	}
+	if version >= extendedVersion {
+		fields = append(fields, &c.OperandSeries)
+	}
 	return fields
 }
 
@@ -84,11 +102,14 @@ type Note struct {
 	Raw, Full string
 }
 
-// Points are the partial result of one group: a value for each step.
+// Points are the partial result of one group: a value for each step of a span.
 type Points struct {
 	Labels labels.Labels
 	// First are the labels of the first of the group's series: groups are in this order.
 	First labels.Labels
+	// From is the step of the first element of N, V, C and H. Unless the request is Extended, the span
+	// contains all steps.
+	From int
 	// N counts the values of a step; 0: the group has none there. Only Avg and Count need
 	// more than 0 and 1.
 	N []uint64
@@ -100,6 +121,7 @@ type Points struct {
 	H []histogram.FloatHistogram
 
 	sums []nativehist.Sum // H while it is accumulated
+	best [][]float64      // for TopK and BottomK: the K highest ranks so far, in ascending order
 }
 
 func (op Op) sums() bool   { return op == Sum || op == Avg }
@@ -108,7 +130,7 @@ func (op Op) values() bool { return op <= Max }
 // Append encodes the answer to a request for op.
 func (a *Answer) Append(dst []byte, op Op) []byte {
 	histograms := a.Unfit == "" && slices.ContainsFunc(a.Groups, func(p *Points) bool { return p.H != nil })
-	version := versionOf(a.Unfit == "" && a.Cost.Sources != Sources{}, a.Unfit == "" && a.Cost.Objects != model.ObjectCounts{}, histograms)
+	version := versionOf(a.Unfit == "" && a.Cost.Sources != Sources{}, a.Unfit == "" && a.Cost.Objects != model.ObjectCounts{}, histograms, a.Extended)
 	dst = putString(append(dst, version), a.Unfit)
 	if a.Unfit != "" {
 		return dst
@@ -119,6 +141,9 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 	dst = putUvarint(dst, uint64(len(a.Notes)))
 	for _, n := range a.Notes {
 		dst = putString(putString(putBools(dst, n.Info, false, false), n.Raw), n.Full)
+	}
+	if a.Extended {
+		return putLast(a.appendSparse(dst, op), a.Cost.Metered)
 	}
 	dst = putUvarint(dst, uint64(len(a.Groups)))
 	for _, p := range a.Groups {
@@ -132,17 +157,20 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 				continue
 			}
 		}
-		for i := range p.V {
-			if p.N[i] == 0 {
-				continue
-			}
-			dst = putFloat(dst, p.V[i])
-			if op.sums() {
-				dst = putFloat(dst, p.C[i])
-			}
+		for i := range p.N {
+			dst = p.appendFloat(dst, op, i)
 		}
 	}
 	return putLast(dst, a.Cost.Metered)
+}
+
+func (p *Points) appendFloat(dst []byte, op Op, i int) []byte {
+	if p.N[i] > 0 && op.values() {
+		if dst = putFloat(dst, p.V[i]); op.sums() {
+			dst = putFloat(dst, p.C[i])
+		}
+	}
+	return dst
 }
 
 // ParseAnswer decodes the answer to a request for op over some steps. It makes no more
@@ -164,6 +192,11 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 		info, _, _ := d.bools()
 		a.Notes = append(a.Notes, Note{info, d.string(), d.string()})
 	}
+	if a.Extended = version == extendedVersion; a.Extended {
+		d.sparse(a, op, steps, min(maxPoints, pointsMost))
+		a.Cost.Metered = d.last()
+		return a, d.end()
+	}
 	n := d.Uvarint()
 	if n > uint64(maxPoints/steps) {
 		return nil, fmt.Errorf("%w: too many points (%d groups of %d steps)", ErrMalformed, n, steps)
@@ -171,7 +204,9 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	for room := maxPoints; n > 0 && !d.Bad; n-- {
 		p := d.group(op, steps)
 		if isHistogram := version == histogramVersion && d.bool(); !isHistogram {
-			d.floats(p, op)
+			for i := range p.N {
+				d.float(p, op, i)
+			}
 		} else if room -= steps * nativehist.EmptySamples; room < 0 || !op.sums() {
 			return nil, fmt.Errorf("%w: too many native histograms, or in the wrong aggregation", ErrMalformed)
 		} else {
@@ -190,32 +225,17 @@ func (d *decoder) group(op Op, steps int) *Points {
 		d.Fail()
 		return p
 	}
-	p.grow(op, steps)
+	p.cover(op, 0, steps)
 	for i := range p.N {
 		p.N[i] = d.Uvarint()
 	}
 	return p
 }
 
-func (d *decoder) floats(p *Points, op Op) {
-	for i := range p.V {
-		if p.N[i] == 0 {
-			continue
-		}
-		p.V[i] = d.Float()
-		if op.sums() {
+func (d *decoder) float(p *Points, op Op, i int) {
+	if p.N[i] > 0 && op.values() {
+		if p.V[i] = d.Float(); op.sums() {
 			p.C[i] = d.Float()
 		}
-	}
-}
-
-// grow makes room for the points.
-func (p *Points) grow(op Op, steps int) {
-	p.N = make([]uint64, steps)
-	if op.values() {
-		p.V = make([]float64, steps)
-	}
-	if op.sums() {
-		p.C = make([]float64, steps)
 	}
 }

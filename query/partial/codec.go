@@ -19,10 +19,13 @@ const (
 	tracedVersion    = 2 // adds Request.Trace and Cost.Sources
 	objectsVersion   = 3 // adds Request.Objects, which implies Request.Trace, and Cost.Objects
 	histogramVersion = 4 // adds sums of native histograms
+	extendedVersion  = 5 // adds sparse groups, topk, bottomk and joins
 )
 
-func versionOf(traced, objects, histograms bool) byte {
+func versionOf(traced, objects, histograms, extended bool) byte {
 	switch {
+	case extended:
+		return extendedVersion
 	case histograms:
 		return histogramVersion
 	case objects:
@@ -35,7 +38,7 @@ func versionOf(traced, objects, histograms bool) byte {
 
 func (d *decoder) version() (byte, error) {
 	v := d.Byte()
-	if v < version || v > histogramVersion {
+	if v < version || v > extendedVersion {
 		return 0, fmt.Errorf("%w: unsupported version %d", ErrMalformed, v)
 	}
 	return v, nil
@@ -85,6 +88,16 @@ func (d *decoder) bools() (a, b, c bool) {
 
 func (d *decoder) bool() bool {
 	v, _, _ := d.bools()
+	return v
+}
+
+// between reads an integer that must be in the range from low to high.
+func (d *decoder) between(low, high int) int {
+	v := int(d.Uvarint())
+	if v < low || v > high {
+		d.Fail()
+		return 0
+	}
 	return v
 }
 

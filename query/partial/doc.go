@@ -2,7 +2,8 @@
 // the nodes of a cluster.
 //
 // Each node receives a [Request], adds the values of its series to a [Fold], and returns an [Answer].
-// [Merge] combines the results. FORMAT.md describes the wire format.
+// [Merge] combines the results. FORMAT.md describes the wire format. For topk and bottomk, the
+// results are the candidates from which the caller makes the final choice.
 //
 // The arithmetic is that of Prometheus. A partial sum includes its Kahan compensation, so a merged
 // sum is as accurate as a single sum over all series. The counts of native histograms are rounded

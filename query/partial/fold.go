@@ -3,9 +3,12 @@ package partial
 import (
 	"math"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
 // large is a value that a great many of would be needed for a sum to overflow. Where that
@@ -18,12 +21,17 @@ type Fold struct {
 	req    *Request
 	steps  int
 	most   int // groups
+	points int // remaining capacity for floats
 	room   int // for native histograms, in samples
 	groups map[string]*Points
 	order  []*Points
 	b      *labels.Builder
 	buf    []byte
 	unfit  string
+
+	candidates []*Series
+	previous   labels.Labels // Stored of the last series of TopK or BottomK
+	stored     func(labels.Labels) labels.Labels
 }
 
 // pointsMost is the most points that a Fold holds, of 24 bytes each: some more than an
@@ -32,9 +40,13 @@ const pointsMost = 4 << 20
 
 // NewFold returns a Fold for a request which holds at most maxPoints points, or fewer.
 func NewFold(r *Request, maxPoints int) *Fold {
-	steps := r.Steps()
-	return &Fold{req: r, steps: steps, most: min(maxPoints, pointsMost) / steps, room: min(maxPoints, pointsMost),
+	limit := min(maxPoints, pointsMost)
+	f := &Fold{req: r, steps: r.Steps(), most: limit, points: limit, room: limit, stored: r.StoredLabels(),
 		groups: map[string]*Points{}, b: labels.NewBuilder(labels.EmptyLabels())}
+	if !r.Extended {
+		f.most /= f.steps
+	}
+	return f
 }
 
 // Fits tells whether there is room for the groups of series with these labels, before
@@ -57,12 +69,14 @@ func (f *Fold) Series(ls, first labels.Labels) *Points {
 	f.buf = f.req.groupKey(f.buf[:0], ls)
 	p := f.groups[string(f.buf)]
 	if p == nil {
-		if len(f.order) >= f.most {
+		if len(f.order) >= f.most || f.points < 0 {
 			f.unfit = unfitLarge
 			return nil
 		}
 		p = &Points{Labels: f.req.group(f.b, ls), First: first}
-		p.grow(f.req.Op, f.steps)
+		if !f.req.Extended {
+			f.cover(p, 0, f.steps)
+		}
 		f.groups[string(f.buf)] = p
 		f.order = append(f.order, p)
 	} else if labels.Compare(first, p.First) < 0 {
@@ -71,8 +85,48 @@ func (f *Fold) Series(ls, first labels.Labels) *Points {
 	return p
 }
 
+// AddSpan adds the values that a series has from step from on. A stale marker represents a missing value.
+// hists is nil for floats, and otherwise parallel to vals. See Series for the labels.
+func (f *Fold) AddSpan(ls, first labels.Labels, from int, vals []float64, hists []histogram.FloatHistogram) {
+	p := f.Series(ls, first)
+	if p == nil {
+		return
+	}
+	vals = vals[:max(0, min(len(vals), f.steps-from))]
+	f.cover(p, from, from+len(vals))
+	if f.req.Op.Ranks() && hists == nil {
+		f.addCandidate(p, &Series{Labels: ls, Stored: first}, from, vals)
+		return
+	}
+	for i, v := range vals {
+		switch {
+		case value.IsStaleNaN(v):
+		case hists != nil:
+			f.AddHistogram(p, from+i, &hists[i])
+		default:
+			f.Float(p, from+i, v)
+		}
+	}
+}
+
+func (f *Fold) cover(p *Points, from, to int) {
+	n := p.cover(f.req.Op, from, to)
+	if f.points -= n; p.sums != nil {
+		f.room -= n * new(nativehist.Sum).Samples()
+	}
+}
+
+// index returns the position of a step in the span of p, which it extends if necessary.
+func (f *Fold) index(p *Points, step int) int {
+	if step < p.From || step >= p.From+len(p.N) {
+		f.cover(p, step, step+1)
+	}
+	return step - p.From
+}
+
 // Float adds the value of a series at a step. Values come in the order of the series.
 func (f *Fold) Float(p *Points, step int, v float64) {
+	step = f.index(p, step)
 	n := p.N[step]
 	switch f.req.Op {
 	case Sum, Avg:
@@ -104,18 +158,29 @@ func (f *Fold) Float(p *Points, step int, v float64) {
 // Histogram adds a native histogram without its value, which suffices only for count and group. See
 // AddHistogram.
 func (f *Fold) Histogram(p *Points, step int) {
-	if f.req.Op.values() {
+	if f.req.Op.values() || f.req.Op.Ranks() {
 		f.unfit = unfitHistograms
 		return
 	}
-	p.count(f.req.Op, step, 1)
+	p.count(f.req.Op, f.index(p, step), 1)
 }
 
-// Unfit tells why the answer will be; "": it won't, so far.
-func (f *Fold) Unfit() string { return f.unfit }
+// Unfit returns why the partial result cannot be used, or "" if it can so far.
+func (f *Fold) Unfit() string {
+	if f.unfit == "" && f.points < 0 {
+		return unfitLarge
+	}
+	return f.unfit
+}
+
+// Candidates returns the partial result of TopK and BottomK.
+func (f *Fold) Candidates() []*Series { return f.candidates }
 
 // Groups returns the partial results. No values may be added afterwards.
 func (f *Fold) Groups() []*Points {
+	if f.req.Op.Ranks() {
+		return nil
+	}
 	for _, p := range f.order {
 		p.closeSums()
 	}

@@ -29,6 +29,7 @@ func (f *Fold) AddHistogram(p *Points, step int, h *histogram.FloatHistogram) {
 	case !f.req.Histograms:
 		f.unfit = unfitVersion
 	default:
+		step = f.index(p, step)
 		f.unfit = f.sumHistogram(p, step, h)
 		p.count(op, step, 1)
 	}
@@ -39,10 +40,10 @@ func (f *Fold) sumHistogram(p *Points, step int, h *histogram.FloatHistogram) (u
 		if slices.Max(p.N) > 0 {
 			return unfitMixed
 		}
-		if f.room -= f.steps * new(nativehist.Sum).Samples(); f.room < 0 {
+		if f.room -= len(p.N) * new(nativehist.Sum).Samples(); f.room < 0 {
 			return unfitLarge
 		}
-		p.sums = make([]nativehist.Sum, f.steps)
+		p.sums = make([]nativehist.Sum, len(p.N))
 	}
 	sum := &p.sums[step]
 	f.room += sum.Samples()

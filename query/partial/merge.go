@@ -1,6 +1,7 @@
 package partial
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -8,13 +9,16 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
 // Merge joins the answers to a request. The groups come in the order of their first
 // series, with the results in V or H and at each step N of 0 if there is none. It takes over
 // the answers' memory. What comes out may be unfit where no answer is.
 func Merge(r *Request, answers []*Answer) *Answer {
-	out := &Answer{}
+	out := &Answer{Nodes: len(answers)}
+	room := pointsMost * len(answers) // for the steps that joining spans adds
+	var keys []uint64
 	groups := map[string]*Points{}
 	var buf []byte
 	notes := map[Note]string{} // the full text, by the rest
@@ -23,6 +27,7 @@ func Merge(r *Request, answers []*Answer) *Answer {
 			return a
 		}
 		out.Cost.Add(a.Cost)
+		keys = append(keys, a.JoinKeys...)
 		for _, n := range a.Notes {
 			key := Note{Info: n.Info, Raw: n.Raw}
 			if full, ok := notes[key]; ok && full != n.Full {
@@ -38,18 +43,35 @@ func Merge(r *Request, answers []*Answer) *Answer {
 			if to == nil {
 				groups[string(buf)] = p
 				out.Groups = append(out.Groups, p)
+			} else if room -= to.align(r.Op, p); room < 0 {
+				return &Answer{Unfit: unfitLarge}
 			} else if why := to.join(r.Op, p); why != "" {
 				return &Answer{Unfit: why}
 			}
 		}
+	}
+	if slices.Sort(keys); len(slices.Compact(keys)) < len(keys) {
+		return &Answer{Unfit: unfitJoin}
 	}
 	for _, p := range out.Groups {
 		if why := p.finish(r.Op); why != "" {
 			return &Answer{Unfit: why}
 		}
 	}
-	slices.SortStableFunc(out.Groups, func(a, b *Points) int { return labels.Compare(a.First, b.First) })
+	slices.SortFunc(out.Groups, func(a, b *Points) int { // a join can put a series into several groups
+		return cmp.Or(labels.Compare(a.First, b.First), labels.Compare(a.Labels, b.Labels))
+	})
+	out.Candidates = mergeCandidates(r, answers)
 	return out
+}
+
+// align extends both spans to the same steps. It returns the growth of p in samples.
+func (p *Points) align(op Op, o *Points) int {
+	n := p.cover(op, o.From, o.From+len(o.N))
+	if o.cover(op, p.From, p.From+len(p.N)); p.H != nil {
+		n *= nativehist.EmptySamples
+	}
+	return n
 }
 
 // join adds what another node has of the group, and returns why it can't.

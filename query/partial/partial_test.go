@@ -1,6 +1,7 @@
 package partial
 
 import (
+	"bytes"
 	"math"
 	"reflect"
 	"testing"
@@ -148,6 +149,7 @@ func TestMerge(t *testing.T) {
 func FuzzRequest(f *testing.F) {
 	f.Add(sampleRequest(Avg).Append(nil))
 	f.Add(histogramRequest(Avg).Append(nil))
+	f.Add(extendedRequest(TopK).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := ParseRequest(b)
 		if err != nil {
@@ -156,7 +158,7 @@ func FuzzRequest(f *testing.F) {
 		if n := r.Steps(); n < 1 || n > maxSteps {
 			t.Fatalf("%d steps", n)
 		}
-		if again, err := ParseRequest(r.Append(nil)); err != nil || !reflect.DeepEqual(again, r) {
+		if again, err := ParseRequest(r.Append(nil)); err != nil || !bytes.Equal(again.Append(nil), r.Append(nil)) {
 			t.Fatalf("%+v, want %+v, %v", again, r, err)
 		}
 	})
@@ -166,10 +168,13 @@ func FuzzAnswer(f *testing.F) {
 	for op := Sum; op <= Group; op++ {
 		f.Add(byte(op), fold(sampleRequest(op), []float64{1, 2, 3, 4, 5}).Append(nil, op))
 	}
+	for op := Sum; op <= BottomK; op++ {
+		f.Add(byte(op-1), sampleSparse(op).Append(nil, op))
+	}
 	f.Add(byte(0), sampleHistograms().Append(nil, Sum))
 	f.Add(byte(Sum), (&Answer{Unfit: "x"}).Append(nil, Sum))
 	f.Fuzz(func(t *testing.T, op byte, b []byte) {
-		r := sampleRequest(Op(op%6 + 1))
+		r := sampleRequest(Op(op)%BottomK + 1)
 		a, err := ParseAnswer(b, r.Op, r.Steps(), 100)
 		if err != nil {
 			return

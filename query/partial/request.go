@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/wal/varint"
@@ -22,10 +23,21 @@ const (
 	Max
 	Count
 	Group
+	TopK    // requires Request.Extended
+	BottomK // requires Request.Extended
 )
 
+// Limits of a request.
+const (
+	MaxK        = 10_000
+	MaxOperands = 4
+)
+
+// Ranks reports whether the operation selects series by value, instead of combining them.
+func (o Op) Ranks() bool { return o >= TopK }
+
 func (o Op) String() string {
-	return [...]string{Sum: "sum", Avg: "avg", Min: "min", Max: "max", Count: "count", Group: "group"}[o]
+	return [...]string{Sum: "sum", Avg: "avg", Min: "min", Max: "max", Count: "count", Group: "group", TopK: "topk", BottomK: "bottomk"}[o]
 }
 
 // maxSteps is the most steps of a request; the HTTP API allows 11,000.
@@ -64,11 +76,34 @@ type Request struct {
 	// Objects allows the node to wait for the object store, and implies Trace. It is set only after a node
 	// has reported that it needs to, so that the query first frees its slot for local data.
 	Objects bool
-	// Histograms allows sums of native histograms. Older nodes reject such a request, so it is sent
-	// only if [NeedHistograms] returns true.
+	// Histograms allows sums of native histograms. Older nodes reject such a request, so unless Extended
+	// is set, it is sent only if [NeedHistograms] returns true.
 	Histograms bool
 	// SkipBuckets limits these sums to the count and the sum. It is ignored unless Histograms is set.
 	SkipBuckets bool
+
+	// Extended selects version 5, which all nodes must support. The groups of the response then contain
+	// only the steps from their first value to their last. The fields below require it.
+	Extended bool
+	// K is the parameter of TopK and BottomK.
+	K int
+	// Operands has the result of the small side of each join in Text, outermost first.
+	Operands [][]*Series
+	// Measure requests only Cost.Series and Cost.OperandSeries, without reading samples.
+	Measure bool
+}
+
+// StoredLabels returns a function that restores the metric name to the labels of a result series. The
+// function is not safe for concurrent use.
+func (r *Request) StoredLabels() func(labels.Labels) labels.Labels {
+	b := labels.NewBuilder(labels.EmptyLabels())
+	return func(ls labels.Labels) labels.Labels {
+		if r.Metric == "" {
+			return ls
+		}
+		b.Reset(ls)
+		return b.Set(commonmodel.MetricNameLabel, r.Metric).Labels()
+	}
 }
 
 // String returns the aggregation as PromQL.
@@ -78,6 +113,9 @@ func (r *Request) String() string {
 		op += " without (" + strings.Join(r.Grouping, ", ") + ") "
 	} else if len(r.Grouping) > 0 {
 		op += " by (" + strings.Join(r.Grouping, ", ") + ") "
+	}
+	if r.Op.Ranks() {
+		return fmt.Sprintf("%s(%d, %s)", op, r.K, strings.TrimSpace(r.Text))
 	}
 	return op + "(" + strings.TrimSpace(r.Text) + ")"
 }
@@ -96,9 +134,9 @@ func Plain(t time.Time) bool { return t.UnixNano()/int64(time.Millisecond) == t.
 
 // Append encodes the request.
 func (r *Request) Append(dst []byte) []byte {
-	dst = append(dst, versionOf(r.Trace, r.Objects, r.Histograms), byte(r.Op))
+	dst = append(dst, versionOf(r.Trace, r.Objects, r.Histograms, r.Extended), byte(r.Op))
 	dst = putBools(dst, r.Without, r.Once, r.StartTimestamps)
-	if r.Histograms {
+	if r.Histograms || r.Extended {
 		dst = putBools(dst, r.Trace, r.SkipBuckets, r.Objects)
 	}
 	dst = putUvarint(dst, uint64(len(r.Grouping)))
@@ -108,6 +146,12 @@ func (r *Request) Append(dst []byte) []byte {
 	dst = putTime(putTime(putString(dst, r.Text), r.Start), r.End)
 	dst = putUvarint(putUvarint(dst, uint64(r.Step)), uint64(r.Lookback))
 	dst = putUvarint(putString(putString(dst, r.Metric), r.ReplicaLabel), uint64(r.MaxSeries))
+	if r.Extended {
+		dst = putUvarint(putUvarint(putBools(dst, r.Measure, false, false), uint64(r.K)), uint64(len(r.Operands)))
+		for _, operand := range r.Operands {
+			dst = putSeries(dst, operand)
+		}
+	}
 	return putLast(dst, r.Allowance)
 }
 
@@ -129,12 +173,18 @@ func ParseRequest(b []byte) (*Request, error) {
 	r.Text, r.Start, r.End = d.string(), d.time(), d.time()
 	r.Step, r.Lookback = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
 	r.Metric, r.ReplicaLabel, r.MaxSeries = d.string(), d.string(), int(d.Uvarint())
+	if r.Extended = v >= extendedVersion; r.Extended && (r.Step == 0 || r.Step >= time.Millisecond) {
+		r.Measure, r.K = d.bool(), d.between(0, MaxK)
+		for range d.between(0, MaxOperands) {
+			r.Operands = append(r.Operands, d.series(r.Steps()))
+		}
+	}
 	r.Allowance = d.last()
 	if err := d.end(); err != nil {
 		return nil, err
 	}
 	switch {
-	case r.Op < Sum || r.Op > Group, !slices.IsSorted(r.Grouping), r.Lookback <= 0, r.MaxSeries < 0,
+	case r.Op < Sum || r.Op > BottomK, r.Op.Ranks() != (r.K > 0), !slices.IsSorted(r.Grouping), r.Lookback <= 0, r.MaxSeries < 0,
 		r.Step < 0, r.Step > 0 && r.Step < time.Millisecond, r.End.Before(r.Start),
 		r.Step == 0 && !r.End.Equal(r.Start), !Plain(r.Start), !Plain(r.End):
 		return nil, ErrMalformed

@@ -1,0 +1,103 @@
+package partial
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/strandline-db/strandline/query/internal/nativehist"
+)
+
+// cover extends the span of p to the steps from from to before to. It returns the number of added steps.
+func (p *Points) cover(op Op, from, to int) int {
+	if from >= to {
+		return 0
+	}
+	if len(p.N) == 0 {
+		p.From = from
+	}
+	before, after := max(0, p.From-from), max(0, to-p.From-len(p.N))
+	p.From -= before
+	p.N = pad(true, p.N, before, after)
+	p.V = pad(op.values(), p.V, before, after)
+	p.C = pad(op.sums(), p.C, before, after)
+	p.H = pad(p.H != nil, p.H, before, after)
+	p.sums = pad(p.sums != nil, p.sums, before, after)
+	p.best = pad(op.Ranks(), p.best, before, after)
+	return before + after
+}
+
+// pad adds zero elements to both ends of a column, if it is used.
+func pad[T any](used bool, column []T, before, after int) []T {
+	if !used {
+		return column
+	}
+	if before > 0 {
+		column = append(make([]T, before, before+len(column)+after), column...)
+	}
+	return append(column, make([]T, after)...)
+}
+
+// appendSparse encodes the fields of a version 5 response that follow the annotations.
+func (a *Answer) appendSparse(dst []byte, op Op) []byte {
+	dst = putUvarint(dst, uint64(len(a.Groups)))
+	for _, p := range a.Groups {
+		dst = putUvarint(putUvarint(putLabels(putLabels(dst, p.Labels), p.First), uint64(p.From)), uint64(len(p.N)))
+		dst = putBools(dst, p.H != nil, false, false)
+		for i, end := 0, 0; i < len(p.N); i = end {
+			for end++; end < len(p.N) && p.equalAt(i, end); {
+				end++
+			}
+			if dst = putUvarint(putUvarint(dst, uint64(end-i)), p.N[i]); p.H == nil {
+				dst = p.appendFloat(dst, op, i)
+			}
+		}
+		if p.H != nil {
+			dst = p.appendHistograms(dst)
+		}
+	}
+	dst = putUvarint(putSeries(dst, a.Candidates), uint64(len(a.JoinKeys)))
+	for _, key := range a.JoinKeys {
+		dst = binary.LittleEndian.AppendUint64(dst, key)
+	}
+	return dst
+}
+
+func (p *Points) equalAt(i, k int) bool {
+	return p.N[i] == p.N[k] && (p.V == nil || sameBits(p.V[i], p.V[k])) && (p.C == nil || sameBits(p.C[i], p.C[k]))
+}
+
+// sparse is the inverse of appendSparse. It fails if the groups exceed maxPoints.
+func (d *decoder) sparse(a *Answer, op Op, steps, maxPoints int) {
+	room := maxPoints // for native histograms
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		p, from := &Points{Labels: d.labels(), First: d.labels()}, d.between(0, steps)
+		maxPoints -= p.cover(op, from, from+d.between(0, min(steps-from, maxPoints)))
+		isHistogram := d.bool()
+		for i := 0; i < len(p.N) && !d.Bad; {
+			end := i + d.between(1, len(p.N)-i)
+			if p.N[i] = d.Uvarint(); !isHistogram {
+				d.float(p, op, i)
+			}
+			for i++; i < end; i++ {
+				if p.N[i] = p.N[i-1]; op.values() {
+					p.V[i] = p.V[i-1]
+				}
+				if op.sums() {
+					p.C[i] = p.C[i-1]
+				}
+			}
+		}
+		if isHistogram {
+			if room -= len(p.N) * nativehist.EmptySamples; room < 0 || !op.sums() {
+				d.Fail()
+				return
+			}
+			d.histograms(p)
+		}
+		a.Groups = append(a.Groups, p)
+	}
+	a.Candidates = d.series(steps)
+	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
+		a.JoinKeys = append(a.JoinKeys, math.Float64bits(d.Float()))
+	}
+}

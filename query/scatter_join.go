@@ -1,0 +1,265 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query/exec"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/partial"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// vectorJoin is an operator between two vectors in a fragment. Each node joins its own series of the
+// large side with the whole small side, the operand, which the querying node evaluates first.
+type vectorJoin struct {
+	*parser.BinaryExpr
+	large   parser.Expr
+	operand *parser.Expr
+	text    string // of the operand, like partial.Request.Text
+}
+
+// join checks an operator between two vectors. The large side is the one that determines the labels and
+// the order of the result. With "or" and fill modifiers, a node would need to know what the others lack.
+func (s *separable) join(n *parser.BinaryExpr) bool {
+	m := n.VectorMatching
+	if s.noJoins || len(s.joins) == partial.MaxOperands || n.LHS.Type() != parser.ValueTypeVector || n.RHS.Type() != parser.ValueTypeVector ||
+		n.Op == parser.LOR || m.FillValues.LHS != nil || m.FillValues.RHS != nil {
+		return false
+	}
+	j := vectorJoin{BinaryExpr: n, large: n.LHS, operand: &n.RHS}
+	if m.Card == parser.CardOneToMany {
+		j.large, j.operand = n.RHS, &n.LHS
+	}
+	s.joins = append(s.joins, j)
+	return s.expr(j.large)
+}
+
+// changes reports whether the join removes or replaces a label of the large side, other than its name.
+func (j *vectorJoin) changes(label string) bool {
+	m := j.VectorMatching
+	return slices.Contains(m.Include, label) || m.Card == parser.CardOneToOne && slices.Contains(m.MatchingLabels, label) != m.On
+}
+
+// changesAny reports whether changes is true for any label.
+func (j *vectorJoin) changesAny() bool {
+	m := j.VectorMatching
+	return len(m.Include) > 0 || m.Card == parser.CardOneToOne && (m.On || len(m.MatchingLabels) > 0)
+}
+
+// The estimated size of a raw series on the network, in bytes.
+const (
+	rawBytesPerSeries = 256
+	rawBytesPerStep   = 8
+)
+
+// Operands of up to minOperandLimit bytes are always small enough. maxOperandLimit leaves space for the
+// rest of the request.
+const (
+	minOperandLimit = 64 << 10
+	maxOperandLimit = model.MaxExtendedFragmentRequest - model.MaxFragmentRequest
+)
+
+// gatherJoin is like gather for an aggregation over joins. It fails if sending the operands to each node
+// is unlikely to cost less than reading the large side.
+func (s *scattered) gatherJoin(ctx context.Context, x *part) (*partial.Answer, error) {
+	req := *x.req
+	req.Measure = true
+	sizes, err := s.gather(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	large, small := sizes.Cost.Series, sizes.Cost.OperandSeries
+	if 2*large < 3*small {
+		return nil, fmt.Errorf("the join has no small side: it matches %d series with %d", large, small)
+	}
+	raw := large * int64(rawBytesPerSeries+rawBytesPerStep*req.Steps())
+	room := int(min(max(raw/int64(max(sizes.Nodes, 1)), minOperandLimit), maxOperandLimit))
+	results := make([]*partial.Answer, len(x.joins))
+	for i := range x.joins {
+		if results[i], err = s.evaluateOperand(ctx, x, &x.joins[i], &room); err != nil {
+			return nil, err
+		}
+		req.Operands, results[i].Candidates = append(req.Operands, results[i].Candidates), nil
+	}
+	req.Measure = false
+	a, err := s.gather(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	common := partial.Merge(&req, append(results, &partial.Answer{Cost: a.Cost, Notes: a.Notes}))
+	if a.Cost, a.Notes = common.Cost, common.Notes; common.Unfit != "" {
+		return nil, errors.New(common.Unfit)
+	}
+	return a, nil
+}
+
+// evaluateOperand evaluates the small side of a join as a query of its own, and returns its series as
+// Candidates. It subtracts their size from room, and stops as soon as that is negative.
+func (s *scattered) evaluateOperand(ctx context.Context, x *part, j *vectorJoin, room *int) (*partial.Answer, error) {
+	req, source := *x.req, &scattered{Queryable: s.Queryable, e: s.e, isOperand: true}
+	req.Text, req.SkipBuckets = j.text, false
+	qry, err := s.e.build(ctx, source, &req)
+	if err != nil {
+		return nil, err
+	}
+	defer qry.Close()
+	q, trace := qry.(*dispatchedQuery), s.e.trace(j.text, &QueryOptions{Trace: s.tracer != nil})
+	q.tracer = trace.tracer
+	read, allowed := &lastRead{}, allowanceOf(ctx)
+	allowed.Meter = read
+	ctx, recorder := downsampled.Record(allowed.Context(ctx))
+	out, limit, b := &partial.Answer{}, *room, labels.NewBuilder(labels.EmptyLabels())
+	res := source.evaluate(ctx, q, func(ctx context.Context) *promql.Result {
+		columnar := s.e.ng.columnarQuery(q.Statement().(*parser.EvalStmt), source, false)
+		columnar.Workers, columnar.Tracer = allowed.Workers, q.tracer
+		r, err := exec.EachSpan(ctx, columnar, func(span *exec.Span) error {
+			if span.Histograms != nil {
+				return errors.New("the small side of the join contains native histograms")
+			}
+			series := j.reduce(b, span)
+			out.Candidates = append(out.Candidates, series)
+			if *room -= series.Size(); *room < 0 {
+				return fmt.Errorf("the small side of the join is larger than %d bytes", limit)
+			}
+			return nil
+		})
+		if err != nil {
+			return &promql.Result{Err: err}
+		}
+		*q.Stats().Samples = *r.Stats
+		return &promql.Result{Warnings: r.Notes.Merge(source.warnings())}
+	})
+	if res.Err != nil {
+		return nil, res.Err
+	}
+	out.Cost = costOf(q.Stats().Samples)
+	out.Cost.Metered = read.Load()
+	if t := trace.finish(cost{series: out.Cost.Series, samples: out.Cost.SamplesRead}, nil); t != nil {
+		t.Name, t.SeriesOut = fmt.Sprintf("send the small side of the join (%d bytes)", limit-*room), int64(len(out.Candidates))
+		x.operands = append(x.operands, t)
+	}
+	out.Notes, err = notesOf(recorder.Summary().Annotate(res.Warnings), j.text)
+	return out, err
+}
+
+// reduce returns a series of the operand without the labels and values that the join does not use.
+func (j *vectorJoin) reduce(b *labels.Builder, span *exec.Span) *partial.Series {
+	out := &partial.Series{Labels: span.Labels}
+	if m := j.VectorMatching; m.On {
+		b.Reset(span.Labels)
+		out.Labels = b.Keep(slices.Concat(m.MatchingLabels, m.Include)...).Labels()
+	}
+	for i, v := range span.Values {
+		if exec.Absent(v) {
+			continue
+		}
+		if j.Op.IsSetOperator() {
+			v = 1
+		}
+		out.Add(span.From+i, v)
+	}
+	return out
+}
+
+// measureJoins counts the series that the large side and the operands of a fragment select.
+func measureJoins(ctx context.Context, from *Queryable, stmt *parser.EvalStmt) (*partial.Answer, error) {
+	var s separable
+	if !s.expr(stmt.Expr) || len(s.joins) == 0 {
+		return nil, partial.ErrMalformed
+	}
+	var reqs []*model.SelectRequest
+	add := func(expr parser.Expr) {
+		side := *stmt
+		side.Expr = expr
+		minT, maxT := promql.FindMinMaxTime(&side)
+		for _, ms := range parser.ExtractSelectors(expr) {
+			reqs = append(reqs, &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms, MaxSeries: from.limits.MaxSeries})
+		}
+	}
+	add(s.joins[len(s.joins)-1].large)
+	for _, j := range s.joins {
+		add(*j.operand)
+	}
+	streams, err := model.SelectStreams(ctx, from.r, reqs, "")
+	defer model.CloseStreams(streams)
+	out := &partial.Answer{}
+	for i, count := 0, &out.Cost.Series; err == nil && i < len(streams); i, count = i+1, &out.Cost.OperandSeries {
+		err = streams[i].Each(ctx, reqs[i], func(list []model.Series) { *count += int64(len(list)) })
+	}
+	return out, err
+}
+
+// fragmentJoins is the state of the joins of a fragment, if any, on the node that evaluates it.
+//
+// If a join removes or replaces labels, two series of the large side can cause an error together, even
+// if they are on different nodes. That is impossible if the remaining labels, the key, are unique.
+type fragmentJoins struct {
+	operands computed
+	relabel  []vectorJoin             // the joins that remove or replace labels
+	selected map[uint64]labels.Labels // by the hash of the key
+	withName func(labels.Labels) labels.Labels
+	buf      []byte
+}
+
+// newFragmentJoins replaces the small sides of the joins in stmt with the operands of the request.
+func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request) (*fragmentJoins, error) {
+	f := &fragmentJoins{selected: map[uint64]labels.Labels{}, withName: req.StoredLabels()}
+	var s separable
+	if len(req.Operands) > 0 && (!s.expr(stmt.Expr) || len(s.joins) != len(req.Operands)) {
+		return nil, partial.ErrMalformed
+	}
+	for i, j := range s.joins {
+		if f.operands.replace(j.operand, req, nil, req.Operands[i]); j.changesAny() {
+			f.relabel = append(f.relabel, j)
+		}
+	}
+	return f, nil
+}
+
+func (f *fragmentJoins) key(ls labels.Labels) uint64 {
+	f.buf = f.buf[:0]
+	ls.Range(func(l labels.Label) {
+		if !isReserved(l.Name) && !slices.ContainsFunc(f.relabel, func(j vectorJoin) bool { return j.changes(l.Name) }) {
+			f.buf = model.AppendKeyLabel(f.buf, l.Name, l.Value)
+		}
+	})
+	return model.HashKey(f.buf)
+}
+
+// register records the keys of selected series, and fails unless they are unique.
+func (f *fragmentJoins) register(list []model.Series) error {
+	for i := 0; len(f.relabel) > 0 && i < len(list); i++ {
+		ls := list[i].Labels()
+		key := f.key(ls)
+		if other, ok := f.selected[key]; ok && !labels.Equal(other, ls) {
+			return fmt.Errorf("%w: series differ only in labels that the join removes or replaces", errUnfit)
+		}
+		f.selected[key] = ls
+	}
+	return nil
+}
+
+// storedLabels returns the labels of the selected series that a result series comes from.
+func (f *fragmentJoins) storedLabels(ls labels.Labels) labels.Labels {
+	if len(f.relabel) == 0 {
+		return f.withName(ls)
+	}
+	return f.selected[f.key(ls)]
+}
+
+// finish adds the keys to a response, and subtracts the operands, which the querying node has counted.
+func (f *fragmentJoins) finish(a *partial.Answer) {
+	a.JoinKeys = slices.Collect(maps.Keys(f.selected))
+	for _, v := range f.operands {
+		points := v.read.Load()
+		a.Cost.Add(partial.Cost{Series: -v.selected.Load(), Samples: -points, SamplesRead: -points})
+	}
+}
