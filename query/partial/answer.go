@@ -157,20 +157,17 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 				continue
 			}
 		}
-		for i := range p.N {
-			dst = p.appendFloat(dst, op, i)
+		for i := range p.V {
+			if p.N[i] == 0 {
+				continue
+			}
+			dst = putFloat(dst, p.V[i])
+			if op.sums() {
+				dst = putFloat(dst, p.C[i])
+			}
 		}
 	}
 	return putLast(dst, a.Cost.Metered)
-}
-
-func (p *Points) appendFloat(dst []byte, op Op, i int) []byte {
-	if p.N[i] > 0 && op.values() {
-		if dst = putFloat(dst, p.V[i]); op.sums() {
-			dst = putFloat(dst, p.C[i])
-		}
-	}
-	return dst
 }
 
 // ParseAnswer decodes the answer to a request for op over some steps. It makes no more
@@ -204,9 +201,7 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	for room := maxPoints; n > 0 && !d.Bad; n-- {
 		p := d.group(op, steps)
 		if isHistogram := version == histogramVersion && d.bool(); !isHistogram {
-			for i := range p.N {
-				d.float(p, op, i)
-			}
+			d.floats(p, op)
 		} else if room -= steps * nativehist.EmptySamples; room < 0 || !op.sums() {
 			return nil, fmt.Errorf("%w: too many native histograms, or in the wrong aggregation", ErrMalformed)
 		} else {
@@ -232,9 +227,13 @@ func (d *decoder) group(op Op, steps int) *Points {
 	return p
 }
 
-func (d *decoder) float(p *Points, op Op, i int) {
-	if p.N[i] > 0 && op.values() {
-		if p.V[i] = d.Float(); op.sums() {
+func (d *decoder) floats(p *Points, op Op) {
+	for i := range p.V {
+		if p.N[i] == 0 {
+			continue
+		}
+		p.V[i] = d.Float()
+		if op.sums() {
 			p.C[i] = d.Float()
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -57,6 +58,11 @@ func putFloat(dst []byte, v float64) []byte {
 	return binary.LittleEndian.AppendUint64(dst, math.Float64bits(v))
 }
 
+// putShortFloat omits trailing zero bits, which integers and compensation terms mostly consist of.
+func putShortFloat(dst []byte, v float64) []byte {
+	return putUvarint(dst, bits.ReverseBytes64(math.Float64bits(v)))
+}
+
 func putTime(dst []byte, t time.Time) []byte {
 	return putUvarint(binary.AppendVarint(dst, t.Unix()), uint64(t.Nanosecond()))
 }
@@ -100,6 +106,8 @@ func (d *decoder) between(low, high int) int {
 	}
 	return v
 }
+
+func (d *decoder) shortFloat() float64 { return math.Float64frombits(bits.ReverseBytes64(d.Uvarint())) }
 
 func (d *decoder) string() string { return string(d.Bytes()) }
 

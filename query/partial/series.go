@@ -34,8 +34,8 @@ func (s *Series) Add(step int, v float64) bool {
 	return true
 }
 
-// Size returns the approximate size of the encoded series in bytes.
-func (s *Series) Size() int { return int(s.Labels.ByteSize()) + 4 + 12*len(s.Runs) }
+// Size returns the approximate maximum size of the encoded series in bytes.
+func (s *Series) Size() int { return int(s.Labels.ByteSize()) + 4 + 14*len(s.Runs) }
 
 func sameBits(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }
 
@@ -45,7 +45,7 @@ func putSeries(dst []byte, list []*Series) []byte {
 		dst = putUvarint(putLabels(putLabels(dst, s.Labels), s.Stored), uint64(len(s.Runs)))
 		end := 0
 		for _, r := range s.Runs {
-			dst = putFloat(putUvarint(putUvarint(dst, uint64(r.From-end)), uint64(r.To-r.From)), r.Value)
+			dst = putShortFloat(putUvarint(putUvarint(dst, uint64(r.From-end)), uint64(r.To-r.From)), r.Value)
 			end = r.To
 		}
 	}
@@ -58,7 +58,7 @@ func (d *decoder) series(steps int) (list []*Series) {
 		for runs := d.Uvarint(); runs > 0 && !d.Bad; runs-- {
 			from := end + d.between(0, steps-end)
 			end = from + d.between(1, steps-from)
-			s.Runs = append(s.Runs, Run{from, end, d.Float()})
+			s.Runs = append(s.Runs, Run{from, end, d.shortFloat()})
 		}
 		list = append(list, s)
 	}

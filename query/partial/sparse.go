@@ -47,8 +47,10 @@ func (a *Answer) appendSparse(dst []byte, op Op) []byte {
 			for end++; end < len(p.N) && p.equalAt(i, end); {
 				end++
 			}
-			if dst = putUvarint(putUvarint(dst, uint64(end-i)), p.N[i]); p.H == nil {
-				dst = p.appendFloat(dst, op, i)
+			if dst = putUvarint(putUvarint(dst, uint64(end-i)), p.N[i]); p.H == nil && p.N[i] > 0 && op.values() {
+				if dst = putShortFloat(dst, p.V[i]); op.sums() {
+					dst = putShortFloat(dst, p.C[i])
+				}
 			}
 		}
 		if p.H != nil {
@@ -74,18 +76,13 @@ func (d *decoder) sparse(a *Answer, op Op, steps, maxPoints int) {
 		maxPoints -= p.cover(op, from, from+d.between(0, min(steps-from, maxPoints)))
 		isHistogram := d.bool()
 		for i := 0; i < len(p.N) && !d.Bad; {
-			end := i + d.between(1, len(p.N)-i)
-			if p.N[i] = d.Uvarint(); !isHistogram {
-				d.float(p, op, i)
-			}
-			for i++; i < end; i++ {
-				if p.N[i] = p.N[i-1]; op.values() {
-					p.V[i] = p.V[i-1]
-				}
-				if op.sums() {
-					p.C[i] = p.C[i-1]
+			end, count := i+d.between(1, len(p.N)-i), d.Uvarint()
+			if fill(p.N[i:end], count); !isHistogram && count > 0 && op.values() {
+				if fill(p.V[i:end], d.shortFloat()); op.sums() {
+					fill(p.C[i:end], d.shortFloat())
 				}
 			}
+			i = end
 		}
 		if isHistogram {
 			if room -= len(p.N) * nativehist.EmptySamples; room < 0 || !op.sums() {
@@ -99,5 +96,11 @@ func (d *decoder) sparse(a *Answer, op Op, steps, maxPoints int) {
 	a.Candidates = d.series(steps)
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		a.JoinKeys = append(a.JoinKeys, math.Float64bits(d.Float()))
+	}
+}
+
+func fill[T any](column []T, v T) {
+	for i := range column {
+		column[i] = v
 	}
 }
