@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -26,14 +27,14 @@ type computedVector struct {
 	marker      *labels.Matcher // identifies the selector that replaces the subexpression
 	start, step int64           // milliseconds
 	series      []model.Series
-	// selected and read count the series and the run-length encoded points that the engine has used.
-	selected, read atomic.Int64
+	read        atomic.Int64 // samples since the last selection; narrowing can skip series
 }
 
 // replace replaces an expression with a selector for its result, which consists of groups or of series.
-func (c *computed) replace(expr *parser.Expr, req *partial.Request, groups []*partial.Points, series []*partial.Series) {
+func (c *computed) replace(expr *parser.Expr, req *partial.Request, groups []*partial.Points, series []*partial.Series) *computedVector {
+	// The marker is a negative matcher, so that narrowing never copies it to the other side of a join.
 	v := &computedVector{start: req.Start.UnixMilli(), step: max(1, req.Step.Milliseconds()),
-		marker: labels.MustNewMatcher(labels.MatchEqual, "partial results", strconv.Itoa(len(*c)))}
+		marker: labels.MustNewMatcher(labels.MatchNotEqual, "partial results", strconv.Itoa(len(*c)))}
 	for _, g := range groups {
 		v.series = append(v.series, &groupSeries{v, g})
 	}
@@ -44,6 +45,7 @@ func (c *computed) replace(expr *parser.Expr, req *partial.Request, groups []*pa
 	// The parentheses are needed because some functions treat a selector differently.
 	pos := (*expr).PositionRange()
 	*expr = &parser.ParenExpr{PosRange: pos, Expr: &parser.VectorSelector{LabelMatchers: []*labels.Matcher{v.marker}, PosRange: pos}}
+	return v
 }
 
 // find returns the result for a selector, or nil if the selector reads the storage. Additional matchers
@@ -68,8 +70,7 @@ func (c computed) selectStreams(ctx context.Context, reqs []*model.SelectRequest
 		}
 		sel := &model.Selection{}
 		if req.MaxT >= v.start { // otherwise it looks for the histogram before the first step
-			sel.Series = slices.Clone(v.series)
-			v.selected.Store(int64(len(v.series)))
+			sel.Series = v.selectAll()
 		}
 		out[i] = sel.Stream()
 	}
@@ -84,6 +85,11 @@ func (c computed) selectStreams(ctx context.Context, reqs []*model.SelectRequest
 		out[positions[i]] = stream
 	}
 	return out, nil
+}
+
+func (v *computedVector) selectAll() []model.Series {
+	v.read.Store(0) // the evaluation may have restarted
+	return slices.Clone(v.series)
 }
 
 func (v *computedVector) at(step int) int64 { return v.start + int64(step)*v.step }
@@ -103,15 +109,19 @@ func (s *groupSeries) Labels() labels.Labels { return s.points.Labels }
 
 // each calls fn for each step that has a value or a stale marker. i is the index of the value, or else -1.
 func (s *groupSeries) each(fn func(step, i int)) {
-	p := s.points
+	p, samples := s.points, 0
 	for i, n := range p.N {
 		if n == 0 {
 			continue
+		}
+		if samples++; p.H != nil {
+			samples += nativehist.Samples(&p.H[i]) - 1
 		}
 		if fn(p.From+i, i); i+1 == len(p.N) || p.N[i+1] == 0 {
 			fn(p.From+i+1, -1)
 		}
 	}
+	s.read.Add(int64(samples))
 }
 
 // Read implements model.Series.

@@ -22,7 +22,6 @@ import (
 
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
-	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -51,6 +50,7 @@ type part struct {
 
 	result   *partial.Answer // nil if it was not pushed down
 	why      string          // the reason for that
+	served   *computedVector
 	took     time.Duration
 	operands []*Trace
 }
@@ -122,7 +122,7 @@ func (s *scattered) scatter(ctx context.Context, p *plan) {
 				continue
 			}
 			s.parts = append(s.parts, x)
-			s.results.replace(x.slot, x.req, x.result.Groups, x.result.Candidates)
+			x.served = s.results.replace(x.slot, x.req, x.result.Groups, x.result.Candidates)
 			x.result.Notes = slices.DeleteFunc(x.result.Notes, func(n partial.Note) bool {
 				return downsampled.RecorderOf(ctx).ReadNote(n.Raw)
 			})
@@ -178,7 +178,7 @@ func (s *scattered) trace(p *plan) []*Trace {
 			continue
 		}
 		c := x.result.Cost
-		list[i].Counts = exec.Counts{SeriesIn: c.Series, SeriesOut: int64(len(x.result.Groups) + len(x.result.Candidates)), Samples: c.SamplesRead,
+		list[i].Counts = exec.Counts{SeriesIn: c.Series, SeriesOut: int64(len(x.served.series)), Samples: c.SamplesRead,
 			Summarized: c.Sources.Summarized, RolledUp: c.Sources.RolledUp, Bytes: c.Sources.Bytes}
 	}
 	return list
@@ -278,27 +278,13 @@ func (s *scattered) adjust(st *stats.Statistics) {
 		return
 	}
 	for _, x := range s.parts {
-		c, points := x.result.Cost, int64(0)
-		for _, g := range x.result.Groups {
-			for i, n := range g.N {
-				if n > 0 && g.H != nil {
-					points += int64(nativehist.Samples(&g.H[i]))
-				} else if n > 0 {
-					points++
-				}
-			}
-		}
-		for _, candidate := range x.result.Candidates {
-			for _, r := range candidate.Runs {
-				points += int64(r.To - r.From)
-			}
-		}
+		c, points := x.result.Cost, x.served.read.Load()
 		st.Samples.SamplesRead += c.SamplesRead - points
 		if x.req.Once {
 			points *= int64(stepsOf(x.req))
 		}
 		st.Samples.TotalSamples += c.Samples - points
-		st.Samples.TotalSeries += c.Series - int64(len(x.result.Groups)+len(x.result.Candidates))
+		st.Samples.TotalSeries += c.Series - int64(len(x.served.series))
 		st.Samples.PeakSamples = max(st.Samples.PeakSamples, int(c.Peak))
 	}
 }
@@ -317,7 +303,7 @@ type scatteredQuerier struct {
 // Select implements storage.Querier.
 func (q *scatteredQuerier) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	if r := q.s.results.find(ms); r != nil {
-		return &computedSet{list: r.series, notes: q.s.warnings()}
+		return &computedSet{list: r.selectAll(), notes: q.s.warnings()}
 	}
 	return q.Querier.Select(ctx, sorted, hints, ms...)
 }

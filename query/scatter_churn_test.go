@@ -235,7 +235,8 @@ func (a asking) compareStrictly(t *testing.T, samples bool) (trace *query.Trace,
 		if trace == nil {
 			trace = got.Trace
 			p, q := got.Stats.Samples, want.Stats.Samples
-			if samples && a.step == 0 && !strings.Contains(a.expr, "latency") && (p.TotalSamples != q.TotalSamples || p.SamplesRead != q.SamplesRead || p.TotalSeries != q.TotalSeries) {
+			counted := samples && a.step == 0 && !strings.Contains(a.expr, "latency") && !savesReads(want.Trace)
+			if counted && (p.TotalSamples != q.TotalSamples || p.SamplesRead != q.SamplesRead || p.TotalSeries != q.TotalSeries) {
 				t.Errorf("%v\nstatistics %+v, want %+v", &a, p, q)
 			}
 		}

@@ -324,6 +324,11 @@ func differ(t *testing.T, whole, far *query.Engine, s *spread, r *rand.Rand, ask
 	return parts
 }
 
+// savesReads reports whether a query narrowed or shared a selector, which changes its statistics.
+func savesReads(trace *query.Trace) bool {
+	return strings.Contains(trace.Note, "narrowed:") || strings.Contains(trace.Note, "shared:") || slices.ContainsFunc(trace.Parts, savesReads)
+}
+
 func compareScattered(t *testing.T, whole, far *query.Engine, r *rand.Rand, expr string, pairs bool) {
 	t.Helper()
 	at := time.UnixMilli(int64(r.IntN(22 * 60_000)))
@@ -331,9 +336,9 @@ func compareScattered(t *testing.T, whole, far *query.Engine, r *rand.Rand, expr
 	instant := r.IntN(3) == 0
 	run := func(e *query.Engine) (*query.Result, error) {
 		if instant {
-			return e.Instant(context.Background(), expr, at, query.QueryOptions{})
+			return e.Instant(context.Background(), expr, at, query.QueryOptions{Trace: e == whole})
 		}
-		return e.Range(context.Background(), expr, at, end, step, query.QueryOptions{})
+		return e.Range(context.Background(), expr, at, end, step, query.QueryOptions{Trace: e == whole})
 	}
 	want, werr := run(whole)
 	got, gerr := run(far)
@@ -358,6 +363,9 @@ func compareScattered(t *testing.T, whole, far *query.Engine, r *rand.Rand, expr
 	}
 	if strings.Contains(expr, "timestamp") || strings.Contains(expr, "absent") {
 		return // histograms then are read without buckets, and count for less
+	}
+	if savesReads(want.Trace) {
+		return
 	}
 	a, b := got.Stats.Samples, want.Stats.Samples
 	if pairs {

@@ -260,6 +260,6 @@ func (f *fragmentJoins) finish(a *partial.Answer) {
 	a.JoinKeys = slices.Collect(maps.Keys(f.selected))
 	for _, v := range f.operands {
 		points := v.read.Load()
-		a.Cost.Add(partial.Cost{Series: -v.selected.Load(), Samples: -points, SamplesRead: -points})
+		a.Cost.Add(partial.Cost{Series: -int64(len(v.series)), Samples: -points, SamplesRead: -points})
 	}
 }

@@ -106,8 +106,10 @@ func (f *Fold) addCandidate(p *Points, s *Series, from int, vals []float64) {
 	f.candidates = append(f.candidates, s)
 }
 
-// mergeCandidates returns the candidates of all nodes in the order of the selection.
-func mergeCandidates(r *Request, answers []*Answer) (all []*Series) {
+// mergeCandidates returns the candidates of all nodes in the order of the selection. It combines the
+// results of a join that have the same labels at different steps.
+func mergeCandidates(r *Request, answers []*Answer) (out []*Series) {
+	var all []*Series
 	stored := r.StoredLabels()
 	for _, a := range answers {
 		for _, s := range a.Candidates {
@@ -117,6 +119,16 @@ func mergeCandidates(r *Request, answers []*Answer) (all []*Series) {
 			all = append(all, s)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b *Series) int { return labels.Compare(a.Stored, b.Stored) })
-	return all
+	slices.SortFunc(all, func(a, b *Series) int {
+		return cmp.Or(labels.Compare(a.Stored, b.Stored), labels.Compare(a.Labels, b.Labels))
+	})
+	for _, s := range all {
+		if n := len(out) - 1; n >= 0 && labels.Equal(out[n].Labels, s.Labels) {
+			out[n].Runs = append(out[n].Runs, s.Runs...)
+			slices.SortFunc(out[n].Runs, func(a, b Run) int { return a.From - b.From })
+		} else {
+			out = append(out, s)
+		}
+	}
+	return out
 }

@@ -92,3 +92,38 @@ func TestSparseLimit(t *testing.T) {
 		t.Errorf("spans of 10 million points: %q", a.Unfit)
 	}
 }
+
+// TestCandidates checks which values a node returns for topk, and that Merge restores the order of the
+// selection and combines repeated series.
+func TestCandidates(t *testing.T) {
+	r, nan := extendedRequest(TopK), math.NaN()
+	node := func(add func(series func(c string, from int, vals ...float64))) *Answer {
+		f := NewFold(r, 1000)
+		add(func(c string, from int, vals ...float64) {
+			f.AddSpan(labels.FromStrings("c", c), labels.FromStrings("__name__", "m", "c", c), from, vals, nil)
+		})
+		return &Answer{Unfit: f.Unfit(), Candidates: f.Candidates()}
+	}
+	got := map[string][]Run{}
+	order := ""
+	for _, s := range Merge(r, []*Answer{
+		node(func(series func(string, int, ...float64)) {
+			series("b", 0, 1, nan)
+			series("d", 0, 1, 5)
+			series("e", 0, 1, 0) // 1 only equals the lowest value; 0 replaces NaN
+			series("f", 0, 0, nan)
+		}),
+		node(func(series func(string, int, ...float64)) {
+			series("c", 3, 7)
+			series("c", 0, 2, 2)
+		}),
+	}).Candidates {
+		order, got[s.Labels.Get("c")] = order+s.Labels.Get("c"), s.Runs
+	}
+	if order != "bcde" || !reflect.DeepEqual(got["c"], []Run{{0, 2, 2}, {3, 4, 7}}) || !reflect.DeepEqual(got["e"], []Run{{1, 2, 0}}) {
+		t.Errorf("candidates %q: %v", order, got)
+	}
+	if a := node(func(series func(string, int, ...float64)) { series("b", 0, 1); series("a", 0, 1) }); a.Unfit != unfitOrder {
+		t.Errorf("series out of order: %q", a.Unfit)
+	}
+}
