@@ -63,7 +63,7 @@
 //     nodes return candidates, which replace only the argument. Ties are therefore resolved as on one
 //     node.
 //
-// The argument may contain joins, including "and" and "unless" (scatter_join.go). The nodes first count
+// The argument may contain many-to-one joins, "and" and "unless" (scatter_join.go). The nodes first count
 // the series of both sides. If one side is small, the querying node evaluates it and sends the result
 // with the fragment, and each node joins its own series of the other side with it.
 //

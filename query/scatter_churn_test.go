@@ -175,7 +175,7 @@ func TestScatterChurn(t *testing.T) {
 		}
 		t.Logf("pushed down with a result: %v of %v; %d cached steps", pushed, total, hits)
 		for _, kind := range []string{"aggregate", "topk", "aggregate join", "topk join"} {
-			if pushed[kind] < total[kind]/6 {
+			if pushed[kind] < total[kind]/8 {
 				t.Errorf("too few queries of the kind %q were pushed down", kind)
 			}
 		}

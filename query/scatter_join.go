@@ -28,10 +28,11 @@ type vectorJoin struct {
 
 // join checks an operator between two vectors. The large side is the one that determines the labels and
 // the order of the result. With "or" and fill modifiers, a node would need to know what the others lack.
+// One-to-one matching has no large side: narrowing skips all series that the other side lacks.
 func (s *separable) join(n *parser.BinaryExpr) bool {
 	m := n.VectorMatching
 	if s.noJoins || len(s.joins) == partial.MaxOperands || n.LHS.Type() != parser.ValueTypeVector || n.RHS.Type() != parser.ValueTypeVector ||
-		n.Op == parser.LOR || m.FillValues.LHS != nil || m.FillValues.RHS != nil {
+		n.Op == parser.LOR || m.Card == parser.CardOneToOne || m.FillValues.LHS != nil || m.FillValues.RHS != nil {
 		return false
 	}
 	j := vectorJoin{BinaryExpr: n, large: n.LHS, operand: &n.RHS}
@@ -40,18 +41,6 @@ func (s *separable) join(n *parser.BinaryExpr) bool {
 	}
 	s.joins = append(s.joins, j)
 	return s.expr(j.large)
-}
-
-// changes reports whether the join removes or replaces a label of the large side, other than its name.
-func (j *vectorJoin) changes(label string) bool {
-	m := j.VectorMatching
-	return slices.Contains(m.Include, label) || m.Card == parser.CardOneToOne && slices.Contains(m.MatchingLabels, label) != m.On
-}
-
-// changesAny reports whether changes is true for any label.
-func (j *vectorJoin) changesAny() bool {
-	m := j.VectorMatching
-	return len(m.Include) > 0 || m.Card == parser.CardOneToOne && (m.On || len(m.MatchingLabels) > 0)
 }
 
 // The estimated size of a raw series on the network, in bytes.
@@ -199,11 +188,11 @@ func measureJoins(ctx context.Context, from *Queryable, stmt *parser.EvalStmt) (
 
 // fragmentJoins is the state of the joins of a fragment, if any, on the node that evaluates it.
 //
-// If a join removes or replaces labels, two series of the large side can cause an error together, even
+// If a join replaces labels, two series of the large side can cause an error together, even
 // if they are on different nodes. That is impossible if the remaining labels, the key, are unique.
 type fragmentJoins struct {
 	operands computed
-	relabel  []vectorJoin             // the joins that remove or replace labels
+	replaced []string                 // the labels that the joins copy from their operands
 	selected map[uint64]labels.Labels // by the hash of the key
 	withName func(labels.Labels) labels.Labels
 	buf      []byte
@@ -217,9 +206,8 @@ func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request) (*fragmentJoi
 		return nil, partial.ErrMalformed
 	}
 	for i, j := range s.joins {
-		if f.operands.replace(j.operand, req, nil, req.Operands[i]); j.changesAny() {
-			f.relabel = append(f.relabel, j)
-		}
+		f.operands.replace(j.operand, req, nil, req.Operands[i])
+		f.replaced = append(f.replaced, j.VectorMatching.Include...)
 	}
 	return f, nil
 }
@@ -227,7 +215,7 @@ func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request) (*fragmentJoi
 func (f *fragmentJoins) key(ls labels.Labels) uint64 {
 	f.buf = f.buf[:0]
 	ls.Range(func(l labels.Label) {
-		if !isReserved(l.Name) && !slices.ContainsFunc(f.relabel, func(j vectorJoin) bool { return j.changes(l.Name) }) {
+		if !isReserved(l.Name) && !slices.Contains(f.replaced, l.Name) {
 			f.buf = model.AppendKeyLabel(f.buf, l.Name, l.Value)
 		}
 	})
@@ -236,11 +224,11 @@ func (f *fragmentJoins) key(ls labels.Labels) uint64 {
 
 // register records the keys of selected series, and fails unless they are unique.
 func (f *fragmentJoins) register(list []model.Series) error {
-	for i := 0; len(f.relabel) > 0 && i < len(list); i++ {
+	for i := 0; len(f.replaced) > 0 && i < len(list); i++ {
 		ls := list[i].Labels()
 		key := f.key(ls)
 		if other, ok := f.selected[key]; ok && !labels.Equal(other, ls) {
-			return fmt.Errorf("%w: series differ only in labels that the join removes or replaces", errUnfit)
+			return fmt.Errorf("%w: series differ only in labels that the join replaces", errUnfit)
 		}
 		f.selected[key] = ls
 	}
@@ -249,7 +237,7 @@ func (f *fragmentJoins) register(list []model.Series) error {
 
 // storedLabels returns the labels of the selected series that a result series comes from.
 func (f *fragmentJoins) storedLabels(ls labels.Labels) labels.Labels {
-	if len(f.relabel) == 0 {
+	if len(f.replaced) == 0 {
 		return f.withName(ls)
 	}
 	return f.selected[f.key(ls)]
