@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test test-others check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test test-others check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -271,6 +271,9 @@ bench-query: build setup peers ## compare queries with VictoriaMetrics and Prome
 
 bench-months: build peers ## compare queries over months and years with VictoriaMetrics; DATA=DIR keeps and reuses the data
 	go run ./bench months $(if $(DATA),--data $(DATA)) $(call save,months)
+
+bench-kubernetes: build peers ## compare ingestion and queries on Kubernetes data with VictoriaMetrics; DATA=DIR as for bench-months
+	go run ./bench kubernetes $(if $(DATA),--data $(DATA)) $(call save,kubernetes)
 
 bench-histograms: build setup ## compare native histograms with Prometheus: queries, disk, CPU time and memory
 	go run ./bench histograms $(call save,histograms)

@@ -7,6 +7,7 @@
 //	go run ./bench series [--cases LIST] [--series N]   high cardinality and series churn
 //	go run ./bench query [--quick]                      query latency and CPU time
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
+//	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
 //	go run ./bench scrape [--targets N] [--series N]    CPU time and memory of scraping, compared with Prometheus
 //	go run ./bench objects [--data DIR]                 continuous backup and the object-store tier

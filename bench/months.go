@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -41,22 +40,11 @@ func monthsBench(ctx context.Context, out *report, args []string) (err error) {
 	if err := o.choose(*parts, *pattern); err != nil {
 		return err
 	}
-	// Self-scraping is off in VictoriaMetrics by default. Both servers must hold the same series.
-	retention := fmt.Sprintf("%dd", historyRetention/day)
-	o.serveArgs = "--retention=" + retention + " --self-scrape-interval=0s " + o.serveArgs
-	specs, err := o.specs("-retentionPeriod=" + retention)
+	specs, cleanup, err := o.prepare()
 	if err != nil {
 		return err
 	}
-	if o.data == "" {
-		if o.data, err = os.MkdirTemp("", "strandline-bench-"); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, os.RemoveAll(o.data)) }()
-	}
-	if o.data, err = filepath.Abs(o.data); err != nil {
-		return err
-	}
+	defer func() { err = errors.Join(err, cleanup()) }()
 	out.begin("Months and years of data")
 	out.printf("\nAll servers hold the same data, and result caches are disabled. Each query runs %d times, and the latency is the median,\n"+
 		"in milliseconds. Aligned queries use Grafana's step for a panel of %d points, aligned in the viewer's time zone. Instant\n"+
@@ -71,6 +59,25 @@ func monthsBench(ctx context.Context, out *report, args []string) (err error) {
 		}
 	}
 	return nil
+}
+
+// prepare returns the servers, and a function that removes the data directory if it is temporary.
+func (o *monthsOptions) prepare(victoriaArgs ...string) (specs []peers.Spec, cleanup func() error, err error) {
+	// Self-scraping is off in VictoriaMetrics by default. Both servers must hold the same series.
+	retention := fmt.Sprintf("%dd", historyRetention/day)
+	o.serveArgs = "--retention=" + retention + " --self-scrape-interval=0s " + o.serveArgs
+	if specs, err = o.specs(append(victoriaArgs, "-retentionPeriod="+retention)...); err != nil {
+		return nil, nil, err
+	}
+	cleanup = func() error { return nil }
+	if o.data == "" {
+		if o.data, err = os.MkdirTemp("", "strandline-bench-"); err != nil {
+			return nil, nil, err
+		}
+		cleanup = func() error { return os.RemoveAll(o.data) }
+	}
+	o.data, err = filepath.Abs(o.data)
+	return specs, cleanup, err
 }
 
 func monthsParts() []string { return []string{"latency", "labels", "disk", "memory", "downsampling"} }
@@ -162,10 +169,9 @@ func (o *monthsOptions) latencies(ctx context.Context, out *report, h *history, 
 		out.printf("\n### Summary\n")
 		out.table(servers[0].Name+" relative to", "Steps", "Latency", "CPU time", "Worst latency")
 	}
-	n := float64(len(o.shapes))
 	for k, a := range alignments() {
 		for i, c := range summary[k][1:] {
-			out.printf("| %s | %s | %.2f | %.2f | %.2f |\n", servers[i+1].Name, a.name, math.Exp(c.logWall/n), math.Exp(c.logCPU/n), c.worstWall)
+			out.printf("| %s | %s | %s |\n", servers[i+1].Name, a.name, c.cells())
 		}
 	}
 	return nil

@@ -41,6 +41,11 @@ func histories() []history {
 
 // open reuses the data in dir, or loads it into the servers if dir does not exist.
 func (h *history) open(ctx context.Context, dir string, specs []peers.Spec) (loaded bool, _ error) {
+	return h.openOrLoad(dir, specs, func() error { return h.load(ctx, specs) })
+}
+
+// openOrLoad is like open, with a function that loads the data and sets h.info.
+func (h *history) openOrLoad(dir string, specs []peers.Spec, load func() error) (loaded bool, _ error) {
 	h.dir = dir
 	description := filepath.Join(dir, "workload.json") // written last
 	text, err := os.ReadFile(description)
@@ -61,7 +66,7 @@ func (h *history) open(ctx context.Context, dir string, specs []peers.Spec) (loa
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return false, fmt.Errorf("%w: if an earlier load was interrupted, remove the directory", err)
 	}
-	if err := h.load(ctx, specs); err != nil {
+	if err := load(); err != nil {
 		return false, err
 	}
 	if text, err = json.Marshal(h.info); err != nil {
@@ -91,19 +96,24 @@ func (h *history) load(ctx context.Context, specs []peers.Spec) (err error) {
 		return err
 	}
 	return h.serve(ctx, specs, func(servers []*peers.Process) error {
-		for _, p := range servers {
-			// VictoriaMetrics does not merge backfilled months completely unless it is requested to.
-			if strings.HasPrefix(p.Name, victoriaName) {
-				if _, err := get(ctx, p.Base+"/internal/force_merge"); err != nil {
-					return err
-				}
-			}
-		}
-		if err := awaitMaintenance(ctx, servers); err != nil {
+		if err := compact(ctx, servers); err != nil {
 			return err
 		}
 		return send(servers, late)
 	})
+}
+
+// compact waits until the servers have compacted their data.
+func compact(ctx context.Context, servers []*peers.Process) error {
+	for _, p := range servers {
+		// VictoriaMetrics does not merge backfilled months completely unless it is requested to.
+		if strings.HasPrefix(p.Name, victoriaName) {
+			if _, err := get(ctx, p.Base+"/internal/force_merge"); err != nil {
+				return err
+			}
+		}
+	}
+	return awaitMaintenance(ctx, servers)
 }
 
 func (h *history) serverDir(spec peers.Spec) string {

@@ -204,6 +204,7 @@ type cost struct {
 type comparison struct {
 	logWall, logCPU float64 // sums of logarithms, for the geometric means
 	worstWall       float64
+	queries         int
 }
 
 func (c *comparison) add(first, other cost) {
@@ -211,6 +212,23 @@ func (c *comparison) add(first, other cost) {
 	c.logWall += math.Log(wall)
 	c.logCPU += math.Log(ratio(first.cpu, other.cpu))
 	c.worstWall = max(c.worstWall, wall)
+	c.queries++
+}
+
+// cells returns the table cells for the mean latency, the mean CPU time and the worst latency.
+func (c comparison) cells() string {
+	n := float64(c.queries)
+	return fmt.Sprintf("%.2f | %.2f | %.2f", math.Exp(c.logWall/n), math.Exp(c.logCPU/n), c.worstWall)
+}
+
+// reportComparisons reports the costs of the first server relative to each of the others.
+func reportComparisons(out *report, servers []*peers.Process, comparisons []comparison) {
+	if len(servers) > 1 {
+		out.table(servers[0].Name+" relative to", "Latency", "CPU time", "Worst latency")
+	}
+	for i, c := range comparisons[1:] {
+		out.printf("| %s | %s |\n", servers[i+1].Name, c.cells())
+	}
 }
 
 // table runs each query on each server in turn, and reports the costs and their ratios.
@@ -239,13 +257,7 @@ func (o *queryOptions) table(ctx context.Context, out *report, servers []*peers.
 		}
 		out.printf("\n")
 	}
-	if len(servers) > 1 {
-		out.table(servers[0].Name+" relative to", "Latency", "CPU time", "Worst latency")
-	}
-	for i, c := range comparisons[1:] {
-		n := float64(len(s.exprs))
-		out.printf("| %s | %.2f | %.2f | %.2f |\n", servers[i+1].Name, math.Exp(c.logWall/n), math.Exp(c.logCPU/n), c.worstWall)
-	}
+	reportComparisons(out, servers, comparisons)
 	out.table("Server", "Maximum memory used by one query (MiB)")
 	for i, p := range servers {
 		out.printf("| %s | %.0f |\n", p.Name, mib(memory[i]))

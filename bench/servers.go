@@ -21,11 +21,13 @@ const (
 type serverFlags struct {
 	only, serveArgs                  string
 	strandline, victoria, prometheus string
+	port                             int
 }
 
 func (f *serverFlags) register(fs *flag.FlagSet, only string) {
 	fs.StringVar(&f.only, "only", only, "comma-separated list of servers to run, in order")
 	fs.StringVar(&f.serveArgs, "serve-args", "", "additional space-separated arguments for strandline serve")
+	fs.IntVar(&f.port, "port", 0, "port of the first server on 127.0.0.1; the others use the following ports (default random free ports)")
 	fs.StringVar(&f.strandline, "strandline", "bin/strandline", "path of the Strandline binary")
 	fs.StringVar(&f.victoria, "victoria-metrics", ".cache/peers/victoria-metrics", "path of the VictoriaMetrics binary")
 	fs.StringVar(&f.prometheus, "prometheus", ".cache/bin/prometheus", "path of the Prometheus binary")
@@ -59,6 +61,9 @@ func (f *serverFlags) specs(victoriaArgs ...string) ([]peers.Spec, error) {
 				return nil, err
 			}
 			spec.Name += " " + version
+		}
+		if f.port != 0 {
+			spec.Addr = fmt.Sprintf("127.0.0.1:%d", f.port+len(specs))
 		}
 		specs = append(specs, spec)
 	}

@@ -21,12 +21,13 @@ func (r *rng) unit() float64 { return float64(r.next()>>11) / (1 << 53) }
 type kind uint8
 
 const (
-	kindConstant  kind = iota // build info, capacities, limits
-	kindCount                 // whole numbers that rise by a varied rate, often not at all
-	kindSeconds               // counters with two decimals, such as CPU time
-	kindGauge                 // decimals that wander, such as a load or a temperature
-	kindBytes                 // multiples of a page that wander, such as memory
-	kindHistogram             // cumulative bucket counts of one histogram
+	kindConstant     kind = iota // build info, capacities, limits
+	kindCount                    // whole numbers that rise by a varied rate, often not at all
+	kindSeconds                  // counters with two decimals, such as CPU time
+	kindMicroseconds             // counters of seconds with six decimals, such as the CPU time of a cgroup
+	kindGauge                    // decimals that wander, such as a load or a temperature
+	kindBytes                    // multiples of a page that wander, such as memory
+	kindHistogram                // cumulative bucket counts of one histogram
 )
 
 // series is the state of one synthetic series.
@@ -71,6 +72,8 @@ func (s *series) step() float64 {
 		s.value += math.Floor(s.rate * 2 * s.rnd.unit())
 	case kindSeconds:
 		s.value = round(s.value+s.rate*(0.5+s.rnd.unit()), 100)
+	case kindMicroseconds:
+		s.value = round(s.value+s.rate*(0.5+s.rnd.unit()), 1e6)
 	case kindGauge:
 		s.value = round(math.Abs(s.value+s.rate*(s.rnd.unit()-0.5)), 1000)
 	case kindBytes:
