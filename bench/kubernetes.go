@@ -61,7 +61,7 @@ func kubernetesBench(ctx context.Context, out *report, args []string) (err error
 	}
 	defer func() { err = errors.Join(err, cleanup()) }()
 	out.begin("Kubernetes")
-	out.printf("\nAll servers hold the same flushed and compacted data, and result caches are disabled. Each query runs %d times. The latency\n"+
+	out.printf("\nAll servers hold the same flushed and compacted data, and result caches are disabled. Each query runs at least %d times. The latency\n"+
 		"is the median and the CPU time is the mean, both in milliseconds. Relative figures are geometric means over all queries\n"+
 		"that every server completes. The difference is the median relative difference between the servers' values. A fallback is\n"+
 		"a query that Strandline evaluates with the Prometheus engine, entirely or in part.\n", o.runs)
@@ -216,7 +216,7 @@ func (s *kubernetesSet) latencies(ctx context.Context, out *report, servers []*p
 			if costs[i], err = measureRequest(ctx, p, q.path(), runs); err != nil {
 				return fmt.Errorf("%s: %w", shape.name, err)
 			}
-			out.printf(" %.1f | %.1f |", costs[i].wall.Seconds()*1000, costs[i].cpu.Seconds()*1000)
+			out.printf(" %.2f | %.2f |", costs[i].wall.Seconds()*1000, costs[i].cpu.Seconds()*1000)
 		}
 		out.printf(" %.3f | %t | `%s` |\n", checks[k].difference, checks[k].fallback, strings.ReplaceAll(q.expr, "|", `\|`))
 		for i := range costs {

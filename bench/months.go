@@ -46,7 +46,7 @@ func monthsBench(ctx context.Context, out *report, args []string) (err error) {
 	}
 	defer func() { err = errors.Join(err, cleanup()) }()
 	out.begin("Months and years of data")
-	out.printf("\nAll servers hold the same data, and result caches are disabled. Each query runs %d times, and the latency is the median,\n"+
+	out.printf("\nAll servers hold the same data, and result caches are disabled. Each query runs at least %d times, and the latency is the median,\n"+
 		"in milliseconds. Aligned queries use Grafana's step for a panel of %d points, aligned in the viewer's time zone. Instant\n"+
 		"queries are never aligned, as in Grafana. Relative figures are geometric means over all queries.\n", o.runs, panelPoints)
 	for name := range strings.SplitSeq(*sets, ",") {

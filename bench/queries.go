@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -27,9 +28,13 @@ type shapes struct {
 	step  time.Duration
 	steps map[string]time.Duration // for queries with another step
 	exprs []string
+	// flushed restarts the servers and waits for compaction, so that queries read blocks.
+	flushed bool
 }
 
-// dashboards are what panels and alerts ask of a fleet.
+const oneHost = `instance="host-00001.example.net:9100"`
+
+// dashboards are the queries of panels and alerts over recent data.
 var dashboards = shapes{
 	name: "Dashboards and alerts", span: 30 * time.Minute, step: 15 * time.Second,
 	exprs: []string{
@@ -51,6 +56,13 @@ var dashboards = shapes{
 		`avg_over_time(cache_hit_ratio[5m])`,
 		`sum by (job) (increase(jobs_done_total[10m]))`,
 		`count({__name__=~"node_.+"})`,
+		// The panels of a dashboard for one host select 1 to 100 series.
+		`node_load1{` + oneHost + `}`,
+		`1 - node_memory_MemAvailable_bytes{` + oneHost + `} / node_memory_MemTotal_bytes{` + oneHost + `}`,
+		`rate(node_network_receive_bytes_total{` + oneHost + `}[5m])`,
+		`sum by (code) (rate(http_requests_total{` + oneHost + `}[5m]))`,
+		`sum by (mode) (rate(node_cpu_seconds_total{` + oneHost + `}[5m]))`,
+		`histogram_quantile(0.99, sum by (le) (rate(http_request_duration_seconds_bucket{` + oneHost + `}[5m])))`,
 	},
 }
 
@@ -59,7 +71,7 @@ const hourlyMax = `max by (region) (max_over_time(node_thermal_celsius[1h]))`
 
 // longWindows have windows of an hour to a day.
 var longWindows = shapes{
-	name: "Windows of an hour to a day", span: 18 * time.Hour, step: 10 * time.Minute,
+	name: "Windows of an hour to a day", span: 18 * time.Hour, step: 10 * time.Minute, flushed: true,
 	fleet: workload.FleetOptions{Series: 1500, Scrapes: 11_520, Interval: 15 * time.Second},
 	steps: map[string]time.Duration{hourlyMax: time.Hour},
 	exprs: []string{
@@ -77,6 +89,8 @@ var longWindows = shapes{
 		`changes(node_thermal_celsius[1h])`,
 		`count_over_time(node_load15[1d])`,
 		`predict_linear(node_filesystem_avail_bytes{mountpoint="/"}[6h], 86400)`,
+		`avg_over_time(node_load1{` + oneHost + `}[1h])`,
+		`increase(node_network_receive_bytes_total{` + oneHost + `}[1d])`,
 	},
 }
 
@@ -95,6 +109,7 @@ func queryBench(ctx context.Context, out *report, args []string) (err error) {
 	fs.BoolVar(&o.quick, "quick", false, "use 10,000 series instead of 100,000, and 12 hours of data instead of 2 days")
 	fs.StringVar(&o.work, "work", os.TempDir(), "directory for request bodies and server data")
 	fs.IntVar(&o.runs, "runs", 5, "number of times to run each query")
+	sets := fs.String("sets", "dashboards,windows,unselected", "comma-separated list of query sets: dashboards, windows or unselected")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -106,17 +121,32 @@ func queryBench(ctx context.Context, out *report, args []string) (err error) {
 		return err
 	}
 	out.begin("Queries")
-	out.printf("\nAll servers hold the same data, and result caches are disabled. Each query runs %d times. The latency is the median and\n"+
-		"the CPU time is the mean, both in milliseconds. Relative figures are geometric means over all queries.\n", o.runs)
-	for _, s := range []shapes{dashboards, longWindows} {
-		if err := o.measure(ctx, s, specs, func(servers []*peers.Process, info workload.Info) error {
-			out.printf("\n## %s\n\n- Workload: %d series, %d samples, %d queries\n", s.name, info.Series, info.Samples, len(s.exprs))
-			return o.table(ctx, out, servers, s, info)
-		}); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+	out.printf("\nAll servers hold the same data, and result caches are disabled. Each query runs at least %d times. The latency is the median\n"+
+		"and the CPU time is the mean, both in milliseconds. Relative figures are geometric means over all queries. The servers\n"+
+		"flush and compact their data before the queries with windows of an hour to a day.\n", o.runs)
+	for name := range strings.SplitSeq(*sets, ",") {
+		switch name {
+		case "dashboards":
+			err = o.compare(ctx, out, dashboards, specs)
+		case "windows":
+			err = o.compare(ctx, out, longWindows, specs)
+		case "unselected":
+			err = o.unselected(ctx, out, specs[:1])
+		default:
+			return fmt.Errorf("unknown query set %q: use dashboards, windows or unselected", name)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return o.unselected(ctx, out, specs[:1])
+	return nil
+}
+
+func (o *queryOptions) compare(ctx context.Context, out *report, s shapes, specs []peers.Spec) error {
+	return o.measure(ctx, s, specs, func(servers []*peers.Process, info workload.Info) error {
+		out.printf("\n## %s\n\n- Workload: %d series, %d samples, %d queries\n", s.name, info.Series, info.Samples, len(s.exprs))
+		return o.table(ctx, out, servers, s, info)
+	})
 }
 
 // unselected measures how much a query is slowed down by series that it does not select. It queries
@@ -166,32 +196,29 @@ func (o *queryOptions) measure(ctx context.Context, s shapes, specs []peers.Spec
 	if err != nil {
 		return err
 	}
-	var servers []*peers.Process
-	defer func() {
+	data := history{dir: dir}
+	if err := data.serve(ctx, specs, func(servers []*peers.Process) error {
 		for _, p := range servers {
-			err = errors.Join(err, p.Kill())
+			if _, err := sendFile(ctx, p, path); err != nil {
+				return fmt.Errorf("%s: %w", p.Name, err)
+			}
+			if err := p.Settle(ctx, 90*time.Second); err != nil {
+				return err
+			}
 		}
-	}()
-	for _, spec := range specs {
-		p, err := filled(ctx, spec, path, filepath.Join(dir, spec.Name))
-		if err != nil {
-			return fmt.Errorf("%s: %w", spec.Name, err)
+		if s.flushed {
+			return nil
 		}
-		servers = append(servers, p)
+		return query(servers, info)
+	}); err != nil || !s.flushed {
+		return err
 	}
-	return query(servers, info)
-}
-
-// filled starts a server and sends it the workload.
-func filled(ctx context.Context, spec peers.Spec, path, dir string) (*peers.Process, error) {
-	p, err := peers.Start(ctx, spec, dir)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := sendFile(ctx, p, path); err != nil {
-		return nil, errors.Join(err, p.Kill())
-	}
-	return p, p.Settle(ctx, 90*time.Second)
+	return data.serve(ctx, specs, func(servers []*peers.Process) error {
+		if err := compact(ctx, servers); err != nil {
+			return err
+		}
+		return query(servers, info)
+	})
 }
 
 // cost is what one query took.
@@ -253,7 +280,7 @@ func (o *queryOptions) table(ctx context.Context, out *report, servers []*peers.
 			}
 			comparisons[i].add(costs[0], costs[i])
 			memory[i] = max(memory[i], costs[i].memory)
-			out.printf(" %.1f | %.1f |", costs[i].wall.Seconds()*1000, costs[i].cpu.Seconds()*1000)
+			out.printf(" %.2f | %.2f |", costs[i].wall.Seconds()*1000, costs[i].cpu.Seconds()*1000)
 		}
 		out.printf("\n")
 	}
@@ -283,6 +310,7 @@ func (o *queryOptions) run(ctx context.Context, p *peers.Process, expr string, s
 }
 
 // measureRequest returns the median latency and the mean CPU time of a request, after one warm-up run.
+// It repeats a fast request for at least 100 ms, because a few runs of it would mostly measure noise.
 func measureRequest(ctx context.Context, p *peers.Process, path string, runs int) (cost, error) {
 	u := p.Base + path + p.Query
 	held := p.ForgetPeak()
@@ -291,7 +319,7 @@ func measureRequest(ctx context.Context, p *peers.Process, path string, runs int
 	}
 	before, _ := p.CPU()
 	var walls []time.Duration
-	for range runs {
+	for begin := time.Now(); len(walls) < runs || time.Since(begin) < 100*time.Millisecond; {
 		took, err := get(ctx, u)
 		if err != nil {
 			return cost{}, fmt.Errorf("%s: %w", p.Name, err)
@@ -300,7 +328,7 @@ func measureRequest(ctx context.Context, p *peers.Process, path string, runs int
 	}
 	after, _ := p.CPU()
 	slices.Sort(walls)
-	return cost{walls[len(walls)/2], (after - before) / time.Duration(runs), p.PeakAnon() - held}, nil
+	return cost{walls[len(walls)/2], (after - before) / time.Duration(len(walls)), p.PeakAnon() - held}, nil
 }
 
 // get returns how long an answer took, to its last byte.
