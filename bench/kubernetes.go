@@ -23,7 +23,8 @@ type kubernetesSet struct {
 	cluster workload.KubernetesOptions
 	shapes  []kubernetesShape
 	// tolerance limits the relative difference between the servers' results. MetricsQL does not
-	// extrapolate rates, so the difference grows with the share of windows in which a pod starts or ends.
+	// extrapolate rates and also uses the sample before a window, so the difference is larger for short
+	// windows and for windows in which a pod starts or ends.
 	tolerance float64
 }
 
@@ -33,8 +34,8 @@ func kubernetesSets() []kubernetesSet {
 	churn.Lifetime /= 10
 	month := workload.KubernetesOptions{Pods: 200, Lifetime: day, FixedLifetime: true, Span: 30 * day, ScrapesPerBody: 60}
 	return []kubernetesSet{
-		{history{name: "2d", title: "Two days"}, twoDays, kubernetesQueries(), 0.15},
-		{history{name: "30d", title: "30 days"}, month, kubernetesReports(), 0.15},
+		{history{name: "2d", title: "Two days"}, twoDays, kubernetesQueries(), 0.2},
+		{history{name: "30d", title: "30 days"}, month, kubernetesReports(), 0.1},
 		{history{name: "churn", title: "Two days with ten times the churn"}, churn, kubernetesQueries(), 0.35},
 	}
 }
@@ -140,10 +141,11 @@ func (s *kubernetesSet) reportIngestion(out *report, specs []peers.Spec) error {
 type firstRun struct {
 	rejected   []error // by server; nil if the query succeeded
 	difference float64
+	mismatch   error // the results are not comparable
 	fallback   bool
 }
 
-// check runs a query once on each server, and fails if their results are not comparable.
+// check runs a query once on each server, and compares their results.
 func (s *kubernetesSet) check(ctx context.Context, servers []*peers.Process, path string) (firstRun, error) {
 	const fallbacks = `strandline_queries_total{engine="prometheus"}`
 	run := firstRun{rejected: make([]error, len(servers))}
@@ -162,9 +164,8 @@ func (s *kubernetesSet) check(ctx context.Context, servers []*peers.Process, pat
 		if want == nil {
 			want = got
 		}
-		if run.difference, err = medianDifference(got, want, s.tolerance); err != nil {
-			return run, fmt.Errorf("%s: %w", p.Name, err)
-		}
+		run.difference, err = medianDifference(got, want, s.tolerance)
+		run.mismatch = errors.Join(run.mismatch, err)
 	}
 	return run, nil
 }
@@ -196,6 +197,7 @@ func (s *kubernetesSet) measure(ctx context.Context, out *report, servers []*pee
 	return s.latencies(ctx, out, servers, checks, runs)
 }
 
+// latencies reports the costs of all queries, and then fails if any results were not comparable.
 func (s *kubernetesSet) latencies(ctx context.Context, out *report, servers []*peers.Process, checks []firstRun, runs int) (err error) {
 	columns := []string{"Name", "Range", "Step"}
 	for _, p := range servers {
@@ -227,7 +229,12 @@ func (s *kubernetesSet) latencies(ctx context.Context, out *report, servers []*p
 	}
 	out.printf("%s", rejections)
 	reportComparisons(out, servers, comparisons)
-	return nil
+	for k, c := range checks {
+		if c.mismatch != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", s.shapes[k].name, c.mismatch))
+		}
+	}
+	return err
 }
 
 // medianDifference returns the median relative difference between two results. It fails if they are
