@@ -19,7 +19,7 @@ const (
 // serverFlags selects the servers to compare and locates their binaries. The peers are not looked
 // up in PATH, because distributions ship other versions than those that the Makefile pins.
 type serverFlags struct {
-	only, serveArgs                  string
+	only, serveArgs, profiles        string
 	strandline, victoria, prometheus string
 	port                             int
 }
@@ -27,6 +27,7 @@ type serverFlags struct {
 func (f *serverFlags) register(fs *flag.FlagSet, only string) {
 	fs.StringVar(&f.only, "only", only, "comma-separated list of servers to run, in order")
 	fs.StringVar(&f.serveArgs, "serve-args", "", "additional space-separated arguments for strandline serve")
+	fs.StringVar(&f.profiles, "cpu-profiles", "", "existing directory in which to save CPU profiles of Strandline")
 	fs.IntVar(&f.port, "port", 0, "port of the first server on 127.0.0.1; the others use the following ports (default random free ports)")
 	fs.StringVar(&f.strandline, "strandline", "bin/strandline", "path of the Strandline binary")
 	fs.StringVar(&f.victoria, "victoria-metrics", ".cache/peers/victoria-metrics", "path of the VictoriaMetrics binary")
@@ -41,7 +42,7 @@ func (f *serverFlags) specs(victoriaArgs ...string) ([]peers.Spec, error) {
 		switch name {
 		case "strandline":
 			spec = peers.Strandline(f.strandline, strings.Fields(f.serveArgs)...)
-			spec.Name = strandlineName
+			spec.Name, spec.ProfileDir = strandlineName, f.profiles
 		case "victoria-metrics":
 			spec = peers.VictoriaMetrics(f.victoria, victoriaArgs...)
 			spec.Name = victoriaName

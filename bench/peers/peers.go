@@ -20,7 +20,9 @@ type Spec struct {
 	Ready  string // path that answers 200 once the server serves
 	Query  string // extra query parameters for exact answers about recent data
 	Addr   string // to listen on; "": any free port of 127.0.0.1
-	args   func(dir, addr string) ([]string, error)
+	// ProfileDir, if set, is an existing directory in which CPU profiles of the running server are saved.
+	ProfileDir string
+	args       func(dir, addr string) ([]string, error)
 }
 
 // WithArgs returns the same server with additional command-line arguments.

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // ErrNotReady reports a server that ended or did not become ready in time.
@@ -20,16 +22,17 @@ var ErrNotReady = errors.New("peers: server not ready")
 // Process is a running server.
 type Process struct {
 	Spec
-	Dir     string // folder of its own; the data is in data/ below it
-	Base    string // http://HOST:PORT
-	Startup time.Duration
-	cmd     *exec.Cmd
-	log     *os.File
-	exited  chan struct{} // closed once Wait has returned
-	waitErr error
-	stop    chan struct{}
-	sampler sync.WaitGroup
-	peak    atomic.Int64
+	Dir      string // folder of its own; the data is in data/ below it
+	Base     string // http://HOST:PORT
+	Startup  time.Duration
+	cmd      *exec.Cmd
+	log      *os.File
+	exited   chan struct{} // closed once Wait has returned
+	waitErr  error
+	stop     chan struct{}
+	sampler  sync.WaitGroup
+	peak     atomic.Int64
+	profiler errgroup.Group
 }
 
 // Start runs the server in dir, which it creates if necessary, and waits until the server is ready.
@@ -68,6 +71,9 @@ func Start(ctx context.Context, s Spec, dir string) (_ *Process, err error) {
 		return nil, errors.Join(err, p.Kill())
 	}
 	p.Startup = time.Since(begin)
+	if s.ProfileDir != "" {
+		p.profiler.Go(p.saveProfiles)
+	}
 	return p, nil
 }
 
@@ -184,5 +190,5 @@ func (p *Process) end(sig syscall.Signal) error {
 		err = errors.Join(err, p.log.Close())
 	}
 	p.sampler.Wait()
-	return err
+	return errors.Join(err, p.profiler.Wait())
 }
