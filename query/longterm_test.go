@@ -90,9 +90,8 @@ func (ref reference) want(t *testing.T, q rangeQuery) promql.Matrix {
 	return m
 }
 
-func (ref reference) evaluate(t *testing.T, q rangeQuery) (_ promql.Matrix, samplesRead int64) {
+func (ref reference) prepare(t *testing.T, q rangeQuery) (qry promql.Query) {
 	t.Helper()
-	var qry promql.Query
 	var err error
 	if q.step == 0 {
 		qry, err = ref.engine.NewInstantQuery(t.Context(), ref.storage, nil, q.expr, time.UnixMilli(q.end))
@@ -102,6 +101,12 @@ func (ref reference) evaluate(t *testing.T, q rangeQuery) (_ promql.Matrix, samp
 	if err != nil {
 		t.Fatalf("%+v: %v", q, err)
 	}
+	return qry
+}
+
+func (ref reference) evaluate(t *testing.T, q rangeQuery) (_ promql.Matrix, samplesRead int64) {
+	t.Helper()
+	qry := ref.prepare(t, q)
 	res := qry.Exec(t.Context()) // not closed, so that the result stays valid
 	if res.Err != nil {
 		t.Fatalf("%+v: Prometheus: %v", q, res.Err)
@@ -115,16 +120,18 @@ func sortedMatrix(res *query.Result) promql.Matrix {
 	return m
 }
 
+func (q rangeQuery) runTraced(t *testing.T, e *query.Engine) (*query.Result, error) {
+	o := query.QueryOptions{Trace: true}
+	if q.step == 0 {
+		return e.Instant(t.Context(), q.expr, time.UnixMilli(q.end), o)
+	}
+	return e.Range(t.Context(), q.expr, time.UnixMilli(q.start), time.UnixMilli(q.end), time.Duration(q.step)*time.Millisecond, o)
+}
+
 // checkExact reports an error unless e returns want bit for bit. It returns the query's trace.
 func checkExact(t *testing.T, what string, e *query.Engine, q rangeQuery, want promql.Matrix) *query.Trace {
 	t.Helper()
-	var res *query.Result
-	var err error
-	if o := (query.QueryOptions{Trace: true}); q.step == 0 {
-		res, err = e.Instant(t.Context(), q.expr, time.UnixMilli(q.end), o)
-	} else {
-		res, err = e.Range(t.Context(), q.expr, time.UnixMilli(q.start), time.UnixMilli(q.end), time.Duration(q.step)*time.Millisecond, o)
-	}
+	res, err := q.runTraced(t, e)
 	if err != nil {
 		t.Fatalf("%s: %+v: %v", what, q, err)
 	}

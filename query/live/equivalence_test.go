@@ -15,7 +15,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-var seeds = flag.Uint64("seeds", 4, "number of seeds for TestLiveBackfillAndQueryAgree")
+var seeds = flag.Uint64("seeds", 4, "number of seeds for TestLiveBackfillAndQueryAgree and TestJoinsWithChurn")
 
 // TestLiveBackfillAndQueryAgree checks that random expressions over random and late samples give
 // the same steps live, in a backfill and from an instant query of the expression as written.
