@@ -5,7 +5,7 @@
 //	go run ./bench ingest [--quick] [--set FILE]        ingestion rate, CPU time, memory and disk usage
 //	go run ./bench replay [--series N] [--scrapes N]    time to ready and memory after SIGKILL
 //	go run ./bench series [--cases LIST] [--series N]   high cardinality and series churn
-//	go run ./bench query [--quick]                      query latency and CPU time
+//	go run ./bench query [--quick] [--sets LIST]        query latency and CPU time, on recent and on flushed data
 //	go run ./bench months [--data DIR]                  query latency, memory and disk usage with months and years of data
 //	go run ./bench kubernetes [--data DIR]              ingestion and queries with the labels, churn and joins of Kubernetes
 //	go run ./bench histograms [--sets LIST]             native histograms, compared with Prometheus
@@ -24,4 +24,28 @@
 // Each subcommand prints a Markdown report with its command, the hardware and the versions of the
 // peers. With --save NAME, it also writes the report to bench/results. `make figures` then updates
 // the README from the saved reports.
+//
+// # Kubernetes benchmark
+//
+// The data imitates a cluster that kube-prometheus monitors. Each pod has 16 series from cAdvisor,
+// kube-state-metrics and a recording rule, with labels of real length. They are scraped every minute
+// and end with stale markers. There are three data sets:
+//
+//	2d     two days, 1,000 pods with a mean lifetime of three hours
+//	30d    30 days, 200 pods that live for a day each
+//	churn  like 2d, with a mean lifetime of 18 minutes
+//
+// To shorten loading, a request contains up to 10 samples per series, or 60 for 30d. Live remote write
+// usually sends one, so it costs more per sample on every server. The CPU time of ingestion covers the
+// whole process, including the flush at shutdown. The servers then restart and compact their data.
+//
+// New processes first run each query once. This pass measures peak memory, detects fallbacks to the
+// Prometheus engine and compares the results. MetricsQL computes rates differently, so the benchmark
+// fails only if the median relative difference, or the share of points that one result lacks, exceeds
+// the tolerance of the data set. A query that a server rejects is listed and omitted from the means.
+// A second pass measures latency and CPU time, on one server at a time.
+//
+// With --data, later runs reuse the data and the ingestion figures. To measure a change quickly:
+//
+//	go run ./bench kubernetes --data DIR --sets 2d --shapes 'cpu|rule' --only strandline --strandline BINARY
 package main
