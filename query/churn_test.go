@@ -190,7 +190,7 @@ func (h *churnHistory) compare(ages, steps []int64, queriesPerRound int) map[str
 		}
 	}
 	h.t.Logf("%d queries: %v", len(earlier), seen)
-	if n := len(earlier); seen["errors"] < n/30 || seen["columnar results"] < n/3 || seen["histograms"] == 0 || cached.CacheStats().Hits == 0 {
+	if n := len(earlier); seen["errors"] < n/30 || seen["columnar results"] < n/3 || seen["histograms"] < n/200 || cached.CacheStats().Hits == 0 {
 		h.t.Errorf("the queries cover too few cases; the cache had %d hits", cached.CacheStats().Hits)
 	}
 	return seen
