@@ -101,10 +101,10 @@ func (sel *Selection) eachFound(ctx context.Context, f *found, fn func(b *liveBl
 		if err := sel.readIndex(ctx, in.b, func() error {
 			scan := in.b.r.WithContext(ctx).Scan()
 			for _, ord := range in.ords {
-				if err := scan.Seek(ord); err != nil {
+				if err := scan.Locate(ord); err != nil {
 					return err
 				}
-				if anyChunk(scan.Chunks, sel.lo, sel.hi) {
+				if scan.Overlaps(sel.lo, sel.hi) {
 					fn(in.b, ord, scan.Key)
 				}
 			}

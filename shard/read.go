@@ -33,6 +33,7 @@ type seriesReader struct {
 	m        merger
 	ex       []blob
 	metas    []block.ChunkMeta
+	data     []byte // see chunk
 	blobs    blobColumns
 	group    groupScratch
 	windowed windowReader
@@ -65,6 +66,12 @@ func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
 // block returns the reader of a block for this read.
 func (r *seriesReader) block(b *liveBlock) *block.Reader {
 	return b.r.WithPlan(cmp.Or(r.ctx, context.Background()), r.plan)
+}
+
+// chunk returns the bytes of a chunk, which are valid until the next call.
+func (r *seriesReader) chunk(b *liveBlock, m *block.ChunkMeta) (_ []byte, err error) {
+	r.data, err = r.block(b).AppendChunk(r.data[:0], m)
+	return r.data, err
 }
 
 // Read implements model.Series. It decodes directly into the columns if they are empty.
@@ -182,7 +189,7 @@ func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT 
 		if m.MaxT < minT || m.MinT > maxT || r.onlyExemplars && m.Kind != chunk.Exemplars {
 			continue
 		}
-		data, err := r.block(b).Chunk(m)
+		data, err := r.chunk(b, m)
 		if err != nil {
 			if err := r.orOmit(b, err); err != nil {
 				return err
@@ -228,7 +235,7 @@ func (r *seriesReader) readBlobs(kind chunk.Kind, data []byte) error {
 	if kind == chunk.Exemplars {
 		dst = &r.ex
 	}
-	// Plain blobs alias the chunk, and would keep its whole page in memory.
+	// Plain blobs alias the chunk, whose buffer is reused.
 	if err := r.blobs.decode(&r.dec, slices.Clone(data)); err != nil {
 		return err
 	}

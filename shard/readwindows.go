@@ -288,7 +288,7 @@ func (r *windowReader) decode(p *windowPart, m *block.ChunkMeta) (*model.Columns
 	s.m.reset()
 	s.m.begin()
 	s.plan = r.plans[p.sender]
-	data, err := s.block(p.b).Chunk(m)
+	data, err := s.chunk(p.b, m)
 	if err != nil {
 		return &s.m.cols, s.orOmit(p.b, err)
 	}

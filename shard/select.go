@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,14 +31,15 @@ type querier struct {
 // first. It implements model.KeyedSeries.
 type selected struct {
 	key     string
+	hash    uint64                        // block.HashKey of key
 	labels  atomic.Pointer[labels.Labels] // once somebody has asked for them
 	blocks  []blockPart
 	heads   []headPart
 	sel     *Selection
-	wanted  bool       // it matches, and has something in the selection's range
 	group   *pairGroup // set if gatherDeduped must read it; see groupPairs
 	planner *planner   // nil if no block of the selection is tiered
 
+	wanted      bool // it matches, and has something in the selection's range
 	downsampled bool // a block has downsampled data in the range
 }
 
@@ -211,8 +213,11 @@ func (sel *Selection) readIndex(ctx context.Context, b *liveBlock, read func() e
 
 // fill makes series of what was taken of the head and found in blocks.
 func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foundIn) ([]model.KeyedSeries, error) {
-	f := filling{sel: sel}
-	f.addHead(taken, len(blocks) == 0 && !sel.renumbered)
+	f := filling{sel: sel, all: taken[:0]}
+	if len(blocks)+min(len(taken), 1) > 1 || sel.renumbered {
+		f.slots = make([]int32, 8)
+	}
+	f.addHead(taken)
 	for _, in := range blocks {
 		if err := sel.readIndex(ctx, in.b, func() error { return f.addBlock(ctx, in.b, in.ords) }); err != nil {
 			return nil, err
@@ -260,9 +265,49 @@ func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 type filling struct {
 	sel    *Selection
 	all    []*selected
-	byKey  map[string]*selected
-	room   []selected // they are made some at a time
-	wanted int        // how many of them are
+	slots  []int32 // hash table of indexes in all, plus 1; nil if no series can be found twice
+	room   []blockSeries
+	wanted int // number of series that are wanted
+}
+
+// blockSeries is a series together with the memory for its first blocks.
+type blockSeries struct {
+	selected
+	parts [2]blockPart
+}
+
+// reserve makes room for n more series.
+func (f *filling) reserve(n int) {
+	f.all = slices.Grow(f.all, n)
+	if n += len(f.all); f.slots != nil && 3*n > 2*len(f.slots) {
+		f.slots = make([]int32, 2<<bits.Len(uint(n)))
+		for i, x := range f.all {
+			*f.slot(x.Key(), x.hash) = int32(i + 1)
+		}
+	}
+}
+
+// slot returns the slot that has a key, or the empty one in which it belongs.
+func (f *filling) slot(key []byte, hash uint64) *int32 {
+	for i := hash; ; i++ {
+		at := &f.slots[i&uint64(len(f.slots)-1)]
+		if *at == 0 || f.all[*at-1].hash == hash && f.all[*at-1].key == string(key) {
+			return at
+		}
+	}
+}
+
+// find returns the series with a key. If it returns nil, the caller must append that series to all.
+func (f *filling) find(key []byte, hash uint64) *selected {
+	if f.slots == nil {
+		return nil
+	}
+	at := f.slot(key, hash)
+	if *at == 0 {
+		*at = int32(len(f.all) + 1)
+		return nil
+	}
+	return f.all[*at-1]
 }
 
 // want notes that a series has something in the selection's range.
@@ -273,42 +318,17 @@ func (f *filling) want(x *selected) {
 	}
 }
 
-// get returns the series with a key; a new one if there is none.
-func (f *filling) get(key []byte) *selected {
-	x := f.byKey[string(key)]
-	if x == nil {
-		x = f.add(string(key))
-		f.byKey[x.key] = x
-	}
-	return x
-}
-
-func (f *filling) add(key string) *selected {
-	if len(f.room) == 0 {
-		f.room = make([]selected, max(1, min(256, len(f.all))))
-	}
-	x := &f.room[0]
-	f.room = f.room[1:]
-	x.key, x.sel = key, f.sel
-	f.all = append(f.all, x)
-	return x
-}
-
-// addHead adds what was taken of the head; alone: no two things are of one series, and nothing else
-// will be added.
-func (f *filling) addHead(taken []*selected, alone bool) {
-	f.all = taken[:0]
-	if !alone {
-		f.byKey = make(map[string]*selected, len(taken))
-	}
+// addHead adds the series that were copied from the head.
+func (f *filling) addHead(taken []*selected) {
+	f.reserve(len(taken))
 	for _, x := range taken {
 		wanted := x.wanted && (!f.sel.hidesSeries() || f.anyLeft(x))
 		x.wanted = false
-		if y := f.byKey[x.key]; y != nil { // it has had another number
+		if y := f.find(x.Key(), x.hash); y != nil { // it has had another number
 			y.heads = append(y.heads, x.heads...)
 			x = y
-		} else if f.all = append(f.all, x); !alone {
-			f.byKey[x.key] = x
+		} else {
+			f.all = append(f.all, x)
 		}
 		if wanted {
 			f.want(x)
@@ -316,27 +336,42 @@ func (f *filling) addHead(taken []*selected, alone bool) {
 	}
 }
 
+// add adds the current series of a scan. At most left more series follow in the same block.
+func (f *filling) add(scan *block.Scan, left int) *selected {
+	if len(f.room) == 0 {
+		f.room = make([]blockSeries, min(left+1, len(f.all)+4, 192))
+	}
+	x := &f.room[0]
+	x.key, x.hash, x.sel, x.blocks = scan.KeepKey(), scan.Hash, f.sel, x.parts[:0]
+	f.room, f.all = f.room[1:], append(f.all, &x.selected)
+	return &x.selected
+}
+
 func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) error {
 	sel := f.sel
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
-	visible := model.TimeRange{MinT: minT, MaxT: maxT} // for all series
-	if sel.hidesSeries() {
-		visible = model.TimeRange{MinT: 0, MaxT: -1}
-	}
-	scan, shared := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit()
-	for _, ord := range ords {
-		within, err := scan.SeekWithin(ord, visible.MinT, visible.MaxT)
-		if err != nil {
+	scan, shared, hides := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit(), sel.hidesSeries()
+	f.reserve(len(ords))
+	for i, ord := range ords {
+		if err := scan.Locate(ord); err != nil {
 			return err
 		}
-		if !within && !anyChunk(scan.Chunks, lo, hi) || shared && !sel.partition.has(scan.Key) {
+		if !scan.Overlaps(lo, hi) || shared && !sel.partition.has(scan.Key) {
 			continue
 		}
-		x := f.get(scan.Key)
+		if scan.Downsampled || hides {
+			if err := scan.Seek(ord); err != nil {
+				return err
+			}
+		}
+		x := f.find(scan.Key, scan.Hash)
+		if x == nil {
+			x = f.add(scan, len(ords)-i-1)
+		}
 		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List, ord: ord})
-		x.downsampled = x.downsampled || hasIntervals(scan.Chunks, lo, hi)
-		if within || anyChunk(scan.Chunks, minT, maxT) && (!sel.hidesSeries() || sel.anyChunkLeft(b, scan, minT, maxT)) {
+		x.downsampled = x.downsampled || scan.Downsampled && hasIntervals(scan.Chunks, lo, hi)
+		if scan.Overlaps(minT, maxT) && (!hides || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)
 		}
 	}

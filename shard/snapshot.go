@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/index"
 )
 
@@ -127,6 +128,7 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 		s := speller{keys: sel.snapshot.keys, left: len(keys)}
 		for i, at := range keys {
 			series[i].key = s.key(at)
+			series[i].hash = block.HashKey(series[i].Key())
 			taken = append(taken, &series[i])
 		}
 		known += n

@@ -20,6 +20,7 @@ type Cache struct {
 	readers atomic.Uint64
 	// sharedDecoder serves all readers, because a decoder retains its buffers and its last input.
 	sharedDecoder func() (*zstd.Decoder, error)
+	buffers       sync.Pool // of *[]byte, for pages
 	mu            struct {
 		sync.Mutex
 		of   map[cacheKey]*list.Element // of *cacheEntry
@@ -152,9 +153,42 @@ func cached[T any](r *Reader, off int64, read func() (T, int, error)) (T, error)
 	return t, err
 }
 
-func (r *Reader) cachedSection(p place) ([]byte, error) {
-	return cached(r, p.off, func() ([]byte, int, error) {
-		b, err := readSection(r.f, r.path, p, r.dec)
-		return b, cap(b), err
-	})
+// pageBufferSize is enough for nearly all pages.
+const pageBufferSize = chunkPageSize + 16<<10
+
+// buffer returns a buffer for a page, which the caller may pass to recycle.
+func (c *Cache) buffer() *[]byte {
+	if c == nil {
+		return new([]byte)
+	}
+	if b, ok := c.buffers.Get().(*[]byte); ok {
+		return b
+	}
+	return new(make([]byte, pageBufferSize))
+}
+
+// recycle accepts a buffer that is no longer in use, or nil.
+func (c *Cache) recycle(b *[]byte) {
+	if c != nil && b != nil {
+		c.buffers.Put(b)
+	}
+}
+
+// readPooled is readSection into a buffer of the cache, if the section fits.
+func (r *Reader) readPooled(p place) (_ []byte, buf *[]byte, _ error) {
+	packed := r.cache.buffer()
+	body, err := readPacked(r.f, r.path, p, *packed)
+	if err != nil {
+		return nil, nil, err
+	}
+	if body[0] == sectionRaw {
+		return body[1:], packed, nil
+	}
+	defer r.cache.recycle(packed)
+	buf = r.cache.buffer()
+	b, err := inflate(*buf, body, r.dec)
+	if err != nil {
+		return nil, nil, r.corrupt(p.off, err)
+	}
+	return b, buf, nil
 }

@@ -5,3 +5,8 @@ package block
 //
 // Deprecated: Use [Reader.MayHave], which does no I/O, or [Reader.Names].
 func (r *Reader) HasName(name string) bool { return r.Load() != nil || r.MayHave(name) }
+
+// SeekWithin is Seek, and never reports that it has omitted Chunks.
+//
+// Deprecated: Use [Scan.Locate] and [Scan.Overlaps].
+func (s *Scan) SeekWithin(ord uint32, _, _ int64) (within bool, _ error) { return false, s.Seek(ord) }

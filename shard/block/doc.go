@@ -17,5 +17,5 @@
 // reads of a query into few requests. Their errors match model.ErrObjectStore and are not corruption.
 //
 // A Reader is safe for concurrent use; a Writer and a Scan are not. The caller owns the slices that
-// a Reader returns, except for chunk bytes, which must not be modified.
+// a Reader returns, except for keys and postings lists, which must not be modified.
 package block

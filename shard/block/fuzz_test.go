@@ -54,19 +54,18 @@ func FuzzSeriesPage(f *testing.F) {
 	f.Add([]byte("\x00\x03abc\x07\x00"), 1)
 	f.Add([]byte("\x00\x03abc\x07\x01\x02\x04\x05\x01\x00\x00\x09\x02\x01d\x08\x00"), 2)
 	f.Fuzz(func(t *testing.T, b []byte, n int) {
-		c := cursor{varint.Reader{B: b}}
-		var key []byte
-		var metas []ChunkMeta
-		for i := 0; i < n && i < seriesPerPage && !c.Bad; i++ {
-			key, _ = c.key(key, 0)
-			skipped := c
-			skipped.skipChunks()
-			if metas = c.chunks(metas[:0], i%2 == 0); !c.Bad && (skipped.Bad || len(skipped.B) != len(c.B)) {
-				t.Fatalf("chunks end %d bytes before the end, and %d when they are skipped", len(c.B), len(skipped.B))
+		p := decodeSeriesPage(b, min(max(n, 0), seriesPerPage))
+		if p == nil {
+			return
+		}
+		for i, e := range p.series {
+			if int(e.keyEnd-e.key) > len(b) {
+				t.Fatal("a key is longer than its page")
 			}
-			if len(key) > len(b)*(i+1) {
-				t.Fatal("a key grew out of nothing")
+			if _, _, ok := p.chunks(uint32(i), nil, false); !ok {
+				t.Fatalf("the chunk list of series %d was accepted, but is malformed", i)
 			}
+			p.chunks(uint32(i), nil, true)
 		}
 	})
 }
@@ -83,10 +82,13 @@ func FuzzPostings(f *testing.F) {
 		}
 		series := int(n) // never negative: the TOC is refused then
 		c := cursor{varint.Reader{B: b}}
-		ids := c.ids(series)
-		for i, x := range ids {
-			if int64(x) >= int64(series) || (i > 0 && ids[i-1] >= x) {
-				t.Fatalf("ids %v of %d series", ids, series)
+		p := c.postings(series)
+		for k := 0; k < len(p.starts)-1 && !c.Bad; k++ {
+			ids := p.ids[p.starts[k].ids:p.starts[k+1].ids]
+			for i, x := range ids {
+				if int64(x) >= int64(series) || (i > 0 && ids[i-1] >= x) {
+					t.Fatalf("value %q has ids %v of %d series", p.value(k), ids, series)
+				}
 			}
 		}
 	})

@@ -126,23 +126,21 @@ func parseDirectory(b []byte, at, end int64) (pieces []piece) {
 	return pieces
 }
 
-// readPiece returns a piece, verified and inflated. It is shared.
+// readPiece reads, verifies and decompresses a piece.
 func (r *Reader) readPiece(p *piece) ([]byte, error) {
 	if p.whole {
-		return r.cachedSection(p.place)
+		return readSection(r.f, r.path, p.place, r.dec)
 	}
-	return cached(r, p.off, func() ([]byte, int, error) {
-		packed := make([]byte, p.len)
-		if _, err := r.f.ReadAt(packed, p.off); err != nil && !errors.Is(err, io.EOF) {
-			return nil, 0, err
-		}
-		if crc32.Checksum(packed, castagnoli) != p.crc {
-			return nil, 0, r.corrupt(p.off, errChecksum)
-		}
-		b, err := r.dec.DecodeAll(packed, nil)
-		if err != nil {
-			return nil, 0, r.corrupt(p.off, err)
-		}
-		return b, cap(b), nil
-	})
+	packed := make([]byte, p.len)
+	if _, err := r.f.ReadAt(packed, p.off); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if crc32.Checksum(packed, castagnoli) != p.crc {
+		return nil, r.corrupt(p.off, errChecksum)
+	}
+	b, err := r.dec.DecodeAll(packed, nil)
+	if err != nil {
+		return nil, r.corrupt(p.off, err)
+	}
+	return b, nil
 }

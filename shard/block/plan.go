@@ -144,7 +144,7 @@ func (r *Reader) tieredPage(n int) (stored []byte, err error) {
 		}
 		return nil, err
 	}
-	page, err := inflate(stored[:len(stored)-4], r.dec)
+	page, err := inflate(nil, stored[:len(stored)-4], r.dec)
 	if err != nil {
 		return nil, wrongBytes(r.tiered.Key, r.chunkPages[n].off, err)
 	}

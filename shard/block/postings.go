@@ -45,56 +45,57 @@ func (r *Reader) All() ([]uint32, error) {
 
 // Postings implements index.Source.
 func (r *Reader) Postings(name, value string) (out []uint32, err error) {
-	err = r.eachValue(name, value, func(v string, ids func() ([]uint32, error)) (bool, error) {
+	err = r.eachValue(name, value, func(v string, ids []uint32) (bool, error) {
 		if v == value {
-			out, err = ids()
+			out = ids
 		}
-		return false, err
+		return false, nil
 	})
 	return out, err
 }
 
-// Has implements index.Source.
+// Has implements index.Source. The result is cached, because matchers such as container!="" are common.
 func (r *Reader) Has(name string) ([]uint32, error) {
-	var all []uint32
-	err := r.Values(name, "", nil, func(_ string, ids []uint32) error {
-		all = append(all, ids...)
-		return nil
+	if err := r.Load(); err != nil {
+		return nil, err
+	}
+	i, ok := slices.BinarySearch(r.names, name)
+	if !ok {
+		return nil, nil
+	}
+	return cached(r, r.postings[i].off+2, func() (all []uint32, _ int, _ error) { // no section starts there
+		err := r.eachValue(name, "", func(_ string, ids []uint32) (bool, error) {
+			all = append(all, ids...)
+			return true, nil
+		})
+		return slices.Clip(index.SortSet(all)), 4 * cap(all), err
 	})
-	slices.Sort(all)
-	return all, err
 }
 
 // Values implements index.Source; the values ascend.
 func (r *Reader) Values(name, prefix string, keep func(string) bool, emit func(string, []uint32) error) error {
-	return r.eachValue(name, prefix, func(v string, ids func() ([]uint32, error)) (bool, error) {
+	return r.eachValue(name, prefix, func(v string, ids []uint32) (bool, error) {
 		if !strings.HasPrefix(v, prefix) {
 			return false, nil
 		}
 		if keep != nil && !keep(v) {
 			return true, nil
 		}
-		list, err := ids()
-		if err != nil {
-			return false, err
-		}
-		return true, emit(v, list)
+		return true, emit(v, ids)
 	})
 }
 
 // ValueNames implements index.Source.
 func (r *Reader) ValueNames(name string, fn func(string)) error {
-	return r.eachValue(name, "", func(v string, _ func() ([]uint32, error)) (bool, error) {
+	return r.eachValue(name, "", func(v string, _ []uint32) (bool, error) {
 		fn(v)
 		return true, nil
 	})
 }
 
-// valueFunc is given a value, and what decodes its ordinals. It says whether more are wanted.
-type valueFunc func(v string, ids func() ([]uint32, error)) (bool, error)
-
-// eachValue calls fn with the values of a label, ascending, that are not less than from.
-func (r *Reader) eachValue(name, from string, fn valueFunc) error {
+// eachValue calls fn with the values of a label that are not less than from, in ascending order, and
+// with their ordinals. It stops if fn returns false.
+func (r *Reader) eachValue(name, from string, fn func(v string, ids []uint32) (more bool, _ error)) error {
 	if err := r.Load(); err != nil {
 		return err
 	}
@@ -108,60 +109,74 @@ func (r *Reader) eachValue(name, from string, fn valueFunc) error {
 	}
 	first := sort.Search(len(pieces), func(k int) bool { return pieces[k].from > from }) - 1
 	for k := max(0, first); k < len(pieces); k++ {
-		b, err := r.readPiece(&pieces[k])
+		p, err := r.postingsOf(&pieces[k], k == 0)
 		if err != nil {
 			return err
 		}
-		c := cursor{varint.Reader{B: b}}
-		if k == 0 {
-			c.Uvarint() // the number of all values
-		}
-		if more, err := r.eachValueIn(c, pieces[k].off, from, fn); err != nil || !more {
-			return err
+		n := len(p.starts) - 1
+		for i := sort.Search(n, func(i int) bool { return p.value(i) >= from }); i < n; i++ {
+			end := p.starts[i+1].ids
+			if more, err := fn(p.value(i), p.ids[p.starts[i].ids:end:end]); err != nil || !more {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// eachValueIn is eachValue for the piece at an offset.
-func (r *Reader) eachValueIn(c cursor, off int64, from string, fn valueFunc) (more bool, _ error) {
-	ids := func() ([]uint32, error) {
-		list := c
-		if ids := list.ids(r.meta.Series); !list.Bad {
-			return ids, nil
-		}
-		return nil, r.corrupt(off, errFormat)
-	}
-	for ; len(c.B) > 0 && !c.Bad; c.skipIDs() {
-		if v := c.Bytes(); !c.Bad && string(v) >= from {
-			if more, err := fn(string(v), ids); err != nil || !more {
-				return false, err
-			}
-		}
-	}
-	if c.Bad {
-		return false, r.corrupt(off, errFormat)
-	}
-	return true, nil
+// postings is a decoded piece. It is immutable.
+type postings struct {
+	values string
+	ids    []uint32
+	starts []postingsStart // of each value, and the end of the last
 }
 
-func (c *cursor) ids(series int) []uint32 {
+type postingsStart struct{ value, ids int }
+
+func (p *postings) value(i int) string { return p.values[p.starts[i].value:p.starts[i+1].value] }
+
+// postingsOf returns the contents of a piece, which is the first of its label if first is set.
+func (r *Reader) postingsOf(at *piece, first bool) (*postings, error) {
+	return cached(r, at.off, func() (*postings, int, error) {
+		b, err := r.readPiece(at)
+		if err != nil {
+			return nil, 0, err
+		}
+		c := cursor{varint.Reader{B: b}}
+		if first {
+			c.Uvarint() // the number of all values
+		}
+		p := c.postings(r.meta.Series)
+		if c.Bad {
+			return nil, 0, r.corrupt(at.off, errFormat)
+		}
+		return p, len(p.values) + 4*cap(p.ids) + 16*cap(p.starts), nil
+	})
+}
+
+// postings decodes the rest of a piece in a block with the given number of series.
+func (c *cursor) postings(series int) *postings {
+	var values []byte
+	p := &postings{starts: []postingsStart{{}}}
+	for len(c.B) > 0 {
+		values, p.ids = append(values, c.Bytes()...), c.appendIDs(p.ids, series)
+		p.starts = append(p.starts, postingsStart{len(values), len(p.ids)})
+	}
+	p.values = string(values)
+	return p
+}
+
+func (c *cursor) appendIDs(ids []uint32, series int) []uint32 {
 	n := c.Count()
-	ids := make([]uint32, 0, n)
+	ids = slices.Grow(ids, n)
 	var at uint64
 	for i := range n {
 		d := c.Uvarint()
 		if at += d; d >= uint64(series) || at >= uint64(series) || (i > 0 && d == 0) {
-			c.Bad = true
+			c.Fail()
 			return nil
 		}
 		ids = append(ids, uint32(at))
 	}
 	return ids
-}
-
-func (c *cursor) skipIDs() {
-	for n := c.Count(); n > 0 && !c.Bad; n-- {
-		c.Uvarint()
-	}
 }

@@ -11,7 +11,7 @@ import (
 // is out of order, which matchers would answer wrongly from.
 func TestPostingsDoNotWrap(t *testing.T) {
 	c := cursor{varint.Reader{B: binary.AppendUvarint([]byte{2, 5}, 1<<64-3)}}
-	if ids := c.ids(9); !c.Bad || ids != nil {
+	if ids := c.appendIDs(nil, 9); !c.Bad || ids != nil {
 		t.Fatalf("malformed postings decode to %v", ids)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -50,9 +51,10 @@ type state struct {
 	setting  sync.Once
 	loaded   atomic.Bool
 
-	chunkCache, seriesCache pageCache
-	cache                   *Cache // nil: none
-	id                      uint64 // there
+	chunkCache  pageCache
+	seriesCache recentPages
+	cache       *Cache // nil: none
+	id          uint64 // there
 }
 
 // contents is a table of contents, which grows with the block.
@@ -66,7 +68,8 @@ type contents struct {
 	descriptor  []byte // see WriteIndex
 }
 
-// pageCache remembers a few unpacked pages.
+// pageCache holds a few decompressed chunk pages. Chunks are copied out while it is locked, so that
+// the buffer of an evicted page can be reused.
 type pageCache struct {
 	mu    sync.Mutex
 	pages [4]cachedPage
@@ -74,36 +77,46 @@ type pageCache struct {
 }
 
 type cachedPage struct {
-	n int // page number + 1
-	b []byte
+	n   int // page number + 1
+	b   []byte
+	buf *[]byte // from Cache.buffer; may be nil
 }
 
-func (c *pageCache) get(n int, load func() ([]byte, error)) ([]byte, error) {
-	c.mu.Lock()
-	for _, p := range c.pages {
-		if p.n == n+1 {
-			c.mu.Unlock()
-			return p.b, nil
-		}
+// appendChunk appends a chunk to dst, and returns nil if it is not in the page.
+func (p *cachedPage) appendChunk(dst []byte, m *ChunkMeta) []byte {
+	if end := uint64(m.off) + uint64(m.len); p.n == int(m.page)+1 && end <= uint64(len(p.b)) {
+		return append(slices.Grow(dst, int(m.len)+1), p.b[m.off:end]...)
 	}
-	c.mu.Unlock()
-	b, err := load() // I/O without the lock: two readers may load the same page
-	if err != nil {
-		return nil, err
-	}
+	return nil
+}
+
+// appendChunk appends a chunk to dst, and returns nil if its page is not cached.
+func (c *pageCache) appendChunk(dst []byte, m *ChunkMeta) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pages[c.next] = cachedPage{n: n + 1, b: b}
-	c.next = (c.next + 1) % len(c.pages)
-	return b, nil
+	for i := range c.pages {
+		if b := c.pages[i].appendChunk(dst, m); b != nil {
+			return b
+		}
+	}
+	return nil
+}
+
+// put adds a page in place of the oldest.
+func (c *pageCache) put(p cachedPage, pool *Cache) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	pool.recycle(c.pages[c.next].buf)
+	c.pages[c.next], c.next = p, (c.next+1)%len(c.pages)
 }
 
 // drop removes the pages from first to last.
-func (c *pageCache) drop(first, last int) {
+func (c *pageCache) drop(first, last int, pool *Cache) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, p := range c.pages {
 		if first < p.n && p.n <= last+1 {
+			pool.recycle(p.buf)
 			c.pages[i] = cachedPage{}
 		}
 	}
@@ -258,27 +271,35 @@ func (r *Reader) Series(ord uint32, key []byte, metas []ChunkMeta) (_ []byte, no
 	return append(key, s.Key...), s.No, metas, err
 }
 
-// Chunk returns the bytes of a chunk, which must not be modified. For a tiered block, it can make a
-// small request; see Sequential and WithPlan for reading many chunks.
-func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) {
+// Chunk returns the bytes of a chunk. For a tiered block, it can make a small request; see Sequential
+// and WithPlan for reading many chunks.
+func (r *Reader) Chunk(m *ChunkMeta) ([]byte, error) { return r.AppendChunk(nil, m) }
+
+// AppendChunk is like Chunk, but appends the bytes to dst.
+func (r *Reader) AppendChunk(dst []byte, m *ChunkMeta) (_ []byte, err error) {
+	if b := r.chunkCache.appendChunk(dst, m); b != nil {
+		return b, nil
+	}
 	if int(m.page) >= len(r.chunkPages) {
 		return nil, r.corrupt(0, errFormat)
 	}
-	p := r.chunkPages[m.page]
-	page, err := r.chunkCache.get(int(m.page), func() ([]byte, error) {
-		if r.Tiered() {
-			return r.tieredPage(int(m.page))
-		}
-		return readSection(r.f, r.path, p, r.dec)
-	})
+	p, page := r.chunkPages[m.page], cachedPage{n: int(m.page) + 1}
+	switch { // without the lock, so two readers may load the same page
+	case r.Tiered():
+		page.b, err = r.tieredPage(int(m.page))
+	case page.n == len(r.chunkPages): // the last page can be much smaller than a buffer
+		page.b, err = readSection(r.f, r.path, p, r.dec)
+	default:
+		page.b, page.buf, err = r.readPooled(p)
+	}
 	if err != nil {
 		return nil, err
 	}
-	end := uint64(m.off) + uint64(m.len)
-	if end > uint64(len(page)) {
+	if dst = page.appendChunk(dst, m); dst == nil {
 		return nil, r.corrupt(p.off, errFormat)
 	}
-	return page[m.off:end:end], nil
+	r.chunkCache.put(page, r.cache)
+	return dst, nil
 }
 
 // ReleasePages frees the cached pages of a series that has been read, unless its chunks are smaller
@@ -287,7 +308,7 @@ func (r *Reader) ReleasePages(chunks []ChunkMeta) {
 	size := 0
 	for i := range chunks {
 		if size += int(chunks[i].len); size >= chunkPageSize {
-			r.chunkCache.drop(int(chunks[0].page), int(chunks[len(chunks)-1].page))
+			r.chunkCache.drop(int(chunks[0].page), int(chunks[len(chunks)-1].page), r.cache)
 			return
 		}
 	}

@@ -2,32 +2,45 @@ package block
 
 import (
 	"fmt"
+	"hash/maphash"
 	"math"
+	"math/bits"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
-// Scan finds series by ordinal. Those that are asked for in ascending order cost one pass over
-// each page, since a key is stored as what differs from the one before. It is for one goroutine.
-type Scan struct {
-	// Of the series that Seek found, valid until the next Seek:
-	Key    []byte
-	No     uint64      // its number in the shard
-	Chunks []ChunkMeta // without statistics
-	List   ChunkList   // where the block lists them
+// keySeed is secret, so that a client cannot construct keys with the same hash.
+var keySeed = maphash.MakeSeed()
 
-	r     *Reader
-	keep  bool // pages go into the cache
-	page  int  // number + 1 of the page that is read
-	bytes int  // its length
-	rest  cursor
-	next  uint32        // the ordinal at which rest begins
-	lists []listSummary // of the page's series; nil if they must be decoded to skip them
+// HashKey returns a hash of a series key that is valid only in this process.
+func HashKey(key []byte) uint64 { return maphash.Bytes(keySeed, key) }
+
+// Scan finds series by ordinal, most efficiently in ascending order. It is not safe for concurrent use.
+type Scan struct {
+	// The current series. Key must not be modified, and Chunks is valid until the next Seek.
+	Key         []byte
+	Hash        uint64 // HashKey(Key)
+	List        ChunkList
+	Downsampled bool        // it has a chunk of that kind
+	No          uint64      // its number in the shard; set only by Seek
+	Chunks      []ChunkMeta // without statistics; set only by Seek
+
+	r    *Reader
+	keep bool // pages go into the cache
+	page *seriesPage
+
+	retained        bool // a result of KeepKey refers to page
+	kept, keptPages int  // bytes that KeepKey has returned, and bytes of the pages that they refer to
 }
 
-// ChunkList is the place of the list of a series' chunks.
-type ChunkList struct{ page, off uint32 }
+// ChunkList identifies the list of a series' chunks.
+type ChunkList struct{ ord uint32 }
 
 // Scan begins a scan that passes the series once, and so leaves nothing in the cache.
 func (r *Reader) Scan() *Scan { return &Scan{r: r} }
@@ -35,134 +48,190 @@ func (r *Reader) Scan() *Scan { return &Scan{r: r} }
 // CachedScan begins a scan of series that will be looked at again.
 func (r *Reader) CachedScan() *Scan { return &Scan{r: r, keep: true} }
 
-// listSummary lets a scan skip the chunk list of a series without decoding it.
-type listSummary struct {
-	minT, maxT int64
-	end        uint32 // offset in the page
-}
-
-// longPage is the size in bytes from which the summaries of a series page are worth caching.
-const longPage = 100 * seriesPerPage
-
-// Seek finds series ord.
+// Seek moves to series ord.
 func (s *Scan) Seek(ord uint32) error {
-	_, err := s.SeekWithin(ord, 0, -1)
-	return err
-}
-
-// SeekWithin is Seek, but may report that all chunks of the series are within [minT, maxT] instead of
-// filling in Chunks. That is much faster for series with many chunks. It always fills in Chunks for
-// a series with downsampled data.
-func (s *Scan) SeekWithin(ord uint32, minT, maxT int64) (within bool, _ error) {
-	if err := s.openPage(ord); err != nil {
-		return false, err
-	}
-	c, n := &s.rest, ord/seriesPerPage
-	for ; s.next < ord && !c.Bad; s.next++ {
-		s.Key, _ = c.key(s.Key, 0)
-		s.skipList()
-	}
-	s.Key, s.No = c.key(s.Key, 0)
-	s.List, s.Chunks = ChunkList{n, uint32(s.bytes - len(c.B))}, s.Chunks[:0]
-	if i := int(ord % seriesPerPage); i < len(s.lists) && s.lists[i].minT >= minT && s.lists[i].maxT <= maxT && s.lists[i].minT <= s.lists[i].maxT {
-		within = true
-		s.skipList()
-	} else {
-		s.Chunks = c.chunks(s.Chunks, false)
-	}
-	if s.next++; c.Bad {
-		s.page = 0
-		return false, s.r.corrupt(s.r.seriesPages[n].off, errFormat)
-	}
-	return within, nil
-}
-
-func (s *Scan) skipList() {
-	if i := int(s.next % seriesPerPage); i < len(s.lists) {
-		s.rest.Take(uint64(int(s.lists[i].end) - (s.bytes - len(s.rest.B))))
-	} else {
-		s.rest.skipChunks()
-	}
-}
-
-// summarize returns the summaries of a page's series, up to the first that is malformed.
-func summarize(page []byte) (lists []listSummary) {
-	var key []byte
-	var metas []ChunkMeta
-	for c := (cursor{varint.Reader{B: page}}); len(c.B) > 0 && len(lists) < seriesPerPage; {
-		key, _ = c.key(key, 0)
-		if metas = c.chunks(metas[:0], false); c.Bad {
-			break
-		}
-		l := listSummary{math.MaxInt64, math.MinInt64, uint32(len(page) - len(c.B))}
-		for i := range metas {
-			l.minT, l.maxT = min(l.minT, metas[i].MinT), max(l.maxT, metas[i].MaxT)
-		}
-		if n := len(metas); n > 0 && metas[n-1].Kind == chunk.Downsampled {
-			l.minT, l.maxT = 0, -1
-		}
-		lists = append(lists, l)
-	}
-	return lists
-}
-
-// openPage positions the scan at or before series ord in its page.
-func (s *Scan) openPage(ord uint32) error {
-	if err := s.r.Load(); err != nil {
+	if err := s.Locate(ord); err != nil {
 		return err
 	}
-	n := int(ord) / seriesPerPage
-	if n >= len(s.r.seriesPages) || int(ord) >= s.r.meta.Series {
-		return fmt.Errorf("%s: series %d does not exist", s.r.path, ord)
+	s.No, s.Chunks, _ = s.page.chunks(ord, s.Chunks[:0], false) // decodeSeriesPage has checked the list
+	return nil
+}
+
+// Locate is Seek without No and Chunks. It decodes and copies nothing if the page is cached.
+func (s *Scan) Locate(ord uint32) (err error) {
+	if s.page == nil || !s.page.has(ord) {
+		if s.page, err = s.r.seriesPage(ord, s.keep); err != nil {
+			return err
+		}
+		s.retained = false
 	}
-	if s.page == n+1 && s.next <= ord {
-		return nil
+	e := &s.page.series[ord%seriesPerPage]
+	s.Key, s.Hash, s.List, s.Downsampled = model.KeyBytes(s.page.keys[e.key:e.keyEnd]), e.hash, ChunkList{ord}, e.downsampled
+	return nil
+}
+
+// Overlaps reports whether a chunk of the current series overlaps a time range. It may set Chunks.
+func (s *Scan) Overlaps(minT, maxT int64) bool {
+	e := &s.page.series[s.List.ord%seriesPerPage]
+	if e.maxT < minT || e.minT > maxT || e.minT > e.maxT {
+		return false
 	}
-	page, err := s.r.seriesPage(n, s.keep)
-	if err != nil {
-		return err
+	if minT <= maxT && (minT <= e.minT || maxT >= e.maxT || bits.Len64(uint64(maxT-minT)) > int(e.gapBits)) {
+		return true
 	}
-	s.page, s.bytes, s.rest = n+1, len(page), cursor{varint.Reader{B: page}}
-	s.next, s.Key, s.lists = uint32(n*seriesPerPage), s.Key[:0], nil
-	if s.keep && s.r.cache != nil && len(page) >= longPage {
-		s.lists, err = cached(s.r, s.r.seriesPages[n].off+1, func() ([]listSummary, int, error) { // no section starts there
-			return summarize(page), 24 * seriesPerPage, nil
-		})
+	_, s.Chunks, _ = s.page.chunks(s.List.ord, s.Chunks[:0], false)
+	return slices.ContainsFunc(s.Chunks, func(m ChunkMeta) bool { return m.MaxT >= minT && m.MinT <= maxT })
+}
+
+// KeepKey returns Key as a string. It avoids a copy unless the results would then retain more than
+// four times their size.
+func (s *Scan) KeepKey() string {
+	if s.kept += len(s.Key); !s.retained {
+		if s.keptPages+len(s.page.keys) > 4*s.kept {
+			return string(s.Key)
+		}
+		s.retained, s.keptPages = true, s.keptPages+len(s.page.keys)
 	}
-	return err
+	return unsafe.String(unsafe.SliceData(s.Key), len(s.Key))
 }
 
 // Chunks appends the chunks of a list that a Scan found to metas; stats: with their statistics.
 func (r *Reader) Chunks(l ChunkList, metas []ChunkMeta, stats bool) ([]ChunkMeta, error) {
-	page, err := r.seriesPage(int(l.page), true)
+	page, err := r.seriesPage(l.ord, true)
 	if err != nil {
 		return metas, err
 	}
-	c := cursor{varint.Reader{B: page[min(int(l.off), len(page)):]}}
-	if metas = c.chunks(metas, stats); c.Bad {
-		return metas, r.corrupt(r.seriesPages[l.page].off, errFormat)
+	_, metas, ok := page.chunks(l.ord, metas, stats)
+	if !ok {
+		return metas, r.corrupt(r.seriesPages[l.ord/seriesPerPage].off, errFormat)
 	}
 	return metas, nil
 }
 
-func (r *Reader) seriesPage(n int, keep bool) ([]byte, error) {
-	return r.seriesCache.get(n, func() ([]byte, error) {
-		if keep {
-			return r.cachedSection(r.seriesPages[n])
-		}
-		return readSection(r.f, r.path, r.seriesPages[n], r.dec)
-	})
+// seriesPage is a decoded page of series. It is immutable.
+type seriesPage struct {
+	first  uint32 // ordinal
+	keys   string // without prefix compression
+	lists  []byte // the number and the chunk list of each series, as stored
+	series []pageEntry
 }
 
-// key decodes the key and the number of a series. key[start:] is the key of the one before.
-func (c *cursor) key(key []byte, start int) ([]byte, uint64) {
-	shared, own := c.Uvarint(), c.Uvarint()
-	if shared > uint64(len(key)-start) {
-		c.Bad = true
-		return key, 0
+// pageEntry has all that a selection needs to know about a series.
+type pageEntry struct {
+	hash              uint64
+	minT, maxT        int64
+	key, keyEnd, list uint32 // offsets in seriesPage.keys and lists
+	gapBits           uint8  // bit length of the longest time between chunks, or more
+	downsampled       bool
+}
+
+func (p *seriesPage) has(ord uint32) bool { return ord-p.first < uint32(len(p.series)) }
+
+func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint64, _ []ChunkMeta, ok bool) {
+	c := cursor{varint.Reader{B: p.lists[p.series[ord-p.first].list:]}}
+	no, metas = c.Uvarint(), c.chunks(metas, stats)
+	return no, metas, !c.Bad
+}
+
+// recentPages holds the series pages that a block has used last, so that reading a series takes no lock.
+type recentPages struct {
+	pages [4]atomic.Pointer[seriesPage]
+	next  atomic.Uint32
+}
+
+// seriesPage returns the page of series ord, through the shared cache if keep is set.
+func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error) {
+	recent := &r.seriesCache
+	for i := range recent.pages {
+		if page = recent.pages[i].Load(); page != nil && page.has(ord) {
+			return page, nil
+		}
 	}
-	key = append(key[:start+int(shared)], c.Take(own)...)
-	return key, c.Uvarint()
+	if err := r.Load(); err != nil {
+		return nil, err
+	}
+	if int64(ord) >= int64(r.meta.Series) {
+		return nil, fmt.Errorf("%s: series %d does not exist", r.path, ord)
+	}
+	n := int(ord / seriesPerPage)
+	if keep {
+		page, err = cached(r, r.seriesPages[n].off, func() (*seriesPage, int, error) { return r.readSeriesPage(n) })
+	} else {
+		page, _, err = r.readSeriesPage(n)
+	}
+	if err == nil {
+		recent.pages[recent.next.Add(1)%uint32(len(recent.pages))].Store(page)
+	}
+	return page, err
+}
+
+// readSeriesPage returns page n and its size in bytes.
+func (r *Reader) readSeriesPage(n int) (*seriesPage, int, error) {
+	b, buf, err := r.readPooled(r.seriesPages[n])
+	if err != nil {
+		return nil, 0, err
+	}
+	defer r.cache.recycle(buf)
+	p := decodeSeriesPage(b, min(seriesPerPage, r.meta.Series-n*seriesPerPage))
+	if p == nil {
+		return nil, 0, r.corrupt(r.seriesPages[n].off, errFormat)
+	}
+	p.first = uint32(n * seriesPerPage)
+	return p, len(p.keys) + len(p.lists) + len(p.series)*int(unsafe.Sizeof(pageEntry{})), nil
+}
+
+// decodeSeriesPage decodes a page of n series, and returns nil if it is malformed. The result does not alias b.
+func decodeSeriesPage(b []byte, n int) *seriesPage {
+	var stored [seriesPerPage]struct {
+		shared       uint64
+		suffix, list []byte
+	}
+	var room [16]ChunkMeta
+	var keyLen, keyBytes, listBytes uint64
+	p, c, metas := &seriesPage{series: make([]pageEntry, n)}, cursor{varint.Reader{B: b}}, room[:]
+	for i := range n {
+		s := &stored[i]
+		s.shared, s.suffix = c.Uvarint(), c.Bytes()
+		list := c.B
+		c.Uvarint()
+		if metas = c.chunks(metas[:0], false); c.Bad || s.shared > keyLen {
+			return nil
+		}
+		s.list, keyLen = list[:len(list)-len(c.B)], s.shared+uint64(len(s.suffix))
+		keyBytes, listBytes = keyBytes+keyLen, listBytes+uint64(len(s.list))
+		p.series[i] = summarize(metas)
+	}
+	if max(keyBytes, listBytes) > math.MaxUint32 {
+		return nil
+	}
+	var keys strings.Builder
+	keys.Grow(int(keyBytes))
+	p.lists = make([]byte, 0, listBytes)
+	key := ""
+	for i, s := range stored[:n] {
+		e := &p.series[i]
+		e.key, e.list = uint32(keys.Len()), uint32(len(p.lists))
+		keys.WriteString(key[:s.shared])
+		keys.Write(s.suffix)
+		key, p.lists = keys.String()[e.key:], append(p.lists, s.list...)
+		e.keyEnd, e.hash = uint32(keys.Len()), HashKey(model.KeyBytes(key))
+	}
+	p.keys = keys.String()
+	return p
+}
+
+// summarize returns the fields of an entry that describe its chunks.
+func summarize(metas []ChunkMeta) pageEntry {
+	e := pageEntry{minT: math.MaxInt64, maxT: math.MinInt64}
+	for i := range metas {
+		m := &metas[i]
+		if gap := max(m.MinT, e.minT) - min(m.MaxT, e.maxT); i > 0 && (m.MinT > e.maxT || m.MaxT < e.minT) {
+			e.gapBits = max(e.gapBits, uint8(bits.Len64(uint64(gap))))
+		}
+		e.minT, e.maxT = min(e.minT, m.MinT), max(e.maxT, m.MaxT)
+		e.downsampled = e.downsampled || m.Kind == chunk.Downsampled
+	}
+	return e
 }
 
 // chunks decodes the list of a series' chunks.
@@ -190,19 +259,6 @@ func (c *cursor) chunks(metas []ChunkMeta, stats bool) []ChunkMeta {
 		}
 	}
 	return metas
-}
-
-// skipChunks passes over the list of a series' chunks.
-func (c *cursor) skipChunks() {
-	for n := c.Count(); n > 0 && !c.Bad; n-- {
-		k := c.Take(1)
-		for range 6 {
-			c.skipUvarint()
-		}
-		if len(k) == 1 && chunk.Kind(k[0]) == chunk.Floats {
-			c.stats(nil, false)
-		}
-	}
 }
 
 // stats decodes the statistics of a chunk, or passes over them.

@@ -77,20 +77,20 @@ func readSection(f boundFile, path string, p place, dec *zstd.Decoder) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	b, err := inflate(body, dec)
+	b, err := inflate(nil, body, dec)
 	if err != nil {
 		return nil, &model.CorruptionError{Path: path, Offset: p.off, Err: err}
 	}
 	return b, nil
 }
 
-// inflate returns the contents of a section, given its flag and its stored body.
-func inflate(body []byte, dec *zstd.Decoder) ([]byte, error) {
+// inflate returns the contents of a section, given its flag and its stored body. It may use buf.
+func inflate(buf, body []byte, dec *zstd.Decoder) ([]byte, error) {
 	switch body[0] {
 	case sectionRaw:
 		return body[1:], nil
 	case sectionZstd:
-		return dec.DecodeAll(body[1:], nil)
+		return dec.DecodeAll(body[1:], buf[:0])
 	}
 	return nil, fmt.Errorf("%w: unknown section flag %d", errFormat, body[0])
 }
@@ -121,16 +121,6 @@ func readPacked(f boundFile, path string, p place, buf []byte) ([]byte, error) {
 
 // cursor reads what is in a section.
 type cursor struct{ varint.Reader }
-
-func (c *cursor) skipUvarint() {
-	for i, b := range c.B {
-		if b < 0x80 {
-			c.B = c.B[i+1:]
-			return
-		}
-	}
-	c.Fail()
-}
 
 func (c *cursor) place() place {
 	off, n := c.Uvarint(), c.Uvarint()

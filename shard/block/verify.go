@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
@@ -127,38 +128,40 @@ func (r *contents) merged() []place {
 	return out
 }
 
+// verifyPostings compares the labels of each series with those that the postings assign to it. It
+// compares sums of hashes, because looking up the series of each list would read every page many times.
 func (r *Reader) verifyPostings() error {
-	labels, scan := 0, r.Scan()
-	for i, name := range r.names {
-		if err := r.eachValue(name, "", func(v string, ids func() ([]uint32, error)) (bool, error) {
-			list, err := ids()
-			if err != nil {
-				return false, err
+	sums, labels := make([]uint64, r.meta.Series), 0
+	var label []byte
+	for _, name := range r.names {
+		if err := r.eachValue(name, "", func(v string, ids []uint32) (bool, error) {
+			label = model.AppendKeyLabel(label[:0], name, v)
+			hash := HashKey(label)
+			for _, ord := range ids {
+				sums[ord] += hash
 			}
-			for _, ord := range list {
-				if err := scan.Seek(ord); err != nil {
-					return false, err
-				}
-				if string(model.KeyValue(scan.Key, name)) != v {
-					return false, r.corrupt(r.postings[i].off, fmt.Errorf("%w: a postings list includes a series that does not have the label", errFormat))
-				}
-				labels++
-			}
+			labels += len(ids)
 			return true, nil
 		}); err != nil {
 			return err
 		}
 	}
-	for ord := range uint32(r.meta.Series) {
-		if err := scan.Seek(ord); err != nil {
+	scan := r.Scan()
+	for ord := range sums {
+		if err := scan.Locate(uint32(ord)); err != nil {
 			return err
 		}
 		for key := scan.Key; len(key) > 0; labels-- {
-			_, _, key, _ = model.NextKeyLabel(key)
+			_, _, rest, _ := model.NextKeyLabel(key)
+			sums[ord] -= HashKey(key[:len(key)-len(rest)])
+			key = rest
 		}
 	}
-	if labels != 0 {
+	if labels < 0 {
 		return r.corrupt(0, fmt.Errorf("%w: a series is missing from the postings", errFormat))
+	}
+	if slices.ContainsFunc(sums, func(sum uint64) bool { return sum != 0 }) {
+		return r.corrupt(0, fmt.Errorf("%w: a postings list includes a series that does not have the label", errFormat))
 	}
 	return nil
 }

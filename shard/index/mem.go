@@ -138,7 +138,7 @@ func insert(ids *[]uint32, id uint32) {
 // Remove takes series out. It passes over the whole index once, whatever the
 // number of series: gather them.
 func (m *Mem) Remove(ids []uint32) {
-	gone := sortSet(slices.Clone(ids))
+	gone := SortSet(slices.Clone(ids))
 	clear(m.recent[:])
 	before := len(m.all)
 	m.all = shrink(without(m.all[:0], m.all, gone))
@@ -243,7 +243,7 @@ func (m *Mem) Has(name string) ([]uint32, error) {
 	for _, r := range l.values {
 		out = append(out, m.ids(r, &one)...)
 	}
-	return sortSet(out), nil
+	return SortSet(out), nil
 }
 
 // Values implements Source.

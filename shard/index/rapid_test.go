@@ -121,11 +121,11 @@ func TestSets(t *testing.T) {
 		draw := func(name string) []uint32 {
 			top := rapid.SampledFrom([]uint32{20, 300, 1 << 31}).Draw(t, "top")
 			ids := rapid.SliceOfN(rapid.Uint32Range(0, top), 0, 80).Draw(t, name)
-			return sortSet(ids)
+			return SortSet(ids)
 		}
 		a, b := draw("a"), draw("b")
 		if !slices.IsSorted(a) || len(slices.Compact(slices.Clone(a))) != len(a) {
-			t.Fatalf("sortSet left %v", a)
+			t.Fatalf("SortSet left %v", a)
 		}
 		var both, only []uint32
 		for _, x := range a {

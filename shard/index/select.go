@@ -146,13 +146,13 @@ func (t *term) ids(src Source) ([]uint32, error) {
 			}
 			out = append(out, ids...)
 		}
-		return sortSet(out), nil
+		return SortSet(out), nil
 	}
 	err := src.Values(t.name, t.prefix, t.accept, func(_ string, ids []uint32) error {
 		out = append(out, ids...)
 		return nil
 	})
-	return sortSet(out), err
+	return SortSet(out), err
 }
 
 // base returns the intersection; owned tells whether the slice may be written to.

@@ -84,9 +84,8 @@ func without(dst, a, b []uint32) []uint32 {
 	return append(dst, a[i:]...)
 }
 
-// sortSet sorts ids, which are what several lists hold one after another, and
-// drops what is repeated. Dense sets are sorted through a bitmap in linear time.
-func sortSet(ids []uint32) []uint32 {
+// SortSet sorts ids in place and removes duplicates. Dense sets are sorted through a bitmap in linear time.
+func SortSet(ids []uint32) []uint32 {
 	sorted := true
 	var lo, hi uint32
 	for i, x := range ids {
