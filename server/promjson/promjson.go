@@ -1,7 +1,9 @@
 package promjson
 
 import (
+	"encoding/binary"
 	"math"
+	"math/bits"
 	"strconv"
 	"unicode/utf8"
 
@@ -98,7 +100,7 @@ func AppendTime(b []byte, t int64) []byte {
 		b = append(b, '-')
 		ms = -ms
 	}
-	b = strconv.AppendUint(b, ms/1000, 10)
+	b = appendUint(b, ms/1000)
 	if f := ms % 1000; f != 0 {
 		b = append(b, '.', '0'+byte(f/100), '0'+byte(f/10%10), '0'+byte(f%10))
 	}
@@ -107,6 +109,9 @@ func AppendTime(b []byte, t int64) []byte {
 
 // AppendFloat writes a value as a string; very small and large ones with an exponent.
 func AppendFloat(b []byte, f float64) []byte {
+	if u := uint64(f); f >= 0 && f < 1<<53 && math.Float64bits(float64(u)) == math.Float64bits(f) {
+		return append(appendUint(append(b, '"'), u), '"')
+	}
 	format := byte('f')
 	if abs := math.Abs(f); abs != 0 && (abs < 1e-6 || abs >= 1e21) {
 		format = 'e'
@@ -164,4 +169,22 @@ func quote(b []byte, s string, html bool) []byte {
 	}
 	b = append(b, s[start:]...)
 	return append(b, '"')
+}
+
+// appendUint is strconv.AppendUint in base 10. It computes eight digits at a time in the bytes of a word.
+func appendUint(b []byte, u uint64) []byte {
+	high, low := u/1e8, u%1e8
+	w := low/1e4 | low%1e4<<32
+	q := w * 10486 >> 20 & 0x7f0000007f // both halves divided by 100
+	w = q | (w-100*q)<<16
+	q = w * 103 >> 10 & 0xf000f000f000f // all quarters divided by 10
+	w = q | (w-10*q)<<8
+	zeros := 0
+	if high > 0 {
+		b = strconv.AppendUint(b, high, 10)
+	} else {
+		zeros = bits.TrailingZeros64(w|1<<56) / 8
+	}
+	b = binary.LittleEndian.AppendUint64(b, (w|0x3030303030303030)>>(8*zeros))
+	return b[:len(b)-zeros]
 }

@@ -2,6 +2,8 @@ package promjson
 
 import (
 	"math"
+	"math/rand/v2"
+	"strconv"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -20,6 +22,22 @@ func TestBoundCacheDoesNotChangeOutput(t *testing.T) {
 	for _, h := range []*histogram.FloatHistogram{wide, custom, wide} {
 		if got, want := c.AppendHistogram(nil, h), AppendHistogram(nil, h); string(got) != string(want) {
 			t.Errorf("got %.500s, want %.500s", got, want)
+		}
+	}
+}
+
+func TestIntegersAreFormattedLikeStrconv(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	values := []float64{0, math.Copysign(0, -1), -1, 0.5, 1 << 53, 1<<53 - 1, 1 << 64, math.Inf(1), math.NaN()}
+	for p := 1.0; p < 1e20; p *= 10 {
+		values = append(values, p-1, p, p+1)
+	}
+	for range 100_000 {
+		values = append(values, float64(rng.Uint64()>>rng.IntN(64)))
+	}
+	for _, v := range values {
+		if got, want := string(AppendFloat([]byte("x"), v)), `x"`+strconv.FormatFloat(v, 'f', -1, 64)+`"`; got != want {
+			t.Fatalf("got %s, want %s", got, want)
 		}
 	}
 }
