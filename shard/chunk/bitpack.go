@@ -76,7 +76,7 @@ func unpack(dst []uint64, b []byte, width uint) {
 // fits one load is taken from one.
 func unpackNarrow(dst []uint64, b []byte, bit, width uint) {
 	mask := maskOf(width)
-	switch {
+	switch width &= 63; { // the mask saves a range check in each shift
 	case width <= 14:
 		for ; len(dst) >= 4; dst = dst[4:] {
 			w := binary.LittleEndian.Uint64(b[bit>>3:]) >> (bit & 7)

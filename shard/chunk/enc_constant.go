@@ -56,6 +56,9 @@ func (constInt) decode(_ *Decoder, b []byte, dst []float64) error {
 }
 
 func fill(dst []float64, v float64) {
+	for ; len(dst) > 4; dst = dst[4:] {
+		dst[0], dst[1], dst[2], dst[3] = v, v, v, v
+	}
 	for i := range dst {
 		dst[i] = v
 	}

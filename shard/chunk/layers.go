@@ -163,7 +163,7 @@ func (d *Decoder) layers(b []byte, u []uint64) ([]byte, error) {
 		unpack(d.tmp[:m], b, w)
 		b = b[packedLen(m, w):]
 		for i, v := range d.tmp[:m] {
-			u[d.pos[i]] |= v << done
+			u[d.pos[i]] |= v << (done & 63)
 		}
 		done += w
 	}

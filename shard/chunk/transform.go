@@ -21,7 +21,8 @@ type intHead struct {
 }
 
 // transform turns a column into residuals that are small, and back. A new one joins
-// by an id and a line in transformOf.
+// by an id and a line in transformOf. Loops copy the fields of the head, which would otherwise be
+// reloaded after each store, and mask the shift, which saves a range check.
 type transform interface {
 	id() byte
 	hasBase() bool
@@ -65,6 +66,10 @@ func (linear) forward(*intHead, []int64, []uint64) {}
 func (linear) inverse(h *intHead, _ []uint64, dst []int64) {
 	x := h.first
 	step := h.base << h.shift
+	for ; len(dst) > 4; dst = dst[4:] {
+		dst[0], dst[1], dst[2], dst[3] = x, x+step, x+2*step, x+3*step
+		x += 4 * step
+	}
 	for i := range dst {
 		dst[i] = x
 		x += step
@@ -94,14 +99,16 @@ func (frame) hasBase() bool       { return false }
 func (frame) residuals(n int) int { return n }
 
 func (frame) forward(h *intHead, xs []int64, u []uint64) {
+	first, shift := h.first, h.shift&63
 	for i, x := range xs {
-		u[i] = uint64(x-h.first) >> h.shift
+		u[i] = uint64(x-first) >> shift
 	}
 }
 
 func (frame) inverse(h *intHead, u []uint64, dst []int64) {
+	first, shift := h.first, h.shift&63
 	for i, v := range u[:len(dst)] {
-		dst[i] = h.first + int64(v<<h.shift)
+		dst[i] = first + int64(v<<shift)
 	}
 }
 
@@ -114,19 +121,21 @@ func (delta) hasBase() bool       { return true }
 func (delta) residuals(n int) int { return n - 1 }
 
 func (delta) forward(h *intHead, xs []int64, u []uint64) {
+	base, shift := h.base, h.shift&63
 	prev := xs[0]
 	for i, x := range xs[1:] {
-		u[i] = uint64((x-prev)>>h.shift - h.base)
+		u[i] = uint64((x-prev)>>shift - base)
 		prev = x
 	}
 }
 
 func (delta) inverse(h *intHead, u []uint64, dst []int64) {
+	base, shift := h.base, h.shift&63
 	x := h.first
 	dst[0] = x
 	dst = dst[1:]
 	for i, v := range u[:len(dst)] {
-		x += (int64(v) + h.base) << h.shift
+		x += (int64(v) + base) << shift
 		dst[i] = x
 	}
 }
@@ -139,19 +148,21 @@ func (deltaZig) hasBase() bool       { return false }
 func (deltaZig) residuals(n int) int { return n - 1 }
 
 func (deltaZig) forward(h *intHead, xs []int64, u []uint64) {
+	shift := h.shift & 63
 	prev := xs[0]
 	for i, x := range xs[1:] {
-		u[i] = zigzag((x - prev) >> h.shift)
+		u[i] = zigzag((x - prev) >> shift)
 		prev = x
 	}
 }
 
 func (deltaZig) inverse(h *intHead, u []uint64, dst []int64) {
+	shift := h.shift & 63
 	x := h.first
 	dst[0] = x
 	dst = dst[1:]
 	for i, v := range u[:len(dst)] {
-		x += unzigzag(v) << h.shift
+		x += unzigzag(v) << shift
 		dst[i] = x
 	}
 }
@@ -165,29 +176,31 @@ func (deltaOfDelta) hasBase() bool       { return true }
 func (deltaOfDelta) residuals(n int) int { return max(n-2, 0) }
 
 func (deltaOfDelta) forward(h *intHead, xs []int64, u []uint64) {
+	shift := h.shift & 63
 	if len(xs) < 2 {
 		return
 	}
 	prev, was := xs[1], h.base
 	for i, x := range xs[2:] {
-		d := (x - prev) >> h.shift
+		d := (x - prev) >> shift
 		u[i] = zigzag(d - was)
 		prev, was = x, d
 	}
 }
 
 func (deltaOfDelta) inverse(h *intHead, u []uint64, dst []int64) {
+	shift := h.shift & 63
 	dst[0] = h.first
 	if len(dst) < 2 {
 		return
 	}
 	d := h.base
-	x := h.first + d<<h.shift
+	x := h.first + d<<shift
 	dst[1] = x
 	dst = dst[2:]
 	for i, v := range u[:len(dst)] {
 		d += unzigzag(v)
-		x += d << h.shift
+		x += d << shift
 		dst[i] = x
 	}
 }
@@ -202,17 +215,19 @@ func (line) hasBase() bool       { return true }
 func (line) residuals(n int) int { return n }
 
 func (line) forward(h *intHead, xs []int64, u []uint64) {
+	first, base, shift := h.first, h.base, h.shift&63
 	var at int64
 	for i, x := range xs {
-		u[i] = uint64((x-h.first)>>h.shift - at)
-		at += h.base
+		u[i] = uint64((x-first)>>shift - at)
+		at += base
 	}
 }
 
 func (line) inverse(h *intHead, u []uint64, dst []int64) {
+	first, base, shift := h.first, h.base, h.shift&63
 	var at int64
 	for i, v := range u[:len(dst)] {
-		dst[i] = h.first + (int64(v)+at)<<h.shift
-		at += h.base
+		dst[i] = first + (int64(v)+at)<<shift
+		at += base
 	}
 }
