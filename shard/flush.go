@@ -168,13 +168,8 @@ func (f *frozenSource) fetch(some []frozenSeries) {
 	for _, x := range some {
 		f.fetched += f.of.keys.packed[x.key] + x.tail.n + byte(x.to)
 	}
-	const line = 64
 	for _, x := range some {
-		for _, b := range [...][]byte{x.tail.bytes(), x.sealed} {
-			for i := 0; i < min(len(b), 4*line); i += line {
-				f.fetched += b[i]
-			}
-		}
+		f.fetched += x.prefetch()
 	}
 }
 

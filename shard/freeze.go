@@ -7,6 +7,8 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // frozenSeries is one series on its way from the head into blocks.
@@ -62,7 +64,7 @@ func (h *head) freeze() *FrozenHead {
 			c.series = append(c.series, frozenSeries{key: s.key, no: s.no, generation: g})
 		}
 	}
-	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
+	h.mu.samples, h.mem.bytes, h.mem.tails, h.mu.flushing = 0, 0, 0, h.spanLocked()
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	return c
 }
@@ -142,6 +144,7 @@ func (h *head) reviveLocked(s *series, old *store) {
 func (h *head) thawLocked(c *FrozenHead) {
 	h.mu.tabled = c.numbered
 	var dropped []uint32
+	left := model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
 	for s := range h.mu.byNo.allSeen { // in the order of their memory, which that of the cut is no longer
 		if s.older == nil {
 			continue
@@ -150,10 +153,14 @@ func (h *head) thawLocked(c *FrozenHead) {
 		for s.older != nil && s.older.to <= c.applied {
 			s.older = s.older.next
 		}
+		if s.older != nil {
+			left = h.mu.flushing
+		}
 		if s.dropped {
 			dropped = append(dropped, s.no)
 		}
 	}
+	h.mu.flushing = left
 	h.purgeLocked(dropped)
 }
 

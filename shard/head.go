@@ -52,6 +52,7 @@ type head struct {
 		samples  int64  // not being flushed
 		minT     int64  // of these
 		maxT     int64
+		flushing model.TimeRange // covers the frozen samples, which minT and maxT do not
 		clocks   dataClocks
 		emptied  bool // a delete has made series idle since the last Sweep
 		counted  counted
@@ -97,6 +98,7 @@ func (h *head) clearLocked() {
 	h.mu.retention, h.mu.seals = nil, nil
 	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
+	h.mu.flushing = model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
 	h.publishUsageLocked()
 }
 
@@ -129,6 +131,11 @@ func (h *head) replaceLocked(m *Manifest, series *table) []Sink {
 		}
 	})
 	return h.showLocked()
+}
+
+// spanLocked returns a time range that covers all samples in the head.
+func (h *head) spanLocked() model.TimeRange {
+	return model.TimeRange{MinT: min(h.mu.minT, h.mu.flushing.MinT), MaxT: max(h.mu.maxT, h.mu.flushing.MaxT)}
 }
 
 // current tells whether a cut is of the state that the head has now.

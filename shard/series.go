@@ -210,15 +210,18 @@ func (a *store) hasFloat(h *headMem, t int64) bool {
 
 // inOrder finds the in-order sample at t.
 func (a *store) inOrder(h *headMem, t int64) (sample, bool) {
-	if a.tail.n > 0 && a.tail.first() <= t {
-		return a.tail.find(t)
-	}
-	if len(a.sealed) == 0 || t < a.minT {
+	c := &h.scratch
+	var err error
+	switch {
+	case a.tail.n > 0 && a.tail.first() <= t:
+		c.Reset()
+		a.tail.read(c)
+	case len(a.sealed) == 0 || t < a.minT:
 		return sample{}, false
-	}
-	c, err := h.sealed.around(&h.dec, a.sealed, t)
-	if err != nil {
-		return sample{}, false
+	default:
+		if c, err = h.sealed.around(&h.dec, a.sealed, t); err != nil {
+			return sample{}, false
+		}
 	}
 	i, ok := slices.BinarySearch(c.T, t)
 	if !ok {
@@ -287,6 +290,18 @@ func (a *store) readSealed(d *chunk.Decoder, c *model.Columns, minT, maxT int64)
 	return nil
 }
 
+// prefetch loads the start of the samples, so that their cache misses overlap. The caller must store the
+// result, or the compiler removes the loads.
+func (a *store) prefetch() (sum byte) {
+	const line = 64
+	for _, b := range [...][]byte{a.tail.bytes(), a.sealed} {
+		for i := 0; i < min(len(b), 8*line); i += line {
+			sum += b[i]
+		}
+	}
+	return sum
+}
+
 // read appends every sample of the store to m as one source.
 func (a *store) read(d *chunk.Decoder, m *merger) error {
 	return a.readWithin(d, m, math.MinInt64, math.MaxInt64)
@@ -299,6 +314,7 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 		return nil
 	}
 	m.begin()
+	m.prefetched = a.prefetch()
 	if err := a.readSealed(d, &m.cols, minT, maxT); err != nil {
 		return err
 	}

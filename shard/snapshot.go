@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // headSnapshot is the state of the head at one instant, from which a selection has yet to copy its
@@ -18,6 +19,7 @@ type headSnapshot struct {
 	keys     packedKeys
 	postings *index.Mem // nil once it has been searched
 	end      uint32
+	span     model.TimeRange        // of their samples
 	wanted   []uint32               // numbers of the matching series that have not been copied yet
 	saved    map[uint32]savedSeries // series that have changed, by number
 }
@@ -37,7 +39,7 @@ type headSnapshots struct {
 
 // snapshotLocked opens a snapshot.
 func (h *head) snapshotLocked() *headSnapshot {
-	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.packedKeys, postings: h.mu.postings, end: h.mu.nextNo}
+	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.packedKeys, postings: h.mu.postings, end: h.mu.nextNo, span: h.spanLocked()}
 	h.snapshots.Lock()
 	defer h.snapshots.Unlock()
 	h.snapshots.all = append(h.snapshots.all, l)
@@ -88,7 +90,7 @@ const takeBatch = 1024
 // Fill calls it if necessary, and returns its error.
 func (sel *Selection) Take(ctx context.Context) error {
 	if sel.snapshot != nil {
-		if sel.findInHead(ctx); sel.err == nil {
+		if sel.findInHead(ctx); sel.err == nil && len(sel.found.head) > 0 {
 			sel.taken, sel.err = sel.take(ctx, sel.found.head)
 		}
 		sel.endSnapshot()
@@ -110,6 +112,9 @@ func (sel *Selection) findInHead(ctx context.Context) {
 
 // searchHead returns the numbers of the matching series that existed when the selection began.
 func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
+	if span := sel.snapshot.span; span.MaxT < sel.lo || span.MinT > sel.hi {
+		return nil, nil
+	}
 	ids, err := index.Select(index.Cancelable(ctx, snapshotIndex{sel.q.head, sel.snapshot}), sel.matchers)
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	return ids[:end], err
@@ -129,7 +134,7 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 		for i, at := range keys {
 			series[i].key = s.key(at)
 			series[i].hash = block.HashKey(series[i].Key())
-			taken = append(taken, &series[i])
+			taken = append(taken, &series[i].selected)
 		}
 		known += n
 		if err := sel.tooMany(known); err != nil && !sel.hidesSeries() { // some may have no visible samples
@@ -139,23 +144,24 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 	return taken, nil
 }
 
+// headSeries is a series together with the memory for its first generation, which saves a cache miss.
+type headSeries struct {
+	selected
+	part [1]headPart
+}
+
 // takeUnnamed copies series and appends their packed keys to keys, because unpacking them would
 // block writes for too long. known is the number of series that still have their number.
-func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []selected, _ []packedKey, known int) {
-	var parts []headPart
-	room := make([]selected, len(ids))
+func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []headSeries, _ []packedKey, known int) {
+	room := make([]headSeries, len(ids))
 	h, l := sel.q.head, sel.snapshot
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	for i, id := range ids {
-		had := len(parts)
-		if cap(parts)-had < 2 { // most series have one
-			parts, had = make([]headPart, 0, len(ids)-i+1), 0
-		}
-		var key packedKey
-		parts, key = l.partsLocked(parts, id)
-		x, n := &room[len(keys)], had
-		for _, p := range parts[had:] {
+	for _, id := range ids {
+		x := &room[len(keys)]
+		parts, key := l.partsLocked(x.part[:0], id)
+		n := 0
+		for _, p := range parts {
 			if lo, hi := sel.keeps.span(p.to, sel.lo, sel.hi); p.maxT >= lo && p.minT <= hi {
 				minT, maxT := sel.keeps.span(p.to, sel.minT, sel.maxT)
 				x.wanted = x.wanted || p.maxT >= minT && p.minT <= maxT
@@ -163,16 +169,14 @@ func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []selected,
 				n++
 			}
 		}
-		if parts = parts[:n]; n == had {
+		if n == 0 {
 			continue
 		}
 		if l.byNo.get(id) != nil {
 			known++
 		}
 		if sel.samples || sel.hidesSeries() {
-			x.heads = parts[had:n:n]
-		} else {
-			parts = parts[:had]
+			x.heads = parts[:n]
 		}
 		x.sel = sel
 		keys = append(keys, key)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
+	"slices"
 	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -138,93 +139,83 @@ func scaled(v, scale float64) (int64, bool) {
 	return m, math.Float64bits(float64(m)/scale) == math.Float64bits(v)
 }
 
-// tailReader yields a tail's samples one by one.
-type tailReader struct {
-	b    []byte
-	at   sample
-	step uint32
-	n    uint8
-}
-
-func (a *tail) reader() tailReader { return tailReader{b: a.bytes()} }
-
-// first returns the time of the first sample, which there is.
-func (a *tail) first() int64 {
-	r := a.reader()
-	return r.next().t
-}
-
-// find returns the sample at t.
-func (a *tail) find(t int64) (sample, bool) {
-	r := a.reader()
-	for range a.n {
-		if x := r.next(); x.t >= t {
-			return x, x.t == t
-		}
+// first returns the time of the first sample, which must exist.
+func (a *tail) first() (t int64) {
+	if b := a.bytes(); b[0]&tailStep != 0 {
+		t, _ = varintAt(b, 1)
 	}
-	return sample{}, false
+	return t
 }
 
 // read appends all samples to c.
 func (a *tail) read(c *model.Columns) {
-	r := a.reader()
-	for range a.n {
-		x := r.next()
-		if x.st != 0 || len(c.ST) > 0 {
-			c.ST = append(padded(c.ST, len(c.T)), x.st)
+	had, n := len(c.T), int(a.n)
+	c.T, c.V = slices.Grow(c.T, n)[:had+n], slices.Grow(c.V, n)[:had+n]
+	b, ts, vs := unsafe.Slice(a.at, a.len), c.T[had:], c.V[had:]
+	var t, step, d, number int64 // number is v as an integer of the kind numberKind
+	var v float64
+	var numberKind byte
+	for i, at := 0, 0; i < len(ts); i++ {
+		head := b[at]
+		if at, t = at+1, t+step; head&tailStep != 0 {
+			d, at = varintAt(b, at)
+			t, step = t+d, int64(stepAfter(uint8(i), step+d))
 		}
-		c.T, c.V = append(c.T, x.t), append(c.V, x.v)
+		if head&tailStart != 0 {
+			d, at = varintAt(b, at)
+			c.ST = append(padded(c.ST, had+i), t-d)
+		}
+		switch kind := head & tailValue; kind {
+		case 0:
+		case tailWhole:
+			if d, at = varintAt(b, at); numberKind != kind {
+				number, numberKind = int64(v), kind
+			}
+			number += d
+			v = float64(number)
+		case tailThousand:
+			if d, at = varintAt(b, at); numberKind != kind {
+				number, numberKind = int64(math.RoundToEven(v*1000)), kind
+			}
+			number += d
+			v = float64(number) / 1000
+		default:
+			v, at = flipBits(v, b, at, int(kind))
+			numberKind = 0
+		}
+		ts[i], vs[i] = t, v
+	}
+	if len(c.ST) > 0 {
+		c.ST = padded(c.ST, len(c.T))
 	}
 }
 
-// next moves to the next sample, which there is.
-func (r *tailReader) next() sample {
-	head := r.b[0]
-	r.b = r.b[1:]
-	d := int64(r.step)
-	if head&tailStep != 0 {
-		d += r.varint()
-		r.step = stepAfter(r.n, d)
+// varintAt decodes the valid varint at b[at:], and returns the offset after it.
+func varintAt(b []byte, at int) (v int64, next int) {
+	var u uint64
+	for shift := 0; ; shift += 7 {
+		c := b[at]
+		at++
+		if u |= uint64(c&0x7f) << (shift & 63); c < 0x80 {
+			return int64(u>>1) ^ -int64(u&1), at
+		}
 	}
-	r.at.t += d
-	r.at.st = 0
-	if head&tailStart != 0 {
-		r.at.st = r.at.t - r.varint()
-	}
-	switch kind := head & tailValue; kind {
-	case 0:
-	case tailWhole:
-		r.at.v = float64(int64(r.at.v) + r.varint())
-	case tailThousand:
-		r.at.v = float64(int64(math.RoundToEven(r.at.v*1000))+r.varint()) / 1000
-	default:
-		r.change(int(kind))
-	}
-	r.n++
-	return r.at
 }
 
-func (r *tailReader) varint() int64 {
-	if b := r.b[0]; b < 0x80 {
-		r.b = r.b[1:]
-		return int64(b>>1) ^ -int64(b&1)
-	}
-	v, n := binary.Varint(r.b)
-	r.b = r.b[n:]
-	return v
-}
-
-// change flips the bits of the value that have changed.
-func (r *tailReader) change(kind int) {
+// flipBits applies the changed bits at b[at:] to a value, and returns the offset after them.
+func flipBits(v float64, b []byte, at, kind int) (_ float64, next int) {
 	n, shift := kind, 0
 	if kind > 8 {
 		n = kind - 8
 		shift = 64 - 8*n
 	}
 	var diff uint64
-	for i, b := range r.b[:n] {
-		diff |= uint64(b) << (8 * i)
+	if at+8 <= len(b) {
+		diff = binary.LittleEndian.Uint64(b[at:]) & (math.MaxUint64 >> (64 - 8*n))
+	} else {
+		for i, c := range b[at : at+n] {
+			diff |= uint64(c) << (8 * i)
+		}
 	}
-	r.b = r.b[n:]
-	r.at.v = math.Float64frombits(math.Float64bits(r.at.v) ^ diff<<shift)
+	return math.Float64frombits(math.Float64bits(v) ^ diff<<shift), at + n
 }

@@ -67,7 +67,7 @@ func checkTail(t *testing.T, a *tail, want []sample) {
 		if got := (sample{t: c.T[i], st: c.ST[i], v: c.V[i]}); !same(got, x) {
 			t.Errorf("sample %d of %d: %+v, want %+v", i, len(want), got, x)
 		}
-		if got, ok := a.find(x.t); !ok || !same(got, x) {
+		if got, ok := (&store{tail: *a}).inOrder(&headMem{}, x.t); !ok || !same(got, x) {
 			t.Errorf("the one at %d: %+v %v, want %+v", x.t, got, ok, x)
 		}
 	}
