@@ -2,8 +2,6 @@ package engine
 
 import (
 	"container/list"
-	"hash/maphash"
-	"slices"
 	"strings"
 	"sync"
 
@@ -15,6 +13,9 @@ const fewOrdered = 64
 
 // mostOrdered bounds the memory that orders take, in bytes.
 const mostOrdered = 64 << 20
+
+// orderBytes is the approximate size of an order without its matchers and indexes.
+const orderBytes = 256
 
 // orders remembers in which order selected series are to be put, since to sort them is a large part
 // of a query over many: a dashboard selects the same ones again and again, and series seldom come
@@ -31,14 +32,13 @@ type orders struct {
 // order is that of series that were selected once. It is never changed.
 type order struct {
 	matchers string
-	series   []uint64 // hashes of their keys, as the shards gave them
-	seed     maphash.Seed
+	hash     uint64  // of their keys, in the order in which the shards returned them
 	at       []int32 // their places in it, in order of labels
 	bytes    int
 }
 
-// by returns the places of series in the order of their labels.
-func (o *orders) by(req *model.SelectRequest, all []model.KeyedSeries) []int32 {
+// by returns the indexes of series, sorted by their labels. hash is from shard.Selection.HashKeys.
+func (o *orders) by(req *model.SelectRequest, all []model.KeyedSeries, hash uint64) []int32 {
 	if len(all) <= fewOrdered {
 		return model.Order(all)
 	}
@@ -47,22 +47,12 @@ func (o *orders) by(req *model.SelectRequest, all []model.KeyedSeries) []int32 {
 		text.WriteString(m.String())
 		text.WriteByte(0)
 	}
-	if known := o.get(text.String()); known != nil && known.is(all) {
+	if known := o.get(text.String()); known != nil && known.hash == hash && len(known.at) == len(all) {
 		return known.at
 	}
-	x := &order{matchers: text.String(), series: make([]uint64, len(all)), seed: maphash.MakeSeed(), at: model.Order(all)}
-	x.bytes = text.Len() + 12*len(all)
-	for i, s := range all {
-		x.series[i] = maphash.Bytes(x.seed, s.Key())
-	}
+	x := &order{matchers: text.String(), hash: hash, at: model.Order(all), bytes: text.Len() + 4*len(all) + orderBytes}
 	o.put(x)
 	return x.at
-}
-
-// is tells whether the series are those of the order. Nobody can make two that have one hash, since
-// the seed is secret, and by chance none will.
-func (x *order) is(all []model.KeyedSeries) bool {
-	return slices.EqualFunc(x.series, all, func(hash uint64, s model.KeyedSeries) bool { return hash == maphash.Bytes(x.seed, s.Key()) })
 }
 
 func (o *orders) get(matchers string) *order {

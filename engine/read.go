@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"golang.org/x/sync/errgroup"
@@ -32,27 +33,47 @@ type part struct {
 // PairLabel implements model.Placed.
 func (p *part) PairLabel() string { return p.db.pairLabel }
 
-// fanOut runs fn for every shard, by its place in the part, in parallel, and returns the
-// first error.
+// fanOut calls fn in parallel with the index of each shard in the part, and returns the first error.
 func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (T, error)) ([]T, error) {
 	out := make([]T, len(p.shards))
+	return out, p.each(ctx, true, func(ctx context.Context, i int) (err error) {
+		out[i], err = fn(ctx, i)
+		return err
+	})
+}
+
+// parallelAfter is about what it costs to start goroutines and to wake threads for them.
+const parallelAfter = 50 * time.Microsecond
+
+// each calls fn with the index of each shard in the part, and returns the first error. Unless parallel
+// is set, it starts goroutines only once the calls have taken longer than parallelAfter.
+func (p *part) each(ctx context.Context, parallel bool, fn func(context.Context, int) error) error {
+	first := 0
+	for start := time.Now(); !parallel && first < len(p.shards) && ctx.Err() == nil && time.Since(start) < parallelAfter; first++ {
+		if err := fn(ctx, first); err != nil {
+			return err
+		}
+	}
+	if first == len(p.shards) {
+		return nil
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
-	for range min(runtime.GOMAXPROCS(0), len(out)) {
+	next.Store(int64(first))
+	for range min(runtime.GOMAXPROCS(0), len(p.shards)-first) {
 		g.Go(func() error {
-			for i := int(next.Add(1)) - 1; i < len(out); i = int(next.Add(1)) - 1 {
+			for i := int(next.Add(1)) - 1; i < len(p.shards); i = int(next.Add(1)) - 1 {
 				if ctx.Err() != nil {
 					return context.Cause(ctx)
 				}
-				var err error
-				if out[i], err = fn(ctx, i); err != nil {
+				if err := fn(ctx, i); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}
-	return out, g.Wait()
+	return g.Wait()
 }
 
 // SelectAll implements model.Reader.
@@ -70,11 +91,11 @@ func (p *part) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*m
 
 // ordered joins the filled selections of all shards for the request with a number.
 func (p *part) ordered(parts [][]*shard.Selection, k int, req *model.SelectRequest) *model.Selection {
-	all := make([]model.KeyedSeries, 0, series(parts, k))
+	all, hash := make([]model.KeyedSeries, 0, series(parts, k)), uint64(0)
 	for _, x := range parts {
-		all = append(all, x[k].Series...)
+		all, hash = append(all, x[k].Series...), x[k].HashKeys(hash)
 	}
-	return &model.Selection{Series: inOrder(all, p.db.orders.by(req, all)), Release: p.releaser(parts, k)}
+	return &model.Selection{Series: inOrder(all, p.db.orders.by(req, all, hash)), Release: p.releaser(parts, k)}
 }
 
 func inOrder(all []model.KeyedSeries, order []int32) []model.Series {
@@ -124,7 +145,7 @@ func (p *part) fill(ctx context.Context, reqs []*model.SelectRequest) ([][]*shar
 	if err != nil {
 		return nil, err
 	}
-	if err := p.fillSome(ctx, parts, reqs, func(int) bool { return true }); err != nil {
+	if err := p.fillSome(ctx, parts, reqs, true, func(int) bool { return true }); err != nil {
 		p.releaseAll(parts, reqs)
 		return nil, err
 	}
@@ -132,16 +153,16 @@ func (p *part) fill(ctx context.Context, reqs []*model.SelectRequest) ([][]*shar
 }
 
 // fillSome fills the selections for those of the requests whose numbers are wanted.
-func (p *part) fillSome(ctx context.Context, parts [][]*shard.Selection, reqs []*model.SelectRequest, wanted func(k int) bool) error {
+func (p *part) fillSome(ctx context.Context, parts [][]*shard.Selection, reqs []*model.SelectRequest, parallel bool, wanted func(k int) bool) error {
 	// Take of all shards first: until then writes keep for the selections what they change.
 	for _, step := range []func(*shard.Selection, context.Context) error{(*shard.Selection).Take, (*shard.Selection).Fill} {
-		if _, err := fanOut(ctx, p, func(ctx context.Context, i int) (_ struct{}, err error) {
+		if err := p.each(ctx, parallel, func(ctx context.Context, i int) (err error) {
 			for k, x := range parts[i] {
 				if err == nil && wanted(k) {
 					err = step(x, ctx)
 				}
 			}
-			return struct{}{}, err
+			return err
 		}); err != nil {
 			return err
 		}

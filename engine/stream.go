@@ -18,6 +18,8 @@ const (
 	sampledOfPiece = 16
 	// placesOfSeries is in how many blocks a series is taken to lie, where that is not known.
 	placesOfSeries = 8
+	// parallelMatches is the number of matches above which filling is known to take longer than parallelAfter.
+	parallelMatches = 512
 )
 
 // SelectStreams implements model.StreamReader.
@@ -31,6 +33,10 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 			p.releaseAll(parts, reqs)
 		}
 	}()
+	unlabelled := make([]bool, len(reqs))
+	for k := range reqs {
+		unlabelled[k] = together != "" && !slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return x[k].MayHave(together) })
+	}
 	matches, err := p.find(ctx, parts, len(reqs))
 	if err != nil {
 		return nil, err
@@ -50,32 +56,32 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 			return nil, err
 		}
 	}
-	if err := p.fillSome(ctx, parts, reqs, func(k int) bool { return out[k] == nil }); err != nil {
+	parallel := slices.ContainsFunc(matches, func(m shard.Matches) bool { return m.All > parallelMatches })
+	if err := p.fillSome(ctx, parts, reqs, parallel, func(k int) bool { return out[k] == nil }); err != nil {
 		return nil, err
 	}
 	for k, req := range reqs {
 		if out[k] == nil {
 			out[k] = p.ordered(parts, k, req).Stream()
 		}
+		out[k].Unlabelled = unlabelled[k]
 	}
 	return out, nil
 }
 
 // find returns the matches of each request in all shards.
 func (p *part) find(ctx context.Context, parts [][]*shard.Selection, requests int) ([]shard.Matches, error) {
-	byShard, err := fanOut(ctx, p, func(ctx context.Context, i int) (_ []shard.Matches, err error) {
-		ms := make([]shard.Matches, requests)
+	byShard := make([]shard.Matches, len(parts)*requests)
+	err := p.each(ctx, false, func(ctx context.Context, i int) (err error) {
 		for k := 0; k < requests && err == nil; k++ {
-			ms[k], err = parts[i][k].Find(ctx)
+			byShard[i*requests+k], err = parts[i][k].Find(ctx)
 		}
-		return ms, err
+		return err
 	})
 	sum := make([]shard.Matches, requests)
-	for _, ms := range byShard {
-		for k, m := range ms {
-			sum[k].MostInOne += m.MostInOne
-			sum[k].All += m.All
-		}
+	for i, m := range byShard {
+		sum[i%requests].MostInOne += m.MostInOne
+		sum[i%requests].All += m.All
 	}
 	return sum, err
 }

@@ -53,6 +53,7 @@ type blockPart struct {
 // two steps, of which the first, that fixes what it shows, is quick.
 type Selection struct {
 	Series         []model.KeyedSeries // in no order, until Sort
+	hash           uint64              // see HashKeys
 	minT, maxT     int64               // already clipped to the retention cut
 	dedups         []Dedup             // that may touch the range; nil: none
 	keeps          keeps
@@ -127,6 +128,25 @@ func (s *Shard) Select(ctx context.Context, req *model.SelectRequest) (*Selectio
 
 // Sort puts the series in order of their labels.
 func (sel *Selection) Sort() { model.SortSeries(sel.Series) }
+
+// HashKeys continues a hash with the keys of Series, in their order before Sort. The hash is keyed with a
+// secret of this process, so equal hashes imply equal keys.
+func (sel *Selection) HashKeys(hash uint64) uint64 { return combineHashes(hash, sel.hash) }
+
+func combineHashes(a, b uint64) uint64 {
+	hi, lo := bits.Mul64(a^b, 0x9e3779b97f4a7c15) // 2^64 divided by the golden ratio
+	return hi ^ lo
+}
+
+// MayHave returns false if no series has the label. It is accurate only before Find and Take.
+func (sel *Selection) MayHave(name string) bool {
+	sel.q.head.mu.RLock()
+	defer sel.q.head.mu.RUnlock()
+	return sel.snapshot == nil || sel.snapshot.postings == nil || sel.snapshot.postings.HasName(name) ||
+		slices.ContainsFunc(sel.v.blocks, func(b *liveBlock) bool {
+			return b.ref.MaxT >= sel.lo && b.ref.MinT <= sel.hi && (b.r == nil || b.r.MayHave(name))
+		})
+}
 
 // Applied returns the last log entry that the selection shows.
 func (sel *Selection) Applied() uint64 { return sel.applied }
@@ -213,6 +233,9 @@ func (sel *Selection) readIndex(ctx context.Context, b *liveBlock, read func() e
 
 // fill makes series of what was taken of the head and found in blocks.
 func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foundIn) ([]model.KeyedSeries, error) {
+	if len(taken)+len(blocks) == 0 {
+		return nil, nil
+	}
 	f := filling{sel: sel, all: taken[:0]}
 	if len(blocks)+min(len(taken), 1) > 1 || sel.renumbered {
 		f.slots = make([]int32, 8)
@@ -230,7 +253,7 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 	series := make([]model.KeyedSeries, 0, len(f.all))
 	for _, x := range f.all {
 		if x.wanted && (len(sel.sender) == 0 || matchAll(x.Labels(), sel.sender)) {
-			series = append(series, x)
+			series, sel.hash = append(series, x), combineHashes(sel.hash, x.hash)
 		}
 	}
 	if sel.most > 0 && len(series) > sel.most {

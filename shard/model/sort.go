@@ -22,112 +22,81 @@ func SortSeries(list []KeyedSeries) {
 }
 
 // Order returns the indexes of series, sorted by their labels.
-//
-// It first copies the keys into contiguous memory, because cache misses otherwise dominate the
-// cost.
 func Order(list []KeyedSeries) []int32 {
-	keys, size := make([][]byte, len(list)), 0
+	keys, order := make(keyList, len(list)), make([]sortedKey, len(list))
 	for i, s := range list {
-		keys[i] = s.Key()
-		size += len(keys[i])
+		keys[i], order[i].index = s.Key(), int32(i)
 	}
-	copies, order := make(keyCopies, 0, size), make([]sortedKey, len(list))
-	for i, key := range keys {
-		order[i] = sortedKey{from: len(copies), size: int32(len(key)), at: int32(i)}
-		copies = append(copies, key...)
-	}
-	copies.sort(order, 0)
-	places := make([]int32, len(list))
+	keys.sort(order, 0)
+	indexes := make([]int32, len(list))
 	for i := range order {
-		places[i] = order[i].at
+		indexes[i] = order[i].index
 	}
-	return places
+	return indexes
 }
 
-// keyCopies are keys one after another.
-type keyCopies []byte
+type keyList [][]byte
 
-// sortedKey is one of them. It is small, since to sort is to move.
+// sortedKey refers to an element of a keyList. Keys with different digits are in the order of these.
 type sortedKey struct {
-	head     uint64
-	from     int
-	size, at int32 // at is the series' place in the list
+	digits uint64
+	index  int32
 }
 
-func (c keyCopies) of(k *sortedKey) []byte { return c[k.from:][:k.size] }
-
-// sort puts keys in order. Most of them differ in the value of one label first, and there in a few
-// bytes. These are compared as a number; what is alike in them is sorted in the same way by what
-// comes behind. Up to at they have the same labels.
-func (c keyCopies) sort(all []sortedKey, at int) {
-	if len(all) <= fewSeries {
-		c.sortWhole(all, at)
+// sort sorts keys whose first at bytes are the same labels. It finds the first name or value in which
+// they differ, sorts them by 8 bytes of that, and repeats this for each group that is still equal. So
+// it reads a key only a few times, and never its common parts again.
+func (l keyList) sort(all []sortedKey, at int) {
+	if len(all) > fewSeries {
+		at = l.setDigits(all, at)
+		slices.SortFunc(all, func(a, b sortedKey) int { return cmp.Compare(a.digits, b.digits) })
+	}
+	if len(all) <= fewSeries || all[0].digits == all[len(all)-1].digits {
+		slices.SortFunc(all, func(a, b sortedKey) int { return CompareKeys(l[a.index][at:], l[b.index][at:]) })
 		return
 	}
-	heads, at := c.headsOf(all, at)
-	for i := range all {
-		all[i].head = heads(c.of(&all[i]))
-	}
-	slices.SortFunc(all, func(a, b sortedKey) int { return cmp.Compare(a.head, b.head) })
-	from := 0
-	for i := range all {
-		if i+1 < len(all) && all[i+1].head == all[i].head {
-			continue
+	for len(all) > 0 {
+		n := 1
+		for n < len(all) && all[n].digits == all[0].digits {
+			n++
 		}
-		if alike := all[from : i+1]; len(alike) == len(all) {
-			c.sortWhole(alike, at)
-		} else if len(alike) > 1 {
-			c.sort(alike, at)
+		if n > 1 {
+			l.sort(all[:n], at)
 		}
-		from = i + 1
+		all = all[n:]
 	}
 }
 
-func (c keyCopies) sortWhole(all []sortedKey, at int) {
-	slices.SortFunc(all, func(a, b sortedKey) int { return CompareKeys(c.of(&a)[at:], c.of(&b)[at:]) })
-}
-
-// headsOf returns a function that gives one of the keys a number, which is not larger than that of
-// any key behind it in order, and up to where all have the same labels.
-func (c keyCopies) headsOf(all []sortedKey, at int) (heads func(key []byte) uint64, same int) {
-	none := func([]byte) uint64 { return 0 }
-	first := c.of(&all[0])
-	shared := len(first)
-	for i := range all[1:] {
-		shared = SharedPrefix(first[:shared], c.of(&all[i+1]))
+// setDigits sets the digits of the keys, and returns the offset of the first label in which they differ.
+func (l keyList) setDigits(all []sortedKey, at int) int {
+	first := l[all[0].index]
+	shared := first[at:]
+	for _, k := range all[1:] {
+		shared = shared[:SharedPrefix(shared, l[k.index][at:])]
 	}
-	for at < len(first) {
-		_, _, rest, ok := NextKeyLabel(first[at:])
-		if end := len(first) - len(rest); ok && end <= shared {
-			at = end
-			continue
+	for _, rest, ok := keyField(shared, 0x0a); ok; _, rest, ok = keyField(shared, 0x0a) {
+		at, shared = at+len(shared)-len(rest), rest
+	}
+	name, value, _, _ := NextKeyLabel(first[at:])
+	byName := false
+	for _, k := range all[1:] {
+		n, v, _, _ := NextKeyLabel(l[k.index][at:])
+		if byName = string(n) != string(name); byName {
+			value = nil
+			break
 		}
-		break
+		value = value[:SharedPrefix(value, v)]
 	}
-	name, value, _, ok := NextKeyLabel(first[at:])
-	if !ok {
-		return none, at // the first series has no more labels
-	}
-	for i := range all[1:] {
-		if n, v, _, ok := NextKeyLabel(c.of(&all[i+1])[at:]); ok {
-			if string(n) != string(name) {
-				return none, at
-			}
-			value = value[:SharedPrefix(value, v)]
-		}
-	}
-	return func(key []byte) uint64 {
-		_, v, _, ok := NextKeyLabel(key[at:])
-		if !ok {
-			return 0 // it has no more labels, and comes first
-		}
-		if v = v[len(value):]; len(v) >= 8 {
-			return binary.BigEndian.Uint64(v)
+	for i := range all {
+		n, text, _, _ := NextKeyLabel(l[all[i].index][at:]) // empty if there are no more labels
+		if byName {
+			text = n
 		}
 		var b [8]byte
-		copy(b[:], v)
-		return binary.BigEndian.Uint64(b[:])
-	}, at
+		copy(b[:], text[len(value):])
+		all[i].digits = binary.BigEndian.Uint64(b[:])
+	}
+	return at
 }
 
 // SharedPrefix returns the length of the common prefix of a and b.

@@ -32,6 +32,8 @@ type Stream struct {
 	// Labelled reports, for a stream of several pieces, that a series may have the label called
 	// together.
 	Labelled bool
+	// Unlabelled reports that no series has that label. It may be false even then.
+	Unlabelled bool
 	// Release, if set, releases the pinned data. Close calls it once.
 	Release func()
 }
