@@ -135,8 +135,8 @@ func (c *Cache) put(e *cacheEntry) {
 }
 
 // load returns a cached value. Otherwise it calls read, which returns the value and its size in bytes.
-func (c *Cache) load(key cacheKey, read func() (any, int, error)) (any, error) {
-	if v := c.get(key); v != nil {
+func load[T any](c *Cache, key cacheKey, read func() (T, int, error)) (T, error) {
+	if v, ok := c.get(key).(T); ok {
 		return v, nil
 	}
 	v, size, err := read()
@@ -146,11 +146,9 @@ func (c *Cache) load(key cacheKey, read func() (any, int, error)) (any, error) {
 	return v, err
 }
 
-// cached is Cache.load for the data at an offset of a block.
+// cached is load for the data at an offset of a block.
 func cached[T any](r *Reader, off int64, read func() (T, int, error)) (T, error) {
-	v, err := r.cache.load(cacheKey{r.id, off}, func() (any, int, error) { return read() })
-	t, _ := v.(T)
-	return t, err
+	return load(r.cache, cacheKey{r.id, off}, read)
 }
 
 // pageBufferSize is enough for nearly all pages.

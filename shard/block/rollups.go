@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/shard/model"
@@ -22,6 +21,9 @@ const (
 	offsetsPerPage   = 512
 	// Records up to this size are cached, because reading them costs more than decoding them.
 	cachedRecord = 4 << 10
+	// Consecutive records are read and cached in groups of groupRecords, unless they exceed groupBytes.
+	groupRecords = 32
+	groupBytes   = 24 << 10
 )
 
 var errOtherBlock = errors.New("the rollups belong to a different block")
@@ -147,19 +149,11 @@ func (x *Rollups) readFooter(block *Reader) error {
 // Record returns the record of a series, which must not be modified. It may read into *buf, which it
 // replaces if it is too small.
 func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) ([]byte, error) {
-	key := cacheKey{x.id, ^int64(ord)} // negative, unlike offsets
-	if b, ok := x.cache.get(key).([]byte); ok {
-		return b, nil
-	}
-	b, err := x.read(ctx, ord, buf, x.cache)
-	if err == nil && x.cache != nil && len(b) <= cachedRecord {
-		x.cache.put(&cacheEntry{key, slices.Clone(b), int64(len(b)) + entryBytes})
-	}
-	return b, err
+	return x.read(ctx, ord, buf, x.cache, x.cache != nil)
 }
 
-// read reads a record from the file. cache, which may be nil, is used for its offset.
-func (x *Rollups) read(ctx context.Context, ord uint32, buf *[]byte, cache *Cache) ([]byte, error) {
+// read reads a record. cache, which may be nil, is used for its offset, and for the record if keep is set.
+func (x *Rollups) read(ctx context.Context, ord uint32, buf *[]byte, cache *Cache, keep bool) ([]byte, error) {
 	if ord >= x.series {
 		return nil, x.corrupt(x.offsets, errFormat)
 	}
@@ -168,23 +162,43 @@ func (x *Rollups) read(ctx context.Context, ord uint32, buf *[]byte, cache *Cach
 		off: x.offsets + int64(ord/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
 		len: 8*(min(x.series-first, offsetsPerPage)+1) + sectionFixed,
 	}
-	offsets, err := cache.load(cacheKey{x.id, page.off}, func() (any, int, error) {
+	offsets, err := load(cache, cacheKey{x.id, ^page.off}, func() ([]byte, int, error) {
 		b, err := readPacked(boundFile{x.f, ctx}, x.path, page, nil)
 		return b, cap(b), err
 	})
 	if err != nil {
 		return nil, err
 	}
-	entry := offsets.([]byte)[1+8*(ord-first):]
-	start, end := binary.LittleEndian.Uint64(entry), binary.LittleEndian.Uint64(entry[8:])
-	if start > end || end > uint64(x.offsets) || end-start > maxSection {
+	offset := func(ord uint32) uint64 {
+		return binary.LittleEndian.Uint64(offsets[1+8*(min(ord, x.series)-first):])
+	}
+	start, end := offset(ord), offset(ord+1)
+	from, to := offset(ord/groupRecords*groupRecords), offset((ord/groupRecords+1)*groupRecords)
+	if from > start || start > end || end > to || to > uint64(x.offsets) || end-start > maxSection {
 		return nil, x.corrupt(page.off, errFormat)
 	}
-	b, err := readPacked(boundFile{x.f, ctx}, x.path, place{int64(start), uint32(end - start)}, *buf)
+	if !keep || to-from > groupBytes {
+		from, to, keep = start, end, keep && end-start <= cachedRecord
+	}
+	f, at := boundFile{x.f, ctx}, place{int64(from), uint32(to - from)}
+	var b []byte
+	if keep {
+		b, err = load(cache, cacheKey{x.id, at.off}, func() ([]byte, int, error) {
+			b, err := readStored(f, x.path, at, nil)
+			return b, cap(b), err
+		})
+	} else if b, err = readStored(f, x.path, at, *buf); err == nil {
+		*buf = b
+	}
+	if err == nil && uint64(len(b)) != to-from { // corrupt offsets have made two groups overlap
+		err = x.corrupt(page.off, errFormat)
+	}
+	if err == nil {
+		b, err = checkSection(x.path, int64(start), b[start-from:end-from])
+	}
 	if err != nil {
 		return nil, err
 	}
-	*buf = b
 	r := varint.Reader{B: b}
 	if r.Byte() != sectionRaw || r.Uvarint() != uint64(ord) || r.Bad {
 		return nil, x.corrupt(int64(start), errFormat)
@@ -197,7 +211,7 @@ func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) error 
 	var buf []byte
 	offsets := NewCache(64 << 10) // empty, so that every page is read
 	for ord := range x.series {
-		b, err := x.read(ctx, ord, &buf, offsets)
+		b, err := x.read(ctx, ord, &buf, offsets, false)
 		if err == nil {
 			err = read(len(b))
 		}

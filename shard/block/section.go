@@ -98,6 +98,15 @@ func inflate(buf, body []byte, dec *zstd.Decoder) ([]byte, error) {
 // readPacked reads and verifies the section at p: its flag and its bytes as stored. It
 // uses buf if that is large enough.
 func readPacked(f boundFile, path string, p place, buf []byte) ([]byte, error) {
+	b, err := readStored(f, path, p, buf)
+	if err != nil {
+		return nil, err
+	}
+	return checkSection(path, p.off, b)
+}
+
+// readStored reads one or more sections without verifying them. It uses buf if that is large enough.
+func readStored(f boundFile, path string, p place, buf []byte) ([]byte, error) {
 	bad := func(err error) error { return &model.CorruptionError{Path: path, Offset: p.off, Err: err} }
 	if p.len < sectionFixed || p.len > maxSection {
 		return nil, bad(errFormat)
@@ -112,9 +121,17 @@ func readPacked(f boundFile, path string, p place, buf []byte) ([]byte, error) {
 		}
 		return nil, err
 	}
+	return b, nil
+}
+
+// checkSection verifies the section b, which is stored at off, and returns it without its checksum.
+func checkSection(path string, off int64, b []byte) ([]byte, error) {
+	if len(b) < sectionFixed {
+		return nil, &model.CorruptionError{Path: path, Offset: off, Err: errFormat}
+	}
 	body := b[:len(b)-4]
 	if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(b[len(body):]) {
-		return nil, bad(errChecksum)
+		return nil, &model.CorruptionError{Path: path, Offset: off, Err: errChecksum}
 	}
 	return body, nil
 }
