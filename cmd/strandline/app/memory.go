@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -90,6 +91,11 @@ func seriesBytes(memory int64) int64 {
 		return 0
 	}
 	return memory / 5 * 2
+}
+
+// indexCacheBytes returns the size of the index cache under a memory limit in bytes.
+func indexCacheBytes(c *config.Config, memory int64) int64 {
+	return cmp.Or(c.IndexCacheBytes, min(max(memory/32, 32<<20), 128<<20))
 }
 
 func liveBytes() uint64 {

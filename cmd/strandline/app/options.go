@@ -38,7 +38,7 @@ func engineOptions(env *environment) *engine.Options {
 		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
 		FlushInterval: c.FlushInterval, HeadBytes: c.HeadBytes, MemoryShort: memoryShort, MaxSeries: orNegative(maxSeries(c, memory)), SeriesBytes: seriesBytes(memory),
-		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: c.IndexCacheBytes,
+		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: indexCacheBytes(c, memory),
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		MaxLevel:       c.MaxFeatureLevel,
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
