@@ -104,7 +104,7 @@ type evaluation struct {
 func Run(ctx context.Context, q *Query) (*Result, error) {
 	var v parser.Value
 	r, err := run(ctx, q, func(ev *evaluation, root node, g grid) (err error) {
-		v, err = ev.value(ctx, root, g)
+		v, err = ev.value(ctx, ev.merged(root, g), g)
 		return err
 	})
 	if err != nil {
@@ -134,7 +134,7 @@ func EachSeries(ctx context.Context, q *Query, fn func(ls labels.Labels, vals []
 		return nil, err
 	}
 	vals := make([]float64, g.n)
-	return EachSpan(ctx, q, func(s *Span) error {
+	return eachSpan(ctx, q, true, func(s *Span) error {
 		copy(fill(vals, absent)[s.From:], s.Values)
 		if s.Histograms == nil {
 			return fn(s.Labels, vals, nil)
@@ -156,11 +156,19 @@ type Span struct {
 }
 
 // EachSpan is like EachSeries, but its cost does not depend on the steps outside the span of a series.
-// The span is valid until fn returns.
+// A series can arrive as several spans with the same labels, no two of which have a value at the same
+// step. A span is valid until fn returns.
 func EachSpan(ctx context.Context, q *Query, fn func(*Span) error) (*Result, error) {
+	return eachSpan(ctx, q, false, fn)
+}
+
+func eachSpan(ctx context.Context, q *Query, merge bool, fn func(*Span) error) (*Result, error) {
 	var span Span
 	called := false
-	return run(ctx, q, func(_ *evaluation, root node, _ grid) error {
+	return run(ctx, q, func(ev *evaluation, root node, g grid) error {
+		if merge {
+			root = ev.merged(root, g)
+		}
 		if called { // the evaluation has restarted
 			return unsupported("a restart after the first result")
 		}
@@ -238,7 +246,7 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 			}
 		}
 	}()
-	err = drain(ev, ev.merged(root, g), g)
+	err = drain(ev, root, g)
 	ev.countSelected()
 	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(ev.fallbacks) > 0, Stats: ev.tally.sum()}
 	for _, s := range ev.selectors {

@@ -80,6 +80,16 @@ func (s *selection) take(ctx context.Context) (err error) {
 	return nil
 }
 
+// unread reports whether any series is left. If so, s.list is not empty.
+func (s *selection) unread(ctx context.Context) (bool, error) {
+	for len(s.list) == 0 && s.more() {
+		if err := s.take(ctx); err != nil {
+			return false, err
+		}
+	}
+	return len(s.list) > 0, nil
+}
+
 // whole returns the current piece and all later ones.
 func (s *selection) whole(ctx context.Context) ([]model.Series, error) {
 	all := slices.Clip(s.list)

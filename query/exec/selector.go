@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -173,18 +174,15 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 	if !s.started {
 		s.started, s.sel.claimed = true, true
 		s.receivers = s.contained()
-		if out := s.copies.take(s.ev); len(out) > 0 {
-			if out = s.deliver(out); len(out) > 0 {
-				return out, nil
-			}
+		if out, err := s.deliver(ctx, s.copies.take(s.ev)); err != nil || len(out) > 0 {
+			return out, err
 		}
 	}
-	for len(s.sel.list) > 0 || s.sel.more() {
-		if len(s.sel.list) == 0 {
-			if err := s.sel.take(ctx); err != nil {
-				return nil, err
-			}
-			continue
+	for {
+		if more, err := s.sel.unread(ctx); err != nil {
+			return nil, err
+		} else if !more {
+			break
 		}
 		if s.workers == nil {
 			s.begin(ctx)
@@ -197,8 +195,8 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			return nil, err
 		}
 		s.sel.list = s.sel.list[n:]
-		if out := s.deliver(s.out[:n]); len(out) > 0 {
-			return out, nil
+		if out, err := s.deliver(ctx, s.out[:n]); err != nil || len(out) > 0 {
+			return out, err
 		}
 	}
 	s.ev.q.Memory.keep(s.workers)
@@ -207,11 +205,15 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 }
 
 // deliver shares a batch with the contained selectors, and returns its series that have values.
-func (s *selector) deliver(batch []series) []series {
-	s.receivers = slices.DeleteFunc(s.receivers, func(x *selector) bool { return !x.receive(batch) })
+func (s *selector) deliver(ctx context.Context, batch []series) (_ []series, failed error) {
+	s.receivers = slices.DeleteFunc(s.receivers, func(x *selector) bool {
+		more, err := x.receive(ctx, batch)
+		failed = cmp.Or(failed, err)
+		return !more
+	})
 	batch = withValues(batch)
 	s.returned = s.returned || len(batch) > 0
-	return batch
+	return batch, failed
 }
 
 // small reports whether waking another thread would probably take longer than the work that it could do.

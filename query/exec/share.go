@@ -50,7 +50,7 @@ func (s *selector) contained() (found []*selector) {
 	}
 	for _, x := range s.ev.readers {
 		if !x.sel.claimed && x.shareable && x.function == s.function && x.when == s.when && x.width == s.width &&
-			x.sel.stream.Pieces == 1 && len(x.sel.list) > 0 && len(missing(s.sel.req.Matchers, x.sel.req.Matchers)) == 0 {
+			len(missing(s.sel.req.Matchers, x.sel.req.Matchers)) == 0 {
 			x.sel.claimed, x.extra = true, missing(x.sel.req.Matchers, s.sel.req.Matchers)
 			found = append(found, x)
 		}
@@ -67,28 +67,27 @@ func missing(ms, other []*labels.Matcher) []*labels.Matcher {
 
 // receive takes over the series that x has selected from a batch of the selector that contains it.
 // Both selections are sorted and of the same snapshot. It returns false if x needs no further batches.
-func (x *selector) receive(batch []series) bool {
-	if x.started {
-		return false
-	}
-	want := keyOf(x.sel.list[0])
-	for i := range batch {
-		s := &batch[i]
-		if s.src == nil || !bytes.Equal(s.encoded(), want) { // src is nil if the series was skipped
-			continue
+func (x *selector) receive(ctx context.Context, batch []series) (bool, error) {
+	for !x.started {
+		if more, err := x.sel.unread(ctx); !more {
+			return false, err
+		}
+		want := keyOf(x.sel.list[0])
+		for len(batch) > 0 && (batch[0].src == nil || !bytes.Equal(batch[0].encoded(), want)) { // src is nil if it was skipped
+			batch = batch[1:]
+		}
+		if len(batch) == 0 {
+			return true, nil
 		}
 		// A matcher on the replica label turns off HA deduplication, so the samples can differ.
 		lacksLabel := slices.ContainsFunc(x.extra, func(m *labels.Matcher) bool { return !model.KeyHas(want, m.Name) })
-		if lacksLabel || !x.copies.add(x.ev, s) {
-			return false
+		if lacksLabel || !x.copies.add(x.ev, &batch[0]) {
+			break
 		}
 		x.sel.sources.shared++
-		if x.sel.list = x.sel.list[1:]; len(x.sel.list) == 0 {
-			return false
-		}
-		want = keyOf(x.sel.list[0])
+		x.sel.list, batch = x.sel.list[1:], batch[1:]
 	}
-	return true
+	return false, nil
 }
 
 // sharedAggregation is the node of an aggregation that may occur again in the query.
