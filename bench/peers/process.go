@@ -157,7 +157,7 @@ func (p *Process) Settle(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// Stop ends the server with SIGTERM, waits at most 2 minutes, and returns all the CPU time it ever
+// Stop ends the server with SIGTERM, waits at most 10 minutes, and returns all the CPU time it ever
 // used.
 func (p *Process) Stop() (time.Duration, error) {
 	if err := p.end(syscall.SIGTERM); err != nil {
@@ -179,7 +179,7 @@ func (p *Process) end(sig syscall.Signal) error {
 	}
 	select {
 	case <-p.exited:
-	case <-time.After(2 * time.Minute):
+	case <-time.After(10 * time.Minute):
 		err = errors.Join(err, fmt.Errorf("%s ignores %v", p.Name, sig), p.cmd.Process.Kill())
 		<-p.exited
 	}
