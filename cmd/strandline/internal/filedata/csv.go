@@ -28,6 +28,7 @@ type table struct {
 	times       *timeParser
 	values      valueParser
 	series      *seriesNamer
+	roleNotes   []string // from the start of the file
 }
 
 // csvParser converts the rows of a table to samples.
@@ -127,6 +128,7 @@ func (t *table) probe(head []byte, partial bool) error {
 	if err := p.numbering.check(t.series.values, overwritten > 0); err != nil {
 		return fmt.Errorf("line %d: %w", t.header.line, err)
 	}
+	t.roleNotes = p.numbering.notes(t.series.values)
 	return nil
 }
 
@@ -298,7 +300,7 @@ func (p *csvParser) describe() []Property {
 }
 
 func (p *csvParser) notes() []string {
-	return slices.Concat(counted(p.above, "row", "skipped %s above the header"),
+	return slices.Concat(p.roleNotes, counted(p.above, "row", "skipped %s above the header"),
 		counted(p.textRows, "row", "skipped %s of text, such as units, between the header and the data"),
 		counted(p.missing, "cell", "skipped %s with a missing value, such as N/A"))
 }

@@ -351,6 +351,13 @@ func (c *column) roleFromCells(isLong bool, all columns) error {
 		return ambiguous(c.first[k], "but also numbers", fmt.Sprintf("--label-columns %s, or --missing-values %.60q if that marks a missing value", c, c.first[k].cells[0]))
 	case numbers > 0 && isLong:
 		return ambiguous(c.first[kindNumber], "but another column is named value", "")
+	case c.counts[kindText] > 0 && c.hidesValues():
+		first := c.first[kindText]
+		advice := labelOrIgnore + ", or remove the text around the numbers"
+		if c.counts[kindQuantity] > 0 {
+			advice += fmt.Sprintf(", or --missing-values %.60q if that marks a missing value", first.cells[0])
+		}
+		return ambiguous(first, "but it could hold values with units", advice)
 	case numbers == c.filled:
 		c.role = roleValue
 	default:
@@ -361,8 +368,9 @@ func (c *column) roleFromCells(isLong bool, all columns) error {
 
 // findDecimal returns the decimal separator that the value columns imply, or 0 if they imply none.
 func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err error) {
-	var example string
+	var example, firstCell string
 	var onlyDots error // set while the only sign of a decimal comma is a number such as 1.234.567
+	repeats := 0       // of firstCell, which is then more likely a version or an address
 	for _, r := range rows {
 		for i, cell := range r.cells {
 			if cs[i].role != roleValue || p.markers.match(cell, 0) {
@@ -372,12 +380,12 @@ func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err err
 			switch implied := impliedDecimal(cell); {
 			case implied == 0:
 			case implied == decimal:
-				if strings.Contains(cell, ",") {
+				if repeats += count(cell == firstCell); strings.Contains(cell, ",") {
 					onlyDots = nil
 				}
 			case decimal == 0:
-				decimal, example = implied, fmt.Sprintf("%.60q in line %d", cell, r.line)
-				if implied == ',' && p.preferPoint && !strings.Contains(cell, ",") {
+				decimal, example, firstCell = implied, fmt.Sprintf("%.60q in line %d", cell, r.line), cell
+				if implied == ',' && !strings.Contains(cell, ",") {
 					onlyDots = fmt.Errorf("line %d: %.60q in column %s is ambiguous: specify --label-columns %[3]s, or --decimal comma if the dots separate thousands", r.line, cell, cs[i])
 				}
 			default:
@@ -385,6 +393,9 @@ func (cs columns) findDecimal(rows []row, p *valueParser) (decimal byte, err err
 					r.line, cell, cs[i], decimalName(implied), example, decimalName(decimal))
 			}
 		}
+	}
+	if !p.preferPoint && 10*repeats < len(rows) {
+		return decimal, nil
 	}
 	return decimal, onlyDots
 }

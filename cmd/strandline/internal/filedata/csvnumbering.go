@@ -14,6 +14,7 @@ var (
 	deviceName = regexp.MustCompile(`(?i:^(index|idx|(.*[ _.-])?(sensor|meter|device|dev|channel|ch|probe|station|site|node|host|server|instance|ip|addr|address|` +
 		`machine|inverter|unit|slot|rack|zone|room|serial|pid|gerät|zähler|kanal)([ _.-]?(id|no|nr|num|number|index|idx|#))?\.?)$)|\p{Ll}I[dD]$`)
 	rowNumberName = regexp.MustCompile(`(?i)^(#|index|idx|(row|line|record|entry|sample|seq|sequence)?[ _.-]?(id|no|nr|num|number)?\.?)$|\p{Ll}(?-i:I[dD])$`)
+	uuidName      = regexp.MustCompile(`(?i)(uu|gu)id$`)
 	calendarName  = regexp.MustCompile(`(?i)^(second|minute|hour|day|weekday|month)s?$`)
 )
 
@@ -96,7 +97,8 @@ func (n *numbering) check(values columns, overwrites bool) error {
 	for i, c := range values {
 		s, why := &n.columns[i], ""
 		consecutive := s.increments > 0 && 4*s.increments >= 3*sum(s.steps) && len(s.distinct) == s.rows
-		named := n.detailed && deviceName.MatchString(c.name) && (consecutive || 2*len(s.distinct) <= s.rows+1)
+		name := deviceName.FindStringSubmatch(c.name) // A prefix without a suffix, as in gas_meter, usually names a measurement.
+		named := n.detailed && name != nil && (name[2] == "" || name[4] != "") && (consecutive || 2*len(s.distinct) <= s.rows+1)
 		switch {
 		case s.ruledOut || s.rows == 0 || !c.detected || len(values) == 1:
 			continue
@@ -121,6 +123,19 @@ func (n *numbering) check(values columns, overwrites bool) error {
 	return best
 }
 
+// notes describes the columns that pass check, but could still number devices whose rows are in no fixed
+// order. Such a column has few values, changes often, and is the first value or has a name like a device.
+func (n *numbering) notes(values columns) (notes []string) {
+	for i, c := range values {
+		if s := &n.columns[i]; c.detected && len(values) > 1 && !s.ruledOut && (i == 0 || deviceName.MatchString(c.name)) &&
+			len(s.distinct) > 1 && 4*len(s.distinct) <= s.rows && 3*sum(s.changes) >= sum(s.steps) {
+			notes = append(notes, fmt.Sprintf("column %s is read as a value; if it numbers devices, their samples share one series: "+
+				"specify --label-columns %[1]s, or --value-columns %[1]s if it is a measurement", c))
+		}
+	}
+	return notes
+}
+
 func rowNumberError(c *column, flag string) error {
 	return fmt.Errorf("column %s could be a row number, because it is different in every row: specify --ignore-columns %[1]s, or %s %[1]s to keep it", c, flag)
 }
@@ -140,7 +155,7 @@ func (t *table) checkRowNumbers(rows []row) error {
 	}
 	all := t.columns.where(func(c *column) bool { return c.role == roleLabel || c.role == roleMetric })
 	isID := func(c *column) bool {
-		return c.role == roleLabel && c.detected && (identifierName.MatchString(c.name) || c.mostly(kindNumber) || c.mostly(kindCode))
+		return c.role == roleLabel && c.detected && (identifierName.MatchString(c.name) || uuidName.MatchString(c.name) || c.mostly(kindNumber) || c.mostly(kindCode))
 	}
 	ids, times := all.where(isID), t.columns.where(func(c *column) bool { return c == t.time || c == t.clock })
 	if len(ids) == 0 || t.columns.isExport() || len(rows) > 10*HeadBytes/len(all) || distinct(times) < 2 {

@@ -94,6 +94,58 @@ func TestCSVWholeNumbersAreValues(t *testing.T) {
 	}
 }
 
+// tableOf returns 60 rows with a time, a column whose cells come from cell, and a temperature.
+func tableOf(name string, cell func(row int) string) string {
+	text := "time;" + name + ";temp\n"
+	for i := range 60 {
+		text += fmt.Sprintf("%d;%s;21\n", 1700000000+i, cell(i))
+	}
+	return text
+}
+
+func TestCSVMeasurementsInTextAreNotLabels(t *testing.T) {
+	for format, isLabel := range map[string]bool{
+		"USD %d.50": false, "R$ %d,50": false, "<0.%d": false, "%d ppm CO2": false, "1.%dK req/s": false, "%d W m-2": false, "1h %dm": false, "2%d.5 *C": false,
+		"GPU %d": true, "host-%d": true, "v1.%d": true, "10.0.0.%d:9100": true, "1.2.%d-beta": true, "Ubuntu 2%d.04": true, "%df2a9c": true,
+	} {
+		text := tableOf("x", func(i int) string { return fmt.Sprintf(format, 1+i%5) })
+		got, added := followAdvice(t, text, Options{}, []string{"ignore-columns x"})
+		require.Equal(t, isLabel, len(added) == 0, format)
+		require.Equal(t, isLabel, strings.Contains(got[0], "x="), format)
+	}
+	mostlyOff := tableOf("x", func(i int) string { return []string{"off", "off", fmt.Sprint(i, "W")}[i%3] })
+	got, _ := followAdvice(t, mostlyOff, Options{}, []string{"missing-values off", "value-columns x"})
+	require.Len(t, got, 80)
+	require.Contains(t, got, "x 2023-11-14T22:13:22 2")
+}
+
+func TestCSVIdentifiers(t *testing.T) {
+	got, _ := followAdvice(t, tableOf("uuid", func(i int) string { return fmt.Sprintf("a-%x", i) }), Options{}, []string{"ignore-columns uuid"})
+	require.Equal(t, "temp 2023-11-14T22:13:20 21", got[0])
+	got, _ = followAdvice(t, "time;fw;rtt\n1700000000;2.100.300;1.234\n1700000001;2.100.300;1.235\n", Options{}, []string{"label-columns fw", "decimal point"})
+	require.Equal(t, `rtt{fw="2.100.300"} 2023-11-14T22:13:20 1.234`, got[0])
+}
+
+func TestCSVPossibleDeviceNumbersAreNoted(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	few := func(int) string { return fmt.Sprint(random.IntN(3)) }
+	for _, c := range []struct {
+		text  string
+		o     Options
+		noted bool
+	}{
+		{tableOf("gpu", few), Options{}, true},
+		{tableOf("Living Room", few), Options{}, true},
+		{tableOf("gpu", few), Options{ValueColumns: []string{"gpu"}}, false},
+		{tableOf("gas_meter", func(i int) string { return fmt.Sprint(1000 + i/5) }), Options{}, false},
+	} {
+		got, notes, err := readAll(strings.NewReader(c.text), CSV, c.o)
+		require.NoError(t, err)
+		require.Len(t, got, 120)
+		require.Equal(t, c.noted, strings.Contains(fmt.Sprint(notes), "--label-columns"), c.text[:20])
+	}
+}
+
 // generatedFile is a CSV file and the truth about it.
 type generatedFile struct {
 	*rand.Rand
@@ -158,7 +210,7 @@ func (f *generatedFile) addTime(rows []reading) {
 
 // addValues adds a column of measurements. series returns the labels of a device.
 func (f *generatedFile) addValues(name string, rows []reading, series func(device int) string) {
-	unit := pick(f.Rand, "", "", "", "W", " inHg", " Mbps", " °C", "%", "\u00a0kWh", " m/s")
+	unit := pick(f.Rand, "", "", "", "W", " inHg", " Mbps", " °C", "%", "\u00a0kWh", " m/s", " l/100km", " dB(A)", " m/s^2", " µmol/m2/s")
 	decimals, limit, grouped := pick(f.Rand, 0, 1, 3), pick(f.Rand, 50.0, 900, 90000), f.IntN(2) == 0
 	missing := pick(f.Rand, "", "N/A", "unavailable", "unknown", "-999", "ERR")
 	f.facts = append(f.facts, "value-columns "+name)

@@ -16,10 +16,14 @@ var (
 	// quantity matches a number with a currency symbol before it or a unit after it. A negative amount
 	// can also be in parentheses, or end in a minus sign.
 	quantity = regexp.MustCompile(`^(\(?)([-+\x{2212}]?)(\p{Sc}?)\p{Zs}?(-?\d(?:[\d.,'\x{2019}\p{Zs}]*\d)?(?:[eE][-+]?\d+)?)(-?)\p{Zs}?` +
-		`([\pL\p{Sc}%‰°℃℉][\pL%°²³]{0,11}(?:[/·][\pL²³]{1,8}[23]?)?|m3(?:/\pL+)?|(?:[%°]|deg\pL*|in|mm) \pL+)?(\)?)$`)
+		`([\pL\p{Sc}%‰°℃℉][\pL%°²³]{0,11}(?:(?:[/·]\d{0,3}[\pL²³]{1,8}(?:\^?[23])?){1,2}|\(\pL\))?|m[23](?:/\pL+)?|(?:[%°]|deg\pL*|in|mm) \pL+)?(\)?)$`)
 	// notUnit matches the suffixes of HTTP status classes and of ordinals.
 	notUnit      = regexp.MustCompile(`^(xx|XX|st|nd|rd|th)$`)
 	alphanumeric = regexp.MustCompile(`^\d+[a-zA-Z]+$`)
+	// measurement matches the start of text that splitUnit cannot read, but that probably has a measured number:
+	// <0.5, USD 12.50, 400 ppm CO2, 1.2K req/s or 1h 20m.
+	measurement = regexp.MustCompile(`^(?:[<>~≈≤≥] ?\d|(?:[A-Z]{3} |[A-Z]{1,2}\p{Sc} ?)-?\d[\d.,]*[.,]\d\d$|` +
+		`[-+]?\d[\d.,]*\p{Zs}\S|[-+]?\d+[.,]\d+[^\d.,:_-]|\d+[dhm] ?\d[\d.]*[hms](?:$| ))`)
 )
 
 // splitUnit splits a cell such as 12.5 °C or $5 into its number and its unit. ok is false for any other
@@ -45,9 +49,16 @@ type suffixStats struct {
 	mixedUnits, mixedEndings bool // kW and W are different units with the same ending
 	unmistakable             bool // a cell has a fraction, a space or a symbol
 	bare                     bool // a number other than 0 has no unit
+	// example is the first cell with a number and other text. variants counts those that differ from it only in the number.
+	example  string
+	variants int
 }
 
 func (s *suffixStats) add(k kind, cell string) {
+	if k == kindQuantity || k == kindText && len(cell) <= 64 && measurement.MatchString(cell) {
+		s.example = cmp.Or(s.example, cell)
+		s.variants += count(cell != s.example && withoutNumbers(cell) == withoutNumbers(s.example))
+	}
 	if k == kindQuantity {
 		_, unit, _ := splitUnit(cell)
 		s.first, s.unmistakable = cmp.Or(s.first, unit), s.unmistakable || !alphanumeric.MatchString(cell)
@@ -58,6 +69,16 @@ func (s *suffixStats) add(k kind, cell string) {
 		s.bare = s.bare || v != 0
 	}
 	s.mixedUnits = s.mixedUnits || s.bare && s.first != ""
+}
+
+func withoutNumbers(s string) string {
+	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune("0123456789.,-", r) }), "")
+}
+
+// hidesValues reports whether a column of text seems to have measurements that hasUnits does not recognize.
+func (c *column) hidesValues() bool {
+	s := &c.suffixes
+	return s.variants > 0 && 10*s.variants >= c.filled && (s.unmistakable || !s.mixedEndings)
 }
 
 // hasUnits reports whether the column has numbers with units, rather than text such as 1A and 2B, or
