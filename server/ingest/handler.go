@@ -59,6 +59,7 @@ type Handler struct {
 	metrics    *metrics
 	refusals   *refusals
 	overwrites *overwrites
+	senders    *overwrites  // see Request.Alternates
 	seed       maphash.Seed // for series keys
 	relabeler  *relabeler.Relabeler
 	decoders   sync.Pool
@@ -91,7 +92,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 		return nil, err
 	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
-	h.overwrites = newOverwrites(h.o.Logger, h.metrics.overwritten)
+	h.overwrites, h.senders = newOverwrites(h.o.Logger, h.metrics.overwritten), newOverwrites(h.o.Logger, nil)
 	h.slots, h.failures = make(chan struct{}, h.o.MaxConcurrent), rejectlog.New(h.o.Logger)
 	h.decoders.New = func() any { return &decoder{seen: map[metaRef]struct{}{}} }
 	return h, nil

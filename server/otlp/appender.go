@@ -33,7 +33,8 @@ type appender struct {
 	size      int      // bytes of labels in batch
 	sources   []*point // per series of batch; nil for target_info
 	described map[string]bool
-	failed    error // of the storage or of the request's limits
+	failed    error  // of the storage or of the request's limits
+	warning   string // about data points that were stored
 
 	samples map[ingest.SampleID]sample // of the whole request
 	flushed int                        // series in earlier batches

@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"fmt"
+	"hash/maphash"
 	"math"
 
 	"github.com/prometheus/prometheus/model/histogram"
@@ -38,6 +39,11 @@ func (a *appender) add(key []byte, p *point, v float64, h *histogram.Histogram) 
 		size = s.h.Size()
 	}
 	id, err := a.request.SampleID(key, p.t)
+	if p.delta != 0 {
+		p.origin += maphash.Bytes(a.plan.seed, key) // Relabeling can remove what distinguishes it from a retry.
+	} else if p.probe && id != (ingest.SampleID{}) {
+		a.checkSender(id, p)
+	}
 	old, seen := a.samples[id]
 	if a.size, a.memory = a.size+size, a.memory+sampleBytes+int64(size); err == nil && a.memory >= reserveStep {
 		err, a.memory = a.request.Reserve(a.memory), 0
@@ -64,6 +70,16 @@ func (a *appender) add(key []byte, p *point, v float64, h *histogram.Histogram) 
 		a.samples[id] = s
 	}
 	return nil
+}
+
+// checkSender warns if the values of several processes alternate in a series, which makes rates meaningless.
+func (a *appender) checkSender(id ingest.SampleID, p *point) {
+	warning := func() string {
+		return fmt.Sprintf("metric %.200q: several senders write to the same series, so its values alternate; %s", p.metric, collisionAdvice)
+	}
+	if p.probe = false; a.request.Alternates(id, p.origin, warning) && a.warning == "" {
+		a.warning = warning()
+	}
 }
 
 // combine adds old to s if both are deltas of the same kind. Otherwise, it rejects the point of old

@@ -164,6 +164,43 @@ func TestDeltasOfEarlierRequestsAreReported(t *testing.T) {
 	require.Contains(t, string(text), name+" 3\n")
 }
 
+func TestDeltaMergedByRelabelingIsNotRetry(t *testing.T) {
+	in, _ := newIngest(t, nil)
+	in.SetRelabeling([]*relabel.Config{{Action: relabel.LabelDrop, Regex: relabel.MustNewRegexp("pod")}}, 1<<20)
+	h := New(in, nil)
+	for i, c := range []struct{ pod, lost int64 }{{1, 0}, {1, 0}, {2, 1}} {
+		lost, _ := h.export(t, request(deltas("d", "sum", at(0, fmt.Sprintf(`"asInt":"1","attributes":[{"key":"pod","value":{"intValue":"%d"}}]`, c.pod)))))
+		require.Equal(t, c.lost, lost, i)
+	}
+}
+
+func TestAlternatingSendersAreReported(t *testing.T) {
+	counter := func(start, second int) string {
+		point := at(second*1e9, fmt.Sprintf(`"asInt":"1","startTimeUnixNano":"%d"`, start))
+		return `{"name":"c","sum":{"aggregationTemporality":2,"dataPoints":[` + point + `]}}`
+	}
+	delta := func(second int) string { return deltas("c", "sum", at(second*1e9, `"asInt":"1"`)) }
+	for name, c := range map[string]struct {
+		bodies [3]string
+		warns  bool // in the last response
+	}{
+		"two resources":    {[3]string{request(counter(1, 0)), fromOtherResource(counter(1, 1)), request(counter(1, 2))}, true},
+		"forked processes": {[3]string{request(counter(1, 0)), request(counter(2, 1)), request(counter(1, 2))}, true},
+		"one process":      {[3]string{request(counter(1, 0)), request(counter(1, 1)), request(counter(1, 2))}, false},
+		"restart":          {[3]string{request(counter(1, 0)), fromOtherResource(counter(2, 1)), fromOtherResource(counter(2, 2))}, false},
+		"deltas":           {[3]string{request(delta(0)), fromOtherResource(delta(1)), request(delta(2))}, false},
+	} {
+		in, s := newIngest(t, nil)
+		h := New(in, nil)
+		for i, body := range c.bodies {
+			rejected, message := h.export(t, body)
+			require.Zero(t, rejected, name)
+			require.Equal(t, c.warns && i == 2, strings.Contains(message, `metric "c": several senders`), "%s: %s", name, message)
+		}
+		require.Equal(t, map[string]float64{"c": 3}, totals(t, s), name)
+	}
+}
+
 func TestIgnoredInputIsReported(t *testing.T) {
 	snakeCase := strings.NewReplacer("resourceMetrics", "resource_metrics", "timeUnixNano", "time_unix_nano").Replace(request(gauge(validPoint)))
 	for _, c := range []struct {

@@ -83,12 +83,13 @@ type result struct {
 	points, rejected int
 	overwritten      int // deltas of earlier requests that are lost
 	// reason is the first rejection, or a warning if no point was rejected.
-	reason error
+	reason  error
+	warning string // about data points that were stored, if there is no reason
 }
 
 func (r result) message() string {
 	if r.reason == nil {
-		return ""
+		return r.warning
 	} else if r.rejected == 0 {
 		return fmt.Sprintf("%.2000s", r.reason.Error())
 	}
@@ -134,7 +135,7 @@ func (h *Handler) store(r *ingest.Request, contentType string, body []byte, defa
 		r.Reject(nil, res.reason)
 	}
 	res.overwritten, err = a.overwritten()
-	res.reason = cmp.Or(res.reason, err)
+	res.reason, res.warning = cmp.Or(res.reason, err), a.warning
 	if unknown != nil && res.reason == nil {
 		res.reason = fmt.Errorf("the unknown field %.100q was ignored; expected an OTLP metrics request, with labels in \"attributes\"", unknown)
 	}

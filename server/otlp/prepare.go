@@ -33,7 +33,8 @@ type point struct {
 	// delta is 0 unless the point is a delta. Deltas can be added if it is equal, which for classic
 	// histograms means that they have the same buckets.
 	delta  uint64
-	origin uint64 // for a delta, a hash of its resource and its timestamps in nanoseconds
+	origin uint64 // a hash of its resource and start timestamp, and for a delta also of its timestamp and labels
+	probe  bool   // its series is checked for other senders, which is done for one point per metric
 	into   *point // the earlier point whose samples include this one, if any
 }
 
@@ -120,7 +121,7 @@ func (p *plan) addMetric(m pmetric.Metric, sharedSize int64) bool {
 			invalid = errNoValue // The translator would store 0.
 		}
 		if invalid == nil {
-			invalid = p.addPoint(dp, point{metric: m.Name(), delta: p.deltaKind(temporality, dp)}, samples, sharedSize)
+			invalid = p.addPoint(dp, point{metric: m.Name(), delta: p.deltaKind(temporality, dp), probe: len(p.points) == first}, samples, sharedSize)
 		}
 		if invalid == nil {
 			return false
@@ -200,7 +201,7 @@ func (p *plan) addPoint(dp dataPoint, x point, samples int, sharedSize int64) er
 	if x.start, x.t = int64(dp.StartTimestamp())/int64(ms), p.defaultTS; dp.Timestamp() != 0 {
 		x.t = int64(dp.Timestamp()) / int64(ms)
 	}
-	x.origin = maphash.Comparable(p.seed, [3]uint64{p.resource, uint64(dp.StartTimestamp()), uint64(dp.Timestamp())})
+	x.origin = maphash.Comparable(p.seed, [3]uint64{p.resource, uint64(dp.StartTimestamp()), uint64(dp.Timestamp()) * min(x.delta, 1)})
 	p.points = append(p.points, x)
 	dp.SetStartTimestamp(pcommon.Timestamp(len(p.points)) * ms)
 	dp.SetTimestamp(pcommon.Timestamp(len(p.resources)) * ms)
