@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,6 +36,14 @@ func (r *Request) StoreAdapterJSON(body []byte, defaultTS int64) error {
 		r.h.metrics.malformed.Inc()
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
+	// Pipelines add fields such as @version. Only a sample without labels probably has them in such a field.
+	unknown := checkFields(body, adapterFields)
+	if unknown != nil {
+		r.h.metrics.malformed.Inc()
+		if unknown = fmt.Errorf(`%w: %w; remove it, or move it to "labels"`, ErrMalformed, unknown); ls.Len() == 1 {
+			return unknown
+		}
+	}
 	out := newTextBatch(r.store)
 	out.budget, out.reject = &r.budget, r.Reject
 	if ok, err := out.begin(ls); !ok {
@@ -44,7 +51,7 @@ func (r *Request) StoreAdapterJSON(body []byte, defaultTS int64) error {
 	}
 	out.d.add(t, math.Float64bits(v), 0)
 	out.closeSeries()
-	return errors.Join(out.flush(), r.rejections())
+	return errors.Join(out.flush(), r.rejections(), unknown)
 }
 
 func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64, v float64, err error) {
@@ -52,7 +59,7 @@ func parseAdapterSample(body []byte, defaultTS int64) (ls labels.Labels, t int64
 		return ls, 0, 0, errors.New("the message is not valid UTF-8; expected JSON, not Avro")
 	}
 	var s adapterSample
-	if err := cmp.Or(json.Unmarshal(body, &s), checkFields[adapterSample](body)); err != nil {
+	if err := json.Unmarshal(body, &s); err != nil {
 		return ls, 0, 0, fmt.Errorf(`%w; expected an object with "name", "labels", "value" and an RFC 3339 "timestamp"`, err)
 	}
 	if v, err = strconv.ParseFloat(strings.Trim(string(s.Value), `"`), 64); err != nil {

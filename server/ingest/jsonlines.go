@@ -230,7 +230,7 @@ func readLine(text []byte) (line jsonLine, err error) {
 		err = errors.New("a timestamp is null")
 	}
 	if err == nil {
-		err = checkFields[jsonLine](text)
+		err = checkFields(text, jsonLineFields)
 	}
 	if err != nil {
 		return line, fmt.Errorf("%w: %s", err, lineForm)
@@ -238,9 +238,20 @@ func readLine(text []byte) (line jsonLine, err error) {
 	return line, nil
 }
 
-// checkFields rejects a JSON object with a key that the struct T lacks. If such a key has labels,
+var jsonLineFields, adapterFields = jsonNames[jsonLine](), jsonNames[adapterSample]()
+
+// jsonNames returns the JSON keys of the struct T.
+func jsonNames[T any]() (names []string) {
+	for f := range reflect.TypeFor[T]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		names = append(names, name)
+	}
+	return names
+}
+
+// checkFields rejects a JSON object with a key that is not in names. If such a key has labels,
 // ignoring it would merge series. Unlike a json.Decoder, checkFields does not copy the object.
-func checkFields[T any](object []byte) error {
+func checkFields(object []byte, names []string) error {
 	var text []byte // the last string
 	for i, depth := 0, 0; i < len(object); i++ {
 		switch object[i] {
@@ -257,12 +268,7 @@ func checkFields[T any](object []byte) error {
 			}
 			text = object[start:min(i, len(object))]
 		case ':':
-			known := depth > 1
-			for t, k := reflect.TypeFor[T](), 0; !known && k < t.NumField(); k++ {
-				name, _, _ := strings.Cut(t.Field(k).Tag.Get("json"), ",")
-				known = strings.EqualFold(name, view(text))
-			}
-			if !known {
+			if depth == 1 && !slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, view(text)) }) {
 				return fmt.Errorf("unknown field %.100q", text)
 			}
 		}

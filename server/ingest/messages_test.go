@@ -115,6 +115,15 @@ func TestAdapterJSON(t *testing.T) {
 	}
 }
 
+func TestAdapterJSONWithLabelsIsStoredDespiteUnknownField(t *testing.T) {
+	s := &store{}
+	h, err := New(s, nil)
+	require.NoError(t, err)
+	err = h.newRequest(t.Context(), nil).StoreAdapterJSON([]byte(`{"name":"up","value":"3","labels":{"job":"a"},"@version":"1"}`), 7)
+	require.ErrorContains(t, err, `unknown field "@version"`)
+	require.Equal(t, `{__name__="up", job="a"} [3]`, fmt.Sprint(keyText(s.got.Series[0].Key), " ", s.got.V))
+}
+
 func FuzzAdapterJSON(f *testing.F) {
 	f.Add([]byte(`{"timestamp":"2026-01-02T03:04:05Z","value":"1","name":"up","labels":{"__name__":"up","job":"a"}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
