@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/kafka"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/config"
 )
 
 // startKafka starts the Kafka consumer, if one is configured, and adds its problems to o.Notifications.
@@ -16,11 +17,7 @@ func (s *services) startKafka(front *frontend, o *api.Options) error {
 	if len(c.Kafka.Brokers) == 0 {
 		return nil
 	}
-	// The instance ID is a hash, because Kafka restricts its characters and its length.
-	host, _ := os.Hostname()
-	dir, _ := filepath.Abs(c.Data)
-	id := fmt.Sprintf("strandline-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", host, dir, c.ClusterNode)))
-	consumer, err := kafka.New(kafka.Options{Settings: &c.Kafka, InstanceID: id, MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
+	consumer, err := kafka.New(kafka.Options{Settings: &c.Kafka, InstanceID: kafkaInstanceID(c), MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
 		Ingest: front.ingest, OTLP: front.otlp, Logger: s.env.log, Registerer: s.env.reg})
 	if err != nil {
 		return err
@@ -35,4 +32,13 @@ func (s *services) startKafka(front *frontend, o *api.Options) error {
 		return list
 	}
 	return nil
+}
+
+// kafkaInstanceID returns the group.instance.id of this server. It is a hash, because Kafka restricts its
+// characters and its length. It includes the topics, because a broker does not rebalance when a static
+// member returns with other topics (KAFKA-12759).
+func kafkaInstanceID(c *config.Config) string {
+	host, _ := os.Hostname()
+	dir, _ := filepath.Abs(c.Data)
+	return fmt.Sprintf("strandline-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", host, dir, c.ClusterNode, c.Kafka.Topics)))
 }
