@@ -92,7 +92,7 @@ func (r *Reader) Err() (err error) {
 	}
 	if p, ok := r.parser.(*csvParser); ok {
 		if uncertain := p.numbering.check(p.series.values, false); uncertain != nil {
-			return errors.Join(err, fmt.Errorf("%w: %w", transfer.ErrIncomplete, uncertain))
+			return errors.Join(err, fmt.Errorf("%w: %w; if it is a label, first delete any samples that were stored without it", transfer.ErrIncomplete, uncertain))
 		}
 	}
 	return err
