@@ -96,7 +96,7 @@ func (r *Request) openText(body []byte) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	return &textReader{r: plain, budget: &r.budget, message: r.messages != nil}, nil
+	return &textReader{r: plain, budget: &r.budget}, nil
 }
 
 // textReader limits the decoded size of a text and reserves the parser's memory as the text grows.
@@ -104,7 +104,6 @@ type textReader struct {
 	r        io.Reader
 	budget   *budget
 	reserved int64
-	message  bool // messageRatio applies
 }
 
 // Read implements io.Reader.
@@ -116,8 +115,6 @@ func (t *textReader) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p)
 	if b.decoded += int64(n); b.decoded > unfold*b.maxBody {
 		return 0, errDecodedSize(unfold * b.maxBody)
-	} else if t.message && b.decoded > messageRatio*b.wire {
-		return 0, fmt.Errorf("%w: the value decompresses to more than %d times its size; send it uncompressed", ErrTooLarge, messageRatio)
 	}
 	if err := b.grow(&t.reserved, min(textMemoryPerByte*b.decoded, maxTextMemory)); err != nil {
 		return 0, err

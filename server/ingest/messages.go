@@ -25,13 +25,8 @@ type MessageWriter struct {
 	group budget // totals of the messages since StartGroup
 }
 
-const (
-	// messageRatio is the maximum compression ratio of a message with gzip or zstd. The queue may have
-	// compressed the message again, so the two ratios multiply.
-	messageRatio = 256
-	// memoryPerDecodedByte is how many bytes can be allocated in the time that parsing one byte takes.
-	memoryPerDecodedByte = 256
-)
+// memoryPerDecodedByte is how many bytes can be allocated in the time that parsing one byte takes.
+const memoryPerDecodedByte = 256
 
 var errGroupTooLarge = fmt.Errorf("%w: the earlier records of its batch exceed the limits of one request; send smaller batches", ErrTooLarge)
 

@@ -306,7 +306,7 @@ func TestRecordsOfBatchShareLimits(t *testing.T) {
 	b.producer = b.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ManualFlushing())
 	for _, batch := range [][]*kgo.Record{
 		{compressed("a", 8<<10), compressed("b", 8<<10), compressed("c", 8<<10), compressed("d", 8<<10), compressed("e", 8<<10)},
-		{compressed("bomb", 0), compressed("f", 8<<10)},
+		{compressed("dense", 0), compressed("f", 8<<10)},
 	} {
 		for _, r := range batch {
 			b.producer.Produce(t.Context(), r, nil)
@@ -316,7 +316,7 @@ func TestRecordsOfBatchShareLimits(t *testing.T) {
 	n := b.newNode("kafka-topics", "t=prometheus")
 	n.decompressor.limit = 640 << 10 // A batch can decode four times as much.
 	n.start().awaitMetric(n.metrics.consumed, 7)
-	n.awaitSamples("a 1 5000", "b 1 5000", "c 1 5000", "f 1 5000")
-	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 3)
+	n.awaitSamples("a 1 5000", "b 1 5000", "c 1 5000", "dense 1 5000", "f 1 5000")
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 2)
 	n.awaitProblem("offset 3: request is too large: the earlier records of its batch")
 }
