@@ -137,9 +137,9 @@ func (d *decoder) columns(c *model.Columns) (more bool) {
 //	uvarint bytes decoded, samples from statistics, samples from rollups; 0 except in the first piece
 //	uvarint number of counts (0, or one per float), each: uvarint samples that the float represents
 
-// putWindows appends w and fill, unless w is zero, which requests all samples as for model.FillSpread.
+// putWindows appends w and fill. A zero w requests all samples, and is omitted for model.FillSpread.
 func putWindows(dst []byte, w model.Windows, fill model.Fill) []byte {
-	if w == (model.Windows{}) {
+	if w == (model.Windows{}) && fill == model.FillSpread {
 		return dst
 	}
 	dst = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, w.First), w.Step), w.Width)
@@ -152,7 +152,7 @@ func (d *decoder) windows() (model.Windows, model.Fill) {
 	}
 	w := model.Windows{First: d.Varint(), Step: d.Varint(), Width: d.Varint(), Count: d.count()}
 	need, fill := d.Uvarint(), d.Uvarint()
-	if w.Need = model.Need(need); need < uint64(model.NeedEnds) || need > uint64(model.NeedAll) || fill > uint64(model.FillHold) {
+	if w.Need = model.Need(need); need == 0 && w != (model.Windows{}) || need > uint64(model.NeedAll) || fill > uint64(model.FillPoint) {
 		d.Bad = true
 	}
 	return w, model.Fill(fill)

@@ -35,8 +35,10 @@ type remoteSelection struct {
 	asking chan struct{} // holds a token while a request is under way
 	// rawOnly is set once the node has rejected a read with windows, because it runs an older version.
 	rawOnly atomic.Bool
-	objects bool // reads use mode readObjects; guarded by asking
-	mu      struct {
+	// spreadOnly is set once the node has rejected a fill after model.FillHold, for the same reason.
+	spreadOnly atomic.Bool
+	objects    bool // reads use mode readObjects; guarded by asking
+	mu         struct {
 		sync.Mutex
 		pieces map[seriesRead][]byte // complete series that have not been read yet
 		order  []seriesRead
@@ -165,7 +167,7 @@ func (s *remoteSeries) Labels() labels.Labels { return s.labels }
 // Read implements model.Series.
 func (s *remoteSeries) Read(dst *model.Columns) error {
 	floats, estimates := len(dst.T), len(dst.Estimates)
-	err := s.read(dst, model.Windows{}, model.FillSpread)
+	err := s.readFilled(dst, model.Windows{}, dst.Fill.Source())
 	if err == nil {
 		dst.ApplyFill(floats, dst.Estimates[estimates:])
 	}
@@ -176,13 +178,27 @@ func (s *remoteSeries) Read(dst *model.Columns) error {
 // rollups and sends only a few entries per step.
 func (s *remoteSeries) ReadWindows(dst *model.Columns, w *model.Windows) error {
 	if !s.r.rawOnly.Load() {
-		if err := s.read(dst, *w, dst.Fill); !errors.Is(err, rpc.ErrMessage) {
+		if err := s.readFilled(dst, *w, dst.Fill); !errors.Is(err, rpc.ErrMessage) {
 			return err
 		}
 		s.r.rawOnly.Store(true)
 		dst.Reset()
 	}
 	return s.Read(dst)
+}
+
+// readFilled reads with a fill, or with model.FillSpread if the other node does not support that one.
+func (s *remoteSeries) readFilled(dst *model.Columns, w model.Windows, fill model.Fill) error {
+	if fill <= model.FillHold {
+		return s.read(dst, w, fill)
+	}
+	if had := len(dst.T) + len(dst.Hist); !s.r.spreadOnly.Load() {
+		if err := s.read(dst, w, fill); !errors.Is(err, rpc.ErrMessage) || len(dst.T)+len(dst.Hist) > had {
+			return err
+		}
+		s.r.spreadOnly.Store(true)
+	}
+	return s.read(dst, w, model.FillSpread)
 }
 
 func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill) error {

@@ -315,7 +315,7 @@ func (s *pairSeries) Read(dst *model.Columns) error {
 	for i, of := range s.of {
 		x.parts[i].Reset()
 		x.parts[i].Context = dst.Context
-		x.parts[i].Fill = model.FillSpread // so that senders are compared by their original samples
+		x.parts[i].Fill = dst.Fill.Source() // so that senders are compared by their original samples
 		if err := of.Read(x.parts[i]); err != nil {
 			return err
 		}

@@ -98,6 +98,7 @@ func (x *selected) estimate(r *seriesReader, minT, maxT int64) {
 	}
 	out, done := &m.spare, int64(math.MinInt64)
 	out.Reset()
+	r.group.spreader.SetFill(r.fill, x.Key())
 	for i := range m.intervals {
 		iv := &m.intervals[i]
 		start := iv.Start()

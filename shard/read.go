@@ -43,6 +43,7 @@ type seriesReader struct {
 
 	estimates     bool // gather replaces downsampled intervals with samples
 	onlyExemplars bool // readBlock skips all other chunks
+	fill          model.Fill
 }
 
 // reader returns buffers for one read, which ends with release.
@@ -51,7 +52,7 @@ func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	if r == nil {
 		r = &seriesReader{dec: chunk.Decoder{Shared: &chunk.SharedTimes{}}, estimates: true}
 	}
-	if r.ctx, r.dec.Decoded = cmp.Or(dst.Context, context.Background()), 0; sel.omitted != nil {
+	if r.ctx, r.dec.Decoded, r.fill = cmp.Or(dst.Context, context.Background()), 0, dst.Fill; sel.omitted != nil {
 		r.omit = sel.omit
 	}
 	return r

@@ -62,6 +62,7 @@ func (r *windowReader) readDownsampled() error {
 	s := sel.reader(r.dst) // r.s holds the chunk lists of the remaining range
 	defer sel.release(s, r.dst)
 	s.plan = r.s.plan
+	r.s.group.spreader.SetFill(r.dst.Fill, ir.senders[0].Key())
 	for len(ir.gathered) < len(ir.senders) {
 		ir.gathered, ir.parts = append(ir.gathered, merger{}), append(ir.parts, &model.Columns{})
 	}

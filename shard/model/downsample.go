@@ -19,9 +19,23 @@ const (
 	// FillSpread returns an estimate of each dropped sample. Estimates are evenly spaced, preserve the
 	// sum of the dropped samples, and add no extremes and, for counters, no resets.
 	FillSpread
-	// FillHold is like FillSpread, but every estimate has the value of the last real sample.
+	// FillHold is like FillSpread, but every estimate has the value of the last real sample. The result
+	// is biased, because the real samples include the outliers.
 	FillHold
+	// FillLinear is like FillSpread, but the estimates of a counter are on straight lines between its real
+	// samples. They lose the sum, but a counter that never grew faster than another still never does.
+	FillLinear
+	// FillPoint is FillLinear for the buckets and counts of classic histograms, and otherwise FillSpread.
+	FillPoint
 )
+
+// Source returns the Fill to read with, so that ApplyFill can produce f later.
+func (f Fill) Source() Fill {
+	if f == FillNone || f == FillHold {
+		return FillSpread
+	}
+	return f
+}
 
 // Estimate is a time range between two real samples in which downsampling has dropped samples.
 type Estimate struct {
@@ -32,7 +46,7 @@ type Estimate struct {
 }
 
 // AddEstimates appends ranges to c.Estimates and calls ApplyFill. An implementation of Series calls it
-// after it has appended samples as for FillSpread.
+// after it has appended samples as for c.Fill.Source().
 func (c *Columns) AddEstimates(from int, ranges []Estimate) {
 	c.Estimates = append(c.Estimates, ranges...)
 	c.ApplyFill(from, ranges)

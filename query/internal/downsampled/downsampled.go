@@ -25,10 +25,12 @@ func Fill(function string) model.Fill {
 	switch function {
 	case "":
 		return model.FillNone
-	case Instant, "last_over_time", "first_over_time": // an interpolated state or code is meaningless
-		return model.FillHold
+	case "sum_over_time", "avg_over_time":
+		return model.FillSpread
+	case "rate", "increase", "irate":
+		return model.FillLinear
 	}
-	return model.FillSpread
+	return model.FillPoint
 }
 
 // ErrNote is wrapped by every annotation of this package.

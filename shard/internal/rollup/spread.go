@@ -1,7 +1,9 @@
 package rollup
 
 import (
+	"bytes"
 	"math"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -11,10 +13,23 @@ import (
 // In each part of an interval, before and after L-Recent, the estimates have the same count and sum as
 // the dropped samples, and lie between the real minimum and maximum. Unless the interval is a gauge,
 // they also lie between their real neighbors and never decrease. A function of an aligned window
-// therefore has the same result for the estimates as for the dropped samples.
+// therefore has the same result for the estimates as for the dropped samples. SetFill can give up the sum.
 type Spreader struct {
-	real  []realSample
-	spans []span
+	linear  bool // the estimates of counters are on straight lines
+	unclear bool // only if the series is unlikely to be a state, such as a number of replicas
+	real    []realSample
+	spans   []span
+}
+
+// SetFill selects the estimates for the series with a key.
+func (s *Spreader) SetFill(fill model.Fill, key []byte) {
+	s.linear, s.unclear = fill == model.FillLinear, false
+	for name, value, rest, ok := model.NextKeyLabel(key); ok && fill == model.FillPoint; name, value, rest, ok = model.NextKeyLabel(rest) {
+		if string(name) == "__name__" {
+			s.unclear = bytes.HasSuffix(value, []byte("_count"))
+			s.linear = s.unclear || bytes.HasSuffix(value, []byte("_bucket"))
+		}
+	}
 }
 
 // realSample is a kept or late sample.
@@ -60,7 +75,7 @@ func (s *Spreader) Append(dst *model.Columns, iv *Interval, late *model.Columns)
 	}
 	for part := range excess {
 		whole := s.findSpans(dst.V[first:], iv, part)
-		s.distribute(excess[part], iv.Flags&Gauge == 0, whole)
+		s.distribute(iv, excess[part], whole)
 	}
 }
 
@@ -160,34 +175,51 @@ func (s *Spreader) findSpans(v []float64, iv *Interval, part int) (whole bool) {
 
 // distribute computes the values of s.spans. It starts from straight lines between the real samples,
 // and corrects their sum as far as the bounds allow.
-func (s *Spreader) distribute(excess float64, counter, whole bool) {
-	target, capacity := excess, 0.0 // sums of offsets
+func (s *Spreader) distribute(iv *Interval, excess float64, whole bool) {
+	target, capacity, floor := excess, 0.0, 0.0 // sums of offsets, and of the lower bounds
 	for _, p := range s.spans {
 		n := float64(len(p.v))
-		target, capacity = target-n*(p.lo-p.base), capacity+n*(p.hi-p.lo)
-		start, slope := p.from-p.lo, (p.to-p.from)/(n+1)
+		target, capacity, floor = target-n*(p.lo-p.base), capacity+n*(p.hi-p.lo), floor+n*p.lo
 		for i := range p.v {
-			p.v[i] = start + slope*float64(i+1)
+			// With a short binary fraction, integer counters are interpolated without rounding
+			// errors, which could otherwise put two equal buckets out of order.
+			p.v[i] = p.from - p.lo + (p.to-p.from)*(math.Round(float64(i+1)/(n+1)*(1<<20))/(1<<20))
 		}
 	}
 	if target = min(target, capacity); !(target > 0) {
 		target = 0
 	}
-	missing := target - s.sum()
-	if counter {
-		missing = s.bend(missing)
+	tolerance := 0.0 // of target
+	if !whole {
+		tolerance = (math.Abs(excess) + capacity/1e6) / (1 << 17)
 	}
-	s.stretch(missing, target, capacity)
-	if whole {
-		s.round(math.Round(target), counter)
+	missing, counter := target-s.sum(), iv.Flags&Gauge == 0
+	switch {
+	case len(s.spans) == 0:
+	case !counter:
+		s.flatten(missing, target, capacity)
+		if unit := s.levels(); unit > 0 && math.Abs(math.Remainder(target, unit)) <= tolerance {
+			s.round(target, unit, phase(iv), false)
+		} else if whole {
+			s.round(target, 1, phase(iv), false)
+		}
+	case s.linear && (!s.unclear || !s.rests() || math.Abs(missing) <= math.Abs(floor+target)/200):
+	case s.rests() && s.findSteps(target, capacity, tolerance):
+	default:
+		if s.stretch(s.bend(missing), target, capacity); whole {
+			s.round(target, 1, 0.5, true)
+		}
 	}
+	s.addBounds(counter)
+}
+
+// addBounds turns offsets into values.
+func (s *Spreader) addBounds(counter bool) {
 	for _, p := range s.spans {
 		floor := p.lo
 		for i, offset := range p.v {
-			v := p.lo + offset
-			if v < floor { // rounding errors must not cause a counter reset
-				v = floor
-			} else if v > p.hi {
+			v := max(floor, min(p.lo+offset, p.hi)) // rounding errors must not cause a counter reset
+			if offset >= p.hi-p.lo {
 				v = p.hi
 			}
 			if p.v[i] = v; counter {
@@ -195,6 +227,97 @@ func (s *Spreader) distribute(excess float64, counter, whole bool) {
 			}
 		}
 	}
+}
+
+// flatten moves the lines of a gauge to the sum target. The further they are from it, the more likely
+// their ends are brief outliers, which say nothing about their neighbors, so the flatter they become.
+func (s *Spreader) flatten(missing, target, capacity float64) {
+	n, sum := 0.0, target-missing
+	for _, p := range s.spans {
+		n += float64(len(p.v))
+	}
+	fit := 1.0 // the largest weight that keeps the values within their bounds
+	if missing < 0 {
+		fit = target / sum
+	} else if missing > 0 {
+		fit = (capacity - target) / (capacity - sum)
+	}
+	for _, p := range s.spans {
+		for i, v := range p.v {
+			p.v[i] = target/n + fit*fit*fit*fit*(v-sum/n)
+		}
+	}
+}
+
+// levels returns the distance between the bounds of a gauge if no real sample is between them, and
+// otherwise 0.
+func (s *Spreader) levels() float64 {
+	lo, hi := s.spans[0].lo, s.spans[0].hi
+	if slices.ContainsFunc(s.real, func(x realSample) bool { return lo < x.anchor && x.anchor < hi }) {
+		return 0
+	}
+	return hi - lo
+}
+
+// phase returns a fraction that varies evenly from one interval to the next, so that no position in an
+// interval is always rounded the same way.
+func phase(iv *Interval) float64 {
+	return (float64(uint64(iv.Start()/IntervalLength)*0x9e3779b97f4a7c15>>56) + 0.5) / 256
+}
+
+// rests reports whether two consecutive real samples are equal, as those of a state are.
+func (s *Spreader) rests() bool {
+	for i := 1; i < len(s.real); i++ {
+		if s.real[i].anchor == s.real[i-1].anchor {
+			return true
+		}
+	}
+	return false
+}
+
+// findSteps makes each span a single step from lo to hi, if such steps have the sum target. This
+// restores states such as status codes and start times, for which other values are meaningless.
+func (s *Spreader) findSteps(target, capacity, tolerance float64) bool {
+	search := stepSearch{low: capacity-target < target, tolerance: tolerance, tries: 1000}
+	return search.solve(s.spans, min(target, capacity-target))
+}
+
+// stepSearch finds the number of values that each span has at the rarer of its bounds.
+type stepSearch struct {
+	low       bool // the rarer bound is lo
+	tolerance float64
+	tries     int
+}
+
+// solve reports whether the rare values of the spans can add up to rest, and sets the offsets if so.
+// It tries equal numbers first.
+func (x *stepSearch) solve(spans []span, rest float64) bool {
+	if len(spans) == 0 {
+		return math.Abs(rest) <= x.tolerance
+	}
+	p, heights := spans[0], 0.0
+	for _, q := range spans {
+		heights += q.hi - q.lo
+	}
+	height, n := p.hi-p.lo, len(p.v)
+	if height == 0 {
+		return x.solve(spans[1:], rest)
+	}
+	share := int(max(0, min(math.Round(rest/heights), float64(n))))
+	for d := 0; d <= 2*n && x.tries > 0 && (d == 0 || heights > height); d++ {
+		k := share + (d+1)/2*(1-d%2*2) // share, share-1, share+1, ...
+		if x.tries--; k < 0 || k > n || !x.solve(spans[1:], rest-float64(k)*height) {
+			continue
+		}
+		if !x.low {
+			k = n - k
+		}
+		for clear(p.v[:k]); k < n; k++ {
+			p.v[k] = height
+		}
+		return true
+	}
+	return false
 }
 
 func (s *Spreader) sum() (sum float64) {
@@ -251,15 +374,20 @@ func (s *Spreader) stretch(missing, target, capacity float64) {
 	}
 }
 
-// round makes the offsets integers that add up to target.
-func (s *Spreader) round(target float64, counter bool) {
+// round makes the offsets multiples of unit that add up to target. For a gauge, each rounding error is
+// carried to the next value, which spreads them evenly.
+func (s *Spreader) round(target, unit, carry float64, counter bool) {
+	target = math.Round(target / unit)
 	for _, p := range s.spans {
 		floor := 0.0
 		for i, v := range p.v {
-			if p.v[i] = max(floor, min(math.Floor(v+0.5), p.hi-p.lo)); counter {
-				floor = p.v[i]
+			k := max(floor, min(math.Floor(v/unit+carry), (p.hi-p.lo)/unit))
+			if counter {
+				floor = k
+			} else {
+				carry += v/unit - k
 			}
-			target -= p.v[i]
+			p.v[i], target = k*unit, target-k
 		}
 	}
 	// Raising the last values first, and lowering the first ones, keeps a counter in order.
@@ -268,13 +396,13 @@ func (s *Spreader) round(target float64, counter bool) {
 		for _, p := range s.spans {
 			for i := len(p.v) - 1; i >= 0 && target > 0; i-- {
 				if p.v[i] < p.hi-p.lo {
-					p.v[i]++
+					p.v[i] += unit
 					target--
 				}
 			}
 			for i := 0; i < len(p.v) && target < 0; i++ {
 				if p.v[i] > 0 {
-					p.v[i]--
+					p.v[i] -= unit
 					target++
 				}
 			}

@@ -7,7 +7,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// resolveEstimates prepares series that were read with model.FillSpread for merging. It returns the
+// resolveEstimates prepares series that were read with estimates for merging. It returns the
 // estimates of the merged series.
 //
 // An estimate of a counter is consistent only with the samples of its own sender. Next to those of
