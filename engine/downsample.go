@@ -29,6 +29,19 @@ func (p *retentionPolicy) downsamplingAt(now time.Time) shard.Cutoffs {
 	return p.downsampling(func(after time.Duration) time.Time { return now.Add(-after) })
 }
 
+// DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
+// math.MinInt64. A node whose replicas have no such data goes by the retention rules.
+func (db *DB) DownsampledBefore() int64 {
+	t := int64(math.MinInt64)
+	for _, s := range db.shards() {
+		t = max(t, s.DownsampledBefore())
+	}
+	if t == math.MinInt64 {
+		return db.policy().downsamplingAt(db.opts.Clock.Now()).Latest()
+	}
+	return t
+}
+
 // downsampleOp returns the downsampling that is due in a shard, or nil.
 func (db *DB) downsampleOp(ctx context.Context, p *retentionPolicy, s *shard.Shard, now time.Time) []byte {
 	op := s.DueDownsampling(now, p.downsamplingAt(now), db.dedupLabel())

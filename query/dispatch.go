@@ -149,13 +149,17 @@ func (q *dispatchedQuery) addStats(x *dispatchedQuery) {
 // evaluate computes all steps, without the cache. It must be called at most once.
 func (q *dispatchedQuery) evaluate(ctx context.Context) *promql.Result {
 	ctx, recorder := downsampled.Record(ctx)
+	var checks []downsampled.Check
+	if stmt, ok := q.Statement().(*parser.EvalStmt); ok { // before push-down replaces parts of it
+		checks = downsampled.Checks(stmt, time.Duration(q.e.subqueryStep.Load())*time.Millisecond)
+	}
 	var res *promql.Result
 	if s, ok := q.source.(*scattered); ok {
 		res = s.evaluate(ctx, q, q.runEngine)
 	} else {
 		res = q.runEngine(ctx)
 	}
-	q.downsampled = recorder.Summary()
+	q.downsampled = recorder.Summary().Checked(checks)
 	res.Warnings = q.downsampled.Annotate(res.Warnings)
 	return res
 }

@@ -129,7 +129,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 	}
 	var err error
 	out.Groups = fold.Groups()
-	out.Notes, err = notesOf(recorder.Summary().Annotate(notes), req.Text)
+	out.Notes, err = notesOf(recorder.Summary().Report(notes), req.Text)
 	return out, err
 }
 
@@ -171,7 +171,7 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	if joins.finish(out); req.Trace {
 		out.Cost.Sources = partial.Sources{Summarized: res.Summarized, RolledUp: res.RolledUp, Bytes: res.Bytes}
 	}
-	out.Notes, err = notesOf(recorder.Summary().Annotate(res.Notes), req.Text)
+	out.Notes, err = notesOf(recorder.Summary().Report(res.Notes), req.Text)
 	return out, err
 }
 

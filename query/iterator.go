@@ -40,6 +40,9 @@ func useOf(ctx context.Context, hints *storage.SelectHints) use {
 	}
 }
 
+// EstimateNotes returns the warnings and info annotations of the result that concern downsampled data.
+func (r *Result) EstimateNotes() (warnings, infos []string) { return downsampled.Notes(r.Warnings) }
+
 // Iterator implements storage.Series. It takes over the memory of it if that
 // was an iterator of the same querier.
 func (s *series) Iterator(it chunkenc.Iterator) chunkenc.Iterator {

@@ -179,6 +179,9 @@ func (s *Shard) DownsamplingRules() Cutoffs {
 	return last.rules()
 }
 
+// DownsampledBefore returns the time before which the shard may have downsampled data, or math.MinInt64.
+func (s *Shard) DownsampledBefore() int64 { return downsampledTo([]Dedup{s.head.lastDownsampling()}) }
+
 func (h *head) lastDownsampling() Dedup {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/accum"
-	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -22,7 +21,6 @@ type chain struct {
 	matchers []*labels.Matcher
 	window   int64                // ms: the range, or the lookback without a function
 	fn       *exec.WindowFunction // nil: the newest sample counts
-	fill     model.Fill
 	keepName bool
 	aggs     []agg
 	fields   model.HistogramFields // that the Prometheus engine would read
@@ -69,10 +67,10 @@ func chainOf(expr parser.Expr, lookback int64) *chain {
 			if c.fn = exec.NewWindowFunction(e.Func.Name, m.Range); c.fn == nil {
 				return nil
 			}
-			c.keepName, c.window, c.fill = c.fn.KeepsName, m.Range.Milliseconds(), downsampled.Fill(e.Func.Name)
+			c.keepName, c.window = c.fn.KeepsName, m.Range.Milliseconds()
 			expr = m.VectorSelector
 		case *parser.VectorSelector:
-			c.keepName, c.window, c.fill = true, lookback, downsampled.Fill(downsampled.Instant)
+			c.keepName, c.window = true, lookback
 		}
 		break
 	}

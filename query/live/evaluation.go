@@ -462,9 +462,9 @@ func (e *evaluation) nameLocked(r *row) *named {
 	return n
 }
 
-// equal compares the values of two steps bit for bit.
+// equal compares the annotations of two steps, and their values bit for bit.
 func equal(a, b *Step) bool {
-	return a.failed == b.failed && slices.EqualFunc(a.Values, b.Values, same)
+	return a.failed == b.failed && slices.Equal(a.Warnings, b.Warnings) && slices.Equal(a.Infos, b.Infos) && slices.EqualFunc(a.Values, b.Values, same)
 }
 
 // same compares two values bit for bit.

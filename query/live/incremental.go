@@ -113,7 +113,7 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 	}
 	s.learnSeries()
 	expired := s.batch.Expired != 0 && s.batch.Expired > oldest
-	if s.incomplete = s.incomplete || s.batch.Lost > 0 || s.batch.Reset || expired || s.changesEstimates(oldest); s.incomplete {
+	if s.incomplete = s.incomplete || s.batch.Lost > 0 || s.batch.Reset || expired; s.incomplete {
 		return always, s.seed(ctx, oldest)
 	}
 	last := s.e.next - s.e.key.step // the newest step that is out
@@ -142,13 +142,6 @@ func (s *incremental) take(ctx context.Context, since int64) (span, error) {
 		return changed, errTooMuch
 	}
 	return changed, nil
-}
-
-// changesEstimates reports whether the batch has a late sample for downsampled data in the window.
-// Such a sample replaces an estimate and changes others, so the series must be read again.
-func (s *incremental) changesEstimates(oldest int64) bool {
-	from := model.DownsampleStart(oldest)
-	return from < s.estimatedTo && slices.ContainsFunc(s.batch.Samples, func(x model.FeedSample) bool { return x.T >= from && x.T < s.estimatedTo })
 }
 
 func (s *incremental) size() int { return s.total + seriesCost*len(s.byKey) }
@@ -187,7 +180,7 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 	for _, w := range s.byKey {
 		w.load(&model.Columns{})
 	}
-	s.total, s.estimatedTo, s.cols.Fill, s.cols.Context = 0, math.MinInt64, s.chain.fill, ctx
+	s.total, s.estimatedTo, s.cols.Context = 0, math.MinInt64, ctx
 	for _, x := range sel.Series {
 		s.cols.Reset()
 		if err := x.Read(&s.cols); err != nil {
@@ -290,9 +283,13 @@ func (s *incremental) steps(ctx context.Context, from, to int64) ([]*Step, error
 	return steps, nil
 }
 
-// step computes the result at t. It returns false if the query engine must do that, because floats and
-// native histograms are mixed or series differ only in the metric name, for example.
+// step computes the result at t. It returns false if the query engine must do that: for example, if the
+// window has downsampled data, floats and native histograms are mixed, or series differ only in the
+// metric name.
 func (s *incremental) step(t int64) (_ []row, ok bool) {
+	if t-s.chain.window < s.estimatedTo {
+		return nil, false
+	}
 	// FloatHistogram panics on some valid spans. The query engine reports that as an error.
 	defer func() { ok = recover() == nil && ok }()
 	s.pass++

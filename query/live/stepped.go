@@ -76,7 +76,16 @@ func (e *evaluation) query(ctx context.Context, from, to int64) ([]*Step, error)
 			return e.instants(ctx, from, to)
 		}
 	}
-	return e.number(times, rows), nil
+	return annotated(e.number(times, rows), res), nil
+}
+
+// annotated adds the annotations of a result to its steps.
+func annotated(steps []*Step, res *query.Result) []*Step {
+	warnings, infos := res.EstimateNotes()
+	for _, s := range steps {
+		s.Warnings, s.Infos = warnings, infos
+	}
+	return steps
 }
 
 // client is who asks in the list of active queries.
@@ -86,21 +95,30 @@ const client = "live"
 func (e *evaluation) instants(ctx context.Context, from, to int64) ([]*Step, error) {
 	var steps []*Step
 	for t := from; t <= to; t += e.key.step {
-		rows, err := e.instant(ctx, t)
+		step, err := e.instant(ctx, t)
 		if err != nil {
 			return steps, err
 		}
-		steps = append(steps, e.number([]int64{t}, [][]row{rows})...)
+		steps = append(steps, step...)
 	}
 	return steps, nil
 }
 
-func (e *evaluation) instant(ctx context.Context, t int64) ([]row, error) {
+func (e *evaluation) instant(ctx context.Context, t int64) ([]*Step, error) {
 	res, err := e.hub.engine.Instant(ctx, e.plan.text, time.UnixMilli(t), query.QueryOptions{Client: client, Source: query.SourceLive})
 	if err != nil {
 		return nil, err
 	}
 	defer res.Close()
+	rows, err := e.rowsOf(res)
+	if err != nil {
+		return nil, err
+	}
+	return annotated(e.number([]int64{t}, [][]row{rows}), res), nil
+}
+
+// rowsOf copies the result of an instant query.
+func (e *evaluation) rowsOf(res *query.Result) ([]row, error) {
 	switch v := res.Value.(type) {
 	case promql.Scalar:
 		return []row{{labels: labels.EmptyLabels(), value: Value{V: v.V}}}, nil

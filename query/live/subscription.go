@@ -241,7 +241,7 @@ func (s *Subscription) give(dst []Event, step *Step, stale []uint32) []Event {
 
 // giveAgain appends a step that the client knows as one that is corrected.
 func (s *Subscription) giveAgain(dst []Event, step *Step, stamp int64) []Event {
-	again := &Step{T: step.T, Rev: revision(stamp, step.T), Values: step.Values}
+	again := &Step{T: step.T, Rev: revision(stamp, step.T), Values: step.Values, Warnings: step.Warnings, Infos: step.Infos}
 	dst = s.give(dst, again, nil)
 	s.jumped = true
 	return dst

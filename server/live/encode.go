@@ -131,6 +131,7 @@ func appendStep(b []byte, s *qlive.Step) []byte {
 		b = append(b, `,"rev":`...)
 		b = strconv.AppendUint(b, uint64(s.Rev), 10)
 	}
+	b = appendNotes(appendNotes(b, "warnings", s.Warnings), "infos", s.Infos)
 	b = append(b, `,"v":[`...)
 	for i := range s.Values {
 		v := &s.Values[i]
@@ -144,6 +145,18 @@ func appendStep(b []byte, s *qlive.Step) []byte {
 		b = append(b, ']')
 	}
 	return append(b, ']')
+}
+
+// appendNotes appends a field with annotations, unless there are none.
+func appendNotes(b []byte, field string, notes []string) []byte {
+	if len(notes) == 0 {
+		return b
+	}
+	b = append(b, `,"`+field+`":[`...)
+	for _, note := range notes {
+		b = append(promjson.AppendHTML(b, note), ',')
+	}
+	return append(b[:len(b)-1], ']')
 }
 
 func appendValue(b []byte, v *qlive.Value) []byte {

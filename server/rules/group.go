@@ -59,10 +59,11 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		}
 		at := g.o.Clock.Now()
 		n, err := 0, seen
+		o := outcome{health: HealthGood, at: at}
 		if err == nil {
-			n, seen, err = g.evaluateRule(ctx, r, ts, written)
+			n, seen, err = g.evaluateRule(context.WithValue(ctx, notesKey{}, &o.notes), r, ts, written)
 		}
-		o := outcome{health: HealthGood, at: at, took: g.o.Clock.Now().Sub(at)}
+		o.took = g.o.Clock.Now().Sub(at)
 		samples += n
 		g.m.rule(g.spec.Key(), o.took, err)
 		if err != nil {

@@ -126,6 +126,8 @@ type alertingJSON struct {
 	Alerts         []alertJSON   `json:"alerts"`
 	Health         Health        `json:"health"`
 	LastError      string        `json:"lastError,omitempty"`
+	Warnings       []string      `json:"warnings,omitempty"`
+	Infos          []string      `json:"infos,omitempty"`
 	EvaluationTime float64       `json:"evaluationTime"`
 	LastEvaluation time.Time     `json:"lastEvaluation"`
 	Type           string        `json:"type"`
@@ -137,6 +139,8 @@ type recordingJSON struct {
 	Labels         labels.Labels `json:"labels"`
 	Health         Health        `json:"health"`
 	LastError      string        `json:"lastError,omitempty"`
+	Warnings       []string      `json:"warnings,omitempty"`
+	Infos          []string      `json:"infos,omitempty"`
 	EvaluationTime float64       `json:"evaluationTime"`
 	LastEvaluation time.Time     `json:"lastEvaluation"`
 	Type           string        `json:"type"`
@@ -287,7 +291,7 @@ func (f *filter) group(g *group) groupJSON {
 		if r.alerts == nil && f.recording {
 			o := r.outcome()
 			j.Rules = append(j.Rules, recordingJSON{Name: r.spec.Name, Query: r.spec.Query, Labels: r.spec.Labels, Health: o.health,
-				LastError: text(o.err), EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "recording"})
+				LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "recording"})
 		}
 	}
 	return j
@@ -297,7 +301,7 @@ func (f *filter) alertingRule(r *rule) alertingJSON {
 	o := r.outcome()
 	j := alertingJSON{State: r.state().String(), Name: r.spec.Name, Query: r.spec.Query, Duration: r.spec.For.Seconds(),
 		KeepFiringFor: r.spec.KeepFiringFor.Seconds(), Labels: r.spec.Labels, Annotations: r.spec.Annotations, Health: o.health,
-		LastError: text(o.err), EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "alerting"}
+		LastError: text(o.err), Warnings: o.warnings, Infos: o.infos, EvaluationTime: o.took.Seconds(), LastEvaluation: o.at, Type: "alerting"}
 	if !f.bare {
 		j.Alerts = alertsJSON(r.alerts.Active())
 	}

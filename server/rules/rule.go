@@ -38,7 +38,14 @@ type outcome struct {
 	err    error
 	took   time.Duration
 	at     time.Time // zero: never
+	notes
 }
+
+// notes are the annotations about downsampled data of a rule's query. EngineQuery stores them in the
+// *notes that its context has under notesKey.
+type notes struct{ warnings, infos []string }
+
+type notesKey struct{}
 
 func newRule(s *Spec, env *Environment) *rule {
 	r := &rule{spec: s, wrote: map[string]labels.Labels{}}

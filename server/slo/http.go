@@ -3,6 +3,7 @@ package slo
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -21,11 +22,17 @@ const Path = "/api/v1/slo"
 // life is how long an answer is given again.
 const life = time.Second
 
+// notesLife is how long the annotations of an SLO are reused.
+const notesLife = 5 * time.Minute
+
 // Options configure an API. Nil and zero values mean the defaults named here.
 type Options struct {
 	Timeout    time.Duration         // of an answer; default 2m
 	Registerer prometheus.Registerer // nil: no metrics
 	Clock      clock.Clock           // nil: the machine's
+	// DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
+	// math.MinInt64. If it is nil, a Status has no annotations.
+	DownsampledBefore func() int64
 }
 
 // API answers /api/v1/slo.
@@ -33,6 +40,7 @@ type API struct {
 	q          *query.Engine
 	o          Options
 	cache      *cache.Cache
+	notes      *cache.Cache // by expression
 	objectives atomic.Pointer[[]Objective]
 }
 
@@ -50,6 +58,9 @@ func NewAPI(q *query.Engine, o *Options) (*API, error) {
 	}
 	a.Set(nil)
 	var err error
+	if a.notes, err = cache.New(&cache.Options{Name: "slo_notes", Life: notesLife, Clock: a.o.Clock}); err != nil {
+		return nil, err
+	}
 	a.cache, err = cache.New(&cache.Options{Name: "slo", Life: life, Registerer: a.o.Registerer, Clock: a.o.Clock})
 	return a, err
 }
@@ -58,7 +69,7 @@ func NewAPI(q *query.Engine, o *Options) (*API, error) {
 func (a *API) Set(objectives []Objective) { a.objectives.Store(&objectives) }
 
 // Close ends what is being computed. It may be called more than once.
-func (a *API) Close() error { return a.cache.Close() }
+func (a *API) Close() error { return errors.Join(a.cache.Close(), a.notes.Close()) }
 
 // Handle answers the request if its path is the API's; false: it is not.
 func (a *API) Handle(rc *fasthttp.RequestCtx) bool {

@@ -2,7 +2,9 @@ package slo
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"math"
 	"time"
 
 	prommodel "github.com/prometheus/common/model"
@@ -26,6 +28,8 @@ type Status struct {
 	ErrorBudget Budget              `json:"error_budget"`
 	BurnRates   map[string]*float64 `json:"burn_rates"` // by window
 	Alerts      []AlertStatus       `json:"alerts"`
+	Warnings    []string            `json:"warnings,omitempty"` // annotations about downsampled data in the window
+	Infos       []string            `json:"infos,omitempty"`
 }
 
 // Budget is the part of events that may be bad, and how much of it is left: 1 is all, below
@@ -99,8 +103,36 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 		}
 		s.take(o, w, list)
 	}
+	if err := a.annotate(ctx, &s, o, now); err != nil && s.Error == "" {
+		s.Warnings = []string{"cannot determine whether the window has downsampled data: " + err.Error()}
+	}
 	s.judge(o)
 	return s
+}
+
+// annotate sets the annotations of a status. Recorded ratios have none, and another node may have
+// recorded them, so it evaluates the whole window again.
+func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Time) error {
+	if a.o.DownsampledBefore == nil || a.o.DownsampledBefore() == math.MinInt64 {
+		return nil
+	}
+	expr, err := o.errorRatio(a.q.Parser(), o.Window)
+	if err != nil {
+		return err
+	}
+	notes, err := a.notes.Get(ctx, []byte(expr), func(ctx context.Context) ([]byte, error) {
+		res, err := a.q.Instant(ctx, expr, now, query.QueryOptions{Client: "slo"})
+		if err != nil {
+			return nil, err
+		}
+		defer res.Close()
+		warnings, infos := res.EstimateNotes()
+		return json.Marshal(map[string][]string{"warnings": warnings, "infos": infos})
+	})
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(notes, s)
 }
 
 // compute evaluates the rule of one window.

@@ -2,5 +2,6 @@
 // that a result includes if they have.
 //
 // An evaluation puts a [Recorder] into its context. Both query engines report each series that they
-// read to it. A Recorder is safe for concurrent use, and a [Summary] is immutable.
+// read to it. [Checks] finds the operations further out in the expression that estimates would bias.
+// A Recorder is safe for concurrent use, and a [Summary] is immutable.
 package downsampled

@@ -36,15 +36,33 @@ func Fill(function string) model.Fill {
 // ErrNote is wrapped by every annotation of this package.
 var ErrNote = errors.New("downsampled data")
 
-// warning returns the warning for a function that has read estimates, or "" if there is none.
-func warning(function string, estimates []model.Estimate) string {
-	switch function {
-	case "quantile_over_time", "stddev_over_time", "stdvar_over_time", "mad_over_time", "changes", "double_exponential_smoothing":
-		return function + " depends on the individual samples, so its result can be far from the original one"
-	case "rate", "increase", "irate", "resets":
-		if slices.ContainsFunc(estimates, func(e model.Estimate) bool { return e.Gauge }) {
-			return "a series decreases as often as a gauge, and not every decrease was kept, so the result of " + function + " can be far from the original one"
+// Notes returns the annotations of this package, sorted.
+func Notes(all annotations.Annotations) (warnings, infos []string) {
+	for text, note := range all {
+		if errors.Is(note, ErrNote) && errors.Is(note, annotations.PromQLInfo) {
+			infos = append(infos, text)
+		} else if errors.Is(note, ErrNote) {
+			warnings = append(warnings, text)
 		}
+	}
+	slices.Sort(warnings)
+	return warnings, infos
+}
+
+// ofGauge follows the name of a function that has read the estimates of a gauge.
+const ofGauge = " of a gauge"
+
+// warning returns the warning for a function that has read estimates, or "" if there is none.
+func warning(function string, gauge bool) string {
+	switch {
+	case function == "":
+		return "a range vector contains only the samples that were kept, which include the outliers; use a range query for unbiased values"
+	case needsIndividualSamples(function):
+		return function + " depends on the individual samples, so its result can be far from the original one; " +
+			"query a later range, or preserve future results with a recording rule"
+	case gauge && needsResets(function):
+		return "a series decreases as often as a gauge, and not every decrease was kept, so the result of " + function +
+			" can be far from the original one; use delta or deriv for gauges"
 	}
 	return ""
 }
@@ -53,6 +71,7 @@ func warning(function string, estimates []model.Estimate) string {
 type Summary struct {
 	Before   int64 // milliseconds; see model.Estimate
 	warnings []string
+	reads    []string // the functions that have read estimates, and again with ofGauge if that applies
 }
 
 // Merge returns the summary of two evaluations.
@@ -63,9 +82,13 @@ func (s *Summary) Merge(other *Summary) *Summary {
 	if other == nil {
 		return s
 	}
-	all := slices.Concat(s.warnings, other.warnings)
+	return &Summary{max(s.Before, other.Before), union(s.warnings, other.warnings), union(s.reads, other.reads)}
+}
+
+func union(a, b []string) []string {
+	all := slices.Concat(a, b)
 	slices.Sort(all)
-	return &Summary{max(s.Before, other.Before), slices.Compact(all)}
+	return slices.Compact(all)
 }
 
 // Annotate adds the annotations to notes, which may be nil, and returns the result.
@@ -79,6 +102,20 @@ func (s *Summary) Annotate(notes annotations.Annotations) annotations.Annotation
 		notes.Add(fmt.Errorf("%w: %w: %s", annotations.PromQLWarning, ErrNote, text))
 	}
 	return notes
+}
+
+// readPrefix starts an annotation that only passes between nodes.
+const readPrefix = "estimates were read for "
+
+// Report is Annotate for a part of a query, whose annotations another node passes to ReadNote.
+func (s *Summary) Report(notes annotations.Annotations) annotations.Annotations {
+	if s == nil {
+		return notes
+	}
+	for _, read := range s.reads {
+		notes.Add(fmt.Errorf("%w: %w: %s%s", annotations.PromQLInfo, ErrNote, readPrefix, read))
+	}
+	return s.Annotate(notes)
 }
 
 // Recorder collects the Summary of an evaluation. A nil Recorder ignores all reads.
@@ -108,14 +145,18 @@ func (r *Recorder) Read(function string, estimates []model.Estimate) {
 	if r == nil || len(estimates) == 0 {
 		return
 	}
-	s := &Summary{Before: estimates[len(estimates)-1].Before}
-	if text := warning(function, estimates); text != "" {
+	s := &Summary{Before: estimates[len(estimates)-1].Before, reads: []string{function}}
+	gauge := slices.ContainsFunc(estimates, func(e model.Estimate) bool { return e.Gauge })
+	if gauge {
+		s.reads = append(s.reads, function+ofGauge)
+	}
+	if text := warning(function, gauge); text != "" {
 		s.warnings = []string{text}
 	}
 	r.add(s)
 }
 
-// ReadNote records an annotation that Annotate created on another node. It returns false if text is not
+// ReadNote records an annotation that Report created on another node. It returns false if text is not
 // such an annotation.
 func (r *Recorder) ReadNote(text string) bool {
 	if r == nil {
@@ -123,6 +164,10 @@ func (r *Recorder) ReadNote(text string) bool {
 	}
 	if w, ok := strings.CutPrefix(text, fmt.Sprintf("%v: %v: ", annotations.PromQLWarning, ErrNote)); ok {
 		r.add(&Summary{Before: math.MinInt64, warnings: []string{w}}) // the info annotation has the time
+		return true
+	}
+	if read, ok := strings.CutPrefix(text, fmt.Sprintf("%v: %v: %s", annotations.PromQLInfo, ErrNote, readPrefix)); ok {
+		r.add(&Summary{Before: math.MinInt64, reads: []string{read}})
 		return true
 	}
 	rest, ok := strings.CutPrefix(text, fmt.Sprintf("%v: %v: samples before ", annotations.PromQLInfo, ErrNote))

@@ -68,6 +68,9 @@ type Frame struct {
 	V      []Value     `json:"v"`
 	Stale  []uint32    `json:"stale"`
 
+	Warnings []string `json:"warnings"` // data: annotations about downsampled data
+	Infos    []string `json:"infos"`
+
 	Count int64 `json:"count"` // dropped
 	From  Time  `json:"from"`
 	To    Time  `json:"to"`

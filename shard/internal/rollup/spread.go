@@ -23,13 +23,9 @@ type Spreader struct {
 
 // SetFill selects the estimates for the series with a key.
 func (s *Spreader) SetFill(fill model.Fill, key []byte) {
-	s.linear, s.unclear = fill == model.FillLinear, false
-	for name, value, rest, ok := model.NextKeyLabel(key); ok && fill == model.FillPoint; name, value, rest, ok = model.NextKeyLabel(rest) {
-		if string(name) == "__name__" {
-			s.unclear = bytes.HasSuffix(value, []byte("_count"))
-			s.linear = s.unclear || bytes.HasSuffix(value, []byte("_bucket"))
-		}
-	}
+	name, point := model.KeyValue(key, "__name__"), fill == model.FillPoint
+	s.unclear = point && bytes.HasSuffix(name, []byte("_count"))
+	s.linear = fill == model.FillLinear || s.unclear || point && bytes.HasSuffix(name, []byte("_bucket"))
 }
 
 // realSample is a kept or late sample.

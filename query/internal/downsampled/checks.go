@@ -1,0 +1,126 @@
+package downsampled
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	interval = model.DownsampleInterval * time.Millisecond
+	// shortRange is the longest range whose result is mostly determined by estimates.
+	shortRange = 2 * interval
+)
+
+// A Check is an operation whose result is biased if one of its selectors reads estimates. Estimates
+// have the right mean, but they vary less than the samples that they replace.
+type Check struct {
+	read      string // as in Summary.reads
+	operation string
+}
+
+// scope describes the expressions around a node.
+type scope struct {
+	aligned    bool   // every evaluation time is a multiple of interval
+	function   string // the innermost function
+	operation  string // the operation that needs more than the mean of the node, or ""
+	individual bool   // it also needs more than the estimates of a counter or state provide
+}
+
+// Checks returns the checks for a statement. defaultStep is the step of subqueries that specify none.
+func Checks(stmt *parser.EvalStmt, defaultStep time.Duration) (checks []Check) {
+	var walk func(parser.Node, scope)
+	walk = func(node parser.Node, s scope) {
+		switch n := node.(type) {
+		case *parser.VectorSelector:
+			checks = s.appendCheck(checks, n, Instant, 0)
+		case *parser.MatrixSelector:
+			if vs, ok := n.VectorSelector.(*parser.VectorSelector); ok {
+				checks = s.appendCheck(checks, vs, s.function, n.Range)
+			}
+			return
+		case *parser.SubqueryExpr:
+			if s.aligned = n.Step%interval == 0 && (n.Step > 0 || defaultStep%interval == 0); needsResets(s.function) {
+				s.add(s.function)
+			}
+		case *parser.Call:
+			if s.function = n.Func.Name; needsIndividualSamples(s.function) {
+				s.operation, s.individual = s.function, true
+			} else if !preservesMean(s.function) {
+				s.add(s.function)
+			}
+		case *parser.AggregateExpr:
+			if !slices.Contains([]parser.ItemType{parser.SUM, parser.AVG, parser.COUNT, parser.GROUP, parser.LIMITK, parser.LIMIT_RATIO}, n.Op) {
+				s.add(n.Op.String())
+			}
+		case *parser.BinaryExpr:
+			if n.Op.IsComparisonOperator() || n.Op == parser.POW || n.Op == parser.MOD || n.Op == parser.ATAN2 {
+				s.add("the operator " + n.Op.String())
+			}
+		}
+		for child := range parser.ChildrenIter(node) {
+			walk(child, s)
+		}
+	}
+	walk(stmt.Expr, scope{aligned: stmt.Start.UnixMilli()%model.DownsampleInterval == 0 && stmt.Interval%interval == 0})
+	return checks
+}
+
+func (s *scope) add(operation string) {
+	if !s.individual {
+		s.operation = operation
+	}
+}
+
+// appendCheck appends the check for a selector, unless its result is exact or nearly so.
+func (s *scope) appendCheck(checks []Check, vs *parser.VectorSelector, function string, width time.Duration) []Check {
+	if vs.Timestamp != nil {
+		s.aligned = *vs.Timestamp%model.DownsampleInterval == 0
+	}
+	fitted := function == "deriv" || function == "predict_linear"
+	exact := s.aligned && !fitted && vs.OriginalOffset%interval == 0 && (width%interval <= time.Minute || width%interval == 5*time.Minute)
+	if s.operation == "" || exact || width > shortRange || needsIndividualSamples(function) { // Read warns about the last
+		return checks
+	}
+	if s.individual || fitted || slices.Contains([]string{"rate", "increase", "irate", "delta", "idelta"}, function) {
+		return append(checks, Check{function, s.operation})
+	}
+	return append(checks, Check{function + ofGauge, s.operation})
+}
+
+// needsIndividualSamples reports whether a function depends on the distribution of the values in a range.
+func needsIndividualSamples(function string) bool {
+	return slices.Contains([]string{"quantile_over_time", "stddev_over_time", "stdvar_over_time", "mad_over_time", "changes", "double_exponential_smoothing"}, function)
+}
+
+// needsResets reports whether a function depends on every decrease in a range.
+func needsResets(function string) bool {
+	return function == "rate" || function == "increase" || function == "irate" || function == "resets"
+}
+
+// preservesMean reports whether a function is linear in its float values, or independent of them.
+func preservesMean(function string) bool {
+	switch function {
+	case "delta", "idelta", "deriv", "predict_linear", "sum_over_time", "avg_over_time", "count_over_time", "first_over_time", "last_over_time",
+		"present_over_time", "absent_over_time", "ts_of_first_over_time", "ts_of_last_over_time", "timestamp", "start_timestamp", "absent", "deg", "rad",
+		"scalar", "vector", "info", "label_join", "label_replace", "sort", "sort_desc", "sort_by_label", "sort_by_label_desc",
+		"histogram_avg", "histogram_count", "histogram_sum", "histogram_stddev", "histogram_stdvar":
+		return true
+	}
+	return needsResets(function)
+}
+
+// Checked returns the summary with a warning for each check whose selector may have read estimates.
+// Reads are recorded by function, so one selector can also trigger the check of another.
+func (s *Summary) Checked(checks []Check) *Summary {
+	for _, c := range checks {
+		if s != nil && slices.Contains(s.reads, c.read) {
+			s = s.Merge(&Summary{Before: s.Before, warnings: []string{c.operation + " is applied to estimates that vary less than the original samples, " +
+				"so its result can be far from the original one; use steps on :00 and :30 UTC, in subqueries too, and ranges of 5m or multiples of 30m"}})
+		}
+	}
+	return s
+}
