@@ -155,7 +155,7 @@ func (w *downsampleWorld) downsampleInterval(keys []string, start int64) {
 		c = w.expected(owner, start, start+halfHour-1)
 	}
 	iv, ok := rollup.Downsample(c.T, c.V, c.ST)
-	if !ok || len(c.Estimates) > 0 {
+	if !ok || len(slices.DeleteFunc(c.Estimates, model.Estimate.Replaced)) > 0 {
 		return
 	}
 	for _, key := range keys {

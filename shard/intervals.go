@@ -222,7 +222,8 @@ func (g *groupScratch) downsampleInterval(senders []*merger, start int64) (owner
 	}
 	if old != nil {
 		g.merged.reset()
-		if g.spreader.Append(&g.merged.cols, old, &raw); active > 1 || len(g.merged.cols.Estimates) > 0 {
+		g.spreader.Append(&g.merged.cols, old, &raw)
+		if active > 1 || len(slices.DeleteFunc(g.merged.cols.Estimates, model.Estimate.Replaced)) > 0 {
 			return 0, rollup.Interval{}, false
 		}
 	}

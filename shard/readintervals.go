@@ -215,15 +215,11 @@ func (r *windowReader) addInterval(iv *rollup.Interval) bool {
 	return r.reducer.AddSeries(iv.Series(&r.intervals.series), 0, len(iv.T), &stats)
 }
 
-// noteEstimate records an estimate if it is in a window. To save memory, it replaces the previous one,
-// unless only that one is of a gauge.
+// noteEstimate records an estimate if it is in a window. To save memory, it removes the earlier ones
+// that cause no other warnings.
 func (r *windowReader) noteEstimate(e model.Estimate) {
-	if !r.reducer.Touches(e.MinT, e.MaxT) {
-		return
+	if r.reducer.Touches(e.MinT, e.MaxT) {
+		redundant := func(old model.Estimate) bool { return (e.Gauge || !old.Gauge) && (e.Replaced() || !old.Replaced()) }
+		r.dst.Estimates = append(slices.DeleteFunc(r.dst.Estimates, redundant), e)
 	}
-	list := r.dst.Estimates
-	if n := len(list); n > 1 || n == 1 && !list[0].Gauge {
-		list = list[:n-1]
-	}
-	r.dst.Estimates = append(list, e)
 }

@@ -119,6 +119,10 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 			merged = fmt.Errorf("%s, and may have overwritten others: keep a label that distinguishes the series (see `strandline manual relabeling`)", text)
 		}
 	}
+	if n := s.Replaced(); n > 0 {
+		notes = append(notes, fmt.Sprintf("%s replaced estimates in downsampled data, as retries do; if they are new, counts and sums are too low "+
+			"until you import all samples of those half hours again (see `strandline manual downsampling`)", english.Plural(n, "sample", "")))
+	}
 	if s.Stored()+s.Dropped()+f.preview.samples == 0 && err == nil && s.Refusals() == nil {
 		notes = append(notes, "found no samples to import in "+name)
 	}

@@ -69,6 +69,8 @@ type Handler struct {
 
 	firstTenant                  atomic.Value // a string
 	tenantsLogged, stringsLogged sync.Once
+
+	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
 }
 
 // New checks the options and returns a Handler that stores with a. o may be nil.

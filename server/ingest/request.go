@@ -31,6 +31,7 @@ type Request struct {
 	messages *MessageWriter
 
 	dropped       relabeler.Dropped
+	replaced      int   // estimates
 	relabelMemory int64 // reserved for relabeling one batch
 	stringFields  int   // of line protocol
 
@@ -66,6 +67,7 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		report(headerDropped, r.dropped.Samples+r.dropped.Histograms)
 		report(headerMerged, r.dropped.Merged)
 		report(headerStringFields, r.stringFields)
+		report(headerReplaced, r.replaced)
 		if len(r.applied) > 0 {
 			rc.Response.Header.SetBytesV(headerApplied, r.applied.Append(nil))
 		}
@@ -151,7 +153,10 @@ func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	ctx, end := tracing.Span(ctx, "store")
 	res, dropped, err := h.relabeler.Append(ctx, b,
 		func(total int64) error { return r.budget.grow(&r.relabelMemory, total) },
-		func(b *model.Batch) (model.AppendResult, error) { return quota.Append(ctx, h.store, b) })
+		func(b *model.Batch) (model.AppendResult, error) {
+			r.replaced += h.replacedEstimates(ctx, b)
+			return quota.Append(ctx, h.store, b)
+		})
 	if end(err); err != nil {
 		return res, err
 	}

@@ -45,6 +45,10 @@ type Estimate struct {
 	Before     int64   // the series is downsampled up to this time
 }
 
+// Replaced reports whether the range is empty, and marks a late sample at MinT that has replaced an
+// estimate. If that sample was not a retry, the series is missing one.
+func (e Estimate) Replaced() bool { return e.MaxT < e.MinT }
+
 // AddEstimates appends ranges to c.Estimates and calls ApplyFill. An implementation of Series calls it
 // after it has appended samples as for c.Fill.Source().
 func (c *Columns) AddEstimates(from int, ranges []Estimate) {

@@ -137,7 +137,7 @@ type Columns struct {
 	// Fill is set by the caller. It selects what a read returns in place of downsampled samples.
 	Fill Fill
 	// Estimates are the time ranges of the read in which downsampling has dropped samples. ReadWindows
-	// may list only the last one, and one of a gauge.
+	// may list only the last one, one of a gauge and one that was replaced.
 	Estimates []Estimate
 }
 

@@ -53,6 +53,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 
 	store.checkShardsSetting(env.log, c.Shards)
 	reader := store.reader()
+	front.ingest.ReportEstimates(reader, store.db.DownsampledBefore)
 	if c.ReplicaLabel != "" {
 		pairs := query.NewPairReader(reader, c.ReplicaLabel)
 		registerPairMetrics(env.reg, pairs)

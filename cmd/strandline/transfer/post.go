@@ -20,6 +20,9 @@ const headerDropped = "X-Strandline-Samples-Dropped"
 // headerMerged is the number of samples that relabeling wrote to the series of another input.
 const headerMerged = "X-Strandline-Samples-Merged"
 
+// headerReplaced is the number of samples that replaced estimates in downsampled data.
+const headerReplaced = "X-Strandline-Estimates-Replaced"
+
 // insist sends a request until the server takes it, refuses it, or patience ends.
 func (s *Sender) insist(packed []byte, r *request) error {
 	pause, begin := 100*time.Millisecond, time.Now()
@@ -80,6 +83,10 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 	s.mu.answered = true
 	dropped, _ := strconv.Atoi(res.Header.Get(headerDropped)) // 0 if the header is absent
 	merged, _ := strconv.Atoi(res.Header.Get(headerMerged))
+	replaced, _ := strconv.Atoi(res.Header.Get(headerReplaced))
+	if res.StatusCode/100 != 5 { // otherwise, the retry reports them
+		s.mu.replaced += replaced
+	}
 	if res.StatusCode/100 == 2 {
 		// A redirect turns the POST into a GET without a body, typically of a login page.
 		if res.Request.Method != http.MethodPost || strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") && len(text) > 0 {

@@ -53,6 +53,7 @@ type Sender struct {
 		answered        bool
 		stored, refused int
 		dropped, merged int      // by relabeling
+		replaced        int      // estimates
 		rejections      int      // requests that were rejected in part
 		reasons         []string // the first few
 	}
@@ -120,6 +121,13 @@ func (s *Sender) Merged() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.merged
+}
+
+// Replaced returns the number of samples that replaced estimates in the server's downsampled data.
+func (s *Sender) Replaced() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.replaced
 }
 
 // Refusals returns an error for what the server did not store, nil if it stored all.

@@ -153,6 +153,10 @@ func (r *Recorder) Read(function string, estimates []model.Estimate) {
 	if text := warning(function, gauge); text != "" {
 		s.warnings = []string{text}
 	}
+	if slices.ContainsFunc(estimates, model.Estimate.Replaced) {
+		s.warnings = append(s.warnings, "samples that were written after the downsampling have replaced estimates, as retries do; "+
+			"if they were new, counts and sums are too low until all samples of those half hours are written again")
+	}
 	r.add(s)
 }
 

@@ -33,9 +33,10 @@ type realSample struct {
 	t, st int64
 	v     float64
 	// anchor replaces v in estimates. It differs from v only for a late sample that is NaN or unusual.
-	anchor float64
-	n      int     // the number of estimates that follow
-	base   float64 // the kept value to which Excess relates them
+	anchor   float64
+	n        int     // the number of estimates that follow
+	base     float64 // the kept value to which Excess relates them
+	replaces bool    // it is late, and in the place of dropped samples
 }
 
 // span is a run whose values are being computed. Until the last step, they are offsets from lo.
@@ -51,14 +52,19 @@ type span struct {
 //
 // late contains the samples that were written to the interval after it was downsampled. Each one
 // replaces the kept sample with its timestamp, or otherwise the nearest estimate of its run, so a
-// retry is not counted twice.
+// retry is not counted twice. Unless late repeats every kept sample, it may be new data rather than a
+// retry, so the replacements are marked in dst.Estimates.
 func (s *Spreader) Append(dst *model.Columns, iv *Interval, late *model.Columns) {
 	excess := s.merge(iv, late)
 	first, withST := len(dst.T), iv.ST != 0 || len(late.ST)+len(dst.ST) > 0
 	for withST && len(dst.ST) < first {
 		dst.ST = append(dst.ST, 0)
 	}
+	repeated := !slices.ContainsFunc(iv.T, func(t int64) bool { _, found := slices.BinarySearch(late.T, t); return !found })
 	for i, x := range s.real {
+		if x.replaces && !repeated {
+			dst.Estimates = append(dst.Estimates, model.Estimate{MinT: x.t, MaxT: x.t - 1, Last: x.anchor, Gauge: iv.Flags&Gauge != 0})
+		}
 		dst.T, dst.V = append(dst.T, x.t), append(append(dst.V, x.v), make([]float64, x.n)...)
 		if x.n > 0 {
 			next := s.real[i+1].t
@@ -128,7 +134,7 @@ func split(r run, samples []realSample, base float64) (excess float64) {
 			nearest = max(nearest, r.n-int(r.latest()-t)) // the remaining estimates must fit
 			next, room = max(rank+1, min(nearest, r.n-(late-j-1))), t-x.t-1
 		}
-		x.n, x.base = max(0, min(next-rank-1, int(room))), base
+		x.n, x.base, x.replaces = max(0, min(next-rank-1, int(room))), base, j > 0
 		if j > 0 && j <= r.n && !math.IsNaN(base) {
 			excess += x.anchor - base
 		}
