@@ -70,10 +70,12 @@ func TestDownsampling(t *testing.T) {
 					t.Errorf("%s: %s is\n%s\nwant\n%s", name, expr, got, raw[expr])
 				}
 			}
-			for _, expr := range append(aligned, `max(changes(m[5m]))`) {
+			for _, expr := range append(aligned, `max(changes(m[5m]))`, `max(rate(m[5m]))`, `rate(m[5m])`) {
 				want, wantNotes := c.evaluate(engines["n1"], "n1", expr, 7*time.Minute)
 				if got, notes := c.evaluate(q, name, expr, 7*time.Minute); got != want || len(notes) == 0 || !reflect.DeepEqual(notes, wantNotes) {
 					t.Errorf("%s: %s is\n%s with %q\nwant\n%s with %q", name, expr, got, notes, want, wantNotes)
+				} else if warned := strings.Contains(notes[0], "PromQL warning"); strings.HasPrefix(expr, "max") && !warned {
+					t.Errorf("%s: %s has only the annotations %q", name, expr, notes)
 				}
 			}
 		}

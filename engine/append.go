@@ -72,6 +72,11 @@ func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.Appen
 	if ctx == nil {
 		ctx = context.Background()
 	}
+	if slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) {
+		if err := db.requireLevel(ctx, LevelSummaries); err != nil {
+			return res, err
+		}
+	}
 	undescribed, err := db.describe(ctx, b.Metadata)
 	if err != nil {
 		return res, err

@@ -19,8 +19,9 @@ const (
 	LevelHistograms = 4 // native histograms may be stored in columnar chunks
 	LevelObjects    = 5 // blocks may be moved to an object store
 	LevelSplits     = 6 // shards may be split
+	LevelSummaries  = 7 // writes may contain downsampled data
 
-	LevelNewest = LevelSplits // highest level that this binary supports
+	LevelNewest = LevelSummaries // highest level that this binary supports
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -91,7 +92,8 @@ func (e *early) begin(db *DB, commit func(context.Context, *appender, shard.Limi
 
 func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	db := e.db
-	if b == nil || db.writable() != nil || len(db.meta.fresh(b.Metadata, func(int, *model.Metadata) error { return nil })) > 0 {
+	if b == nil || db.writable() != nil || slices.ContainsFunc(b.Exemplars, model.Exemplar.IsSummary) ||
+		len(db.meta.fresh(b.Metadata, func(int, *model.Metadata) error { return nil })) > 0 {
 		return res, errNotEarly
 	}
 	a, lim := db.newAppender(), db.limits()

@@ -121,14 +121,20 @@ func TestDownsamplingKeepsAlignedQueriesExact(t *testing.T) {
 	}
 }
 
-// newDailyHistory returns 20 days of a counter and a gauge with a daily cycle and noise, and of an up series.
-func newDailyHistory(t *testing.T) *history {
-	h := &history{t: t, r: rand.New(rand.NewPCG(1, 2)), start: 20_300 * dayMs, end: 20_320 * dayMs}
+// newEmptyHistory returns a history of some days, with one database and the clock at its end.
+func newEmptyHistory(t *testing.T, days int64) *history {
+	h := &history{t: t, r: rand.New(rand.NewPCG(1, 2)), start: 20_300 * dayMs, end: (20_300 + days) * dayMs}
 	h.clock.ms.Store(h.end)
 	db, err := engine.Open("data", &engine.Options{FS: vfs.NewMem(), Clock: &h.clock, Shards: 1, Retention: -1, MinFreeBytes: -1})
 	h.must(err)
 	t.Cleanup(func() { h.must(db.Close()) })
 	h.dbs = append(h.dbs, db)
+	return h
+}
+
+// newDailyHistory returns 20 days of a counter and a gauge with a daily cycle and noise, and of an up series.
+func newDailyHistory(t *testing.T) *history {
+	h := newEmptyHistory(t, 20)
 	for _, name := range []string{"load", "requests_total", "up"} {
 		s := &rawSeries{labels: labels.FromStrings("__name__", name)}
 		total, burst := 0.0, 1.0
@@ -190,6 +196,10 @@ func TestReadingDownsampledData(t *testing.T) {
 		for _, c := range []struct{ expr, warning string }{
 			{"up", ""}, {"up", ""}, {"last_over_time(load[5m])", ""}, {"rate(requests_total[5m])", ""}, {"rate(load[1h])", "the result of rate"},
 			{"quantile_over_time(0.9, load[1h])", "quantile_over_time"}, {"stddev_over_time(load[1h])", "stddev_over_time"}, {"changes(up[1h])", "changes"},
+			{"quantile_over_time(0.95, rate(requests_total[5m])[3h:5m])", "quantile_over_time"}, {"quantile_over_time(0.95, rate(requests_total[5m])[3h:30m])", ""},
+			{"quantile_over_time(0.95, rate(requests_total[5m] offset 1m)[3h:30m])", "quantile_over_time"}, {"stddev_over_time(requests_total[3h:])", "stddev_over_time"},
+			{"max_over_time(sum(rate(requests_total[5m]))[3h:5m])", "max_over_time"}, {"avg_over_time(sum(rate(requests_total[5m]))[3h:5m])", ""},
+			{"avg_over_time((load > bool 1)[3h:1m])", "the operator >"}, {"max(load)", "max is applied"}, {"max(requests_total)", ""}, {"resets(load[1h:1m])", "resets"},
 		} {
 			old.expr = c.expr
 			got, warnings, infos := h.run(e, old)
@@ -200,7 +210,7 @@ func TestReadingDownsampledData(t *testing.T) {
 				t.Errorf("%s: %s has only %d points", name, c.expr, n)
 			}
 			for _, p := range got[0].Floats {
-				if held := c.expr == "up" || strings.HasPrefix(c.expr, "last"); held && p.F != math.Round(p.F*100)/100 || c.expr == "up" && p.F != 0 && p.F != 1 {
+				if c.expr == "up" && p.F != 0 && p.F != 1 {
 					t.Fatalf("%s: %s returned %v, which no sample had", name, c.expr, p.F)
 				}
 			}

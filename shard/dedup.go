@@ -232,7 +232,7 @@ func (sel *Selection) groupPairs(all []*selected) {
 		})
 	}
 	for _, x := range all {
-		if x.group == nil && (x.downsampled || x.awaitsDownsampling(sel.dedups)) {
+		if x.group == nil && (x.downsampled || slices.ContainsFunc(x.heads, headPart.hasIntervals) || x.awaitsDownsampling(sel.dedups)) {
 			group([]*selected{x})
 		}
 	}

@@ -283,6 +283,9 @@ func (fl *flusher) touch(windows map[int64]bool, st *store) error {
 	for _, b := range m.hist {
 		windows[fl.opts.windowStart(b.t, fl.opts.HotWindow)] = true
 	}
+	for _, iv := range m.intervals {
+		windows[fl.opts.windowStart(iv.T[0], fl.opts.HotWindow)] = true
+	}
 	if st.more != nil {
 		for _, b := range st.more.exemplars {
 			windows[fl.opts.windowStart(b.t, fl.opts.HotWindow)] = true

@@ -133,6 +133,9 @@ func (h *head) reviveLocked(s *series, old *store) {
 	for _, b := range m.hist {
 		s.addHistogram(&h.mem, b)
 	}
+	for _, iv := range m.intervals {
+		s.active.addInterval(&h.mem, iv)
+	}
 	if newer.more != nil {
 		for _, b := range newer.more.exemplars {
 			s.active.addExemplar(&h.mem, b)

@@ -22,6 +22,7 @@ type headMem struct {
 	sealed  sealedChunks // looked into last
 	bytes   int64        // of sealed samples and those out of order in the active generation, roughly
 	tails   int64        // bytes of its tails
+	entry   uint64       // the log index that is being applied
 
 	blobs    blobColumns // empty between uses
 	searched struct {    // see headHistograms.find
@@ -280,6 +281,7 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 	}
 	var out []Result
 	var last []func() // once all that the entry brings is there
+	h.mem.entry = idx
 	h.mu.changes.begin()
 	for len(r.B) > 0 && !r.Bad {
 		switch kind := r.Byte(); kind {
@@ -413,10 +415,11 @@ func (h *head) applySeriesLocked(r *reader, s *series, t *int64, cut writeCutoff
 		}
 	}
 	if c&4 != 0 {
-		old.Histograms = h.applyBlobsLocked(r, s, t, cut, false)
+		old.Histograms, _ = h.applyBlobsLocked(r, s, t, cut, false)
 	}
 	if c&2 != 0 {
-		old.Exemplars = h.applyBlobsLocked(r, s, t, cut, true)
+		exemplars, samples := h.applyBlobsLocked(r, s, t, cut, true)
+		old.Exemplars, old.Samples = exemplars, old.Samples+samples
 	}
 	h.mu.counts.TooOld += int64(old.Samples + old.Histograms + old.Exemplars)
 	return old
@@ -457,20 +460,22 @@ func (h *head) addFloatLocked(s *series, t int64, v float64, st int64) {
 	}
 }
 
-func (h *head) applyBlobsLocked(r *reader, s *series, t *int64, cut writeCutoff, exemplars bool) (old int) {
+func (h *head) applyBlobsLocked(r *reader, s *series, t *int64, cut writeCutoff, exemplars bool) (old, oldDownsampled int) {
 	for k := r.Uvarint(); k > 0 && !r.Bad; k-- {
 		*t += r.Varint()
 		st := r.Varint()
 		data := r.Bytes()
 		switch {
 		case s == nil || r.Bad:
+		case exemplars && st != 0:
+			oldDownsampled += h.addIntervalLocked(r, s, blob{t: *t, st: st, data: data}, *t < cut.t && h.belowCutoffLocked(s, *t, &cut))
 		case *t < cut.t && h.belowCutoffLocked(s, *t, &cut):
 			old++
 		default:
 			h.addBlobLocked(s, blob{t: *t, st: st, data: data}, exemplars)
 		}
 	}
-	return old
+	return old, oldDownsampled
 }
 
 // addBlobLocked stores a copy of a histogram or an exemplar.

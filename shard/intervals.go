@@ -120,13 +120,15 @@ func (x *selected) estimate(r *seriesReader, minT, maxT int64) {
 	m.cols, m.spare, m.intervals = *out, m.cols, m.intervals[:0]
 }
 
-// date sets the time up to which the series is downsampled. The current rules can specify an earlier
-// one than the rules that were applied.
+// date sets the time up to which the series is downsampled. The current rules do not specify it for
+// imported data, or if they have changed.
 func (x *selected) date(estimates []model.Estimate) {
 	last := lastDownsampling(x.sel.dedups)
 	cutoff := last.rules().Of(x.Key())
 	for i := range estimates {
-		estimates[i].Before = max(cutoff, rollup.Line(estimates[i].MaxT, rollup.IntervalLength))
+		if estimates[i].Before = cutoff; cutoff <= estimates[i].MaxT {
+			estimates[i].Before = downsampledTo(x.sel.dedups)
+		}
 	}
 }
 

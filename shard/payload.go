@@ -18,7 +18,7 @@ import (
 //	           uvarint floats<<3 | blobs<<2 | exemplars<<1 | hasST
 //	           floats times: varint t minus the op's previous t, value as 8 bytes little-endian, [varint: 0 for no start time, else t-st, plus one if not negative]
 //	           if blobs: uvarint count, count times: varint t delta, varint st, uvarint length, bytes
-//	           if exemplars: the same
+//	           if exemplars: the same; one with a start time is downsampled data, see addSummary
 //	op cut:    'C' varint t: samples before t are gone
 //	op dedup:  'P' varint t, uvarint length, label: of series that differ in the label only, what is
 //	           not chosen of the time before t is gone; see Dedup

@@ -39,6 +39,7 @@ type blobs struct {
 	inOrder                 *headHistograms // nil until the first histogram
 	hist                    []blob          // out of order, and later in the log than inOrder at the same timestamp
 	exemplars               []blob          // in log order
+	intervals               intervals       // imported downsampled data, in log order
 	histMaxT                int64           // of all histograms so far
 	histPlaces, otherPlaces blobPlaces      // of hist and exemplars
 }
@@ -322,6 +323,11 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 	a.outOfOrder.each(func(x sample) { m.float(x.t, x.v, x.st) })
 	if a.more == nil {
 		return nil
+	}
+	for _, iv := range a.more.intervals {
+		if iv.Start() <= maxT && iv.Start()+model.DownsampleInterval > minT {
+			m.intervals = append(m.intervals, iv.Clone()) // deletes change it
+		}
 	}
 	inOrder, err := a.more.inOrder.appendWithin(d, m.hist, minT, maxT)
 	m.hist = append(inOrder, a.more.hist...)

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -100,6 +101,12 @@ func (o *Op) add(b *model.Batch, it *Item, l *Limits) {
 		o.Rejected = append(o.Rejected, model.Rejection{Series: it.Series, Err: err})
 		return
 	}
+	outside, err := checkSummaries(b.Exemplars[bs.EFrom:bs.ETo], l)
+	if why := cmp.Or(err, outside); why != nil {
+		if o.Rejected = append(o.Rejected, model.Rejection{Series: it.Series, Err: why}); err != nil {
+			return
+		}
+	}
 	floats, out := 0, 0
 	var worst int64
 	for _, t := range b.T[bs.From:bs.To] {
@@ -194,7 +201,11 @@ func (o *Op) addHistograms(hs []model.HistogramSample, n int, l *Limits) {
 func (o *Op) addExemplars(es []model.Exemplar, n int, l *Limits) {
 	o.w.body = binary.AppendUvarint(o.w.body, uint64(n))
 	for i := range es {
-		if e := &es[i]; e.T >= l.MinT && e.T <= l.MaxT {
+		if e := &es[i]; e.T < l.MinT || e.T > l.MaxT {
+			continue
+		} else if tally := &o.counts[len(o.counts)-1]; e.IsSummary() {
+			tally.Samples, tally.Exemplars = tally.Samples+o.addSummary(e), tally.Exemplars-1
+		} else {
 			o.blob = appendExemplar(o.blob[:0], e)
 			o.w.blob(e.T, 0, o.blob)
 		}

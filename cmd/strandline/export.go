@@ -33,7 +33,7 @@ func newExport() *cobra.Command {
 		Short: "Write the samples in a stopped server's data directory as JSON lines or CSV",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runExport(cmd.Context(), &f, cmd.OutOrStdout())
+			return runExport(cmd.Context(), &f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	fl := cmd.Flags()
@@ -48,7 +48,7 @@ func newExport() *cobra.Command {
 	return cmd
 }
 
-func runExport(ctx context.Context, f *exportFlags, w io.Writer) (err error) {
+func runExport(ctx context.Context, f *exportFlags, w, stderr io.Writer) (err error) {
 	match, minT, maxT, err := parseSelection(f.match, f.start, f.end)
 	if err != nil {
 		return err
@@ -68,6 +68,9 @@ func runExport(ctx context.Context, f *exportFlags, w io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+	if before := db.DownsampledBefore(); minT < before {
+		fmt.Fprintln(stderr, "note:", api.ExportWarning(before, f.format))
+	}
 	out := bufio.NewWriter(w)
 	lines := api.ExportLines(ctx, db, minT, maxT, [][]*labels.Matcher{match}, f.maxRows)
 	if f.format == "csv" {

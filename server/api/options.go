@@ -42,6 +42,9 @@ type Options struct {
 	Retention string
 	// CurrentRetention, if set, replaces Retention, which can change while the server runs.
 	CurrentRetention func() string
+	// DownsampledBefore returns the time in milliseconds before which data may be downsampled. Default:
+	// no data is.
+	DownsampledBefore func() int64
 	// Corruptions is how often damage was found in the log.
 	Corruptions int64
 	// Replayed is how many segments of the log the start has read.

@@ -44,6 +44,12 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if q := req.Queries; len(q) == 1 && len(f.rc.Request.Header.Peek(headerAcceptLines)) > 0 && a.warnIfDownsampled(f, q[0].StartTimestampMs, "jsonl") {
+		return a.readLines(ctx, release, f, q[0])
+	}
+	for _, q := range req.Queries {
+		a.warnIfDownsampled(f, q.StartTimestampMs, "remote read")
+	}
 	if chunked {
 		return a.stream(ctx, release, f.rc, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
 			func(ctx context.Context) iter.Seq2[[]byte, error] { return a.frames(ctx, req) })
@@ -57,6 +63,22 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 		e.buf = snappy.Encode(nil, e.buf)
 		return nil
 	}}, nil
+}
+
+// headerAcceptLines allows JSON lines as the response to a remote read, because only they can represent
+// downsampled data.
+const headerAcceptLines = "X-Strandline-Accept-JSON-Lines"
+
+// readLines responds to a remote read with an export.
+func (a *API) readLines(ctx context.Context, release func(), f *form, q *prompb.Query) (*answer, error) {
+	ms, err := a.matchersOf(q.Matchers)
+	if err != nil {
+		release()
+		return nil, badData(err)
+	}
+	return a.stream(ctx, release, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
+		return exportLines(ctx, exporter{r: query.Metered(a.r), rename: a.withExternal}, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms})
+	})
 }
 
 func readRequest(body []byte) (*prompb.ReadRequest, error) {

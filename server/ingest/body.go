@@ -67,7 +67,7 @@ func protocolOf(contentType, encoding string) (protocol, error) {
 				continue
 			}
 			switch strings.Trim(value, `"`) {
-			case "prometheus.WriteRequest":
+			case "prometheus.WriteRequest", "strandline.DownsampledWriteRequest": // other receivers reject the second
 				p = protocolV1
 			case "io.prometheus.write.v2.Request":
 				p = protocolV2

@@ -31,16 +31,25 @@ import (
 // bits of Go's math.NaN, else "NaN:" and its 64 bits in hexadecimal, so that stale
 // markers survive. null, which VictoriaMetrics writes for any NaN, is read as "NaN".
 //
-// Three fields are extensions and are omitted when empty: start_timestamps parallels timestamps
+// Four fields are extensions and are omitted when empty: start_timestamps parallels timestamps
 // (0: none), histograms holds remote write 2.0 Histogram messages in base64, timestamps included,
-// and exemplars holds objects. A series may span several lines.
+// exemplars holds objects, and downsampled makes the floats of the line a model.Summary. A series may
+// span several lines.
 type jsonLine struct {
-	Metric     map[string]string `json:"metric"`
-	Values     jsonValues        `json:"values"`
-	Timestamps []int64           `json:"timestamps"`
-	Starts     []int64           `json:"start_timestamps,omitempty"`
-	Histograms []jsonHistogram   `json:"histograms,omitempty"`
-	Exemplars  []jsonExemplar    `json:"exemplars,omitempty"`
+	Metric      map[string]string `json:"metric"`
+	Values      jsonValues        `json:"values"`
+	Timestamps  []int64           `json:"timestamps"`
+	Starts      []int64           `json:"start_timestamps,omitempty"`
+	Histograms  []jsonHistogram   `json:"histograms,omitempty"`
+	Exemplars   []jsonExemplar    `json:"exemplars,omitempty"`
+	Downsampled *jsonSummary      `json:"downsampled,omitempty"`
+}
+
+type jsonSummary struct {
+	Dropped []int32    `json:"dropped"`
+	Excess  jsonValues `json:"excess"`
+	Gauge   bool       `json:"gauge,omitempty"`
+	Before  int64      `json:"before"`
 }
 
 type jsonExemplar struct {
@@ -308,6 +317,9 @@ func (l *jsonLine) addTo(out *textBatch) error {
 	if len(l.Values) != len(l.Timestamps) || (len(l.Starts) > 0 && len(l.Starts) != len(l.Timestamps)) {
 		return fmt.Errorf("%w: the arrays differ in length: %d values, %d timestamps, %d start timestamps", ErrMalformed, len(l.Values), len(l.Timestamps), len(l.Starts))
 	}
+	if d := l.Downsampled; d != nil && (len(l.Values) == 0 || len(d.Dropped) != len(l.Values) || len(d.Excess) != len(l.Values)) {
+		return fmt.Errorf("%w: downsampled must have one dropped and one excess per value", ErrMalformed)
+	}
 	if l.Metric[metricName] == "" {
 		return fmt.Errorf("%w: the metric name is missing", ErrMalformed)
 	}
@@ -323,6 +335,14 @@ func (l *jsonLine) addTo(out *textBatch) error {
 	}
 	if ok, err := out.begin(ls); !ok {
 		return err
+	}
+	if d := l.Downsampled; d != nil {
+		s := model.Summary{T: l.Timestamps, V: l.Values, Dropped: d.Dropped, Excess: d.Excess, Gauge: d.Gauge, Before: d.Before}
+		if len(l.Starts) > 0 {
+			s.ST = l.Starts[0]
+		}
+		e := s.Exemplar()
+		out.d.batch.Exemplars, out.size, l.Timestamps = append(out.d.batch.Exemplars, e), out.size+len(e.Labels), nil
 	}
 	for i, t := range l.Timestamps {
 		if i > 0 && i%batchSamples == 0 {

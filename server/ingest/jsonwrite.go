@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
 	writev2 "github.com/prometheus/prometheus/prompb/io/prometheus/write/v2"
@@ -49,6 +50,17 @@ func EncodeJSONLines(ls labels.Labels, c *model.Columns, exemplars []model.Exemp
 			}
 		}
 	}
+}
+
+// EncodeSummary returns the line for a downsampled half hour of a series. Other databases read only
+// the samples that were kept.
+func EncodeSummary(ls labels.Labels, s *model.Summary) ([]byte, error) {
+	line := jsonLine{Metric: ls.Map(), Values: s.V, Timestamps: s.T, Downsampled: &jsonSummary{s.Dropped, s.Excess, s.Gauge, s.Before}}
+	if s.ST != 0 {
+		line.Starts = slices.Repeat([]int64{s.ST}, len(s.T))
+	}
+	b, err := json.Marshal(&line)
+	return append(b, '\n'), err
 }
 
 // lineSplitter holds the rows of a series that are not encoded yet.

@@ -110,19 +110,20 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Flags: func() map[string]string {
 			return withRecordedRetention(env.flags(), env.reloads.current(), store.db.Retention())
 		},
-		Reloads:          env.reloads.last,
-		CurrentRetention: func() string { return retention(store.db.Retention()) },
-		ExternalLabels:   env.externalLabels,
-		Corruptions:      store.db.Stats().Log.Damaged,
-		Replayed:         store.db.Stats().Log.Segments,
-		Notifications:    func() []api.Notification { return notifications(env, store.db) },
-		Blocks:           store.blocks,
-		Capacity:         func() any { return store.db.Capacity() },
-		Gatherer:         env.reg,
-		Consistency:      env.cfg.Consistency,
-		Node:             env.cfg.ClusterNode,
-		Scraper:          scraper,
-		Schemas:          responseSchemas(),
+		Reloads:           env.reloads.last,
+		CurrentRetention:  func() string { return retention(store.db.Retention()) },
+		ExternalLabels:    env.externalLabels,
+		DownsampledBefore: store.db.DownsampledBefore,
+		Corruptions:       store.db.Stats().Log.Damaged,
+		Replayed:          store.db.Stats().Log.Segments,
+		Notifications:     func() []api.Notification { return notifications(env, store.db) },
+		Blocks:            store.blocks,
+		Capacity:          func() any { return store.db.Capacity() },
+		Gatherer:          env.reg,
+		Consistency:       env.cfg.Consistency,
+		Node:              env.cfg.ClusterNode,
+		Scraper:           scraper,
+		Schemas:           responseSchemas(),
 	}
 	o.Recover, o.ReleaseObjects, o.Splitter = store.recover, store.releaseObjects, splitter{store}
 	o.Delete, o.TryDelete, o.Purge, o.Snapshot = store.delete, store.previewDelete, store.purge, store.snapshot

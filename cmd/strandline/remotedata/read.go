@@ -54,7 +54,12 @@ func (s *Server) remoteRead(ctx context.Context, minT, maxT int64, emit func(*mo
 	req.Header.Set("Content-Type", "application/x-protobuf")
 	req.Header.Set("Content-Encoding", "snappy")
 	req.Header.Set("X-Prometheus-Remote-Read-Version", "0.1.0")
+	req.Header.Set("X-Strandline-Accept-JSON-Lines", "1")
 	return s.do(req, func(res *http.Response) error {
+		if strings.HasPrefix(res.Header.Get("Content-Type"), "application/stream+json") {
+			return ingest.ParseJSONLines(res.Body, emit)
+		}
+		s.lossy = s.lossy || s.estimated
 		if strings.HasPrefix(res.Header.Get("Content-Type"), "application/x-streamed-protobuf") {
 			return readStream(res.Body, minT, maxT, emit)
 		}

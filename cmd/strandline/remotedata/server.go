@@ -66,6 +66,8 @@ type Server struct {
 	opened       int64   // when Open was called, in milliseconds
 	skipped      []error // what Open found that cannot be read
 	countErr     error   // why a window could not be verified with a query
+	estimated    bool    // the last query read downsampled data
+	lossy        bool    // such data was read as plain samples
 }
 
 // reader reads what there is between two times, both included.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 
 	common "github.com/prometheus/common/model"
 
@@ -87,9 +89,12 @@ func (s *Server) queryNumber(ctx context.Context, query string, at int64) (int64
 	}
 	var a struct {
 		Status string
+		Infos  []string
 		Data   struct{ Result common.Vector }
 	}
-	switch err := s.getJSON(ctx, "/api/v1/query", form, &a); {
+	err := s.getJSON(ctx, "/api/v1/query", form, &a)
+	s.estimated = slices.ContainsFunc(a.Infos, func(info string) bool { return strings.Contains(info, "downsampled data") })
+	switch {
 	case err != nil:
 		return 0, err
 	case a.Status != "success":
@@ -101,9 +106,13 @@ func (s *Server) queryNumber(ctx context.Context, query string, at int64) (int64
 }
 
 // Notes returns remarks for the user about the parts that were read.
-func (s *Server) Notes() []string {
-	if s.countErr == nil {
-		return nil
+func (s *Server) Notes() (notes []string) {
+	if s.countErr != nil {
+		notes = append(notes, fmt.Sprintf("the source could not count some time ranges, so they were verified only by reading them twice: %v", s.countErr))
 	}
-	return []string{fmt.Sprintf("the source could not count some time ranges, so they were verified only by reading them twice: %v", s.countErr)}
+	if s.lossy {
+		notes = append(notes, "the source has downsampled data, but sent only the samples that it kept, so counts and averages in the copy are wrong; "+
+			"upgrade the source, delete the copied series and import again")
+	}
+	return notes
 }

@@ -63,6 +63,9 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 		req.Header.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
 		req.Header.Set("X-Prometheus-Remote-Write-Version", "2.0.0")
 	}
+	if r.summaries { // so that a receiver that would store them as exemplars rejects them
+		req.Header.Set("Content-Type", "application/x-protobuf;proto=strandline.DownsampledWriteRequest")
+	}
 	if s.o.Sign != nil {
 		if err := s.o.Sign(req); err != nil {
 			return false, 0, err
@@ -94,6 +97,9 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 		}
 		s.mu.stored, s.mu.dropped, s.mu.merged = s.mu.stored+r.samples-dropped, s.mu.dropped+dropped, s.mu.merged+merged
 		return false, 0, nil
+	}
+	if r.summaries && res.StatusCode == http.StatusUnsupportedMediaType {
+		return false, 0, fmt.Errorf("%w the downsampled data, because it cannot import it; upgrade the server", ErrRefused)
 	}
 	if stored, ok := written(res.Header); ok && res.StatusCode == http.StatusBadRequest {
 		s.mu.stored, s.mu.dropped, s.mu.merged = s.mu.stored+stored-dropped, s.mu.dropped+dropped, s.mu.merged+merged

@@ -71,9 +71,10 @@ type lane struct {
 
 // request is a remote-write message.
 type request struct {
-	message []byte
-	samples int
-	v2      bool // remote write 2.0, which is only needed for start timestamps
+	message   []byte
+	samples   int
+	v2        bool // remote write 2.0, which is only needed for start timestamps
+	summaries bool // it contains downsampled data
 }
 
 // NewSender returns a Sender, which must be closed. It ends with ctx.
@@ -197,6 +198,9 @@ func (s *Sender) sendSeries(l *lane, b *model.Batch, x *model.BatchSeries) error
 		}
 	}
 	for k := x.EFrom; k < x.ETo; k++ {
+		if e := b.Exemplars[k]; e.IsSummary() {
+			l.now.summaries, l.now.samples = true, l.now.samples+len(e.Summary().T)
+		}
 		if l.begin(x.Key); l.now.v2 {
 			l.addExemplarV2(&b.Exemplars[k])
 		} else {

@@ -13,6 +13,8 @@ const (
 	interval = model.DownsampleInterval * time.Millisecond
 	// shortRange is the longest range whose result is mostly determined by estimates.
 	shortRange = 2 * interval
+	// shortExtremeRange is the same for minimums and maximums, which a single dropped sample can decide.
+	shortExtremeRange = 12 * time.Hour
 )
 
 // A Check is an operation whose result is biased if one of its selectors reads estimates. Estimates
@@ -82,7 +84,8 @@ func (s *scope) appendCheck(checks []Check, vs *parser.VectorSelector, function 
 	}
 	fitted := function == "deriv" || function == "predict_linear"
 	exact := s.aligned && !fitted && vs.OriginalOffset%interval == 0 && (width%interval <= time.Minute || width%interval == 5*time.Minute)
-	if s.operation == "" || exact || width > shortRange || needsIndividualSamples(function) { // Read warns about the last
+	long := width > shortExtremeRange || width > shortRange && preservesMean(function)
+	if s.operation == "" || exact || long || needsIndividualSamples(function) { // Read warns about the last
 		return checks
 	}
 	if s.individual || fitted || slices.Contains([]string{"rate", "increase", "irate", "delta", "idelta"}, function) {

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/prometheus/prometheus/model/value"
+
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/varint"
@@ -37,7 +39,7 @@ func (iv *Interval) Start() int64 { return model.DownsampleStart(iv.T[0]) }
 // Replicas run this function independently, so its result is part of the log format. A change to it,
 // or to Series.Append, requires a new version of the downsampling operation.
 func Downsample(t []int64, v []float64, st []int64) (Interval, bool) {
-	if len(t) < 4 || len(st) > 0 && slices.Min(st) != slices.Max(st) || slices.ContainsFunc(v, unusual) {
+	if len(t) < 4 || len(st) > 0 && slices.Min(st) != slices.Max(st) || slices.ContainsFunc(v, model.Unusual) {
 		return Interval{}, false
 	}
 	var s Series
@@ -53,8 +55,46 @@ func Downsample(t []int64, v []float64, st []int64) (Interval, bool) {
 	return iv, true
 }
 
-// unusual reports whether a value is -0, infinite, or so large that sums might overflow.
-func unusual(v float64) bool { return math.Abs(v) > 1e290 || v == 0 && math.Signbit(v) }
+// maxDropped limits the estimates of an imported interval, whose size would otherwise be out of all
+// proportion to the request. It allows a sample every 10 ms.
+const maxDropped = IntervalLength / 10
+
+// FromSummary returns the interval of a summary, and false if the summary is invalid.
+func FromSummary(s *model.Summary) (Interval, bool) {
+	iv := Interval{T: s.T, V: s.V, Flags: Summed | Integers, ST: s.ST}
+	count, largest := 0, 0.0
+	for i, v := range s.V {
+		n, excess := int(s.Dropped[i]), s.Excess[i]
+		if count += n + 1; n < 0 || count > maxDropped || i > 0 && s.T[i] <= s.T[i-1] || model.Unusual(v) || !(math.Abs(excess) < 1e300) {
+			return iv, false
+		}
+		if !value.IsStaleNaN(v) {
+			if largest = max(largest, math.Abs(v)); v != math.Trunc(v) || excess != math.Trunc(excess) {
+				iv.Flags &^= Integers
+			}
+		}
+		iv.N = append(iv.N, int32(n+1))
+		iv.Excess[run{after: s.T[i]}.part()] += excess
+	}
+	if iv.Flags&Integers == 0 || max(largest*2*float64(count), math.Abs(iv.Excess[0]), math.Abs(iv.Excess[1])) >= 1<<53 {
+		iv.Flags, iv.Excess = Summed, [2]float64{rounded(iv.Excess[0]), rounded(iv.Excess[1])}
+	}
+	if s.Gauge {
+		iv.Flags |= Gauge
+	}
+	if len(iv.T) == 0 || len(iv.T) > MaxSamples || !iv.valid() || s.Before <= iv.T[0] || s.Before%IntervalLength != 0 {
+		return iv, false
+	}
+	var c Codec // an interval that cannot be decoded would stop every replica
+	_, err := c.DecodeIntervals(nil, c.EncodeIntervals(nil, []Interval{iv}))
+	return iv, err == nil
+}
+
+// Clone returns a copy that shares no memory.
+func (iv Interval) Clone() Interval {
+	iv.T, iv.V, iv.N = slices.Clone(iv.T), slices.Clone(iv.V), slices.Clone(iv.N)
+	return iv
+}
 
 // restarting reports whether values that decrease as often as a gauge might be those of a counter in
 // a crash loop. Without its resets, the rate of such a counter could be wrong by orders of magnitude.

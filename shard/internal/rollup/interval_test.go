@@ -2,6 +2,7 @@ package rollup
 
 import (
 	"bytes"
+	"encoding/base64"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -262,6 +263,52 @@ func FuzzDecodeIntervals(f *testing.F) {
 		}
 		if got := spread(&all[0], &model.Columns{}); len(slices.Compact(slices.Clone(got.T))) != len(got.V) || !slices.IsSorted(got.T) {
 			t.Fatalf("timestamps are out of order: %v", got.T)
+		}
+	})
+}
+
+// TestSummariesPreserveIntervals copies intervals, half of them with late samples.
+func TestSummariesPreserveIntervals(t *testing.T) {
+	for seed := range uint64(200) {
+		eachInterval(seed, func(raw *model.Columns, iv *Interval) {
+			late := &model.Columns{}
+			if i := len(raw.T) / 3; seed%8 >= 4 && !slices.Contains(iv.T, raw.T[i]) {
+				late.T, late.V = raw.T[i:i+1], raw.V[i:i+1]
+			}
+			want, rest := spread(iv, late), spread(iv, late)
+			rest.Estimates[0].Before = iv.Start() + IntervalLength
+			s := rest.Summarize()[0].Exemplar().Summary()
+			copied, ok := FromSummary(&s)
+			if !ok || !slices.Equal(rest.T, late.T) {
+				t.Fatalf("seed %d: the summary %+v is valid: %v; the late samples are at %v, want %v", seed, s, ok, rest.T, late.T)
+			}
+			got := spread(&copied, rest)
+			same := func(a, b float64) bool {
+				return math.Float64bits(a) == math.Float64bits(b) || iv.Flags&Integers == 0 && math.Abs(a-b) <= 1e-12*math.Abs(b)
+			}
+			if !slices.Equal(got.T, want.T) || !slices.EqualFunc(got.V, want.V, same) || len(got.Estimates) != len(want.Estimates) || copied.Flags&Gauge != iv.Flags&Gauge {
+				t.Fatalf("seed %d: the copy of %+v is %+v, with the estimates\n%v, want\n%v", seed, iv, copied, got.V, want.V)
+			}
+		})
+	}
+}
+
+func FuzzSummary(f *testing.F) {
+	for seed := range uint64(8) {
+		if all := intervalsOf(seed); len(all) > 0 {
+			c := spread(&all[0], &model.Columns{})
+			c.Estimates[0].Before = all[0].Start() + IntervalLength
+			e := c.Summarize()[0].Exemplar()
+			b, _ := base64.StdEncoding.AppendDecode(nil, model.KeyValue(e.Labels, "__downsampled_v1__"))
+			f.Add(e.T, b)
+		}
+	}
+	f.Fuzz(func(t *testing.T, at int64, b []byte) {
+		s := model.Exemplar{T: at, Labels: model.AppendKeyLabel(nil, "__downsampled_v1__", base64.StdEncoding.EncodeToString(b))}.Summary()
+		if iv, ok := FromSummary(&s); ok {
+			if got := spread(&iv, &model.Columns{}); len(slices.Compact(slices.Clone(got.T))) != len(got.V) || !slices.IsSorted(got.T) {
+				t.Fatalf("timestamps are out of order: %v", got.T)
+			}
 		}
 	})
 }

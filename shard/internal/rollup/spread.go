@@ -16,7 +16,7 @@ import (
 // therefore has the same result for the estimates as for the dropped samples. SetFill can give up the sum.
 type Spreader struct {
 	linear  bool // the estimates of counters are on straight lines
-	unclear bool // only if the series is unlikely to be a state, such as a number of replicas
+	unclear bool // but the series may be a state, such as a number of replicas, that lines would bias
 	real    []realSample
 	spans   []span
 }
@@ -77,7 +77,7 @@ func (s *Spreader) Append(dst *model.Columns, iv *Interval, late *model.Columns)
 	}
 	for part := range excess {
 		whole := s.findSpans(dst.V[first:], iv, part)
-		s.distribute(iv, excess[part], whole)
+		s.distribute(iv, excess[part], iv.Excess[part], whole)
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *Spreader) merge(iv *Interval, late *model.Columns) (excess [2]float64) 
 	k := 0
 	add := func(fallback float64) {
 		x := realSample{t: late.T[k], v: late.V[k], anchor: late.V[k]}
-		if math.IsNaN(x.v) || unusual(x.v) {
+		if math.IsNaN(x.v) || model.Unusual(x.v) {
 			x.anchor = fallback
 		}
 		if k < len(late.ST) {
@@ -176,8 +176,8 @@ func (s *Spreader) findSpans(v []float64, iv *Interval, part int) (whole bool) {
 }
 
 // distribute computes the values of s.spans. It starts from straight lines between the real samples,
-// and corrects their sum as far as the bounds allow.
-func (s *Spreader) distribute(iv *Interval, excess float64, whole bool) {
+// and corrects their sum as far as the bounds allow. stored is the excess before late samples.
+func (s *Spreader) distribute(iv *Interval, excess, stored float64, whole bool) {
 	target, capacity, floor := excess, 0.0, 0.0 // sums of offsets, and of the lower bounds
 	for _, p := range s.spans {
 		n := float64(len(p.v))
@@ -191,9 +191,9 @@ func (s *Spreader) distribute(iv *Interval, excess float64, whole bool) {
 	if target = min(target, capacity); !(target > 0) {
 		target = 0
 	}
-	tolerance := 0.0 // of target
-	if !whole {
-		tolerance = (math.Abs(excess) + capacity/1e6) / (1 << 17)
+	tolerance := 0.0 // of target: the error of rounded
+	if !whole && stored != 0 {
+		tolerance = math.Ldexp(1, math.Ilogb(stored)-17)
 	}
 	missing, counter := target-s.sum(), iv.Flags&Gauge == 0
 	switch {
@@ -205,9 +205,9 @@ func (s *Spreader) distribute(iv *Interval, excess float64, whole bool) {
 		} else if whole {
 			s.round(target, 1, phase(iv), false)
 		}
-	case s.linear && (!s.unclear || !s.rests() || math.Abs(missing) <= math.Abs(floor+target)/200):
+	case s.linear && (!s.unclear || math.Abs(missing) <= math.Abs(floor+target)/200):
 	case s.rests() && s.findSteps(target, capacity, tolerance):
-	default:
+	case !s.linear:
 		if s.stretch(s.bend(missing), target, capacity); whole {
 			s.round(target, 1, 0.5, true)
 		}

@@ -1,0 +1,82 @@
+package shard
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/internal/rollup"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// A write operation carries a model.Summary as an exemplar whose start time is Summary.Before plus one,
+// which is never 0. Its data is a chunk with one interval.
+
+// addSummary appends a summary for which checkSummaries has succeeded, and returns its number of samples.
+func (o *Op) addSummary(e *model.Exemplar) int {
+	s := e.Summary()
+	iv, _ := rollup.FromSummary(&s)
+	o.blob = new(rollup.Codec).EncodeIntervals(o.blob[:0], []rollup.Interval{iv})
+	o.w.blob(e.T, s.Before+1, o.blob)
+	return len(iv.T)
+}
+
+// checkSummaries returns an error if a summary is invalid. It also returns the reason if one is outside
+// the limits, because unlike an exemplar, it must not be dropped silently.
+func checkSummaries(es []model.Exemplar, l *Limits) (outside, err error) {
+	for _, e := range es {
+		if !e.IsSummary() {
+			continue
+		}
+		s := e.Summary()
+		if _, ok := rollup.FromSummary(&s); !ok || s.Before > l.MaxT && e.T <= l.MaxT {
+			return nil, fmt.Errorf("%w: the downsampled data at %s is invalid; export it again", model.ErrBadSample, model.Moment(e.T))
+		}
+		if e.T < l.MinT || e.T > l.MaxT {
+			outside = l.reason(e.T)
+		}
+	}
+	return outside, nil
+}
+
+// addIntervalLocked stores the interval of a write operation. It returns the number of samples that
+// were too old.
+func (h *head) addIntervalLocked(r *reader, s *series, b blob, tooOld bool) int {
+	ivs, err := new(rollup.Codec).DecodeIntervals(nil, b.data)
+	if err != nil || len(ivs) != 1 {
+		r.Fail()
+		return 0
+	}
+	iv := ivs[0]
+	if tooOld {
+		return len(iv.T)
+	}
+	h.saveLocked(s)
+	s.active.addInterval(&h.mem, iv)
+	s.idle = idleness{}
+	h.mu.samples, h.mu.counts.Samples = h.mu.samples+int64(len(iv.T)), h.mu.counts.Samples+int64(len(iv.T))
+	h.mu.minT, h.mu.maxT = min(h.mu.minT, s.active.minT), max(h.mu.maxT, s.active.maxT)
+	h.mu.changes.mark(b.t)
+	if s.watched != unwatched {
+		h.resetWatchesLocked()
+	}
+	if before, cs := b.st-1, h.mu.dedups; before > downsampledTo(cs) { // an entry without rules, which only sets Latest
+		c := Dedup{Index: h.mem.entry, T: math.MinInt64, Label: latestOf(cs).Label, Downsample: &Downsampling{Latest: before}}
+		if latestOf(cs).Index == c.Index { // also such an entry, because the others are applied last
+			cs = cs[:len(cs)-1]
+		}
+		h.mu.dedups = append(slices.Clip(cs), c)
+		h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: before - 1})
+	}
+	return 0
+}
+
+func (a *store) addInterval(h *headMem, iv rollup.Interval) {
+	const overhead, perSample = 160, 20
+	m := a.blobsAt(iv.T[0])
+	a.widen(iv.T[len(iv.T)-1])
+	m.intervals, h.bytes = append(m.intervals, iv), h.bytes+overhead+perSample*int64(len(iv.T))
+}
+
+// hasIntervals reports whether a generation has imported downsampled data.
+func (p headPart) hasIntervals() bool { return p.more != nil && len(p.more.intervals) > 0 }
