@@ -196,6 +196,31 @@ func (w *downsampleWorld) write(from, to int64) []byte {
 	return w.encode(b)
 }
 
+// importInterval writes the summary of a half hour for one series, which replaces its interval.
+func (w *downsampleWorld) importInterval(start int64) {
+	b := w.scrape(start, start+halfHour)
+	s := b.Series[w.rng.IntN(len(b.Series))]
+	raw := floatsBetween(&model.Columns{T: b.T[s.From:s.To], V: b.V[s.From:s.To]}, start, start+halfHour)
+	iv, ok := rollup.Downsample(raw.T, raw.V, nil)
+	if !ok || start < w.cut {
+		return
+	}
+	var c model.Columns
+	new(rollup.Spreader).Append(&c, &iv, &model.Columns{})
+	c.Estimates[0].Before = start + halfHour
+	summary, key := c.Summarize()[0], string(s.Key)
+	w.encode(&model.Batch{Series: []model.BatchSeries{{Key: s.Key}}}) // adds the series to the model
+	w.op.Reset()
+	lim := Limits{MinT: math.MinInt64, MaxT: math.MaxInt64}
+	w.op.Add(&model.Batch{Series: []model.BatchSeries{{Key: s.Key, ETo: 1}}, Exemplars: []model.Exemplar{summary.Exemplar()}}, []Item{{Key: s.Key}}, &lim)
+	w.apply(slices.Clone(w.op.Bytes(&lim)))
+	if w.intervals[key] == nil {
+		w.intervals[key] = map[int64]*rollup.Interval{}
+	}
+	iv, _ = rollup.FromSummary(&summary)
+	w.intervals[key][start], w.latest = &iv, max(w.latest, summary.Before)
+}
+
 // aligned returns the retention cutoff that takes effect for a proposed one.
 func (w *downsampleWorld) aligned(t int64) int64 {
 	if t < w.latest && t > math.MinInt64 {
@@ -206,7 +231,9 @@ func (w *downsampleWorld) aligned(t int64) int64 {
 
 func (w *downsampleWorld) step() {
 	past := w.now - w.rng.Int64N(12*halfHour)
-	switch w.rng.IntN(15) {
+	switch w.rng.IntN(18) {
+	case 15, 16, 17:
+		w.importInterval(floorTo(past, halfHour) - halfHour)
 	case 0:
 		w.apply(w.write(past, past+w.rng.Int64N(2*halfHour)))
 	case 1:

@@ -215,10 +215,10 @@ func (r *windowReader) addInterval(iv *rollup.Interval) bool {
 	return r.reducer.AddSeries(iv.Series(&r.intervals.series), 0, len(iv.T), &stats)
 }
 
-// noteEstimate records an estimate if it is in a window. To save memory, it removes the earlier ones
-// that cause no other warnings.
+// noteEstimate records an estimate if it is in a window. A replaced one affects others, so it counts
+// anywhere in the selection. To save memory, earlier ones that cause no other warnings are removed.
 func (r *windowReader) noteEstimate(e model.Estimate) {
-	if r.reducer.Touches(e.MinT, e.MaxT) {
+	if sel := r.intervals.senders[0].sel; r.reducer.Touches(e.MinT, e.MaxT) || e.Replaced() && e.MaxT >= sel.minT && e.MinT <= sel.maxT {
 		redundant := func(old model.Estimate) bool { return (e.Gauge || !old.Gauge) && (e.Replaced() || !old.Replaced()) }
 		r.dst.Estimates = append(slices.DeleteFunc(r.dst.Estimates, redundant), e)
 	}

@@ -133,6 +133,9 @@ type line struct {
 	Stale   []map[string]string `json:"stale,omitempty"`
 	Dropped *lineDropped        `json:"dropped,omitempty"`
 	Error   string              `json:"error,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"`
+	Infos    []string `json:"infos,omitempty"`
 }
 
 type lineDropped struct {
@@ -144,7 +147,7 @@ type lineDropped struct {
 func lineTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 func lineOf(u *client.Update) line {
-	l := line{Time: lineTime(u.Time), Rev: u.Rev, Stale: u.Stale}
+	l := line{Time: lineTime(u.Time), Rev: u.Rev, Stale: u.Stale, Warnings: u.Warnings, Infos: u.Infos}
 	if u.Samples != nil {
 		l.Samples = []lineSample{}
 	}

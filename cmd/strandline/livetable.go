@@ -116,7 +116,7 @@ func (t *table) take(u *client.Update, now time.Time) {
 	if u.Samples == nil {
 		return
 	}
-	t.note = ""
+	t.note = strings.Join(slices.Concat(u.Warnings, u.Infos), "; ")
 	older := u.Time.Before(t.at) // a correction, or a late sample
 	if !older {
 		t.at = u.Time

@@ -1,6 +1,7 @@
 package live_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,10 @@ func TestDownsampledWindow(t *testing.T) {
 			r.clock.Advance(time.Second)
 			c.until(r.clock.Now().UnixMilli())
 		}
-		c.check(r.clock.Now().UnixMilli())
+		now := r.clock.Now().UnixMilli()
+		c.check(now)
+		if s := c.steps[now]; len(s.Infos) != 1 || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "have replaced estimates") {
+			t.Errorf("%s has the warnings %q and the infos %q", expr, s.Warnings, s.Infos)
+		}
 	}
 }

@@ -26,6 +26,8 @@ type Update struct {
 	Stale   []map[string]string // series that became stale at Time
 	Dropped *Dropped            // a gap before this update
 	Err     error               // an *Error if the step failed; the subscription continues
+	// Warnings and Infos are the annotations of a step that read downsampled data.
+	Warnings, Infos []string
 }
 
 // Sample is the value of one series.
@@ -199,7 +201,7 @@ func (s *Subscription) data(f *frame.Frame) {
 	s.mu.Lock()
 	samples := s.sub.Mode == frame.ModeSamples
 	fresh := samples || s.freshLocked(int64(f.T), f.Rev)
-	u := Update{Time: at(f.T), Rev: f.Rev}
+	u := Update{Time: at(f.T), Rev: f.Rev, Warnings: f.Warnings, Infos: f.Infos}
 	if fresh {
 		u.Samples = make([]Sample, 0, len(f.V))
 		for _, v := range f.V {
