@@ -74,7 +74,7 @@ func TestDownsampling(t *testing.T) {
 				want, wantNotes := c.evaluate(engines["n1"], "n1", expr, 7*time.Minute)
 				if got, notes := c.evaluate(q, name, expr, 7*time.Minute); got != want || len(notes) == 0 || !reflect.DeepEqual(notes, wantNotes) {
 					t.Errorf("%s: %s is\n%s with %q\nwant\n%s with %q", name, expr, got, notes, want, wantNotes)
-				} else if warned := strings.Contains(notes[0], "PromQL warning"); strings.HasPrefix(expr, "max") && !warned {
+				} else if expr == `max(rate(m[5m]))` && !strings.Contains(fmt.Sprint(notes), "max is applied to estimates") {
 					t.Errorf("%s: %s has only the annotations %q", name, expr, notes)
 				}
 			}
@@ -95,6 +95,7 @@ func (c *trio) evaluate(q *query.Engine, at, expr string, step time.Duration) (s
 	}
 	defer res.Close()
 	warnings, infos := query.Notes(expr, res.Warnings, 0)
+	slices.Sort(warnings)
 	return res.String(), slices.DeleteFunc(append(warnings, infos...), func(s string) bool { return !strings.Contains(s, "downsampled") })
 }
 

@@ -30,16 +30,19 @@ func (p *retentionPolicy) downsamplingAt(now time.Time) shard.Cutoffs {
 }
 
 // DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
-// math.MinInt64. A node whose replicas have no such data goes by the retention rules.
+// math.MinInt64. A node whose replicas have no such data returns an upper bound.
 func (db *DB) DownsampledBefore() int64 {
 	t := int64(math.MinInt64)
 	for _, s := range db.shards() {
 		t = max(t, s.DownsampledBefore())
 	}
-	if t == math.MinInt64 {
-		return db.policy().downsamplingAt(db.opts.Clock.Now()).Latest()
+	if t > math.MinInt64 {
+		return t
 	}
-	return t
+	if _, standalone := db.committer.(*localLog); !standalone && db.level.Load() >= LevelSummaries {
+		return db.opts.Clock.Now().UnixMilli() // other nodes may have imported any time range
+	}
+	return db.policy().downsamplingAt(db.opts.Clock.Now()).Latest()
 }
 
 // downsampleOp returns the downsampling that is due in a shard, or nil.

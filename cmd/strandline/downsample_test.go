@@ -9,6 +9,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,7 +54,11 @@ func responsesOf(p *process, day time.Time) (all []string) {
 	for _, expr := range []string{"uptime", "load", "avg_over_time(uptime[1d])", "count_over_time(load[1h])", "rate(requests_total[5m])", "rate(load[1h])"} {
 		for _, step := range []int{1800, 421} {
 			_, body := p.get(fmt.Sprintf("/api/v1/query_range?query=%s&start=%d&end=%d&step=%d", url.QueryEscape(expr), day.Unix(), day.Unix()+86400, step))
-			all = append(all, body)
+			parts := strings.FieldsFunc(body, func(r rune) bool { return r == '"' })
+			if i := slices.Index(parts, "infos"); i >= 0 { // their order is random
+				slices.Sort(parts[i:])
+			}
+			all = append(all, strings.Join(parts, `"`))
 		}
 	}
 	return all

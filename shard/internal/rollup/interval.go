@@ -55,9 +55,9 @@ func Downsample(t []int64, v []float64, st []int64) (Interval, bool) {
 	return iv, true
 }
 
-// maxDropped limits the estimates of an imported interval, whose size would otherwise be out of all
-// proportion to the request. It allows a sample every 10 ms.
-const maxDropped = IntervalLength / 10
+// An imported interval may represent a sample every 100 ms, plus some per kept sample. Its estimates
+// would otherwise be out of all proportion to the request.
+const maxImported, maxImportedPerKept = IntervalLength / 100, 100
 
 // FromSummary returns the interval of a summary, and false if the summary is invalid.
 func FromSummary(s *model.Summary) (Interval, bool) {
@@ -65,7 +65,7 @@ func FromSummary(s *model.Summary) (Interval, bool) {
 	count, largest := 0, 0.0
 	for i, v := range s.V {
 		n, excess := int(s.Dropped[i]), s.Excess[i]
-		if count += n + 1; n < 0 || count > maxDropped || i > 0 && s.T[i] <= s.T[i-1] || model.Unusual(v) || !(math.Abs(excess) < 1e300) {
+		if count += n + 1; n < 0 || count > maxImported+maxImportedPerKept*len(s.V) || i > 0 && s.T[i] <= s.T[i-1] || model.Unusual(v) || !(math.Abs(excess) < 1e300) {
 			return iv, false
 		}
 		if !value.IsStaleNaN(v) {

@@ -312,3 +312,25 @@ func FuzzSummary(f *testing.F) {
 		}
 	})
 }
+
+func TestInvalidSummaries(t *testing.T) {
+	for name, change := range map[string]func(*model.Summary){
+		"":                        func(*model.Summary) {},
+		"unsorted":                func(s *model.Summary) { s.T[1] = 500 },
+		"two intervals":           func(s *model.Summary) { s.T[1] = IntervalLength },
+		"negative count":          func(s *model.Summary) { s.Dropped[0] = -1 },
+		"too many estimates":      func(s *model.Summary) { s.Dropped[0] = 20_000 },
+		"no room for estimates":   func(s *model.Summary) { s.T[1] = 1005 },
+		"estimates after the end": func(s *model.Summary) { s.Dropped[1] = 1 },
+		"infinite value":          func(s *model.Summary) { s.V[0] = math.Inf(1) },
+		"NaN excess":              func(s *model.Summary) { s.Excess[0] = math.NaN() },
+		"early cutoff":            func(s *model.Summary) { s.Before = 0 },
+	} {
+		s := model.Summary{T: []int64{1000, 900_000}, V: []float64{1, 2}, Dropped: []int32{10, 0}, Excess: []float64{5, 0}, Before: IntervalLength}
+		change(&s)
+		s = s.Exemplar().Summary()
+		if _, ok := FromSummary(&s); ok != (name == "") {
+			t.Errorf("%s: valid is %v", name, ok)
+		}
+	}
+}
