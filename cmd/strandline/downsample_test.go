@@ -100,7 +100,7 @@ func TestCopyOfDownsampledDataIsLossless(t *testing.T) {
 
 	short := start(t, t.TempDir(), "--retention=7d", "--self-scrape-interval=0")
 	defer short.stop()
-	require.Regexp(t, `(?s)^0 samples stored.*older than the retention.*exit status 1`, combinedOutput("import", file, "--server", short.url))
+	require.Regexp(t, `(?s)T00:00:04Z to .*T23:59:49Z\n0 samples stored.*older than the retention.*exit status 1`, combinedOutput("import", file, "--server", short.url))
 }
 
 // TestLossyCopyOfDownsampledDataIsReported uses a proxy that behaves as earlier releases do.

@@ -60,6 +60,11 @@ func (p *importPreview) count(b *model.Batch) {
 	for _, h := range b.Hist {
 		p.countSample(h.T)
 	}
+	for _, e := range b.Exemplars {
+		for _, t := range e.Summary().T {
+			p.countSample(t)
+		}
+	}
 }
 
 func (p *importPreview) countSample(t int64) {
