@@ -3,6 +3,7 @@ package alertmanager
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -40,7 +42,7 @@ type Options struct {
 	URLs []string
 	// User and PasswordFile are for basic authentication; the file is read for each request.
 	User, PasswordFile string
-	QueueLength        int           // alerts that wait for one Alertmanager; default 10,000
+	QueueLength        int           // queue length above which outdated alerts are dropped; default 10,000
 	BatchSize          int           // most alerts of one request; default 256
 	Timeout            time.Duration // of one request; default 10s
 	// Attempts is how often a batch is tried; default 3. Alerts that fire are told again anyway.
@@ -93,18 +95,16 @@ func (o *Options) Validate() error {
 	return errors.Join(errs...)
 }
 
-// CheckURL tells why a text is not the URL of an Alertmanager. The error holds no credentials.
+// CheckURL validates the URL of an Alertmanager. The error omits the URL, which may contain credentials.
 func CheckURL(s string) error {
 	u, err := url.Parse(s)
 	switch {
-	case err != nil:
-		return errors.New("expected a URL such as http://127.0.0.1:9093")
-	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		return fmt.Errorf("%q is not an http or https URL", u.Redacted())
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
+		return errors.New("expected an http or https URL such as http://127.0.0.1:9093")
 	case u.User != nil:
 		return errors.New("an Alertmanager URL must not contain credentials: configure a user and a password file instead")
 	case u.RawQuery != "" || u.Fragment != "":
-		return fmt.Errorf("%q must not contain a query or fragment", u.Redacted())
+		return errors.New("an Alertmanager URL must not contain a query or fragment")
 	}
 	return nil
 }
@@ -143,6 +143,7 @@ func New(opts *Options) (*Sender, error) {
 	s.cancel = cancel
 	for _, u := range s.o.URLs {
 		t := &target{s: s, url: strings.TrimSuffix(u, "/") + path, work: make(chan struct{}, 1)}
+		t.mu.latest = map[string]*queuedAlert{}
 		s.metrics.add(t.url)
 		s.targets = append(s.targets, t)
 		s.done.Go(func() { t.run(ctx) })
@@ -159,12 +160,23 @@ func (s *Sender) URLs() []string {
 	return list
 }
 
-// Send queues alerts and does not block. When a queue is full its oldest alerts go:
-// those that still fire are told again.
+// Send queues alerts and does not block. An alert that is already queued is updated and keeps its
+// position, so resending neither grows a queue nor delays the alerts at its end.
 func (s *Sender) Send(alerts []Alert) {
-	for _, t := range s.targets {
-		t.add(alerts)
+	now, shared := s.o.Clock.Now(), make([]*queuedAlert, len(alerts))
+	for i, a := range alerts {
+		shared[i] = &queuedAlert{a, string(binary.AppendVarint(a.Labels.Bytes(nil), a.StartsAt.UnixNano())), now}
 	}
+	for _, t := range s.targets {
+		t.add(shared, now)
+	}
+}
+
+// queuedAlert is immutable and shared by the queues of all Alertmanagers.
+type queuedAlert struct {
+	Alert
+	key     string // identifies one firing period of the alert
+	updated time.Time
 }
 
 // redirected follows what keeps the method and the body: the others would make a GET of it.
@@ -195,23 +207,40 @@ type target struct {
 	work chan struct{}
 	mu   struct {
 		sync.Mutex
-		queue []Alert
+		queue     []string
+		latest    map[string]*queuedAlert // for each key in queue
+		nextSweep time.Time
 	}
 }
 
-func (t *target) add(alerts []Alert) {
-	limit := t.s.o.QueueLength
+// add queues alerts. It never drops one that is firing or was updated recently. Above QueueLength, the
+// queue is therefore proportional to the alerts that the caller holds in memory itself.
+func (t *target) add(alerts []*queuedAlert, now time.Time) {
 	t.mu.Lock()
-	t.mu.queue = append(t.mu.queue, alerts...)
-	dropped := max(0, len(t.mu.queue)-limit)
-	if dropped > 0 {
-		t.mu.queue = append([]Alert(nil), t.mu.queue[dropped:]...)
+	for _, a := range alerts {
+		if t.mu.latest[a.key] == nil {
+			t.mu.queue = append(t.mu.queue, a.key)
+		}
+		t.mu.latest[a.key] = a
+	}
+	dropped := 0
+	if excess := len(t.mu.queue) - t.s.o.QueueLength; excess > 0 && now.After(t.mu.nextSweep) {
+		const staleAfter = 5 * time.Minute // longer than the default interval between resends
+		t.mu.nextSweep = now.Add(time.Minute)
+		t.mu.queue = slices.DeleteFunc(t.mu.queue, func(key string) bool {
+			if a := t.mu.latest[key]; dropped == excess || a.EndsAt.After(now) || now.Sub(a.updated) < staleAfter {
+				return false
+			}
+			delete(t.mu.latest, key)
+			dropped++
+			return true
+		})
 	}
 	t.s.metrics.queue.WithLabelValues(t.url).Set(float64(len(t.mu.queue)))
 	t.mu.Unlock()
 	if dropped > 0 {
 		t.s.metrics.dropped.WithLabelValues(t.url).Add(float64(dropped))
-		t.s.o.Logger.Warn("alert queue is full; dropped the oldest alerts", "alertmanager", t.url, "count", dropped)
+		t.s.o.Logger.Warn("alert queue is full; dropped alerts that have ended", "alertmanager", t.url, "count", dropped)
 	}
 	select {
 	case t.work <- struct{}{}:
@@ -224,8 +253,14 @@ func (t *target) next() []Alert {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := min(t.s.o.BatchSize, len(t.mu.queue))
-	batch := append([]Alert(nil), t.mu.queue[:n]...)
-	t.mu.queue = t.mu.queue[n:]
+	batch := make([]Alert, n)
+	for i, key := range t.mu.queue[:n] {
+		batch[i] = t.mu.latest[key].Alert
+		delete(t.mu.latest, key)
+	}
+	if t.mu.queue = t.mu.queue[n:]; len(t.mu.queue) == 0 { // Release the memory of a burst.
+		t.mu.queue, t.mu.latest = nil, map[string]*queuedAlert{}
+	}
 	t.s.metrics.queue.WithLabelValues(t.url).Set(float64(len(t.mu.queue)))
 	return batch
 }

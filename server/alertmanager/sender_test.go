@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
@@ -176,24 +177,60 @@ func TestTriesAgainWhereItHelps(t *testing.T) {
 	}
 }
 
-func TestFullQueueDropsTheOldest(t *testing.T) {
-	block := make(chan struct{})
-	began := make(chan struct{}, 2)
-	f := newFake(t, func(int) int { began <- struct{}{}; <-block; return 200 })
-	reg := prometheus.NewRegistry()
-	s := open(t, &alertmanager.Options{URLs: []string{f.URL + "/am"}, QueueLength: 10, BatchSize: 100, Registerer: reg})
+// stalledFake returns an Alertmanager that responds only after release is called. Each request
+// sends on began first.
+func stalledFake(t *testing.T) (f *fake, began chan struct{}, release func()) {
+	began, block := make(chan struct{}, 1000), make(chan struct{})
+	f = newFake(t, func(int) int { began <- struct{}{}; <-block; return 200 })
+	release = sync.OnceFunc(func() { close(block) })
+	t.Cleanup(release)
+	return f, began, release
+}
+
+func TestEveryAlertArrives(t *testing.T) {
+	for _, n := range []int{12_001, 100_000} {
+		healthy := newFake(t, always(200))
+		slow, _, release := stalledFake(t)
+		s := open(t, &alertmanager.Options{URLs: []string{slow.URL + "/am", healthy.URL + "/am"}, Timeout: time.Hour})
+		s.Send(alerts(n))
+		for _, f := range []*fake{healthy, slow} {
+			for next := 0; next < n; {
+				for _, a := range <-f.got {
+					require.Equal(t, fmt.Sprint(next), a.Labels["i"])
+					next++
+				}
+			}
+			release() // only after the healthy Alertmanager has received all alerts
+		}
+	}
+}
+
+func TestQueueKeepsLatestStateAndDropsOnlyEndedAlerts(t *testing.T) {
+	f, began, release := stalledFake(t)
+	reg, now := prometheus.NewRegistry(), clock.NewManual(time.Unix(1_700_000_000, 0))
+	s := open(t, &alertmanager.Options{URLs: []string{f.URL + "/am"}, QueueLength: 2, Timeout: time.Hour, Clock: now, Registerer: reg})
 	s.Send(alerts(1))
-	<-began // the first batch is on its way
-	s.Send(alerts(25))
-	close(block)
+	<-began
+
+	list := alerts(6)
+	list[1].EndsAt = now.Now().Add(time.Hour) // from a rule with a long interval
+	for range 100 {
+		s.Send(list)
+	}
+	now.Advance(10 * time.Minute)
+	resolved, refired := list[3], list[3]
+	resolved.EndsAt = now.Now().Add(-time.Minute)
+	refired.StartsAt, refired.EndsAt = now.Now(), now.Now().Add(4*time.Minute)
+	s.Send([]alertmanager.Alert{refired, resolved})
+	release()
+
 	<-f.got
-	list := <-f.got
-	if len(list) != 10 || list[0].Labels["i"] != "15" {
-		t.Fatalf("got %d, from %v", len(list), list[0].Labels)
+	var got []string
+	for _, a := range <-f.got {
+		got = append(got, fmt.Sprint(a.Labels["i"], " ", time.Time(a.EndsAt).Sub(now.Now())))
 	}
-	if n := counter(t, reg, "strandline_alertmanager_dropped_total"); n != 15 {
-		t.Errorf("%v dropped", n)
-	}
+	require.Equal(t, []string{"1 50m0s", "3 -1m0s", "3 4m0s"}, got)
+	require.Equal(t, 4.0, counter(t, reg, "strandline_alertmanager_dropped_total"))
 }
 
 func counter(t *testing.T, reg *prometheus.Registry, name string) float64 {
@@ -253,7 +290,7 @@ func TestRedirects(t *testing.T) {
 }
 
 func TestRefusesURLs(t *testing.T) {
-	for _, u := range []string{"ftp://a", "a:9093", "http://u:topsecret@a", "http://a/?x=y", "http://a/#x", ""} {
+	for _, u := range []string{"ftp://a", "a:9093", "http://u:topsecret@a", "http://a/?x=topsecret", "http://a/#topsecret", "u:topsecret@a", ""} {
 		_, err := alertmanager.New(&alertmanager.Options{URLs: []string{u}})
 		if !errors.Is(err, alertmanager.ErrBadOptions) || strings.Contains(err.Error(), "topsecret") {
 			t.Errorf("%q: got %v", u, err)
