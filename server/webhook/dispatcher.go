@@ -19,6 +19,7 @@ type Dispatcher struct {
 	circuits circuits
 	metrics  *metrics
 	slots    chan struct{}
+	failing  chan struct{} // limits the slots of targets whose last attempt failed
 	mu       struct {
 		sync.Mutex
 		ctx   context.Context // nil: stopped
@@ -55,7 +56,7 @@ func New(o *Options) (*Dispatcher, error) {
 	d.client = newClient(&d.o)
 	d.circuits.o = &d.o
 	d.circuits.mu.by = map[string]*circuit{}
-	d.slots = make(chan struct{}, d.o.MaxParallel)
+	d.slots, d.failing = make(chan struct{}, d.o.MaxParallel), make(chan struct{}, max(d.o.MaxParallel/2, 1))
 	d.mu.lanes, d.mu.hosts = map[string]*lane{}, map[string]*host{}
 	return d, nil
 }
@@ -225,8 +226,8 @@ func (l *lane) attemptAt(ctx context.Context, c *circuit, t *Target, m *Message)
 	host := l.d.enter(c.target)
 	defer l.d.exit(c.target, host)
 	turns := []chan struct{}{host.slots, l.d.slots}
-	if c.failing() { // it leaves room for the paths that work
-		turns = slices.Insert(turns, 0, host.failing)
+	if c.failing() { // Reserve slots for healthy targets.
+		turns = slices.Insert(turns, 0, host.failing, l.d.failing)
 	}
 	for _, slots := range turns {
 		select {

@@ -31,7 +31,7 @@ type Options struct {
 	// OpenFor is how long a circuit stays open before one attempt is let through. It goes
 	// by the machine's clock. Default 30s.
 	OpenFor time.Duration
-	// MaxParallel is how many attempts run at a time. Default 16.
+	// MaxParallel limits concurrent attempts. Targets whose last attempt failed share half. Default 16.
 	MaxParallel int
 	// MaxPerHost is how many of them run at one scheme, host and port; half of that, or one, at
 	// targets whose last attempt has failed. Default 4.

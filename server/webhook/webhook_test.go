@@ -363,6 +363,29 @@ func TestHangingPathsLeaveRoom(t *testing.T) {
 	})
 }
 
+func TestFailingHostsDoNotDelayHealthyTarget(t *testing.T) {
+	inBubble(t, func(_ http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.Host, "hang") {
+			<-r.Context().Done()
+		}
+	}, func(b *bench) {
+		const hanging = 64
+		b.d.Start()
+		for i := range hanging {
+			name := fmt.Sprintf("hang%d.example", i)
+			b.net.Name(name, []string{"93.184.216.35"})
+			b.targets.add(name, webhook.Target{URL: "http://" + name})
+			b.queue(name, 1)
+		}
+		b.after(time.Minute + time.Second/2) // Each host has failed once.
+		for range 60 {
+			b.queue("s", 1)
+			b.after(time.Second)
+			b.expect("left", b.left(), hanging)
+		}
+	})
+}
+
 // TestManyCircuits: those of subscriptions that are gone are forgotten.
 func TestManyCircuits(t *testing.T) {
 	inBubble(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(500) }, func(b *bench) {
