@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"strconv"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 // metrics are the server's own, by kind of route.
 type metrics struct {
 	requests *prometheus.CounterVec
+	limited  *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 }
 
@@ -17,17 +19,18 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "strandline_http_requests_total", Help: "Total number of HTTP requests, by route and status code."}, []string{"route", "code"}),
+		limited: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "strandline_http_connections_limited_total", Help: "Total number of connections closed at max-connections: evicted while idle, or rejected because all were busy."}, []string{"action"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "strandline_http_request_duration_seconds", Help: "Time in seconds from receiving the request headers to the response, by route.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 4, 8)}, []string{"route"}),
 	}
+	m.limited.WithLabelValues("evicted")
+	m.limited.WithLabelValues("rejected")
 	if reg == nil {
 		return m, nil
 	}
-	if err := reg.Register(m.requests); err != nil {
-		return nil, err
-	}
-	return m, reg.Register(m.seconds)
+	return m, errors.Join(reg.Register(m.requests), reg.Register(m.limited), reg.Register(m.seconds))
 }
 
 func (m *metrics) observe(route string, code int, d time.Duration) {

@@ -101,6 +101,12 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		ctx.Response.Header.Set(tracing.HeaderRequest, request)
 		s.metrics.observe(r.name, ctx.Response.StatusCode(), time.Since(ctx.Time()))
 	}()
+	if !s.conns.begin(ctx.Conn()) && r.name != routeHealth {
+		s.conns.report("rejected", ctx.Conn())
+		again(ctx, "connection limit reached and all connections are busy; retry later or raise max-connections")
+		linger(ctx)
+		return
+	}
 	if r.name == routeOther && s.below != "" && path == s.below { // the page's files are named from its folder
 		ctx.Response.Header.Set("Location", path+"/")
 		ctx.SetStatusCode(fasthttp.StatusFound)

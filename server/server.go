@@ -1,9 +1,11 @@
 package server
 
 import (
+	"container/list"
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
@@ -58,6 +61,7 @@ type Server struct {
 	http     *fasthttp.Server
 	router   *api.Router
 	metrics  *metrics
+	conns    *connLimiter
 	quotas   *quota.Quotas
 	work     *semaphore.Weighted // see reserveWork
 	page     *web.Page
@@ -89,6 +93,8 @@ func New(o *Options) (*Server, error) {
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err
 	}
+	s.conns = &connLimiter{limit: s.o.MaxConns, log: s.o.Logger, closed: s.metrics.limited, warnings: rate.Sometimes{Interval: time.Minute}}
+	s.conns.mu.conns = map[net.Conn]*list.Element{}
 	if s.quotas, err = quota.New(s.o.Registerer, nil); err != nil {
 		return nil, err
 	}
@@ -104,7 +110,7 @@ func New(o *Options) (*Server, error) {
 	fasthttp.SetBodySizePoolLimit(keptBuffer, keptBuffer)
 	s.http = &fasthttp.Server{
 		Handler: s.handle, HeaderReceived: s.received, NoDefaultServerHeader: true, CloseOnShutdown: true,
-		Concurrency: s.o.MaxConns, ReadBufferSize: headBuffer, ConnState: turn,
+		Concurrency: math.MaxInt32, ConnState: s.conns.setState, ReadBufferSize: headBuffer, // s.conns enforces MaxConns
 		// Bodies are read by receive, once it is known that the request may be served.
 		StreamRequestBody: true, MaxRequestBodySize: 1, DisablePreParseMultipartForm: true,
 		KeepHijackedConns: true, // live connections outlive their handler
