@@ -95,7 +95,7 @@ type Config struct {
 	ObjectStore ObjectStore
 	Objectives  []slo.Objective
 
-	values         map[string]string // as written, by name; no secrets
+	values         map[string]string // as written, by name; URLs may contain secrets
 	sources        map[string]source // by name; 0 if a setting was not given
 	retentionLines []int             // the line of each retention rule in the file
 }
@@ -181,6 +181,18 @@ func (c *Config) relations() (errs []error) {
 
 // Values returns every setting as it was written, by name, without users and tokens.
 func (c *Config) Values() map[string]string { return maps.Clone(c.values) }
+
+// MapURLs returns a copy of c whose Values and YAML report the result of f for each URL setting.
+func (c *Config) MapURLs(f func(string) string) *Config {
+	out := *c
+	out.values = maps.Clone(c.values)
+	for _, s := range Settings() {
+		if value := c.values[s.Name]; s.Type == "url" {
+			out.values[s.Name] = f(value)
+		}
+	}
+	return &out
+}
 
 // Warnings returns the valid settings that probably do not have the intended effect.
 func (c *Config) Warnings() []string {

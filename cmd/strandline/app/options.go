@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
@@ -106,7 +107,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 	o := &api.Options{
 		MaxResponseBytes: int(env.cfg.QueryMaxResponseBytes),
 		Version:          buildInfo(env.version),
-		Config:           func() string { return env.reloads.current().YAML() },
+		Config:           func() string { return env.reloads.current().MapURLs(redact.Value).YAML() },
 		Flags: func() map[string]string {
 			return withRecordedRetention(env.flags(), env.reloads.current(), store.db.Retention())
 		},
@@ -156,7 +157,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 
 // flags returns the settings in effect, with the number that an automatic max-series stands for.
 func (e *environment) flags() map[string]string {
-	values := e.reloads.current().Values()
+	values := e.reloads.current().MapURLs(redact.Value).Values()
 	values["max-series"] = strconv.Itoa(maxSeries(e.cfg, debug.SetMemoryLimit(-1)))
 	return values
 }
