@@ -26,6 +26,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"go.yaml.in/yaml/v2"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -92,7 +93,7 @@ func Load(s Sources) (*Config, error) {
 func (c *Config) jobNames() []string { return slices.Sorted(maps.Keys(c.jobs)) }
 
 func (c *Config) warnf(format string, args ...any) {
-	c.Warnings = append(c.Warnings, redact(fmt.Sprintf(format, args...)))
+	c.Warnings = append(c.Warnings, redact.Text(fmt.Sprintf(format, args...)))
 }
 
 // mainFile is the top level of prometheus.yml. The other sections are not decoded, because they may

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/discovery/http"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 )
 
@@ -142,7 +143,7 @@ func (h failureHandler) Handle(ctx context.Context, r slog.Record) error {
 		})
 		cause := strings.TrimPrefix(attrs["path"]+": "+attrs["err"], ": ")
 		h.d.failures.add(failureSource{h.d, attrs["path"]}, fmt.Sprintf("Scraping: %s_sd_configs of job %q failed, so its targets may be missing or outdated: %.500s",
-			h.d.Name(), h.d.job, redact(cause)), time.Now())
+			h.d.Name(), h.d.job, redact.Text(cause)), time.Now())
 	}
 	return h.Handler.Handle(ctx, r)
 }

@@ -1,112 +1,96 @@
 package scraper
 
 import (
-	"context"
 	"errors"
-	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/discovery"
-	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 )
 
-// redacted replaces a credential, as in url.URL.Redacted.
-const redacted = "xxxxx"
+// publicKey matches the keys of a scrape configuration whose string values are shown.
+var publicKey = regexp.MustCompile(`^(job_name|metrics_path|targets|files|names|type|scopes|server_name|no_proxy|source_labels|separator|` +
+	`target_label|replacement|action|(.*_)?(scheme|url|file|interval|timeout|limit|version|protocols?))$`)
 
-// secretName is the pattern of the names of URL parameters that usually hold credentials.
-const secretName = `[\w.-]*(?:passw(?:or)?d|secret|token|credentials?|signature|(?:api|access|auth)[_-]?key)|key|pass|pwd|sig`
+func redactError(err error) error { return errors.New(redact.Text(err.Error())) }
 
-var (
-	// The patterns also match a URL that is percent-encoded as a parameter of another URL, which is
-	// how probing exporters receive their target.
-	urlPassword     = regexp.MustCompile(`((?:^|://|[\s"])[^\s/:@"]*:)[^\s/"]+(@|%40)`)
-	encodedPassword = regexp.MustCompile(`(?i)((?:%3A%2F%2F|=)(?:[\w.~+-]|%25)*%3A)(?:[\w.~+-]|%[013-9a-f].|%2[0-9a-e])+(%40)`)
-	secretParam     = regexp.MustCompile(`(?i)((?:[?&]|%3F|%26)(?:` + secretName + `)(?:=|%3D))[^&\s"]+`)
-	secretParamName = regexp.MustCompile(`(?i)^(?:` + secretName + `)$`)
-)
-
-// redact replaces the passwords and the secret parameters of all URLs in s.
-func redact(s string) string {
-	if !strings.ContainsAny(s, "@%?") {
-		return s
+// isSecretLabel reports whether a label is a hidden URL parameter, or rules copy it into one.
+func isSecretLabel(name string, rules []*relabel.Config) bool {
+	if name == model.AddressLabel || name == model.JobLabel {
+		return false
 	}
-	s = urlPassword.ReplaceAllString(s, "${1}"+redacted+"${2}")
-	s = encodedPassword.ReplaceAllString(s, "${1}"+redacted+"${2}")
-	return secretParam.ReplaceAllString(s, "${1}"+redacted)
+	copies := []string{name}
+	for _, r := range rules {
+		if i := slices.IndexFunc(copies, func(l string) bool { return r.Action == relabel.LabelMap && r.Regex.MatchString(l) }); i >= 0 {
+			copies = append(copies, r.Regex.ReplaceAllString(copies[i], r.Replacement))
+		} else if strings.Contains(r.Replacement, "$") && slices.ContainsFunc(r.SourceLabels, func(l model.LabelName) bool { return slices.Contains(copies, string(l)) }) {
+			copies = append(copies, r.TargetLabel)
+		}
+	}
+	return slices.ContainsFunc(copies, func(name string) bool {
+		param, ok := strings.CutPrefix(name, model.ParamLabelPrefix)
+		return ok && !redact.IsPublicParam(param)
+	})
 }
 
-func redactError(err error) error { return errors.New(redact(err.Error())) }
-
-// redactLabel returns the value of a target label, which may be a URL or a URL parameter.
-func redactLabel(name, value string) string {
-	if param, ok := strings.CutPrefix(name, model.ParamLabelPrefix); ok && secretParamName.MatchString(param) {
-		return redacted
+// redactLabel redacts the value of a target label. rules are the rules that have yet to be applied.
+func redactLabel(name, value string, rules []*relabel.Config) string {
+	if isSecretLabel(name, rules) {
+		return redact.Hidden
 	}
-	return redact(value)
+	return redact.Value(value)
 }
 
-func redactLabels(ls labels.Labels) labels.Labels {
+func redactLabels(ls labels.Labels, rules []*relabel.Config) labels.Labels {
 	b := labels.NewScratchBuilder(ls.Len())
-	ls.Range(func(l labels.Label) { b.Add(l.Name, redactLabel(l.Name, l.Value)) })
+	ls.Range(func(l labels.Label) { b.Add(l.Name, redactLabel(l.Name, l.Value, rules)) })
 	return b.Labels()
 }
 
-// redactStaticLabels returns a copy of configs in which the labels of static_configs are redacted.
-func redactStaticLabels(configs discovery.Configs) discovery.Configs {
-	configs = slices.Clone(configs)
-	for i, c := range configs {
-		groups, ok := c.(discovery.StaticConfig)
-		if !ok {
-			continue
+// redactJob redacts the YAML text of a job that has the given relabeling rules.
+func redactJob(text []byte, rules []*relabel.Config) (string, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal(text, &doc); err != nil {
+		return "", err
+	}
+	redactNode(&doc, "", "", rules)
+	var out strings.Builder
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	e.CompactSeqIndent()
+	err := errors.Join(e.Encode(&doc), e.Close())
+	return out.String(), err
+}
+
+// redactNode redacts n, the value of key. section is the enclosing mapping with user-defined keys, if any.
+func redactNode(n *yaml.Node, section, key string, rules []*relabel.Config) {
+	if section == "" && slices.Contains([]string{"params", "labels", "endpoint_params", "claims", "http_headers"}, key) {
+		section = key
+	}
+	for i, child := range n.Content {
+		if n.Kind != yaml.MappingNode {
+			redactNode(child, section, key, rules)
+		} else if i%2 == 1 {
+			redactNode(child, section, n.Content[i-1].Value, rules)
 		}
-		copied := make(discovery.StaticConfig, len(groups))
-		for k, group := range groups {
-			copied[k] = &targetgroup.Group{Targets: group.Targets, Labels: model.LabelSet{}}
-			for name, value := range group.Labels {
-				copied[k].Labels[name] = model.LabelValue(redactLabel(string(name), string(value)))
-			}
-		}
-		configs[i] = copied
 	}
-	return configs
-}
-
-// redactingHandler redacts the server log records of the scrape and discovery packages, which
-// contain the URLs of targets.
-type redactingHandler struct{ slog.Handler }
-
-// Handle implements slog.Handler.
-func (h redactingHandler) Handle(ctx context.Context, r slog.Record) error {
-	out := slog.NewRecord(r.Time, r.Level, redact(r.Message), r.PC)
-	r.Attrs(func(a slog.Attr) bool {
-		out.AddAttrs(redactAttr(a))
-		return true
-	})
-	return h.Handler.Handle(ctx, out)
-}
-
-// WithAttrs implements slog.Handler.
-func (h redactingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	out := make([]slog.Attr, len(attrs))
-	for i, a := range attrs {
-		out[i] = redactAttr(a)
+	switch {
+	case n.Kind != yaml.ScalarNode, n.Value == "", n.Value == "<secret>", section == "" && n.Tag != "!!str":
+	case section == "params":
+		n.SetString(redact.Param(key, n.Value))
+	case section == "labels":
+		n.SetString(redactLabel(key, n.Value, rules))
+	case section == "" && key == "regex":
+		n.SetString(redact.Text(n.Value))
+	case section == "" && publicKey.MatchString(key):
+		n.SetString(redact.Value(n.Value))
+	default:
+		n.SetString(redact.Hidden)
 	}
-	return redactingHandler{h.Handler.WithAttrs(out)}
-}
-
-// WithGroup implements slog.Handler.
-func (h redactingHandler) WithGroup(name string) slog.Handler {
-	return redactingHandler{h.Handler.WithGroup(name)}
-}
-
-func redactAttr(a slog.Attr) slog.Attr {
-	text := a.Value.Resolve().String()
-	if clean := redact(text); clean != text {
-		return slog.String(a.Key, clean)
-	}
-	return a
 }

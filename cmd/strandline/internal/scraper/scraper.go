@@ -51,7 +51,7 @@ type Options struct {
 	Cluster    Cluster           // nil in standalone mode
 	Node       string            // name of this node in the cluster
 	UserAgent  string
-	Logger     *slog.Logger
+	Logger     *slog.Logger // receives the URLs of targets; see redact.Logs
 	Registerer prometheus.Registerer
 }
 
@@ -83,7 +83,6 @@ func New(o Options) *Scraper {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	o.Logger = slog.New(redactingHandler{o.Logger.Handler()})
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -50,7 +51,7 @@ func (b *syncBuffer) String() string {
 
 func startScraper(t *testing.T, o Options, config string) (*Scraper, *recorder, *syncBuffer) {
 	r, log := &recorder{}, &syncBuffer{}
-	o.Appender, o.Logger = r, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	o.Appender, o.Logger = r, slog.New(redact.Logs(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	s := New(o)
 	t.Cleanup(s.Close)
 	c, err := load(t, Sources{}, config)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/scrape"
 	"go.yaml.in/yaml/v2"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
 )
 
@@ -82,7 +82,7 @@ func (s *Scraper) localTargets(q api.TargetQuery) (targetReport, error) {
 		for _, pool := range slices.Sorted(maps.Keys(dropped)) {
 			if q.Pool == "" || q.Pool == pool {
 				for _, target := range dropped[pool] {
-					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: redactLabels(target.DiscoveredLabels(b)), ScrapePool: pool})
+					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), s.rulesOf(pool)), ScrapePool: pool})
 				}
 			}
 		}
@@ -104,15 +104,15 @@ func (s *Scraper) isTakingOver(t *term) bool {
 }
 
 func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *labels.Builder) api.Target {
-	address := redact(target.URL().String())
+	address := redact.Value(target.URL().String())
 	out := api.Target{
-		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b)), Labels: redactLabels(target.Labels(b)),
+		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), s.rulesOf(pool)), Labels: redactLabels(target.Labels(b), nil),
 		ScrapePool: pool, ScrapeURL: address, GlobalURL: address, Node: s.o.Node,
 		Health: string(target.Health()), LastScrape: target.LastScrape(), LastScrapeDuration: target.LastScrapeDuration().Seconds(),
 		ScrapeInterval: target.GetValue(commonmodel.ScrapeIntervalLabel), ScrapeTimeout: target.GetValue(commonmodel.ScrapeTimeoutLabel),
 	}
 	if err := cmp.Or(target.LastError(), t.storeError(target)); err != nil {
-		out.LastError = redact(err.Error())
+		out.LastError = redact.Text(err.Error())
 	}
 	return out
 }
@@ -138,7 +138,7 @@ func (s *Scraper) localMetadata(q api.TargetMetadataQuery) (out []api.TargetMeta
 			if len(out) >= q.Limit {
 				return out, nil
 			}
-			ls := redactLabels(target.Labels(b))
+			ls := redactLabels(target.Labels(b), nil)
 			if !labels.Selector(matchers).Matches(ls) {
 				continue
 			}
@@ -158,25 +158,26 @@ func (s *Scraper) localMetadata(q api.TargetMetadataQuery) (out []api.TargetMeta
 	return out, nil
 }
 
-// redactedJob returns a copy of a job without the credentials that are stored in plain strings.
+// rulesOf returns the relabeling rules of a job, or nil if a reload has removed it.
+func (s *Scraper) rulesOf(pool string) []*relabel.Config {
+	return cmp.Or(s.config.Load().jobs[pool], &config.ScrapeConfig{}).RelabelConfigs
+}
+
+// redactedJob returns a copy of a job with redacted relabeling rules.
 func (s *Scraper) redactedJob(pool string) (*config.ScrapeConfig, error) {
 	original := s.config.Load().jobs[pool]
 	if original == nil {
 		return nil, fmt.Errorf("scrape pool %q not found", pool)
 	}
 	job := *original
-	job.Params, job.RelabelConfigs = url.Values{}, nil
-	for name, values := range original.Params {
-		for _, value := range values {
-			job.Params.Add(name, redactLabel(commonmodel.ParamLabelPrefix+name, value))
-		}
-	}
-	for _, rule := range original.RelabelConfigs {
+	job.RelabelConfigs = slices.Clone(job.RelabelConfigs)
+	for i, rule := range original.RelabelConfigs {
 		rule := *rule
-		rule.Replacement = redactLabel(rule.TargetLabel, rule.Replacement)
-		job.RelabelConfigs = append(job.RelabelConfigs, &rule)
+		if rule.Replacement != relabel.DefaultRelabelConfig.Replacement {
+			rule.Replacement = redactLabel(rule.TargetLabel, rule.Replacement, original.RelabelConfigs[i+1:])
+		}
+		job.RelabelConfigs[i] = &rule
 	}
-	job.ServiceDiscoveryConfigs = redactStaticLabels(original.ServiceDiscoveryConfigs)
 	return &job, nil
 }
 
@@ -187,7 +188,10 @@ func (s *Scraper) PoolConfig(pool string) (string, error) {
 		return "", err
 	}
 	text, err := yaml.Marshal(job) // hides the fields that are declared as secrets
-	return redact(string(text)), err
+	if err != nil {
+		return "", err
+	}
+	return redactJob(text, s.rulesOf(pool))
 }
 
 // RelabelRules implements api.Scraper.
