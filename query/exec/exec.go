@@ -86,7 +86,8 @@ type evaluation struct {
 	exhaustive   bool
 	readers      []*selector
 	aggregations []*sharedAggregation
-	shared       int // points in all copies
+	shared       int         // points in all copies
+	ids          map[any]int // by expression and by its description; see identify
 
 	noting sync.Mutex // held to change notes while workers run
 	notes  annotations.Annotations
@@ -197,7 +198,7 @@ const maxHistogramRestarts = 4
 func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
 	fallbacks, forget := map[parser.Expr]string{}, q.Tracer.parts()
 	for restarts, exhaustive := 0, q.StepStats; ; forget() {
-		r, err := attempt(ctx, &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive}, drain)
+		r, err := attempt(ctx, &evaluation{q: q, fallbacks: fallbacks, exhaustive: exhaustive, ids: map[any]int{}}, drain)
 		if errors.Is(err, hiddenAnnotations) && !exhaustive {
 			exhaustive = true
 			continue

@@ -2,7 +2,9 @@ package exec
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -99,7 +101,7 @@ type sharedAggregation struct {
 	selectors []*selection // below it
 	part      *Trace       // nil unless a trace is requested
 
-	text    string // of e, once it is needed
+	id      int // of e, once it is needed
 	started bool
 	reused  bool // copies is the result
 	copies  copies
@@ -122,11 +124,40 @@ func (a *sharedAggregation) equals(x *sharedAggregation) bool {
 		return false
 	}
 	for _, y := range [...]*sharedAggregation{a, x} {
-		if y.text == "" {
-			y.text = y.e.String()
+		if y.id == 0 {
+			y.id = a.ev.identify(y.e)
 		}
 	}
-	return a.text == x.text
+	return a.id == x.id
+}
+
+// identify returns a positive number that is the same only for identical expressions. Their String
+// method is unsuitable: it rounds durations, and its cost is quadratic in the depth.
+func (ev *evaluation) identify(n parser.Node) int {
+	if id, ok := ev.ids[n]; ok {
+		return id
+	}
+	text := fmt.Appendf(nil, "%T ", n)
+	switch e := n.(type) {
+	case *parser.NumberLiteral:
+		text = fmt.Append(text, e.Val)
+	case *parser.StringLiteral:
+		text = fmt.Append(text, e)
+	case *parser.VectorSelector:
+		text = fmt.Append(text, e, e.OriginalOffset)
+	case *parser.MatrixSelector:
+		text = fmt.Append(text, e.Range)
+	case *parser.SubqueryExpr:
+		text = fmt.Append(text, e.ShortString(), e.Range, e.Step, e.OriginalOffset)
+	case interface{ ShortString() string }:
+		text = append(text, e.ShortString()...)
+	}
+	for child := range parser.ChildrenIter(n) {
+		text = fmt.Append(text, " ", ev.identify(child))
+	}
+	id := cmp.Or(ev.ids[string(text)], len(ev.ids)+1)
+	ev.ids[n], ev.ids[string(text)] = id, id
+	return id
 }
 
 func (a *sharedAggregation) next(ctx context.Context) (all []series, _ error) {
