@@ -214,6 +214,19 @@ func TestEveryFunctionOnDownsampledDataIsUnbiasedOrWarns(t *testing.T) {
 	}
 }
 
+// TestPushedDownJoinWarnsAboutEstimates applies a biased operation to the small side of a join.
+func TestPushedDownJoinWarnsAboutEstimates(t *testing.T) {
+	h, _ := newSkewedHistory(t)
+	s := &spread{Reader: h.dbs[0], nodes: 2}
+	far := newEngine(t, s, nil)
+	s.work = far.Fragment
+	q := rangeQuery{"sum(rate(duration_bucket[5m]) * on () group_left () (load > 1))", h.start + hourMs + 777, h.start + dayMs, 7 * minuteMs}
+	_, want, _ := h.run(h.queryEngine(h.dbs[0], 0), q)
+	if _, got, _ := h.run(far, q); len(want) == 0 || !slices.Equal(got, want) || s.asked.Load() < 2 {
+		t.Errorf("the warnings are %q after %d requests, want %q", got, s.asked.Load(), want)
+	}
+}
+
 func TestNewSamplesInDownsampledDataCauseAWarning(t *testing.T) {
 	h := newEmptyHistory(t, 20)
 	s := &rawSeries{labels: labels.FromStrings("__name__", "events")}

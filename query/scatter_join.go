@@ -135,7 +135,7 @@ func (s *scattered) evaluateOperand(ctx context.Context, x *part, j *vectorJoin,
 		t.Name, t.SeriesOut = fmt.Sprintf("send the small side of the join (%d bytes)", limit-*room), int64(len(out.Candidates))
 		x.operands = append(x.operands, t)
 	}
-	out.Notes, err = notesOf(recorder.Summary().Annotate(res.Warnings), j.text)
+	out.Notes, err = notesOf(recorder.Summary().Report(res.Warnings), j.text)
 	return out, err
 }
 
