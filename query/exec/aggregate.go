@@ -126,11 +126,11 @@ func (a *aggregation) cover(k int, s *series, histograms bool) error {
 		return nil
 	}
 	offset, n := before-group.from, len(group.vals)
-	size := max(min(grown, s.points()), grown/gapsPerSample)
+	size := 1
 	if histograms {
-		size *= new(nativehist.Sum).Samples()
+		size = new(nativehist.Sum).Samples()
 	}
-	if err := a.ev.hold(size); err != nil {
+	if err := a.ev.holdSparse(size*min(grown, s.points()), size*grown); err != nil {
 		return err
 	}
 	if a.fold.aux {

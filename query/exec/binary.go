@@ -40,7 +40,7 @@ func (ev *evaluation) buildBinary(e *parser.BinaryExpr, g grid, use usage) (node
 	case scalarLeft:
 		return ev.withScalar(e, right, left, op, true, g), nil
 	}
-	return ev.newJoin(e, left, right, op)
+	return ev.newJoin(e, left, right, op, g)
 }
 
 func trims(op parser.ItemType) bool { return op == parser.TRIM_UPPER || op == parser.TRIM_LOWER }

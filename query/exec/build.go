@@ -104,7 +104,7 @@ func (ev *evaluation) buildInvariant(e *parser.StepInvariantExpr, g grid, use us
 		return inner, err
 	}
 	return &mapped{from: inner, fn: func(s *series) error {
-		once, size := s.hists, s.size()
+		once, size := s.hists, s.histogramSamples()
 		if s.vals = fill(make([]float64, g.n), s.vals[0]); once == nil {
 			return nil
 		}

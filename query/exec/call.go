@@ -262,7 +262,7 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 				out = append(out, series{lbls: x.Metric, set: true})
 			}
 			s := &out[k]
-			if err := ev.hold(1 + s.cover(step, step+1, g.n)/gapsPerSample); err != nil {
+			if err := ev.holdSparse(1, s.cover(step, step+1, g.n)); err != nil {
 				return nil, err
 			}
 			if !isAbsent(s.at(step)) {

@@ -36,7 +36,8 @@
 // unsupported subexpression returns floats, only that subexpression falls back, and it reads the
 // series that were selected for the whole query. Otherwise Run returns ErrUnsupported, and the caller
 // must evaluate the statement with the Prometheus engine. The evaluation restarts whenever it finds
-// another unsupported subexpression. Exceeding Query.MaxSamples is an error, never a fallback.
+// another unsupported subexpression. Exceeding Query.MaxSamples is an error, unless the cause is the
+// gaps in sparse series, which use no memory in the Prometheus engine.
 //
 // # Files
 //

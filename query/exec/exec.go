@@ -41,7 +41,8 @@ type Query struct {
 	// MaxSeries is the most series of one selector; 0: no limit.
 	MaxSeries int
 	// MaxSamples is the approximate number of samples that may be held at a time. A query that needs
-	// more fails with promql.ErrTooManySamples. Zero means no limit.
+	// more fails with promql.ErrTooManySamples, or with ErrUnsupported if it holds mostly steps without
+	// a value. Zero means no limit.
 	MaxSamples int64
 	// Workers is how many goroutines evaluate at a time. 0: one a processor.
 	Workers int
@@ -98,6 +99,7 @@ type evaluation struct {
 	inside inside
 
 	held, peak int64
+	gaps       int64 // the part of held that is counted for steps without a value
 }
 
 // Run evaluates a query. The error is ErrUnsupported, one of the storage, or the context's. There
@@ -337,12 +339,25 @@ func (ev *evaluation) hold(n int) error {
 	return ev.allows(0)
 }
 
+// holdSparse counts samples that stay in memory, in spans that have room for capacity samples.
+func (ev *evaluation) holdSparse(samples, capacity int) error {
+	gaps := max(0, capacity/gapsPerSample-samples)
+	ev.gaps += int64(gaps)
+	return ev.hold(samples + gaps)
+}
+
+// sparseSeries is the reason for a fallback to the Prometheus engine, which uses no memory for gaps.
+const sparseSeries reason = "the gaps in sparse series exceed the sample limit"
+
 // allows fails unless n more samples may be held.
 func (ev *evaluation) allows(n int64) error {
-	if ev.q.MaxSamples > 0 && ev.held+n > ev.q.MaxSamples {
-		return promql.ErrTooManySamples("query execution")
+	switch {
+	case ev.q.MaxSamples == 0 || ev.held+n <= ev.q.MaxSamples:
+		return nil
+	case 2*ev.gaps > ev.held+n:
+		return sparseSeries
 	}
-	return nil
+	return promql.ErrTooManySamples("query execution")
 }
 
 // done returns the error of a context that has ended, as Prometheus' engine words it.

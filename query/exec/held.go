@@ -97,7 +97,7 @@ func (ev *evaluation) quantiles(all []series, by grouping, params []float64) ([]
 	for k := range groups.list {
 		out, active := &groups.list[k], newSweep(members[k])
 		from, to := spanOf(members[k])
-		if err := ev.hold(out.cover(from, to, len(params)) / gapsPerSample); err != nil {
+		if err := ev.holdSparse(0, out.cover(from, to, len(params))); err != nil {
 			return nil, err
 		}
 		for step := from; step < to; step++ {

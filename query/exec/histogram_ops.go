@@ -239,7 +239,7 @@ func (ev *evaluation) distribution(e *parser.Call, args []node, g grid) node {
 				if native {
 					batch[i].dropName()
 				}
-				if err := ev.hold(batch[i].size()); err != nil {
+				if err := ev.holdSparse(batch[i].size()); err != nil {
 					return err
 				}
 				all = append(all, batch[i].clone())

@@ -77,12 +77,12 @@ func (s *series) eachHistogram(yield func(int, *histogram.FloatHistogram) bool) 
 	}
 }
 
-// histogramSamples is size for a series of native histograms.
+// histogramSamples returns the number of samples that the histograms of a series count for.
 func (s *series) histogramSamples() (n int) {
 	for _, h := range s.eachHistogram {
 		n += nativehist.Samples(h)
 	}
-	return max(n, len(s.vals)*nativehist.EmptySamples/gapsPerSample)
+	return n
 }
 
 // histogramPoints returns copies of the histograms of a series.

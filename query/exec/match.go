@@ -16,6 +16,7 @@ import (
 type join struct {
 	ev        *evaluation
 	e         *parser.BinaryExpr
+	g         grid
 	op        operator
 	many, one node
 	swap      bool // the many side is on the right
@@ -27,10 +28,12 @@ type join struct {
 
 	groups map[string]*matchGroup // by signature; nil until the one side has been read
 	held   int64                  // samples in groups
+	gaps   int64                  // see evaluation.gaps
 	notes  annotations.Annotations
 	seen   labelSteps // of the results, unless one-to-one matching already makes them unique
 
-	out       []series
+	rest, out []series // rest is what remains of the last batch of the many side
+	points    int      // in out
 	base, buf []byte
 	scratch   floatHistogram
 }
@@ -42,12 +45,12 @@ type matchGroup struct {
 	matched stepSet  // where one has matched, in one-to-one matching
 }
 
-func (ev *evaluation) newJoin(e *parser.BinaryExpr, left, right node, op operator) (node, error) {
+func (ev *evaluation) newJoin(e *parser.BinaryExpr, left, right node, op operator, g grid) (node, error) {
 	m := e.VectorMatching
 	if m.FillValues.LHS != nil || m.FillValues.RHS != nil {
 		return nil, unsupported("fill modifiers")
 	}
-	j := &join{ev: ev, e: e, op: op, many: left, one: right, swap: m.Card == parser.CardOneToMany,
+	j := &join{ev: ev, e: e, g: g, op: op, many: left, one: right, swap: m.Card == parser.CardOneToMany,
 		signature: newSignature(m), kept: resultLabels(e), included: groupingOf(m.Include, false)}
 	if j.swap {
 		j.many, j.one = right, left
@@ -73,37 +76,39 @@ func (j *join) traits() traits {
 	return traits{repeats: true, alike: j.included.keepsNames() || filters(j.e) && j.many.traits().alike}
 }
 
-func (j *join) next(ctx context.Context) ([]series, error) {
+func (j *join) next(ctx context.Context) (_ []series, err error) {
 	if j.groups == nil {
 		if err := j.readOneSide(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for {
-		batch, err := j.many.next(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if len(batch) == 0 {
-			j.ev.note(j.notes)
-			j.ev.held -= j.held
-			j.groups, j.seen, j.out, j.notes, j.held = map[string]*matchGroup{}, nil, nil, nil, 0
-			return nil, nil
-		}
-		j.out = j.out[:0]
-		for i := range batch {
-			if err := j.match(&batch[i]); err != nil {
+		if len(j.rest) == 0 {
+			if j.rest, err = j.many.next(ctx); err != nil {
 				return nil, err
 			}
 		}
-		if out := withValues(j.out); len(out) > 0 {
-			return out, nil
+		if len(j.rest) == 0 {
+			j.ev.note(j.notes)
+			j.ev.held, j.ev.gaps = j.ev.held-j.held, j.ev.gaps-j.gaps
+			j.groups, j.seen, j.out, j.notes, j.held, j.gaps = map[string]*matchGroup{}, nil, nil, nil, 0, 0
+			return nil, nil
+		}
+		// A series has a result for each series of its group, so a batch can grow many times over.
+		for j.out, j.points = j.out[:0], 0; len(j.rest) > 0 && j.points < 2*batchPoints; j.rest = j.rest[1:] {
+			if err := j.match(&j.rest[0]); err != nil {
+				return nil, err
+			}
+		}
+		if out, err := withValues(j.out), done(ctx); err != nil || len(out) > 0 {
+			return out, err
 		}
 	}
 }
 
 func (j *join) readOneSide(ctx context.Context) (err error) {
 	j.groups = map[string]*matchGroup{}
+	held, gaps := j.ev.held, j.ev.gaps
 	j.narrowing.narrowHeld()
 	read := func() error { return each(ctx, j.one, j.addOne) }
 	if j.swap {
@@ -111,6 +116,12 @@ func (j *join) readOneSide(ctx context.Context) (err error) {
 	} else {
 		j.notes, err = j.ev.collectNotes(read)
 	}
+	for _, g := range j.groups {
+		if err == nil && len(g.ones) > 1 { // series that take turns, such as those of topk, need only one pass
+			g.ones, err = j.ev.merge(g.ones, j.g)
+		}
+	}
+	j.held, j.gaps = j.ev.held-held, j.ev.gaps-gaps
 	j.narrowing.narrowStreamed(func(signature []byte) bool { return j.groups[string(signature)] != nil })
 	return err
 }
@@ -129,9 +140,7 @@ func (j *join) addOne(s *series) error {
 			return unsupported("duplicate series in a match group")
 		}
 	}
-	size := s.size()
-	j.held += int64(size)
-	if err := j.ev.hold(size); err != nil {
+	if err := j.ev.holdSparse(s.size()); err != nil {
 		return err
 	}
 	c := s.clone()
@@ -171,7 +180,7 @@ func (j *join) match(s *series) error {
 		} else if err := j.histogramValues(&out, left, right); err != nil {
 			return err
 		}
-		j.out = append(j.out, out)
+		j.out, j.points = append(j.out, out), j.points+len(out.vals)
 	}
 	return nil
 }

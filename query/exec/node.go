@@ -55,7 +55,7 @@ func eachBatch(ctx context.Context, n node, fn func([]series) error) error {
 // gather returns copies of all series of a node.
 func (ev *evaluation) gather(ctx context.Context, n node) (all []series, err error) {
 	err = each(ctx, n, func(s *series) error {
-		if err := ev.hold(s.size()); err != nil {
+		if err := ev.holdSparse(s.size()); err != nil {
 			return err
 		}
 		all = append(all, s.clone())
@@ -81,9 +81,9 @@ func (l *list) next(ctx context.Context) ([]series, error) {
 	if l.compute == nil {
 		return nil, nil
 	}
-	held := l.ev.held
+	held, gaps := l.ev.held, l.ev.gaps
 	all, err := l.compute(ctx)
-	l.compute, l.ev.held = nil, held // the consumer counts the series that it retains
+	l.compute, l.ev.held, l.ev.gaps = nil, held, gaps // the consumer counts the series that it retains
 	return withValues(all), err
 }
 
@@ -222,7 +222,7 @@ func (ev *evaluation) merge(all []series, g grid) ([]series, error) {
 		if (s.hists == nil) != (into.hists == nil) {
 			return nil, unsupported(mixedSeries)
 		}
-		if err := ev.hold(max(0, into.cover(s.from, s.to(), g.n)-len(s.vals)) / gapsPerSample); err != nil {
+		if err := ev.holdSparse(0, into.cover(s.from, s.to(), g.n)-len(s.vals)); err != nil {
 			return nil, err
 		}
 		vals := into.vals[s.from-into.from:]

@@ -76,7 +76,7 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 			return nil, histogramFallback(expr, fallbackResult)
 		}
 		for i := range out {
-			if err := ev.hold(out[i].size()); err != nil {
+			if err := ev.holdSparse(out[i].size()); err != nil {
 				return nil, err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/schema"
 
+	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -204,14 +205,14 @@ func (s *series) points() int {
 
 // gapsPerSample is the number of steps without a value that count as one sample for the sample
 // limit. Prometheus does not count them at all, but they use memory here.
-const gapsPerSample = 8
+const gapsPerSample = 2
 
-// size returns the number of samples that the series counts for while it is held.
-func (s *series) size() int {
+// size returns the number of samples in the series, and the number that its span has room for.
+func (s *series) size() (samples, capacity int) {
 	if s.hists != nil {
-		return s.histogramSamples()
+		return s.histogramSamples(), len(s.vals) * nativehist.EmptySamples
 	}
-	return max(s.points(), len(s.vals)/gapsPerSample)
+	return s.points(), len(s.vals)
 }
 
 // clone returns a copy of the series that owns its values.

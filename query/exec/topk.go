@@ -64,19 +64,20 @@ func (r *ranking) add(s *series) error {
 	g, id := &r.ranks[k], len(r.candidates)
 	if g.heaps == nil && len(g.few) < r.minK {
 		g.few, r.candidates = append(g.few, id), append(r.candidates, s.clone())
-		return r.ev.hold(s.size())
+		return r.ev.holdSparse(s.size())
 	}
 	for _, i := range g.few {
 		r.offer(g, i, &r.candidates[i]) // the values are already counted
 		r.candidates[i].vals = nil
 	}
 	g.few = nil
+	steps := len(g.heaps)
 	added, entered := r.offer(g, id, s)
 	if entered {
 		r.candidates = append(r.candidates, *s)
 		r.candidates[id].vals = nil
 	}
-	return r.ev.hold(added)
+	return r.ev.holdSparse(added, len(g.heaps)-steps)
 }
 
 // offer ranks the values of candidate id. It returns the number of samples by which the group has grown,
@@ -87,7 +88,6 @@ func (r *ranking) offer(g *groupRanks, id int, s *series) (added int, entered bo
 	} else if s.from < g.from || s.to() > g.from+had {
 		lo, hi := max(0, min(s.from, g.from-had/4)), min(len(r.k), max(s.to(), g.from+had+had/4))
 		g.from, g.heaps = lo, resized(g.heaps, g.from-lo, hi-lo)
-		added = max(0, len(g.heaps)-had-len(s.vals)) / gapsPerSample
 	}
 	h, heaps, ks := &r.heap, g.heaps[s.from-g.from:], r.k[s.from:]
 	for i, v := range s.vals {
@@ -143,7 +143,7 @@ func (r *ranking) columns() ([]series, error) {
 				grown += s.cover(step, step+1, len(r.k))
 				s.vals[step-s.from] = x.v
 			}
-			if err := r.ev.hold(grown / gapsPerSample); err != nil {
+			if err := r.ev.holdSparse(0, grown); err != nil {
 				return nil, err
 			}
 		}
