@@ -41,17 +41,23 @@ type seriesReader struct {
 	omit     func(*liveBlock, error) bool // reports whether to skip unreadable data; nil means never
 	plan     *block.Plan                  // for the chunks of tiered blocks; may be nil
 
+	times, fewTimes chunk.SharedTimes // for dec; the latter for series with up to fewChunks chunks
+
 	estimates     bool // gather replaces downsampled intervals with samples
 	onlyExemplars bool // readBlock skips all other chunks
 	fill          model.Fill
 }
 
+// fewChunks is the number of chunks up to which the timestamps of a series fit in a small SharedTimes.
+const fewChunks = 8
+
 // reader returns buffers for one read, which ends with release.
 func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	r, _ := sel.q.readers.Get().(*seriesReader)
 	if r == nil {
-		r = &seriesReader{dec: chunk.Decoder{Shared: &chunk.SharedTimes{}}, estimates: true}
+		r = &seriesReader{fewTimes: chunk.SharedTimes{Small: true}, estimates: true}
 	}
+	r.dec.Shared = &r.times
 	if r.ctx, r.dec.Decoded, r.fill = cmp.Or(dst.Context, context.Background()), 0, dst.Fill; sel.omitted != nil {
 		r.omit = sel.omit
 	}

@@ -131,6 +131,9 @@ func (r *windowReader) listAll(w *model.Windows) error {
 			return err
 		}
 	}
+	if len(r.order) <= fewChunks {
+		r.s.dec.Shared = &r.s.fewTimes
+	}
 	metas := r.s.metas
 	byTime := func(a, b chunkRef) int { return cmp.Compare(metas[a.meta].MinT, metas[b.meta].MinT) }
 	if !slices.IsSortedFunc(r.order, byTime) {

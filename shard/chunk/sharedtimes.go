@@ -8,6 +8,8 @@ import (
 const (
 	// sharedCapacity is the number of timestamps at which a SharedTimes starts over.
 	sharedCapacity = 1 << 19
+	// smallCapacity replaces it if Small is set.
+	smallCapacity = 1 << 11
 	// minSharedBytes is the size of the smallest column that is worth sharing. Smaller ones have no
 	// jitter or few samples, and are decoded as fast as they are copied.
 	minSharedBytes = 24
@@ -17,6 +19,10 @@ const (
 // scrape target have the same timestamps, so a Decoder that has one decodes them only once. The zero
 // value is ready for use.
 type SharedTimes struct {
+	// Small limits the memory to what the processor's cache holds. If series have few chunks, that is
+	// enough for adjacent series, and more costs more in cache misses than it saves.
+	Small bool
+
 	columns map[uint64]sharedColumn // by the first 8 bytes of a chunk, which cover its count and start
 	encoded []byte
 	decoded []int64
@@ -42,8 +48,12 @@ func (s *SharedTimes) add(encoded []byte, ts []int64) {
 	if s == nil || len(encoded) < minSharedBytes {
 		return
 	}
-	if s.columns == nil || len(s.decoded)+len(ts) > sharedCapacity || len(s.encoded) > 2*sharedCapacity {
-		s.columns, s.encoded, s.decoded = map[uint64]sharedColumn{}, s.encoded[:0], s.decoded[:0]
+	if s.columns == nil {
+		s.columns = map[uint64]sharedColumn{}
+	}
+	if n := len(s.decoded) + len(ts); n > sharedCapacity || s.Small && n > smallCapacity || len(s.encoded) > 2*sharedCapacity {
+		clear(s.columns)
+		s.encoded, s.decoded = s.encoded[:0], s.decoded[:0]
 	}
 	if len(s.decoded)+len(ts) > cap(s.decoded) { // grow in few steps, and never beyond the capacity
 		s.decoded = append(make([]int64, 0, min(max(8*cap(s.decoded), 2*MaxSamples), sharedCapacity)), s.decoded...)
