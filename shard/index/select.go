@@ -172,7 +172,7 @@ func (p *plan) base(src Source) (ids []uint32, owned bool, err error) {
 		}
 		lists = append(lists, ids)
 	}
-	if len(lists) == 1 {
+	if lists = trim(lists); len(lists) == 1 {
 		return lists[0], false, nil
 	}
 	slices.SortFunc(lists, func(a, b []uint32) int { return cmp.Compare(len(a), len(b)) })

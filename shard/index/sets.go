@@ -1,6 +1,7 @@
 package index
 
 import (
+	"math"
 	"math/bits"
 	"slices"
 )
@@ -46,6 +47,28 @@ func intersect(dst, a, b []uint32) []uint32 {
 		}
 	}
 	return dst
+}
+
+// trim returns lists with the same intersection as the given ones, which must not be empty. It cuts them
+// to their common range, and omits those that contain all of it. In a block, that is usual for the
+// metric name, and for labels such as job and cluster.
+func trim(lists [][]uint32) [][]uint32 {
+	lo, hi := uint32(0), uint32(math.MaxUint32)
+	for _, l := range lists {
+		lo, hi = max(lo, l[0]), min(hi, l[len(l)-1])
+	}
+	out := lists[:0]
+	for i, l := range lists {
+		l = l[gallop(l, 0, lo):]
+		end, found := slices.BinarySearch(l, hi)
+		if found {
+			end++
+		}
+		if end == 0 || uint32(end-1) < hi-lo || i == len(lists)-1 && len(out) == 0 {
+			out = append(out, l[:end])
+		}
+	}
+	return out
 }
 
 // intersects reports whether a and b share an element.
