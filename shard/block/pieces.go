@@ -5,8 +5,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -33,13 +33,14 @@ type piece struct {
 
 // appendPostings appends the section of one label's values and their ordinals, both ascending, and
 // returns how long it is inflated, too.
-func appendPostings(dst []byte, values map[string]*ordinals, enc *zstd.Encoder) (_ []byte, inflated int64) {
+func appendPostings(dst []byte, values []*writtenLabel, enc *zstd.Encoder) (_ []byte, inflated int64) {
 	var directory, frames []byte
-	sorted, from := slices.Sorted(maps.Keys(values)), ""
+	slices.SortFunc(values, func(a, b *writtenLabel) int { return strings.Compare(a.value, b.value) })
+	from := ""
 	b := binary.AppendUvarint(nil, uint64(len(values)))
-	for i, v := range sorted {
-		b = appendValue(b, v, values[v])
-		last := i == len(sorted)-1
+	for i, l := range values {
+		b = appendValue(b, l.value, &l.ordinals)
+		last := i == len(values)-1
 		if last && frames == nil {
 			return appendSection(dst, b, enc), int64(len(b))
 		}
@@ -52,7 +53,8 @@ func appendPostings(dst []byte, values map[string]*ordinals, enc *zstd.Encoder) 
 		directory = binary.AppendUvarint(directory, uint64(len(frames)-had))
 		directory = binary.AppendUvarint(directory, uint64(crc32.Checksum(frames[had:], castagnoli)))
 		if !last {
-			from = sorted[i+1][:model.SharedPrefix([]byte(v), []byte(sorted[i+1]))+1]
+			next := values[i+1].value
+			from = next[:model.SharedPrefix([]byte(l.value), []byte(next))+1]
 		}
 	}
 	start := len(dst)

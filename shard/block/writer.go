@@ -87,15 +87,15 @@ type Writer struct {
 	inPage      int
 	pageKey     []byte // key before, in the page
 	seriesPages []place
-	postings    map[string]map[string]*ordinals
+	postings    map[string][]*writtenLabel
 	written     map[string]*writtenLabel // by what stands for it in a key
 	labels      []*writtenLabel          // of the series begun last
 }
 
 // writtenLabel is a label that some series have.
 type writtenLabel struct {
-	pair, name string
-	ordinals   ordinals
+	pair, name, value string
+	ordinals          ordinals
 }
 
 // NewWriter is Create for a file system.
@@ -105,10 +105,14 @@ func NewWriter(fsys vfs.FS, path string, o WriterOptions) (*Writer, error) {
 
 // Create starts a block, which appears at path when it is finished.
 func Create(ctx context.Context, s storage.Storage, path string, o WriterOptions) (_ *Writer, err error) {
-	w := &Writer{path: path, meta: o.Meta, postings: map[string]map[string]*ordinals{}, written: map[string]*writtenLabel{}}
+	w := &Writer{path: path, meta: o.Meta, postings: map[string][]*writtenLabel{}, written: map[string]*writtenLabel{}}
 	w.meta.Compression = o.Compression
 	w.meta.MinT, w.meta.MaxT = math.MaxInt64, math.MinInt64
-	if w.indexEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault),
+	level := zstd.SpeedDefault
+	if o.Compression == 0 { // the block will be rewritten
+		level = zstd.SpeedFastest
+	}
+	if w.indexEnc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(level),
 		zstd.WithWindowSize(128<<10), zstd.WithEncoderCRC(false)); err != nil {
 		return nil, err
 	}
@@ -223,7 +227,7 @@ func (w *Writer) endSeries() error {
 	w.series = b
 	for _, l := range w.labels {
 		if l.ordinals.n == 0 {
-			w.index(l)
+			w.postings[l.name] = append(w.postings[l.name], l)
 		}
 		l.ordinals.add(uint32(w.meta.Series))
 	}
@@ -258,23 +262,15 @@ func (w *Writer) findLabels(key []byte) bool {
 
 // firstLabel returns that of a key; nil if it is not canonical, which is checked once for each label.
 func (w *Writer) firstLabel(key []byte) *writtenLabel {
-	name, _, rest, _ := model.NextKeyLabel(key)
+	name, value, rest, _ := model.NextKeyLabel(key)
 	pair := key[:len(key)-len(rest)]
 	l := w.written[string(pair)]
 	if l == nil && model.CheckKey(pair) == nil {
 		l = &writtenLabel{pair: string(pair), name: string(name)}
+		l.value = l.pair[len(pair)-len(value):]
 		w.written[l.pair] = l
 	}
 	return l
-}
-
-// index puts a label into the postings.
-func (w *Writer) index(l *writtenLabel) {
-	if w.postings[l.name] == nil {
-		w.postings[l.name] = map[string]*ordinals{}
-	}
-	_, value, _, _ := model.NextKeyLabel(model.KeyBytes(l.pair))
-	w.postings[l.name][l.pair[len(l.pair)-len(value):]] = &l.ordinals
 }
 
 func (w *Writer) endSeriesPage() error {
