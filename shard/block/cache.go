@@ -23,8 +23,8 @@ type Cache struct {
 	buffers       sync.Pool // of *[]byte, for pages
 	mu            struct {
 		sync.Mutex
-		of   map[cacheKey]*list.Element // of *cacheEntry
-		used list.List                  // the last one first
+		of    map[cacheKey]*cacheEntry
+		queue list.List // of *cacheEntry, in the order of eviction
 		CacheStats
 	}
 }
@@ -41,6 +41,7 @@ type cacheEntry struct {
 	key   cacheKey
 	value any
 	bytes int64
+	used  bool // since it entered the queue. It then gets a second chance, which is cheaper than moving it on each hit.
 }
 
 // entryBytes is about what an entry takes beside its value.
@@ -49,7 +50,7 @@ const entryBytes = 160
 // NewCache returns a cache of so many bytes.
 func NewCache(bytes int64) *Cache {
 	c := &Cache{most: bytes, sharedDecoder: sync.OnceValues(newDecoder)}
-	c.mu.of = map[cacheKey]*list.Element{}
+	c.mu.of = map[cacheKey]*cacheEntry{}
 	return c
 }
 
@@ -112,8 +113,8 @@ func (c *Cache) get(key cacheKey) any {
 		return nil
 	}
 	c.mu.Hits++
-	c.mu.used.MoveToFront(at)
-	return at.Value.(*cacheEntry).value
+	at.used = true
+	return at.value
 }
 
 // put keeps an entry, unless it would drive out much of the rest.
@@ -126,12 +127,19 @@ func (c *Cache) put(e *cacheEntry) {
 	if c.mu.of[e.key] != nil { // two have read it at the same time
 		return
 	}
-	c.mu.of[e.key] = c.mu.used.PushFront(e)
 	for c.mu.Bytes += e.bytes; c.mu.Bytes > c.most; {
-		oldest := c.mu.used.Remove(c.mu.used.Back()).(*cacheEntry)
-		delete(c.mu.of, oldest.key)
-		c.mu.Bytes -= oldest.bytes
+		front := c.mu.queue.Front()
+		if oldest := front.Value.(*cacheEntry); oldest.used {
+			oldest.used = false
+			c.mu.queue.MoveToBack(front)
+		} else {
+			c.mu.queue.Remove(front)
+			delete(c.mu.of, oldest.key)
+			c.mu.Bytes -= oldest.bytes
+		}
 	}
+	c.mu.of[e.key] = e
+	c.mu.queue.PushBack(e)
 }
 
 // load returns a cached value. Otherwise it calls read, which returns the value and its size in bytes.
@@ -141,7 +149,7 @@ func load[T any](c *Cache, key cacheKey, read func() (T, int, error)) (T, error)
 	}
 	v, size, err := read()
 	if err == nil {
-		c.put(&cacheEntry{key, v, int64(size) + entryBytes})
+		c.put(&cacheEntry{key: key, value: v, bytes: int64(size) + entryBytes})
 	}
 	return v, err
 }
@@ -149,6 +157,29 @@ func load[T any](c *Cache, key cacheKey, read func() (T, int, error)) (T, error)
 // cached is load for the data at an offset of a block.
 func cached[T any](r *Reader, off int64, read func() (T, int, error)) (T, error) {
 	return load(r.cache, cacheKey{r.id, off}, read)
+}
+
+// recent holds the values that a file has used last, so that reading a series takes no lock.
+type recent[T any] struct {
+	keys   [4]atomic.Uint32
+	values [4]atomic.Pointer[T]
+	next   atomic.Uint32
+}
+
+// get returns the value of a key, or nil. The caller must check it: during a put, it can be that of another key.
+func (r *recent[T]) get(key uint32) *T {
+	for i := range r.keys {
+		if r.keys[i].Load() == key+1 {
+			return r.values[i].Load()
+		}
+	}
+	return nil
+}
+
+func (r *recent[T]) put(key uint32, v *T) {
+	i := r.next.Add(1) % uint32(len(r.keys))
+	r.values[i].Store(v)
+	r.keys[i].Store(key + 1)
 }
 
 // pageBufferSize is enough for nearly all pages.

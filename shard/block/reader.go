@@ -52,7 +52,7 @@ type state struct {
 	loaded   atomic.Bool
 
 	chunkCache  pageCache
-	seriesCache recentPages
+	seriesCache recent[seriesPage]
 	cache       *Cache // nil: none
 	id          uint64 // there
 }

@@ -96,6 +96,14 @@ type Rollups struct {
 	id      uint64 // in the cache
 	offsets int64  // position of the first page of offsets
 	series  uint32
+	groups  recent[recordGroup]
+}
+
+// recordGroup locates consecutive records. It is immutable.
+type recordGroup struct {
+	first   uint32 // ordinal
+	data    []byte // the records as stored; nil if they are read individually
+	offsets [groupRecords + 1]uint64
 }
 
 // OpenRollups opens the block's rollup file, which shares the block's cache. A file that was written
@@ -148,78 +156,92 @@ func (x *Rollups) readFooter(block *Reader) error {
 
 // Record returns the record of a series, which must not be modified. It may read into *buf, which it
 // replaces if it is too small.
-func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) ([]byte, error) {
-	return x.read(ctx, ord, buf, x.cache, x.cache != nil)
-}
-
-// read reads a record. cache, which may be nil, is used for its offset, and for the record if keep is set.
-func (x *Rollups) read(ctx context.Context, ord uint32, buf *[]byte, cache *Cache, keep bool) ([]byte, error) {
+func (x *Rollups) Record(ctx context.Context, ord uint32, buf *[]byte) (_ []byte, err error) {
 	if ord >= x.series {
 		return nil, x.corrupt(x.offsets, errFormat)
 	}
-	first := ord / offsetsPerPage * offsetsPerPage
-	page := place{
-		off: x.offsets + int64(ord/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
-		len: 8*(min(x.series-first, offsetsPerPage)+1) + sectionFixed,
+	first := ord / groupRecords * groupRecords
+	g := x.groups.get(first)
+	if g == nil || g.first != first {
+		if g, err = load(x.cache, cacheKey{x.id, ^int64(first)}, func() (*recordGroup, int, error) { // negative, unlike offsets
+			return x.readGroup(ctx, first, x.cache)
+		}); err != nil {
+			return nil, err
+		}
+		x.groups.put(first, g)
 	}
-	offsets, err := load(cache, cacheKey{x.id, ^page.off}, func() ([]byte, int, error) {
-		b, err := readPacked(boundFile{x.f, ctx}, x.path, page, nil)
+	return x.record(ctx, g, ord, buf, x.cache)
+}
+
+// readGroup returns the group that starts at an ordinal, and its size. cache is used for the offsets.
+func (x *Rollups) readGroup(ctx context.Context, first uint32, cache *Cache) (*recordGroup, int, error) {
+	pageFirst := first / offsetsPerPage * offsetsPerPage
+	f, page := boundFile{x.f, ctx}, place{
+		off: x.offsets + int64(first/offsetsPerPage)*(8*(offsetsPerPage+1)+sectionFixed),
+		len: 8*(min(x.series-pageFirst, offsetsPerPage)+1) + sectionFixed,
+	}
+	offsets, err := load(cache, cacheKey{x.id, page.off}, func() ([]byte, int, error) {
+		b, err := readPacked(f, x.path, page, nil)
 		return b, cap(b), err
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	offset := func(ord uint32) uint64 {
-		return binary.LittleEndian.Uint64(offsets[1+8*(min(ord, x.series)-first):])
+	g := &recordGroup{first: first}
+	for i := range g.offsets {
+		off := binary.LittleEndian.Uint64(offsets[1+8*(min(first+uint32(i), x.series)-pageFirst):])
+		if g.offsets[i] = off; off > uint64(x.offsets) || i > 0 && off-g.offsets[i-1] > maxSection {
+			return nil, 0, x.corrupt(page.off, errFormat)
+		}
 	}
-	start, end := offset(ord), offset(ord+1)
-	from, to := offset(ord/groupRecords*groupRecords), offset((ord/groupRecords+1)*groupRecords)
-	if from > start || start > end || end > to || to > uint64(x.offsets) || end-start > maxSection {
-		return nil, x.corrupt(page.off, errFormat)
+	if size := g.offsets[groupRecords] - g.offsets[0]; size <= groupBytes {
+		g.data, err = readStored(f, x.path, place{int64(g.offsets[0]), uint32(size)}, nil)
 	}
-	if !keep || to-from > groupBytes {
-		from, to, keep = start, end, keep && end-start <= cachedRecord
-	}
-	f, at := boundFile{x.f, ctx}, place{int64(from), uint32(to - from)}
-	var b []byte
-	if keep {
+	return g, cap(g.data) + 8*len(g.offsets), err
+}
+
+// record verifies and returns a record of a group. cache, which may be nil, is used if the group has no data.
+func (x *Rollups) record(ctx context.Context, g *recordGroup, ord uint32, buf *[]byte, cache *Cache) (b []byte, err error) {
+	start, end := g.offsets[ord-g.first], g.offsets[ord-g.first+1]
+	f, at := boundFile{x.f, ctx}, place{int64(start), uint32(end - start)}
+	switch {
+	case g.data != nil:
+		b, err = checkSection(x.path, at.off, g.data[start-g.offsets[0]:][:at.len])
+	case cache != nil && at.len >= sectionFixed && at.len <= cachedRecord:
 		b, err = load(cache, cacheKey{x.id, at.off}, func() ([]byte, int, error) {
-			b, err := readStored(f, x.path, at, nil)
+			b, err := readPacked(f, x.path, at, nil)
 			return b, cap(b), err
 		})
-	} else if b, err = readStored(f, x.path, at, *buf); err == nil {
+	default:
+		b, err = readPacked(f, x.path, at, *buf)
 		*buf = b
-	}
-	if err == nil && uint64(len(b)) != to-from { // corrupt offsets have made two groups overlap
-		err = x.corrupt(page.off, errFormat)
-	}
-	if err == nil {
-		b, err = checkSection(x.path, int64(start), b[start-from:end-from])
 	}
 	if err != nil {
 		return nil, err
 	}
 	r := varint.Reader{B: b}
 	if r.Byte() != sectionRaw || r.Uvarint() != uint64(ord) || r.Bad {
-		return nil, x.corrupt(int64(start), errFormat)
+		return nil, x.corrupt(at.off, errFormat)
 	}
 	return r.B, nil
 }
 
 // Verify checks all checksums. It calls read with the size of each record, and stops if that fails.
-func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) error {
-	var buf []byte
+func (x *Rollups) Verify(ctx context.Context, read func(bytes int) error) (err error) {
+	var g *recordGroup
+	var b, buf []byte
 	offsets := NewCache(64 << 10) // empty, so that every page is read
-	for ord := range x.series {
-		b, err := x.read(ctx, ord, &buf, offsets, false)
-		if err == nil {
+	for ord := uint32(0); ord < x.series && err == nil; ord++ {
+		if ord%groupRecords == 0 {
+			if g, _, err = x.readGroup(ctx, ord, offsets); err != nil {
+				return err
+			}
+		}
+		if b, err = x.record(ctx, g, ord, &buf, nil); err == nil {
 			err = read(len(b))
 		}
-		if err != nil {
-			return err
-		}
 	}
-	return nil
+	return err
 }
 
 // Close closes the file. Concurrent and later reads fail.

@@ -7,7 +7,6 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"unsafe"
 
 	"github.com/strandline-db/strandline/shard/chunk"
@@ -133,19 +132,10 @@ func (p *seriesPage) chunks(ord uint32, metas []ChunkMeta, stats bool) (no uint6
 	return no, metas, !c.Bad
 }
 
-// recentPages holds the series pages that a block has used last, so that reading a series takes no lock.
-type recentPages struct {
-	pages [4]atomic.Pointer[seriesPage]
-	next  atomic.Uint32
-}
-
 // seriesPage returns the page of series ord, through the shared cache if keep is set.
 func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error) {
-	recent := &r.seriesCache
-	for i := range recent.pages {
-		if page = recent.pages[i].Load(); page != nil && page.has(ord) {
-			return page, nil
-		}
+	if page = r.seriesCache.get(ord / seriesPerPage); page != nil && page.has(ord) {
+		return page, nil
 	}
 	if err := r.Load(); err != nil {
 		return nil, err
@@ -160,7 +150,7 @@ func (r *Reader) seriesPage(ord uint32, keep bool) (page *seriesPage, err error)
 		page, _, err = r.readSeriesPage(n)
 	}
 	if err == nil {
-		recent.pages[recent.next.Add(1)%uint32(len(recent.pages))].Store(page)
+		r.seriesCache.put(uint32(n), page)
 	}
 	return page, err
 }
