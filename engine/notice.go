@@ -136,7 +136,7 @@ func (db *DB) RetentionWarnings() []string {
 	return nil
 }
 
-// reportWarnings publishes the warnings of a decision, and logs the new ones.
+// reportWarnings publishes the warnings of a decision.
 func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionReport) {
 	own := *db.retention.settings.Load()
 	warnings := d.warnings(own)
@@ -154,6 +154,11 @@ func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionRepor
 			warnings = append(warnings, "object-store.backup.keep is not applied, so the last daily garbage collection expired no backups. Upgrade and start every node, and set the same value on all of them.")
 		}
 	}
+	db.publishWarnings(warnings)
+}
+
+// publishWarnings replaces the RetentionWarnings, and logs the new ones.
+func (db *DB) publishWarnings(warnings []string) {
 	for _, w := range warnings {
 		if !slices.Contains(db.RetentionWarnings(), w) {
 			db.opts.Logger.Warn("check the retention settings", "warning", w)

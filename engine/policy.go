@@ -116,7 +116,8 @@ type RetentionReport struct {
 	Settings policyID `json:"settings,omitzero"`
 	// Harmless is an agreed policy that needs no grace period for the samples on this node.
 	Harmless policyID `json:"harmless,omitzero"`
-	// New reports that the node started empty, and knows of no member that did not.
+	// New reports that the node started empty, and knows of no member that did not. It is false if the
+	// default retention would delete samples that the node has accepted since.
 	New bool `json:"new,omitempty"`
 	// Unmatched are the positions of the node's rules that apply to none of its series.
 	Unmatched []int `json:"unmatched,omitempty"`

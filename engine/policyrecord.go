@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -191,17 +192,22 @@ func (db *DB) peerReports(ctx context.Context, shards bool) (map[string]*Retenti
 
 // firstPolicy returns the policy of a store without a record, or nil if another member must provide it.
 func (db *DB) firstPolicy(peers map[string]*RetentionReport, now time.Time) *retentionPolicy {
-	own, complete := *db.retention.settings.Load(), true
+	// Samples of any age are accepted until a policy is recorded, and the default must not delete them.
+	own, defaultCutoff := *db.retention.settings.Load(), now.Add(-defaultRetention).UnixMilli()
+	established := own.Retention == 0 && slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool { return oldestSample(s) < defaultCutoff })
 	for _, r := range peers {
-		if complete = complete && r != nil; r != nil && !r.New {
-			db.retention.updateReport(func(r *RetentionReport) { r.New = false })
-		}
+		established = established || r != nil && !r.New
+	}
+	if established {
+		db.retention.updateReport(func(r *RetentionReport) { r.New = false })
 	}
 	if db.retention.report.Load().New {
-		if !complete {
+		switch a := compareSettings(defaultPolicy(), own, peers); {
+		case len(a.unreachable) > 0:
+			db.publishWarnings([]string{fmt.Sprintf("No retention policy is recorded yet, so no samples expire and retention-bytes does not apply. "+
+				"Start or remove these nodes, whose settings are unknown: %s.", strings.Join(a.unreachable, ", "))})
 			return nil
-		}
-		if a := compareSettings(defaultPolicy(), own, peers); a.agreed() {
+		case a.agreed():
 			return a.wanted
 		}
 		return defaultPolicy()

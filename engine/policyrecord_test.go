@@ -284,6 +284,30 @@ func (p *withPeer) SizeCutoffs(context.Context, int64) map[string]*int64 {
 	return map[string]*int64{"n2": nil}
 }
 
+// TestFirstPolicyWhileNodeIsDown has a member that goes down after the bootstrap, and returns as it was.
+func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
+	for _, c := range []struct {
+		set, age, recorded time.Duration
+		samples            int
+	}{{0, 390 * oneDay, defaultRetention, 1}, {0, 1000 * oneDay, noLimit, 1}, {30 * oneDay, 1000 * oneDay, 30 * oneDay, 0}} {
+		w := newRuleWorld(t, c.set)
+		id := RetentionSettings{Retention: c.set}.id()
+		peer := &withPeer{localLog: w.committer.(*localLog)}
+		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
+		w.committer = peer
+		w.retention.report.Store(&RetentionReport{Settings: id, New: true})
+		w.after(time.Minute)
+		require.Regexp(t, "^No retention policy is recorded yet.*: n2.$", w.warnings())
+		require.True(t, w.write("a", c.age))
+
+		peer.report = &RetentionReport{Settings: id, New: true}
+		w.afterGracePeriod()
+		require.Equal(t, c.recorded, w.Retention().Retention)
+		require.NotContains(t, w.warnings(), "No retention policy")
+		w.has(c.samples, 0, 0)
+	}
+}
+
 // TestGracePeriodWhileNodeIsDown checks that a change stays announced, and that the recorded policy applies.
 func TestGracePeriodWhileNodeIsDown(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
