@@ -59,7 +59,8 @@ type RestoredTier struct {
 //
 // The result has each window as of its last upload. The objects do not record later writes and deletes, or the
 // expiry of a window. They contain no metadata and no records. A shard without an object in a window counts as
-// missing, but the loss of all objects of a window cannot be detected.
+// missing, and so does a gap between windows. The loss of the oldest or newest windows, or of the newest version
+// of an object, cannot be detected.
 func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *TierRestoreOptions) (_ *RestoredTier, err error) {
 	opts = cmp.Or(opts, &TierRestoreOptions{})
 	o := &Options{FS: opts.FS, Shards: opts.Shards, PairLabel: opts.PairLabel}

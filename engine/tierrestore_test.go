@@ -60,7 +60,7 @@ func (x *oldSamples) add() {
 		if x.writes > 0 && x.now.samples[ls.String()] == nil {
 			continue
 		}
-		windows := []int{-160, -120}
+		windows := []int{-148, -120}
 		if ls.Has(oldPairLabel) && !x.overlap {
 			windows = windows[i%2:][:1]
 		}
@@ -323,6 +323,33 @@ func TestRestoreTierDetectsMissingShards(t *testing.T) {
 		_, err := RestoreTier(t.Context(), store, "restored", &TierRestoreOptions{FS: vfs.NewMem()})
 		require.ErrorIs(t, err, ErrUnreadableObject)
 	}
+}
+
+func TestRestoreTierDetectsMissingWindow(t *testing.T) {
+	x := newOldSamples(t, 1, 2)
+	write := func(days int) {
+		b := &model.Batch{}
+		for i := range 40 {
+			b.Series = append(b.Series, model.BatchSeries{Key: model.AppendKey(nil, labels.FromStrings("__name__", "old", "s", fmt.Sprint(i))), From: i, To: i + 1})
+			b.T, b.V = append(b.T, start.AddDate(0, 0, days).UnixMilli()), append(b.V, 1)
+		}
+		note(x.now.samples, b)
+		_, err := x.db.Append(t.Context(), b)
+		x.must(err)
+		x.moveToTier()
+	}
+	write(-148 - 2*28)
+	withGap, want := x.store.Clone(), x.now.clone()
+	write(-148 - 28)
+	require.Len(t, restoreTier(t, x.store, TierRestoreOptions{}, x.now).Windows, 4)
+
+	_, err := RestoreTier(t.Context(), withGap, "restored", &TierRestoreOptions{FS: vfs.NewMem()})
+	require.ErrorIs(t, err, ErrUnreadableObject)
+	r := restoreTier(t, withGap, TierRestoreOptions{SkipUnreadable: true}, want)
+	require.Len(t, r.Skipped, 1)
+	const width = 28 * 24 * 3600 * 1000
+	from := start.AddDate(0, 0, -148-28).UnixMilli() / width * width
+	require.ErrorContains(t, r.Skipped[0], model.Span(from, from+width-1))
 }
 
 // TestSnapshotReadsReplacedObjects restores a disk snapshot whose objects have been replaced and collected.

@@ -29,8 +29,8 @@ type RestoredWindow struct {
 // newest to oldest. The shards need not correspond to those that wrote the objects: place returns the index
 // of each series' shard. All shards must have the same Options.FS and Options.Bucket.
 //
-// If an object is unreadable (see IsUnreadable), or a window has no object for some shard, RestoreVersions
-// fails unless skip returns true. In the second case, the key is empty.
+// If an object is unreadable (see IsUnreadable), or a window from the oldest to the newest has no object for
+// some shard, RestoreVersions fails unless skip returns true. In the second case, the key is empty.
 func RestoreVersions(ctx context.Context, shards []Options, place func(key []byte) int, versions []Version, skip func(key string, err error) bool) (report []RestoredWindow, err error) {
 	shards = slices.Clone(shards)
 	for i := range shards {
@@ -45,11 +45,15 @@ func RestoreVersions(ctx context.Context, shards []Options, place func(key []byt
 		start := t.opts.windowStart(v.Meta.MinT, t.opts.ColdWindow)
 		windows[start] = append(windows[start], v)
 	}
-	for n, start := range slices.Sorted(maps.Keys(windows)) {
+	starts, width := slices.Sorted(maps.Keys(windows)), t.opts.ColdWindow.Milliseconds()
+	if err := checkConsecutive(starts, width, skip); err != nil {
+		return nil, err
+	}
+	for n, start := range starts {
 		w := RestoredWindow{MinT: math.MaxInt64, MaxT: math.MinInt64}
 		vs, err := t.openVersions(ctx, windows[start], skip)
 		if err == nil && len(vs.list) > 0 && !vs.spans(nil) {
-			if missing := vs.lacksShards(start, start+t.opts.ColdWindow.Milliseconds()-1); !skip("", missing) {
+			if missing := vs.lacksShards(start, start+width-1); !skip("", missing) {
 				err = missing
 			}
 		}
@@ -78,6 +82,20 @@ func RestoreVersions(ctx context.Context, shards []Options, place func(key []byt
 		}
 	}
 	return report, nil
+}
+
+// checkConsecutive fails if there is a gap between windows, given their sorted starts, unless skip returns true.
+func checkConsecutive(starts []int64, width int64, skip func(key string, err error) bool) error {
+	for i := 1; i < len(starts); i++ {
+		if from := starts[i-1] + width; from < starts[i] {
+			err := fmt.Errorf("%w: the time between %s has no objects, although earlier and later windows do; they are lost, "+
+				"were not uploaded yet or had no samples", objstore.ErrNotFound, model.Span(from, starts[i]-1))
+			if !skip("", err) {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // lacksShards returns the error for a window whose versions do not span all series.

@@ -18,7 +18,7 @@ import (
 const tierRestoreLimits = `Each window is as it was at its last upload. The tier objects do not record the following:
   - Samples that had not moved to the bucket, metric metadata, dashboards and rules. They are not restored.
   - Deletes and retention after a window's last upload. Those samples are visible again, so repeat the deletes.
-  - Whether all objects of a window, or its newest version, are lost. Check that the windows above are those that you expect.
+  - Whether the oldest or newest windows, or the newest version of an object, are lost. Check the time range and the counts above.
 Start the server with the original retention settings.`
 
 func newRestoreTier() *cobra.Command {
@@ -90,6 +90,7 @@ func writeRestoredTier(w io.Writer, dir string, r *engine.RestoredTier) error {
 	for _, err := range r.Skipped {
 		fmt.Fprintf(&b, "skipped, so its samples are missing or outdated: %v\n", err)
 	}
-	_, err := fmt.Fprintf(w, "%srestored %d samples in %d windows into %s\n\n%s\n", &b, samples, len(r.Windows), dir, tierRestoreLimits)
+	span := model.Span(r.Windows[0].MinT, r.Windows[len(r.Windows)-1].MaxT)
+	_, err := fmt.Fprintf(w, "%srestored %d samples in %d windows between %s into %s\n\n%s\n", &b, samples, len(r.Windows), span, dir, tierRestoreLimits)
 	return err
 }
