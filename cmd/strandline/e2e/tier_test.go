@@ -58,7 +58,7 @@ func (x *tiered) serve(flags ...string) *strandline {
 // addWindow writes samples to a cold window that has none yet.
 func (x *tiered) addWindow(s *strandline) {
 	x.t.Helper()
-	first := time.Now().AddDate(0, 0, -100-30*len(x.windows)).Truncate(24 * time.Hour).UnixMilli()
+	first := time.Now().AddDate(0, 0, -100-28*len(x.windows)).Truncate(24 * time.Hour).UnixMilli()
 	x.windows = append(x.windows, first)
 	for i := range int64(5) {
 		body, done := x.ledger.request(0, 200, first+i*1000)
