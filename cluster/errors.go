@@ -54,6 +54,8 @@ var (
 	// errUnheard ends the waiting of replicas here that have not heard their leaders since it
 	// began.
 	errUnheard = fmt.Errorf("%w: the leader of a shard has not been heard of", model.ErrUnavailable)
+	// errBypassFailed ends a read whose remote replicas have failed, although an outdated local one is usable.
+	errBypassFailed = fmt.Errorf("%w: no current replica of a shard can be reached", model.ErrUnavailable)
 	// errMetaUnheard: this node's metadata may lack what a read wants.
 	errMetaUnheard = fmt.Errorf("%w: this node cannot reach the leader of the metadata group", model.ErrUnavailable)
 )

@@ -112,7 +112,7 @@ func (p *reading) bypassOutdated(ctx context.Context, groups []*group) (local []
 	for i, remote := range p.chooseFreshest(ctx, outdated, neverFresh, nil) {
 		if remote != neverFresh {
 			delete(p.here, outdated[i])
-			age = max(age, remote)
+			p.bypassed, age = append(p.bypassed, outdated[i]), max(age, remote)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return p.here[int(g.id)] == nil }), age

@@ -163,6 +163,34 @@ func TestRestartedReplicaDefersToCurrentOnes(t *testing.T) {
 	})
 }
 
+// The current replicas fail after Sync has preferred them to the outdated local one.
+func TestReadFallsBackToLocalReplica(t *testing.T) {
+	for _, w := range []Wanted{{}, {Partial: true}} {
+		inVirtualTime(t, func(t *testing.T) {
+			c := newQuartet(t, Options{}, 20)
+			others := c.missChanges("n1", true)
+			for _, other := range others {
+				defer c.net.hold(c.peers[other], c.peers["n1"]).end()
+				c.net.part(c.peers["n1"], c.peers[other], false)
+			}
+			c.start("n1")
+			c.awaitOutdated("n1")
+			n := c.nodes["n1"].node
+			ctx, age, err := n.Sync(t.Context(), w)
+			if err != nil || age == unknownAge {
+				t.Fatalf("staleness %v, error %v", age, err)
+			}
+			for _, other := range others {
+				c.stop(other)
+			}
+			got, err := n.Reader().LabelValues(ctx, "s", everything())
+			if err != nil || len(got) != 10 || len(Warnings(ctx)) > 0 || Age(ctx) != unknownAge {
+				t.Errorf("partial: %v: label values %v, warnings %v, staleness %v, error %v", w.Partial, got, Warnings(ctx), Age(ctx), err)
+			}
+		})
+	}
+}
+
 func TestOutdatedReplicaIsUsedAsLastResort(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newQuartet(t, Options{}, 20)

@@ -28,6 +28,8 @@ type reading struct {
 	// here are the replicas that Sync brought to what is wanted; nil without a Sync. One
 	// that is complete only since then is read elsewhere.
 	here map[int]*group
+	// bypassed are the shards with a usable local replica for which Sync chose a fresher remote one.
+	bypassed []int
 	// age is how old the data may be that was read, in nanoseconds; unknownAge tops all. It is
 	// that of Sync at first. Nil without a Sync.
 	age *atomic.Int64
@@ -206,6 +208,9 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 	for open := shards; len(open) > 0; {
 		byNode, orphans := p.assign(open)
 		if len(orphans) > 0 {
+			if !syncing && slices.ContainsFunc(orphans, func(s int) bool { return slices.Contains(p.bypassed, s) }) {
+				return errBypassFailed
+			}
 			if unheard.Load() {
 				return errUnheard
 			}

@@ -36,12 +36,16 @@ func (n *Node) groupsFor(l model.Layout) []*group {
 	})
 }
 
-// read calls fn with the read that ctx belongs to, and with a new one after each split that interferes.
-// fn must release what it has selected if it fails with engine.ErrSplit.
+// read calls fn with the read that ctx belongs to, and with a new one after each split that interferes or
+// after errBypassFailed. fn must release what it has selected if it fails with one of these.
 func (n *Node) read(ctx context.Context, fn func(context.Context, *reading) error) error {
 	first, err := n.readingOf(ctx)
 	for p := first; err == nil; {
 		err = fn(context.WithValue(ctx, layoutKey{}, p.layout), p)
+		if errors.Is(err, errBypassFailed) {
+			p, err = p.renew(ctx)
+			continue
+		}
 		if !errors.Is(err, engine.ErrSplit) {
 			first.takeWarnings(p)
 			break
@@ -64,6 +68,7 @@ func (p *reading) renew(ctx context.Context) (*reading, error) {
 	next := &reading{n: p.n, wanted: p.wanted, age: p.age}
 	age, err := next.sync(ctx)
 	next.noteAge(age)
+	next.bypassed = nil // A node that is reachable but fails every read must not cause endless retries.
 	return next, err
 }
 
