@@ -30,9 +30,12 @@ type Options struct {
 	Timeout    time.Duration         // of an answer; default 2m
 	Registerer prometheus.Registerer // nil: no metrics
 	Clock      clock.Clock           // nil: the machine's
-	// DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
-	// math.MinInt64. If it is nil, a Status has no annotations.
-	DownsampledBefore func() int64
+	// Storage reports which data is downsampled. If it is nil, a Status has no annotations.
+	Storage interface {
+		// DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
+		// math.MinInt64.
+		DownsampledBefore() int64
+	}
 }
 
 // API answers /api/v1/slo.

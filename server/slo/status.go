@@ -113,7 +113,7 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 // annotate sets the annotations of a status. Recorded ratios have none, and another node may have
 // recorded them, so it evaluates the whole window again.
 func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Time) error {
-	if a.o.DownsampledBefore == nil || a.o.DownsampledBefore() == math.MinInt64 {
+	if a.o.Storage == nil || a.o.Storage.DownsampledBefore() == math.MinInt64 {
 		return nil
 	}
 	expr, err := o.errorRatio(a.q.Parser(), o.Window)

@@ -77,7 +77,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		return nil, err
 	}
 	s.api = api.New(reader, s.query, o)
-	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg, DownsampledBefore: store.db.DownsampledBefore}); err != nil {
+	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg, Storage: store.db}); err != nil {
 		return nil, err
 	}
 	if s.dash, err = dash.New(reader, s.query, dashOptions(env, store, s.api)); err != nil {
