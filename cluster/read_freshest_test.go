@@ -176,9 +176,12 @@ func TestReadFallsBackToLocalReplica(t *testing.T) {
 			c.start("n1")
 			c.awaitOutdated("n1")
 			n := c.nodes["n1"].node
-			ctx, age, err := n.Sync(t.Context(), w)
-			if err != nil || age == unknownAge {
-				t.Fatalf("staleness %v, error %v", age, err)
+			ctx, _, err := n.Sync(t.Context(), w)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if p, _ := n.readingOf(ctx); len(p.bypassed) != n.replicas.Len() {
+				t.Fatalf("only the shards %v are read from other nodes", p.bypassed)
 			}
 			for _, other := range others {
 				c.stop(other)
