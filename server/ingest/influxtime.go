@@ -10,7 +10,7 @@ import (
 // largest of s, ms, us and ns in which the timestamp is less than autoSeconds (the year 2128).
 const (
 	autoPrecision time.Duration = -1
-	autoSeconds                 = 5e9
+	autoSeconds   int64         = 5e9
 )
 
 // ParsePrecision returns the unit of timestamps for a value of InfluxDB's precision parameter.
