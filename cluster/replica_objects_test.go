@@ -163,6 +163,43 @@ func TestPartitionDuringUpload(t *testing.T) {
 	})
 }
 
+// The uploader of all shards is down. Its blocks are uploaded again early only if the backup is not restorable.
+func TestUploaderTakeover(t *testing.T) {
+	for name, lost := range map[string]bool{"intact": false, "states lost": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) { testUploaderTakeover(t, lost) })
+		})
+	}
+}
+
+func testUploaderTakeover(t *testing.T, lost bool) {
+	c := newBackedUpTrio(t, "")
+	c.startAll()
+	c.mustWrite("n1", 0, 20)
+	c.markShards()
+	for name := range c.nodes {
+		c.flush(name)
+	}
+	c.await("n1 as the uploader", func() error { return c.nodes["n1"].db.SyncObjects(t.Context()) })
+	store := c.catchUp(time.Second, "n1", "n2", "n3")
+	c.stop("n1")
+	states := c.store.Objects(store + "/state/")
+	for _, o := range states {
+		if lost {
+			require.NoError(t, c.store.Delete(t.Context(), o.Key))
+		}
+	}
+	for range 2 * 16 {
+		c.clock.Advance(30 * time.Second)
+		time.Sleep(time.Second)
+	}
+	require.True(t, c.nodes["n2"].db.ObjectStatus().Restorable, "%+v", c.nodes["n2"].db.ObjectStatus())
+	c.checkRestore(store, time.Time{})
+	if !lost {
+		require.Equal(t, states, c.store.Objects(store+"/state/"))
+	}
+}
+
 // With four nodes, no node holds all shards. An idle shard must not limit the times that can be restored.
 func TestIdleShardOnAnotherNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

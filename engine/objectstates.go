@@ -68,7 +68,16 @@ func (u *stateUploader) takes(s *objectState, i int) bool {
 	if seen, ok := u.nodes[name]; !ok || seen.claim != s.Nodes[name].Confirmed {
 		u.nodes[name] = seenNode{s.Nodes[name].Confirmed, u.db.opts.Clock.Now()}
 	}
-	return u.db.elapsed(u.nodes[name].since, nodeAbsence)
+	return u.db.elapsed(u.nodes[name].since, s.stream(i).uploaderTimeout())
+}
+
+// uploaderTimeout is how long an uploader can be absent before it is replaced. Its successor must upload all
+// blocks again, which is worth avoiding only while the shard can be restored. An idle node claims every claimInterval.
+func (p *streamProgress) uploaderTimeout() time.Duration {
+	if p.complete() {
+		return nodeAbsence
+	}
+	return claimInterval + 2*claimTimeout
 }
 
 // uploadDue uploads the states that are due. With now, it does not wait for stateInterval.
@@ -93,7 +102,7 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 	db, own, state := u.db, &u.shards[i], u.db.owner.current()
 	p, me := state.stream(i), db.owner.node()
 	if !db.owner.holds(i) {
-		if p.Uploader != me || !db.elapsed(own.held, nodeAbsence) {
+		if p.Uploader != me || !db.elapsed(own.held, p.uploaderTimeout()) {
 			return nil
 		}
 		return u.assign(ctx, state.Store, i, me, "")
