@@ -165,32 +165,36 @@ func TestRestartedReplicaDefersToCurrentOnes(t *testing.T) {
 
 // The current replicas fail after Sync has preferred them to the outdated local one.
 func TestReadFallsBackToLocalReplica(t *testing.T) {
-	for _, w := range []Wanted{{}, {Partial: true}} {
-		inVirtualTime(t, func(t *testing.T) {
-			c := newQuartet(t, Options{}, 20)
-			others := c.missChanges("n1", true)
-			for _, other := range others {
-				defer c.net.hold(c.peers[other], c.peers["n1"]).end()
-				c.net.part(c.peers["n1"], c.peers[other], false)
-			}
-			c.start("n1")
-			c.awaitOutdated("n1")
-			n := c.nodes["n1"].node
-			ctx, _, err := n.Sync(t.Context(), w)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if p, _ := n.readingOf(ctx); len(p.bypassed) != n.replicas.Len() {
-				t.Fatalf("only the shards %v are read from other nodes", p.bypassed)
-			}
-			for _, other := range others {
-				c.stop(other)
-			}
-			got, err := n.Reader().LabelValues(ctx, "s", everything())
-			if err != nil || len(got) != 10 || len(Warnings(ctx)) > 0 || Age(ctx) != unknownAge {
-				t.Errorf("partial: %v: label values %v, warnings %v, staleness %v, error %v", w.Partial, got, Warnings(ctx), Age(ctx), err)
-			}
+	for name, w := range map[string]Wanted{"complete": {}, "partial": {Partial: true}} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) { testReadFallsBack(t, w) })
 		})
+	}
+}
+
+func testReadFallsBack(t *testing.T, w Wanted) {
+	c := newQuartet(t, Options{}, 20)
+	others := c.missChanges("n1", true)
+	for _, other := range others {
+		defer c.net.hold(c.peers[other], c.peers["n1"]).end()
+		c.net.part(c.peers["n1"], c.peers[other], false)
+	}
+	c.start("n1")
+	c.awaitOutdated("n1")
+	n := c.nodes["n1"].node
+	ctx, _, err := n.Sync(t.Context(), w)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p, _ := n.readingOf(ctx); len(p.bypassed) != n.replicas.Len() {
+		t.Fatalf("only the shards %v are read from other nodes", p.bypassed)
+	}
+	for _, other := range others { // Stopping a node would wait for its held requests.
+		c.net.part(c.peers["n1"], c.peers[other], true)
+	}
+	got, err := n.Reader().LabelValues(ctx, "s", everything())
+	if err != nil || len(got) != 10 || len(Warnings(ctx)) > 0 || Age(ctx) != unknownAge {
+		t.Errorf("label values %v, warnings %v, staleness %v, error %v", got, Warnings(ctx), Age(ctx), err)
 	}
 }
 
