@@ -189,10 +189,12 @@ func TestEveryFunctionOnDownsampledDataIsUnbiasedOrWarns(t *testing.T) {
 	}
 	for _, input := range []string{"latency", "up", "rate(bytes_total[5m])"} {
 		for _, f := range []string{"sum(%s)", "avg(%s)", "count(%s)", "group(%s)", "min(%s)", "max(%s)", "stddev(%s)", "stdvar(%s)", "topk(1, %s)", "bottomk(1, %s)",
-			"quantile(0.9, %s)", `count_values("v", %s)`, "limitk(1, %s)", "%s > bool 0.02", "%s < 7", "%s ^ 2", "%s %% 0.3", "1 - 2 * %s / 3"} {
+			"quantile(0.9, %s)", `count_values("v", %s)`, "limitk(1, %s)", "%s > bool 0.02", "%s < 7", "%s ^ 2", "%s %% 0.3", "1 - 2 * %s / 3",
+			"1 / %s", "%[1]s * %[1]s", "latency / on () group_left sum(%s)"} {
 			exprs = append(exprs, fmt.Sprintf(f, input))
 		}
 	}
+	exprs = append(exprs, "sum(latency * 100 / 3)", "sum(rate(bytes_total[5m]) * on () group_left start_time)", "sum(avg_over_time(load[3h:1m]) / avg_over_time(load[4h:1m]))")
 	reliable := []string{"avg_over_time", "sum_over_time", "count_over_time", "last_over_time", "sum(", "avg(", "increase(bytes_total", "min(up)"}
 	for _, expr := range exprs {
 		q := rangeQuery{expr, h.start + 4*hourMs + 777, h.start + 3*dayMs, 75 * secondMs}

@@ -47,6 +47,8 @@ func Checks(stmt *parser.EvalStmt, defaultStep time.Duration) (checks []Check) {
 		case *parser.SubqueryExpr:
 			if s.aligned = n.Step%interval == 0 && (n.Step > 0 || defaultStep%interval == 0); needsResets(s.function) {
 				s.add(s.function)
+			} else if n.Range > shortRange && (s.function == "sum_over_time" || s.function == "avg_over_time") && !s.individual {
+				s.operation = "" // it is applied to a mean, as with a long range selector
 			}
 		case *parser.Call:
 			if s.function = n.Func.Name; needsIndividualSamples(s.function) {
@@ -61,6 +63,11 @@ func Checks(stmt *parser.EvalStmt, defaultStep time.Duration) (checks []Check) {
 		case *parser.BinaryExpr:
 			if n.Op.IsComparisonOperator() || n.Op == parser.POW || n.Op == parser.MOD || n.Op == parser.ATAN2 {
 				s.add("the operator " + n.Op.String())
+			} else if n.Op == parser.DIV || n.Op == parser.MUL && len(parser.ExtractSelectors(n.LHS)) > 0 {
+				walk(n.LHS, s) // the result is linear in it if the right side is exact
+				s.add("the operator " + n.Op.String())
+				walk(n.RHS, s)
+				return
 			}
 		}
 		for child := range parser.ChildrenIter(node) {
