@@ -67,9 +67,9 @@ func protocolOf(contentType, encoding string) (protocol, error) {
 				continue
 			}
 			switch strings.Trim(value, `"`) {
-			case "prometheus.WriteRequest", "strandline.DownsampledWriteRequest": // other receivers reject the second
+			case "prometheus.WriteRequest", "strandline.downsampled.prometheus.WriteRequest": // other receivers reject the second
 				p = protocolV1
-			case "io.prometheus.write.v2.Request":
+			case "io.prometheus.write.v2.Request", "strandline.downsampled.io.prometheus.write.v2.Request":
 				p = protocolV2
 			default:
 				return 0, fmt.Errorf("%w: message %q", ErrUnsupported, value)

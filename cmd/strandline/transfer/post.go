@@ -59,12 +59,14 @@ func (s *Sender) post(packed []byte, r *request) (again bool, after time.Duratio
 	req.Header.Set("Content-Type", "application/x-protobuf")
 	req.Header.Set("Content-Encoding", "snappy")
 	req.Header.Set("X-Prometheus-Remote-Write-Version", "0.1.0")
+	message := "prometheus.WriteRequest"
 	if r.v2 {
-		req.Header.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
+		message = "io.prometheus.write.v2.Request"
+		req.Header.Set("Content-Type", "application/x-protobuf;proto="+message)
 		req.Header.Set("X-Prometheus-Remote-Write-Version", "2.0.0")
 	}
 	if r.summaries { // so that a receiver that would store them as exemplars rejects them
-		req.Header.Set("Content-Type", "application/x-protobuf;proto=strandline.DownsampledWriteRequest")
+		req.Header.Set("Content-Type", "application/x-protobuf;proto=strandline.downsampled."+message)
 	}
 	if s.o.Sign != nil {
 		if err := s.o.Sign(req); err != nil {
