@@ -149,3 +149,35 @@ func TestRulesSLOsAndLiveFramesHaveAnnotations(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, line, warning)
 }
+
+// summaryLine returns a downsampled half hour of 60 samples with a value, and the time of the first one.
+func summaryLine(instance string, value, offset int64) (string, time.Time) {
+	at := time.Now().Add(-72 * time.Hour).Truncate(time.Hour)
+	first := at.UnixMilli() + offset
+	return fmt.Sprintf(`{"metric":{"__name__":"m","instance":%q},"values":[%d,%[2]d,%[2]d],"timestamps":[%d,%d,%d],"downsampled":{"dropped":[49,8,0],"excess":[0,0,0],"before":%d}}`+"\n",
+		instance, value, first, first+1_500_000, first+1_770_000, at.Add(time.Hour).UnixMilli()), at
+}
+
+func TestImportOfDownsampledDataWithStartTimestamps(t *testing.T) {
+	p := start(t, t.TempDir(), "--self-scrape-interval=0")
+	defer p.stop()
+	line, at := summaryLine("a", 2, 1000)
+	raw := fmt.Sprintf(`{"metric":{"__name__":"m","instance":"a"},"values":[5],"timestamps":[%d],"start_timestamps":[1000]}`, at.Add(45*time.Minute).UnixMilli())
+	require.Contains(t, tool(t, "import", tempFile(t, "m.jsonl", raw+"\n"+line), "--server", p.url), "4 samples stored")
+	_, body := p.get(fmt.Sprint("/api/v1/query?query=sum_over_time(m[1h])&time=", at.Add(time.Hour).Unix()))
+	require.Contains(t, body, `,"125"]`)
+}
+
+func TestImportReportsDownsampledDataThatRelabelingLoses(t *testing.T) {
+	config := tempFile(t, "config.yml", "write-relabel-configs: [{source_labels: [instance], regex: c, action: drop}, {regex: instance, action: labeldrop}]")
+	p := start(t, t.TempDir(), "--self-scrape-interval=0", "--config", config)
+	defer p.stop()
+	a, _ := summaryLine("a", 2, 1000)
+	b, _ := summaryLine("b", 3, 2000)
+	c, _ := summaryLine("c", 4, 1000)
+	require.Regexp(t, `(?s)3 samples were dropped.*\n0 samples stored`, combinedOutput("import", tempFile(t, "c.jsonl", c), "--server", p.url))
+	require.Regexp(t, `stored\n<nil>$`, combinedOutput("import", tempFile(t, "aa.jsonl", a+a), "--server", p.url))
+	both := tempFile(t, "ab.jsonl", a+b)
+	require.Regexp(t, `(?s)3 samples were merged.*overwritten.*exit status 1`, combinedOutput("import", both, "--server", p.url))
+	require.Regexp(t, `(?s)m\{instance="b"\} +\S+:00:02Z +3\n.*6 samples in 2 series`, combinedOutput("import", both, "--dry-run"))
+}

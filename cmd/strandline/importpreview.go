@@ -34,16 +34,19 @@ func (p *importPreview) add(b *model.Batch) error {
 		p.series = map[uint64]struct{}{}
 	}
 	for _, s := range b.Series {
-		before := len(p.series)
-		if before < previewMaxSeries && (s.From < s.To || s.HFrom < s.HTo) {
+		before, first := len(p.series), model.Summary{T: b.T[s.From:s.To], V: b.V[s.From:s.To]}
+		if len(first.T) == 0 && s.EFrom < s.ETo {
+			first = b.Exemplars[s.EFrom].Summary()
+		}
+		if before < previewMaxSeries && (len(first.T) > 0 || s.HFrom < s.HTo) {
 			p.series[model.HashKey(s.Key)] = struct{}{}
 		}
 		if len(p.series) == before || len(p.examples) == previewExamples {
 			continue
 		}
 		example := point{series: seriesName(model.KeyLabels(s.Key).Map())}
-		if s.From < s.To {
-			example.time, example.value = previewTime(b.T[s.From]), strconv.FormatFloat(b.V[s.From], 'f', -1, 64)
+		if len(first.T) > 0 {
+			example.time, example.value = previewTime(first.T[0]), strconv.FormatFloat(first.V[0], 'f', -1, 64)
 		} else {
 			example.time, example.value = previewTime(b.Hist[s.HFrom].T), "native histogram"
 		}

@@ -115,15 +115,21 @@ func (j *job) build(b *model.Batch, rules int) {
 	j.keys, j.counts = slices.Grow(j.keys, j.keyBytes), append(j.counts, make([]int, rules)...)
 	for i, s := range b.Series {
 		o := j.items[i].outcome
-		o.count(j.counts, s.To-s.From+s.HTo-s.HFrom)
+		floats, histograms, exemplars := s.To-s.From, s.HTo-s.HFrom, s.ETo-s.EFrom
+		for _, e := range b.Exemplars[s.EFrom:s.ETo] {
+			if e.IsSummary() {
+				floats, exemplars = floats+len(e.Summary().T), exemplars-1
+			}
+		}
+		o.count(j.counts, floats+histograms)
 		if o.merged {
-			j.dropped.Merged += s.To - s.From + s.HTo - s.HFrom
+			j.dropped.Merged += floats + histograms
 		}
 		switch {
 		case o.dropped:
-			j.dropped.Samples += s.To - s.From
-			j.dropped.Histograms += s.HTo - s.HFrom
-			j.dropped.Exemplars += s.ETo - s.EFrom
+			j.dropped.Samples += floats
+			j.dropped.Histograms += histograms
+			j.dropped.Exemplars += exemplars
 			continue
 		case o.err != nil:
 			j.rejected = append(j.rejected, model.Rejection{Series: i, Err: o.err})

@@ -43,17 +43,31 @@ type Overwrites struct {
 func (o *Overwrites) Add(b *model.Batch) {
 	for _, x := range b.Series {
 		key := o.storedKey(x.Key)
-		if key == nil || len(key) > model.MaxLabels || o.err != nil || x.From == x.To && x.HFrom == x.HTo {
+		if key == nil || len(key) > model.MaxLabels || o.err != nil {
 			continue
 		}
-		s := o.pending.find(key)
-		s.t, s.v = append(s.t, b.T[x.From:x.To]...), append(s.v, b.V[x.From:x.To]...)
+		o.record(key, b.T[x.From:x.To], b.V[x.From:x.To])
 		for _, h := range b.Hist[x.HFrom:x.HTo] {
-			s.t, s.v = append(s.t, h.T), append(s.v, histogramDigest(h))
+			o.record(key, []int64{h.T}, []float64{histogramDigest(h)})
 		}
-		if o.pending.size += floatBytes * (x.To - x.From + x.HTo - x.HFrom); o.pending.size >= bufferBytes/2 {
-			o.err = o.spill()
+		for _, e := range b.Exemplars[x.EFrom:x.ETo] {
+			if s := e.Summary(); len(s.T) > 0 { // It replaces another summary of its half hour, but no raw samples.
+				s.Before = 0 // differs between exports of the same data
+				o.record(model.AppendKey(nil, labels.NewBuilder(model.KeyLabels(key)).Set("__downsampled__", "30m").Labels()),
+					[]int64{model.DownsampleStart(e.T)}, []float64{math.Float64frombits(model.HashKey(s.Exemplar().Labels))})
+			}
 		}
+	}
+}
+
+func (o *Overwrites) record(key []byte, t []int64, v []float64) {
+	if len(t) == 0 || o.err != nil {
+		return
+	}
+	s := o.pending.find(key)
+	s.t, s.v = append(s.t, t...), append(s.v, v...)
+	if o.pending.size += floatBytes * len(t); o.pending.size >= bufferBytes/2 {
+		o.err = o.spill()
 	}
 }
 
