@@ -12,7 +12,7 @@ export type State =
 type Frame =
   | { type: 'ack', id: string, t: number }
   | { type: 'series', id: string, series: [number, Labels][] }
-  | { type: 'data', id: string, t: number, rev?: number, v: [number, Sample][] }
+  | { type: 'data', id: string, t: number, rev?: number, v: [number, Sample][], warnings?: string[], infos?: string[] }
   | { type: 'dropped', id: string, from: number, to: number }
   | { type: 'heartbeat', now: number, known: Record<string, number> | null }
   | { type: 'error', id?: string, errorType: string, error: string, ended?: boolean }
@@ -27,7 +27,7 @@ export interface Subscription {
   t?: number // of the newest step: where to resume
   seen?: number
   on: {
-    data: () => void
+    data: (annotations: string[]) => void
     error: (text: string, ended: boolean) => void
     full: () => void // the server follows no more queries for this page, or not so many series
     missing: (from: number, to: number) => void
@@ -163,6 +163,7 @@ export class Live {
         break
       case 'data':
         this.data(id, sub, f.t, f.rev, f.v)
+        sub.on.data([...f.warnings ?? [], ...f.infos ?? []])
         break
       case 'dropped':
         sub.result.begun = Math.min(sub.result.begun, f.from)
@@ -200,6 +201,5 @@ export class Live {
       this.behind.delete(id)
       this.progress()
     }
-    sub.on.data()
   }
 }

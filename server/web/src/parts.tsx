@@ -48,3 +48,7 @@ export function Choice({ label, of, chosen, choose }: { label: string, of: { nam
     {of.map(({ name, count }) => <button key={name} aria-pressed={name === chosen} onClick={() => choose(name === chosen ? '' : name)}><State is={name} /> {count.toLocaleString('en')}</button>)}
   </span>
 }
+
+/** Shows the warnings and infos of the query of a rule or an SLO. */
+export const QueryAnnotations = ({ of: { warnings = [], infos = [] } }: { of: { warnings?: string[], infos?: string[] } }): JSX.Element =>
+  <>{[...warnings, ...infos].map(w => <p key={w} class="note warning">{w}</p>)}</>

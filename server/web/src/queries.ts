@@ -18,6 +18,7 @@ export interface Pane {
   hint: Hint | null // why there is nothing
   warnings: string[] // of range queries
   instantWarnings: string[]
+  liveWarnings: string[] // about downsampled data, of all live steps so far
   watch: (() => void) | null // starts the instant queries when the first result arrives
   asked: number // milliseconds of Date.now
   took: number | null // milliseconds, of a range query
@@ -25,7 +26,7 @@ export interface Pane {
 }
 
 /** Returns the distinct warnings and infos of a query. */
-export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings])]
+export const warningsOf = (p: Pane): string[] => [...new Set([...p.warnings, ...p.instantWarnings, ...p.liveWarnings])]
 
 /** The data of an instant query that returns a vector or a scalar. */
 type Instant =
@@ -132,7 +133,7 @@ export class Queries {
   }
 
   private start(query: string, key: string): Pane {
-    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
+    const pane: Pane = { query, unit: unitOf(query, this.session.units), key, result: new Result(this.step, undefined, labels => this.pinned(labels)), ready: false, error: '', hint: null, warnings: [], instantWarnings: [], liveWarnings: [], watch: null, asked: Date.now(), took: null, stop: () => undefined }
     if (query.trim() === '') return pane
     askUnits(this.session.server, query, this.session.units).then(more => {
       if (!more) return
@@ -154,7 +155,10 @@ export class Queries {
     }
     const unsubscribe = this.session.live.subscribe({
       query, range, result: pane.result, on: {
-        data: () => this.came(pane),
+        data: annotations => {
+          pane.liveWarnings = [...new Set([...pane.liveWarnings, ...annotations])]
+          this.came(pane)
+        },
         error: (text, ended) => {
           if (ended) pane.ready = false
           this.fail(pane, text)

@@ -5,7 +5,7 @@ import { exact, short } from '../format'
 import { manualLink } from '../manual'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
-import { graphOf, Marks, State } from '../parts'
+import { graphOf, Marks, QueryAnnotations, State } from '../parts'
 
 /** An objective as /api/v1/slo tells it; null is what nobody knows. */
 interface Objective {
@@ -15,6 +15,8 @@ interface Objective {
   labels: Labels
   state: 'ok' | 'ticket' | 'page' | 'no_data' | 'error'
   error?: string
+  warnings?: string[]
+  infos?: string[]
   ratio: number | null
   error_budget: { total: number, left: number | null }
   burn_rates: Record<string, number | null>
@@ -39,7 +41,7 @@ export function Objectives(): JSX.Element {
       </tr></thead>
       <tbody>{list.map(o => <tr key={o.name}>
         <td class="word"><State is={o.state} word={stateNames[o.state]} /></td>
-        <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> <Marks labels={o.labels} names={Object.keys(o.labels)} />{o.error && <p class="error">{o.error}</p>}</th>
+        <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> <Marks labels={o.labels} names={Object.keys(o.labels)} />{o.error && <p class="error">{o.error}</p>}<QueryAnnotations of={o} /></th>
         <td class="wide" title={exact(o.ratio)}>{o.ratio === null ? '–' : `${(Math.floor(o.ratio * 1e5) / 1e3).toLocaleString('en')} %`}</td>
         <td class="word"><RemainingBudget of={o.error_budget.left} href={graphOf(seriesOf('slo:error_budget_left:ratio', o.name), 7 * 86400)} /></td>
         {windows.map(w => <td key={w} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o.name), 86400)} /></td>)}

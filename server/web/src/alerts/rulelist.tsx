@@ -5,7 +5,7 @@ import { duration, short } from '../format'
 import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled } from '../polled'
 import { Rows } from '../rows'
-import { ago, Choice, Expression, Marks, Prose, State } from '../parts'
+import { ago, Choice, Expression, Marks, Prose, QueryAnnotations, State } from '../parts'
 import type { Group, Groups, Placed, Rule } from './rules'
 import { linkTo, type Show, type View } from './state'
 
@@ -72,6 +72,7 @@ function GroupTiming({ group: { interval, evaluationTime, lastEvaluation } }: { 
 function Details({ rule, view }: { rule: Rule, view: View }): JSX.Element {
   return <>
     {rule.lastError && <p class="error">{rule.lastError}</p>}
+    <QueryAnnotations of={rule} />
     <p><Expression query={rule.query} /></p>
     {(rule.duration ?? 0) > 0 && <p><i>For:</i> {duration(rule.duration ?? 0)}</p>}
     {(rule.keepFiringFor ?? 0) > 0 && <p><i>Keep firing for:</i> {duration(rule.keepFiringFor ?? 0)}</p>}

@@ -22,6 +22,8 @@ export interface Rule {
   labels?: Labels
   health: 'ok' | 'err' | 'unknown'
   lastError?: string
+  warnings?: string[]
+  infos?: string[]
   evaluationTime: number
   lastEvaluation: string
   // Of alerting rules alone:

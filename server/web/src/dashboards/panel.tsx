@@ -193,9 +193,9 @@ function TruncationNotice({ panes }: { panes: Pane[] }): JSX.Element | null {
   return kept === all ? null : <p class="note warning">Only the first {kept.toLocaleString('en')} of {plural(all, 'series', 'series')} were loaded. Narrow the query to include the others.</p>
 }
 
-/** Shows the warnings of a panel's queries. Infos are advice for the author of a query, so only Explore shows them. */
+/** Shows the warnings of a panel's queries. Infos, except the one about estimates, are advice for the author of a query, so only Explore shows them. */
 function Warnings({ panes }: { panes: Pane[] }): JSX.Element {
-  const warnings = new Set(panes.flatMap(warningsOf).filter(w => !w.startsWith('PromQL info:')))
+  const warnings = new Set(panes.flatMap(warningsOf).filter(w => !w.startsWith('PromQL info:') || w.startsWith('PromQL info: downsampled data')))
   return <>{[...warnings].map(w => <p key={w} class="note warning">{w}</p>)}</>
 }
 

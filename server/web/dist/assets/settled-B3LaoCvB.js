@@ -1,1 +1,0 @@
-import{Bt as e,zt as t}from"./index-DEd1gBwf.js";function n(n){let[r,i]=t(n);return e(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
