@@ -78,7 +78,9 @@ func (c *Columns) Summarize() (all []Summary) {
 				ranges = ranges[1:]
 			}
 			dropped := len(ranges) > 0 && ranges[0].MinT <= t
-			if !dropped && !Unusual(v) || dropped && !ranges[0].Replaced() {
+			if move, n := !dropped && !Unusual(v) || dropped && !ranges[0].Replaced(), len(moved); move && n > 0 && moved[n-1].MaxT == c.T[i-1] {
+				moved[n-1].MaxT = t // a range per sample would need more memory than the samples
+			} else if move {
 				moved = append(moved, Estimate{MinT: t, MaxT: t})
 			}
 			if !dropped && !Unusual(v) {
