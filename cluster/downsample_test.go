@@ -79,6 +79,18 @@ func TestDownsampling(t *testing.T) {
 				}
 			}
 		}
+
+		for _, m := range c.nodes {
+			if err := m.db.SetRetentionRules(t.Context(), []model.RetentionRule{{Keep: -1}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.awaitPolicy(func(s engine.RetentionSettings) bool { return s.Rules[0].DownsampleAfter == 0 })
+		for name, m := range c.nodes { // exports depend on it
+			if before := m.db.DownsampledBefore(); before < 3700_000 {
+				t.Errorf("%s: without the rule, data is downsampled before %d, want all of it", name, before)
+			}
+		}
 	})
 }
 

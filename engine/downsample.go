@@ -39,8 +39,10 @@ func (db *DB) DownsampledBefore() int64 {
 	if t > math.MinInt64 {
 		return t
 	}
-	if _, standalone := db.committer.(*localLog); !standalone && db.level.Load() >= LevelSummaries {
-		return db.opts.Clock.Now().UnixMilli() // other nodes may have imported any time range
+	_, standalone := db.committer.(*localLog)
+	hasBlocks := func(s *shard.Shard) bool { return len(s.Blocks()) > 0 }
+	if level := db.level.Load(); !standalone && (level >= LevelSummaries || level >= LevelRules && !slices.ContainsFunc(db.shards(), hasBlocks)) {
+		return db.opts.Clock.Now().UnixMilli() // other nodes may have imported any time range, or applied earlier rules
 	}
 	return db.policy().downsamplingAt(db.opts.Clock.Now()).Latest()
 }
