@@ -181,10 +181,11 @@ func (n *Node) refreshAllSettings() {
 // refreshSettings updates the report of another node, and returns whether it is now current.
 func (n *Node) refreshSettings(name string) bool {
 	hello, err := n.hello(n.ctx, name)
-	n.extendedFragments.Store(name, hello.ExtendedFragments)
 	if err == nil {
+		n.extendedFragments.Store(name, hello.ExtendedFragments)
 		return n.fetchSettings(n.ctx, name, hello.Settings)
 	}
+	n.extendedFragments.Delete(name)
 	if !n.peers.link(name).Answers() { // a node that is only slow keeps its report
 		n.settings.set(name, settingsReport{})
 	}

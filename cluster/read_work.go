@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,6 +42,15 @@ func (r *clusterReader) Extended() bool {
 		}
 	}
 	return true
+}
+
+// HasOlderNodes reports whether a node is known to run a release without extended requests.
+func (r *clusterReader) HasOlderNodes() bool {
+	n := (*Node)(r)
+	return slices.ContainsFunc(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), func(name string) bool {
+		extended, _ := n.extendedFragments.Load(name)
+		return extended == false
+	})
 }
 
 // Scatter implements model.Scatterer.
