@@ -53,8 +53,15 @@ func (db *DB) downsampleOp(ctx context.Context, p *retentionPolicy, s *shard.Sha
 	if op == nil || db.requireLevel(ctx, LevelRules) != nil { // ruleOps logs the error
 		return nil
 	}
+	if db.level.Load() >= LevelSummaries && db.KeepLateSamples(ctx) == nil {
+		shard.SetKeepLate(op)
+	}
 	return op
 }
+
+// KeepLateSamples raises the feature level to LevelSummaries. Below it, a downsampling removes the
+// warning about late samples that have replaced all estimates of a half hour.
+func (db *DB) KeepLateSamples(ctx context.Context) error { return db.requireLevel(ctx, LevelSummaries) }
 
 // overdueDownsampling returns the cutoffs that normal aging would have reached in a shard: one block
 // window before those that were due a short while ago.

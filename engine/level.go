@@ -19,7 +19,7 @@ const (
 	LevelHistograms = 4 // native histograms may be stored in columnar chunks
 	LevelObjects    = 5 // blocks may be moved to an object store
 	LevelSplits     = 6 // shards may be split
-	LevelSummaries  = 7 // writes may contain downsampled data
+	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
 
 	LevelNewest = LevelSummaries // highest level that this binary supports
 )

@@ -266,9 +266,20 @@ func TestNewSamplesInDownsampledDataCauseAWarning(t *testing.T) {
 	check("after the first batch", 4320, false)
 	h.write(s, batches[1])
 	check("after the second batch", 8639, true)
+	h.must(h.dbs[0].KeepLateSamples(t.Context()))
+	downsample := func() {
+		h.flush()
+		h.clock.ms.Add(dayMs)
+		h.maintain()
+		h.maintain()
+	}
+	downsample()
+	check("after downsampling the second batch", 8639, true)
 	h.write(s, s.scraped)
 	check("after all samples", 8639, false)
-	h.flush()
-	h.maintain()
+	downsample()
 	check("after the next downsampling", 8639, false)
+	if _, _, infos := h.run(engines["columnar"], rangeQuery{expr: "count_over_time(events[1d])", end: h.start + dayMs}); len(infos) == 0 {
+		t.Error("the corrected samples were not downsampled")
+	}
 }

@@ -16,7 +16,10 @@ import (
 )
 
 // downsampleVersion identifies the grid and the selection of samples; see rollup.Downsample.
-const downsampleVersion = 1
+const (
+	downsampleVersion         = 1
+	downsampleVersionKeepLate = 2 // version 1 with Downsampling.KeepLate
+)
 
 // Downsampling is the part of a Dedup that replaces old float samples with rollups. It applies to the
 // samples written up to its log entry, after they have been deduplicated. See DOWNSAMPLING.md.
@@ -25,6 +28,9 @@ type Downsampling struct {
 	Rules Cutoffs `json:"rules"`
 	// Latest is the maximum cutoff of this and all earlier downsamplings.
 	Latest int64 `json:"latest"`
+	// KeepLate keeps an interval whose estimates late samples have all replaced, so that reads still
+	// report them. Otherwise it is summarized again, as if the samples were retries.
+	KeepLate bool `json:"keep_late,omitempty"`
 }
 
 // AppendDownsampleOp appends an operation that downsamples the samples that the rules select. If label
@@ -35,9 +41,13 @@ func AppendDownsampleOp(dst []byte, rules Cutoffs, label string) []byte {
 	return appendCutoffs(dst, rules)
 }
 
+// SetKeepLate sets Downsampling.KeepLate in a downsampling operation. It requires feature level 7.
+func SetKeepLate(op []byte) { op[1] = downsampleVersionKeepLate }
+
 // downsampling reads the operation that AppendDownsampleOp writes, after its letter.
-func (r *reader) downsampling() (rules Cutoffs, label string) {
-	if r.Byte() != downsampleVersion {
+func (r *reader) downsampling() (rules Cutoffs, label string, keepLate bool) {
+	version := r.Byte()
+	if keepLate = version == downsampleVersionKeepLate; version != downsampleVersion && !keepLate {
 		r.Fail()
 	}
 	label, rules = string(r.Bytes()), r.cutoffs()
@@ -48,18 +58,18 @@ func (r *reader) downsampling() (rules Cutoffs, label string) {
 			*t = math.MinInt64
 		}
 	}
-	return rules, label
+	return rules, label, keepLate
 }
 
 // downsampleLocked applies a downsampling at the end of its entry.
-func (h *head) downsampleLocked(index uint64, rules Cutoffs, label string) {
+func (h *head) downsampleLocked(index uint64, rules Cutoffs, label string, keepLate bool) {
 	cs := h.mu.dedups
 	last := latestOf(cs)
 	if last.Index > index || last.Index == index && last.Downsample != nil || rules.Latest() == math.MinInt64 {
 		return
 	}
 	c := Dedup{Index: index, T: math.MinInt64, Label: last.Label,
-		Downsample: &Downsampling{Rules: rules, Latest: max(rules.Latest(), downsampledTo(cs))}}
+		Downsample: &Downsampling{Rules: rules, Latest: max(rules.Latest(), downsampledTo(cs)), KeepLate: keepLate}}
 	if last.Index == index { // an entry has at most one Dedup
 		c.T = last.T
 	}

@@ -315,8 +315,8 @@ func (h *head) applyLocked(idx uint64, payload []byte) ([]Result, error) {
 			last = append(last, func() { h.retainLocked(idx, cut, rules) })
 			out = append(out, Result{})
 		case opDownsample:
-			rules, label := r.downsampling()
-			last = append(last, func() { h.downsampleLocked(idx, rules, label) })
+			rules, label, keepLate := r.downsampling()
+			last = append(last, func() { h.downsampleLocked(idx, rules, label, keepLate) })
 			out = append(out, Result{})
 		case opSeal, opAdopt, opUnseal:
 			apply := r.sealOp(kind, idx)

@@ -153,17 +153,17 @@ func dropCovered(members []*merger, t int64) {
 // downsampleStage applies the downsampling of an entry to the members of a group.
 func (g *groupScratch) downsampleStage(members []*selected, c *Dedup) {
 	if c.T > math.MinInt64 { // they have just been deduplicated, and the same rule applies to all
-		g.downsample(g.members[:len(members)], c.rules().Of(members[0].Key()))
+		g.downsample(g.members[:len(members)], c.rules().Of(members[0].Key()), c.Downsample.KeepLate)
 		return
 	}
 	for i, x := range members {
-		g.downsample(g.members[i:i+1], c.rules().Of(x.Key()))
+		g.downsample(g.members[i:i+1], c.rules().Of(x.Key()), c.Downsample.KeepLate)
 	}
 }
 
 // downsample replaces the raw floats before a cutoff with intervals. The senders must be finished and
 // deduplicated. Their samples are summarized together, because queries merge them.
-func (g *groupScratch) downsample(senders []*merger, cutoff int64) {
+func (g *groupScratch) downsample(senders []*merger, cutoff int64, keepLate bool) {
 	added := make([]intervals, len(senders))
 	var all intervals
 	for from := int64(math.MinInt64); ; {
@@ -180,7 +180,7 @@ func (g *groupScratch) downsample(senders []*merger, cutoff int64) {
 			continue
 		}
 		start := model.DownsampleStart(first)
-		if owner, iv, ok := g.downsampleInterval(senders, start); ok {
+		if owner, iv, ok := g.downsampleInterval(senders, start, keepLate); ok {
 			added[owner], all = append(added[owner], iv), append(all, iv)
 		}
 		from = start + rollup.IntervalLength
@@ -203,7 +203,7 @@ func (g *groupScratch) downsample(senders []*merger, cutoff int64) {
 //
 // It skips an interval with native histograms. It also skips one that is already downsampled, unless
 // its samples have been written again, so that nothing is estimated.
-func (g *groupScratch) downsampleInterval(senders []*merger, start int64) (owner int, _ rollup.Interval, ok bool) {
+func (g *groupScratch) downsampleInterval(senders []*merger, start int64, keepLate bool) (owner int, _ rollup.Interval, ok bool) {
 	end, most, active := start+rollup.IntervalLength, 0, 0
 	var old *rollup.Interval
 	var raw model.Columns
@@ -225,7 +225,7 @@ func (g *groupScratch) downsampleInterval(senders []*merger, start int64) (owner
 	if old != nil {
 		g.merged.reset()
 		g.spreader.Append(&g.merged.cols, old, &raw)
-		if active > 1 || len(slices.DeleteFunc(g.merged.cols.Estimates, model.Estimate.Replaced)) > 0 {
+		if active > 1 || slices.ContainsFunc(g.merged.cols.Estimates, func(e model.Estimate) bool { return keepLate || !e.Replaced() }) {
 			return 0, rollup.Interval{}, false
 		}
 	}

@@ -8,7 +8,9 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -70,6 +72,9 @@ func TestCopyOfDownsampledDataIsLossless(t *testing.T) {
 	source := start(t, dir, flags...)
 	late := fmt.Sprintf(`{"metric":{"__name__":"requests_total"},"values":[1500],"timestamps":[%d]}`, day.UnixMilli()+500_000)
 	require.Contains(t, combinedOutput("import", tempFile(t, "late.jsonl", late), "--server", source.url), "1 sample replaced estimates")
+	format, err := os.ReadFile(filepath.Join(dir, "FORMAT"))
+	require.NoError(t, err)
+	require.Regexp(t, `\b8\b`, string(format), "feature level 7 preserves the warning")
 	want := responsesOf(source, day)
 	require.Contains(t, want[0], "downsampled data: samples before")
 

@@ -53,7 +53,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 
 	store.checkShardsSetting(env.log, c.Shards)
 	reader := store.reader()
-	front.ingest.ReportEstimates(reader, store.db.DownsampledBefore)
+	front.ingest.ReportEstimates(reader, store.db.DownsampledBefore, store.db.KeepLateSamples)
 	if c.ReplicaLabel != "" {
 		pairs := query.NewPairReader(reader, c.ReplicaLabel)
 		registerPairMetrics(env.reg, pairs)
