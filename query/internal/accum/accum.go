@@ -41,15 +41,14 @@ func AddColumn(totals, compensations, vals []float64) (overflowed bool) {
 	totals, compensations = totals[:len(vals)], compensations[:len(vals)]
 	for i, v := range vals {
 		total := totals[i]
-		if value.IsStaleNaN(v) {
-			continue
-		}
-		if value.IsStaleNaN(total) {
-			totals[i] = v
-			continue
-		}
 		t, c := AddFinite(v, total, compensations[i])
-		if !IsFinite(t) || !IsFinite(c) {
+		switch {
+		case c*0 == 0: // c is finite, so v, total and t are too
+		case value.IsStaleNaN(v):
+			continue
+		case value.IsStaleNaN(total):
+			t, c = v, compensations[i]
+		default:
 			t, c = kahansum.Inc(v, total, compensations[i])
 			overflowed = overflowed || math.IsInf(t, 0) && IsFinite(v) && IsFinite(total)
 		}
