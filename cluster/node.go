@@ -286,6 +286,19 @@ func (n *Node) LeadsMetadata() bool {
 	return g != nil && g.leads()
 }
 
+// MetadataTerm returns the Raft term in which this node leads the metadata group, or 0 if it does not
+// lead. If two calls return the same term, no other node has led in between.
+func (n *Node) MetadataTerm() uint64 {
+	g := n.groups.get(uint64(metaStream))
+	if g == nil {
+		return 0
+	}
+	if term := g.raft.CurrentTerm(); g.leads() && g.raft.CurrentTerm() == term {
+		return term
+	}
+	return 0
+}
+
 // Close implements engine.Committer.
 func (n *Node) Close() error {
 	var err error

@@ -37,16 +37,16 @@ func newScraper(env *environment, front *frontend, store *storage, q *query.Engi
 // scrapeCluster assigns all targets to the leader of the metadata group.
 type scrapeCluster struct{ node *cluster.Node }
 
-// Leads implements scraper.Cluster.
-func (c scrapeCluster) Leads() bool { return c.node.LeadsMetadata() }
+// Epoch implements scraper.Cluster.
+func (c scrapeCluster) Epoch() uint64 { return c.node.MetadataTerm() }
 
 // ConfirmLeadership implements scraper.Cluster. After a linearizable read, a node that has been
 // replaced as the leader knows that it has.
-func (c scrapeCluster) ConfirmLeadership(ctx context.Context) error {
+func (c scrapeCluster) ConfirmLeadership(ctx context.Context, epoch uint64) error {
 	if _, _, err := c.node.Sync(ctx, cluster.Wanted{Level: cluster.Linearizable, Metadata: true}); err != nil {
 		return err
 	}
-	if !c.Leads() {
+	if c.Epoch() != epoch {
 		return errNotScraping
 	}
 	return nil

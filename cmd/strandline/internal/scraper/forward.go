@@ -24,7 +24,7 @@ const (
 
 // onLeader runs local on the node that scrapes. That node's ServeForwarded must map path to local.
 func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local func(Q) (R, error)) (out R, _ error) {
-	if s.o.Cluster == nil || s.o.Cluster.Leads() {
+	if s.epoch() != 0 {
 		return local(q)
 	}
 	query, err := json.Marshal(q)

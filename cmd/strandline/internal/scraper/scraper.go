@@ -34,10 +34,12 @@ const (
 
 // Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
 type Cluster interface {
-	// Leads reports whether this node currently considers itself the one that scrapes.
-	Leads() bool
-	// ConfirmLeadership returns nil if a quorum confirms, after the call began, that this node leads.
-	ConfirmLeadership(context.Context) error
+	// Epoch returns 0 unless this node currently considers itself the one that scrapes. It returns a
+	// different number each time that the node becomes the leader.
+	Epoch() uint64
+	// ConfirmLeadership returns nil if a quorum confirms, after the call began, that this node still
+	// leads in the given epoch.
+	ConfirmLeadership(ctx context.Context, epoch uint64) error
 	// ConfigWarnings describes how the scrape configuration differs between the nodes.
 	ConfigWarnings() []string
 	// RequestLeader calls Scraper.ServeForwarded on the node that leads.
@@ -187,18 +189,17 @@ func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targ
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
-			s.setLeading(false)
+			s.setEpoch(0)
 			assigned <- nil // so that a pending update creates no pool after the manager has stopped
 			close(assigned)
 			return
 		}
-		leads := s.o.Cluster == nil || s.o.Cluster.Leads()
-		if changed := s.setLeading(leads); !changed && !updated {
+		if changed := s.setEpoch(s.epoch()); !changed && !updated {
 			continue
 		}
 		groups := map[string][]*targetgroup.Group{}
 		for job := range s.config.Load().jobs {
-			if groups[job] = nil; leads {
+			if groups[job] = nil; s.term.Load() != nil {
 				groups[job] = discovered[job]
 			}
 		}
@@ -206,14 +207,23 @@ func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targ
 	}
 }
 
-// setLeading starts or ends a term if necessary.
-func (s *Scraper) setLeading(leads bool) (changed bool) {
+// epoch is Cluster.Epoch. A standalone node always leads.
+func (s *Scraper) epoch() uint64 {
+	if s.o.Cluster == nil {
+		return 1
+	}
+	return s.o.Cluster.Epoch()
+}
+
+// setEpoch starts or ends a term if necessary. A term also ends if the leadership was lost and
+// regained between two calls, because another node may have scraped meanwhile.
+func (s *Scraper) setEpoch(epoch uint64) (changed bool) {
 	current := s.term.Load()
 	switch {
-	case leads == (current != nil):
+	case current == nil && epoch == 0, current != nil && epoch == current.epoch:
 		return false
-	case leads:
-		t := newTerm(s)
+	case current == nil:
+		t := newTerm(s, epoch)
 		t.watcher.Go(t.watchRemovals)
 		s.term.Store(t)
 		s.o.Logger.Info("started scraping on this node")

@@ -141,10 +141,15 @@ type member struct {
 	leader *atomic.Pointer[Scraper]
 }
 
-func (m member) Leads() bool { return m.leader.Load() != nil && m.leader.Load().o.Node == m.name }
+func (m member) Epoch() uint64 {
+	if leader := m.leader.Load(); leader != nil && leader.o.Node == m.name {
+		return 1
+	}
+	return 0
+}
 
-func (m member) ConfirmLeadership(context.Context) error {
-	if !m.Leads() {
+func (m member) ConfirmLeadership(_ context.Context, epoch uint64) error {
+	if m.Epoch() != epoch {
 		return model.ErrUnavailable
 	}
 	return nil

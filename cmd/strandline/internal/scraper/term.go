@@ -32,6 +32,7 @@ type term struct {
 	cancel  context.CancelFunc
 	watcher sync.WaitGroup
 	started time.Time
+	epoch   uint64 // see Cluster.Epoch
 
 	mu struct {
 		sync.Mutex
@@ -52,8 +53,8 @@ type targetState struct {
 	metadataTime time.Time // when the metadata was last stored
 }
 
-func newTerm(s *Scraper) *term {
-	t := &term{scraper: s, started: time.Now()}
+func newTerm(s *Scraper, epoch uint64) *term {
+	t := &term{scraper: s, epoch: epoch, started: time.Now()}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
 	return t
@@ -140,7 +141,7 @@ func (t *term) write(b *model.Batch, reportsAbsence bool, deadline time.Time) (r
 	o := &t.scraper.o
 	for {
 		if err = t.ctx.Err(); err == nil && reportsAbsence && o.Cluster != nil {
-			err = o.Cluster.ConfirmLeadership(t.ctx)
+			err = o.Cluster.ConfirmLeadership(t.ctx, t.epoch)
 		}
 		if err == nil {
 			res, err = o.Appender.Append(t.ctx, b)

@@ -74,7 +74,7 @@ type termFixture struct {
 func newTermFixture(t *testing.T, cluster Cluster) *termFixture {
 	f := &termFixture{recorder: &recorder{}, now: time.UnixMilli(1e6)}
 	f.scraper = New(Options{Appender: f.recorder, Cluster: cluster})
-	f.term = newTerm(f.scraper)
+	f.term = newTerm(f.scraper, 1)
 	f.scraper.term.Store(f.term)
 	t.Cleanup(f.term.cancel)
 	return f
@@ -223,7 +223,20 @@ func TestPendingMarkersAreBounded(t *testing.T) {
 // deposed is a cluster in which this node has been replaced, but does not know it yet.
 type deposed struct{ Cluster }
 
-func (deposed) ConfirmLeadership(context.Context) error { return errors.New("deposed") }
+func (deposed) ConfirmLeadership(context.Context, uint64) error { return errors.New("deposed") }
+
+func TestRegainedLeadershipStartsANewTerm(t *testing.T) {
+	s := newTermFixture(t, deposed{}).scraper
+	s.setEpoch(0)
+	require.True(t, s.setEpoch(2))
+	first := s.term.Load()
+	require.False(t, s.setEpoch(2))
+	require.True(t, s.setEpoch(4))
+	require.Error(t, first.ctx.Err())
+	require.True(t, s.setEpoch(4))
+	require.EqualValues(t, 4, s.term.Load().epoch)
+	require.True(t, s.setEpoch(0))
+}
 
 func TestDeposedNodeReportsNoAbsence(t *testing.T) {
 	f, target, down := newTermFixture(t, deposed{}), newTarget("a"), newTarget("b")
