@@ -91,7 +91,7 @@ export class Queries {
     this.leave = session.listen(() => {
       if (refused && !session.denied) this.again()
       refused = session.denied
-      this.draw()
+      if (this.span.end === null) this.draw() // a fixed range does not depend on the live connection
     })
   }
 
