@@ -90,6 +90,14 @@ func otherFigures(t *testing.T) string {
 		add(r, latency["Aligned in UTC"]+" and "+latency["Unaligned"], "Latency of %s queries over %s, with aligned and unaligned steps, relative to %s",
 			section.count("queries"), span, rows[0][ratios])
 	}
+	r = load(t, "kubernetes")
+	for _, span := range []string{"Two days", "30 days"} {
+		section := r.section(span)
+		for _, row := range section.table(ratios) {
+			add(r, row["Latency"]+" and "+row["Worst latency"], "Mean and worst latency of %s Kubernetes queries over %s, relative to %s",
+				section.count("queries"), strings.ToLower(span), row[ratios])
+		}
+	}
 	r = load(t, "series-million")
 	for _, row := range r.table(ratios) {
 		add(r, row["CPU time"]+" and "+row["Peak memory"], "CPU time and peak memory to ingest %s series, relative to %s", r.count("series"), row[ratios])
