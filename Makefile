@@ -25,7 +25,7 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test test-others check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures pgo microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup quick test test-others check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
@@ -307,19 +307,6 @@ bench-live: build ## measure live queries and dashboards during ingestion: laten
 
 figures: ## regenerate the README's figures from bench/results
 	go test ./bench/internal/figures -rewrite
-
-PROFILES := $(CACHE)/profiles
-PROFILED := --only strandline --cpu-profiles $(PROFILES)
-
-# go build uses default.pgo automatically. The queries are repeated, so that ingestion does not
-# dominate the profile.
-pgo: build ## regenerate cmd/strandline/default.pgo, for profile-guided optimization, from the benchmarks
-	@rm -rf $(PROFILES); mkdir -p $(PROFILES)
-	go run ./bench ingest $(PROFILED)
-	go run ./bench query $(PROFILED) --sets dashboards,windows --runs 20
-	go run ./bench kubernetes $(PROFILED) --sets 2d,30d --runs 20 $(if $(DATA),--data $(DATA))
-	go tool pprof -proto $(PROFILES)/*.pprof >$(PROFILES)/merged
-	mv $(PROFILES)/merged cmd/strandline/default.pgo
 
 microbench: ## run every package's Go benchmarks
 	go test -run '^$$' -bench . -benchmem ./...
