@@ -199,11 +199,12 @@ func (c *comparison) query(expr string, at times) (promql.Query, error) {
 	return c.ng.NewRangeQuery(context.Background(), c.q, o, expr, time.UnixMilli(at.start), time.UnixMilli(at.end), at.step)
 }
 
-// varies tells whether Prometheus' engine gives other results when it is asked again: it
-// adds up, and chooses among equal values, in the order of a map sometimes.
+// varies reports whether the Prometheus engine returns a different result when the query is repeated.
+// It sometimes adds values, and chooses among equal ones, in the iteration order of a map. Two adjacent
+// entries of a map of n slots change places in only one of n iterations, so many repetitions are needed.
 func (c *comparison) varies(expr string, at times, first *promql.Result) bool {
 	value := clone(first.Value)
-	for range 20 {
+	for range 2000 {
 		qry, err := c.query(expr, at)
 		if err != nil {
 			return false
