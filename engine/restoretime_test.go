@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,10 +23,12 @@ import (
 // wrongClock differs from the true time by an offset.
 type wrongClock struct {
 	timerlessClock
-	offset *time.Duration
+	offset *atomic.Int64
 }
 
-func (c wrongClock) Now() time.Time { return c.timerlessClock.Now().Add(*c.offset) }
+func (c wrongClock) Now() time.Time {
+	return c.timerlessClock.Now().Add(time.Duration(c.offset.Load()))
+}
 
 // changes makes random changes without an upload. The samples are old enough for any wrong clock.
 func (h *history) changes(n int, deletes bool) {
@@ -101,7 +104,7 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 	const exact, complete, completeOrRefused = 0, 1, 2
 	for seed := range 2 * *histories {
 		h := newHistory(t, seed, ObjectOptions{BackupKeep: 24 * time.Hour})
-		var offset time.Duration
+		var offset atomic.Int64
 		h.maxShards, h.opts.Clock = int(seed%2)*8, wrongClock{h.clock, &offset}
 		h.work(25)
 		h.must(h.db.Close())
@@ -124,11 +127,11 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 		jump := func(by time.Duration, during func()) func() {
 			return func() {
 				h.changes(3, true)
-				offset = by
+				offset.Store(int64(by))
 				h.changes(4, true)
 				during()
 				h.changes(2, true)
-				offset = 0
+				offset.Store(0)
 			}
 		}
 		ship := func() { h.must(h.db.objects.log.ship(t.Context(), true)) }
@@ -137,11 +140,11 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 		disturb(completeOrRefused, jump(time.Hour, func() {}))
 		disturb(completeOrRefused, jump(-time.Hour, func() {}))
 		disturb(completeOrRefused, func() { // An idle claim observes the wrong clock first.
-			offset = -time.Hour
+			offset.Store(int64(-time.Hour))
 			h.must(h.db.objects.log.ship(t.Context(), false))
 			h.changes(3, false)
 			h.deleteSeries()
-			offset = 0
+			offset.Store(0)
 		})
 		disturb(completeOrRefused, jump(time.Hour, func() { h.must(h.db.Close()); h.open() }))
 		disturb(complete, func() { h.changes(6, false); h.crash(3 * time.Second) })

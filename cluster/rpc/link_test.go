@@ -128,6 +128,7 @@ func TestSignsOfLife(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-done
+		synctest.Wait() // orders the other reader's last write to heard before this read
 		if time.Since(heard) > SilenceTimeout {
 			t.Errorf("nothing was heard for the last %v", time.Since(heard))
 		}
