@@ -17,6 +17,7 @@ func TestMemoryOfASeries(t *testing.T) {
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
+		runtime.GC() // buffers that other tests left in a sync.Pool survive one collection
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}

@@ -184,6 +184,9 @@ func rawSamples(t require.TestingT, base string) map[string][]rawSample {
 func latestValues(t require.TestingT, base string) map[string]string {
 	latest := map[string]string{}
 	for series, samples := range rawSamples(t, base) {
+		if len(samples) == 0 { // Prometheus lists a new series before it has committed the scrape
+			continue
+		}
 		v := samples[len(samples)-1].value
 		varies := strings.Contains(series, `"scrape_duration_seconds"`) || strings.Contains(series, `job="node"`) && !strings.Contains(series, `"up"`)
 		if varies && v != "stale" {
