@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/tracing"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // environment holds what every component uses. It is safe for concurrent use.
@@ -25,6 +26,7 @@ type environment struct {
 	log     *slog.Logger
 	reg     *prometheus.Registry
 	traces  *tracing.Tracer // nil if tracing is disabled
+	budget  *budget.Budget  // of all reads; set after the memory limit is known
 	reloads *reloadStatus
 	health  health
 }

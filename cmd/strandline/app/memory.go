@@ -13,6 +13,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // enoughGarbage is the amount of garbage, in bytes, that justifies a collection.
@@ -96,6 +97,15 @@ func seriesBytes(memory int64) int64 {
 // indexCacheBytes returns the size of the index cache under a memory limit in bytes.
 func indexCacheBytes(c *config.Config, memory int64) int64 {
 	return cmp.Or(c.IndexCacheBytes, min(max(memory/32, 32<<20), 128<<20))
+}
+
+// newBudget returns the budget of all reads: a quarter of the memory limit.
+func newBudget(c *config.Config) *budget.Budget {
+	o := budget.Options{Slots: c.QueryMaxConcurrent}
+	if memory := debug.SetMemoryLimit(-1); memory < math.MaxInt64 {
+		o.Bytes = memory / 4
+	}
+	return budget.New(o)
 }
 
 func liveBytes() uint64 {

@@ -1,0 +1,24 @@
+// Package budget limits the memory and the concurrency of all reads in a process, and shares them
+// fairly between clients.
+//
+// A read begins with Budget.Admit, which waits for a slot, or with Budget.Hold, which needs none. The
+// returned context carries the Read, so that every layer can charge it for memory before allocating:
+//
+//	if err := budget.Of(ctx).Reserve(n); err != nil {
+//		return err
+//	}
+//
+// # Memory
+//
+// One client, and therefore one read, can use three quarters of the budget. All clients together can
+// use seven eighths; the rest is reserved for rules. A read that needs more than a client can ever
+// have fails immediately with a *model.LimitError. A read that does not fit now waits briefly, and
+// then fails with model.ErrOverloaded. While it waits, it may evict another read by canceling its
+// context (see Budget.victim).
+//
+// # Slots
+//
+// Each Class has its own slots and queue. A free slot goes to the client with the fewest running
+// reads, and the last tenth of the slots only to clients that have none. A read that waits for the
+// object store moves to a second set of slots, so that a slow store cannot starve reads of local data.
+package budget

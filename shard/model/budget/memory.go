@@ -1,0 +1,201 @@
+package budget
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const (
+	// evictionTicks is how many times a waiting read looks for a victim within Options.Wait.
+	evictionTicks = 25
+	// stalledAfter is how long a response can be sent before any waiting read may evict it.
+	stalledAfter = 10 * time.Second
+)
+
+var (
+	errNoMemory = fmt.Errorf("%w: other reads are using the memory for queries; retry later", model.ErrOverloaded)
+	errEvicted  = fmt.Errorf("%w: the read was canceled to free memory for other reads; retry later", model.ErrOverloaded)
+)
+
+// clientLimit is the memory that one client can use.
+func (b *Budget) clientLimit() int64 { return b.opts.Bytes / 4 * 3 }
+
+// sharedLimit is the memory that all reads except rules can use together.
+func (b *Budget) sharedLimit() int64 { return b.opts.Bytes / 8 * 7 }
+
+// slack is the memory that is granted beyond the need, so that most reservations take no lock.
+func slack(used int64) int64 { return min(max(used/16, 16<<10), 1<<20) }
+
+func (a *account) release(n int64) {
+	if used := a.used.Add(-n); a.granted.Load()-used <= 2*slack(used) {
+		return
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	used := a.used.Load()
+	a.budget.grant(a, min(0, used+slack(used)-a.granted.Load()))
+}
+
+// grow waits until the account has been granted the memory that it uses.
+func (b *Budget) grow(ctx context.Context, a *account) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if done, err := b.tryGrow(a); done {
+		return err
+	}
+	a.starved++
+	a.client.starved++
+	defer func() {
+		a.starved--
+		a.client.starved--
+		b.dispatchAll()
+	}()
+	for tick := range evictionTicks {
+		if tick > 0 || a.Class == Rule { // clients first wait for other reads to finish
+			b.evictFor(a)
+		}
+		if done, err := b.growWithin(ctx, a, b.opts.Wait/evictionTicks); done {
+			return err
+		}
+	}
+	b.failures.NoMemory++
+	return errNoMemory
+}
+
+// growWithin calls tryGrow whenever memory is released, for at most d.
+func (b *Budget) growWithin(ctx context.Context, a *account, d time.Duration) (done bool, err error) {
+	timeout, stop := b.opts.Clock.After(d)
+	defer stop()
+	for expired := false; !expired && !done; {
+		if b.freed == nil {
+			b.freed = make(chan struct{})
+		}
+		freed := b.freed
+		b.mu.Unlock()
+		select {
+		case <-freed:
+		case <-ctx.Done():
+		case <-timeout:
+			expired = true
+		}
+		b.mu.Lock()
+		if ctx.Err() != nil {
+			return true, context.Cause(ctx)
+		}
+		done, err = b.tryGrow(a)
+	}
+	return done, err
+}
+
+// tryGrow reports false if the account has to wait. It and the following methods require b.mu.
+func (b *Budget) tryGrow(a *account) (done bool, err error) {
+	used := a.used.Load()
+	need, free := used-a.granted.Load(), b.available(a)
+	switch {
+	case a.parts == 0:
+		return true, context.Canceled
+	case a.evicted:
+		return true, errEvicted
+	case used > b.clientLimit():
+		return true, b.tooLarge()
+	case need > free:
+		return false, nil
+	case need > 0:
+		b.grant(a, need+min(slack(used), free-need))
+	}
+	return true, nil
+}
+
+func (b *Budget) tooLarge() error {
+	b.failures.TooLarge++
+	return &model.LimitError{What: "bytes of memory", Limit: b.clientLimit(), Flag: "the server's memory limit",
+		Remedy: "select fewer series, shorten the time range, increase the step"}
+}
+
+// available returns the memory that can be granted to an account now.
+func (b *Budget) available(a *account) int64 {
+	shared := b.bytes[Client] + b.bytes[Peer]
+	free := min(b.opts.Bytes-shared-b.bytes[Rule], b.clientLimit()-a.client.bytes)
+	if a.Class == Rule {
+		return free
+	}
+	return min(free, b.sharedLimit()-shared)
+}
+
+// grant takes n bytes from the budget, or returns them if n is negative.
+func (b *Budget) grant(a *account, n int64) {
+	a.granted.Add(n)
+	a.client.bytes += n
+	b.bytes[a.Class] += n
+	if n >= 0 {
+		return
+	}
+	if b.freed != nil {
+		close(b.freed)
+		b.freed = nil
+	}
+	b.dispatchAll()
+}
+
+// evictFor cancels other reads until the account will fit when they have been closed.
+func (b *Budget) evictFor(a *account) {
+	need := a.used.Load() - a.granted.Load()
+	missing := need - b.available(a)
+	ownOnly := a.client.bytes+need > b.clientLimit() // the memory of other clients would not help
+	for v := range b.accounts {
+		if v.evicted && (!ownOnly || v.client == a.client) {
+			missing -= v.granted.Load()
+		}
+	}
+	for missing > 0 && !a.evicted {
+		v := b.victim(a, need, ownOnly)
+		if v == nil {
+			return
+		}
+		v.evicted = true
+		v.cancel(errEvicted)
+		b.failures.Evicted++
+		missing -= v.granted.Load()
+	}
+}
+
+// victim returns the read that has to make room for a, or nil. In order of preference, that is:
+//
+//  1. the largest response that has been sent for a long time;
+//  2. the largest read of a client that is above its share, if a's client stays within its own, or
+//     the largest read of any client if a is a rule;
+//  3. the newest read that is waiting for memory too, because neither could finish otherwise.
+//
+// Only a rule can evict a rule.
+func (b *Budget) victim(a *account, need int64, ownOnly bool) (victim *account) {
+	holders := 0
+	for _, c := range b.clients {
+		if c.bytes > 0 || c == a.client {
+			holders++
+		}
+	}
+	share, now := b.sharedLimit()/int64(holders), b.opts.Clock.Now()
+	var bestRank int
+	var bestWeight int64
+	for v := range b.accounts {
+		rank, weight := 0, v.granted.Load()
+		switch {
+		case v == a, v.evicted, weight == 0, ownOnly && v.client != a.client, v.Class == Rule && a.Class != Rule:
+		case v.state == Sending && now.Sub(v.yielded) >= stalledAfter:
+			rank = 4
+		case a.Class == Rule && v.Class != Rule:
+			rank = 3
+		case v.client.bytes > share && a.client.bytes+need <= share:
+			rank = 2
+		case v.starved > 0 && v.id > a.id && (v.client == a.client || v.client.bytes+v.used.Load()-weight > share):
+			rank, weight = 1, int64(v.id)
+		}
+		if rank > bestRank || rank == bestRank && rank > 0 && weight > bestWeight {
+			victim, bestRank, bestWeight = v, rank, weight
+		}
+	}
+	return victim
+}
