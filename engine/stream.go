@@ -48,12 +48,20 @@ func (p *part) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, t
 			without = ""
 		}
 		pieces := max(m.MostInOne, m.All/placesOfSeries) / p.db.opts.PieceSeries
-		if pieces < fewestPieces || req.Allows(m.MostInOne) != nil || // it may be refused before any work is done
+		if pieces < 2 || pieces < fewestPieces && !req.Limited() || req.Allows(m.MostInOne) != nil || // it may be refused before any work is done
 			slices.ContainsFunc(parts, func(x []*shard.Selection) bool { return !x[k].Divisible(without) }) {
 			continue
 		}
 		if out[k], err = p.divide(ctx, parts, k, max(1, m.All/pieces/sampledOfPiece), without); err != nil {
 			return nil, err
+		}
+		if req.Limited() {
+			if err := truncate(ctx, out[k], req.Limit, without); err != nil {
+				return nil, err
+			}
+			for _, x := range parts {
+				x[k].EndSnapshot()
+			}
 		}
 	}
 	parallel := slices.ContainsFunc(matches, func(m shard.Matches) bool { return m.All > parallelMatches })
@@ -107,6 +115,31 @@ func (p *part) divide(ctx context.Context, parts [][]*shard.Selection, k, every 
 			all := slices.Concat(lists...)
 			return inOrder(all, model.Order(all)), nil
 		}}, nil
+}
+
+// truncate reduces a divided stream to one piece that has its first limit series. Series that differ
+// only in the label without count as one.
+func truncate(ctx context.Context, s *model.Stream, limit int, without string) error {
+	var all []model.KeyedSeries
+	for i, distinct := 0, 0; i < s.Pieces && distinct < limit; i++ {
+		list, err := s.Piece(model.KeepPieces(ctx), i)
+		if err != nil {
+			return err
+		}
+		seen := map[string]bool{}
+		for _, x := range list {
+			k := x.(model.KeyedSeries)
+			if all = append(all, k); s.Labelled {
+				seen[string(model.AppendKeyWithout(nil, k.Key(), without))] = true
+			}
+		}
+		if distinct += len(seen); !s.Labelled {
+			all, distinct = all[:min(len(all), limit)], len(all)
+		}
+	}
+	first := inOrder(all, model.Order(all))
+	s.Pieces, s.Piece = 1, func(context.Context, int) ([]model.Series, error) { return first, nil }
+	return nil
 }
 
 // boundsOf picks from a sample the keys at which pieces begin.

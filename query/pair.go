@@ -109,7 +109,7 @@ func (p *PairReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequ
 		return model.SelectStreams(ctx, p.Reader, reqs, p.label)
 	}
 	has := func(s *model.Stream) bool {
-		if s.Pieces > 1 || s.Unlabelled {
+		if s.Pieces > 1 || s.Labelled || s.Unlabelled {
 			return s.Labelled
 		}
 		list, _ := s.Piece(ctx, 0) // whoever takes it gets the error

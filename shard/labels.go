@@ -114,7 +114,7 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 	if err := (labelSearch{sel, c, nil, matches}).run(ctx); err != nil {
 		return err
 	}
-	sel.endSnapshot()
+	sel.EndSnapshot()
 	if _, err := sel.Find(ctx); err != nil {
 		return err
 	}

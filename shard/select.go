@@ -82,7 +82,7 @@ type Selection struct {
 
 // Close unpins the blocks.
 func (s *Selection) Close() error {
-	s.endSnapshot()
+	s.EndSnapshot()
 	if s.requests != nil {
 		s.requests.Close()
 	}

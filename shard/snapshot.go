@@ -93,7 +93,7 @@ func (sel *Selection) Take(ctx context.Context) error {
 		if sel.findInHead(ctx); sel.err == nil && len(sel.found.head) > 0 {
 			sel.taken, sel.err = sel.take(ctx, sel.found.head)
 		}
-		sel.endSnapshot()
+		sel.EndSnapshot()
 	}
 	return sel.err
 }
@@ -187,7 +187,8 @@ func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []headSerie
 	return room, keys, known
 }
 
-func (sel *Selection) endSnapshot() {
+// EndSnapshot stops writes from saving series for the selection. Piece must not be called afterwards.
+func (sel *Selection) EndSnapshot() {
 	if sel.snapshot == nil {
 		return
 	}

@@ -10,6 +10,10 @@ import (
 
 // Reader is the read contract between the storage and whoever queries it. All
 // methods are safe for concurrent use and stop early when ctx ends.
+//
+// The storage charges the read in ctx (see package budget) for a selection until it is closed, and for
+// label names, label values and exemplars until the read is closed. To release those earlier, call
+// the method with a budget.Part.
 type Reader interface {
 	// SelectAll returns, for each request, the series that match and may have samples in
 	// the range, sorted by labels. What lies in one shard is seen by all of them at one
@@ -50,6 +54,11 @@ type SelectRequest struct {
 	Matchers []*labels.Matcher
 	// MaxSeries is the most series the answer may have; more is a *LimitError. 0: no limit.
 	MaxSeries int
+	// Limit, if positive, allows StreamReader.SelectStreams to omit all series after the first Limit.
+	// Series that differ only in the label called together count as one. The result may have more
+	// series, with gaps between them, so the caller must use only the first Limit. All other methods
+	// ignore it.
+	Limit int
 	// Narrowed lists the labels whose matchers the query engine has added to omit series that cannot
 	// affect its result. They do not count for Names.
 	Narrowed []string
@@ -63,6 +72,9 @@ func (r *SelectRequest) Allows(series int) error {
 	return nil
 }
 
+// Limited reports whether a selection can stop at Limit. To enforce MaxSeries, it must find all series.
+func (r *SelectRequest) Limited() bool { return r.Limit > 0 && r.MaxSeries == 0 }
+
 // TooManySeries is the error of an answer that has more than MaxSeries.
 func TooManySeries(limit int) error {
 	return &LimitError{What: "series", Limit: int64(limit), Flag: "query-max-series"}
@@ -70,7 +82,7 @@ func TooManySeries(limit int) error {
 
 // Equal reports whether another request asks for the same, with its matchers in the same order.
 func (r *SelectRequest) Equal(x *SelectRequest) bool {
-	return r.MinT == x.MinT && r.MaxT == x.MaxT && r.MaxSeries == x.MaxSeries && slices.Equal(r.Narrowed, x.Narrowed) &&
+	return r.MinT == x.MinT && r.MaxT == x.MaxT && r.MaxSeries == x.MaxSeries && r.Limit == x.Limit && slices.Equal(r.Narrowed, x.Narrowed) &&
 		slices.EqualFunc(r.Matchers, x.Matchers, func(a, b *labels.Matcher) bool {
 			return a.Type == b.Type && a.Name == b.Name && a.Value == b.Value
 		})

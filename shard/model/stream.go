@@ -27,16 +27,28 @@ type Stream struct {
 	// Piece returns the series of piece i, which may be empty. They are sorted by labels, precede
 	// those of the next piece, and remain readable until the stream is closed. A piece may be
 	// requested more than once. A caller that reads several pieces must enforce the request's
-	// MaxSeries on their total, as Each does.
+	// MaxSeries on their total, as Each does. Only the latest piece is charged to the memory budget,
+	// unless ctx is from KeepPieces.
 	Piece func(ctx context.Context, i int) ([]Series, error)
-	// Labelled reports, for a stream of several pieces, that a series may have the label called
-	// together.
+	// Labelled reports that a series may have the label called together. In a stream of one piece, it
+	// may be false even then.
 	Labelled bool
 	// Unlabelled reports that no series has that label. It may be false even then.
 	Unlabelled bool
 	// Release, if set, releases the pinned data. Close calls it once.
 	Release func()
 }
+
+type keepPiecesKey struct{}
+
+// KeepPieces returns a context for a caller of Stream.Piece that still uses the previous piece, which
+// then stays charged to the memory budget until the stream is closed.
+func KeepPieces(ctx context.Context) context.Context {
+	return context.WithValue(ctx, keepPiecesKey{}, true)
+}
+
+// KeepsPieces reports whether a context is from KeepPieces.
+func KeepsPieces(ctx context.Context) bool { return ctx.Value(keepPiecesKey{}) != nil }
 
 // Close releases the data that the stream pins, like Selection.Close.
 func (s *Stream) Close() {

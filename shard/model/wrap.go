@@ -1,6 +1,9 @@
 package model
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // SelectFunc selects series. It returns one stream per request, or an error and no open streams.
 type SelectFunc func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, error)
@@ -65,6 +68,13 @@ var (
 // SelectStreams implements StreamReader.
 func (w *wrapper) SelectStreams(ctx context.Context, reqs []*SelectRequest, together string) ([]*Stream, error) {
 	return w.m.Select(ctx, reqs, func(ctx context.Context, reqs []*SelectRequest) ([]*Stream, error) {
+		if !w.m.PreservesData { // it may drop some of the first series
+			reqs = slices.Clone(reqs)
+			for i, req := range reqs {
+				reqs[i] = new(*req)
+				reqs[i].Limit = 0
+			}
+		}
 		return SelectStreams(ctx, w.Reader, reqs, together)
 	})
 }
@@ -80,7 +90,7 @@ func (w *wrapper) SelectAll(ctx context.Context, reqs []*SelectRequest) ([]*Sele
 	out := make([]*Selection, len(streams))
 	for k, s := range streams {
 		sel := &Selection{Release: s.Close}
-		err := s.Each(ctx, reqs[k], func(list []Series) {
+		err := s.Each(KeepPieces(ctx), reqs[k], func(list []Series) {
 			if s.Pieces > 1 {
 				list = append(sel.Series, list...)
 			}

@@ -1,0 +1,50 @@
+package budget
+
+import "context"
+
+// meterStep is the number of bytes that a Meter accumulates before it reserves them.
+const meterStep = 32 << 10
+
+// Meter charges a read for many small allocations, and remembers their sum so that they can be
+// released together. It is not safe for concurrent use. The zero value has no limits.
+type Meter struct {
+	Read           *Read
+	used, reserved int64
+}
+
+// Add charges n bytes. It delays the reservation until enough bytes have accumulated.
+func (m *Meter) Add(n int) error {
+	if m.used += int64(n); m.used-m.reserved < meterStep {
+		return nil
+	}
+	return m.Flush()
+}
+
+// Flush reserves all bytes that have been added.
+func (m *Meter) Flush() error {
+	err := m.Read.Reserve(m.used - m.reserved)
+	if err == nil {
+		m.reserved = m.used
+	}
+	m.used = m.reserved
+	return err
+}
+
+// Bytes returns the number of bytes that have been added and not released.
+func (m *Meter) Bytes() int64 { return m.used }
+
+// ReleaseTo releases all but n bytes.
+func (m *Meter) ReleaseTo(n int64) {
+	m.Read.Release(m.reserved - n)
+	m.used, m.reserved = min(m.used, n), min(m.reserved, n)
+}
+
+// Part begins a part of the read of ctx, if there is one. Closing the part releases what was charged
+// through the returned context.
+func Part(ctx context.Context) (context.Context, *Read) {
+	r := Of(ctx)
+	if r == nil {
+		return ctx, nil
+	}
+	return r.account.budget.Hold(ctx, Request{})
+}
