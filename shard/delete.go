@@ -331,7 +331,7 @@ func (ds deletes) touch(key string, to uint64, s *store) bool {
 // gone.
 func (f *filling) anyLeft(x *selected) bool {
 	sel := f.sel
-	ks, gone := sel.keepsOf(x.Key()), sel.deletes.of(x.Key())
+	ks, gone := sel.keepsOf(x.Key()), sel.deletesOf(x.Key())
 	return slices.ContainsFunc(x.heads, func(p headPart) bool {
 		minT, maxT := ks.span(p.to, max(p.minT, sel.minT), min(p.maxT, sel.maxT))
 		return minT <= maxT && !gone.covers(p.to, minT, maxT)
@@ -340,7 +340,7 @@ func (f *filling) anyLeft(x *selected) bool {
 
 // anyChunkLeft tells whether some of a block's series from minT to maxT is not gone.
 func (sel *Selection) anyChunkLeft(b *liveBlock, at *block.Scan, minT, maxT int64) bool {
-	gone := sel.deletes.of(at.Key)
+	gone := sel.deletesOf(at.Key)
 	minT, maxT = sel.retention.narrow(nil, at.Key, max(minT, b.ref.MinT)).span(b.ref.ToIndex, minT, maxT)
 	return slices.ContainsFunc(at.Chunks, func(m block.ChunkMeta) bool {
 		lo, hi := max(m.MinT, minT), min(m.MaxT, maxT)

@@ -44,6 +44,11 @@ func (sel *Selection) Sample(ctx context.Context, every int) (keys [][]byte, err
 // of the rest. Keys count without a label, if one is named; labelled tells whether any has it. Writes
 // keep for the selection what they change until it is closed.
 func (sel *Selection) Divide(ctx context.Context, bounds [][]byte, without string) (labelled bool, err error) {
+	if !sel.limited { // a write cannot wait for the budget, so the series that it may save are charged now
+		if err := sel.memory.Add(savedBytes * len(sel.found.head)); err != nil {
+			return false, err
+		}
+	}
 	sel.pieces = make([]found, len(bounds)+1)
 	var rest []byte
 	at := 0
@@ -62,8 +67,14 @@ func (sel *Selection) Divide(ctx context.Context, bounds [][]byte, without strin
 	return labelled, err
 }
 
-// Piece returns the series of a piece, in no order.
+// Piece returns the series of a piece, in no order. It releases the memory of the previous piece, unless
+// ctx is from model.KeepPieces.
 func (sel *Selection) Piece(ctx context.Context, i int) ([]model.KeyedSeries, error) {
+	if !model.KeepsPieces(ctx) {
+		sel.memory.ReleaseTo(sel.memory.Bytes() - sel.pieceBytes)
+	}
+	before := sel.memory.Bytes()
+	defer func() { sel.pieceBytes = max(0, sel.memory.Bytes()-before) }()
 	taken, err := sel.take(ctx, sel.pieces[i].head)
 	if err != nil {
 		return nil, err

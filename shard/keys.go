@@ -201,6 +201,9 @@ type speller struct {
 // use keeps all.
 const speltAtOnce = 128
 
+// speltBytes limits that memory if the keys are long.
+const speltBytes = 64 << 10
+
 func (s *speller) key(at packedKey) string {
 	size := 0
 	for r := s.keys.read(at); r.left > 0; {
@@ -208,7 +211,7 @@ func (s *speller) key(at packedKey) string {
 	}
 	if s.room.Cap()-s.room.Len() < size {
 		s.room = strings.Builder{}
-		s.room.Grow(size * max(1, min(s.left, speltAtOnce)))
+		s.room.Grow(size * max(1, min(s.left, speltAtOnce, speltBytes/size)))
 	}
 	s.left--
 	from := s.room.Len()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Label queries are served from postings. Postings do not record time ranges, deletes or retention,
@@ -36,8 +37,8 @@ func sortedKeys(set map[string]struct{}) []string {
 
 // labelCollector accumulates the result of a label query.
 type labelCollector interface {
-	// add adds the labels of a series to the result.
-	add(key []byte)
+	// add adds the labels of a series to the result, and returns the bytes by which it has grown.
+	add(key []byte) int
 	// missing calls fn with the postings of each name or value in src that is not in the result.
 	missing(src index.Source, fn func(ids []uint32)) error
 	len() int
@@ -47,17 +48,18 @@ type labelNames map[string]struct{}
 
 func (c labelNames) len() int { return len(c) }
 
-func (c labelNames) add(key []byte) {
+func (c labelNames) add(key []byte) (size int) {
 	for len(key) > 0 {
 		name, _, rest, ok := model.NextKeyLabel(key)
 		if !ok {
-			return
+			break
 		}
 		if _, seen := c[string(name)]; !seen {
-			c[string(name)] = struct{}{}
+			c[string(name)], size = struct{}{}, size+setEntryBytes+len(name)
 		}
 		key = rest
 	}
+	return size
 }
 
 func (c labelNames) missing(src index.Source, fn func(ids []uint32)) error {
@@ -85,11 +87,12 @@ type labelValues struct {
 
 func (c labelValues) len() int { return len(c.set) }
 
-func (c labelValues) add(key []byte) {
+func (c labelValues) add(key []byte) (size int) {
 	v := model.KeyValue(key, c.name)
 	if _, seen := c.set[string(v)]; v != nil && !seen {
-		c.set[string(v)] = struct{}{}
+		c.set[string(v)], size = struct{}{}, setEntryBytes+len(v)
 	}
+	return size
 }
 
 func (c labelValues) missing(src index.Source, fn func(ids []uint32)) error {
@@ -101,11 +104,10 @@ func (q *querier) collectLabels(ctx context.Context, req *model.SelectRequest, c
 	sel := q.hold().fix([]*model.SelectRequest{req}, false)[0]
 	defer func() { err = cmp.Or(err, sel.Close()) }()
 	if req.MaxSeries > 0 { // the series must be counted
-		err := sel.Fill(ctx)
-		for _, x := range sel.Series {
-			c.add(x.Key())
+		if err := sel.Fill(ctx); err != nil {
+			return err
 		}
-		return err
+		return addLabels(ctx, c, sel.Series)
 	}
 	matches, err := sel.searchHead(ctx)
 	if err != nil {
@@ -195,12 +197,21 @@ func (s labelSearch) check(ctx context.Context, ids []uint32) error {
 			s.sel.pieces[0] = found{blocks: []foundIn{{s.block, batch}}}
 		}
 		series, err := s.sel.Piece(ctx, 0)
+		if err == nil {
+			err = addLabels(ctx, s.c, series)
+		}
 		if err != nil {
 			return err
 		}
-		for _, x := range series {
-			s.c.add(x.Key())
-		}
 	}
 	return nil
+}
+
+// addLabels adds series to a result, which stays charged after the selection is closed.
+func addLabels(ctx context.Context, c labelCollector, series []model.KeyedSeries) error {
+	size := 0
+	for _, x := range series {
+		size += c.add(x.Key())
+	}
+	return budget.Of(ctx).Reserve(int64(size))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Labels implements model.Series.
@@ -41,6 +42,8 @@ type seriesReader struct {
 	omit     func(*liveBlock, error) bool // reports whether to skip unreadable data; nil means never
 	plan     *block.Plan                  // for the chunks of tiered blocks; may be nil
 
+	memory budget.Meter // for the decoded samples, until the read returns
+
 	times, fewTimes chunk.SharedTimes // for dec; the latter for series with up to fewChunks chunks
 
 	estimates     bool // gather replaces downsampled intervals with samples
@@ -57,7 +60,7 @@ func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 	if r == nil {
 		r = &seriesReader{fewTimes: chunk.SharedTimes{Small: true}, estimates: true}
 	}
-	r.dec.Shared = &r.times
+	r.dec.Shared, r.memory.Read = &r.times, sel.memory.Read
 	if r.ctx, r.dec.Decoded, r.fill = cmp.Or(dst.Context, context.Background()), 0, dst.Fill; sel.omitted != nil {
 		r.omit = sel.omit
 	}
@@ -66,7 +69,8 @@ func (sel *Selection) reader(dst *model.Columns) *seriesReader {
 
 func (sel *Selection) release(r *seriesReader, dst *model.Columns) {
 	dst.Bytes += r.dec.Decoded
-	r.ctx, r.omit, r.plan = nil, nil, nil
+	r.memory.ReleaseTo(0)
+	r.ctx, r.omit, r.plan, r.memory.Read = nil, nil, nil, nil
 	sel.q.readers.Put(r)
 }
 
@@ -122,6 +126,9 @@ func (r *seriesReader) appendHistograms(dst *model.Columns) error {
 		if err != nil {
 			return err
 		}
+		if err := r.memory.Add(h.Size()); err != nil {
+			return err
+		}
 		dst.Hist = append(dst.Hist, h)
 	}
 	return nil
@@ -142,7 +149,7 @@ func (x *selected) gather(r *seriesReader) error {
 	}
 	r.m.reset()
 	r.ex = r.ex[:0]
-	ks, gone := x.sel.keepsOf(x.Key()), x.sel.deletes.of(x.Key())
+	ks, gone := x.sel.keepsOf(x.Key()), x.sel.deletesOf(x.Key())
 	for _, p := range x.blocks {
 		had := len(r.ex)
 		if err := r.readBlock(p.b, p.list, x.sel.minT, x.sel.maxT); err != nil {
@@ -203,8 +210,12 @@ func (r *seriesReader) readBlock(b *liveBlock, list block.ChunkList, minT, maxT 
 			}
 			continue
 		}
+		floats, hist, ex := len(r.m.cols.T), len(r.m.hist), len(r.ex)
 		if err := r.decode(m, data); err != nil {
 			return fmt.Errorf("block %s: %w", b.r.Meta().ID, err)
+		}
+		if err := r.memory.Add(floatBytes*(len(r.m.cols.T)-floats) + blobsBytes(r.m.hist[hist:]) + blobsBytes(r.ex[ex:])); err != nil {
+			return err
 		}
 	}
 	return nil

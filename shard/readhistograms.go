@@ -105,7 +105,7 @@ func (r *histogramReader) clear() {
 
 // list finds the sources and the stale markers in the selection's range.
 func (r *histogramReader) list(x *selected) error {
-	ks, gone := x.sel.keepsOf(x.Key()), x.sel.deletes.of(x.Key())
+	ks, gone := x.sel.keepsOf(x.Key()), x.sel.deletesOf(x.Key())
 	r.s.metas = r.s.metas[:0]
 	addPart := func(bp blockPart, to uint64, minT, maxT int64) (deleted bool) {
 		p := windowPart{blockPart: bp}
@@ -227,6 +227,9 @@ func (r *histogramReader) read(x *selected) error {
 			err = r.addChunk(p, src.data)
 		default:
 			err = r.addFromBlock(x, p, src.meta)
+		}
+		if h := r.dst.Histograms; err == nil {
+			err = r.s.memory.GrowTo(histogramBytes*len(h.T) + 8*len(h.Buckets))
 		}
 		if err != nil {
 			return err

@@ -153,6 +153,9 @@ func (r *windowReader) read(w *model.Windows) error {
 		if err := r.readChunk(r.order[i:]); err != nil {
 			return err
 		}
+		if err := r.s.memory.GrowTo(floatBytes * len(r.dst.T)); err != nil {
+			return err
+		}
 	}
 	for i := range r.parts { // otherwise, memory would grow with the number of blocks
 		p := &r.parts[i]
@@ -175,7 +178,7 @@ func (r *windowReader) widen(minT, maxT int64) (int64, int64) {
 
 // list finds the chunks of a series that are in any window, and decodes its head.
 func (r *windowReader) list(sender int, x *selected) (err error) {
-	sel, ks, gone := x.sel, x.sel.keepsOf(x.Key()), x.sel.deletes.of(x.Key())
+	sel, ks, gone := x.sel, x.sel.keepsOf(x.Key()), x.sel.deletesOf(x.Key())
 	from, to := r.widen(r.reducer.Span())
 	first := len(r.parts)
 	for _, bp := range x.blocks {

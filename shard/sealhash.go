@@ -68,7 +68,7 @@ func (p hashPart) hash(ctx context.Context) (index, sum uint64, err error) {
 		return hashSelection(ctx, sel)
 	}
 	all := sel.v
-	sel.v, sel.dedups = newView(blocks), nil
+	sel.v, sel.dedups, sel.deleteCache = newView(blocks), nil, nil
 	var identity []byte
 	for _, s := range p.seals {
 		// This hides the sealed samples that are still in the head.

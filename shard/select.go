@@ -8,12 +8,14 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/index"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // querier is the read path. It creates selections over the head and the live blocks, and is safe
@@ -24,7 +26,8 @@ type querier struct {
 	blocks *blockSet
 	// readers contains *seriesReader buffers. It is not part of Selection, because a sync.Pool
 	// keeps the enclosing struct alive for several garbage collections.
-	readers sync.Pool
+	readers     sync.Pool
+	deleteCache atomic.Pointer[deleteCache]
 }
 
 // selected is one series of a selection: where its samples lie, oldest in the log
@@ -78,10 +81,15 @@ type Selection struct {
 	omitted        *model.Omissions // what is left out of series; nil: nothing may be
 	omittedIndexes *model.Omissions // and of indexes
 	requests       *block.Requests  // to the object store; nil if the range has no tiered block
+	deleteCache    *deleteCache     // nil if the deletes must be matched one by one
+	memory         budget.Meter
+	pieceBytes     int64 // the part of memory that is for the latest piece
+	limited        bool  // see model.SelectRequest.Limited
 }
 
-// Close unpins the blocks.
+// Close unpins the blocks and releases the selection's memory.
 func (s *Selection) Close() error {
+	s.memory.ReleaseTo(0)
 	s.EndSnapshot()
 	if s.requests != nil {
 		s.requests.Close()
@@ -192,6 +200,7 @@ func (sel *Selection) Find(ctx context.Context) (Matches, error) {
 
 func (sel *Selection) findInBlocks(ctx context.Context) error {
 	sel.omitted, sel.omittedIndexes = model.OmissionsOf(ctx)
+	sel.chargeTo(ctx)
 	for _, b := range sel.v.blocks {
 		if b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi {
 			continue
@@ -203,6 +212,7 @@ func (sel *Selection) findInBlocks(ctx context.Context) error {
 				if b.r.Tiered() && sel.requests == nil {
 					sel.requests = &block.Requests{}
 				}
+				err = sel.memory.Add(matchBytes * cap(ords))
 			}
 			return err
 		}); err != nil {
@@ -220,7 +230,8 @@ func (sel *Selection) readIndex(ctx context.Context, b *liveBlock, read func() e
 	if b.r == nil {
 		err = sel.q.blocks.inQuarantine(b, *b.bad.Load())
 	} else if err = read(); err != nil {
-		if errors.Is(err, context.Cause(ctx)) { // which may be the corruption of a different block
+		// These errors do not concern this block. The cause may be the corruption of a different one.
+		if errors.Is(err, context.Cause(ctx)) || errors.Is(err, model.ErrLimit) || errors.Is(err, model.ErrOverloaded) {
 			return err
 		}
 		err = sel.q.blocks.suspect(b, err)
@@ -260,7 +271,7 @@ func (sel *Selection) fill(ctx context.Context, taken []*selected, blocks []foun
 		return nil, model.TooManySeries(sel.most)
 	}
 	sel.planReads(series, blocks)
-	return series, nil
+	return series, sel.memory.Flush()
 }
 
 // tooMany is the error of more series than were asked for, as soon as that is sure.
@@ -274,13 +285,16 @@ func (sel *Selection) tooMany(series int) error {
 // fixLocked takes a snapshot of the head and, atomically with it, the view of the blocks.
 func (q *querier) fixLocked(req *model.SelectRequest, samples bool) *Selection {
 	h := q.head
-	sel := &Selection{q: q, minT: max(req.MinT, h.mu.cut), maxT: req.MaxT, matchers: req.Matchers, most: req.MaxSeries,
+	sel := &Selection{q: q, minT: max(req.MinT, h.mu.cut), maxT: req.MaxT, matchers: req.Matchers, most: req.MaxSeries, limited: req.Limited(),
 		samples: samples, applied: h.mu.applied, partition: h.partition.Load(), keeps: h.mu.keeps, v: q.blocks.live.acquire(),
 		renumbered: h.mu.byNo.held > h.mu.byNo.live, snapshot: h.snapshotLocked()}
 	if sel.lo, sel.hi = sel.minT, sel.maxT; samples {
 		sel.widenForDedup(h.mu.dedups, h.mu.cut)
 	}
 	sel.deletes, sel.retention = h.mu.deletes.within(sel.lo, sel.hi), h.mu.retention.from(sel.lo)
+	if sel.deletes != nil || len(h.mu.deletes) == 0 {
+		sel.deleteCache = q.deleteCacheLocked()
+	}
 	return sel
 }
 
@@ -345,7 +359,7 @@ func (f *filling) want(x *selected) {
 func (f *filling) addHead(taken []*selected) {
 	f.reserve(len(taken))
 	for _, x := range taken {
-		wanted := x.wanted && (!f.sel.hidesSeries() || f.anyLeft(x))
+		wanted := x.wanted && (!f.sel.mayHide(x.Key()) || f.anyLeft(x))
 		x.wanted = false
 		if y := f.find(x.Key(), x.hash); y != nil { // it has had another number
 			y.heads = append(y.heads, x.heads...)
@@ -374,7 +388,7 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 	sel := f.sel
 	lo, hi := sel.keeps.span(b.ref.ToIndex, sel.lo, sel.hi)
 	minT, maxT := sel.keeps.span(b.ref.ToIndex, sel.minT, sel.maxT)
-	scan, shared, hides := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit(), sel.hidesSeries()
+	scan, shared := b.r.WithContext(ctx).CachedScan(), sel.deletes.bySplit()
 	f.reserve(len(ords))
 	for i, ord := range ords {
 		if err := scan.Locate(ord); err != nil {
@@ -383,16 +397,22 @@ func (f *filling) addBlock(ctx context.Context, b *liveBlock, ords []uint32) err
 		if !scan.Overlaps(lo, hi) || shared && !sel.partition.has(scan.Key) {
 			continue
 		}
+		hides := sel.mayHide(scan.Key)
 		if scan.Downsampled || hides {
 			if err := scan.Seek(ord); err != nil {
 				return err
 			}
 		}
-		x := f.find(scan.Key, scan.Hash)
+		x, size := f.find(scan.Key, scan.Hash), 0
 		if x == nil {
 			x = f.add(scan, len(ords)-i-1)
+			size = int(unsafe.Sizeof(blockSeries{})) + keyBytes(x.key)
 		}
+		had := cap(x.blocks)
 		x.blocks = append(x.blocks, blockPart{b: b, list: scan.List, ord: ord})
+		if err := sel.memory.Add(size + (cap(x.blocks)-had)*blockPartBytes); err != nil {
+			return err
+		}
 		x.downsampled = x.downsampled || scan.Downsampled && hasIntervals(scan.Chunks, lo, hi)
 		if scan.Overlaps(minT, maxT) && (!hides || sel.anyChunkLeft(b, scan, minT, maxT)) {
 			f.want(x)
@@ -422,7 +442,9 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (_ []mo
 		}
 	}()
 	var out []model.SeriesExemplars
-	r := seriesReader{ctx: ctx, omit: sel.omit, onlyExemplars: true}
+	result := budget.Meter{Read: sel.memory.Read}
+	r := seriesReader{ctx: ctx, omit: sel.omit, onlyExemplars: true, memory: result}
+	defer r.memory.ReleaseTo(0)
 	for _, x := range sel.Series {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -434,7 +456,11 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (_ []mo
 		if len(r.ex) == 0 {
 			continue
 		}
-		se := model.SeriesExemplars{Labels: x.Labels()}
+		r.memory.ReleaseTo(0)
+		if err := result.Add(keyBytes(x.(*selected).key) + blobsBytes(r.ex)); err != nil {
+			return nil, err
+		}
+		se := model.SeriesExemplars{Labels: x.Labels(), Exemplars: make([]model.Exemplar, 0, len(r.ex))}
 		for _, b := range r.ex {
 			e, err := decodeExemplar(b.data, b.t)
 			if err != nil {
@@ -444,5 +470,5 @@ func (s *Shard) Exemplars(ctx context.Context, req *model.SelectRequest) (_ []mo
 		}
 		out = append(out, se)
 	}
-	return out, nil
+	return out, result.Flush()
 }

@@ -116,6 +116,9 @@ func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
 		return nil, nil
 	}
 	ids, err := index.Select(index.Cancelable(ctx, snapshotIndex{sel.q.head, sel.snapshot}), sel.matchers)
+	if sel.chargeTo(ctx); err == nil {
+		err = sel.memory.Add(matchBytes * cap(ids))
+	}
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	return ids[:end], err
 }
@@ -131,8 +134,14 @@ func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, erro
 		}
 		series, keys, n := sel.takeUnnamed(some, room[:0])
 		s := speller{keys: sel.snapshot.keys, left: len(keys)}
+		unused := len(series) - len(keys) // the first series retains them
 		for i, at := range keys {
 			series[i].key = s.key(at)
+			size := (1+unused)*headSeriesBytes + max(0, cap(series[i].heads)-1)*headPartBytes + keyBytes(series[i].key)
+			if err := sel.memory.Add(size); err != nil {
+				return nil, err
+			}
+			unused = 0
 			series[i].hash = block.HashKey(series[i].Key())
 			taken = append(taken, &series[i].selected)
 		}

@@ -94,7 +94,7 @@ func (s *selection) unread(ctx context.Context) (bool, error) {
 func (s *selection) whole(ctx context.Context) ([]model.Series, error) {
 	all := slices.Clip(s.list)
 	for s.more() {
-		if err := s.take(ctx); err != nil {
+		if err := s.take(model.KeepPieces(ctx)); err != nil {
 			return nil, err
 		}
 		all = append(all, s.list...)

@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"slices"
+	"unsafe"
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
@@ -175,4 +176,13 @@ func (h *HistogramSample) Float() *histogram.FloatHistogram {
 		return h.FH
 	}
 	return h.H.ToFloat(nil)
+}
+
+// Size returns the approximate memory of the sample in bytes.
+func (h *HistogramSample) Size() int {
+	size := int(unsafe.Sizeof(*h) + unsafe.Sizeof(*h.H))
+	if h.FH != nil {
+		return size + 8*(len(h.FH.PositiveBuckets)+len(h.FH.NegativeBuckets)+len(h.FH.CustomValues))
+	}
+	return size + 8*(len(h.H.PositiveBuckets)+len(h.H.NegativeBuckets)+len(h.H.CustomValues))
 }

@@ -20,6 +20,9 @@ func (m *Meter) Add(n int) error {
 	return m.Flush()
 }
 
+// GrowTo raises the charge to n bytes, for buffers that are reused. It never lowers the charge.
+func (m *Meter) GrowTo(n int) error { return m.Add(max(0, n-int(m.used))) }
+
 // Flush reserves all bytes that have been added.
 func (m *Meter) Flush() error {
 	err := m.Read.Reserve(m.used - m.reserved)

@@ -1,0 +1,172 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/tsdb/tsdbutil"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// holdRead returns a read in a budget of its own.
+func holdRead(t *testing.T, bytes int64) (context.Context, *budget.Read) {
+	ctx, read := budget.New(budget.Options{Bytes: bytes}).Hold(t.Context(), budget.Request{})
+	t.Cleanup(read.Close)
+	return ctx, read
+}
+
+func requestFor(metric string) *model.SelectRequest {
+	return &model.SelectRequest{MaxT: math.MaxInt64, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", metric)}}
+}
+
+// TestReadsAreCharged checks that each kind of read fails in a small budget, without affecting later reads.
+func TestReadsAreCharged(t *testing.T) {
+	const n = 20_000
+	f := newFixture(t, Options{})
+	long := &model.Batch{Series: []model.BatchSeries{
+		{Key: model.AppendKey(nil, labels.FromStrings("__name__", "floats")), To: n, ETo: n},
+		{Key: model.AppendKey(nil, labels.FromStrings("__name__", "histograms")), HTo: n / 4},
+	}}
+	for i := range int64(n) {
+		at := start.UnixMilli() + i
+		long.T, long.V = append(long.T, at), append(long.V, float64(i))
+		long.Exemplars = append(long.Exemplars, model.Exemplar{T: at, Labels: model.AppendKeyLabel(nil, "trace", fmt.Sprint(i))})
+		long.Hist = append(long.Hist, model.HistogramSample{T: at, H: tsdbutil.GenerateTestHistogram(i)})
+	}
+	f.append(long)
+	f.append(pods("flushed", 0, n/2, start))
+	f.flush()
+	f.append(pods("head", 0, n/2, start))
+
+	samples := func(metric string, windows *model.Windows) func(context.Context) (int, error) {
+		return func(ctx context.Context) (count int, _ error) {
+			sel, err := f.Select(ctx, requestFor(metric))
+			if err != nil {
+				return 0, err
+			}
+			defer sel.Close()
+			for _, s := range sel.Series {
+				c := model.Columns{Histograms: &model.HistogramColumns{}}
+				if windows == nil {
+					err = s.Read(&c)
+				} else {
+					err = s.(model.WindowedSeries).ReadWindows(&c, windows)
+				}
+				if err != nil {
+					return 0, err
+				}
+				count += len(c.T) + len(c.Hist) + len(c.Histograms.T)
+			}
+			return count, nil
+		}
+	}
+	all := &model.Windows{First: start.UnixMilli() + n, Width: 2 * n, Count: 1, Need: model.NeedAll}
+	for name, c := range map[string]struct {
+		read func(context.Context) (int, error)
+		want int
+		kept bool // the result stays charged
+	}{
+		"series in the head":    {read: samples("head", nil), want: n / 2},
+		"series in blocks":      {read: samples("flushed", nil), want: n / 2},
+		"floats":                {read: samples("floats", nil), want: n},
+		"floats in windows":     {read: samples("floats", all), want: n},
+		"histograms":            {read: samples("histograms", nil), want: n / 4},
+		"histograms in windows": {read: samples("histograms", all), want: n / 4},
+		"label values": {want: n / 2, kept: true, read: func(ctx context.Context) (int, error) {
+			values, err := f.Reader().LabelValues(ctx, "pod", requestFor("head"))
+			return len(values), err
+		}},
+		"exemplars": {want: n, kept: true, read: func(ctx context.Context) (int, error) {
+			series, err := f.Reader().Exemplars(ctx, requestFor("floats"))
+			if err != nil {
+				return 0, err
+			}
+			return len(series[0].Exemplars), nil
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, _ := holdRead(t, 200<<10)
+			if _, err := c.read(ctx); !errors.Is(err, model.ErrLimit) {
+				t.Errorf("in a small budget: %v", err)
+			}
+			ctx, read := holdRead(t, 20<<20)
+			if got, err := c.read(ctx); err != nil || got != c.want || (read.Bytes() > 0) != c.kept {
+				t.Errorf("got %d, want %d; %d bytes stay charged; error: %v", got, c.want, read.Bytes(), err)
+			}
+		})
+	}
+}
+
+// TestSelectionChargeIsAccurate compares the charge with the heap, after the labels have been decoded.
+func TestSelectionChargeIsAccurate(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.append(pods("m", 0, 50_000, start))
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	for _, place := range []string{"head", "blocks"} {
+		ctx, read := holdRead(t, 1<<30)
+		sel, err := f.Select(ctx, requestFor("m"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range sel.Series {
+			s.Labels()
+		}
+		charged, used := read.Bytes(), heap()
+		sel.Close()
+		*sel = model.Selection{}
+		used -= heap()
+		if t.Logf("%s: %d bytes used, %d charged", place, used, charged); 2*used > 3*charged || 2*charged > 3*used {
+			t.Fail()
+		}
+		f.flush()
+	}
+}
+
+// TestSelectLimit checks that a limited selection returns the first series, in a budget too small for all.
+func TestSelectLimit(t *testing.T) {
+	f := newFixture(t, Options{PieceSeries: 100})
+	f.append(pods("m", 0, 6000, start))
+	f.flush()
+	f.append(pods("m", 3000, 10_000, start.Add(time.Second)))
+	var want []string
+	for i := range 10_000 {
+		want = append(want, fmt.Sprint("p", i))
+	}
+	slices.Sort(want)
+	for _, limit := range []int{1, 99, 450} {
+		ctx, read := holdRead(t, 1<<20)
+		req := requestFor("m")
+		if _, err := f.Select(ctx, req); !errors.Is(err, model.ErrLimit) {
+			t.Fatalf("without a limit: %v", err)
+		}
+		req.Limit = limit
+		streams, err := model.SelectStreams(ctx, f.Reader(), []*model.SelectRequest{req}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		err = streams[0].Each(ctx, req, func(list []model.Series) {
+			for _, s := range list {
+				got = append(got, s.Labels().Get("pod"))
+			}
+		})
+		if model.CloseStreams(streams); err != nil || !slices.Equal(got, want[:limit]) || read.Bytes() != 0 {
+			t.Errorf("limit %d: got %v; %d bytes stay charged; error: %v", limit, got, read.Bytes(), err)
+		}
+	}
+}

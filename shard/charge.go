@@ -1,0 +1,44 @@
+package shard
+
+import (
+	"context"
+	"unsafe"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// The sizes, in bytes, for which a read is charged.
+const (
+	matchBytes      = 4 // a number or ordinal in a postings list
+	headPartBytes   = int(unsafe.Sizeof(headPart{}))
+	headSeriesBytes = int(unsafe.Sizeof(headSeries{}))
+	blockPartBytes  = int(unsafe.Sizeof(blockPart{}))
+	blobBytes       = int(unsafe.Sizeof(blob{}))
+	floatBytes      = 16
+	histogramBytes  = 50 // an entry of model.HistogramColumns without its buckets
+	// savedBytes is what a write allocates to save a series for a snapshot, including the map entry.
+	savedBytes = headPartBytes + 56
+	// setEntryBytes is a label name or value in a map and in the result, without its text.
+	setEntryBytes = 48
+)
+
+// keyBytes returns the charge for a selected series' key and its entries in the lists of series. Labels
+// cannot fail, so a third of the decoded labels is charged in advance. The real usage is then between
+// 0.75 and 1.5 times the charge.
+func keyBytes(key string) int { return 40 + len(key)*4/3 }
+
+// chargeTo makes the read of ctx the one that pays for the selection, unless it already has one.
+func (sel *Selection) chargeTo(ctx context.Context) {
+	if sel.memory.Read == nil {
+		sel.memory.Read = budget.Of(ctx)
+	}
+}
+
+// blobsBytes returns the memory of histograms or exemplars in their stored form.
+func blobsBytes(blobs []blob) int {
+	n := blobBytes * len(blobs)
+	for i := range blobs {
+		n += len(blobs[i].data)
+	}
+	return n
+}
