@@ -28,6 +28,18 @@ func unavailable(format string, args ...any) error {
 	return fmt.Errorf("%.0w%s", model.ErrUnavailable, fmt.Sprintf(format, args...))
 }
 
+// localError is a failure of this node during a read from another node, so another replica would not help.
+type localError struct{ error }
+
+func (e localError) Unwrap() error { return e.error }
+
+func withoutFailover(err error) error {
+	if err == nil {
+		return nil
+	}
+	return localError{err}
+}
+
 // Who leads a group, and who is in it.
 var (
 	// errNotLeader: a request for a group's leader went to another member.

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -31,6 +34,7 @@ func newFeedServer(n *Node) *feedServer {
 type servedFeed struct {
 	shards []int
 	feed   model.Feed
+	memory budget.Meter  // guarded by busy, except for its Read
 	kick   chan struct{} // capacity 1: there is something to tell
 	idle   *time.Timer   // ends it when nobody polls
 	busy   sync.Mutex    // one poll at a time
@@ -52,6 +56,12 @@ func (x *servedFeed) wake() {
 func (x *servedFeed) close() {
 	x.idle.Stop()
 	x.feed.Close()
+	x.memory.Read.Close()
+}
+
+// charge raises the feed's charge to cover its two buffers and a response, after the feed has been polled.
+func (x *servedFeed) charge() error {
+	return x.memory.GrowTo(3 * (cap(x.batch.Samples)*int(unsafe.Sizeof(model.FeedSample{})) + cap(x.batch.Series)*int(unsafe.Sizeof(model.FeedSeries{}))))
 }
 
 // open opens a feed of shards that lie here. They are brought to what their leaders
@@ -78,24 +88,36 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 	}
 	x := &servedFeed{shards: shards, kick: make(chan struct{}, 1)}
 	var err error
+	ctx, x.memory.Read = f.n.opts.Budget.Hold(ctx, peerRequest(ctx, "feed of "+shard.Matchers(req.Matchers).String()))
 	x.feed, err = f.n.replicas.Subscribe(ctx, shards, &model.FeedRequest{Matchers: req.Matchers, MaxSeries: req.MaxSeries,
 		Buffer: int(min(buffer, maxFeedBuffer)), Wake: x.wake})
-	if errors.Is(err, model.ErrLimit) {
-		return putUvarints(putBool(nil, true), f.n.life), nil
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errFeed, err)
+		if x.memory.Read.Close(); tooManySeries(err) {
+			return putUvarints(putBool(nil, true), f.n.life), nil
+		}
+		return nil, feedError(err)
 	}
 	x.idle = time.AfterFunc(feedIdle, func() { f.feeds.end(id, from) })
 	if err := f.feeds.add(id, from, x); err != nil {
 		x.close()
 		return nil, err
 	}
+	if x.memory.Read != nil {
+		context.AfterFunc(ctx, func() { f.feeds.end(id, from) }) // when the budget evicts it
+	}
 	if from.Ended() || !f.n.feedRoutes.serves(shards) {
 		f.feeds.end(id, from)
 		return nil, errFeed
 	}
 	return putUvarints(putBool(nil, false), f.n.life), nil
+}
+
+// feedError returns the error of a feed for another node, which reopens the feed unless it can never fit.
+func feedError(err error) error {
+	if errors.Is(err, model.ErrLimit) || errors.Is(err, model.ErrOverloaded) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errFeed, err)
 }
 
 // poll waits until a feed has something to tell, or is nudged, or for feedWait.
@@ -123,11 +145,14 @@ func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 	for last := false; ; {
 		nudge := x.nudged()
 		err := x.feed.Poll(&x.batch)
-		if errors.Is(err, model.ErrLimit) {
+		if tooManySeries(err) {
 			return putBool(nil, true), nil
 		}
+		if err == nil {
+			err = x.charge()
+		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", errFeed, err)
+			return nil, feedError(err)
 		}
 		switch {
 		case !f.n.feedRoutes.serves(x.shards):

@@ -196,7 +196,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.queue = make(proposalQueue, maxProposals)
 
 	n.readIndex = &readIndex{n.leaders}
-	n.local = newLocalReads(n.life, r, n.holdsAll, n.metrics.worked)
+	n.local = newLocalReads(n.life, r, n.holdsAll, n.opts.Budget, n.metrics.worked)
 	n.feedRoutes, n.feedServer = newFeedRoutes(n), newFeedServer(n)
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)

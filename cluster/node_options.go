@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -76,6 +77,8 @@ type Options struct {
 	// OnWait, if set, is called with a description of what Start is waiting for and how to resolve
 	// it, and with "" when the wait ends. It must not block.
 	OnWait func(why string)
+	// Budget, if set, limits the reads that this node serves for other nodes, in class budget.Peer.
+	Budget *budget.Budget
 	// Registerer, if set, registers the node's metrics.
 	Registerer prometheus.Registerer
 

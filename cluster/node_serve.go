@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -61,6 +62,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		}
 		return err
 	}
+	ctx = context.WithValue(ctx, peerKey{}, from.Name)
 	var old error
 	if from.Cluster != "" && from.Address != "" && n.identity.admits(&from) == nil {
 		n.addresses.noteSaid(from.Name, from.Address)
@@ -111,10 +113,10 @@ func orElsewhere(respond func([]byte, error)) func([]byte, error) {
 		if model.IsDamage(err) {
 			err = fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 		}
-		for _, e := range []error{model.ErrObjectStore, errNeedsObjects, engine.ErrSplit} { // recognized only at the start of the text
-			if errors.Is(err, e) && !strings.HasPrefix(err.Error(), e.Error()) {
-				err = fmt.Errorf("%w: %w", e, err)
-			}
+		// Errors are recognized only at the start of the text. An error can match several of these.
+		known := []error{engine.ErrSplit, errNeedsObjects, model.ErrObjectStore, model.ErrUnavailable, model.ErrOverloaded, model.ErrLimit}
+		if i := slices.IndexFunc(known, func(e error) bool { return errors.Is(err, e) }); i >= 0 && !strings.HasPrefix(err.Error(), known[i].Error()) {
+			err = fmt.Errorf("%w: %w", known[i], err)
 		}
 		respond(data, err)
 	}
@@ -165,7 +167,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindFeed:
 		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.feedServer.open(ctx, from, m.Data) })
 	case rpc.KindFeedPoll:
-		go func() { respond(n.feedServer.poll(ctx, from, m.Data)) }()
+		go func() { orElsewhere(respond)(n.feedServer.poll(ctx, from, m.Data)) }()
 	case rpc.KindFeedNudge:
 		respond(nil, n.feedServer.nudge(from, m.Data))
 	case rpc.KindFeedClose:

@@ -3,6 +3,8 @@ package cluster
 import (
 	"encoding/binary"
 	"math"
+	"slices"
+	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 
@@ -204,24 +206,45 @@ func putSelect(dst []byte, shards []int, reqs ...*model.SelectRequest) []byte {
 
 // selectRequest decodes the shards and the first request.
 func (d *decoder) selectRequest() (shards []int, req *model.SelectRequest) {
-	return d.shards(), d.request()
+	return d.shards(), d.request(nil)
 }
 
 // selectRequests decodes the shards and all requests, which end the message.
-func (d *decoder) selectRequests() (shards []int, reqs []*model.SelectRequest) {
-	shards, first := d.selectRequest()
-	reqs = append(reqs, first)
-	for len(d.B) > 0 && !d.Bad {
-		reqs = append(reqs, d.request())
+func (d *decoder) selectRequests() (shards []int, reqs []*model.SelectRequest, together string) {
+	for shards = d.shards(); len(reqs) == 0 || len(d.B) > 0 && !d.Bad; {
+		reqs = append(reqs, d.request(&together))
 	}
-	return shards, reqs
+	return shards, reqs, together
 }
 
-func (d *decoder) request() *model.SelectRequest {
+// matchLimit is the type of a pseudo matcher in KindSelect, which older nodes reject with rpc.ErrMessage.
+// Its value is model.SelectRequest.Limit in decimal, and its name is the label called together.
+const matchLimit = labels.MatchNotRegexp + 1
+
+// withLimits returns the requests for putSelect that carry their limits, if all have one.
+func withLimits(reqs []*model.SelectRequest, together string) []*model.SelectRequest {
+	out := make([]*model.SelectRequest, len(reqs))
+	for i, req := range reqs {
+		if !req.Limited() {
+			return reqs
+		}
+		out[i] = new(*req)
+		out[i].Matchers = append(slices.Clip(req.Matchers), &labels.Matcher{Type: matchLimit, Name: together, Value: strconv.Itoa(req.Limit)})
+	}
+	return out
+}
+
+// request decodes a request. It accepts a limit only if together is not nil.
+func (d *decoder) request(together *string) *model.SelectRequest {
 	req := &model.SelectRequest{MinT: d.Varint(), MaxT: d.Varint(), MaxSeries: int(d.Uvarint())}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		kind := d.Uvarint()
-		m, err := labels.NewMatcher(labels.MatchType(kind), string(d.Bytes()), string(d.Bytes()))
+		kind, name, value := d.Uvarint(), string(d.Bytes()), string(d.Bytes())
+		if kind == uint64(matchLimit) && together != nil {
+			limit, err := strconv.Atoi(value)
+			req.Limit, *together, d.Bad = limit, name, d.Bad || err != nil || limit <= 0
+			continue
+		}
+		m, err := labels.NewMatcher(labels.MatchType(kind), name, value)
 		if err != nil || kind > uint64(labels.MatchNotRegexp) { // of which nothing could be asked
 			d.Bad = true
 			return req

@@ -61,11 +61,12 @@ func FuzzSelectRequest(f *testing.F) {
 	f.Add(putSelect(nil, []int{1, 5}, one))
 	f.Add(putSelect(nil, []int{5, 1}, one, everything()))
 	f.Add(putSelect(nil, []int{5, 5}, one))
+	f.Add(putSelect(nil, []int{5}, withLimits([]*model.SelectRequest{{Limit: 7, Matchers: one.Matchers}}, "replica")...))
 	f.Add(putSelect(nil, []int{-5}, one))
 	f.Add([]byte("\x0201000\x010\x010\x00")) // a matcher of no kind, which panics when it is asked
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := decode(b)
-		shards, reqs := d.selectRequests()
+		shards, reqs, together := d.selectRequests()
 		if d.end() != nil {
 			return
 		}
@@ -75,8 +76,8 @@ func FuzzSelectRequest(f *testing.F) {
 		if slices.ContainsFunc(shards, func(s int) bool { return s < 0 }) {
 			t.Fatalf("shards %v", shards)
 		}
-		again := decode(putSelect(nil, shards, reqs...))
-		if s, r := again.selectRequests(); again.end() != nil || !slices.Equal(s, shards) || !slices.EqualFunc(r, reqs, sameRequest) {
+		again := decode(putSelect(nil, shards, withLimits(reqs, together)...))
+		if s, r, _ := again.selectRequests(); again.end() != nil || !slices.Equal(s, shards) || !slices.EqualFunc(r, reqs, sameRequest) {
 			t.Fatalf("%v %+v, want %v %+v", s, r, shards, reqs)
 		}
 	})

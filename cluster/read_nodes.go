@@ -35,7 +35,9 @@ type reading struct {
 	age *atomic.Int64
 	// failedOver is set by noteFailover. Nil without a Sync.
 	failedOver *atomic.Bool
-	mu         struct {
+	// overload is the error of a node that had no capacity for the read.
+	overload atomic.Pointer[error]
+	mu       struct {
 		sync.Mutex
 		at       map[int]synced  // where shards are as fresh as is wanted
 		bad      map[string]bool // nodes that failed
@@ -211,6 +213,9 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 			if !syncing && slices.ContainsFunc(orphans, func(s int) bool { return slices.Contains(p.bypassed, s) }) {
 				return errBypassFailed
 			}
+			if err := p.overload.Load(); err != nil { // the data exists, so not even a partial read continues without it
+				return *err
+			}
 			if unheard.Load() {
 				return errUnheard
 			}
@@ -226,11 +231,14 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 		for name, of := range byNode {
 			eg.Go(func() error {
 				err := fn(ectx, name, of)
-				if !errors.Is(err, model.ErrUnavailable) && !errors.Is(err, model.ErrOverloaded) || ectx.Err() != nil {
+				_, local := errors.AsType[localError](err)
+				if local || !errors.Is(err, model.ErrUnavailable) && !errors.Is(err, model.ErrOverloaded) || ectx.Err() != nil {
 					return err
 				}
 				p.n.opts.Logger.DebugContext(ctx, "cluster: retrying a read on another node", "failed", name, "err", err)
-				p.fail(name, of)
+				if p.fail(name, of); !syncing && errors.Is(err, model.ErrOverloaded) {
+					p.overload.Store(&err)
+				}
 				unheard.CompareAndSwap(false, errors.Is(err, errUnheard))
 				mu.Lock()
 				defer mu.Unlock()

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Reader reads the whole cluster: shards with a replica here from it, the others at
@@ -49,7 +51,7 @@ func Age(ctx context.Context) time.Duration {
 
 // SelectAll implements model.Reader.
 func (r *clusterReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, selectAll, func(s *model.Selection) *model.Selection { return s })
+	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, reqs, selectAll, func(s *model.Selection) *model.Selection { return s })
 	return joinAll(parts, reqs, err)
 }
 
@@ -76,25 +78,32 @@ func (r *clusterReader) SelectStreams(ctx context.Context, reqs []*model.SelectR
 	here := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
 		return model.SelectStreams(ctx, r, reqs, together)
 	}
-	parts, err := selectEverywhere(ctx, n, reqs, here, (*model.Selection).Stream)
+	parts, err := selectEverywhere(ctx, n, reqs, withLimits(reqs, together), here, (*model.Selection).Stream)
 	if err == nil && len(parts) == 1 {
 		return parts[0], nil
 	}
 	whole := make([][]*model.Selection, len(parts))
 	for i, streams := range parts {
-		for k, s := range streams {
-			sel := &model.Selection{Release: s.Close}
-			if whole[i] = append(whole[i], sel); err == nil {
-				err = s.Each(ctx, reqs[k], func(list []model.Series) { sel.Series = append(sel.Series, list...) })
-			}
-		}
+		whole[i], err = collect(ctx, streams, reqs, err)
 	}
 	return model.Streams(joinAll(whole, reqs, err))
 }
 
+// collect converts streams to selections, which the caller must close even after an error. It reads no
+// pieces if err is already set.
+func collect(ctx context.Context, streams []*model.Stream, reqs []*model.SelectRequest, err error) (sels []*model.Selection, _ error) {
+	for k, s := range streams {
+		sel := &model.Selection{Release: s.Close}
+		if sels = append(sels, sel); err == nil {
+			err = s.Each(model.KeepPieces(ctx), reqs[k], func(list []model.Series) { sel.Series = append(sel.Series, list...) })
+		}
+	}
+	return sels, err
+}
+
 // SelectSharded implements model.ShardedReader. What other nodes have is of unknown shards.
 func (r *clusterReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, model.SelectSharded, (*model.Selection).Sharded)
+	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, reqs, model.SelectSharded, (*model.Selection).Sharded)
 	out := make([]*model.ShardedSelection, len(reqs))
 	for k, req := range reqs {
 		out[k] = &model.ShardedSelection{Release: func() {
@@ -117,21 +126,22 @@ func (r *clusterReader) SelectSharded(ctx context.Context, reqs []*model.SelectR
 }
 
 // selectEverywhere returns, by node, the selections for each request, also those that there are
-// when it fails. Those of other nodes are brought into the form of those here.
-func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs []*model.SelectRequest,
+// when it fails. Those of other nodes are brought into the form of those here. Other nodes receive
+// remote, which is reqs or the result of withLimits.
+func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs, remote []*model.SelectRequest,
 	here selectFunc[S], far func(*model.Selection) S,
 ) (parts [][]S, err error) {
 	err = n.read(ctx, func(ctx context.Context, p *reading) (err error) {
 		for _, part := range parts { // of a read that a split has interrupted
 			closeAll(part)
 		}
-		parts, err = selectWith(ctx, p, reqs, here, far)
+		parts, err = selectWith(ctx, p, reqs, remote, here, far)
 		return err
 	})
 	return parts, err
 }
 
-func selectWith[S interface{ Close() }](ctx context.Context, p *reading, reqs []*model.SelectRequest,
+func selectWith[S interface{ Close() }](ctx context.Context, p *reading, reqs, remote []*model.SelectRequest,
 	here selectFunc[S], far func(*model.Selection) S,
 ) (parts [][]S, err error) {
 	var mu sync.Mutex
@@ -146,7 +156,10 @@ func selectWith[S interface{ Close() }](ctx context.Context, p *reading, reqs []
 			return err
 		},
 		func(_ context.Context, at synced, shards []int) error {
-			sels, err := n.selectAt(ctx, at, shards, reqs)
+			sels, err := n.selectAt(ctx, at, shards, remote)
+			if errors.Is(err, rpc.ErrMessage) && !slices.Equal(remote, reqs) { // the node runs an older version
+				sels, err = n.selectAt(ctx, at, shards, reqs)
+			}
 			if err != nil {
 				return err
 			}
@@ -198,6 +211,9 @@ func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *
 		}, func(ctx context.Context, at synced, shards []int) error {
 			request := append(putBytes(putUvarints(nil, at.life, what), name), putSelect(nil, shards, req)...)
 			b, err := n.peers.bulk(at.name).Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
+			if err == nil {
+				err = withoutFailover(budget.Of(ctx).Reserve(3 * int64(len(b)))) // the response and its decoded form
+			}
 			if err != nil {
 				return err
 			}

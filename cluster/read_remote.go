@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // pieceCache bounds what a selection at another node keeps here of series that came in
@@ -44,6 +45,9 @@ type remoteSelection struct {
 		order  []seriesRead
 		bytes  int
 	}
+	// memory is the part of the read that pays for the series and for the largest size of mu.pieces.
+	memory    *budget.Read
+	maxCached int // guarded by asking
 }
 
 // seriesRead identifies the result of reading one series of a selection.
@@ -96,8 +100,9 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 	out := make([]*model.Selection, len(all))
 	for i, r := range all {
 		r.ctx, r.cancel = context.WithCancel(ctx)
+		_, r.memory = budget.Part(ctx)
 		context.AfterFunc(r.ctx, r.close) // after Release, or when the reader has left
-		out[i] = &model.Selection{Release: r.cancel}
+		out[i] = &model.Selection{Release: func() { r.cancel(); r.memory.Close() }}
 	}
 	for i, r := range all {
 		if err = r.keys(out[i], d); err != nil {
@@ -131,11 +136,16 @@ func openedSelections(l *rpc.Link, d *decoder, n int) (all []*remoteSelection) {
 
 // close ends the other end's selection.
 func (r *remoteSelection) close() {
+	r.memory.Close()
 	r.link.Start(rpc.KindClose, 0, putUvarints(nil, r.id), func([]byte, error) {})
 }
 
 // keys makes the selection's series, whose keys come in pieces, the first from d.
 func (r *remoteSelection) keys(sel *model.Selection, d *decoder) error {
+	if err := r.memory.Reserve(int64(r.total) * remoteSeriesBytes); err != nil {
+		return withoutFailover(err)
+	}
+	memory := budget.Meter{Read: r.memory}
 	for !d.Bad && len(sel.Series) < r.total {
 		if len(d.B) == 0 {
 			b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putUvarints(append(putUvarints(nil, r.id), readKeys), uint64(len(sel.Series)), 0, 0))
@@ -146,13 +156,20 @@ func (r *remoteSelection) keys(sel *model.Selection, d *decoder) error {
 				return rpc.ErrMessage
 			}
 		}
-		sel.Series = append(sel.Series, &remoteSeries{r: r, i: len(sel.Series), labels: d.labels()})
+		s := &remoteSeries{r: r, i: len(sel.Series), labels: d.labels()}
+		if err := memory.Add(int(s.labels.ByteSize())); err != nil {
+			return withoutFailover(err)
+		}
+		sel.Series = append(sel.Series, s)
 	}
 	if d.Bad {
 		return rpc.ErrMessage
 	}
-	return nil
+	return withoutFailover(memory.Flush())
 }
+
+// remoteSeriesBytes is the size of a remoteSeries and of its entries in the lists of series.
+const remoteSeriesBytes = 80
 
 // remoteSeries is a model.Series at another node.
 type remoteSeries struct {
@@ -221,6 +238,9 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 		if err != nil {
 			return err
 		}
+		if err := r.chargeCache(len(answer.B)); err != nil {
+			return err
+		}
 		d := decode(answer.Bytes())
 		more := d.piece(dst, w)
 		if err := d.end(); err != nil || answer.Bad {
@@ -230,6 +250,18 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 			return r.keep(answer, seriesRead{s.i + 1, w, fill})
 		}
 	}
+}
+
+// chargeCache charges for a response that is about to be added to the cache. The caller must hold r.asking.
+func (r *remoteSelection) chargeCache(response int) error {
+	r.mu.Lock()
+	size := max(r.maxCached, r.mu.bytes+response)
+	r.mu.Unlock()
+	err := r.memory.Reserve(int64(size - r.maxCached))
+	if err == nil {
+		r.maxCached = size
+	}
+	return err
 }
 
 // take hands out a series that came with another.

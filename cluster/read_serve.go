@@ -13,7 +13,9 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -26,18 +28,29 @@ type localReads struct {
 	life       uint64 // of this node; see synced
 	replicas   *engine.Replicas
 	holdsAll   func(shards []int) bool // tells whether reads of shards are answered here
+	budget     *budget.Budget
 	selections *peerHandles[*selection]
 	works      *peerHandles[*work]
 	worker     atomic.Pointer[model.FragmentFunc]
 	worked     prometheus.Counter // requests of other nodes
 }
 
-func newLocalReads(life uint64, replicas *engine.Replicas, holdsAll func([]int) bool, worked prometheus.Counter) *localReads {
+func newLocalReads(life uint64, replicas *engine.Replicas, holdsAll func([]int) bool, b *budget.Budget, worked prometheus.Counter) *localReads {
 	return &localReads{
-		life: life, replicas: replicas, holdsAll: holdsAll, worked: worked,
+		life: life, replicas: replicas, holdsAll: holdsAll, budget: b, worked: worked,
 		selections: newPeerHandles("selections", maxSelections, (*selection).close),
 		works:      newPeerHandles("query fragments", maxWorks, (*work).close),
 	}
+}
+
+// peerKey is the context key for the name of the node that sent a request.
+type peerKey struct{}
+
+// peerRequest describes a read for the node that sent the request of ctx. Such a read never waits for
+// another node, so nodes cannot wait for each other's slots.
+func peerRequest(ctx context.Context, what string) budget.Request {
+	node, _ := ctx.Value(peerKey{}).(string)
+	return budget.Request{Class: budget.Peer, Client: node, What: what}
 }
 
 // selection is one that another node has open here.
@@ -48,19 +61,32 @@ type selection struct {
 	cols  model.Columns
 	piece []byte // scratch
 
+	memory  budget.Meter // for cols and piece
+	release func()       // ends this selection's use of the read
+	err     error        // why the selection was closed
+
 	cancel    context.CancelFunc // of cols.Context
 	objects   bool               // allowObjects has been called
 	stopTimer context.CancelFunc // nil if reads have no deadline
 }
 
-func (x *selection) close() {
+func (x *selection) close() { x.fail(errSelection) }
+
+// fail releases the selection. Later requests for it fail with err.
+func (x *selection) fail(err error) {
 	x.cancel()
 	x.busy.Lock()
 	defer x.busy.Unlock()
+	if x.err != nil {
+		return
+	}
 	if x.stopTimer != nil {
 		x.stopTimer()
 	}
 	x.sel.Close()
+	x.memory.ReleaseTo(0)
+	x.err, x.cols, x.piece = err, model.Columns{}, nil
+	x.release()
 }
 
 // answerSelect opens selections over shards that lie here: of each its number and how many
@@ -68,48 +94,67 @@ func (x *selection) close() {
 func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
 	d := decode(data)
 	life := d.Uvarint()
-	shards, reqs := d.selectRequests()
+	shards, reqs, together := d.selectRequests()
 	if err := d.end(); err != nil {
 		return nil, err
 	}
 	if life != 0 && life != l.life {
 		return nil, errNoReplica
 	}
-	sels, err := selectHere(ctx, l, shards, selectAll, reqs)
-	var over *model.LimitError
-	if errors.As(err, &over) {
-		return putBool(nil, true), nil
-	}
+	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "select "+shard.Matchers(reqs[0].Matchers).String()))
 	if err != nil {
 		return nil, err
 	}
-	open, ids, err := l.lendSelections(from, sels)
-	if err != nil {
-		return nil, err
-	}
-	out := putBool(nil, false)
-	for i, x := range open {
-		out = putUvarints(out, ids[i], uint64(len(x.sel.Series)))
-	}
-	for _, x := range open {
-		if out = x.keys(out, 0, pieceBytes); len(out) > pieceBytes {
-			break
+	sel := selectAll
+	if reqs[0].Limited() {
+		sel = func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+			streams, err := model.SelectStreams(ctx, r, reqs, together)
+			return collect(ctx, streams, reqs, err)
 		}
 	}
-	return out, nil
+	sels, err := selectHere(ctx, l, shards, sel, reqs)
+	if err != nil {
+		model.CloseAll(sels)
+		read.Close()
+		if tooManySeries(err) {
+			return putBool(nil, true), nil
+		}
+		return nil, err
+	}
+	read.Yield()
+	out, ids := putBool(nil, false), make([]uint64, len(sels))
+	for i, s := range sels {
+		ids[i] = rand.Uint64() | 1
+		out = putUvarints(out, ids[i], uint64(len(s.Series)))
+	}
+	for i := 0; i < len(sels) && len(out) <= pieceBytes; i++ {
+		out = appendKeys(out, sels[i].Series)
+	}
+	return out, l.lendSelections(ctx, from, sels, ids)
 }
 
-// lendSelections makes selections ones that another node has open here, all or none.
-func (l *localReads) lendSelections(from *rpc.Wire, sels []*model.Selection) (open []*selection, ids []uint64, err error) {
+// lendSelections opens all selections for another node, or none. It takes ownership of the read of ctx,
+// which it closes with the last of them.
+func (l *localReads) lendSelections(ctx context.Context, from *rpc.Wire, sels []*model.Selection, ids []uint64) (err error) {
+	var open atomic.Int64
+	open.Store(int64(len(sels)))
+	read := budget.Of(ctx)
 	for i, sel := range sels {
-		x, id := &selection{sel: sel, last: seriesRead{series: -1}}, rand.Uint64()|1
+		x := &selection{sel: sel, last: seriesRead{series: -1}, memory: budget.Meter{Read: read}}
 		x.cols.Context, x.cancel = context.WithCancel(refuseObjects(context.Background()))
-		if err = l.selections.add(id, from, x); err != nil {
-			x.cancel()
-			model.CloseAll(sels[i:])
-			break
+		x.busy.Lock()
+		stop := context.AfterFunc(ctx, func() { x.fail(evictionOr(ctx, errSelection)) })
+		x.release = func() {
+			if stop(); open.Add(-1) == 0 {
+				read.Close()
+			}
 		}
-		open, ids = append(open, x), append(ids, id)
+		if x.busy.Unlock(); err == nil {
+			err = l.selections.add(ids[i], from, x)
+		}
+		if err != nil {
+			x.close()
+		}
 	}
 	if err == nil && from.Ended() {
 		err = errSelection
@@ -118,15 +163,28 @@ func (l *localReads) lendSelections(from *rpc.Wire, sels []*model.Selection) (op
 		for _, id := range ids {
 			l.selections.end(id, from)
 		}
-		return nil, nil, err
 	}
-	return open, ids, nil
+	return err
 }
 
-// keys appends the keys of series from a number on, until dst is longer than some bytes.
-func (x *selection) keys(dst []byte, from, end int) []byte {
-	for _, s := range x.sel.Series[min(from, len(x.sel.Series)):] {
-		if dst = putBytes(dst, model.AppendKey(nil, s.Labels())); len(dst) > end {
+// tooManySeries reports whether err is about a request's MaxSeries, for which responses have a flag.
+func tooManySeries(err error) bool {
+	limit, ok := errors.AsType[*model.LimitError](err)
+	return ok && limit.What == "series"
+}
+
+// evictionOr returns the cause of ctx if the budget has evicted its read, and otherwise err.
+func evictionOr(ctx context.Context, err error) error {
+	if cause := context.Cause(ctx); errors.Is(cause, model.ErrOverloaded) {
+		return cause
+	}
+	return err
+}
+
+// appendKeys appends the keys of series until dst is longer than pieceBytes.
+func appendKeys(dst []byte, series []model.Series) []byte {
+	for _, s := range series {
+		if dst = putBytes(dst, s.(model.KeyedSeries).Key()); len(dst) > pieceBytes {
 			break
 		}
 	}
@@ -150,10 +208,12 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	}
 	x.busy.Lock()
 	defer x.busy.Unlock()
-	switch mode {
-	case readKeys:
-		return x.keys(nil, i, pieceBytes), nil
-	case readSamples:
+	switch {
+	case x.err != nil:
+		return nil, x.err
+	case mode == readKeys:
+		return appendKeys(nil, x.sel.Series[min(i, len(x.sel.Series)):]), nil
+	case mode == readSamples:
 		return x.samples(seriesRead{i, w, fill}, at)
 	}
 	x.allowObjects(terms)
@@ -200,6 +260,14 @@ func (x *selection) load(read seriesRead) (err error) {
 	} else {
 		err = s.Read(&x.cols)
 	}
+	// The encoded piece is in x.piece and in the response.
+	size := 8*(cap(x.cols.T)+cap(x.cols.V)+cap(x.cols.ST)) + 2*cap(x.piece)
+	for i := range x.cols.Hist {
+		size += x.cols.Hist[i].Size()
+	}
+	if err == nil {
+		err = x.memory.GrowTo(size)
+	}
 	if err == nil {
 		x.last = read
 	}
@@ -217,23 +285,33 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	if life != 0 && life != l.life || !l.holdsAll(shards) {
 		return nil, errNoReplica
 	}
+	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "labels or exemplars of "+shard.Matchers(req.Matchers).String()))
+	if err != nil {
+		return nil, err
+	}
+	defer read.Close()
 	r := l.replicas.ReaderOf(layoutOf(ctx), shards)
 	var out []byte
-	var err error
 	var list []string
+	var exs []model.SeriesExemplars
 	switch what {
 	case askNames:
 		list, err = r.LabelNames(ctx, req)
-		out = putStrings(nil, list)
 	case askValues:
 		list, err = r.LabelValues(ctx, name, req)
-		out = putStrings(nil, list)
 	default:
-		var exs []model.SeriesExemplars
 		exs, err = r.Exemplars(ctx, req)
+	}
+	if err == nil {
+		err = read.Reserve(read.Bytes() / 2) // for the response
+	}
+	if err != nil {
+		return nil, err
+	}
+	if out = putStrings(nil, list); what > askValues {
 		out = putExemplars(nil, exs)
 	}
-	if err == nil && !l.holdsAll(shards) { // it may have been wiped meanwhile
+	if !l.holdsAll(shards) { // it may have been wiped meanwhile
 		err = errNoReplica
 	}
 	if err == nil && len(out) > rpc.MaxMessage {

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -71,6 +72,8 @@ func (p *reading) scatter(ctx context.Context, request []byte) ([][]byte, error)
 	n := p.n
 	var mu sync.Mutex
 	var near, far [][]byte
+	_, received := budget.Part(ctx)
+	defer received.Close()
 	err := p.strict().run(ctx, func(ctx context.Context, shards []int) error {
 		near = nil // that of shards of which one has moved away
 		if len(shards) == 0 {
@@ -83,6 +86,9 @@ func (p *reading) scatter(ctx context.Context, request []byte) ([][]byte, error)
 		return err
 	}, func(ctx context.Context, at synced, shards []int) error {
 		b, err := n.workAt(ctx, at, shards, request)
+		if err == nil {
+			err = withoutFailover(received.Reserve(int64(len(b))))
+		}
 		if err != nil {
 			return err
 		}
@@ -188,6 +194,11 @@ func (l *localReads) answerWork(ctx context.Context, from *rpc.Wire, data []byte
 		return nil, errNoReplica
 	}
 	return l.startWork(ctx, from, w.id, w.left, func(ctx context.Context) ([]byte, error) {
+		ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "query fragment"))
+		if err != nil {
+			return nil, err
+		}
+		defer read.Close()
 		b, err := l.work(ctx, w.shards, w.request)
 		if err == nil {
 			l.worked.Inc()

@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// TestPeerBudget reads through a node without replicas, so all work is charged to the other nodes.
+func TestPeerBudget(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const capacity = 1 << 20
+		budgets := map[string]*budget.Budget{}
+		for _, name := range []string{"n1", "n2", "n3"} {
+			budgets[name] = budget.New(budget.Options{Bytes: capacity})
+		}
+		c := emptyTrio(t, Options{}, nil)
+		c.adjust = func(o *Options) { o.Budget = budgets[o.Name] }
+		c.engine = func(_ string, o *engine.Options) { o.PieceSeries = 100 }
+		c.startAll()
+		b := &model.Batch{}
+		for i := range 16_000 {
+			b.Add(labels.FromStrings("__name__", "wide", "id", fmt.Sprintf("%05d", i)), time.Unix(1, 0), 1)
+		}
+		if _, err := c.nodes["n1"].db.Append(t.Context(), b); err != nil {
+			t.Fatal(err)
+		}
+		c.mustWrite("n1", 0, 1)
+		c.join("n4", "n1")
+		n := c.nodes["n4"].node
+		selectSeries := func(ctx context.Context, metric string, limit int) (sel *model.Selection, err error) {
+			if ctx, _, err = n.Sync(ctx, Wanted{Level: Linearizable, Partial: true}); err != nil {
+				return nil, err
+			}
+			reqs := []*model.SelectRequest{everything()}
+			reqs[0].Limit, reqs[0].Matchers = limit, []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", metric)}
+			streams, err := model.SelectStreams(ctx, n.Reader(), reqs, "")
+			sels, err := collect(ctx, streams, reqs, err)
+			if err != nil {
+				model.CloseAll(sels)
+				return nil, err
+			}
+			return sels[0], nil
+		}
+		peerReads := func() (reads []budget.ReadStatus) {
+			time.Sleep(time.Second)
+			synctest.Wait()
+			for _, b := range budgets {
+				for _, r := range b.Status().Reads {
+					if r.Class == budget.Peer {
+						reads = append(reads, r)
+					}
+				}
+			}
+			return reads
+		}
+
+		if _, err := selectSeries(t.Context(), "wide", 0); !errors.Is(err, model.ErrLimit) || errors.Is(err, model.ErrOverloaded) {
+			t.Errorf("a selection that never fits: %v", err)
+		}
+		sel, err := selectSeries(t.Context(), "wide", 3)
+		if err != nil || len(sel.Series) < 3 || sel.Series[2].Labels().Get("id") != "00002" {
+			t.Fatalf("with a limit: %v, %v", sel, err)
+		}
+		reads := peerReads()
+		if len(reads) == 0 || reads[0].Client != "n4" || reads[0].Bytes == 0 {
+			t.Fatalf("reads for the open selection: %+v", reads)
+		}
+		for _, b := range budgets {
+			for _, r := range reads {
+				b.Cancel(r.ID, model.ErrOverloaded)
+			}
+		}
+		if reads := peerReads(); len(reads) > 0 {
+			t.Errorf("reads after the eviction: %+v", reads)
+		}
+		if err := sel.Series[0].Read(&model.Columns{}); !errors.Is(err, model.ErrOverloaded) {
+			t.Errorf("an evicted selection: %v", err)
+		}
+		sel.Close()
+
+		// Rules fill one node after another. The read fails over until none is left.
+		for i, name := range []string{"n1", "n2", "n3"} {
+			for _, client := range []string{"a", "b"} {
+				_, rule := budgets[name].Hold(t.Context(), budget.Request{Class: budget.Rule, Client: client})
+				defer rule.Close()
+				if err := rule.Reserve(min(capacity/2, capacity-budgets[name].Status().Bytes)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			sel, err := selectSeries(t.Context(), "m", 0)
+			if i < 2 && (err != nil || len(sel.Series) != 10) || i == 2 && !errors.Is(err, model.ErrOverloaded) {
+				t.Fatalf("with %d full nodes: %v, %v", i+1, sel, err)
+			}
+			if err == nil {
+				sel.Close()
+			}
+			if reads := peerReads(); len(reads) > 0 {
+				t.Errorf("leaked reads: %+v", reads)
+			}
+		}
+	})
+}
+
+// TestLimitIsRejectedAsMalformed checks the response of a decoder without limits, on which the fallback
+// for older nodes depends.
+func TestLimitIsRejectedAsMalformed(t *testing.T) {
+	d := decode(putSelect(nil, []int{0}, withLimits([]*model.SelectRequest{{Limit: 7}}, "replica")...))
+	if d.selectRequest(); !errors.Is(d.end(), rpc.ErrMessage) {
+		t.Error(d.end())
+	}
+}
