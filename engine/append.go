@@ -60,6 +60,9 @@ func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResul
 	if err := db.writable(); err != nil {
 		return res, err
 	}
+	if db.excessSampleBytes()/2 > db.opts.HeadBytes {
+		return res, errHeadFull
+	}
 	return db.AppendUrgent(ctx, b)
 }
 

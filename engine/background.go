@@ -60,11 +60,11 @@ func (db *DB) background(ctx context.Context) {
 // flushDue flushes the shards that are due, all but those whose blocks are being changed: they
 // are due until they can be flushed, and keep no other waiting.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
-	now, full := db.opts.Clock.Now(), db.fullest()
+	now, full, crowded := db.opts.Clock.Now(), db.fullest(), db.excessSampleBytes() > db.opts.HeadBytes
 	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
 		freesSpace := purged || deleted && db.readOnly.Load()
-		if !freesSpace && !slices.Contains(full, i) && !manyEnded(s) && now.Sub(flushed[i]) < db.opts.FlushInterval {
+		if !freesSpace && !crowded && !slices.Contains(full, i) && !manyEnded(s) && now.Sub(flushed[i]) < db.opts.FlushInterval {
 			continue
 		}
 		if s.Busy() {

@@ -106,7 +106,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 		}
 	}()
 	db.histograms.standalone = db.opts.Replicate == nil && !db.opts.Passive
-	db.indexCache = db.opts.newBlockCache()
+	db.indexCache, db.orders.maxBytes = db.opts.newBlockCache(), int(db.opts.IndexCacheBytes/2)
 	db.seriesErr = seriesLimitError(&db.opts)
 	if db.claim, err = claimDirs(dir, &db.opts, false, "is another strandline running on it?"); err != nil {
 		return nil, err

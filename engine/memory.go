@@ -22,6 +22,8 @@ const knownSeriesOnly = 1
 
 var errSeriesMemory = fmt.Errorf("%w: not enough memory for new series (drop labels at the sender, or raise the memory limit)", model.ErrSeriesLimit)
 
+var errHeadFull = fmt.Errorf("%w: samples are arriving faster than they can be flushed to disk; retry later", model.ErrOverloaded)
+
 func seriesCost(key []byte) int64 { return seriesOverhead + int64(len(key)) }
 
 // seriesLimitError returns the error for a new series that Apply rejected. The result of Apply does
@@ -54,12 +56,23 @@ func (db *DB) seriesUsage() seriesUsage {
 
 // freeSeriesBytes returns the memory that is left for new series. Options.SeriesBytes must be set.
 func (db *DB) freeSeriesBytes() int64 {
-	o, used := &db.opts, db.seriesUsage().bytes
-	// A large query can make memory short too. While series use little, rejecting them does not help.
-	if used > o.SeriesBytes/2 && o.MemoryShort != nil && o.MemoryShort() {
+	return db.opts.SeriesBytes - db.seriesUsage().bytes
+}
+
+// excessSampleBytes returns the memory of the samples in the head that does not fit in the share of the
+// series. Unlike HeadBytes, it counts the newest samples of each series, which are large for histograms.
+func (db *DB) excessSampleBytes() int64 {
+	if db.opts.SeriesBytes <= 0 {
 		return 0
 	}
-	return o.SeriesBytes - used
+	var samples int64
+	for _, s := range db.shards() {
+		samples += s.SampleBytes()
+	}
+	if samples -= db.opts.SeriesBytes / 2; samples <= 0 {
+		return 0
+	}
+	return samples - max(0, db.freeSeriesBytes())
 }
 
 // rejectOverMemory adds the new series that do not fit in memory to rejected, by position in the

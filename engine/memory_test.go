@@ -3,12 +3,14 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -25,12 +27,10 @@ func largeSeries(from, to int) *model.Batch {
 }
 
 func TestSeriesBytes(t *testing.T) {
-	var short atomic.Bool
-	f := newFixture(t, Options{SeriesBytes: 1_000_000, MemoryShort: short.Load})
-	short.Store(true)
-	f.stores(largeSeries(0, 60), 60, "") // the series are not the cause yet
-	f.stores(largeSeries(0, 61), 60, "raise the memory limit")
-	short.Store(false)
+	// Readers can make memory short at any time, which must not affect new series.
+	f := newFixture(t, Options{SeriesBytes: 1_000_000, MemoryShort: func() bool { return true }})
+	f.stores(largeSeries(0, 59), 59, "")
+	f.stores(largeSeries(0, 60), 60, "")
 	res := f.append(largeSeries(60, 200))
 	if stored := 60 + res.Samples; stored < 90 || stored >= 100 || !errors.Is(res.Err(), errSeriesMemory) {
 		t.Fatalf("%d series of 10,000 bytes fit in 1,000,000 bytes; error: %v", stored, res.Err())
@@ -47,6 +47,34 @@ func TestSeriesBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.stores(largeSeries(200, 260), 60, "") // the idle series were evicted
+}
+
+// TestSamplesOverMemory checks that writes are retryable while samples exceed their share, until a flush.
+func TestSamplesOverMemory(t *testing.T) {
+	f := newFixture(t, Options{SeriesBytes: 1_000_000, HeadBytes: 100_000})
+	write := func(id int) error {
+		h := &histogram.FloatHistogram{PositiveSpans: []histogram.Span{{Length: 1000}}}
+		for i := range 1000 {
+			h.PositiveBuckets = append(h.PositiveBuckets, math.Sqrt(float64(id+i)))
+			h.Count += h.PositiveBuckets[i]
+		}
+		res, err := f.Append(t.Context(), &model.Batch{Hist: []model.HistogramSample{{T: start.UnixMilli(), FH: h}},
+			Series: []model.BatchSeries{{Key: model.AppendKey(nil, labels.FromStrings("__name__", fmt.Sprint("h", id))), HTo: 1}}})
+		return errors.Join(err, res.Err())
+	}
+	id, err := 0, error(nil)
+	for ; id < 1000 && err == nil; id++ {
+		err = write(id)
+	}
+	if !errors.Is(err, model.ErrOverloaded) || id < 50 {
+		t.Fatalf("after %d histograms of 8 kB: %v", id, err)
+	}
+	if err := f.flushDue(t.Context(), slices.Repeat([]time.Time{start}, f.opts.Shards)); err != nil {
+		t.Fatal(err)
+	}
+	if err := write(id); err != nil {
+		t.Errorf("after the flush: %v", err)
+	}
 }
 
 // TestCrashesAdmitNoMoreSeries floods a node while it starts, and crashes it before any flush:

@@ -23,6 +23,8 @@ type ObjectOptions struct {
 	// CacheBytes is the maximum size of the disk cache for reads from the store. Default: 1 GiB.
 	// Negative: no cache.
 	CacheBytes int64
+	// MemoryBytes limits the buffers for reads from the store. Default: 192 MiB.
+	MemoryBytes int64
 }
 
 func (o *ObjectOptions) validate() error {

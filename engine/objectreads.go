@@ -17,5 +17,5 @@ func (db *DB) newBucket() *block.Bucket {
 		return nil
 	}
 	return block.NewBucket(block.BucketOptions{Store: o.Objects.Store, FS: o.FS, CacheDir: path.Join(db.dir, objectCacheName),
-		CacheBytes: max(0, o.Objects.CacheBytes), Reserve: 2 * max(0, o.MinFreeBytes), Logger: o.Logger})
+		CacheBytes: max(0, o.Objects.CacheBytes), MemoryBytes: max(0, o.Objects.MemoryBytes), Reserve: 2 * max(0, o.MinFreeBytes), Logger: o.Logger})
 }

@@ -79,16 +79,16 @@ type Options struct {
 	HeadBytes int64
 	// MemoryShort reports whether the process is low on memory. If it is, the head is flushed as
 	// soon as it reaches a quarter of HeadBytes; flushing less would create blocks that are too
-	// small. It is called every second, and concurrently by writes if SeriesBytes is set. If nil,
-	// memory is never considered low.
+	// small. It is called every second. If nil, memory is never considered low.
 	MemoryShort func() bool
 	// MaxSeries is the maximum number of active series. It is enforced per shard, so a new series
 	// may be rejected slightly before the total is reached. Default: 10 million. Negative: no
 	// limit.
 	MaxSeries int
 	// SeriesBytes limits the memory of the series in the head, without their samples. A new series is
-	// rejected with model.ErrSeriesLimit above the limit, and above half of it while MemoryShort
-	// reports true. Active series are never rejected. 0: no limit.
+	// rejected with model.ErrSeriesLimit above the limit. Active series are never rejected. The
+	// newest samples of the series may use half as much again. While samples exceed that by twice
+	// HeadBytes, Append fails with model.ErrOverloaded. 0: no limit.
 	SeriesBytes int64
 	// SeriesLimits limit the active series per metric and per selector. See DB.SetSeriesLimits.
 	SeriesLimits SeriesLimits
@@ -96,7 +96,8 @@ type Options struct {
 	// of other series' samples. An idle series is evicted from memory and read from blocks.
 	// Default: 15 minutes.
 	IdleAfter time.Duration
-	// IndexCacheBytes is the maximum size of the block index cache. Default: 32 MiB.
+	// IndexCacheBytes is the maximum size of the block index cache. The cache for the order of selected
+	// series may use half as much again. Default: 32 MiB.
 	IndexCacheBytes int64
 	// MaxOpenFiles is the maximum number of block files that are open for reading and flushing.
 	// Other blocks are opened on demand. Default: 512.

@@ -11,17 +11,15 @@ import (
 // fewOrdered is how many series are sorted faster than it is found out how they were before.
 const fewOrdered = 64
 
-// mostOrdered bounds the memory that orders take, in bytes.
-const mostOrdered = 64 << 20
-
 // orderBytes is the approximate size of an order without its matchers and indexes.
 const orderBytes = 256
 
 // orders remembers in which order selected series are to be put, since to sort them is a large part
 // of a query over many: a dashboard selects the same ones again and again, and series seldom come
-// or go. The zero value is ready, and safe for concurrent use.
+// or go. It is safe for concurrent use.
 type orders struct {
-	mu struct {
+	maxBytes int
+	mu       struct {
 		sync.Mutex
 		of    map[string]*list.Element // of *order, by the matchers
 		used  list.List                // the last one first
@@ -76,11 +74,11 @@ func (o *orders) put(x *order) {
 	if at := o.mu.of[x.matchers]; at != nil {
 		o.dropLocked(at)
 	}
-	if x.bytes > mostOrdered/2 {
+	if x.bytes > o.maxBytes/2 {
 		return
 	}
 	o.mu.of[x.matchers] = o.mu.used.PushFront(x)
-	for o.mu.bytes += x.bytes; o.mu.bytes > mostOrdered; {
+	for o.mu.bytes += x.bytes; o.mu.bytes > o.maxBytes; {
 		o.dropLocked(o.mu.used.Back())
 	}
 }

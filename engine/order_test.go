@@ -47,9 +47,9 @@ func TestOrders(t *testing.T) {
 		t.Fatalf("the order of series is not remembered: %v", x)
 	}
 	for i := range 16 {
-		f.orders.put(&order{matchers: fmt.Sprint(i), bytes: mostOrdered / 8})
+		f.orders.put(&order{matchers: fmt.Sprint(i), bytes: f.orders.maxBytes / 8})
 	}
-	if f.orders.mu.bytes != mostOrdered || len(f.orders.mu.of) != 8 || f.orders.mu.used.Len() != 8 {
+	if f.orders.mu.bytes != f.orders.maxBytes || len(f.orders.mu.of) != 8 || f.orders.mu.used.Len() != 8 {
 		t.Errorf("%d bytes in %d orders", f.orders.mu.bytes, len(f.orders.mu.of))
 	}
 	inOrder(everything)

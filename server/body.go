@@ -29,7 +29,7 @@ const (
 
 var (
 	// errNoRoom is returned when request bodies and long URLs have used up Options.Memory.
-	errNoRoom = errors.New("memory limit for in-flight request bodies reached (8 x max-body-bytes); retry later")
+	errNoRoom = errors.New("memory limit for in-flight request bodies reached; retry later")
 	// errTruncated is returned when the connection is closed before the end of the body.
 	errTruncated = errors.New("the connection was closed before the end of the request body; nothing was processed")
 	// errReloaded: the request was not permitted when it came, and now is.

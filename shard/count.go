@@ -130,8 +130,13 @@ func (s *Shard) SeriesUsage() (series, bytes int64) {
 	return s.head.usage.series.Load(), s.head.usage.bytes.Load()
 }
 
+// SampleBytes returns the memory of the samples in the head that no flush has begun to write. It does not
+// wait for Apply.
+func (s *Shard) SampleBytes() int64 { return s.head.usage.samples.Load() }
+
 func (h *head) publishUsageLocked() {
 	m := h.memoryLocked()
 	h.usage.series.Store(int64(h.mu.byNo.live))
 	h.usage.bytes.Store(m.Total() - m.Samples)
+	h.usage.samples.Store(m.Samples)
 }

@@ -66,6 +66,7 @@ func (h *head) freeze() *FrozenHead {
 	}
 	h.mu.samples, h.mem.bytes, h.mem.tails, h.mu.flushing = 0, 0, 0, h.spanLocked()
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
+	h.publishUsageLocked()
 	return c
 }
 
@@ -96,6 +97,7 @@ func (h *head) unfreeze(c *FrozenHead) {
 	h.mu.samples += c.samples
 	h.mem.bytes += c.bytes
 	h.mem.tails += c.tails
+	h.publishUsageLocked()
 	h.mu.minT, h.mu.maxT = min(h.mu.minT, c.minT), max(h.mu.maxT, c.maxT)
 }
 

@@ -68,9 +68,9 @@ type head struct {
 	seed      maphash.Seed              // of printOf
 	mem       headMem
 	snapshots headSnapshots
-	shown     atomic.Uint64                        // mu.applied, once what it brought has been handed to the watchers, or waits for them
-	waits     atomic.Bool                          // something does: see HandOver
-	usage     struct{ series, bytes atomic.Int64 } // see SeriesUsage
+	shown     atomic.Uint64                                 // mu.applied, once what it brought has been handed to the watchers, or waits for them
+	waits     atomic.Bool                                   // something does: see HandOver
+	usage     struct{ series, bytes, samples atomic.Int64 } // see SeriesUsage and SampleBytes
 }
 
 // Counts are totals since the shard was opened.

@@ -179,6 +179,9 @@ func (c *Config) relations() (errs []error) {
 	return slices.Concat(errs, c.Kafka.check(), c.ObjectStore.check(), c.checkRetentionRules())
 }
 
+// IsSet reports whether a setting was given in the file or as a flag.
+func (c *Config) IsSet(name string) bool { return c.sources[name] != 0 }
+
 // Values returns every setting as it was written, by name, without users and tokens.
 func (c *Config) Values() map[string]string { return maps.Clone(c.values) }
 

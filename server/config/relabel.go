@@ -16,7 +16,7 @@ import (
 func relabeling() []Setting {
 	return []Setting{
 		{Name: "write-relabel-configs", Reloadable: true, FileOnly: true, Help: "List of relabeling rules, in the syntax of Prometheus' `relabel_configs`, that drop or change incoming series before they are stored."},
-		{Name: "write-relabel-cache-bytes", Type: "size", Default: "64MiB", Reloadable: true, Help: "Maximum size of the cache of relabeling results. It needs about 32 bytes per incoming series.", set: size(func(c *Config) *int64 { return &c.WriteRelabelCacheBytes }, 1<<20)},
+		{Name: "write-relabel-cache-bytes", Type: "size", Default: "64MiB", Reloadable: true, Help: "Maximum size of the cache of relabeling results. It needs about 32 bytes per incoming series. If it is not set, it is at most 1/64 of the memory limit.", set: size(func(c *Config) *int64 { return &c.WriteRelabelCacheBytes }, 1<<20)},
 	}
 }
 

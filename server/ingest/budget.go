@@ -37,6 +37,7 @@ type budget struct {
 	ctx     context.Context
 	pool    *semaphore.Weighted // shared by all requests
 	maxBody int64
+	maxHeld int64 // maximum that one request can acquire from pool
 
 	wire, decoded int64 // size of the body as received, and decompressed so far
 	expanded      int64
@@ -50,12 +51,12 @@ func (b *budget) reserve(n int64) error {
 	if b == nil {
 		return nil
 	}
-	if limit := max(requestMemory*b.maxBody, minRequestMemory); b.reserved+n > limit {
+	if limit := max(b.maxHeld, minRequestMemory); b.reserved+n > limit {
 		return fmt.Errorf("%w: decoding it requires more than %d bytes of memory; send smaller batches or raise max-body-bytes", ErrTooLarge, limit)
 	}
-	acquire := min(n, requestMemory*b.maxBody-b.held)
+	acquire := min(n, b.maxHeld-b.held)
 	if !b.pool.TryAcquire(acquire) {
-		return fmt.Errorf("%w: memory limit for in-flight request bodies reached (8 x max-body-bytes); retry later", model.ErrOverloaded)
+		return fmt.Errorf("%w: memory limit for in-flight request bodies reached; retry later", model.ErrOverloaded)
 	}
 	b.reserved, b.held = b.reserved+n, b.held+acquire
 	return b.ctx.Err()

@@ -87,7 +87,11 @@ func (h *Handler) checkTenant(ctx context.Context, header *fasthttp.RequestHeade
 }
 
 func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
-	return &Request{h: h, budget: budget{ctx: ctx, pool: h.o.Memory, maxBody: int64(h.o.MaxBodyBytes), wire: int64(len(body))}}
+	b := budget{ctx: ctx, pool: h.o.Memory, maxBody: int64(h.o.MaxBodyBytes), wire: int64(len(body))}
+	if b.maxHeld = requestMemory * b.maxBody; h.o.MemoryBytes > 0 { // the body's buffer is from the same pool
+		b.maxHeld = min(b.maxHeld, h.o.MemoryBytes-min(max(2*b.wire, readAhead), b.maxBody+1))
+	}
+	return &Request{h: h, budget: b}
 }
 
 // release returns the request's memory and counts its size.

@@ -27,10 +27,9 @@ const (
 	// of the maximum size.
 	maxRequests     = 32
 	maxRequestBytes = 8 << 20
-	inFlightBytes   = maxRequests * maxRequestBytes / 2
+	// defaultMemoryBytes allows that many requests, and half as much for the cache.
+	defaultMemoryBytes = maxRequests * maxRequestBytes / 2 * 3 / 2
 
-	// memoryCacheBytes holds downloaded ranges if there is no disk cache, or if its disk is full.
-	memoryCacheBytes = 64 << 20
 	// progressBytes must arrive within each timeout.
 	progressBytes = 256 << 10
 	// transferStall is how long a background transfer can receive nothing. It leaves time for the store's
@@ -46,6 +45,9 @@ type BucketOptions struct {
 	FS         vfs.FS
 	CacheDir   string
 	CacheBytes int64
+	// MemoryBytes limits the buffers. Two thirds are for the requests in flight. The rest holds downloaded
+	// data if there is no disk cache, or if its disk is full. Default: 192 MiB.
+	MemoryBytes int64
 	// Reserve is the number of bytes that the cache leaves free on its disk.
 	Reserve int64
 	// Timeout is the time after which a query's request without progress fails. Default: 10s.
@@ -60,6 +62,7 @@ type Bucket struct {
 	timeout  time.Duration
 	cache    *rangecache.Cache
 	inFlight *semaphore.Weighted
+	capacity int64 // of inFlight
 
 	downloaded, hits, misses, failures atomic.Int64
 
@@ -76,8 +79,9 @@ type pageKey struct {
 
 // NewBucket returns a Bucket. It makes no request.
 func NewBucket(o BucketOptions) *Bucket {
-	b := &Bucket{store: o.Store, timeout: cmp.Or(o.Timeout, 10*time.Second), inFlight: semaphore.NewWeighted(inFlightBytes)}
-	b.cache = rangecache.Open(rangecache.Options{FS: o.FS, Dir: o.CacheDir, DiskBytes: o.CacheBytes, MemoryBytes: memoryCacheBytes,
+	third := cmp.Or(o.MemoryBytes, defaultMemoryBytes) / 3
+	b := &Bucket{store: o.Store, timeout: cmp.Or(o.Timeout, 10*time.Second), inFlight: semaphore.NewWeighted(2 * third), capacity: 2 * third}
+	b.cache = rangecache.Open(rangecache.Options{FS: o.FS, Dir: o.CacheDir, DiskBytes: o.CacheBytes, MemoryBytes: third,
 		Reserve: o.Reserve, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))})
 	b.mu.fetches = map[pageKey]*fetch{}
 	return b
@@ -223,7 +227,7 @@ func (b *Bucket) request(ctx context.Context, key string, buf []byte, off int64)
 // acquire waits for capacity to request size bytes. It fails if no request makes progress meanwhile, so
 // that queued requests do not time out one after another during an outage.
 func (b *Bucket) acquire(ctx context.Context, key string, size int64) (release func(), _ error) {
-	weight := min(max(size, inFlightBytes/maxRequests), inFlightBytes)
+	weight := min(max(size, b.capacity/maxRequests), b.capacity)
 	for {
 		before := b.downloaded.Load()
 		wait, cancel := context.WithTimeout(ctx, b.timeout)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/valyala/fasthttp/fasthttpadaptor"
@@ -21,10 +22,6 @@ import (
 	"github.com/strandline-db/strandline/server/otlp"
 	"github.com/strandline-db/strandline/server/tracing"
 )
-
-// bodyMemoryFactor is the memory for all in-flight request bodies, as a multiple of max-body-bytes.
-// A single request of the maximum size and the maximum expansion uses seven.
-const bodyMemoryFactor = 8
 
 // frontend is the HTTP server and the write endpoints. It runs before the storage is open.
 type frontend struct {
@@ -41,7 +38,7 @@ type frontend struct {
 
 // listen creates the HTTP server and starts serving.
 func listen(env *environment, requests lifecycleRequests) (_ *frontend, err error) {
-	f := &frontend{served: make(chan error, 1), bodies: semaphore.NewWeighted(bodyMemoryFactor * env.cfg.MaxBodyBytes)}
+	f := &frontend{served: make(chan error, 1), bodies: semaphore.NewWeighted(env.memory().bodies)}
 	defer func() {
 		if err != nil {
 			f.closeAuditLog()
@@ -105,13 +102,13 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
 	f.ingest, err = ingest.New(db, &ingest.Options{
-		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, Logger: env.log, Registerer: env.reg,
+		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, Logger: env.log, Registerer: env.reg,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err
 	}
-	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.cfg.WriteRelabelCacheBytes)
+	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
 	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})
 	return nil
@@ -131,7 +128,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 	if err := f.server.SetAuth(a); err != nil {
 		return err
 	}
-	f.ingest.SetRelabeling(c.WriteRelabelConfigs, c.WriteRelabelCacheBytes)
+	f.ingest.SetRelabeling(c.WriteRelabelConfigs, divideMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
 	f.server.SetHosts(c.Hosts)
 	f.server.SetOrigins(allowedOrigins(c, initial))
 	return nil

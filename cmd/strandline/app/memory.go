@@ -69,43 +69,67 @@ func limitMemory(ratio float64, log *slog.Logger) {
 // collection. The rest is for non-heap memory and for the headroom that the collector needs.
 func memoryShort() bool { return liveBytes() > uint64(debug.SetMemoryLimit(-1))/4*3 }
 
-// The sizing rule of the manual: the memory of a typical active series, and the memory for queries.
 const (
-	typicalSeriesBytes = 600
-	queryReserveBytes  = 512 << 20
+	// baseBytes is for the runtime, connections, WAL buffers and other small consumers.
+	baseBytes = 16 << 20
+	// typicalSeriesBytes is the memory of an active series, including its newest samples.
+	typicalSeriesBytes = 400
+	// bodyMemoryFactor is the memory for all in-flight request bodies, as a multiple of max-body-bytes.
+	// A single request of the maximum size and the maximum expansion uses seven.
+	bodyMemoryFactor = 8
 )
 
-// maxSeries returns the limit of active series under a memory limit in bytes; 0 means no limit.
-func maxSeries(c *config.Config, memory int64) int {
-	if !c.MaxSeriesAuto {
-		return c.MaxSeries
+// memoryShares divides the memory limit between its consumers. All sizes are in bytes.
+type memoryShares struct {
+	reads  int64 // the budget of all reads; 0: no limit
+	bodies int64 // in-flight request bodies and their decoded form
+	head   int64 // samples in the head; flushes and compactions use as much again
+	series int64 // labels and indexes of series; their newest samples use half as much again. 0: no limit
+
+	indexCache, queryCache, dashboardCache, relabelCache, objectBuffers int64
+
+	maxSeries int // 0: no limit
+}
+
+// divideMemory returns the shares of a memory limit, which is math.MaxInt64 if there is none. A setting
+// that was given takes precedence, and a larger value does not reduce the other shares. Series get what
+// the others leave of nine tenths of the limit; the last tenth is headroom for the garbage collector.
+func divideMemory(c *config.Config, limit int64) memoryShares {
+	left := limit/10*9 - baseBytes - limit/4 // the quarter is for reads
+	// share returns the value of a setting, and deducts that many copies of it from the memory that is left.
+	share := func(setting string, value, fraction, copies int64) int64 {
+		if left -= copies * min(value, fraction); c.IsSet(setting) {
+			return value
+		}
+		return min(value, fraction)
 	}
-	fit := (memory - min(queryReserveBytes, memory/2)) / typicalSeriesBytes
-	return int(max(1, min(fit, int64(c.MaxSeries))))
-}
-
-// seriesBytes returns how much of a memory limit the labels and indexes of series may use; 0 means
-// no limit. The rest is for their samples, for flushes and for requests. Unlike maxSeries, it also
-// holds for series with large labels.
-func seriesBytes(memory int64) int64 {
-	if memory == math.MaxInt64 {
-		return 0
+	m := memoryShares{
+		bodies:         share("max-body-bytes", bodyMemoryFactor*c.MaxBodyBytes, max(limit/8, 2*c.MaxBodyBytes), 1),
+		head:           share("head-bytes", c.HeadBytes, limit/16, 2),
+		indexCache:     share("index-cache-bytes", cmp.Or(c.IndexCacheBytes, min(limit/32, 128<<20)), limit/32, 1),
+		queryCache:     share("query-cache-bytes", c.QueryCacheBytes, limit/32, 1),
+		dashboardCache: share("dashboard-cache-bytes", c.DashboardCacheBytes, limit/128, 1),
+		// These are rarely in use and full, so they come out of the headroom.
+		relabelCache:  share("write-relabel-cache-bytes", c.WriteRelabelCacheBytes, limit/64, 0),
+		objectBuffers: min(192<<20, limit/20),
+		maxSeries:     c.MaxSeries,
 	}
-	return memory / 5 * 2
+	left = min(max(left, limit/4), limit/5*3)
+	if limit < math.MaxInt64 {
+		m.reads, m.series = limit/4, left/3*2
+	}
+	if c.MaxSeriesAuto {
+		m.maxSeries = int(max(1, min(left/typicalSeriesBytes, int64(c.MaxSeries))))
+	}
+	return m
 }
 
-// indexCacheBytes returns the size of the index cache under a memory limit in bytes.
-func indexCacheBytes(c *config.Config, memory int64) int64 {
-	return cmp.Or(c.IndexCacheBytes, min(max(memory/32, 32<<20), 128<<20))
-}
+// memory returns the shares of the memory limit in effect.
+func (e *environment) memory() memoryShares { return divideMemory(e.cfg, debug.SetMemoryLimit(-1)) }
 
-// newBudget returns the budget of all reads: a quarter of the memory limit.
+// newBudget returns the budget of all reads.
 func newBudget(c *config.Config) *budget.Budget {
-	o := budget.Options{Slots: c.QueryMaxConcurrent}
-	if memory := debug.SetMemoryLimit(-1); memory < math.MaxInt64 {
-		o.Bytes = memory / 4
-	}
-	return budget.New(o)
+	return budget.New(budget.Options{Slots: c.QueryMaxConcurrent, Bytes: divideMemory(c, debug.SetMemoryLimit(-1)).reads})
 }
 
 func liveBytes() uint64 {

@@ -60,23 +60,48 @@ func TestMemoryShort(t *testing.T) {
 
 func TestSeriesLimitsFollowMemory(t *testing.T) {
 	for _, c := range []struct {
-		flags         map[string]string
-		memory, bytes int64
-		series        int
+		flags       map[string]string
+		memory, mib int64
+		series      int
 	}{
-		{nil, 250 << 20, 100 << 20, 218_453},
-		{nil, 5 << 30, 2 << 30, 8_053_063},
-		{nil, 50 << 30, 20 << 30, 10_000_000},
+		{nil, 250 << 20, 41, 163_840},
+		{nil, 5 << 30, 1834, 7_214_202},
+		{nil, 50 << 30, 20 << 10, 10_000_000},
 		{nil, math.MaxInt64, 0, 10_000_000},
-		{map[string]string{"max-series": "10000000"}, 250 << 20, 100 << 20, 10_000_000},
-		{map[string]string{"max-series": "0"}, 250 << 20, 100 << 20, 0},
+		{map[string]string{"max-series": "10000000"}, 250 << 20, 41, 10_000_000},
+		{map[string]string{"max-series": "0"}, 250 << 20, 41, 0},
 	} {
 		cfg, err := config.Load(nil, c.flags)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if series, bytes := maxSeries(cfg, c.memory), seriesBytes(c.memory); series != c.series || bytes != c.bytes {
-			t.Errorf("flags %v, memory %d: got %d series and %d bytes, want %d and %d", c.flags, c.memory, series, bytes, c.series, c.bytes)
+		if m := divideMemory(cfg, c.memory); m.maxSeries != c.series || m.series>>20 != c.mib {
+			t.Errorf("flags %v, memory %d: got %d series and %d MiB, want %d and %d", c.flags, c.memory, m.maxSeries, m.series>>20, c.series, c.mib)
 		}
+	}
+}
+
+func TestMemorySharesAddUp(t *testing.T) {
+	cfg, err := config.Load(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for container := int64(512 << 20); container <= 1<<40; container += container / 2 {
+		limit := container / 10 * 9
+		m := divideMemory(cfg, limit)
+		sum := baseBytes + m.reads + m.bodies + 2*m.head + m.series*3/2 + m.indexCache*3/2 + m.queryCache + m.dashboardCache + m.relabelCache + m.objectBuffers
+		if sum > limit || m.reads != limit/4 || m.maxSeries < 300_000 {
+			t.Errorf("limit %d: the shares add up to %d: %+v", limit, sum, m)
+		}
+	}
+}
+
+func TestSettingsOverrideMemoryShares(t *testing.T) {
+	cfg, err := config.Load(nil, map[string]string{"head-bytes": "48MiB", "max-body-bytes": "32MiB", "query-cache-bytes": "0", "index-cache-bytes": "1GiB"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m := divideMemory(cfg, 460<<20); m.head != 48<<20 || m.bodies != 256<<20 || m.queryCache != 0 || m.indexCache != 1<<30 || m.maxSeries < 300_000 {
+		t.Errorf("%+v", m)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"runtime/debug"
 	"strconv"
 	"time"
 
@@ -32,14 +31,14 @@ func orNegative[T int | int64 | time.Duration](v T) T {
 }
 
 func engineOptions(env *environment) *engine.Options {
-	c, memory := env.cfg, debug.SetMemoryLimit(-1)
+	c, memory := env.cfg, env.memory()
 	policy := retentionSettings(c.RetentionSettings())
 	o := &engine.Options{
 		Logger: env.log, Registerer: env.reg,
 		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
-		FlushInterval: c.FlushInterval, HeadBytes: c.HeadBytes, MemoryShort: memoryShort, MaxSeries: orNegative(maxSeries(c, memory)), SeriesBytes: seriesBytes(memory),
-		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: indexCacheBytes(c, memory),
+		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: memoryShort, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
+		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		MaxLevel:       c.MaxFeatureLevel,
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
@@ -158,7 +157,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 // flags returns the settings in effect, with the number that an automatic max-series stands for.
 func (e *environment) flags() map[string]string {
 	values := e.reloads.current().MapURLs(redact.Value).Values()
-	values["max-series"] = strconv.Itoa(maxSeries(e.cfg, debug.SetMemoryLimit(-1)))
+	values["max-series"] = strconv.Itoa(e.memory().maxSeries)
 	return values
 }
 
@@ -175,7 +174,7 @@ func dashOptions(env *environment, store *storage, a *api.API) *dash.Options {
 	o := &dash.Options{
 		Lookback: c.QueryLookbackDelta, Timeout: c.QueryTimeout,
 		MaxMetrics: c.DashboardMaxMetrics, MaxSeries: c.DashboardMaxSeries, MaxResponseBytes: int(c.DashboardMaxResponseBytes),
-		CacheLife: orNegative(c.DashboardCacheLife), CacheBytes: c.DashboardCacheBytes,
+		CacheLife: orNegative(c.DashboardCacheLife), CacheBytes: env.memory().dashboardCache,
 		Fresh: a.Fresh, Ready: env.health.ready, Registerer: env.reg, Logger: env.log,
 	}
 	if store.cluster != nil {

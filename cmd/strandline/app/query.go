@@ -2,6 +2,7 @@ package app
 
 import (
 	"log/slog"
+	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -12,7 +13,8 @@ import (
 func queryOptions(c *config.Config, log *slog.Logger) *query.Options {
 	o := &query.Options{
 		Timeout: c.QueryTimeout, MaxSamples: c.QueryMaxSamples, MaxSeries: c.QueryMaxSeries, MaxConcurrent: c.QueryMaxConcurrent,
-		LookbackDelta: c.QueryLookbackDelta, SubqueryStep: c.RuleInterval, CacheBytes: c.QueryCacheBytes, Logger: log,
+		LookbackDelta: c.QueryLookbackDelta, SubqueryStep: c.RuleInterval, Logger: log,
+		CacheBytes: divideMemory(c, debug.SetMemoryLimit(-1)).queryCache,
 	}
 	_ = o.Enable(c.PromQLFeatures...) // validated by config.Load
 	return o

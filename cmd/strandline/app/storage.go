@@ -38,6 +38,7 @@ func startEngine(env *environment) (*startingStorage, error) {
 	if o.Objects, err = objectOptions(&env.cfg.ObjectStore, env.reg); err != nil {
 		return nil, err
 	}
+	o.Objects.MemoryBytes = env.memory().objectBuffers
 	o.OnFailure = func(err error) { s.failed <- err }
 	if env.cfg.ClusterNode != "" {
 		o.Replicate = s.awaitNode
@@ -84,6 +85,7 @@ func startCluster(ctx context.Context, env *environment, httpAddr string, initia
 		return nil, err
 	}
 	o.HTTP, o.Logger, o.Registerer, o.Tracer = httpAddr, env.log, env.reg, env.traces.For("cluster")
+	o.Budget = env.budget
 	o.Settings = sharedSettings(initial, env.cfg)
 	o.OnWait = func(reason string) { env.health.waiting.Store(&reason) }
 	return cluster.Start(ctx, o, r)
