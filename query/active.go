@@ -3,15 +3,16 @@ package query
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/promql"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Source identifies what started a query.
@@ -27,10 +28,11 @@ const (
 
 // ActiveQuery is a running or queued query.
 type ActiveQuery struct {
-	ID      uint64
+	ID      uint64 // that of its budget.Read, unless another query in that read already has it
 	Expr    string
 	Client  string
 	Source  Source
+	Rule    string // see QueryOptions.Rule
 	Since   time.Time
 	Running bool // false: queued
 
@@ -39,13 +41,12 @@ type ActiveQuery struct {
 	Step       time.Duration
 }
 
-// active bounds, lists and times the queries of an engine.
+// active admits, lists and times the queries of an engine.
 type active struct {
-	opts  *Options
-	ids   *atomic.Uint64 // the last one given
-	top   *top
-	slots *Slots
-	mu    struct {
+	opts   *Options
+	budget *budget.Budget
+	top    *top
+	mu     struct {
 		sync.Mutex
 		queries map[uint64]*entry
 	}
@@ -64,34 +65,61 @@ type cost struct {
 	objects         model.ObjectCounts
 }
 
-func newActive(opts *Options, ids *atomic.Uint64, t *top) *active {
-	a := &active{opts: opts, ids: ids, top: t, slots: NewSlots(opts.MaxConcurrent)}
+func newActive(opts *Options) *active {
+	a := &active{opts: opts, budget: opts.Budget, top: newTop(opts.Clock.Now())}
+	if a.budget == nil {
+		a.budget = budget.New(budget.Options{Slots: opts.MaxConcurrent, Queued: opts.MaxQueued})
+	}
 	a.mu.queries = map[uint64]*entry{}
 	return a
 }
 
-// enter waits for a turn of q, which is to say what is asked and who asks. The returned context
-// ends when the query is killed; done must be called once with what the query took and its error.
-func (a *active) enter(ctx context.Context, q ActiveQuery) (context.Context, func(cost, error), error) {
+// request describes q to the budget. Each rule is a client, so that a large one cannot starve the others.
+func (q *ActiveQuery) request(ctx context.Context) budget.Request {
+	req := budget.Request{Client: q.Client, What: q.Expr}
+	switch {
+	case q.Source == SourceRule && q.Rule != "":
+		req.Class, req.Client = budget.Rule, q.Client+": "+q.Rule
+	case q.Source == SourceRule:
+		req.Class = budget.Rule
+	case q.Source == SourceFragment:
+		if req.Class = budget.Peer; downsampled.RecorderOf(ctx) != nil {
+			req.What = "" // it is part of a query on this node, which keeps its description
+		}
+	}
+	return req
+}
+
+// enter waits for a slot. The returned context is canceled when the query is killed. The caller must call
+// done once to return the slot, and must close the budget.Read of the context to release the memory.
+func (a *active) enter(ctx context.Context, q ActiveQuery) (_ context.Context, done func(cost, error), _ error) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, queued := a.budget.Hold(ctx, q.request(ctx))
+	defer queued.Close()
 	e := &entry{ActiveQuery: q, cancel: cancel}
-	e.Since = a.opts.Clock.Now()
-	if err := a.add(e); err != nil {
-		cancel(err)
-		return nil, nil, err
-	}
-	ctx, release, err := a.slots.Acquire(ctx)
+	e.ID, e.Since = queued.ID(), a.opts.Clock.Now()
+	a.add(e)
+	ctx, slot, err := a.budget.Admit(ctx, budget.Request{})
 	if err != nil {
-		a.remove(e)
-		err := queueError(ctx)
+		if a.remove(e); ctx.Err() != nil {
+			err = queueError(ctx)
+		}
 		cancel(err)
 		return nil, nil, err
 	}
+	ctx, _ = budget.Part(ctx)
+	// Other queries can share the slot, so this one counts its downloads separately.
+	ctx = model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: model.ObjectReadsOf(ctx).Wait})
 	a.mu.Lock()
 	e.Running, e.began = true, a.opts.Clock.Now()
 	a.mu.Unlock()
+	untrack := func() {}
+	if a.opts.Track != nil {
+		untrack = a.opts.Track(e.ActiveQuery)
+	}
 	return ctx, func(c cost, err error) {
-		release()
+		untrack()
+		slot.Close()
 		a.remove(e)
 		cancel(nil)
 		now := a.opts.Clock.Now()
@@ -108,21 +136,13 @@ func queueError(ctx context.Context) error {
 	return failure(ctx, promql.ErrQueryCanceled("query queue"))
 }
 
-func (a *active) add(e *entry) error {
+func (a *active) add(e *entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	max := a.opts.MaxConcurrent + a.opts.MaxQueued
-	if a.opts.MaxQueued < 0 {
-		max = a.opts.MaxConcurrent
+	for a.mu.queries[e.ID] != nil {
+		e.ID = rand.Uint64N(1 << 62)
 	}
-	if len(a.mu.queries)-int(a.slots.moved.Load()) >= max {
-		limit := &model.LimitError{What: "concurrent queries", Limit: int64(a.opts.MaxConcurrent), Flag: "query-max-concurrent",
-			Whose: "server", Remedy: "retry later"}
-		return fmt.Errorf("%w: %w", model.ErrOverloaded, limit)
-	}
-	e.ID = a.ids.Add(1)
 	a.mu.queries[e.ID] = e
-	return nil
 }
 
 func (a *active) remove(e *entry) {
@@ -139,6 +159,9 @@ func (a *active) log(ctx context.Context, e *entry, took time.Duration, c cost, 
 		slog.Duration("waited", e.began.Sub(e.Since)), slog.String("kind", string(e.Source)),
 		slog.Time("start", e.Start.UTC()), slog.Time("end", e.End.UTC()), slog.Duration("step", e.Step),
 		slog.Int64("series", c.series), slog.Int64("samples", c.samples)}
+	if e.Rule != "" {
+		attrs = append(attrs, slog.String("rule", e.Rule))
+	}
 	if c.engine != "" {
 		attrs = append(attrs, slog.String("engine", c.engine))
 	}
@@ -151,20 +174,16 @@ func (a *active) log(ctx context.Context, e *entry, took time.Duration, c cost, 
 	a.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "slow query", attrs...)
 }
 
-func (a *active) list(out []ActiveQuery) []ActiveQuery {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, q := range a.mu.queries {
-		out = append(out, q.ActiveQuery)
-	}
-	return out
-}
-
 // Active lists the running and queued queries, including fragments of other nodes' queries, oldest
 // first.
 func (e *Engine) Active() []ActiveQuery {
-	out := e.fragments.list(e.active.list([]ActiveQuery{}))
-	slices.SortFunc(out, func(x, y ActiveQuery) int { return cmp.Compare(x.ID, y.ID) })
+	a, out := e.active, []ActiveQuery{}
+	a.mu.Lock()
+	for _, q := range a.mu.queries {
+		out = append(out, q.ActiveQuery)
+	}
+	a.mu.Unlock()
+	slices.SortFunc(out, func(x, y ActiveQuery) int { return cmp.Or(x.Since.Compare(y.Since), cmp.Compare(x.ID, y.ID)) })
 	return out
 }
 
@@ -176,8 +195,9 @@ func (e *Engine) Kill(id uint64) bool {
 	a.mu.Lock()
 	q := a.mu.queries[id]
 	a.mu.Unlock()
-	if q != nil {
-		q.cancel(ErrKilled)
+	if q == nil || q.Source == SourceFragment {
+		return false
 	}
-	return q != nil
+	q.cancel(ErrKilled)
+	return true
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
@@ -188,13 +189,8 @@ func (k *kept) size() int64 { return k.bytes + int64(len(k.key.text)+len(k.encod
 
 // weigh sets the bytes of an answer.
 func (a *answer) weigh() {
-	a.bytes = answerOverhead + int64(cap(a.series))*int64(unsafe.Sizeof(promql.Series{})) + int64(cap(a.revision))*8
-	for i := range a.series {
-		a.bytes += int64(a.series[i].Metric.ByteSize()) + int64(len(a.series[i].Floats))*int64(unsafe.Sizeof(promql.FPoint{}))
-		for _, p := range a.series[i].Histograms {
-			a.bytes += int64(unsafe.Sizeof(p)) + int64(p.H.Size())
-		}
-	}
+	size, _ := footprint.Value(promql.Matrix(a.series))
+	a.bytes = answerOverhead + int64(size) + int64(cap(a.revision))*8
 	for _, n := range a.notes {
 		a.bytes += int64(unsafe.Sizeof(n)) + int64(len(n.Raw)+len(n.Full))
 	}

@@ -15,8 +15,10 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // cachedRange evaluates a range query with the steps that the cache knows. What it gives is what
@@ -213,7 +215,9 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 	r.e.cache.hits.Add(r.grid.count(r.asked) - computed)
 	if runs[0] == r.asked {
 		res := r.q.evaluate(ctx)
-		if part := r.part(ctx, r.q, res, r.asked); part != nil {
+		// The cache needs a copy, which must not make the query fail.
+		if part := r.part(ctx, r.q, res, r.asked); part != nil && part.copyBytes() <= r.e.cache.most && budget.Of(ctx).Remaining() >= part.copyBytes() &&
+			budget.Of(ctx).Reserve(part.copyBytes()) == nil {
 			r.keep(ctx, x, []*answer{part})
 		} else {
 			r.forget(ctx)
@@ -221,6 +225,7 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 		return res
 	}
 	var parts []*answer
+	joined := x.have.copyBytes()
 	for _, at := range runs {
 		q, err := r.query(ctx, at)
 		if err != nil {
@@ -228,7 +233,7 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 		}
 		defer q.Close()
 		res := q.evaluate(ctx)
-		if errors.Is(res.Err, model.ErrObjectStore) { // evaluating all steps would wait for it again
+		if errors.Is(res.Err, model.ErrObjectStore) || footprint.Exhausted(res.Err) { // so would all steps
 			return &promql.Result{Err: res.Err}
 		}
 		part := r.part(ctx, q, res, at)
@@ -237,7 +242,13 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 			return r.q.evaluate(ctx)
 		}
 		r.q.addStats(q)
-		parts = append(parts, part)
+		parts, joined = append(parts, part), joined+part.copyBytes()
+	}
+	if joined > budget.Of(ctx).Remaining() { // one evaluation needs no copy
+		return r.q.evaluate(ctx)
+	}
+	if err := budget.Of(ctx).Reserve(joined); err != nil {
+		return &promql.Result{Err: err}
 	}
 	a, torn := r.keep(ctx, x, parts)
 	switch {
@@ -247,6 +258,12 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 		return nil
 	}
 	return r.result(a)
+}
+
+// copyBytes returns the memory of a copy of the series.
+func (a *answer) copyBytes() int64 {
+	size, unused := footprint.Value(promql.Matrix(a.series))
+	return int64(size - unused)
 }
 
 // forget drops an answer with which no other can be joined, unless the query has been ended.

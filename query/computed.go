@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
@@ -182,6 +184,7 @@ type computedSet struct {
 	list  []model.Series
 	next  int
 	notes annotations.Annotations
+	cost  *footprint.Selector
 }
 
 // Next implements storage.SeriesSet.
@@ -195,7 +198,7 @@ func (s *computedSet) At() storage.Series {
 	series := s.list[s.next-1]
 	return &storage.SeriesEntry{Lset: series.Labels(), SampleIteratorFn: func(chunkenc.Iterator) chunkenc.Iterator {
 		it := &iterator{cols: &model.Columns{}, read: true}
-		it.err = series.Read(it.cols)
+		it.err = cmp.Or(series.Read(it.cols), s.cost.Charge(series, it.cols))
 		return it
 	}}
 }

@@ -71,7 +71,7 @@ func (e *dispatcher) dispatch(qry promql.Query, q storage.Queryable, o promql.Qu
 	if qry == nil {
 		return nil
 	}
-	dq := &dispatchedQuery{Query: qry, e: e, queryable: q}
+	dq := &dispatchedQuery{Query: &chargedQuery{Query: qry, e: e}, e: e, queryable: q}
 	dq.source, _ = q.(columnarSource)
 	dq.startTimestamps = e.opts.StartTimestamps
 	if o != nil {

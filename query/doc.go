@@ -16,7 +16,7 @@
 // The stages are:
 //
 //  1. Prometheus' parser produces the syntax tree, after size and complexity checks (parser.go).
-//     The query then waits for one of Options.MaxConcurrent slots (active.go).
+//     The query then waits for a slot of Options.Budget (active.go).
 //  2. For a range query, the cache supplies the steps that are still valid. The other steps go
 //     through the stages below.
 //  3. The columnar engine (package exec) builds one node per operation: here, an aggregation on top
@@ -97,7 +97,11 @@
 //
 // # Limits and statistics
 //
-// [Options] limits concurrency, series and samples, and an [Allowance] limits the samples that a
+// Each query is a read of Options.Budget, or part of the read in its context. It is charged for its
+// evaluation, and then for its result until that is closed. The memory of the Prometheus engine is
+// estimated (internal/footprint). A lack of memory fails the query, and never causes a fallback.
+//
+// [Options] also limits series and samples, and an [Allowance] limits the samples that a
 // client reads per query. The engine lists and kills active queries and logs slow ones (active.go).
 // In bounded memory, it tracks the most expensive queries (top.go) and when each metric was last
 // read (usage.go).

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +14,9 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/prometheus/prometheus/util/stats"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Engine evaluates PromQL. It is safe for concurrent use.
@@ -29,7 +30,6 @@ type Engine struct {
 
 	scatterer   model.Scatterer // nil: all data is here
 	pairs       *PairReader     // what joins pairs of senders; nil: nothing does
-	fragments   *active
 	usage       *usage
 	batchPoints int // see evaluate
 	failures    [NotFound + 1]atomic.Int64
@@ -49,6 +49,8 @@ type QueryOptions struct {
 	Client string
 	// Source identifies what started the query. Default: SourceQuery.
 	Source Source
+	// Rule is the name of the rule, if Source is SourceRule.
+	Rule string
 	// NoCache computes every step of a range query, even if it is cached. Stats implies it.
 	NoCache bool
 	// Trace requests Result.Trace.
@@ -66,12 +68,16 @@ type Result struct {
 	Trace *Trace
 
 	query promql.Query
+	read  *budget.Read // charged for the value
 	cache *cache
 	hit   *cacheHit // nil unless Value is an unmodified part of a cached answer
 }
 
 // Close releases the result's memory. The value must not be read afterwards.
-func (r *Result) Close() { r.query.Close() }
+func (r *Result) Close() {
+	r.query.Close()
+	r.read.Close()
+}
 
 // New returns an engine that reads from r. It sets the defaults in the options in place.
 func New(r model.Reader, opts *Options) (*Engine, error) {
@@ -85,8 +91,6 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	p, ng := NewParser(opts), &dispatcher{opts: opts}
 	ng.subqueryStep.Store(opts.SubqueryStep.Milliseconds())
 	scatterer, pairs := scattererOf(r)
-	ids, top := new(atomic.Uint64), newTop(opts.Clock.Now())
-	ids.Store(rand.Uint64N(1 << 62)) // what was one query's ID is none's of another node, or after a restart
 	prometheus := promql.EngineOpts{
 		Logger:                   opts.Logger,
 		MaxSamples:               opts.MaxSamples,
@@ -107,10 +111,9 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 		opts:        opts,
 		q:           NewQueryable(r, &Limits{MaxSeries: opts.MaxSeries, MaxSamples: int64(opts.MaxSamples)}),
 		parser:      p,
-		active:      newActive(opts, ids, top),
+		active:      newActive(opts),
 		scatterer:   scatterer,
 		pairs:       pairs,
-		fragments:   newActive(opts, ids, top),
 		usage:       newUsage(maxUsageBytes, opts.Clock.Now()),
 		batchPoints: batchPoints,
 		cache:       newCache(opts.CacheBytes),
@@ -195,7 +198,7 @@ func (e *Engine) Range(ctx context.Context, expr string, start, end time.Time, s
 
 type builder func(context.Context, storage.Queryable, promql.QueryOpts) (promql.Query, error)
 
-func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build builder) (_ *Result, why error) {
+func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build builder) (r *Result, why error) {
 	defer func() {
 		if why != nil {
 			e.failures[KindOf(why)].Add(1)
@@ -219,7 +222,7 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
 	ctx, end := span(ctx, expr, cmp.Or(o.Source, SourceQuery))
 	defer func() { end(why) }()
-	asked := ActiveQuery{Expr: expr, Client: o.Client, Source: cmp.Or(o.Source, SourceQuery)}
+	asked := ActiveQuery{Expr: expr, Client: o.Client, Rule: o.Rule, Source: cmp.Or(o.Source, SourceQuery)}
 	if stmt, ok := qry.Statement().(*parser.EvalStmt); ok {
 		e.Used(stmt.Expr, asked.Source)
 		asked.Start, asked.End, asked.Step = stmt.Start, stmt.End, stmt.Interval
@@ -233,9 +236,18 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 		qry.Close()
 		return nil, &Error{Kind: KindOf(err), Err: err}
 	}
+	read := budget.Of(ctx)
+	defer func() {
+		if r == nil || e.opts.Budget == nil { // without a budget, closing a result is optional
+			read.Close()
+		}
+	}()
 	res := qry.Exec(ctx)
 	if res.Err == nil && !readable(res.Value) {
 		res.Err = errLongLabel
+	}
+	if res.Err == nil && e.opts.Budget != nil {
+		res.Err = chargeOnly(read, res.Value)
 	}
 	took := dq.cost()
 	took.objects = model.ObjectReadsOf(ctx).Take()
@@ -246,11 +258,19 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 		failed.Trace = trace.finish(took, nil)
 		return nil, failed
 	}
-	r := &Result{Result: res, Stats: qry.Stats(), Trace: trace.finish(took, res.Value), query: qry}
+	r = &Result{Result: res, Stats: qry.Stats(), Trace: trace.finish(took, res.Value), query: qry, read: read}
 	if r.truncate(o.Limit); !r.Truncated {
 		r.cache, r.hit = e.cache, dq.cacheHit
 	}
 	return r, nil
+}
+
+// chargeOnly changes the charge of a read to the size of its result. That includes points which are shared
+// with the cache, because the result keeps them in memory if they are evicted.
+func chargeOnly(read *budget.Read, v parser.Value) error {
+	size, _ := footprint.Value(v)
+	read.Release(read.Bytes() - int64(size))
+	return read.Reserve(int64(size) - read.Bytes())
 }
 
 // errLongLabel: label_replace or label_join has made a value that labels.Labels can't hold.

@@ -80,7 +80,7 @@ func KindOf(err error) Kind {
 		return Unavailable
 	case errors.Is(err, model.ErrLimit):
 		return Execution
-	case isType[promql.ErrQueryCanceled](err), errors.Is(err, context.Canceled):
+	case isType[promql.ErrQueryCanceled](err), errors.Is(err, context.Canceled), errors.Is(err, ErrKilled):
 		return Canceled
 	case isType[promql.ErrQueryTimeout](err), errors.Is(err, context.DeadlineExceeded):
 		return Timeout

@@ -16,8 +16,10 @@ import (
 
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // batchPoints is about how many points of single series an evaluation of a fragment
@@ -34,8 +36,8 @@ var errNeedsObjects = errors.New("the fragment requires the object store")
 var _ model.FragmentFunc = (*Engine)(nil).Fragment
 
 // Fragment implements model.FragmentFunc. It computes a partial aggregation over the series of r,
-// for this engine or another node's. Fragments have their own concurrency limit, equal to that of
-// queries, so that nodes whose queries wait for each other's fragments cannot deadlock.
+// for this engine or another node's. Fragments for other nodes have their own slots, so that
+// nodes whose queries wait for each other's fragments cannot deadlock.
 func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (_ []byte, why error) {
 	req, err := partial.ParseRequest(request)
 	if err != nil {
@@ -45,11 +47,12 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	defer func() { end(why) }()
 	ctx, cancel := context.WithTimeout(ctx, e.opts.Timeout)
 	defer cancel()
-	ctx, done, err := e.fragments.enter(ctx, ActiveQuery{Expr: req.String(), Client: "fragment", Source: SourceFragment,
+	ctx, done, err := e.active.enter(ctx, ActiveQuery{Expr: req.String(), Client: "fragment", Source: SourceFragment,
 		Start: req.Start, End: req.End, Step: req.Step})
 	if err != nil {
 		return nil, err
 	}
+	defer budget.Of(ctx).Close()
 	if !req.Objects {
 		ctx = model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: func(context.Context) error { return errNeedsObjects }})
 	}
@@ -65,6 +68,8 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	case err == nil:
 	case ended != nil:
 		return nil, ended
+	case footprint.Exhausted(err):
+		return nil, err
 	case errors.Is(err, errNeedsObjects):
 		a = &partial.Answer{Unfit: errNeedsObjects.Error()}
 	default: // the samples, or the same error, will come when they are asked for
@@ -105,7 +110,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 	ctx, recorder := downsampled.Record(ctx)
 	q := &querier{Queryable: from}
 	defer q.Close()
-	fold := partial.NewFold(req, e.opts.MaxSamples)
+	fold, memory := partial.NewFold(req, e.opts.MaxSamples), budget.Meter{Read: budget.Of(ctx)}
 	src := &batches{ctx: ctx, q: q, req: req, alone: alone, fold: fold, size: max(1, min(1024, e.batchPoints/e.pointsOf(req)))}
 	out := &partial.Answer{}
 	var notes annotations.Annotations
@@ -116,7 +121,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 		}
 		res := qry.Exec(ctx)
 		if res.Err == nil {
-			res.Err = foldResult(fold, req, res.Value)
+			res.Err = cmp.Or(foldResult(fold, req, res.Value), memory.GrowTo(fold.Bytes()))
 		}
 		if s := qry.Stats().Samples; s != nil {
 			out.Cost.Add(costOf(s))
@@ -151,7 +156,7 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 	if err != nil {
 		return nil, err
 	}
-	fold := partial.NewFold(req, e.opts.MaxSamples)
+	fold, memory := partial.NewFold(req, e.opts.MaxSamples), budget.Meter{Read: budget.Of(ctx)}
 	q := e.ng.columnarQuery(&stmt, from, false)
 	q.Reader = model.Wrap(checkedReader(q.Reader, func(list []model.Series) error {
 		return cmp.Or((&batches{req: req, alone: alone, fold: fold}).check(list), joins.register(list))
@@ -162,9 +167,10 @@ func (e *Engine) fold(ctx context.Context, from *Queryable, req *partial.Request
 		if why := fold.Unfit(); why != "" {
 			return fmt.Errorf("%w: %s", errUnfit, why)
 		}
-		return nil
+		return memory.GrowTo(fold.Bytes() + joinKeyBytes*len(joins.selected))
 	})
 	if err != nil {
+		memory.ReleaseTo(0)
 		return nil, err
 	}
 	out := &partial.Answer{Groups: fold.Groups(), Candidates: fold.Candidates(), Cost: costOf(res.Stats)}
@@ -303,7 +309,7 @@ type batch struct {
 }
 
 // Select implements storage.Querier. Every query of a fragment has the same one.
-func (b *batch) Select(_ context.Context, sorted bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
+func (b *batch) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	x := b.of
 	if x.prior == nil {
 		set := b.querier.Select(x.ctx, sorted, hints, ms...)
@@ -319,7 +325,7 @@ func (b *batch) Select(_ context.Context, sorted bool, hints *storage.SelectHint
 	}
 	from := x.next
 	x.next = min(from+x.size, len(x.list))
-	return &seriesSet{list: x.list[from:x.next], prior: x.prior, use: useOf(x.ctx, hints)}
+	return &seriesSet{list: x.list[from:x.next], prior: x.prior, use: useOf(x.ctx, hints), cost: footprint.SelectorOf(ctx, ms)}
 }
 
 // Close implements storage.LabelQuerier: what is selected stays for the next batch.

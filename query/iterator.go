@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sort"
@@ -10,7 +11,9 @@ import (
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // series is a selected series as Prometheus' engine wants it.
@@ -19,6 +22,7 @@ type series struct {
 	q     *querier
 	prior *prior
 	use   use
+	cost  *footprint.Selector
 }
 
 // use describes what the samples of a selector are read for. The zero value reads only real samples.
@@ -64,6 +68,8 @@ type iterator struct {
 	held int64 // samples counted against the querier's limit
 	err  error
 
+	memory budget.Meter // for cols
+
 	scratch [2]*histogram.FloatHistogram // of setHints
 
 	fi, hi int // next float, next histogram
@@ -91,7 +97,10 @@ func (it *iterator) load() bool {
 	if it.err = it.src.Read(it.cols); it.err == nil {
 		it.src.use.recorder.Read(it.src.use.function, it.cols.Estimates)
 		it.held = int64(len(it.cols.T) + len(it.cols.Hist))
-		it.err = it.q.hold(it.held)
+		if it.memory.Read == nil {
+			it.memory.Read = budget.Of(it.src.prior.ctx)
+		}
+		it.err = cmp.Or(it.q.hold(it.held), it.memory.GrowTo(footprint.Columns(it.cols)), it.src.cost.Charge(it.src.Series, it.cols))
 	}
 	if it.err == nil {
 		it.err = it.setHints()

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -21,9 +22,13 @@ type Options struct {
 	MaxSamples int
 	// MaxSeries is the maximum number of series per selector. 0: no limit.
 	MaxSeries int
-	// MaxConcurrent is the maximum number of queries that run concurrently. Default: 20.
+	// Budget limits the memory and the concurrency of queries, together with other reads. Each Result is
+	// charged until it is closed. Default: no memory limit, and the slots and queue of the next two fields.
+	Budget *budget.Budget
+	// MaxConcurrent is the maximum number of queries that run concurrently if Budget is nil. Rules and
+	// fragments each have as many slots of their own. Default: 20.
 	MaxConcurrent int
-	// MaxQueued is the maximum number of queued queries. Further queries are rejected immediately
+	// MaxQueued is the maximum number of queued queries if Budget is nil. Further queries are rejected
 	// with model.ErrOverloaded. Default: 10 times MaxConcurrent. Negative: no queue.
 	MaxQueued int
 	// LookbackDelta is the maximum age of the sample that an instant selector returns. Default: 5m.
@@ -38,6 +43,9 @@ type Options struct {
 	SlowQuery time.Duration
 	// Logger receives slow queries and internal errors. Default: none.
 	Logger *slog.Logger
+	// Track, if set, is called when a query begins to run, and done when it has ended. Both must be fast
+	// and safe for concurrent use.
+	Track func(ActiveQuery) (done func())
 	// Clock times queries for the list of active queries and the slow query log. Timeouts always
 	// use the system clock. Default: the system clock.
 	Clock clock.Clock

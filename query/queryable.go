@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
+	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -67,7 +69,7 @@ type querier struct {
 // the first of a query's sets is: all at once, so that what a query names twice is the same.
 func (q *querier) Select(ctx context.Context, _ bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	req := &model.SelectRequest{MinT: q.mint, MaxT: q.maxt, Matchers: ms, MaxSeries: q.limits.MaxSeries}
-	s := &seriesSet{prior: &prior{q: q, ctx: ctx, req: req}, pending: true, use: useOf(ctx, hints)}
+	s := &seriesSet{prior: &prior{q: q, ctx: ctx, req: req}, pending: true, use: useOf(ctx, hints), cost: footprint.SelectorOf(ctx, ms)}
 	if hints != nil {
 		req.MinT, req.MaxT, s.limit = hints.Start, hints.End, hints.Limit
 	}
@@ -160,6 +162,7 @@ func (q *querier) recycle() {
 		it.cols = &model.Columns{}
 		q.release(it.held)
 		it.held = 0
+		it.memory.ReleaseTo(0)
 	}
 	q.mu.iterators = nil
 }
@@ -186,8 +189,9 @@ func (q *querier) release(n int64) { q.samples.Add(-n) }
 type seriesSet struct {
 	prior   *prior
 	use     use
-	limit   int  // series; 0: none
-	pending bool // nobody has asked for the series
+	cost    *footprint.Selector // nil unless the Prometheus engine reads the series
+	limit   int                 // series; 0: none
+	pending bool                // nobody has asked for the series
 	list    []model.Series
 	next    int
 	err     error
@@ -204,14 +208,16 @@ func (s *seriesSet) found() ([]model.Series, error) {
 
 // Next implements storage.SeriesSet.
 func (s *seriesSet) Next() bool {
-	list, _ := s.found()
+	if list, err := s.found(); err == nil && s.next == 0 && s.cost != nil {
+		s.err = s.cost.Check(list, &model.Columns{Context: s.prior.ctx, Fill: downsampled.Fill(s.use.function)})
+	}
 	s.next++
-	return s.next <= len(list)
+	return s.err == nil && s.next <= len(s.list)
 }
 
 // At implements storage.SeriesSet.
 func (s *seriesSet) At() storage.Series {
-	return &series{Series: s.list[s.next-1], q: s.prior.q, prior: s.prior, use: s.use}
+	return &series{Series: s.list[s.next-1], q: s.prior.q, prior: s.prior, use: s.use, cost: s.cost}
 }
 
 // Err implements storage.SeriesSet.

@@ -22,8 +22,10 @@ import (
 
 	"github.com/strandline-db/strandline/query/exec"
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // maxScatters is how many fragments of one query are asked for at a time.
@@ -71,10 +73,13 @@ func (s *scattered) evaluate(ctx context.Context, q *dispatchedQuery, run func(c
 		stage, end := s.tracer.Stage("push down aggregations")
 		cluster, ok := s.e.scatterer.(model.ExtendedScatterer)
 		p := &plan{e: s.e, stmt: stmt, text: q.String(), starts: q.startTimestamps, extended: ok && cluster.Extended(), noJoins: s.isOperand}
-		s.scatter(ctx, p)
+		err := s.scatter(ctx, p)
 		end()
 		if s.tracer != nil {
 			stage.Parts = s.trace(p)
+		}
+		if err != nil {
+			return &promql.Result{Err: err}
 		}
 	}
 	a := allowanceOf(ctx)
@@ -102,8 +107,8 @@ func (s *scattered) order() (sum uint64) {
 }
 
 // scatter pushes down aggregations and replaces them in the query. One that fails stays in the query, so
-// that reading the raw samples gives the result or the error.
-func (s *scattered) scatter(ctx context.Context, p *plan) {
+// that reading the raw samples gives the result or the error. Only a lack of memory is returned.
+func (s *scattered) scatter(ctx context.Context, p *plan) error {
 	p.walk(&p.stmt.Expr, false)
 	for done := 0; done < len(p.parts); {
 		round := p.parts[done:]
@@ -111,9 +116,11 @@ func (s *scattered) scatter(ctx context.Context, p *plan) {
 		var eg errgroup.Group
 		eg.SetLimit(maxScatters)
 		for _, same := range alike(round) {
-			eg.Go(func() error { s.push(ctx, same); return nil })
+			eg.Go(func() error { return s.push(ctx, same) })
 		}
-		_ = eg.Wait() // push records its errors in the parts
+		if err := eg.Wait(); err != nil {
+			return err
+		}
 		for _, x := range round {
 			if x.result == nil {
 				for _, j := range x.joins {
@@ -130,10 +137,11 @@ func (s *scattered) scatter(ctx context.Context, p *plan) {
 	}
 	// Of two equal annotations, the result shows the later one.
 	slices.SortFunc(s.parts, func(a, b *part) int { return cmp.Compare(a.at.PosRange.Start, b.at.PosRange.Start) })
+	return nil
 }
 
 // push sets the results of identical parts, or the reason why they cannot be pushed down.
-func (s *scattered) push(ctx context.Context, same []*part) {
+func (s *scattered) push(ctx context.Context, same []*part) error {
 	var a *partial.Answer
 	var err error
 	for i, x := range same {
@@ -142,16 +150,20 @@ func (s *scattered) push(ctx context.Context, same []*part) {
 			a, err = s.result(ctx, x)
 		}
 		x.took = s.e.opts.Clock.Now().Sub(start)
+		if footprint.Exhausted(err) {
+			return err
+		}
 		if err != nil {
 			for _, x := range same {
 				x.why = err.Error()
 			}
 			s.e.opts.Logger.DebugContext(ctx, "aggregation not pushed down; reading raw samples instead", "aggregation", x.req, "err", err)
-			return
+			return nil
 		}
 		x.result = a
 	}
 	s.spent.Add(a.Cost.Metered)
+	return nil
 }
 
 // result returns the merged result of a part.
@@ -173,8 +185,10 @@ func (s *scattered) trace(p *plan) []*Trace {
 	list := make([]*Trace, len(p.parts))
 	for i, x := range p.parts {
 		list[i] = &Trace{Name: s.tracer.Excerpt(x.at), Seconds: x.took.Seconds(), Parts: x.operands}
-		if x.result == nil {
-			list[i].Note = "fell back to reading raw samples: " + x.why
+		if x.served == nil {
+			if x.why != "" { // otherwise the query has failed
+				list[i].Note = "fell back to reading raw samples: " + x.why
+			}
 			continue
 		}
 		c := x.result.Cost
@@ -233,15 +247,15 @@ func (s *scattered) gather(ctx context.Context, req partial.Request) (*partial.A
 
 // request sends a request to all nodes and merges their responses.
 func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
-	none := &partial.Answer{}
-	answers, err := s.send(ctx, req)
-	if err != nil && req.Trace && !req.Objects && !req.Histograms && ctx.Err() == nil { // an older node rejects the request
+	none, memory := &partial.Answer{}, &budget.Meter{Read: budget.Of(ctx)}
+	answers, err := s.send(ctx, req, memory)
+	if err != nil && !footprint.Exhausted(err) && req.Trace && !req.Objects && !req.Histograms && ctx.Err() == nil { // an older node rejects the request
 		req.Trace = false
-		answers, err = s.send(ctx, req)
+		answers, err = s.send(ctx, req, memory)
 	}
 	if err == nil && !req.Histograms && partial.NeedHistograms(answers) {
 		req.Histograms = true
-		answers, err = s.send(ctx, req)
+		answers, err = s.send(ctx, req, memory)
 	}
 	if err != nil {
 		return none, err
@@ -250,11 +264,11 @@ func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial
 	if req.MaxSeries > 0 && a.Cost.Series > int64(req.MaxSeries) {
 		return none, model.TooManySeries(req.MaxSeries)
 	}
-	return a, nil
+	return a, footprint.Resize(memory, a.Bytes())
 }
 
 // send sends a request to the nodes and decodes their responses.
-func (s *scattered) send(ctx context.Context, req *partial.Request) ([]*partial.Answer, error) {
+func (s *scattered) send(ctx context.Context, req *partial.Request, memory *budget.Meter) ([]*partial.Answer, error) {
 	b := req.Append(nil)
 	if len(b) > model.MaxFragmentRequest && !req.Extended {
 		return nil, errUnfit
@@ -265,7 +279,7 @@ func (s *scattered) send(ctx context.Context, req *partial.Request) ([]*partial.
 	}
 	answers := make([]*partial.Answer, len(all))
 	for i, b := range all {
-		if answers[i], err = partial.ParseAnswer(b, req.Op, req.Steps(), s.e.opts.MaxSamples); err != nil {
+		if answers[i], err = partial.ParseAnswerWithin(memory, b, req.Op, req.Steps(), s.e.opts.MaxSamples); err != nil {
 			return nil, err
 		}
 	}
@@ -303,7 +317,7 @@ type scatteredQuerier struct {
 // Select implements storage.Querier.
 func (q *scatteredQuerier) Select(ctx context.Context, sorted bool, hints *storage.SelectHints, ms ...*labels.Matcher) storage.SeriesSet {
 	if r := q.s.results.find(ms); r != nil {
-		return &computedSet{list: r.selectAll(), notes: q.s.warnings()}
+		return &computedSet{list: r.selectAll(), notes: q.s.warnings(), cost: footprint.SelectorOf(ctx, ms)}
 	}
 	return q.Querier.Select(ctx, sorted, hints, ms...)
 }

@@ -198,6 +198,9 @@ type fragmentJoins struct {
 	buf      []byte
 }
 
+// joinKeyBytes is the approximate memory of an entry of fragmentJoins.selected.
+const joinKeyBytes = 192
+
 // newFragmentJoins replaces the small sides of the joins in stmt with the operands of the request.
 func newFragmentJoins(stmt *parser.EvalStmt, req *partial.Request) (*fragmentJoins, error) {
 	f := &fragmentJoins{selected: map[uint64]labels.Labels{}, withName: req.StoredLabels()}

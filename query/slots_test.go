@@ -7,7 +7,11 @@ import (
 	"testing/synctest"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
+
+// objectReadsPerSlot is the number of reads that can use the object store or wait to do so.
+const objectReadsPerSlot = 4
 
 func TestObjectReadsDoNotStarveLocalQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -21,7 +25,10 @@ func TestObjectReadsDoNotStarveLocalQueries(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return ctx, done
+			return ctx, func(c cost, err error) {
+				done(c, err)
+				budget.Of(ctx).Close()
+			}
 		}
 		running, finish := make(chan error, objectReadsPerSlot), make(chan struct{})
 		for range objectReadsPerSlot {
@@ -48,8 +55,29 @@ func TestObjectReadsDoNotStarveLocalQueries(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if s := e.active.slots; len(s.local)+len(s.objects) > 0 || s.moved.Load() != 0 {
+		if len(e.active.budget.Status().Reads) > 0 {
 			t.Error("a slot was not released")
 		}
 	})
+}
+
+func TestSlots(t *testing.T) {
+	const n = 10
+	s := NewSlots(n)
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	var release func()
+	for i := range n {
+		var err error
+		if _, release, err = s.Acquire(canceled); err != nil {
+			t.Fatalf("slot %d: %v", i, err)
+		}
+	}
+	if _, _, err := s.Acquire(canceled); !errors.Is(err, context.Canceled) {
+		t.Errorf("a read beyond the limit got %v", err)
+	}
+	release()
+	if _, _, err := s.Acquire(canceled); err != nil {
+		t.Errorf("after a release: %v", err)
+	}
 }

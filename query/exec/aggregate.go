@@ -1,12 +1,14 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"math"
 
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
@@ -73,6 +75,9 @@ func (a *aggregation) add(ctx context.Context, batch []series) error {
 		s := &batch[i]
 		k, isNew := a.groups.of(s)
 		if a.of = append(a.of, k); isNew {
+			if err := a.ev.charge(a.groups.newBytes()); err != nil {
+				return err
+			}
 			a.accs = append(a.accs, accumulator{})
 		}
 		summed := a.summing && s.hists != nil
@@ -126,11 +131,12 @@ func (a *aggregation) cover(k int, s *series, histograms bool) error {
 		return nil
 	}
 	offset, n := before-group.from, len(group.vals)
-	size := 1
+	size, bytes := 1, valueBytes*int(1+truth(a.fold.aux)+truth(a.fold.counts))
 	if histograms {
 		size = new(nativehist.Sum).Samples()
+		bytes += size * footprint.Point
 	}
-	if err := a.ev.holdSparse(size*min(grown, s.points()), size*grown); err != nil {
+	if err := cmp.Or(a.ev.charge(bytes*grown), a.ev.holdSparse(size*min(grown, s.points()), size*grown)); err != nil {
 		return err
 	}
 	if a.fold.aux {

@@ -1,6 +1,9 @@
 package exec
 
-import "context"
+import (
+	"cmp"
+	"context"
+)
 
 const (
 	// batchPoints is the approximate number of points in a batch of series. It bounds the memory of a
@@ -48,6 +51,8 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 	read func(r *reading, i int) error, finished func(*reading, *series)) (n int, err error) {
 	for _, r := range workers {
 		r.arena, r.computed, r.load = r.arena[:0], 0, 0
+		r.memory.Read, r.results.Read = ev.read, ev.read
+		r.results.ReleaseTo(0)
 	}
 	if divisible && len(workers) >= 2*len(all) {
 		return len(all), ev.computeDivided(ctx, workers, all, read, finished)
@@ -55,7 +60,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 	share := max(batchPoints/len(workers), batchPoints/16)
 	err = parallel(ctx, len(workers), len(all), func(worker, i int) (err error) {
 		r, s := workers[worker], &all[i]
-		if err = read(r, i); err == nil && s.to() > r.win.from {
+		if err = cmp.Or(read(r, i), r.charge()); err == nil && s.to() > r.win.from {
 			if err = r.kernel.run(ctx, &r.win, s.vals[r.win.from-s.from:]); err == nil {
 				finished(r, s)
 			}
@@ -79,7 +84,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 
 func (ev *evaluation) computeDivided(ctx context.Context, workers []*reading, all []series,
 	read func(r *reading, i int) error, finished func(*reading, *series)) error {
-	if err := parallel(ctx, len(workers), len(all), func(_, i int) error { return read(workers[i], i) }); err != nil {
+	if err := parallel(ctx, len(workers), len(all), func(_, i int) error { return cmp.Or(read(workers[i], i), workers[i].charge()) }); err != nil {
 		return err
 	}
 	parts := 1

@@ -151,5 +151,5 @@ func (ev *evaluation) withScalar(e *parser.BinaryExpr, vector, scalar node, op o
 	if filters(e) {
 		return n
 	}
-	return nameless(n)
+	return ev.nameless(n)
 }

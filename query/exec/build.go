@@ -16,7 +16,9 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // build is buildFor for a consumer that accepts only floats.
@@ -103,8 +105,12 @@ func (ev *evaluation) buildInvariant(e *parser.StepInvariantExpr, g grid, use us
 	if err != nil || g.n == 1 {
 		return inner, err
 	}
-	return &mapped{from: inner, fn: func(s *series) error {
+	batch := &budget.Meter{Read: ev.read}
+	return &mapped{from: &rebatched{node: inner, size: max(1, batchPoints/g.n)}, batch: batch, fn: func(s *series) error {
 		once, size := s.hists, s.histogramSamples()
+		if err := batch.Add(g.n * (valueBytes + size*footprint.Point)); err != nil {
+			return err
+		}
 		if s.vals = fill(make([]float64, g.n), s.vals[0]); once == nil {
 			return nil
 		}
@@ -131,7 +137,7 @@ func (ev *evaluation) buildUnary(e *parser.UnaryExpr, g grid, use usage) (node, 
 		}
 		return nil
 	}}
-	return valuesOf(nameless(negated), func(v float64) float64 { return -v }), nil
+	return valuesOf(ev.nameless(negated), func(v float64) float64 { return -v }), nil
 }
 
 // valuesOf applies a function to all values.
@@ -219,7 +225,7 @@ func (ev *evaluation) buildRange(e *parser.Call, at int, g grid, width time.Dura
 	if keepsName(name) {
 		return n, nil
 	}
-	return nameless(n), nil
+	return ev.nameless(n), nil
 }
 
 // scalarArgs are the scalars among the arguments of a function of a range.

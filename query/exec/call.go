@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // valueFunctions are those that change each value by itself.
@@ -35,7 +37,7 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 			if err != nil {
 				return nil, err
 			}
-			return nameless(n), nil
+			return ev.nameless(n), nil
 		}
 	}
 	if name == "info" || name == "start_timestamp" {
@@ -56,7 +58,7 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 		}
 	}
 	if fn := valueFunctions[name]; fn != nil {
-		return valuesOf(nameless(args[0]), fn), nil
+		return valuesOf(ev.nameless(args[0]), fn), nil
 	}
 	switch name {
 	case "time":
@@ -72,7 +74,7 @@ func (ev *evaluation) buildFunction(e *parser.Call, g grid, use usage) (node, er
 	case "label_join":
 		return ev.labelJoin(e, args[0])
 	case "histogram_count", "histogram_sum", "histogram_avg":
-		return nameless(&histogramField{args[0], ev, e}), nil
+		return ev.nameless(&histogramField{args[0], ev, e}), nil
 	case "histogram_quantile", "histogram_fraction":
 		return ev.distribution(e, args, g), nil
 	}
@@ -126,7 +128,7 @@ func (ev *evaluation) clamp(name string, args []node, g grid) node {
 		high = args[1]
 	}
 	var lows, highs []float64
-	return &mapped{from: nameless(args[0]), prepare: func(ctx context.Context) (err error) {
+	return &mapped{from: ev.nameless(args[0]), prepare: func(ctx context.Context) (err error) {
 		if lows, err = scalarValues(ctx, low, g); err != nil {
 			return err
 		}
@@ -152,14 +154,14 @@ func text(e parser.Expr) string { return e.(*parser.StringLiteral).Val }
 // errLongLabel: labels.Labels can't hold a value, and would panic, some only when they are read.
 var errLongLabel = errors.New("label_replace or label_join produces a label of 16 MiB or more")
 
-func (s *series) setLabel(b *labels.Builder, name, value string) error {
+func (s *series) setLabel(b *labels.Builder, memory *budget.Meter, name, value string) error {
 	if len(value) >= 1<<24 {
 		return errLongLabel
 	}
 	b.Reset(s.labels())
 	b.Set(name, value)
 	s.relabel(b.Labels())
-	return nil
+	return memory.Add(int(s.lbls.ByteSize()))
 }
 
 func (ev *evaluation) labelReplace(e *parser.Call, from node) (node, error) {
@@ -168,11 +170,11 @@ func (ev *evaluation) labelReplace(e *parser.Call, from node) (node, error) {
 	if err != nil || !commonmodel.UTF8Validation.IsValidLabelName(dst) {
 		return nil, unsupported("invalid arguments to label_replace")
 	}
-	b := labels.NewBuilder(labels.EmptyLabels())
-	return distinct(&mapped{from: from, fn: func(s *series) error {
+	b, batch := labels.NewBuilder(labels.EmptyLabels()), &budget.Meter{Read: ev.read}
+	return ev.distinct(&mapped{from: from, batch: batch, fn: func(s *series) error {
 		val := s.labels().Get(src)
 		if at := re.FindStringSubmatchIndex(val); at != nil {
-			return s.setLabel(b, dst, string(re.ExpandString(nil, repl, val, at)))
+			return s.setLabel(b, batch, dst, string(re.ExpandString(nil, repl, val, at)))
 		}
 		return nil
 	}}, from.traits().alike || schema.IsMetadataLabel(dst)), nil
@@ -190,12 +192,12 @@ func (ev *evaluation) labelJoin(e *parser.Call, from node) (node, error) {
 	if !commonmodel.UTF8Validation.IsValidLabelName(dst) {
 		return nil, unsupported("invalid arguments to label_join")
 	}
-	b, vals := labels.NewBuilder(labels.EmptyLabels()), make([]string, len(src))
-	return distinct(&mapped{from: from, fn: func(s *series) error {
+	b, vals, batch := labels.NewBuilder(labels.EmptyLabels()), make([]string, len(src)), &budget.Meter{Read: ev.read}
+	return ev.distinct(&mapped{from: from, batch: batch, fn: func(s *series) error {
 		for i, name := range src {
 			vals[i] = s.labels().Get(name)
 		}
-		return s.setLabel(b, dst, strings.Join(vals, sep))
+		return s.setLabel(b, batch, dst, strings.Join(vals, sep))
 	}}, from.traits().alike || schema.IsMetadataLabel(dst)), nil
 }
 
@@ -257,12 +259,15 @@ func (ev *evaluation) callSteps(ctx context.Context, e *parser.Call, in [][]seri
 			buf = x.Metric.Bytes(buf)
 			k, seen := at[string(buf)]
 			if !seen {
+				if err := ev.charge(groupBytes + 2*len(buf)); err != nil {
+					return nil, err
+				}
 				k = len(out)
 				at[string(buf)] = k
 				out = append(out, series{lbls: x.Metric, set: true})
 			}
 			s := &out[k]
-			if err := ev.holdSparse(1, s.cover(step, step+1, g.n)); err != nil {
+			if err := ev.holdGrowth(1, s.cover(step, step+1, g.n)); err != nil {
 				return nil, err
 			}
 			if !isAbsent(s.at(step)) {

@@ -9,20 +9,19 @@ import (
 
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query/internal/footprint"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-const (
-	// preallocatedPoints is the maximum number of points that the Prometheus engine allocates for a
-	// new output series (maxPointsSliceSize in package promql).
-	preallocatedPoints = 5000
-	// uncheckedSteps is the number of steps up to which that allocation is small next to the series.
-	uncheckedSteps = 32
-)
+// uncheckedSteps is the number of steps up to which the sample limit ignores the unused space of a series.
+const uncheckedSteps = 32
 
 // CheckCountValues returns promql.ErrTooManySamples if a count_values in p would make the Prometheus
 // engine allocate more than q.MaxSamples points. That engine reserves space for all steps of each
 // distinct value, and does not count the space against its own limit. The check evaluates the
 // operand with q.Prometheus, and leaves any error in it for the evaluation of p to report.
+// It charges the budget.Read of ctx for the space.
 func (q *Query) CheckCountValues(ctx context.Context, p Part) error {
 	switch e := p.Expr.(type) {
 	case *parser.StepInvariantExpr:
@@ -51,8 +50,11 @@ func (q *Query) CheckCountValues(ctx context.Context, p Part) error {
 		return nil
 	}
 	steps := int64(p.End.Sub(p.Start)/p.Interval) + 1
+	read, limit := budget.Of(ctx), q.MaxSamples/min(steps, footprint.Preallocated)
 	if steps <= uncheckedSteps {
-		return nil
+		if limit = math.MaxInt; read == nil {
+			return nil
+		}
 	}
 	p.Expr = e.Expr
 	defer restoring(p.Expr)()
@@ -61,15 +63,21 @@ func (q *Query) CheckCountValues(ctx context.Context, p Part) error {
 		return nil
 	}
 	defer operand.Close()
-	m, _ := operand.Exec(ctx).Value.(promql.Matrix)
-	if exceedsDistinct(e, m, int(q.MaxSamples/min(steps, preallocatedPoints))) {
+	res := operand.Exec(ctx)
+	if footprint.Exhausted(res.Err) {
+		return res.Err
+	}
+	m, _ := res.Value.(promql.Matrix)
+	size := 2*footprint.EngineSeries + footprint.Point*min(steps, footprint.Preallocated)
+	n := int64(countDistinct(e, m, int(min(limit, read.Remaining()/size))))
+	if n > limit {
 		return promql.ErrTooManySamples("query execution")
 	}
-	return nil
+	return read.Reserve(n * size)
 }
 
-// exceedsDistinct reports whether count_values of m has more than limit output series.
-func exceedsDistinct(e *parser.AggregateExpr, m promql.Matrix, limit int) bool {
+// countDistinct returns the number of output series of count_values of m. It stops above limit.
+func countDistinct(e *parser.AggregateExpr, m promql.Matrix, limit int) int {
 	type output struct {
 		group, bits uint64
 		histogram   string
@@ -89,8 +97,8 @@ func exceedsDistinct(e *parser.AggregateExpr, m promql.Matrix, limit int) bool {
 		}
 		if slices.ContainsFunc(s.Floats, func(p promql.FPoint) bool { return add(output{group: group, bits: math.Float64bits(p.F)}) }) ||
 			slices.ContainsFunc(s.Histograms, func(p promql.HPoint) bool { return add(output{group: group, histogram: p.H.String()}) }) {
-			return true
+			break
 		}
 	}
-	return false
+	return len(seen)
 }

@@ -39,6 +39,12 @@
 // another unsupported subexpression. Exceeding Query.MaxSamples is an error, unless the cause is the
 // gaps in sparse series, which use no memory in the Prometheus engine.
 //
+// # Memory
+//
+// An evaluation charges the budget.Read of its context for the buffers of its workers, for the current
+// batches and for everything that its nodes retain. A failed charge is an error, never a fallback.
+// retained.go rejects a query early if the values that it must retain cannot fit.
+//
 // # Files
 //
 //   - selector.go reads series, long ones in batches. It passes the windows to the storage, which

@@ -17,7 +17,9 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 	"github.com/prometheus/prometheus/util/stats"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // ErrUnsupported wraps why a statement is left to Prometheus' engine.
@@ -100,14 +102,25 @@ type evaluation struct {
 
 	held, peak int64
 	gaps       int64 // the part of held that is counted for steps without a value
+
+	read         *budget.Read // closed at the end of the attempt
+	memory       budget.Meter // what nodes retain; workers and batches have their own meters
+	sharedMemory budget.Meter // the peak of shared
+	resultBytes  int          // that the caller retains per value
 }
 
 // Run evaluates a query. The error is ErrUnsupported, one of the storage, or the context's. There
 // may be a result with it, which has Stats alone: of what was read until then.
+//
+// If ctx has a budget.Read, the evaluation is charged to it, and the value stays charged.
 func Run(ctx context.Context, q *Query) (*Result, error) {
 	var v parser.Value
-	r, err := run(ctx, q, func(ev *evaluation, root node, g grid) (err error) {
-		v, err = ev.value(ctx, ev.merged(root, g), g)
+	result := budget.Meter{Read: budget.Of(ctx)}
+	r, err := run(ctx, q, func(ctx context.Context, ev *evaluation, root node, g grid) (err error) {
+		ev.resultBytes = footprint.Point
+		if v, err = ev.value(ctx, ev.merged(root, g), g, &result); err != nil {
+			result.ReleaseTo(0)
+		}
 		return err
 	})
 	if err != nil {
@@ -168,7 +181,7 @@ func EachSpan(ctx context.Context, q *Query, fn func(*Span) error) (*Result, err
 func eachSpan(ctx context.Context, q *Query, merge bool, fn func(*Span) error) (*Result, error) {
 	var span Span
 	called := false
-	return run(ctx, q, func(ev *evaluation, root node, g grid) error {
+	return run(ctx, q, func(ctx context.Context, ev *evaluation, root node, g grid) error {
 		if merge {
 			root = ev.merged(root, g)
 		}
@@ -189,7 +202,7 @@ func eachSpan(ctx context.Context, q *Query, merge bool, fn func(*Span) error) (
 func Absent(v float64) bool { return isAbsent(v) }
 
 // drainFunc pulls the series of an expression.
-type drainFunc func(ev *evaluation, root node, g grid) error
+type drainFunc func(ctx context.Context, ev *evaluation, root node, g grid) error
 
 // maxHistogramRestarts limits the restarts for native histograms. Unlike other reasons for a fallback,
 // they are found only while reading, so each restart repeats work.
@@ -219,6 +232,9 @@ func run(ctx context.Context, q *Query, drain drainFunc) (*Result, error) {
 
 func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, err error) {
 	defer func() { err = recovered(recover(), err) }()
+	ctx, ev.read = budget.Part(ctx)
+	defer ev.read.Close()
+	ev.memory.Read, ev.sharedMemory.Read = ev.read, ev.read
 	q, expr := ev.q, ev.q.Stmt.Expr
 	switch expr.Type() {
 	case parser.ValueTypeVector, parser.ValueTypeScalar:
@@ -249,7 +265,7 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 			}
 		}
 	}()
-	err = drain(ev, root, g)
+	err = drain(ctx, ev, root, g)
 	ev.countSelected()
 	r := &Result{Notes: ev.notes, Order: ev.order, InPart: len(ev.fallbacks) > 0, Stats: ev.tally.sum()}
 	for _, s := range ev.selectors {
@@ -287,7 +303,7 @@ func gridOf(s *parser.EvalStmt) (grid, error) {
 }
 
 // value pulls all series of the root into the form of Prometheus' engine.
-func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Value, error) {
+func (ev *evaluation) value(ctx context.Context, root node, g grid, result *budget.Meter) (parser.Value, error) {
 	stmt := ev.q.Stmt
 	instant := stmt.Start.Equal(stmt.End) && stmt.Interval == 0
 	if instant && stmt.Expr.Type() == parser.ValueTypeScalar {
@@ -299,20 +315,23 @@ func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Valu
 	}
 	vector, matrix := promql.Vector{}, promql.Matrix{}
 	err := each(ctx, root, func(s *series) error {
+		n, _ := s.size()
+		if err := cmp.Or(result.Add(footprint.Series+int(s.labels().ByteSize())+n*footprint.Point), ev.hold(n)); err != nil {
+			return err
+		}
 		if s.hists != nil {
-			points, err := ev.histogramPoints(s, g)
-			if err == nil && instant {
+			points := s.histogramPoints(g)
+			if instant {
 				vector = append(vector, promql.Sample{Metric: s.labels(), T: g.start, H: points[0].H})
-			} else if err == nil {
+			} else {
 				matrix = append(matrix, promql.Series{Metric: s.labels(), Histograms: points})
 			}
-			return err
+			return nil
 		}
 		if instant {
 			vector = append(vector, promql.Sample{Metric: s.labels(), T: g.start, F: s.vals[0]})
-			return ev.hold(1)
+			return nil
 		}
-		n := s.points()
 		points := make([]promql.FPoint, 0, n)
 		for i, v := range s.vals {
 			if !isAbsent(v) {
@@ -320,7 +339,7 @@ func (ev *evaluation) value(ctx context.Context, root node, g grid) (parser.Valu
 			}
 		}
 		matrix = append(matrix, promql.Series{Metric: s.labels(), Floats: points})
-		return ev.hold(n)
+		return nil
 	})
 	if err != nil {
 		return nil, err
@@ -344,6 +363,22 @@ func (ev *evaluation) holdSparse(samples, capacity int) error {
 	gaps := max(0, capacity/gapsPerSample-samples)
 	ev.gaps += int64(gaps)
 	return ev.hold(samples + gaps)
+}
+
+// charge charges for memory that stays in use until the enclosing list has been computed.
+func (ev *evaluation) charge(bytes int) error { return ev.memory.Add(bytes) }
+
+// release ends a charge earlier.
+func (ev *evaluation) release(bytes int64) { ev.memory.ReleaseTo(ev.memory.Bytes() - bytes) }
+
+// retain counts and charges for a copy of s.
+func (ev *evaluation) retain(s *series) error {
+	return cmp.Or(ev.charge(s.bytes()), ev.holdSparse(s.size()))
+}
+
+// holdGrowth counts and charges for steps that are added to the span of a series of floats.
+func (ev *evaluation) holdGrowth(samples, steps int) error {
+	return cmp.Or(ev.charge(steps*valueBytes), ev.holdSparse(samples, steps))
 }
 
 // sparseSeries is the reason for a fallback to the Prometheus engine, which uses no memory for gaps.

@@ -136,6 +136,9 @@ type groups struct {
 
 func newGroups(by grouping) *groups { return &groups{by: by, at: map[string]int{}} }
 
+// newBytes returns the memory of the group that of has just created, without its values.
+func (x *groups) newBytes() int { return groupBytes + len(x.buf) }
+
 // of returns the number of the group of a series.
 func (x *groups) of(s *series) (k int, isNew bool) {
 	x.buf = x.by.key(x.buf[:0], s)

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"strconv"
@@ -97,7 +98,7 @@ func (ev *evaluation) quantiles(all []series, by grouping, params []float64) ([]
 	for k := range groups.list {
 		out, active := &groups.list[k], newSweep(members[k])
 		from, to := spanOf(members[k])
-		if err := ev.holdSparse(0, out.cover(from, to, len(params))); err != nil {
+		if err := ev.holdGrowth(0, out.cover(from, to, len(params))); err != nil {
 			return nil, err
 		}
 		for step := from; step < to; step++ {
@@ -135,14 +136,16 @@ func (ev *evaluation) countValues(e *parser.AggregateExpr, from node, by groupin
 					b.Set(label, strconv.FormatFloat(v, 'f', -1, 64))
 					var isNew bool
 					if k, isNew = groups.of(&series{lbls: b.Labels(), set: true}); isNew {
-						if err := ev.hold(g.n); err != nil { // as in CheckCountValues
+						if err := cmp.Or(ev.charge(groups.newBytes()), ev.hold(g.n)); err != nil { // as in CheckCountValues
 							return err
 						}
 					}
 					at[id] = k
 				}
 				out := &groups.list[k]
-				out.cover(step, step+1, g.n)
+				if err := ev.charge(valueBytes * out.cover(step, step+1, g.n)); err != nil {
+					return err
+				}
 				_ = addToCount(out.vals[step-out.from:], nil, 0, s.vals[i:i+1]) // never fails
 			}
 			return nil

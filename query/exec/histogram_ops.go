@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -11,7 +12,9 @@ import (
 	"github.com/prometheus/prometheus/promql/parser/posrange"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // addHistograms is the part of aggregation.add for the native histograms of a batch, of which there
@@ -19,7 +22,8 @@ import (
 func (a *aggregation) addHistograms(ctx context.Context, batch []series, n int) error {
 	var grown atomic.Int64
 	err := a.divide(ctx, batch, n*4*nativehist.EmptySamples, func(from, to int) error {
-		m := meter{ev: a.ev, total: &grown}
+		m := meter{ev: a.ev, total: &grown, memory: &budget.Meter{Read: a.ev.read}}
+		defer m.memory.ReleaseTo(0)
 		for i, s := range batch {
 			s.clip(from, to)
 			if err := a.addHistogramSeries(ctx, &m, a.of[i], &s); err != nil {
@@ -31,7 +35,7 @@ func (a *aggregation) addHistograms(ctx context.Context, batch []series, n int) 
 	if err != nil {
 		return fallbackFor(a.e.Expr, err)
 	}
-	return a.ev.hold(int(grown.Load()))
+	return cmp.Or(a.ev.charge(max(0, int(grown.Load()))*footprint.Point), a.ev.hold(int(grown.Load())))
 }
 
 func (a *aggregation) addHistogramSeries(ctx context.Context, m *meter, group int, s *series) error {
@@ -239,7 +243,7 @@ func (ev *evaluation) distribution(e *parser.Call, args []node, g grid) node {
 				if native {
 					batch[i].dropName()
 				}
-				if err := ev.holdSparse(batch[i].size()); err != nil {
+				if err := ev.retain(&batch[i]); err != nil {
 					return err
 				}
 				all = append(all, batch[i].clone())

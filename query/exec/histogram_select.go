@@ -47,7 +47,7 @@ func (s *selector) readHistograms(ctx context.Context, r *reading, out *series) 
 	if f == nil {
 		return nil
 	}
-	return fallbackFor(s.sel.of, f.run(ctx, r, out, meter{ev: s.ev, total: &s.held}))
+	return fallbackFor(s.sel.of, f.run(ctx, r, out, meter{ev: s.ev, total: &s.held, memory: &r.results}))
 }
 
 // fallbackFor limits the fallback for a reason to the expressions that use the histograms of expr.

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -9,7 +10,9 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Reasons why native histograms require the Prometheus engine.
@@ -86,15 +89,12 @@ func (s *series) histogramSamples() (n int) {
 }
 
 // histogramPoints returns copies of the histograms of a series.
-func (ev *evaluation) histogramPoints(s *series, g grid) ([]promql.HPoint, error) {
-	points, size := make([]promql.HPoint, 0, s.points()), 0
+func (s *series) histogramPoints(g grid) []promql.HPoint {
+	points := make([]promql.HPoint, 0, s.points())
 	for i, h := range s.eachHistogram {
-		points, size = append(points, promql.HPoint{T: g.at(i), H: h}), size+nativehist.Samples(h)
+		points = append(points, promql.HPoint{T: g.at(i), H: h})
 	}
-	if err := ev.hold(size); err != nil {
-		return nil, err
-	}
-	return nativehist.ClonePoints(points), nil
+	return nativehist.ClonePoints(points)
 }
 
 // floatsOnly returns a node that falls back if n, the node of expr, returns native histograms.
@@ -136,6 +136,7 @@ const meterBatch = 1 << 14
 type meter struct {
 	ev         *evaluation
 	total      *atomic.Int64 // samples that all workers hold in addition to ev.held
+	memory     *budget.Meter
 	held, work int
 }
 
@@ -148,10 +149,7 @@ func (m *meter) add(ctx context.Context, held, work int) error {
 }
 
 func (m *meter) flush(ctx context.Context) error {
-	total := m.total.Add(int64(m.held))
+	total, bytes := m.total.Add(int64(m.held)), max(0, m.held)*footprint.Point
 	m.held, m.work = 0, 0
-	if err := done(ctx); err != nil {
-		return err
-	}
-	return m.ev.allows(total)
+	return cmp.Or(done(ctx), m.memory.Add(bytes), m.ev.allows(total))
 }

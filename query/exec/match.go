@@ -1,12 +1,15 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/schema"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // join is an arithmetic or comparison operator between two vectors. It holds the "one" side of the
@@ -29,11 +32,13 @@ type join struct {
 	groups map[string]*matchGroup // by signature; nil until the one side has been read
 	held   int64                  // samples in groups
 	gaps   int64                  // see evaluation.gaps
+	bytes  int64                  // charged for groups and seen
 	notes  annotations.Annotations
 	seen   labelSteps // of the results, unless one-to-one matching already makes them unique
 
-	rest, out []series // rest is what remains of the last batch of the many side
-	points    int      // in out
+	rest, out []series     // rest is what remains of the last batch of the many side
+	points    int          // in out
+	batch     budget.Meter // for out
 	base, buf []byte
 	scratch   floatHistogram
 }
@@ -55,7 +60,7 @@ func (ev *evaluation) newJoin(e *parser.BinaryExpr, left, right node, op operato
 	if j.swap {
 		j.many, j.one = right, left
 	}
-	j.narrowing = ev.planNarrowing(e)
+	j.narrowing, j.batch.Read = ev.planNarrowing(e), ev.read
 	return j, nil
 }
 
@@ -83,7 +88,7 @@ func (j *join) next(ctx context.Context) (_ []series, err error) {
 		}
 	}
 	for {
-		if len(j.rest) == 0 {
+		if j.batch.ReleaseTo(0); len(j.rest) == 0 {
 			if j.rest, err = j.many.next(ctx); err != nil {
 				return nil, err
 			}
@@ -91,7 +96,8 @@ func (j *join) next(ctx context.Context) (_ []series, err error) {
 		if len(j.rest) == 0 {
 			j.ev.note(j.notes)
 			j.ev.held, j.ev.gaps = j.ev.held-j.held, j.ev.gaps-j.gaps
-			j.groups, j.seen, j.out, j.notes, j.held, j.gaps = map[string]*matchGroup{}, nil, nil, nil, 0, 0
+			j.ev.release(j.bytes)
+			j.groups, j.seen, j.out, j.notes, j.held, j.gaps, j.bytes = map[string]*matchGroup{}, nil, nil, nil, 0, 0, 0
 			return nil, nil
 		}
 		// A series has a result for each series of its group, so a batch can grow many times over.
@@ -108,7 +114,7 @@ func (j *join) next(ctx context.Context) (_ []series, err error) {
 
 func (j *join) readOneSide(ctx context.Context) (err error) {
 	j.groups = map[string]*matchGroup{}
-	held, gaps := j.ev.held, j.ev.gaps
+	held, gaps, bytes := j.ev.held, j.ev.gaps, j.ev.memory.Bytes()
 	j.narrowing.narrowHeld()
 	read := func() error { return each(ctx, j.one, j.addOne) }
 	if j.swap {
@@ -121,7 +127,7 @@ func (j *join) readOneSide(ctx context.Context) (err error) {
 			g.ones, err = j.ev.merge(g.ones, j.g)
 		}
 	}
-	j.held, j.gaps = j.ev.held-held, j.ev.gaps-gaps
+	j.held, j.gaps, j.bytes = j.ev.held-held, j.ev.gaps-gaps, j.ev.memory.Bytes()-bytes
 	j.narrowing.narrowStreamed(func(signature []byte) bool { return j.groups[string(signature)] != nil })
 	return err
 }
@@ -140,7 +146,7 @@ func (j *join) addOne(s *series) error {
 			return unsupported("duplicate series in a match group")
 		}
 	}
-	if err := j.ev.holdSparse(s.size()); err != nil {
+	if err := j.ev.retain(s); err != nil {
 		return err
 	}
 	c := s.clone()
@@ -181,6 +187,11 @@ func (j *join) match(s *series) error {
 			return err
 		}
 		j.out, j.points = append(j.out, out), j.points+len(out.vals)
+		matched := stepSetBytes(len(out.vals))
+		j.bytes += int64(matched)
+		if err := cmp.Or(j.ev.charge(matched), j.batch.Add(out.bytes())); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package exec
 import (
 	"sync"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
@@ -32,6 +33,23 @@ func (r *reading) size() int {
 		n += cap(h.at)*nativehist.EmptySamples + h.arena.Cap()/2
 	}
 	return n
+}
+
+// charge charges for the series that r has just read. It counts lengths, because a reused reading has the
+// capacity that another query needed.
+func (r *reading) charge() error {
+	w := &r.win
+	steps := 2*len(r.arena) + len(w.hi) + 2*len(r.samples) + len(w.before) + len(w.located)
+	return r.memory.GrowTo(footprint.Columns(&r.cols) + valueBytes*(steps+8*len(r.hists.T)+len(r.hists.Buckets)))
+}
+
+// releaseWorkers ends the charges of workers that have finished.
+func releaseWorkers(workers []*reading) {
+	for _, r := range workers {
+		r.memory.ReleaseTo(0)
+		r.results.ReleaseTo(0)
+		r.memory.Read, r.results.Read = nil, nil
+	}
 }
 
 // keep returns the memory of a selector's workers to the pool. It must not be used afterwards.

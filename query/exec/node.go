@@ -1,9 +1,13 @@
 package exec
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline-db/strandline/query/internal/footprint"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // node returns the series of a subexpression. It is not safe for concurrent use.
@@ -55,7 +59,7 @@ func eachBatch(ctx context.Context, n node, fn func([]series) error) error {
 // gather returns copies of all series of a node.
 func (ev *evaluation) gather(ctx context.Context, n node) (all []series, err error) {
 	err = each(ctx, n, func(s *series) error {
-		if err := ev.holdSparse(s.size()); err != nil {
+		if err := ev.retain(s); err != nil {
 			return err
 		}
 		all = append(all, s.clone())
@@ -69,22 +73,31 @@ type list struct {
 	ev      *evaluation
 	is      traits
 	compute func(ctx context.Context) ([]series, error) // nil once it has been called
+	bytes   int                                         // of the series that it has returned
 }
 
 func (ev *evaluation) list(is traits, compute func(ctx context.Context) ([]series, error)) node {
-	return &list{ev, is, compute}
+	return &list{ev: ev, is: is, compute: compute}
 }
 
 func (l *list) traits() traits { return l.is }
 
 func (l *list) next(ctx context.Context) ([]series, error) {
 	if l.compute == nil {
+		l.ev.release(int64(l.bytes))
+		l.bytes = 0
 		return nil, nil
 	}
-	held, gaps := l.ev.held, l.ev.gaps
+	held, gaps, charged := l.ev.held, l.ev.gaps, int(l.ev.memory.Bytes())
 	all, err := l.compute(ctx)
 	l.compute, l.ev.held, l.ev.gaps = nil, held, gaps // the consumer counts the series that it retains
-	return withValues(all), err
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		l.bytes += all[i].bytes()
+	}
+	return withValues(all), footprint.Resize(&l.ev.memory, charged+l.bytes)
 }
 
 // withValues trims the spans of the series, and removes those without a value.
@@ -109,7 +122,8 @@ type mapped struct {
 	// prepare and finish, if set, are called before the first series and after the last.
 	prepare func(ctx context.Context) error
 	finish  func()
-	is      *traits // nil: those of from
+	is      *traits       // nil: those of from
+	batch   *budget.Meter // if set, what fn has allocated for the current batch
 }
 
 func (m *mapped) traits() traits {
@@ -127,6 +141,9 @@ func (m *mapped) next(ctx context.Context) ([]series, error) {
 		m.prepare = nil
 	}
 	for {
+		if m.batch != nil {
+			m.batch.ReleaseTo(0)
+		}
 		batch, err := m.from.next(ctx)
 		if err != nil {
 			return nil, err
@@ -149,8 +166,24 @@ func (m *mapped) next(ctx context.Context) ([]series, error) {
 	}
 }
 
+// rebatched returns the series of a node in batches of at most size.
+type rebatched struct {
+	node
+	size int
+	rest []series
+}
+
+func (r *rebatched) next(ctx context.Context) (batch []series, err error) {
+	if len(r.rest) == 0 {
+		r.rest, err = r.node.next(ctx)
+	}
+	n := min(len(r.rest), r.size)
+	batch, r.rest = r.rest[:n], r.rest[n:]
+	return batch, err
+}
+
 // nameless drops the metric name from the series of a node.
-func nameless(n node) node {
+func (ev *evaluation) nameless(n node) node {
 	dropping := &mapped{from: n, fn: func(s *series) error {
 		if s.typed() {
 			return unsupported("__type__ or __unit__ labels")
@@ -161,21 +194,21 @@ func nameless(n node) node {
 	if !n.traits().alike {
 		return dropping
 	}
-	return distinct(dropping, false)
+	return ev.distinct(dropping, false)
 }
 
 // duplicateSeries is the reason for a fallback in which the Prometheus engine reports the error.
 const duplicateSeries reason = "multiple series with the same label set"
 
 // distinct verifies that no two series of a node have the same labels and a value at the same step.
-func distinct(n node, alike bool) node {
+func (ev *evaluation) distinct(n node, alike bool) node {
 	var seen labelSteps
 	var key []byte
 	return &mapped{from: n, is: &traits{alike: alike, repeats: true}, fn: func(s *series) error {
 		if key = allLabels().key(key[:0], s); seen.add(key, s.from, s.vals, s.vals) {
 			return duplicateSeries
 		}
-		return nil
+		return ev.charge(stepSetBytes(len(s.vals)))
 	}}
 }
 
@@ -215,6 +248,9 @@ func (ev *evaluation) merge(all []series, g grid) ([]series, error) {
 	for i := range all {
 		k, isNew := groups.of(&all[i])
 		if isNew {
+			if err := ev.charge(groups.newBytes()); err != nil {
+				return nil, err
+			}
 			out = append(out, all[i])
 			continue
 		}
@@ -222,7 +258,11 @@ func (ev *evaluation) merge(all []series, g grid) ([]series, error) {
 		if (s.hists == nil) != (into.hists == nil) {
 			return nil, unsupported(mixedSeries)
 		}
-		if err := ev.holdSparse(0, into.cover(s.from, s.to(), g.n)-len(s.vals)); err != nil {
+		grown, size := into.cover(s.from, s.to(), g.n), valueBytes
+		if s.hists != nil {
+			size += histogramBytes
+		}
+		if err := cmp.Or(ev.charge(grown*size), ev.holdSparse(0, grown-len(s.vals))); err != nil {
 			return nil, err
 		}
 		vals := into.vals[s.from-into.from:]

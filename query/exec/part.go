@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -66,21 +67,15 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		if tooMany, is := errors.AsType[promql.ErrTooManySamples](res.Err); is {
 			return nil, tooMany
 		}
+		if footprint.Exhausted(res.Err) {
+			return nil, res.Err
+		}
 		if res.Err != nil { // the whole query is to end in it
 			return nil, unsupported("a subexpression failed")
 		}
 		ev.peak = max(ev.peak, ev.held+int64(took.PeakSamples))
 		ev.note(res.Warnings)
-		out, floats := columnsOf(res.Value, g)
-		if !floats {
-			return nil, histogramFallback(expr, fallbackResult)
-		}
-		for i := range out {
-			if err := ev.holdSparse(out[i].size()); err != nil {
-				return nil, err
-			}
-		}
-		return out, nil
+		return ev.columnsOf(res.Value, expr, g)
 	})
 }
 
@@ -134,11 +129,13 @@ func restoring(part parser.Expr) func() {
 	}
 }
 
-// columnsOf makes series of what Prometheus' engine gives at the steps of g; false: there are
-// native histograms.
-func columnsOf(v parser.Value, g grid) (out []series, floats bool) {
-	add := func(ls labels.Labels, points ...promql.FPoint) {
-		if len(points) == 0 {
+// columnsOf converts the result of the Prometheus engine for expr to series.
+func (ev *evaluation) columnsOf(v parser.Value, expr parser.Expr, g grid) (out []series, err error) {
+	add := func(ls labels.Labels, histograms bool, points ...promql.FPoint) {
+		if histograms && err == nil {
+			err = histogramFallback(expr, fallbackResult)
+		}
+		if len(points) == 0 || err != nil {
 			return
 		}
 		s, step := series{lbls: ls, set: true}, func(p promql.FPoint) int { return int((p.T - g.start) / g.step) }
@@ -146,25 +143,19 @@ func columnsOf(v parser.Value, g grid) (out []series, floats bool) {
 		for _, p := range points {
 			s.vals[step(p)-s.from] = p.F
 		}
-		out = append(out, s)
+		out, err = append(out, s), ev.retain(&s)
 	}
 	switch v := v.(type) {
 	case promql.Scalar:
-		add(labels.EmptyLabels(), promql.FPoint{T: g.start, F: v.V})
+		add(labels.EmptyLabels(), false, promql.FPoint{T: g.start, F: v.V})
 	case promql.Vector:
 		for _, s := range v {
-			if s.H != nil {
-				return nil, false
-			}
-			add(s.Metric, promql.FPoint{T: g.start, F: s.F})
+			add(s.Metric, s.H != nil, promql.FPoint{T: g.start, F: s.F})
 		}
 	case promql.Matrix:
 		for _, s := range v {
-			if len(s.Histograms) > 0 {
-				return nil, false
-			}
-			add(s.Metric, s.Floats...)
+			add(s.Metric, len(s.Histograms) > 0, s.Floats...)
 		}
 	}
-	return out, true
+	return out, err
 }

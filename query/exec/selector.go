@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/downsampled"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // maxBatchSeries is the maximum number of series in a batch.
@@ -76,6 +77,7 @@ type selector struct {
 	extra     []*labels.Matcher // that the selector which contains this one lacks
 	copies    copies            // that it has computed
 
+	checked  int // pieces that checkRetained has seen
 	started  bool
 	returned bool // any series
 	workers  []*reading
@@ -103,6 +105,8 @@ type reading struct {
 
 	hists, extra model.HistogramColumns // of the series, and of resolveFirstHint
 	scratch      histogramScratch
+
+	memory, results budget.Meter // for the buffers, and for the histograms of the current batch
 }
 
 // newSelector returns the node of a selector over the samples that lie less than width before
@@ -187,6 +191,12 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 		if s.workers == nil {
 			s.begin(ctx)
 		}
+		if s.checked < s.sel.pieces {
+			s.checked = s.sel.pieces
+			if err := s.checkRetained(ctx); err != nil {
+				return nil, err
+			}
+		}
 		size := min(len(s.sel.list), maxBatchSeries)
 		s.out = slices.Grow(s.out[:0], size)[:size]
 		n, err := s.ev.compute(ctx, s.workers, !s.long(), s.out, s.read, s.count)
@@ -199,6 +209,7 @@ func (s *selector) next(ctx context.Context) ([]series, error) {
 			return out, err
 		}
 	}
+	releaseWorkers(s.workers)
 	s.ev.q.Memory.keep(s.workers)
 	s.workers, s.out = nil, nil
 	return nil, s.checkAnnotations()

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/schema"
 
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -213,6 +214,23 @@ func (s *series) size() (samples, capacity int) {
 		return s.histogramSamples(), len(s.vals) * nativehist.EmptySamples
 	}
 	return s.points(), len(s.vals)
+}
+
+// The sizes for which the memory budget is charged.
+const (
+	valueBytes     = 8
+	histogramBytes = nativehist.EmptySamples * footprint.Point // without buckets
+	seriesBytes    = 160                                       // in a growing list, without labels and values
+	groupBytes     = seriesBytes + 96                          // with its map entry and its state
+)
+
+// bytes returns the memory of a series that owns its values.
+func (s *series) bytes() int {
+	n := seriesBytes + len(s.key) + int(s.lbls.ByteSize()) + valueBytes*len(s.vals)
+	if s.hists != nil {
+		n += footprint.Point*s.histogramSamples() + histogramBytes*(len(s.vals)-s.points())
+	}
+	return n
 }
 
 // clone returns a copy of the series that owns its values.

@@ -10,6 +10,7 @@ import (
 // presence records the steps at which any series of each signature has a value. The set operators
 // hold nothing else.
 type presence struct {
+	ev        *evaluation
 	signature grouping
 	steps     map[string]*stepSet
 	buf       []byte
@@ -17,13 +18,14 @@ type presence struct {
 
 func (p *presence) add(s *series) error {
 	p.buf = p.signature.key(p.buf[:0], s)
-	steps := p.steps[string(p.buf)]
+	steps, bytes := p.steps[string(p.buf)], 0
 	if steps == nil {
-		steps = &stepSet{}
+		steps, bytes = &stepSet{}, stepSetBytes(0)+len(p.buf)
 		p.steps[string(p.buf)] = steps
 	}
+	words := len(steps.words)
 	steps.addSeries(s)
-	return nil
+	return p.ev.charge(bytes + 8*(len(steps.words)-words))
 }
 
 // filter returns a function that keeps the values of a series where its signature is present, or
@@ -49,7 +51,7 @@ func (p *presence) filter(present bool) func(*series) error {
 
 // setOperation is and, or and unless.
 func (ev *evaluation) setOperation(e *parser.BinaryExpr, left, right node) node {
-	p := &presence{signature: newSignature(e.VectorMatching), steps: map[string]*stepSet{}}
+	p := &presence{ev: ev, signature: newSignature(e.VectorMatching), steps: map[string]*stepSet{}}
 	if e.Op == parser.LOR {
 		return &concatenation{&mapped{from: left, fn: p.add}, &mapped{from: right, fn: p.filter(false)}}
 	}

@@ -33,6 +33,9 @@ func (c *copies) add(ev *evaluation, s *series) bool {
 	if s.hists != nil || ev.shared+n > maxSharedPoints || ev.allows(int64(ev.shared+n)) != nil {
 		return false
 	}
+	if bytes := (ev.shared + n) * valueBytes; int64(bytes) > ev.read.Remaining()/4 || ev.sharedMemory.GrowTo(bytes) != nil {
+		return false
+	}
 	c.list, c.points, ev.shared = append(c.list, s.clone()), c.points+n, ev.shared+n
 	return true
 }
@@ -165,7 +168,7 @@ func (a *sharedAggregation) next(ctx context.Context) (all []series, _ error) {
 		return a.copies.take(a.ev), nil
 	}
 	if a.started {
-		return nil, nil // an aggregation returns one batch
+		return a.node.next(ctx) // an aggregation returns one batch, and now releases it
 	}
 	a.started = true
 	twins := slices.DeleteFunc(slices.Clone(a.ev.aggregations), func(x *sharedAggregation) bool {

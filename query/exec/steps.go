@@ -11,6 +11,9 @@ type stepSet struct {
 	words []uint64
 }
 
+// stepSetBytes returns the memory of a set for a span of steps, including its map entry.
+func stepSetBytes(steps int) int { return 72 + steps/8 }
+
 // add adds the steps at which both a and b have a value. They have the same length and start at step
 // from. It reports whether any of those steps was already in the set.
 func (x *stepSet) add(from int, a, b []float64) (overlaps bool) {

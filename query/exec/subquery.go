@@ -38,6 +38,9 @@ func (ev *evaluation) buildSubquery(e *parser.SubqueryExpr, g grid, newKernel fu
 	if inner.n == 0 {
 		return &concatenation{}, nil
 	}
+	if err := ev.charge(2 * valueBytes * inner.n); err != nil { // for the statistics
+		return nil, err
+	}
 	tally, outer := ev.tally, ev.inside
 	ev.tally, ev.inside = tally.subquery(g, inner, e.OriginalOffset, e.Range, e.Timestamp), outer.with(e)
 	from, err := ev.buildFor(e.Expr, inner, usage{})
@@ -72,6 +75,8 @@ func (q *subquery) next(ctx context.Context) (_ []series, err error) {
 	for {
 		if len(q.rest) == 0 {
 			if q.rest, err = q.from.next(ctx); err != nil || len(q.rest) == 0 {
+				releaseWorkers(q.workers)
+				q.workers = nil
 				return nil, err
 			}
 		}
@@ -117,5 +122,5 @@ func (q *subquery) read(ctx context.Context, r *reading, s *series) error {
 	if w.hists == nil || q.histograms == nil {
 		return nil
 	}
-	return fallbackFor(q.expr, q.histograms.run(ctx, r, s, meter{ev: q.ev, total: &q.held}))
+	return fallbackFor(q.expr, q.histograms.run(ctx, r, s, meter{ev: q.ev, total: &q.held, memory: &r.results}))
 }

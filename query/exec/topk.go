@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"math"
@@ -22,6 +23,9 @@ type ranking struct {
 	heap       kHeap
 	slab       []ranked // memory for new heaps
 }
+
+// rankedBytes is the memory of a value in a growing heap, and also that of an empty heap.
+const rankedBytes = 24
 
 // groupRanks is the state of one group.
 type groupRanks struct {
@@ -58,17 +62,19 @@ func (ev *evaluation) selectK(ctx context.Context, from node, by grouping, param
 
 func (r *ranking) add(s *series) error {
 	k, isNew := r.groups.of(s)
+	bytes := 0
 	if isNew {
-		r.ranks = append(r.ranks, groupRanks{})
+		r.ranks, bytes = append(r.ranks, groupRanks{}), r.groups.newBytes()
 	}
 	g, id := &r.ranks[k], len(r.candidates)
 	if g.heaps == nil && len(g.few) < r.minK {
 		g.few, r.candidates = append(g.few, id), append(r.candidates, s.clone())
-		return r.ev.holdSparse(s.size())
+		return cmp.Or(r.ev.charge(bytes), r.ev.retain(s))
 	}
+	heaps := len(g.heaps)
 	for _, i := range g.few {
-		r.offer(g, i, &r.candidates[i]) // the values are already counted
-		r.candidates[i].vals = nil
+		added, _ := r.offer(g, i, &r.candidates[i]) // the values are already counted
+		r.candidates[i].vals, bytes = nil, bytes+added*(rankedBytes-valueBytes)
 	}
 	g.few = nil
 	steps := len(g.heaps)
@@ -76,8 +82,10 @@ func (r *ranking) add(s *series) error {
 	if entered {
 		r.candidates = append(r.candidates, *s)
 		r.candidates[id].vals = nil
+		bytes += r.candidates[id].bytes()
 	}
-	return r.ev.holdSparse(added, len(g.heaps)-steps)
+	bytes += (added + len(g.heaps) - heaps) * rankedBytes
+	return cmp.Or(r.ev.charge(bytes), r.ev.holdSparse(added, len(g.heaps)-steps))
 }
 
 // offer ranks the values of candidate id. It returns the number of samples by which the group has grown,
@@ -143,7 +151,7 @@ func (r *ranking) columns() ([]series, error) {
 				grown += s.cover(step, step+1, len(r.k))
 				s.vals[step-s.from] = x.v
 			}
-			if err := r.ev.holdSparse(0, grown); err != nil {
+			if err := r.ev.holdGrowth(0, grown); err != nil {
 				return nil, err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
@@ -124,6 +125,31 @@ type Points struct {
 	best [][]float64      // for TopK and BottomK: the K highest ranks so far, in ascending order
 }
 
+// pointBytes is the maximum memory of a float in Points, and that of a Run.
+const pointBytes = 24
+
+// seriesBytes returns the memory of a group or a candidate without its values.
+func seriesBytes(ls, stored labels.Labels) int { return 224 + int(ls.ByteSize()+stored.ByteSize()) }
+
+func (p *Points) bytes() int {
+	n := seriesBytes(p.Labels, p.First) + 8*(len(p.N)+len(p.V)+len(p.C))
+	for i := range p.H {
+		n += p.H[i].Size()
+	}
+	return n
+}
+
+// Bytes returns the approximate memory of the groups and candidates of a decoded or merged response.
+func (a *Answer) Bytes() (n int) {
+	for _, p := range a.Groups {
+		n += p.bytes()
+	}
+	for _, s := range a.Candidates {
+		n += seriesBytes(s.Labels, s.Stored) + pointBytes*len(s.Runs)
+	}
+	return n
+}
+
 func (op Op) sums() bool   { return op == Sum || op == Avg }
 func (op Op) values() bool { return op <= Max }
 
@@ -173,6 +199,11 @@ func (a *Answer) Append(dst []byte, op Op) []byte {
 // ParseAnswer decodes the answer to a request for op over some steps. It makes no more
 // than maxPoints points. The error is ErrMalformed.
 func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
+	return ParseAnswerWithin(&budget.Meter{}, b, op, steps, maxPoints)
+}
+
+// ParseAnswerWithin is ParseAnswer that charges memory for the groups and candidates.
+func ParseAnswerWithin(memory *budget.Meter, b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 	d := &decoder{varint.Reader{B: b}}
 	version, err := d.version()
 	if err != nil {
@@ -190,7 +221,9 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 		a.Notes = append(a.Notes, Note{info, d.string(), d.string()})
 	}
 	if a.Extended = version == extendedVersion; a.Extended {
-		d.sparse(a, op, steps, min(maxPoints, pointsMost))
+		if err := d.sparse(memory, a, op, steps, min(maxPoints, pointsMost)); err != nil {
+			return nil, err
+		}
 		a.Cost.Metered = d.last()
 		return a, d.end()
 	}
@@ -206,6 +239,9 @@ func ParseAnswer(b []byte, op Op, steps, maxPoints int) (*Answer, error) {
 			return nil, fmt.Errorf("%w: too many native histograms, or in the wrong aggregation", ErrMalformed)
 		} else {
 			d.histograms(p)
+		}
+		if err := memory.Add(p.bytes()); err != nil {
+			return nil, err
 		}
 		a.Groups = append(a.Groups, p)
 	}

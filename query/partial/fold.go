@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 
 	"github.com/strandline-db/strandline/query/internal/accum"
+	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
 )
 
@@ -18,16 +19,18 @@ const large = 1e300
 
 // Fold gathers the values of series in their groups.
 type Fold struct {
-	req    *Request
-	steps  int
-	most   int // groups
-	points int // remaining capacity for floats
-	room   int // for native histograms, in samples
-	groups map[string]*Points
-	order  []*Points
-	b      *labels.Builder
-	buf    []byte
-	unfit  string
+	req        *Request
+	steps      int
+	most       int // groups
+	points     int // remaining capacity for floats
+	room       int // for native histograms, in samples
+	limit      int // the initial value of points and room
+	labelBytes int // of groups and candidates
+	groups     map[string]*Points
+	order      []*Points
+	b          *labels.Builder
+	buf        []byte
+	unfit      string
 
 	candidates []*Series
 	previous   labels.Labels // Stored of the last series of TopK or BottomK
@@ -41,7 +44,7 @@ const pointsMost = 4 << 20
 // NewFold returns a Fold for a request which holds at most maxPoints points, or fewer.
 func NewFold(r *Request, maxPoints int) *Fold {
 	limit := min(maxPoints, pointsMost)
-	f := &Fold{req: r, steps: r.Steps(), most: limit, points: limit, room: limit, stored: r.StoredLabels(),
+	f := &Fold{req: r, steps: r.Steps(), most: limit, points: limit, room: limit, limit: limit, stored: r.StoredLabels(),
 		groups: map[string]*Points{}, b: labels.NewBuilder(labels.EmptyLabels())}
 	if !r.Extended {
 		f.most /= f.steps
@@ -78,7 +81,7 @@ func (f *Fold) Series(ls, first labels.Labels) *Points {
 			f.cover(p, 0, f.steps)
 		}
 		f.groups[string(f.buf)] = p
-		f.order = append(f.order, p)
+		f.order, f.labelBytes = append(f.order, p), f.labelBytes+len(f.buf)+seriesBytes(p.Labels, first)
 	} else if labels.Compare(first, p.First) < 0 {
 		p.First = first
 	}
@@ -163,6 +166,11 @@ func (f *Fold) Histogram(p *Points, step int) {
 		return
 	}
 	p.count(f.req.Op, f.index(p, step), 1)
+}
+
+// Bytes returns the approximate memory of the partial result.
+func (f *Fold) Bytes() int {
+	return pointBytes*(f.limit-f.points) + footprint.Point*(f.limit-f.room) + f.labelBytes
 }
 
 // Unfit returns why the partial result cannot be used, or "" if it can so far.

@@ -103,7 +103,7 @@ func (f *Fold) addCandidate(p *Points, s *Series, from int, vals []float64) {
 	if labels.Equal(s.Stored, f.stored(s.Labels)) {
 		s.Stored = labels.EmptyLabels()
 	}
-	f.candidates = append(f.candidates, s)
+	f.candidates, f.labelBytes = append(f.candidates, s), f.labelBytes+seriesBytes(s.Labels, s.Stored)
 }
 
 // mergeCandidates returns the candidates of all nodes in the order of the selection. It combines the

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/strandline-db/strandline/query/internal/nativehist"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // cover extends the span of p to the steps from from to before to. It returns the number of added steps.
@@ -69,7 +70,7 @@ func (p *Points) equalAt(i, k int) bool {
 }
 
 // sparse is the inverse of appendSparse. It fails if the groups exceed maxPoints.
-func (d *decoder) sparse(a *Answer, op Op, steps, maxPoints int) {
+func (d *decoder) sparse(memory *budget.Meter, a *Answer, op Op, steps, maxPoints int) error {
 	room := maxPoints // for native histograms
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		p, from := &Points{Labels: d.labels(), First: d.labels()}, d.between(0, steps)
@@ -87,9 +88,12 @@ func (d *decoder) sparse(a *Answer, op Op, steps, maxPoints int) {
 		if isHistogram {
 			if room -= len(p.N) * nativehist.EmptySamples; room < 0 || !op.sums() {
 				d.Fail()
-				return
+				return nil
 			}
 			d.histograms(p)
+		}
+		if err := memory.Add(p.bytes()); err != nil {
+			return err
 		}
 		a.Groups = append(a.Groups, p)
 	}
@@ -97,6 +101,7 @@ func (d *decoder) sparse(a *Answer, op Op, steps, maxPoints int) {
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		a.JoinKeys = append(a.JoinKeys, math.Float64bits(d.Float()))
 	}
+	return memory.Add((&Answer{Candidates: a.Candidates}).Bytes())
 }
 
 func fill[T any](column []T, v T) {

@@ -1,0 +1,6 @@
+// Package footprint estimates the memory of query evaluation, so that it can be charged to a
+// budget.Read. All sizes are in bytes.
+//
+// The Prometheus engine does not report its allocations. An Evaluation derives them from the
+// expression and from each series that the engine is about to read.
+package footprint
