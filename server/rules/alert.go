@@ -89,6 +89,7 @@ func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 // returns the samples of ALERTS and ALERTS_FOR_STATE. More than limit instances are
 // an error, and forget all; 0: no limit.
 func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
+	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
 	res, err := r.expand.env.Query(ctx, r.spec.Query, ts.Add(-offset))
 	if err != nil {
 		return nil, err

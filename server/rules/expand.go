@@ -28,11 +28,15 @@ type Environment struct {
 	Logger         *slog.Logger
 }
 
+// nameKey is the context key for the name of the rule that is being evaluated.
+type nameKey struct{}
+
 // EngineQuery returns a QueryFunc over the engine; client is shown in its list of
 // active queries.
 func EngineQuery(e *query.Engine, client string) QueryFunc {
 	return func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
-		res, err := e.Instant(ctx, expr, t, query.QueryOptions{Client: client, Source: query.SourceRule})
+		name, _ := ctx.Value(nameKey{}).(string)
+		res, err := e.Instant(ctx, expr, t, query.QueryOptions{Client: client, Source: query.SourceRule, Rule: name})
 		if err != nil {
 			return nil, err
 		}

@@ -77,7 +77,7 @@ func (r *rule) state() State {
 
 // record evaluates a recording rule at t.
 func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit int) (promql.Vector, error) {
-	v, err := query(ctx, r.spec.Query, t)
+	v, err := query(context.WithValue(ctx, nameKey{}, r.spec.Name), r.spec.Query, t)
 	if err != nil {
 		return nil, err
 	}
