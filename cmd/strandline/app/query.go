@@ -2,12 +2,15 @@ package app
 
 import (
 	"log/slog"
+	"path/filepath"
 	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 func queryOptions(c *config.Config, log *slog.Logger) *query.Options {
@@ -18,6 +21,18 @@ func queryOptions(c *config.Config, log *slog.Logger) *query.Options {
 	}
 	_ = o.Enable(c.PromQLFeatures...) // validated by config.Load
 	return o
+}
+
+// newQueryEngine returns the query engine, and logs the queries that were running during a crash.
+func (s *services) newQueryEngine(r model.Reader) (_ *query.Engine, err error) {
+	o := queryOptions(s.env.cfg, s.env.log)
+	o.Budget = s.env.budget
+	if s.tracker, err = querytracker.Open(filepath.Join(s.env.cfg.Data, "queries.active"), s.env.log); err != nil {
+		s.env.log.Warn("failed to create the file of running queries; they will not be logged after a crash", "err", err)
+	} else {
+		o.Track = s.tracker.Track
+	}
+	return query.New(r, o)
 }
 
 // registerQueryMetrics registers the metrics of the query engine and its cache.

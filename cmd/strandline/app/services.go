@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
@@ -31,6 +32,7 @@ type services struct {
 	env        *environment
 	store      *storage
 	query      *query.Engine
+	tracker    *querytracker.Tracker // nil if its file could not be created
 	api        *api.API
 	slo        *slo.API
 	dash       *dash.Dash
@@ -59,7 +61,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		registerPairMetrics(env.reg, pairs)
 		reader = pairs
 	}
-	if s.query, err = query.New(reader, queryOptions(c, env.log)); err != nil {
+	if s.query, err = s.newQueryEngine(reader); err != nil {
 		return nil, err
 	}
 	registerQueryMetrics(env.reg, s.query)
@@ -194,7 +196,7 @@ func (s *services) close() (err error) {
 	if s.api != nil {
 		err = errors.Join(err, s.closeQueryAPIs())
 	}
-	return errors.Join(err, s.store.db.Close())
+	return errors.Join(err, s.tracker.Close(), s.store.db.Close())
 }
 
 // startSelfScrape periodically stores the server's own metrics.
