@@ -408,7 +408,7 @@ func (j *joinedFeed) pollHereLocked(dst *model.FeedBatch) error {
 		s.Series = l.ids[s.Series]
 		dst.Samples = append(dst.Samples, s)
 	}
-	dst.Lost += l.batch.Lost
+	dst.Lost, dst.Matched = dst.Lost+l.batch.Lost, l.batch.Matched
 	dst.Reset = dst.Reset || l.batch.Reset
 	dst.Cut, dst.Expired = max(dst.Cut, l.batch.Cut), max(dst.Expired, l.batch.Expired)
 	dst.Applied = append(dst.Applied, l.batch.Applied...)

@@ -210,7 +210,7 @@ func (f *Feed) Poll(dst *model.FeedBatch) error {
 	defer f.mu.Unlock()
 	*dst, f.mu.batch = f.mu.batch, model.FeedBatch{Series: dst.Series[:0], Samples: dst.Samples[:0], Cut: math.MinInt64}
 	dst.Applied, dst.Reset = applied, dst.Reset || len(f.of) > known
-	f.mu.woken = false
+	dst.Matched, f.mu.woken = f.mu.series, false
 	return f.mu.err
 }
 

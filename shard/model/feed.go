@@ -59,6 +59,8 @@ type FeedBatch struct {
 	// order or repeat, in which case the later sample replaces the earlier one. Retries of a stored
 	// sample are omitted.
 	Samples []FeedSample
+	// Matched is the number of series that the feed watches, or 0 if that is not known.
+	Matched int
 	// Applied is the position of the feed. All matching samples up to it have been delivered.
 	Applied Applied
 	// Lost is the number of samples after these that were dropped because the buffer was full.

@@ -114,6 +114,28 @@ func (r *Read) Reserve(n int64) error {
 	return err
 }
 
+// TryReserve is like Reserve, but reports false instead of waiting or failing.
+func (r *Read) TryReserve(n int64) bool {
+	if r == nil || n <= 0 {
+		return true
+	}
+	a, b := r.account, r.account.budget
+	if r.bytes.Add(n) < 0 {
+		r.bytes.Add(-n)
+		return false
+	}
+	if a.used.Add(n) <= a.granted.Load() {
+		return true
+	}
+	b.mu.Lock()
+	done, err := b.tryGrow(a)
+	b.mu.Unlock()
+	if !done || err != nil {
+		r.Release(n)
+	}
+	return done && err == nil
+}
+
 // Release returns n bytes that were reserved with r. It does nothing after Close.
 func (r *Read) Release(n int64) {
 	if r == nil || n <= 0 {
