@@ -73,6 +73,14 @@
 // lost samples. A light run that encounters such work leaves the rest to a heavy run. An evaluation
 // runs on one worker at a time, and a feed that wakes it only adds it to the queue.
 //
+// # Memory
+//
+// Each evaluation is a read of Options.Budget that takes no slot, and is charged for its state after
+// every run (memory.go). All evaluations together can keep three quarters of the budget, and a client
+// can keep as much of that as it leaves free. From half of this amount on, its evaluations shorten their
+// rings and switch to stepped mode without feeds. An evaluation ends with an error if it still does not
+// fit, or if the budget evicts it.
+//
 // # Clusters
 //
 // In a cluster, a Hub uses the Feeder and FeedReader of cluster.Node. Windows contain the samples
@@ -81,7 +89,7 @@
 // (FeedBatch.Lacks), because they could not be corrected after the horizon. If a shard moves or its
 // node fails, the feed is reset and the evaluation selects its windows again.
 //
-// # Concurrency and memory
+// # Concurrency
 //
 //   - A Hub is safe for concurrent use. A Subscription must be used by one goroutine at a time.
 //   - Workers call Request.Wake without holding a lock, possibly once more while Close returns.

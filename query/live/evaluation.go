@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,10 @@ type evaluation struct {
 	how   atomic.Pointer[string]
 	reads atomic.Bool // the next run reads the storage, which may take its time
 
+	owner     *owner
+	account   account
+	heldBytes atomic.Int64 // the memory of held
+
 	sampler    *sampler // in samples mode, in place of all that follows
 	src        source
 	next       int64 // the first step not yet evaluated
@@ -38,7 +43,6 @@ type evaluation struct {
 	newest     *Step    // in its newest revision
 	wakes      []func() // scratch of publishAll
 	events     []entry  // scratch of publish
-	retired    bool     // it has ended for want of subscribers
 
 	ready chan struct{} // closed once samples mode has its feed, or has failed to get it
 
@@ -77,6 +81,8 @@ type source interface {
 	steps(ctx context.Context, from, to int64) ([]*Step, error)
 	// readsStorage reports whether the next run will read the storage.
 	readsStorage() bool
+	// bytes returns the approximate memory of the source.
+	bytes() int64
 	close()
 }
 
@@ -101,8 +107,8 @@ func (s *span) add(from, to int64) {
 // samplesRing is how many times the ring is longer in samples mode.
 const samplesRing = 16
 
-func newEvaluation(h *Hub, key evalKey, p *plan) *evaluation {
-	e := &evaluation{hub: h, key: key, plan: p}
+func newEvaluation(h *Hub, key evalKey, p *plan, o *owner) *evaluation {
+	e := &evaluation{hub: h, key: key, plan: p, owner: o}
 	e.fills.e, e.fills.stepwise = e, none
 	e.pace.chunk = catchUp
 	e.late, e.correcting, e.mu.late, e.mu.filledLate = none, none, none, none
@@ -114,6 +120,7 @@ func newEvaluation(h *Hub, key evalKey, p *plan) *evaluation {
 	e.mu.ring = newRing(size, h.opts.RingValues)
 	e.mu.series = newRegistry()
 	e.start(h.opts.Clock.Now().UnixMilli())
+	e.openAccount()
 	return e
 }
 
@@ -131,8 +138,7 @@ func (e *evaluation) start(now int64) {
 		e.src = newIncremental(e, c)
 		e.setMode(ModeIncremental)
 	} else {
-		e.src = newStepped(e)
-		e.setMode(ModeStepped)
+		e.useEngine()
 	}
 	e.mu.last = floor(now-e.hub.opts.delay(), e.key.step)
 	e.next = e.mu.last + e.key.step
@@ -208,6 +214,9 @@ func (e *evaluation) unsubscribe(s *Subscription, why error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.mu.ended != nil {
+		return
+	}
 	n := len(e.mu.subs) - 1
 	e.mu.subs[s.at] = e.mu.subs[n]
 	e.mu.subs[s.at].at = s.at
@@ -231,22 +240,41 @@ func (e *evaluation) subscribers() int {
 	return len(e.mu.subs)
 }
 
-// end ends all subscriptions; nothing runs any more.
+// abort ends an evaluation that may be running. Its next run releases the source.
+func (e *evaluation) abort(why error) {
+	if e.hub.remove(e, true) {
+		e.end(kindOf(why))
+		e.hub.sched.kick(e)
+	}
+}
+
+// end ends all subscriptions of an evaluation that the hub has removed, and closes its account.
 func (e *evaluation) end(why error) {
 	e.mu.Lock()
 	subs := e.mu.subs
-	e.mu.subs, e.mu.ended = nil, why
+	e.mu.subs, e.mu.asking, e.mu.ended = nil, nil, why
 	e.mu.Unlock()
 	for _, s := range subs {
 		if s.ended.CompareAndSwap(nil, &why) && s.wake != nil {
 			s.wake()
 		}
 	}
-	e.release()
+	e.closeAccount()
 }
 
-// release gives back what the evaluation holds of the storage.
+func (e *evaluation) hasEnded() bool {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return e.mu.ended != nil
+}
+
+// release frees the source and the steps of an evaluation that has ended, because subscriptions may
+// still refer to it. It is idempotent.
 func (e *evaluation) release() {
+	e.mu.Lock()
+	e.mu.ring.limit(0)
+	e.mu.recent.at, e.mu.pieces = nil, pieces{}
+	e.mu.Unlock()
 	if e.sampler != nil {
 		e.announceFeed(ErrClosed)
 		e.sampler.close()
@@ -270,7 +298,7 @@ func (e *evaluation) announceFeed(err error) {
 func (e *evaluation) failure() error {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return e.mu.openErr
+	return cmp.Or(e.mu.ended, e.mu.openErr)
 }
 
 // lingered reports whether nobody has been subscribed for long enough.
@@ -307,10 +335,18 @@ func (e *evaluation) readsStorage() bool {
 
 // run implements task.
 func (e *evaluation) run(ctx context.Context, now time.Time) time.Time {
+	if e.lingered(now) && e.hub.remove(e, false) {
+		e.end(ErrClosed)
+	}
+	if e.hasEnded() {
+		e.release()
+		return time.Time{}
+	}
 	next := e.runDue(e.key.allowance.Context(ctx), now)
+	e.settle()
 	reads := e.readsStorage()
 	e.reads.Store(reads)
-	if reads && e.light() && !e.retired {
+	if reads && e.light() {
 		return now // as a heavy one
 	}
 	return next
@@ -318,14 +354,6 @@ func (e *evaluation) run(ctx context.Context, now time.Time) time.Time {
 
 // runDue does what is due, and returns when to do so again.
 func (e *evaluation) runDue(ctx context.Context, now time.Time) time.Time {
-	if e.retired {
-		return time.Time{} // kicked by a wake that was under way
-	}
-	if e.lingered(now) && e.hub.retire(e) {
-		e.retired = true
-		e.release()
-		return time.Time{}
-	}
 	if e.sampler != nil {
 		return e.sampler.run(ctx, now)
 	}
@@ -335,9 +363,7 @@ func (e *evaluation) runDue(ctx context.Context, now time.Time) time.Time {
 	changed, err := e.src.refresh(ctx, since)
 	if errors.Is(err, errTooMuch) {
 		e.src.close()
-		e.src = newStepped(e)
-		e.setMode(ModeStepped)
-		changed, err = e.src.refresh(ctx, since)
+		changed, err = e.useEngine().refresh(ctx, since)
 	}
 	e.note(changed)
 	e.markLate(changed, ms)
@@ -440,6 +466,9 @@ func (e *evaluation) number(times []int64, rows [][]row) []*Step {
 			n.seq = max(n.seq, seq)
 			s.Values[j] = rows[i][j].value
 			s.Values[j].Series = n.ID
+			if h := s.Values[j].H; h != nil {
+				s.histogramBytes += 8 * h.Size() // JSON has the bounds of each bucket
+			}
 		}
 		slices.SortFunc(s.Values, func(a, b Value) int { return int(a.Series) - int(b.Series) })
 		steps[i] = s

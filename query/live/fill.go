@@ -50,6 +50,7 @@ type piece struct {
 type pieces struct {
 	at      []*piece
 	values  int
+	bytes   int64
 	perStep int // values of a step of the newest; 0: none was there
 }
 
@@ -58,8 +59,10 @@ func (p *pieces) add(x *piece, most int) {
 	p.at = append(p.at, x)
 	p.perStep = valuesOf(x.steps) / len(x.steps)
 	p.values += valuesOf(x.steps)
+	p.bytes += bytesOf(x.steps...)
 	for len(p.at) > 1 && (p.values > most || len(p.at) > maxPieces) {
 		p.values -= valuesOf(p.at[0].steps)
+		p.bytes -= bytesOf(p.at[0].steps...)
 		p.at = append([]*piece(nil), p.at[1:]...)
 	}
 }
@@ -108,6 +111,9 @@ func (f *filler) run(ctx context.Context, now time.Time) time.Time {
 	}
 	x.to = x.from + int64(len(steps)-1)*e.key.step
 	e.keep(x, steps, failed)
+	if err := e.charge(); err != nil {
+		e.abort(err)
+	}
 	switch {
 	case len(steps) > 0: // the next run hands them out
 	case transient(err):
@@ -207,7 +213,7 @@ func (e *evaluation) nextPiece() (x *piece, ok bool) {
 	}
 	n := int64(firstSteps)
 	if per := e.mu.pieces.perStep; per > 0 { // some of them shall be at hand
-		n = max(min(chunkSteps, int64(e.hub.opts.RingValues/4/per)), 1)
+		n = max(min(chunkSteps, int64(e.maxValues()/4/per)), 1)
 	}
 	x.to = min(x.from+(n-1)*e.key.step, e.mu.last)
 	e.mu.late = none
@@ -220,7 +226,7 @@ func (e *evaluation) keep(x *piece, steps []*Step, failed span) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if x.steps, x.known = steps, e.mu.series.next; len(steps) > 0 {
-		e.mu.pieces.add(x, e.hub.opts.RingValues)
+		e.mu.pieces.add(x, e.maxValues())
 	}
 	horizon := e.hub.opts.Clock.Now().UnixMilli() - e.hub.opts.horizon()
 	for _, s := range steps {

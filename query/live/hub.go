@@ -1,9 +1,11 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline-db/strandline/query"
@@ -20,9 +22,14 @@ type Hub struct {
 	sched  *scheduler
 	ctx    context.Context // ends with Close
 	stop   context.CancelFunc
-	mu     struct {
+
+	bytes    atomic.Int64 // charged to the budget by all evaluations
+	maxBytes int64        // limit of bytes; the rest of the budget is for reads that end
+
+	mu struct {
 		sync.Mutex
 		evals  map[evalKey]*evaluation
+		owners map[string]*owner
 		closed bool
 	}
 }
@@ -47,7 +54,8 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 	}
 	h := &Hub{opts: o, feeder: f, reader: query.Metered(r), engine: q}
 	h.ctx, h.stop = context.WithCancel(context.Background())
-	h.mu.evals = map[evalKey]*evaluation{}
+	h.maxBytes = o.Budget.Status().Capacity / 4 * 3
+	h.mu.evals, h.mu.owners = map[evalKey]*evaluation{}, map[string]*owner{}
 	h.sched = newScheduler(h.ctx, o.Clock, [classes]int{light: o.Workers, heavy: o.QueryWorkers})
 	return h, nil
 }
@@ -63,6 +71,7 @@ func (h *Hub) Close() error {
 	h.sched.wait()
 	for _, e := range evals {
 		e.end(ErrClosed)
+		e.release()
 	}
 	return nil
 }
@@ -122,8 +131,18 @@ func (h *Hub) attach(key evalKey, p *plan, req *Request) (*Subscription, error) 
 		if len(h.mu.evals) >= h.opts.MaxQueries {
 			return nil, full("live queries", h.opts.MaxQueries, "live-max-queries")
 		}
-		e = newEvaluation(h, key, p)
-		h.mu.evals[key] = e
+		name := cmp.Or(req.Client, "live")
+		o := cmp.Or(h.mu.owners[name], &owner{name: name})
+		if req.Limited && o.queries >= h.opts.MaxQueries-len(h.mu.evals) {
+			return nil, full("live queries for this user or token", o.queries, "live-max-queries")
+		}
+		e = newEvaluation(h, key, p, o)
+		if err := e.charge(); err != nil {
+			e.closeAccount()
+			return nil, kindOf(err)
+		}
+		o.queries++
+		h.mu.evals[key], h.mu.owners[name] = e, o
 	}
 	return e.subscribe(req)
 }
@@ -171,14 +190,18 @@ func (h *Hub) Stats() (s Stats) {
 	return s
 }
 
-// retire forgets an evaluation that nobody has used for a while; false: someone does.
-func (h *Hub) retire(e *evaluation) bool {
+// remove forgets an evaluation, and reports whether it did. Unless force is set, it keeps one that has
+// subscribers.
+func (h *Hub) remove(e *evaluation, force bool) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.mu.evals[e.key] != e || e.subscribers() > 0 {
+	if h.mu.evals[e.key] != e || !force && e.subscribers() > 0 {
 		return false
 	}
 	delete(h.mu.evals, e.key)
+	if e.owner.queries--; e.owner.queries == 0 {
+		delete(h.mu.owners, e.owner.name)
+	}
 	return true
 }
 

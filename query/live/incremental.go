@@ -70,6 +70,10 @@ func (s *incremental) clear() {
 
 func (s *incremental) readsStorage() bool { return s.feed == nil || s.incomplete || s.needsEngine }
 
+func (s *incremental) bytes() int64 {
+	return int64(s.total*windowSampleBytes+len(s.byKey)*windowBytes) + feedBytes(&s.batch, len(s.byKey))
+}
+
 func (s *incremental) close() {
 	if s.feed != nil {
 		s.feed.Close()
@@ -171,6 +175,12 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 	if s.e.light() {
 		return errHeavy
 	}
+	ctx, read, err := s.e.hub.opts.Budget.Admit(ctx, s.e.request())
+	if err != nil {
+		s.close()
+		return err
+	}
+	defer read.Close()
 	sel, err := model.Select(ctx, s.e.hub.reader, &model.SelectRequest{MinT: oldest + 1, MaxT: maxTime, Matchers: s.chain.matchers, MaxSeries: s.maxSeries()})
 	if err != nil {
 		s.close() // begin anew with the next step
@@ -181,6 +191,8 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 		w.load(&model.Columns{})
 	}
 	s.total, s.estimatedTo, s.cols.Context = 0, math.MinInt64, ctx
+	// Loading windows that settle would discard is wasted work.
+	maxBytes := max(s.e.spare()+s.e.account.source.Load(), smallSourceBytes)
 	for _, x := range sel.Series {
 		s.cols.Reset()
 		if err := x.Read(&s.cols); err != nil {
@@ -192,7 +204,7 @@ func (s *incremental) seed(ctx context.Context, oldest int64) error {
 		}
 		w := s.window(x.Labels())
 		w.load(&s.cols)
-		if s.total += len(w.ts) + w.histSize; s.size() > s.e.hub.opts.MaxSamples {
+		if s.total += len(w.ts) + w.histSize; s.size() > s.e.hub.opts.MaxSamples || s.bytes() > maxBytes {
 			return errTooMuch
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -27,7 +28,7 @@ type Options struct {
 	// MaxSeries is the maximum number of series that a step returns or an evaluation reads.
 	// Default: 10,000.
 	MaxSeries int
-	// MaxQueries is the maximum number of distinct evaluations. Default: 1,000.
+	// MaxQueries is the maximum number of distinct evaluations; see also Request.Limited. Default: 1,000.
 	MaxQueries int
 	// MaxSubscribers is the maximum number of subscriptions per evaluation. Default: 20,000.
 	MaxSubscribers int
@@ -46,8 +47,11 @@ type Options struct {
 	// maximum number that concurrently read the storage: stepped evaluations, backfills, and
 	// incremental evaluations that need stored data. Defaults: 2 and 4.
 	Workers, QueryWorkers int
-	Logger                *slog.Logger // Default: none
-	Clock                 clock.Clock  // Default: the system clock
+	// Budget is charged for the state of evaluations and for their selections. It should be the budget
+	// of the query engine. Default: no limit.
+	Budget *budget.Budget
+	Logger *slog.Logger // Default: none
+	Clock  clock.Clock  // Default: the system clock
 }
 
 // EnsureDefaults sets zero fields to their defaults and returns the options to use. The receiver

@@ -17,6 +17,7 @@ type version struct {
 type recents struct {
 	at     []version
 	values int
+	bytes  int64
 	// stamp is the time, in Unix milliseconds, that revisions are drawn from: it never goes
 	// back, and no step that is known has a revision above what it gives.
 	stamp int64
@@ -41,6 +42,7 @@ func (r *recents) put(s *Step, seq uint64) {
 	} else {
 		r.values -= len(r.at[i].step.Values)
 	}
+	r.bytes += bytesOf(s) - bytesOf(r.at[i].step)
 	r.at[i] = version{s, seq}
 	r.values += len(s.Values)
 }
@@ -51,6 +53,7 @@ func (r *recents) forget(oldest, horizon int64, most int) {
 	n := 0
 	for n < len(r.at) && (r.at[n].step.T < oldest || r.values > most && r.at[n].step.T < horizon) {
 		r.values -= len(r.at[n].step.Values)
+		r.bytes -= bytesOf(r.at[n].step)
 		n++
 	}
 	if n > 0 {
@@ -157,11 +160,11 @@ func (e *evaluation) forget(now int64) (uncorrected span) {
 	e.markLate(e.mu.filledLate, now)
 	e.mu.filled, e.mu.filledLate = nil, none
 	if e.mu.filling.Load() == 0 {
-		e.mu.pieces.at, e.mu.pieces.values = nil, 0
+		e.mu.pieces = pieces{perStep: e.mu.pieces.perStep}
 	}
 	uncorrected = e.expireCorrections(now)
 	needed := e.oldestNeeded(now)
-	r.forget(min(now-2*horizon, needed), needed, e.hub.opts.RingValues)
+	r.forget(min(now-2*horizon, needed), needed, e.maxValues())
 	if e.mu.series.crowded() && e.mu.filling.Load() == 0 {
 		used := map[uint32]struct{}{}
 		for _, v := range r.at {

@@ -60,7 +60,12 @@ func (s *sampler) recover(ctx context.Context, now time.Time) error {
 // given; what it gives by then is in the batch, goes out after them, and is not among
 // them. err is the feed's, or the end of ctx, why what the storage says.
 func (s *sampler) stored(ctx context.Context, from int64, now time.Time) (steps []*Step, why, err error) {
-	list, why := s.read(ctx, from)
+	var list []sample
+	readCtx, read, why := s.e.hub.opts.Budget.Admit(ctx, s.e.request())
+	defer read.Close()
+	if why == nil {
+		list, why = s.read(readCtx, from)
+	}
 	if ctx.Err() != nil {
 		return nil, nil, context.Cause(ctx)
 	}
@@ -95,6 +100,13 @@ func (s *sampler) read(ctx context.Context, from int64) ([]sample, error) {
 	for _, x := range sel.Series {
 		c.Reset()
 		if err := x.Read(&c); err != nil {
+			return nil, err
+		}
+		size := backfillBytes * (len(c.T) + len(c.Hist))
+		for i := range c.Hist {
+			size += c.Hist[i].Size()
+		}
+		if err := s.e.reserve(ctx, int64(size)); err != nil {
 			return nil, err
 		}
 		ls := x.Labels()

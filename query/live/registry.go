@@ -20,6 +20,7 @@ type registry struct {
 	all    []*named    // beside defs
 	next   uint32
 	swept  int // length after the last forget
+	bytes  int64
 }
 
 func newRegistry() registry {
@@ -40,6 +41,7 @@ func (r *registry) find(ls labels.Labels) *named {
 func (r *registry) add(ls labels.Labels) *named {
 	n := &named{SeriesDef: SeriesDef{ID: r.next, Labels: ls}}
 	r.next++
+	r.bytes += int64(seriesBytes + ls.ByteSize())
 	h := ls.Hash()
 	r.byHash[h] = append(r.byHash[h], n)
 	r.defs = append(r.defs, n.SeriesDef)
@@ -71,6 +73,7 @@ func (r *registry) forget(tail uint64, used map[uint32]struct{}) {
 			continue
 		}
 		n.gone = true
+		r.bytes -= int64(seriesBytes + n.Labels.ByteSize())
 		h := n.Labels.Hash()
 		list := slices.DeleteFunc(r.byHash[h], func(x *named) bool { return x == n })
 		if r.byHash[h] = list; len(list) == 0 {

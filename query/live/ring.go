@@ -21,6 +21,7 @@ type ring struct {
 	at         []entry // room for those that are there, or more
 	tail, head uint64
 	values     int
+	bytes      int64
 	maxEvents  int
 	maxValues  int
 }
@@ -35,17 +36,30 @@ func (r *ring) get(seq uint64) *entry { return &r.at[seq%uint64(len(r.at))] }
 // push appends an event, and drops the oldest where that takes the ring past a bound.
 func (r *ring) push(e entry) {
 	r.values += size(&e)
+	r.bytes += bytesOf(e.step) + bytesOf(e.gap...)
 	for r.tail < r.head && (r.head-r.tail == uint64(r.maxEvents) || r.values > r.maxValues) {
-		old := r.get(r.tail)
-		r.values -= size(old)
-		*old = entry{}
-		r.tail++
+		r.dropOldest()
 	}
 	if r.head-r.tail == uint64(len(r.at)) {
 		r.grow()
 	}
 	*r.get(r.head) = e
 	r.head++
+}
+
+// limit sets the maximum number of values, and drops the events that exceed it, except the newest.
+func (r *ring) limit(values int) {
+	for r.maxValues = values; r.tail+1 < r.head && r.values > values; {
+		r.dropOldest()
+	}
+}
+
+func (r *ring) dropOldest() {
+	old := r.get(r.tail)
+	r.values -= size(old)
+	r.bytes -= bytesOf(old.step) + bytesOf(old.gap...)
+	*old = entry{}
+	r.tail++
 }
 
 // leastRoom is for how many events there is room from the first on.

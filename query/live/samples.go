@@ -198,7 +198,7 @@ func (s *sampler) fill(ctx context.Context, now time.Time) error {
 		s.hold = now.Add(lookInterval)
 		return nil
 	}
-	b := &backlog{e: e, n: int64(samplesOf(steps))}
+	b := &backlog{e: e, n: int64(samplesOf(steps)), bytes: bytesOf(steps...)}
 	e.wake(e.handSamples(steps, b, now.UnixMilli(), why))
 	s.publish(now)
 	return nil
@@ -213,15 +213,17 @@ func samplesOf(steps []*Step) (n int) {
 
 // backlog is what a backfill has selected, for those who wait for it together.
 type backlog struct {
-	e    *evaluation
-	n    int64 // samples
-	refs atomic.Int32
+	e     *evaluation
+	n     int64 // samples
+	bytes int64
+	refs  atomic.Int32
 }
 
 // release is for each of them, once it needs it no longer.
 func (b *backlog) release() {
 	if b != nil && b.refs.Add(-1) == 0 {
 		b.e.held.Add(-b.n)
+		b.e.heldBytes.Add(-b.bytes)
 		b.e.hub.sched.kick(b.e) // others may wait for room
 	}
 }
@@ -244,6 +246,7 @@ func (e *evaluation) handSamples(steps []*Step, b *backlog, now int64, err error
 	defer e.mu.Unlock()
 	b.refs.Add(1) // ours, while others come
 	e.held.Add(b.n)
+	e.heldBytes.Add(b.bytes)
 	defer b.release()
 	for _, s := range e.mu.asking {
 		f := s.fill

@@ -17,7 +17,13 @@ type stepped struct {
 	track tracker
 }
 
-func newStepped(e *evaluation) *stepped { return &stepped{e: e, track: tracker{e: e}} }
+// useEngine switches the evaluation to stepped mode, and returns its new source.
+func (e *evaluation) useEngine() *stepped {
+	s := &stepped{e: e, track: tracker{e: e}}
+	e.src = s
+	e.setMode(ModeStepped)
+	return s
+}
 
 func (s *stepped) refresh(ctx context.Context, _ int64) (span, error) {
 	if s.e.light() { // it has just taken over
@@ -29,6 +35,8 @@ func (s *stepped) refresh(ctx context.Context, _ int64) (span, error) {
 }
 
 func (s *stepped) readsStorage() bool { return true }
+
+func (s *stepped) bytes() int64 { return s.track.bytes }
 
 func (s *stepped) close() { s.track.close() }
 
@@ -43,7 +51,7 @@ func (e *evaluation) query(ctx context.Context, from, to int64) ([]*Step, error)
 		return e.instants(ctx, from, to)
 	}
 	step := time.Duration(e.key.step) * time.Millisecond
-	res, err := e.hub.engine.Range(ctx, e.plan.text, time.UnixMilli(from), time.UnixMilli(to), step, query.QueryOptions{Client: client, Source: query.SourceLive, NoCache: true})
+	res, err := e.hub.engine.Range(ctx, e.plan.text, time.UnixMilli(from), time.UnixMilli(to), step, query.QueryOptions{Client: e.owner.name, Source: query.SourceLive, NoCache: true})
 	switch {
 	case err != nil && transient(err):
 		return nil, err
@@ -88,9 +96,6 @@ func annotated(steps []*Step, res *query.Result) []*Step {
 	return steps
 }
 
-// client is who asks in the list of active queries.
-const client = "live"
-
 // instants evaluates step by step.
 func (e *evaluation) instants(ctx context.Context, from, to int64) ([]*Step, error) {
 	var steps []*Step
@@ -105,7 +110,7 @@ func (e *evaluation) instants(ctx context.Context, from, to int64) ([]*Step, err
 }
 
 func (e *evaluation) instant(ctx context.Context, t int64) ([]*Step, error) {
-	res, err := e.hub.engine.Instant(ctx, e.plan.text, time.UnixMilli(t), query.QueryOptions{Client: client, Source: query.SourceLive})
+	res, err := e.hub.engine.Instant(ctx, e.plan.text, time.UnixMilli(t), query.QueryOptions{Client: e.owner.name, Source: query.SourceLive})
 	if err != nil {
 		return nil, err
 	}

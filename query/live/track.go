@@ -27,6 +27,7 @@ type tracker struct {
 	pollingSince time.Time    // zero: not in polling mode
 	announced    int          // series that the feeds have announced
 	batch        model.FeedBatch
+	bytes        int64 // of the feeds
 }
 
 func (k *tracker) polling() bool { return !k.pollingSince.IsZero() }
@@ -76,12 +77,16 @@ func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 	if k.polling() && k.e.hub.opts.Clock.Now().Sub(k.pollingSince) < feedRetry {
 		return always, nil
 	}
+	changed := none
 	// The feeds remember inactive series too, so they are reopened when there are many.
 	if k.feeds == nil || k.announced > 2*len(k.feeds)*k.maxSeries() {
 		k.close()
-		return always, k.open(ctx) // samples applied before now are in no feed
+		if err := k.open(ctx); err != nil || k.polling() {
+			return always, err
+		}
+		changed = always // samples applied before now are in no feed
 	}
-	changed := none
+	k.bytes = 0
 	for i, f := range k.feeds {
 		err := f.Poll(&k.batch)
 		if err == nil && k.batch.Lost > 0 {
@@ -94,6 +99,7 @@ func (k *tracker) takeChanges(ctx context.Context, last int64) (span, error) {
 			changed = always
 		}
 		k.announced += len(k.batch.Series)
+		k.bytes += feedBytes(&k.batch, k.announced/len(k.feeds))
 		for j := range k.batch.Samples {
 			if s := k.e.plan.reaches[i].steps(k.batch.Samples[j].T); !s.empty() && s.from <= last {
 				changed.add(s.from, s.to)

@@ -42,8 +42,13 @@ type Request struct {
 	Allowance query.Allowance
 	// Wake, if set, is called when events become available after a Poll that returned none. It is
 	// called with no lock held, and must not block.
-	Wake   func()
-	Client string // identifies the caller in the list of active queries and the server log
+	Wake func()
+	// Client identifies the caller in Options.Budget, the list of active queries and the server log. An
+	// evaluation counts for the client that started it. Default: "live".
+	Client string
+	// Limited restricts the client to as many evaluations as it leaves to others, so at most half of
+	// Options.MaxQueries.
+	Limited bool
 }
 
 // Info describes a subscription.
@@ -107,9 +112,10 @@ type Step struct {
 	// have the same ones.
 	Warnings, Infos []string
 
-	failed bool // it stands for a failure in the evaluation's own books
-	enc    shared
-	packed shared
+	failed         bool // it stands for a failure in the evaluation's own books
+	histogramBytes int  // memory of the histograms in Values and their encodings
+	enc            shared
+	packed         shared
 }
 
 // shared are bytes that whoever comes first computes for all.

@@ -11,6 +11,8 @@ import (
 	"github.com/strandline-db/strandline/query"
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live/frame"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // States of a connection, as its writers see it.
@@ -54,6 +56,11 @@ type conn struct {
 	writes    atomic.Uint64 // so that a writer that hangs is seen
 	data      atomic.Int64  // when events were last written, Unix ms
 	beats     beats
+
+	client  string // in the budget
+	limited bool   // the user or token has per-client limits
+	read    *budget.Read
+	unwatch func() bool // stops watching the context of read
 
 	next int // the subscription to begin with; the writer's
 	mu   struct {
@@ -155,7 +162,13 @@ func (c *conn) turn(w *work, own bool) {
 func (c *conn) flush(w *work, own bool) (all bool) {
 	var n int
 	var err error
-	for more := true; more; more = own && !all && err == nil {
+	if own {
+		unsent := c.unsent()
+		if err = c.read.Reserve(unsent); err == nil {
+			defer c.read.Release(unsent)
+		}
+	}
+	for more := err == nil; more; more = own && !all && err == nil {
 		if own {
 			n, all, err = c.out.flush(c.s.opts.WriteTimeout)
 		} else {
@@ -167,7 +180,7 @@ func (c *conn) flush(w *work, own bool) (all bool) {
 	if err == nil {
 		return all
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, model.ErrOverloaded) {
 		c.s.metrics.cut.WithLabelValues("slow").Inc()
 		c.s.opts.Logger.Debug("disconnected a live client that stopped reading", "remote", c.remote)
 	}
@@ -203,10 +216,9 @@ func (c *conn) finish() {
 	all := append(c.mu.gone, c.mu.subs...)
 	c.mu.gone, c.mu.subs = nil, nil
 	c.mu.Unlock()
-	for _, s := range all {
-		s.feed.Close()
-	}
-	c.s.metrics.subscriptions.Sub(float64(len(all)))
+	c.closeSubs(all)
+	c.unwatch()
+	c.read.Close()
 	_ = c.out.Close() // it may be closed already
 	c.s.remove(c)
 }

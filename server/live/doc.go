@@ -11,6 +11,8 @@
 //  3. A connection with a full socket or a large backlog gets its own goroutine until it has caught
 //     up, so that one client cannot delay another.
 //  4. A client that reads nothing for Options.WriteTimeout is disconnected.
+//  5. A connection is a read of Options.Budget. It is charged for its subscriptions, and for its unsent
+//     frames while it has its own goroutine. It is disconnected if those do not fit.
 //
 // The socket is hijacked from fasthttp without its buffers, so no request data is retained after the
 // handler returns. A Server is safe for concurrent use. Close waits for all goroutines to exit.

@@ -1,11 +1,13 @@
 package live
 
 import (
+	"errors"
 	"time"
 
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // due is what fill found to do, beside the events.
@@ -46,10 +48,7 @@ func (c *conn) fill(w *work) (more bool) {
 	if !ok {
 		return false
 	}
-	for _, s := range d.gone {
-		s.feed.Close()
-	}
-	c.s.metrics.subscriptions.Sub(float64(len(d.gone)))
+	c.closeSubs(d.gone)
 	for _, r := range d.replies {
 		c.send(r.kind, r.payload, nil, r.kind == frame.Ack)
 	}
@@ -110,6 +109,10 @@ func (c *conn) events(w *work, subs []*sub) (more bool) {
 			s.ended = true
 			c.send(frame.Error, errorFrame("", s.id, 0, err, true), nil, false)
 			c.drop(s)
+			c.wake() // the next turn closes it
+			if !c.t.answers() && errors.Is(err, model.ErrOverloaded) {
+				c.close(closeGoingAway, "") // an event stream can subscribe again only by reconnecting
+			}
 		}
 	}
 	return false

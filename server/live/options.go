@@ -13,6 +13,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Options of a Server. Nil and zero values mean the defaults named here.
@@ -40,7 +41,9 @@ type Options struct {
 	Sync func(context.Context, model.Applied) error
 	// Access returns a function that tells whether who sent the request may still be served.
 	// See Recheck. Nil: always.
-	Access        func(*fasthttp.RequestCtx) func() bool
+	Access func(*fasthttp.RequestCtx) func() bool
+	// Budget is charged for connections, subscriptions and unsent frames. Nil: no limit.
+	Budget        *budget.Budget
 	Registerer    prometheus.Registerer // nil: the metrics are not exposed
 	Logger, Audit *slog.Logger          // nil: discard
 }

@@ -190,7 +190,7 @@ func (s *Server) idle() bool {
 // add makes a connection, which the caller then hijacks or abandons. It fails with
 // errFull or model.ErrClosed.
 func (s *Server) add(remote string, may func() bool) (*conn, error) {
-	c := &conn{s: s, remote: remote, may: may, room: make(chan struct{}, 1)}
+	c := &conn{s: s, remote: remote, may: may, room: make(chan struct{}, 1), unwatch: func() bool { return false }}
 	c.wakeFn = c.wake
 	c.out.pool = &s.buffers
 	c.state.Store(busy)
@@ -294,6 +294,13 @@ func (s *Server) Handle(rc *fasthttp.RequestCtx) bool {
 // open makes a connection if the number of them allows; else it has answered.
 func (s *Server) open(rc *fasthttp.RequestCtx) (*conn, bool) {
 	c, err := s.add(rc.RemoteAddr().String(), s.opts.Access(rc))
+	if err == nil {
+		// A separate share keeps the client's queued requests from delaying the workers of the hub.
+		c.client, c.limited = quota.Client(rc)+" (live)", quota.Limited(rc)
+		if err = c.hold(); err != nil {
+			c.abandon(making)
+		}
+	}
 	if err != nil {
 		s.metrics.refused.WithLabelValues("full").Inc()
 		rc.Response.Header.Set("Retry-After", "5")

@@ -133,12 +133,16 @@ func (c *conn) holdsLocked(id string) bool {
 }
 
 func (c *conn) feed(ctx context.Context, want *frame.Sub) (*sub, error) {
+	if !c.read.TryReserve(subBytes(want)) {
+		return nil, errNoMemory
+	}
 	feed, err := c.s.hub.Subscribe(ctx, qlive.Request{
 		Query: want.Query, Step: time.Duration(want.Step), Samples: want.Mode == frame.ModeSamples,
 		Backfill: time.Duration(want.Backfill), After: int64(want.Resume), Seen: int64(want.Seen), MaxSeries: c.s.opts.MaxSeries,
-		Wake: c.wakeFn, Client: c.remote, Allowance: c.allowance,
+		Wake: c.wakeFn, Client: c.client, Limited: c.limited, Allowance: c.allowance,
 	})
 	if err != nil {
+		c.read.Release(subBytes(want))
 		return nil, err
 	}
 	s := &sub{want: *want, feed: feed, cursor: feed.Since()}

@@ -93,6 +93,7 @@ func (c *conn) arrive(w *waiting, s *sub, err error) {
 	c.mu.Unlock()
 	if at < 0 && s != nil { // nobody waits for it any more
 		s.feed.Close()
+		c.read.Release(subBytes(&s.want))
 	}
 	c.wake()
 }

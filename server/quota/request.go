@@ -27,12 +27,26 @@ func userOf(rc *fasthttp.RequestCtx) *user {
 
 // Attach tells the handlers of a request whose it is.
 func (q *Quotas) Attach(rc *fasthttp.RequestCtx, c *Caller) {
+	if c.Name != "" {
+		rc.SetUserValue(nameKey{}, c.Name)
+	}
 	if c.Limits == (Limits{}) {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	rc.SetUserValue(userKey{}, &user{c.Name, c.Limits, q.accountLocked(c)})
+}
+
+type nameKey struct{}
+
+// Client returns the name of the user or token that sent a request, or else its IP address. Requests
+// with the same client have one share of the budget of reads.
+func Client(rc *fasthttp.RequestCtx) string {
+	if name, ok := rc.UserValue(nameKey{}).(string); ok {
+		return name
+	}
+	return rc.RemoteIP().String()
 }
 
 // Context returns a context in which Append and queries keep to the limits of who sent a request.
@@ -43,6 +57,9 @@ func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
 	}
 	return Allowance(rc).Context(context.WithValue(ctx, userKey{}, u))
 }
+
+// Limited reports whether the sender of a request has any limits.
+func Limited(rc *fasthttp.RequestCtx) bool { return userOf(rc) != nil }
 
 // Allowance returns what each query may use of who sent a request. It outlives the request.
 func Allowance(rc *fasthttp.RequestCtx) (a query.Allowance) {
@@ -59,7 +76,7 @@ func Allowance(rc *fasthttp.RequestCtx) (a query.Allowance) {
 	return a
 }
 
-// Streams counts an answer that is made after its handler has returned among the caller's reads,
+// Streams counts a response that is sent after its handler has returned among the caller's reads,
 // until end is called, once.
 func Streams(rc *fasthttp.RequestCtx) (end func()) {
 	u := userOf(rc)

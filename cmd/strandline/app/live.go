@@ -32,7 +32,7 @@ func startLive(env *environment, front *frontend, store *storage, q *query.Engin
 	hub, err := qlive.New(feeder, reader, q, &qlive.Options{
 		Delay: orNegative(c.LiveDelay), Horizon: orNegative(c.LiveHorizon), MaxBackfill: c.LiveMaxBackfill,
 		MaxSeries: c.LiveMaxSeries, MaxQueries: c.LiveMaxQueries, MaxSubscribers: c.LiveMaxConnections * c.LiveMaxSubscriptions,
-		ReplicaLabel: c.ReplicaLabel, Logger: env.log,
+		ReplicaLabel: c.ReplicaLabel, Budget: env.budget, Logger: env.log,
 	})
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func startLive(env *environment, front *frontend, store *storage, q *query.Engin
 	o := &live.Options{
 		MaxConns: min(c.LiveMaxConnections, c.MaxConnections), MaxSubs: c.LiveMaxSubscriptions, MaxSeries: c.LiveMaxSeries,
 		MaxMessage: int(c.LiveMaxMessageBytes), WriteTimeout: c.LiveWriteTimeout, Origins: liveOrigins(c, c), Compression: c.LiveCompression,
-		Registerer: env.reg, Logger: env.log, Audit: front.audit, Access: front.server.Access,
+		Budget: env.budget, Registerer: env.reg, Logger: env.log, Audit: front.audit, Access: front.server.Access,
 	}
 	if cl := store.cluster; cl != nil {
 		o.Sync = func(ctx context.Context, a model.Applied) error {

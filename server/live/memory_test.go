@@ -1,0 +1,36 @@
+package live
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/live/frame"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+func TestConnectionsAreCharged(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 256 << 10}) // one client can have 192 KiB
+	f := newFixture(t, &Options{Budget: b})
+	c := f.dial(PathLive, nil)
+	subscribe := func(id int) *frame.Frame {
+		c.send(fmt.Sprintf(`{"op":"subscribe","id":"%d","query":"m%s"}`, id, strings.Repeat(" ", 57<<10)))
+		return c.next(frame.Ack, frame.Error)
+	}
+	for id := range 3 {
+		require.Equal(t, frame.Ack, subscribe(id).Type)
+	}
+	require.Equal(t, "unavailable", subscribe(3).ErrorType)
+	require.Equal(t, http.StatusServiceUnavailable, f.get(PathSSE+"?query=m", nil).StatusCode)
+
+	c.send(`{"op":"unsubscribe","id":"0"}`)
+	c.next(frame.Ack)
+	require.Equal(t, frame.Ack, subscribe(3).Type)
+
+	until(t, "the rejected connection is closed", func() bool { return len(b.Status().Reads) == 1 })
+	b.Cancel(b.Status().Reads[0].ID, errNoMemory)
+	until(t, "the connection is closed", func() bool { return len(b.Status().Reads) == 0 && f.idle() })
+}
