@@ -68,7 +68,8 @@ spec:
         readinessProbe:
           httpGet: {path: /-/ready, port: http}
           periodSeconds: 5
-        # The default max-series follows from the memory limit: about 2.3 million active series for 2Gi.
+        # The server divides its memory limit: 2Gi allows 1.9 million active series and 461 MiB for
+        # queries. The minimum is 512Mi. See the sizing page of the manual.
         resources:
           requests: {cpu: 500m, memory: 2Gi}
           limits: {memory: 2Gi}
