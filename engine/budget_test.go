@@ -170,3 +170,33 @@ func TestSelectLimit(t *testing.T) {
 		}
 	}
 }
+
+// TestSelectLimitKeepsPairs checks that the replicas of an HA pair count as one series, although their
+// label sorts before the one that distinguishes the series.
+func TestSelectLimitKeepsPairs(t *testing.T) {
+	const limit = 150
+	f := newFixture(t, Options{PieceSeries: 50})
+	b := &model.Batch{}
+	for i := range 2000 {
+		b.Add(labels.FromStrings("__name__", "m", "ha", fmt.Sprint(i%2), "id", fmt.Sprintf("%04d", i/2)), start, 1)
+	}
+	f.append(b)
+	req := requestFor("m")
+	req.Limit = limit
+	streams, err := model.SelectStreams(t.Context(), f.Reader(), []*model.SelectRequest{req}, "ha")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer model.CloseStreams(streams)
+	first, all := 0, 0
+	err = streams[0].Each(t.Context(), req, func(list []model.Series) {
+		for _, s := range list {
+			if all++; s.Labels().Get("id") < fmt.Sprintf("%04d", limit) {
+				first++
+			}
+		}
+	})
+	if err != nil || first != 2*limit || all > 4*limit {
+		t.Errorf("got %d series, %d of them from the first %d pairs; error: %v", all, first, limit, err)
+	}
+}
