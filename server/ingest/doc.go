@@ -13,7 +13,8 @@
 //  3. Decoding and storing stop when the client disconnects.
 //
 // Batches of all protocols pass through Request.append, which applies relabeling and quotas.
-// Messages from a queue are merged into larger batches first (see messages.go).
+// Messages from a queue are merged into larger batches first (see messages.go). CheckScraped applies
+// the same limits to scrape responses, which Prometheus' own parsers decode.
 //
 // A batch passed to an Appender is valid only until Append returns, because later requests reuse its
 // memory. Handler is safe for concurrent use and leaves no goroutine running.
