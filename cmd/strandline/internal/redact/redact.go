@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -19,7 +20,16 @@ var (
 	userAndPassword = regexp.MustCompile(`:|^[\w-]+/`)
 	// candidates matches quoted strings, URLs, and words that contain an @.
 	candidates = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|[a-zA-Z][\w+.-]*://[^\s"]+|[^\s"]+@[^\s"]*`)
+	// urlParts matches the errors of url.Parse that quote a part of the URL, such as the start of a password.
+	urlParts = regexp.MustCompile(`(invalid (?:port|URL escape) )"(?:[^"\\]|\\.)*"`)
+	ordinary = regexp.MustCompile(`^[\w./:-]*=[\w./:-]*$|^/[\w./=-]*$` + // one pair such as env=prod, or a path
+		`|^[^?=@]*\{ *\w+ *(=~?|!=|!~) *\\*["']|^[^?=@]* [<>!=]= ` + // PromQL with a selector or a comparison
+		`|^[^=@/]*$`) // a question or a regular expression
 )
+
+// IsOrdinary reports whether s is unlikely to be a URL or connection string, although Value may change it.
+// It is for text that rarely has secrets, such as messages and series labels.
+func IsOrdinary(s string) bool { return ordinary.MatchString(s) }
 
 // IsPublicParam reports whether a URL parameter selects what an exporter probes or returns.
 func IsPublicParam(name string) bool { return name == "module" || name == "target" || name == "format" }
@@ -52,9 +62,9 @@ func Value(s string) string {
 	params := strings.Split(s[i+1:], "&")
 	for k, param := range params {
 		name, value, ok := strings.Cut(param, "=")
-		if plain, err := url.QueryUnescape(value); !ok || err != nil {
+		if plain, err := url.QueryUnescape(value); !ok && param != "" || err != nil {
 			params[k] = Hidden
-		} else if shown := Param(name, plain); shown != plain {
+		} else if shown := Param(name, plain); ok && shown != plain {
 			params[k] = name + "=" + url.QueryEscape(shown)
 		}
 	}
@@ -63,11 +73,21 @@ func Value(s string) string {
 
 // Text redacts the URLs and the quoted connection strings in a message.
 func Text(s string) string {
+	s = urlParts.ReplaceAllString(s, `$1"`+Hidden+`"`)
 	return candidates.ReplaceAllStringFunc(s, func(match string) string {
-		if match[0] != '"' {
+		plain, err := strconv.Unquote(match)
+		switch {
+		case match[0] != '"' && IsOrdinary(match):
+			return match
+		case match[0] != '"':
 			return Value(match)
+		case err != nil || !IsOrdinary(plain):
+			return `"` + Value(match[1:len(match)-1]) + `"`
 		}
-		return `"` + Value(match[1:len(match)-1]) + `"`
+		if clean := Text(plain); clean != plain { // A selector can contain a URL.
+			return strconv.Quote(clean)
+		}
+		return match
 	})
 }
 

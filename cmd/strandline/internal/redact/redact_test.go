@@ -47,7 +47,16 @@ func TestValue(t *testing.T) {
 
 func TestText(t *testing.T) {
 	check(t, Text, map[string]string{
-		`rule {job="a"} of n1=host:1 in example.org/x@v1/f.go:12 failed?`: "",
+		`rule {job="a"} of n1=host:1 in example.org/x@v1/f.go:12 failed?`:     "",
+		`invalid selector "up{job=\"a\",path=~\"/b?\"}"`:                      "",
+		`rule "sum(up) == 0" of {tags="env=prod",path=~"(a|b)?c"}`:            "",
+		`"telegraf=influx" in "/data/env=prod/a.yml" or s3://bucket/env=prod`: "",
+
+		`parse "http://ann:hun/ter2@host": invalid port ":hun" after host`: `parse "http://xxxxx@host": invalid port "xxxxx" after host`,
+		`"Server=db;Pwd=hunter2", "db:6379,password=hunter2"`:              `"Server=xxxxx", "db:6379,password=xxxxx"`,
+		`"host=db,password=hunter2"`:                                       `"host=xxxxx"`,
+		`"up{a=\"http://ann:hunter2@b\",c=\"d\"}"`:                         `"up{a=\"http://xxxxx@b\",c=\"d\"}"`,
+		`"${1}?a=hunter2", "host/?hunter2"`:                                `"${1}?a=xxxxx", "host/?xxxxx"`,
 
 		`Get "http://host/?a=hunter2": EOF`:                `Get "http://host/?a=xxxxx": EOF`,
 		`"host=db/1 pwd=\"hunter 2\"" is not a valid name`: `"host=xxxxx" is not a valid name`,
