@@ -46,6 +46,7 @@ type worstInput struct {
 // within the CPU and memory limits, and the server must accept a write afterwards.
 func TestWorstInputs(t *testing.T) {
 	t.Parallel()
+	t.Run("targets", checkWorstScrapes)
 	inputs := slices.Concat(worstReads(t), worstWrites(t))
 	s := serveCapped(t)
 	checkRoutesCovered(t, s, inputs)
@@ -61,9 +62,9 @@ func TestWorstInputs(t *testing.T) {
 
 // serveCapped starts a server with some data and a hard memory limit, so that a regression kills
 // the server and not the machine.
-func serveCapped(t *testing.T) *strandline {
+func serveCapped(t *testing.T, args ...string) *strandline {
 	t.Helper()
-	s := serve(t, t.TempDir())
+	s := serve(t, t.TempDir(), args...)
 	if !race {
 		limit := &unix.Rlimit{Cur: 3 * worstRSS, Max: 3 * worstRSS}
 		if err := unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_DATA, limit, nil); err != nil {

@@ -2,6 +2,7 @@ package scraper
 
 import (
 	"context"
+	"fmt"
 	"hash/maphash"
 	"math"
 
@@ -79,6 +80,9 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, _, t int64, v f
 	for _, e := range o.Exemplars {
 		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: b.key(e.Labels)})
 	}
+	if limit := a.scraper.memory.limit / 2; int64(len(b.keys)) > limit { // relabeling can multiply the labels of a response
+		return 0, fmt.Errorf("scrape memory limit exceeded: the labels total more than %d bytes after relabeling", limit)
+	}
 	entry.To, entry.HTo, entry.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
 	b.Series = append(b.Series, entry)
 	b.samples = append(b.samples, sample{ls, t, fingerprint(a.scraper.seed, o.Exemplars)})
@@ -110,8 +114,11 @@ func (a *appender) Commit() error {
 // Rollback discards the scrape.
 func (a *appender) Rollback() error {
 	if a.batch != nil {
-		a.batch.reset()
-		a.scraper.batches.Put(a.batch)
+		const sampleBytes = 128 // without the key
+		if b := a.batch; worthPooling(len(b.keys)+sampleBytes*len(b.samples), cap(b.keys)+sampleBytes*cap(b.samples)) {
+			b.reset()
+			a.scraper.batches.Put(b)
+		}
 		a.batch = nil
 		<-a.scraper.slots
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	nethttp "net/http"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -60,11 +61,12 @@ type Config struct {
 	jobs   map[string]*config.ScrapeConfig
 	// digests has a hash of each job. It does not depend on secrets or on the directory of the file.
 	digests map[string]uint64
+	clients map[string]*nethttp.Client // by job
 }
 
 // Load reads and validates a scrape configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
-	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}, FileJobs: map[string]string{}}
+	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}, FileJobs: map[string]string{}, clients: map[string]*nethttp.Client{}}
 	if s.File == "" {
 		c.global.ScrapeInterval = model.Duration(staticInterval)
 	} else if err := c.loadMainFile(s.File); err != nil {
@@ -268,11 +270,11 @@ func (c *Config) addStaticJob(addresses []string) error {
 
 // checkJob finds the errors that the scrape and discovery managers would only log after they have
 // replaced the previous configuration.
-func (c *Config) checkJob(job *config.ScrapeConfig, clustered bool) error {
+func (c *Config) checkJob(job *config.ScrapeConfig, clustered bool) (err error) {
 	if job.BodySizeLimit < 0 {
 		return errors.New("body_size_limit must not be negative")
 	}
-	if _, err := commonconfig.NewClientFromConfig(job.HTTPClientConfig, job.JobName); err != nil {
+	if c.clients[job.JobName], err = commonconfig.NewClientFromConfig(job.HTTPClientConfig, job.JobName); err != nil {
 		return err
 	}
 	for _, sd := range job.ServiceDiscoveryConfigs {
@@ -328,8 +330,9 @@ func (c *Config) forScrapeManager() (*config.Config, error) {
 	for _, job := range c.jobs {
 		job := *job
 		job.ServiceDiscoveryConfigs = nil // so that adding one target does not restart the others
+		useProxy(&job)
 		if job.TrackTimestampsStaleness {
-			job.RelabelConfigs = append(slices.Clip(job.RelabelConfigs), trackTimestampsRule())
+			job.RelabelConfigs = append(job.RelabelConfigs, replaceRule(trackTimestampsLabel, "true"))
 		}
 		out.ScrapeConfigs = append(out.ScrapeConfigs, &job)
 	}

@@ -47,9 +47,19 @@ func redactLabel(name, value string, rules []*relabel.Config) string {
 	return redact.Value(value)
 }
 
-func redactLabels(ls labels.Labels, rules []*relabel.Config) labels.Labels {
+// redactLabels redacts the labels of a target. stored are the labels of its series, which readers can query.
+func redactLabels(ls, stored labels.Labels, rules []*relabel.Config) labels.Labels {
 	b := labels.NewScratchBuilder(ls.Len())
-	ls.Range(func(l labels.Label) { b.Add(l.Name, redactLabel(l.Name, l.Value, rules)) })
+	ls.Range(func(l labels.Label) {
+		public := stored.Get(l.Name) == l.Value || l.Name == "__meta_filepath"
+		for item := range strings.SplitSeq(l.Value, ",") {
+			public = public && redact.IsOrdinary(item)
+		}
+		if !public || isSecretLabel(l.Name, rules) {
+			l.Value = redactLabel(l.Name, l.Value, rules)
+		}
+		b.Add(l.Name, l.Value)
+	})
 	return b.Labels()
 }
 

@@ -1,6 +1,7 @@
 package scraper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -48,26 +49,29 @@ type Cluster interface {
 
 // Options configure a Scraper. Only Appender is required.
 type Options struct {
-	Appender   ingest.Appender
-	Storage    storage.Queryable // to find the series of a target that went down before this node took over
-	Cluster    Cluster           // nil in standalone mode
-	Node       string            // name of this node in the cluster
-	UserAgent  string
-	Logger     *slog.Logger // receives the URLs of targets; see redact.Logs
-	Registerer prometheus.Registerer
+	Appender    ingest.Appender
+	Storage     storage.Queryable // to find the series of a target that went down before this node took over
+	Cluster     Cluster           // nil in standalone mode
+	Node        string            // name of this node in the cluster
+	UserAgent   string
+	MemoryLimit int64        // of the process, in bytes; 0 means none
+	Logger      *slog.Logger // receives the URLs of targets; see redact.Logs
+	Registerer  prometheus.Registerer
 }
 
 // Scraper scrapes the targets of the last Config applied.
 type Scraper struct {
-	o             Options
-	config        atomic.Pointer[Config]
-	term          atomic.Pointer[term] // nil while this node does not scrape
-	metrics       metrics
-	batches       sync.Pool
-	slots         chan struct{} // limits the batches in use, so that slow writes cannot exhaust the memory
-	seed          maphash.Seed
-	writeWarnings rate.Sometimes
-	failures      discoveryFailures
+	o                  Options
+	config             atomic.Pointer[Config]
+	term               atomic.Pointer[term] // nil while this node does not scrape
+	metrics            metrics
+	batches, responses sync.Pool
+	memory             memoryBudget
+	ctx                context.Context // canceled by Close
+	slots              chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
+	seed               maphash.Seed
+	writeWarnings      rate.Sometimes
+	failures           discoveryFailures
 
 	// These are set by the first configuration that has a job, before any term starts.
 	manager   *scrape.Manager
@@ -88,6 +92,8 @@ func New(o Options) *Scraper {
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
+	s.memory.limit, s.memory.charges = cmp.Or(o.MemoryLimit, 1<<62)/3, map[targetKey]int64{}
+	s.responses.New = func() any { return &response{} }
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
 		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})
@@ -120,7 +126,9 @@ func (s *Scraper) Apply(c *Config) error {
 		return err
 	}
 	err = s.manager.ApplyConfig(converted)
-	s.config.Store(c)
+	for _, client := range s.config.Swap(c).clients {
+		client.CloseIdleConnections()
+	}
 	return errors.Join(err, s.discovery.ApplyConfig(c.forDiscoveryManager(&s.failures)))
 }
 
@@ -132,7 +140,7 @@ func (s *Scraper) start() error {
 		return err
 	}
 	s.manager, err = scrape.NewManager(&scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
-		HTTPClientOptions: []commonconfig.HTTPClientOption{agent}}, log, nil, nil, s, s.o.Registerer)
+		HTTPClientOptions: []commonconfig.HTTPClientOption{agent, commonconfig.WithDialContextFunc(s.dialProxy)}}, log, nil, nil, s, s.o.Registerer)
 	if err != nil {
 		return err
 	}
@@ -141,6 +149,7 @@ func (s *Scraper) start() error {
 		cancel()
 		return errors.New("failed to start service discovery; see the server log")
 	}
+	s.ctx = ctx
 	assigned := make(chan map[string][]*targetgroup.Group)
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = s.discovery.Run() })       // returns the error of ctx
@@ -162,8 +171,8 @@ func (s *Scraper) start() error {
 	return nil
 }
 
-// Close stops scraping without writing stale markers, because the targets still exist. A request to
-// a target that does not respond may outlive Close until its scrape_timeout, but is not stored.
+// Close stops scraping without writing stale markers, because the targets still exist. Scrapes in
+// flight are canceled and not stored.
 func (s *Scraper) Close() {
 	if s.stop != nil {
 		s.stop()

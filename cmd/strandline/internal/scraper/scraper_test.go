@@ -89,7 +89,7 @@ scrape_configs:
   basic_auth: {username: ann, password: hunter2}
   params: {token: [hunter2], target: ["https://ann:hunter2@site.invalid/"]}
   http_sd_configs: [{url: "http://ann:hunter2@%[1]s/discovery"}]
-  static_configs: [{targets: [%[1]q], labels: {source: static, __param_secret: hunter2}}]
+  static_configs: [{targets: [%[1]q], labels: {source: static, tags: "app=web,env=prod", dsn: "host=db password=hunter2", __tmp: "pwd=hunter2", __param_secret: hunter2}}]
   relabel_configs: [{target_label: __param_password, replacement: hunter2}]
 `, addr))
 	var targets *api.Targets
@@ -98,6 +98,8 @@ scrape_configs:
 		require.Len(c, targets.Active, 2)
 		require.Contains(c, targets.Active[0].LastError, "token=xxxxx")
 	})
+	require.Equal(t, "app=web,env=prod", targets.Active[0].Labels.Get("tags"))
+	require.Equal(t, "app=web,env=prod", targets.Active[0].DiscoveredLabels.Get("tags"))
 	require.Contains(t, sent.Load(), "password=hunter2")
 	config, err := s.PoolConfig("a")
 	require.NoError(t, err)

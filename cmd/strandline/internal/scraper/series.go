@@ -15,9 +15,9 @@ import (
 // scrape.Target does not expose its job's configuration.
 const trackTimestampsLabel = "__track_timestamps_staleness__"
 
-func trackTimestampsRule() *relabel.Config {
+func replaceRule(target, replacement string, sources ...commonmodel.LabelName) *relabel.Config {
 	rule := relabel.DefaultRelabelConfig
-	rule.TargetLabel, rule.Replacement, rule.NameValidationScheme = trackTimestampsLabel, "true", commonmodel.UTF8Validation
+	rule.SourceLabels, rule.TargetLabel, rule.Replacement, rule.NameValidationScheme = sources, target, replacement, commonmodel.UTF8Validation
 	return &rule
 }
 

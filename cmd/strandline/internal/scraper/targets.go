@@ -82,7 +82,7 @@ func (s *Scraper) localTargets(q api.TargetQuery) (targetReport, error) {
 		for _, pool := range slices.Sorted(maps.Keys(dropped)) {
 			if q.Pool == "" || q.Pool == pool {
 				for _, target := range dropped[pool] {
-					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), s.rulesOf(pool)), ScrapePool: pool})
+					out.Dropped = append(out.Dropped, api.DroppedTarget{DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), labels.EmptyLabels(), s.rulesOf(pool)), ScrapePool: pool})
 				}
 			}
 		}
@@ -104,15 +104,16 @@ func (s *Scraper) isTakingOver(t *term) bool {
 }
 
 func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *labels.Builder) api.Target {
-	address := redact.Value(target.URL().String())
+	address := redact.Value(withoutProxyParams(*target.URL()).String())
+	stored := target.Labels(b)
 	out := api.Target{
-		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), s.rulesOf(pool)), Labels: redactLabels(target.Labels(b), nil),
+		DiscoveredLabels: redactLabels(target.DiscoveredLabels(b), stored, s.rulesOf(pool)), Labels: redactLabels(stored, stored, nil),
 		ScrapePool: pool, ScrapeURL: address, GlobalURL: address, Node: s.o.Node,
 		Health: string(target.Health()), LastScrape: target.LastScrape(), LastScrapeDuration: target.LastScrapeDuration().Seconds(),
 		ScrapeInterval: target.GetValue(commonmodel.ScrapeIntervalLabel), ScrapeTimeout: target.GetValue(commonmodel.ScrapeTimeoutLabel),
 	}
 	if err := cmp.Or(target.LastError(), t.storeError(target)); err != nil {
-		out.LastError = redact.Text(err.Error())
+		out.LastError = redact.Text(fmt.Sprintf("%.*v", maxErrorLength, err))
 	}
 	return out
 }
@@ -138,7 +139,8 @@ func (s *Scraper) localMetadata(q api.TargetMetadataQuery) (out []api.TargetMeta
 			if len(out) >= q.Limit {
 				return out, nil
 			}
-			ls := redactLabels(target.Labels(b), nil)
+			stored := target.Labels(b)
+			ls := redactLabels(stored, stored, nil)
 			if !labels.Selector(matchers).Matches(ls) {
 				continue
 			}

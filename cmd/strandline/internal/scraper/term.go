@@ -1,6 +1,7 @@
 package scraper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
+	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -55,14 +57,16 @@ type targetState struct {
 
 func newTerm(s *Scraper, epoch uint64) *term {
 	t := &term{scraper: s, epoch: epoch, started: time.Now()}
-	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.ctx, t.cancel = context.WithCancel(cmp.Or(s.ctx, context.Background()))
 	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
 	return t
 }
 
-// watchRemovals marks the series of removed targets stale until the term ends.
+// watchRemovals marks the series of removed targets stale and releases their memory, until the term ends.
 func (t *term) watchRemovals() {
+	release := rate.Sometimes{Interval: 5 * time.Second}
 	for sleep(t.ctx, removalCheckInterval) {
+		release.Do(func() { t.scraper.memory.retain(t.scraper.manager.TargetsActive()) })
 		t.markRemovedTargets(time.Now(), t.scraper.manager.TargetsActive)
 	}
 }

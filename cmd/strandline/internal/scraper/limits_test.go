@@ -1,0 +1,156 @@
+package scraper
+
+import (
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/prometheus/config"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/scrape"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/api"
+)
+
+// awaitTargets waits until each job's target has a last error that contains the given text, or is up if that is empty.
+func awaitTargets(t *testing.T, s *Scraper, want map[string]string) {
+	t.Helper()
+	eventually(t, func(c *assert.CollectT) {
+		targets, err := s.Targets(t.Context(), api.TargetQuery{Active: true})
+		require.NoError(c, err)
+		require.Len(c, targets.Active, len(want))
+		for _, target := range targets.Active {
+			cause := want[target.ScrapePool]
+			require.Contains(c, target.LastError, cause, target.ScrapePool)
+			require.Equal(c, cause == "", target.Health == "up", "%s: %s", target.ScrapePool, target.LastError)
+		}
+	})
+}
+
+// TestProxyIsTransparent checks that the job's HTTP settings reach the target, and its errors the API.
+func TestProxyIsTransparent(t *testing.T) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		switch {
+		case r.URL.Path == "/moved":
+			http.Redirect(w, r, "/metrics", http.StatusFound)
+		case r.URL.Path == "/token":
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = io.WriteString(w, `{"access_token": "t"}`)
+		case r.URL.Path == "/oauth" && r.Header.Get("Authorization") == "Bearer t", r.URL.Path == "/h2" && r.ProtoMajor == 2,
+			r.URL.Path == "/h1" && r.ProtoMajor == 1, r.RequestURI == "http://behind.invalid/metrics":
+			_, _ = io.WriteString(w, "a 1\n")
+		case r.URL.Path == "/zstd":
+			w.Header().Set("Content-Encoding", "zstd")
+		case r.URL.Path == "/slow":
+			<-r.Context().Done()
+		case r.URL.Path == "/large":
+			_, _ = io.WriteString(w, strings.Repeat("a 1\n", 1<<18))
+		case password != "secret" || r.Header.Get(jobHeader) != "" || r.URL.RawQuery != "" || r.UserAgent() != "agent":
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			_, _ = io.WriteString(w, "a 1\n")
+		}
+	})
+	plain, secure, local := startExporter(t, handler), httptest.NewUnstartedServer(handler), httptest.NewUnstartedServer(handler)
+	secure.EnableHTTP2 = true
+	secure.StartTLS()
+	t.Cleanup(secure.Close)
+	require.NoError(t, local.Listener.Close())
+	socket := filepath.Join(t.TempDir(), "s")
+	var err error
+	local.Listener, err = net.Listen("unix", socket)
+	require.NoError(t, err)
+	local.Start()
+	t.Cleanup(local.Close)
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw})
+	s, _, _ := startScraper(t, Options{UserAgent: "agent"}, fmt.Sprintf(`
+global: {scrape_interval: 500ms}
+scrape_configs:
+- {job_name: "plain ü", basic_auth: &auth {password: secret}, static_configs: &plain [{targets: [%[1]q]}]}
+- {job_name: forbidden, static_configs: *plain}
+- {job_name: moved, metrics_path: /moved, basic_auth: *auth, static_configs: *plain}
+- {job_name: unfollowed, metrics_path: /moved, follow_redirects: false, static_configs: *plain}
+- {job_name: slow, metrics_path: /slow, static_configs: *plain}
+- {job_name: large, metrics_path: /large, static_configs: *plain}
+- {job_name: secure, scheme: https, basic_auth: *auth, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
+- {job_name: h2, scheme: https, metrics_path: /h2, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
+- {job_name: h1, scheme: https, metrics_path: /h1, enable_http2: false, tls_config: {ca: %[3]q}, static_configs: [{targets: [%[2]q]}]}
+- {job_name: oauth, metrics_path: /oauth, oauth2: {client_id: a, token_url: "http://%[1]s/token"}, static_configs: *plain}
+- {job_name: proxied, proxy_url: "http://%[1]s", static_configs: [{targets: [behind.invalid]}]}
+- {job_name: zstd, metrics_path: /zstd, static_configs: *plain}
+- {job_name: nhcb, basic_auth: *auth, static_configs: [{targets: [%[1]q], labels: {__convert_classic_histograms_to_nhcb__: "1"}}]}
+- {job_name: untrusted, scheme: https, basic_auth: *auth, static_configs: [{targets: [%[2]q]}]}
+- {job_name: socket, basic_auth: *auth, static_configs: [{targets: [%[2]q], labels: {__unix_socket__: %[4]q}}]}
+`, plain, secure.Listener.Addr(), ca, socket))
+	awaitTargets(t, s, map[string]string{"plain ü": "", "moved": "", "secure": "", "socket": "", "forbidden": "status 403 Forbidden",
+		"unfollowed": "status 302 Found", "slow": "deadline exceeded", "large": "body size limit exceeded", "untrusted": "unknown authority",
+		"h2": "", "h1": "", "oauth": "", "proxied": "", "zstd": "zstd", "nhcb": ""})
+	s.memory.retain(s.manager.TargetsActive())
+	for _, job := range []string{"plain ü", "proxied", "socket"} {
+		require.Positive(t, s.memory.get(targetKey{job, s.manager.TargetsActive()[job][0].URL().String()}), job)
+	}
+}
+
+func TestConversionOfOneTargetIsChecked(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) {
+		for i := 60_000; i > 0; i-- {
+			fmt.Fprintf(w, "h_bucket{le=\"%d\"} 1\n", i)
+		}
+	})
+	s, _, _ := startScraper(t, Options{}, fmt.Sprintf(`
+scrape_configs:
+- job_name: a
+  scrape_interval: 2s
+  body_size_limit: 32MB
+  static_configs: [{targets: [%q], labels: {__convert_classic_histograms_to_nhcb__: "true"}}]
+`, addr))
+	awaitTargets(t, s, map[string]string{"a": "expands to more than"})
+}
+
+func TestMemoryLimit(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) {
+		series, value := 100, strings.Repeat("x", 5000)
+		if r.URL.Path == "/many" {
+			series, value = 20_000, ""
+		}
+		for i := range series {
+			fmt.Fprintf(w, "a%d{b=%q} 1\n", i, value)
+		}
+	})
+	s, _, _ := startScraper(t, Options{MemoryLimit: 12 << 20}, fmt.Sprintf(`
+global: {scrape_interval: 500ms}
+scrape_configs:
+- {job_name: ordinary, static_configs: &all [{targets: [%q]}]}
+- {job_name: many, metrics_path: /many, static_configs: *all}
+- job_name: multiplied
+  static_configs: *all
+  metric_relabel_configs:
+  - {action: labelmap, regex: (b.*), replacement: "${1}1"}
+  - {action: labelmap, regex: (b.*), replacement: "${1}2"}
+  - {action: labelmap, regex: (b.*), replacement: "${1}3"}
+`, addr))
+	awaitTargets(t, s, map[string]string{"ordinary": "", "many": "scrape memory limit exceeded: the response", "multiplied": "after relabeling"})
+}
+
+func TestMemoryBudget(t *testing.T) {
+	m := &New(Options{MemoryLimit: 3 * 80 << 20}).memory
+	b := scrape.NewTarget(labels.FromStrings("__scheme__", "http", "__address__", "b"), &config.ScrapeConfig{}, nil, nil)
+	set := func(host string, mib int64) error { return m.set(targetKey{"job", "http://" + host}, mib<<20) }
+	require.NoError(t, set("a", 40))
+	require.NoError(t, set("b", 30))
+	require.Error(t, set("c", 2), "the rest is for small targets")
+	require.NoError(t, set("c", 1))
+	require.NoError(t, set("b", 30), "a target keeps its memory")
+	m.retain(map[string][]*scrape.Target{"job": {b}})
+	require.Error(t, set("d", 41))
+	require.NoError(t, set("d", 40), "only b is retained")
+}
