@@ -47,6 +47,7 @@ func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, db.limitWarner()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, func(context.Context) error { db.checkTierSpace(); return nil }) })
+	db.wg.Go(func() { db.each(ctx, 30*time.Minute, db.metadataExpirer()) })
 	flushed := slices.Repeat([]time.Time{db.opts.Clock.Now()}, len(db.shards()))
 	db.each(ctx, tick, func(ctx context.Context) error {
 		db.checkDisk()

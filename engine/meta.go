@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -16,11 +18,12 @@ import (
 // metaStore keeps what is small and structured: the descriptions of metrics, and
 // records. All of it is in memory for reading, and in a metaFile for ever.
 type metaStore struct {
-	file    metaFile
-	observe func(c *metaChange, rev uint64) // if set, called with each change and the revision after it
-	writing sync.Mutex                      // serializes changes; the fields of mu may be read while it is held
-	failed  error                           // of a save: nobody knows what the file holds since, so nothing is saved any more. Under writing
-	mu      struct {
+	file             metaFile
+	observe          func(c *metaChange, rev uint64) // if set, called with each change and the revision after it
+	writing          sync.Mutex                      // serializes changes; the fields of mu may be read while it is held
+	failed           error                           // of a save: nobody knows what the file holds since, so nothing is saved any more. Under writing
+	pending, dropped atomic.Int64                    // bytes of metadata in flight; entries that exceeded maxMetadataBytes
+	mu               struct {
 		sync.RWMutex
 		metaState
 		watchers map[*watcher]struct{}
@@ -30,6 +33,7 @@ type metaStore struct {
 // metaState is what a metaStore holds.
 type metaState struct {
 	known   map[string]model.Metadata
+	bytes   int64 // of known, see metadataBytes
 	records map[string]model.Record
 	place   place
 	age     *age // nil: never recorded. It is this folder's own, and in no image
@@ -86,6 +90,9 @@ func openMeta(fsys vfs.FS, dir string) (_ *metaStore, err error) {
 	if err != nil {
 		return nil, err
 	}
+	loaded := m.get("")
+	clear(m.mu.known)
+	m.mu.apply(&metaChange{described: loaded}) // counts the bytes, and drops the tombstones that an older release stored
 	return m, nil
 }
 
@@ -160,7 +167,11 @@ func (s metaState) with(c *metaChange) *metaState {
 
 func (s *metaState) apply(c *metaChange) {
 	for _, md := range c.described {
-		s.known[md.Metric] = md
+		if s.bytes -= metadataBytes(s.known[md.Metric]); md == tombstone(md.Metric) {
+			delete(s.known, md.Metric)
+		} else {
+			s.known[md.Metric], s.bytes = md, s.bytes+metadataBytes(md)
+		}
 	}
 	for _, r := range c.records {
 		if r.Value == nil {
@@ -321,13 +332,17 @@ func (m *metaStore) image() MetaImage {
 
 // install makes the store that of an image.
 func (m *metaStore) install(i *MetaImage) error {
-	c := &metaChange{described: i.Metadata, records: i.Records, place: &place{i.Rev, i.Applied}}
+	c := &metaChange{records: i.Records, place: &place{i.Rev, i.Applied}}
 	keep := map[string]bool{}
 	for _, r := range i.Records {
 		keep[r.Key] = true
 	}
 	m.writing.Lock()
 	defer m.writing.Unlock()
+	for metric := range m.mu.known {
+		c.described = append(c.described, tombstone(metric))
+	}
+	c.described = append(c.described, i.Metadata...)
 	for k := range m.mu.records {
 		if !keep[k] {
 			c.records = append(c.records, model.Record{Key: k})
@@ -361,4 +376,42 @@ func (m *metaStore) close() error {
 		return fmt.Errorf("metadata: %w", err)
 	}
 	return nil
+}
+
+// maxMetadataBytes is enforced before the Raft log, so that replicas of any release apply the same entries.
+const maxMetadataBytes = 32 << 20
+
+// metadataBytes estimates the memory of an entry. It is 0 for the zero value.
+func metadataBytes(md model.Metadata) int64 { return int64(200*min(1, len(md.Metric)) + md.Size()) }
+
+// tombstone returns the entry that removes a metric's metadata. Older releases store it like any other.
+func tombstone(metric string) model.Metadata {
+	return model.Metadata{Metric: metric, Type: "unknown", Help: "The metadata of this metric has expired."}
+}
+
+// metadataExpirer returns a function that removes the metadata of metrics without stored series. It spares
+// entries added since its last call, whose samples may follow.
+func (db *DB) metadataExpirer() func(context.Context) error {
+	candidates, reader := db.meta.get(""), model.Reader(db)
+	if cluster, ok := db.committer.(interface{ Reader() model.Reader }); ok {
+		reader = cluster.Reader()
+	}
+	return func(ctx context.Context) error {
+		defer func() { candidates = db.meta.get("") }()
+		if len(candidates) == 0 || !db.committer.Leads(0) || db.opts.Passive || db.writable() != nil {
+			return nil
+		}
+		names, err := reader.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: -maxTime, MaxT: maxTime})
+		var expired []model.Metadata
+		for _, md := range candidates {
+			stored := func(suffix string) bool { _, ok := slices.BinarySearch(names, md.Metric+suffix); return ok }
+			if err == nil && !slices.ContainsFunc([]string{"", "_total", "_bucket", "_count", "_sum", "_gcount", "_gsum", "_info"}, stored) {
+				expired = append(expired, tombstone(md.Metric))
+			}
+		}
+		if _, commitErr := db.describe(ctx, expired); errors.Join(err, commitErr) != nil && ctx.Err() == nil {
+			db.opts.Logger.Warn("failed to expire metric metadata", "err", errors.Join(err, commitErr))
+		}
+		return nil
+	}
 }

@@ -118,7 +118,7 @@ func (b *boltMeta) load() (s metaState, err error) {
 				return err
 			}
 		}
-		return nil
+		return trimMetadata(tx)
 	}); err != nil {
 		return s, fmt.Errorf("%s: %w", b.db.Path(), err)
 	}
@@ -132,6 +132,25 @@ func (b *boltMeta) load() (s metaState, err error) {
 	}
 	s.age = ages[string(keyAge)]
 	return s, nil
+}
+
+// trimMetadata discards the last keys of metadata that a release without a limit has stored. JSON makes
+// an entry at most six times as large, so metadata within maxMetadataBytes is never affected.
+func trimMetadata(tx *bbolt.Tx) error {
+	var kept [][2][]byte // valid until the transaction ends
+	c, size := tx.Bucket(bucketMetadata).Cursor(), 0
+	for k, v := c.First(); k != nil && size < 7*maxMetadataBytes; k, v = c.Next() {
+		kept, size = append(kept, [2][]byte{k, v}), size+1000+len(v)
+	}
+	if size < 7*maxMetadataBytes {
+		return nil
+	}
+	deleteErr := tx.DeleteBucket(bucketMetadata) // deleting millions of keys would load their pages
+	b, err := tx.CreateBucket(bucketMetadata)
+	for i := 0; i < len(kept) && err == nil; i++ {
+		err = b.Put(kept[i][0], kept[i][1])
+	}
+	return errors.Join(deleteErr, err)
 }
 
 // readBucket decodes a bucket's values into a map; where that holds a pointer, into
@@ -154,8 +173,12 @@ func readBucket[V any](tx *bbolt.Tx, name []byte, into map[string]V) error {
 
 func (b *boltMeta) save(c *metaChange, _ func() *metaState) error {
 	return b.db.Update(func(tx *bbolt.Tx) error {
-		for i := range c.described {
-			if err := putValue(tx, bucketMetadata, []byte(c.described[i].Metric), &c.described[i]); err != nil {
+		for _, md := range c.described {
+			if md == tombstone(md.Metric) {
+				if err := tx.Bucket(bucketMetadata).Delete([]byte(md.Metric)); err != nil {
+					return err
+				}
+			} else if err := putValue(tx, bucketMetadata, []byte(md.Metric), &md); err != nil {
 				return err
 			}
 		}

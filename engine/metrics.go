@@ -34,6 +34,7 @@ func figures() []figure {
 		{"strandline_pair_merge_dropped_samples_total", "Total number of samples that compactions dropped by HA deduplication.", c, func(s *Stats) float64 { return float64(s.Unchosen) }},
 		{"strandline_deletes", "Maximum number of deletions per shard that have not yet been applied to the blocks on disk.", g, func(s *Stats) float64 { return float64(s.Deletes) }},
 		{"strandline_deleted_samples_dropped_total", "Total number of deleted samples removed from the blocks on disk.", c, func(s *Stats) float64 { return float64(s.Deleted) }},
+		{"strandline_metadata_dropped_total", "Total number of metric metadata entries that were dropped because the metadata limit was reached.", c, func(s *Stats) float64 { return float64(s.MetadataDropped) }},
 		{"strandline_metadata_refused_total", "Total number of metadata entries in the WAL that were skipped because the metric name is too long.", c, func(s *Stats) float64 { return float64(s.MetadataRefused) }},
 		{"strandline_head_series", "Number of series in the head.", g, func(s *Stats) float64 { return float64(s.Series) }},
 		{"strandline_head_series_limit", "Maximum number of series in the head; +Inf if unlimited.", g, func(s *Stats) float64 {

@@ -21,6 +21,7 @@ type Stats struct {
 	Log         wal.Stats
 	// MetadataRefused counts metadata in the log that was skipped because its name is too long.
 	MetadataRefused int64
+	MetadataDropped int64 // entries of metric metadata that exceeded its total size limit
 	// Withheld describes a retention change that is in its grace period, or is nil if there is
 	// none.
 	Withheld   *Withheld
@@ -39,6 +40,7 @@ type Stats struct {
 // Stats returns a snapshot of the engine's statistics.
 func (db *DB) Stats() Stats {
 	t := Stats{Shards: len(db.shards()), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.retention.withheld.Load()}
+	t.MetadataDropped = db.meta.dropped.Load()
 	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt

@@ -1,0 +1,120 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+func describedBatch(family, series, help string) *model.Batch {
+	return &model.Batch{Metadata: []model.Metadata{{Metric: family, Type: "counter", Help: help}}, T: []int64{1000}, V: []float64{1},
+		Series: []model.BatchSeries{{Key: model.AppendKeyLabel(nil, "__name__", series), To: 1}}}
+}
+
+func TestMetadataLimit(t *testing.T) {
+	db, err := Open(t.TempDir(), &Options{MinFreeBytes: -1, Retention: -1})
+	require.NoError(t, err)
+	defer db.Close()
+	const writers, each = 4, 200
+	help := strings.Repeat("h", 60_000)
+	var wg sync.WaitGroup
+	for w := range writers {
+		wg.Go(func() {
+			b := describedBatch("", fmt.Sprint("s", w), "")
+			for i := range each {
+				b.Metadata = append(b.Metadata, model.Metadata{Metric: fmt.Sprintf("m%d_%03d", w, i), Help: help})
+			}
+			if res, err := db.Append(t.Context(), b); err != nil || res.Err() != nil {
+				t.Error(err, res.Err())
+			}
+		})
+	}
+	wg.Wait()
+	stored := db.meta.get("")
+	require.LessOrEqual(t, int64(len(stored))*metadataBytes(stored[0]), int64(maxMetadataBytes))
+	require.EqualValues(t, writers*each-len(stored), db.Stats().MetadataDropped)
+	require.EqualValues(t, writers, db.Stats().Series)
+	require.Zero(t, db.meta.pending.Load())
+
+	_, err = db.Append(t.Context(), describedBatch(stored[0].Metric, "s", "changed"))
+	require.NoError(t, err)
+	require.Equal(t, "changed", db.meta.get(stored[0].Metric)[0].Help)
+}
+
+func TestMetadataExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &Options{FS: vfs.NewMem(), Shards: 1, SegmentBytes: 64 << 10, MinFreeBytes: -1, Retention: -1}
+		db, err := Open("/data", o)
+		require.NoError(t, err)
+		for family, series := range map[string]string{"kept": "kept_total", "deleted": "deleted", "unused": "other"} {
+			_, err := db.Append(t.Context(), describedBatch(family, series, ""))
+			require.NoError(t, err)
+		}
+		require.NoError(t, db.Flush(t.Context()))
+		require.NoError(t, db.Delete(t.Context(), [][]*labels.Matcher{{labels.MustNewMatcher(labels.MatchEqual, "__name__", "deleted")}}, math.MinInt64, math.MaxInt64))
+		for _, want := range [][]string{{"kept", "young"}, {"kept"}} {
+			require.NoError(t, db.Close())
+			db, err = Open("/data", o)
+			require.NoError(t, err)
+			time.Sleep(time.Minute)
+			_, err = db.Append(t.Context(), describedBatch("young", "other", ""))
+			require.NoError(t, err)
+			time.Sleep(30 * time.Minute)
+			var got []string
+			for _, md := range db.meta.get("") {
+				got = append(got, md.Metric)
+			}
+			require.Equal(t, want, got)
+		}
+		require.NoError(t, db.Close())
+	})
+}
+
+func TestMetadataIsRemoved(t *testing.T) {
+	a, b, c := model.Metadata{Metric: "a"}, model.Metadata{Metric: "b"}, model.Metadata{Metric: "c"}
+	eachMeta(t, func(t *testing.T, m *metaStore, reopen func() *metaStore) {
+		expect := func(want ...model.Metadata) {
+			for range 2 {
+				require.Equal(t, want, m.get(""))
+				require.Equal(t, int64(len(want))*metadataBytes(a), m.mu.bytes)
+				m = reopen()
+			}
+		}
+		require.NoError(t, m.put([]model.Metadata{a, b, c, tombstone("c")}))
+		expect(a, b)
+		require.NoError(t, m.install(&MetaImage{Metadata: []model.Metadata{b, c, tombstone("d")}}))
+		expect(b, c)
+	})
+}
+
+func TestOversizedMetadataShrinksOnOpen(t *testing.T) {
+	dir := t.TempDir()
+	m, err := openMeta(vfs.OS{}, dir)
+	require.NoError(t, err)
+	all := make([]model.Metadata, 300_000)
+	for i := range all {
+		all[i].Metric = fmt.Sprintf("m%06d", i)
+	}
+	require.NoError(t, m.put(all))
+	var sizes []int
+	for range 2 {
+		require.NoError(t, m.close())
+		m, err = openMeta(vfs.OS{}, dir)
+		require.NoError(t, err)
+		sizes = append(sizes, len(m.mu.known))
+	}
+	require.Less(t, sizes[0], 250_000)
+	require.Equal(t, sizes[0], sizes[1])
+	require.Equal(t, all[:1], m.get(all[0].Metric))
+	require.NoError(t, m.close())
+}
