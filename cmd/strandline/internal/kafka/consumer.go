@@ -66,12 +66,13 @@ type Consumer struct {
 	lagInterval time.Duration
 	leaveAfter  time.Duration // of failing writes
 	rejoinAfter time.Duration
+	turn        time.Duration // for the batches of one partition in a poll, so that it cannot block the others
 }
 
 // New returns a Consumer, without connecting to Kafka. The caller must call Run once.
 func New(o Options) (_ *Consumer, err error) {
 	c := &Consumer{o: o, topics: slices.Sorted(maps.Keys(o.Settings.Topics)),
-		lagInterval: 5 * time.Second, leaveAfter: 15 * time.Second, rejoinAfter: time.Minute}
+		lagInterval: 5 * time.Second, leaveAfter: 15 * time.Second, rejoinAfter: time.Minute, turn: 2 * time.Second}
 	c.status.log = o.Logger
 	if c.precision, err = ingest.ParsePrecision(o.Settings.InfluxPrecision); err != nil {
 		return nil, err
@@ -144,11 +145,19 @@ func (c *Consumer) consume(ctx context.Context) error {
 		}
 		c.decompressor.used.Store(0)
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) { c.checkDeleted(client, &p) })
-		if err := c.storeAll(ctx, client, fetches); err != nil {
+		var postponed sync.Map // kgo.EpochOffset, by partitionID
+		if err := c.storeAll(ctx, client, fetches, &postponed); err != nil {
 			return err
+		}
+		for key, next := range postponed.Range {
+			id := key.(partitionID)
+			client.SetOffsets(map[string]map[int32]kgo.EpochOffset{id.topic: {id.partition: next.(kgo.EpochOffset)}})
 		}
 		failed, deleted := false, false
 		fetches.EachError(func(topic string, partition int32, err error) {
+			if _, ok := postponed.Load(partitionID{topic, partition}); ok && errors.As(err, new(*kgo.ErrDecompressTooLarge)) {
+				return // Skipping this batch would also skip the postponed ones.
+			}
 			failed = !c.handleFetchError(client, partitionID{topic, partition}, err) || failed
 			deleted = deleted || errors.Is(err, kerr.UnknownTopicID)
 		})

@@ -320,3 +320,26 @@ func TestRecordsOfBatchShareLimits(t *testing.T) {
 	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 2)
 	n.awaitProblem("offset 3: request is too large: the earlier records of its batch")
 }
+
+// TestPartitionsTakeTurns allows one batch per partition and poll. The last batch of the first fetch is too large.
+func TestPartitionsTakeTurns(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(2, "t"))
+	b.producer = b.client(kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(64<<20))
+	want := []string{"other 1 5000"}
+	for i := range 5 {
+		b.produce(record("t", 0, fmt.Sprintf("m%d 1", i)))
+		want = append(want, fmt.Sprintf("m%d 1 5000", i))
+	}
+	b.produce(record("t", 0, strings.Repeat("#", minBatchBytes+1)))
+	b.produce(record("t", 1, "other 1"))
+	n := b.newNode("kafka-topics", "t=prometheus")
+	n.turn = 0
+	n.start().awaitSamples(want...)
+	eventually(t, "the commit", func() bool { return b.committed("t", 0) == 6 && b.committed("t", 1) == 1 })
+	n.awaitMetric(n.metrics.consumed, 6)
+	n.awaitMetric(n.metrics.skipped.WithLabelValues("t", reasonInvalid), 1)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	require.GreaterOrEqual(t, n.mu.writes, 5, "each turn is one write")
+}

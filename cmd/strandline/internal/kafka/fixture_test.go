@@ -81,6 +81,7 @@ type node struct {
 		sync.Mutex
 		samples map[string]bool // "name value timestamp"
 		err     error           // of every write
+		writes  int
 		log     bytes.Buffer
 	}
 }
@@ -123,6 +124,7 @@ func (n *node) Append(_ context.Context, b *model.Batch) (res model.AppendResult
 	if n.mu.err != nil {
 		return res, n.mu.err
 	}
+	n.mu.writes++
 	for i, s := range b.Series {
 		if string(model.KeyValue(s.Key, "__name__")) == "old" {
 			res.Rejected = append(res.Rejected, model.Rejection{Series: i, Err: model.ErrTooOld})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -53,14 +54,14 @@ func split(fetches kgo.Fetches) (tasks []task) {
 
 // storeAll stores the records of a poll and marks their offsets for commit. It retries until it succeeds,
 // which pauses consumption. It fails only if ctx is canceled or this node must leave the group.
-func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo.Fetches) error {
+func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo.Fetches, postponed *sync.Map) error {
 	tasks, start := split(fetches), time.Now()
 	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
 		var workers errgroup.Group
 		workers.SetLimit(2 * runtime.GOMAXPROCS(0)) // Each spends part of its time waiting for the disk.
 		for i, t := range tasks {
 			workers.Go(func() error {
-				if err := c.store(ctx, t); err != nil {
+				if err := c.store(ctx, t, postponed); err != nil {
 					return err
 				}
 				for _, records := range t {
@@ -93,14 +94,20 @@ func (c *Consumer) setPaused(err error) {
 }
 
 // store makes the records of a task durable, except for invalid ones, which it counts and reports.
-func (c *Consumer) store(ctx context.Context, t task) error {
+// If a partition exceeds its turn, store removes its remaining batches from t, and adds their offset to postponed.
+func (c *Consumer) store(ctx context.Context, t task, postponed *sync.Map) error {
 	consumed, invalid := make([]int, len(t)), make([]int, len(t))
 	var firstInvalid error
 	rejections, err := c.o.Ingest.WriteMessages(ctx, func(w *ingest.MessageWriter) error {
 		for i, records := range t {
-			format := c.o.Settings.Topics[records[0].Topic]
+			format, start := c.o.Settings.Topics[records[0].Topic], time.Now()
 			for k, record := range records {
 				if k == 0 || record.Context != records[k-1].Context { // see batchMarker
+					if k > 0 && time.Since(start) >= c.turn {
+						t[i] = records[:k]
+						postponed.Store(partitionID{record.Topic, record.Partition}, kgo.EpochOffset{Epoch: records[k-1].LeaderEpoch, Offset: records[k-1].Offset + 1})
+						break
+					}
 					w.StartGroup(c.decompressor.limit)
 				}
 				if record.Attrs.IsControl() {
