@@ -90,7 +90,7 @@ func New(o Options) *Budget {
 
 // Failures counts the reads that a budget has failed, by cause.
 type Failures struct {
-	TooLarge, NoMemory, QueueFull, Evicted int64
+	TooLarge, NoMemory, QueueFull, QueueTimeout, Evicted int64
 }
 
 // State is what a read is doing.

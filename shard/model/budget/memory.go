@@ -11,7 +11,7 @@ import (
 const (
 	// evictionTicks is how many times a waiting read looks for a victim within Options.Wait.
 	evictionTicks = 25
-	// stalledAfter is how long a response can be sent before any waiting read may evict it.
+	// stalledAfter is how long a response can make no progress before any waiting read may evict it.
 	stalledAfter = 10 * time.Second
 )
 
@@ -164,7 +164,7 @@ func (b *Budget) evictFor(a *account) {
 
 // victim returns the read that has to make room for a, or nil. In order of preference, that is:
 //
-//  1. the largest response that has been sent for a long time;
+//  1. the largest response that has stalled;
 //  2. the largest read of a client that is above its share, if a's client stays within its own, or
 //     the largest read of any client if a is a rule;
 //  3. the newest read that is waiting for memory too, because neither could finish otherwise.

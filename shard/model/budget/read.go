@@ -154,7 +154,7 @@ func (r *Read) Release(n int64) {
 }
 
 // Yield returns the read's slot, if it has one, and keeps its memory. A read yields before it waits
-// for its client.
+// for its client, and again whenever the client has made progress, so that it does not count as stalled.
 func (r *Read) Yield() {
 	if r == nil {
 		return

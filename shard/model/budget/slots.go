@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -82,7 +83,9 @@ func (r *Read) awaitSlot(ctx context.Context, kind int) error {
 		b.mu.Lock()
 	}
 	if !t.running && t.err == nil {
-		p.dequeue(t, context.Cause(ctx))
+		if p.dequeue(t, context.Cause(ctx)); errors.Is(t.err, context.DeadlineExceeded) {
+			b.failures.QueueTimeout++
+		}
 	}
 	return t.err
 }
