@@ -69,10 +69,11 @@ func (l *connLimiter) removeLocked(c net.Conn) {
 }
 
 // begin marks c as busy, which protects it from eviction. It returns false if too many connections are busy.
-func (l *connLimiter) begin(c net.Conn) bool {
+// The last eighth of the connections is reserved for writes.
+func (l *connLimiter) begin(c net.Conn, write bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.mu.conns)-l.mu.idle.Len() >= l.limit {
+	if busy := len(l.mu.conns) - l.mu.idle.Len(); busy >= l.limit || !write && busy >= l.limit-l.limit/8 {
 		return false
 	}
 	if e := l.mu.conns[c]; e != nil {
@@ -80,4 +81,17 @@ func (l *connLimiter) begin(c net.Conn) bool {
 		l.mu.conns[c] = nil
 	}
 	return true
+}
+
+// end marks c as idle if its request was rejected and it only waits for the client to close it.
+// Otherwise, clients without credentials could keep all connections busy.
+func (l *connLimiter) end(c net.Conn) {
+	if ours, ok := socket.Bottom(c).(*conn); !ok || !ours.lingers.Load() {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e, ok := l.mu.conns[c]; ok && e == nil {
+		l.mu.conns[c] = l.mu.idle.PushBack(c)
+	}
 }

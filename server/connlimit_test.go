@@ -111,3 +111,20 @@ func testConnectionLimit(t *testing.T, secure bool) {
 	require.NoError(t, err)
 	require.Equal(t, 1, strings.Count(string(text), "limit=4 action="))
 }
+
+func TestReadsLeaveConnectionsForWrites(t *testing.T) {
+	s := guarded(t, &Options{MaxConns: 8})
+	conns := make([]net.Conn, 9)
+	for i := range conns {
+		conns[i] = &conn{}
+		s.conns.setState(conns[i], fasthttp.StateIdle)
+		require.Equal(t, i < 7, s.conns.begin(conns[i], false), i)
+	}
+	require.True(t, s.conns.begin(conns[7], true))
+	s.conns.end(conns[0])
+	require.False(t, s.conns.begin(conns[8], true))
+
+	conns[0].(*conn).lingers.Store(true)
+	s.conns.end(conns[0])
+	require.True(t, s.conns.begin(conns[8], true), "a connection whose request was rejected is not busy")
+}

@@ -9,6 +9,9 @@
 // bodies share one memory limit, which also covers long URLs: the connection buffers most of a long
 // query string (firstLine) before fasthttp reads the headers.
 //
+// Requests other than writes and public routes run within the budget of reads (serveRead), until their
+// response has been sent.
+//
 // No request data is retained after its handler returns. A Server is safe for concurrent use. It
 // starts only the goroutines of its listener, which Shutdown stops.
 package server

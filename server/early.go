@@ -34,21 +34,22 @@ func (s *Server) endEarly() {
 	}
 }
 
-// unmounted answers a request that needs the storage, of a server that had none when it came.
-func (s *Server) unmounted(ctx *fasthttp.RequestCtx, path string, r route) {
+// unmounted serves a request that needs the storage before it is mounted, or waits for it. It reports
+// whether it has responded.
+func (s *Server) unmounted(ctx *fasthttp.RequestCtx, path string, r route) bool {
 	switch e := s.early.Load(); {
 	case e == nil, isReadyPath(path), strings.HasPrefix(path, "/api/v1/status/"), strings.HasPrefix(path, "/api/v1/cluster/"): // they ask how things stand
 	case s.heldUp():
 	case e.handle(ctx, r):
-		return
+		return true
 	default:
 		s.awaitMount(e)
 	}
 	if s.mounted.Load() == nil {
 		s.starting(ctx)
-		return
+		return true
 	}
-	s.dispatch(ctx, path, r)
+	return false
 }
 
 // heldUp tells whether the start waits for something outside, such as other nodes. That may take for ever.

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // metrics are the server's own, by kind of route.
@@ -15,7 +17,7 @@ type metrics struct {
 	seconds  *prometheus.HistogramVec
 }
 
-func newMetrics(reg prometheus.Registerer) (*metrics, error) {
+func newMetrics(reg prometheus.Registerer, b *budget.Budget) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "strandline_http_requests_total", Help: "Total number of HTTP requests, by route and status code."}, []string{"route", "code"}),
@@ -30,7 +32,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	if reg == nil {
 		return m, nil
 	}
-	return m, errors.Join(reg.Register(m.requests), reg.Register(m.limited), reg.Register(m.seconds))
+	return m, errors.Join(reg.Register(m.requests), reg.Register(m.limited), reg.Register(m.seconds), reg.Register(newReadMetrics(b)))
 }
 
 func (m *metrics) observe(route string, code int, d time.Duration) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/valyala/fasthttp"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/tracing"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Options configure a Server. A nil *Options or a zero field selects the default.
@@ -53,6 +55,11 @@ type Options struct {
 	MaxConns int // default 4096
 	// Memory limits the total size of in-flight request bodies, in bytes. Default: 8 times MaxBody.
 	Memory *semaphore.Weighted
+	// Budget limits all requests except writes and public routes. Share it with the query engine and
+	// the API. Default: the default slots, and no limit on memory.
+	Budget *budget.Budget
+	// QueueTimeout is the maximum time that a request waits for a slot of the budget. Default: 2m.
+	QueueTimeout time.Duration
 }
 
 // EnsureDefaults sets zero fields to their defaults.
@@ -68,6 +75,12 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.MaxConns == 0 {
 		o.MaxConns = 4096
+	}
+	if o.Budget == nil {
+		o.Budget = budget.New(budget.Options{})
+	}
+	if o.QueueTimeout == 0 {
+		o.QueueTimeout = 2 * time.Minute
 	}
 	if o.Memory == nil {
 		o.Memory = semaphore.NewWeighted(8 * max(0, int64(o.MaxBody)))

@@ -25,6 +25,8 @@ type route struct {
 	name    string      // see api.Route.Group
 	role    auth.Role   // empty if no credentials are required
 	service api.Service // empty if the path is not in the route table
+
+	admission api.Admission
 }
 
 // Values of route.name that the server treats specially.
@@ -48,15 +50,17 @@ func (s *Server) routeOfURI(method string, u *fasthttp.URI) route {
 func (s *Server) routeOf(method, path string) route {
 	switch r := s.router.Find(method, path); {
 	case r != nil && r.Role == api.Public:
-		return route{r.Group, "", r.Service}
+		return route{name: r.Group, service: r.Service}
 	case r != nil:
-		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service} // a row without a role is not public
+		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service, r.Admission} // a row without a role is not public
 	case web.IsView(path):
-		return route{routePage, "", api.ServiceUI}
+		return route{name: routePage, service: api.ServiceUI}
 	case s.o.ListedRoutesOnly:
 		return route{name: routeOther}
 	}
-	return unlistedRoute(path)
+	r := unlistedRoute(path)
+	r.admission = api.QueuedByHandler // it may call the query engine without the request's context
+	return r
 }
 
 // unlistedRoute returns the role for a path that an embedder's handler adds. See Server.Mount.
@@ -99,9 +103,10 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 			influxhttp.Finish(ctx)
 		}
 		ctx.Response.Header.Set(tracing.HeaderRequest, request)
+		s.conns.end(ctx.Conn())
 		s.metrics.observe(r.name, ctx.Response.StatusCode(), time.Since(ctx.Time()))
 	}()
-	if !s.conns.begin(ctx.Conn()) && r.name != routeHealth {
+	if !s.conns.begin(ctx.Conn(), r.role == auth.Write) && r.name != routeHealth {
 		s.conns.report("rejected", ctx.Conn())
 		again(ctx, "connection limit reached and all connections are busy; retry later or raise max-connections")
 		linger(ctx)
@@ -162,13 +167,13 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 		}
 		defer end()
 	}
-	release, err := s.reserveWork(ctx, r)
-	if err != nil {
-		again(ctx, err.Error())
-		return
+	switch {
+	case s.mounted.Load() == nil && r.needsMount(path) && s.unmounted(ctx, path, r):
+	case r.role == auth.Write || r.role == "":
+		s.dispatch(ctx, path, r)
+	default:
+		s.serveRead(ctx, path, r)
 	}
-	defer release()
-	s.dispatch(ctx, path, r)
 }
 
 // caller is the key of the user value that holds who asks, on routes that go on.
@@ -210,7 +215,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string, r route) {
 	case path == pathReload && s.o.Reload != nil, path == pathQuit && s.o.Quit != nil:
 		s.lifecycle(ctx, path)
 	case h == nil && r.needsMount(path):
-		s.unmounted(ctx, path, r)
+		s.starting(ctx)
 	case path == pathSession:
 		s.session(ctx)
 	case h != nil && h.handle(ctx, r):

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/api"
@@ -63,7 +62,6 @@ type Server struct {
 	metrics  *metrics
 	conns    *connLimiter
 	quotas   *quota.Quotas
-	work     *semaphore.Weighted // see reserveWork
 	page     *web.Page
 	below    string                // path of ExternalURL without the slash at its end
 	pieces   sync.Pool             // *[firstPiece]byte
@@ -80,7 +78,7 @@ type Server struct {
 
 // New validates the options and returns a Server, which responds with 503 until it is mounted.
 func New(o *Options) (*Server, error) {
-	s := &Server{router: api.NewRouter(), work: semaphore.NewWeighted(workMemory)}
+	s := &Server{router: api.NewRouter()}
 	if o != nil {
 		s.o = *o
 	}
@@ -90,7 +88,7 @@ func New(o *Options) (*Server, error) {
 	}
 	s.rejectedWrites = rejectlog.New(s.o.Logger)
 	var err error
-	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
+	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget); err != nil {
 		return nil, err
 	}
 	s.conns = &connLimiter{limit: s.o.MaxConns, log: s.o.Logger, closed: s.metrics.limited, warnings: rate.Sometimes{Interval: time.Minute}}

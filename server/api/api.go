@@ -12,9 +12,11 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Prefix is the path below which an API answers.
@@ -22,14 +24,12 @@ const Prefix = "/api/v1/"
 
 // API answers the read endpoints. It is safe for concurrent use.
 type API struct {
-	r        model.Reader
-	q        *query.Engine
-	opts     *Options
-	router   *Router
-	readers  *query.Slots
-	counting chan struct{} // full while status/tsdb counts
-	base     context.Context
-	stop     context.CancelCauseFunc
+	r      model.Reader
+	q      *query.Engine
+	opts   *Options
+	router *Router
+	base   context.Context
+	stop   context.CancelCauseFunc
 
 	encoders sync.Pool // *encoder
 	packers  sync.Pool // *gzip.Writer: a new one clears more memory than most answers take
@@ -38,7 +38,7 @@ type API struct {
 // New returns an API over r and q. The options are completed in place; options
 // that Validate refuses are the caller's to check.
 func New(r model.Reader, q *query.Engine, opts *Options) *API {
-	a := &API{r: r, q: q, opts: opts.EnsureDefaults(), router: NewRouter(), readers: query.NewSlots(maxReaders), counting: make(chan struct{}, 1)}
+	a := &API{r: r, q: q, opts: opts.EnsureDefaults(), router: NewRouter()}
 	a.base, a.stop = context.WithCancelCause(context.Background())
 	return a
 }
@@ -82,10 +82,10 @@ func isForm(rc *fasthttp.RequestCtx) bool {
 	return len(rc.Request.Body()) == 0
 }
 
-// Context returns a context with a request's id, its trace and the limits of who sent it, for handlers
-// beside the API too.
+// Context returns a context with a request's ID, its trace, its read in the budget and the limits of
+// its client. It is canceled when that read is canceled or has ended.
 func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
-	return quota.Context(tracing.Context(ctx, rc), rc)
+	return quota.Context(tracing.Context(admission.Of(rc).Context(ctx), rc), rc)
 }
 
 func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt *Route) {
@@ -105,9 +105,7 @@ func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt *Route) {
 	if err == nil {
 		ans, err = rt.handler(a, ctx, f)
 	}
-	if ans != nil && ans.done != nil {
-		defer ans.done()
-	}
+	defer ans.close()
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -128,7 +126,12 @@ func (a *API) serve(rc *fasthttp.RequestCtx, f *form, rt *Route) {
 	if err == nil && sendCached(rc, ans) {
 		return
 	}
-	e := a.newEncoder()
+	if err == nil && ans.streams(ctx, rc) {
+		if err = a.streamAnswer(ctx, rc, ans); err == nil {
+			return
+		}
+	}
+	e := a.newEncoder(budget.Of(ctx))
 	defer a.free(e)
 	defer a.stopPacking(rc, e) // of an answer that was not sent
 	if err == nil {

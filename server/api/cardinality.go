@@ -12,7 +12,7 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -82,64 +82,35 @@ func (a *API) tsdb(ctx context.Context, f *form) (*answer, error) {
 type census struct {
 	series uint64
 	labels map[string]map[string]uint64
+	memory budget.Meter
 }
 
-// count takes the census, one at a time: each may need much memory.
+// count counts the series that match any of the selectors, or all series if there are none.
 func (a *API) count(ctx context.Context, minT, maxT int64, sets [][]*labels.Matcher) (*census, error) {
-	select {
-	case a.counting <- struct{}{}:
-		defer func() { <-a.counting }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
 	if len(sets) == 0 {
 		sets = [][]*labels.Matcher{nil}
 	}
-	reqs := make([]*model.SelectRequest, len(sets))
-	for i, ms := range sets {
-		reqs[i] = &model.SelectRequest{MinT: minT, MaxT: maxT, Matchers: ms}
-	}
-	c, filter := &census{labels: map[string]map[string]uint64{}}, newSeriesFilter(len(reqs))
-	for batch := range slices.Chunk(reqs, selectorBatch) {
-		if err := c.addSelected(ctx, a.r, batch, filter); err != nil {
-			return nil, err
-		}
-	}
-	return c, nil
+	c := &census{labels: map[string]map[string]uint64{}, memory: budget.Meter{Read: budget.Of(ctx)}}
+	return c, eachLabels(ctx, a.r, selectRequests(minT, maxT, sets), c.add)
 }
 
-// addSelected counts the series of some selectors, except duplicates.
-func (c *census) addSelected(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, filter seriesFilter) error {
-	sels, err := model.SelectStreams(ctx, r, reqs, "")
-	if err != nil {
-		return err
-	}
-	defer model.CloseStreams(sels)
-	for i, sel := range sels {
-		err := sel.Each(ctx, reqs[i], func(list []model.Series) {
-			for _, s := range list {
-				if ls := s.Labels(); !filter.duplicate(ls) {
-					c.add(ls)
-				}
-			}
-		})
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *census) add(ls labels.Labels) {
+func (c *census) add(ls labels.Labels) error {
 	c.series++
+	added := 0
 	ls.Range(func(l labels.Label) {
 		values := c.labels[l.Name]
 		if values == nil {
 			values = map[string]uint64{}
 			c.labels[l.Name] = values
 		}
+		had := len(values)
 		values[l.Value]++
+		added += len(values) - had
 	})
+	if added == 0 {
+		return nil
+	}
+	return c.memory.Add(added*2*stringBytes + int(ls.ByteSize())) // a value keeps all its series' labels alive
 }
 
 // top returns the first entries of each list.

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -23,25 +24,14 @@ const (
 	HeaderWarning = "X-Strandline-Warning"
 	// maxWarningRunes keeps the headers within the limits of proxies.
 	maxWarningRunes = 300
-	// csvFlushBytes is the size at which an export yields its rows.
-	csvFlushBytes = 64 << 10
 )
 
 // ExportCSV yields the samples from minT to maxT (milliseconds, inclusive) of the series that match
 // any of the selectors, in the format of ingest.CSVEncoder. Each slice is valid until the next one.
 func ExportCSV(ctx context.Context, r model.Reader, minT, maxT int64, selectors [][]*labels.Matcher) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
-		errStopped := errors.New("the consumer has stopped")
-		err := exportCSV(ctx, r, selectRequests(minT, maxT, selectors), selectors, func(rows []byte) error {
-			if !yield(rows, nil) {
-				return errStopped
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, errStopped) {
-			yield(nil, csvError(err))
-		}
-	}
+	return piecesOf(func(write func([]byte) error) error {
+		return csvError(exportCSV(ctx, r, selectRequests(minT, maxT, selectors), selectors, write))
+	})
 }
 
 func exportCSV(ctx context.Context, r model.Reader, reqs []*model.SelectRequest, selectors [][]*labels.Matcher, write func([]byte) error) error {
@@ -63,9 +53,9 @@ func exportCSV(ctx context.Context, r model.Reader, reqs []*model.SelectRequest,
 		return err
 	}
 	rows, cols := enc.AppendHeader(nil), model.Columns{Context: ctx}
+	memory := budget.Meter{Read: budget.Of(ctx)}
 	for _, s := range series {
-		cols.Reset()
-		if err := errors.Join(context.Cause(ctx), s.Read(&cols)); err != nil {
+		if err := readSeries(s, &cols, &memory); err != nil {
 			return err
 		}
 		enc.SetSeries(s.Labels())
@@ -81,7 +71,7 @@ func exportCSV(ctx context.Context, r model.Reader, reqs []*model.SelectRequest,
 				rows, err = enc.AppendHistogram(rows, x.T, x.FH)
 				h++
 			}
-			if err == nil && len(rows) >= csvFlushBytes {
+			if err == nil && len(rows) >= pieceBytes {
 				rows, err = rows[:0], write(rows)
 			}
 		}
@@ -126,6 +116,7 @@ func checkQueryFormat(f *form, o *query.QueryOptions) error {
 func useCSV(f *form, ans *answer, v parser.Value) {
 	ans.kind = csvType + "; charset=utf-8"
 	ans.data = func(e *encoder) error {
+		f.rc.Response.Header.Del(HeaderWarning) // from an earlier call
 		warnings, infos := query.Notes(ans.expr, ans.notes, maxNotes)
 		for _, list := range [][]string{ans.warnings, warnings, infos} {
 			for _, text := range list {

@@ -3,11 +3,13 @@ package api
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Deletion says which samples are to be deleted.
@@ -56,11 +58,11 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	if ctx, err = a.sync(ctx, f, &spec{noWarnings: true}); err != nil {
 		return nil, err
 	}
-	ctx, release, err := a.readers.Acquire(ctx)
+	ctx, read, err := a.opts.Budget.Admit(ctx, budget.Request{})
 	if err != nil {
 		return nil, err
 	}
-	defer release()
+	defer read.Close()
 	v, err := a.opts.TryDelete(ctx, d)
 	if err != nil {
 		return nil, err
@@ -110,38 +112,21 @@ func (f *form) flag(name string) (bool, error) {
 // CountDeletion counts what a deletion would remove of what r reads, but for the bytes.
 func CountDeletion(ctx context.Context, r model.Reader, d *Deletion) (*Deleted, error) {
 	out := &Deleted{}
-	filter := newSeriesFilter(len(d.Selectors))
-	for _, ms := range d.Selectors {
-		if err := out.add(ctx, r, &model.SelectRequest{MinT: d.MinT, MaxT: d.MaxT, Matchers: ms}, filter); err != nil {
+	filter := newSeriesFilter(ctx, len(d.Selectors))
+	defer filter.close()
+	cols, memory := model.Columns{Context: ctx}, budget.Meter{Read: budget.Of(ctx)}
+	for batch := range slices.Chunk(selectRequests(d.MinT, d.MaxT, d.Selectors), selectorBatch) {
+		err := eachSeries(ctx, r, batch, filter, func(_ int, s model.Series, _ labels.Labels) error {
+			err := readSeries(s, &cols, &memory)
+			if n := len(cols.T) + len(cols.Hist); n > 0 {
+				out.Series++
+				out.Samples += int64(n)
+			}
+			return err
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
-}
-
-// add counts the series of a selector, except duplicates.
-func (x *Deleted) add(ctx context.Context, r model.Reader, req *model.SelectRequest, filter seriesFilter) error {
-	sel, err := model.Select(ctx, r, req)
-	if err != nil {
-		return err
-	}
-	defer sel.Close()
-	cols := model.Columns{Context: ctx}
-	for _, s := range sel.Series {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if filter.duplicate(s.Labels()) {
-			continue
-		}
-		cols.Reset()
-		if err := s.Read(&cols); err != nil {
-			return err
-		}
-		if n := len(cols.T) + len(cols.Hist); n > 0 {
-			x.Series++
-			x.Samples += int64(n)
-		}
-	}
-	return nil
 }

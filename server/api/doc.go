@@ -11,14 +11,13 @@
 // "execution" (422).
 //
 // Responses are encoded directly into one bounded buffer, and compressed if the client accepts gzip.
-// No request data is retained after its handler returns, except for remote read chunks, which are
-// encoded while they are streamed.
+// Exports, remote read chunks and large results are instead encoded while they are sent, after their
+// handler has returned. Handlers charge their memory to the read of the request (see package budget).
 //
 // fasthttp does not notify a handler when its client disconnects. A query therefore runs in a context
 // that is canceled by its timeout, by Close, or when polling the connection (see Watch) shows that the
 // client has disconnected.
 //
-// An API is safe for concurrent use. Its only goroutines compress large responses during encoding, and
-// exit with their handlers. The API does not authenticate requests; the server that mounts it must do
-// so.
+// An API is safe for concurrent use. Its only goroutines encode or compress large responses, and exit
+// with them. The API neither authenticates nor queues requests; the server that mounts it must do so.
 package api

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/prometheus/prometheus/model/exemplar"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
@@ -17,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/promjson"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -38,12 +38,25 @@ type answer struct {
 	done     func()       // called when the answer is encoded
 	// result is set if the response consists only of its value and annotations, and can therefore be cached with it.
 	result *query.Result
+	// size is a generous estimate of the encoded data in bytes. If it is set, the response may be
+	// streamed, and data may be called twice.
+	size int
+}
+
+func (a *answer) close() {
+	if a != nil && a.done != nil {
+		a.done()
+	}
 }
 
 // encoder appends JSON to a buffer of bounded size.
 type encoder struct {
 	buf []byte
 	max int
+	// flush is set if the response is streamed. It consumes buf whenever that has reached pieceBytes.
+	flush   func([]byte) error
+	flushed int          // bytes
+	memory  budget.Meter // for buf, unless the response is streamed
 	// pack begins to compress the answer ahead; nil: that is not wanted, or has begun.
 	pack    func() *packing
 	packing *packing
@@ -51,12 +64,12 @@ type encoder struct {
 	bounds *promjson.BoundCache // allocated for the first native histogram
 }
 
-func (a *API) newEncoder() *encoder {
+func (a *API) newEncoder(read *budget.Read) *encoder {
 	e, ok := a.encoders.Get().(*encoder)
 	if !ok {
 		e = &encoder{max: a.opts.MaxResponseBytes}
 	}
-	e.buf = e.buf[:0]
+	e.buf, e.memory = e.buf[:0], budget.Meter{Read: read}
 	return e
 }
 
@@ -64,20 +77,29 @@ func (a *API) free(e *encoder) {
 	if cap(e.buf) > pooledBytesMax {
 		e.buf = nil
 	}
+	e.memory.Read = nil
 	a.encoders.Put(e)
 }
 
 // check fails once the answer is too large. It is called after each sample or
 // string, so that the buffer overshoots by one of them at most.
 func (e *encoder) check() error {
-	if len(e.buf) > e.max {
+	if e.flushed+len(e.buf) > e.max {
 		return &model.LimitError{What: "response bytes", Limit: int64(e.max), Flag: "query-max-response-bytes"}
+	}
+	if e.flush != nil && len(e.buf) >= pieceBytes {
+		piece := e.buf
+		e.buf, e.flushed = e.buf[:0], e.flushed+len(piece)
+		return e.flush(piece)
 	}
 	if e.pack != nil && len(e.buf) >= packAhead {
 		e.packing, e.pack = e.pack(), nil
 	}
 	if e.packing != nil && len(e.buf)-e.packing.upTo >= packAhead {
 		e.packing.hand(e.buf)
+	}
+	if cap(e.buf) > max(pooledBytesMax, int(e.memory.Bytes())) {
+		return e.memory.GrowTo(cap(e.buf))
 	}
 	return nil
 }
@@ -155,7 +177,7 @@ func (e *encoder) list(n int, each func(i int) error) error {
 		if err := each(i); err != nil {
 			return err
 		}
-		if i == 0 {
+		if i == 0 && e.flush == nil {
 			e.buf = slices.Grow(e.buf, min((len(e.buf)-from+1)*(n-1)*9/8, roomAhead))
 		}
 		if err := e.check(); err != nil {
@@ -172,6 +194,42 @@ func (e *encoder) strings(list []string) error {
 
 func (e *encoder) labelSets(list []labels.Labels) error {
 	return e.list(len(list), func(i int) error { e.labels(list[i]); return nil })
+}
+
+// Generous estimates of encoded sizes, in bytes.
+const (
+	pointBytes  = 50
+	bucketBytes = 90
+)
+
+func labelsSize(ls labels.Labels) int { return 2*int(ls.ByteSize()) + 32 }
+
+func histogramSize(h *histogram.FloatHistogram) int {
+	if h == nil {
+		return 0
+	}
+	return bucketBytes * (2 + len(h.PositiveBuckets) + len(h.NegativeBuckets))
+}
+
+// valueSize estimates the size of a query result. CSV repeats the labels for each point.
+func valueSize(v parser.Value, csv bool) (size int) {
+	switch v := v.(type) {
+	case promql.Vector:
+		for i := range v {
+			size += labelsSize(v[i].Metric) + pointBytes + histogramSize(v[i].H)
+		}
+	case promql.Matrix:
+		for _, s := range v {
+			points := len(s.Floats) + len(s.Histograms)
+			if size += labelsSize(s.Metric) + points*pointBytes; csv {
+				size += points * labelsSize(s.Metric)
+			}
+			for _, p := range s.Histograms {
+				size += histogramSize(p.H)
+			}
+		}
+	}
+	return size
 }
 
 func (e *encoder) value(v parser.Value) error {
@@ -260,19 +318,19 @@ func (e *encoder) histogram(h *histogram.FloatHistogram) {
 	e.buf = e.bounds.AppendHistogram(e.buf, h)
 }
 
-func (e *encoder) exemplars(list []exemplar.QueryResult) error {
+func (e *encoder) exemplars(list []model.SeriesExemplars) error {
 	return e.list(len(list), func(i int) error {
 		e.raw(`{"seriesLabels":`)
-		e.labels(list[i].SeriesLabels)
+		e.labels(list[i].Labels)
 		e.raw(`,"exemplars":`)
 		ex := list[i].Exemplars
 		err := e.list(len(ex), func(j int) error {
 			e.raw(`{"labels":`)
-			e.labels(ex[j].Labels)
+			e.labels(model.UnsortedKeyLabels(ex[j].Labels))
 			e.raw(`,"value":`)
 			e.float(ex[j].Value)
 			e.raw(`,"timestamp":`)
-			e.timestamp(ex[j].Ts)
+			e.timestamp(ex[j].T)
 			e.raw(`}`)
 			return nil
 		})

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // export responds with all samples and exemplars of the series that match[] selects, in the JSON
@@ -42,17 +41,13 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(err, "max_rows_per_line")
 	}
-	ctx, release, err := a.readers.Acquire(ctx)
-	if err != nil {
-		return nil, err
-	}
 	a.warnIfDownsampled(f, millis(start), format)
 	if format == "csv" {
-		return a.stream(ctx, release, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
+		return a.stream(ctx, nil, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {
 			return ExportCSV(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets)
 		})
 	}
-	return a.stream(ctx, release, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
+	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
 		return ExportLines(ctx, query.Metered(unionReader{a.r}), millis(start), millis(end), sets, maxRows)
 	})
 }
@@ -79,9 +74,6 @@ func (a *API) warnIfDownsampled(f *form, minT int64, format string) bool {
 	return true
 }
 
-// exemplarMetrics is the number of metrics whose exemplars an export holds in memory at a time.
-const exemplarMetrics = 16
-
 // ExportLines yields the samples and exemplars from minT to maxT (milliseconds, inclusive) of the
 // series that match any of the selectors, as ingest.EncodeJSONLines encodes them with maxRows. A
 // downsampled half hour that overlaps the range is exported completely, as one line.
@@ -90,23 +82,52 @@ func ExportLines(ctx context.Context, r model.Reader, minT, maxT int64, selector
 }
 
 func exportLines(ctx context.Context, e exporter, minT, maxT int64, selectors [][]*labels.Matcher) iter.Seq2[[]byte, error] {
-	return func(yield func([]byte, error) bool) {
+	return piecesOf(func(write func([]byte) error) error {
 		const limit = math.MaxInt64 / 2 // beyond all samples
 		from, to := model.DownsampleStart(max(minT, -limit)), model.DownsampleStart(min(maxT, limit))+model.DownsampleInterval-1
-		reqs := selectRequests(minT, maxT, selectors)
-		sels, err := e.r.SelectAll(ctx, selectRequests(from, to, selectors))
-		if err != nil {
-			yield(nil, err)
-			return
+		e.minT, e.maxT, e.write = minT, maxT, write
+		cols := model.Columns{Context: ctx, Fill: model.FillSpread}
+		colsMemory, namesMemory := budget.Meter{Read: budget.Of(ctx)}, budget.Meter{Read: budget.Of(ctx)}
+		metrics := make([]map[string]*extent, len(selectors))
+		for i := range metrics {
+			metrics[i] = map[string]*extent{}
 		}
-		defer model.CloseAll(sels)
-		for i, sel := range sels {
-			e.req, e.earlier, e.yield, e.metrics = reqs[i], selectors[:i], yield, map[string]bool{}
-			if !e.samples(ctx, sel) || !e.exemplars(ctx) {
-				return
+		err := eachSeries(ctx, e.r, selectRequests(from, to, selectors), nil, func(i int, s model.Series, ls labels.Labels) error {
+			if listed(selectors[:i], ls) {
+				return nil
 			}
+			name := ls.Get(common.MetricNameLabel)
+			if metrics[i][name] == nil {
+				metrics[i][strings.Clone(name)] = &extent{}
+				if err := namesMemory.Add(len(name) + 4*stringBytes); err != nil {
+					return err
+				}
+			}
+			if err := readSeries(s, &cols, &colsMemory); err != nil {
+				return err
+			}
+			err := e.samples(ls, &cols)
+			metrics[i][name].add(extentOf(&cols))
+			return err
+		})
+		for i := 0; err == nil && i < len(selectors); i++ {
+			err = e.exemplars(ctx, selectors[i], selectors[:i], metrics[i])
 		}
+		return err
+	})
+}
+
+// readSeries replaces the contents of cols with the samples of s, and charges memory for them.
+func readSeries(s model.Series, cols *model.Columns, memory *budget.Meter) error {
+	cols.Reset()
+	if err := errors.Join(context.Cause(cols.Context), s.Read(cols)); err != nil {
+		return err
 	}
+	size := 16 * cap(cols.T)
+	for i := range cols.Hist {
+		size += cols.Hist[i].Size()
+	}
+	return memory.GrowTo(size)
 }
 
 func selectRequests(minT, maxT int64, selectors [][]*labels.Matcher) []*model.SelectRequest {
@@ -117,71 +138,41 @@ func selectRequests(minT, maxT int64, selectors [][]*labels.Matcher) []*model.Se
 	return reqs
 }
 
-// exporter exports one selector. Its methods report whether the export continues.
+// exporter writes the JSON lines of an export.
 type exporter struct {
-	r       model.Reader
-	req     *model.SelectRequest
-	earlier [][]*labels.Matcher // selectors whose series are already exported
-	maxRows int
-	rename  func(labels.Labels) labels.Labels
-	yield   func([]byte, error) bool
-	metrics map[string]bool // names of the exported series, quoted for a regular expression
+	r          model.Reader
+	minT, maxT int64
+	maxRows    int
+	rename     func(labels.Labels) labels.Labels
+	write      func([]byte) error
 }
 
-func (e *exporter) samples(ctx context.Context, sel *model.Selection) bool {
-	cols := model.Columns{Context: ctx, Fill: model.FillSpread}
-	for _, s := range sel.Series {
-		ls := s.Labels()
-		if listed(e.earlier, ls) {
-			continue
-		}
-		e.metrics[regexp.QuoteMeta(ls.Get(common.MetricNameLabel))] = true
-		cols.Reset()
-		if err := errors.Join(context.Cause(ctx), s.Read(&cols)); err != nil {
-			e.yield(nil, err)
-			return false
-		}
-		for _, summary := range cols.Summarize() {
-			if line, err := ingest.EncodeSummary(e.rename(ls), &summary); !e.yield(line, err) || err != nil {
-				return false
-			}
-		}
-		cols.DropRanges(0, []model.Estimate{{MinT: math.MinInt64, MaxT: max(e.req.MinT, math.MinInt64+1) - 1}, {MinT: min(e.req.MaxT, math.MaxInt64-1) + 1, MaxT: math.MaxInt64}})
-		cols.Hist = slices.DeleteFunc(cols.Hist, func(h model.HistogramSample) bool { return h.T < e.req.MinT || h.T > e.req.MaxT })
-		if !e.encode(ls, &cols, nil) {
-			return false
+// samples writes the samples of one series. It removes those outside the time range from cols.
+func (e *exporter) samples(ls labels.Labels, cols *model.Columns) error {
+	for _, summary := range cols.Summarize() {
+		if err := e.writeLine(ingest.EncodeSummary(e.rename(ls), &summary)); err != nil {
+			return err
 		}
 	}
-	return true
+	cols.DropRanges(0, []model.Estimate{{MinT: math.MinInt64, MaxT: max(e.minT, math.MinInt64+1) - 1}, {MinT: min(e.maxT, math.MaxInt64-1) + 1, MaxT: math.MaxInt64}})
+	cols.Hist = slices.DeleteFunc(cols.Hist, func(h model.HistogramSample) bool { return h.T < e.minT || h.T > e.maxT })
+	return e.encode(ls, cols, nil)
 }
 
-func (e *exporter) exemplars(ctx context.Context) bool {
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(e.metrics)), exemplarMetrics) {
-		var list []model.SeriesExemplars
-		m, err := labels.NewMatcher(labels.MatchRegexp, common.MetricNameLabel, strings.Join(names, "|"))
-		if err == nil {
-			list, err = e.r.Exemplars(ctx, &model.SelectRequest{MinT: e.req.MinT, MaxT: e.req.MaxT, Matchers: append([]*labels.Matcher{m}, e.req.Matchers...)})
-		}
-		if err != nil {
-			e.yield(nil, err)
-			return false
-		}
-		for _, s := range list {
-			if !listed(e.earlier, s.Labels) && !e.encode(s.Labels, &model.Columns{}, s.Exemplars) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-func (e *exporter) encode(ls labels.Labels, cols *model.Columns, exemplars []model.Exemplar) bool {
+func (e *exporter) encode(ls labels.Labels, cols *model.Columns, exemplars []model.Exemplar) error {
 	for line, err := range ingest.EncodeJSONLines(e.rename(ls), cols, exemplars, e.maxRows) {
-		if !e.yield(line, err) || err != nil {
-			return false
+		if err := e.writeLine(line, err); err != nil {
+			return err
 		}
 	}
-	return true
+	return nil
+}
+
+func (e *exporter) writeLine(line []byte, err error) error {
+	if err != nil {
+		return err
+	}
+	return e.write(line)
 }
 
 // listed reports whether one of the selectors matches the series.

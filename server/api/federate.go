@@ -1,10 +1,12 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"net/http"
 	"slices"
+	"unsafe"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
@@ -16,10 +18,14 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // exposed are the formats of federation, the first that the client takes counts.
 var exposed = []expfmt.Format{expfmt.NewFormat(expfmt.TypeProtoDelim), expfmt.NewFormat(expfmt.TypeProtoText), expfmt.NewFormat(expfmt.TypeProtoCompact), expfmt.NewFormat(expfmt.TypeTextPlain)}
+
+// maxFamilySeries is the number of series that are converted for the encoder at a time.
+const maxFamilySeries = 1000
 
 // latest is the newest sample of a series: a float, or a histogram if there is one.
 type latest struct {
@@ -41,25 +47,38 @@ func (a *API) federate(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &answer{kind: string(format), data: func(e *encoder) error {
-		enc := expfmt.NewEncoder(e, format)
-		for len(list) > 0 {
-			n := 1
-			for n < len(list) && list[n].family() == list[0].family() {
-				n++
-			}
-			if family := a.familyOf(list[:n], format); len(family.Metric) > 0 {
-				if err := enc.Encode(family); err != nil {
-					return err
-				}
-			}
-			if err := e.check(); err != nil {
+	ans := &answer{kind: string(format), data: func(e *encoder) error { return a.expose(e, list, format) }}
+	external := labelsSize(a.opts.ExternalLabels())
+	for i := range list {
+		ans.size += labelsSize(list[i].labels) + external + pointBytes + histogramSize(list[i].h)
+	}
+	return ans, nil
+}
+
+// expose encodes samples that are in order of metric. A large family is encoded in several parts.
+func (a *API) expose(e *encoder, list []latest, format expfmt.Format) error {
+	enc := expfmt.NewEncoder(e, format)
+	var previous family
+	for len(list) > 0 {
+		n, current, start := 1, list[0].family(), len(e.buf)
+		for n < min(len(list), maxFamilySeries) && list[n].family() == current {
+			n++
+		}
+		if part := a.familyOf(list[:n], format); len(part.Metric) > 0 {
+			if err := enc.Encode(part); err != nil {
 				return err
 			}
-			list = list[n:]
+			if current == previous && format.FormatType() == expfmt.TypeTextPlain { // A family has only one TYPE line.
+				e.buf = slices.Delete(e.buf, start, start+bytes.IndexByte(e.buf[start:], '\n')+1)
+			}
+			previous = current
 		}
-		return nil
-	}}, nil
+		if err := e.check(); err != nil {
+			return err
+		}
+		list = list[n:]
+	}
+	return nil
 }
 
 // Write implements io.Writer.
@@ -75,27 +94,29 @@ func (a *API) newestOf(ctx context.Context, sets [][]*labels.Matcher) ([]latest,
 	for i, ms := range sets {
 		reqs[i] = &model.SelectRequest{MinT: millis(now.Add(-a.q.Options().LookbackDelta)), MaxT: millis(now), Matchers: ms, MaxSeries: a.q.Options().MaxSeries}
 	}
-	sels, err := query.Metered(unionReader{a.r}).SelectAll(ctx, reqs)
+	filter := newSeriesFilter(ctx, len(reqs))
+	defer filter.close()
+	var list []latest
+	cols, memory := model.Columns{Context: ctx}, budget.Meter{Read: budget.Of(ctx)}
+	err := eachSeries(ctx, query.Metered(unionReader{a.r}), reqs, filter, func(_ int, s model.Series, ls labels.Labels) error {
+		cols.Reset()
+		if err := cmp.Or(context.Cause(ctx), s.Read(&cols)); err != nil {
+			return err
+		}
+		x, ok := newest(&cols)
+		if !ok || !ls.Has(commonmodel.MetricNameLabel) {
+			return nil
+		}
+		x.labels = ls
+		list = append(list, x)
+		size := int(unsafe.Sizeof(x)) + int(ls.ByteSize())
+		if x.h != nil {
+			size += x.h.Size()
+		}
+		return memory.Add(size)
+	})
 	if err != nil {
 		return nil, err
-	}
-	defer model.CloseAll(sels)
-	var list []latest
-	cols := model.Columns{Context: ctx}
-	for _, sel := range sels {
-		for _, s := range sel.Series {
-			if err := context.Cause(ctx); err != nil {
-				return nil, err
-			}
-			cols.Reset()
-			if err := s.Read(&cols); err != nil {
-				return nil, err
-			}
-			if x, ok := newest(&cols); ok && s.Labels().Has(commonmodel.MetricNameLabel) {
-				x.labels = s.Labels()
-				list = append(list, x)
-			}
-		}
 	}
 	slices.SortFunc(list, func(x, y latest) int {
 		return cmp.Or(cmp.Compare(x.labels.Get(commonmodel.MetricNameLabel), y.labels.Get(commonmodel.MetricNameLabel)), labels.Compare(x.labels, y.labels))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // What is told here is known of this node alone; in a cluster the answers name it.
@@ -25,7 +26,7 @@ type activeQuery struct {
 	Client  string       `json:"client"`
 	Since   time.Time    `json:"since"`
 	Seconds float64      `json:"seconds"`
-	State   string       `json:"state"` // running or waiting
+	State   string       `json:"state"` // running, waiting or sending
 	Start   string       `json:"start"` // of what is asked for
 	End     string       `json:"end"`
 	Step    float64      `json:"step"` // seconds; 0: one instant
@@ -46,7 +47,27 @@ func (a *API) activeQueries(context.Context, *form) (*answer, error) {
 		}
 		list = append(list, x)
 	}
+	for _, r := range a.activeRequests() {
+		x := activeQuery{ID: fmt.Sprintf("%016x", r.ID), Query: r.What, Kind: sourceRequest, Client: r.Client, Since: r.Since.UTC(),
+			Seconds: now.Sub(r.Since).Seconds(), State: string(r.State), Start: rfc3339(r.Since), End: rfc3339(r.Since)}
+		if r.State == budget.Queued {
+			x.State = "waiting"
+		}
+		list = append(list, x)
+	}
+	slices.SortStableFunc(list, func(x, y activeQuery) int { return x.Since.Compare(y.Since) })
 	return reflected(activeQueryList{a.opts.Node, list}), nil
+}
+
+// sourceRequest is the kind of the reads that do not evaluate PromQL.
+const sourceRequest query.Source = "request"
+
+// activeRequests returns the reads that the query engine does not list. They are described by their
+// path, and no expression starts with a slash.
+func (a *API) activeRequests() []budget.ReadStatus {
+	return slices.DeleteFunc(a.opts.Budget.Status().Reads, func(r budget.ReadStatus) bool {
+		return r.Class != budget.Client || r.State == budget.Holding || !strings.HasPrefix(r.What, "/")
+	})
 }
 
 // rfc3339 writes times of any year, of which time.Time refuses some as JSON.
@@ -57,7 +78,8 @@ func (a *API) killQuery(_ context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(fmt.Errorf("%q is not a query ID; see status/active_queries", f.get("id")), "id")
 	}
-	if a.q.Kill(id) {
+	isRequest := slices.ContainsFunc(a.activeRequests(), func(r budget.ReadStatus) bool { return r.ID == id })
+	if a.q.Kill(id) || isRequest && a.opts.Budget.Cancel(id, &query.Error{Kind: query.Canceled, Err: query.ErrKilled}) {
 		return reflected(struct{}{}), nil
 	}
 	if slices.ContainsFunc(a.q.Active(), func(q query.ActiveQuery) bool { return q.ID == id }) {

@@ -12,9 +12,9 @@ import (
 	prommodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/storage"
-	"github.com/prometheus/prometheus/util/annotations"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // one more than the limit is asked for, so that cutting is noticed.
@@ -27,7 +27,7 @@ func hintLimit(limit int) int {
 
 // listing is what labels and label values have in common: the union over the
 // selectors, sorted, limited.
-func (a *API) listing(ctx context.Context, f *form, each func(storage.Querier, *storage.LabelHints, []*labels.Matcher) ([]string, error)) (*answer, error) {
+func (a *API) listing(ctx context.Context, f *form, each func(context.Context, storage.Querier, *storage.LabelHints, []*labels.Matcher) ([]string, error)) (*answer, error) {
 	limit, err := f.limit()
 	if err != nil {
 		return nil, err
@@ -45,8 +45,8 @@ func (a *API) listing(ctx context.Context, f *form, each func(storage.Querier, *
 		return nil, err
 	}
 	defer q.Close()
-	list, err := unionOf(ctx, sets, func(ms []*labels.Matcher) ([]string, error) {
-		return each(q, &storage.LabelHints{Limit: hintLimit(limit)}, ms)
+	list, err := unionOf(ctx, sets, func(ctx context.Context, ms []*labels.Matcher) ([]string, error) {
+		return each(ctx, q, &storage.LabelHints{Limit: hintLimit(limit)}, ms)
 	})
 	if err != nil {
 		return nil, err
@@ -56,12 +56,15 @@ func (a *API) listing(ctx context.Context, f *form, each func(storage.Querier, *
 		list = list[:limit]
 		ans.notes.Add(errTruncated)
 	}
+	for _, s := range list {
+		ans.size += 2*len(s) + 3
+	}
 	ans.data = func(e *encoder) error { return e.strings(list) }
 	return ans, nil
 }
 
 func (a *API) labelNames(ctx context.Context, f *form) (*answer, error) {
-	return a.listing(ctx, f, func(q storage.Querier, h *storage.LabelHints, ms []*labels.Matcher) ([]string, error) {
+	return a.listing(ctx, f, func(ctx context.Context, q storage.Querier, h *storage.LabelHints, ms []*labels.Matcher) ([]string, error) {
 		names, _, err := q.LabelNames(ctx, h, ms...)
 		return names, err
 	})
@@ -75,7 +78,7 @@ func (a *API) labelValues(ctx context.Context, f *form) (*answer, error) {
 	if !prommodel.UTF8Validation.IsValidLabelName(name) {
 		return nil, badData(fmt.Errorf("invalid label name: %q", name))
 	}
-	return a.listing(ctx, f, func(q storage.Querier, h *storage.LabelHints, ms []*labels.Matcher) ([]string, error) {
+	return a.listing(ctx, f, func(ctx context.Context, q storage.Querier, h *storage.LabelHints, ms []*labels.Matcher) ([]string, error) {
 		vals, _, err := q.LabelValues(ctx, name, h, ms...)
 		return vals, err
 	})
@@ -97,40 +100,31 @@ func (a *API) series(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(err, "match[]")
 	}
-	hints := &storage.SelectHints{Start: millis(start), End: millis(end), Func: "series", Limit: hintLimit(limit)}
+	reqs := selectRequests(millis(start), millis(end), sets)
+	for _, req := range reqs {
+		req.Limit, req.MaxSeries = hintLimit(limit), a.q.Options().MaxSeries
+	}
 	var list []labels.Labels
-	filter := newSeriesFilter(len(sets))
-	for _, ms := range sets {
-		if list, err = a.appendSeries(ctx, list, filter, hints, ms); err != nil {
-			return nil, err
-		}
+	memory := budget.Meter{Read: budget.Of(ctx)}
+	err = eachLabels(ctx, a.r, reqs, func(ls labels.Labels) error {
+		list = append(list, ls)
+		return memory.Add(int(ls.ByteSize()) + stringBytes)
+	})
+	if err != nil {
+		return nil, err
 	}
 	if len(sets) > 1 {
 		slices.SortFunc(list, labels.Compare)
 	}
-	var notes annotations.Annotations
+	ans := &answer{expr: f.get("query"), data: func(e *encoder) error { return e.labelSets(list) }}
 	if limit > 0 && len(list) > limit {
 		list = list[:limit]
-		notes.Add(errTruncated)
+		ans.notes.Add(errTruncated)
 	}
-	return &answer{notes: notes, expr: f.get("query"), data: func(e *encoder) error { return e.labelSets(list) }}, nil
-}
-
-// appendSeries appends the labels of the series of one selector, except duplicates. Each selector
-// has its own querier, because a querier keeps all its selections until it is closed.
-func (a *API) appendSeries(ctx context.Context, list []labels.Labels, filter seriesFilter, hints *storage.SelectHints, ms []*labels.Matcher) ([]labels.Labels, error) {
-	q, err := a.q.Queryable().Querier(hints.Start, hints.End)
-	if err != nil {
-		return nil, err
+	for _, ls := range list {
+		ans.size += labelsSize(ls)
 	}
-	defer q.Close()
-	set := q.Select(ctx, true, hints, ms...)
-	for set.Next() {
-		if ls := set.At().Labels(); !filter.duplicate(ls) {
-			list = append(list, ls)
-		}
-	}
-	return list, set.Err()
+	return ans, nil
 }
 
 func (a *API) metadata(ctx context.Context, f *form) (*answer, error) {
@@ -144,6 +138,9 @@ func (a *API) metadata(ctx context.Context, f *form) (*answer, error) {
 	}
 	list, err := a.r.Metadata(ctx, f.get("metric"))
 	if err != nil {
+		return nil, err
+	}
+	if err := budget.Of(ctx).Reserve(int64(len(list)) * 4 * stringBytes); err != nil { // the strings are shared
 		return nil, err
 	}
 	slices.SortStableFunc(list, func(x, y model.Metadata) int { return strings.Compare(x.Metric, y.Metric) })

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/relabel"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -22,6 +23,8 @@ import (
 type Options struct {
 	// MaxResponseBytes bounds an answer before compression. Default 256 MiB.
 	MaxResponseBytes int
+	// Budget is the budget of reads that the status routes describe. Nil: there is none.
+	Budget *budget.Budget
 	// GzipMinBytes is the size from which an answer is compressed. Default 1400;
 	// negative: never.
 	GzipMinBytes int

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/stats"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 func (a *API) query(ctx context.Context, f *form) (*answer, error) {
@@ -124,7 +127,7 @@ func queryAnswer(f *form, expr string, res *query.Result, err error) (*answer, e
 	if format != "" && format != "json" && format != "csv" {
 		notes.Add(fmt.Errorf("value %.100q for parameter \"format\" is ignored: expected json or csv", f.get("format")))
 	}
-	ans := &answer{notes: notes, expr: expr, done: res.Close, trace: res.Trace}
+	ans := &answer{notes: notes, expr: expr, done: res.Close, trace: res.Trace, size: valueSize(res.Value, format == "csv")}
 	if format == "csv" {
 		useCSV(f, ans, res.Value)
 		return ans, nil
@@ -183,15 +186,24 @@ func (a *API) exemplars(ctx context.Context, f *form) (*answer, error) {
 	if len(selectors) == 0 {
 		return nil, nil
 	}
-	eq, err := a.q.Queryable().ExemplarQuerier(ctx)
-	if err != nil {
-		return nil, err
+	var list []model.SeriesExemplars
+	for _, ms := range selectors {
+		found, err := a.r.Exemplars(ctx, &model.SelectRequest{MinT: millis(start), MaxT: millis(end), Matchers: ms})
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, found...)
 	}
-	list, err := eq.Select(millis(start), millis(end), selectors...)
-	if err != nil {
-		return nil, err
+	slices.SortStableFunc(list, func(x, y model.SeriesExemplars) int { return labels.Compare(x.Labels, y.Labels) })
+	list = slices.CompactFunc(list, func(x, y model.SeriesExemplars) bool { return labels.Equal(x.Labels, y.Labels) })
+	ans := &answer{data: func(e *encoder) error { return e.exemplars(list) }}
+	for _, s := range list {
+		ans.size += labelsSize(s.Labels)
+		for _, x := range s.Exemplars {
+			ans.size += 2 * (len(x.Labels) + pointBytes)
+		}
 	}
-	return &answer{data: func(e *encoder) error { return e.exemplars(list) }}, nil
+	return ans, nil
 }
 
 func millis(t time.Time) int64 { return t.UnixMilli() }

@@ -20,8 +20,6 @@ import (
 )
 
 const (
-	// maxReaders is how many remote reads are answered at a time; the others wait. As in Prometheus.
-	maxReaders = 10
 	// maxReadRequest bounds a request unpacked: it holds selectors alone.
 	maxReadRequest = 32 << 20
 	// maxSnappyRatio is more than snappy can compress by.
@@ -40,25 +38,24 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badData(err)
 	}
-	ctx, release, err := a.readers.Acquire(ctx)
-	if err != nil {
-		return nil, err
-	}
 	if q := req.Queries; len(q) == 1 && len(f.rc.Request.Header.Peek(headerAcceptLines)) > 0 && a.warnIfDownsampled(f, q[0].StartTimestampMs, "jsonl") {
-		return a.readLines(ctx, release, f, q[0])
+		return a.readLines(ctx, f, q[0])
 	}
 	for _, q := range req.Queries {
 		a.warnIfDownsampled(f, q.StartTimestampMs, "remote read")
 	}
 	if chunked {
-		return a.stream(ctx, release, f.rc, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
+		return a.stream(ctx, nil, f.rc, "application/x-streamed-protobuf; proto=prometheus.ChunkedReadResponse",
 			func(ctx context.Context) iter.Seq2[[]byte, error] { return a.frames(ctx, req) })
 	}
-	return &answer{kind: "application/x-protobuf", packed: "snappy", done: release, data: func(e *encoder) error {
+	return &answer{kind: "application/x-protobuf", packed: "snappy", data: func(e *encoder) error {
 		for _, q := range req.Queries {
 			if err := a.appendResult(ctx, e, q); err != nil {
 				return err
 			}
+		}
+		if err := e.memory.Add(snappy.MaxEncodedLen(len(e.buf))); err != nil {
+			return err
 		}
 		e.buf = snappy.Encode(nil, e.buf)
 		return nil
@@ -70,13 +67,12 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 const headerAcceptLines = "X-Strandline-Accept-JSON-Lines"
 
 // readLines responds to a remote read with an export.
-func (a *API) readLines(ctx context.Context, release func(), f *form, q *prompb.Query) (*answer, error) {
+func (a *API) readLines(ctx context.Context, f *form, q *prompb.Query) (*answer, error) {
 	ms, err := a.matchersOf(q.Matchers)
 	if err != nil {
-		release()
 		return nil, badData(err)
 	}
-	return a.stream(ctx, release, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
+	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
 		return exportLines(ctx, exporter{r: query.Metered(a.r), rename: a.withExternal}, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms})
 	})
 }

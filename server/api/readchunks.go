@@ -3,87 +3,17 @@ package api
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"hash/crc32"
-	"io"
 	"iter"
-	"log/slog"
 
 	"github.com/prometheus/prometheus/prompb"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 	"github.com/prometheus/prometheus/tsdb/chunks"
-	"github.com/valyala/fasthttp"
-
-	"github.com/strandline-db/strandline/server/quota"
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 // maxFrame is about the most bytes of a frame of chunks, as in Prometheus.
 const maxFrame = 1 << 20
-
-// stream answers with pieces that are made while they are sent, however long that goes on after
-// this returns. It calls release when the response has ended.
-func (a *API) stream(request context.Context, release func(), rc *fasthttp.RequestCtx, kind string, pieces func(context.Context) iter.Seq2[[]byte, error]) (*answer, error) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(request))
-	unbind := context.AfterFunc(a.base, func() { cancel(model.ErrClosed) })
-	next, stop := iter.Pull2(pieces(ctx))
-	s := &stream{ctx: ctx, next: next, log: a.opts.Logger, sent: func() {}, end: func() {
-		stop()
-		unbind()
-		cancel(nil)
-		release()
-	}}
-	var err error
-	// Until the first piece, nothing is written, so only the request's context detects a disconnect.
-	detach := context.AfterFunc(request, func() { cancel(context.Cause(request)) })
-	s.rest, err, _ = next()
-	detach()
-	if err != nil { // The status can still be set.
-		return nil, errors.Join(err, s.Close())
-	}
-	s.sent = quota.Streams(rc)
-	rc.SetBodyStream(s, -1)
-	return &answer{kind: kind}, nil
-}
-
-// stream hands on pieces as they are made.
-type stream struct {
-	ctx       context.Context // of the request
-	next      func() ([]byte, error, bool)
-	log       *slog.Logger
-	end, sent func() // called once
-	rest      []byte // of the piece that is read
-}
-
-// Read implements io.Reader. After an error the client sees that the answer is not whole.
-func (s *stream) Read(p []byte) (int, error) {
-	for len(s.rest) == 0 {
-		piece, err, more := s.next()
-		if !more {
-			_ = s.Close() // it does not fail. Who sees the end may ask again at once.
-			return 0, io.EOF
-		}
-		if err != nil {
-			s.log.ErrorContext(s.ctx, "remote read response ended early", "err", err)
-			return 0, err
-		}
-		s.rest = piece
-	}
-	n := copy(p, s.rest)
-	s.rest = s.rest[n:]
-	return n, nil
-}
-
-// Close implements io.Closer. It may be called more than once.
-func (s *stream) Close() error {
-	if s.end != nil {
-		s.end()
-		s.sent()
-		s.end = nil
-	}
-	return nil
-}
 
 // frames makes the frames of all queries. A piece is valid until the next is asked for.
 func (a *API) frames(ctx context.Context, req *prompb.ReadRequest) iter.Seq2[[]byte, error] {

@@ -45,11 +45,6 @@ func (a *API) retentionDryRun(ctx context.Context, f *form) (*answer, error) {
 	if a.opts.TryRetention == nil {
 		return nil, badData(errNoRetention)
 	}
-	ctx, release, err := a.readers.Acquire(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
 	v, err := a.opts.TryRetention(ctx, &RetentionProposal{Retention: f.get("retention"), Rules: f.get("rules"), Config: f.get("config")})
 	if err != nil {
 		return nil, err

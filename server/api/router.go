@@ -34,6 +34,21 @@ const (
 	ServiceUI            Service = "ui"            // built into server.Server
 )
 
+// Admission determines how a request gets a slot in the budget of reads. Whatever its value, the server
+// charges the request for its input and its response, unless the route's role is write or Public.
+type Admission uint8
+
+// The kinds of admission.
+const (
+	// Queued requests wait for a slot before their handler is called. It is the default for the role read.
+	Queued Admission = iota
+	// QueuedByHandler is for handlers that wait for a slot themselves, with their own timeout or after
+	// a cache miss.
+	QueuedByHandler
+	// Unqueued is for administration, and for cheap routes that must work while the queue is full.
+	Unqueued
+)
+
 // Route is a row of the table that [Routes] returns.
 type Route struct {
 	// Path may contain one {placeholder}. In the middle of the path it matches one segment. At the
@@ -46,6 +61,8 @@ type Route struct {
 	Section string // the OpenAPI tag and the heading in the manual
 	Summary string // empty if the route is omitted from the documentation
 
+	Admission Admission
+
 	handler handler // nil unless Service is ServiceAPI
 	spec    spec
 }
@@ -56,6 +73,8 @@ type handler func(a *API, ctx context.Context, f *form) (*answer, error)
 // spec has the optional columns of the route table.
 type spec struct {
 	group string // see Route.Group; default "api"
+
+	admission Admission // see Route.Admission
 
 	// params are the parameter names, separated by spaces. Required ones end in "!". openapi.yaml
 	// describes each name.
@@ -97,7 +116,10 @@ func handle(methods, path string, role auth.Role, h handler, summary string, s s
 
 // delegate returns a route that another service handles.
 func delegate(methods, path string, role auth.Role, service Service, summary string, s spec) Route {
-	return Route{Path: path, Methods: strings.Fields(methods), Role: role, Service: service, Group: cmp.Or(s.group, "api"), Summary: summary, spec: s}
+	if role != auth.Read && !s.reads {
+		s.admission = Unqueued
+	}
+	return Route{Admission: s.admission, Path: path, Methods: strings.Fields(methods), Role: role, Service: service, Group: cmp.Or(s.group, "api"), Summary: summary, spec: s}
 }
 
 func section(name string, routes []Route) []Route {

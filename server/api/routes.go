@@ -15,6 +15,9 @@ import (
 // A route that changes state must require the admin or write role, because only those routes are
 // protected against cross-site requests. A path has several rows if its methods differ in role or
 // response. A method that no row lists uses the path's last row, whose handler rejects it.
+//
+// A route with the role read waits in the queue of reads, unless it sets another [Admission]. Its handler
+// must read with [Context], which charges the memory budget.
 func Routes() []Route {
 	return slices.Concat(
 		section("Queries", queryRoutes()),
@@ -37,9 +40,9 @@ func queryRoutes() []Route {
 	)
 	return []Route{
 		handle("GET POST", "/api/v1/query", auth.Read, (*API).query, "Evaluate an instant query",
-			spec{group: "query", params: "query! time " + evaluation, reads: true, orCSV: true, data: ref("QueryResult")}),
+			spec{group: "query", admission: QueuedByHandler, params: "query! time " + evaluation, reads: true, orCSV: true, data: ref("QueryResult")}),
 		handle("GET POST", "/api/v1/query_range", auth.Read, (*API).queryRange, "Evaluate a range query",
-			spec{group: "query_range", params: "query! start! end! step! " + evaluation + " nocache", reads: true, orCSV: true, data: ref("QueryResult")}),
+			spec{group: "query_range", admission: QueuedByHandler, params: "query! start! end! step! " + evaluation + " nocache", reads: true, orCSV: true, data: ref("QueryResult")}),
 		handle("GET POST", "/api/v1/query_exemplars", auth.Read, (*API).exemplars, "Query exemplars",
 			spec{params: "query! start end", reads: true, data: ref("Exemplars")}),
 		handle("GET POST", "/api/v1/format_query", auth.Read, (*API).formatQuery, "Format an expression",
@@ -122,15 +125,15 @@ func pushRoutes() (routes []Route) {
 func liveRoutes() []Route {
 	return []Route{
 		delegate("GET", "/api/v1/live", auth.Read, ServiceLive, "Stream live queries over WebSocket",
-			spec{group: "live", status: 101}),
+			spec{group: "live", admission: QueuedByHandler, status: 101}),
 		delegate("GET", "/api/v1/live/sse", auth.Read, ServiceLive, "Stream live queries as server-sent events",
-			spec{group: "live", params: "query! step backfill mode applied last_event_id lastEventId", content: "text/event-stream"}),
+			spec{group: "live", admission: QueuedByHandler, params: "query! step backfill mode applied last_event_id lastEventId", content: "text/event-stream"}),
 		delegate("GET", "/api/v1/metrics/stream", auth.Read, ServiceLive, "Stream live metrics over WebSocket (legacy protocol)",
-			spec{group: "live", status: 101}),
+			spec{group: "live", admission: QueuedByHandler, status: 101}),
 		delegate("GET", "/api/v1/metrics/realtime", auth.Read, ServiceValues, "Get the latest values as plain JSON",
-			spec{group: "dashboard", params: "metrics! reduce partial", content: jsonType, data: ref("RealtimeValues")}),
+			spec{group: "dashboard", admission: QueuedByHandler, params: "metrics! reduce partial", content: jsonType, data: ref("RealtimeValues")}),
 		delegate("GET", "/api/v1/metrics/historical", auth.Read, ServiceValues, "Get values over a time range as plain JSON",
-			spec{group: "dashboard", params: "metric! period granularity agg reduce end open partial", content: jsonType, data: ref("HistoricalValues")}),
+			spec{group: "dashboard", admission: QueuedByHandler, params: "metric! period granularity agg reduce end open partial", content: jsonType, data: ref("HistoricalValues")}),
 	}
 }
 
@@ -159,7 +162,7 @@ func alertRoutes() []Route {
 		delegate("GET", "/api/v1/health/circuits", auth.Read, ServiceSubscriptions, "List webhook targets and the state of their circuit breakers",
 			spec{data: ref("Circuits")}),
 		delegate("GET", "/api/v1/slo", auth.Read, ServiceSLO, "Get the status of all SLOs",
-			spec{data: ref("SLOs")}),
+			spec{admission: QueuedByHandler, data: ref("SLOs")}),
 	}
 }
 
@@ -196,7 +199,7 @@ func uiRoutes() []Route {
 func statusRoutes() []Route {
 	return []Route{
 		handle("GET", "/api/v1/status/buildinfo", auth.Read, (*API).buildInfo, "Get version information",
-			spec{data: BuildInfo{}}),
+			spec{admission: Unqueued, data: BuildInfo{}}),
 		handle("GET", "/version", auth.Read, (*API).version, "Get version information, without the response envelope",
 			spec{content: jsonType, data: BuildInfo{}}),
 		handle("GET", "/api/v1/status/config", auth.Read, (*API).config, "Get the configuration as YAML",
@@ -204,7 +207,7 @@ func statusRoutes() []Route {
 		handle("GET", "/api/v1/status/flags", auth.Read, (*API).flags, "Get the value of each setting",
 			spec{data: ref("Labels")}),
 		handle("GET", "/api/v1/status/runtimeinfo", auth.Read, (*API).runtimeInfo, "Get runtime information",
-			spec{data: RuntimeInfo{}}),
+			spec{admission: Unqueued, data: RuntimeInfo{}}),
 		handle("GET", "/api/v1/status/self_metrics", auth.Read, (*API).selfMetrics, "Get the server's own metrics as JSON",
 			spec{params: "metric_name_pattern", data: ref("MetricFamilies")}),
 		handle("GET", "/api/v1/status/tsdb", auth.Read, (*API).tsdb, "Get cardinality statistics",
@@ -215,8 +218,10 @@ func statusRoutes() []Route {
 			spec{data: blockList{}}),
 		handle("GET", "/api/v1/status/walreplay", auth.Read, (*API).walReplay, "Get WAL replay progress",
 			spec{data: ReplayStatus{}}),
-		handle("GET", "/api/v1/status/active_queries", auth.Read, (*API).activeQueries, "List active queries",
-			spec{strict: true, data: activeQueryList{}}),
+		handle("GET", "/api/v1/status/active_queries", auth.Read, (*API).activeQueries, "List active queries, exports and other reads",
+			spec{admission: Unqueued, strict: true, data: activeQueryList{}}),
+		handle("GET", "/api/v1/status/reads", auth.Read, (*API).readsStatus, "Get the memory budget and the queue of reads, with their usage per client",
+			spec{admission: Unqueued, strict: true, data: readsStatus{}}),
 		handle("GET", "/api/v1/status/top_queries", auth.Read, (*API).topQueries, "List the most expensive queries",
 			spec{params: "by limit", strict: true, data: topQueryList{}}),
 		handle("GET", "/api/v1/status/metric_usage", auth.Read, (*API).metricUsage, "List metrics and their query counts, least recently queried first",
@@ -224,7 +229,7 @@ func statusRoutes() []Route {
 		handle("GET", "/api/v1/features", auth.Read, (*API).features, "List supported features by category",
 			spec{data: map[string]map[string]bool{}}),
 		handle("GET", "/api/v1/notifications", auth.Read, (*API).notifications, "List active notifications for operators",
-			spec{data: []Notification{}}),
+			spec{admission: Unqueued, data: []Notification{}}),
 		handle("GET", "/api/v1/notifications/live", auth.Read, (*API).notificationsLive, "Not supported: poll /api/v1/notifications instead",
 			spec{}),
 		handle("GET", "/api/v1/openapi.yaml", auth.Read, (*API).openAPI, "Get the OpenAPI document",
@@ -234,7 +239,7 @@ func statusRoutes() []Route {
 
 func adminRoutes() []Route {
 	return []Route{
-		handle("POST", "/api/v1/admin/kill_query", auth.Admin, (*API).killQuery, "Cancel a running query",
+		handle("POST", "/api/v1/admin/kill_query", auth.Admin, (*API).killQuery, "Cancel a query or another read that active_queries lists",
 			spec{group: "admin", params: "id!", strict: true, data: struct{}{}}),
 		handle("POST", "/api/v1/admin/backup", auth.Admin, (*API).backup, "Create a backup",
 			spec{group: "admin", params: "name!", strict: true, data: ref("Backup")}),
@@ -260,7 +265,7 @@ func clusterRoutes() []Route {
 	plan, empty := ref("ClusterPlan"), struct{}{}
 	return []Route{
 		handle("GET POST", "/api/v1/cluster/status", auth.Read, (*API).cluster, "Get cluster status: nodes, shards and replica moves",
-			spec{strict: true, data: ref("ClusterStatus")}),
+			spec{admission: Unqueued, strict: true, data: ref("ClusterStatus")}),
 		handle("GET POST", "/api/v1/admin/cluster/hash", auth.Admin, (*API).hashes, "Get a hash of each local replica, to compare it with other nodes",
 			spec{group: "admin", strict: true, reads: true, data: ref("ShardHashes")}),
 		handle("GET POST", "/api/v1/admin/cluster/plan", auth.Admin, (*API).administer, "Plan the replica moves that would balance the cluster",
@@ -308,7 +313,7 @@ func processRoutes() []Route {
 		delegate("GET", "/ready", Public, ServiceServer, "Alias of /-/ready for InfluxDB clients",
 			spec{group: "health", content: jsonType, data: ref("InfluxReady")}),
 		delegate("GET", "/metrics", auth.Read, ServiceServer, "Get the server's own metrics",
-			spec{group: "metrics", content: plainText}),
+			spec{group: "metrics", admission: Unqueued, content: plainText}),
 		delegate("POST PUT", "/-/reload", auth.Admin, ServiceServer, "Reload the configuration and report any errors in it",
 			spec{group: "admin", content: plainText}),
 		delegate("POST PUT", "/-/quit", auth.Admin, ServiceServer, "Shut the server down gracefully, like SIGTERM",

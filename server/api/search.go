@@ -121,9 +121,9 @@ func positiveOr(f *form, name string, def int) (int, error) {
 
 // find returns the names or values that fit, the best first if that is asked for, and whether
 // there are more.
-func (s *search) find(ctx context.Context, each func(*model.SelectRequest) ([]string, error)) (found []storage.SearchResult, more bool, err error) {
-	all, err := unionOf(ctx, s.sets, func(ms []*labels.Matcher) ([]string, error) {
-		return each(&model.SelectRequest{MinT: millis(s.start), MaxT: millis(s.end), Matchers: ms})
+func (s *search) find(ctx context.Context, each func(context.Context, *model.SelectRequest) ([]string, error)) (found []storage.SearchResult, more bool, err error) {
+	all, err := unionOf(ctx, s.sets, func(ctx context.Context, ms []*labels.Matcher) ([]string, error) {
+		return each(ctx, &model.SelectRequest{MinT: millis(s.start), MaxT: millis(s.end), Matchers: ms})
 	})
 	if err != nil {
 		return nil, false, err
@@ -200,7 +200,7 @@ func (a *API) searchMetricNames(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badData(err)
 	}
-	list, more, err := s.find(ctx, func(req *model.SelectRequest) ([]string, error) {
+	list, more, err := s.find(ctx, func(ctx context.Context, req *model.SelectRequest) ([]string, error) {
 		return a.r.LabelValues(ctx, commonmodel.MetricNameLabel, req)
 	})
 	if err != nil {
@@ -225,7 +225,7 @@ func (a *API) searchLabelNames(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, more, err := s.find(ctx, func(req *model.SelectRequest) ([]string, error) { return a.r.LabelNames(ctx, req) })
+	list, more, err := s.find(ctx, a.r.LabelNames)
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +241,9 @@ func (a *API) searchLabelValues(ctx context.Context, f *form) (*answer, error) {
 	if label == "" {
 		return nil, badData(errors.New(`missing required parameter "label"`))
 	}
-	list, more, err := s.find(ctx, func(req *model.SelectRequest) ([]string, error) { return a.r.LabelValues(ctx, label, req) })
+	list, more, err := s.find(ctx, func(ctx context.Context, req *model.SelectRequest) ([]string, error) {
+		return a.r.LabelValues(ctx, label, req)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -32,12 +32,11 @@ type Finder struct {
 	parser    parser.Parser
 	timeout   time.Duration
 	maxSeries int
-	turn      chan struct{}
 }
 
 // New returns a Finder over r. A request may take timeout and read maxSeries; 0: any number.
 func New(r model.Reader, p parser.Parser, timeout time.Duration, maxSeries int) *Finder {
-	return &Finder{r: r, parser: p, timeout: timeout, maxSeries: maxSeries, turn: make(chan struct{}, 1)}
+	return &Finder{r: r, parser: p, timeout: timeout, maxSeries: maxSeries}
 }
 
 type changeList struct {
@@ -73,12 +72,6 @@ func (f *Finder) answer(rc *fasthttp.RequestCtx) ([]Change, error) {
 	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), f.timeout)
 	defer cancel()
 	defer api.Watch(rc.Conn(), 100*time.Millisecond, cancel)()
-	select {
-	case f.turn <- struct{}{}:
-		defer func() { <-f.turn }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 	return find(ctx, query.Metered(f.r), p, f.maxSeries)
 }
 

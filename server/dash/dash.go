@@ -16,7 +16,9 @@ import (
 	"github.com/strandline-db/strandline/server/cache"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/selector"
+	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Paths of the two endpoints.
@@ -43,7 +45,11 @@ func New(r model.Reader, q *query.Engine, o *Options) (*Dash, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	c, err := cache.New(&cache.Options{Name: "dashboard", Life: o.CacheLife, MaxBytes: o.CacheBytes, Registerer: o.Registerer, Clock: o.Clock})
+	co := &cache.Options{Name: "dashboard", Life: o.CacheLife, MaxBytes: o.CacheBytes, Registerer: o.Registerer, Clock: o.Clock}
+	if co.EnsureDefaults(); o.Budget != nil { // its queue is fair, unlike that of the cache
+		co.MaxRunning = co.MaxFlights
+	}
+	c, err := cache.New(co)
 	if err != nil {
 		return nil, err
 	}
@@ -114,9 +120,10 @@ func (d *Dash) serve(rc *fasthttp.RequestCtx, parse func(*fasthttp.Args) (*reque
 	return nil
 }
 
-// fresh waits as long as a computation may take.
+// fresh waits as long as a computation may take. The context does not have the request's read, because
+// a computation that other requests share can outlive it.
 func (d *Dash) fresh(rc *fasthttp.RequestCtx) (synced context.Context, asked bool, err error) {
-	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), d.o.Timeout)
+	ctx, cancel := context.WithTimeout(quota.Context(tracing.Context(context.Background(), rc), rc), d.o.Timeout)
 	defer cancel()
 	return d.o.Fresh(ctx, rc)
 }
@@ -142,11 +149,17 @@ func (d *Dash) compute(rc *fasthttp.RequestCtx, synced context.Context, req *req
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	defer api.Watch(rc.Conn(), d.o.WatchInterval, func() { cancel(context.Canceled) })()
+	owner := budget.Request{Client: quota.Client(rc), What: string(rc.Path())}
 	make := func(ctx context.Context) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, d.o.Timeout)
 		defer cancel()
-		e := &encoder{max: d.o.MaxResponseBytes}
-		warnings, err := req.compute(readContext{ctx, context.WithoutCancel(synced)}, e)
+		ctx, read, err := d.o.Budget.Admit(readContext{ctx, context.WithoutCancel(synced)}, owner)
+		if err != nil {
+			return nil, err
+		}
+		defer read.Close()
+		e := &encoder{max: d.o.MaxResponseBytes, memory: budget.Meter{Read: read}}
+		warnings, err := req.compute(ctx, e)
 		if err != nil {
 			return nil, err
 		}

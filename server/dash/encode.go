@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/promjson"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // layout is RFC 3339 with milliseconds, which every time has.
@@ -17,8 +18,9 @@ const layout = "2006-01-02T15:04:05.000Z07:00"
 
 // encoder appends JSON to a buffer of bounded size.
 type encoder struct {
-	buf []byte
-	max int
+	buf    []byte
+	max    int
+	memory budget.Meter
 }
 
 // check fails once the answer is too large; it is called after each point, so that
@@ -27,7 +29,7 @@ func (e *encoder) check() error {
 	if len(e.buf) > e.max {
 		return &model.LimitError{What: "response bytes", Limit: int64(e.max), Flag: "dashboard-max-response-bytes"}
 	}
-	return nil
+	return e.memory.GrowTo(cap(e.buf))
 }
 
 // finish closes the answer, with the warnings if there are any.

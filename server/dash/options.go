@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -23,6 +24,8 @@ type Options struct {
 	// Lookback is how old the newest sample of a series may be to count as its latest
 	// value. Default 5m.
 	Lookback time.Duration
+	// Budget queues the computations and limits their memory. Nil: only their number is limited.
+	Budget *budget.Budget
 	// Timeout ends a computation. Default 2m.
 	Timeout    time.Duration
 	MaxMetrics int // in one request; default 100

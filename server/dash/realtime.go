@@ -111,7 +111,7 @@ func (d *Dash) newest(ctx context.Context, vs *parser.VectorSelector, now int64)
 	var list []latest
 	c := model.Columns{Context: ctx}
 	for _, s := range sel.Series {
-		if err := ctx.Err(); err != nil {
+		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
 		c.Reset()

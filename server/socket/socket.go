@@ -26,6 +26,17 @@ func Bottom(conn net.Conn) net.Conn {
 	}
 }
 
+// Reset closes a connection without waiting for the peer, and discards the data that has not been sent.
+func Reset(conn net.Conn) {
+	conn = Bottom(conn)
+	if tcp, ok := conn.(interface{ SetLinger(int) error }); ok {
+		_ = tcp.SetLinger(0) // It may be closed already.
+	}
+	if conn != nil {
+		_ = conn.Close()
+	}
+}
+
 // Sender writes to sockets, one after the other. It is for one goroutine at a time; the
 // zero value is ready for use.
 type Sender struct {

@@ -66,6 +66,7 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 		Memory: f.bodies, ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
 		Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(c.MaxConnections, maxOpenFiles()),
+		Budget: env.budget, QueueTimeout: c.QueryTimeout,
 		Ready: env.health.ready, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
 		Metrics: fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(env.reg, promhttp.HandlerOpts{EnableOpenMetrics: true})),
 	}

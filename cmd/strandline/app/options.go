@@ -123,6 +123,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Consistency:       env.cfg.Consistency,
 		Node:              env.cfg.ClusterNode,
 		Scraper:           scraper,
+		Budget:            env.budget,
 		Schemas:           responseSchemas(),
 	}
 	o.Recover, o.ReleaseObjects, o.Splitter = store.recover, store.releaseObjects, splitter{store}
@@ -172,7 +173,7 @@ func classifySyncError(err error) error {
 func dashOptions(env *environment, store *storage, a *api.API) *dash.Options {
 	c := env.cfg
 	o := &dash.Options{
-		Lookback: c.QueryLookbackDelta, Timeout: c.QueryTimeout,
+		Lookback: c.QueryLookbackDelta, Timeout: c.QueryTimeout, Budget: env.budget,
 		MaxMetrics: c.DashboardMaxMetrics, MaxSeries: c.DashboardMaxSeries, MaxResponseBytes: int(c.DashboardMaxResponseBytes),
 		CacheLife: orNegative(c.DashboardCacheLife), CacheBytes: env.memory().dashboardCache,
 		Fresh: a.Fresh, Ready: env.health.ready, Registerer: env.reg, Logger: env.log,

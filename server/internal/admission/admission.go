@@ -1,0 +1,92 @@
+package admission
+
+import (
+	"context"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/socket"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// Read is the read of one request. A nil *Read supports Context and Close.
+type Read struct {
+	ctx  context.Context
+	sent func() // nil unless the response is being sent
+}
+
+type readKey struct{}
+
+// Attach makes the read of ctx the read of a request. fasthttp closes it after the response, or when
+// the connection fails.
+func Attach(ctx context.Context, rc *fasthttp.RequestCtx) *Read {
+	r := &Read{ctx: ctx}
+	rc.SetUserValue(readKey{}, r)
+	return r
+}
+
+// Of returns the read of a request, or nil.
+func Of(rc *fasthttp.RequestCtx) *Read {
+	r, _ := rc.UserValue(readKey{}).(*Read)
+	return r
+}
+
+// Context returns a child of ctx that carries the read and is canceled with it.
+func (r *Read) Context(ctx context.Context) context.Context {
+	if r == nil {
+		return ctx
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	context.AfterFunc(r.ctx, func() { cancel(context.Cause(r.ctx)) })
+	return readContext{ctx, r.ctx}
+}
+
+// readContext is a context that also has the values of a read's context.
+type readContext struct {
+	context.Context
+	read context.Context
+}
+
+// Value implements context.Context.
+func (c readContext) Value(key any) any {
+	if v := c.Context.Value(key); v != nil {
+		return v
+	}
+	return c.read.Value(key)
+}
+
+// Send prepares for a response that may have to wait for the client. The read yields its slot, but
+// keeps the memory of the response and counts against the client's max-reads. If the read is canceled,
+// the connection is reset. After an error, the caller must replace the response.
+func (r *Read) Send(rc *fasthttp.RequestCtx) error {
+	read := budget.Of(r.ctx)
+	if !rc.Response.IsBodyStream() { // only the body is left
+		missing := int64(cap(rc.Response.Body())) - read.Bytes()
+		read.Release(-missing)
+		if err := read.Reserve(missing); err != nil {
+			return err
+		}
+	}
+	if err := context.Cause(r.ctx); err != nil {
+		return err
+	}
+	read.Yield()
+	conn, endQuota := rc.Conn(), quota.Streams(rc)
+	stop := context.AfterFunc(r.ctx, func() { socket.Reset(conn) })
+	r.sent = func() { stop(); endQuota() }
+	return nil
+}
+
+// Close implements io.Closer. It ends the read, and may be called more than once.
+func (r *Read) Close() error {
+	if r == nil {
+		return nil
+	}
+	if r.sent != nil {
+		r.sent()
+		r.sent = nil
+	}
+	budget.Of(r.ctx).Close()
+	return nil
+}

@@ -1,0 +1,177 @@
+package server
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"io"
+	"net"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// handlerFunc handles all paths.
+type handlerFunc func(*fasthttp.RequestCtx)
+
+func (f handlerFunc) Handle(rc *fasthttp.RequestCtx) bool { f(rc); return true }
+
+// call serves a request without a connection.
+func (s *Server) call(method, uri, body string) *fasthttp.Response {
+	rc := &fasthttp.RequestCtx{}
+	rc.Request.Header.SetMethod(method)
+	rc.Request.SetRequestURI(uri)
+	rc.Request.SetBodyString(body)
+	s.handle(rc)
+	return &rc.Response
+}
+
+func serverWithBudget(t *testing.T, o *Options, h handlerFunc) *Server {
+	t.Helper()
+	s, err := New(o)
+	require.NoError(t, err)
+	s.Mount(fake{}, h)
+	return s
+}
+
+func TestRoutesUseTheBudget(t *testing.T) {
+	b, charged := budget.New(budget.Options{Slots: 1, Queued: -1}), false
+	s := serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) { charged = budget.Of(api.Context(t.Context(), rc)) != nil })
+	var unqueued []string
+	for _, r := range api.Routes() {
+		if len(r.Methods) == 0 || r.Path == "/debug/pprof/" {
+			continue
+		}
+		path := regexp.MustCompile(`\{\w+\}`).ReplaceAllString(r.Path, "x")
+		if s.call(r.Methods[0], path, ""); r.Service != api.ServiceServer && r.Service != api.ServiceRemoteWrite {
+			require.Equal(t, r.Role == auth.Read || r.Role == auth.Admin, charged, path)
+		}
+		require.Empty(t, b.Status().Reads, path)
+
+		_, other, err := b.Admit(t.Context(), budget.Request{})
+		require.NoError(t, err)
+		rejected := strings.Contains(string(s.call(r.Methods[0], path, "").Body()), "concurrent queries")
+		other.Close()
+		if r.Role == auth.Write || r.Role == api.Public {
+			require.False(t, rejected, path)
+		} else if r.Role == auth.Read && !rejected {
+			unqueued = append(unqueued, strings.TrimPrefix(path, api.Prefix))
+		}
+	}
+	require.ElementsMatch(t, strings.Fields(`query query_range metrics/realtime metrics/historical slo live live/sse metrics/stream
+		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications cluster/status /metrics`), unqueued)
+}
+
+func TestQueueTimeout(t *testing.T) {
+	b := budget.New(budget.Options{Slots: 1})
+	s := serverWithBudget(t, &Options{Budget: b, QueueTimeout: time.Millisecond}, func(*fasthttp.RequestCtx) {})
+	_, _, err := b.Admit(t.Context(), budget.Request{})
+	require.NoError(t, err)
+	res := s.call("GET", "/api/v1/series", "")
+	require.Equal(t, 503, res.StatusCode())
+	require.Contains(t, string(res.Body()), "timed out in the queue")
+	require.Equal(t, "1", string(res.Header.Peek("Retry-After")))
+	require.Equal(t, budget.Failures{QueueTimeout: 1}, b.Status().Failures)
+}
+
+func awaitReads(t *testing.T, b *budget.Budget, n int, state budget.State) (reads []budget.ReadStatus) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		reads = b.Status().Reads
+		return len(reads) == n && (n == 0 || reads[n-1].State == state)
+	}, time.Minute, time.Millisecond)
+	return reads
+}
+
+func TestQueuedRequestEndsWithItsConnection(t *testing.T) {
+	b := budget.New(budget.Options{Slots: 1})
+	addr := listening(t, guarded(t, &Options{Budget: b, QueueTimeout: time.Hour}))
+	_, _, err := b.Admit(t.Context(), budget.Request{})
+	require.NoError(t, err)
+	c := dial(t, addr)
+	_, err = io.WriteString(c, "GET /api/v1/series?match[]=a&match[]=b&p=secret HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer read\r\n\r\n")
+	require.NoError(t, err)
+	require.Equal(t, budget.Request{Client: "read", What: "/api/v1/series a or b"}, awaitReads(t, b, 2, budget.Queued)[1].Request)
+	require.NoError(t, c.Close())
+	awaitReads(t, b, 1, budget.Running)
+}
+
+func TestParsingIsCharged(t *testing.T) {
+	b, used := budget.New(budget.Options{Bytes: 128 << 20, Wait: time.Millisecond}), int64(0)
+	s := serverWithBudget(t, &Options{Budget: b}, func(*fasthttp.RequestCtx) { used = b.Status().Bytes })
+	large := strings.Repeat("a", 1<<20)
+	for _, c := range []struct {
+		uri, body string
+		want      int64
+	}{
+		{"/api/v1/query?query=up", "", 0},
+		{"/api/v1/query", large[:16<<10], 8 << 20},
+		{"/api/v1/query?query=" + large, "", 48 << 20}, // half of what a client can use
+		{"/api/v1/read", "\x80\x80\x40", 48 << 20},     // declares 1 MiB
+		{"/api/v1/import", large, 0},
+	} {
+		require.Equal(t, 200, s.call("POST", c.uri, c.body).StatusCode())
+		require.InDelta(t, c.want, used, 1<<20, "%.30s", c.uri)
+		require.Zero(t, b.Status().Bytes)
+	}
+	_, other := b.Hold(t.Context(), budget.Request{Client: "0.0.0.0"})
+	require.NoError(t, other.Reserve(90<<20))
+	require.Equal(t, 503, s.call("POST", "/api/v1/query", large).StatusCode())
+	require.Equal(t, 200, s.call("POST", "/api/v1/status/reads", large[:16<<10]).StatusCode(), "status routes have their own share")
+}
+
+func TestReadLastsUntilItsResponseIsSent(t *testing.T) {
+	sum := sha256.Sum256([]byte("r"))
+	a, err := auth.New(&auth.Options{Tokens: []auth.Token{{Name: "team", Hash: hex.EncodeToString(sum[:]), Role: auth.Read, Limits: quota.Limits{Reads: 2}}}})
+	require.NoError(t, err)
+	b, body := budget.New(budget.Options{Bytes: 256 << 20, Slots: 1}), make([]byte, 64<<20) // more than a socket buffers
+	addr := listening(t, serverWithBudget(t, &Options{Budget: b, Auth: a}, func(rc *fasthttp.RequestCtx) { rc.Response.SetBodyRaw(body) }))
+	const request = "GET /api/v1/series HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer r\r\n\r\n"
+	var conns []net.Conn
+	var reads []budget.ReadStatus
+	for i := range 2 {
+		conns = append(conns, dial(t, addr))
+		_, err := io.WriteString(conns[i], request)
+		require.NoError(t, err)
+		reads = awaitReads(t, b, i+1, budget.Sending)
+		require.InDelta(t, len(body), reads[i].Bytes, 2<<20)
+	}
+	require.Equal(t, 429, exchange(t, addr, request))
+	require.NoError(t, testutil.CollectAndCompare(newReadMetrics(b), strings.NewReader(`
+# HELP strandline_read_client_memory_bytes Memory charged to the reads of each of the 10 users, tokens or addresses that use most, in bytes. The series without a client is the sum of the others.
+# TYPE strandline_read_client_memory_bytes gauge
+strandline_read_client_memory_bytes{client=""} 0
+strandline_read_client_memory_bytes{client="team"} 136314880
+`), "strandline_read_client_memory_bytes"))
+
+	require.True(t, b.Cancel(reads[0].ID, io.ErrClosedPipe))
+	awaitReads(t, b, 1, budget.Sending)
+	_, _, err = answerOn(conns[0])
+	require.Error(t, err, "the response of a canceled read is incomplete")
+	_, text, err := answerOn(conns[1])
+	require.NoError(t, err)
+	require.Equal(t, len(body), len(text))
+	awaitReads(t, b, 0, "")
+	require.Equal(t, 200, exchange(t, addr, request))
+}
+
+func TestResponseThatNeverFits(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 1 << 20})
+	res := serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) {
+		rc.Response.Header.SetContentEncoding("gzip")
+		rc.SetBody(make([]byte, 1<<20))
+	}).call("GET", "/api/v1/rules", "")
+	require.Equal(t, 422, res.StatusCode())
+	require.Empty(t, res.Header.ContentEncoding())
+	require.Contains(t, string(res.Body()), "bytes of memory")
+	require.Empty(t, b.Status().Reads)
+}
