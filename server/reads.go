@@ -71,7 +71,7 @@ func (s *Server) admit(ctx context.Context, cancel context.CancelCauseFunc, rc *
 	if string(rc.Path()) == api.Prefix+"read" {
 		size = max(size, int64(api.ReadRequestSize(rc.Request.Body())))
 	}
-	// The estimate is for the worst input, so it must not by itself prevent a request from fitting.
+	// The estimate is for the worst input, so it is capped to leave memory for the read.
 	if parsing := budget.Of(ctx); size > freeInput {
 		if err := parsing.Reserve(min(size*parseBytesPerByte, maxParseBytes, parsing.Remaining()/2)); err != nil {
 			return nil, err

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/dash"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -465,5 +466,21 @@ func TestWarnings(t *testing.T) {
 	f.add(t, "mixed", 65*time.Minute, 0, &histogram.Histogram{Count: 1, Sum: 1, ZeroThreshold: 0.001, ZeroCount: 1})
 	if _, body := f.get(dash.PathHistorical, "metric", "mixed", "agg", "rate"); !strings.Contains(body, `"warnings":["`) {
 		t.Errorf("got %s", body)
+	}
+}
+
+func TestComputationsUseTheBudget(t *testing.T) {
+	b := budget.New(budget.Options{Slots: 1, Queued: -1})
+	f := newFixture(t, &dash.Options{Budget: b})
+	_, other, err := b.Admit(t.Context(), budget.Request{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if code, body := f.get(dash.PathRealtime, "metrics", "m"); code != 503 || !strings.Contains(body, "concurrent queries") {
+		t.Errorf("without a free slot: %d %s", code, body)
+	}
+	other.Close()
+	if code, body := f.get(dash.PathRealtime, "metrics", "m"); code != 200 || len(b.Status().Reads) > 0 {
+		t.Errorf("%d %s, reads %v", code, body, b.Status().Reads)
 	}
 }
