@@ -28,30 +28,30 @@ type scrapeCost struct{ series, labels, metadata, longest, emptyFamilies, work i
 // nhcb specifies that classic histograms are converted. It returns the estimated memory of scraping, in bytes.
 func CheckScraped(ctx context.Context, body []byte, wireSize, maxSize int64, protobuf, nhcb bool) (memory int64, _ error) {
 	var c scrapeCost
+	limit := (&budget{maxBody: maxSize, wire: wireSize, decoded: int64(len(body))}).expansionLimit()
 	if protobuf {
 		c.addFamilies(body)
 		memory = metricMemoryPerByte * int64(c.longest)
 	} else {
-		c.addText(body, nhcb)
+		c.addText(body, nhcb, limit)
 	}
 	if c.longest > model.MaxLabels {
 		return 0, fmt.Errorf("%w: a line or metric is longer than %d bytes", ErrTooLarge, model.MaxLabels)
 	} else if c.emptyFamilies > maxEmptyFamilies {
 		return 0, fmt.Errorf("%w: more than %d metric families have no metrics", ErrTooLarge, maxEmptyFamilies)
+	} else if c.expansion() > limit {
+		return 0, fmt.Errorf("%w: it expands to more than %d bytes of labels and samples; expose fewer labels or histogram buckets", ErrTooLarge, limit)
 	}
 	// The scrape cache keeps the metadata of 11 scrapes. The first MiB is assumed not to change.
-	memory += int64(2*max(len(body), c.labels) + scrapedSeriesMemory*c.series + 11*max(0, c.metadata-1<<20))
-	b := budget{ctx: ctx, maxBody: maxSize, wire: wireSize, decoded: int64(len(body))}
-	if b.expand(int64(c.work+c.labels+costRecord*c.series)) != nil && ctx.Err() == nil {
-		return 0, fmt.Errorf("%w: it expands to more than %d bytes of labels and samples; expose fewer labels or histogram buckets", ErrTooLarge, b.expansionLimit())
-	}
-	return memory, ctx.Err()
+	return memory + int64(2*max(len(body), c.labels)+scrapedSeriesMemory*c.series+11*max(0, c.metadata-1<<20)), ctx.Err()
 }
 
-// addText measures the Prometheus and OpenMetrics text formats.
-func (c *scrapeCost) addText(body []byte, nhcb bool) {
+func (c *scrapeCost) expansion() int64 { return int64(c.work + c.labels + costRecord*c.series) }
+
+// addText measures the Prometheus and OpenMetrics text formats, until the expansion exceeds limit.
+func (c *scrapeCost) addText(body []byte, nhcb bool, limit int64) {
 	bounds := map[string]bool{}
-	for len(body) > 0 {
+	for len(body) > 0 && c.expansion() <= limit {
 		line, rest, _ := bytes.Cut(body, []byte("\n"))
 		comment, quotes := bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte("#")), countQuotes(line)
 		if !comment && quotes%2 == 1 || comment && quotes == 1 && quotedName.Match(line) {

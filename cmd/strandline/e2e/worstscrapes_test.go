@@ -87,7 +87,7 @@ scrape_configs:
   convert_classic_histograms_to_nhcb: true
   metric_relabel_configs: [{action: labelmap, regex: (b.*), replacement: c$1}]
   static_configs: [{targets: [%s]}]
-`, min(3*memoryFactor, 10), strings.Join(targets, ",")), 0o600))
+`, min(5*memoryFactor, 15), strings.Join(targets, ",")), 0o600))
 	s := serveCapped(t, "--scrape-config", config)
 	await := func(t *testing.T, i int, health, cause string) {
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
