@@ -19,10 +19,11 @@ import (
 // each element of samples.
 type scrapeBatch struct {
 	model.Batch
-	samples []sample
-	time    int64     // of the scrape, in milliseconds
-	keys    []byte    // memory of the keys
-	listed  []*series // scratch space of seriesTable.resolve
+	samples  []sample
+	time     int64     // of the scrape, in milliseconds
+	keys     []byte    // memory of the latest keys
+	keyBytes int       // of all keys
+	listed   []*series // scratch space of seriesTable.resolve
 }
 
 type sample struct {
@@ -34,14 +35,21 @@ type sample struct {
 func (b *scrapeBatch) reset() {
 	b.Batch.Reset()
 	clear(b.samples)
-	b.samples, b.keys = b.samples[:0], b.keys[:0]
+	if b.keyBytes > cap(b.keys) {
+		b.keys = make([]byte, 0, b.keyBytes+b.keyBytes/8)
+	}
+	b.samples, b.keys, b.keyBytes = b.samples[:0], b.keys[:0], 0
 }
 
 // key encodes labels without allocating. Keys are not cached between scrapes, because that would add
 // a fifth to the server's memory and save little CPU time.
 func (b *scrapeBatch) key(ls labels.Labels) []byte {
+	if size := 3 * int(ls.ByteSize()); size > cap(b.keys)-len(b.keys) { // with append, the keys would retain every earlier copy
+		b.keys = make([]byte, 0, max(size, 64<<10))
+	}
 	start := len(b.keys)
 	b.keys = model.AppendKey(b.keys, ls)
+	b.keyBytes += len(b.keys) - start
 	return b.keys[start:len(b.keys):len(b.keys)]
 }
 
@@ -51,6 +59,7 @@ type appender struct {
 	term    *term // in which the scrape began; nil if this node was not scraping
 	target  *scrape.Target
 	batch   *scrapeBatch // nil until the response has arrived; holds one of the scraper's slots
+	weight  int64        // held of memoryBudget.writes
 }
 
 // AppenderV2 implements storage.AppendableV2. The scrape package calls it before it sends a request.
@@ -67,6 +76,7 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, _, t int64, v f
 		return 0, nil
 	}
 	if a.batch == nil {
+		a.weight = a.scraper.memory.startWrite(a.target)
 		a.scraper.slots <- struct{}{}
 		a.batch = a.scraper.batches.Get().(*scrapeBatch)
 	}
@@ -80,7 +90,7 @@ func (a *appender) Append(_ storage.SeriesRef, ls labels.Labels, _, t int64, v f
 	for _, e := range o.Exemplars {
 		b.Exemplars = append(b.Exemplars, model.Exemplar{T: e.Ts, Value: e.Value, Labels: b.key(e.Labels)})
 	}
-	if limit := a.scraper.memory.limit / 2; int64(len(b.keys)) > limit { // relabeling can multiply the labels of a response
+	if limit := a.scraper.memory.targetLimit / 2; int64(b.keyBytes) > limit { // relabeling can multiply the labels of a response
 		return 0, fmt.Errorf("scrape memory limit exceeded: the labels total more than %d bytes after relabeling", limit)
 	}
 	entry.To, entry.HTo, entry.ETo = len(b.T), len(b.Hist), len(b.Exemplars)
@@ -115,12 +125,13 @@ func (a *appender) Commit() error {
 func (a *appender) Rollback() error {
 	if a.batch != nil {
 		const sampleBytes = 128 // without the key
-		if b := a.batch; worthPooling(len(b.keys)+sampleBytes*len(b.samples), cap(b.keys)+sampleBytes*cap(b.samples)) {
+		if b := a.batch; worthPooling(b.keyBytes+sampleBytes*len(b.samples), cap(b.keys)+sampleBytes*cap(b.samples)) {
 			b.reset()
 			a.scraper.batches.Put(b)
 		}
 		a.batch = nil
 		<-a.scraper.slots
+		a.scraper.memory.writes.Release(a.weight)
 	}
 	return nil
 }

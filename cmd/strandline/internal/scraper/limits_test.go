@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -96,7 +97,9 @@ scrape_configs:
 		"h2": "", "h1": "", "oauth": "", "proxied": "", "zstd": "zstd", "nhcb": ""})
 	s.memory.retain(s.manager.TargetsActive())
 	for _, job := range []string{"plain ü", "proxied", "socket"} {
-		require.Positive(t, s.memory.get(targetKey{job, s.manager.TargetsActive()[job][0].URL().String()}), job)
+		target := s.manager.TargetsActive()[job][0]
+		require.Positive(t, s.memory.get(targetKey{job, target.URL().String()}), job)
+		require.Equal(t, url.QueryEscape(job), target.GetValue(jobLabel))
 	}
 }
 
@@ -126,7 +129,7 @@ func TestMemoryLimit(t *testing.T) {
 			fmt.Fprintf(w, "a%d{b=%q} 1\n", i, value)
 		}
 	})
-	s, _, _ := startScraper(t, Options{MemoryLimit: 12 << 20}, fmt.Sprintf(`
+	s, _, _ := startScraper(t, Options{MemoryLimit: 24 << 20}, fmt.Sprintf(`
 global: {scrape_interval: 500ms}
 scrape_configs:
 - {job_name: ordinary, static_configs: &all [{targets: [%q]}]}
@@ -142,8 +145,8 @@ scrape_configs:
 }
 
 func TestMemoryBudget(t *testing.T) {
-	m := &New(Options{MemoryLimit: 3 * 80 << 20}).memory
-	b := scrape.NewTarget(labels.FromStrings("__scheme__", "http", "__address__", "b"), &config.ScrapeConfig{}, nil, nil)
+	m := newMemoryBudget(4 * 80 << 20)
+	b := scrape.NewTarget(labels.FromStrings("__scheme__", "http", "__address__", "b", jobLabel, "job"), &config.ScrapeConfig{}, nil, nil)
 	set := func(host string, mib int64) error { return m.set(targetKey{"job", "http://" + host}, mib<<20) }
 	require.NoError(t, set("a", 40))
 	require.NoError(t, set("b", 30))
@@ -151,6 +154,8 @@ func TestMemoryBudget(t *testing.T) {
 	require.NoError(t, set("c", 1))
 	require.NoError(t, set("b", 30), "a target keeps its memory")
 	m.retain(map[string][]*scrape.Target{"job": {b}})
-	require.Error(t, set("d", 41))
+	require.ErrorContains(t, set("d", 41), "maximum per target")
+	require.EqualValues(t, 30<<20, m.startWrite(b))
+	require.False(t, m.writes.TryAcquire(11<<20), "large scrapes are written one after another")
 	require.NoError(t, set("d", 40), "only b is retained")
 }

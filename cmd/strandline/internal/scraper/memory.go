@@ -1,22 +1,50 @@
 package scraper
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"math"
+	"net/url"
 	"sync"
 
 	"github.com/prometheus/prometheus/scrape"
+	"golang.org/x/sync/semaphore"
 )
+
+// smallTarget is the maximum charge of a target that takes priority over larger ones, in bytes.
+const smallTarget = 1 << 20
 
 // memoryBudget limits the memory of all targets together. A charge outlasts the scrape, because the
 // scrape package caches every series.
 type memoryBudget struct {
-	limit   int64
+	limit, targetLimit int64
+	// writes limits the total charge of the scrapes that are being parsed and written, which
+	// temporarily takes about twice as much memory again.
+	writes *semaphore.Weighted
+
 	mu      sync.Mutex
 	used    int64
 	charges map[targetKey]int64
 }
 
 type targetKey struct{ job, url string }
+
+// newMemoryBudget returns the budget for the memory limit of the process, which is 0 if there is none.
+func newMemoryBudget(process int64) *memoryBudget {
+	process = cmp.Or(process, math.MaxInt64)
+	return &memoryBudget{limit: process / 4, targetLimit: process / 8, writes: semaphore.NewWeighted(process / 8), charges: map[targetKey]int64{}}
+}
+
+// startWrite waits until a target's scrape can be written. The caller must release the weight from m.writes.
+func (m *memoryBudget) startWrite(t *scrape.Target) (weight int64) {
+	job, _ := url.QueryUnescape(t.GetValue(jobLabel)) // escaped by useProxy
+	if weight = m.get(targetKey{job, t.URL().String()}); weight <= smallTarget {
+		return 0
+	}
+	_ = m.writes.Acquire(context.Background(), weight) // fails only with the context
+	return weight
+}
 
 func (m *memoryBudget) get(target targetKey) int64 {
 	m.mu.Lock()
@@ -29,7 +57,9 @@ func (m *memoryBudget) set(target targetKey, n int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	others := m.used - m.charges[target]
-	if n > m.charges[target] && (others+n > m.limit || n > 1<<20 && others+n > m.limit/8*7) {
+	if n > m.targetLimit {
+		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and the maximum per target is %d", n, m.targetLimit)
+	} else if n > m.charges[target] && (others+n > m.limit || n > smallTarget && others+n > m.limit/8*7) {
 		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and other targets use %d of %d", n, others, m.limit)
 	}
 	m.used, m.charges[target] = others+n, n

@@ -29,6 +29,7 @@ import (
 
 const (
 	jobHeader      = "Strandline-Job"                         // identifies the job of a request to the proxy
+	jobLabel       = "__strandline_job__"                     // identifies the job of a target; the job label can be relabeled
 	nhcbLabel      = "__convert_classic_histograms_to_nhcb__" // overrides the job's option for one target
 	readStep       = 32 << 10                                 // bytes of a response that are read before they are charged
 	maxErrorLength = 4000                                     // of a target's last error, which can quote the response
@@ -43,7 +44,8 @@ func useProxy(job *config.ScrapeConfig) {
 		TLSConfig:   commonconfig.TLSConfig{InsecureSkipVerify: true}, // the connection is in memory
 		HTTPHeaders: &commonconfig.Headers{Headers: map[string]commonconfig.Header{jobHeader: {Values: []string{url.QueryEscape(job.JobName)}}}},
 	}
-	job.RelabelConfigs = append(slices.Clip(job.RelabelConfigs), replaceRule(model.ParamLabelPrefix+scrape.UnixSocketLabel, "$1", scrape.UnixSocketLabel))
+	job.RelabelConfigs = append(slices.Clip(job.RelabelConfigs), replaceRule(model.ParamLabelPrefix+scrape.UnixSocketLabel, "$1", scrape.UnixSocketLabel),
+		replaceRule(jobLabel, url.QueryEscape(job.JobName)))
 	if !job.ConvertClassicHistogramsToNHCBEnabled() {
 		rule := replaceRule(model.ParamLabelPrefix+nhcbLabel, "true", nhcbLabel)
 		rule.Regex = relabel.MustNewRegexp("[1tT].*") // the true values of strconv.ParseBool

@@ -1,7 +1,6 @@
 package scraper
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -66,7 +65,7 @@ type Scraper struct {
 	term               atomic.Pointer[term] // nil while this node does not scrape
 	metrics            metrics
 	batches, responses sync.Pool
-	memory             memoryBudget
+	memory             *memoryBudget
 	ctx                context.Context // canceled by Close
 	slots              chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
 	seed               maphash.Seed
@@ -92,7 +91,7 @@ func New(o Options) *Scraper {
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
-	s.memory.limit, s.memory.charges = cmp.Or(o.MemoryLimit, 1<<62)/3, map[targetKey]int64{}
+	s.memory = newMemoryBudget(o.MemoryLimit)
 	s.responses.New = func() any { return &response{} }
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",
