@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/strandline-db/strandline/engine"
 )
 
 // version is set by the linker (see the Makefile). `go install` sets none: see release.
@@ -29,14 +31,16 @@ func releaseFrom(linked, module string) string {
 	return cmp.Or(linked, module, "dev")
 }
 
+// versionText identifies the binary on its first line. The second line has the feature level, which
+// determines whether the binary can open a data directory.
 func versionText() string {
-	return fmt.Sprintf("strandline %s %s %s/%s", release(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("strandline %s %s %s/%s\nmaximum feature level: %d", release(), runtime.Version(), runtime.GOOS, runtime.GOARCH, engine.LevelNewest)
 }
 
 func newVersion() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Print the version",
+		Short: "Print the version and the maximum feature level",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), versionText())
