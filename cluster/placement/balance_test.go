@@ -81,7 +81,7 @@ func (m *Map) share(name string) float64 {
 	return float64(Replication*len(m.Shards)*m.Weight(name)) / float64(total)
 }
 
-// TestPlacementAtScale produces the table on the manual's scaling page when it is run with -v.
+// TestPlacementAtScale produces the table in ../DESIGN.md when it is run with -v.
 func TestPlacementAtScale(t *testing.T) {
 	for _, tc := range []struct {
 		name, zones string

@@ -10,6 +10,27 @@
 // once per node instead, which halves the response. If the result would depend on the order of the
 // series, Answer.Unfit is set and the caller must read the raw samples instead.
 //
+// # When a query is pushed down
+//
+// Package query decides this; the manual's cluster page lists the supported expressions. The small
+// side of a join is the right one, or the left one with group_right. It can be any expression that
+// returns floats, and is sent to every node. A join is pushed down if all of these conditions hold:
+//
+//   - The other side selects at least 1.5 times as many series.
+//   - The small side is smaller than about 4 MiB, and sending it to each node costs less than fetching
+//     the other side. With "on", only the labels that the join uses count. A constant value counts once.
+//   - No two series of the other side differ only in labels that the join replaces.
+//
+// Joins, topk and bottomk are not pushed down with start timestamps or delayed name removal. The topk and
+// bottomk of native histograms never are. Their sum or avg is pushed down if the series of each group
+// have the same zero threshold and custom bounds.
+//
+// Whether it evaluates a fragment or returns samples, a remote node uses its rollups and sends only the
+// samples that the query needs. The exceptions are native histograms and HA pairs that the querying node
+// merges, for which it sends all samples.
+//
+// # Memory and concurrency
+//
 // Decoded values own their memory. A Fold is not safe for concurrent use; all other types are plain
 // data. The package does not read storage or evaluate expressions.
 package partial

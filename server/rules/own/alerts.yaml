@@ -137,7 +137,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Records in the Kafka topic {{ $labels.topic }} have been waiting for {{ $value | humanizeDuration }}.
-      description: The status page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
+      description: The Cluster page of the web UI shows why a node has paused. Records are lost if the lag exceeds the retention of the topic. See `strandline manual kafka`.
   - alert: StrandlineKafkaUnreachable
     expr: strandline_kafka_up == 0
     for: 5m
