@@ -60,6 +60,7 @@ func TestPageEndsQuery(t *testing.T) {
 	p.open(s.base + "/cluster")
 	p.signIn("read", "password")
 	p.await("the query", row+` !== undefined && document.querySelector('main').innerText.includes('requires the admin role')`)
+	p.await("its client", `[...document.querySelectorAll('[aria-label="Usage per client"] tbody tr')].some(r => r.cells[2].innerText === '1')`)
 	if got := p.read(row + `.querySelectorAll('button').length`); got != "0" {
 		t.Errorf("who may only read has %s buttons", got)
 	}

@@ -5,6 +5,7 @@ import { plural, time } from '../format'
 import { Page } from '../page'
 import { ago } from '../parts'
 import { PollStatus } from '../polled'
+import { Budget } from './budget'
 import { Differences } from './differences'
 import { Problems, useOverview, useSilences } from './health'
 import { Nodes } from './nodes'
@@ -44,6 +45,7 @@ export function Cluster(): JSX.Element {
     {status.data && <Moves status={status.data} changed={status.again} />}
     {status.data?.split && <SplitProgress split={status.data.split} />}
     <ActiveQueries />
+    <Budget />
     {status.data && <Shards status={status.data} />}
     <TopQueries by={address.searchParams.get('by') ?? ''} order={by => show('by', by === 'time' ? '' : by)} />
     <Quotas quotas={health.quotas} />
