@@ -12,18 +12,14 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/prompb"
-
-	"github.com/strandline-db/strandline/bench/peers"
 )
 
-// TestHeavyQueries: twenty queries that would take minutes run at once. Half of them end since
-// their clients leave, and the others at their timeout. Memory stays within what twenty may hold,
-// and the server answers as before.
-func TestHeavyQueries(t *testing.T) {
-	const queries, samples = 20, 500_000
-	s := serve(t, t.TempDir(), "--query-timeout=10m", fmt.Sprint("--query-max-samples=", samples), fmt.Sprint("--query-max-concurrent=", queries))
+// TestSlowQueriesEnd runs twenty queries that would take minutes. Half of them end because their
+// clients disconnect, and the others at their timeout. TestMemoryLimit checks memory use.
+func TestSlowQueriesEnd(t *testing.T) {
+	const queries = 20
+	s := serve(t, t.TempDir(), "--query-timeout=10m")
 	fillHour(t, s.base)
-	before := s.anon(t)
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	var wg sync.WaitGroup
@@ -47,10 +43,6 @@ func TestHeavyQueries(t *testing.T) {
 	leave()
 	wg.Wait()
 	await(t, "all end", func() error { return activeQueries(t, s.base, 0) })
-	peak, err := peers.PeakRSS(s.cmd.Process.Pid)
-	if most := before + queries*samples*16*2 + 128<<20; err != nil || peak > most {
-		t.Errorf("memory grew from %d to %d MiB, %d at most were expected; %v", before>>20, peak>>20, most>>20, err)
-	}
 	if status, text, err := ask(t.Context(), s.base+"/api/v1/query?time=4600&query=count(heavy)"); err != nil || status != http.StatusOK {
 		t.Errorf("%d %s %v", status, text, err)
 	}
