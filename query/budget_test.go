@@ -57,13 +57,14 @@ func TestBudgetLimitsEvaluation(t *testing.T) {
 	}{
 		{expr: "m"},
 		{expr: "m > -1"},
-		{expr: "count(sum by (i) (m))"},
+		{expr: "count(sum by (i) (m > -1))"},
+		{expr: "sum by (missing) (m)", fits: true},
 		{expr: "count(m + on (i) (m > -1))"},
 		{expr: "quantile(0.5, m > -1)"},
 		{expr: "count(topk(300, m))"},
 		{expr: "count(sgn(m))"},
 		{expr: "m @ 10"},
-		{expr: "count(max_over_time(sum by (i) (m)[1s:10ms]))"},
+		{expr: "count(max_over_time(sum by (i) (m > -1)[1s:10ms]))"},
 		{expr: `count(count_values without () ("v", m))`},
 		{expr: "count(limitk(1, m))", fallsBack: true},
 		{expr: "limit_ratio(1, m @ 10)", fallsBack: true},
@@ -122,7 +123,7 @@ func (m *samplesRead) Queried(n int64) { m.Store(n) }
 func TestTooLargeQueryIsRejectedEarly(t *testing.T) {
 	s := querytest.New()
 	load(t, s, budgetSeries, 20)
-	for _, expr := range []string{"m", "2 * rate(m[1m])", "limitk(1, m)"} {
+	for _, expr := range []string{"m", "2 * rate(m[1m])", "sum by (i) (m)", "limitk(1, m)"} {
 		e, _ := budgetEngine(t, s, 2*smallBudget, query.Options{})
 		var read samplesRead
 		_, err := budgetRange(query.Allowance{Samples: 1 << 30, Meter: &read}.Context(t.Context()), e, expr)

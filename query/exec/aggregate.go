@@ -131,7 +131,7 @@ func (a *aggregation) cover(k int, s *series, histograms bool) error {
 		return nil
 	}
 	offset, n := before-group.from, len(group.vals)
-	size, bytes := 1, valueBytes*int(1+truth(a.fold.aux)+truth(a.fold.counts))
+	size, bytes := 1, a.fold.bytes()
 	if histograms {
 		size = new(nativehist.Sum).Samples()
 		bytes += size * footprint.Point
@@ -160,6 +160,9 @@ type fold struct {
 	// finish, if set, converts the values of a group to its result.
 	finish func(vals []float64, acc *accumulator)
 }
+
+// bytes returns the size of the state of one group and step.
+func (f fold) bytes() int { return valueBytes * int(1+truth(f.aux)+truth(f.counts)) }
 
 var folds = map[parser.ItemType]fold{
 	parser.SUM:    {aux: true, add: addToSum, finish: finishSum},

@@ -18,9 +18,16 @@ func (s *selector) checkRetained(ctx context.Context) error {
 	if len(s.sel.filters) > 0 || int64(len(list))*int64(s.when.n)*footprint.Point <= read.Remaining() {
 		return nil
 	}
-	size := s.ev.retainedBytes(s.sel.of)
+	size, by := s.ev.retainedBytes(s.sel.of)
 	if size == 0 {
 		return nil
+	}
+	if by != nil { // a group has at least the steps of its first series
+		groups := newGroups(*by)
+		list = slices.DeleteFunc(slices.Clone(list), func(src model.Series) bool {
+			_, isNew := groups.of(&series{src: src})
+			return !isNew
+		})
 	}
 	// The read equals that of the workers, so that it shares their downloads and cached responses.
 	r := &reading{}
@@ -41,8 +48,10 @@ func (s *selector) checkRetained(ctx context.Context) error {
 	}))
 }
 
-// retainedBytes returns the memory that the query certainly retains for each value of a selector.
-func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) int {
+// retainedBytes returns the memory that the query certainly retains for each value of a selector, or, if by
+// is not nil, for each value of a group.
+func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) (size int, by *grouping) {
+	relabeled := false
 	var child parser.Expr = vs
 	for _, parent := range slices.Backward(ancestors(ev.q.Stmt.Expr, vs)) {
 		var retains, passes bool
@@ -52,8 +61,12 @@ func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) int {
 		case *parser.Call:
 			name := e.Func.Name
 			retains = name == "histogram_quantile"
+			relabeled = relabeled || strings.HasPrefix(name, "label_")
 			passes = valueFunctions[name] != nil || strings.HasPrefix(name, "label_") || rangeFunctions[name] != nil && name != "absent_over_time"
 		case *parser.AggregateExpr:
+			if f, ok := folds[e.Op]; ok && !relabeled && !newGrouping(e).keepsNames() {
+				return f.bytes(), new(newGrouping(e))
+			}
 			retains = e.Op == parser.QUANTILE
 		case *parser.BinaryExpr:
 			if m := e.VectorMatching; e.LHS.Type() == parser.ValueTypeVector && e.RHS.Type() == parser.ValueTypeVector {
@@ -63,11 +76,11 @@ func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) int {
 			}
 		}
 		if retains {
-			return valueBytes
+			return valueBytes, nil
 		}
 		if child = parent; !passes {
-			return 0
+			return 0, nil
 		}
 	}
-	return ev.resultBytes
+	return ev.resultBytes, nil
 }
