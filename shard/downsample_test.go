@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/internal/rollup"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -447,6 +449,33 @@ func TestRebuildKeepsDownsampledData(t *testing.T) {
 	w.open(r)
 	if w.check(r, true); w.estimated == 0 {
 		t.Error("no read returned estimates")
+	}
+}
+
+func TestEstimatesAreCharged(t *testing.T) {
+	w := newDownsampleWorld(t, 1, 1)
+	r, start := w.replicas[0], w.now
+	const n = 20 * halfHour / 1000
+	w.now += 40 * halfHour
+	b := &model.Batch{Series: []model.BatchSeries{{Key: senderKey("a"), To: n}}}
+	for i := range int64(n) {
+		b.T, b.V, b.ST = append(b.T, start+i*1000), append(b.V, float64(i)), append(b.ST, 0)
+	}
+	w.apply(w.encode(b), w.downsample(Cutoffs{{T: start + n*1000}}, ""))
+	w.settle(r)
+	for bytes, want := range map[int64]error{n * 8: model.ErrLimit, n * 64: nil} {
+		ctx, read := budget.New(budget.Options{Bytes: bytes}).Hold(t.Context(), budget.Request{})
+		sel, err := r.Select(ctx, &model.SelectRequest{MinT: start, MaxT: w.now})
+		w.must(err)
+		if err := sel.Series[0].Read(&model.Columns{Fill: model.FillPoint}); !errors.Is(err, want) {
+			t.Errorf("Read with %d bytes returned %v", bytes, err)
+		}
+		all := &model.Windows{First: w.now, Width: w.now - start, Count: 1, Need: model.NeedAll}
+		if err := sel.Series[0].(model.WindowedSeries).ReadWindows(&model.Columns{Fill: model.FillPoint}, all); !errors.Is(err, want) {
+			t.Errorf("ReadWindows with %d bytes returned %v", bytes, err)
+		}
+		w.must(sel.Close())
+		read.Close()
 	}
 }
 

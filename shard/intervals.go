@@ -89,6 +89,17 @@ func appendFloats(dst, src *model.Columns) {
 	dst.T, dst.V = append(dst.T, src.T...), append(dst.V, src.V...)
 }
 
+// estimatedBytes returns the memory of the samples that the intervals represent, in growing columns.
+func (ivs intervals) estimatedBytes() int {
+	samples := 0
+	for i := range ivs {
+		for _, n := range ivs[i].N {
+			samples += int(n)
+		}
+	}
+	return samples * floatBytes * 5 / 4
+}
+
 // estimate replaces the intervals of the finished r.m with their real and estimated samples, and lists
 // the estimates that overlap a time range.
 func (x *selected) estimate(r *seriesReader, minT, maxT int64) {

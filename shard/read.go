@@ -141,6 +141,9 @@ func (x *selected) gather(r *seriesReader) error {
 			return err
 		}
 		if r.estimates {
+			if err := r.memory.Add(r.m.intervals.estimatedBytes()); err != nil {
+				return err
+			}
 			x.estimate(r, x.sel.minT, x.sel.maxT)
 		}
 		r.m.clipInPlace(x.sel.minT, x.sel.maxT)

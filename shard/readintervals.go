@@ -138,6 +138,9 @@ func (r *windowReader) addGathered(senders []merger) error {
 		if err := r.addUpTo(senders, start+rollup.IntervalLength); err != nil {
 			return err
 		}
+		if err := r.s.memory.GrowTo(floatBytes * len(r.dst.T)); err != nil {
+			return err
+		}
 	}
 }
 
