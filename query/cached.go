@@ -215,9 +215,8 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 	r.e.cache.hits.Add(r.grid.count(r.asked) - computed)
 	if runs[0] == r.asked {
 		res := r.q.evaluate(ctx)
-		// The cache needs a copy, which must not make the query fail.
-		if part := r.part(ctx, r.q, res, r.asked); part != nil && part.copyBytes() <= r.e.cache.most && budget.Of(ctx).Remaining() >= part.copyBytes() &&
-			budget.Of(ctx).Reserve(part.copyBytes()) == nil {
+		// The cache needs a copy, which must not make the query wait or fail.
+		if part := r.part(ctx, r.q, res, r.asked); part != nil && part.copyBytes() <= r.e.cache.most && budget.Of(ctx).TryReserve(part.copyBytes()) {
 			r.keep(ctx, x, []*answer{part})
 		} else {
 			r.forget(ctx)
@@ -244,11 +243,8 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 		r.q.addStats(q)
 		parts, joined = append(parts, part), joined+part.copyBytes()
 	}
-	if joined > budget.Of(ctx).Remaining() { // one evaluation needs no copy
+	if !budget.Of(ctx).TryReserve(joined) { // one evaluation needs no copy
 		return r.q.evaluate(ctx)
-	}
-	if err := budget.Of(ctx).Reserve(joined); err != nil {
-		return &promql.Result{Err: err}
 	}
 	a, torn := r.keep(ctx, x, parts)
 	switch {

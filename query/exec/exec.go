@@ -103,10 +103,10 @@ type evaluation struct {
 	held, peak int64
 	gaps       int64 // the part of held that is counted for steps without a value
 
-	read         *budget.Read // closed at the end of the attempt
-	memory       budget.Meter // what nodes retain; workers and batches have their own meters
-	sharedMemory budget.Meter // the peak of shared
-	resultBytes  int          // that the caller retains per value
+	read        *budget.Read // closed at the end of the attempt
+	memory      budget.Meter // what nodes retain; workers and batches have their own meters
+	sharedPeak  int          // the maximum of shared, which stays charged
+	resultBytes int          // that the caller retains per value
 }
 
 // Run evaluates a query. The error is ErrUnsupported, one of the storage, or the context's. There
@@ -234,7 +234,7 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 	defer func() { err = recovered(recover(), err) }()
 	ctx, ev.read = budget.Part(ctx)
 	defer ev.read.Close()
-	ev.memory.Read, ev.sharedMemory.Read = ev.read, ev.read
+	ev.memory.Read = ev.read
 	q, expr := ev.q, ev.q.Stmt.Expr
 	switch expr.Type() {
 	case parser.ValueTypeVector, parser.ValueTypeScalar:

@@ -33,9 +33,11 @@ func (c *copies) add(ev *evaluation, s *series) bool {
 	if s.hists != nil || ev.shared+n > maxSharedPoints || ev.allows(int64(ev.shared+n)) != nil {
 		return false
 	}
-	if bytes := (ev.shared + n) * valueBytes; int64(bytes) > ev.read.Remaining()/4 || ev.sharedMemory.GrowTo(bytes) != nil {
+	more := max(0, ev.shared+n-ev.sharedPeak)
+	if int64(ev.shared+n)*valueBytes > ev.read.Remaining()/4 || !ev.read.TryReserve(int64(more)*valueBytes) {
 		return false
 	}
+	ev.sharedPeak += more
 	c.list, c.points, ev.shared = append(c.list, s.clone()), c.points+n, ev.shared+n
 	return true
 }
