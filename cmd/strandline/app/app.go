@@ -223,7 +223,7 @@ func (in *instance) stop(reason string) error {
 	s.store.drain()
 	err := errors.Join(s.live.close(), s.rules.close(), in.front.shutdown())
 	start := time.Now()
-	err = errors.Join(err, s.closeQueryAPIs(), s.store.flush(in.env.log), s.store.db.Close())
+	err = errors.Join(err, s.closeQueryAPIs(), s.tracker.Close(), s.store.flush(in.env.log), s.store.db.Close())
 	if err == nil {
 		in.env.log.Info("stopped", "flush_took", time.Since(start))
 	}
