@@ -3,6 +3,7 @@ package exec
 import (
 	"cmp"
 	"context"
+	"runtime"
 )
 
 const (
@@ -15,7 +16,21 @@ const (
 	// windows, per worker if the steps of a series are divided among workers.
 	minDividedSteps = 64
 	minDividedWork  = 1 << 14
+	// yieldWork is about 100 microseconds of work, in samples and steps, and seriesWork is the fixed work
+	// for a series.
+	yieldWork, seriesWork = 1 << 13, 64
 )
+
+// yield lets other goroutines run after some work, if several queries compete for the CPU. Go preempts a
+// goroutine only after 10 ms, so a small query would wait that long for each large one, several times.
+func (ev *evaluation) yield(r *reading, work int) {
+	if r.work += work; r.work < yieldWork {
+		return
+	}
+	if r.work = 0; ev.q.Memory != nil && ev.q.Memory.evaluations.Load() > 2 {
+		runtime.Gosched()
+	}
+}
 
 // reserve gives s the span [from, to), with undefined values.
 func (r *reading) reserve(s *series, from, to int) {
@@ -68,6 +83,7 @@ func (ev *evaluation) compute(ctx context.Context, workers []*reading, divisible
 		if err != nil {
 			return err
 		}
+		ev.yield(r, seriesWork+len(s.vals)+len(r.win.t)+int(r.cols.Bytes))
 		if r.computed, r.load = r.computed+1, r.load+len(s.vals); s.hists != nil {
 			r.load += (histogramPoints - 1) * len(s.vals)
 		}

@@ -236,6 +236,10 @@ func attempt(ctx context.Context, ev *evaluation, drain drainFunc) (_ *Result, e
 	defer ev.read.Close()
 	ev.memory.Read = ev.read
 	q, expr := ev.q, ev.q.Stmt.Expr
+	if q.Memory != nil {
+		q.Memory.evaluations.Add(1)
+		defer q.Memory.evaluations.Add(-1)
+	}
 	switch expr.Type() {
 	case parser.ValueTypeVector, parser.ValueTypeScalar:
 	default:

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/query/internal/nativehist"
@@ -14,7 +15,8 @@ const keptSamples = 1 << 20
 // Memory keeps what queries worked in for the next ones. The zero value is ready, and safe for
 // concurrent use.
 type Memory struct {
-	readings sync.Pool // *reading
+	readings    sync.Pool    // *reading
+	evaluations atomic.Int64 // in progress
 }
 
 func (m *Memory) reading() *reading {

@@ -93,6 +93,7 @@ type reading struct {
 	// their number, and load is their size in points.
 	arena          []float64
 	computed, load int
+	work           int // since the last yield
 	// samples and read have an element per step if the tally counts per step, and otherwise one.
 	samples, read []int64
 	// lastSamples and lastRead are those of the previous series, if counted is set.
@@ -335,6 +336,7 @@ func (s *selector) drain(ctx context.Context, r *reading) error {
 	if err := done(ctx); err != nil {
 		return err
 	}
+	s.ev.yield(r, len(c.T))
 	out := w.src
 	if out.vals == nil { // the end of the span is not known yet
 		r.reserve(out, s.when.before(c.T[0]), s.when.n)
