@@ -31,6 +31,8 @@ type API struct {
 	base   context.Context
 	stop   context.CancelCauseFunc
 
+	openAPIOnce func() ([]byte, error) // generating the document allocates many times its size
+
 	encoders sync.Pool // *encoder
 	packers  sync.Pool // *gzip.Writer: a new one clears more memory than most answers take
 }
@@ -40,6 +42,7 @@ type API struct {
 func New(r model.Reader, q *query.Engine, opts *Options) *API {
 	a := &API{r: r, q: q, opts: opts.EnsureDefaults(), router: NewRouter()}
 	a.base, a.stop = context.WithCancelCause(context.Background())
+	a.openAPIOnce = sync.OnceValues(a.openAPIText)
 	return a
 }
 

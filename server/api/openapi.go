@@ -27,7 +27,7 @@ type object = map[string]any
 
 // openAPI responds with the OpenAPI 3.1 document of the route table.
 func (a *API) openAPI(_ context.Context, f *form) (*answer, error) {
-	text, err := a.openAPIText()
+	text, err := a.openAPIOnce()
 	if err != nil {
 		return nil, internal(err)
 	}
