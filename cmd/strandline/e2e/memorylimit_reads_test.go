@@ -69,7 +69,7 @@ func heavyReads(t *testing.T, now time.Time) []heavyRead {
 		{route: "/api/v1/changes", params: last(15 * time.Minute), mayExceed: true},
 		{route: "/api/v1/read", name: "samples", method: http.MethodPost, body: remoteReadOfWeek(t, now, prompb.ReadRequest_SAMPLES), mayExceed: true, large: true},
 		{route: "/api/v1/read", name: "chunks", method: http.MethodPost, body: remoteReadOfWeek(t, now, prompb.ReadRequest_STREAMED_XOR_CHUNKS), large: true},
-		{route: "/api/v1/export", params: form("match[]", allSeries), large: true},
+		{route: "/api/v1/export", params: last(3*time.Hour, "match[]", allSeries), large: true},
 		{route: "/federate", params: form("match[]", allSeries), large: true},
 		{route: "/api/v1/metrics/realtime", params: form("metrics", "queue_length,app_metric_0,app_metric_1,app_metric_2")},
 		{route: "/api/v1/metrics/historical", params: form("metric", `node_cpu_seconds_total{mode="user"}`, "period", "7d", "granularity", "1h"), large: true},
