@@ -10,7 +10,6 @@ import (
 	"unsafe"
 
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -88,7 +87,7 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 	}
 	x := &servedFeed{shards: shards, kick: make(chan struct{}, 1)}
 	var err error
-	ctx, x.memory.Read = f.n.opts.Budget.Hold(ctx, peerRequest(ctx, "feed of "+shard.Matchers(req.Matchers).String()))
+	ctx, x.memory.Read = f.n.opts.Budget.Hold(ctx, peerRequest(ctx, fmt.Sprint("feed of ", req.Matchers)))
 	x.feed, err = f.n.replicas.Subscribe(ctx, shards, &model.FeedRequest{Matchers: req.Matchers, MaxSeries: req.MaxSeries,
 		Buffer: int(min(buffer, maxFeedBuffer)), Wake: x.wake})
 	if err != nil {

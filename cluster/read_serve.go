@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -101,7 +100,7 @@ func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []by
 	if life != 0 && life != l.life {
 		return nil, errNoReplica
 	}
-	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "select "+shard.Matchers(reqs[0].Matchers).String()))
+	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("select ", reqs[0].Matchers)))
 	if err != nil {
 		return nil, err
 	}
@@ -285,7 +284,7 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	if life != 0 && life != l.life || !l.holdsAll(shards) {
 		return nil, errNoReplica
 	}
-	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "labels or exemplars of "+shard.Matchers(req.Matchers).String()))
+	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("labels or exemplars of ", req.Matchers)))
 	if err != nil {
 		return nil, err
 	}
