@@ -249,6 +249,9 @@ func (a *API) appendResult(ctx context.Context, e *encoder, q *prompb.Query) err
 		if err := e.check(); err != nil {
 			return err
 		}
+		if err := e.memory.Read.Check(int64(snappy.MaxEncodedLen(len(e.buf)))); err != nil { // for the compressed copy
+			return err
+		}
 	}
 	head := protowire.AppendTag(nil, 1, protowire.BytesType)
 	head = protowire.AppendVarint(head, uint64(len(e.buf)-start))
