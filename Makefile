@@ -245,7 +245,7 @@ soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 12h -run 'TestScatter|TestPlaces' ./query -args -seeds $$(($(SEEDS) / 100))
 	go test -count=1 -tags invariants -timeout 12h -run 'TestMonthsAgainstPrometheus|TestChurnAgainstPrometheus' ./query -args -seeds $$(($(SEEDS) / 200))
 	go test -count=1 -tags invariants -timeout 12h -run TestAgainstPrometheus ./query/exec -args -expressions $(SEEDS)
-	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v ./cmd/strandline/e2e -run 'TestKillUnderIngest|TestPowerCut|TestFailpoints|TestClusterFaults|TestSplitSIGKILL|TestSplitKeepsReadsCorrect|TestPartitions|TestLinks|TestLinearizable|TestBlackout|TestRejoin|TestLive|TestLaggards|TestRestoreFromBucket|TestKillDuringUpload' -args -soak -rounds $(ROUNDS)
+	go test -count=1 -tags invariants -timeout 12h -parallel 1 -v ./cmd/strandline/e2e -run 'TestKillUnderIngest|TestPowerCut|TestFailpoints|TestClusterFaults|TestSplitSIGKILL|TestSplitKeepsReadsCorrect|TestPartitions|TestLinks|TestLinearizable|TestBlackout|TestRejoin|TestLive|TestLaggards|TestMemoryLimit|TestRestoreFromBucket|TestKillDuringUpload' -args -soak -rounds $(ROUNDS)
 	go test -count=1 -tags invariants -timeout 1h ./engine -run 'TestRestoreEveryPointInTime|TestRestore.*OfSplits|TestGarbageCollectionCrashes' -args -histories 100
 
 # The peers are kept outside PATH, so that the tests use the system's version.

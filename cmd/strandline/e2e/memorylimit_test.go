@@ -33,7 +33,8 @@ const (
 	containerBytes = 512 << 20
 	crowdSize      = 50
 	// crowdCPU is the server's CPU time after which the clients of a crowd disconnect. Unlike a
-	// duration, it makes the server do the same work on a busy machine as on an idle one.
+	// duration, it makes the server do the same work on a busy machine as on an idle one. With -soak,
+	// it is five times as long.
 	crowdCPU = 1500 * time.Millisecond
 )
 
@@ -233,6 +234,10 @@ func (r *heavyRead) sendCrowd(t *testing.T, s *strandline, read bool) {
 // awaitWork returns when done is closed, or when the server has used crowdCPU or is almost idle.
 func awaitWork(s *strandline, done <-chan struct{}) {
 	first, _ := s.CPU() // an error means that the server has exited, which the caller notices
+	enough := crowdCPU
+	if *soak {
+		enough *= 5
+	}
 	const tick, ticks = 250 * time.Millisecond, 4
 	for used := []time.Duration{first}; ; {
 		select {
@@ -242,7 +247,7 @@ func awaitWork(s *strandline, done <-chan struct{}) {
 		}
 		cpu, err := s.CPU()
 		idle := len(used) >= ticks && cpu-used[len(used)-ticks] < ticks*tick/10
-		if err != nil || cpu-first >= crowdCPU || idle && done == nil {
+		if err != nil || cpu-first >= enough || idle && done == nil {
 			return
 		}
 		used = append(used, cpu)
