@@ -11,7 +11,6 @@ PROMTOOL := github.com/prometheus/prometheus/cmd/promtool@v0.316.0
 VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.151.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
-APIDIFF := golang.org/x/exp/cmd/apidiff@v0.0.0-20261014143641-f0251eb4aa3e
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 FUZZTIME := 60s
@@ -208,23 +207,14 @@ alerts-test: setup ## trigger each built-in alert and verify that it fires and r
 RELEASED := fcf1f6b6
 OLDER := b1dddc9
 
-MODULE := github.com/strandline-db/strandline
-# The same build tag as in the tests, so that both use the same compiled packages.
-RUN_APIDIFF := $(LAZY_GC) GOFLAGS='$(GOFLAGS) -tags=invariants' go run $(APIDIFF)
-RELEASED_API = $(CACHE)/api/$(RELEASED)-$(notdir $(APIDIFF))
+# Earlier versions come from the git history, so they cannot be edited to make a check pass.
+$(CACHE)/source/%/go.mod:
+	@git cat-file -e '$*^{commit}' || { echo "This target needs commit $*. Use a full clone, or run: git fetch --unshallow"; exit 1; }
+	@rm -rf $(@D) $(@D).tmp; mkdir -p $(@D).tmp; git archive $* | tar -x -C $(@D).tmp; mv $(@D).tmp $(@D)
 
-# The baseline is built from the git history, so it cannot be edited to make the check pass.
-$(RELEASED_API):
-	@git cat-file -e '$(RELEASED)^{commit}' || \
-		{ echo "The API check needs commit $(RELEASED). Use a full clone, or run: git fetch --unshallow"; exit 1; }
-	@rm -rf $(@D); mkdir -p $(@D)/source; git archive $(RELEASED) | tar -x -C $(@D)/source
-	@cd $(@D)/source && $(RUN_APIDIFF) -m -w $@.tmp $(MODULE)
-	@rm -r $(@D)/source; mv $@.tmp $@
-
-# apidiff exits with status 0 even if it finds incompatible changes. It ignores internal packages.
 # engine.LevelNewest is exempt, because it is defined to increase with every feature level.
-api-check: $(RELEASED_API) ## fail if the exported Go API has changed incompatibly since RELEASED
-	@changes=$$($(RUN_APIDIFF) -m -incompatible $< $(MODULE) | sed '/engine\.LevelNewest: value changed/d'); \
+api-check: $(CACHE)/source/$(RELEASED)/go.mod ## fail if the exported Go API has changed incompatibly since RELEASED
+	@changes=$$($(LAZY_GC) go run ./cmd/strandline/internal/apicheck $(<D) . | sed '/engine\.LevelNewest: value changed/d'); \
 	[ -z "$$changes" ] || { echo "Incompatible API changes since $(RELEASED):"; echo "$$changes"; exit 1; }; \
 	echo "The API is compatible with $(RELEASED)."
 
