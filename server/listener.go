@@ -10,14 +10,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// longestPause bounds how long a listener waits before it tries again.
-const longestPause = time.Second
-
-// patient is a listener that outlives what the system can't do for the moment, such as to
-// open one more file: fasthttp takes any such error for the end. Its connections take long URLs.
-type patient struct {
+// retryListener retries after temporary system errors, such as too many open files, because fasthttp
+// stops serving after any error from Accept. Its connections accept long URLs.
+type retryListener struct {
 	net.Listener
 	tls      *tls.Config         // nil: none
 	memory   *semaphore.Weighted // for long URLs
@@ -25,37 +24,35 @@ type patient struct {
 	warnings *rate.Limiter
 }
 
-func newPatient(ln net.Listener, o *Options) *patient {
-	return &patient{Listener: ln, tls: o.TLS, memory: o.Memory, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
+func newRetryListener(ln net.Listener, o *Options) *retryListener {
+	return &retryListener{Listener: ln, tls: o.TLS, memory: o.Memory, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
 }
 
 // Accept implements net.Listener.
-func (p *patient) Accept() (net.Conn, error) {
-	pause := 5 * time.Millisecond
-	for {
-		c, err := p.Listener.Accept()
+func (l *retryListener) Accept() (net.Conn, error) {
+	for attempt := 1; ; attempt++ {
+		c, err := l.Listener.Accept()
 		if tcp, ok := c.(*net.TCPConn); ok {
-			return p.wrap(tcp), err
+			return l.wrap(tcp), err
 		}
 		var errno syscall.Errno
 		if err == nil || errors.Is(err, net.ErrClosed) || !errors.As(err, &errno) {
 			return c, err
 		}
-		if p.warnings.Allow() {
-			p.log.Warn("failed to accept a connection; retrying", "err", err)
+		if l.warnings.Allow() {
+			l.log.Warn("failed to accept a connection; retrying", "err", err)
 		}
-		time.Sleep(pause)
-		pause = min(2*pause, longestPause)
+		time.Sleep(clock.Backoff(5*time.Millisecond, time.Second, attempt))
 	}
 }
 
-func (p *patient) wrap(tcp *net.TCPConn) net.Conn {
-	c := &conn{TCPConn: tcp, first: firstLine{memory: p.memory}, writes: idleDeadline{timeout: writeTimeout}}
-	if p.tls == nil {
+func (l *retryListener) wrap(tcp *net.TCPConn) net.Conn {
+	c := &conn{TCPConn: tcp, first: firstLine{memory: l.memory}, writes: idleDeadline{timeout: writeTimeout}}
+	if l.tls == nil {
 		return c
 	}
 	c.first = firstLine{part: lineOver}
-	return &secured{Conn: tls.Server(c, p.tls), first: firstLine{memory: p.memory}}
+	return &secured{Conn: tls.Server(c, l.tls), first: firstLine{memory: l.memory}}
 }
 
 // secured is a connection with TLS.

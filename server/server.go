@@ -197,7 +197,7 @@ func (s *Server) Serve(ln net.Listener) error {
 	if err := s.Permit(ln.Addr()); err != nil {
 		return err
 	}
-	return s.http.Serve(newPatient(ln, &s.o))
+	return s.http.Serve(newRetryListener(ln, &s.o))
 }
 
 // Shutdown closes the listener and waits for in-flight requests until ctx is canceled.

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cmd/strandline/app"
 	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 var (
@@ -172,10 +173,7 @@ func (c *splitCommand) follow(ctx context.Context, w io.Writer, plan *app.SplitP
 			fmt.Fprintln(w, line)
 			printed = line
 		}
-		select {
-		case <-time.After(splitPollInterval):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, clock.Real{}, splitPollInterval)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -296,27 +297,21 @@ func (t *target) run(ctx context.Context) {
 	}
 }
 
-// try posts a batch until it is taken, refused for good, or out of attempts.
+// try posts a batch until it is accepted or permanently rejected, or no attempts remain.
 func (t *target) try(ctx context.Context, batch []Alert) error {
 	body, err := json.Marshal(batch)
 	if err != nil {
 		return err
 	}
-	pause := t.s.o.Backoff
 	for n := 1; ; n++ {
 		again, err := t.post(ctx, body)
 		if err == nil || !again || n >= t.s.o.Attempts {
 			return err
 		}
 		t.s.metrics.errors.WithLabelValues(t.url).Add(float64(len(batch)))
-		ch, release := t.s.o.Clock.After(pause)
-		select {
-		case <-ctx.Done():
-			release()
+		if !clock.Sleep(ctx, t.s.o.Clock, clock.Backoff(t.s.o.Backoff, math.MaxInt64, n)) {
 			return ctx.Err()
-		case <-ch:
 		}
-		pause *= 2
 	}
 }
 

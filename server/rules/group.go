@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/util/strutil"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // group is a group of rules at work. run owns it; the methods that look may be called meanwhile.
@@ -221,16 +222,9 @@ func (g *group) run(ctx context.Context, restore bool) {
 	}
 }
 
-// wait reports whether t has come, and not the end of ctx.
+// wait returns true at time t, or false as soon as ctx is done.
 func (g *group) wait(ctx context.Context, t time.Time) bool {
-	ch, release := g.o.Clock.After(t.Sub(g.o.Clock.Now()))
-	defer release()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-ch:
-		return ctx.Err() == nil
-	}
+	return clock.Sleep(ctx, g.o.Clock, t.Sub(g.o.Clock.Now()))
 }
 
 func (g *group) settle(ts time.Time) {

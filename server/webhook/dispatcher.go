@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Dispatcher delivers messages between Start and Stop.
@@ -163,20 +164,9 @@ func (l *lane) run(ctx context.Context) {
 			}
 			continue
 		}
-		l.wait(ctx, l.deliver(ctx, &queue[0]))
-	}
-}
-
-// wait lets d pass, unless the dispatcher stops.
-func (l *lane) wait(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	ch, release := l.d.o.Clock.After(d)
-	defer release()
-	select {
-	case <-ctx.Done():
-	case <-ch:
+		if delay := l.deliver(ctx, &queue[0]); delay > 0 {
+			clock.Sleep(ctx, l.d.o.Clock, delay)
+		}
 	}
 }
 
@@ -240,17 +230,11 @@ func (l *lane) attemptAt(ctx context.Context, c *circuit, t *Target, m *Message)
 	return c.try(ctx, func() error { return l.d.client.post(ctx, t, m.ID(), m.Body) })
 }
 
-// backoff is the pause after the last failure: Backoff doubled for each one before, at
-// most MaxBackoff, less a random half; and no less than a target asked for.
+// backoff returns the delay before the next attempt. Jitter shortens it by up to half, and the
+// target's Retry-After header can extend it up to MaxBackoff.
 func (l *lane) backoff(err error) time.Duration {
 	o := &l.d.o
-	pause := o.Backoff
-	for range l.attempt - 1 {
-		if pause *= 2; pause >= o.MaxBackoff {
-			pause = o.MaxBackoff
-			break
-		}
-	}
+	pause := clock.Backoff(o.Backoff, o.MaxBackoff, l.attempt)
 	pause -= time.Duration(o.Random() * float64(pause) / 2)
 	if e, ok := errors.AsType[*statusError](err); ok {
 		pause = max(pause, min(e.retryAfter, o.MaxBackoff))
@@ -258,20 +242,20 @@ func (l *lane) backoff(err error) time.Duration {
 	return pause
 }
 
-// drop removes a message, delivered or, for a reason, given up. As long as that fails it is
-// tried again, and the message not sent again.
+// drop removes a message that was delivered, or that is discarded for the given reason. It retries
+// until the removal succeeds, so that the message is not sent again.
 func (l *lane) drop(ctx context.Context, r *model.Record, reason string) time.Duration {
 	if reason != "" {
 		l.d.metrics.dropped.WithLabelValues(reason).Inc()
 	}
 	change := &model.RecordChange{Changes: []model.Change{{Key: r.Key, Delete: true}}}
-	for pause := l.d.o.Backoff; ctx.Err() == nil; pause = min(2*pause, l.d.o.MaxBackoff) {
+	for attempt := 1; ctx.Err() == nil; attempt++ {
 		err := l.d.o.Store.ChangeRecords(ctx, change)
 		if err == nil {
 			break
 		}
 		l.d.o.Logger.Warn("failed to remove a webhook message from the queue", "subscription", l.sub, "err", err)
-		l.wait(ctx, pause)
+		clock.Sleep(ctx, l.d.o.Clock, clock.Backoff(l.d.o.Backoff, l.d.o.MaxBackoff, attempt))
 	}
 	return 0
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -212,10 +213,8 @@ func (read reader) retry(ctx context.Context, from, to int64, emit func(*model.B
 		case try == tries || try > 1 && errors.Is(err, transfer.ErrIncomplete):
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, clock.Real{}, time.Duration(try*try)*250*time.Millisecond) {
 			return context.Cause(ctx)
-		case <-time.After(time.Duration(try*try) * 250 * time.Millisecond):
 		}
 	}
 }

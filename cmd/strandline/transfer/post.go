@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // headerWritten are the headers that say how much of a request was stored.
@@ -23,20 +25,17 @@ const headerMerged = "X-Strandline-Samples-Merged"
 // headerReplaced is the number of samples that replaced estimates in downsampled data.
 const headerReplaced = "X-Strandline-Estimates-Replaced"
 
-// insist sends a request until the server takes it, refuses it, or patience ends.
-func (s *Sender) insist(packed []byte, r *request) error {
-	pause, begin := 100*time.Millisecond, time.Now()
-	for {
+// postWithRetries sends a request until the server accepts or rejects it, or the retry period ends.
+func (s *Sender) postWithRetries(packed []byte, r *request) error {
+	begin := time.Now()
+	for attempt := 1; ; attempt++ {
 		again, after, err := s.post(packed, r)
 		if err == nil || !again || time.Since(begin) > s.patience() {
 			return err
 		}
-		select {
-		case <-s.ctx.Done():
+		if !clock.Sleep(s.ctx, clock.Real{}, max(clock.Backoff(100*time.Millisecond, 5*time.Second, attempt), after)) {
 			return context.Cause(s.ctx)
-		case <-time.After(max(pause, after)):
 		}
-		pause = min(2*pause, 5*time.Second)
 	}
 }
 

@@ -310,7 +310,7 @@ func (s *Sender) deliver(out <-chan request) {
 	var packed []byte
 	for r := range out {
 		packed = snappy.Encode(packed[:cap(packed)], r.message)
-		if err := s.insist(packed, &r); err != nil {
+		if err := s.postWithRetries(packed, &r); err != nil {
 			s.cancel(err)
 		}
 		s.sent.Done()

@@ -13,6 +13,7 @@ import (
 	"github.com/fasthttp/websocket"
 
 	"github.com/strandline-db/strandline/server/live/frame"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // maxFrame bounds a frame of the server, in bytes.
@@ -86,7 +87,7 @@ func (c *Client) run() {
 			break
 		}
 		c.opts.Logger.Info("live connection ended", "url", c.targets[i].url, "err", err)
-		if c.pause(failures) != nil {
+		if !c.backOff(failures) {
 			break
 		}
 		failures++
@@ -104,21 +105,11 @@ func (c *Client) run() {
 	}
 }
 
-// pause waits up to twice as long with each failure, by chance shorter, so that the
-// clients of a server that went don't come back all at once.
-func (c *Client) pause(failures int) error {
-	most := c.opts.MaxBackoff
-	if failures < 20 {
-		most = min(most, c.opts.MinBackoff<<failures)
-	}
-	t := time.NewTimer(c.opts.MinBackoff/2 + rand.N(most+1))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-c.ctx.Done():
-		return c.ctx.Err()
-	}
+// backOff waits before a retry, and returns false if the client is closed. The delay is random, so
+// that the clients of a failed server do not all reconnect at the same time.
+func (c *Client) backOff(failures int) bool {
+	limit := clock.Backoff(c.opts.MinBackoff, c.opts.MaxBackoff, failures+1)
+	return clock.Sleep(c.ctx, clock.Real{}, c.opts.MinBackoff/2+rand.N(limit+1))
 }
 
 // session is the life of one connection; served: it was one.
@@ -181,7 +172,7 @@ func (c *Client) again(end <-chan struct{}) {
 	for failures := 3; ; failures++ {
 		select {
 		case <-c.retry:
-			if c.pause(failures) != nil || c.sendWanted() != nil {
+			if !c.backOff(failures) || c.sendWanted() != nil {
 				return // the reader sees why
 			}
 		case <-end:

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/otlp"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -108,7 +109,7 @@ func (c *Consumer) Run(ctx context.Context) {
 		c.stopMember.Store(&stop)
 		if err := c.consume(member); err != nil && member.Err() == nil {
 			c.o.Logger.Warn("left the Kafka consumer group so that other nodes take over", "rejoin_after", c.rejoinAfter, "err", err)
-			sleep(ctx, c.rejoinAfter)
+			clock.Sleep(ctx, clock.Real{}, c.rejoinAfter)
 		}
 		stop()
 		if ctx.Err() == nil { // The next member may never receive a record that resolves the pause.
@@ -166,7 +167,7 @@ func (c *Consumer) consume(ctx context.Context) error {
 		}
 		client.AllowRebalance()
 		if failed && fetches.NumRecords() == 0 {
-			sleep(ctx, time.Second)
+			clock.Sleep(ctx, clock.Real{}, time.Second)
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -74,7 +76,7 @@ func (c *Consumer) watchLag(ctx context.Context) {
 		} else {
 			c.metrics.up.Set(0)
 		}
-		sleep(ctx, c.lagInterval)
+		clock.Sleep(ctx, clock.Real{}, c.lagInterval)
 	}
 }
 
@@ -127,12 +129,4 @@ func (c *Consumer) measureLag(ctx context.Context, backlogs map[partitionID]back
 	}
 	c.status.report(lagging, late)
 	return failed
-}
-
-// sleep waits for d, or until ctx is canceled.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/ingest"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -56,7 +57,7 @@ func split(fetches kgo.Fetches) (tasks []task) {
 // which pauses consumption. It fails only if ctx is canceled or this node must leave the group.
 func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo.Fetches, postponed *sync.Map) error {
 	tasks, start := split(fetches), time.Now()
-	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+	for attempt := 1; ; attempt++ {
 		var workers errgroup.Group
 		workers.SetLimit(2 * runtime.GOMAXPROCS(0)) // Each spends part of its time waiting for the disk.
 		for i, t := range tasks {
@@ -79,7 +80,7 @@ func (c *Consumer) storeAll(ctx context.Context, client *kgo.Client, fetches kgo
 			return err
 		}
 		tasks = slices.DeleteFunc(tasks, func(t task) bool { return t == nil })
-		sleep(ctx, delay)
+		clock.Sleep(ctx, clock.Real{}, clock.Backoff(minRetryDelay, maxRetryDelay, attempt))
 	}
 }
 

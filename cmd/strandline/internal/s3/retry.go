@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -35,7 +37,6 @@ func (s *store) retry(ctx context.Context, attempt func() error) error {
 		last         error
 		firstFailure time.Time
 		period       time.Duration
-		backoff      time.Duration
 	)
 	for n := 1; ; n++ {
 		err := attempt()
@@ -52,12 +53,10 @@ func (s *store) retry(ctx context.Context, attempt func() error) error {
 		if period = max(period, p); !temporary || n >= minAttempts && time.Since(firstFailure) >= period {
 			return err
 		}
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff/2+1)):
-		case <-ctx.Done():
+		backoff := clock.Backoff(minBackoff, maxBackoff, n-1) // The first retry is immediate.
+		if !clock.Sleep(ctx, clock.Real{}, backoff/2+rand.N(backoff/2+1)) {
 			return err
 		}
-		backoff = min(max(2*backoff, minBackoff), maxBackoff)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // The requests that a node sends to the node that scrapes. The query is JSON, and the response is
@@ -55,7 +56,7 @@ const leaderCheckInterval = 10 * time.Second
 // watchLeader logs a warning while the leader is unreachable or runs a release that cannot scrape.
 func (s *Scraper) watchLeader(ctx context.Context) {
 	logged := rate.Sometimes{Interval: time.Minute}
-	for sleep(ctx, leaderCheckInterval) {
+	for clock.Sleep(ctx, clock.Real{}, leaderCheckInterval) {
 		if _, err := s.Targets(ctx, api.TargetQuery{}); err != nil && ctx.Err() == nil {
 			logged.Do(func() { s.o.Logger.Warn("failed to verify that the scrape jobs are running", "err", err) })
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -65,19 +66,9 @@ func newTerm(s *Scraper, epoch uint64) *term {
 // watchRemovals marks the series of removed targets stale and releases their memory, until the term ends.
 func (t *term) watchRemovals() {
 	release := rate.Sometimes{Interval: 5 * time.Second}
-	for sleep(t.ctx, removalCheckInterval) {
+	for clock.Sleep(t.ctx, clock.Real{}, removalCheckInterval) {
 		release.Do(func() { t.scraper.memory.retain(t.scraper.manager.TargetsActive()) })
 		t.markRemovedTargets(time.Now(), t.scraper.manager.TargetsActive)
-	}
-}
-
-// sleep returns false if ctx ends before d has passed.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 
@@ -151,7 +142,7 @@ func (t *term) write(b *model.Batch, reportsAbsence bool, deadline time.Time) (r
 			res, err = o.Appender.Append(t.ctx, b)
 		}
 		temporary := errors.Is(err, model.ErrOverloaded) || errors.Is(err, model.ErrUnavailable)
-		if !temporary || time.Until(deadline) < retryDelay || !sleep(t.ctx, retryDelay) {
+		if !temporary || time.Until(deadline) < retryDelay || !clock.Sleep(t.ctx, clock.Real{}, retryDelay) {
 			return res, err
 		}
 	}
