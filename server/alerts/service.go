@@ -22,14 +22,8 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// Store keeps small records durably; in a cluster, the same on every node. Its methods
-// are called concurrently.
-type Store interface {
-	webhook.Store
-	// WatchRecords tells of changes to records whose keys begin with prefix: after one the
-	// channel has a message. stop ends it.
-	WatchRecords(prefix string) (changed <-chan struct{}, stop func())
-}
+// Store holds alert subscriptions and their queued messages.
+type Store model.WatchableRecordStore
 
 // Options of a Service. Nil and zero values mean the defaults named here.
 type Options struct {
@@ -232,7 +226,7 @@ func decode(rec *model.Record) (*Subscription, error) {
 }
 
 // one returns the record with exactly this key.
-func one(st webhook.Store, key string) (model.Record, bool) {
+func one(st model.RecordStore, key string) (model.Record, bool) {
 	for _, rec := range st.Records(key) {
 		if rec.Key == key {
 			return rec, true

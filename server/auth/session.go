@@ -33,17 +33,8 @@ const (
 	expiryCheck = 10 * time.Second
 )
 
-// Store keeps small records durably; in a cluster, the same on every node. Its methods
-// are called concurrently.
-type Store interface {
-	// ChangeRecords makes all changes or, if a guard does not hold, none: model.ErrConflict.
-	ChangeRecords(context.Context, *model.RecordChange) error
-	// Records returns the records whose keys begin with prefix, sorted by key.
-	Records(prefix string) []model.Record
-	// WatchRecords tells of changes to records whose keys begin with prefix: after one the
-	// channel has a message. stop ends it.
-	WatchRecords(prefix string) (changed <-chan struct{}, stop func())
-}
+// Store holds the signing key and the sessions that have ended.
+type Store model.WatchableRecordStore
 
 // Sessions makes the tokens that stand in for a secret in a browser, and checks them. A token is
 // signed with a key that is a record, and with the hash of the secret that it stands for: each

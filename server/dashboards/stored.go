@@ -12,14 +12,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Store keeps small records durably; in a cluster, the same on every node. Its methods are called
-// concurrently.
-type Store interface {
-	// Records returns those whose key begins with prefix, sorted by key.
-	Records(prefix string) []model.Record
-	// ChangeRecords makes all changes or, if a guard does not hold, none: model.ErrConflict.
-	ChangeRecords(context.Context, *model.RecordChange) error
-}
+// Store holds saved dashboards.
+type Store model.RecordStore
 
 // Bounds of what is stored: a node has all of it in memory.
 const (

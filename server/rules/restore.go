@@ -92,13 +92,8 @@ func (r *Alerts) resumed(a *Alert, l lastSample, now time.Time, grace time.Durat
 	return since.Add(now.Sub(down))
 }
 
-// Store keeps small records durably; in a cluster, the same on every node.
-type Store interface {
-	// ChangeRecords makes all changes or, if a guard does not hold, none: model.ErrConflict.
-	ChangeRecords(context.Context, *model.RecordChange) error
-	// Records returns those whose key has the prefix, sorted by key.
-	Records(prefix string) []model.Record
-}
+// Store holds the alerts for which notifications were sent.
+type Store model.RecordStore
 
 // prefixTold is before the key of each group's record of alerts that were told.
 const prefixTold = "rules/told/"

@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -10,14 +9,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Store keeps small records durably; in a cluster, the same on every node. Its methods
-// are called concurrently.
-type Store interface {
-	// ChangeRecords makes all changes or, if a guard does not hold, none: model.ErrConflict.
-	ChangeRecords(context.Context, *model.RecordChange) error
-	// Records returns those whose key has the prefix, sorted by key.
-	Records(prefix string) []model.Record
-}
+// Store holds the queued messages.
+type Store model.RecordStore
 
 // Target is where a subscription's messages go.
 type Target struct {

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -61,4 +62,20 @@ func (c *RecordChange) Validate() error {
 		return fmt.Errorf("%w: the change totals %d bytes; the maximum is %d", ErrBadRecord, size, MaxRecordChange)
 	}
 	return nil
+}
+
+// RecordStore stores records durably. Its methods are safe for concurrent use.
+type RecordStore interface {
+	// ChangeRecords applies all changes. If a guard fails, it applies none and returns ErrConflict.
+	ChangeRecords(context.Context, *RecordChange) error
+	// Records returns the records whose keys begin with prefix, sorted by key.
+	Records(prefix string) []Record
+}
+
+// WatchableRecordStore is a RecordStore that also reports changes.
+type WatchableRecordStore interface {
+	RecordStore
+	// WatchRecords returns a channel that receives a value after a change to a record whose key
+	// begins with prefix. stop ends the notifications.
+	WatchRecords(prefix string) (changed <-chan struct{}, stop func())
 }
