@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -124,23 +122,12 @@ func (c *trio) balanced(ctx context.Context) error {
 
 // leads returns how many groups the node leads.
 func leads(ctx context.Context, base string) (int, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/api/v1/cluster/status", nil)
-	if err != nil {
-		return 0, err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer res.Body.Close()
-	var a struct {
-		Data struct{ Groups []struct{ Leads bool } }
-	}
-	if err := json.NewDecoder(res.Body).Decode(&a); err != nil {
+	var status struct{ Groups []struct{ Leads bool } }
+	if err := getData(ctx, http.DefaultClient, base+"/api/v1/cluster/status", &status); err != nil {
 		return 0, err
 	}
 	n := 0
-	for _, g := range a.Data.Groups {
+	for _, g := range status.Groups {
 		if g.Leads {
 			n++
 		}
@@ -172,22 +159,16 @@ func (c *trio) counter(ctx context.Context, name string) (total float64, err err
 }
 
 func counter(ctx context.Context, base, name string) (float64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/metrics", nil)
+	text, err := fetch(ctx, http.MethodGet, base+"/metrics")
 	if err != nil {
 		return 0, err
 	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer res.Body.Close()
-	lines := bufio.NewScanner(res.Body)
-	for lines.Scan() {
-		if v, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if v, ok := strings.CutPrefix(line, name+" "); ok {
 			return strconv.ParseFloat(v, 64)
 		}
 	}
-	return 0, errors.Join(lines.Err(), fmt.Errorf("%s has no %s", base, name))
+	return 0, fmt.Errorf("%s has no %s", base, name)
 }
 
 func clusterBench(ctx context.Context, out *report, args []string) (err error) {

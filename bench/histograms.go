@@ -223,19 +223,8 @@ func fileBytes(dir string, patterns ...string) (total int64, _ error) {
 
 // snapshotPrometheus makes Prometheus write its head to a block.
 func snapshotPrometheus(ctx context.Context, p *peers.Process) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.Base+"/api/v1/admin/tsdb/snapshot", nil)
-	if err != nil {
-		return err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("snapshot of %s: %s", p.Name, res.Status)
-	}
-	return nil
+	_, err := fetch(ctx, http.MethodPost, p.Base+"/api/v1/admin/tsdb/snapshot")
+	return err
 }
 
 // keepOnlySnapshot replaces the data directory of a stopped Prometheus with its snapshot.

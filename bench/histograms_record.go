@@ -75,19 +75,19 @@ func recordHistograms(ctx context.Context, spec peers.Spec, dir string) (_ []wor
 
 // scrapeHistograms returns the non-empty native histograms of a target, by metric name and label values.
 func scrapeHistograms(ctx context.Context, u string) (map[string]prompb.Histogram, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u, nil)
-	if err != nil {
-		return nil, err
-	}
 	format := expfmt.NewFormat(expfmt.TypeProtoDelim)
-	req.Header = http.Header{"Accept": {string(format)}, "Accept-Encoding": {"identity"}}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer res.Body.Close()
+	header := http.Header{"Accept": {string(format)}, "Accept-Encoding": {"identity"}}
+	var histograms map[string]prompb.Histogram
+	err := roundTrip(ctx, http.DefaultClient, http.MethodGet, u, header, func(res *http.Response) (err error) {
+		histograms, err = decodeHistograms(expfmt.NewDecoder(res.Body, format))
+		return err
+	})
+	return histograms, err
+}
+
+func decodeHistograms(decoder expfmt.Decoder) (map[string]prompb.Histogram, error) {
 	histograms := map[string]prompb.Histogram{}
-	for decoder := expfmt.NewDecoder(res.Body, format); ; {
+	for {
 		var family dto.MetricFamily
 		if err := decoder.Decode(&family); errors.Is(err, io.EOF) {
 			return histograms, nil

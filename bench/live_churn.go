@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -90,19 +89,14 @@ func leftOf(p *peers.Process) (l left, err error) {
 }
 
 func eachLine(url string, fn func(string) error) error {
-	res, err := http.Get(url)
+	text, err := fetch(context.Background(), http.MethodGet, url)
 	if err != nil {
 		return err
 	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("%w: %s: %s", liveload.ErrAnswer, url, res.Status)
-	}
-	lines := bufio.NewScanner(res.Body)
-	for lines.Scan() {
-		if err := fn(lines.Text()); err != nil {
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if err := fn(line); err != nil {
 			return err
 		}
 	}
-	return lines.Err()
+	return nil
 }

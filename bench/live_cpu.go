@@ -249,23 +249,17 @@ func decode(values string, labels map[int]string) (map[string]float64, error) {
 // asQuery fails if the query API says something else of a step than was pushed: more than the
 // relative error.
 func asQuery(client *http.Client, base, query string, t int64, got map[string]float64, within float64) error {
-	res, err := client.Get(base + "/api/v1/query?" + url.Values{"query": {query}, "time": {fmt.Sprintf("%d.%03d", t/1000, t%1000)}}.Encode())
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	var a struct {
-		Data struct {
-			Result []struct {
-				Metric map[string]string
-				Value  [2]any
-			}
+	var data struct {
+		Result []struct {
+			Metric map[string]string
+			Value  [2]any
 		}
 	}
-	if err := json.NewDecoder(res.Body).Decode(&a); err != nil {
+	params := url.Values{"query": {query}, "time": {fmt.Sprintf("%d.%03d", t/1000, t%1000)}}
+	if err := getData(context.Background(), client, base+"/api/v1/query?"+params.Encode(), &data); err != nil {
 		return err
 	}
-	for _, r := range a.Data.Result {
+	for _, r := range data.Result {
 		want, err := strconv.ParseFloat(fmt.Sprint(r.Value[1]), 64)
 		if err != nil {
 			return err
@@ -275,8 +269,8 @@ func asQuery(client *http.Client, base, query string, t int64, got map[string]fl
 			return fmt.Errorf("%w: %s at %d: %s is %v, pushed %v", liveload.ErrAnswer, query, t, key, want, v)
 		}
 	}
-	if len(a.Data.Result) != len(got) {
-		return fmt.Errorf("%w: %s at %d: %d series, pushed %d", liveload.ErrAnswer, query, t, len(a.Data.Result), len(got))
+	if len(data.Result) != len(got) {
+		return fmt.Errorf("%w: %s at %d: %d series, pushed %d", liveload.ErrAnswer, query, t, len(data.Result), len(got))
 	}
 	return nil
 }
@@ -321,35 +315,16 @@ func poll(ctx context.Context, o *liveOptions, base string, i, conns int, begin,
 		}
 		end := time.Now().Truncate(time.Second)
 		v := url.Values{"query": {liveQuery(viewer % o.subscribers % o.queries)}, "step": {"1"}, "start": {strconv.FormatInt(end.Add(-pollRange).Unix(), 10)}, "end": {strconv.FormatInt(end.Unix(), 10)}}
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/api/v1/query_range?"+v.Encode(), nil)
-		if err != nil {
+		var data struct{ Result []json.RawMessage }
+		switch err := getData(ctx, client, base+"/api/v1/query_range?"+v.Encode(), &data); {
+		case err != nil && ctx.Err() != nil:
+			return n, nil
+		case err != nil:
 			return n, err
-		}
-		res, err := client.Do(req)
-		if err != nil {
-			if ctx.Err() != nil {
-				return n, nil
-			}
-			return n, err
-		}
-		if err := drain(res); err != nil && ctx.Err() == nil {
-			return n, err
+		case len(data.Result) == 0:
+			return n, fmt.Errorf("%w: no series", liveload.ErrAnswer)
 		}
 		n++
 	}
 	return n, nil
-}
-
-func drain(res *http.Response) error {
-	defer res.Body.Close()
-	var a struct {
-		Data struct{ Result []json.RawMessage }
-	}
-	if err := json.NewDecoder(res.Body).Decode(&a); err != nil {
-		return err
-	}
-	if res.StatusCode != http.StatusOK || len(a.Data.Result) == 0 {
-		return fmt.Errorf("%w: %s, %d series", liveload.ErrAnswer, res.Status, len(a.Data.Result))
-	}
-	return nil
 }

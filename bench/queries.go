@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -329,25 +327,4 @@ func measureRequest(ctx context.Context, p *peers.Process, path string, runs int
 	after, _ := p.CPU()
 	slices.Sort(walls)
 	return cost{walls[len(walls)/2], (after - before) / time.Duration(len(walls)), p.PeakAnon() - held}, nil
-}
-
-// get returns how long an answer took, to its last byte.
-func get(ctx context.Context, u string) (time.Duration, error) {
-	begin := time.Now()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u, nil)
-	if err != nil {
-		return 0, err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer res.Body.Close()
-	if _, err := io.Copy(io.Discard, res.Body); err != nil {
-		return 0, err
-	}
-	if res.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("%w: %s", errQuery, res.Status)
-	}
-	return time.Since(begin), nil
 }

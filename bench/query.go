@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -13,32 +12,6 @@ import (
 
 	"github.com/strandline-db/strandline/bench/peers"
 )
-
-var errQuery = errors.New("query failed")
-
-// getData decodes the data of an API response.
-func getData(ctx context.Context, u string, data any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u, nil)
-	if err != nil {
-		return err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	body := struct {
-		Status, Error string
-		Data          any
-	}{Data: data}
-	if err := json.NewDecoder(res.Body).Decode(&body); err != nil {
-		return err
-	}
-	if body.Status != "success" {
-		return fmt.Errorf("%w: %s: %s", errQuery, res.Status, body.Error)
-	}
-	return nil
-}
 
 // point identifies a value in a query result. The series excludes the metric name, which
 // VictoriaMetrics keeps in more cases than Prometheus.
@@ -56,7 +29,7 @@ func getPoints(ctx context.Context, u string) (map[point]float64, error) {
 			Values [][]json.RawMessage
 		}
 	}
-	if err := getData(ctx, u, &data); err != nil {
+	if err := getData(ctx, http.DefaultClient, u, &data); err != nil {
 		return nil, err
 	}
 	points := map[point]float64{}
@@ -146,7 +119,7 @@ func checkResults(ctx context.Context, servers []*peers.Process, path string) er
 func checkLabels(ctx context.Context, servers []*peers.Process, path string) error {
 	results := make([][]string, len(servers))
 	for i, p := range servers {
-		if err := getData(ctx, p.Base+path+p.Query, &results[i]); err != nil {
+		if err := getData(ctx, http.DefaultClient, p.Base+path+p.Query, &results[i]); err != nil {
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 		if len(results[i]) == 0 || !slices.Equal(results[0], results[i]) {

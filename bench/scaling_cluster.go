@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -121,7 +120,7 @@ func (c *zonedCluster) base() string { return "http://" + c.specs[4].Addr }
 func (c *zonedCluster) await(ctx context.Context, what string, done func(*cluster.Status) bool) (*cluster.Status, error) {
 	for deadline := time.Now().Add(5 * time.Minute); time.Now().Before(deadline); {
 		var s cluster.Status
-		if err := getData(ctx, c.base()+"/api/v1/cluster/status", &s); err != nil || done(&s) {
+		if err := getData(ctx, http.DefaultClient, c.base()+"/api/v1/cluster/status", &s); err != nil || done(&s) {
 			return &s, err
 		}
 		time.Sleep(500 * time.Millisecond)
@@ -146,18 +145,6 @@ func (c *zonedCluster) settled(ctx context.Context) (*cluster.Status, error) {
 
 // administer posts an action, with its parameters, to the cluster administration API.
 func (c *zonedCluster) administer(ctx context.Context, action string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base()+"/api/v1/admin/cluster/"+action, nil)
-	if err != nil {
-		return err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	if err == nil && res.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s: %s", action, res.Status, text)
-	}
+	_, err := fetch(ctx, http.MethodPost, c.base()+"/api/v1/admin/cluster/"+action)
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -151,7 +152,7 @@ func (b *splitBench) split(ctx context.Context, target int) (time.Duration, erro
 	}
 	var plan struct{ Status engine.SplitStatus }
 	for ; time.Since(begin) < 5*time.Minute; time.Sleep(250 * time.Millisecond) {
-		if err := getData(ctx, b.base()+"/api/v1/admin/cluster/split-plan", &plan); err != nil || plan.Status.Shards == target {
+		if err := getData(ctx, http.DefaultClient, b.base()+"/api/v1/admin/cluster/split-plan", &plan); err != nil || plan.Status.Shards == target {
 			return time.Since(begin), err
 		}
 	}

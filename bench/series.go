@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -176,16 +175,10 @@ func (c seriesCase) measure(ctx context.Context, s peers.Spec, bodies string, in
 // indexBytes returns what a server has on disk to find series by, as it tells itself. Ours has also where
 // chunks lie and their statistics, which victoria-metrics counts as data.
 func indexBytes(ctx context.Context, p *peers.Process) (sum int64, _ error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.Base+"/metrics", nil)
+	text, err := fetch(ctx, http.MethodGet, p.Base+"/metrics")
 	if err != nil {
 		return 0, err
 	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
 	sizes := regexp.MustCompile(`(?m)^(?:strandline_block_index_bytes|strandline_series_table_bytes|vm_data_size_bytes\{type="indexdb)\S* (\S+)$`)
 	for _, m := range sizes.FindAllSubmatch(text, -1) {
 		n, perr := strconv.ParseFloat(string(m[1]), 64)

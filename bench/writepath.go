@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/bench/load"
 	"github.com/strandline-db/strandline/bench/peers"
 	"github.com/strandline-db/strandline/bench/workload"
 )
@@ -197,19 +196,9 @@ func sendPaced(ctx context.Context, path string, rate float64, send func(ctx con
 func remoteWriter(base string) func(context.Context, int, []byte) error {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: lanes}}
 	return func(ctx context.Context, _ int, body []byte) error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"/api/v1/write", bytes.NewReader(body))
-		if err != nil {
-			return err
-		}
-		req.Header.Set("Content-Type", "application/x-protobuf")
-		res, err := client.Do(req)
-		if err != nil {
-			return err
-		}
-		defer res.Body.Close()
-		text, err := io.ReadAll(res.Body)
-		if res.StatusCode != http.StatusNoContent {
-			return fmt.Errorf("%s: %s", res.Status, text)
+		status, err := load.Post(ctx, client, base, body)
+		if err == nil && status != http.StatusNoContent {
+			err = fmt.Errorf("remote write returned status %d", status)
 		}
 		return err
 	}
