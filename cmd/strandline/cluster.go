@@ -26,7 +26,7 @@ func clusterCommand(use, short, path string, write func(io.Writer, json.RawMessa
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			a, err := f.ask(cmd.Context(), path, nil)
+			a, err := f.postForm(cmd.Context(), path, nil)
 			if err != nil {
 				return err
 			}

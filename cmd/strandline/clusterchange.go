@@ -72,7 +72,7 @@ func changeOf(use string, args int, short string, run func(*changeCommand, *cobr
 
 // plan shows a plan and returns it.
 func (c *changeCommand) plan(cmd *cobra.Command, form url.Values) (*cluster.Proposal, error) {
-	a, err := c.ask(cmd.Context(), adminPath+"plan", form)
+	a, err := c.postForm(cmd.Context(), adminPath+"plan", form)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (c *changeCommand) confirm(cmd *cobra.Command, what string) error {
 }
 
 func (c *changeCommand) post(cmd *cobra.Command, what string, form url.Values) error {
-	if _, err := c.ask(cmd.Context(), adminPath+what, form); err != nil {
+	if _, err := c.postForm(cmd.Context(), adminPath+what, form); err != nil {
 		return err
 	}
 	result := "accepted; run `strandline cluster status` to see the progress"

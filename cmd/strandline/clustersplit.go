@@ -116,7 +116,7 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 	if err := c.confirm(cmd, "\nThis will split the shards permanently."); err != nil {
 		return err
 	}
-	if _, err := c.ask(ctx, adminPath+"split", url.Values{"target": {strconv.Itoa(target)}}); err != nil {
+	if _, err := c.postForm(ctx, adminPath+"split", url.Values{"target": {strconv.Itoa(target)}}); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nThe split has started. It continues if you interrupt this command.")
@@ -124,10 +124,10 @@ func (c *splitCommand) run(cmd *cobra.Command) error {
 }
 
 // fetchPlan also returns the response if the server reported an error.
-func (c *splitCommand) fetchPlan(ctx context.Context) (*app.SplitPlan, *answer, error) {
+func (c *splitCommand) fetchPlan(ctx context.Context) (*app.SplitPlan, *apiResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, splitPollTimeout)
 	defer cancel()
-	response, err := c.ask(ctx, adminPath+"split-plan", nil)
+	response, err := c.postForm(ctx, adminPath+"split-plan", nil)
 	if err != nil {
 		return nil, response, err
 	}
@@ -140,7 +140,7 @@ func (c *splitCommand) cancelSplit(ctx context.Context, w io.Writer, status engi
 		_, err := fmt.Fprintf(w, "No split is in progress; there are %d shards.\n", status.Shards)
 		return err
 	}
-	if _, err := c.ask(ctx, adminPath+"cancel-split", nil); err != nil {
+	if _, err := c.postForm(ctx, adminPath+"cancel-split", nil); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(w, "The split stops after the current shard. Completed splits are kept; run `strandline cluster split` to continue.")
@@ -179,7 +179,7 @@ func (c *splitCommand) follow(ctx context.Context, w io.Writer, plan *app.SplitP
 
 // isTemporary reports whether a failed request may succeed later. response is nil if it did not come from
 // the API, for example because the server is down or a proxy returned an error page.
-func isTemporary(response *answer) bool {
+func isTemporary(response *apiResponse) bool {
 	return response == nil || response.ErrorType == "unavailable" || response.ErrorType == "timeout"
 }
 

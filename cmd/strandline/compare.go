@@ -20,11 +20,11 @@ import (
 
 // compareFlags are the flags of the compare command.
 type compareFlags struct {
-	queryFlags            // the server that is tested, and the range
-	with       queryFlags // the server whose answers are right
-	ignore     []string   // labels
-	tolerance  float64    // relative
-	features   []string   // of PromQL
+	queryFlags           // the server under test, and the time range
+	with       apiClient // the reference server
+	ignore     []string  // labels
+	tolerance  float64   // relative
+	features   []string  // of PromQL
 	parser     parser.Parser
 	end        time.Time
 }
@@ -150,11 +150,11 @@ func (f *compareFlags) compare(ctx context.Context, q asked, result *compared) e
 	if err != nil {
 		return err
 	}
-	var got, want *answer
+	var got, want *apiResponse
 	var gotErr, wantErr error
 	var both errgroup.Group
-	both.Go(func() error { got, gotErr = f.ask(ctx, path, form); return nil })
-	both.Go(func() error { want, wantErr = f.with.ask(ctx, path, form); return nil })
+	both.Go(func() error { got, gotErr = f.postForm(ctx, path, form); return nil })
+	both.Go(func() error { want, wantErr = f.with.postForm(ctx, path, form); return nil })
 	_ = both.Wait() // the errors are compared
 	if err := ctx.Err(); err != nil {
 		return err

@@ -149,7 +149,7 @@ func (f *compareFlags) valueOf(ctx context.Context, v *dashboards.Variable, valu
 	}
 	var found []string
 	if v.Query != "" {
-		a, err := f.with.ask(ctx, "/api/v1/query", url.Values{"query": {match}, "time": {unix(f.end)}})
+		a, err := f.with.postForm(ctx, "/api/v1/query", url.Values{"query": {match}, "time": {unix(f.end)}})
 		if err != nil {
 			return "", err
 		}

@@ -24,8 +24,9 @@ import (
 
 // dashboardFlags are those of the commands below `dashboard`.
 type dashboardFlags struct {
-	server, token, output, id, format string
-	replace                           bool
+	apiClient
+	output, id, format string
+	replace            bool
 }
 
 func newDashboard() *cobra.Command {
@@ -70,7 +71,7 @@ func newDashboard() *cobra.Command {
 		Short: "Delete a saved dashboard; a built-in dashboard with the same ID becomes visible again",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, err := f.ask(cmd.Context(), http.MethodDelete, "/"+url.PathEscape(args[0]), nil)
+			_, err := f.request(cmd.Context(), http.MethodDelete, "/"+url.PathEscape(args[0]), nil)
 			return err
 		},
 	}
@@ -132,7 +133,7 @@ func (f *dashboardFlags) export(ctx context.Context, id string, out, errOut io.W
 	if f.format != "yaml" && f.format != "grafana" {
 		return fmt.Errorf("--format: unknown format %q: use yaml or grafana", f.format)
 	}
-	text, err := f.ask(ctx, http.MethodGet, "/"+url.PathEscape(id)+"?format=yaml", nil)
+	text, err := f.request(ctx, http.MethodGet, "/"+url.PathEscape(id)+"?format=yaml", nil)
 	if err != nil {
 		return err
 	}
@@ -205,13 +206,13 @@ func (f *dashboardFlags) write(text []byte, out io.Writer) error {
 func (f *dashboardFlags) save(ctx context.Context, text []byte) error {
 	path := "/" + url.PathEscape(f.id)
 	if f.replace {
-		was, err := f.ask(ctx, http.MethodGet, "", nil)
+		was, err := f.request(ctx, http.MethodGet, "", nil)
 		if err != nil {
 			return err
 		}
 		path += "?version=" + versionOf(was, f.id)
 	}
-	_, err := f.ask(ctx, http.MethodPut, path, text)
+	_, err := f.request(ctx, http.MethodPut, path, text)
 	if err != nil && strings.Contains(err.Error(), dashboards.ErrExists.Error()) {
 		return fmt.Errorf("dashboard %q already exists: choose another --id or use --replace", f.id)
 	}
@@ -239,7 +240,7 @@ func versionOf(list []byte, id string) string {
 }
 
 func (f *dashboardFlags) list(ctx context.Context, out, errOut io.Writer) error {
-	text, err := f.ask(ctx, http.MethodGet, "", nil)
+	text, err := f.request(ctx, http.MethodGet, "", nil)
 	if err != nil {
 		return err
 	}
@@ -264,25 +265,20 @@ func (f *dashboardFlags) list(ctx context.Context, out, errOut io.Writer) error 
 	return nil
 }
 
-// ask sends a request to the server's dashboards, and returns a good answer.
-func (f *dashboardFlags) ask(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(f.server, "/")+"/api/v1/dashboards"+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	if err := bearer(req, f.token); err != nil {
-		return nil, err
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
+// request sends a request to the dashboards API, and returns the body of a successful response.
+func (f *dashboardFlags) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	res, err := f.send(ctx, method, "/api/v1/dashboards"+path, "", bytes.NewReader(body))
+	if e, ok := errors.AsType[*url.Error](err); ok && e.Op != "parse" {
 		return nil, fmt.Errorf("%w: start the server, or specify a running one with --server", err)
+	} else if err != nil {
+		return nil, err
 	}
 	defer res.Body.Close()
 	text, err := io.ReadAll(res.Body)
 	if err != nil {
 		return nil, err
 	}
-	var a answer
+	var a apiResponse
 	switch {
 	case res.StatusCode == http.StatusOK:
 		return text, nil

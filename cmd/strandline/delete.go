@@ -65,7 +65,7 @@ func runDelete(cmd *cobra.Command, f *deleteFlags) error {
 		return err
 	}
 	form.Set("dry_run", "true")
-	a, err := f.ask(cmd.Context(), path, form)
+	a, err := f.postForm(cmd.Context(), path, form)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func runDelete(cmd *cobra.Command, f *deleteFlags) error {
 		}
 	}
 	form.Del("dry_run")
-	if _, err := f.ask(cmd.Context(), path, form); err != nil || f.format == "json" {
+	if _, err := f.postForm(cmd.Context(), path, form); err != nil || f.format == "json" {
 		return err
 	}
 	_, err = fmt.Fprintln(out, "deleted; disk space is reclaimed in the background")

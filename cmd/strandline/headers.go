@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/strandline-db/strandline/server/textfile"
 )
 
 // headerFlag is a repeatable flag of the form "Name: value" that adds headers to requests.
@@ -44,5 +46,13 @@ func (h headerFlag) apply(req *http.Request, tokenFile string) error {
 	if host := http.Header(h).Get("Host"); host != "" { // net/http ignores Host in Request.Header.
 		req.Host = host
 	}
-	return bearer(req, tokenFile)
+	if tokenFile == "" {
+		return nil
+	}
+	token, err := textfile.Secret(tokenFile)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	return nil
 }

@@ -28,7 +28,8 @@ const (
 
 // importFlags are the flags of the import command.
 type importFlags struct {
-	server, token, format    string
+	apiClient
+	format                   string
 	from, fromToken          string
 	fromHeaders              headerFlag
 	match, start, end        string
@@ -88,7 +89,7 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.checkFlags(cmd.Flags(), args); err != nil {
 		return err
 	}
-	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: func(r *http.Request) error { return bearer(r, f.token) }})
+	s := transfer.NewSender(cmd.Context(), transfer.Options{Server: f.server, Sign: f.authorize})
 	defer s.Close()
 	var name string
 	var notes []string

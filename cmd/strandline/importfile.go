@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -145,7 +144,7 @@ func (f *importFlags) relabelRules(ctx context.Context) (_ []*relabel.Config, ok
 	var settings struct {
 		Rules []*relabel.Config `yaml:"write-relabel-configs"`
 	}
-	if (&queryFlags{server: f.server, token: f.token}).get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
+	if f.get(ctx, "/api/v1/status/config", nil, &status) != nil || yaml.Unmarshal([]byte(status.YAML), &settings) != nil ||
 		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
 		return nil, false
 	}
@@ -246,11 +245,7 @@ func (f *importFlags) sendParts(cmd *cobra.Command, s *transfer.Sender, r *filed
 func (f *importFlags) influxNaming(ctx context.Context) (ingest.InfluxNaming, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(f.server, "/")+"/write", nil)
-	if err != nil {
-		return ingest.InfluxNaming{}, err
-	}
-	res, err := (&queryFlags{token: f.token}).send(req)
+	res, err := f.send(ctx, http.MethodPost, "/write", "", nil)
 	if err == nil {
 		defer res.Body.Close()
 		if header := res.Header.Get(ingest.HeaderInfluxNaming); header != "" || res.StatusCode == http.StatusNoContent {

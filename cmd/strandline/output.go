@@ -53,7 +53,7 @@ func (s *sample) UnmarshalJSON(b []byte) error {
 }
 
 // points returns the rows of an answer, in its order.
-func (a *answer) points() ([]point, error) {
+func (a *apiResponse) points() ([]point, error) {
 	var r result
 	if err := json.Unmarshal(a.Data, &r); err != nil {
 		return nil, fmt.Errorf("%w: %w", errAnswer, err)
@@ -80,7 +80,7 @@ func (a *answer) points() ([]point, error) {
 }
 
 // series returns those of a vector or a matrix.
-func (a *answer) series() ([]series, error) {
+func (a *apiResponse) series() ([]series, error) {
 	var r struct{ Result []series }
 	if err := json.Unmarshal(a.Data, &r); err != nil {
 		return nil, fmt.Errorf("%w: %w", errAnswer, err)
@@ -122,7 +122,7 @@ func seriesName(metric map[string]string) string {
 	return name
 }
 
-func writeTable(w io.Writer, a *answer) error {
+func writeTable(w io.Writer, a *apiResponse) error {
 	points, err := a.points()
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func writeTable(w io.Writer, a *answer) error {
 	return t.Flush()
 }
 
-func writeCSV(w io.Writer, a *answer) error {
+func writeCSV(w io.Writer, a *apiResponse) error {
 	points, err := a.points()
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func csvValue(s string) string {
 	return s
 }
 
-func writeJSON(w io.Writer, a *answer) error {
+func writeJSON(w io.Writer, a *apiResponse) error {
 	_, err := fmt.Fprintf(w, "%s\n", a.Data)
 	return err
 }

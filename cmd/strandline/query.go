@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,19 +16,15 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
 
-	"github.com/strandline-db/strandline/cluster"
-	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
-	"github.com/strandline-db/strandline/server/textfile"
-	"github.com/strandline-db/strandline/server/tracing"
 )
 
 // queryFlags are the flags of the query command.
 type queryFlags struct {
-	server, token, format, at, over, step string
-	headers                               headerFlag
-	trace                                 bool
-	stderr                                io.Writer // for warnings and the trace
+	apiClient
+	format, at, over, step string
+	trace                  bool
+	stderr                 io.Writer // for warnings and the trace
 }
 
 func newQuery() *cobra.Command {
@@ -57,7 +52,7 @@ func newQuery() *cobra.Command {
 }
 
 func runQuery(ctx context.Context, f *queryFlags, expr string, w io.Writer) error {
-	write, ok := map[string]func(io.Writer, *answer) error{"table": writeTable, "json": writeJSON, "csv": writeCSV}[f.format]
+	write, ok := map[string]func(io.Writer, *apiResponse) error{"table": writeTable, "json": writeJSON, "csv": writeCSV}[f.format]
 	if !ok && f.format != "csv-labels" {
 		return fmt.Errorf("%w, got %q", errFormat, f.format)
 	}
@@ -68,7 +63,7 @@ func runQuery(ctx context.Context, f *queryFlags, expr string, w io.Writer) erro
 	if f.format == "csv-labels" {
 		return f.copyCSV(ctx, path, form, w)
 	}
-	a, err := f.ask(ctx, path, form)
+	a, err := f.postForm(ctx, path, form)
 	if err != nil {
 		if a != nil && a.Trace != nil {
 			return errors.Join(err, writeTrace(f.stderr, a.Trace))
@@ -90,11 +85,7 @@ func (f *queryFlags) copyCSV(ctx context.Context, path string, form url.Values, 
 		return errors.New("--trace cannot be used with --format csv-labels")
 	}
 	form.Set("format", "csv")
-	req, err := f.newPost(ctx, path, form)
-	if err != nil {
-		return err
-	}
-	res, err := f.send(req)
+	res, err := f.send(ctx, http.MethodPost, path, formContentType, strings.NewReader(form.Encode()))
 	if err != nil {
 		return err
 	}
@@ -157,96 +148,4 @@ func fromSeconds(sec float64) time.Time { return time.UnixMilli(int64(math.Round
 
 func unix(t time.Time) string {
 	return strconv.FormatFloat(float64(t.UnixMilli())/1000, 'f', 3, 64)
-}
-
-// answer is the envelope of the HTTP API.
-type answer struct {
-	Status    string          `json:"status"`
-	ErrorType string          `json:"errorType"`
-	Error     string          `json:"error"`
-	Warnings  []string        `json:"warnings"`
-	Infos     []string        `json:"infos"`
-	Data      json.RawMessage `json:"data"`
-	Trace     *query.Trace    `json:"trace"`
-}
-
-func (f *queryFlags) ask(ctx context.Context, path string, form url.Values) (*answer, error) {
-	req, err := f.newPost(ctx, path, form)
-	if err != nil {
-		return nil, err
-	}
-	return f.do(req)
-}
-
-func (f *queryFlags) newPost(ctx context.Context, path string, form url.Values) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(f.server, "/")+path, strings.NewReader(form.Encode()))
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	return req, nil
-}
-
-// get asks an endpoint that takes no POST, and reads the data of the answer.
-func (f *queryFlags) get(ctx context.Context, path string, form url.Values, data any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(f.server, "/")+path+"?"+form.Encode(), nil)
-	if err != nil {
-		return err
-	}
-	a, err := f.do(req)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(a.Data, data)
-}
-
-func (f *queryFlags) do(req *http.Request) (*answer, error) {
-	res, err := f.send(req)
-	if err != nil {
-		return nil, err
-	}
-	defer res.Body.Close()
-	return decodeResponse(res)
-}
-
-// send sends a request with the credentials. The caller must close the body of the response.
-func (f *queryFlags) send(req *http.Request) (*http.Response, error) {
-	if err := f.headers.apply(req, f.token); err != nil {
-		return nil, err
-	}
-	return http.DefaultClient.Do(req)
-}
-
-// decodeResponse decodes the JSON envelope, and returns an error unless it reports success.
-func decodeResponse(res *http.Response) (*answer, error) {
-	if res.StatusCode == http.StatusNoContent {
-		return &answer{Status: "success"}, nil
-	}
-	var a answer
-	if err := json.NewDecoder(res.Body).Decode(&a); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", errAnswer, res.Status, err)
-	}
-	if id := res.Header.Get(tracing.HeaderRequest); id != "" && res.StatusCode >= 500 { // by which it is found in the log
-		a.Error += " (request " + id + ")"
-	}
-	if reason, ok := strings.CutPrefix(a.Error, cluster.ErrRefused.Error()+": "); ok { // API clients may match this prefix
-		return &a, fmt.Errorf("%w: %s: rejected: %s", errAnswer, res.Status, reason)
-	}
-	if a.Status != "success" {
-		return &a, fmt.Errorf("%w: %s: %s: %s", errAnswer, res.Status, a.ErrorType, a.Error)
-	}
-	return &a, nil
-}
-
-// bearer adds the token in the file, if there is one, to the request.
-func bearer(req *http.Request, file string) error {
-	if file == "" {
-		return nil
-	}
-	token, err := textfile.Secret(file)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Authorization", "Bearer "+token)
-	return nil
 }

@@ -44,7 +44,7 @@ func TestQueryFormats(t *testing.T) {
 	} {
 		srv, last := answers(t, 200, matrix)
 		var out bytes.Buffer
-		f := &queryFlags{server: srv.URL + "/", format: format, at: "1970-01-01T00:20:00Z", over: "5m", step: "15s"}
+		f := &queryFlags{apiClient: apiClient{server: srv.URL + "/"}, format: format, at: "1970-01-01T00:20:00Z", over: "5m", step: "15s"}
 		if err := runQuery(t.Context(), f, "up", &out); err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestQueryInstant(t *testing.T) {
 	}
 	srv, last := answers(t, 200, `{"status":"success","data":{"resultType":"scalar","result":[7,"2"]}}`)
 	var out bytes.Buffer
-	f := &queryFlags{server: srv.URL, token: token, format: "csv", at: "7"}
+	f := &queryFlags{apiClient: apiClient{server: srv.URL, token: token}, format: "csv", at: "7"}
 	if err := runQuery(t.Context(), f, "2", &out); err != nil {
 		t.Fatal(err)
 	}
@@ -79,10 +79,10 @@ func TestQueryInstant(t *testing.T) {
 
 func TestQueryFaults(t *testing.T) {
 	srv, _ := answers(t, 400, `{"status":"error","errorType":"bad_data","error":"no"}`)
-	if err := runQuery(t.Context(), &queryFlags{server: srv.URL, format: "json"}, "(", &bytes.Buffer{}); !errors.Is(err, errAnswer) {
+	if err := runQuery(t.Context(), &queryFlags{apiClient: apiClient{server: srv.URL}, format: "json"}, "(", &bytes.Buffer{}); !errors.Is(err, errAnswer) {
 		t.Errorf("got %v", err)
 	}
-	if err := runQuery(t.Context(), &queryFlags{server: srv.URL, format: "xml"}, "1", &bytes.Buffer{}); !errors.Is(err, errFormat) {
+	if err := runQuery(t.Context(), &queryFlags{apiClient: apiClient{server: srv.URL}, format: "xml"}, "1", &bytes.Buffer{}); !errors.Is(err, errFormat) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -28,7 +28,7 @@ type recoverFlags struct {
 	dir, block string
 	yes        bool
 	engine     engine.Options
-	server     queryFlags
+	server     apiClient
 }
 
 func newRecover() *cobra.Command {
@@ -138,7 +138,7 @@ func newClusterRecover() *cobra.Command {
 	var dir string
 	var yes bool
 	var o engine.Options
-	var live queryFlags
+	var live apiClient
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from a permanent loss of quorum",
@@ -172,8 +172,8 @@ has lost all or part of its Raft log.`,
 }
 
 // recoverQuorum shows the plan of a live recovery, and runs it after confirmation.
-func recoverQuorum(cmd *cobra.Command, f *queryFlags, yes bool) error {
-	a, err := f.ask(cmd.Context(), adminPath+"recovery-plan", nil)
+func recoverQuorum(cmd *cobra.Command, f *apiClient, yes bool) error {
+	a, err := f.postForm(cmd.Context(), adminPath+"recovery-plan", nil)
 	if err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func recoverQuorum(cmd *cobra.Command, f *queryFlags, yes bool) error {
 			return err
 		}
 	}
-	if _, err := f.ask(cmd.Context(), adminPath+"recover", url.Values{"plan": {p.ID}}); err != nil {
+	if _, err := f.postForm(cmd.Context(), adminPath+"recover", url.Values{"plan": {p.ID}}); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(out, "Every Raft group has a leader again. Run `strandline cluster rebalance` now to restore three replicas per shard.")
@@ -332,9 +332,9 @@ func writeRemains(w io.Writer, found []engine.Remains) error {
 }
 
 // recoverAt asks a running server to do it.
-func recoverAt(f *queryFlags) func(context.Context, string, bool) ([]engine.Remains, error) {
+func recoverAt(f *apiClient) func(context.Context, string, bool) ([]engine.Remains, error) {
 	return func(ctx context.Context, block string, confirmed bool) (found []engine.Remains, err error) {
-		a, err := f.ask(ctx, "/api/v1/admin/recover", url.Values{"block": {block}, "confirm": {fmt.Sprint(confirmed)}})
+		a, err := f.postForm(ctx, "/api/v1/admin/recover", url.Values{"block": {block}, "confirm": {fmt.Sprint(confirmed)}})
 		if err != nil {
 			return nil, err
 		}

@@ -44,10 +44,10 @@ the server's flags override the file, and a setting that is absent keeps its rec
 
 // dryRun sends the request. It includes only the retention settings of a configuration file, because the
 // file may contain secrets.
-func (f *retentionFlags) dryRun(ctx context.Context) (*answer, error) {
+func (f *retentionFlags) dryRun(ctx context.Context) (*apiResponse, error) {
 	const path = "/api/v1/admin/retention/dry_run"
 	if f.file == "" {
-		return f.ask(ctx, path, url.Values{"retention": {f.retention}})
+		return f.postForm(ctx, path, url.Values{"retention": {f.retention}})
 	}
 	data, err := textfile.Read(f.file)
 	if err != nil {
@@ -57,7 +57,7 @@ func (f *retentionFlags) dryRun(ctx context.Context) (*answer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
-	a, err := f.ask(ctx, path, url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}})
+	a, err := f.postForm(ctx, path, url.Values{"retention": {f.retention}, "config": {c.RetentionYAML()}})
 	if a == nil || !strings.HasPrefix(a.Error, `unknown parameter "config"`) {
 		return a, err
 	}
@@ -65,7 +65,7 @@ func (f *retentionFlags) dryRun(ctx context.Context) (*answer, error) {
 	if retention == "" && c.RetentionSettings().Retention != nil {
 		retention = c.Values()["retention"]
 	}
-	if a, err = f.ask(ctx, path, url.Values{"retention": {retention}, "rules": {c.RetentionRulesYAML()}}); err == nil {
+	if a, err = f.postForm(ctx, path, url.Values{"retention": {retention}, "rules": {c.RetentionRulesYAML()}}); err == nil {
 		a.Warnings = append(a.Warnings, "The server runs an older release, so the result ignores retention-bytes and any flags of the server that override the file.")
 	}
 	return a, err
