@@ -14,4 +14,11 @@
 //
 // No request data is retained after its handler returns. A Server is safe for concurrent use. It
 // starts only the goroutines of its listener, which Shutdown stops.
+//
+// # Connection limit
+//
+// At the connection limit, a new connection replaces the one that has been idle longest. A connection
+// is idle until it has sent the complete headers of a request, and after the server has rejected the
+// request's body. Idle connections can exceed the limit by about 2%, so that health checks are served
+// while all other connections are busy.
 package server

@@ -9,5 +9,9 @@
 // the lag of the whole group (lag.go) and detects recreated topics (recreate.go). It keeps working while
 // the member is paused or has left.
 //
+// Each server is a static member of the group, with a group.instance.id derived from its host name,
+// data directory, node name and topics. Partitions take turns: after two seconds, the remaining batches
+// of a partition wait for the next fetch, so that slow batches do not block other topics.
+//
 // The methods of a Consumer are safe for concurrent use. Run waits for all of its goroutines.
 package kafka

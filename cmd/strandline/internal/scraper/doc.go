@@ -11,7 +11,8 @@
 //     on the storage to reject those that are out of order. Strandline accepts out-of-order samples,
 //     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
 //   - The assignment of targets in a cluster (scraper.go). Every node runs discovery, and the leader
-//     of the metadata group scrapes.
+//     of the metadata group scrapes. It confirms its leadership with a quorum before it writes a
+//     stale marker or an up sample of 0.
 //   - The data of the targets endpoints (targets.go, forward.go), without credentials (redact.go).
 //   - Notifications of failing discovery (discovery.go).
 //
