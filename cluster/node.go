@@ -247,8 +247,8 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 	}
 }
 
-// answeredErrors are the errors that a node recognises in the responses of its peers. They are matched
-// by their text, which must therefore stay the same across versions.
+// answeredErrors are the errors that a node recognizes in the responses of its peers. Add new ones at
+// the end, because the position is the error code. Older nodes match the text, which must not change.
 var answeredErrors = []error{
 	errUnheard, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
 	ErrIdentity, errBehind, rpc.ErrMessage, model.ErrObjectStore, errNeedsObjects, engine.ErrSplit,

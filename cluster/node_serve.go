@@ -69,6 +69,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		old = n.logRecovery.checkStarts(&from)
 	}
 	w.Stranger = func() bool { return n.identity.admits(&from) != nil }
+	w.Errors = answeredErrors
 	w.TellLife()
 	wrote := make(chan error, 1)
 	go func() { wrote <- w.Write(); w.Close() }()

@@ -7,7 +7,7 @@ type Kind byte
 // cluster, and says what the message holds.
 const (
 	KindAnswer     Kind = iota + 1
-	KindError           // an answer: the text of an error
+	KindError           // a response: the code and text of an error; errorcode.go of this package
 	KindHello           // who a node is; node_hello.go
 	KindAppend          // Raft's AppendEntries; group_codec.go has this and the next five
 	KindHeartbeat       // an AppendEntries that says nothing of the log; group_heartbeat.go

@@ -44,8 +44,8 @@ type LinkOptions struct {
 	Gone func(to string)
 	// Warn tells whether it may be warned now of nodes that refuse this one.
 	Warn func() bool
-	// Errors are those that callers ask for by errors.Is when a peer answers with one. The first
-	// counts with whose text the answer begins.
+	// Errors are the errors that errors.Is recognizes in a peer's response. The position of an error is
+	// its code in the protocol, so the list must match the peer's Wire.Errors and may only grow at the end.
 	Errors []error
 }
 
@@ -265,20 +265,10 @@ func (l *Link) answer(m *Message) {
 	switch {
 	case r.done == nil: // given up meanwhile
 	case m.Kind == KindError:
-		r.done(nil, l.o.remoteError(string(m.Data)))
+		r.done(nil, decodeError(l.o.Errors, m))
 	default:
 		r.done(m.Data, nil)
 	}
-}
-
-// remoteError gives a peer's error its type back where callers ask for it.
-func (o *LinkOptions) remoteError(text string) error {
-	for _, e := range o.Errors {
-		if len(text) >= len(e.Error()) && text[:len(e.Error())] == e.Error() {
-			return fmt.Errorf("%w%s (reported by another node)", e, text[len(e.Error()):])
-		}
-	}
-	return fmt.Errorf("%w: %s", ErrPeer, text)
 }
 
 // Start sends a request; done is called once, from another goroutine or this one.

@@ -63,6 +63,8 @@ type Wire struct {
 	// Stranger tells whether the peer has not shown that it is of this cluster: then its
 	// frames are small. Nil: it has.
 	Stranger func() bool
+	// Errors are the errors that are sent with a code; see LinkOptions.Errors.
+	Errors []error
 	// sent and came are called when a part of a large frame has gone out, or come; nil: nobody
 	// asks.
 	sent, came func()
@@ -117,7 +119,7 @@ func (w *Wire) Answer(m *Message) { w.answer(m, nil) }
 func (w *Wire) answer(m *Message, with *together) {
 	err := w.queue(m, with, with != nil)
 	if errors.Is(err, errQueueFull) && m.Kind != KindError {
-		err = w.queue(&Message{Kind: KindError, ID: m.ID, Data: []byte(errNoRoom.Error())}, with, with != nil)
+		err = w.queue(w.encodeError(m.ID, errNoRoom), with, with != nil)
 	}
 	if err != nil {
 		w.Close()
@@ -449,7 +451,8 @@ func (w *Wire) Responder(ctx context.Context, m *Message) func([]byte, error) {
 			w.Close()
 			return
 		case err != nil:
-			a.Kind, a.Data = KindError, []byte(err.Error())
+			a = *w.encodeError(id, err)
+			a.Soon = soon
 		}
 		w.answer(&a, with)
 	}
