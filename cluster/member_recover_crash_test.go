@@ -31,11 +31,14 @@ func TestRecoverKilled(t *testing.T) {
 		before := disks.of("n1").(*vfs.MemFS)
 		rng := rand.New(rand.NewPCG(1, 2))
 		begun := 0
-		for at := 1; ; at += 13 { // some 17 of 220 operations, each way to crash among them
+		for at := 1; ; at += 7 { // about 220 operations; 7 is coprime to the three kinds of crash
 			disk := before.CrashClone(rng, 100)
 			if c.killRecover(disk, at) {
 				if begun == 0 {
 					t.Fatal("it was never killed in its middle")
+				}
+				if at/7 < 30 {
+					t.Fatalf("only %d crash points were tested, want at least 30", at/7)
 				}
 				return
 			}

@@ -29,7 +29,7 @@ import (
 )
 
 var (
-	simSeeds = flag.Uint64("seeds", 60, "number of seeds that TestSimulation runs")
+	simSeeds = flag.Uint64("seeds", 200, "number of seeds that TestSimulation runs")
 	simFirst = flag.Uint64("first-seed", 0, "the first of them")
 )
 
