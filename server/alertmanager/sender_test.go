@@ -246,19 +246,27 @@ func counter(t *testing.T, reg *prometheus.Registry, name string) float64 {
 	return all[i].GetMetric()[0].GetCounter().GetValue()
 }
 
+// TestCloseEndsARequest: after DrainTime, Close cancels a request that Alertmanager does not respond to.
 func TestCloseEndsARequest(t *testing.T) {
-	began := make(chan struct{}, 1)
+	began, canceled := make(chan struct{}, 10), make(chan bool, 10)
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		began <- struct{}{}
-		<-r.Context().Done()
+		select {
+		case <-r.Context().Done():
+			canceled <- true
+		case <-time.After(time.Minute):
+			canceled <- false
+		}
 	}))
 	t.Cleanup(srv.Close)
-	s := open(t, &alertmanager.Options{URLs: []string{srv.URL}, DrainTime: 20 * time.Millisecond})
+	s := open(t, &alertmanager.Options{URLs: []string{srv.URL}, Timeout: time.Hour, DrainTime: 20 * time.Millisecond})
 	s.Send(alerts(1))
 	<-began
-	s.Close()
-	s.Close()
+	require.NoError(t, s.Close())
+	require.True(t, <-canceled, "Close waited for the response")
+	require.Empty(t, began, "the canceled request was retried")
+	require.NoError(t, s.Close(), "Close is not idempotent")
 }
 
 // TestCloseSendsTheQueue: what was due when the server stops is told all the same.
