@@ -79,11 +79,8 @@ func (s *Shard) SeriesWith(name, value string) int {
 }
 
 func (h *head) seriesWithLocked(name, value string) int {
-	var room [128]byte
-	if n, ok := h.mu.keys.numbers.find(h.mu.keys.labels, string(model.AppendKeyLabel(room[:0], name, value))); ok {
-		return int(h.mu.keys.uses[n].active)
-	}
-	return 0
+	var buf [128]byte
+	return h.mu.keys.CountActive(string(model.AppendKeyLabel(buf[:0], name, value)))
 }
 
 // AddSeriesByValue adds to counts the active series that have each value of a label.
@@ -117,8 +114,8 @@ func (m Memory) Total() int64 { return m.Series + m.Labels + m.Index + m.Samples
 
 func (h *head) memoryLocked() Memory {
 	return Memory{
-		Series:  int64(h.mu.byNo.held)*int64(unsafe.Sizeof(series{})+8) + int64(len(h.mu.byKey.slots))*int64(unsafe.Sizeof(hashSlot{})),
-		Labels:  h.mu.keys.bytes(),
+		Series:  int64(h.mu.byNo.held)*int64(unsafe.Sizeof(series{})+8) + h.mu.byKey.Bytes(),
+		Labels:  h.mu.keys.Bytes(),
 		Index:   h.mu.postings.Bytes(),
 		Samples: h.mem.bytes + h.mem.tails,
 	}

@@ -24,7 +24,9 @@
 //   - fetcher copies blocks from another replica (fetch.go).
 //   - tierer moves sealed windows to the object store and back (sealupload.go, sealadopt.go).
 //
-// Block files are written, read and removed through the interface in internal/storage.
+// The head's data structures are in packages that do not depend on this one: internal/serieskeys stores
+// labels, internal/serieshash finds series, and internal/samplebuf stores float samples. Block files are
+// written, read and removed through the interface in internal/storage.
 //
 // # Write path
 //

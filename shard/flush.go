@@ -153,8 +153,8 @@ func (f *frozenSource) next() ([]byte, uint32, bool) {
 	if f.at%fetchedAhead == 0 {
 		f.fetch(f.series[f.at:min(f.at+fetchedAhead, len(f.series))])
 	}
-	f.key = f.of.keys.append(f.key[:0], f.series[f.at].key)
-	for f.to = f.at + 1; f.to < len(f.series) && f.series[f.to].rank == 0 && f.of.keys.is(f.series[f.to].key, f.key); f.to++ {
+	f.key = f.of.keys.Append(f.key[:0], f.series[f.at].key)
+	for f.to = f.at + 1; f.to < len(f.series) && f.series[f.to].rank == 0 && f.of.keys.Equal(f.series[f.to].key, f.key); f.to++ {
 	}
 	return f.key, f.series[f.to-1].no, true
 }
@@ -166,7 +166,7 @@ const fetchedAhead = 32
 // a short loop waits for many of them at once.
 func (f *frozenSource) fetch(some []frozenSeries) {
 	for _, x := range some {
-		f.fetched += f.of.keys.packed[x.key] + x.tail.n + byte(x.to)
+		f.fetched += f.of.keys.Prefetch(x.key) + byte(x.tail.Len()) + byte(x.to)
 	}
 	for _, x := range some {
 		f.fetched += x.prefetch()

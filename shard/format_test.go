@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
+	"github.com/strandline-db/strandline/shard/internal/samplebuf"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -94,8 +95,10 @@ func TestGolden(t *testing.T) {
 	}
 	var c model.Columns
 	s := h.mu.byNo.get(1)
-	s.active.tail.read(&c)
-	if !slices.Equal(c.ST, []int64{1000, 0}) || len(s.active.outOfOrder.unsorted) != 1 || len(s.active.more.hist)+int(s.active.more.inOrder.samples) != 2 {
+	s.active.tail.Read(&c)
+	outOfOrder := 0
+	s.active.outOfOrder.Each(func(samplebuf.Sample) { outOfOrder++ })
+	if !slices.Equal(c.ST, []int64{1000, 0}) || outOfOrder != 1 || len(s.active.more.hist)+int(s.active.more.inOrder.samples) != 2 {
 		t.Fatalf("%+v", s)
 	}
 }

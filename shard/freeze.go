@@ -4,16 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"math/bits"
 	"slices"
-	"strings"
 
+	"github.com/strandline-db/strandline/shard/internal/samplebuf"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // frozenSeries is one series on its way from the head into blocks.
 type frozenSeries struct {
-	key packedKey
+	key serieskeys.Ref
 	no  uint32
 	*generation
 	rank uint64 // see sortByKey
@@ -31,7 +31,7 @@ type FrozenHead struct {
 	seals        seals
 	epoch        uint64 // of the head
 	nextNo       uint32
-	keys         packedKeys
+	keys         serieskeys.Packed
 	table        []tableEntry // live series, by number; nil if they are those of the manifest's table
 	numbered     uint64       // of the head
 	active       *Active
@@ -47,7 +47,7 @@ func (h *head) freeze() *FrozenHead {
 	defer h.mu.Unlock()
 	c := &FrozenHead{applied: h.mu.applied, epoch: h.mu.epoch, cut: h.mu.cut, dedups: h.mu.dedups, keeps: h.mu.keeps, deletes: h.mu.deletes, purge: h.mu.purge,
 		retention: h.mu.retention, seals: h.mu.seals, nextNo: h.mu.nextNo, numbered: h.mu.numbered, samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
-		keys: h.mu.keys.packedKeys, tails: h.mem.tails, active: h.activeLocked(), series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
+		keys: h.mu.keys.Packed, tails: h.mem.tails, active: h.activeLocked(), series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
 	if c.numbered != h.mu.tabled {
 		c.table = make([]tableEntry, 0, h.mu.byNo.live)
 	}
@@ -90,7 +90,7 @@ func (h *head) unfreeze(c *FrozenHead) {
 	for _, f := range c.series {
 		if f.to == c.applied && !touched(h.mu.dedups[stage(h.mu.dedups, f.to, 0):], f.minT) && !h.mu.keeps.touch(f.to, f.minT, f.maxT) &&
 			!h.mu.seals.separate(f.to, f.minT, f.maxT) && !h.mu.retention.separates(f.to, f.minT) &&
-			!h.mu.deletes.touch(string(c.keys.append(nil, f.key)), f.to, &f.store) {
+			!h.mu.deletes.touch(string(c.keys.Append(nil, f.key)), f.to, &f.store) {
 			h.reviveLocked(h.mu.byNo.seen(f.no), &f.store)
 		}
 	}
@@ -114,8 +114,8 @@ func (h *head) reviveLocked(s *series, old *store) {
 	h.saveLocked(s)
 	newer := s.active
 	s.active, *at = *old, nil
-	if s.active.tail.n > 0 { // the last sample is another one now
-		s.seal(&h.mem)
+	if s.active.tail.Len() > 0 { // the last sample is another one now
+		s.compressTail(&h.mem)
 	}
 	if old.maxT > s.lastT { // the newer ones began anew: see fresh
 		s.lastT, s.hidden = old.maxT, true
@@ -130,7 +130,7 @@ func (h *head) reviveLocked(s *series, old *store) {
 			st = m.cols.ST[i]
 		}
 		s.active.dropHist(&h.mem, t)
-		s.active.addOutOfOrder(sample{t: t, v: m.cols.V[i], st: st})
+		s.active.addOutOfOrder(samplebuf.Sample{T: t, V: m.cols.V[i], ST: st})
 	}
 	for _, b := range m.hist {
 		s.addHistogram(&h.mem, b)
@@ -169,32 +169,13 @@ func (h *head) thawLocked(c *FrozenHead) {
 	h.purgeLocked(dropped)
 }
 
-// sortByKey puts the series in the order of a block, by the bytes of their keys, without spelling any.
-// No label begins with another, so keys are in the order of their labels. These are sorted once, and
-// the ranks of several are compared as one number.
-func (c *FrozenHead) sortByKey() {
-	order, ranks := make([]uint32, len(c.keys.labels)), make([]uint32, len(c.keys.labels))
-	for i := range order {
-		order[i] = uint32(i)
-	}
-	slices.SortFunc(order, func(a, b uint32) int { return strings.Compare(c.keys.labels[a], c.keys.labels[b]) })
-	for i, n := range order {
-		ranks[n] = uint32(i + 1) // 0 is where a key has ended
-	}
-	c.sortFrom(c.series, ranks, 0)
-}
+// sortByKey sorts the series as a block requires, by the bytes of their keys.
+func (c *FrozenHead) sortByKey() { sortSeries(c.series, c.keys.Order(), 0) }
 
-// sortFrom sorts series that are alike in so many first labels.
-func (c *FrozenHead) sortFrom(all []frozenSeries, ranks []uint32, alike int) {
-	width := bits.Len(uint(len(ranks) + 1))
+// sortSeries sorts series whose ranks are equal at all smaller depths.
+func sortSeries(all []frozenSeries, order *serieskeys.Order, depth int) {
 	for i := range all {
-		all[i].rank = 0
-		r := c.keys.read(all[i].key)
-		for at := -alike; r.left > 0 && at < 64/width; at++ {
-			if n := r.next(); at >= 0 {
-				all[i].rank |= uint64(ranks[n]) << (64 - width*(at+1))
-			}
-		}
+		all[i].rank = order.Rank(all[i].key, depth)
 	}
 	slices.SortFunc(all, func(a, b frozenSeries) int { return cmp.Compare(a.rank, b.rank) })
 	for len(all) > 0 {
@@ -204,10 +185,10 @@ func (c *FrozenHead) sortFrom(all []frozenSeries, ranks []uint32, alike int) {
 		}
 		switch {
 		case n == 1:
-		case all[0].rank == 0: // of one key: in the order of the log
+		case all[0].rank == 0: // equal keys are in log order
 			slices.SortFunc(all[:n], func(a, b frozenSeries) int { return cmp.Or(cmp.Compare(a.no, b.no), cmp.Compare(a.to, b.to)) })
 		default:
-			c.sortFrom(all[:n], ranks, alike+64/width)
+			sortSeries(all[:n], order, depth+1)
 		}
 		all = all[n:]
 	}

@@ -32,7 +32,7 @@ func TestSortByKey(t *testing.T) {
 	c := h.freeze()
 	c.sortByKey()
 	if len(c.series) != 3000 || !slices.IsSortedFunc(c.series, func(a, b frozenSeries) int {
-		return cmp.Or(bytes.Compare(c.keys.append(nil, a.key), c.keys.append(nil, b.key)), cmp.Compare(a.no, b.no))
+		return cmp.Or(bytes.Compare(c.keys.Append(nil, a.key), c.keys.Append(nil, b.key)), cmp.Compare(a.no, b.no))
 	}) {
 		t.Errorf("%d series, not in order", len(c.series))
 	}

@@ -9,6 +9,9 @@ import (
 
 	"github.com/strandline-db/strandline/shard/chunk"
 	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/samplebuf"
+	"github.com/strandline-db/strandline/shard/internal/serieshash"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/pair"
 )
@@ -19,10 +22,10 @@ type headMem struct {
 	dec     chunk.Decoder
 	buf     []byte
 	scratch model.Columns
-	sealed  sealedChunks // looked into last
-	bytes   int64        // of sealed samples and those out of order in the active generation, roughly
-	tails   int64        // bytes of its tails
-	entry   uint64       // the log index that is being applied
+	finder  samplebuf.Finder
+	bytes   int64  // approximate size of the chunks and out-of-order samples in the active generation
+	tails   int64  // bytes of its tails
+	entry   uint64 // the log index that is being applied
 
 	blobs    blobColumns // empty between uses
 	searched struct {    // see headHistograms.find
@@ -35,10 +38,10 @@ type headMem struct {
 type head struct {
 	mu struct {
 		sync.RWMutex
-		byKey    hashes
+		byKey    serieshash.Table
 		byNo     numbers
 		gone     []uint32 // numbers of series to be purged when nobody looks
-		keys     keys
+		keys     serieskeys.Table
 		postings *index.Mem
 		nextNo   uint32
 		numbered uint64  // grows with each series that gets or loses its number
@@ -65,7 +68,7 @@ type head struct {
 		seals     seals
 	}
 	partition atomic.Pointer[Partition] // changes only while mu is locked
-	seed      maphash.Seed              // of printOf
+	seed      maphash.Seed              // of seededHash
 	mem       headMem
 	snapshots headSnapshots
 	shown     atomic.Uint64                                 // mu.applied, once what it brought has been handed to the watchers, or waits for them
@@ -83,16 +86,16 @@ type Counts struct {
 
 func newHead(symbols *Symbols) *head {
 	h := &head{seed: maphash.MakeSeed()}
-	h.mu.changes, h.mu.keys.symbols = newChanges(), symbols
+	h.mu.changes, h.mu.keys = newChanges(), serieskeys.NewTable(&symbols.labels)
 	h.clearLocked()
 	return h
 }
 
 func (h *head) clearLocked() {
-	h.mu.byKey, h.mu.byNo = hashes{}, numbers{}
+	h.mu.byKey, h.mu.byNo = serieshash.Table{}, numbers{}
 	clear(h.mu.counted.series)
-	h.mu.keys.symbols.release(h.mu.keys.labels)
-	h.mu.keys, h.mu.postings, h.mu.gone = keys{symbols: h.mu.keys.symbols}, index.NewMem(), nil
+	h.mu.keys.Reset()
+	h.mu.postings, h.mu.gone = index.NewMem(), nil
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
 	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0
@@ -111,12 +114,12 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
 	h.mu.deletes, h.mu.purge, h.mu.retention, h.mu.seals = m.Deletes, m.Purge, m.Retention, m.Seals
 	h.partition.Store(m.Partition)
-	var slots slotList
+	var byKey serieshash.Builder
 	fill(func(no uint32, key []byte) {
 		h.numberLocked(no, key)
-		slots.add(h.slotOf(no, key))
+		byKey.Add(h.hashEntry(no, key))
 	})
-	h.mu.byKey = slots.table()
+	h.mu.byKey = byKey.Build()
 	h.publishUsageLocked()
 	h.mu.nextNo, h.mu.tabled = max(h.mu.nextNo, m.NextNo), h.mu.numbered
 	if h.anyWatchLocked() {
@@ -148,35 +151,43 @@ func (h *head) current(c *FrozenHead) bool {
 
 // lookupLocked finds a series by its key; nil if the head does not know it.
 func (h *head) lookupLocked(hash uint64, key []byte) *series {
-	return h.mu.byNo.get(h.mu.byKey.find(hash, h.printOf(key), func(no uint32) bool { return h.mu.keys.is(h.mu.byNo.get(no).key, key) }))
+	return h.mu.byNo.get(h.mu.byKey.Find(hash, h.seededHash(key), func(no uint32) bool { return h.mu.keys.Equal(h.mu.byNo.get(no).key, key) }))
 }
 
-// number is lookupLocked for every series of a write: it goes by two hashes and leaves the keys
-// alone, which lie all over the memory. The second has a secret seed, so that nobody can make keys
-// that are alike in both, and by chance no two will be. What apply does must not depend on it.
+// number is lookupLocked for every series of a write. It compares only the two hashes, because reading the
+// keys would cause cache misses. One hash has a secret seed, so clients cannot construct a collision, and a
+// random one is improbable. The outcome of apply must not depend on that seed.
 func (h *head) number(items []Item) {
 	for i := range items {
-		items[i].print = h.printOf(items[i].Key)
+		items[i].seeded = h.seededHash(items[i].Key)
 	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	h.mu.byKey.findAll(items)
+	byKey := &h.mu.byKey
+	if byKey.Len() > 0 {
+		for i := range items { // no branch depends on these loads, so their cache misses overlap
+			items[i].no = byKey.Prefetch(items[i].seeded)
+		}
+	}
+	for i := range items {
+		items[i].no = byKey.Find(items[i].Hash, items[i].seeded, nil)
+	}
 }
 
-func (h *head) printOf(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, key)) }
+func (h *head) seededHash(key []byte) uint32 { return uint32(maphash.Bytes(h.seed, key)) }
 
-func (h *head) slotOf(no uint32, key []byte) hashSlot {
-	return hashSlot{model.HashKey(key), h.printOf(key), no}
+func (h *head) hashEntry(no uint32, key []byte) serieshash.Entry {
+	return serieshash.Entry{Hash: model.HashKey(key), Seeded: h.seededHash(key), No: no}
 }
 
 func (h *head) insertLocked(no uint32, key []byte) *series {
-	h.mu.byKey.add(h.slotOf(no, key))
+	h.mu.byKey.Add(h.hashEntry(no, key))
 	return h.numberLocked(no, key)
 }
 
 // numberLocked is insertLocked, but that the series is not found by its key yet.
 func (h *head) numberLocked(no uint32, key []byte) *series {
-	packed, labels := h.mu.keys.add(key)
+	packed, labels := h.mu.keys.Add(key)
 	s := newSeries(no, packed)
 	h.mu.counted.add(key, 1)
 	h.mu.byNo.put(s)
@@ -201,10 +212,10 @@ func (h *head) removeLocked(numbers []uint32) {
 		if s.watched != unwatched {
 			h.unmarkLocked(s)
 		}
-		key = h.mu.keys.append(key[:0], s.key)
-		h.mu.byKey.remove(h.printOf(key), no)
+		key = h.mu.keys.Append(key[:0], s.key)
+		h.mu.byKey.Remove(h.seededHash(key), no)
 		h.mu.counted.add(key, -1)
-		h.mu.keys.end(s.key)
+		h.mu.keys.Deactivate(s.key)
 	}
 	h.purgeLocked(numbers)
 }
@@ -225,14 +236,16 @@ func (h *head) purgeLocked(numbers []uint32) {
 			continue
 		}
 		h.mu.byNo.forget(no)
-		h.mu.keys.remove(s.key)
+		h.mu.keys.Remove(s.key)
 		gone = append(gone, no)
 	}
 	if len(gone) > 0 {
 		h.mu.postings.Remove(gone)
 	}
-	if h.mu.keys.thin() && len(h.mu.watch.leaving)+len(h.snapshots.all) == 0 { // which have keys, too
-		h.mu.keys = h.mu.keys.renewed(h.mu.byNo.allSeen)
+	if h.mu.keys.Sparse() && len(h.mu.watch.leaving)+len(h.snapshots.all) == 0 { // they refer to keys too
+		h.mu.keys.Compact(func(yield func(*serieskeys.Ref) bool) {
+			h.mu.byNo.allSeen(func(s *series) bool { return yield(&s.key) })
+		})
 	}
 	h.publishUsageLocked()
 }

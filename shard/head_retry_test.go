@@ -28,7 +28,7 @@ func TestLargeRetry(t *testing.T) {
 	if h.bytes != before || s.active.outOfOrder != nil {
 		t.Errorf("%d bytes before the retry, %d after it, samples out of order: %v", before, h.bytes, s.active.outOfOrder)
 	}
-	// What is sealed after that is looked for too.
+	// Chunks that are added later are searched too.
 	for i := range int64(2 * tailCap) {
 		s.addFloat(&h, n+i, 1, 0)
 	}
@@ -50,8 +50,8 @@ func TestOneFarAhead(t *testing.T) {
 		cut := r.Freeze()
 		w.apply(w.encode(scrapes(w.now, 20)))
 		for s := range r.head.mu.byNo.allSeen {
-			if s.active.outOfOrder != nil || s.active.tail.n != 20 {
-				t.Errorf("series %d: %d samples are in order", s.no, s.active.tail.n)
+			if s.active.outOfOrder != nil || s.active.tail.Len() != 20 {
+				t.Errorf("series %d: %d samples are in order", s.no, s.active.tail.Len())
 			}
 		}
 		if giveUp {

@@ -115,7 +115,7 @@ func (a *headHistograms) add(h *headMem, no uint32, b blob) {
 	}
 	a.samples, a.size = a.samples+1, a.size+int32(len(b.data))
 	if a.samples >= limit || a.size >= histTailBytes {
-		a.seal(h)
+		a.compressTail(h)
 	}
 }
 
@@ -163,8 +163,8 @@ func (a *headHistograms) eachInTail(yield func(blob) bool) {
 	}
 }
 
-// seal compresses the tail.
-func (a *headHistograms) seal(h *headMem) {
+// compressTail moves the samples of the tail into chunks.
+func (a *headHistograms) compressTail(h *headMem) {
 	for b := range a.eachInTail {
 		h.blobs.add(b)
 	}
@@ -228,7 +228,7 @@ func (a *headHistograms) remove(h *headMem, t int64) bool {
 		return false
 	}
 	if a.samples > 0 && t >= a.tailMinT {
-		a.seal(h)
+		a.compressTail(h)
 		a.find(h, t)
 	}
 	for i, at := range h.searched.blobs.t {
@@ -298,3 +298,34 @@ func (h *headMem) keep(b blob) blob {
 	b.data = bytes.Clone(b.data)
 	return b
 }
+
+// blobPlaces finds a store's histograms or exemplars by timestamp. It builds a map once a blob is out of
+// order, so that a backfill does not take quadratic time.
+type blobPlaces struct {
+	at   map[int64]int // the last index of each timestamp among the first upto blobs; nil while all are in order
+	upto int
+}
+
+// last returns the index of the last blob at t, or -1. It must be called before each blob is added.
+func (p *blobPlaces) last(of []blob, t int64) int {
+	n := len(of)
+	if p.at == nil {
+		switch {
+		case n == 0 || of[n-1].t < t:
+			return -1
+		case of[n-1].t == t:
+			return n - 1
+		}
+		p.at = make(map[int64]int, n)
+	}
+	for ; p.upto < n; p.upto++ {
+		p.at[of[p.upto].t] = p.upto
+	}
+	if i, ok := p.at[t]; ok {
+		return i
+	}
+	return -1
+}
+
+// invalidate must be called after blobs have been removed.
+func (p *blobPlaces) invalidate() { *p = blobPlaces{at: map[int64]int{}} }

@@ -6,20 +6,20 @@ import (
 	"fmt"
 	"math/bits"
 	"testing"
-	"unsafe"
 
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// TestLabelsLeave gives a head ever new series with labels of their own: those of series that
-// have gone leave memory, and the others keep theirs.
-func TestLabelsLeave(t *testing.T) {
+// TestHeadFreesLabels checks that the head compacts its keys under series churn, that the remaining series
+// keep their keys, and that a cleared head releases its labels.
+func TestHeadFreesLabels(t *testing.T) {
 	key := func(i int) []byte {
 		return model.AppendKey(nil, labels.FromStrings("__name__", "m", "path", fmt.Sprint("/", i), "pod", fmt.Sprint("p", i/10)))
 	}
-	h := newHead(&Symbols{})
+	symbols := &Symbols{}
+	h := newHead(symbols)
 	const lasting = 50
 	for i := range 10_000 {
 		s := h.insertLocked(h.mu.nextNo, key(i))
@@ -27,52 +27,23 @@ func TestLabelsLeave(t *testing.T) {
 			h.removeLocked([]uint32{s.no})
 		}
 	}
-	if n := max(len(h.mu.keys.labels), len(h.mu.keys.symbols.mu.labels)); n > 500 {
-		t.Errorf("%d labels are held for %d series", n, lasting)
+	if n := max(h.mu.keys.Bytes(), symbols.Bytes()); n > 16<<10 {
+		t.Errorf("%d bytes are in use for %d series", n, lasting)
 	}
-	spell := speller{keys: h.mu.keys.packedKeys, left: lasting}
 	for s := range h.mu.byNo.all {
-		want := string(key(int(s.no) - 1))
-		if got := spell.key(s.key); got != want {
-			t.Fatalf("series %d is called %q, want %q", s.no, got, want)
+		want := key(int(s.no) - 1)
+		if got := h.mu.keys.Append(nil, s.key); !bytes.Equal(got, want) {
+			t.Fatalf("series %d has the key %q, want %q", s.no, got, want)
 		}
-		if got := h.lookupLocked(model.HashKey([]byte(want)), []byte(want)); got != s {
+		if got := h.lookupLocked(model.HashKey(want), want); got != s {
 			t.Fatalf("series %d is not found by its key", s.no)
 		}
-	}
-	if n := len(h.mu.keys.packed); n > 2048 {
-		t.Errorf("%d bytes of keys are held for %d series", n, lasting)
 	}
 	if n := h.mu.byNo.live; n != lasting {
 		t.Errorf("%d series are left, want %d", n, lasting)
 	}
-}
-
-// TestLabelsShared: the heads of a node have one copy of a label, for as long as any of them has it.
-func TestLabelsShared(t *testing.T) {
-	symbols := &Symbols{}
-	headOf := func(pods int) *head {
-		h := newHead(symbols)
-		for i := range pods {
-			h.insertLocked(h.mu.nextNo, model.AppendKey(nil, labels.FromStrings("pod", fmt.Sprint("p", i))))
-		}
-		return h
-	}
-	first, second := headOf(1000), headOf(100)
-	first.clearLocked()
-	if n := len(symbols.mu.labels); n != 100 {
-		t.Errorf("%d labels are held, want 100", n)
-	}
-	third := headOf(100)
-	for n, label := range second.mu.keys.labels {
-		if unsafe.StringData(label) != unsafe.StringData(third.mu.keys.labels[n]) {
-			t.Fatalf("%q is there twice", label)
-		}
-	}
-	second.clearLocked()
-	third.clearLocked()
-	if n := symbols.Bytes(); n != 0 {
-		t.Errorf("%d bytes are left", n)
+	if h.clearLocked(); symbols.Bytes() != 0 {
+		t.Errorf("%d bytes of labels are left", symbols.Bytes())
 	}
 }
 

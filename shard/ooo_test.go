@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/samplebuf"
 )
 
 // TestBackfill: a million samples that are older than a series' newest are stored without
@@ -99,4 +100,19 @@ func flat(model map[int64]float64) (ts []int64, vs []float64) {
 		vs = append(vs, model[t])
 	}
 	return ts, vs
+}
+
+// TestInOrderLookup finds each in-order sample, with its start timestamp, in the tail or in a chunk.
+func TestInOrderLookup(t *testing.T) {
+	var h headMem
+	s := newSeries(1, 0)
+	at := func(i int64) samplebuf.Sample { return samplebuf.Sample{T: 10 * i, ST: -(i % 3), V: float64(i) / 7} }
+	for n := range int64(3 * tailCap) {
+		s.addFloat(&h, at(n).T, at(n).V, at(n).ST)
+		for i := range n + 1 {
+			if got, ok := s.active.inOrder(&h, at(i).T); !ok || got != at(i) {
+				t.Fatalf("sample %d of %d: %+v %v, want %+v", i, n+1, got, ok, at(i))
+			}
+		}
+	}
 }

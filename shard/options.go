@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/internal/storage"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -63,6 +64,13 @@ type Options struct {
 	// Nil outside tests.
 	Failpoint func(name string)
 }
+
+// Symbols stores the text of each label once for all shards of a node, because the series of a target are
+// spread over all of them. The zero value is ready for use. It is safe for concurrent use.
+type Symbols struct{ labels serieskeys.Symbols }
+
+// Bytes returns the approximate memory usage of the labels.
+func (s *Symbols) Bytes() int64 { return s.labels.Bytes() }
 
 // maxFlushFiles limits the memory of a flush, because every block writer has its own buffers.
 const maxFlushFiles = 32

@@ -131,7 +131,7 @@ type writeCutoff struct {
 // belowCutoffLocked reports whether a series rejects a sample at t < c.t, and makes c exact.
 func (h *head) belowCutoffLocked(s *series, t int64, c *writeCutoff) bool {
 	if rules := h.mu.retention.Current(); !c.exact && len(rules) > 0 {
-		h.mem.buf = h.mu.keys.append(h.mem.buf[:0], s.key)
+		h.mem.buf = h.mu.keys.Append(h.mem.buf[:0], s.key)
 		*c = writeCutoff{max(h.mu.cut, rules.Of(h.mem.buf)), true}
 	}
 	return t < c.t

@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"github.com/strandline-db/strandline/shard/chunk"
+	"github.com/strandline-db/strandline/shard/internal/samplebuf"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// sample is one float out of order of time.
-type sample struct {
-	t, st int64
-	v     float64
-}
+// tailCap is the number of samples at which a tail is compressed into a chunk.
+const tailCap = 32
 
 // blob is one native histogram or exemplar, encoded (see blob.go).
 type blob struct {
@@ -21,15 +20,15 @@ type blob struct {
 	data  []byte
 }
 
-// store is what one series gathered in one generation of the head. Samples in order of time are
-// in sealed chunks, then in the tail. The others are in outOfOrder. Each of those is later in the
-// log than an in-order sample of the same timestamp.
+// store holds the samples that one series received in one generation of the head. In-order samples are in
+// chunks, followed by the tail. The others are in outOfOrder, and each of those is later in the log than an
+// in-order sample with the same timestamp.
 type store struct {
-	tail       tail
+	tail       samplebuf.Tail
 	minT       int64 // over everything here; valid if any()
 	maxT       int64
-	sealed     []byte // chunks, each behind its uvarint length; only ever appended to
-	outOfOrder *outOfOrder
+	chunks     samplebuf.Chunks
+	outOfOrder *samplebuf.OutOfOrder
 	more       *blobs
 }
 
@@ -65,12 +64,12 @@ func (a *store) dropHist(h *headMem, t int64) bool {
 		return removed
 	}
 	a.more.hist = slices.DeleteFunc(slices.Clone(a.more.hist), func(b blob) bool { return b.t == t })
-	a.more.histPlaces.forget()
+	a.more.histPlaces.invalidate()
 	return true
 }
 
 func (s *store) any() bool {
-	return s.tail.n > 0 || len(s.sealed) > 0 || s.outOfOrder != nil || s.more != nil
+	return s.tail.Len() > 0 || len(s.chunks) > 0 || s.outOfOrder != nil || s.more != nil
 }
 
 func (s *store) widen(t int64) {
@@ -87,7 +86,7 @@ type series struct {
 	lastT   int64   // last in-order float since the head began, or math.MinInt64
 	lastV   float64 // the same sample's
 	no      uint32
-	key     packedKey
+	key     serieskeys.Ref
 	idle    idleness
 	hidden  bool     // what is at lastT is not lastV alone: it has a start time, or a histogram has replaced it
 	dropped bool     // payloads may not name it any more
@@ -96,7 +95,7 @@ type series struct {
 	older   *generation // ended and not yet in live blocks, oldest first; usually nil
 }
 
-func newSeries(no uint32, key packedKey) *series {
+func newSeries(no uint32, key serieskeys.Ref) *series {
 	return &series{no: no, key: key, lastT: math.MinInt64}
 }
 
@@ -128,7 +127,7 @@ const (
 
 // fresh tells whether there is no float yet: the next is in order, whatever came before. So one
 // that is stamped far ahead does not put all that follow out of order for ever.
-func (a *store) fresh() bool { return a.tail.n == 0 && len(a.sealed) == 0 && a.outOfOrder == nil }
+func (a *store) fresh() bool { return a.tail.Len() == 0 && len(a.chunks) == 0 && a.outOfOrder == nil }
 
 // addFloat stores a sample.
 func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
@@ -142,12 +141,12 @@ func (s *series) addFloat(h *headMem, t int64, v float64, st int64) outcome {
 		return out
 	}
 	a.widen(t)
-	room := a.tail.room
+	before := a.tail.Cap()
 	if s.tailFull() {
-		s.seal(h)
+		s.compressTail(h)
 	}
-	a.tail.add(sample{t: t, st: st, v: v}, sample{t: s.lastT, v: s.lastV})
-	h.tails += (int64(a.tail.room) - int64(room)) * tailRoom
+	a.tail.Add(samplebuf.Sample{T: t, ST: st, V: v}, samplebuf.Sample{T: s.lastT, V: s.lastV})
+	h.tails += a.tail.Cap() - before
 	s.lastT, s.lastV, s.hidden = t, v, st != 0
 	if replaced {
 		return overwritten
@@ -167,27 +166,27 @@ func (s *series) addOutOfOrder(h *headMem, t int64, v float64, st int64) outcome
 		s.hidden = true
 	}
 	out := stored
-	old, ok := a.outOfOrder.find(t)
+	old, ok := a.outOfOrder.Find(t)
 	if !ok {
 		old, ok = a.inOrder(h, t)
 	}
 	if ok {
-		if math.Float64bits(old.v) == math.Float64bits(v) && old.st == st {
+		if math.Float64bits(old.V) == math.Float64bits(v) && old.ST == st {
 			return duplicate
 		}
 		out = overwritten
 	}
-	a.addOutOfOrder(sample{t: t, v: v, st: st})
+	a.addOutOfOrder(samplebuf.Sample{T: t, V: v, ST: st})
 	h.bytes += 24
 	return out
 }
 
-func (a *store) addOutOfOrder(x sample) {
-	a.widen(x.t)
+func (a *store) addOutOfOrder(x samplebuf.Sample) {
+	a.widen(x.T)
 	if a.outOfOrder == nil {
-		a.outOfOrder = &outOfOrder{}
+		a.outOfOrder = &samplebuf.OutOfOrder{}
 	}
-	a.outOfOrder.add(x)
+	a.outOfOrder.Add(x)
 }
 
 // addExemplar stores a copy of an exemplar, unless it repeats the last one with its timestamp.
@@ -202,7 +201,7 @@ func (a *store) addExemplar(h *headMem, b blob) outcome {
 
 // hasFloat reports whether the store has a float at t.
 func (a *store) hasFloat(h *headMem, t int64) bool {
-	if _, ok := a.outOfOrder.find(t); ok {
+	if _, ok := a.outOfOrder.Find(t); ok {
 		return true
 	}
 	_, ok := a.inOrder(h, t)
@@ -210,98 +209,55 @@ func (a *store) hasFloat(h *headMem, t int64) bool {
 }
 
 // inOrder finds the in-order sample at t.
-func (a *store) inOrder(h *headMem, t int64) (sample, bool) {
+func (a *store) inOrder(h *headMem, t int64) (samplebuf.Sample, bool) {
 	c := &h.scratch
 	var err error
 	switch {
-	case a.tail.n > 0 && a.tail.first() <= t:
+	case a.tail.Len() > 0 && a.tail.First() <= t:
 		c.Reset()
-		a.tail.read(c)
-	case len(a.sealed) == 0 || t < a.minT:
-		return sample{}, false
+		a.tail.Read(c)
+	case len(a.chunks) == 0 || t < a.minT:
+		return samplebuf.Sample{}, false
 	default:
-		if c, err = h.sealed.around(&h.dec, a.sealed, t); err != nil {
-			return sample{}, false
+		if c, err = h.finder.Around(&h.dec, a.chunks, t); err != nil {
+			return samplebuf.Sample{}, false
 		}
 	}
 	i, ok := slices.BinarySearch(c.T, t)
 	if !ok {
-		return sample{}, false
+		return samplebuf.Sample{}, false
 	}
-	x := sample{t: t, v: c.V[i]}
+	x := samplebuf.Sample{T: t, V: c.V[i]}
 	if i < len(c.ST) {
-		x.st = c.ST[i]
+		x.ST = c.ST[i]
 	}
 	return x, true
 }
 
-// tailFull tells whether the tail is to be sealed. The first of a generation is up to a half shorter or
-// longer, by the page of the series' number. Otherwise all tails would be at their largest together,
-// and one scrape would seal them all.
+// tailFull reports whether the tail must be compressed. The first tail of a generation is up to 50% shorter or
+// longer, depending on the series number. Otherwise all tails would reach their maximum size together, and
+// one scrape would compress them all.
 func (s *series) tailFull() bool {
-	if len(s.active.sealed) > 0 {
-		return s.active.tail.n == tailCap
+	if len(s.active.chunks) > 0 {
+		return s.active.tail.Len() == tailCap
 	}
-	return uint32(s.active.tail.n) == tailCap/2+(s.no/onPage+tailCap/2)%tailCap
+	return uint32(s.active.tail.Len()) == tailCap/2+(s.no/onPage+tailCap/2)%tailCap
 }
 
-// seal moves the full tail into a chunk.
-func (s *series) seal(h *headMem) {
+// compressTail moves the samples of the tail into a chunk.
+func (s *series) compressTail(h *headMem) {
 	a := &s.active
 	h.scratch.Reset()
-	a.tail.read(&h.scratch)
+	a.tail.Read(&h.scratch)
 	h.buf = h.enc.Floats(h.buf[:0], h.scratch.T, h.scratch.V, h.scratch.ST)
-	before := cap(a.sealed)
-	a.sealed = appendFramed(a.sealed, h.buf)
-	h.bytes += int64(cap(a.sealed) - before)
-	a.tail = tail{}
+	before := cap(a.chunks)
+	a.chunks = a.chunks.Append(h.buf)
+	h.bytes += int64(cap(a.chunks) - before)
+	a.tail = samplebuf.Tail{}
 }
 
-// appendFramed appends b behind its length, growing by a quarter rather than
-// double: a hundred thousand of these live at once.
-func appendFramed(dst, b []byte) []byte {
-	need := len(dst) + len(b) + 3
-	if need > cap(dst) {
-		if need/4 > len(b) { // less would not hold the next
-			need += need / 4
-		}
-		dst = append(slices.Grow([]byte(nil), need), dst...)
-	}
-	n := len(b)
-	for n >= 0x80 {
-		dst = append(dst, byte(n)|0x80)
-		n >>= 7
-	}
-	return append(append(dst, byte(n)), b...)
-}
-
-// readSealed decodes the sealed chunks that have samples from minT to maxT.
-func (a *store) readSealed(d *chunk.Decoder, c *model.Columns, minT, maxT int64) error {
-	r := newReader(a.sealed)
-	for len(r.B) > 0 {
-		b := r.Bytes()
-		if r.Bad {
-			return r.err()
-		}
-		var err error
-		if c.T, c.V, c.ST, err = d.FloatsWithin(b, minT, maxT, c.T, c.V, c.ST); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// prefetch loads the start of the samples, so that their cache misses overlap. The caller must store the
-// result, or the compiler removes the loads.
-func (a *store) prefetch() (sum byte) {
-	const line = 64
-	for _, b := range [...][]byte{a.tail.bytes(), a.sealed} {
-		for i := 0; i < min(len(b), 8*line); i += line {
-			sum += b[i]
-		}
-	}
-	return sum
-}
+// prefetch loads the start of the samples into the CPU cache. The caller must store the result.
+func (a *store) prefetch() byte { return samplebuf.Prefetch(&a.tail, a.chunks) }
 
 // read appends every sample of the store to m as one source.
 func (a *store) read(d *chunk.Decoder, m *merger) error {
@@ -316,11 +272,11 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 	}
 	m.begin()
 	m.prefetched = a.prefetch()
-	if err := a.readSealed(d, &m.cols, minT, maxT); err != nil {
+	if err := a.chunks.Read(d, &m.cols, minT, maxT); err != nil {
 		return err
 	}
-	a.tail.read(&m.cols)
-	a.outOfOrder.each(func(x sample) { m.float(x.t, x.v, x.st) })
+	a.tail.Read(&m.cols)
+	a.outOfOrder.Each(func(x samplebuf.Sample) { m.float(x.T, x.V, x.ST) })
 	if a.more == nil {
 		return nil
 	}
@@ -338,7 +294,7 @@ func (a *store) readWithin(d *chunk.Decoder, m *merger, minT, maxT int64) error 
 // only ever appended to.
 func (a *store) snapshot() store {
 	c := *a
-	c.outOfOrder = a.outOfOrder.snapshot()
+	c.outOfOrder = a.outOfOrder.Snapshot()
 	if a.more != nil {
 		m := *a.more
 		c.more = &m

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/index"
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -16,7 +17,7 @@ import (
 type headSnapshot struct {
 	// The head's series at that instant. Those numbered from end were added later.
 	byNo     numbers
-	keys     packedKeys
+	keys     serieskeys.Packed
 	postings *index.Mem // nil once it has been searched
 	end      uint32
 	span     model.TimeRange        // of their samples
@@ -26,7 +27,7 @@ type headSnapshot struct {
 
 // savedSeries is the state of a series when a snapshot was taken. The series may since have been evicted.
 type savedSeries struct {
-	key   packedKey
+	key   serieskeys.Ref
 	parts []headPart
 }
 
@@ -39,7 +40,7 @@ type headSnapshots struct {
 
 // snapshotLocked opens a snapshot.
 func (h *head) snapshotLocked() *headSnapshot {
-	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.packedKeys, postings: h.mu.postings, end: h.mu.nextNo, span: h.spanLocked()}
+	l := &headSnapshot{byNo: h.mu.byNo, keys: h.mu.keys.Packed, postings: h.mu.postings, end: h.mu.nextNo, span: h.spanLocked()}
 	h.snapshots.Lock()
 	defer h.snapshots.Unlock()
 	h.snapshots.all = append(h.snapshots.all, l)
@@ -73,7 +74,7 @@ func (h *head) saveLocked(s *series) {
 
 // partsLocked appends the generations that a series had in the snapshot. It returns the key, or 0 if
 // there was no such series.
-func (l *headSnapshot) partsLocked(dst []headPart, no uint32) ([]headPart, packedKey) {
+func (l *headSnapshot) partsLocked(dst []headPart, no uint32) ([]headPart, serieskeys.Ref) {
 	if saved, changed := l.saved[no]; changed {
 		return append(dst, saved.parts...), saved.key
 	}
@@ -127,16 +128,16 @@ func (sel *Selection) searchHead(ctx context.Context) ([]uint32, error) {
 func (sel *Selection) take(ctx context.Context, ids []uint32) ([]*selected, error) {
 	taken := make([]*selected, 0, len(ids))
 	known := 0 // series that still have a number, and are therefore distinct
-	var room [takeBatch]packedKey
+	var room [takeBatch]serieskeys.Ref
 	for some := range slices.Chunk(ids, takeBatch) {
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 		series, keys, n := sel.takeUnnamed(some, room[:0])
-		s := speller{keys: sel.snapshot.keys, left: len(keys)}
+		s := sel.snapshot.keys.Unpacker(len(keys))
 		unused := len(series) - len(keys) // the first series retains them
 		for i, at := range keys {
-			series[i].key = s.key(at)
+			series[i].key = s.Key(at)
 			size := (1+unused)*headSeriesBytes + max(0, cap(series[i].heads)-1)*headPartBytes + keyBytes(series[i].key)
 			if err := sel.memory.Add(size); err != nil {
 				return nil, err
@@ -161,7 +162,7 @@ type headSeries struct {
 
 // takeUnnamed copies series and appends their packed keys to keys, because unpacking them would
 // block writes for too long. known is the number of series that still have their number.
-func (sel *Selection) takeUnnamed(ids []uint32, keys []packedKey) (_ []headSeries, _ []packedKey, known int) {
+func (sel *Selection) takeUnnamed(ids []uint32, keys []serieskeys.Ref) (_ []headSeries, _ []serieskeys.Ref, known int) {
 	room := make([]headSeries, len(ids))
 	h, l := sel.q.head, sel.snapshot
 	h.mu.RLock()

@@ -105,7 +105,7 @@ func (bs *blockSet) restrict(m Manifest, frozen *FrozenHead, p *Partition) (_ *M
 	series := &table{keys: frozen.keys}
 	var key []byte
 	for _, e := range frozen.table {
-		if key = frozen.keys.append(key[:0], e.key); p.has(key) {
+		if key = frozen.keys.Append(key[:0], e.key); p.has(key) {
 			series.entries = append(series.entries, e)
 		}
 	}

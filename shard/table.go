@@ -12,6 +12,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/strandline-db/strandline/shard/internal/serieskeys"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -27,23 +28,23 @@ const (
 
 // table is a series table in memory.
 type table struct {
-	keys    packedKeys
+	keys    serieskeys.Packed
 	entries []tableEntry // by number
 }
 
 type tableEntry struct {
 	no  uint32
-	key packedKey
+	key serieskeys.Ref
 }
 
 // tableOf makes a table of what fill adds, in order of number.
 func tableOf(fill func(add func(no uint32, key []byte))) *table {
-	keys, t := keys{symbols: &Symbols{}}, &table{}
+	keys, t := serieskeys.NewTable(&serieskeys.Symbols{}), &table{}
 	fill(func(no uint32, key []byte) {
-		at, _ := keys.add(key)
+		at, _ := keys.Add(key)
 		t.entries = append(t.entries, tableEntry{no, at})
 	})
-	t.keys = keys.packedKeys
+	t.keys = keys.Packed
 	return t
 }
 
@@ -51,7 +52,7 @@ func tableOf(fill func(add func(no uint32, key []byte))) *table {
 func (t *table) all(yield func(uint32, []byte) bool) {
 	var key []byte
 	for _, e := range t.entries {
-		if key = t.keys.append(key[:0], e.key); !yield(e.no, key) {
+		if key = t.keys.Append(key[:0], e.key); !yield(e.no, key) {
 			return
 		}
 	}

@@ -127,7 +127,7 @@ func TestTableApart(t *testing.T) {
 	for _, dir := range []string{"to", "copy", "away"} {
 		Check(t.Context(), Options{Dir: dir, FS: fsys}, func(path string, err error) { t.Errorf("%s: %v", path, err) })
 		s := open(dir)
-		if x := s.head.mu.byNo.get(50); x == nil || !strings.Contains(string(s.head.mu.keys.append(nil, x.key)), "m49") || s.head.mu.byNo.live != 50 {
+		if x := s.head.mu.byNo.get(50); x == nil || !strings.Contains(string(s.head.mu.keys.Append(nil, x.key)), "m49") || s.head.mu.byNo.live != 50 {
 			t.Errorf("%s: %d series, number 50 is %+v", dir, s.head.mu.byNo.live, x)
 		}
 	}

@@ -72,8 +72,8 @@ func tableRuns(file []byte) map[uint32]placedRun {
 	return runs
 }
 
-// seal fills in the head with which b begins.
-func (r tableRun) seal(b []byte) []byte {
+// putHeader fills in the header at the start of b.
+func (r tableRun) putHeader(b []byte) []byte {
 	for i, word := range [...]uint32{runMagic, runHead - 8, 0, uint32(len(b) - runHead), r.after, r.last, r.series} {
 		binary.LittleEndian.PutUint32(b[4*i:], word)
 	}
@@ -87,7 +87,7 @@ func encodeTable(t *table, known map[uint32]placedRun) ([]byte, error) {
 		return nil, err
 	}
 	e, count := runEncoder{enc: enc}, binary.AppendUvarint(nil, uint64(len(t.entries)))
-	runs := []placedRun{{bytes: tableRun{}.seal(enc.EncodeAll(count, make([]byte, runHead)))}}
+	runs := []placedRun{{bytes: tableRun{}.putHeader(enc.EncodeAll(count, make([]byte, runHead)))}}
 	for rest, after := t.entries, uint32(0); len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].no/runNumbers == rest[0].no/runNumbers {
@@ -144,5 +144,5 @@ func (e *runEncoder) encode(run tableRun, series *table) []byte {
 			e.packed, e.raw = e.enc.EncodeAll(e.raw, e.packed), e.raw[:0]
 		}
 	}
-	return run.seal(e.packed)
+	return run.putHeader(e.packed)
 }

@@ -223,7 +223,7 @@ const minWatched = 64
 // watchNewLocked marks a series that was just inserted for whoever it matches.
 func (h *head) watchNewLocked(x *series) {
 	var ls labels.Labels
-	key := h.mu.keys.append(nil, x.key)
+	key := h.mu.keys.Append(nil, x.key)
 	for _, list := range [][]*Watch{h.mu.watch.byName[string(model.KeyValue(key, commonmodel.MetricNameLabel))], h.mu.watch.rest} {
 		for _, w := range list {
 			if ls.IsEmpty() {
@@ -341,7 +341,7 @@ func (h *head) distributeLocked() {
 			e := &wt.by.links[i]
 			if e.id == 0 {
 				e.id = e.w.sink.Number() + 1
-				e.w.tell().Series = append(e.w.news.Series, model.FeedSeries{ID: e.id - 1, Labels: model.KeyLabels(h.mu.keys.append(nil, h.watchedLocked(no).key))})
+				e.w.tell().Series = append(e.w.news.Series, model.FeedSeries{ID: e.id - 1, Labels: model.KeyLabels(h.mu.keys.Append(nil, h.watchedLocked(no).key))})
 			}
 			e.w.samples.add(&wt.gathered, gathered{at: int32(at), id: e.id - 1})
 			h.dirtyLocked(e.w)

@@ -1,4 +1,4 @@
-package shard
+package samplebuf
 
 import (
 	"math"
@@ -8,8 +8,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// TestTail packs series of every kind, and finds every bit again, also in what was there before
-// more came.
+// TestTail checks that all kinds of samples are restored exactly, including from copies that were made
+// before later samples were added.
 func TestTail(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	odd := []float64{0, math.Copysign(0, -1), math.NaN(), math.Float64frombits(0x7ff0000000000002), math.Inf(1), math.Inf(-1),
@@ -31,17 +31,17 @@ func TestTail(t *testing.T) {
 	for vname, value := range values {
 		for tname, at := range times {
 			for _, first := range []int64{0, math.MinInt64, -5, 1_800_000_000_000, math.MaxInt64 - 1<<51} {
-				var a tail
-				var want []sample
-				var shared []tail
-				x := sample{t: first}
-				for range tailCap {
+				var a Tail
+				var want []Sample
+				var shared []Tail
+				x := Sample{T: first}
+				for range 48 {
 					last := x
-					x = sample{t: at(last.t), v: value(last.v)}
+					x = Sample{T: at(last.T), V: value(last.V)}
 					if rnd.IntN(4) == 0 {
-						x.st = x.t - rnd.Int64N(1<<40) + 10
+						x.ST = x.T - rnd.Int64N(1<<40) + 10
 					}
-					a.add(x, last)
+					a.Add(x, last)
 					want, shared = append(want, x), append(shared, a)
 				}
 				for _, a := range shared {
@@ -55,21 +55,21 @@ func TestTail(t *testing.T) {
 	}
 }
 
-func checkTail(t *testing.T, a *tail, want []sample) {
+func checkTail(t *testing.T, a *Tail, want []Sample) {
 	t.Helper()
-	same := func(x, y sample) bool {
-		return x.t == y.t && x.st == y.st && math.Float64bits(x.v) == math.Float64bits(y.v)
+	same := func(x, y Sample) bool {
+		return x.T == y.T && x.ST == y.ST && math.Float64bits(x.V) == math.Float64bits(y.V)
 	}
 	var c model.Columns
-	a.read(&c)
+	a.Read(&c)
 	c.ST = padded(c.ST, len(c.T))
 	for i, x := range want {
-		if got := (sample{t: c.T[i], st: c.ST[i], v: c.V[i]}); !same(got, x) {
+		if got := (Sample{T: c.T[i], ST: c.ST[i], V: c.V[i]}); !same(got, x) {
 			t.Errorf("sample %d of %d: %+v, want %+v", i, len(want), got, x)
 		}
-		if got, ok := (&store{tail: *a}).inOrder(&headMem{}, x.t); !ok || !same(got, x) {
-			t.Errorf("the one at %d: %+v %v, want %+v", x.t, got, ok, x)
-		}
+	}
+	if got := a.First(); got != want[0].T {
+		t.Errorf("the first timestamp is %d, want %d", got, want[0].T)
 	}
 	if len(c.T) != len(want) {
 		t.Errorf("%d samples, want %d", len(c.T), len(want))

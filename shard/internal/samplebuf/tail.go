@@ -1,4 +1,4 @@
-package shard
+package samplebuf
 
 import (
 	"encoding/binary"
@@ -10,66 +10,73 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// tailCap is how many samples a series gathers before they are sealed into a chunk.
-const tailCap = 32
+// Sample is one float sample.
+type Sample struct {
+	T, ST int64 // ST is the start timestamp, or 0
+	V     float64
+}
 
-// tail is the newest samples of a series in order of time, packed as they come, since every active
-// series has one. Its bytes are only ever appended to, so that readers share them: when it is full
-// another one takes its place.
+// Tail holds the newest samples of a series in time order. It encodes them as they arrive, because every
+// active series has a Tail. The zero value is empty. It can hold at most 255 samples.
 //
-// A sample is a byte that says what follows, then how much the step of time has changed, if it has,
-// then how long before it the series began, if that is known, and then what is new in its value.
-// Where more than one way fits the value, the first of these is taken:
+// A sample consists of a header byte, the change of the time step unless that is 0, the distance to the start
+// timestamp if there is one, and the change of the value. The header selects the first encoding that fits:
 //
-//	0         nothing: it is that of the sample before
-//	whole     the difference, as a varint, where both are whole numbers
-//	thousands the same of both in thousandths, where that gives the very same bits
-//	1 to 8    so many low bytes of the bits that have changed
-//	9 to 15   8 less, of the high ones
+//	0               the value is unchanged
+//	tailInteger     the difference as a varint, if both values are integers
+//	tailThousandths the same in thousandths, if that reproduces the value exactly
+//	1 to 8          that many low bytes of the XOR with the previous value
+//	9 to 15         1 to 7 high bytes of the XOR
 //
-// What comes before the first sample is 0, at the time 0.
-type tail struct {
-	at   *byte  // where its bytes begin
-	step uint32 // from the last sample but one to the last; 0 if it is longer
-	len  uint16 // of its bytes
-	room uint8  // for them, in units of tailRoom
-	n    uint8  // samples
+// The first sample is relative to the value 0 at time 0.
+type Tail struct {
+	at    *byte  // the start of the buffer
+	step  uint32 // between the last two samples; 0 if it does not fit
+	len   uint16 // bytes in use
+	units uint8  // capacity, in multiples of tailUnit
+	n     uint8  // number of samples
 }
 
 const (
-	tailWhole    = 16
-	tailThousand = 17
-	tailValue    = 0x1f // what says how the value is packed
-	tailStart    = 0x40
-	tailStep     = 0x80
+	tailInteger     = 16
+	tailThousandths = 17
+	tailValue       = 0x1f // mask for the encoding of the value
+	tailStart       = 0x40
+	tailStep        = 0x80
 
-	tailSample = 1 + 3*binary.MaxVarintLen64 // the most that one takes
-	tailRoom   = 32                          // it grows by this
+	maxSampleBytes = 1 + 3*binary.MaxVarintLen64
+	tailUnit       = 32 // the buffer grows in steps of this many bytes
 )
 
-// bytes returns them as a slice, which would take more room than all the rest.
-func (a *tail) bytes() []byte { return unsafe.Slice(a.at, int(a.room)*tailRoom)[:a.len] }
+// bytes returns the encoded samples. Tail stores no slice, because that would double its size.
+func (a *Tail) bytes() []byte { return unsafe.Slice(a.at, int(a.units)*tailUnit)[:a.len] }
 
-// add appends a sample; last is the one before.
-func (a *tail) add(x, last sample) {
+// Len returns the number of samples.
+func (a *Tail) Len() int { return int(a.n) }
+
+// Cap returns the size of the buffer in bytes.
+func (a *Tail) Cap() int64 { return int64(a.units) * tailUnit }
+
+// Add appends a sample. last is the previous sample, and is ignored if the tail is empty.
+func (a *Tail) Add(x, last Sample) {
 	if a.n == 0 {
-		last = sample{}
+		last = Sample{}
 	}
-	var buf [tailSample]byte
+	var buf [maxSampleBytes]byte
 	b := buf[:1]
-	d := x.t - last.t
+	d := x.T - last.T
 	if d != int64(a.step) {
 		b[0] |= tailStep
 		b = binary.AppendVarint(b, d-int64(a.step))
 		a.step = stepAfter(a.n, d)
 	}
-	if x.st != 0 {
+	if x.ST != 0 {
 		b[0] |= tailStart
-		b = binary.AppendVarint(b, x.t-x.st)
+		b = binary.AppendVarint(b, x.T-x.ST)
 	}
-	b = appendChange(b, x.v, last.v)
+	b = appendChange(b, x.V, last.V)
 	size := int(a.len) + len(b)
-	if size > int(a.room)*tailRoom {
+	if size > int(a.units)*tailUnit {
 		a.grow(size)
 	}
 	copy(a.bytes()[a.len:size], b)
@@ -77,15 +84,15 @@ func (a *tail) add(x, last sample) {
 	a.n++
 }
 
-// grow makes room for so many bytes in all.
-func (a *tail) grow(size int) {
-	room := (size + tailRoom - 1) / tailRoom
-	grown := make([]byte, room*tailRoom)
+// grow enlarges the buffer to at least size bytes.
+func (a *Tail) grow(size int) {
+	units := (size + tailUnit - 1) / tailUnit
+	grown := make([]byte, units*tailUnit)
 	copy(grown, a.bytes())
-	a.at, a.room = &grown[0], uint8(room)
+	a.at, a.units = &grown[0], uint8(units)
 }
 
-// stepAfter returns the step that the next sample is expected to take, after the nth took d.
+// stepAfter returns the expected time step after sample n, whose own step was d.
 func stepAfter(n uint8, d int64) uint32 {
 	if n == 0 || d != int64(uint32(d)) {
 		return 0
@@ -93,19 +100,19 @@ func stepAfter(n uint8, d int64) uint32 {
 	return uint32(d)
 }
 
-// appendChange appends how v differs from the value before it, and says in b[0] how it does so.
+// appendChange appends the change from last to v, and records its encoding in b[0].
 func appendChange(b []byte, v, last float64) []byte {
 	diff := math.Float64bits(v) ^ math.Float64bits(last)
 	if diff == 0 {
 		return b
 	}
-	if whole(v) && whole(last) {
-		b[0] |= tailWhole
+	if isInteger(v) && isInteger(last) {
+		b[0] |= tailInteger
 		return binary.AppendVarint(b, int64(v)-int64(last))
 	}
 	if m, ok := scaled(v, 1000); ok {
 		if before, ok := scaled(last, 1000); ok {
-			b[0] |= tailThousand
+			b[0] |= tailThousandths
 			return binary.AppendVarint(b, m-before)
 		}
 	}
@@ -124,12 +131,12 @@ func appendChange(b []byte, v, last float64) []byte {
 	return b
 }
 
-// whole is scaled by 1, which most values are asked: it needs no division.
-func whole(v float64) bool {
+// isInteger is scaled with a scale of 1, which is the common case and needs no division.
+func isInteger(v float64) bool {
 	return math.Abs(v) < 1<<53 && math.Float64bits(float64(int64(v))) == math.Float64bits(v)
 }
 
-// scaled returns v times scale, if that is a whole number from which unscaled makes v again.
+// scaled returns v times scale, and whether that is an integer from which v can be restored exactly.
 func scaled(v, scale float64) (int64, bool) {
 	x := v * scale
 	if !(x > -1<<53 && x < 1<<53) {
@@ -139,16 +146,16 @@ func scaled(v, scale float64) (int64, bool) {
 	return m, math.Float64bits(float64(m)/scale) == math.Float64bits(v)
 }
 
-// first returns the time of the first sample, which must exist.
-func (a *tail) first() (t int64) {
+// First returns the timestamp of the first sample, which must exist.
+func (a *Tail) First() (t int64) {
 	if b := a.bytes(); b[0]&tailStep != 0 {
 		t, _ = varintAt(b, 1)
 	}
 	return t
 }
 
-// read appends all samples to c.
-func (a *tail) read(c *model.Columns) {
+// Read appends all samples to c.
+func (a *Tail) Read(c *model.Columns) {
 	had, n := len(c.T), int(a.n)
 	c.T, c.V = slices.Grow(c.T, n)[:had+n], slices.Grow(c.V, n)[:had+n]
 	b, ts, vs := unsafe.Slice(a.at, a.len), c.T[had:], c.V[had:]
@@ -167,13 +174,13 @@ func (a *tail) read(c *model.Columns) {
 		}
 		switch kind := head & tailValue; kind {
 		case 0:
-		case tailWhole:
+		case tailInteger:
 			if d, at = varintAt(b, at); numberKind != kind {
 				number, numberKind = int64(v), kind
 			}
 			number += d
 			v = float64(number)
-		case tailThousand:
+		case tailThousandths:
 			if d, at = varintAt(b, at); numberKind != kind {
 				number, numberKind = int64(math.RoundToEven(v*1000)), kind
 			}
@@ -218,4 +225,12 @@ func flipBits(v float64, b []byte, at, kind int) (_ float64, next int) {
 		}
 	}
 	return math.Float64frombits(math.Float64bits(v) ^ diff<<shift), at + n
+}
+
+// padded extends a column of start timestamps with zeros to length n.
+func padded(st []int64, n int) []int64 {
+	for len(st) < n {
+		st = append(st, 0)
+	}
+	return st
 }
