@@ -62,13 +62,9 @@ func (bs *blockSet) lostManifest() error {
 }
 
 func (bs *blockSet) loadHead() (err error) {
-	h := bs.head
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.setLocked(bs.manifest, func(add func(uint32, []byte)) {
+	bs.head.load(bs.manifest, func(add func(uint32, []byte)) {
 		err = readTable(bs.opts.FS, bs.opts.Dir, bs.manifest.Table, add)
 	})
-	h.showLocked()
 	return err
 }
 
@@ -197,17 +193,7 @@ func (bs *blockSet) show(opened map[string]*liveBlock, removed map[string]bool, 
 	for _, ref := range bs.manifest.Blocks {
 		blocks = append(blocks, byName[ref.Name])
 	}
-	next := newView(blocks)
-	bs.head.mu.Lock()
-	if under != nil {
-		under()
-	}
-	bs.head.mu.keeps = bs.manifest.Keeps.join(bs.head.mu.keeps.after(bs.manifest.Applied))
-	bs.head.mu.deletes = bs.manifest.Deletes.join(bs.head.mu.deletes.after(bs.manifest.Applied))
-	bs.head.mu.dedups = joinDedups(bs.manifest.Dedups, bs.head.mu.dedups[stage(bs.head.mu.dedups, 0, bs.manifest.Applied):])
-	bs.head.mu.retention = bs.head.mu.retention.rebased(bs.manifest)
-	old := bs.live.swap(next)
-	bs.head.mu.Unlock()
+	old := bs.head.switchView(&bs.live, newView(blocks), bs.manifest, under)
 	return errors.Join(now.release(), old.release())
 }
 

@@ -117,12 +117,9 @@ func (c *compactor) spoiled(group []BlockRef, err error) bool {
 
 // dropOld removes the blocks of which nothing is left: those before the retention cut.
 func (c *compactor) dropOld() error {
-	c.head.mu.RLock()
-	cut, keeps := c.head.mu.cut, c.head.mu.keeps
-	c.head.mu.RUnlock()
-	removed := map[string]bool{}
+	st, removed := c.head.state(), map[string]bool{}
 	for _, b := range c.blocks.manifest.Blocks {
-		if lo, hi := keeps.span(b.ToIndex, cut, math.MaxInt64); b.MaxT < lo || b.MinT > hi {
+		if lo, hi := st.keeps.span(b.ToIndex, st.cut, math.MaxInt64); b.MaxT < lo || b.MinT > hi {
 			removed[b.Name] = true
 		}
 	}
@@ -251,7 +248,7 @@ func newestAlike(group []BlockRef) []BlockRef {
 //  2. It must look at blocks outside of the group first.
 //  3. The tier is Hot: there deduplication is done by itself, see runDedups.
 func (c *compactor) mustWait(group []BlockRef, into Tier) bool {
-	made := c.head.lastDedup()
+	made := latestOf(c.head.state().dedups)
 	return slices.ContainsFunc(group, func(b BlockRef) bool {
 		if into != Hot && made.Index > c.blocks.manifest.Applied && b.MinT < made.reach() {
 			return true

@@ -137,3 +137,19 @@ func (h *head) publishUsageLocked() {
 	h.usage.bytes.Store(m.Total() - m.Samples)
 	h.usage.samples.Store(m.Samples)
 }
+
+// FlushBytes estimates the disk space that a flush would use now.
+func (s *Shard) FlushBytes() int64 {
+	h := s.head
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.mem.bytes + h.mem.tails + indexBytesPerSeries*min(int64(h.mu.byNo.held), h.mu.samples)
+}
+
+// stats returns the part of Stats that describes the head.
+func (h *head) stats() Stats {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return Stats{Counts: h.mu.counts, Series: h.mu.byNo.live, HeadSamples: h.mu.samples, HeadMinT: h.mu.minT, Cut: h.mu.cut, Deletes: len(h.mu.deletes),
+		HeadBytes: h.mem.bytes, Applied: h.mu.applied, Ended: max(0, h.mu.byNo.held-h.mu.byNo.live-len(h.mu.gone)), Memory: h.memoryLocked()}
+}

@@ -444,7 +444,7 @@ func (s *Shard) DueDedup(now time.Time, label string) (t int64, due bool) {
 		return 0, false
 	}
 	t = floorTo(now.Add(-s.opts.WarmAfter).UnixMilli(), s.opts.WarmWindow.Milliseconds())
-	wanted, due := s.head.dueDedup(t, label)
+	wanted, due := s.querier.dueDedup(t, label)
 	if !wanted || due {
 		return t, due
 	}
@@ -456,17 +456,10 @@ func (s *Shard) DueDedup(now time.Time, label string) (t int64, due bool) {
 	return t, due
 }
 
-// lastDedup returns the last Dedup that was applied.
-func (h *head) lastDedup() Dedup {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return latestOf(h.mu.dedups)
-}
-
 // dueDedup reports whether a Dedup would have an effect, and whether the head has reason for it.
-func (h *head) dueDedup(t int64, label string) (wanted, due bool) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
+func (q *querier) dueDedup(t int64, label string) (wanted, due bool) {
+	defer q.hold().release()
+	h := q.head
 	if last := latestOf(h.mu.dedups); t <= dedupedTo(h.mu.dedups) || last.Label != "" && last.Label != label {
 		return false, false
 	}

@@ -126,17 +126,3 @@ func (sel *Selection) eachFound(ctx context.Context, f *found, fn func(b *liveBl
 	}
 	return nil
 }
-
-// appendInRange appends those of the head's series that may have samples in the range.
-func (sel *Selection) appendInRange(dst []tableEntry, ids []uint32) []tableEntry {
-	sel.q.head.mu.RLock()
-	defer sel.q.head.mu.RUnlock()
-	var room [2]headPart
-	for _, no := range ids {
-		parts, key := sel.snapshot.partsLocked(room[:0], no)
-		if slices.ContainsFunc(parts, func(p headPart) bool { return p.maxT >= sel.lo && p.minT <= sel.hi }) {
-			dst = append(dst, tableEntry{no, key})
-		}
-	}
-	return dst
-}

@@ -17,7 +17,8 @@
 //
 // A Shard connects these components, none of which refers back to it:
 //
-//   - head holds the recent samples and applies log entries (head.go).
+//   - head holds the recent samples and applies log entries (head.go). Other components read its
+//     cutoffs, deletes, deduplications and seals from an immutable snapshot (logstate.go).
 //   - blockSet owns the manifest and the open blocks, and commits changes to them (blockset.go).
 //   - querier is the read path (select.go).
 //   - flusher and compactor produce blocks (flush.go, compact.go) with a blockWriter (blockwriter.go).

@@ -185,18 +185,12 @@ const backfillShare = 4
 
 // DownsamplingRules returns the rules of the last downsampling that was applied.
 func (s *Shard) DownsamplingRules() Cutoffs {
-	last := s.head.lastDownsampling()
+	last := lastDownsampling(s.head.state().dedups)
 	return last.rules()
 }
 
 // DownsampledBefore returns the time before which the shard may have downsampled data, or math.MinInt64.
-func (s *Shard) DownsampledBefore() int64 { return downsampledTo([]Dedup{s.head.lastDownsampling()}) }
-
-func (h *head) lastDownsampling() Dedup {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return lastDownsampling(h.mu.dedups)
-}
+func (s *Shard) DownsampledBefore() int64 { return downsampledTo(s.head.state().dedups) }
 
 // RoundDownsampling returns the cutoffs that DueDownsampling uses for the rules. They are the starts of
 // block windows, so that a block is rewritten only a few times.
@@ -218,8 +212,7 @@ func (o *Options) roundDownsampling(now time.Time, rules Cutoffs, paired bool) C
 
 // hasPairs reports whether a series with samples before t may have the replica label.
 func (s *Shard) hasPairs(label string, t int64) bool {
-	s.head.mu.RLock()
-	defer s.head.mu.RUnlock()
+	defer s.querier.hold().release()
 	return label != "" && s.querier.hasLabelLocked(label, model.TimeRange{MinT: math.MinInt64, MaxT: t})
 }
 
@@ -233,7 +226,7 @@ func (s *Shard) DueDownsampling(now time.Time, rules Cutoffs, label string) []by
 	if !s.hasPairs(label, rules.Latest()) {
 		label = ""
 	}
-	rules, last := s.opts.roundDownsampling(now, rules, label != ""), s.head.lastDownsampling()
+	rules, last := s.opts.roundDownsampling(now, rules, label != ""), lastDownsampling(s.head.state().dedups)
 	due := !last.rules().Covers(rules)
 	all, imported := map[int64]int64{}, map[int64]int64{}
 	for _, b := range s.Blocks() {

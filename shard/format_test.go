@@ -65,7 +65,7 @@ func TestGolden(t *testing.T) {
 	if _, err := sealing.apply(1, sampleSeal()); err != nil {
 		t.Fatal(err)
 	}
-	sealed.Seals = append(sealing.currentSeals(), Seal{Index: 2, MinT: 100, MaxT: 299, Cut: -50, Rules: Cutoffs{{T: 0}}})
+	sealed.Seals = append(sealing.state().seals, Seal{Index: 2, MinT: 100, MaxT: 299, Cut: -50, Rules: Cutoffs{{T: 0}}})
 	sealed.Blocks[0].Object, sealed.Blocks[0].Seal, sealed.Blocks[0].RollupBytes = sealed.Seals[0].Block.Object, 1, 64
 	manifestSeals, err := encodeManifest(sealed)
 	if err != nil {

@@ -21,14 +21,7 @@ type frozenSeries struct {
 
 // FrozenHead is the state of the head at one log index, taken by Freeze.
 type FrozenHead struct {
-	applied      uint64 // the last entry that changed the head
-	cut          int64  // samples before it are gone
-	dedups       []Dedup
-	keeps        keeps
-	deletes      deletes
-	purge        uint64
-	retention    *Retention
-	seals        seals
+	logState
 	epoch        uint64 // of the head
 	nextNo       uint32
 	keys         serieskeys.Packed
@@ -45,8 +38,8 @@ type FrozenHead struct {
 func (h *head) freeze() *FrozenHead {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := &FrozenHead{applied: h.mu.applied, epoch: h.mu.epoch, cut: h.mu.cut, dedups: h.mu.dedups, keeps: h.mu.keeps, deletes: h.mu.deletes, purge: h.mu.purge,
-		retention: h.mu.retention, seals: h.mu.seals, nextNo: h.mu.nextNo, numbered: h.mu.numbered, samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
+	c := &FrozenHead{logState: h.mu.logState, epoch: h.mu.epoch, nextNo: h.mu.nextNo, numbered: h.mu.numbered,
+		samples: h.mu.samples, bytes: h.mem.bytes, minT: h.mu.minT, maxT: h.mu.maxT,
 		keys: h.mu.keys.Packed, tails: h.mem.tails, active: h.activeLocked(), series: make([]frozenSeries, 0, min(int64(h.mu.byNo.held), h.mu.samples))}
 	if c.numbered != h.mu.tabled {
 		c.table = make([]tableEntry, 0, h.mu.byNo.live)
@@ -68,6 +61,16 @@ func (h *head) freeze() *FrozenHead {
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	h.publishUsageLocked()
 	return c
+}
+
+// freezeAll is freeze for a split. It supersedes a frozen head that has not been persisted yet, and
+// always includes the series table.
+func (h *head) freezeAll() *FrozenHead {
+	h.mu.Lock()
+	h.mu.epoch++
+	h.mu.numbered++
+	h.mu.Unlock()
+	return h.freeze()
 }
 
 // record updates a manifest to the frozen state, except for its blocks and series table.

@@ -38,21 +38,16 @@ type headMem struct {
 type head struct {
 	mu struct {
 		sync.RWMutex
+		logState
 		byKey    serieshash.Table
 		byNo     numbers
 		gone     []uint32 // numbers of series to be purged when nobody looks
 		keys     serieskeys.Table
 		postings *index.Mem
 		nextNo   uint32
-		numbered uint64  // grows with each series that gets or loses its number
-		tabled   uint64  // numbered, as the manifest's series table has it
-		epoch    uint64  // grows when another replica's state replaces this one
-		applied  uint64  // index of the last applied log entry
-		cut      int64   // samples before it are gone
-		dedups   []Dedup // in order of their entries; replaced, never changed
-		keeps    keeps
-		deletes  deletes
-		purge    uint64 // the last entry that wants what deletes have removed off the disk
+		numbered uint64 // grows with each series that gets or loses its number
+		tabled   uint64 // numbered, as the manifest's series table has it
+		epoch    uint64 // grows when another replica's state replaces this one
 		samples  int64  // not being flushed
 		minT     int64  // of these
 		maxT     int64
@@ -63,9 +58,6 @@ type head struct {
 		counts   Counts
 		changes  changes
 		watch    watching
-
-		retention *Retention
-		seals     seals
 	}
 	partition atomic.Pointer[Partition] // changes only while mu is locked
 	seed      maphash.Seed              // of seededHash
@@ -98,8 +90,7 @@ func (h *head) clearLocked() {
 	h.mu.postings, h.mu.gone = index.NewMem(), nil
 	h.snapshots.all = nil // nothing will change what they look at
 	h.mu.nextNo, h.mu.clocks = 1, dataClocks{present: math.MinInt64, past: math.MinInt64}
-	h.mu.cut, h.mu.dedups, h.mu.keeps, h.mu.deletes, h.mu.purge = math.MinInt64, nil, nil, nil, 0
-	h.mu.retention, h.mu.seals = nil, nil
+	h.mu.logState = logState{applied: h.mu.applied, cut: math.MinInt64}
 	h.mu.samples, h.mem.bytes, h.mem.tails = 0, 0, 0
 	h.mu.minT, h.mu.maxT = math.MaxInt64, math.MinInt64
 	h.mu.flushing = model.TimeRange{MinT: math.MaxInt64, MaxT: math.MinInt64}
@@ -111,8 +102,7 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	h.clearLocked()
 	h.changeAllLocked()
 	h.mu.epoch++
-	h.mu.applied, h.mu.cut, h.mu.dedups, h.mu.keeps = m.Applied, m.Cut, slices.Clip(m.Dedups), m.Keeps
-	h.mu.deletes, h.mu.purge, h.mu.retention, h.mu.seals = m.Deletes, m.Purge, m.Retention, m.Seals
+	h.mu.logState = m.state()
 	h.partition.Store(m.Partition)
 	var byKey serieshash.Builder
 	fill(func(no uint32, key []byte) {
@@ -125,6 +115,14 @@ func (h *head) setLocked(m *Manifest, fill func(add func(no uint32, key []byte))
 	if h.anyWatchLocked() {
 		h.rewatchLocked()
 	}
+}
+
+// load is setLocked for a shard that is being opened.
+func (h *head) load(m *Manifest, fill func(add func(no uint32, key []byte))) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.setLocked(m, fill)
+	h.showLocked()
 }
 
 // replaceLocked is setLocked for a shard that is in use. It returns the sinks to wake.
@@ -152,6 +150,21 @@ func (h *head) current(c *FrozenHead) bool {
 // lookupLocked finds a series by its key; nil if the head does not know it.
 func (h *head) lookupLocked(hash uint64, key []byte) *series {
 	return h.mu.byNo.get(h.mu.byKey.Find(hash, h.seededHash(key), func(no uint32) bool { return h.mu.keys.Equal(h.mu.byNo.get(no).key, key) }))
+}
+
+// Knows reports whether a series is active in this shard.
+func (s *Shard) Knows(it Item) bool {
+	s.head.mu.RLock()
+	defer s.head.mu.RUnlock()
+	return s.head.lookupLocked(it.Hash, it.Key) != nil
+}
+
+// SkipNumbers makes no the minimum number of new series. A replay that misses entries requires it: those
+// entries may have assigned numbers, which must not be reused for other series.
+func (s *Shard) SkipNumbers(no uint32) {
+	s.head.mu.Lock()
+	defer s.head.mu.Unlock()
+	s.head.mu.nextNo = max(s.head.mu.nextNo, no)
 }
 
 // number is lookupLocked for every series of a write. It compares only the two hashes, because reading the

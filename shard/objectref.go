@@ -89,15 +89,14 @@ type ObjectUse struct {
 // ObjectUse returns the objects that this replica needs. An object is garbage only if no replica needs it.
 func (s *Shard) ObjectUse() ObjectUse {
 	// The head comes first, because references move from it to the manifest, and from there to offers.
-	s.head.mu.RLock()
-	use, ss := ObjectUse{Closed: s.head.mu.applied}, s.head.mu.seals
-	s.head.mu.RUnlock()
-	for _, seal := range ss {
+	st := s.head.state()
+	use := ObjectUse{Closed: st.applied}
+	for _, seal := range st.seals {
 		if seal.open() {
 			use.Closed = min(use.Closed, seal.Index-1)
 		}
 	}
-	objects := append(objectsOf(nil, ss), s.blocks.durable.Load().Objects()...)
+	objects := append(objectsOf(nil, st.seals), s.blocks.durable.Load().Objects()...)
 	s.offers.mu.Lock()
 	for _, o := range s.offers.mu.open {
 		objects = append(objects, o.Manifest.Objects()...)

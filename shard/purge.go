@@ -137,12 +137,10 @@ func (c *compactor) runDelete(ctx context.Context, ref BlockRef) (err error) {
 // counts as a delete. A larger change, a downsampling or a change of the seals counts as a purge.
 func (s *Shard) Unflushed() (deleted, purged bool) {
 	m := s.blocks.durable.Load()
-	h := s.head
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.mu.deletes.last() > m.Applied || h.mu.retention.changedSince(m.Retention, 0),
-		len(h.mu.deletes) > 0 && h.mu.purge > m.Applied || h.mu.retention.changedSince(m.Retention, s.opts.HotWindow) ||
-			lastDownsampling(h.mu.dedups).Index > m.Applied || !h.mu.seals.equal(m.Seals)
+	st := s.head.state()
+	return st.deletes.last() > m.Applied || st.retention.changedSince(m.Retention, 0),
+		len(st.deletes) > 0 && st.purge > m.Applied || st.retention.changedSince(m.Retention, s.opts.HotWindow) ||
+			lastDownsampling(st.dedups).Index > m.Applied || !st.seals.equal(m.Seals)
 }
 
 // Purge drops what deletes have removed from the blocks, as far as a purge that was flushed wants it.

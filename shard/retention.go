@@ -38,11 +38,7 @@ func AppendRetentionOp(dst []byte, cut int64, rules Cutoffs) []byte {
 }
 
 // RetentionRules returns the retention rules as of the last applied entry.
-func (s *Shard) RetentionRules() Cutoffs {
-	s.head.mu.RLock()
-	defer s.head.mu.RUnlock()
-	return s.head.mu.retention.Current()
-}
+func (s *Shard) RetentionRules() Cutoffs { return s.head.state().retention.Current() }
 
 // Current returns the rules in effect.
 func (r *Retention) Current() Cutoffs {

@@ -177,7 +177,7 @@ func (ss seals) separate(to uint64, minT, maxT int64) bool {
 }
 
 // Seals returns the seals as of the last applied entry, in log order. The caller must not modify them.
-func (s *Shard) Seals() []Seal { return s.head.currentSeals() }
+func (s *Shard) Seals() []Seal { return s.head.state().seals }
 
 // OpenSeal returns the open seal, if there is one.
 func (s *Shard) OpenSeal() (Seal, bool) {
@@ -185,12 +185,6 @@ func (s *Shard) OpenSeal() (Seal, bool) {
 		return all[len(all)-1], true
 	}
 	return Seal{}, false
-}
-
-func (h *head) currentSeals() seals {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.mu.seals
 }
 
 // settled reports whether this replica has replaced its own blocks with those of an adopted seal.

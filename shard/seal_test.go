@@ -337,12 +337,12 @@ func FuzzSeal(f *testing.F) {
 		if _, err := Walk(payload, func(Brought) {}); (err == nil) != (applyErr == nil) && !bytes.ContainsAny(payload, "WD") {
 			t.Fatalf("apply returned %v, but Walk %v", applyErr, err)
 		}
-		encoded, err := encodeManifest(&Manifest{Seals: h.currentSeals()})
+		encoded, err := encodeManifest(&Manifest{Seals: h.state().seals})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m, err := decodeManifest("fuzz", encoded); err != nil || !m.Seals.equal(h.currentSeals()) {
-			t.Fatalf("the seals %+v were decoded with the error %v", h.currentSeals(), err)
+		if m, err := decodeManifest("fuzz", encoded); err != nil || !m.Seals.equal(h.state().seals) {
+			t.Fatalf("the seals %+v were decoded with the error %v", h.state().seals, err)
 		}
 	})
 }

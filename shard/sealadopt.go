@@ -53,7 +53,7 @@ type replacement struct {
 }
 
 func (t *tierer) dueReplacements(tiered bool) (due []replacement) {
-	m, applied := t.blocks.durable.Load(), t.head.currentSeals()
+	m, applied := t.blocks.durable.Load(), t.head.state().seals
 	v := t.blocks.live.current() // its blocks are not read
 	for _, s := range m.Seals {
 		if s.open() || applied.find(s.Index) == nil {

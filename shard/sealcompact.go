@@ -114,31 +114,29 @@ func (s *Shard) DueSeals(before int64) (due []DueSeal, err error) {
 	v := s.blocks.live.acquire()
 	defer func() { err = errors.Join(err, v.release()) }()
 	m, windows := s.blocks.durable.Load(), map[int64][]*liveBlock{}
-	s.head.mu.RLock()
-	cut, applied := s.head.mu.cut, s.head.mu.seals
-	s.head.mu.RUnlock()
+	st := s.head.state()
 	for _, b := range v.blocks {
-		if start := s.opts.windowStart(b.ref.MinT, s.opts.ColdWindow); b.ref.MaxT >= cut {
+		if start := s.opts.windowStart(b.ref.MinT, s.opts.ColdWindow); b.ref.MaxT >= st.cut {
 			windows[start] = append(windows[start], b)
 		}
 	}
 	for _, start := range slices.Sorted(maps.Keys(windows)) {
 		var w DueSeal
 		w.MinT, w.MaxT = s.opts.windowOf(start, s.opts.ColdWindow)
-		i := slices.IndexFunc(applied, func(x Seal) bool { return !x.open() && x.overlaps(w.MinT, w.MaxT) })
+		i := slices.IndexFunc(st.seals, func(x Seal) bool { return !x.open() && x.overlaps(w.MinT, w.MaxT) })
 		switch blocks := windows[start]; {
 		case slices.ContainsFunc(blocks, func(b *liveBlock) bool { return b.bad.Load() != nil }): // wait for the repair
 		case i < 0 && w.MaxT < before:
 			due = append(due, w)
 		case i < 0:
-		case !m.settled(applied[i]):
-			if s.tierer.lost(applied[i]) {
+		case !m.settled(st.seals[i]):
+			if s.tierer.lost(st.seals[i]) {
 				due = append(due, w)
 			}
 		case slices.ContainsFunc(blocks, func(b *liveBlock) bool { return b.outdated.Load() || s.blocks.awaitsPurge(m, b) }):
 			due = append(due, w)
 		default:
-			if stored, late := countLate(applied[i], blocks); late > 0 && late*resealShare >= stored {
+			if stored, late := countLate(st.seals[i], blocks); late > 0 && late*resealShare >= stored {
 				w.Late = late < stored
 				due = append(due, w)
 			}

@@ -25,8 +25,7 @@ type hashPart struct {
 
 // hashParts takes a snapshot of a time range.
 func (q *querier) hashParts(minT, maxT int64) (parts []hashPart) {
-	q.head.mu.RLock()
-	defer q.head.mu.RUnlock()
+	defer q.hold().release()
 	add := func(from, to int64, ss seals) {
 		parts = append(parts, hashPart{q.fixLocked(&model.SelectRequest{MinT: from, MaxT: to}, true), ss})
 	}

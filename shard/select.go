@@ -103,10 +103,13 @@ type Held struct{ q *querier }
 // Hold holds the shard until Fix, which is to be called soon, and once.
 func (s *Shard) Hold() Held { return s.querier.hold() }
 
+// hold blocks changes to the head and to the view until release is called.
 func (q *querier) hold() Held {
 	q.head.mu.RLock()
 	return Held{q}
 }
+
+func (h Held) release() { h.q.head.mu.RUnlock() }
 
 // Fix fixes what selections show, all of one instant, and lets go of the shard: that takes no
 // longer for many series than for few. Each is to be filled before its series are there, soon,
@@ -114,7 +117,7 @@ func (q *querier) hold() Held {
 func (h Held) Fix(reqs []*model.SelectRequest) []*Selection { return h.fix(reqs, true) }
 
 func (h Held) fix(reqs []*model.SelectRequest, samples bool) []*Selection {
-	defer h.q.head.mu.RUnlock()
+	defer h.release()
 	out := make([]*Selection, len(reqs))
 	for i, req := range reqs {
 		out[i] = h.q.fixLocked(req, samples)

@@ -153,11 +153,7 @@ type Stats struct {
 
 // Stats returns the shard's figures.
 func (s *Shard) Stats() Stats {
-	h := s.head
-	h.mu.RLock()
-	st := Stats{Counts: h.mu.counts, Series: h.mu.byNo.live, HeadSamples: h.mu.samples, HeadMinT: h.mu.minT, Cut: h.mu.cut, Deletes: len(h.mu.deletes),
-		HeadBytes: h.mem.bytes, Applied: h.mu.applied, Ended: max(0, h.mu.byNo.held-h.mu.byNo.live-len(h.mu.gone)), Memory: h.memoryLocked()}
-	h.mu.RUnlock()
+	st := s.head.stats()
 	st.Objects = s.blocks.durable.Load().objectStats()
 	if t := s.blocks.durable.Load().Table; t != nil {
 		if st.TableBytes = t.Size; t.hasSpare() {

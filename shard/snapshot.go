@@ -276,3 +276,17 @@ func (x snapshotIndex) Values(name, prefix string, keep func(string) bool, emit 
 func (x snapshotIndex) ValueNames(name string, fn func(string)) error {
 	return x.Values(name, "", nil, func(v string, _ []uint32) error { fn(v); return nil })
 }
+
+// appendInRange appends the series with the given numbers that may have samples in the selection's range.
+func (sel *Selection) appendInRange(dst []tableEntry, ids []uint32) []tableEntry {
+	sel.q.head.mu.RLock()
+	defer sel.q.head.mu.RUnlock()
+	var room [2]headPart
+	for _, no := range ids {
+		parts, key := sel.snapshot.partsLocked(room[:0], no)
+		if slices.ContainsFunc(parts, func(p headPart) bool { return p.maxT >= sel.lo && p.minT <= sel.hi }) {
+			dst = append(dst, tableEntry{no, key})
+		}
+	}
+	return dst
+}

@@ -14,14 +14,6 @@ import (
 // indexBytesPerSeries estimates the disk space of one series in a block's index and the series table.
 const indexBytesPerSeries = 64
 
-// FlushBytes estimates the disk space that a flush would use now.
-func (s *Shard) FlushBytes() int64 {
-	h := s.head
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.mem.bytes + h.mem.tails + indexBytesPerSeries*min(int64(h.mu.byNo.held), h.mu.samples)
-}
-
 // flushBytes is Shard.FlushBytes for a frozen head.
 func (c *FrozenHead) flushBytes() int64 {
 	return c.bytes + c.tails + indexBytesPerSeries*min(int64(len(c.series)), c.samples)

@@ -89,16 +89,6 @@ func (s *Shard) splitLocked(ctx context.Context, p *Partition, at Mark, child *S
 	return nil
 }
 
-// freezeAll is freeze for a split. It supersedes a frozen head that has not been persisted yet, and
-// always includes the series table.
-func (h *head) freezeAll() *FrozenHead {
-	h.mu.Lock()
-	h.mu.epoch++
-	h.mu.numbered++
-	h.mu.Unlock()
-	return h.freeze()
-}
-
 // restrict returns a manifest and a series table with only the series of a partition, and writes the
 // table.
 func (bs *blockSet) restrict(m Manifest, frozen *FrozenHead, p *Partition) (_ *Manifest, _ *table, err error) {
@@ -177,9 +167,6 @@ func (bs *blockSet) showInherited(series *table) ([]Sink, error) {
 		return nil, err
 	}
 	bs.publish()
-	bs.head.mu.Lock()
-	wake := bs.head.replaceLocked(bs.manifest, series)
-	old := bs.live.swap(blocks)
-	bs.head.mu.Unlock()
+	old, wake := bs.head.replace(&bs.live, blocks, bs.manifest, series)
 	return wake, errors.Join(old.release(), bs.dropFetched())
 }

@@ -107,11 +107,3 @@ func (r *reader) walkSamples(w *Walked, t *int64) (samples int) {
 	}
 	return samples
 }
-
-// SkipNumbers lets the next new series have a number from no on. It is for a replay that misses
-// entries: they may have given numbers, and what is named by one of these must find no series.
-func (s *Shard) SkipNumbers(no uint32) {
-	s.head.mu.Lock()
-	defer s.head.mu.Unlock()
-	s.head.mu.nextNo = max(s.head.mu.nextNo, no)
-}

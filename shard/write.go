@@ -300,10 +300,3 @@ func (o *Op) New(yield func(Item) bool) {
 		}
 	}
 }
-
-// Knows tells whether a series is active here.
-func (s *Shard) Knows(it Item) bool {
-	s.head.mu.RLock()
-	defer s.head.mu.RUnlock()
-	return s.head.lookupLocked(it.Hash, it.Key) != nil
-}
