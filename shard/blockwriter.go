@@ -51,7 +51,7 @@ type blockPlan struct {
 
 // inPlaceOf plans blocks for the samples of one, of the same tier and place in the log.
 func (o *Options) inPlaceOf(ref *BlockRef) blockPlan {
-	p := blockPlan{tier: ref.Tier, window: o.moveInto(ref.Tier).window, cut: math.MinInt64, from: ref.FromIndex, to: ref.ToIndex,
+	p := blockPlan{tier: ref.Tier, window: o.tierWindow(ref.Tier), cut: math.MinInt64, from: ref.FromIndex, to: ref.ToIndex,
 		deduped: Dedup{Index: ref.DedupedBy, T: ref.DedupedTo}, deletedBy: ref.DeletedBy}
 	first, last := o.windowOf(ref.MinT, p.window)
 	for p.starts = append(p.starts, first); last < ref.MaxT; p.starts = append(p.starts, first) {

@@ -15,7 +15,8 @@ import (
 )
 
 // compactor removes, merges and rewrites blocks. It applies retention, tiering, deduplication
-// (dedup.go) and deletes (purge.go), subject to the available disk space (space.go).
+// (dedup.go) and deletes (purge.go), subject to the available disk space (space.go). A compactionPlanner
+// selects the blocks to merge (compactplan.go).
 type compactor struct {
 	opts   *Options
 	head   *head
@@ -29,15 +30,15 @@ type compactor struct {
 
 // Maintain does the background work that is due at now:
 //
-//  1. It removes blocks beyond the retention cut.
+//  1. It removes blocks before the retention cutoff.
 //  2. It compacts small hot blocks.
 //  3. It moves windows that are old enough from hot to warm, and from warm to cold.
 //  4. It rewrites blocks in which the series of a retention rule have expired.
-//  5. It drops what deletes have removed from blocks that hold much of it.
+//  5. It rewrites blocks that have many deleted samples.
 //  6. It builds missing rollups.
 //
 // Each step replaces the manifest once, so a crash between two steps leaves nothing to repair. When
-// a flush is due, what is left waits for the next time.
+// a flush is due, the remaining work waits for the next call.
 func (s *Shard) Maintain(ctx context.Context, now time.Time) error {
 	err := s.compactor.upkeep(ctx, func(ctx context.Context) error { return s.compactor.maintainLocked(ctx, now) })
 	if errors.Is(err, errPreempted) {
@@ -74,24 +75,24 @@ func (c *compactor) upkeep(ctx context.Context, fn func(context.Context) error) 
 }
 
 func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
-	if err := c.dropOld(); err != nil {
+	if err := c.dropExpired(); err != nil {
 		return err
 	}
 	if err := c.noteDeleted(); err != nil {
 		return err
 	}
-	for _, m := range c.opts.moves() {
-		if m.into == Hot {
+	for _, into := range [...]Tier{Cold, Warm, Hot} {
+		if into == Hot {
 			if err := c.runDedups(ctx); err != nil {
 				return err
 			}
 		}
 		for {
-			group, start := c.due(m, now)
-			if len(group) == 0 {
+			job, ok := c.nextCompaction(into, now)
+			if !ok {
 				break
 			}
-			if err := c.compact(ctx, m, group, start); err != nil && !c.spoiled(group, err) {
+			if err := c.compact(ctx, job); err != nil && !c.failedOnCorruption(job.blocks, err) {
 				return err
 			}
 			if c.awaited.Load() {
@@ -108,15 +109,15 @@ func (c *compactor) maintainLocked(ctx context.Context, now time.Time) error {
 	return c.buildRollups(ctx)
 }
 
-// spoiled tells whether a compaction failed because one of its blocks is damaged. That block is in
-// quarantine now, and its group is not due before it is repaired. Nothing was removed.
-func (c *compactor) spoiled(group []BlockRef, err error) bool {
+// failedOnCorruption reports whether a compaction failed because one of its blocks is corrupt. That block
+// is now quarantined, so its group is not due until it is repaired. Nothing was removed.
+func (c *compactor) failedOnCorruption(group []BlockRef, err error) bool {
 	bad := c.blocks.quarantined()
 	return c.blocks.failed == nil && model.IsDamage(err) && slices.ContainsFunc(group, func(b BlockRef) bool { return bad[b.Name] })
 }
 
-// dropOld removes the blocks of which nothing is left: those before the retention cut.
-func (c *compactor) dropOld() error {
+// dropExpired removes the blocks whose samples have all expired.
+func (c *compactor) dropExpired() error {
 	st, removed := c.head.state(), map[string]bool{}
 	for _, b := range c.blocks.manifest.Blocks {
 		if lo, hi := st.keeps.span(b.ToIndex, st.cut, math.MaxInt64); b.MaxT < lo || b.MinT > hi {
@@ -133,153 +134,47 @@ func (c *compactor) dropOld() error {
 	return c.blocks.commit(&next, nil, removed, nil)
 }
 
-// move is a compaction into a tier, of windows that are older than after. Into Hot it joins small
-// blocks of one window.
-type move struct {
-	into   Tier
-	after  time.Duration
-	window time.Duration
+// planner returns a planner for the current state. The caller must hold blockSet.maintain.
+func (c *compactor) planner() *compactionPlanner {
+	p := &compactionPlanner{opts: c.opts, manifest: c.blocks.manifest, lastDedup: latestOf(c.head.state().dedups),
+		quarantined: c.blocks.quarantined(), outdated: map[string]bool{}}
+	for _, b := range c.blocks.live.current().blocks {
+		if b.outdated.Load() {
+			p.outdated[b.ref.Name] = true
+		}
+	}
+	return p
 }
 
-// moves returns all, from the tier that holds the oldest data on.
-func (o *Options) moves() [3]move {
-	return [...]move{
-		{into: Cold, after: o.ColdAfter, window: o.ColdWindow},
-		{into: Warm, after: o.WarmAfter, window: o.WarmWindow},
-		{into: Hot, window: o.HotWindow},
+// nextCompaction returns the first compaction into a tier that is due and has enough disk space.
+func (c *compactor) nextCompaction(into Tier, now time.Time) (compaction, bool) {
+	for job := range c.planner().compactions(into, now) {
+		if c.hasSpaceFor(job) {
+			return job, true
+		}
 	}
+	return compaction{}, false
 }
 
-func (o *Options) moveInto(t Tier) move { return o.moves()[Cold-t] }
-
-// due returns the blocks of one window that should be compacted into m.into now, oldest in the log
-// first; none when there is nothing to do.
-func (c *compactor) due(m move, now time.Time) ([]BlockRef, int64) {
-	bad := c.blocks.quarantined()
-	groups := map[int64][]BlockRef{}
-	for _, b := range c.blocks.manifest.Blocks {
-		if b.Tier <= m.into {
-			start := c.opts.windowStart(b.MinT, m.window)
-			groups[start] = append(groups[start], b)
-		}
-	}
-	starts := make([]int64, 0, len(groups))
-	for start := range groups {
-		starts = append(starts, start)
-	}
-	slices.Sort(starts)
-	for _, start := range starts {
-		group := c.unsealed(groups[start], m.into)
-		_, last := c.opts.windowOf(start, m.window)
-		if len(group) == 0 || slices.ContainsFunc(group, func(b BlockRef) bool { return bad[b.Name] }) {
-			continue
-		}
-		if c.mustWait(group, m.into) {
-			continue
-		}
-		wanted := slices.ContainsFunc(group, func(b BlockRef) bool { return b.Tier < m.into }) && last < now.Add(-m.after).UnixMilli()
-		if m.into == Cold && !slices.ContainsFunc(group, func(b BlockRef) bool { return b.Tier < Cold }) {
-			wanted = len(group) >= c.opts.MergeAt // see coarser
-		}
-		if m.into == Hot {
-			if wanted = len(group) > 1 && last < now.Add(-m.window).UnixMilli()-1; !wanted {
-				group = newestAlike(group)
-				wanted = len(group) >= c.opts.MergeAt
-			}
-		}
-		if wanted && m.into != Hot {
-			group = c.withoutLarge(group, m.into)
-			wanted = len(group) > 1 || group[0].Tier < m.into
-		}
-		if wanted && c.roomFor(group, m.into) {
-			return group, start
-		}
-	}
-	return nil, 0
-}
-
-// A warm or cold block with more than lateFloor samples is merged with late samples only when they
-// amount to 1/lateShare of it. Until then, they form smaller blocks in the same tier.
-const (
-	lateShare = 8
-	lateFloor = 10_000
-)
-
-// withoutLarge omits the oldest blocks of a group while they are already in the target tier and are
-// much larger than the rest. A pending deduplication needs all blocks of the window.
-func (c *compactor) withoutLarge(group []BlockRef, into Tier) []BlockRef {
-	var rest int64
-	for _, b := range group {
-		if b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
-			return group
-		}
-		rest += b.Samples
-	}
-	for ; len(group) > 1; group = group[1:] {
-		b := &group[0]
-		if rest -= b.Samples; b.Tier != into || b.Samples <= max(lateFloor, rest*lateShare) {
-			break
-		}
-	}
-	return group
-}
-
-// smallBlock is the size in bytes below which it costs nothing to write a block again.
-const smallBlock = 4 << 20
-
-// newestAlike leaves out a group's oldest blocks while they are large beside the rest. Otherwise a
-// window that is flushed into a hundred times would be written again with each few of them.
-func newestAlike(group []BlockRef) []BlockRef {
-	var rest int64
-	for _, b := range group {
-		rest += b.Bytes
-	}
-	for i, b := range group {
-		if rest -= b.Bytes; b.Bytes <= max(smallBlock, rest/2) {
-			return group[i:]
-		}
-	}
-	return nil
-}
-
-// mustWait tells whether a group can't be compacted into a tier yet because of a deduplication:
-//
-//  1. The manifest does not know of it before the next flush.
-//  2. It must look at blocks outside of the group first.
-//  3. The tier is Hot: there deduplication is done by itself, see runDedups.
-func (c *compactor) mustWait(group []BlockRef, into Tier) bool {
-	made := latestOf(c.head.state().dedups)
-	return slices.ContainsFunc(group, func(b BlockRef) bool {
-		if into != Hot && made.Index > c.blocks.manifest.Applied && b.MinT < made.reach() {
-			return true
-		}
-		if !b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) {
-			return false
-		}
-		whole, _, _ := c.closeGroup(&b)
-		return into == Hot || whole > into
-	})
-}
-
-// compact writes a group of blocks as one block of the move's tier.
-func (c *compactor) compact(ctx context.Context, m move, group []BlockRef, start int64) error {
+// compact runs a compaction.
+func (c *compactor) compact(ctx context.Context, job compaction) error {
 	v := c.blocks.live.acquire()
-	err := c.compactView(ctx, v, m, group, start)
+	err := c.compactView(ctx, v, job)
 	if rerr := v.release(); err == nil {
 		err = rerr
 	}
 	return err
 }
 
-func (c *compactor) compactView(ctx context.Context, v *view, m move, group []BlockRef, start int64) error {
+func (c *compactor) compactView(ctx context.Context, v *view, job compaction) error {
 	c.opts.fail("merge-start")
-	src, err := c.blocks.groupSource(v, group)
+	src, err := c.blocks.groupSource(v, job.blocks)
 	if err != nil {
 		return err
 	}
-	plan := blockPlan{tier: m.into, window: m.window, starts: []int64{start}, cut: c.blocks.manifest.Cut, from: group[0].FromIndex}
+	plan := blockPlan{tier: job.into, window: c.opts.tierWindow(job.into), starts: []int64{job.start}, cut: c.blocks.manifest.Cut, from: job.blocks[0].FromIndex}
 	removed := map[string]bool{}
-	for _, b := range group {
+	for _, b := range job.blocks {
 		removed[b.Name] = true
 		plan.from, plan.to = min(plan.from, b.FromIndex), max(plan.to, b.ToIndex)
 		plan.verify = plan.verify || b.awaitsDownsampling(src.dedups)
@@ -290,10 +185,10 @@ func (c *compactor) compactView(ctx context.Context, v *view, m move, group []Bl
 		return err
 	}
 	if src.r.group.downsampled {
-		_, end := c.opts.windowOf(start, m.window)
-		c.opts.Logger.Info("downsampled a block", "shard", c.opts.ID, "tier", m.into.String(), "samples_between", model.Span(start, end))
+		_, end := c.opts.windowOf(job.start, plan.window)
+		c.opts.Logger.Info("downsampled a block", "shard", c.opts.ID, "tier", job.into.String(), "samples_between", model.Span(job.start, end))
 	}
-	c.opts.Logger.Debug("compacted blocks", "shard", c.opts.ID, "tier", m.into.String(), "blocks", len(group))
+	c.opts.Logger.Debug("compacted blocks", "shard", c.opts.ID, "tier", job.into.String(), "blocks", len(job.blocks))
 	return nil
 }
 

@@ -7,56 +7,34 @@ import (
 	"slices"
 )
 
-// closeGroup returns the blocks that a compaction must look at to deduplicate one of a window's
-// blocks: all that may hold samples of its time. into is the tier of the largest.
-func (c *compactor) closeGroup(b *BlockRef) (into Tier, group []BlockRef, start int64) {
-	for _, m := range c.opts.moves() {
-		start = c.opts.windowStart(b.MinT, m.window)
-		group = group[:0]
-		largest := Hot
-		for _, x := range c.blocks.manifest.Blocks {
-			if x.Tier <= m.into && c.opts.windowStart(x.MinT, m.window) == start {
-				group, largest = append(group, x), max(largest, x.Tier)
-			}
-		}
-		if largest == m.into {
-			return m.into, group, start
-		}
-	}
-	return Hot, group, start
-}
-
-// runDedups deduplicates, window by window, what no compaction into another tier has.
+// runDedups applies, window by window, the deduplications that no compaction into another tier has applied.
 func (c *compactor) runDedups(ctx context.Context) error {
 	for ctx.Err() == nil && !c.awaited.Load() {
-		group, into, start := c.dueDedup()
-		if len(group) == 0 {
+		job, ok := c.nextDedup()
+		if !ok {
 			return nil
 		}
-		if err := c.runDedup(ctx, group, into, start); err != nil && !c.spoiled(group, err) {
+		if err := c.runDedup(ctx, job); err != nil && !c.failedOnCorruption(job.blocks, err) {
 			return err
 		}
 	}
 	return context.Cause(ctx)
 }
 
-func (c *compactor) dueDedup() (group []BlockRef, into Tier, start int64) {
-	bad := c.blocks.quarantined()
-	for i := range c.blocks.manifest.Blocks {
-		b := &c.blocks.manifest.Blocks[i]
-		if !b.pending(c.blocks.manifest.Dedups, c.blocks.manifest.Deletes) || c.awaitsSeal(b) {
-			continue
-		}
-		into, group, start = c.closeGroup(b)
-		if !slices.ContainsFunc(group, func(x BlockRef) bool { return bad[x.Name] }) && (c.inSealedWindow(b) || c.roomFor(group, into)) {
-			return group, into, start
+// nextDedup returns the first deduplication that is due and has enough disk space. One in a sealed window
+// needs none, because it is left to the next seal.
+func (c *compactor) nextDedup() (compaction, bool) {
+	p := c.planner()
+	for job := range p.dedups {
+		if p.inSealedWindow(&job.blocks[0]) || c.hasSpaceFor(job) {
+			return job, true
 		}
 	}
-	return nil, Hot, 0
+	return compaction{}, false
 }
 
-func (c *compactor) runDedup(ctx context.Context, group []BlockRef, into Tier, start int64) error {
-	m := c.blocks.manifest
+func (c *compactor) runDedup(ctx context.Context, job compaction) error {
+	m, group := c.blocks.manifest, job.blocks
 	v := c.blocks.live.acquire()
 	changes := slices.ContainsFunc(group, func(b BlockRef) bool { return b.awaitsDedup(m.Dedups, m.Deletes) }) &&
 		slices.ContainsFunc(v.blocks, func(b *liveBlock) bool {
@@ -72,11 +50,11 @@ func (c *compactor) runDedup(ctx context.Context, group []BlockRef, into Tier, s
 	if !changes {
 		return c.noteDeduped(group)
 	}
-	if c.inSealedWindow(&group[0]) {
+	if c.planner().inSealedWindow(&group[0]) {
 		c.leaveToSeal(group...)
 		return nil
 	}
-	return c.compact(ctx, c.opts.moveInto(into), group, start)
+	return c.compact(ctx, job)
 }
 
 // noteDeduped records that blocks hold nothing to deduplicate.

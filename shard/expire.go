@@ -35,12 +35,12 @@ func (c *compactor) runRetention(ctx context.Context) error {
 		if ctx.Err() != nil || c.awaited.Load() {
 			break
 		}
-		if !r.unchecked(&ref) || c.awaitsSeal(&ref) {
+		if !r.unchecked(&ref) || c.planner().awaitsSeal(&ref) {
 			continue
 		}
 		if ok, err := c.expire(ctx, &ref); ok {
 			clean[ref.Name] = true
-		} else if err != nil && !errors.Is(err, ErrNoSpace) && !c.spoiled([]BlockRef{ref}, err) {
+		} else if err != nil && !errors.Is(err, ErrNoSpace) && !c.failedOnCorruption([]BlockRef{ref}, err) {
 			return err
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// worthPurging is the part of a block's samples, one in so many, that deletes have removed when it
-// is written anew for that alone. Other blocks wait for a compaction, or for a purge.
+// A block is rewritten only to remove deleted samples if they are at least 1/worthPurging of its samples.
+// Other blocks wait for a compaction or a purge.
 const worthPurging = 20
 
 // toDelete returns the deletes that are still to be done in a block.
@@ -86,14 +86,13 @@ func (d *Delete) samplesOf(scan *block.Scan) (n int64) {
 	return n
 }
 
-// runDeletes writes blocks anew without what deletes have removed, where that is much or a purge
-// wants it.
+// runDeletes rewrites the blocks that have many deleted samples, or that a purge applies to.
 func (c *compactor) runDeletes(ctx context.Context) error {
 	for _, ref := range c.blocks.manifest.Blocks {
 		if ctx.Err() != nil || c.awaited.Load() {
 			return context.Cause(ctx)
 		}
-		if err := c.runDelete(ctx, ref); err != nil && !errors.Is(err, ErrNoSpace) && !c.spoiled([]BlockRef{ref}, err) {
+		if err := c.runDelete(ctx, ref); err != nil && !errors.Is(err, ErrNoSpace) && !c.failedOnCorruption([]BlockRef{ref}, err) {
 			return err
 		}
 	}
@@ -188,7 +187,7 @@ func (c *compactor) purgeLocked(ctx context.Context) (waits string, sealed bool,
 		if todo := c.blocks.manifest.toDelete(&b); len(todo) == 0 || todo[0].Index > c.blocks.manifest.Purge {
 			continue
 		}
-		if !c.inSealedWindow(&b) {
+		if !c.planner().inSealedWindow(&b) {
 			return b.Name, false, nil
 		}
 		sealed = true

@@ -18,36 +18,6 @@ func (m *Manifest) sealed(b *BlockRef) bool {
 	return b.Object != nil || slices.ContainsFunc(m.Seals, func(s Seal) bool { return s.covers(b) })
 }
 
-// inSealedWindow reports whether a block is sealed, or holds late samples for a window that is.
-func (c *compactor) inSealedWindow(b *BlockRef) bool {
-	minT, maxT := c.opts.windowOf(b.MinT, c.opts.ColdWindow)
-	return c.blocks.manifest.Seals.separate(0, minT, maxT) ||
-		slices.ContainsFunc(c.blocks.manifest.Blocks, func(x BlockRef) bool { return x.Object != nil && x.MinT >= minT && x.MinT <= maxT })
-}
-
-// unsealed returns the blocks of one window that may be compacted into a tier.
-func (c *compactor) unsealed(group []BlockRef, into Tier) []BlockRef {
-	m := c.blocks.manifest
-	if !c.inSealedWindow(&group[0]) {
-		return group
-	}
-	// A deduplication needs all blocks of the window. And a newer block must not get ahead of an older one
-	// in the tiers, because a later compaction of the lower tier would reverse their order.
-	if slices.ContainsFunc(group, func(b BlockRef) bool { return b.pending(m.Dedups, m.Deletes) || b.Tier < into && m.sealed(&b) }) {
-		return nil
-	}
-	return slices.DeleteFunc(group, func(b BlockRef) bool { return m.sealed(&b) })
-}
-
-// awaitsSeal reports whether maintenance has already left a block to the next seal of its window.
-func (c *compactor) awaitsSeal(ref *BlockRef) bool {
-	if !c.inSealedWindow(ref) {
-		return false
-	}
-	b, err := c.blocks.live.current().find(ref.Name)
-	return err == nil && b.outdated.Load()
-}
-
 // leaveToSeal records that a group of blocks must be rewritten by the next seal of their window.
 func (c *compactor) leaveToSeal(group ...BlockRef) {
 	for _, b := range c.blocks.live.current().blocks {

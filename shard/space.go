@@ -51,9 +51,10 @@ func (c *compactor) claimSpace(t Tier, bytes int64) error {
 	return c.requireSpace(t, need)
 }
 
-// roomFor reports whether a tier has space to compact a group, whose blocks are removed only
+// hasSpaceFor reports whether there is disk space for a compaction, whose blocks are removed only
 // afterwards. A compaction that drops deleted samples within a tier may use Options.Reserve.
-func (c *compactor) roomFor(group []BlockRef, into Tier) bool {
+func (c *compactor) hasSpaceFor(job compaction) bool {
+	group, into := job.blocks, job.into
 	var bytes int64
 	purges := false
 	for i := range group {

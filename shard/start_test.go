@@ -116,7 +116,7 @@ func TestDamagedContents(t *testing.T) {
 			return model.IsDamage(err)
 		},
 		"compaction": func(s *Shard) bool {
-			return model.IsDamage(s.compactor.compact(t.Context(), s.opts.moveInto(Hot), s.Blocks(), 0))
+			return model.IsDamage(s.compactor.compact(t.Context(), compaction{blocks: s.Blocks(), into: Hot}))
 		},
 		"scrub":    func(s *Shard) bool { return s.Scrub(t.Context(), nil) == nil },
 		"recovery": func(s *Shard) bool { return s.LoadBlocks() == nil },

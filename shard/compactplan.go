@@ -1,0 +1,204 @@
+package shard
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"time"
+)
+
+// compactionPlanner decides which blocks to compact. Its methods are pure functions of its fields, and
+// are tested with the scenarios in testdata/compaction. The compactor checks disk space and runs the plans.
+type compactionPlanner struct {
+	opts        *Options // only the windows, the ages and MergeAt are used
+	manifest    *Manifest
+	lastDedup   Dedup           // the last one applied, which the manifest may not include yet
+	quarantined map[string]bool // by block name
+	outdated    map[string]bool // by block name; see liveBlock.outdated
+}
+
+// compaction replaces blocks of one window with one block.
+type compaction struct {
+	blocks []BlockRef // oldest in the log first
+	into   Tier
+	start  int64 // of the window, in milliseconds
+}
+
+// tierWindow returns the width of a tier's windows.
+func (o *Options) tierWindow(t Tier) time.Duration {
+	return [...]time.Duration{Hot: o.HotWindow, Warm: o.WarmWindow, Cold: o.ColdWindow}[t]
+}
+
+// compactions yields the compactions into a tier that are due at now, oldest window first.
+func (p *compactionPlanner) compactions(into Tier, now time.Time) iter.Seq[compaction] {
+	return func(yield func(compaction) bool) {
+		windows := map[int64][]BlockRef{}
+		for _, b := range p.manifest.Blocks {
+			if b.Tier <= into {
+				start := p.opts.windowStart(b.MinT, p.opts.tierWindow(into))
+				windows[start] = append(windows[start], b)
+			}
+		}
+		for _, start := range slices.Sorted(maps.Keys(windows)) {
+			group := p.unsealed(windows[start], into)
+			if len(group) == 0 || p.anyQuarantined(group) || p.waitsForDedup(group, into) {
+				continue
+			}
+			_, end := p.opts.windowOf(start, p.opts.tierWindow(into))
+			if group = p.choose(group, into, end, now); len(group) > 0 && !yield(compaction{group, into, start}) {
+				return
+			}
+		}
+	}
+}
+
+// choose returns the blocks to compact in a window whose last millisecond is end, or none. Each case is
+// one policy.
+func (p *compactionPlanner) choose(group []BlockRef, into Tier, end int64, now time.Time) []BlockRef {
+	cutoff := func(age time.Duration) int64 { return now.Add(-age).UnixMilli() }
+	promotes := slices.ContainsFunc(group, func(b BlockRef) bool { return b.Tier < into })
+	switch {
+	case into == Hot && end < cutoff(p.opts.HotWindow)-1:
+		// The window is unlikely to receive more samples, so it becomes one block.
+		return atLeast(2, group)
+	case into == Hot:
+		// The window still receives flushes, which are merged in batches.
+		return atLeast(p.opts.MergeAt, withoutLargeByBytes(group))
+	case promotes && (into == Warm && end < cutoff(p.opts.WarmAfter) || into == Cold && end < cutoff(p.opts.ColdAfter)):
+		// The window is old enough for the tier. A single block moves too.
+		return p.withoutLargeBySamples(group, into)
+	case !promotes && into == Cold && len(group) >= p.opts.MergeAt:
+		// A backfill has been flushed directly to the cold tier; see flusher.coarser.
+		return atLeast(2, p.withoutLargeBySamples(group, into))
+	}
+	return nil
+}
+
+// atLeast returns the group if it has at least n blocks, and otherwise nil.
+func atLeast(n int, group []BlockRef) []BlockRef {
+	if len(group) < n {
+		return nil
+	}
+	return group
+}
+
+// smallBlock is the size in bytes up to which the cost of rewriting a block is negligible.
+const smallBlock = 4 << 20
+
+// withoutLargeByBytes omits the oldest blocks of a group while they are large compared with the rest.
+// Otherwise a window with many flushes would be rewritten completely after every few of them.
+func withoutLargeByBytes(group []BlockRef) []BlockRef {
+	var rest int64
+	for _, b := range group {
+		rest += b.Bytes
+	}
+	for i, b := range group {
+		if rest -= b.Bytes; b.Bytes <= max(smallBlock, rest/2) {
+			return group[i:]
+		}
+	}
+	return nil
+}
+
+// A warm or cold block with more than lateFloor samples is merged with late samples only when they
+// amount to 1/lateShare of it. Until then, they form smaller blocks in the same tier.
+const (
+	lateShare = 8
+	lateFloor = 10_000
+)
+
+// withoutLargeBySamples omits the oldest blocks of a group while they are already in the target tier and
+// are much larger than the rest. A pending deduplication needs all blocks of the window.
+func (p *compactionPlanner) withoutLargeBySamples(group []BlockRef, into Tier) []BlockRef {
+	if slices.ContainsFunc(group, p.pending) {
+		return group
+	}
+	var rest int64
+	for _, b := range group {
+		rest += b.Samples
+	}
+	for ; len(group) > 1; group = group[1:] {
+		b := &group[0]
+		if rest -= b.Samples; b.Tier != into || b.Samples <= max(lateFloor, rest*lateShare) {
+			break
+		}
+	}
+	return group
+}
+
+// pending reports whether a deduplication or a downsampling has yet to be applied to a block.
+func (p *compactionPlanner) pending(b BlockRef) bool {
+	return b.pending(p.manifest.Dedups, p.manifest.Deletes)
+}
+
+func (p *compactionPlanner) anyQuarantined(group []BlockRef) bool {
+	return slices.ContainsFunc(group, func(b BlockRef) bool { return p.quarantined[b.Name] })
+}
+
+// waitsForDedup reports whether a deduplication prevents the compaction of a group into a tier, because:
+//
+//   - the manifest does not include it until the next flush,
+//   - it needs blocks of a higher tier too, or
+//   - the tier is Hot, where deduplication is a separate step (see dedups).
+func (p *compactionPlanner) waitsForDedup(group []BlockRef, into Tier) bool {
+	return slices.ContainsFunc(group, func(b BlockRef) bool {
+		if into != Hot && p.lastDedup.Index > p.manifest.Applied && b.MinT < p.lastDedup.reach() {
+			return true
+		}
+		return p.pending(b) && (into == Hot || p.dedupOf(&b).into > into)
+	})
+}
+
+// dedups yields, for each pending block, the compaction that would deduplicate and downsample it.
+func (p *compactionPlanner) dedups(yield func(compaction) bool) {
+	for _, b := range p.manifest.Blocks {
+		if !p.pending(b) || p.awaitsSeal(&b) {
+			continue
+		}
+		if job := p.dedupOf(&b); !p.anyQuarantined(job.blocks) && !yield(job) {
+			return
+		}
+	}
+}
+
+// dedupOf returns the compaction of all blocks that may have samples in the time range of b. Its tier is
+// the highest of theirs.
+func (p *compactionPlanner) dedupOf(b *BlockRef) compaction {
+	for into := Cold; ; into-- {
+		width, highest := p.opts.tierWindow(into), Hot
+		job := compaction{into: into, start: p.opts.windowStart(b.MinT, width)}
+		for _, x := range p.manifest.Blocks {
+			if x.Tier <= into && p.opts.windowStart(x.MinT, width) == job.start {
+				job.blocks, highest = append(job.blocks, x), max(highest, x.Tier)
+			}
+		}
+		if highest == into {
+			return job
+		}
+	}
+}
+
+// inSealedWindow reports whether a block is sealed, or holds late samples for a window that is.
+func (p *compactionPlanner) inSealedWindow(b *BlockRef) bool {
+	minT, maxT := p.opts.windowOf(b.MinT, p.opts.ColdWindow)
+	return p.manifest.Seals.separate(0, minT, maxT) ||
+		slices.ContainsFunc(p.manifest.Blocks, func(x BlockRef) bool { return x.Object != nil && x.MinT >= minT && x.MinT <= maxT })
+}
+
+// unsealed returns the blocks of one window that may be compacted into a tier. It modifies group.
+func (p *compactionPlanner) unsealed(group []BlockRef, into Tier) []BlockRef {
+	if !p.inSealedWindow(&group[0]) {
+		return group
+	}
+	// A deduplication needs all blocks of the window. And a newer block must not get ahead of an older one
+	// in the tiers, because a later compaction of the lower tier would reverse their order.
+	if slices.ContainsFunc(group, func(b BlockRef) bool { return p.pending(b) || b.Tier < into && p.manifest.sealed(&b) }) {
+		return nil
+	}
+	return slices.DeleteFunc(group, func(b BlockRef) bool { return p.manifest.sealed(&b) })
+}
+
+// awaitsSeal reports whether maintenance has already left a block to the next seal of its window.
+func (p *compactionPlanner) awaitsSeal(b *BlockRef) bool {
+	return p.outdated[b.Name] && p.inSealedWindow(b)
+}
