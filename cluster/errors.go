@@ -4,16 +4,17 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Errors that callers ask for.
+// Errors that callers can test for with errors.Is.
 var (
-	// ErrRefused: the cluster is not in the state that the request needs.
-	ErrRefused = errors.New("refused")
-	// ErrIdentity: the data folder, or a peer, is not the one that belongs here.
-	ErrIdentity = errors.New("cluster identity")
+	// ErrRefused means that the cluster is not in the state that the request requires.
+	ErrRefused = wire.ErrRefused
+	// ErrIdentity means that a data directory or a peer does not belong to this node or cluster.
+	ErrIdentity = wire.ErrIdentity
 	// ErrForeign: entries are wanted of a shard that this cluster does not have.
 	ErrForeign = errors.New("the token does not belong to this cluster; use the token from a write response of one of its nodes")
 	// ErrDeclined: the recovery was not confirmed, and nothing was changed.
@@ -21,12 +22,6 @@ var (
 	// ErrTLS: the certificates between nodes are of no use.
 	ErrTLS = rpc.ErrTLS
 )
-
-// unavailable returns a model.ErrUnavailable without that error's text, for causes other than unreachable
-// replicas. It must not be sent to a peer, which recognizes errors by their text.
-func unavailable(format string, args ...any) error {
-	return fmt.Errorf("%.0w%s", model.ErrUnavailable, fmt.Sprintf(format, args...))
-}
 
 // localError is a failure of this node during a read from another node, so another replica would not help.
 type localError struct{ error }
@@ -42,16 +37,10 @@ func withoutFailover(err error) error {
 
 // Who leads a group, and who is in it.
 var (
-	// errNotLeader: a request for a group's leader went to another member.
-	errNotLeader = fmt.Errorf("%w: this node is not the leader of the Raft group", model.ErrUnavailable)
-	// errNoReplica: a request for a group went to a node that has none of it.
-	errNoReplica = fmt.Errorf("%w: this node has no replica of the Raft group", model.ErrUnavailable)
 	// errMoved: a group has another leader than the one that was asked.
 	errMoved = fmt.Errorf("%w: the leader has changed", model.ErrUnavailable)
 	// errTransferred: see group.transfer.
 	errTransferred = fmt.Errorf("%w: a leadership transfer failed recently", model.ErrUnavailable)
-	// errBehind: a node is not yet what the next step of a change needs.
-	errBehind = errors.New("the node has not caught up")
 	// errOtherCluster: a peer has a different cluster ID. Its text is that of ErrIdentity.
 	errOtherCluster = fmt.Errorf("%w", ErrIdentity)
 	// errForming: one of the two nodes belongs to no cluster yet, so there is nothing to say but
@@ -61,11 +50,6 @@ var (
 
 // Who hears whom.
 var (
-	// errCutOff: this node reaches no majority of a group.
-	errCutOff = fmt.Errorf("%w: this node cannot reach a quorum of the nodes that store the data", model.ErrUnavailable)
-	// errUnheard ends the waiting of replicas here that have not heard their leaders since it
-	// began.
-	errUnheard = fmt.Errorf("%w: the leader of a shard has not been heard of", model.ErrUnavailable)
 	// errBypassFailed ends a read whose remote replicas have failed, although an outdated local one is usable.
 	errBypassFailed = fmt.Errorf("%w: no current replica of a shard can be reached", model.ErrUnavailable)
 	// errMetaUnheard: this node's metadata may lack what a read wants.

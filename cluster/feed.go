@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -290,7 +291,7 @@ func (n *Node) catchUpWithLeaders(ctx context.Context, shards []int) error {
 			groups = append(groups, g)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	return n.readIndex.catchUp(ctx, Leader, groups)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -55,7 +56,7 @@ func (j *joinedFeed) reach(ctx context.Context, applied model.Applied) error {
 		for j.behind(a) {
 			err := j.flush(ctx) // a part with nothing that matches tells how far it is when asked
 			if err == nil && j.behind(a) {
-				err = pause(ctx)
+				err = peers.Pause(ctx)
 			}
 			if err != nil {
 				return fmt.Errorf("%w: the replica that serves the feed of shard %d has not applied a required write: %w", model.ErrUnavailable, a.Shard, err)

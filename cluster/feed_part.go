@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -33,12 +34,12 @@ type remotePart struct {
 
 // open begins the feed of shards at a node, the first of these or one that goes on.
 func (j *joinedFeed) open(ctx context.Context, name string, shards []int, first bool) error {
-	x := &remotePart{feed: j, node: name, shards: shards, link: j.n.peers.bulk(name), id: rand.Uint64() | 1, done: make(chan struct{}), ids: map[uint32]uint32{}}
+	x := &remotePart{feed: j, node: name, shards: shards, link: j.n.peers.Bulk(name), id: rand.Uint64() | 1, done: make(chan struct{}), ids: map[uint32]uint32{}}
 	x.mu.next = make(chan struct{})
-	req := putUvarints(nil, x.id, uint64(j.req.Buffer))
-	req = putSelect(req, shards, &model.SelectRequest{Matchers: j.req.Matchers, MaxSeries: j.req.MaxSeries})
+	req := wire.PutUvarints(nil, x.id, uint64(j.req.Buffer))
+	req = wire.PutSelect(req, shards, &model.SelectRequest{Matchers: j.req.Matchers, MaxSeries: j.req.MaxSeries})
 	if !first {
-		req = putBool(req, true)
+		req = wire.PutBool(req, true)
 	}
 	cctx, cancel := context.WithTimeout(ctx, j.n.opts.CommitTimeout)
 	defer cancel()
@@ -47,10 +48,10 @@ func (j *joinedFeed) open(ctx context.Context, name string, shards []int, first 
 		x.leave()
 		return err
 	}
-	d := decode(b)
-	over := d.bool()
+	d := wire.Decode(b)
+	over := d.Bool()
 	x.life = d.Uvarint()
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return err
 	}
 	if over {
@@ -87,18 +88,18 @@ func (x *remotePart) run() {
 func (x *remotePart) fetch() error {
 	var batch model.FeedBatch
 	for {
-		b, err := x.link.Call(x.ctx, rpc.KindFeedPoll, 0, putUvarints(nil, x.id))
+		b, err := x.link.Call(x.ctx, rpc.KindFeedPoll, 0, wire.PutUvarints(nil, x.id))
 		if err != nil {
 			return err
 		}
-		d := decode(b)
-		if d.bool() {
+		d := wire.Decode(b)
+		if d.Bool() {
 			return x.limit()
 		}
 		nudge := d.Uvarint()
 		batch = model.FeedBatch{Series: batch.Series[:0], Samples: batch.Samples[:0]}
-		d.feedBatch(&batch)
-		if err := d.end(); err != nil {
+		d.FeedBatch(&batch)
+		if err := d.End(); err != nil {
 			return err
 		}
 		if err := x.feed.take(x, &batch); err != nil {
@@ -114,7 +115,7 @@ func (x *remotePart) fetch() error {
 
 // leave tells the node that nobody listens any more.
 func (x *remotePart) leave() {
-	x.link.Start(rpc.KindFeedClose, 0, putUvarints(nil, x.id), func([]byte, error) {})
+	x.link.Start(rpc.KindFeedClose, 0, wire.PutUvarints(nil, x.id), func([]byte, error) {})
 }
 
 // ended tells whether the part brings nothing more.
@@ -127,7 +128,7 @@ func (x *remotePart) flush(ctx context.Context) error {
 	x.mu.nudge++
 	nudge := x.mu.nudge
 	x.mu.Unlock()
-	x.link.Start(rpc.KindFeedNudge, 0, putUvarints(nil, x.id, nudge), func([]byte, error) {})
+	x.link.Start(rpc.KindFeedNudge, 0, wire.PutUvarints(nil, x.id, nudge), func([]byte, error) {})
 	for {
 		x.mu.Lock()
 		seen, next := x.mu.seen, x.mu.next

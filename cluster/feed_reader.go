@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -93,7 +94,7 @@ func (n *Node) readingFor(feeds []*joinedFeed) *reading {
 // committed at a known time.
 func (p *reading) untold() (shards []int) {
 	for s, g := range p.here {
-		if g.id != uint64(metaStream) && g.neverCaughtUp() {
+		if g.id != wire.MetaGroup && g.neverCaughtUp() {
 			shards = append(shards, s)
 		}
 	}

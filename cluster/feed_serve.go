@@ -9,6 +9,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -69,15 +70,15 @@ func (x *servedFeed) charge() error {
 // would bring again what that one has brought. A recovering replica serves no feed. A node that does
 // not receive a leader's heartbeats serves no feed that another could.
 func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	id, buffer := d.Uvarint(), d.Uvarint()
-	shards, req := d.selectRequest()
-	goesOn := len(d.B) > 0 && d.bool()
-	if err := d.end(); err != nil {
+	shards, req := d.SelectRequest()
+	goesOn := len(d.B) > 0 && d.Bool()
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	if !f.n.feedRoutes.serves(shards) {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	if err := f.n.catchUpWithLeaders(ctx, shards); err != nil {
 		if goesOn || f.n.anyRecovering(shards) || f.n.currentElsewhere(ctx, shards) {
@@ -92,7 +93,7 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		Buffer: int(min(buffer, maxFeedBuffer)), Wake: x.wake})
 	if err != nil {
 		if x.memory.Read.Close(); tooManySeries(err) {
-			return putUvarints(putBool(nil, true), f.n.life), nil
+			return wire.PutUvarints(wire.PutBool(nil, true), f.n.life), nil
 		}
 		return nil, feedError(err)
 	}
@@ -108,7 +109,7 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		f.feeds.end(id, from)
 		return nil, errFeed
 	}
-	return putUvarints(putBool(nil, false), f.n.life), nil
+	return wire.PutUvarints(wire.PutBool(nil, false), f.n.life), nil
 }
 
 // feedError returns the error of a feed for another node, which reopens the feed unless it can never fit.
@@ -125,9 +126,9 @@ func feedError(err error) error {
 // the feed ends. The other node then looks for one that hears the leader, and knows what it lacks
 // while nobody does.
 func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	id := d.Uvarint()
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	x, ok := f.feeds.get(id, from)
@@ -145,7 +146,7 @@ func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		nudge := x.nudged()
 		err := x.feed.Poll(&x.batch)
 		if tooManySeries(err) {
-			return putBool(nil, true), nil
+			return wire.PutBool(nil, true), nil
 		}
 		if err == nil {
 			err = x.charge()
@@ -155,13 +156,13 @@ func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		}
 		switch {
 		case !f.n.feedRoutes.serves(x.shards):
-			return nil, errNoReplica
+			return nil, wire.ErrNoReplica
 		case f.leaderSilent(x.shards):
-			return nil, errUnheard
+			return nil, wire.ErrLeaderUnreachable
 		}
 		if last || nudge > x.told || !x.batch.Empty() || x.batch.Cut > noCut || x.batch.Expired != 0 {
 			x.told = nudge
-			return putFeedBatch(putUvarints(putBool(nil, false), nudge), &x.batch, maxFeedBytes), nil
+			return wire.PutFeedBatch(wire.PutUvarints(wire.PutBool(nil, false), nudge), &x.batch, maxFeedBytes), nil
 		}
 		select {
 		case <-x.kick:
@@ -191,9 +192,9 @@ func (x *servedFeed) nudged() uint64 {
 
 // nudge makes a feed tell at once what it has by now.
 func (f *feedServer) nudge(from *rpc.Wire, data []byte) error {
-	d := decode(data)
+	d := wire.Decode(data)
 	id, nudge := d.Uvarint(), d.Uvarint()
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return err
 	}
 	x, ok := f.feeds.get(id, from)
@@ -206,3 +207,6 @@ func (f *feedServer) nudge(from *rpc.Wire, data []byte) error {
 	x.wake()
 	return nil
 }
+
+// maxFeedBytes bounds the samples of one answer; what goes past it is lost to the feed.
+const maxFeedBytes = 32 << 20

@@ -6,6 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
 // Feeds come via a peer while a leader is not heard, as reads do. But it is not each feed that
@@ -54,7 +57,7 @@ func (r *feedRoutes) findUnheard() []int {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, g := range r.n.readableGroups() {
-		if g.id == uint64(metaStream) || !g.unheard(r.n.ageClock.now()) {
+		if g.id == wire.MetaGroup || !g.unheard(r.n.ageClock.now()) {
 			continue
 		}
 		wg.Go(func() {
@@ -84,7 +87,7 @@ func staysUnheard(g *group) bool {
 	ctx, cancel := context.WithTimeout(g.ctx, g.node.opts.livenessTimeout())
 	defer cancel()
 	for g.unheard(g.node.ageClock.now()) {
-		if pause(ctx) != nil {
+		if peers.Pause(ctx) != nil {
 			return g.ctx.Err() == nil
 		}
 	}
@@ -93,7 +96,7 @@ func staysUnheard(g *group) bool {
 
 // hearsHolder tells whether there is a connection to another node that holds a shard.
 func (r *feedRoutes) hearsHolder(shard uint64) bool {
-	return slices.ContainsFunc(r.n.clusterMap.holders(shard), func(name string) bool { return name != r.n.name && r.n.peers.link(name).Up() })
+	return slices.ContainsFunc(r.n.clusterMap.holders(shard), func(name string) bool { return name != r.n.name && r.n.peers.Link(name).Up() })
 }
 
 // viaPeer tells whether feeds of a shard come from elsewhere although it lies here. That ends as

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -187,7 +188,7 @@ func TestFeedWhileOneComes(t *testing.T) {
 					return nil
 				}
 			}
-			return errNotLeader
+			return wire.ErrNotLeader
 		})
 		j := &joinedFeed{n: n, ready: make(chan struct{}, 1), failed: make(chan struct{}, 1), release: func() bool { return true }}
 		j.ctx, j.cancel = context.WithCancelCause(t.Context())

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -134,7 +136,7 @@ func (g *group) start(first *raft.Configuration, joining bool) error {
 	if err != nil {
 		return err
 	}
-	if g.id != uint64(metaStream) && !g.votes(g.node.raftID) { // it was stopped while it was joining
+	if g.id != wire.MetaGroup && !g.votes(g.node.raftID) { // it was stopped while it was joining
 		g.recoverTo.Store(math.MaxUint64)
 	}
 	g.started.Store(g.raft)
@@ -301,7 +303,7 @@ func (g *group) submit(p *proposal) {
 // enqueue puts a proposal into the queue, in which it stays behind those that came before it.
 func (g *group) enqueue(p *proposal) error {
 	if !g.leads() {
-		return errNotLeader
+		return wire.ErrNotLeader
 	}
 	if err := g.admit(p); err != nil {
 		return err
@@ -328,7 +330,7 @@ func proposalFor(s stamp, op []byte, respond func([]byte, error)) *proposal {
 			respond(nil, err)
 			return
 		}
-		respond(putOutcome(nil, index, &r, s.life != 0), nil)
+		respond(wire.PutOutcome(nil, index, &r, s.life != 0), nil)
 	}}
 }
 
@@ -337,7 +339,7 @@ func proposalFor(s stamp, op []byte, respond func([]byte, error)) *proposal {
 func (g *group) flush(ctx context.Context) error {
 	for {
 		err := g.snapshot(ctx)
-		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || pause(ctx) != nil {
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || peers.Pause(ctx) != nil {
 			return err
 		}
 	}
@@ -374,7 +376,7 @@ func (g *group) proposeTermStarts() {
 			} else {
 				term = g.raft.CurrentTerm()
 				g.raft.Apply(g.join(nil, nil), g.node.opts.CommitTimeout)
-				if g.id == uint64(metaStream) { // The coordinator must act before balance can transfer leadership back.
+				if g.id == wire.MetaGroup { // The coordinator must act before balance can transfer leadership back.
 					g.node.clusterMap.changed.raise()
 				}
 			}
@@ -384,14 +386,7 @@ func (g *group) proposeTermStarts() {
 	}
 }
 
-func groupName(id uint64) string {
-	if id == uint64(metaStream) {
-		return "metadata"
-	}
-	return fmt.Sprintf("shard %d", id)
-}
-
-func (g *group) name() string { return groupName(g.id) }
+func (g *group) name() string { return wire.GroupName(g.id) }
 
 // cacheBytes bounds the entries that a node keeps in memory for followers and its own state
 // machines: its groups have equal shares. What is older is read from the log.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -18,12 +19,12 @@ func TestAbandon(t *testing.T) {
 			var g *group
 			c.await("a shard to lead", func() error {
 				for _, x := range n.groups.running() {
-					if x.id != uint64(metaStream) && x.leads() {
+					if x.id != wire.MetaGroup && x.leads() {
 						g = x
 						return nil
 					}
 				}
-				return errNotLeader
+				return wire.ErrNotLeader
 			})
 			op := []byte{}
 			c.net.isolate(c.peers[name], true) // nothing gets a majority

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -79,7 +80,7 @@ func (g *group) announce(at raftlog.Position, to raft.Server) {
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.raftID), Addr: []byte(g.node.name)},
 		Term:      at.Term, PrevLogEntry: at.Index, PrevLogTerm: at.Term, LeaderCommitIndex: at.Index,
 	}
-	g.node.peers.link(string(to.Address)).Start(rpc.KindAnnounce, g.id, putAppend(forMember(to.ID), req), func([]byte, error) {})
+	g.node.peers.Link(string(to.Address)).Start(rpc.KindAnnounce, g.id, wire.PutAppendRequest(wire.ForMember(to.ID), req), func([]byte, error) {})
 }
 
 // announceTo announces a committed entry to one node, if that is a follower.

@@ -11,54 +11,22 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
-
-// groupView is what a group's leader says of it.
-type groupView struct {
-	Index    uint64       `json:"index"` // of the configuration
-	Term     uint64       `json:"term"`
-	Consumed uint64       `json:"consumed"` // by the leader's state machine
-	Leader   string       `json:"leader"`
-	Servers  []serverView `json:"servers"`
-}
-
-type serverView struct {
-	ID    raft.ServerID `json:"id"`
-	Node  string        `json:"node"`
-	Voter bool          `json:"voter"`
-}
-
-func (v *groupView) find(id raft.ServerID) *serverView {
-	for i := range v.Servers {
-		if v.Servers[i].ID == id {
-			return &v.Servers[i]
-		}
-	}
-	return nil
-}
-
-// votesOn reports whether a voter is on the named node.
-func (v *groupView) votesOn(name string) bool {
-	return slices.ContainsFunc(v.Servers, func(s serverView) bool { return s.Voter && s.Node == name })
-}
-
-func (v *groupView) votes(id raft.ServerID) bool {
-	s := v.find(id)
-	return s != nil && s.Voter
-}
 
 // membership asks the leaders of groups for their members, and has them changed.
 type membership struct{ leaders *leaders }
 
 // of returns what a group's leader says of it.
-func (m *membership) of(ctx context.Context, id uint64) (*groupView, error) {
+func (m *membership) of(ctx context.Context, id uint64) (*wire.GroupView, error) {
 	b, err := m.leaders.call(ctx, rpc.KindConfig, id, nil)
 	if err != nil {
 		return nil, err
 	}
-	v := &groupView{}
+	v := &wire.GroupView{}
 	return v, json.Unmarshal(b, v)
 }
 
@@ -66,38 +34,25 @@ func (m *membership) of(ctx context.Context, id uint64) (*groupView, error) {
 // can tell, and only of members that are committed. What is in its log alone the next leader may
 // overrule, when one that is to go by it has deleted what it holds and a move has gone on.
 func (g *group) answerConfig(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	indexes, terms := g.node.readIndex.indexes(ctx, []*group{g}, Linearizable)
 	if indexes[0] == 0 {
-		return nil, errNotLeader
+		return nil, wire.ErrNotLeader
 	}
 	members, committed := g.members()
 	if !committed {
 		return nil, fmt.Errorf("%w: a membership change of %s is in progress", model.ErrUnavailable, g.name())
 	}
-	v := groupView{Index: members.Index, Term: terms[0], Consumed: g.fsm.consumed(), Leader: g.node.name}
+	v := wire.GroupView{Index: members.Index, Term: terms[0], Consumed: g.fsm.consumed(), Leader: g.node.name}
 	for _, s := range members.Servers() {
-		v.Servers = append(v.Servers, serverView{ID: s.ID, Node: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		v.Servers = append(v.Servers, wire.ServerView{ID: s.ID, Node: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return json.Marshal(&v)
 }
 
-// groupChange is a change of a group's members. Only one of Add to Transfer is set.
-type groupChange struct {
-	Add      raft.ServerID `json:"add,omitempty"`     // without a vote
-	Promote  raft.ServerID `json:"promote,omitempty"` // if it has caught up
-	Demote   raft.ServerID `json:"demote,omitempty"`
-	Remove   raft.ServerID `json:"remove,omitempty"`
-	Transfer string        `json:"transfer,omitempty"` // the leadership to a node; "*": to any
-	// Voters, if set, replaces the change by one to exactly these voters. Older versions ignore it.
-	Voters []raft.ServerID `json:"voters,omitempty"`
-	// Prev is the configuration that the change is meant for; 0: any.
-	Prev uint64 `json:"prev,omitempty"`
-}
-
 // change has a group's leader change its members.
-func (m *membership) change(ctx context.Context, id uint64, c *groupChange) error {
+func (m *membership) change(ctx context.Context, id uint64, c *wire.GroupChange) error {
 	b, err := json.Marshal(c)
 	if err != nil {
 		return err
@@ -108,34 +63,34 @@ func (m *membership) change(ctx context.Context, id uint64, c *groupChange) erro
 
 // answerChange is the other side of change.
 func (g *group) answerChange(ctx context.Context, data []byte) error {
-	var c groupChange
+	var c wire.GroupChange
 	if err := json.Unmarshal(data, &c); err != nil {
 		return fmt.Errorf("%w: %w", rpc.ErrMessage, err)
 	}
 	if !g.leads() {
-		return errNotLeader
+		return wire.ErrNotLeader
 	}
 	var f raft.Future
 	switch {
 	case len(c.Voters) > 0:
 		return g.changeVoters(ctx, &c)
 	case c.Add != "":
-		f = g.raft.AddNonvoter(c.Add, raft.ServerAddress(nodeOf(c.Add)), c.Prev, changeWait)
+		f = g.raft.AddNonvoter(c.Add, raft.ServerAddress(wire.NodeName(c.Add)), c.Prev, peers.ChangeWait)
 	case c.Promote != "":
 		if err := g.checkMayVote(ctx, &c); err != nil {
 			return err
 		}
-		f = g.raft.AddVoter(c.Promote, raft.ServerAddress(nodeOf(c.Promote)), c.Prev, changeWait)
+		f = g.raft.AddVoter(c.Promote, raft.ServerAddress(wire.NodeName(c.Promote)), c.Prev, peers.ChangeWait)
 	case c.Demote != "":
 		if err := g.checkMaySpare(ctx, c.Demote, &c); err != nil {
 			return err
 		}
-		f = g.raft.DemoteVoter(c.Demote, c.Prev, changeWait)
+		f = g.raft.DemoteVoter(c.Demote, c.Prev, peers.ChangeWait)
 	case c.Remove != "":
 		if err := g.checkMaySpare(ctx, c.Remove, &c); err != nil {
 			return err
 		}
-		f = g.raft.RemoveServer(c.Remove, c.Prev, changeWait)
+		f = g.raft.RemoveServer(c.Remove, c.Prev, peers.ChangeWait)
 	case c.Transfer != "":
 		return g.handLeadershipTo(c.Transfer)
 	default:
@@ -149,7 +104,7 @@ func (g *group) answerChange(ctx context.Context, data []byte) error {
 
 // bindToMembers returns the members as they are, and makes a change one that is meant for them
 // unless it is meant for others.
-func (g *group) bindToMembers(c *groupChange) (*raft.Configuration, error) {
+func (g *group) bindToMembers(c *wire.GroupChange) (*raft.Configuration, error) {
 	seen, _ := g.members()
 	if len(seen.Data) == 0 {
 		return nil, fmt.Errorf("%w: this node does not know the members of %s", model.ErrUnavailable, g.name())
@@ -163,18 +118,18 @@ func (g *group) bindToMembers(c *groupChange) (*raft.Configuration, error) {
 
 // checkMayVote returns nil if a change gives a vote to a member that has caught up, and makes it
 // meant for the members among which that was found: Raft would take in anew one that has left.
-func (g *group) checkMayVote(ctx context.Context, c *groupChange) error {
+func (g *group) checkMayVote(ctx context.Context, c *wire.GroupChange) error {
 	members, err := g.bindToMembers(c)
 	if err != nil {
 		return err
 	}
 	if suffrageIn(members, c.Promote) == nil {
-		return fmt.Errorf("%w: %s is not a member", errBehind, c.Promote)
+		return fmt.Errorf("%w: %s is not a member", wire.ErrBehind, c.Promote)
 	}
 	at := g.fsm.consumed() // before it answers: over a slow link it is always some entries behind what is here by then
-	t, err := g.node.peers.askTerms(ctx, nodeOf(c.Promote), g.id)
-	if err == nil && t[0].consumed+nearEntries < at {
-		err = fmt.Errorf("%w: at entry %d of %d", errBehind, t[0].consumed, at)
+	t, err := g.node.peers.Progress(ctx, wire.NodeName(c.Promote), g.id)
+	if err == nil && t[0].Applied+nearEntries < at {
+		err = fmt.Errorf("%w: at entry %d of %d", wire.ErrBehind, t[0].Applied, at)
 	}
 	return err
 }
@@ -183,7 +138,7 @@ func (g *group) checkMayVote(ctx context.Context, c *groupChange) error {
 // on: a majority of the voters that stay is there. Raft counts by them from the moment that
 // the change is in its log, so that otherwise nothing would be committed from then on, not
 // even a way back. The change is meant for the members among which that was found.
-func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *groupChange) error {
+func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *wire.GroupChange) error {
 	members, err := g.bindToMembers(c)
 	if err != nil {
 		return err
@@ -191,7 +146,7 @@ func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *groupCha
 	if state := suffrageIn(members, id); state == nil || *state != voter {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	var stay errgroup.Group
 	var away []string
@@ -217,7 +172,7 @@ func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *groupCha
 	_ = stay.Wait() // away has what was found
 	if slices.Sort(away); voters > 0 && voters-len(away) <= voters/2 {
 		return fmt.Errorf("%w: %s would lose quorum without %s while %s is down or far behind; start that node, or remove it with --force",
-			model.ErrUnavailable, g.name(), nodeOf(id), strings.Join(away, ", "))
+			model.ErrUnavailable, g.name(), wire.NodeName(id), strings.Join(away, ", "))
 	}
 	return nil
 }
@@ -233,21 +188,21 @@ func (g *group) handLeadershipTo(name string) error {
 }
 
 // remove takes a node out of a group, which another leads by then.
-func (m *membership) remove(ctx context.Context, id uint64, v *groupView, s serverView) error {
+func (m *membership) remove(ctx context.Context, id uint64, v *wire.GroupView, s wire.ServerView) error {
 	if v.Leader == s.Node {
-		return m.change(ctx, id, &groupChange{Transfer: "*"})
+		return m.change(ctx, id, &wire.GroupChange{Transfer: "*"})
 	}
-	return m.change(ctx, id, &groupChange{Remove: s.ID, Prev: v.Index})
+	return m.change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index})
 }
 
 // caughtUp tells whether a node's replica of a group is near its leader.
-func (m *membership) caughtUp(ctx context.Context, name string, id uint64, v *groupView) bool {
-	if name == m.leaders.peers.me {
+func (m *membership) caughtUp(ctx context.Context, name string, id uint64, v *wire.GroupView) bool {
+	if name == m.leaders.peers.Self() {
 		g := m.leaders.groups.get(id)
 		return g != nil && g.fsm.consumed()+nearEntries >= v.Consumed
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	t, err := m.leaders.peers.askTerms(ctx, name, id)
-	return err == nil && t[0].term > 0 && t[0].consumed+nearEntries >= v.Consumed
+	t, err := m.leaders.peers.Progress(ctx, name, id)
+	return err == nil && t[0].Term > 0 && t[0].Applied+nearEntries >= v.Consumed
 }

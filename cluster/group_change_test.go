@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -27,10 +28,10 @@ func TestChangeOfMembersSeen(t *testing.T) {
 		if v.Index == 0 {
 			t.Fatal("the leader does not say at which entry the members are those")
 		}
-		if err := leader.membership.change(t.Context(), 0, &groupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
+		if err := leader.membership.change(t.Context(), 0, &wire.GroupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
 			t.Fatal(err)
 		}
-		if err := leader.membership.change(t.Context(), 0, &groupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
+		if err := leader.membership.change(t.Context(), 0, &wire.GroupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
 			t.Error("a change was made that was meant for members of before")
 		}
 	})
@@ -51,7 +52,7 @@ func TestMembersTellCommitted(t *testing.T) {
 			}
 		}
 		changed := make(chan error, 1)
-		go func() { changed <- leader.membership.change(t.Context(), 0, &groupChange{Remove: gone.raftID}) }()
+		go func() { changed <- leader.membership.change(t.Context(), 0, &wire.GroupChange{Remove: gone.raftID}) }()
 		c.await("the change in the leader's log", func() error {
 			for _, x := range leader.groups.get(0).store.History.Configurations() {
 				if !slices.ContainsFunc(x.Servers(), func(s raft.Server) bool { return s.ID == gone.raftID }) {
@@ -61,7 +62,7 @@ func TestMembersTellCommitted(t *testing.T) {
 			return errors.New("not yet")
 		})
 		v, err := gone.membership.of(t.Context(), 0)
-		if err == nil && v.find(gone.raftID) == nil {
+		if err == nil && v.Find(gone.raftID) == nil {
 			t.Error("the leader tells of a change that no other log has")
 		}
 		for _, m := range c.nodes {
@@ -71,8 +72,8 @@ func TestMembersTellCommitted(t *testing.T) {
 		<-changed // it has failed if there is another leader by now, and is asked for again
 		c.await("the change", func() error {
 			v, err := gone.membership.of(t.Context(), 0)
-			if err == nil && v.find(gone.raftID) != nil {
-				err = errors.Join(errBehind, gone.membership.change(t.Context(), 0, &groupChange{Remove: gone.raftID}))
+			if err == nil && v.Find(gone.raftID) != nil {
+				err = errors.Join(wire.ErrBehind, gone.membership.change(t.Context(), 0, &wire.GroupChange{Remove: gone.raftID}))
 			}
 			return err
 		})
@@ -85,19 +86,19 @@ func TestRemovedByMistake(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})
 		c.mustWrite("n1", 0, 10)
-		for _, id := range []uint64{0, uint64(metaStream)} {
+		for _, id := range []uint64{0, wire.MetaGroup} {
 			var n *Node
-			c.await("the removal from "+groupName(id), func() error {
+			c.await("the removal from "+wire.GroupName(id), func() error {
 				lead, follower := c.leaderOf(id)
 				n = c.nodes[follower].node
 				if _, err := n.clusterMap.fresh(t.Context()); err != nil {
 					return err
 				}
-				return c.nodes[lead].node.membership.change(t.Context(), id, &groupChange{Remove: n.raftID})
+				return c.nodes[lead].node.membership.change(t.Context(), id, &wire.GroupChange{Remove: n.raftID})
 			})
-			c.await("the vote in "+groupName(id), func() error {
+			c.await("the vote in "+wire.GroupName(id), func() error {
 				v, err := n.membership.of(t.Context(), id)
-				if err == nil && !v.votes(n.raftID) {
+				if err == nil && !v.Votes(n.raftID) {
 					g := n.groups.get(id)
 					err = fmt.Errorf("%s is a %v with leader %q, and the group is %+v", n.name, g.raft.State(), g.leader(), v)
 				}
@@ -115,20 +116,20 @@ func TestRemovedByMistake(t *testing.T) {
 func TestTwoRemovedByMistake(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
-		id, n := uint64(metaStream), c.nodes["n3"].node
+		id, n := wire.MetaGroup, c.nodes["n3"].node
 		c.await("n3 as the only member", func() error {
 			v, err := n.membership.of(t.Context(), id)
 			if err != nil || len(v.Servers) == 1 {
 				return err
 			}
-			change := groupChange{Transfer: "n3"}
+			change := wire.GroupChange{Transfer: "n3"}
 			if v.Leader == "n3" {
-				change = groupChange{Remove: v.Servers[0].ID}
+				change = wire.GroupChange{Remove: v.Servers[0].ID}
 			}
-			return errors.Join(errBehind, n.membership.change(t.Context(), id, &change))
+			return errors.Join(wire.ErrBehind, n.membership.change(t.Context(), id, &change))
 		})
 		c.await("three voters", func() error {
-			if voters := n.leaders.voters(id); len(voters) != 3 {
+			if voters := n.leaders.Voters(id); len(voters) != 3 {
 				return fmt.Errorf("the voters are %v", voters)
 			}
 			return nil
@@ -146,7 +147,7 @@ func TestRemovalOverruled(t *testing.T) {
 		c.setOnPhase(func(n *Node, m *placement.Move) {
 			if m.Phase == placement.PhaseDeleting {
 				once.Do(func() {
-					if err := n.membership.change(n.ctx, 1, &groupChange{Add: from}); err != nil {
+					if err := n.membership.change(n.ctx, 1, &wire.GroupChange{Add: from}); err != nil {
 						t.Error(err)
 					}
 				})
@@ -158,7 +159,7 @@ func TestRemovalOverruled(t *testing.T) {
 		c.planEnds(placement.PlanDone)
 		c.await("members", func() error {
 			v, err := c.nodes["n2"].node.membership.of(t.Context(), 1)
-			if err == nil && v.find(from) != nil {
+			if err == nil && v.Find(from) != nil {
 				t.Fatalf("the move is done, and its source is a member: %+v", v.Servers)
 			}
 			return err
@@ -180,18 +181,18 @@ func TestRemovedStaysOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("word of the removal", func() error {
-			v, err := n.membership.of(t.Context(), uint64(metaStream))
-			if err == nil && (v.find(n4.raftID) != nil || !n4.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
+			v, err := n.membership.of(t.Context(), wire.MetaGroup)
+			if err == nil && (v.Find(n4.raftID) != nil || !n4.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
 				err = errors.New("none")
 			}
 			return err
 		})
 		n4.reconcile()
-		v, err := n.membership.of(t.Context(), uint64(metaStream))
+		v, err := n.membership.of(t.Context(), wire.MetaGroup)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if v.find(n4.raftID) != nil {
+		if v.Find(n4.raftID) != nil {
 			t.Error("a removed node has had itself taken in again")
 		}
 	})

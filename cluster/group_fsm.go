@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -83,7 +84,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 }
 
 func (f *fsm) applyCommand(l *raft.Log) (any, error) {
-	if isMark(l.Data) {
+	if wire.IsMark(l.Data) {
 		return nil, f.hashAtMark(l.Index, l.Data)
 	}
 	p, err := engine.ParseSplit(l.Data)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
@@ -79,16 +80,8 @@ type followerState struct {
 	before    uint64    // the newest at the last heartbeat
 	term      uint64    // of the last heartbeat that it answered
 	sent      time.Time // when that was sent
-	echo      echo      // what its answer said
+	echo      wire.Echo // what its answer said
 }
-
-// echo is a time by the clock of a follower, for it alone: the process' random number and
-// the nanoseconds since its start. Zero: none.
-type echo struct{ life, clock uint64 }
-
-func putEcho(b []byte, e echo) []byte { return putUvarints(b, e.life, e.clock) }
-
-func (d *decoder) echo() echo { return echo{d.Uvarint(), d.Uvarint()} }
 
 // change calls fn with what is known of a follower.
 func (t *followers) change(name raft.ServerAddress, fn func(*followerState)) {
@@ -169,13 +162,13 @@ type heartbeat struct {
 	request []byte // the part that is the same at every tick
 	left    int    // heartbeats to send
 	sent    time.Time
-	echo    echo // from the last response
+	echo    wire.Echo // from the last response
 	resp    raft.AppendEntriesResponse
 	done    chan error // capacity 1
 }
 
 func (t *transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	h := &heartbeat{t: t, target: target, term: args.Term, request: putAppend(forMember(id), args), left: 1, done: make(chan error, 1)}
+	h := &heartbeat{t: t, target: target, term: args.Term, request: wire.PutAppendRequest(wire.ForMember(id), args), left: 1, done: make(chan error, 1)}
 	var last followerState
 	t.followers.change(target, func(f *followerState) { last = *f })
 	ticker, wait := t.node.heartbeats, shortWait
@@ -194,7 +187,7 @@ func (t *transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 	case <-timeout.C:
 		return rpc.ErrSilent
 	case <-t.ctx.Done():
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
 }
 
@@ -209,21 +202,21 @@ func (h *heartbeat) send() {
 	}
 	committed := t.led(h.term)
 	if h.sent = t.node.ageClock.now(); committed == 0 {
-		h.echo = echo{}
+		h.echo = wire.Echo{}
 	}
 	if t.followers.claimIdleCommit(h.target, committed) {
 		go t.announce(committed, h.target) // it may read the WAL
 	}
-	t.node.peers.link(string(h.target)).Start(rpc.KindHeartbeat, t.group, putEcho(putUvarints(h.request, committed), h.echo), h.receive)
+	t.node.peers.Link(string(h.target)).Start(rpc.KindHeartbeat, t.group, wire.PutEcho(wire.PutUvarints(h.request, committed), h.echo), h.receive)
 }
 
 // receive handles the response to a heartbeat.
 func (h *heartbeat) receive(b []byte, err error) {
 	if err == nil {
-		d := decode(b)
-		d.appendResponse(&h.resp)
-		h.echo = d.echo()
-		err = d.end()
+		d := wire.Decode(b)
+		d.AppendResponse(&h.resp)
+		h.echo = d.Echo()
+		err = d.End()
 	}
 	if err == nil && h.resp.Term > h.term {
 		err = errLaterTerm
@@ -252,16 +245,16 @@ func (h *heartbeat) receive(b []byte, err error) {
 //  1. a leader that waits for something to do would make its next entry in the term of the one that
 //     overruled it, and
 //  2. a follower's term could fall back behind one in which the main goroutine has just voted.
-func (t *transport) receiveHeartbeat(d *decoder, respond func([]byte, error)) {
-	req := d.appendRequest()
-	committed, echoed := d.Uvarint(), d.echo()
-	if err := d.end(); err != nil {
+func (t *transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error)) {
+	req := d.AppendRequest()
+	committed, echoed := d.Uvarint(), d.Echo()
+	if err := d.End(); err != nil {
 		respond(nil, err)
 		return
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	toRaft := raft.RPC{Command: req, RespChan: answers}
-	now := echo{t.node.life, uint64(t.node.ageClock.now().Sub(t.node.ageClock.start))}
+	now := wire.Echo{t.node.life, uint64(t.node.ageClock.now().Sub(t.node.ageClock.start))}
 	handle, follows := t.heartbeatHandler.Load(), t.follows(req.Term)
 	if handle == nil || !isHeartbeat(req) || !follows && !t.queue(toRaft) {
 		respond(nil, errBusy)
@@ -270,12 +263,12 @@ func (t *transport) receiveHeartbeat(d *decoder, respond func([]byte, error)) {
 	finish := func() {
 		a, ok := t.answerFromRaft(answers, func(b []byte, err error) {
 			if err == nil {
-				b = putEcho(b, now)
+				b = wire.PutEcho(b, now)
 			}
 			respond(b, err)
 		}).(*raft.AppendEntriesResponse)
-		if ok && a.Success && echoed.life == now.life {
-			t.fresh.heard(t.node.ageClock.start.Add(time.Duration(echoed.clock)), committed, t.consumed())
+		if ok && a.Success && echoed.Life == now.Life {
+			t.fresh.heard(t.node.ageClock.start.Add(time.Duration(echoed.Clock)), committed, t.consumed())
 		}
 	}
 	if follows {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
@@ -86,12 +87,12 @@ func TestHeartbeatLate(t *testing.T) {
 			follows: func(uint64) bool { return true }}
 		handle := func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil) }
 		tr.heartbeatHandler.Store(&handle)
-		heartbeat := func(committed uint64, echoed echo) (said echo) {
+		heartbeat := func(committed uint64, echoed wire.Echo) (said wire.Echo) {
 			done := make(chan struct{})
-			tr.receiveHeartbeat(decode(putEcho(putUvarints(putAppend(nil, &raft.AppendEntriesRequest{}), committed), echoed)), func(b []byte, err error) {
-				d := decode(b)
-				d.appendResponse(&raft.AppendEntriesResponse{})
-				if said = d.echo(); err != nil || d.end() != nil {
+			tr.receiveHeartbeat(wire.Decode(wire.PutEcho(wire.PutUvarints(wire.PutAppendRequest(nil, &raft.AppendEntriesRequest{}), committed), echoed)), func(b []byte, err error) {
+				d := wire.Decode(b)
+				d.AppendResponse(&raft.AppendEntriesResponse{})
+				if said = d.Echo(); err != nil || d.End() != nil {
 					t.Errorf("answered %x, %v", b, err)
 				}
 				close(done)
@@ -102,7 +103,7 @@ func TestHeartbeatLate(t *testing.T) {
 		}
 		age := func() time.Duration { return tr.fresh.age(ages.now(), consumed) }
 		unknown := age()
-		first := heartbeat(10, echo{})
+		first := heartbeat(10, wire.Echo{})
 		if age() != unknown {
 			t.Error("the first heartbeat, which may be old, makes the state fresh")
 		}
@@ -120,7 +121,7 @@ func TestHeartbeatLate(t *testing.T) {
 			t.Errorf("%v old with all of it", age())
 		}
 		time.Sleep(time.Second)
-		if heartbeat(12, echo{last.life + 1, uint64(time.Hour)}); age() != time.Second {
+		if heartbeat(12, wire.Echo{last.Life + 1, uint64(time.Hour)}); age() != time.Second {
 			t.Errorf("%v old by the clock of another life", age())
 		}
 	})
@@ -139,8 +140,8 @@ func TestHeartbeatDeposes(t *testing.T) {
 		log, before := g.node.replicas.Log(), g.raft.LastIndex()
 		term := g.raft.CurrentTerm() + 100 // which nobody comes to by an election
 		req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.raftID), Addr: []byte(n.name)}, Term: term}
-		m := putEcho(putUvarints(putAppend(forMember(g.node.raftID), req), 0), echo{})
-		if _, err := n.peers.link(leader).Call(t.Context(), rpc.KindHeartbeat, 0, m); err != nil {
+		m := wire.PutEcho(wire.PutUvarints(wire.PutAppendRequest(wire.ForMember(g.node.raftID), req), 0), wire.Echo{})
+		if _, err := n.peers.Link(leader).Call(t.Context(), rpc.KindHeartbeat, 0, m); err != nil {
 			t.Fatal(err)
 		}
 		if err := until(g, g.raft.Apply(g.join(nil, nil), time.Second)).Error(); err == nil {

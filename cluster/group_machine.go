@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -61,11 +62,11 @@ func (m *shardMachine) offer() ([]byte, engine.Mark, func(), error) {
 			m.node.opts.Logger.Error("cluster: failed to close a block offered to another replica", "err", err)
 		}
 	}
-	return append(putBytes(nil, m.node.name), o.Data...), o.Manifest.Mark(), release, nil
+	return append(wire.PutBytes(nil, m.node.name), o.Data...), o.Manifest.Mark(), release, nil
 }
 
 func (m *shardMachine) terms(data []byte) ([]engine.TermStart, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	if d.Bytes(); d.Bad {
 		return nil, rpc.ErrMessage
 	}
@@ -73,7 +74,7 @@ func (m *shardMachine) terms(data []byte) ([]engine.TermStart, error) {
 }
 
 func (m *shardMachine) restore(ctx context.Context, at engine.Mark, data []byte) error {
-	d := decode(data)
+	d := wire.Decode(data)
 	from := string(d.Bytes())
 	if d.Bad {
 		return rpc.ErrMessage
@@ -90,9 +91,9 @@ func (m *shardMachine) restore(ctx context.Context, at engine.Mark, data []byte)
 }
 
 func (m *shardMachine) fetch(dst, req []byte) ([]byte, error) {
-	d := decode(req)
+	d := wire.Decode(req)
 	name, off, n := string(d.Bytes()), d.Uvarint(), d.Uvarint()
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	return m.r.ReadBlock(dst, name, int64(off), int(min(n, maxFetch)))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 )
@@ -103,9 +104,9 @@ func firstConfiguration(members map[string]string, group uint64, shards int) *ra
 	names := slices.Sorted(maps.Keys(members))
 	c := &raft.Configuration{}
 	add := func(name string, s raft.ServerSuffrage) {
-		c.Servers = append(c.Servers, raft.Server{Suffrage: s, ID: serverID(name, members[name]), Address: raft.ServerAddress(name)})
+		c.Servers = append(c.Servers, raft.Server{Suffrage: s, ID: wire.ServerID(name, members[name]), Address: raft.ServerAddress(name)})
 	}
-	if group != uint64(metaStream) {
+	if group != wire.MetaGroup {
 		for _, name := range placement.Rendezvous(names, shards)[group] {
 			add(name, raft.Voter)
 		}

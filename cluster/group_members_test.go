@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 )
@@ -20,7 +21,7 @@ func TestReadyVotes(t *testing.T) {
 		c := newTrio(t, Options{})
 		c.mustWrite("n1", 0, 10)
 		n := c.nodes["n3"].node
-		for _, id := range []uint64{1, uint64(metaStream)} {
+		for _, id := range []uint64{1, wire.MetaGroup} {
 			c.await("readiness", n.Ready)
 			c.await("the end of the vote", func() error {
 				v, err := n.membership.of(t.Context(), id)
@@ -28,14 +29,14 @@ func TestReadyVotes(t *testing.T) {
 					return err
 				}
 				if v.Leader == n.name {
-					return errors.Join(errBehind, n.membership.change(t.Context(), id, &groupChange{Transfer: "*"}))
+					return errors.Join(wire.ErrBehind, n.membership.change(t.Context(), id, &wire.GroupChange{Transfer: "*"}))
 				}
-				return n.membership.change(t.Context(), id, &groupChange{Demote: n.raftID, Prev: v.Index})
+				return n.membership.change(t.Context(), id, &wire.GroupChange{Demote: n.raftID, Prev: v.Index})
 			})
 			c.await("the vote", func() error {
 				before, err := n.voting(id), n.Ready()
 				if err == nil && !before && !n.voting(id) {
-					t.Fatalf("ready without a vote of %s", groupName(id))
+					t.Fatalf("ready without a vote of %s", wire.GroupName(id))
 				}
 				if !before {
 					return errors.New("none yet")
@@ -114,7 +115,7 @@ func TestLostFolderAfterMove(t *testing.T) {
 		})
 		c.await("word of the shard's leader", func() error {
 			v, err := n3.membership.of(t.Context(), 2)
-			if err == nil && v.find(n3.raftID) != nil {
+			if err == nil && v.Find(n3.raftID) != nil {
 				t.Errorf("n3 is a member of shard 2: %+v", v)
 			}
 			return err
@@ -124,10 +125,10 @@ func TestLostFolderAfterMove(t *testing.T) {
 		c.checkAll()
 		c.sameHashes()
 		c.await("the refusal of a vote for one that is no member any more", func() error {
-			err := n3.membership.change(t.Context(), 0, &groupChange{Promote: left})
+			err := n3.membership.change(t.Context(), 0, &wire.GroupChange{Promote: left})
 			if err == nil {
 				t.Fatal("it has a vote")
-			} else if errors.Is(err, errBehind) {
+			} else if errors.Is(err, wire.ErrBehind) {
 				return nil
 			}
 			return err
@@ -154,7 +155,7 @@ func TestNoVoteWhileLeaving(t *testing.T) {
 			asked <- err
 		}()
 		c.await("the vote to be refused", func() error {
-			if err := n.allowVote(t.Context(), 0); !errors.Is(err, errNoReplica) {
+			if err := n.allowVote(t.Context(), 0); !errors.Is(err, wire.ErrNoReplica) {
 				return fmt.Errorf("it was taken: %v", err)
 			}
 			return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
@@ -63,9 +64,9 @@ type appendFuture struct {
 func (f *appendFuture) answer(b []byte, err error) {
 	var r raft.AppendEntriesResponse
 	if err == nil {
-		d := decode(b)
-		d.appendResponse(&r)
-		err = d.end()
+		d := wire.Decode(b)
+		d.AppendResponse(&r)
+		err = d.End()
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -123,7 +124,7 @@ func (f *pipelines) count(links map[*rpc.Link]int) {
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p := &pipeline{trans: t, target: target, link: t.node.peers.link(string(target)), id: id, group: t.group, inFlight: make(chan *appendFuture, pipelineCap),
+	p := &pipeline{trans: t, target: target, link: t.node.peers.Link(string(target)), id: id, group: t.group, inFlight: make(chan *appendFuture, pipelineCap),
 		ready: make(chan raft.AppendFuture, pipelineCap), room: semaphore.NewWeighted(maxInFlight)}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	t.pipelines.add(p)
@@ -168,7 +169,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		if p.room.Acquire(p.ctx, int64(size)) != nil {
 			return nil, raft.ErrPipelineShutdown
 		}
-		put := func(dst []byte) []byte { return putAppend(putBytes(dst, p.id), piece) }
+		put := func(dst []byte) []byte { return wire.PutAppendRequest(wire.PutBytes(dst, p.id), piece) }
 		p.link.Send(&rpc.Message{Kind: rpc.KindAppend, Group: p.group, Put: put}, nil, func(b []byte, err error) {
 			p.room.Release(int64(size))
 			f.answer(b, err)

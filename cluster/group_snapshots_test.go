@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"
@@ -78,10 +79,10 @@ func TestAppendAfterInstall(t *testing.T) {
 				req.Entries = append(req.Entries, &l)
 			}
 			answered := make(chan error, 1)
-			g.trans.receive(&rpc.Message{Kind: rpc.KindAppend, Group: g.id, Data: putAppend(forMember(g.node.raftID), req)}, func(b []byte, err error) {
+			g.trans.receive(&rpc.Message{Kind: rpc.KindAppend, Group: g.id, Data: wire.PutAppendRequest(wire.ForMember(g.node.raftID), req)}, func(b []byte, err error) {
 				var resp raft.AppendEntriesResponse
-				d := decode(b)
-				if d.appendResponse(&resp); err == nil && !resp.Success {
+				d := wire.Decode(b)
+				if d.AppendResponse(&resp); err == nil && !resp.Success {
 					err = fmt.Errorf("refused: %+v", resp)
 				}
 				answered <- err
@@ -123,7 +124,7 @@ func TestLateInstall(t *testing.T) {
 		req := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.raftID), Addr: []byte(g.node.name)},
 			SnapshotVersion: 1, Term: g.raft.CurrentTerm(), LastLogIndex: m.Index, LastLogTerm: m.Term,
 			Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex, Size: int64(len(data))}
-		if _, err := g.node.peers.link(f.name).Call(t.Context(), rpc.KindInstall, 0, putInstall(forMember(f.raftID), req, data)); err != nil {
+		if _, err := g.node.peers.Link(f.name).Call(t.Context(), rpc.KindInstall, 0, wire.PutInstall(wire.ForMember(f.raftID), req, data)); err != nil {
 			t.Fatal(err)
 		}
 		if now := f.replicas.Log().Last(0); now < last {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -64,18 +65,14 @@ func (t *transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 // SetHeartbeatHandler implements raft.Transport.
 func (t *transport) SetHeartbeatHandler(cb func(raft.RPC)) { t.heartbeatHandler.Store(&cb) }
 
-// forMember begins a request with the id of the member that it is for. What answers at its
-// address may be a later incarnation, which must not answer, still less vote, for it.
-func forMember(id raft.ServerID) []byte { return putBytes(nil, id) }
-
-func (t *transport) call(target raft.ServerAddress, wait time.Duration, k rpc.Kind, data []byte) (*decoder, error) {
+func (t *transport) call(target raft.ServerAddress, wait time.Duration, k rpc.Kind, data []byte) (*wire.Decoder, error) {
 	if t.node.stalled() {
 		return nil, errStalled
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, wait)
 	defer cancel()
-	b, err := t.node.peers.link(string(target)).Call(ctx, k, t.group, data)
-	return decode(b), err
+	b, err := t.node.peers.Link(string(target)).Call(ctx, k, t.group, data)
+	return wire.Decode(b), err
 }
 
 // AppendEntries implements raft.Transport. Raft goes by the entries that args has left afterwards.
@@ -87,12 +84,12 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	n, size := fitting(args.Entries)
 	args.Entries = args.Entries[:n]
 	began := time.Now()
-	d, err := t.call(target, appendWait+time.Duration(size/slowest)*time.Second, rpc.KindAppend, putAppend(forMember(id), args))
+	d, err := t.call(target, appendWait+time.Duration(size/slowest)*time.Second, rpc.KindAppend, wire.PutAppendRequest(wire.ForMember(id), args))
 	if err != nil {
 		return err
 	}
-	d.appendResponse(resp)
-	if err = d.end(); err == nil {
+	d.AppendResponse(resp)
+	if err = d.End(); err == nil {
 		if err = t.ownFirst(args); err != nil {
 			resp.Success = false
 		}
@@ -120,12 +117,12 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	if t.rejectsVote(args) {
 		return errBelowFloor
 	}
-	d, err := t.call(target, shortWait, rpc.KindVote, putVote(forMember(id), args))
+	d, err := t.call(target, shortWait, rpc.KindVote, wire.PutVote(wire.ForMember(id), args))
 	if err != nil {
 		return err
 	}
-	resp.RPCHeader, resp.Term, resp.Granted = d.granted()
-	return d.end()
+	resp.RPCHeader, resp.Term, resp.Granted = d.Granted()
+	return d.End()
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -133,12 +130,12 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	if t.rejectsVote(args) {
 		return errBelowFloor
 	}
-	d, err := t.call(target, shortWait, rpc.KindPreVote, putPreVote(forMember(id), args))
+	d, err := t.call(target, shortWait, rpc.KindPreVote, wire.PutPreVote(wire.ForMember(id), args))
 	if err != nil {
 		return err
 	}
-	resp.RPCHeader, resp.Term, resp.Granted = d.granted()
-	return d.end()
+	resp.RPCHeader, resp.Term, resp.Granted = d.Granted()
+	return d.End()
 }
 
 // InstallSnapshot implements raft.Transport. The data is a manifest, not the blocks,
@@ -148,28 +145,28 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if err != nil {
 		return err
 	}
-	b, err := t.node.peers.link(string(target)).Call(t.ctx, rpc.KindInstall, t.group, putInstall(forMember(id), args, body))
+	b, err := t.node.peers.Link(string(target)).Call(t.ctx, rpc.KindInstall, t.group, wire.PutInstall(wire.ForMember(id), args, body))
 	if err != nil {
 		return err
 	}
-	d := decode(b)
-	resp.RPCHeader, resp.Term, resp.Success = d.granted()
-	return d.end()
+	d := wire.Decode(b)
+	resp.RPCHeader, resp.Term, resp.Success = d.Granted()
+	return d.End()
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	d, err := t.call(target, shortWait, rpc.KindTimeoutNow, putHeader(forMember(id), &args.RPCHeader))
+	d, err := t.call(target, shortWait, rpc.KindTimeoutNow, wire.PutHeader(wire.ForMember(id), &args.RPCHeader))
 	if err != nil {
 		return err
 	}
-	resp.RPCHeader = d.header()
-	return d.end()
+	resp.RPCHeader = d.Header()
+	return d.End()
 }
 
 // receive hands a peer's request to this group's Raft.
 func (t *transport) receive(m *rpc.Message, respond func([]byte, error)) {
-	d := decode(m.Data)
+	d := wire.Decode(m.Data)
 	if id := raft.ServerID(d.Bytes()); id != t.node.raftID && !d.Bad {
 		respond(nil, fmt.Errorf("%w: this node is %s, not %s", ErrIdentity, t.node.raftID, id))
 		return
@@ -178,7 +175,7 @@ func (t *transport) receive(m *rpc.Message, respond func([]byte, error)) {
 	toRaft := raft.RPC{RespChan: answers}
 	switch m.Kind {
 	case rpc.KindAppend, rpc.KindAnnounce:
-		req := d.appendRequest()
+		req := d.AppendRequest()
 		if !wellFormed(req) {
 			respond(nil, errMixed)
 			return
@@ -193,24 +190,24 @@ func (t *transport) receive(m *rpc.Message, respond func([]byte, error)) {
 		t.receiveHeartbeat(d, respond)
 		return
 	case rpc.KindVote:
-		toRaft.Command = d.vote()
+		toRaft.Command = d.Vote()
 	case rpc.KindPreVote:
-		toRaft.Command = d.preVote()
+		toRaft.Command = d.PreVote()
 	case rpc.KindInstall:
-		req, data := d.install()
+		req, data := d.Install()
 		if err := t.rejectDiverged(req); err != nil {
 			respond(nil, err)
 			return
 		}
 		if a := t.covers(req); a != nil && !d.Bad {
-			respond(putInstallResponse(nil, a), nil)
+			respond(wire.PutInstallResponse(nil, a), nil)
 			return
 		}
 		toRaft.Command, toRaft.Reader = req, bytes.NewReader(data)
 	case rpc.KindTimeoutNow:
-		toRaft.Command = &raft.TimeoutNowRequest{RPCHeader: d.header()}
+		toRaft.Command = &raft.TimeoutNowRequest{RPCHeader: d.Header()}
 	}
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		respond(nil, err)
 		return
 	}
@@ -263,21 +260,21 @@ func (t *transport) answerFromRaft(answers <-chan raft.RPCResponse, respond func
 	select {
 	case a = <-answers:
 	case <-t.ctx.Done():
-		respond(nil, errNoReplica)
+		respond(nil, wire.ErrNoReplica)
 		return nil
 	}
 	var b []byte
 	switch r := a.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		b = putAppendResponse(nil, r)
+		b = wire.PutAppendResponse(nil, r)
 	case *raft.RequestVoteResponse:
-		b = putGranted(nil, &r.RPCHeader, r.Term, r.Granted)
+		b = wire.PutGranted(nil, &r.RPCHeader, r.Term, r.Granted)
 	case *raft.RequestPreVoteResponse:
-		b = putGranted(nil, &r.RPCHeader, r.Term, r.Granted)
+		b = wire.PutGranted(nil, &r.RPCHeader, r.Term, r.Granted)
 	case *raft.InstallSnapshotResponse:
-		b = putInstallResponse(nil, r)
+		b = wire.PutInstallResponse(nil, r)
 	case *raft.TimeoutNowResponse:
-		b = putHeader(nil, &r.RPCHeader)
+		b = wire.PutHeader(nil, &r.RPCHeader)
 	}
 	respond(b, a.Error)
 	return a.Response

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -23,11 +24,11 @@ func TestEndedGroupAnswers(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		x := &transport{node: n, ctx: ctx, rpcs: make(chan raft.RPC, 1), rejectDiverged: func(any) error { return nil }, covers: func(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse { return nil }}
 		answers := make(chan error, 1)
-		x.receive(&rpc.Message{Kind: rpc.KindInstall, Data: putInstall(forMember(n.raftID), &raft.InstallSnapshotRequest{}, nil)},
+		x.receive(&rpc.Message{Kind: rpc.KindInstall, Data: wire.PutInstall(wire.ForMember(n.raftID), &raft.InstallSnapshotRequest{}, nil)},
 			func(_ []byte, err error) { answers <- err })
 		<-x.rpcs // Raft has it, and is shut down
 		cancel()
-		if err := <-answers; !errors.Is(err, errNoReplica) {
+		if err := <-answers; !errors.Is(err, wire.ErrNoReplica) {
 			t.Error(err)
 		}
 	})
@@ -75,7 +76,7 @@ func TestMixedAppends(t *testing.T) {
 	} {
 		x := &transport{node: n, ctx: t.Context(), rpcs: make(chan raft.RPC, 1), rejectDiverged: func(any) error { return nil }, rebase: func(*raft.AppendEntriesRequest) {}}
 		var refused error
-		x.receive(&rpc.Message{Kind: rpc.KindAppend, Data: putAppend(forMember(n.raftID), &c.req)}, func(_ []byte, err error) { refused = err })
+		x.receive(&rpc.Message{Kind: rpc.KindAppend, Data: wire.PutAppendRequest(wire.ForMember(n.raftID), &c.req)}, func(_ []byte, err error) { refused = err })
 		if took := len(x.rpcs) == 1; took != c.want || took != (refused == nil) {
 			t.Errorf("%s: taken %t, %v", c.why, took, refused)
 		}

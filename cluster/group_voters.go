@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -19,13 +21,13 @@ import (
 
 // setVoters asks the leader of a group to make exactly these members its voters. It may make only a part of
 // the change, so the caller repeats it until the view shows the result.
-func (m *membership) setVoters(ctx context.Context, id uint64, voters []raft.ServerID, v *groupView) error {
-	c := &groupChange{Voters: voters, Prev: v.Index}
+func (m *membership) setVoters(ctx context.Context, id uint64, voters []raft.ServerID, v *wire.GroupView) error {
+	c := &wire.GroupChange{Voters: voters, Prev: v.Index}
 	for _, sid := range voters {
-		if v.votes(sid) {
+		if v.Votes(sid) {
 			continue
 		}
-		if _, err := m.leaders.peers.call(ctx, nodeOf(sid), rpc.KindAllow, id, nil); err != nil {
+		if _, err := m.leaders.peers.Call(ctx, wire.NodeName(sid), rpc.KindAllow, id, nil); err != nil {
 			return err
 		}
 		c.Promote = sid
@@ -35,7 +37,7 @@ func (m *membership) setVoters(ctx context.Context, id uint64, voters []raft.Ser
 
 // replaceVoter gives a member the vote of the named node, or an additional vote if that node has none. Voters that
 // are not among the shard's replicas lose their votes too, because the move must not wait for a removed node.
-func (m *membership) replaceVoter(ctx context.Context, id uint64, shard *placement.ShardRecord, name string, by raft.ServerID, v *groupView) error {
+func (m *membership) replaceVoter(ctx context.Context, id uint64, shard *placement.ShardRecord, name string, by raft.ServerID, v *wire.GroupView) error {
 	voters := []raft.ServerID{by}
 	for _, s := range v.Servers {
 		if s.Voter && s.Node != name && shard.On(s.Node) {
@@ -47,13 +49,13 @@ func (m *membership) replaceVoter(ctx context.Context, id uint64, shard *placeme
 
 // changeVoters is the leader's side of setVoters. A leader that is to lose its vote only transfers the
 // leadership. If no remaining voter accepts that, it keeps its vote and makes the other changes.
-func (g *group) changeVoters(ctx context.Context, c *groupChange) error {
+func (g *group) changeVoters(ctx context.Context, c *wire.GroupChange) error {
 	members, err := g.bindToMembers(c)
 	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(c.Voters, func(id raft.ServerID) bool { return suffrageIn(members, id) == nil }); i >= 0 {
-		return fmt.Errorf("%w: %s is not a member", errBehind, c.Voters[i])
+		return fmt.Errorf("%w: %s is not a member", wire.ErrBehind, c.Voters[i])
 	}
 	voters, successors := g.probeVoters(ctx, members.Servers, c.Voters)
 	if i := slices.IndexFunc(voters, func(x placement.Voter) bool { return x.Node == g.node.name }); i >= 0 && len(successors) == 0 {
@@ -75,9 +77,9 @@ func (g *group) changeVoters(ctx context.Context, c *groupChange) error {
 	for _, i := range order {
 		var f raft.IndexFuture
 		if s := members.Servers[i]; voters[i].After {
-			f = g.raft.AddVoter(s.ID, s.Address, prev, changeWait)
+			f = g.raft.AddVoter(s.ID, s.Address, prev, peers.ChangeWait)
 		} else {
-			f = g.raft.DemoteVoter(s.ID, prev, changeWait)
+			f = g.raft.DemoteVoter(s.ID, prev, peers.ChangeWait)
 		}
 		if err := until(g, f).Error(); err != nil {
 			return raftError(err)
@@ -90,7 +92,7 @@ func (g *group) changeVoters(ctx context.Context, c *groupChange) error {
 // probeVoters describes each member for a change to the wanted voters. successors are the other nodes that
 // remain voters and can lead.
 func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted []raft.ServerID) (_ []placement.Voter, successors []string) {
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	voters, canLead := make([]placement.Voter, len(members)), make([]bool, len(members))
 	var wg sync.WaitGroup
@@ -106,7 +108,7 @@ func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted [
 				lag = max(lag, g.node.opts.TrailingLogs)
 			}
 			p, ok := g.isFollowing(ctx, x.Node, lag)
-			x.Healthy, canLead[i] = ok, ok && !p.draining && x.Before && x.After
+			x.Healthy, canLead[i] = ok, ok && !p.Draining && x.Before && x.After
 		})
 	}
 	wg.Wait()
@@ -119,11 +121,11 @@ func (g *group) probeVoters(ctx context.Context, members []raft.Server, wanted [
 }
 
 // isFollowing reports whether a node follows this leader and lacks at most lag entries.
-func (g *group) isFollowing(ctx context.Context, name string, lag uint64) (progress, bool) {
+func (g *group) isFollowing(ctx context.Context, name string, lag uint64) (peers.Progress, bool) {
 	at := g.fsm.consumed() // before the request, because the response is always somewhat outdated
-	t, err := g.node.peers.askTerms(ctx, name, g.id)
+	t, err := g.node.peers.Progress(ctx, name, g.id)
 	if err != nil {
-		return progress{}, false
+		return peers.Progress{}, false
 	}
-	return t[0], t[0].term == g.raft.CurrentTerm() && t[0].consumed+lag >= at
+	return t[0], t[0].Term == g.raft.CurrentTerm() && t[0].Applied+lag >= at
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -30,7 +31,7 @@ func (c *fleet) checkBriefWindows(group uint64) (windows int) {
 	for i, x := range cs {
 		if len(x.voters) == 4 {
 			windows++
-			require.True(c.t, i+1 < len(cs) && cs[i+1].index == x.index+1 && len(cs[i+1].voters) != 4, "%s: %v", groupName(group), cs)
+			require.True(c.t, i+1 < len(cs) && cs[i+1].index == x.index+1 && len(cs[i+1].voters) != 4, "%s: %v", wire.GroupName(group), cs)
 		}
 	}
 	return windows
@@ -81,10 +82,10 @@ func TestMoveWithinZoneWaitsForMembers(t *testing.T) {
 			return strings.Contains(m.Moves[0].Error, "the quorum would briefly depend on zone a while n4 is down")
 		})
 		v := c.view(from, 0)
-		require.True(t, v.votesOn(from) && !v.votesOn(to), "%+v", v)
+		require.True(t, v.VotesOn(from) && !v.VotesOn(to), "%+v", v)
 		c.start("n4")
 		c.checkReplicated()
-		require.True(t, c.view(from, 0).votesOn(to))
+		require.True(t, c.view(from, 0).VotesOn(to))
 	}, oneShard)
 }
 
@@ -146,7 +147,7 @@ func TestMoveSkipsLaggingSuccessor(t *testing.T) {
 		c.restart(names...)
 		c.settle()
 		v := c.view("n1", 0)
-		first := slices.IndexFunc(v.Servers, func(s serverView) bool { return s.Node != v.Leader })
+		first := slices.IndexFunc(v.Servers, func(s wire.ServerView) bool { return s.Node != v.Leader })
 		hang := make(chan struct{})
 		defer close(hang)
 		c.commits.holdApplies(v.Servers[first].Node, 0, hang)
@@ -167,11 +168,11 @@ func TestCancelReturnsVote(t *testing.T) {
 		from, to := c.pauseAfterVoteChange()
 		time.Sleep(2 * reconcileEvery)
 		v := c.view(from, 0)
-		require.True(t, v.votesOn(to) && !v.votesOn(from), "%+v", v)
+		require.True(t, v.VotesOn(to) && !v.VotesOn(from), "%+v", v)
 		require.NoError(t, c.nodes[from].node.Ready())
 		require.NoError(t, c.first().SetPlan(t.Context(), placement.PlanCancelling))
 		c.checkReplicated()
-		require.True(t, c.view(from, 0).votesOn(from))
+		require.True(t, c.view(from, 0).VotesOn(from))
 		require.Equal(t, before+2, c.checkBriefWindows(0))
 	}, oneShard)
 }
@@ -182,13 +183,13 @@ func TestMetadataVotersChangeInPairs(t *testing.T) {
 	withFleet(t, "abca", Options{}, func(t *testing.T, c *fleet) {
 		c.await("the drain", func() error { _, err := c.first().DrainNode(t.Context(), "n1", ""); return err })
 		c.awaitStatus("another voter", func(s *Status) bool {
-			return !s.Plan.Open() && !slices.Contains(c.first().leaders.voters(uint64(metaStream)), "n1")
+			return !s.Plan.Open() && !slices.Contains(c.first().leaders.Voters(wire.MetaGroup), "n1")
 		})
 		c.zones["n5"], c.zones["n6"] = "b", "c"
 		c.join("n5", "n2")
 		c.join("n6", "n2")
 		c.awaitStatus("five voters", func(*Status) bool { return c.voterZones() == "abbcc" })
-		require.Equal(t, 2, c.checkBriefWindows(uint64(metaStream)))
+		require.Equal(t, 2, c.checkBriefWindows(wire.MetaGroup))
 	}, oneShard)
 }
 

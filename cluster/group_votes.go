@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -37,13 +39,13 @@ func (n *Node) markWiped(id uint64) error {
 }
 
 func (n *Node) fromSplit(id uint64) bool {
-	return id != uint64(metaStream) && id >= uint64(n.replicas.Layout().Base)
+	return id != wire.MetaGroup && id >= uint64(n.replicas.Layout().Base)
 }
 
 // abstains reports whether the local replica of a shard must stay out of elections. The first replica of a
 // shard from a split does not abstain: it is a voter from the start, and its quorum may depend on it.
 func (n *Node) abstains(id uint64) bool {
-	return id != uint64(metaStream) && n.identity.get().Groups[id] == learner && !(n.fromSplit(id) && n.mayFill(id))
+	return id != wire.MetaGroup && n.identity.get().Groups[id] == learner && !(n.fromSplit(id) && n.mayFill(id))
 }
 
 // allowVote durably records that the local replica may be a voter, as soon as that is safe. It must precede
@@ -51,17 +53,17 @@ func (n *Node) abstains(id uint64) bool {
 func (n *Node) allowVote(ctx context.Context, id uint64) error {
 	g := n.groups.get(id)
 	if g == nil {
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
 	if n.abstains(id) {
-		ctx, cancel := context.WithTimeout(ctx, changeWait)
+		ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 		defer cancel()
 		v, err := n.membership.of(ctx, id)
 		if err != nil {
 			return err
 		}
-		if v.find(n.raftID) == nil {
-			return fmt.Errorf("%w: %s is not a member", errBehind, n.raftID)
+		if v.Find(n.raftID) == nil {
+			return fmt.Errorf("%w: %s is not a member", wire.ErrBehind, n.raftID)
 		}
 		if err := g.fsm.wait(ctx, v.Index, 0); err != nil {
 			return err
@@ -70,7 +72,7 @@ func (n *Node) allowVote(ctx context.Context, id uint64) error {
 	g.leaving.Lock()
 	defer g.leaving.Unlock()
 	if g.leaving.on || g.ctx.Err() != nil {
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
 	return n.identity.setGroup(id, voter)
 }

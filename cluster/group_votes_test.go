@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/wal"
@@ -38,7 +40,7 @@ func (c *fleet) awaitReplica(name string, shard uint64) {
 	c.t.Helper()
 	c.await("a replica on "+name, func() error {
 		if c.nodes[name].node.groups.get(shard) == nil {
-			return errNoReplica
+			return wire.ErrNoReplica
 		}
 		return nil
 	})
@@ -74,7 +76,7 @@ func TestRecreatedReplicaAbstains(t *testing.T) {
 				require.True(t, s.Groups[shard].LacksQuorum(), "%+v", s.Groups[shard])
 				p, err := c.nodes[x].node.PlanRecovery(t.Context())
 				require.NoError(t, err)
-				require.True(t, slices.ContainsFunc(p.Groups, func(g RecoveredGroup) bool { return g.Group == groupName(uint64(shard)) }), "%+v", p)
+				require.True(t, slices.ContainsFunc(p.Groups, func(g RecoveredGroup) bool { return g.Group == wire.GroupName(uint64(shard)) }), "%+v", p)
 				c.restart(k, d)
 				c.checkReplicated()
 			}, oneShard)
@@ -88,7 +90,7 @@ func TestLateVoteRequest(t *testing.T) {
 	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
 		to := c.spareNodes(0)[0]
 		n := c.nodes[to].node
-		for _, name := range without(c.names(), to) {
+		for _, name := range peers.Without(c.names(), to) {
 			c.stop(name)
 		}
 		require.NoError(t, n.beginLearning(0))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -85,7 +86,7 @@ func (n *Node) leadersWanted() map[uint64]string {
 	for i, name := range placement.PreferredLeaders(append(shards, voters)) {
 		id := uint64(i)
 		if i == len(shards) {
-			id = uint64(metaStream)
+			id = wire.MetaGroup
 		}
 		out[id] = name
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -48,7 +50,7 @@ func parseLead(b []byte) (lead, error) {
 // leaders tells who leads a group. A replica here knows it from Raft. Of other groups this node
 // asks those that hold them, and remembers the answer until it proves wrong.
 type leaders struct {
-	peers     *peers
+	peers     *peers.Pool
 	groups    *groups
 	holders   func(id uint64) []string // the nodes that have one
 	heartbeat time.Duration            // Options.Heartbeat
@@ -76,11 +78,11 @@ func (l *leaders) remember(id uint64, who lead) {
 // forget makes the next who needs it ask anew.
 func (l *leaders) forget(id uint64) { l.remember(id, lead{}) }
 
-// nodes returns all nodes of the cluster: each has a replica of the metadata.
-func (l *leaders) nodes() []string { return l.holders(uint64(metaStream)) }
+// Nodes returns all nodes of the cluster: each has a replica of the metadata.
+func (l *leaders) Nodes() []string { return l.holders(wire.MetaGroup) }
 
-// voters returns the nodes that vote in a group as the replica here knows, or else its holders.
-func (l *leaders) voters(id uint64) (names []string) {
+// Voters returns the nodes that vote in a group as the replica here knows, or else its holders.
+func (l *leaders) Voters(id uint64) (names []string) {
 	g := l.groups.get(id)
 	if g == nil {
 		return l.holders(id)
@@ -89,6 +91,11 @@ func (l *leaders) voters(id uint64) (names []string) {
 		names = append(names, string(s.Address))
 	}
 	return names
+}
+
+// Leaderless reports whether a local replica knows no leader.
+func (l *leaders) Leaderless() bool {
+	return slices.ContainsFunc(l.groups.running(), func(g *group) bool { return g.leader() == "" })
 }
 
 // localName is the name that local returns.
@@ -132,14 +139,14 @@ func (l *leaders) find(ctx context.Context, id uint64) (lead, error) {
 	if who := l.known(id); who.name != "" {
 		return who, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	names := slices.DeleteFunc(slices.Clone(l.holders(id)), func(name string) bool { return name == l.peers.me })
+	names := slices.DeleteFunc(slices.Clone(l.holders(id)), func(name string) bool { return name == l.peers.Self() })
 	answers := make(chan lead, len(names))
 	for _, name := range names {
 		go func() {
 			var who lead
-			b, err := l.peers.link(name).Call(ctx, rpc.KindLeader, id, []byte(askTerm))
+			b, err := l.peers.Link(name).Call(ctx, rpc.KindLeader, id, []byte(askTerm))
 			if err == nil {
 				who, _ = parseLead(b) // what says nothing of use knows no leader
 			}
@@ -152,7 +159,7 @@ func (l *leaders) find(ctx context.Context, id uint64) (lead, error) {
 			return who, nil
 		}
 	}
-	return lead{}, fmt.Errorf("%w: %s has no leader: it has no quorum, or an election is in progress", model.ErrUnavailable, groupName(id))
+	return lead{}, fmt.Errorf("%w: %s has no leader: it has no quorum, or an election is in progress", model.ErrUnavailable, wire.GroupName(id))
 }
 
 // call asks the leader of a group, wherever it is. Its own answer that it leads no
@@ -162,7 +169,7 @@ func (l *leaders) call(ctx context.Context, k rpc.Kind, id uint64, data []byte) 
 	if err != nil {
 		return nil, err
 	}
-	b, err := l.peers.call(ctx, who.name, k, id, data)
+	b, err := l.peers.Call(ctx, who.name, k, id, data)
 	if err != nil {
 		l.forget(id)
 	}
@@ -172,10 +179,10 @@ func (l *leaders) call(ctx context.Context, k rpc.Kind, id uint64, data []byte) 
 // whileLed returns a context for one attempt to ask a leader of groups. It ends with errMoved
 // soon after one of them is known to have another: the one that is asked may hang.
 func (l *leaders) whileLed(ctx context.Context, leader string, groups []*group) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	cctx, end := context.WithCancelCause(ctx)
 	late := time.AfterFunc(l.heartbeat/2, func() { // hardly ever is there another before
-		for pause(cctx) == nil {
+		for peers.Pause(cctx) == nil {
 			if slices.ContainsFunc(groups, func(g *group) bool { now := l.localName(g.id); return now != "" && now != leader }) {
 				end(errMoved)
 			}

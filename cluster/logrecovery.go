@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/wal"
@@ -163,7 +165,7 @@ func (lr *logRecovery) detectLostLog() error {
 		if _, ok := log.Value(wal.StreamID(id), raftlog.KeyCurrentTerm); ok {
 			continue
 		}
-		if err := log.SetDoubt(fmt.Sprintf("the Raft log of %s is empty: WAL segments are missing or truncated", groupName(id))); err != nil {
+		if err := log.SetDoubt(fmt.Sprintf("the Raft log of %s is empty: WAL segments are missing or truncated", wire.GroupName(id))); err != nil {
 			return err
 		}
 		break
@@ -187,8 +189,8 @@ func (lr *logRecovery) requestTails(ctx context.Context, mine *tails, reports ma
 	}
 	delete(ask, lr.n.name)
 	for name := range ask {
-		cctx, cancel := context.WithTimeout(ctx, attemptWait)
-		b, err := lr.n.peers.link(name).Call(cctx, rpc.KindTails, 0, nil)
+		cctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
+		b, err := lr.n.peers.Link(name).Call(cctx, rpc.KindTails, 0, nil)
 		cancel()
 		if err != nil {
 			continue
@@ -260,12 +262,12 @@ func missingReports(mine *tails, reports map[raft.ServerID]*tails, holders func(
 			continue
 		}
 		for _, name := range holders(id) {
-			if name != nodeOf(mine.id) && !hasReported(name, id, reports) {
+			if name != wire.NodeName(mine.id) && !hasReported(name, id, reports) {
 				missing = append(missing, name)
 			}
 		}
 		if len(to) == 0 {
-			missing = append(missing, "any member of "+groupName(id))
+			missing = append(missing, "any member of "+wire.GroupName(id))
 		}
 	}
 	slices.Sort(missing)
@@ -275,7 +277,7 @@ func missingReports(mine *tails, reports map[raft.ServerID]*tails, holders func(
 // hasReported reports whether a node has responded for a group, under any Raft ID.
 func hasReported(name string, id uint64, reports map[raft.ServerID]*tails) bool {
 	for _, t := range reports {
-		if nodeOf(t.id) == name && t.has(id) {
+		if wire.NodeName(t.id) == name && t.has(id) {
 			return true
 		}
 	}
@@ -323,14 +325,14 @@ func (lr *logRecovery) end(mine *tails, reports map[raft.ServerID]*tails) error 
 			return err
 		}
 	}
-	lr.n.peers.reconnect() // peers accept this node's requests again
+	lr.n.peers.Reconnect() // peers accept this node's requests again
 	return nil
 }
 
 // alignMetaLog makes the metadata log continue after the metadata state, as a shard's log does. The
 // state is durable, so it may be ahead of a truncated log.
 func (lr *logRecovery) alignMetaLog() error {
-	at, ok := lr.n.machine(uint64(metaStream)).mark()
+	at, ok := lr.n.machine(wire.MetaGroup).mark()
 	if log := lr.n.replicas.Log(); ok && at.Applied > log.Last(metaStream) {
 		return log.Reset(metaStream, at.Applied)
 	}
@@ -350,7 +352,7 @@ func (lr *logRecovery) checkOthersHold(loss wal.Doubt, mine *tails) error {
 		alone := slices.ContainsFunc(g.members, func(c raftlog.Configuration) bool { return c.HasMajority(this) }) && !slices.ContainsFunc(lr.n.clusterMap.holders(id), others)
 		if alone || me.Grown && !me.Started {
 			return fmt.Errorf("%s, and no other node has %s; restore the data directory from a backup, or run `strandline cluster recover --data %s` to continue without the lost data",
-				loss.Why, groupName(id), lr.n.opts.Dir)
+				loss.Why, wire.GroupName(id), lr.n.opts.Dir)
 		}
 	}
 	return nil
@@ -426,19 +428,19 @@ func (lr *logRecovery) answerTails() ([]byte, error) {
 			t.groups[g.id] = x
 		}
 	}
-	b := putBool(putBytes(nil, t.id), t.recovering)
+	b := wire.PutBool(wire.PutBytes(nil, t.id), t.recovering)
 	for id, g := range t.groups {
-		b = putUvarints(b, id, g.term, g.end.Term, g.end.Index, uint64(len(g.members)))
+		b = wire.PutUvarints(b, id, g.term, g.end.Term, g.end.Index, uint64(len(g.members)))
 		for _, c := range g.members {
-			b = putBytes(putUvarints(b, c.Index), c.Data)
+			b = wire.PutBytes(wire.PutUvarints(b, c.Index), c.Data)
 		}
 	}
 	return b, nil
 }
 
 func parseTails(b []byte) (*tails, error) {
-	d := decode(b)
-	t := &tails{id: raft.ServerID(d.Bytes()), recovering: d.bool(), groups: map[uint64]tail{}}
+	d := wire.Decode(b)
+	t := &tails{id: raft.ServerID(d.Bytes()), recovering: d.Bool(), groups: map[uint64]tail{}}
 	for len(d.B) > 0 {
 		id := d.Uvarint()
 		g := tail{term: d.Uvarint(), end: raftlog.Position{Term: d.Uvarint(), Index: d.Uvarint()}}
@@ -451,5 +453,5 @@ func parseTails(b []byte) (*tails, error) {
 		}
 		t.groups[id] = g
 	}
-	return t, d.end()
+	return t, d.End()
 }

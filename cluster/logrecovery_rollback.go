@@ -288,7 +288,7 @@ func (lr *logRecovery) announceLogEnd(announced uint64) uint64 {
 	}
 	for _, name := range lr.n.clusterMap.current().Members(placement.StateMember, placement.StateDraining) {
 		if name != lr.n.name { // the greeting carries the initial position
-			lr.n.peers.link(name).Start(rpc.KindStart, 0, b, func([]byte, error) {})
+			lr.n.peers.Link(name).Start(rpc.KindStart, 0, b, func([]byte, error) {})
 		}
 	}
 	return now.End

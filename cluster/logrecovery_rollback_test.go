@@ -157,7 +157,7 @@ func TestLateGreeting(t *testing.T) {
 		})
 		greetings := 0
 		l := rpc.NewLink(&rpc.LinkOptions{
-			Network: n.opts.Network, Buffers: &n.buffers, Logger: n.opts.Logger, Addresses: n.addresses.addressesOf,
+			Network: n.opts.Network, Buffers: &n.buffers, Logger: n.opts.Logger, Addresses: n.addresses.Lookup,
 			Greet: func(conn net.Conn, name string) error {
 				if greetings++; greetings > 1 {
 					late = n.starts.greetingTo(name)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -201,7 +202,7 @@ func TestWhoMustAnswer(t *testing.T) {
 		var c raft.Configuration
 		for _, s := range names {
 			id, without := strings.CutSuffix(s, "-")
-			x := raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(nodeOf(raft.ServerID(id)))}
+			x := raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(wire.NodeName(raft.ServerID(id)))}
 			if without {
 				x.Suffrage = raft.Nonvoter
 			}
@@ -266,8 +267,8 @@ func TestWhoMustAnswer(t *testing.T) {
 }
 
 func FuzzTails(f *testing.F) {
-	b := putBool(putBytes(nil, "n1@00"), true)
-	f.Add(putBytes(putUvarints(b, 3, 4, 4, 100, 1, 9), raft.EncodeConfiguration(raft.Configuration{})))
+	b := wire.PutBool(wire.PutBytes(nil, "n1@00"), true)
+	f.Add(wire.PutBytes(wire.PutUvarints(b, 3, 4, 4, 100, 1, 9), raft.EncodeConfiguration(raft.Configuration{})))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if x, err := parseTails(b); err == nil {
@@ -293,7 +294,7 @@ func TestTailsAwaitLate(t *testing.T) {
 		ended := func() uint64 {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
-			b, err := f.peers.link(leader).Call(ctx, rpc.KindTails, 0, nil)
+			b, err := f.peers.Link(leader).Call(ctx, rpc.KindTails, 0, nil)
 			if err != nil {
 				return 0
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 )
@@ -39,16 +40,16 @@ func (lr *logRecovery) describe(ctx context.Context, missing []string, mine *tai
 // whyUnreachable returns, in parentheses, why a member or node does not respond, or "" if the
 // reason is unknown.
 func (lr *logRecovery) whyUnreachable(ctx context.Context, who string, reports map[raft.ServerID]*tails) string {
-	name := nodeOf(raft.ServerID(who))
+	name := wire.NodeName(raft.ServerID(who))
 	if !slices.Contains(lr.n.clusterMap.current().Members(placement.StateMember, placement.StateDraining, placement.StateRemoved), name) {
 		return ""
 	}
-	another := func(id raft.ServerID) bool { return nodeOf(id) == name && string(id) != who && name != who }
+	another := func(id raft.ServerID) bool { return wire.NodeName(id) == name && string(id) != who && name != who }
 	there, err := lr.n.hello(ctx, name)
-	if err == nil && there.Name == name && another(serverID(name, there.Incarnation)) || slices.ContainsFunc(slices.Collect(maps.Keys(reports)), another) {
+	if err == nil && there.Name == name && another(wire.ServerID(name, there.Incarnation)) || slices.ContainsFunc(slices.Collect(maps.Keys(reports)), another) {
 		return fmt.Sprintf(" (%s is running with a different data directory)", name)
 	}
-	return strings.TrimPrefix(lr.n.peers.link(name).Awaited(), name)
+	return strings.TrimPrefix(lr.n.peers.Link(name).Awaited(), name)
 }
 
 // lacksMajority returns the groups that still need a report, and in which the members that have
@@ -62,7 +63,7 @@ func lacksMajority(mine *tails, reports map[raft.ServerID]*tails, holders func(u
 		cs := configurationsOf(id, mine, reports)
 		sure := func(s raft.ServerID) bool { t := reports[s]; return t != nil && t.has(id) && !t.recovering }
 		if len(cs) == 0 || slices.ContainsFunc(cs, func(c raftlog.Configuration) bool { return !c.HasMajority(sure) }) {
-			groups = append(groups, groupName(id))
+			groups = append(groups, wire.GroupName(id))
 		}
 	}
 	slices.Sort(groups)

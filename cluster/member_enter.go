@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -51,12 +52,12 @@ func (n *Node) enter(ctx context.Context, me *self, at string) (waits []string, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*n.opts.CommitTimeout)
 	defer cancel()
-	b, err := n.peers.link(at).Call(ctx, rpc.KindEnter, 0, req)
+	b, err := n.peers.Link(at).Call(ctx, rpc.KindEnter, 0, req)
 	if errors.Is(err, ErrIdentity) {
 		return nil, err
 	}
 	if errors.Is(err, rpc.ErrDown) {
-		return []string{n.peers.link(at).Awaited()}, nil
+		return []string{n.peers.Link(at).Awaited()}, nil
 	}
 	if err != nil {
 		return []string{fmt.Sprintf("%s (%v)", at, err)}, nil
@@ -80,7 +81,7 @@ func (n *Node) enter(ctx context.Context, me *self, at string) (waits []string, 
 	n.opts.Logger.Info("cluster: joined", "id", a.Cluster, "by", at)
 	return nil, n.identity.change(func(s *self) {
 		s.Cluster, s.Members, s.Grown, s.Addresses, s.Started = a.Cluster, a.Members, a.Grown, a.Addresses, true
-		s.Groups = map[uint64]replicaState{uint64(metaStream): learner}
+		s.Groups = map[uint64]replicaState{wire.MetaGroup: learner}
 	})
 }
 
@@ -137,7 +138,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 		a.Layout = &layout
 	}
 	for name := range m.Nodes {
-		if at := n.addresses.addressesOf(name); len(at) > 0 && name != e.Name {
+		if at := n.addresses.Lookup(name); len(at) > 0 && name != e.Name {
 			a.Addresses[name] = at[0]
 		}
 	}

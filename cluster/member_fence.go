@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -66,13 +68,13 @@ type replicaReport struct {
 
 // visit returns links that name no cluster, and a function that closes them. A node rejects connections
 // from another cluster, but accepts these for hellos, joins and recovery.
-func (n *Node) visit(ctx context.Context) (_ *peers, closeLinks func()) {
+func (n *Node) visit(ctx context.Context) (_ *peers.Pool, closeLinks func()) {
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	o := n.linkOptions()
 	o.Greet = func(conn net.Conn, name string) error { return greeting{Name: n.name, To: name}.send(conn) }
 	o.Gone = func(string) {}
-	return newPeers(ctx, &wg, n.name, o, nil), func() { cancel(); wg.Wait() }
+	return peers.NewPool(ctx, &wg, n.name, o, nil), func() { cancel(); wg.Wait() }
 }
 
 // answerRecovery handles rpc.KindRecover.
@@ -107,7 +109,7 @@ func (n *Node) answerRecovery(ctx context.Context, data []byte) ([]byte, error) 
 }
 
 func (n *Node) reportReplicas() ([]byte, error) {
-	n.peers.pingAll()
+	n.peers.PingAll()
 	var forks []int
 	for i := range n.replicas.Len() { // before the groups are listed, so that a concurrent fork is in one list
 		if n.awaitsFork(i) || n.splitting.Load() > 0 && i >= n.replicas.Layout().Base && n.groups.get(uint64(i)) == nil {
@@ -121,10 +123,10 @@ func (n *Node) reportReplicas() ([]byte, error) {
 			return nil, err
 		}
 		r := n.reportOf(g.id, t)
-		if r.Applied = g.fsm.consumed(); g.id == uint64(metaStream) {
+		if r.Applied = g.fsm.consumed(); g.id == wire.MetaGroup {
 			r.Forks = forks
 		}
-		if age := g.staleness(n.ageClock.now()); age != neverFresh {
+		if age := g.staleness(n.ageClock.now()); age != wire.NeverFresh {
 			r.Age = age.Seconds()
 		}
 		reports = append(reports, r)
@@ -158,7 +160,7 @@ func (n *Node) reportOf(id uint64, t tail) replicaReport {
 func (n *Node) hasFenced(who string) bool {
 	id := raft.ServerID(who)
 	if x, named := n.clusterMap.current().Nodes[who]; named {
-		id = serverID(who, x.Incarnation)
+		id = wire.ServerID(who, x.Incarnation)
 	}
 	return slices.Contains(n.identity.get().Fenced, id)
 }
@@ -173,7 +175,7 @@ func (n *Node) switchCluster(to *clusterSwitch) error {
 		return err
 	}
 	n.opts.Logger.Warn("cluster: recovery has changed the cluster ID to fence the lost nodes", "id", to.Cluster, "fenced", to.Fenced)
-	n.peers.reconnect()
+	n.peers.Reconnect()
 	return nil
 }
 
@@ -181,14 +183,14 @@ func (n *Node) switchCluster(to *clusterSwitch) error {
 // configuration is an ordinary log entry in a new term, so the replica commits its whole log, and Raft
 // brings the followers into line with it. They are promoted when they have caught up.
 func (n *Node) reformGroup(r *reform) error {
-	if r.Group != uint64(metaStream) && r.Group >= uint64(n.replicas.Len()) || slices.Contains(r.Followers, n.raftID) {
+	if r.Group != wire.MetaGroup && r.Group >= uint64(n.replicas.Len()) || slices.Contains(r.Followers, n.raftID) {
 		return rpc.ErrMessage
 	}
 	c := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: n.raftID, Address: raft.ServerAddress(n.name)}}}
 	for _, id := range r.Followers {
-		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Nonvoter, ID: id, Address: raft.ServerAddress(nodeOf(id))})
+		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Nonvoter, ID: id, Address: raft.ServerAddress(wire.NodeName(id))})
 	}
-	n.opts.Logger.Warn("cluster: re-forming a Raft group that has lost its quorum from the local replica", "group", groupName(r.Group))
+	n.opts.Logger.Warn("cluster: re-forming a Raft group that has lost its quorum from the local replica", "group", wire.GroupName(r.Group))
 	log, stream := n.replicas.Log(), wal.StreamID(r.Group)
 	err := n.restartGroup(r.Group, func() error {
 		t, err := tailOf(log, r.Group, n.machine(r.Group), nil, 0)
@@ -212,13 +214,13 @@ func (n *Node) reformGroup(r *reform) error {
 		})
 	})
 	if err != nil {
-		n.fail(fmt.Errorf("failed to re-form %s: %w", groupName(r.Group), err)) // the replica is halted
+		n.fail(fmt.Errorf("failed to re-form %s: %w", wire.GroupName(r.Group), err)) // the replica is halted
 	}
 	return err
 }
 
 // fenced reports whether this data directory was removed from its cluster.
-func (s *self) fenced() bool { return slices.Contains(s.Fenced, serverID(s.Name, s.Incarnation)) }
+func (s *self) fenced() bool { return slices.Contains(s.Fenced, wire.ServerID(s.Name, s.Incarnation)) }
 
 func errFenced(dir string) error {
 	return fmt.Errorf("%.0wthis node was removed by `strandline cluster remove` or `strandline cluster recover`; to rejoin, move %s away and start with an empty data directory", ErrIdentity, dir)
@@ -227,14 +229,14 @@ func errFenced(dir string) error {
 // notifyFenced stops a fenced node whose connection was rejected. The survivors are safe without this, but
 // the node would serve outdated data, and several fenced nodes could form a quorum and accept writes.
 func (n *Node) notifyFenced(ctx context.Context, from *greeting) {
-	ctx, cancel := context.WithTimeout(ctx, helloWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.HelloWait)
 	defer cancel()
 	for _, id := range n.identity.get().Fenced {
-		if nodeOf(id) != from.Name || from.Address == "" {
+		if wire.NodeName(id) != from.Name || from.Address == "" {
 			continue
 		}
 		links, closeLinks := n.visit(ctx)
-		_, err := n.askRecovery(ctx, links.link(from.Address), &recoveryRequest{To: id, Cluster: from.Cluster, Expel: n.raftID})
+		_, err := n.askRecovery(ctx, links.Link(from.Address), &recoveryRequest{To: id, Cluster: from.Cluster, Expel: n.raftID})
 		closeLinks()
 		n.opts.Logger.Debug("cluster: notified a fenced node", "id", id, "err", err)
 	}

@@ -99,7 +99,7 @@ func (n *Node) found(me *self, unformed map[string]helloAnswer) (waits []string,
 		switch peer, answers := unformed[name]; {
 		case name == me.Name || slices.Contains(without, name):
 		case !answers:
-			waits = append(waits, n.peers.link(name).Awaited())
+			waits = append(waits, n.peers.Link(name).Awaited())
 		case len(peer.Without) > 0 && !slices.Equal(peer.Without, without):
 			waits = append(waits, fmt.Sprintf("%s (which excludes %s, while this node excludes %s; set the same cluster-without on all nodes)", name, listed(peer.Without), listed(without)))
 		case n.shardingOf(&peer) != n.sharding():

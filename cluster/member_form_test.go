@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -33,7 +34,7 @@ func TestNoNodeThere(t *testing.T) {
 			}
 		}()
 		for at, want := range map[string]string{"stranger:1": rpc.ErrHungUp.Error(), "nobody:1": "connection refused"} {
-			l := c.nodes["n1"].node.peers.link(at)
+			l := c.nodes["n1"].node.peers.Link(at)
 			c.await("why there is no connection to "+at, func() error {
 				if got := l.Awaited(); !strings.HasPrefix(got, at+" (") || !strings.Contains(got, want) {
 					return fmt.Errorf("%s", got)
@@ -42,7 +43,7 @@ func TestNoNodeThere(t *testing.T) {
 			})
 		}
 		c.await("a connection to n2", func() error { // the first ends when the cluster has formed
-			if got := c.nodes["n1"].node.peers.link("n2").Awaited(); got != "n2" {
+			if got := c.nodes["n1"].node.peers.Link("n2").Awaited(); got != "n2" {
 				return fmt.Errorf("of one that answers: %s", got)
 			}
 			return nil
@@ -98,8 +99,8 @@ func TestEnterBesideRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("three without n1", func() error {
-			v, err := n2.membership.of(t.Context(), uint64(metaStream))
-			if err == nil && (len(v.Servers) != 3 || slices.ContainsFunc(v.Servers, func(s serverView) bool { return !s.Voter })) {
+			v, err := n2.membership.of(t.Context(), wire.MetaGroup)
+			if err == nil && (len(v.Servers) != 3 || slices.ContainsFunc(v.Servers, func(s wire.ServerView) bool { return !s.Voter })) {
 				err = fmt.Errorf("%+v", v.Servers)
 			}
 			return err

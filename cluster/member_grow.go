@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
@@ -71,7 +72,7 @@ func (n *Node) checkNoOtherCluster(ctx context.Context) error {
 		if name == n.name {
 			continue
 		}
-		if peer, err := helloOn(ctx, visits.link(name)); err == nil && peer.Cluster != "" && peer.Cluster != ours {
+		if peer, err := helloOn(ctx, visits.Link(name)); err == nil && peer.Cluster != "" && peer.Cluster != ours {
 			return fmt.Errorf("%w: %s contains standalone data, which can bootstrap a cluster, but node %s already belongs to cluster %s; to join that cluster, "+
 				"move this directory away and start with an empty one; to bootstrap from this data, stop the other nodes and empty their data directories",
 				ErrIdentity, n.opts.Dir, name, peer.Cluster)
@@ -117,7 +118,7 @@ func (n *Node) grow(ctx context.Context) error {
 // The logs begin behind it, so that other replicas are sent that state.
 func (n *Node) flushAllWith(ctx context.Context, c *raft.Configuration) error {
 	conf, log := raft.EncodeConfiguration(*c), n.replicas.Log()
-	if err := n.replicas.Settle(ctx, isMark, func(at engine.Mark) engine.Mark {
+	if err := n.replicas.Settle(ctx, wire.IsMark, func(at engine.Mark) engine.Mark {
 		at.Configuration, at.ConfigurationIndex = conf, at.Applied
 		return at
 	}); err != nil {
@@ -131,7 +132,7 @@ func (n *Node) flushAllWith(ctx context.Context, c *raft.Configuration) error {
 		}
 	}
 	meta := &metaMachine{node: n, r: n.replicas}
-	t, err := tailOf(log, uint64(metaStream), meta, nil, 0)
+	t, err := tailOf(log, wire.MetaGroup, meta, nil, 0)
 	if err != nil {
 		return err
 	}

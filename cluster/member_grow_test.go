@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -52,7 +53,7 @@ func TestGrowWithoutTheFirst(t *testing.T) {
 		c.join("n4", "n1")
 		for _, name := range []string{"n2", "n4"} {
 			c.await("three that vote for the metadata", func() error {
-				if !c.nodes[name].node.voting(uint64(metaStream)) {
+				if !c.nodes[name].node.voting(wire.MetaGroup) {
 					return errors.New("not " + name)
 				}
 				return nil

@@ -15,7 +15,6 @@ import (
 	"net"
 	"path"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,11 +181,6 @@ func (n *Node) ClusterID() string { return n.identity.get().Cluster }
 // NodeName implements engine.Member.
 func (n *Node) NodeName() string { return n.name }
 
-// serverID is how Raft knows a node.
-func serverID(name, incarnation string) raft.ServerID {
-	return raft.ServerID(name + "@" + incarnation)
-}
-
 // clusterID follows from who forms the cluster, so that all come to the same.
 func clusterID(members map[string]string) string {
 	h := sha256.New()
@@ -263,10 +257,4 @@ func (id *identity) admits(g *greeting) error {
 		return fmt.Errorf("%w: node %s belongs to cluster %s, but this node belongs to %s; check cluster-peers and cluster-join, or empty the data directory of the node that should change clusters", errOtherCluster, g.Name, g.Cluster, ours)
 	}
 	return nil
-}
-
-// nodeOf returns the name in a Raft id.
-func nodeOf(id raft.ServerID) string {
-	name, _, _ := strings.Cut(string(id), "@")
-	return name
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -42,7 +43,7 @@ func (n *Node) RequireLevel(ctx context.Context, level int) error {
 			if err := n.whyNotLevel(behind, level); err != nil {
 				return err
 			}
-			return unavailable("node %s has not yet upgraded its data format as this operation requires; retry later", behind)
+			return wire.Unavailable("node %s has not yet upgraded its data format as this operation requires; retry later", behind)
 		}
 	}
 }
@@ -78,13 +79,13 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	there, err := n.hello(n.ctx, name)
 	switch {
 	case err != nil:
-		return unavailable("node %s must confirm that it supports this operation, but is unreachable; %s",
+		return wire.Unavailable("node %s must confirm that it supports this operation, but is unreachable; %s",
 			name, startOrRemove(n.clusterMap.current(), name))
 	case there.Level < level && there.Held:
-		return unavailable("this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
+		return wire.Unavailable("this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
 			level, name, there.Level)
 	case there.Level < level:
-		return unavailable("node %s runs an older version of strandline, which does not support this operation; upgrade it", name)
+		return wire.Unavailable("node %s runs an older version of strandline, which does not support this operation; upgrade it", name)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -77,7 +78,7 @@ func (c *clusterMap) read() (*placement.Map, error) {
 // holders returns the nodes that have a replica of a group.
 func (c *clusterMap) holders(id uint64) []string {
 	m := c.current()
-	if id == uint64(metaStream) {
+	if id == wire.MetaGroup {
 		return m.Members(placement.StateMember, placement.StateDraining)
 	}
 	if id >= uint64(len(m.Shards)) { // another node knows of a later split
@@ -116,7 +117,7 @@ func (c *clusterMap) load() error {
 	}
 	for name, x := range m.Nodes {
 		if x.Address != "" {
-			c.n.addresses.noteListed(name, x.Address)
+			c.n.addresses.SetListed(name, x.Address)
 		}
 	}
 	for !c.replace(c.now.Load(), m) {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -62,7 +64,7 @@ type RecoveredGroup struct {
 // quorumRecovery is one run of a live recovery.
 type quorumRecovery struct {
 	n         *Node
-	links     *peers
+	links     *peers.Pool
 	survivors map[raft.ServerID]string // the cluster ID of each
 	lost      []string
 	fenced    []raft.ServerID
@@ -112,7 +114,7 @@ func (n *Node) withRecovery(ctx context.Context, do func(context.Context, *quoru
 	if err := r.collect(ctx); err != nil {
 		return nil, err
 	}
-	for _, report := range r.reports[uint64(metaStream)] {
+	for _, report := range r.reports[wire.MetaGroup] {
 		for _, s := range report.Servers {
 			if _, known := m.Nodes[string(s.Address)]; !known {
 				return nil, errOutdatedMap(n.name, string(s.Address))
@@ -131,9 +133,9 @@ func (r *quorumRecovery) greet(ctx context.Context, names []string) map[string]h
 	hellos := map[string]helloAnswer{r.n.name: r.n.sayHello(r.n.name)}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, name := range without(names, r.n.name) {
+	for _, name := range peers.Without(names, r.n.name) {
 		wg.Go(func() {
-			if hello, err := helloOn(ctx, r.links.link(name)); err == nil {
+			if hello, err := helloOn(ctx, r.links.Link(name)); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				hellos[name] = hello
@@ -149,7 +151,7 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 	names, me := m.Members(placement.StateMember, placement.StateDraining), r.n.identity.get()
 	hellos := r.greet(ctx, names)
 	for name, hello := range hellos {
-		if hello.Incarnation == m.Nodes[name].Incarnation && !slices.Contains(me.Fenced, serverID(name, hello.Incarnation)) {
+		if hello.Incarnation == m.Nodes[name].Incarnation && !slices.Contains(me.Fenced, wire.ServerID(name, hello.Incarnation)) {
 			r.fenced = append(r.fenced, hello.Fenced...)
 			if err := r.n.replicas.Grow(hello.shards()); err != nil {
 				return err
@@ -160,7 +162,7 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 		return fmt.Errorf("%w: node %s was removed from the cluster; send the request to another node", ErrRefused, r.n.name)
 	}
 	for _, name := range names {
-		id := serverID(name, m.Nodes[name].Incarnation)
+		id := wire.ServerID(name, m.Nodes[name].Incarnation)
 		switch hello, responds := hellos[name]; {
 		case slices.Contains(r.fenced, id):
 			r.lost, r.resumed = append(r.lost, name), true
@@ -180,7 +182,7 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 		}
 	}
 	for name, x := range m.Nodes {
-		if id := serverID(name, x.Incarnation); r.survivors[id] == "" {
+		if id := wire.ServerID(name, x.Incarnation); r.survivors[id] == "" {
 			r.fenced = append(r.fenced, id)
 		}
 	}
@@ -193,12 +195,12 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 func (r *quorumRecovery) ask(ctx context.Context, id raft.ServerID, req recoveryRequest) ([]byte, error) {
 	var link *rpc.Link
 	if id != r.n.raftID {
-		link = r.links.link(nodeOf(id))
+		link = r.links.Link(wire.NodeName(id))
 	}
 	req.To, req.Cluster, req.Shards = id, r.survivors[id], r.layout.Shards
 	b, err := r.n.askRecovery(ctx, link, &req)
 	if err != nil {
-		return nil, fmt.Errorf("node %s: %w", nodeOf(id), err)
+		return nil, fmt.Errorf("node %s: %w", wire.NodeName(id), err)
 	}
 	return b, nil
 }
@@ -221,7 +223,7 @@ func (r *quorumRecovery) collect(ctx context.Context) error {
 		}
 	}
 	for id := range r.reports {
-		if id != uint64(metaStream) && id >= uint64(r.layout.Shards) { // a survivor has split a shard
+		if id != wire.MetaGroup && id >= uint64(r.layout.Shards) { // a survivor has split a shard
 			if err := r.n.replicas.Grow(int(id) + 1); err != nil {
 				return err
 			}
@@ -239,9 +241,9 @@ func (r *quorumRecovery) collectStarted(ctx context.Context) error {
 	if err := r.collect(ctx); err != nil {
 		return err
 	}
-	for _, x := range r.reports[uint64(metaStream)] {
+	for _, x := range r.reports[wire.MetaGroup] {
 		if x.Waiting {
-			return fmt.Errorf("node %s is still starting; see its server log", nodeOf(x.node))
+			return fmt.Errorf("node %s is still starting; see its server log", wire.NodeName(x.node))
 		}
 	}
 	return nil
@@ -284,12 +286,12 @@ func (r *quorumRecovery) followsParent(shard int) bool {
 		return false
 	}
 	forks := func(x replicaReport) bool { return slices.Contains(x.Forks, shard) }
-	return slices.ContainsFunc(r.reports[uint64(metaStream)], forks) || !r.hasData(uint64(shard)) && !hasQuorum(r.reports[uint64(r.layout.Parent(shard))])
+	return slices.ContainsFunc(r.reports[wire.MetaGroup], forks) || !r.hasData(uint64(shard)) && !hasQuorum(r.reports[uint64(r.layout.Parent(shard))])
 }
 
 // origin is like source, but returns the replica of an ancestor if only that still has a shard's series.
 func (r *quorumRecovery) origin(id uint64) replicaReport {
-	for _, x := range r.reports[uint64(metaStream)] {
+	for _, x := range r.reports[wire.MetaGroup] {
 		if !r.hasData(id) && slices.Contains(x.Forks, int(id)) {
 			return r.origin(uint64(r.layout.Parent(int(id))))
 		}
@@ -302,7 +304,7 @@ func (r *quorumRecovery) plan() *QuorumRecovery {
 	fmt.Fprintln(sum, r.lost)
 	for id := range groupsOf(r.layout.Shards) {
 		if x := r.origin(id); !hasQuorum(r.reports[id]) {
-			p.Groups = append(p.Groups, RecoveredGroup{Group: groupName(id), Node: nodeOf(x.node), Last: x.End.Index, Complete: x.Complete, Staleness: x.Age})
+			p.Groups = append(p.Groups, RecoveredGroup{Group: wire.GroupName(id), Node: wire.NodeName(x.node), Last: x.End.Index, Complete: x.Complete, Staleness: x.Age})
 			fmt.Fprintln(sum, id, x.node)
 		}
 	}
@@ -326,18 +328,18 @@ func (r *quorumRecovery) run(ctx context.Context) (*QuorumRecovery, error) {
 		}
 		r.survivors[id] = to.Cluster
 	}
-	if err := retry(ctx, func() error { return r.collectStarted(ctx) }); err != nil {
+	if err := peers.Retry(ctx, func() error { return r.collectStarted(ctx) }); err != nil {
 		return nil, err
 	}
 	p := r.plan()
-	if err := r.reform(ctx, uint64(metaStream)); err != nil {
+	if err := r.reform(ctx, wire.MetaGroup); err != nil {
 		return nil, err
 	}
 	if err := r.reformShards(ctx); err != nil {
 		return nil, err
 	}
 	for id := range r.n.allGroups() {
-		if err := retry(ctx, func() error { _, err := r.n.membership.of(ctx, id); return err }); err != nil {
+		if err := peers.Retry(ctx, func() error { _, err := r.n.membership.of(ctx, id); return err }); err != nil {
 			return nil, err
 		}
 	}
@@ -361,7 +363,7 @@ func (r *quorumRecovery) reformShards(ctx context.Context) error {
 			}
 		}
 		if first || len(due) > 0 {
-			if err := retry(ctx, func() error { return r.updateMap(ctx) }); err != nil {
+			if err := peers.Retry(ctx, func() error { return r.updateMap(ctx) }); err != nil {
 				return err
 			}
 		} else if waiting == nil {
@@ -378,21 +380,6 @@ func (r *quorumRecovery) reformShards(ctx context.Context) error {
 			return cmp.Or(waiting, context.Cause(ctx))
 		}
 		if err := r.collect(ctx); err != nil {
-			return err
-		}
-	}
-}
-
-// retry calls fn until it succeeds or ctx ends, and returns its last error.
-func retry(ctx context.Context, fn func() error) error {
-	for {
-		err := fn()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(coordinateSoon):
-		case <-ctx.Done():
 			return err
 		}
 	}
@@ -421,13 +408,15 @@ func (r *quorumRecovery) updateMap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lost := func(name string) bool { return slices.Contains(r.fenced, serverID(name, m.Nodes[name].Incarnation)) }
+	lost := func(name string) bool {
+		return slices.Contains(r.fenced, wire.ServerID(name, m.Nodes[name].Incarnation))
+	}
 	return r.n.clusterMap.change(func(c *model.RecordChange) error {
 		c.Guards = append(c.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Revision()})
 		for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 			x := m.Nodes[name]
 			if !lost(name) {
-				if r.survivors[serverID(name, x.Incarnation)] == "" {
+				if r.survivors[wire.ServerID(name, x.Incarnation)] == "" {
 					return fmt.Errorf("node %s has joined since the recovery was planned", name)
 				}
 				continue
@@ -460,7 +449,7 @@ func (r *quorumRecovery) putShards(c *model.RecordChange, m *placement.Map, lost
 			continue
 		}
 		s.Replicas = slices.DeleteFunc(slices.Clone(s.Replicas), lost)
-		if source := nodeOf(r.source(uint64(i)).node); !s.On(source) && (len(s.Replicas) == 0 || !hasQuorum(r.reports[uint64(i)])) {
+		if source := wire.NodeName(r.source(uint64(i)).node); !s.On(source) && (len(s.Replicas) == 0 || !hasQuorum(r.reports[uint64(i)])) {
 			s.Replicas = append(s.Replicas, source)
 		}
 		if err := placement.Put(c, placement.ShardKey(i), s.Rev, &s); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/shard/model"
@@ -58,7 +59,7 @@ func TestRecoverQuorum(t *testing.T) {
 			t.Fatalf("%+v, want shards %v", p, want)
 		}
 		for i, g := range p.Groups {
-			if g.Group != groupName(uint64(want[i])) || !g.Complete || g.Last == 0 || g.Staleness < 1 {
+			if g.Group != wire.GroupName(uint64(want[i])) || !g.Complete || g.Last == 0 || g.Staleness < 1 {
 				t.Errorf("%+v", g)
 			}
 		}

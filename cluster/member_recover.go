@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -83,7 +84,7 @@ func recoverWith(ctx context.Context, dir string, o engine.Options, do func(*Nod
 		if me.Cluster == "" {
 			return fmt.Errorf("%w: %s has never been part of a cluster, so there is nothing to recover", ErrIdentity, dir)
 		}
-		n.name, n.raftID = me.Name, serverID(me.Name, me.Incarnation)
+		n.name, n.raftID = me.Name, wire.ServerID(me.Name, me.Incarnation)
 		return do(n)
 	})
 }
@@ -125,7 +126,7 @@ func (n *Node) survivor() (*Survivor, error) {
 	}
 	out := &Survivor{Node: me.Name, Cluster: me.Cluster, Doubt: loss.Why}
 	for id := range n.allGroups() {
-		g := SurvivingGroup{Group: groupName(id)}
+		g := SurvivingGroup{Group: wire.GroupName(id)}
 		state, tail := me.Groups[id], t.groups[id]
 		g.Held = me.Groups == nil || state == voter || state == learner
 		_, lost := me.Lost[id]
@@ -167,7 +168,7 @@ func (n *Node) renewIdentity() error {
 
 // applyMeta applies what the log holds of the metadata. Done again it changes nothing.
 func (n *Node) applyMeta() error {
-	m, log := n.machine(uint64(metaStream)), n.replicas.Log()
+	m, log := n.machine(wire.MetaGroup), n.replicas.Log()
 	at, _ := m.mark()
 	for i := max(at.Applied, log.Base(metaStream)) + 1; i <= log.Last(metaStream); i++ {
 		e, err := log.Get(metaStream, i)

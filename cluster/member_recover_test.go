@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -90,9 +91,9 @@ func TestRecover(t *testing.T) {
 func (c *trio) markShards() {
 	c.t.Helper()
 	for shard := range uint64(c.nodes["n1"].node.replicas.Len()) {
-		c.await("a mark in "+groupName(shard), func() error {
+		c.await("a mark in "+wire.GroupName(shard), func() error {
 			leader, _ := c.leaderOf(shard)
-			return c.nodes[leader].node.groups.get(shard).raft.Apply(putMark("of a move"), 5*time.Second).Error()
+			return c.nodes[leader].node.groups.get(shard).raft.Apply(wire.PutMark("of a move"), 5*time.Second).Error()
 		})
 	}
 }

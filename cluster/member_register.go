@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -77,7 +78,7 @@ func (n *Node) clearRolledBackZones() {
 		return
 	}
 	for _, name := range members {
-		if n.groups.meta().votes(serverID(name, m.Nodes[name].Incarnation)) || !n.peers.link(name).Answers() {
+		if n.groups.meta().votes(wire.ServerID(name, m.Nodes[name].Incarnation)) || !n.peers.Link(name).Answers() {
 			continue
 		}
 		if peer, err := n.hello(n.ctx, name); err != nil || peer.Placement != nil {

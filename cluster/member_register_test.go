@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -50,7 +51,7 @@ func TestRolledBackNodeLosesItsZone(t *testing.T) {
 	withFleet(t, "aaabc", Options{}, func(t *testing.T, c *fleet) {
 		threeVoters := func(*placement.Map) bool { return c.voterZones() == "abc" }
 		c.awaitMap("three voters", threeVoters)
-		voters := c.first().leaders.voters(uint64(metaStream))
+		voters := c.first().leaders.Voters(wire.MetaGroup)
 		name := c.names()[slices.IndexFunc(c.names(), func(name string) bool { return !slices.Contains(voters, name) })]
 
 		stop := c.serveWithoutZones(name)

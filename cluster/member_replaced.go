@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -19,12 +21,12 @@ import (
 // askIfReplaced asks the other nodes what the map says of this one. If that is what it is, it may
 // be no member all the same, and becomes one again.
 func (n *Node) askIfReplaced() {
-	if !n.lacksLeader(uint64(metaStream)) {
+	if !n.lacksLeader(wire.MetaGroup) {
 		return
 	}
 	was := n.askOwnRecord()
 	if was != nil && !n.retireIfReplaced(was) && was.Incarnation != "" && n.votesInMeta() {
-		if err := n.rejoinIfOut(uint64(metaStream)); err != nil {
+		if err := n.rejoinIfOut(wire.MetaGroup); err != nil {
 			n.opts.Logger.Debug("cluster: failed to determine whether this node is a member of the metadata group", "err", err)
 		}
 	}
@@ -33,14 +35,14 @@ func (n *Node) askIfReplaced() {
 // askOwnRecord returns this node's record from the first node that has a current map, or nil. It asks all nodes
 // concurrently, because one that cannot reach the metadata leader responds only after a timeout.
 func (n *Node) askOwnRecord() *placement.NodeRecord {
-	ctx, cancel := context.WithTimeout(n.ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
 	defer cancel()
-	names := without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name)
+	names := peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name)
 	records := make(chan *placement.NodeRecord, len(names))
 	for _, name := range names {
 		n.wg.Go(func() {
 			record := &placement.NodeRecord{}
-			if b, err := n.peers.link(name).Call(ctx, rpc.KindNode, 0, []byte(n.name)); err != nil || json.Unmarshal(b, record) != nil {
+			if b, err := n.peers.Link(name).Call(ctx, rpc.KindNode, 0, []byte(n.name)); err != nil || json.Unmarshal(b, record) != nil {
 				record = nil // it has no quorum either, or runs a release without this request
 			}
 			records <- record
@@ -56,7 +58,7 @@ func (n *Node) askOwnRecord() *placement.NodeRecord {
 
 // votesInMeta tells whether this node takes itself for more than one that is about to enter.
 func (n *Node) votesInMeta() bool {
-	return n.identity.get().Groups[uint64(metaStream)] == voter || n.groups.meta().has(n.raftID)
+	return n.identity.get().Groups[wire.MetaGroup] == voter || n.groups.meta().has(n.raftID)
 }
 
 // wasRemoved tells whether this node was removed: as it was told, or read in the map while it
@@ -91,10 +93,10 @@ func (n *Node) Retire(ctx context.Context) error {
 }
 
 func (n *Node) leftMetadataGroup(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	v, err := n.membership.of(ctx, uint64(metaStream))
-	return err == nil && v.find(n.raftID) == nil
+	v, err := n.membership.of(ctx, wire.MetaGroup)
+	return err == nil && v.Find(n.raftID) == nil
 }
 
 // answerNode says what the map has of a node, with all that was acknowledged before the

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -70,7 +71,7 @@ func (n *Node) confirmSplit(ctx context.Context, g *group) error {
 	voters, confirmed := g.voters(), 0
 	for _, s := range voters {
 		name := string(s.Address)
-		if name != n.name && !n.peers.link(name).Answers() {
+		if name != n.name && !n.peers.Link(name).Answers() {
 			continue
 		}
 		switch peer, err := n.hello(ctx, name); {
@@ -85,7 +86,7 @@ func (n *Node) confirmSplit(ctx context.Context, g *group) error {
 		}
 	}
 	if 2*confirmed <= len(voters) {
-		return errCutOff
+		return peers.ErrNoQuorum
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard"
@@ -91,7 +92,7 @@ func TestLocalLayoutProposesNoSplit(t *testing.T) {
 		if err := n.Split(t.Context(), 0, shard.SplitPayload(model.Layout{Base: 4, Shards: 5}, "")); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "has not enabled shard splits") {
 			t.Errorf("got error %v", err)
 		}
-		for _, name := range without([]string{"n1", "n2", "n3"}, leader) {
+		for _, name := range peers.Without([]string{"n1", "n2", "n3"}, leader) {
 			c.check(name)
 			if got := c.nodes[name].node.replicas.Len(); got != 4 {
 				t.Errorf("%s has %d shards", name, got)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -186,7 +187,7 @@ func (n *Node) changeNodeState(ctx context.Context, name string, state placement
 		return nil, noSuchNode(m, name)
 	case m.Plan.Open():
 		return nil, planUnderWay(m)
-	case state == placement.StateDraining && len(without(m.Members(placement.StateMember), name)) == 0:
+	case state == placement.StateDraining && len(peers.Without(m.Members(placement.StateMember), name)) == 0:
 		return nil, fmt.Errorf("%w: %s is the only member; add another node to receive its replicas first", ErrRefused, name)
 	}
 	changed := x.State != state
@@ -232,7 +233,7 @@ func (n *Node) RemoveNode(ctx context.Context, name string, force bool) error {
 		return fmt.Errorf("%w: node %s stores shards %s; drain it first, or remove it with --force if it is permanently lost", ErrRefused, name, strings.Join(held, ", "))
 	case m.Plan.Open() && (len(held) > 0 || m.Planned(name)):
 		return planUnderWay(m)
-	case len(without(m.Members(placement.StateMember, placement.StateDraining), name)) == 0:
+	case len(peers.Without(m.Members(placement.StateMember, placement.StateDraining), name)) == 0:
 		return fmt.Errorf("%w: cannot remove the only node; add another node first", ErrRefused)
 	}
 	if force && len(held) > 0 {
@@ -249,7 +250,7 @@ func (n *Node) RemoveNode(ctx context.Context, name string, force bool) error {
 				return fmt.Errorf("%w: the only replica of shard %d is on %s and would be lost; move it to another node first", ErrRefused, i, name)
 			}
 			if s.On(name) || s.Learner == name {
-				s.Replicas = without(s.Replicas, name)
+				s.Replicas = peers.Without(s.Replicas, name)
 				if s.Learner == name {
 					s.Learner = ""
 				}

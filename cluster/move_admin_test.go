@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -81,7 +82,7 @@ func TestForcedDownToTwo(t *testing.T) {
 		n2 := c.nodes["n2"].node
 		c.await("the removal", func() error { return n2.RemoveNode(t.Context(), "n1", true) })
 		c.await("one voter", func() error {
-			v, err := n2.membership.of(t.Context(), uint64(metaStream))
+			v, err := n2.membership.of(t.Context(), wire.MetaGroup)
 			if err == nil && (len(v.Servers) != 2 || v.Servers[0].Voter == v.Servers[1].Voter) {
 				err = fmt.Errorf("%+v", v)
 			}

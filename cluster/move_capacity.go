@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -45,7 +47,7 @@ func (s *survey) sizes(m *placement.Map) map[int]int64 {
 	}
 	sizes := map[int]int64{}
 	for i := range m.Shards {
-		if size, ok := led[groupName(uint64(i))]; ok {
+		if size, ok := led[wire.GroupName(uint64(i))]; ok {
 			sizes[i] = size
 		}
 	}
@@ -82,11 +84,11 @@ func (n *Node) checkRetentionBytes(ctx context.Context, m *placement.Map, moves 
 	for _, x := range moves {
 		names = append(append(names, m.Shards[x.Shard].Replicas...), x.To)
 	}
-	s := n.survey(ctx, slices.Compact(slices.Sorted(slices.Values(without(names, "")))))
+	s := n.survey(ctx, slices.Compact(slices.Sorted(slices.Values(peers.Without(names, "")))))
 	sizes, used := s.sizes(m), map[string]int64{}
 	for _, x := range moves {
 		if _, known := sizes[x.Shard]; x.To != "" && (!known || s.groups[x.To] == nil) {
-			return unavailable("cannot determine whether shard %d fits into the retention-bytes of node %s, because that node or the shard's leader did not respond", x.Shard, x.To)
+			return wire.Unavailable("cannot determine whether shard %d fits into the retention-bytes of node %s, because that node or the shard's leader did not respond", x.Shard, x.To)
 		}
 		used[x.To] = s.used(x.To)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -24,7 +25,7 @@ func TestRetentionBytesLimitsMoves(t *testing.T) {
 			c.await("the limit", func() error {
 				for _, m := range c.nodes {
 					if m.node.replicas.RetentionBytes() != bytes {
-						return errBehind
+						return wire.ErrBehind
 					}
 				}
 				return nil

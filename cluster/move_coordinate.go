@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -51,7 +53,7 @@ func (n *Node) coordinate() {
 // leaderMap returns the map with all changes of earlier metadata leaders and all completed changes of this
 // node. clusterMap.current lags slightly behind it.
 func (n *Node) leaderMap(ctx context.Context) (*placement.Map, error) {
-	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 	defer cancel()
 	g := n.groups.meta()
 	if err := g.fsm.wait(ctx, 0, g.raft.CurrentTerm()); err != nil {
@@ -61,7 +63,7 @@ func (n *Node) leaderMap(ctx context.Context) (*placement.Map, error) {
 }
 
 func (c *coordinator) round() (again bool, _ error) {
-	ctx, cancel := context.WithTimeout(c.n.ctx, 2*changeWait)
+	ctx, cancel := context.WithTimeout(c.n.ctx, 2*peers.ChangeWait)
 	defer cancel()
 	m, err := c.n.leaderMap(ctx)
 	if err != nil {
@@ -93,7 +95,7 @@ func (c *coordinator) seed(m *placement.Map) error {
 		}
 		for _, name := range m.Members(placement.StateMember) {
 			x := m.Nodes[name]
-			if at := c.n.addresses.addressesOf(name); len(at) > 0 && x.Rev == 0 {
+			if at := c.n.addresses.Lookup(name); len(at) > 0 && x.Rev == 0 {
 				x.Address = at[0]
 			}
 			if err := placement.Put(ch, placement.NodePrefix+name, x.Rev, &x); err != nil {
@@ -108,7 +110,7 @@ func (c *coordinator) seed(m *placement.Map) error {
 // removed nodes out of the group.
 func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 	n := c.n
-	id := uint64(metaStream)
+	id := wire.MetaGroup
 	v, err := n.membership.of(ctx, id)
 	if err != nil {
 		return err
@@ -119,7 +121,7 @@ func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 			wanted = append(wanted, s.ID)
 		}
 	}
-	if slices.ContainsFunc(v.Servers, func(s serverView) bool { return s.Voter != slices.Contains(wanted, s.ID) }) {
+	if slices.ContainsFunc(v.Servers, func(s wire.ServerView) bool { return s.Voter != slices.Contains(wanted, s.ID) }) {
 		if err = n.membership.setVoters(ctx, id, wanted, v); err == nil {
 			return nil
 		}
@@ -135,14 +137,14 @@ func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 // wantedVoters returns the members of the metadata group that should vote, and whether there are enough
 // of them. A voter keeps its vote unless there are too many, its zone has more than its share, or healing
 // has replaced its replicas. In the last two cases, it keeps the vote until another node can take it.
-func (c *coordinator) wantedVoters(ctx context.Context, m *placement.Map, v *groupView) (wanted []raft.ServerID, enough bool) {
-	idOf := func(name string) raft.ServerID { return serverID(name, m.Nodes[name].Incarnation) }
-	near := func(name string) bool { return c.n.membership.caughtUp(ctx, name, uint64(metaStream), v) }
+func (c *coordinator) wantedVoters(ctx context.Context, m *placement.Map, v *wire.GroupView) (wanted []raft.ServerID, enough bool) {
+	idOf := func(name string) raft.ServerID { return wire.ServerID(name, m.Nodes[name].Incarnation) }
+	near := func(name string) bool { return c.n.membership.caughtUp(ctx, name, wire.MetaGroup, v) }
 	var voters, others, chosen []string
 	for _, name := range m.Members(placement.StateMember) {
-		if v.votes(idOf(name)) {
+		if v.Votes(idOf(name)) {
 			voters = append(voters, name)
-		} else if v.find(idOf(name)) != nil {
+		} else if v.Find(idOf(name)) != nil {
 			others = append(others, name)
 		}
 	}
@@ -191,8 +193,8 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 		}
 		for _, x := range v.Servers {
 			if !s.On(x.Node) && s.Learner != x.Node && !c.n.clusterMap.current().Moving(i) {
-				c.n.opts.Logger.Warn("cluster: removing a Raft group member that is not in the cluster map", "group", groupName(uint64(i)), "id", x.ID)
-				errs = append(errs, c.n.takeOut(ctx, i, v, x), errBehind)
+				c.n.opts.Logger.Warn("cluster: removing a Raft group member that is not in the cluster map", "group", wire.GroupName(uint64(i)), "id", x.ID)
+				errs = append(errs, c.n.takeOut(ctx, i, v, x), wire.ErrBehind)
 				break
 			}
 		}
@@ -208,13 +210,13 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 // the members were seen. This node may no longer lead the metadata, and have gone by a map from
 // before the next coordinator went on. If that one puts the node there later, the members are
 // others by then, and the change is refused.
-func (n *Node) takeOut(ctx context.Context, shard int, v *groupView, s serverView) error {
+func (n *Node) takeOut(ctx context.Context, shard int, v *wire.GroupView, s wire.ServerView) error {
 	m, err := n.clusterMap.fresh(ctx)
 	if err != nil {
 		return err
 	}
 	if x := &m.Shards[shard]; x.On(s.Node) || x.Learner == s.Node {
-		return fmt.Errorf("%w: the cluster map has since placed shard %d on %s", errBehind, shard, s.Node)
+		return fmt.Errorf("%w: the cluster map has since placed shard %d on %s", wire.ErrBehind, shard, s.Node)
 	}
 	return n.membership.remove(ctx, uint64(shard), v, s)
 }

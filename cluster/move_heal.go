@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -100,7 +102,7 @@ func (c *coordinator) automate(ctx context.Context, m *placement.Map) error {
 		h.healed = time.Now()
 	}
 	nodes := m.Members(placement.StateMember, placement.StateDraining)
-	silent := slices.DeleteFunc(without(nodes, n.name), func(name string) bool { return n.peers.link(name).Answers() })
+	silent := slices.DeleteFunc(peers.Without(nodes, n.name), func(name string) bool { return n.peers.Link(name).Answers() })
 	why := c.rebalanceReason(m)
 	// The zone rules do not hold before the initial rebalance, and the status must not name a removed node.
 	urgent := why == whyInitial && len(silent) == 0 ||
@@ -115,7 +117,7 @@ func (c *coordinator) automate(ctx context.Context, m *placement.Map) error {
 	}
 	h.noteDown(silent, s)
 	state, err := c.heal(ctx, m, s)
-	state = strings.Join(without([]string{state, c.reportVacant(m)}, ""), "; ")
+	state = strings.Join(peers.Without([]string{state, c.reportVacant(m)}, ""), "; ")
 	n.healing.Store(&state)
 	if why != "" && len(silent) == 0 {
 		return c.rebalance(ctx, m, s, why)
@@ -161,13 +163,13 @@ func (c *coordinator) reportVacant(m *placement.Map) string {
 // checkDestinations rejects moves that would wait indefinitely: to a member that is down and stores nothing, or
 // that would exceed retention-bytes.
 func (n *Node) checkDestinations(ctx context.Context, m *placement.Map, p *placement.Proposal) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*helloWait) // a node that has just started may not be connected yet
+	ctx, cancel := context.WithTimeout(ctx, 2*peers.HelloWait) // a node that has just started may not be connected yet
 	defer cancel()
 	for _, x := range p.Nodes {
 		if x.After == 0 || !vacant(m, x.Node) {
 			continue
 		}
-		if retry(ctx, func() error { _, err := n.hello(ctx, x.Node); return err }) != nil {
+		if peers.Retry(ctx, func() error { _, err := n.hello(ctx, x.Node); return err }) != nil {
 			return fmt.Errorf("%w: the plan moves replicas to node %s, which is unreachable; %s", ErrRefused, x.Node, startOrRemove(m, x.Node))
 		}
 	}
@@ -198,7 +200,7 @@ func (c *coordinator) heal(ctx context.Context, m *placement.Map, s *survey) (st
 		return "", n.setPlan(ctx, m, placement.PlanCancelling, name)
 	}
 	if name, ok := healingNode(m); ok {
-		if name != n.name && !n.peers.link(name).Answers() || m.Plan.State != placement.PlanRunning {
+		if name != n.name && !n.peers.Link(name).Answers() || m.Plan.State != placement.PlanRunning {
 			return "", nil
 		}
 		n.opts.Logger.Info("cluster: a node is reachable again; cancelling the rebuild of its remaining replicas", "node", name)
@@ -244,8 +246,8 @@ func (h *healer) blockingNode(m *placement.Map, after time.Duration) (name strin
 		}
 		seen[x.Shard] = true
 		needed := []string{x.To}
-		if x.Error != "" && !strings.Contains(x.Error, errBehind.Error()) { // it may wait for the other replicas too
-			needed = append(needed, without(m.Shards[x.Shard].Replicas, x.From)...)
+		if x.Error != "" && !strings.Contains(x.Error, wire.ErrBehind.Error()) { // it may wait for the other replicas too
+			needed = append(needed, peers.Without(m.Shards[x.Shard].Replicas, x.From)...)
 		}
 		i := slices.IndexFunc(needed, lost)
 		if i < 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -80,7 +81,7 @@ func TestHealing(t *testing.T) {
 			}
 			c.await("the disk checks", func() error {
 				if slices.ContainsFunc(c.names(), func(name string) bool { return c.nodes[name].node.replicas.SpareBytes() != spare }) {
-					return errBehind
+					return wire.ErrBehind
 				}
 				return nil
 			})
@@ -95,7 +96,7 @@ func TestHealing(t *testing.T) {
 		}
 		c.checkReplicated()
 		c.await("another metadata voter", func() error {
-			if voters := c.first().leaders.voters(uint64(metaStream)); len(voters) != 5 || slices.Contains(voters, "n5") {
+			if voters := c.first().leaders.Voters(wire.MetaGroup); len(voters) != 5 || slices.Contains(voters, "n5") {
 				return fmt.Errorf("%v", voters)
 			}
 			return nil
@@ -252,7 +253,7 @@ func TestRemovedLeadersRetire(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
 		for len(c.nodes) > 1 {
-			leader, err := c.first().leaders.find(t.Context(), uint64(metaStream))
+			leader, err := c.first().leaders.find(t.Context(), wire.MetaGroup)
 			require.NoError(t, err)
 			n := c.nodes[leader.name].node
 			_, err = n.DrainNode(t.Context(), n.name, "")
@@ -306,7 +307,7 @@ func TestFullDiskReadiness(t *testing.T) {
 		c.memDisk("n1").SetFree(900 << 10)
 		c.await("not ready", func() error {
 			if err := c.first().Ready(); err == nil || !strings.Contains(err.Error(), "below min-free-bytes") {
-				return errors.Join(errBehind, err)
+				return errors.Join(wire.ErrBehind, err)
 			}
 			return c.nodes["n2"].node.Ready()
 		})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -38,8 +40,8 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 	if err != nil { // a move that is still planned can be cancelled without a quorum
 		return nil, err
 	}
-	to := serverID(x.To, m.Nodes[x.To].Incarnation)
-	if slices.Contains([]placement.Phase{placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting}, x.Phase) && v.find(to) == nil {
+	to := wire.ServerID(x.To, m.Nodes[x.To].Incarnation)
+	if slices.Contains([]placement.Phase{placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting}, x.Phase) && v.Find(to) == nil {
 		x.Phase = placement.PhaseAdding // anew: it has lost the folder that was added
 		return nil, nil
 	}
@@ -61,14 +63,14 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 			return nil, err
 		}
 		if !c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v) {
-			return nil, fmt.Errorf("%w: %s", errBehind, x.To)
+			return nil, fmt.Errorf("%w: %s", wire.ErrBehind, x.To)
 		}
 		x.Phase = placement.PhaseVerifying
 		return nil, nil
 	case placement.PhaseVerifying:
 		return nil, c.verify(ctx, m, x, v)
 	case placement.PhasePromoting:
-		if !v.votes(to) {
+		if !v.Votes(to) {
 			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), &s, x.From, to, v)
 		}
 		x.Phase, s.Learner = placement.PhaseHandover, ""
@@ -88,7 +90,7 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 		}
 		return nil, c.awaitDeleted(ctx, m, x, x.From, placement.PhaseDone)
 	case placement.PhaseUndoing:
-		if x.From != "" && v.votes(to) && !v.votesOn(x.From) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v) {
+		if x.From != "" && v.Votes(to) && !v.VotesOn(x.From) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v) {
 			return c.returnVote(ctx, m, x, v)
 		}
 		if ok, err := c.ensureOut(ctx, x.Shard, x.To, v); !ok {
@@ -99,13 +101,9 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 	return nil, fmt.Errorf("invalid move phase %q", x.Phase)
 }
 
-func without(names []string, name string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(x string) bool { return x == name })
-}
-
 // addTarget makes a move's target a member without a vote.
-func (c *mover) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *groupView) error {
-	if v.find(to) != nil {
+func (c *mover) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *wire.GroupView) error {
+	if v.Find(to) != nil {
 		x.Phase = placement.PhaseCatchingUp
 		return nil
 	}
@@ -117,20 +115,20 @@ func (c *mover) addTarget(ctx context.Context, x *placement.Move, to raft.Server
 	if err := c.checkTakesReplica(ctx, x.To); err != nil {
 		return err
 	}
-	return c.n.membership.change(ctx, uint64(x.Shard), &groupChange{Add: to, Prev: v.Index})
+	return c.n.membership.change(ctx, uint64(x.Shard), &wire.GroupChange{Add: to, Prev: v.Index})
 }
 
 // checkTakesReplica returns nil if a node is one to give a replica to.
 func (c *mover) checkTakesReplica(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	none := c.n.wantsNoLeadership()
 	if name != c.n.name {
-		t, err := c.n.peers.askTerms(ctx, name, uint64(metaStream))
+		t, err := c.n.peers.Progress(ctx, name, wire.MetaGroup)
 		if err != nil {
 			return err
 		}
-		none = t[0].draining
+		none = t[0].Draining
 	}
 	if none {
 		return fmt.Errorf("%w: node %s is low on disk space or is shutting down", model.ErrUnavailable, name)
@@ -140,31 +138,31 @@ func (c *mover) checkTakesReplica(ctx context.Context, name string) error {
 
 // handOver lets a move's source leave once it leads no more, and not before the target, which
 // may have failed since it got its vote, stands in for it.
-func (c *mover) handOver(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *groupView) (*placement.ShardRecord, error) {
+func (c *mover) handOver(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *wire.GroupView) (*placement.ShardRecord, error) {
 	switch {
 	case x.From == "":
 		x.Phase = placement.PhaseDone
 		return nil, nil
 	case v.Leader == x.From:
 		return nil, c.handLeadershipAway(ctx, m, x, v)
-	case x.To != "" && !(v.votes(to) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v)):
-		return nil, fmt.Errorf("%w: %s", errBehind, x.To)
+	case x.To != "" && !(v.Votes(to) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v)):
+		return nil, fmt.Errorf("%w: %s", wire.ErrBehind, x.To)
 	}
 	s := m.Shards[x.Shard]
 	x.Phase = placement.PhaseRemoving // from here on nobody reads there
-	s.Replicas = without(s.Replicas, x.From)
+	s.Replicas = peers.Without(s.Replicas, x.From)
 	return &s, nil
 }
 
 // handLeadershipAway gives the leadership of a move's shard to a replica that stays, the target
 // first.
-func (c *mover) handLeadershipAway(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) error {
-	err := errBehind
+func (c *mover) handLeadershipAway(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
+	err := wire.ErrBehind
 	for _, name := range append([]string{x.To}, m.Shards[x.Shard].Replicas...) {
 		if name == "" || name == x.From {
 			continue
 		}
-		if err = c.n.membership.change(ctx, uint64(x.Shard), &groupChange{Transfer: name}); err == nil {
+		if err = c.n.membership.change(ctx, uint64(x.Shard), &wire.GroupChange{Transfer: name}); err == nil {
 			return nil
 		}
 	}
@@ -172,7 +170,7 @@ func (c *mover) handLeadershipAway(ctx context.Context, m *placement.Map, x *pla
 }
 
 // ensureOut takes a node out of a shard's group; true when it is.
-func (c *mover) ensureOut(ctx context.Context, shard int, name string, v *groupView) (bool, error) {
+func (c *mover) ensureOut(ctx context.Context, shard int, name string, v *wire.GroupView) (bool, error) {
 	for _, s := range v.Servers {
 		if s.Node == name {
 			return false, c.n.takeOut(ctx, shard, v, s)
@@ -184,11 +182,11 @@ func (c *mover) ensureOut(ctx context.Context, shard int, name string, v *groupV
 // awaitDeleted ends a move when a node has nothing of the shard any more; of one that
 // is away nobody knows, and it deletes its files when it comes back.
 func (c *mover) awaitDeleted(ctx context.Context, m *placement.Map, x *placement.Move, name string, then placement.Phase) error {
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	b, err := c.n.peers.call(ctx, name, rpc.KindHolds, uint64(x.Shard), nil)
+	b, err := c.n.peers.Call(ctx, name, rpc.KindHolds, uint64(x.Shard), nil)
 	if err == nil && len(b) == 1 && b[0] != 0 && m.Nodes[name].State != placement.StateRemoved {
-		return fmt.Errorf("%w: %s is still deleting its files", errBehind, name)
+		return fmt.Errorf("%w: %s is still deleting its files", wire.ErrBehind, name)
 	}
 	x.Phase = then
 	return nil
@@ -196,14 +194,14 @@ func (c *mover) awaitDeleted(ctx context.Context, m *placement.Map, x *placement
 
 // returnVote gives the vote of a healthy destination back to the source of a cancelled move. That could wait
 // indefinitely unless all members are healthy, so otherwise the move is completed.
-func (c *mover) returnVote(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) (*placement.ShardRecord, error) {
-	id, from := uint64(x.Shard), serverID(x.From, m.Nodes[x.From].Incarnation)
-	behind := func(s serverView) bool { return !c.n.membership.caughtUp(ctx, s.Node, id, v) }
-	if v.find(from) != nil && !slices.ContainsFunc(v.Servers, behind) {
+func (c *mover) returnVote(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) (*placement.ShardRecord, error) {
+	id, from := uint64(x.Shard), wire.ServerID(x.From, m.Nodes[x.From].Incarnation)
+	behind := func(s wire.ServerView) bool { return !c.n.membership.caughtUp(ctx, s.Node, id, v) }
+	if v.Find(from) != nil && !slices.ContainsFunc(v.Servers, behind) {
 		return nil, c.n.membership.replaceVoter(ctx, id, &m.Shards[x.Shard], x.To, from, v)
 	}
 	s := m.Shards[x.Shard]
-	x.Phase, s.Replicas = placement.PhaseDeleting, append(without(s.Replicas, x.From), x.To)
+	x.Phase, s.Replicas = placement.PhaseDeleting, append(peers.Without(s.Replicas, x.From), x.To)
 	return &s, nil
 }
 
@@ -214,18 +212,18 @@ func (c *mover) turnBack(ctx context.Context, x *placement.Move, s *placement.Sh
 		x.Phase, s.Learner = placement.PhaseUndoing, ""
 	case placement.PhaseHandover:
 		x.Phase = placement.PhaseUndoing
-		s.Replicas = without(s.Replicas, x.To)
+		s.Replicas = peers.Without(s.Replicas, x.To)
 	case placement.PhaseRemoving:
 		v, err := c.n.membership.of(ctx, uint64(x.Shard))
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(v.Servers, func(m serverView) bool { return m.Node == x.From }) {
+		if !slices.ContainsFunc(v.Servers, func(m wire.ServerView) bool { return m.Node == x.From }) {
 			x.Phase = placement.PhaseDeleting
 			return nil, nil
 		}
 		x.Phase = placement.PhaseUndoing
-		s.Replicas = append(without(s.Replicas, x.To), x.From)
+		s.Replicas = append(peers.Without(s.Replicas, x.To), x.From)
 	}
 	if x.To == "" { // nothing was added that must go
 		x.Phase = placement.PhaseUndone

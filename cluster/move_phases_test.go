@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -59,8 +60,8 @@ func TestFiveAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("three voters of the metadata", func() error {
-			v, err := c.nodes["n1"].node.membership.of(t.Context(), uint64(metaStream))
-			if err == nil && slices.ContainsFunc(v.Servers, func(s serverView) bool { return s.Node == name }) {
+			v, err := c.nodes["n1"].node.membership.of(t.Context(), wire.MetaGroup)
+			if err == nil && slices.ContainsFunc(v.Servers, func(s wire.ServerView) bool { return s.Node == name }) {
 				err = fmt.Errorf("%+v", v.Servers)
 			}
 			return err
@@ -260,7 +261,7 @@ func TestWriteDuringInstall(t *testing.T) {
 				return err
 			}
 			if !c.nodes[other].node.groups.get(0).leads() {
-				return errNotLeader
+				return wire.ErrNotLeader
 			}
 			return nil
 		})
@@ -350,7 +351,7 @@ func TestOverruledCoordinator(t *testing.T) {
 			t.Error("it took out a member")
 		}
 		after := c.view("n2", 1)
-		if after.Index != before.Index || !after.votes(n4.raftID) {
+		if after.Index != before.Index || !after.Votes(n4.raftID) {
 			t.Errorf("%+v, and before %+v", after, before)
 		}
 	})

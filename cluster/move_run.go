@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -117,7 +119,7 @@ func (c *mover) run() {
 			}
 			advanced, err = c.step(m)
 		}
-		if err == nil || errors.Is(err, errBehind) {
+		if err == nil || errors.Is(err, wire.ErrBehind) {
 			progressed = time.Now()
 		} else if c.n.ctx.Err() == nil {
 			c.n.opts.Logger.Debug("cluster: move step failed", "plan", c.plan, "move", c.index, "err", err)
@@ -147,7 +149,7 @@ func (c *mover) step(m *placement.Map) (advanced bool, _ error) {
 		next.Phase, next.Error = placement.PhaseUndone, ""
 		return true, c.noteMove(m, c.index, &next, nil)
 	}
-	ctx, cancel := context.WithTimeout(c.trace.step(c.n.ctx, m, c.index), 2*changeWait)
+	ctx, cancel := context.WithTimeout(c.trace.step(c.n.ctx, m, c.index), 2*peers.ChangeWait)
 	defer cancel()
 	s, err := c.stepMove(ctx, m, &next)
 	if err == nil && (next.Phase != x.Phase || s != nil) {

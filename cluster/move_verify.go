@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -19,17 +20,17 @@ type mark struct {
 }
 
 // verify compares what a move's target and the leader hold at one entry.
-func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move, v *groupView) error {
+func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
 	nodes := []string{v.Leader, x.To}
 	if of := fmt.Sprintf("%s-%d-%s-%d", m.Plan.ID, x.Shard, v.Leader, v.Term); c.mark.of != of {
 		next := mark{of: of, token: fmt.Sprintf("%s-%016x", of, rand.Uint64()), index: math.MaxUint64}
-		b, err := c.n.peers.call(ctx, v.Leader, rpc.KindVerify, uint64(x.Shard), putMark(next.token, nodes...))
+		b, err := c.n.peers.Call(ctx, v.Leader, rpc.KindVerify, uint64(x.Shard), wire.PutMark(next.token, nodes...))
 		if err != nil {
 			return err
 		}
-		if d := decode(b); len(b) > 0 { // empty: a node of an earlier version
+		if d := wire.Decode(b); len(b) > 0 { // empty: a node of an earlier version
 			next.index = d.Uvarint()
-			if err := d.end(); err != nil {
+			if err := d.End(); err != nil {
 				return err
 			}
 		}
@@ -53,20 +54,20 @@ func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move,
 // hashOf asks a node for its hash at the mark. If it has come past the mark without one,
 // there is to be another mark.
 func (c *mover) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
-	b, err := c.n.peers.call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))
+	b, err := c.n.peers.Call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))
 	if err != nil {
 		return hashAt{}, err
 	}
-	d := decode(b)
+	d := wire.Decode(b)
 	h := hashAt{index: d.Uvarint()}
 	if len(d.B) > 0 {
 		h.sum = d.Uvarint()
-		return h, d.end()
+		return h, d.End()
 	}
 	if h.index >= c.mark.index {
 		c.mark = mark{}
 	}
-	return hashAt{}, errors.Join(d.end(), fmt.Errorf("%w: at entry %d", errBehind, h.index))
+	return hashAt{}, errors.Join(d.End(), fmt.Errorf("%w: at entry %d", wire.ErrBehind, h.index))
 }
 
 type hashAt struct{ index, sum uint64 }

@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -21,7 +23,7 @@ import (
 )
 
 // metaStream is the log stream, and the number, of the metadata's group.
-const metaStream wal.StreamID = 1 << 16
+const metaStream = wal.StreamID(wire.MetaGroup)
 
 // Node is a member of a cluster, and the engine's Committer. Each of its components is documented
 // with its type.
@@ -53,9 +55,9 @@ type Node struct {
 
 	// The other nodes.
 	listener          net.Listener
-	addresses         *addressBook
-	peers             *peers
-	liveness          *liveness
+	addresses         *peers.AddressBook
+	peers             *peers.Pool
+	liveness          *peers.Liveness
 	settings          *settingsTable
 	extendedFragments sync.Map // by node name: the bool of its last hello response
 	buffers           rpc.Buffers
@@ -111,7 +113,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 		return nil, err
 	}
 	me := n.identity.get()
-	n.raftID = serverID(me.Name, me.Incarnation)
+	n.raftID = wire.ServerID(me.Name, me.Incarnation)
 	if n.starts, err = newStarts(r.Log(), me.Incarnation); err != nil {
 		return nil, err
 	}
@@ -136,7 +138,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err := n.form(ctx); err != nil {
 		return nil, err
 	}
-	n.peers.reconnect() // with the cluster's id
+	n.peers.Reconnect() // with the cluster's id
 	n.noteAddresses()
 	changed, stop := n.replicas.WatchRecords(placement.Prefix)
 	err = n.clusterMap.load()
@@ -179,15 +181,15 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.logRecovery, n.recoveryToken = newLogRecovery(n), make(chan struct{}, 1)
 	n.SetSettings(n.opts.Settings)
 
-	n.addresses = newAddressBook(n.opts.Peers)
+	n.addresses = peers.NewAddressBook(n.opts.Peers)
 	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
 	n.refusedUs = rate.NewLimiter(rate.Every(time.Minute), 4)
-	n.peers = newPeers(n.ctx, &n.wg, n.name, n.linkOptions(), n.handle)
+	n.peers = peers.NewPool(n.ctx, &n.wg, n.name, n.linkOptions(), n.handle)
 	n.clusterMap = &clusterMap{n: n, changed: newChangeSignal()}
 
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.holders, heartbeat: n.opts.Heartbeat}
 	n.membership = &membership{n.leaders}
-	n.liveness = newLiveness(n.leaders, n.opts.livenessTimeout())
+	n.liveness = peers.NewLiveness(n.peers, n.leaders, n.opts.livenessTimeout())
 	n.heartbeats = newHeartbeatTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
 	n.announcements, n.ageClock = newAnnouncements(), newAgeClock(n.opts.passed)
 	n.startStopToken = make(chan struct{}, 1)
@@ -214,7 +216,7 @@ func (n *Node) runAll() {
 		n.checkLeaders,                        // notices leaders that have fallen silent
 		n.balance,                             // hands leadership to who should have it
 		n.watchDisk,                           // gives up leadership, and stops, if the disk hangs
-		func() { n.liveness.run(n.ctx) },      // notices nodes that do not answer
+		func() { n.liveness.Run(n.ctx) },      // notices nodes that do not answer
 		n.feedRoutes.run,                      // has feeds come via a peer
 		n.keepRegistered,                      // keeps true what the map says of this node
 		n.watchSettings,                       // compares this node's settings with those of the others
@@ -237,7 +239,7 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 		Network:   n.opts.Network,
 		Buffers:   &n.buffers,
 		Logger:    n.opts.Logger,
-		Addresses: n.addresses.addressesOf,
+		Addresses: n.addresses.Lookup,
 		Greet: func(conn net.Conn, name string) error {
 			return n.identity.sendGreeting(conn, n.addr, name, n.starts.greetingTo(name))
 		},
@@ -250,8 +252,8 @@ func (n *Node) linkOptions() *rpc.LinkOptions {
 // answeredErrors are the errors that a node recognizes in the responses of its peers. Add new ones at
 // the end, because the position is the error code. Older nodes match the text, which must not change.
 var answeredErrors = []error{
-	errUnheard, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
-	ErrIdentity, errBehind, rpc.ErrMessage, model.ErrObjectStore, errNeedsObjects, engine.ErrSplit,
+	wire.ErrLeaderUnreachable, model.ErrUnavailable, model.ErrOverloaded, model.ErrFailed, model.ErrReadOnly, model.ErrLimit, model.ErrConflict,
+	ErrIdentity, wire.ErrBehind, rpc.ErrMessage, model.ErrObjectStore, wire.ErrNeedsObjects, engine.ErrSplit,
 }
 
 func (n *Node) fail(err error) {
@@ -282,14 +284,14 @@ func (n *Node) Leads(shard int) bool {
 // LeadsMetadata reports whether this node leads the metadata group. That node performs the tasks
 // that must run on only one node of the cluster.
 func (n *Node) LeadsMetadata() bool {
-	g := n.groups.get(uint64(metaStream))
+	g := n.groups.get(wire.MetaGroup)
 	return g != nil && g.leads()
 }
 
 // MetadataTerm returns the Raft term in which this node leads the metadata group, or 0 if it does not
 // lead. If two calls return the same term, no other node has led in between.
 func (n *Node) MetadataTerm() uint64 {
-	g := n.groups.get(uint64(metaStream))
+	g := n.groups.get(wire.MetaGroup)
 	if g == nil {
 		return 0
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -28,15 +30,15 @@ func (n *Node) AskMetadataLeader(ctx context.Context, path, query string) (statu
 	if len(path)+len(query) > maxAskPath {
 		return 0, nil, fmt.Errorf("%w: the path and query are too large to forward (%d bytes)", model.ErrLimit, len(path)+len(query))
 	}
-	ctx, cancel := n.liveness.whileMajorityAnswers(ctx, askWait, []uint64{uint64(metaStream)})
+	ctx, cancel := n.liveness.WithQuorum(ctx, askWait, []uint64{wire.MetaGroup})
 	defer cancel()
-	data := putBytes(putBytes(nil, path), query)
+	data := wire.PutBytes(wire.PutBytes(nil, path), query)
 	for {
 		b, err := n.askLeading(ctx, data)
 		if err == nil {
 			return parseAnswer(b)
 		}
-		if !errors.Is(err, model.ErrUnavailable) || pause(ctx) != nil {
+		if !errors.Is(err, model.ErrUnavailable) || peers.Pause(ctx) != nil {
 			return 0, nil, err
 		}
 	}
@@ -44,41 +46,41 @@ func (n *Node) AskMetadataLeader(ctx context.Context, path, query string) (statu
 
 // askLeading is one attempt to ask.
 func (n *Node) askLeading(ctx context.Context, data []byte) ([]byte, error) {
-	l, err := n.leaders.find(ctx, uint64(metaStream))
+	l, err := n.leaders.find(ctx, wire.MetaGroup)
 	if err != nil {
 		return nil, err
 	}
 	var groups []*group
-	if g := n.groups.get(uint64(metaStream)); g != nil {
+	if g := n.groups.get(wire.MetaGroup); g != nil {
 		groups = append(groups, g)
 	}
 	ctx, cancel := n.leaders.whileLed(ctx, l.name, groups)
 	defer cancel()
-	b, err := n.peers.call(ctx, l.name, rpc.KindAsk, uint64(metaStream), data)
+	b, err := n.peers.Call(ctx, l.name, rpc.KindAsk, wire.MetaGroup, data)
 	if err != nil {
-		n.leaders.forget(uint64(metaStream))
+		n.leaders.forget(wire.MetaGroup)
 	}
 	return b, err
 }
 
 func parseAnswer(b []byte) (status int, body []byte, err error) {
-	d := decode(b)
+	d := wire.Decode(b)
 	code, body := d.Uvarint(), d.Bytes()
 	if code < 100 || code > 599 {
 		return 0, nil, rpc.ErrMessage
 	}
-	return int(code), body, d.end()
+	return int(code), body, d.End()
 }
 
 func (n *Node) answerAsk(ctx context.Context, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	path, query := string(d.Bytes()), string(d.Bytes())
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	a := n.answerer.Load()
 	if a == nil || !n.LeadsMetadata() {
-		return nil, errNotLeader
+		return nil, wire.ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
@@ -86,5 +88,5 @@ func (n *Node) answerAsk(ctx context.Context, data []byte) ([]byte, error) {
 	if len(body) > maxAskBytes {
 		return nil, fmt.Errorf("%w: the response is too large to forward (%d bytes)", model.ErrLimit, len(body))
 	}
-	return putBytes(putUvarints(nil, uint64(status)), body), nil
+	return wire.PutBytes(wire.PutUvarints(nil, uint64(status)), body), nil
 }

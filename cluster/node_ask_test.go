@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -64,7 +65,7 @@ func TestAskAcrossFailover(t *testing.T) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	f.Add(putBytes(putUvarints(nil, 200), "{}"))
+	f.Add(wire.PutBytes(wire.PutUvarints(nil, 200), "{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if status, _, err := parseAnswer(b); err == nil && (status < 100 || status > 599) {
 			t.Fatalf("status %d", status)

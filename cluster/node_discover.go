@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -29,8 +30,8 @@ func (n *Node) discoverAddresses() {
 			return
 		}
 		var reachable, missing []string
-		for _, name := range without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
-			if n.peers.link(name).Answers() {
+		for _, name := range peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
+			if n.peers.Link(name).Answers() {
 				reachable = append(reachable, name)
 			} else {
 				missing = append(missing, name)
@@ -43,7 +44,7 @@ func (n *Node) discoverAddresses() {
 		for _, name := range reachable {
 			wg.Go(func() {
 				if peer, err := n.hello(n.ctx, name); err == nil && peer.Cluster == n.ClusterID() {
-					n.addresses.noteHints(name, peer.Advertised)
+					n.addresses.SetHints(name, peer.Advertised)
 				}
 			})
 		}
@@ -63,7 +64,7 @@ func (n *Node) queryJoinAddress(missing []string) (otherCluster string) {
 		return ""
 	}
 	visits, closeLinks := n.visit(n.ctx)
-	peer, err := helloOn(n.ctx, visits.link(n.opts.Join))
+	peer, err := helloOn(n.ctx, visits.Link(n.opts.Join))
 	closeLinks()
 	if err != nil {
 		return ""
@@ -76,18 +77,18 @@ func (n *Node) queryJoinAddress(missing []string) (otherCluster string) {
 		hints = n.recordedAddresses(peer.Name, missing)
 		hints[peer.Name] = n.opts.Join
 	}
-	n.addresses.noteHints(n.opts.Join, hints)
+	n.addresses.SetHints(n.opts.Join, hints)
 	return ""
 }
 
 // recordedAddresses returns the addresses of some nodes in a peer's cluster map. The peer needs a quorum.
 func (n *Node) recordedAddresses(peer string, names []string) map[string]string {
-	ctx, cancel := context.WithTimeout(n.ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
 	defer cancel()
 	addresses := map[string]string{}
 	for _, name := range names {
 		var record placement.NodeRecord
-		if b, err := n.peers.link(peer).Call(ctx, rpc.KindNode, 0, []byte(name)); err == nil && json.Unmarshal(b, &record) == nil {
+		if b, err := n.peers.Link(peer).Call(ctx, rpc.KindNode, 0, []byte(name)); err == nil && json.Unmarshal(b, &record) == nil {
 			addresses[name] = record.Address
 		}
 	}

@@ -73,11 +73,12 @@ func TestJoinAddressOfAnotherCluster(t *testing.T) {
 			c.start(name)
 		}
 		n := c.nodes["n4"].node
+		n.addresses.SetHints(n.opts.Join, map[string]string{"earlier": "earlier:1"}) // new hints would replace this
 		if got, want := n.queryJoinAddress([]string{"n1"}), other.nodes["n1"].node.ClusterID(); got != want {
 			t.Errorf("the other cluster is %q, want %q", got, want)
 		}
-		if len(n.addresses.mu.hints) > 0 || n.ClusterID() != c.nodes["n1"].node.ClusterID() {
-			t.Errorf("cluster %s, hints %v", n.ClusterID(), n.addresses.mu.hints)
+		if hint := n.addresses.Lookup("earlier"); len(hint) == 0 || n.ClusterID() != c.nodes["n1"].node.ClusterID() {
+			t.Errorf("cluster %s, earlier hint %v", n.ClusterID(), hint)
 		}
 
 		c.stop("n4")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -72,11 +73,11 @@ func (o *peerHandles[T]) end(id uint64, owner *rpc.Wire) {
 
 // answerEnd begins to end what a message names.
 func (o *peerHandles[T]) answerEnd(owner *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	if id := d.Uvarint(); id != 0 {
 		go o.end(id, owner)
 	}
-	return nil, d.end()
+	return nil, d.End()
 }
 
 func (o *peerHandles[T]) count() int {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -57,12 +58,12 @@ func (n *Node) hello(ctx context.Context, to string) (helloAnswer, error) {
 	if to == n.name {
 		return n.sayHello(to), nil
 	}
-	return helloOn(ctx, n.peers.link(to))
+	return helloOn(ctx, n.peers.Link(to))
 }
 
 // helloOn asks the node at the other end of a link.
 func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, helloWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.HelloWait)
 	defer cancel()
 	b, err := l.Call(ctx, rpc.KindHello, 0, nil)
 	if err != nil {
@@ -74,8 +75,8 @@ func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 // sayHello says another node who we are.
 func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
-		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.connected(), Settings: n.settings.report(n.name).Revision}
-	a.BaseShards, a.Advertised = n.baseShards(), n.addresses.advertised(n.name, n.addr)
+		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.report(n.name).Revision}
+	a.BaseShards, a.Advertised = n.baseShards(), n.addresses.Advertised(n.name, n.addr)
 	a.Placement = &placementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes()}
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -22,10 +23,10 @@ func TestIsolated(t *testing.T) {
 			if err := c.nodes[name].db.Flush(context.Background()); err != nil {
 				t.Logf("flush while alone: %v", err)
 			}
-			if err := c.write(name, at+1000, 1); !errors.Is(err, errCutOff) {
+			if err := c.write(name, at+1000, 1); !errors.Is(err, peers.ErrNoQuorum) {
 				t.Fatalf("%s answers alone: %v", name, err)
 			}
-			if _, _, err := c.nodes[name].node.Sync(context.Background(), Wanted{Level: Linearizable}); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), errCutOff.Error()) {
+			if _, _, err := c.nodes[name].node.Sync(context.Background(), Wanted{Level: Linearizable}); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), peers.ErrNoQuorum.Error()) {
 				t.Fatalf("%s answers a read alone: %v", name, err)
 			}
 			for other := range c.peers {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -71,7 +72,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	cluster := n.clusterMap.current()
 	for _, name := range cluster.Members(placement.StateMember, placement.StateDraining) {
 		if name != n.name {
-			link := n.peers.link(name)
+			link := n.peers.Link(name)
 			gauge(m.connected, one(link.Answers()), name)
 			link.Ping() // two followers may have nothing else to ask each other
 		}
@@ -86,16 +87,16 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 			incomplete += cluster.MissingReplicas(i, func(string) bool { return true })
 		}
 	}
-	up := func(name string) bool { return name == n.name || n.peers.link(name).Answers() }
+	up := func(name string) bool { return name == n.name || n.peers.Link(name).Answers() }
 	gauge(m.underReplicated, float64(len(underReplicated(cluster, up))))
-	gauge(m.zoneWarnings, float64(len(cluster.ZoneWarnings(n.leaders.voters(uint64(metaStream))))))
+	gauge(m.zoneWarnings, float64(len(cluster.ZoneWarnings(n.leaders.Voters(wire.MetaGroup)))))
 	for _, d := range n.SettingDifferences() {
 		for _, name := range d.outliers() {
 			gauge(m.settingDiffers, 1, d.Setting, name)
 		}
 	}
 	gauge(m.incomplete, float64(incomplete))
-	if age := n.Staleness(); age == neverFresh {
+	if age := n.Staleness(); age == wire.NeverFresh {
 		gauge(m.behind, math.Inf(1))
 	} else {
 		gauge(m.behind, age.Seconds())

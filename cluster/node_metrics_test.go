@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
 // TestOneCutLinkIsNoOutage: a node that only the metadata's leader does not reach is not down, and
@@ -16,11 +18,11 @@ func TestOneCutLinkIsNoOutage(t *testing.T) {
 		c.await("one cut link", func() error {
 			if leader == "" || !c.nodes[leader].node.LeadsMetadata() { // leaders are spread at times
 				c.net.part(c.peers[leader], c.peers[follower], false)
-				leader, follower = c.leaderOf(uint64(metaStream))
+				leader, follower = c.leaderOf(wire.MetaGroup)
 				c.net.part(c.peers[leader], c.peers[follower], true)
 			}
 			l, f := c.nodes[leader].node, c.nodes[follower].node
-			if l.peers.link(follower).Up() || f.groups.meta().leader() != "" {
+			if l.peers.Link(follower).Up() || f.groups.meta().leader() != "" {
 				return errors.New("they have not noticed it")
 			}
 			if down, unled := l.Down(), f.withoutLeader(); len(down) > 0 || unled > 0 {

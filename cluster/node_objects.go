@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -23,7 +24,7 @@ func (n *Node) ReplicaStaleness(shard int) time.Duration {
 		g = n.groups.get(uint64(shard))
 	}
 	if g == nil {
-		return neverFresh
+		return wire.NeverFresh
 	}
 	return g.staleness(n.ageClock.now())
 }
@@ -40,7 +41,7 @@ func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err erro
 	}
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 		var uses []engine.ObjectUse
-		b, err := n.peers.call(ctx, name, rpc.KindObjectUse, 0, nil)
+		b, err := n.peers.Call(ctx, name, rpc.KindObjectUse, 0, nil)
 		if err == nil {
 			err = json.Unmarshal(b, &uses)
 		}

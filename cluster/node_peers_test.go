@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,12 +31,12 @@ func TestReadFromPeerAfterPowerFailure(t *testing.T) {
 			r, series := s.run("n3"), 0
 			p := &reading{n: r.node, wanted: Wanted{Level: Linearizable}, layout: r.node.replicas.Layout(), here: map[int]*group{}}
 			p.fail("n1", nil)
-			for err := model.ErrUnavailable; err != nil; s.step(retryWait) {
+			for err := model.ErrUnavailable; err != nil; s.step(peers.RetryWait) {
 				_, err = p.askSync(t.Context(), "n2", []int{0, 1})
 			}
 			require.NoError(t, r.read(context.WithValue(t.Context(), readingKey{}, p), "m", func(labels.Labels, *model.Columns) { series++ }))
 			require.GreaterOrEqual(t, series, simSeries)
-			require.Same(t, r.node.peers.bulk("n2"), r.node.peers.bulk("n2"))
+			require.Same(t, r.node.peers.Bulk("n2"), r.node.peers.Bulk("n2"))
 		}
 		readFromN2()
 		s.step(shortWait) // until the selection is closed

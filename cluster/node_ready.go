@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -20,21 +22,21 @@ import (
 // other nodes. If none of them accepts writes, it stays ready for reads and deletes.
 func (n *Node) Ready() error {
 	if why := n.waits.Load(); why != nil && *why != "" { // it was found to run on an older copy of its folder
-		return unavailable("%s", *why)
+		return wire.Unavailable("%s", *why)
 	}
 	if err := n.checkLost(); err != nil {
 		return err
 	}
 	if n.wasRemoved() {
-		return unavailable("this node was removed from the cluster")
+		return wire.Unavailable("this node was removed from the cluster")
 	}
 	now := n.ageClock.now()
 	for _, g := range n.readableGroups() {
 		if addr, _ := g.raft.LeaderWithID(); addr == "" {
-			return unavailable("%s has no leader", g.name())
+			return wire.Unavailable("%s has no leader", g.name())
 		}
 		if age := g.staleness(now); age > readyAge {
-			return unavailable("the local replica of %s is behind its leader", g.name())
+			return wire.Unavailable("the local replica of %s is behind its leader", g.name())
 		}
 	}
 	m := n.clusterMap.current()
@@ -43,11 +45,11 @@ func (n *Node) Ready() error {
 	}
 	for i := range m.Shards {
 		if n.lacksShard(m, i) {
-			return unavailable("the replica of shard %d is not complete yet", i)
+			return wire.Unavailable("the replica of shard %d is not complete yet", i)
 		}
 	}
 	if n.lacksMetaVote(m) {
-		return unavailable("the metadata replica is not complete yet")
+		return wire.Unavailable("the metadata replica is not complete yet")
 	}
 	if n.replicas.ReadOnly() && n.peerAcceptsWrites(m) {
 		return fmt.Errorf("%w: free disk space is below min-free-bytes; other nodes accept writes", model.ErrReadOnly)
@@ -59,12 +61,12 @@ func (n *Node) Ready() error {
 func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, statusWait)
 	defer cancel()
-	return slices.ContainsFunc(without(m.Members(placement.StateMember), n.name), func(name string) bool {
-		if !n.peers.link(name).Answers() {
+	return slices.ContainsFunc(peers.Without(m.Members(placement.StateMember), n.name), func(name string) bool {
+		if !n.peers.Link(name).Answers() {
 			return false
 		}
-		t, err := n.peers.askTerms(ctx, name, uint64(metaStream))
-		return err == nil && !t[0].draining
+		t, err := n.peers.Progress(ctx, name, wire.MetaGroup)
+		return err == nil && !t[0].Draining
 	})
 }
 
@@ -82,11 +84,11 @@ func (n *Node) voting(id uint64) bool {
 
 // lacksMetaVote reports whether this node is about to become a voter of the metadata group.
 func (n *Node) lacksMetaVote(m *placement.Map) bool {
-	if m.Nodes[n.name].State != placement.StateMember || n.voting(uint64(metaStream)) {
+	if m.Nodes[n.name].State != placement.StateMember || n.voting(wire.MetaGroup) {
 		return false
 	}
 	voters := slices.DeleteFunc(m.Members(placement.StateMember), func(name string) bool {
-		return !n.groups.meta().votes(serverID(name, m.Nodes[name].Incarnation))
+		return !n.groups.meta().votes(wire.ServerID(name, m.Nodes[name].Incarnation))
 	})
 	return len(voters) < m.Voters() && !m.WeakensVoters(voters, n.name)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"sync"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -46,15 +47,15 @@ func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*e
 
 // SizeCutoffs implements engine.RetentionPeers. The limit is sent in rpc.Message.Group.
 func (n *Node) SizeCutoffs(ctx context.Context, limit int64) map[string]*int64 {
-	ctx, cancel := context.WithTimeout(ctx, helloWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.HelloWait)
 	defer cancel()
 	cutoffs := map[string]*int64{}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	for _, name := range without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
+	for _, name := range peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
 		wg.Go(func() {
 			cutoff := new(int64)
-			if b, err := n.peers.call(ctx, name, rpc.KindSizeCutoff, uint64(limit), nil); err != nil || json.Unmarshal(b, cutoff) != nil {
+			if b, err := n.peers.Call(ctx, name, rpc.KindSizeCutoff, uint64(limit), nil); err != nil || json.Unmarshal(b, cutoff) != nil {
 				cutoff = nil
 			}
 			mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -65,7 +66,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 	ctx = context.WithValue(ctx, peerKey{}, from.Name)
 	var old error
 	if from.Cluster != "" && from.Address != "" && n.identity.admits(&from) == nil {
-		n.addresses.noteSaid(from.Name, from.Address)
+		n.addresses.SetGreeted(from.Name, from.Address)
 		old = n.logRecovery.checkStarts(&from)
 	}
 	w.Stranger = func() bool { return n.identity.admits(&from) != nil }
@@ -115,7 +116,7 @@ func orElsewhere(respond func([]byte, error)) func([]byte, error) {
 			err = fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 		}
 		// Errors are recognized only at the start of the text. An error can match several of these.
-		known := []error{engine.ErrSplit, errNeedsObjects, model.ErrObjectStore, model.ErrUnavailable, model.ErrOverloaded, model.ErrLimit}
+		known := []error{engine.ErrSplit, wire.ErrNeedsObjects, model.ErrObjectStore, model.ErrUnavailable, model.ErrOverloaded, model.ErrLimit}
 		if i := slices.IndexFunc(known, func(e error) bool { return errors.Is(err, e) }); i >= 0 && !strings.HasPrefix(err.Error(), known[i].Error()) {
 			err = fmt.Errorf("%w: %w", known[i], err)
 		}
@@ -192,7 +193,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindNode:
 		go func() { respond(n.answerNode(ctx, m.Data)) }()
 	case rpc.KindHolds:
-		respond(putBool(nil, n.identity.get().Groups[m.Group] != ""), nil)
+		respond(wire.PutBool(nil, n.identity.get().Groups[m.Group] != ""), nil)
 	case rpc.KindReadIndex:
 		go func() { respond(n.readIndex.answer(ctx, m.Data)) }()
 	default:
@@ -205,7 +206,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, respond func([]byte, error)) {
 	g := n.groups.get(m.Group)
 	if g == nil {
-		respond(nil, errNoReplica)
+		respond(nil, wire.ErrNoReplica)
 		return
 	}
 	switch m.Kind {
@@ -228,10 +229,10 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	case rpc.KindOffer:
 		go func() { respond(n.answerOffer(ctx, g, m.Data)) }()
 	case rpc.KindRelease:
-		d := decode(m.Data)
+		d := wire.Decode(m.Data)
 		id := d.Uvarint()
 		n.wg.Go(func() { n.offers.end(id) }) // files may go with it
-		respond(nil, d.end())
+		respond(nil, d.End())
 	case rpc.KindLeader:
 		respond(n.leaders.local(g.id).answer(m.Data), nil)
 	case rpc.KindConfig:

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
@@ -70,18 +71,18 @@ func (g *gibberish) number() uint64 {
 
 func (g *gibberish) data() (d []byte) {
 	if g.rng.IntN(4) == 0 {
-		d = putSelect(putUvarints(d, g.number()), g.rng.Perm(9)[:g.rng.IntN(5)], everything())
+		d = wire.PutSelect(wire.PutUvarints(d, g.number()), g.rng.Perm(9)[:g.rng.IntN(5)], everything())
 		d[g.rng.IntN(len(d))] = byte(g.rng.IntN(256))
 		return d
 	}
 	if g.rng.IntN(8) == 0 {
-		d = append(d, markByte)
+		d = append(d, wire.PutMark("")[0])
 	}
 	for range g.rng.IntN(12) {
 		if g.rng.IntN(5) == 0 {
-			d = putBytes(d, fmt.Sprint("n", g.rng.IntN(5)))
+			d = wire.PutBytes(d, fmt.Sprint("n", g.rng.IntN(5)))
 		} else {
-			d = putUvarints(d, g.number())
+			d = wire.PutUvarints(d, g.number())
 		}
 	}
 	return d

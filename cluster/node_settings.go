@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -166,13 +168,13 @@ func (n *Node) refreshAllSettings() {
 	if n.settings.report(n.name).Revision != 0 { // otherwise there is nothing to compare with
 		members = n.clusterMap.current().Members(placement.StateMember, placement.StateDraining)
 	}
-	for _, name := range without(n.settings.nodes(), n.name) {
+	for _, name := range peers.Without(n.settings.nodes(), n.name) {
 		if !slices.Contains(members, name) {
 			n.settings.set(name, settingsReport{})
 		}
 	}
 	var wg sync.WaitGroup
-	for _, name := range without(members, n.name) {
+	for _, name := range peers.Without(members, n.name) {
 		wg.Go(func() { n.refreshSettings(name) })
 	}
 	wg.Wait()
@@ -186,7 +188,7 @@ func (n *Node) refreshSettings(name string) bool {
 		return n.fetchSettings(n.ctx, name, hello.Settings)
 	}
 	n.extendedFragments.Delete(name)
-	if !n.peers.link(name).Answers() { // a node that is only slow keeps its report
+	if !n.peers.Link(name).Answers() { // a node that is only slow keeps its report
 		n.settings.set(name, settingsReport{})
 	}
 	return false
@@ -200,9 +202,9 @@ func (n *Node) fetchSettings(ctx context.Context, name string, revision uint64) 
 	}
 	var r settingsReport
 	if revision != 0 {
-		ctx, cancel := context.WithTimeout(ctx, helloWait)
+		ctx, cancel := context.WithTimeout(ctx, peers.HelloWait)
 		defer cancel()
-		b, err := n.peers.call(ctx, name, rpc.KindSettings, 0, nil)
+		b, err := n.peers.Call(ctx, name, rpc.KindSettings, 0, nil)
 		if err != nil || json.Unmarshal(b, &r) != nil {
 			r = settingsReport{}
 		}
@@ -219,7 +221,7 @@ func (n *Node) fetchSettings(ctx context.Context, name string, revision uint64) 
 // A candidate's report is refreshed first, so that outdated reports cannot move the leadership back and forth.
 func (n *Node) leaderBySettings(g *group, preferred string) string {
 	local := n.settings.report(n.name)
-	if g.id != uint64(metaStream) || !g.leads() || local.Revision == 0 {
+	if g.id != wire.MetaGroup || !g.leads() || local.Revision == 0 {
 		return preferred
 	}
 	own, m := n.settings.leaderRank(n.name), n.clusterMap.current()
@@ -247,6 +249,6 @@ func (n *Node) acceptsLeadership(g *group, name string) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, balanceEvery)
 	defer cancel()
 	at := g.fsm.consumed() // before the request; see checkMayVote
-	t, err := n.peers.askTerms(ctx, name, g.id)
-	return err == nil && !t[0].draining && t[0].consumed+nearEntries >= at
+	t, err := n.peers.Progress(ctx, name, g.id)
+	return err == nil && !t[0].Draining && t[0].Applied+nearEntries >= at
 }

@@ -9,6 +9,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
 func plainSetting(value string) Setting { return Setting{Summary: value, Digest: "digest of " + value} }
@@ -133,13 +136,13 @@ func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 		with := map[string]Setting{"rule-files": {Summary: "1 rule group", Digest: "a", EnablesLeaderTask: true}}
 		lacking := map[string]Setting{"rule-files": plainSetting("no rule groups")}
 		c := newTrio(t, Options{Settings: with})
-		preferred, _ := c.leaderOf(uint64(metaStream))
-		others := without([]string{"n1", "n2", "n3"}, preferred)
+		preferred, _ := c.leaderOf(wire.MetaGroup)
+		others := peers.Without([]string{"n1", "n2", "n3"}, preferred)
 		staysWith := func(name string) {
 			t.Helper()
 			c.await(name+" as the metadata leader", func() error {
 				if !c.nodes[name].node.LeadsMetadata() {
-					return errNotLeader
+					return wire.ErrNotLeader
 				}
 				return nil
 			})

@@ -54,13 +54,3 @@ func (s *changeSignal) raised() <-chan struct{} {
 	defer s.mu.Unlock()
 	return s.mu.next
 }
-
-// pause waits a little before a try again; an error if ctx ends first.
-func pause(ctx context.Context) error {
-	select {
-	case <-time.After(retryWait):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

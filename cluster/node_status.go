@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -128,7 +129,7 @@ type Member struct {
 func markWaiting(moves []placement.Move) []placement.Move {
 	moves = slices.Clone(moves)
 	for i := range moves {
-		moves[i].Waiting = strings.Contains(moves[i].Error, errBehind.Error())
+		moves[i].Waiting = strings.Contains(moves[i].Error, wire.ErrBehind.Error())
 	}
 	return moves
 }
@@ -140,7 +141,7 @@ func (n *Node) Status(ctx context.Context) Status {
 	said, there := n.askStatuses(ctx, m.Members(placement.StateMember, placement.StateDraining))
 	s.Split, m = n.splitStatus(there), n.clusterMap.current()
 	for id := range groupsOf(len(m.Shards)) {
-		g := joinStatuses(groupName(id), said, there, n.name)
+		g := joinStatuses(wire.GroupName(id), said, there, n.name)
 		if g == nil {
 			g = groupStatusOf(m, id)
 		}
@@ -155,8 +156,8 @@ func (n *Node) Status(ctx context.Context) Status {
 		}
 		s.Nodes = append(s.Nodes, x)
 		if name != me.Name {
-			at := append(n.addresses.addressesOf(name), "")[0]
-			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.link(name).Answers()})
+			at := append(n.addresses.Lookup(name), "")[0]
+			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.Link(name).Answers()})
 		}
 	}
 	for i := range m.Shards {
@@ -166,7 +167,7 @@ func (n *Node) Status(ctx context.Context) Status {
 	}
 	s.DownZone = s.downZone()
 	s.SettingDifferences = n.currentSettingDifferences(ctx, there)
-	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.voters(uint64(metaStream))), m.Automation.Paused
+	s.ZoneWarnings, s.HealingPaused = m.ZoneWarnings(n.leaders.Voters(wire.MetaGroup)), m.Automation.Paused
 	return s
 }
 
@@ -214,10 +215,10 @@ func underReplicated(m *placement.Map, up func(name string) bool) (shards []int)
 
 // groupStatusOf is what the map says of a shard of which nobody who answers has a replica.
 func groupStatusOf(m *placement.Map, id uint64) *GroupStatus {
-	g := &GroupStatus{Group: groupName(id)}
+	g := &GroupStatus{Group: wire.GroupName(id)}
 	if id < uint64(len(m.Shards)) {
 		for _, name := range m.Shards[id].Replicas {
-			g.Members = append(g.Members, Member{ID: string(serverID(name, m.Nodes[name].Incarnation)), Address: name, Voter: true})
+			g.Members = append(g.Members, Member{ID: string(wire.ServerID(name, m.Nodes[name].Incarnation)), Address: name, Voter: true})
 		}
 	}
 	return g
@@ -248,7 +249,7 @@ func (n *Node) askStatuses(ctx context.Context, names []string) (said map[string
 	var wg sync.WaitGroup
 	for _, name := range names {
 		wg.Go(func() {
-			b, err := n.peers.call(ctx, name, rpc.KindStatus, 0, nil)
+			b, err := n.peers.Call(ctx, name, rpc.KindStatus, 0, nil)
 			var groups []GroupStatus
 			if err == nil {
 				err = json.Unmarshal(b, &groups)
@@ -267,7 +268,7 @@ func (n *Node) askStatuses(ctx context.Context, names []string) (said map[string
 
 // answerStatus says how the replicas here are.
 func (n *Node) answerStatus() ([]byte, error) {
-	n.peers.pingAll()
+	n.peers.PingAll()
 	now := n.ageClock.now()
 	groups := []GroupStatus{}
 	for _, g := range n.groups.running() {
@@ -303,7 +304,7 @@ func joinStatuses(name string, said map[string][]GroupStatus, there map[string]h
 		x := &out.Members[i]
 		hello, g := there[x.Address], by[x.Address]
 		switch {
-		case hello.Incarnation != "" && x.ID != string(serverID(x.Address, hello.Incarnation)):
+		case hello.Incarnation != "" && x.ID != string(wire.ServerID(x.Address, hello.Incarnation)):
 			x.Note = "is lost, because the node is running with a different data directory"
 		case g != nil && !(x.Voter && g.Abstains):
 			x.Answers, x.Applied, x.Bytes, x.Note = true, g.Applied, g.Bytes, g.Note
@@ -327,7 +328,7 @@ func (g *group) status(now time.Time) GroupStatus {
 	s := GroupStatus{Group: g.name(), From: g.node.name, Leader: string(leader), Leads: g.leads(), Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(),
 		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.staleness(now).Seconds(), Note: g.node.notes.text(g.id),
 		Abstains: g.node.abstains(g.id)}
-	if g.id != uint64(metaStream) {
+	if g.id != wire.MetaGroup {
 		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()
 		s.TierBytes, s.TierError = g.node.replicas.Tier(int(g.id))
 	}
@@ -347,14 +348,14 @@ func (n *Node) Down() map[string]string {
 	}
 	m, down := n.clusterMap.current(), map[string]string{}
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
-		if name != n.name && !n.peers.link(name).Answers() {
+		if name != n.name && !n.peers.Link(name).Answers() {
 			down[name] = m.Nodes[name].HTTP
 		}
 	}
 	if len(down) == 0 {
 		return nil
 	}
-	_, there := n.askStatuses(n.ctx, n.peers.connected())
+	_, there := n.askStatuses(n.ctx, n.peers.Connected())
 	for _, hello := range there {
 		for _, name := range hello.Connected {
 			delete(down, name)
@@ -375,7 +376,7 @@ func (n *Node) withoutLeader() int {
 	if len(unled) == 0 {
 		return 0
 	}
-	said, _ := n.askStatuses(n.ctx, n.peers.connected())
+	said, _ := n.askStatuses(n.ctx, n.peers.Connected())
 	for _, groups := range said {
 		for i := range groups {
 			if groups[i].Leader != "" {

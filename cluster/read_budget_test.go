@@ -10,7 +10,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -110,13 +109,4 @@ func TestPeerBudget(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestLimitIsRejectedAsMalformed checks the response of a decoder without limits, on which the fallback
-// for older nodes depends.
-func TestLimitIsRejectedAsMalformed(t *testing.T) {
-	d := decode(putSelect(nil, []int{0}, withLimits([]*model.SelectRequest{{Limit: 7}}, "replica")...))
-	if d.selectRequest(); !errors.Is(d.end(), rpc.ErrMessage) {
-		t.Error(d.end())
-	}
 }

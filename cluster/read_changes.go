@@ -3,11 +3,11 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -24,17 +24,6 @@ import (
 // cached result is thus valid only if reading those replicas now would return the same. If a shard is read
 // from a different replica than before, or the number of shards differs, everything counts as changed.
 const revisionWidth = 3
-
-// maxChangedRanges limits the time ranges in one response. The oldest are merged to stay within it.
-const maxChangedRanges = 1024
-
-// changesRequest asks one node for the changes of some of its replicas.
-type changesRequest struct {
-	life                 uint64 // of the node
-	shardCount           int    // in the layout of the read
-	shards               []int
-	model.ChangesRequest // Since is nil, or has one revision per element of shards
-}
 
 // Changes implements model.ChangesReader, for a context of Sync. It returns nil if the read is partial, has
 // failed over to another replica, or involves a node that cannot report its changes.
@@ -53,7 +42,7 @@ func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) 
 	var eg errgroup.Group
 	for i, x := range requests {
 		eg.Go(func() (err error) {
-			parts[i], err = n.changesAt(ctx, sources[x.shards[0]].name, x)
+			parts[i], err = n.changesAt(ctx, sources[x.Shards[0]].name, x)
 			return err
 		})
 	}
@@ -63,8 +52,8 @@ func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) 
 	}
 	all := &model.Changes{Revision: make(model.Revision, revisionWidth*len(sources))}
 	for i, x := range requests {
-		for k, s := range x.shards {
-			copy(all.Revision[revisionWidth*s:], []uint64{x.life, ^x.life, parts[i].Revision[k]})
+		for k, s := range x.Shards {
+			copy(all.Revision[revisionWidth*s:], []uint64{x.Life, ^x.Life, parts[i].Revision[k]})
 		}
 		all.Times, all.Labelled = append(all.Times, parts[i].Times...), all.Labelled || parts[i].Labelled
 	}
@@ -98,19 +87,19 @@ func (p *reading) sources() []synced {
 }
 
 // splitChangesRequest returns one request per node.
-func splitChangesRequest(sources []synced, req *model.ChangesRequest) (requests []*changesRequest) {
+func splitChangesRequest(sources []synced, req *model.ChangesRequest) (requests []*wire.ChangesRequest) {
 	sameSources := len(req.Since) == revisionWidth*len(sources)
 	for s, at := range sources {
 		sameSources = sameSources && req.Since[revisionWidth*s] == at.life
 	}
-	byNode := map[synced]*changesRequest{}
+	byNode := map[synced]*wire.ChangesRequest{}
 	for s, at := range sources {
 		x := byNode[at]
 		if x == nil {
-			x = &changesRequest{life: at.life, shardCount: len(sources), ChangesRequest: model.ChangesRequest{Within: req.Within, Label: req.Label}}
+			x = &wire.ChangesRequest{Life: at.life, ShardCount: len(sources), ChangesRequest: model.ChangesRequest{Within: req.Within, Label: req.Label}}
 			byNode[at], requests = x, append(requests, x)
 		}
-		if x.shards = append(x.shards, s); sameSources {
+		if x.Shards = append(x.Shards, s); sameSources {
 			x.Since = append(x.Since, req.Since[revisionWidth*s+2])
 		}
 	}
@@ -118,49 +107,49 @@ func splitChangesRequest(sources []synced, req *model.ChangesRequest) (requests 
 }
 
 // changesAt sends a request to a node, which may be this one. A release without KindChanges rejects it.
-func (n *Node) changesAt(ctx context.Context, name string, req *changesRequest) (*model.Changes, error) {
+func (n *Node) changesAt(ctx context.Context, name string, req *wire.ChangesRequest) (*model.Changes, error) {
 	if name == n.name {
 		return n.local.changes(ctx, req)
 	}
-	b, err := n.peers.link(name).Call(ctx, rpc.KindChanges, 0, putChangesRequest(req))
+	b, err := n.peers.Link(name).Call(ctx, rpc.KindChanges, 0, wire.PutChangesRequest(req))
 	if err != nil {
 		return nil, err
 	}
-	d := decode(b)
-	c := d.changes(len(req.shards))
-	return c, d.end()
+	d := wire.Decode(b)
+	c := d.Changes(len(req.Shards))
+	return c, d.End()
 }
 
 func (l *localReads) answerChanges(ctx context.Context, data []byte) ([]byte, error) {
-	d := decode(data)
-	req := d.changesRequest()
-	if err := d.end(); err != nil {
+	d := wire.Decode(data)
+	req := d.ChangesRequest()
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	c, err := l.changes(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return putChanges(c), nil
+	return wire.PutChanges(c), nil
 }
 
 // changes reports the changes of local replicas. It fails if a read may go to another node instead, because of a
 // split or a corrupt block.
-func (l *localReads) changes(ctx context.Context, req *changesRequest) (*model.Changes, error) {
+func (l *localReads) changes(ctx context.Context, req *wire.ChangesRequest) (*model.Changes, error) {
 	usable := func() bool {
 		layout := l.replicas.Layout()
-		return req.shardCount == layout.Shards && l.holdsAll(req.shards) && !slices.ContainsFunc(req.shards, func(s int) bool {
+		return req.ShardCount == layout.Shards && l.holdsAll(req.Shards) && !slices.ContainsFunc(req.Shards, func(s int) bool {
 			return l.replicas.Shard(s).Behind(layout) || !l.replicas.Shard(s).Sound()
 		})
 	}
-	if req.life != l.life || !usable() {
-		return nil, errNoReplica
+	if req.Life != l.life || !usable() {
+		return nil, wire.ErrNoReplica
 	}
-	c := model.ChangesOf(ctx, l.replicas.ReaderOf(l.replicas.Layout(), req.shards), &req.ChangesRequest)
+	c := model.ChangesOf(ctx, l.replicas.ReaderOf(l.replicas.Layout(), req.Shards), &req.ChangesRequest)
 	if c == nil || !usable() {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
-	c.Times = mergeRanges(c.Times, maxChangedRanges)
+	c.Times = mergeRanges(c.Times, wire.MaxChangedRanges)
 	return c, nil
 }
 
@@ -180,52 +169,4 @@ func mergeRanges(ranges []model.TimeRange, limit int) []model.TimeRange {
 		return out[extra:]
 	}
 	return out
-}
-
-func putChangesRequest(r *changesRequest) []byte {
-	b := putShards(putUvarints(nil, r.life, uint64(r.shardCount)), r.shards)
-	b = putBytes(putTimeRange(b, r.Within), r.Label)
-	return putUvarints(putBool(b, r.Since != nil), r.Since...)
-}
-
-func (d *decoder) changesRequest() *changesRequest {
-	r := &changesRequest{life: d.Uvarint(), shardCount: d.count(), shards: d.shards()}
-	r.Within, r.Label = d.timeRange(), string(d.Bytes())
-	if d.bool() {
-		r.Since = d.revision(len(r.shards))
-	}
-	return r
-}
-
-func putChanges(c *model.Changes) []byte {
-	b := putUvarints(putBool(nil, c.Labelled), c.Revision...)
-	for _, r := range c.Times {
-		b = putTimeRange(b, r)
-	}
-	return b
-}
-
-// changes decodes the response to a request for the given number of shards.
-func (d *decoder) changes(shards int) *model.Changes {
-	c := &model.Changes{Labelled: d.bool(), Revision: d.revision(shards)}
-	for len(d.B) > 0 && len(c.Times) < maxChangedRanges {
-		c.Times = append(c.Times, d.timeRange())
-	}
-	return c
-}
-
-func (d *decoder) revision(shards int) model.Revision {
-	r := make(model.Revision, shards)
-	for i := range r {
-		r[i] = d.Uvarint()
-	}
-	return r
-}
-
-func putTimeRange(b []byte, r model.TimeRange) []byte {
-	return binary.AppendVarint(binary.AppendVarint(b, r.MinT), r.MaxT)
-}
-
-func (d *decoder) timeRange() model.TimeRange {
-	return model.TimeRange{MinT: d.Varint(), MaxT: d.Varint()}
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -113,25 +111,6 @@ func TestMergeRanges(t *testing.T) {
 			t.Errorf("limit %d: got %v, want %v", limit, got, want)
 		}
 	}
-}
-
-func FuzzChanges(f *testing.F) {
-	f.Add(putChangesRequest(&changesRequest{life: 1, shardCount: 8, shards: []int{1, 5}, ChangesRequest: model.ChangesRequest{Since: model.Revision{3, 4}, Label: "replica"}}))
-	f.Add(putChanges(&model.Changes{Revision: model.Revision{3, 4}, Times: []model.TimeRange{{MinT: math.MinInt64, MaxT: 7}}}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		d := decode(b)
-		if r := d.changesRequest(); d.end() == nil {
-			if again := decode(putChangesRequest(r)).changesRequest(); !reflect.DeepEqual(again, r) {
-				t.Errorf("got %+v, want %+v", again, r)
-			}
-		}
-		d = decode(b)
-		if c := d.changes(2); d.end() == nil {
-			if again := decode(putChanges(c)).changes(2); !reflect.DeepEqual(again, c) {
-				t.Errorf("got %+v, want %+v", again, c)
-			}
-		}
-	})
 }
 
 var cacheSeeds = flag.Int("cache-seeds", 1, "number of seeds for TestCacheDifferential")

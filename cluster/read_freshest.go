@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
 // A Stale read without MaxStaleness accepts data of any age, so that it works without a quorum. It must
@@ -24,7 +26,7 @@ func (n *Node) isCurrent(age time.Duration) bool { return age <= n.opts.liveness
 func (w *Wanted) acceptsAnyAge() bool { return w.Level == Stale && w.MaxStaleness == 0 }
 
 // neverCaughtUp reports whether the replica has not caught up with a leader since it started.
-func (g *group) neverCaughtUp() bool { return g.staleness(g.node.ageClock.now()) == neverFresh }
+func (g *group) neverCaughtUp() bool { return g.staleness(g.node.ageClock.now()) == wire.NeverFresh }
 
 // syncFreshest is askSync, but reassigns each shard that has a fresher replica than the node's. It does not
 // consider the nodes in skip.
@@ -54,7 +56,7 @@ func (p *reading) chooseFreshest(ctx context.Context, shards []int, limit time.D
 }
 
 // findFreshest queries the remote replicas of a shard concurrently, and returns the first that is current, or
-// else the freshest. The staleness is neverFresh if no reachable replica has caught up since it started.
+// else the freshest. The staleness is NeverFresh if no reachable replica has caught up since it started.
 func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]bool) (synced, time.Duration) {
 	type replica struct {
 		at  synced
@@ -65,11 +67,11 @@ func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]b
 		if name == n.name || skip[name] {
 			return true
 		}
-		l := n.peers.link(name)
-		return l.Up() && !l.Answers() || n.liveness.unresponsive(name)
+		l := n.peers.Link(name)
+		return l.Up() && !l.Answers() || n.liveness.Unresponsive(name)
 	})
 	// With a limit, a replica that has never caught up fails immediately instead of querying the others in turn.
-	w := &Wanted{MaxStaleness: neverFresh - 1, Applied: p.wanted.Applied}
+	w := &Wanted{MaxStaleness: wire.NeverFresh - 1, Applied: p.wanted.Applied}
 	replies := make(chan replica, len(names))
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -79,12 +81,12 @@ func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]b
 		wg.Go(func() {
 			at, age, err := p.callSync(ctx, name, w, []int{shard})
 			if err != nil {
-				age = neverFresh
+				age = wire.NeverFresh
 			}
 			replies <- replica{at, age}
 		})
 	}
-	best := replica{age: neverFresh}
+	best := replica{age: wire.NeverFresh}
 	for i := 0; i < len(names) && !n.isCurrent(best.age); i++ {
 		if r := <-replies; r.age < best.age {
 			best = r
@@ -102,15 +104,15 @@ func (p *reading) bypassOutdated(ctx context.Context, groups []*group) (local []
 	}
 	var outdated []int
 	for _, g := range groups {
-		if g.id != uint64(metaStream) && g.neverCaughtUp() && !g.recovering() {
+		if g.id != wire.MetaGroup && g.neverCaughtUp() && !g.recovering() {
 			outdated = append(outdated, int(g.id))
 		}
 	}
 	if len(outdated) == 0 {
 		return groups, 0
 	}
-	for i, remote := range p.chooseFreshest(ctx, outdated, neverFresh, nil) {
-		if remote != neverFresh {
+	for i, remote := range p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil) {
+		if remote != wire.NeverFresh {
 			delete(p.here, outdated[i])
 			p.bypassed, age = append(p.bypassed, outdated[i]), max(age, remote)
 		}
@@ -128,7 +130,7 @@ func (p *reading) assignUnsynced(ctx context.Context, shards []int) {
 	}
 	shards = slices.DeleteFunc(slices.Clone(shards), func(s int) bool { return p.mu.at[s].name != "" })
 	p.mu.Unlock()
-	p.chooseFreshest(ctx, shards, neverFresh, p.failedNodes())
+	p.chooseFreshest(ctx, shards, wire.NeverFresh, p.failedNodes())
 }
 
 // failedNodes returns the nodes that have failed during the read.
@@ -153,5 +155,5 @@ func (n *Node) currentElsewhere(ctx context.Context, shards []int) bool {
 		return g == nil || !g.neverCaughtUp()
 	})
 	p := &reading{n: n, layout: layoutOf(ctx)}
-	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, neverFresh, nil), n.isCurrent)
+	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil), n.isCurrent)
 }

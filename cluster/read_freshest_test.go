@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -22,7 +24,7 @@ func (c *trio) missChanges(name string, restart bool) (others []string) {
 	if restart {
 		c.stop(name)
 	}
-	others = without([]string{"n1", "n2", "n3"}, name)
+	others = peers.Without([]string{"n1", "n2", "n3"}, name)
 	for _, other := range others {
 		c.net.part(c.peers[name], c.peers[other], true)
 	}
@@ -153,11 +155,11 @@ func TestRestartedReplicaDefersToCurrentOnes(t *testing.T) {
 
 		// An older version uses any node that accepts these requests.
 		n := c.nodes["n1"].node
-		if _, err := n.answerSync(t.Context(), putUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, errUnheard) {
+		if _, err := n.answerSync(t.Context(), wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, wire.ErrLeaderUnreachable) {
 			t.Errorf("read from another node: got error %v", err)
 		}
 		all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
-		if _, err := n.feedServer.open(t.Context(), nil, putSelect(putUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
+		if _, err := n.feedServer.open(t.Context(), nil, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("feed for another node: got error %v", err)
 		}
 	})

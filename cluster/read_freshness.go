@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"math"
 	"sync"
 	"time"
-)
 
-// neverFresh is the staleness of a replica that has not caught up with a leader since it started.
-// It exceeds every other staleness, and nodes exchange it as is.
-const neverFresh time.Duration = math.MaxInt64
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+)
 
 // freshness tracks how old a follower's state may be.
 type freshness struct {
@@ -43,7 +40,7 @@ func (f *freshness) age(now time.Time, consumed uint64) time.Duration {
 	defer f.mu.Unlock()
 	f.advanceLocked(consumed)
 	if f.mu.at.IsZero() {
-		return neverFresh
+		return wire.NeverFresh
 	}
 	return now.Sub(f.mu.at)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
@@ -21,20 +23,20 @@ func (x *readIndex) ask(ctx context.Context, leader string, groups []*group, lev
 	ctx, cancel := x.leaders.whileLed(ctx, leader, groups)
 	defer cancel()
 	switch leader {
-	case x.leaders.peers.me:
+	case x.leaders.peers.Self():
 		indexes, _ := x.indexes(ctx, groups, level)
 		return indexes
 	}
-	req := putBytes(putUvarints(nil, uint64(level)), x.leaders.peers.me)
+	req := wire.PutBytes(wire.PutUvarints(nil, uint64(level)), x.leaders.peers.Self())
 	for _, g := range groups {
-		req = putUvarints(req, g.id)
+		req = wire.PutUvarints(req, g.id)
 	}
-	b, err := x.leaders.peers.link(leader).Call(ctx, rpc.KindReadIndex, 0, req)
+	b, err := x.leaders.peers.Link(leader).Call(ctx, rpc.KindReadIndex, 0, req)
 	if err != nil {
 		return nil
 	}
 	var out []uint64
-	for d := decode(b); len(d.B) > 0; {
+	for d := wire.Decode(b); len(d.B) > 0; {
 		out = append(out, d.Uvarint())
 	}
 	return out
@@ -43,20 +45,20 @@ func (x *readIndex) ask(ctx context.Context, leader string, groups []*group, lev
 // answer is the other side of ask. The asking node will wait for
 // the indexes, so it is told at once that they are committed.
 func (x *readIndex) answer(ctx context.Context, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	level, from := Level(d.Uvarint()), string(d.Bytes())
 	var groups []*group
 	for len(d.B) > 0 {
 		g := x.leaders.groups.get(d.Uvarint())
 		if g == nil {
-			return nil, errNoReplica
+			return nil, wire.ErrNoReplica
 		}
 		groups = append(groups, g)
 	}
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
 	indexes, terms := x.indexes(ctx, groups, level)
 	for i, g := range groups {
@@ -64,7 +66,7 @@ func (x *readIndex) answer(ctx context.Context, data []byte) ([]byte, error) {
 			g.announceTo(raftlog.Position{Term: terms[i], Index: indexes[i]}, from)
 		}
 	}
-	return putUvarints(nil, indexes...), nil
+	return wire.PutUvarints(nil, indexes...), nil
 }
 
 // indexes returns an index for each group that this node leads, and the terms in which it led them.
@@ -112,7 +114,7 @@ func (x *readIndex) confirm(ctx context.Context, groups []*group, terms, indexes
 	}
 	type answer struct {
 		of      []int
-		members []progress
+		members []peers.Progress
 	}
 	answers := make(chan answer, len(asked))
 	for name, of := range asked {
@@ -121,7 +123,7 @@ func (x *readIndex) confirm(ctx context.Context, groups []*group, terms, indexes
 			for k, i := range of {
 				ids[k] = groups[i].id
 			}
-			ts, err := x.leaders.peers.askTerms(ctx, name, ids...)
+			ts, err := x.leaders.peers.Progress(ctx, name, ids...)
 			if err != nil {
 				ts = nil
 			}
@@ -131,7 +133,7 @@ func (x *readIndex) confirm(ctx context.Context, groups []*group, terms, indexes
 	for range asked {
 		a := <-answers
 		for k, t := range a.members {
-			if i := a.of[k]; t.term == terms[i] {
+			if i := a.of[k]; t.Term == terms[i] {
 				missing[i]--
 			}
 		}
@@ -146,38 +148,17 @@ func (x *readIndex) confirm(ctx context.Context, groups []*group, terms, indexes
 	}
 }
 
-// progress is what a member says of itself in one group.
-type progress struct {
-	term     uint64
-	consumed uint64 // entries that its state machine has seen
-	draining bool   // it wants no leadership
-}
-
 // answerTerms says how far this node is in each of the groups.
 func (n *Node) answerTerms(data []byte) ([]byte, error) {
 	var out []byte
-	for d := decode(data); len(d.B) > 0; {
+	for d := wire.Decode(data); len(d.B) > 0; {
 		g := n.groups.get(d.Uvarint())
 		if g == nil { // nothing can be said; no leader has term 0
-			out = putBool(putUvarints(out, 0, 0), true)
+			out = wire.PutBool(wire.PutUvarints(out, 0, 0), true)
 			continue
 		}
-		out = putUvarints(out, g.raft.CurrentTerm(), g.fsm.consumed())
-		out = putBool(out, n.wantsNoLeadership())
+		out = wire.PutUvarints(out, g.raft.CurrentTerm(), g.fsm.consumed())
+		out = wire.PutBool(out, n.wantsNoLeadership())
 	}
 	return out, nil
-}
-
-// askTerms asks a node how far it is in each of the groups.
-func (p *peers) askTerms(ctx context.Context, name string, groups ...uint64) ([]progress, error) {
-	b, err := p.link(name).Call(ctx, rpc.KindTerms, 0, putUvarints(nil, groups...))
-	if err != nil {
-		return nil, err
-	}
-	d := decode(b)
-	out := make([]progress, len(groups))
-	for i := range out {
-		out[i] = progress{d.Uvarint(), d.Uvarint(), d.bool()}
-	}
-	return out, d.end()
 }

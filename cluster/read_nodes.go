@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -70,7 +72,7 @@ func (n *Node) readingOf(ctx context.Context) (*reading, error) {
 
 // noteAge notes that some of what is read may be as old.
 func (p *reading) noteAge(by time.Duration) {
-	if by == neverFresh {
+	if by == wire.NeverFresh {
 		by = unknownAge
 	}
 	for p.age != nil {
@@ -94,7 +96,7 @@ func (p *reading) warn(text string) {
 func (p *reading) sync(ctx context.Context) (time.Duration, error) {
 	for {
 		age, err := p.syncOnce(ctx)
-		if !errors.Is(err, errNoReplica) && !errors.Is(err, errUnheard) || ctx.Err() != nil || p.n.ctx.Err() != nil {
+		if !errors.Is(err, wire.ErrNoReplica) && !errors.Is(err, wire.ErrLeaderUnreachable) || ctx.Err() != nil || p.n.ctx.Err() != nil {
 			return age, err
 		}
 		// A replica here has left meanwhile, or hears its leader no more: its shard is read
@@ -136,10 +138,10 @@ func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
 	if err == nil && past.from != nil {
 		p.takeOver(past.from, unheard)
 	}
-	if p.wanted.Metadata && errors.Is(err, errUnheard) {
+	if p.wanted.Metadata && errors.Is(err, wire.ErrLeaderUnreachable) {
 		err = errMetaUnheard
 	}
-	if p.wanted.Partial && !p.wanted.NoWarnings && errors.Is(err, model.ErrUnavailable) && !errors.Is(err, errNoReplica) && !errors.Is(err, errUnheard) {
+	if p.wanted.Partial && !p.wanted.NoWarnings && errors.Is(err, model.ErrUnavailable) && !errors.Is(err, wire.ErrNoReplica) && !errors.Is(err, wire.ErrLeaderUnreachable) {
 		p.mu.Lock()
 		p.mu.lax, p.mu.bad, p.mu.warnings = true, nil, nil // from here on all that have data will do
 		p.mu.Unlock()
@@ -157,7 +159,7 @@ func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
 func (p *reading) noteReplicas() (here []*group, elsewhere []int) {
 	p.here, p.layout = map[int]*group{}, p.n.replicas.Layout()
 	for _, g := range p.n.groupsFor(p.layout) {
-		if !p.wanted.Metadata || g.id == uint64(metaStream) {
+		if !p.wanted.Metadata || g.id == wire.MetaGroup {
 			here, p.here[int(g.id)] = append(here, g), g
 		}
 	}
@@ -174,10 +176,10 @@ func (p *reading) noteReplicas() (here []*group, elsewhere []int) {
 func (p *reading) syncAt(ctx context.Context, shards []int) (time.Duration, error) {
 	for {
 		age, err := p.syncAtOnce(ctx, shards)
-		if !errors.Is(err, errUnheard) {
+		if !errors.Is(err, wire.ErrLeaderUnreachable) {
 			return age, err
 		}
-		if pause(ctx) != nil {
+		if peers.Pause(ctx) != nil {
 			return 0, fmt.Errorf("%w: no node can reach the leaders of shards %v: %w", model.ErrUnavailable, shards, context.Cause(ctx))
 		}
 		p.mu.Lock()
@@ -217,7 +219,7 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 				return *err
 			}
 			if unheard.Load() {
-				return errUnheard
+				return wire.ErrLeaderUnreachable
 			}
 			err := fmt.Errorf("%w: no node with a replica of shards %v can be reached", model.ErrUnavailable, orphans)
 			if !p.wanted.Partial || syncing && p.demands() { // one that can't be as fresh has data still
@@ -239,7 +241,7 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 				if p.fail(name, of); !syncing && errors.Is(err, model.ErrOverloaded) {
 					p.overload.Store(&err)
 				}
-				unheard.CompareAndSwap(false, errors.Is(err, errUnheard))
+				unheard.CompareAndSwap(false, errors.Is(err, wire.ErrLeaderUnreachable))
 				mu.Lock()
 				defer mu.Unlock()
 				if open = append(open, of...); errors.Is(err, model.ErrObjectStore) {
@@ -286,9 +288,9 @@ func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) 
 		}
 	}
 	for name := range score {
-		if p.mu.bad[name] || name == p.n.name || p.mu.lax && p.n.liveness.unresponsive(name) {
+		if p.mu.bad[name] || name == p.n.name || p.mu.lax && p.n.liveness.Unresponsive(name) {
 			delete(score, name)
-		} else if p.n.peers.link(name).Answers() {
+		} else if p.n.peers.Link(name).Answers() {
 			score[name] += len(m.Shards)
 			if m.SameZone(p.n.name, name) {
 				score[name] += len(m.Shards)
@@ -358,13 +360,13 @@ func (p *reading) nearby(ctx context.Context, near []int, here func(context.Cont
 	for retries := len(near); ; retries-- {
 		err := here(local, near)
 		if err == nil && slices.ContainsFunc(near, p.replaced) {
-			return errNoReplica
+			return wire.ErrNoReplica
 		}
 		if errors.Is(err, engine.ErrNotSplit) && !p.n.holdsAll(near) { // it has been wiped
-			err = errNoReplica
+			err = wire.ErrNoReplica
 		}
 		damaged := model.IsDamage(err)
-		if !errors.Is(err, errNoReplica) && !damaged || ctx.Err() != nil {
+		if !errors.Is(err, wire.ErrNoReplica) && !damaged || ctx.Err() != nil {
 			return err
 		}
 		var lost []int
@@ -442,20 +444,20 @@ func (p *reading) askSync(ctx context.Context, name string, shards []int) (time.
 
 // callSync brings replicas on another node to the consistency w, and returns their maximum staleness.
 func (p *reading) callSync(ctx context.Context, name string, w *Wanted, shards []int) (synced, time.Duration, error) {
-	req := putUvarints(nil, uint64(w.Level), uint64(w.MaxStaleness), uint64(len(w.Applied)))
+	req := wire.PutUvarints(nil, uint64(w.Level), uint64(w.MaxStaleness), uint64(len(w.Applied)))
 	for _, a := range w.Applied {
-		req = putUvarints(req, uint64(a.Shard), a.Index)
+		req = wire.PutUvarints(req, uint64(a.Shard), a.Index)
 	}
 	for _, s := range shards {
-		req = putUvarints(req, uint64(s))
+		req = wire.PutUvarints(req, uint64(s))
 	}
-	b, err := p.n.peers.link(name).Call(ctx, rpc.KindSync, splitsOf(p.layout), req)
+	b, err := p.n.peers.Link(name).Call(ctx, rpc.KindSync, splitsOf(p.layout), req)
 	if err != nil {
 		return synced{}, 0, err
 	}
-	d := decode(b)
+	d := wire.Decode(b)
 	age, life := time.Duration(d.Uvarint()), d.Uvarint()
-	return synced{name, life}, age, d.end()
+	return synced{name, life}, age, d.End()
 }
 
 // noteSynced assigns shards to a node. It drops the assignments from before a restart of that node.
@@ -477,10 +479,10 @@ func (p *reading) noteSynced(at synced, shards []int) {
 
 // answerSync is the other side of askSync.
 func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	w := Wanted{Level: Level(d.Uvarint()), MaxStaleness: time.Duration(d.Uvarint())}
 	for k := d.Uvarint(); k > 0 && !d.Bad; k-- {
-		w.Applied = append(w.Applied, model.ShardIndex{Shard: d.count(), Index: d.Uvarint()})
+		w.Applied = append(w.Applied, model.ShardIndex{Shard: d.Count(), Index: d.Uvarint()})
 	}
 	var groups []*group
 	var ids []uint64
@@ -488,28 +490,28 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 	for len(d.B) > 0 {
 		s := d.Uvarint()
 		if s >= uint64(n.replicas.Len()) || !n.holdsShard(int(s)) {
-			return nil, errNoReplica
+			return nil, wire.ErrNoReplica
 		}
 		g := n.groups.get(s)
 		if g == nil || n.replicas.Shard(int(s)).Behind(layoutOf(ctx)) {
-			return nil, errNoReplica
+			return nil, wire.ErrNoReplica
 		}
 		groups, ids, shards = append(groups, g), append(ids, s), append(shards, int(s))
 	}
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	p := &reading{n: n, wanted: w}
 	if _, unheard := p.splitUnheard(groups); len(unheard) > 0 { // another may hear them
-		return nil, errUnheard
+		return nil, wire.ErrLeaderUnreachable
 	}
 	if w.acceptsAnyAge() && n.currentElsewhere(ctx, shards) {
-		return nil, errUnheard
+		return nil, wire.ErrLeaderUnreachable
 	}
-	ctx, cancel := n.liveness.whileMajorityAnswers(ctx, n.opts.CommitTimeout, ids)
+	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, ids)
 	defer cancel()
 	age, err := p.syncHeard(ctx, groups)
-	return putUvarints(nil, uint64(age), n.life), err
+	return wire.PutUvarints(nil, uint64(age), n.life), err
 }
 
 // strict returns the same read without its leave to be partial: what can't be worked on is

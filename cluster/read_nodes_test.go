@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -39,7 +40,7 @@ func TestReadsAvoidHungNode(t *testing.T) {
 			}
 		}()
 		c.await("a new connection to the silent node", func() error {
-			l := n.peers.link(hung)
+			l := n.peers.Link(hung)
 			if l.Ping(); !l.Up() || l.Answers() {
 				return errors.New("not yet")
 			}
@@ -174,7 +175,7 @@ func TestRestartBeforeSelect(t *testing.T) {
 		}
 		c.start(at)
 		c.await("a connection", func() error {
-			if !n.peers.bulk(at).Up() || !n.peers.link(at).Up() {
+			if !n.peers.Bulk(at).Up() || !n.peers.Link(at).Up() {
 				return rpc.ErrDown
 			}
 			return nil
@@ -228,7 +229,7 @@ func TestAgeAfterLoss(t *testing.T) {
 			left = "n2"
 		}
 		c.await("a known age at the remaining node", func() error {
-			if c.nodes[left].node.Staleness() == neverFresh {
+			if c.nodes[left].node.Staleness() == wire.NeverFresh {
 				return errors.New("a replica has not caught up with its leader")
 			}
 			return nil
@@ -346,7 +347,7 @@ func TestNobodyAnswers(t *testing.T) {
 		c.net.isolate(c.peers["n4"], true)
 		c.await("silence", func() error {
 			for _, name := range []string{"n1", "n2", "n3"} {
-				if !n.liveness.unresponsive(name) {
+				if !n.liveness.Unresponsive(name) {
 					return errors.New(name + " is not unresponsive")
 				}
 			}

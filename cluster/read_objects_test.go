@@ -78,16 +78,3 @@ func TestRemoteReadsOfTieredBlocks(t *testing.T) {
 		}
 	})
 }
-
-func FuzzObjectReads(f *testing.F) {
-	ctx := model.AllowOmissions(f.Context())
-	omissions, _ := model.OmissionsOf(ctx)
-	omissions.AddObject(model.ObjectOmission{Shard: 1, MinT: -5, MaxT: 5, Cause: "denied"})
-	f.Add(putObjectReads(ctx, nil))
-	f.Add([]byte{readObjects, 1, 100})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		decode(b).readMode()
-		decode(b).objectReads(t.Context())
-		decode(b).objectReads(model.AllowOmissions(t.Context()))
-	})
-}

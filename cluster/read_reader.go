@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -78,7 +79,7 @@ func (r *clusterReader) SelectStreams(ctx context.Context, reqs []*model.SelectR
 	here := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
 		return model.SelectStreams(ctx, r, reqs, together)
 	}
-	parts, err := selectEverywhere(ctx, n, reqs, withLimits(reqs, together), here, (*model.Selection).Stream)
+	parts, err := selectEverywhere(ctx, n, reqs, wire.WithLimits(reqs, together), here, (*model.Selection).Stream)
 	if err == nil && len(parts) == 1 {
 		return parts[0], nil
 	}
@@ -127,7 +128,7 @@ func (r *clusterReader) SelectSharded(ctx context.Context, reqs []*model.SelectR
 
 // selectEverywhere returns, by node, the selections for each request, also those that there are
 // when it fails. Those of other nodes are brought into the form of those here. Other nodes receive
-// remote, which is reqs or the result of withLimits.
+// remote, which is reqs or the result of WithLimits.
 func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs, remote []*model.SelectRequest,
 	here selectFunc[S], far func(*model.Selection) S,
 ) (parts [][]S, err error) {
@@ -197,7 +198,7 @@ func joinSelections(parts [][]*model.Selection, k int) *model.Selection {
 
 // gather returns the local result of a KindNames request, and those of the other nodes.
 func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *model.SelectRequest,
-	here func(context.Context, model.Reader) ([]T, error), parse func(*decoder) []T,
+	here func(context.Context, model.Reader) ([]T, error), parse func(*wire.Decoder) []T,
 ) (near, far []T, _ error) {
 	var mu sync.Mutex
 	err := n.read(ctx, func(ctx context.Context, p *reading) error {
@@ -205,12 +206,12 @@ func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *
 		return p.run(ctx, func(ctx context.Context, shards []int) (err error) {
 			near, err = here(ctx, n.replicas.ReaderOf(p.layout, shards))
 			if err == nil && !n.holdsAll(shards) {
-				err = errNoReplica
+				err = wire.ErrNoReplica
 			}
 			return err
 		}, func(ctx context.Context, at synced, shards []int) error {
-			request := append(putBytes(putUvarints(nil, at.life, what), name), putSelect(nil, shards, req)...)
-			b, err := n.peers.bulk(at.name).Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
+			request := append(wire.PutBytes(wire.PutUvarints(nil, at.life, what), name), wire.PutSelect(nil, shards, req)...)
+			b, err := n.peers.Bulk(at.name).Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
 			if err == nil {
 				err = withoutFailover(budget.Of(ctx).Reserve(3 * int64(len(b)))) // the response and its decoded form
 			}
@@ -219,9 +220,9 @@ func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			d := decode(b)
+			d := wire.Decode(b)
 			far = append(far, parse(d)...)
-			return d.end()
+			return d.End()
 		})
 	})
 	return near, far, err
@@ -230,7 +231,7 @@ func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *
 func (r *clusterReader) strings(ctx context.Context, what uint64, name string, req *model.SelectRequest,
 	local func(context.Context, model.Reader) ([]string, error),
 ) ([]string, error) {
-	near, far, err := gather(ctx, (*Node)(r), what, name, req, local, (*decoder).strings)
+	near, far, err := gather(ctx, (*Node)(r), what, name, req, local, (*wire.Decoder).Strings)
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +258,7 @@ func (r *clusterReader) Exemplars(ctx context.Context, req *model.SelectRequest)
 	local := func(ctx context.Context, m model.Reader) ([]model.SeriesExemplars, error) {
 		return m.Exemplars(ctx, req)
 	}
-	near, far, err := gather(ctx, (*Node)(r), askExemplars, "", req, local, (*decoder).exemplars)
+	near, far, err := gather(ctx, (*Node)(r), askExemplars, "", req, local, (*wire.Decoder).Exemplars)
 	out := append(far, near...)
 	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })
 	return out, err

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
 // A replica starts from its last flush. It applies the rest of its Raft log only after a leader has
@@ -25,7 +27,7 @@ func (g *group) recoveryIndex(joining bool) (uint64, error) {
 	if floor := g.trans.floor.Load(); floor != nil { // the log may have lost acknowledged entries
 		index = floor.Index
 	}
-	if g.id == uint64(metaStream) { // metadata is durable as soon as it is applied
+	if g.id == wire.MetaGroup { // metadata is durable as soon as it is applied
 		return index, nil
 	}
 	first, err := g.store.FirstIndex()
@@ -43,7 +45,7 @@ func (g *group) recoveryIndex(joining bool) (uint64, error) {
 		if err := g.store.GetLog(i, &l); err != nil {
 			return 0, err
 		}
-		if l.Type == raft.LogCommand && len(l.Data) > empty && !isMark(l.Data) {
+		if l.Type == raft.LogCommand && len(l.Data) > empty && !wire.IsMark(l.Data) {
 			return i, nil
 		}
 	}
@@ -72,7 +74,7 @@ func (x *readIndex) awaitRecovery(ctx context.Context, groups []*group) error {
 	}
 	if err := x.catchUp(ctx, Leader, recovering); err != nil {
 		return fmt.Errorf("node %s has not caught up since it started, so acknowledged samples may be missing and deleted samples may be present; "+
-			"start a quorum of nodes: %w", x.leaders.peers.me, err)
+			"start a quorum of nodes: %w", x.leaders.peers.Self(), err)
 	}
 	return nil
 }

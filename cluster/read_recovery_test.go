@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -39,11 +40,11 @@ func TestRecoveringReplicaRejectsReads(t *testing.T) {
 				t.Errorf("%+v: got error %v", w, err)
 			}
 		}
-		if _, err := n.answerSync(t.Context(), putUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, model.ErrUnavailable) {
+		if _, err := n.answerSync(t.Context(), wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("read from another node: got error %v", err)
 		}
 		all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
-		if _, err := n.feedServer.open(t.Context(), nil, putSelect(putUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
+		if _, err := n.feedServer.open(t.Context(), nil, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("feed for another node: got error %v", err)
 		}
 

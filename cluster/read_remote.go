@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -38,7 +39,7 @@ type remoteSelection struct {
 	rawOnly atomic.Bool
 	// spreadOnly is set once the node has rejected a fill after model.FillHold, for the same reason.
 	spreadOnly atomic.Bool
-	objects    bool // reads use mode readObjects; guarded by asking
+	objects    bool // reads use mode ReadObjects; guarded by asking
 	mu         struct {
 		sync.Mutex
 		pieces map[seriesRead][]byte // complete series that have not been read yet
@@ -60,7 +61,7 @@ type seriesRead struct {
 // selectAt opens selections of shards at a node, which sees them at one instant. One of an
 // earlier version can't, and is asked for one after another.
 func (n *Node) selectAt(ctx context.Context, at synced, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	b := n.peers.bulk(at.name)
+	b := n.peers.Bulk(at.name)
 	out, err := openSelections(ctx, b, at.life, shards, reqs)
 	if len(reqs) == 1 || !errors.Is(err, rpc.ErrMessage) {
 		return out, err
@@ -80,16 +81,16 @@ func (n *Node) selectAt(ctx context.Context, at synced, shards []int, reqs []*mo
 func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
 	late := func(b []byte, err error) { // nobody waits for it any more
 		if err == nil {
-			for _, r := range openedSelections(l, decode(b), len(reqs)) {
+			for _, r := range openedSelections(l, wire.Decode(b), len(reqs)) {
 				r.close()
 			}
 		}
 	}
-	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, splitsOf(layoutOf(ctx)), putSelect(putUvarints(nil, life), shards, reqs...))
+	b, err := l.CallFor(ctx, nil, late, rpc.KindSelect, splitsOf(layoutOf(ctx)), wire.PutSelect(wire.PutUvarints(nil, life), shards, reqs...))
 	if err != nil {
 		return nil, err
 	}
-	d := decode(b)
+	d := wire.Decode(b)
 	all := openedSelections(l, d, len(reqs))
 	if d.Bad {
 		return nil, rpc.ErrMessage
@@ -110,7 +111,7 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 		}
 	}
 	if err == nil {
-		err = d.end()
+		err = d.End()
 	}
 	if err != nil {
 		model.CloseAll(out)
@@ -121,12 +122,12 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 
 // openedSelections decodes which selections an answer of KindSelect has opened; none if they have
 // too many series.
-func openedSelections(l *rpc.Link, d *decoder, n int) (all []*remoteSelection) {
-	if d.bool() {
+func openedSelections(l *rpc.Link, d *wire.Decoder, n int) (all []*remoteSelection) {
+	if d.Bool() {
 		return nil
 	}
 	for range n {
-		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.count(), asking: make(chan struct{}, 1)}
+		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.Count(), asking: make(chan struct{}, 1)}
 		if r.mu.pieces = map[seriesRead][]byte{}; !d.Bad {
 			all = append(all, r)
 		}
@@ -137,26 +138,26 @@ func openedSelections(l *rpc.Link, d *decoder, n int) (all []*remoteSelection) {
 // close ends the other end's selection.
 func (r *remoteSelection) close() {
 	r.memory.Close()
-	r.link.Start(rpc.KindClose, 0, putUvarints(nil, r.id), func([]byte, error) {})
+	r.link.Start(rpc.KindClose, 0, wire.PutUvarints(nil, r.id), func([]byte, error) {})
 }
 
 // keys makes the selection's series, whose keys come in pieces, the first from d.
-func (r *remoteSelection) keys(sel *model.Selection, d *decoder) error {
+func (r *remoteSelection) keys(sel *model.Selection, d *wire.Decoder) error {
 	if err := r.memory.Reserve(int64(r.total) * remoteSeriesBytes); err != nil {
 		return withoutFailover(err)
 	}
 	memory := budget.Meter{Read: r.memory}
 	for !d.Bad && len(sel.Series) < r.total {
 		if len(d.B) == 0 {
-			b, err := r.link.Call(r.ctx, rpc.KindRead, 0, putUvarints(append(putUvarints(nil, r.id), readKeys), uint64(len(sel.Series)), 0, 0))
+			b, err := r.link.Call(r.ctx, rpc.KindRead, 0, wire.PutUvarints(append(wire.PutUvarints(nil, r.id), wire.ReadKeys), uint64(len(sel.Series)), 0, 0))
 			if err != nil {
 				return err
 			}
-			if d = decode(b); len(b) == 0 {
+			if d = wire.Decode(b); len(b) == 0 {
 				return rpc.ErrMessage
 			}
 		}
-		s := &remoteSeries{r: r, i: len(sel.Series), labels: d.labels()}
+		s := &remoteSeries{r: r, i: len(sel.Series), labels: d.Labels()}
 		if err := memory.Add(int(s.labels.ByteSize())); err != nil {
 			return withoutFailover(err)
 		}
@@ -227,23 +228,23 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 		return context.Cause(r.ctx)
 	}
 	if b := r.take(seriesRead{s.i, w, fill}); b != nil {
-		d := decode(b)
-		d.piece(dst, w)
-		return d.end()
+		d := wire.Decode(b)
+		d.Piece(dst, w)
+		return d.End()
 	}
 	floats, hists := len(dst.T), len(dst.Hist)
 	for {
-		req := putUvarints(nil, uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
-		answer, err := r.call(cmp.Or(dst.Context, r.ctx), putWindows(req, w, fill))
+		req := wire.PutUvarints(nil, uint64(s.i), uint64(len(dst.T)-floats), uint64(len(dst.Hist)-hists))
+		answer, err := r.call(cmp.Or(dst.Context, r.ctx), wire.PutWindows(req, w, fill))
 		if err != nil {
 			return err
 		}
 		if err := r.chargeCache(len(answer.B)); err != nil {
 			return err
 		}
-		d := decode(answer.Bytes())
-		more := d.piece(dst, w)
-		if err := d.end(); err != nil || answer.Bad {
+		d := wire.Decode(answer.Bytes())
+		more := d.Piece(dst, w)
+		if err := d.End(); err != nil || answer.Bad {
 			return rpc.ErrMessage
 		}
 		if !more {
@@ -275,7 +276,7 @@ func (r *remoteSelection) take(i seriesRead) []byte {
 }
 
 // keep puts aside the whole series, from a number on, that the rest of an answer holds.
-func (r *remoteSelection) keep(d *decoder, i seriesRead) error {
+func (r *remoteSelection) keep(d *wire.Decoder, i seriesRead) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for ; len(d.B) > 0 && !d.Bad; i.series++ {

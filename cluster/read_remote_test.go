@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -47,7 +49,7 @@ func newAsked(t *testing.T) *asked {
 	x := &asked{got: make(chan rpc.Message, 2)}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	x.n = &Node{peers: newPeers(ctx, &wg, "n2", &rpc.LinkOptions{
+	x.n = &Node{peers: peers.NewPool(ctx, &wg, "n2", &rpc.LinkOptions{
 		Network: x, Buffers: &rpc.Buffers{}, Logger: slog.New(slog.DiscardHandler), Errors: answeredErrors,
 		Addresses: func(string) []string { return []string{"n1:1"} },
 		Greet:     func(net.Conn, string) error { return nil },
@@ -81,7 +83,7 @@ func TestSelectGivenUp(t *testing.T) {
 	if err := <-ended; m.Kind != rpc.KindSelect || !errors.Is(err, context.Canceled) {
 		t.Fatalf("asked with kind %d: %v", m.Kind, err)
 	}
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putUvarints(putBool(nil, false), 7, 0, 8, 0)})
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutUvarints(wire.PutBool(nil, false), 7, 0, 8, 0)})
 	x.closed(t, 7, 8)
 }
 
@@ -95,7 +97,7 @@ func TestSelectMalformed(t *testing.T) {
 		ended <- err
 	}()
 	m := <-x.got
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putUvarints(putBool(nil, false), 7, 0, 8)})
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutUvarints(wire.PutBool(nil, false), 7, 0, 8)})
 	if err := <-ended; !errors.Is(err, rpc.ErrMessage) || sels != nil {
 		t.Fatalf("%d selections: %v", len(sels), err)
 	}
@@ -107,7 +109,7 @@ func (x *asked) closed(t *testing.T, ids ...uint64) {
 	t.Helper()
 	for range ids {
 		m := <-x.got
-		if id := decode(m.Data).Uvarint(); m.Kind != rpc.KindClose || !slices.Contains(ids, id) {
+		if id := wire.Decode(m.Data).Uvarint(); m.Kind != rpc.KindClose || !slices.Contains(ids, id) {
 			t.Errorf("kind %d with %v", m.Kind, m.Data)
 		}
 	}
@@ -122,12 +124,12 @@ func TestSelectAtEarlierVersion(t *testing.T) {
 	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
 	for id := range uint64(2) {
 		m := <-x.got
-		d := decode(m.Data)
+		d := wire.Decode(m.Data)
 		d.Uvarint()
-		if _, _ = d.selectRequest(); m.Kind != rpc.KindSelect || d.end() != nil {
+		if _, _ = d.SelectRequest(); m.Kind != rpc.KindSelect || d.End() != nil {
 			t.Fatalf("kind %d with %v", m.Kind, m.Data)
 		}
-		x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putUvarints(putBool(nil, false), 7+id, 0)})
+		x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutUvarints(wire.PutBool(nil, false), 7+id, 0)})
 	}
 	if err := <-ended; err != nil {
 		t.Fatal(err)
@@ -139,7 +141,7 @@ func TestSelectAtEarlierVersion(t *testing.T) {
 func TestNoSuchPlace(t *testing.T) {
 	for _, at := range [][3]uint64{{math.MaxUint64, 0, 0}, {0, math.MaxUint64, 0}, {0, 0, 1 << 63}} {
 		for _, keys := range []bool{true, false} {
-			_, err := (&localReads{}).answerRead(nil, putUvarints(putBool(putUvarints(nil, 1), keys), at[:]...))
+			_, err := (&localReads{}).answerRead(nil, wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 1), keys), at[:]...))
 			if !errors.Is(err, rpc.ErrMessage) {
 				t.Errorf("%v: %v", at, err)
 			}
@@ -152,7 +154,7 @@ func TestRemoteLimit(t *testing.T) {
 	x := newAsked(t)
 	ended := make(chan error, 1)
 	go func() {
-		_, err := x.n.peers.bulk("n1").Call(t.Context(), rpc.KindNames, 0, nil)
+		_, err := x.n.peers.Bulk("n1").Call(t.Context(), rpc.KindNames, 0, nil)
 		ended <- err
 	}()
 	m := <-x.got

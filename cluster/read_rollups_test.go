@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
@@ -95,7 +96,7 @@ func TestRemoteRollups(t *testing.T) {
 
 // readWindowsFrom starts a windowed read of the only series of a selection at the other end of x.
 func readWindowsFrom(t *testing.T, x *asked, dst *model.Columns, w model.Windows) <-chan error {
-	r := &remoteSelection{link: x.n.peers.bulk("n1"), ctx: t.Context(), id: 7, total: 1, asking: make(chan struct{}, 1)}
+	r := &remoteSelection{link: x.n.peers.Bulk("n1"), ctx: t.Context(), id: 7, total: 1, asking: make(chan struct{}, 1)}
 	done := make(chan error, 1)
 	go func() { done <- (&remoteSeries{r: r}).ReadWindows(dst, &w) }()
 	return done
@@ -108,34 +109,12 @@ func TestReadWindowsFromOlderNode(t *testing.T) {
 	m := <-x.got
 	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
 	m = <-x.got
-	if released := putUvarints(putBool(putUvarints(nil, 7), false), 0, 0, 0); !slices.Equal(m.Data, released) {
+	if released := wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 7), false), 0, 0, 0); !slices.Equal(m.Data, released) {
 		t.Fatalf("the second request is %v, want %v", m.Data, released)
 	}
-	piece, _, _ := putColumns(nil, &want, pieceOf{}, pieceBytes)
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putBytes(nil, piece)})
+	piece, _, _ := wire.PutColumns(nil, &want, wire.Offset{}, pieceBytes)
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutBytes(nil, piece)})
 	if err := <-done; err != nil || !slices.Equal(got.T, want.T) || !slices.Equal(got.V, want.V) {
 		t.Errorf("got %+v, %v", got, err)
-	}
-}
-
-func TestWindowedSeriesInSeveralPieces(t *testing.T) {
-	want := model.Columns{Bytes: 1, Summarized: 2, RolledUp: 3}
-	for i := range 100 {
-		want.T, want.V, want.N = append(want.T, int64(i)), append(want.V, float64(i)), append(want.N, int32(1+i*i))
-	}
-	w := model.Windows{First: -5, Step: 7, Width: 9, Count: 11, Need: model.NeedSum}
-	if got, fill := decode(putWindows(nil, w, model.FillHold)).windows(); got != w || fill != model.FillHold {
-		t.Errorf("got %+v, want %+v", got, w)
-	}
-	var got model.Columns
-	for at, more := (pieceOf{}), true; more; {
-		piece, next, _ := putColumns(nil, &want, at, 200)
-		d := decode(append(putWindowCounts(nil, &want, at, next), piece...))
-		if at, more = next, d.piece(&got, w); d.end() != nil {
-			t.Fatal(d.end())
-		}
-	}
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -91,14 +92,14 @@ func (x *selection) fail(err error) {
 // answerSelect opens selections over shards that lie here: of each its number and how many
 // series it has, then the keys of the first series, of one selection after another.
 func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	life := d.Uvarint()
-	shards, reqs, together := d.selectRequests()
-	if err := d.end(); err != nil {
+	shards, reqs, together := d.SelectRequests()
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	if life != 0 && life != l.life {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("select ", reqs[0].Matchers)))
 	if err != nil {
@@ -116,15 +117,15 @@ func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []by
 		model.CloseAll(sels)
 		read.Close()
 		if tooManySeries(err) {
-			return putBool(nil, true), nil
+			return wire.PutBool(nil, true), nil
 		}
 		return nil, err
 	}
 	read.Yield()
-	out, ids := putBool(nil, false), make([]uint64, len(sels))
+	out, ids := wire.PutBool(nil, false), make([]uint64, len(sels))
 	for i, s := range sels {
 		ids[i] = rand.Uint64() | 1
-		out = putUvarints(out, ids[i], uint64(len(s.Series)))
+		out = wire.PutUvarints(out, ids[i], uint64(len(s.Series)))
 	}
 	for i := 0; i < len(sels) && len(out) <= pieceBytes; i++ {
 		out = appendKeys(out, sels[i].Series)
@@ -183,7 +184,7 @@ func evictionOr(ctx context.Context, err error) error {
 // appendKeys appends the keys of series until dst is longer than pieceBytes.
 func appendKeys(dst []byte, series []model.Series) []byte {
 	for _, s := range series {
-		if dst = putBytes(dst, s.(model.KeyedSeries).Key()); len(dst) > pieceBytes {
+		if dst = wire.PutBytes(dst, s.(model.KeyedSeries).Key()); len(dst) > pieceBytes {
 			break
 		}
 	}
@@ -193,12 +194,12 @@ func appendKeys(dst []byte, series []model.Series) []byte {
 // answerRead gives samples of a selection: those of a series from a place on, and of
 // the series behind it as there is room; or, asked for keys, more of them.
 func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	id := d.Uvarint()
-	mode, terms := d.readMode()
-	i, at := d.count(), pieceOf{d.count(), d.count()}
-	w, fill := d.windows()
-	if err := d.end(); err != nil {
+	mode, terms := d.ReadMode()
+	i, at := d.Count(), wire.Offset{d.Count(), d.Count()}
+	w, fill := d.Windows()
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	x, ok := l.selections.get(id, from)
@@ -210,9 +211,9 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	switch {
 	case x.err != nil:
 		return nil, x.err
-	case mode == readKeys:
+	case mode == wire.ReadKeys:
 		return appendKeys(nil, x.sel.Series[min(i, len(x.sel.Series)):]), nil
-	case mode == readSamples:
+	case mode == wire.ReadSamples:
 		return x.samples(seriesRead{i, w, fill}, at)
 	}
 	x.allowObjects(terms)
@@ -220,25 +221,25 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(putObjectReads(x.cols.Context, nil), out...), nil
+	return append(wire.PutObjectReads(x.cols.Context, nil), out...), nil
 }
 
 // samples encodes the series of a read from a position, followed by as many later series as fit.
-func (x *selection) samples(first seriesRead, at pieceOf) (out []byte, _ error) {
+func (x *selection) samples(first seriesRead, at wire.Offset) (out []byte, _ error) {
 	i, w, fill := first.series, first.windows, first.fill
 	// A read with windows returns little, so the decoded bytes count too. That limits the duration.
-	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < pieceBytes; i, at = i+1, (pieceOf{}) {
+	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < pieceBytes; i, at = i+1, (wire.Offset{}) {
 		if err := x.load(seriesRead{i, w, fill}); err != nil {
 			return nil, err
 		}
-		if decoded += int(x.cols.Bytes); at.floats > len(x.cols.T) || at.hists > len(x.cols.Hist) {
+		if decoded += int(x.cols.Bytes); at.Floats > len(x.cols.T) || at.Histograms > len(x.cols.Hist) {
 			return nil, rpc.ErrMessage
 		}
-		piece, next, more := putColumns(x.piece[:0], &x.cols, at, pieceBytes-len(out))
+		piece, next, more := wire.PutColumns(x.piece[:0], &x.cols, at, pieceBytes-len(out))
 		if w != (model.Windows{}) {
-			piece = slices.Insert(piece, 0, putWindowCounts(nil, &x.cols, at, next)...)
+			piece = slices.Insert(piece, 0, wire.PutWindowCounts(nil, &x.cols, at, next)...)
 		}
-		x.piece, out = piece, putBytes(out, piece)
+		x.piece, out = piece, wire.PutBytes(out, piece)
 		if more {
 			break
 		}
@@ -275,14 +276,14 @@ func (x *selection) load(read seriesRead) (err error) {
 
 // answerNames answers for labels and exemplars of shards that lie here.
 func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	life, what, name := d.Uvarint(), d.Uvarint(), string(d.Bytes())
-	shards, req := d.selectRequest()
-	if err := d.end(); err != nil {
+	shards, req := d.SelectRequest()
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	if life != 0 && life != l.life || !l.holdsAll(shards) {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("labels or exemplars of ", req.Matchers)))
 	if err != nil {
@@ -307,11 +308,11 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	if out = putStrings(nil, list); what > askValues {
-		out = putExemplars(nil, exs)
+	if out = wire.PutStrings(nil, list); what > askValues {
+		out = wire.PutExemplars(nil, exs)
 	}
 	if !l.holdsAll(shards) { // it may have been wiped meanwhile
-		err = errNoReplica
+		err = wire.ErrNoReplica
 	}
 	if err == nil && len(out) > rpc.MaxMessage {
 		err = fmt.Errorf("%w: the response is too large to send between nodes (%d bytes)", model.ErrLimit, len(out))
@@ -322,12 +323,12 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 // selectHere selects from replicas here, which must still be ones when it is done.
 func selectHere[S interface{ Close() }](ctx context.Context, l *localReads, shards []int, sel selectFunc[S], reqs []*model.SelectRequest) ([]S, error) {
 	if !l.holdsAll(shards) {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	sels, err := sel(ctx, l.replicas.ReaderOf(layoutOf(ctx), shards), reqs)
 	if err == nil && !l.holdsAll(shards) {
 		closeAll(sels)
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	return sels, err
 }

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -84,14 +86,14 @@ func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Durati
 		return ctx, 0, ErrForeign
 	}
 	p := &reading{n: n, wanted: w, age: &atomic.Int64{}, failedOver: &atomic.Bool{}}
-	groups := []uint64{uint64(metaStream)}
+	groups := []uint64{wire.MetaGroup}
 	if !w.Metadata {
 		groups = nil
 		for s := range n.replicas.Len() {
 			groups = append(groups, uint64(s))
 		}
 	}
-	sctx, cancel := n.liveness.whileMajorityAnswers(ctx, n.opts.CommitTimeout, groups)
+	sctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, groups)
 	defer cancel()
 	age, err := p.sync(sctx)
 	if err == nil && w.Held && !w.Partial && len(w.Applied) > 0 {
@@ -127,14 +129,14 @@ func (x *readIndex) sync(ctx context.Context, w *Wanted, groups []*group) (time.
 	return 0, x.catchUp(ctx, level, groups)
 }
 
-// wait returns once the replica has come to an entry, or with errNoReplica if it leaves.
+// wait returns once the replica has come to an entry, or with ErrNoReplica if it leaves.
 func (g *group) wait(ctx context.Context, index uint64) error {
 	if g.fsm.consumed() >= index {
 		return nil
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(g.ctx, func() { cancel(errNoReplica) })()
+	defer context.AfterFunc(g.ctx, func() { cancel(wire.ErrNoReplica) })()
 	return g.fsm.wait(ctx, index, 0)
 }
 
@@ -174,7 +176,7 @@ func (x *readIndex) catchUp(ctx context.Context, level Level, open []*group) err
 		if open = left; len(open) == 0 {
 			return nil
 		}
-		if pause(ctx) != nil {
+		if peers.Pause(ctx) != nil {
 			cause := context.Cause(ctx)
 			if !errors.Is(cause, model.ErrUnavailable) {
 				cause = fmt.Errorf("%w: %w", model.ErrUnavailable, cause)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -51,7 +52,7 @@ func (p *reading) splitUnheard(groups []*group) (heard, unheard []*group) {
 }
 
 // syncHeard is readIndex.sync for groups here whose leaders are heard. If one has fallen silent
-// meanwhile it fails with errUnheard, and is to be read via a peer.
+// meanwhile it fails with ErrLeaderUnreachable, and is to be read via a peer.
 func (p *reading) syncHeard(ctx context.Context, groups []*group) (time.Duration, error) {
 	if p.wanted.Held {
 		return p.n.readIndex.sync(ctx, &p.wanted, groups)
@@ -60,7 +61,7 @@ func (p *reading) syncHeard(ctx context.Context, groups []*group) (time.Duration
 	defer cancel(nil)
 	check := time.AfterFunc(p.n.opts.livenessTimeout()+p.n.opts.Heartbeat, func() {
 		if _, unheard := p.splitUnheard(groups); len(unheard) > 0 {
-			cancel(errUnheard)
+			cancel(wire.ErrLeaderUnreachable)
 		}
 	})
 	defer check.Stop()
@@ -133,7 +134,7 @@ func (p *reading) metaBehind() bool {
 // it, and there is nobody who could be asked for it instead.
 func (p *reading) withoutMeta(groups []*group) []*group {
 	return slices.DeleteFunc(groups, func(g *group) bool {
-		if g.id != uint64(metaStream) {
+		if g.id != wire.MetaGroup {
 			return false
 		}
 		delete(p.here, int(g.id))

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
@@ -37,8 +39,8 @@ func (r *clusterReader) Elsewhere() bool {
 // Extended implements model.ExtendedScatterer. It uses the hello responses that watchSettings receives.
 func (r *clusterReader) Extended() bool {
 	n := (*Node)(r)
-	for _, name := range without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
-		if ok, _ := n.extendedFragments.Load(name); ok != true && n.peers.link(name).Answers() {
+	for _, name := range peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
+		if ok, _ := n.extendedFragments.Load(name); ok != true && n.peers.Link(name).Answers() {
 			return false
 		}
 	}
@@ -108,14 +110,14 @@ func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]
 		return nil, errNoWorker
 	}
 	if !l.holdsAll(shards) {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	b, err := (*f)(model.OmitNothing(ctx), l.replicas.ReaderOf(layoutOf(ctx), shards), request)
 	if err != nil {
 		return nil, err
 	}
 	if !l.holdsAll(shards) {
-		return nil, errNoReplica
+		return nil, wire.ErrNoReplica
 	}
 	if len(b) > model.MaxFragmentAnswer {
 		return nil, fmt.Errorf("%w: the response is too large to send between nodes (%d bytes)", model.ErrLimit, len(b))
@@ -126,45 +128,24 @@ func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]
 // workAt has a request worked on at another node. As long as that takes the node says
 // from time to time that it is still at it.
 func (n *Node) workAt(ctx context.Context, at synced, shards []int, request []byte) ([]byte, error) {
-	l, id := n.peers.bulk(at.name), rand.Uint64()|1
-	b, err := l.Call(ctx, rpc.KindWork, splitsOf(layoutOf(ctx)), putWork(&workRequest{id, at.life, timeLeft(ctx), shards, request}))
+	l, id := n.peers.Bulk(at.name), rand.Uint64()|1
+	b, err := l.Call(ctx, rpc.KindWork, splitsOf(layoutOf(ctx)), wire.PutWork(&wire.WorkRequest{id, at.life, timeLeft(ctx), shards, request}))
 	return awaitWork(ctx, l, id, b, err)
 }
 
 // awaitWork waits for the result of work that has been begun, and been answered for so far.
 func awaitWork(ctx context.Context, l *rpc.Link, id uint64, b []byte, err error) ([]byte, error) {
 	for err == nil {
-		d := decode(b)
-		if d.bool() {
+		d := wire.Decode(b)
+		if d.Bool() {
 			return d.B, nil
 		}
-		if err = d.end(); err == nil {
-			b, err = l.Call(ctx, rpc.KindWorkPoll, 0, putUvarints(nil, id))
+		if err = d.End(); err == nil {
+			b, err = l.Call(ctx, rpc.KindWorkPoll, 0, wire.PutUvarints(nil, id))
 		}
 	}
-	l.Start(rpc.KindWorkEnd, 0, putUvarints(nil, id), func([]byte, error) {})
+	l.Start(rpc.KindWorkEnd, 0, wire.PutUvarints(nil, id), func([]byte, error) {})
 	return nil, err
-}
-
-// workRequest asks for work on shards. left is the time it may take, 0: any.
-type workRequest struct {
-	id, life uint64
-	left     time.Duration
-	shards   []int
-	request  []byte
-}
-
-func putWork(w *workRequest) []byte {
-	b := putUvarints(nil, w.id, w.life, uint64(w.left))
-	return putBytes(putShards(b, w.shards), w.request)
-}
-
-func (d *decoder) work() *workRequest {
-	w := &workRequest{id: d.Uvarint(), life: d.Uvarint(), left: time.Duration(d.Uvarint()), shards: d.shards(), request: d.Bytes()}
-	if w.id == 0 || w.left < 0 || len(w.request) > model.MaxExtendedFragmentRequest {
-		d.Bad = true
-	}
-	return w
 }
 
 // work is what another node has asked for.
@@ -185,21 +166,21 @@ func (x *work) close() {
 
 // answerWork begins to work for another node.
 func (l *localReads) answerWork(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
-	w := d.work()
-	if err := d.end(); err != nil {
+	d := wire.Decode(data)
+	w := d.Work()
+	if err := d.End(); err != nil {
 		return nil, err
 	}
-	if w.life != 0 && w.life != l.life {
-		return nil, errNoReplica
+	if w.Life != 0 && w.Life != l.life {
+		return nil, wire.ErrNoReplica
 	}
-	return l.startWork(ctx, from, w.id, w.left, func(ctx context.Context) ([]byte, error) {
+	return l.startWork(ctx, from, w.ID, w.Timeout, func(ctx context.Context) ([]byte, error) {
 		ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, "query fragment"))
 		if err != nil {
 			return nil, err
 		}
 		defer read.Close()
-		b, err := l.work(ctx, w.shards, w.request)
+		b, err := l.work(ctx, w.Shards, w.Request)
 		if err == nil {
 			l.worked.Inc()
 		}
@@ -237,9 +218,9 @@ func (l *localReads) startWork(ctx context.Context, from *rpc.Wire, id uint64, l
 
 // answerWorkPoll waits a little for a result.
 func (l *localReads) answerWorkPoll(from *rpc.Wire, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	id := d.Uvarint()
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	x, ok := l.works.get(id, from)
@@ -256,12 +237,12 @@ func (l *localReads) resultOf(id uint64, from *rpc.Wire, x *work) ([]byte, error
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		return putBool(nil, false), nil
+		return wire.PutBool(nil, false), nil
 	case <-x.done:
 	}
 	l.works.end(id, from)
 	if x.err != nil {
 		return nil, x.err
 	}
-	return append(putBool(nil, true), x.result...), nil
+	return append(wire.PutBool(nil, true), x.result...), nil
 }

@@ -383,18 +383,3 @@ func TestMetadataAlone(t *testing.T) {
 		c.net.isolate(c.peers["n4"], false)
 	})
 }
-
-func FuzzWork(f *testing.F) {
-	f.Add(putWork(&workRequest{1, 2, time.Second, []int{1, 5}, []byte("x")}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		d := decode(b)
-		w := d.work()
-		if d.end() != nil {
-			return
-		}
-		again := decode(putWork(w))
-		if x := again.work(); again.end() != nil || fmt.Sprint(x) != fmt.Sprint(w) {
-			t.Fatalf("%v, want %v", x, w)
-		}
-	})
-}

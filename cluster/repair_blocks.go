@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -78,16 +79,16 @@ func (n *Node) repairFrom(g *group, block string, upTo uint64, addr string) erro
 	defer cancel()
 	ask, done := context.WithTimeout(ctx, appendWait)
 	defer done()
-	b, err := n.peers.link(addr).Call(ask, rpc.KindOffer, g.id, putUvarints(nil, upTo))
+	b, err := n.peers.Link(addr).Call(ask, rpc.KindOffer, g.id, wire.PutUvarints(nil, upTo))
 	if err != nil {
 		return err
 	}
-	d := decode(b)
+	d := wire.Decode(b)
 	id, applied := d.Uvarint(), d.Uvarint()
 	if d.Bad {
 		return rpc.ErrMessage
 	}
-	defer n.peers.link(addr).Start(rpc.KindRelease, g.id, putUvarints(nil, id), func([]byte, error) {})
+	defer n.peers.Link(addr).Start(rpc.KindRelease, g.id, wire.PutUvarints(nil, id), func([]byte, error) {})
 	if err := g.fsm.wait(ask, applied, 0); err != nil {
 		return err
 	}
@@ -98,12 +99,12 @@ func (n *Node) repairFrom(g *group, block string, upTo uint64, addr string) erro
 // have those that are damaged here. It makes durable what that needs: it may be long until a
 // replica with few new samples would flush by itself.
 func (n *Node) answerOffer(ctx context.Context, g *group, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	upTo := uint64(0) // that of a node of an earlier version
 	if len(data) > 0 {
 		upTo = d.Uvarint()
 	}
-	if err := d.end(); err != nil {
+	if err := d.End(); err != nil {
 		return nil, err
 	}
 	if at, ok := g.machine.mark(); !ok || at.Applied < upTo {

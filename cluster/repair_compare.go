@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -119,7 +120,7 @@ func (n *Node) compareReplicas() {
 		if below[g.id] = r.from - 1; r.from == math.MinInt64 {
 			delete(below, g.id)
 		}
-		g.raft.Apply(putMark(fmt.Sprintf("%016x", rand.Uint64()), r.String()), n.opts.CommitTimeout)
+		g.raft.Apply(wire.PutMark(fmt.Sprintf("%016x", rand.Uint64()), r.String()), n.opts.CommitTimeout)
 		// Each node reads for all leaders of the shards that it holds: as many times what it leads
 		// as there are replicas.
 		seconds := float64(cost) * float64(len(g.voters())) / float64(n.replicas.ScrubRate())
@@ -130,7 +131,7 @@ func (n *Node) compareReplicas() {
 // nextLed returns the next shard behind the last that this node leads; nil if there is none.
 func (n *Node) nextLed(last uint64) *group {
 	led := slices.DeleteFunc(slices.Clone(n.groups.running()), func(g *group) bool {
-		return g.id == uint64(metaStream) || !g.leads()
+		return g.id == wire.MetaGroup || !g.leads()
 	})
 	if i := slices.IndexFunc(led, func(g *group) bool { return g.id > last }); i >= 0 {
 		return led[i]
@@ -155,7 +156,7 @@ func (n *Node) hashRecords() (index, sum uint64) {
 	d := xxhash.New()
 	for i := range image.Records {
 		r := &image.Records[i]
-		_, _ = d.Write(putBytes(putBytes(putUvarints(nil, r.Rev), r.Key), r.Value)) // never fails
+		_, _ = d.Write(wire.PutBytes(wire.PutBytes(wire.PutUvarints(nil, r.Rev), r.Key), r.Value)) // never fails
 	}
 	return image.Applied, d.Sum64()
 }
@@ -227,16 +228,16 @@ func (g *group) yields(voters []raft.Server, hashes map[string]uint64) bool {
 // hashedBy waits for what another replica has hashed at a mark; false if it has not.
 func (g *group) hashedBy(ctx context.Context, name string, m *markHash) (sum uint64, ok bool) {
 	for {
-		b, err := g.node.peers.call(ctx, name, rpc.KindHashOf, g.id, []byte(m.token))
+		b, err := g.node.peers.Call(ctx, name, rpc.KindHashOf, g.id, []byte(m.token))
 		if errors.Is(err, rpc.ErrDown) {
 			return 0, false
 		}
 		if err == nil {
-			d := decode(b)
+			d := wire.Decode(b)
 			index := d.Uvarint()
 			if len(d.B) > 0 {
 				sum = d.Uvarint()
-				return sum, d.end() == nil && index == m.index
+				return sum, d.End() == nil && index == m.index
 			}
 			if index >= m.index { // it has come past the mark without a hash
 				return 0, false

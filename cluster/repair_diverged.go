@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -134,7 +135,7 @@ func (n *Node) keepCopy(g *group) (kept string, err error) {
 		}
 		kept = fmt.Sprintf("%s-%d", name, i)
 	}
-	if g.id == uint64(metaStream) {
+	if g.id == wire.MetaGroup {
 		err = n.replicas.KeepMeta(kept)
 	} else {
 		err = n.replicas.KeepShard(n.ctx, int(g.id), kept)
@@ -168,7 +169,7 @@ func (n *Node) emptyReplica(g *group, floor raftlog.Position) error {
 		return err
 	}
 	var err error
-	if g.id == uint64(metaStream) {
+	if g.id == wire.MetaGroup {
 		err = n.emptyMeta()
 	} else {
 		err = n.replicas.Shard(int(g.id)).Wipe(n.ctx)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -140,7 +141,7 @@ func takeFound(r model.Reader, left map[string]map[int64]uint64) error {
 // applied. If it followed another leader of the same term, what it held is kept.
 func TestStateOfAnotherLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		for _, id := range []uint64{0, uint64(metaStream)} {
+		for _, id := range []uint64{0, wire.MetaGroup} {
 			c := newTrio(t, Options{TrailingLogs: 1})
 			c.mustWrite("n1", 0, 10)
 			c.checkAll()
@@ -162,7 +163,7 @@ func TestStateOfAnotherLeader(t *testing.T) {
 				}
 				last := &terms[len(terms)-1]
 				last.Leadership++
-				g.store.History.Note(&raft.Log{Index: last.Index, Term: last.Term, Type: raft.LogNoop, Data: putUvarints(nil, last.Leadership)})
+				g.store.History.Note(&raft.Log{Index: last.Index, Term: last.Term, Type: raft.LogNoop, Data: wire.PutUvarints(nil, last.Leadership)})
 				c.flush("n3")
 				if at, _ := g.machine.mark(); !slices.Equal(at.Terms, terms) { // a term has begun meanwhile
 					return fmt.Errorf("flushed with %+v, not %+v", at.Terms, terms)

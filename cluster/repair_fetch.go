@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -21,7 +23,7 @@ const (
 
 // fetches bring pieces of blocks from other nodes to this one, and from it to others.
 type fetches struct {
-	peers   *peers
+	peers   *peers.Pool
 	fetched prometheus.Counter // bytes
 	slots   chan struct{}
 	limit   *rate.Limiter // nil: none
@@ -30,7 +32,7 @@ type fetches struct {
 	healing   func(shard uint64) bool // reports whether healLimit applies
 }
 
-func newFetches(peers *peers, bytesPerSecond int64, fetched prometheus.Counter) *fetches {
+func newFetches(peers *peers.Pool, bytesPerSecond int64, fetched prometheus.Counter) *fetches {
 	return &fetches{peers: peers, fetched: fetched, slots: make(chan struct{}, fetchesAhead), limit: fetchLimiter(bytesPerSecond)}
 }
 
@@ -58,7 +60,7 @@ func (f *fetches) blocksOf(shard uint64, from string) engine.Fetch {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		req := putUvarints(putBytes(nil, name), uint64(off), uint64(size))
+		req := wire.PutUvarints(wire.PutBytes(nil, name), uint64(off), uint64(size))
 		for try := 1; ; try++ {
 			if f.limit != nil {
 				if err := f.limit.WaitN(ctx, size); err != nil {
@@ -69,7 +71,7 @@ func (f *fetches) blocksOf(shard uint64, from string) engine.Fetch {
 			if err == nil {
 				f.fetched.Add(float64(len(b)))
 				err = use(b)
-				f.peers.options.Buffers.Put(frame)
+				f.peers.Buffers().Put(frame)
 				return err
 			}
 			if try == fetchTries || !errors.Is(err, model.ErrUnavailable) || ctx.Err() != nil {
@@ -88,13 +90,13 @@ func (f *fetches) blocksOf(shard uint64, from string) engine.Fetch {
 func (f *fetches) piece(ctx context.Context, shard uint64, from string, req []byte) (b, frame []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, appendWait)
 	defer cancel()
-	b, err = f.peers.bulk(from).CallFor(ctx, &frame, nil, rpc.KindFetch, shard, req)
+	b, err = f.peers.Bulk(from).CallFor(ctx, &frame, nil, rpc.KindFetch, shard, req)
 	return b, frame, err
 }
 
 // answer answers with a frame of its own, so that the piece is copied nowhere.
 func (f *fetches) answer(to *rpc.Wire, id uint64, g *group, req []byte, respond func([]byte, error)) {
-	frame, err := g.machine.fetch(f.peers.options.Buffers.Get(rpc.LargeBuffer)[:rpc.AnswerRoom], req)
+	frame, err := g.machine.fetch(f.peers.Buffers().Get(rpc.LargeBuffer)[:rpc.AnswerRoom], req)
 	if err != nil {
 		respond(nil, err)
 		return

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -60,7 +61,7 @@ func (n *Node) dropLost() error {
 		return err
 	}
 	for stream, applied := range found {
-		n.opts.Logger.Error("cluster: local replica is lost; fetching it from another node", "group", groupName(uint64(stream)))
+		n.opts.Logger.Error("cluster: local replica is lost; fetching it from another node", "group", wire.GroupName(uint64(stream)))
 		if err := log.Reset(stream, applied); err != nil {
 			return err
 		}
@@ -72,7 +73,7 @@ func (n *Node) dropLost() error {
 func (n *Node) checkLost() error {
 	for id, until := range n.identity.get().Lost {
 		if g := n.groups.get(id); g != nil && g.fsm.consumed() < until {
-			return fmt.Errorf("%w: %s is being fetched from another node", model.ErrUnavailable, groupName(id))
+			return fmt.Errorf("%w: %s is being fetched from another node", model.ErrUnavailable, wire.GroupName(id))
 		}
 	}
 	return nil

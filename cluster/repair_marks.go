@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -15,28 +16,8 @@ import (
 // It is markByte, a token, and the names. No payload of the engine begins so. In place of names may
 // stand a range of time, of which all replicas hash what they hold (repair_compare.go).
 const (
-	markByte  = 0xff
 	marksKept = 8 // hashes of the last marks
 )
-
-func putMark(token string, names ...string) []byte {
-	b := putBytes([]byte{markByte}, token)
-	for _, name := range names {
-		b = putBytes(b, name)
-	}
-	return b
-}
-
-func isMark(data []byte) bool { return len(data) > 0 && data[0] == markByte }
-
-func parseMark(data []byte) (token string, names []string, err error) {
-	d := decode(data[1:])
-	token = string(d.Bytes())
-	for len(d.B) > 0 && !d.Bad {
-		names = append(names, string(d.Bytes()))
-	}
-	return token, names, d.end()
-}
 
 // marks are the hashes at the last marks of one replica.
 type marks struct {
@@ -56,7 +37,7 @@ type markHash struct {
 
 // hashAtMark begins to hash the replica as it is now; it comes from apply.
 func (g *group) hashAtMark(index uint64, data []byte) error {
-	token, names, err := parseMark(data)
+	token, names, err := wire.ParseMark(data)
 	r, ranged := parseRange(names)
 	if err != nil || !ranged && !slices.Contains(names, g.node.name) {
 		return err
@@ -92,28 +73,28 @@ func (g *group) hashAtMark(index uint64, data []byte) error {
 // answerVerify puts a mark into the log, and says at which entry.
 func (g *group) answerVerify(data []byte) ([]byte, error) {
 	if !g.leads() {
-		return nil, errNotLeader
+		return nil, wire.ErrNotLeader
 	}
-	if !isMark(data) {
+	if !wire.IsMark(data) {
 		return nil, rpc.ErrMessage
 	}
-	if _, _, err := parseMark(data); err != nil { // in the log it would end all replicas
+	if _, _, err := wire.ParseMark(data); err != nil { // in the log it would end all replicas
 		return nil, err
 	}
 	f := until(g, g.raft.Apply(data, g.node.opts.CommitTimeout))
 	if err := f.Error(); err != nil {
 		return nil, raftError(err)
 	}
-	return putUvarints(nil, f.Index()), nil
+	return wire.PutUvarints(nil, f.Index()), nil
 }
 
 // answerHash says at which entry a mark is and what the replica here hashed there. Of a mark
 // that it does not know it says only how far it is: it may have come past it by a snapshot, or
 // in an earlier life. A hash that failed is told once, and then unknown.
 func (g *group) answerHash(token []byte) ([]byte, error) {
-	if g.id == uint64(metaStream) && string(token) == tokenNow {
+	if g.id == wire.MetaGroup && string(token) == tokenNow {
 		index, sum := g.node.hashRecords()
-		return putUvarints(nil, index, sum), nil
+		return wire.PutUvarints(nil, index, sum), nil
 	}
 	consumed := g.fsm.consumed() // before it looks: the mark may come meanwhile
 	g.marks.mu.Lock()
@@ -127,8 +108,8 @@ func (g *group) answerHash(token []byte) ([]byte, error) {
 			g.marks.mu.kept = slices.Delete(g.marks.mu.kept, i, i+1)
 			return nil, m.err
 		default:
-			return putUvarints(nil, m.index, m.sum), nil
+			return wire.PutUvarints(nil, m.index, m.sum), nil
 		}
 	}
-	return putUvarints(nil, consumed), nil
+	return wire.PutUvarints(nil, consumed), nil
 }

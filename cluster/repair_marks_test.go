@@ -1,15 +1,19 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+)
 
 func FuzzMark(f *testing.F) {
-	f.Add(putMark("token", "n1", "n2"))
+	f.Add(wire.PutMark("token", "n1", "n2"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if !isMark(b) {
+		if !wire.IsMark(b) {
 			return
 		}
-		if token, names, err := parseMark(b); err == nil {
-			if to, ns, err := parseMark(putMark(token, names...)); err != nil || to != token || len(ns) != len(names) {
+		if token, names, err := wire.ParseMark(b); err == nil {
+			if to, ns, err := wire.ParseMark(wire.PutMark(token, names...)); err != nil || to != token || len(ns) != len(names) {
 				t.Fatalf("%q %q %v, want %q %q", to, ns, err, token, names)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -71,7 +72,7 @@ func (o *offers) lend(shard, least uint64, make func(*engine.Replica, context.Co
 	if o.ctx.Err() != nil { // Close may have passed by
 		o.end(id)
 	}
-	return append(putUvarints(nil, id, offer.Manifest.Applied), offer.Data...), nil
+	return append(wire.PutUvarints(nil, id, offer.Manifest.Applied), offer.Data...), nil
 }
 
 // end ends an offer; again does nothing.

@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -45,32 +46,32 @@ func (n *Node) CopyElsewhere(ctx context.Context, shard int, copy func(data []by
 }
 
 func (n *Node) copyFrom(ctx context.Context, name string, shard uint64, copy func(data []byte, fetch engine.Fetch) error) error {
-	l, id := n.peers.bulk(name), rand.Uint64()|1
-	b, err := l.Call(ctx, rpc.KindCut, shard, putUvarints(nil, id))
+	l, id := n.peers.Bulk(name), rand.Uint64()|1
+	b, err := l.Call(ctx, rpc.KindCut, shard, wire.PutUvarints(nil, id))
 	if b, err = awaitWork(ctx, l, id, b, err); err != nil {
 		return err
 	}
-	d := decode(b)
+	d := wire.Decode(b)
 	offer := d.Uvarint()
 	d.Uvarint() // the entry that it has come to; the offer says it too
 	if d.Bad {
 		return rpc.ErrMessage
 	}
-	defer l.Start(rpc.KindRelease, shard, putUvarints(nil, offer), func([]byte, error) {})
+	defer l.Start(rpc.KindRelease, shard, wire.PutUvarints(nil, offer), func([]byte, error) {})
 	return copy(d.B, n.fetches.blocksOf(shard, name))
 }
 
 // answerCut brings the replica here to where its leader is, makes that durable and offers it.
 func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data []byte) ([]byte, error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	id := d.Uvarint()
-	if err := d.end(); err != nil || id == 0 || shard >= placement.MaxShards {
+	if err := d.End(); err != nil || id == 0 || shard >= placement.MaxShards {
 		return nil, rpc.ErrMessage
 	}
 	return n.local.startWork(ctx, from, id, 0, func(ctx context.Context) ([]byte, error) {
 		g := n.groups.get(shard)
 		if g == nil || !n.holdsShard(int(shard)) {
-			return nil, errNoReplica
+			return nil, wire.ErrNoReplica
 		}
 		cctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 		defer cancel()
@@ -83,7 +84,7 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data
 		}
 		b, err := n.offers.lend(shard, least, (*engine.Replica).Offer)
 		if err == nil && !n.holdsShard(int(shard)) { // it may have been wiped meanwhile
-			err = errNoReplica
+			err = wire.ErrNoReplica
 		}
 		return b, err
 	})

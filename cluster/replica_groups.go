@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
 // groups are the Raft groups of which a replica runs here.
@@ -23,17 +25,12 @@ func (s *groups) get(id uint64) *group {
 }
 
 // meta returns the metadata's group, of which every node has a replica.
-func (s *groups) meta() *group { return s.get(uint64(metaStream)) }
+func (s *groups) meta() *group { return s.get(wire.MetaGroup) }
 
 func (s *groups) running() []*group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.order
-}
-
-// leaderless tells whether a group has no leader that this node knows of.
-func (s *groups) leaderless() bool {
-	return slices.ContainsFunc(s.running(), func(g *group) bool { return g.leader() == "" })
 }
 
 // put adds a group, in the place of an earlier one of its number.

@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -45,11 +47,11 @@ func (n *Node) reconcile() (again bool) {
 	step := func(id uint64, err error) {
 		if err != nil && n.ctx.Err() == nil {
 			incomplete.Store(true)
-			n.opts.Logger.Debug("cluster: failed to reconcile a replica with the cluster map", "group", groupName(id), "err", err)
+			n.opts.Logger.Debug("cluster: failed to reconcile a replica with the cluster map", "group", wire.GroupName(id), "err", err)
 		}
 	}
-	if !n.groups.meta().has(n.raftID) && me.Groups[uint64(metaStream)] == learner && !n.wasRemoved() { // as one that has just entered
-		step(uint64(metaStream), n.joinGroup(uint64(metaStream)))
+	if !n.groups.meta().has(n.raftID) && me.Groups[wire.MetaGroup] == learner && !n.wasRemoved() { // as one that has just entered
+		step(wire.MetaGroup, n.joinGroup(wire.MetaGroup))
 	}
 	var rejoins errgroup.Group // an install each: one commits and asks while another fetches
 	rejoins.SetLimit(rejoinsAhead)
@@ -95,13 +97,13 @@ func (n *Node) lacksLeader(id uint64) bool {
 // Nobody tells a replica that it was removed, so it asks while it hears of no leader. It has its
 // log, and gets its vote back as one that has lost it does.
 func (n *Node) rejoinIfOut(id uint64) error {
-	ctx, cancel := context.WithTimeout(n.ctx, attemptWait)
+	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
 	defer cancel()
 	v, err := n.membership.of(ctx, id)
-	if err != nil || v.find(n.raftID) != nil {
+	if err != nil || v.Find(n.raftID) != nil {
 		return err
 	}
-	n.opts.Logger.Warn("cluster: this node is no longer a member of a Raft group assigned to it; rejoining the group", "group", groupName(id))
+	n.opts.Logger.Warn("cluster: this node is no longer a member of a Raft group assigned to it; rejoining the group", "group", wire.GroupName(id))
 	return n.joinGroup(id)
 }
 
@@ -121,18 +123,18 @@ func (n *Node) leaveIfGone(id uint64) error {
 		g.setLeaving(true)
 		defer g.setLeaving(false)
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, changeWait)
+	ctx, cancel := context.WithTimeout(n.ctx, peers.ChangeWait)
 	defer cancel()
 	v, err := n.membership.of(ctx, id)
 	if err != nil {
 		return err
 	}
-	if v.find(n.raftID) != nil {
-		return fmt.Errorf("%w: it is still a member", errBehind)
+	if v.Find(n.raftID) != nil {
+		return fmt.Errorf("%w: it is still a member", wire.ErrBehind)
 	}
-	n.opts.Logger.Info("cluster: removed the local replica of a shard", "group", groupName(id))
+	n.opts.Logger.Info("cluster: removed the local replica of a shard", "group", wire.GroupName(id))
 	if err := n.leave(id); err != nil {
-		n.fail(fmt.Errorf("%s: %w", groupName(id), err))
+		n.fail(fmt.Errorf("%s: %w", wire.GroupName(id), err))
 		return err
 	}
 	return nil
@@ -177,7 +179,7 @@ func (n *Node) locateShards(count int) (here, elsewhere []int) {
 func (n *Node) readableGroups() []*group {
 	var out []*group
 	for _, g := range n.groups.running() {
-		if g.id == uint64(metaStream) || n.holdsShard(int(g.id)) {
+		if g.id == wire.MetaGroup || n.holdsShard(int(g.id)) {
 			out = append(out, g)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -19,9 +21,9 @@ const (
 func (n *Node) rejoinGroup(id uint64) error {
 	g := n.groups.get(id)
 	if g == nil {
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, 2*changeWait)
+	ctx, cancel := context.WithTimeout(n.ctx, 2*peers.ChangeWait)
 	defer cancel()
 	if !g.votes(n.raftID) {
 		if err := n.joinGroup(id); err != nil {
@@ -37,13 +39,13 @@ func (n *Node) rejoinGroup(id uint64) error {
 	if g.votes(n.raftID) {
 		return nil
 	}
-	return n.membership.change(ctx, id, &groupChange{Promote: n.raftID}) // after an error it may be one, too
+	return n.membership.change(ctx, id, &wire.GroupChange{Promote: n.raftID}) // after an error it may be one, too
 }
 
 // joinGroup makes this node a member without a vote, in the place of an earlier folder
 // of it.
 func (n *Node) joinGroup(id uint64) error {
-	ctx, cancel := context.WithTimeout(n.ctx, changeWait)
+	ctx, cancel := context.WithTimeout(n.ctx, peers.ChangeWait)
 	defer cancel()
 	v, err := n.membership.of(ctx, id)
 	if err != nil {
@@ -54,31 +56,31 @@ func (n *Node) joinGroup(id uint64) error {
 	}
 	for _, s := range v.Servers {
 		if s.Node == n.name && s.ID != n.raftID {
-			n.opts.Logger.Warn("cluster: removing this node's previous identity, whose data directory was lost, from a Raft group", "group", groupName(id), "id", s.ID)
-			return errors.Join(errBehind, n.membership.change(ctx, id, &groupChange{Remove: s.ID, Prev: v.Index}))
+			n.opts.Logger.Warn("cluster: removing this node's previous identity, whose data directory was lost, from a Raft group", "group", wire.GroupName(id), "id", s.ID)
+			return errors.Join(wire.ErrBehind, n.membership.change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index}))
 		}
 	}
-	if v.find(n.raftID) != nil {
+	if v.Find(n.raftID) != nil {
 		return nil
 	}
-	return n.membership.change(ctx, id, &groupChange{Add: n.raftID, Prev: v.Index})
+	return n.membership.change(ctx, id, &wire.GroupChange{Add: n.raftID, Prev: v.Index})
 }
 
 // confirmPlace returns nil if the current map assigns a replica of a group to this node, and no move has given
 // its vote to another node. A node that has just joined replays old versions of the map, which may differ.
-func (n *Node) confirmPlace(ctx context.Context, id uint64, v *groupView) error {
-	if id == uint64(metaStream) {
+func (n *Node) confirmPlace(ctx context.Context, id uint64, v *wire.GroupView) error {
+	if id == wire.MetaGroup {
 		return nil
 	}
 	if !n.groups.meta().has(n.raftID) { // which the map would be waited for
-		return fmt.Errorf("%w: it is not a member of the metadata group yet", errBehind)
+		return fmt.Errorf("%w: it is not a member of the metadata group yet", wire.ErrBehind)
 	}
 	m, err := n.clusterMap.fresh(ctx)
 	if err != nil {
 		return err
 	}
-	if to := successorOf(m, int(id), n.name); !m.Shards[id].On(n.name) || v.votesOn(to) {
-		return fmt.Errorf("%w: %s is not assigned to this node", errNoReplica, groupName(id))
+	if to := successorOf(m, int(id), n.name); !m.Shards[id].On(n.name) || v.VotesOn(to) {
+		return fmt.Errorf("%w: %s is not assigned to this node", wire.ErrNoReplica, wire.GroupName(id))
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -28,7 +29,7 @@ func (n *Node) loadReplicas() error {
 // noteAddresses takes in where the other nodes were when this one entered.
 func (n *Node) noteAddresses() {
 	for name, addr := range n.identity.get().Addresses {
-		n.addresses.noteListed(name, addr)
+		n.addresses.SetListed(name, addr)
 	}
 }
 
@@ -84,7 +85,7 @@ func groupsOf(shards int) iter.Seq[uint64] {
 				return
 			}
 		}
-		yield(uint64(metaStream))
+		yield(wire.MetaGroup)
 	}
 }
 
@@ -96,7 +97,7 @@ type numbered struct {
 
 // machine makes what a group replicates.
 func (n *Node) machine(id uint64) machine {
-	if id == uint64(metaStream) {
+	if id == wire.MetaGroup {
 		return &metaMachine{node: n, r: n.replicas}
 	}
 	return &shardMachine{node: n, id: id, r: n.replicas.Shard(int(id))}
@@ -158,7 +159,7 @@ func (n *Node) restartGroup(id uint64, between func() error) error {
 // runGroup begins to run a replica. Its caller holds startStopToken.
 func (n *Node) runGroup(id uint64, first *raft.Configuration, empty bool) error {
 	g := newGroup(n, id, n.machine(id), n.replicas.Log())
-	if id == uint64(metaStream) {
+	if id == wire.MetaGroup {
 		g.join, g.check = func(dst, op []byte) []byte { return append(dst, op...) }, engine.AdmitMetadata
 	}
 	if floor, ok := n.identity.get().Floors[id]; ok {
@@ -199,7 +200,7 @@ func (n *Node) stopGroup(id uint64) error {
 // wipe deletes the files and the log of a replica. Its term and vote are kept, so that a later replica
 // neither votes twice in a term nor follows a deposed leader. See group_votes.go.
 func (n *Node) wipe(id uint64) error {
-	if id != uint64(metaStream) {
+	if id != wire.MetaGroup {
 		if err := n.replicas.Shard(int(id)).Wipe(n.ctx); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -21,9 +22,9 @@ var _ engine.TierCommitter = (*Node)(nil)
 func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engine.ObjectRef) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil {
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
-	voters, request := g.voters(), putUvarints(putBytes(nil, o.Key), seal, uint64(o.Size), o.Content)
+	voters, request := g.voters(), wire.PutUvarints(wire.PutBytes(nil, o.Key), seal, uint64(o.Size), o.Content)
 	agreed := 0
 	if slices.ContainsFunc(voters, func(s raft.Server) bool { return s.ID == n.raftID }) {
 		agreed++
@@ -33,7 +34,7 @@ func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engi
 		if s.ID == n.raftID || agreed > len(voters)/2 {
 			continue
 		}
-		if _, err := n.peers.call(ctx, string(s.Address), rpc.KindVerifyObject, g.id, request); err != nil {
+		if _, err := n.peers.Call(ctx, string(s.Address), rpc.KindVerifyObject, g.id, request); err != nil {
 			errs = append(errs, fmt.Errorf("node %s: %w", s.Address, err))
 		} else {
 			agreed++
@@ -46,11 +47,11 @@ func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engi
 }
 
 func (n *Node) answerVerifyObject(ctx context.Context, g *group, data []byte) error {
-	d := decode(data)
+	d := wire.Decode(data)
 	o := engine.ObjectRef{Key: string(d.Bytes())}
 	seal := d.Uvarint()
 	o.Size, o.Content = int64(d.Uvarint()), d.Uvarint()
-	if d.end() != nil || g.id == uint64(metaStream) {
+	if d.End() != nil || g.id == wire.MetaGroup {
 		return rpc.ErrMessage
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -69,7 +70,7 @@ func (n *Node) answerVerifyObject(ctx context.Context, g *group, data []byte) er
 func (n *Node) ConfirmLocal(ctx context.Context, shard int) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil {
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
 	f := g.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
@@ -78,7 +79,7 @@ func (n *Node) ConfirmLocal(ctx context.Context, shard int) error {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 	defer cancel()
 	for _, s := range f.Configuration().Servers {
-		if _, err := n.peers.call(ctx, string(s.Address), rpc.KindUsesTier, g.id, nil); err != nil {
+		if _, err := n.peers.Call(ctx, string(s.Address), rpc.KindUsesTier, g.id, nil); err != nil {
 			return fmt.Errorf("node %s: %w", s.Address, err)
 		}
 	}
@@ -86,7 +87,7 @@ func (n *Node) ConfirmLocal(ctx context.Context, shard int) error {
 }
 
 func (n *Node) answerUsesTier(g *group) error {
-	if g.id == uint64(metaStream) {
+	if g.id == wire.MetaGroup {
 		return rpc.ErrMessage
 	}
 	return n.replicas.UsesTier(int(g.id))

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"
@@ -100,13 +101,13 @@ func (n *replayNode) do(e *traceEvent) error {
 		n.disk, n.pending = vfs.NewMem(), nil
 		return n.reopen()
 	case "store", "delete", "persist":
-		if n.pending[e.Op] = e; e.Kind == "persist" && e.Group == uint64(metaStream) {
+		if n.pending[e.Op] = e; e.Kind == "persist" && e.Group == wire.MetaGroup {
 			n.meta = e.Mark.Applied
 		}
 	case "done":
 		return n.end(e)
 	case "freeze", "unfreeze", "apply", "restore", "hash":
-		if e.Group != uint64(metaStream) {
+		if e.Group != wire.MetaGroup {
 			return n.machine(e)
 		}
 		if e.Kind == "restore" {
@@ -149,7 +150,7 @@ func (n *replayNode) machine(e *traceEvent) error {
 var blockName = regexp.MustCompile(`[0-9a-f]{16}\.blk`)
 
 func (n *replayNode) install(e *traceEvent) error {
-	d := decode(e.Data)
+	d := wire.Decode(e.Data)
 	d.Bytes()                                         // the address to fetch from
 	names := blockName.FindAllString(string(d.B), -1) // in the order of the leader's manifest
 	return n.rs.Shard(int(e.Group)).Install(context.Background(), d.B, *e.Mark,
@@ -181,7 +182,7 @@ func (n *replayNode) end(e *traceEvent) error {
 
 func (n *replayNode) perform(op *traceEvent) error {
 	store := raftlog.New(&raftlog.Options{Log: n.rs.Log(), Stream: wal.StreamID(op.Group), Fail: func(error) {}, Applied: func() uint64 { return 0 }, Flushed: func() (engine.Mark, bool) {
-		if op.Group == uint64(metaStream) {
+		if op.Group == wire.MetaGroup {
 			return engine.Mark{Applied: n.meta}, true
 		}
 		return engine.Mark{Applied: n.rs.Shard(int(op.Group)).Manifest().Applied}, true
@@ -192,7 +193,7 @@ func (n *replayNode) perform(op *traceEvent) error {
 	case "delete":
 		return store.DeleteRange(op.Index, op.Last)
 	}
-	if op.Group == uint64(metaStream) {
+	if op.Group == wire.MetaGroup {
 		return nil
 	}
 	err := n.rs.Shard(int(op.Group)).Persist(context.Background(), n.cuts[op.Op], *op.Mark)
@@ -251,7 +252,7 @@ func (n *replayNode) reopen() error {
 }
 
 func stateOf(group uint64) int {
-	if group == uint64(metaStream) {
+	if group == wire.MetaGroup {
 		return simShards
 	}
 	return int(group)
@@ -265,7 +266,7 @@ func (s traceState) has(op *traceEvent) bool {
 	case "delete":
 		return s.Base >= op.Last || s.Last < op.Index
 	}
-	return op.Group != uint64(metaStream) && s.Applied == op.Index
+	return op.Group != wire.MetaGroup && s.Applied == op.Index
 }
 
 // TestReplay replays the trace of a failed simulation, given by -trace: it says where the
@@ -327,7 +328,7 @@ func TestReplay(t *testing.T) {
 // may have no visible effect, because they are duplicates or a snapshot replaces them.
 func lastHashedApply(t *testing.T, events []traceEvent) int {
 	for i, e := range slices.Backward(events) {
-		if e.Kind != "apply" || e.Group == uint64(metaStream) || len(e.Data) < 30 {
+		if e.Kind != "apply" || e.Group == wire.MetaGroup || len(e.Data) < 30 {
 			continue
 		}
 		next := slices.IndexFunc(events[i+1:], func(x traceEvent) bool {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -208,7 +209,7 @@ func (p *runTap) found(i int, r *engine.Replica) error {
 	files, err := p.blocks(uint64(i), r)
 	m := r.Manifest()
 	at := m.Mark()
-	p.add(traceEvent{Kind: "found", Group: uint64(i), Index: m.Applied, Data: append(putBytes(nil, ""), o.Data...), Files: files,
+	p.add(traceEvent{Kind: "found", Group: uint64(i), Index: m.Applied, Data: append(wire.PutBytes(nil, ""), o.Data...), Files: files,
 		Mark: &at})
 	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
@@ -128,7 +129,7 @@ func TestTierAfterSplit(t *testing.T) {
 			return nil
 		})
 		first := c.nodes[leader].node.replicas.Shard(0).Manifest()
-		shared, down := first.Objects()[0].Key, without(without([]string{"n1", "n2", "n3"}, leader), pending)[0]
+		shared, down := first.Objects()[0].Key, peers.Without(peers.Without([]string{"n1", "n2", "n3"}, leader), pending)[0]
 		require.NoError(t, c.nodes[leader].node.RequireLevel(t.Context(), engine.LevelSplits))
 		c.stop(down)
 		require.NoError(t, c.nodes[leader].db.Split(t.Context(), 2))

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -26,7 +27,7 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 	}
 	g := n.groups.get(uint64(shard))
 	if g == nil {
-		return errNoReplica
+		return wire.ErrNoReplica
 	}
 	if n.clusterMap.current().Moving(shard) {
 		return fmt.Errorf("%w: waiting for a move of the shard to finish", model.ErrUnavailable)
@@ -70,9 +71,9 @@ func (n *Node) flushReplicas(ctx context.Context, g *group) error {
 	var all errgroup.Group
 	all.Go(func() error { return g.flush(ctx) })
 	for _, s := range g.voters() {
-		if name := string(s.Address); name != n.name && n.peers.link(name).Answers() {
+		if name := string(s.Address); name != n.name && n.peers.Link(name).Answers() {
 			all.Go(func() error {
-				if _, err := n.peers.link(name).Call(ctx, rpc.KindFlush, g.id, nil); errors.Is(err, model.ErrReadOnly) {
+				if _, err := n.peers.Link(name).Call(ctx, rpc.KindFlush, g.id, nil); errors.Is(err, model.ErrReadOnly) {
 					return fmt.Errorf("node %s: %w", name, err)
 				}
 				return nil
@@ -104,7 +105,7 @@ func (g *group) standFirst() {
 	for _, s := range voters {
 		probes.Go(func() error {
 			for name := string(s.Address); name != g.node.name && ctx.Err() == nil; time.Sleep(splitPoll) {
-				if _, err := g.node.peers.link(name).Call(ctx, rpc.KindLeader, g.id, nil); err == nil {
+				if _, err := g.node.peers.Link(name).Call(ctx, rpc.KindLeader, g.id, nil); err == nil {
 					break
 				}
 			}
@@ -128,7 +129,7 @@ func (g *group) standFirst() {
 func (n *Node) recordShard(m *placement.Map, shard int) error {
 	g := n.groups.get(uint64(shard))
 	if g == nil || !g.leads() {
-		return errNotLeader
+		return wire.ErrNotLeader
 	}
 	record := placement.ShardRecord{Replicas: slices.Clone(m.Shards[shard].Replicas)} // one of them may have no vote yet
 	for _, s := range g.voters() {                                                    // a concurrent move may have changed the parent

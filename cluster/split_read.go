@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -32,7 +33,7 @@ func splitsOf(l model.Layout) uint64 { return uint64(l.Shards - l.Base) }
 // groupsFor returns the groups whose local replicas can serve a read with a layout.
 func (n *Node) groupsFor(l model.Layout) []*group {
 	return slices.DeleteFunc(n.readableGroups(), func(g *group) bool {
-		return g.id != uint64(metaStream) && (int(g.id) >= l.Shards || n.replicas.Shard(int(g.id)).Behind(l))
+		return g.id != wire.MetaGroup && (int(g.id) >= l.Shards || n.replicas.Shard(int(g.id)).Behind(l))
 	})
 }
 

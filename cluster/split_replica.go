@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal"
@@ -116,15 +118,15 @@ func (n *Node) awaitChildren(ctx context.Context, shard int, offer []byte) error
 	}
 	g.skipsSplit.Store(true)
 	n.clusterMap.changed.raise()
-	ctx, cancel := context.WithTimeout(ctx, changeWait)
+	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 	defer cancel()
 	for {
 		missing := n.missingChildren(shard)
 		if len(missing) == 0 {
 			return nil
 		}
-		if err := pause(ctx); err != nil {
-			return errors.Join(fmt.Errorf("%w: shards %v, which were split from shard %d, must be fetched first", errBehind, missing, shard), err)
+		if err := peers.Pause(ctx); err != nil {
+			return errors.Join(fmt.Errorf("%w: shards %v, which were split from shard %d, must be fetched first", wire.ErrBehind, missing, shard), err)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -29,7 +30,7 @@ func (c *fleet) requestSplit(target int) {
 func (c *fleet) simulateSplits(rng *rand.Rand, target int) {
 	c.requestSplit(target)
 	traffic := func(except string) {
-		names := without(c.names(), except)
+		names := peers.Without(c.names(), except)
 		for range 1 + rng.IntN(6) {
 			_ = c.write(names[rng.IntN(len(names))], c.next.Add(3), 3) // the ledger records the outcome
 			_ = c.consistent(c.nodes[names[rng.IntN(len(names))]])     // it reports missing and duplicate samples

@@ -8,7 +8,7 @@ import "time"
 //
 // Three rules hold them together:
 //
-//  1. attemptWait is well below CommitTimeout: who gets no answer has time to ask another node.
+//  1. AttemptWait is well below CommitTimeout: who gets no answer has time to ask another node.
 //  2. feedWait and workWait are below rpc.SilenceTimeout: a node that has nothing to tell yet says
 //     so before it is taken for silent.
 //  3. An "Every" is the period while all is quiet, in case a wake-up was missed. The "Soon" or
@@ -40,9 +40,7 @@ const (
 	roundPace = 4 * time.Millisecond  // between the starts of rounds, for each proposal too many
 	roundMost = 20 * time.Millisecond // between them, however many there are
 
-	retryWait   = 20 * time.Millisecond  // between attempts; see also retryDelay
-	leaderWait  = 100 * time.Millisecond // between looks whether another leads meanwhile
-	attemptWait = time.Second            // for an answer, if no leader is known; doubles
+	leaderWait = 100 * time.Millisecond // between looks whether another leads meanwhile
 )
 
 // Leaders, and the disk of one.
@@ -71,7 +69,6 @@ const (
 // Nodes that form, enter, and are asked how they are.
 const (
 	formWait     = 200 * time.Millisecond // between rounds of asking
-	helloWait    = time.Second            // for who a node is
 	aloneEvery   = time.Second            // the first of a cluster looks whether the others have one
 	prefaceWait  = 5 * time.Second        // for what a node says first on a connection
 	tellEvery    = 10 * time.Second       // interval at which the log position is sent to the other nodes
@@ -92,7 +89,6 @@ const (
 const (
 	reconcileEvery = 2 * time.Second        // between looks at the map, besides whenever it changes
 	rejoinPause    = 300 * time.Millisecond // between them while a replica is not what it should be
-	changeWait     = 5 * time.Second        // for one change of a group's members
 
 	coordinateEvery  = time.Second            // between rounds, besides whenever the map changes
 	coordinateSoon   = 100 * time.Millisecond // between the steps of a move

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -214,9 +215,9 @@ func (c *trio) members(at string) error {
 }
 
 // view is what a group's leader says of it to a node.
-func (c *trio) view(at string, id uint64) (v *groupView) {
+func (c *trio) view(at string, id uint64) (v *wire.GroupView) {
 	c.t.Helper()
-	c.await("the members of "+groupName(id), func() (err error) {
+	c.await("the members of "+wire.GroupName(id), func() (err error) {
 		v, err = c.nodes[at].node.membership.of(context.Background(), id)
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -79,7 +80,7 @@ func (l *commitLedger) commitLocked(group, index uint64, e loggedEntry) {
 			l.mu.voters[group] = append(l.mu.voters[group], configurationEntry{index, e.voters})
 		}
 	case !l.mu.stopped && (was.sum != e.sum || was.term != e.term && min(was.term, e.term) != 0):
-		l.t.Errorf("%s: different entries were committed at index %d: %+v and %+v", groupName(group), index, was, e)
+		l.t.Errorf("%s: different entries were committed at index %d: %+v and %+v", wire.GroupName(group), index, was, e)
 		l.mu.stopped = true
 	}
 }

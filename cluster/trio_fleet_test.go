@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -147,7 +148,7 @@ func (c *fleet) gauge(name string) (sum float64) {
 // voterZones returns the zones of the metadata voters, sorted.
 func (c *fleet) voterZones() string {
 	var zones []string
-	for _, name := range c.first().leaders.voters(uint64(metaStream)) {
+	for _, name := range c.first().leaders.Voters(wire.MetaGroup) {
 		zones = append(zones, c.zones[name])
 	}
 	slices.Sort(zones)

@@ -20,6 +20,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"go.uber.org/goleak"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/engine"
@@ -90,7 +92,7 @@ func newTrioOn(t testing.TB, o Options, disk func(name string) vfs.FS) *trio {
 	c := emptyTrio(t, o, disk)
 	c.startAll()
 	for from, m := range c.nodes {
-		for _, to := range without(slices.Collect(maps.Keys(c.peers)), from) {
+		for _, to := range peers.Without(slices.Collect(maps.Keys(c.peers)), from) {
 			c.await("a connection to "+to, func() error { _, err := m.node.hello(c.ctx, to); return err })
 		}
 	}
@@ -108,10 +110,10 @@ func (c *trio) settle() {
 			for _, g := range m.node.groups.running() {
 				m.node.handOverTo(g, want[g.id]) // balance would transfer one group per tick
 				if leader, _ := g.raft.LeaderWithID(); string(leader) != want[g.id] {
-					err = fmt.Errorf("%s: %s is led by %q, want %s", name, groupName(g.id), leader, want[g.id])
+					err = fmt.Errorf("%s: %s is led by %q, want %s", name, wire.GroupName(g.id), leader, want[g.id])
 				}
 			}
-			if m.node.Staleness() == neverFresh {
+			if m.node.Staleness() == wire.NeverFresh {
 				err = fmt.Errorf("the staleness of %s is unknown", name)
 			}
 		}
@@ -484,14 +486,14 @@ func (c *trio) takeOut(name, by string) {
 	c.t.Helper()
 	n := c.nodes[by].node
 	for id := range n.allGroups() {
-		c.await("the removal of "+name+" from "+groupName(id), func() error {
+		c.await("the removal of "+name+" from "+wire.GroupName(id), func() error {
 			v, err := n.membership.of(c.t.Context(), id)
 			if err != nil {
 				return err
 			}
 			for _, s := range v.Servers {
 				if s.Node == name {
-					return errors.Join(errBehind, n.membership.change(c.t.Context(), id, &groupChange{Remove: s.ID}))
+					return errors.Join(wire.ErrBehind, n.membership.change(c.t.Context(), id, &wire.GroupChange{Remove: s.ID}))
 				}
 			}
 			g := n.groups.get(id)

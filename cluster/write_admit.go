@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -18,7 +19,7 @@ func (g *group) admit(p *proposal) error {
 	if len(p.op) > maxOperation {
 		return fmt.Errorf("%w: an operation of %d bytes exceeds the limit of %d bytes", rpc.ErrPeer, len(p.op), maxOperation)
 	}
-	if g.id != uint64(metaStream) {
+	if g.id != wire.MetaGroup {
 		p.op = g.node.replicas.LimitNewSeries(p.op)
 	}
 	op, refused := g.check(p.op)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -59,7 +60,7 @@ func TestEarlierVersionsHaveNoLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		apply(uint64(metaStream), op)
+		apply(wire.MetaGroup, op)
 		apply(0, unlimited(keyWith("longest", 2*model.MaxLabels)))
 		check := func(when string) {
 			t.Helper()

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -21,15 +23,15 @@ func (n *Node) Commit(ctx context.Context, ops []engine.Op) error {
 	for i := range ops {
 		groups[i] = uint64(ops[i].Shard)
 	}
-	ctx, cancel := n.liveness.whileMajorityAnswers(ctx, n.opts.CommitTimeout, groups)
+	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, groups)
 	defer cancel()
 	c := newCommit(ctx, n, ops)
 	defer c.end()
 	for open := len(ops); open > 0; {
 		select {
 		case <-ctx.Done():
-			if errors.Is(context.Cause(ctx), errCutOff) {
-				return errCutOff
+			if errors.Is(context.Cause(ctx), peers.ErrNoQuorum) {
+				return peers.ErrNoQuorum
 			}
 			return fmt.Errorf("%w: the write was not confirmed in time", model.ErrUnavailable)
 		case <-n.ctx.Done():
@@ -141,7 +143,7 @@ func (c *commit) overdue(i int) bool {
 	if now := c.n.leaders.local(uint64(c.ops[i].Shard)); now.name != "" {
 		return now != s.lead
 	}
-	return time.Since(s.sent) >= attemptWait<<min(s.number.Load()-1, 3)
+	return time.Since(s.sent) >= peers.AttemptWait<<min(s.number.Load()-1, 3)
 }
 
 // takeOutcome takes an outcome in; done if it is the success of the operation's last attempt.
@@ -175,11 +177,11 @@ func (c *commit) takeOutcome(o *outcome) (done bool, _ error) {
 // retryDelay returns the pause before the next attempt, given the previous pause. It grows slowly if there is no
 // leader, because a leadership transfer or a split usually ends within milliseconds.
 func retryDelay(previous time.Duration, err error) time.Duration {
-	next := max(retryWait/4, previous+previous/4)
+	next := max(peers.RetryWait/4, previous+previous/4)
 	if errors.Is(err, model.ErrOverloaded) {
-		next = max(retryWait, 2*previous)
+		next = max(peers.RetryWait, 2*previous)
 	}
-	return min(next, 10*retryWait)
+	return min(next, 10*peers.RetryWait)
 }
 
 // end leaves what has not been answered: what this node sends later overtakes it.
@@ -253,7 +255,7 @@ type metaOutcome struct {
 // again: a change of records whose first attempt was done in silence meets its own
 // guards then; see recordsStand.
 func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
-	ctx, cancel := n.liveness.whileMajorityAnswers(ctx, n.opts.CommitTimeout, []uint64{uint64(metaStream)})
+	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, []uint64{wire.MetaGroup})
 	defer cancel()
 	type answer struct {
 		metaOutcome
@@ -263,19 +265,19 @@ func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
 	for again := false; ; again = true {
 		done := make(chan answer, 1)
 		number = n.numbers.above(number)
-		n.forwarder.propose(uint64(metaStream), &proposal{stamp: stamp{life: n.life, number: number}, op: op, origin: rpc.OriginOf(ctx), overtaken: func() bool { return ctx.Err() != nil }, done: func(index uint64, r engine.Result, err error) { done <- answer{metaOutcome{index, r, again}, err} }})
+		n.forwarder.propose(wire.MetaGroup, &proposal{stamp: stamp{life: n.life, number: number}, op: op, origin: rpc.OriginOf(ctx), overtaken: func() bool { return ctx.Err() != nil }, done: func(index uint64, r engine.Result, err error) { done <- answer{metaOutcome{index, r, again}, err} }})
 		select {
 		case a := <-done:
 			if !errors.Is(a.err, model.ErrUnavailable) && !errors.Is(a.err, model.ErrOverloaded) {
 				return a.metaOutcome, a.err
 			}
-		case <-time.After(attemptWait):
+		case <-time.After(peers.AttemptWait):
 		case <-ctx.Done():
 			return metaOutcome{}, fmt.Errorf("%w: the metadata change was not confirmed in time", model.ErrUnavailable)
 		case <-n.ctx.Done():
 			return metaOutcome{}, model.ErrClosed
 		}
-		if pause(ctx) != nil {
+		if peers.Pause(ctx) != nil {
 			return metaOutcome{}, fmt.Errorf("%w: the metadata group has no leader", model.ErrUnavailable)
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
 )
 
 // A proposal that is not answered is tried again, perhaps another way. The first attempt may come
@@ -71,53 +71,15 @@ func (x *numbers) above(one uint64) uint64 {
 
 // put encodes a proposal behind its stamp.
 func (p *proposal) put(dst []byte) []byte {
-	return append(putUvarints(rpc.Room(dst, len(p.op)+32), p.stamp.term, p.stamp.life, p.stamp.number), p.op...)
+	return append(wire.PutUvarints(rpc.Room(dst, len(p.op)+32), p.stamp.term, p.stamp.life, p.stamp.number), p.op...)
 }
 
 // stamped decodes what put has encoded.
 func stamped(data []byte) (s stamp, op []byte, err error) {
-	d := decode(data)
+	d := wire.Decode(data)
 	s = stamp{d.Uvarint(), d.Uvarint(), d.Uvarint()}
 	if d.Bad {
 		return stamp{}, nil, rpc.ErrMessage
 	}
 	return s, d.B, nil
-}
-
-// putOutcome encodes what became of a forwarded operation: with how much was lost, unless it
-// was forwarded without a stamp.
-func putOutcome(dst []byte, index uint64, r *engine.Result, counted bool) []byte {
-	dst = putUvarints(dst, index, uint64(len(r.Refused)))
-	for _, x := range r.Refused {
-		dst = putBool(putUvarints(dst, uint64(x.Series)), x.Gone)
-	}
-	dst = putUvarints(dst, uint64(len(r.TooOld)))
-	for _, x := range r.TooOld {
-		dst = putUvarints(dst, uint64(x.Series))
-		if counted {
-			dst = putUvarints(dst, uint64(x.Samples), uint64(x.Histograms), uint64(x.Exemplars))
-		}
-	}
-	if r.Shards > 0 { // only after a split, which every node supports by then
-		dst = putUvarints(dst, uint64(r.Shards))
-	}
-	return dst
-}
-
-func (d *decoder) outcome(counted bool) (index uint64, r engine.Result) {
-	index = d.Uvarint()
-	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		r.Refused = append(r.Refused, engine.Refusal{Series: d.count(), Gone: d.bool()})
-	}
-	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		x := engine.Loss{Series: d.count()}
-		if counted {
-			x.Samples, x.Histograms, x.Exemplars = d.count(), d.count(), d.count()
-		}
-		r.TooOld = append(r.TooOld, x)
-	}
-	if len(d.B) > 0 {
-		r.Shards = d.count()
-	}
-	return index, r
 }

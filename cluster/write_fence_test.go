@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -120,7 +121,7 @@ func TestLateTerm(t *testing.T) {
 		earlier := stamp{term: g.raft.CurrentTerm() - 1, life: 1, number: 1}
 		var got error
 		p := &proposal{g: g, stamp: earlier, done: func(_ uint64, _ engine.Result, err error) { got = err }}
-		if g.submit(p); !errors.Is(got, errOvertaken) && !errors.Is(got, errNotLeader) {
+		if g.submit(p); !errors.Is(got, errOvertaken) && !errors.Is(got, wire.ErrNotLeader) {
 			t.Errorf("it was taken: %v", got)
 		}
 		p.g, got = g, nil
@@ -235,14 +236,14 @@ func TestEarlierVersion(t *testing.T) {
 				a := &rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())}
 				if m.Kind == rpc.KindPropose || m.Kind == rpc.KindRelay {
 					got <- *m
-					a = &rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: putOutcome(nil, 7, &engine.Result{TooOld: []engine.Loss{{Series: 2}}}, false)}
+					a = &rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutOutcome(nil, 7, &engine.Result{TooOld: []engine.Loss{{Series: 2}}}, false)}
 				}
 				w.Answer(a)
 			})
 			w.Close()
 			<-wrote
 		}()
-		l := n.peers.link("old:1")
+		l := n.peers.Link("old:1")
 		c.await("the connection", func() error {
 			if !l.Up() {
 				return errors.New("there is none")

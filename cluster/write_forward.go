@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -23,8 +24,8 @@ type forwarder struct {
 // linkTo returns the link on which a proposal to a group would go; nil if it stays here, or
 // the leader is not known.
 func (f *forwarder) linkTo(id uint64) *rpc.Link {
-	if l := f.leaders.known(id); l.name != "" && l.name != f.leaders.peers.me {
-		return f.leaders.peers.link(l.name)
+	if l := f.leaders.known(id); l.name != "" && l.name != f.leaders.peers.Self() {
+		return f.leaders.peers.Link(l.name)
 	}
 	return nil
 }
@@ -35,7 +36,7 @@ func (f *forwarder) propose(id uint64, p *proposal) {
 		f.proposeAsKnown(g, p)
 		return
 	}
-	if l := f.leaders.remembered(id); l.name != "" && l.name != f.leaders.peers.me {
+	if l := f.leaders.remembered(id); l.name != "" && l.name != f.leaders.peers.Self() {
 		f.forward(l, id, p)
 		return
 	}
@@ -46,8 +47,8 @@ func (f *forwarder) propose(id uint64, p *proposal) {
 			p.done(0, engine.Result{}, errOvertaken)
 			return
 		}
-		if err == nil && l.name == f.leaders.peers.me {
-			err = errNotLeader
+		if err == nil && l.name == f.leaders.peers.Self() {
+			err = wire.ErrNotLeader
 		}
 		if err != nil {
 			f.leaders.forget(id)
@@ -67,7 +68,7 @@ func (f *forwarder) proposeAsKnown(g *group, p *proposal) {
 		g.submit(p)
 		return
 	}
-	if l.name == "" || l.name == f.leaders.peers.me {
+	if l.name == "" || l.name == f.leaders.peers.Self() {
 		p.done(0, engine.Result{}, fmt.Errorf("%w: group %d has no leader", model.ErrUnavailable, g.id))
 		return
 	}
@@ -82,8 +83,8 @@ func (f *forwarder) forward(l lead, id uint64, p *proposal) {
 		f.forwardTo(l.name, rpc.KindWrite, id, p)
 		return
 	}
-	for _, via := range f.leaders.nodes() {
-		if via != f.leaders.peers.me && via != l.name && !f.silent(via) {
+	for _, via := range f.leaders.Nodes() {
+		if via != f.leaders.peers.Self() && via != l.name && !f.silent(via) {
 			f.forwardTo(via, rpc.KindRelayed, id, p)
 			return
 		}
@@ -93,7 +94,7 @@ func (f *forwarder) forward(l lead, id uint64, p *proposal) {
 }
 
 // silent tells whether a node does not answer this one, so that writes go via a peer.
-func (f *forwarder) silent(name string) bool { return f.leaders.peers.link(name).Silent(f.silence) }
+func (f *forwarder) silent(name string) bool { return f.leaders.peers.Link(name).Silent(f.silence) }
 
 // relay proposes, or sends to the leader, what comes from a node that can't reach it.
 func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, respond func([]byte, error)) {
@@ -104,8 +105,8 @@ func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, re
 		return
 	}
 	leader := f.leaders.known(id).name
-	if leader == "" || leader == f.leaders.peers.me || f.silent(leader) {
-		respond(nil, errNotLeader)
+	if leader == "" || leader == f.leaders.peers.Self() || f.silent(leader) {
+		respond(nil, wire.ErrNotLeader)
 		return
 	}
 	f.forwardTo(leader, rpc.KindWrite, id, p)
@@ -113,7 +114,7 @@ func (f *forwarder) relay(ctx context.Context, id uint64, s stamp, op []byte, re
 
 // forwardTo sends a proposal to a node, encoded before it returns.
 func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
-	l := f.leaders.peers.link(to)
+	l := f.leaders.peers.Link(to)
 	m := &rpc.Message{Kind: k, Group: id, Put: p.put}
 	plain := l.Plain.Load()
 	if plain {
@@ -129,9 +130,9 @@ func (f *forwarder) forwardTo(to string, k rpc.Kind, id uint64, p *proposal) {
 		var index uint64
 		var r engine.Result
 		if err == nil {
-			d := decode(b)
-			index, r = d.outcome(!plain)
-			err = d.end()
+			d := wire.Decode(b)
+			index, r = d.Outcome(!plain)
+			err = d.End()
 		} else {
 			f.leaders.forget(id)
 		}

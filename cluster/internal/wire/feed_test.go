@@ -1,4 +1,4 @@
-package cluster
+package wire
 
 import (
 	"math"
@@ -21,33 +21,33 @@ func sampleFeedBatch() *model.FeedBatch {
 // TestFeedBatch: a batch comes over as it was; what has no room is lost, and counted.
 func TestFeedBatch(t *testing.T) {
 	want := sampleFeedBatch()
-	decode := func(room int) *model.FeedBatch {
+	roundTrip := func(room int) *model.FeedBatch {
 		var got model.FeedBatch
-		d := decode(putFeedBatch(nil, want, room))
-		if d.feedBatch(&got); d.end() != nil {
-			t.Fatal(d.end())
+		d := Decode(PutFeedBatch(nil, want, room))
+		if d.FeedBatch(&got); d.End() != nil {
+			t.Fatal(d.End())
 		}
 		return &got
 	}
-	if got := decode(1 << 20); !reflect.DeepEqual(got, want) {
+	if got := roundTrip(1 << 20); !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v, want %+v", got, want)
 	}
-	if got := decode(1); len(got.Samples) != 1 || got.Lost != 5 {
+	if got := roundTrip(1); len(got.Samples) != 1 || got.Lost != 5 {
 		t.Fatalf("%+v", got)
 	}
 }
 
 func FuzzFeedBatch(f *testing.F) {
-	f.Add(putFeedBatch(nil, sampleFeedBatch(), 1<<20))
-	f.Add(putFeedBatch(nil, &model.FeedBatch{Cut: 5}, 1<<20))
+	f.Add(PutFeedBatch(nil, sampleFeedBatch(), 1<<20))
+	f.Add(PutFeedBatch(nil, &model.FeedBatch{Cut: 5}, 1<<20))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var x, y model.FeedBatch
-		d := decode(b)
-		if d.feedBatch(&x); d.end() != nil {
+		d := Decode(b)
+		if d.FeedBatch(&x); d.End() != nil {
 			return
 		}
-		again := decode(putFeedBatch(nil, &x, math.MaxInt))
-		if again.feedBatch(&y); again.end() != nil || len(y.Samples) != len(x.Samples) || len(y.Series) != len(x.Series) || y.Lost != x.Lost || y.Cut != x.Cut || y.Reset != x.Reset || y.Expired != x.Expired {
+		again := Decode(PutFeedBatch(nil, &x, math.MaxInt))
+		if again.FeedBatch(&y); again.End() != nil || len(y.Samples) != len(x.Samples) || len(y.Series) != len(x.Series) || y.Lost != x.Lost || y.Cut != x.Cut || y.Reset != x.Reset || y.Expired != x.Expired {
 			t.Fatalf("%+v, want %+v", y, x)
 		}
 	})

@@ -1,10 +1,13 @@
-package cluster
+package peers
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 // A node that is cut off can't know it from its groups alone: it waits for a leader, as a sound
@@ -19,9 +22,17 @@ import (
 // A partition may cut the connection of two nodes and leave all others. So what was sent to a node
 // that has fallen silent is sent again: via a peer, if that node still leads.
 
-// liveness tells which of the other nodes answer this one.
-type liveness struct {
-	leaders *leaders
+// Groups describes the Raft groups. Its methods must be safe for concurrent use, and must not block.
+type Groups interface {
+	Nodes() []string           // all members of the cluster
+	Voters(id uint64) []string // the nodes that vote in a group
+	Leaderless() bool          // whether a local replica knows no leader
+}
+
+// Liveness tells which of the other nodes answer this one.
+type Liveness struct {
+	pool    *Pool
+	groups  Groups
 	timeout time.Duration
 	wake    chan struct{} // something begins to wait
 	mu      struct {
@@ -39,16 +50,16 @@ type waiter struct {
 	end    context.CancelCauseFunc
 }
 
-func newLiveness(leaders *leaders, timeout time.Duration) *liveness {
-	l := &liveness{leaders: leaders, timeout: timeout, wake: make(chan struct{}, 1)}
+func NewLiveness(pool *Pool, groups Groups, timeout time.Duration) *Liveness {
+	l := &Liveness{pool: pool, groups: groups, timeout: timeout, wake: make(chan struct{}, 1)}
 	l.mu.waiting, l.mu.answered, l.mu.probed = map[*waiter]struct{}{}, map[string]time.Time{}, map[string]bool{}
 	return l
 }
 
-// whileMajorityAnswers returns a context that ends, its cause being errCutOff, when this node
+// WithQuorum returns a context that ends, its cause being ErrNoQuorum, when this node
 // is found to reach no majority of one of the groups, a little after the call at the
 // earliest.
-func (l *liveness) whileMajorityAnswers(ctx context.Context, wait time.Duration, groups []uint64) (context.Context, context.CancelFunc) {
+func (l *Liveness) WithQuorum(ctx context.Context, wait time.Duration, groups []uint64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	cctx, end := context.WithCancelCause(ctx)
 	w := &waiter{groups, end}
@@ -74,8 +85,8 @@ func (l *liveness) whileMajorityAnswers(ctx context.Context, wait time.Duration,
 	}
 }
 
-// run is the goroutine that asks for signs of life while there is a reason to, until ctx ends.
-func (l *liveness) run(ctx context.Context) {
+// Run is the goroutine that asks for signs of life while there is a reason to, until ctx ends.
+func (l *Liveness) Run(ctx context.Context) {
 	next := time.NewTimer(l.timeout)
 	defer next.Stop()
 	for {
@@ -86,22 +97,22 @@ func (l *liveness) run(ctx context.Context) {
 			return
 		}
 		wait := l.timeout
-		if l.probeAll(ctx, l.leaders.groups.leaderless()) {
+		if l.probeAll(ctx, l.groups.Leaderless()) {
 			wait /= 4
-			for _, link := range l.leaders.peers.links() {
+			for _, link := range l.pool.links() {
 				link.GiveUpWrites(l.timeout / 2)
 			}
 		}
 		next.Reset(wait)
 		for w := range l.waiters() {
-			if slices.ContainsFunc(w.groups, l.cutOff) {
-				w.end(errCutOff)
+			if slices.ContainsFunc(w.groups, l.lacksQuorum) {
+				w.end(ErrNoQuorum)
 			}
 		}
 	}
 }
 
-func (l *liveness) waiters() map[*waiter]struct{} {
+func (l *Liveness) waiters() map[*waiter]struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := map[*waiter]struct{}{}
@@ -112,7 +123,7 @@ func (l *liveness) waiters() map[*waiter]struct{} {
 }
 
 // probeAll asks every node that has nothing to answer yet, if there is a reason to.
-func (l *liveness) probeAll(ctx context.Context, reason bool) bool {
+func (l *Liveness) probeAll(ctx context.Context, reason bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !reason && len(l.mu.waiting) == 0 {
@@ -123,20 +134,20 @@ func (l *liveness) probeAll(ctx context.Context, reason bool) bool {
 	if l.mu.since.IsZero() {
 		l.mu.since = time.Now()
 	}
-	for _, name := range l.leaders.nodes() {
-		if name == l.leaders.peers.me || l.mu.probed[name] {
+	for _, name := range l.groups.Nodes() {
+		if name == l.pool.me || l.mu.probed[name] {
 			continue
 		}
 		l.mu.probed[name] = true
-		l.leaders.peers.wg.Go(func() { l.probe(ctx, name) })
+		l.pool.wg.Go(func() { l.probe(ctx, name) })
 	}
 	return true
 }
 
-func (l *liveness) probe(ctx context.Context, name string) {
+func (l *Liveness) probe(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
-	_, err := l.leaders.peers.askTerms(ctx, name)
+	_, err := l.pool.Progress(ctx, name)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.probed[name] = false
@@ -145,22 +156,25 @@ func (l *liveness) probe(ctx context.Context, name string) {
 	}
 }
 
-// cutOff tells whether no majority of a group's voters has answered for as long as the timeout.
-func (l *liveness) cutOff(id uint64) bool {
-	voters := l.leaders.voters(id)
+// lacksQuorum tells whether no majority of a group's voters has answered for as long as the timeout.
+func (l *Liveness) lacksQuorum(id uint64) bool {
+	voters := l.groups.Voters(id)
 	missing := len(voters)/2 + 1
 	for _, name := range voters {
-		if name == l.leaders.peers.me || !l.unresponsive(name) {
+		if name == l.pool.me || !l.Unresponsive(name) {
 			missing--
 		}
 	}
 	return len(voters) > 0 && missing > 0
 }
 
-// unresponsive tells whether another node has given no sign of life for as long as the timeout,
+// Unresponsive tells whether another node has given no sign of life for as long as the timeout,
 // although it was asked for one. One that works on a request gives it.
-func (l *liveness) unresponsive(name string) bool {
+func (l *Liveness) Unresponsive(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.mu.since.IsZero() && time.Since(l.mu.since) >= l.timeout && time.Since(l.mu.answered[name]) >= l.timeout
 }
+
+// ErrNoQuorum: this node reaches no majority of a group.
+var ErrNoQuorum = fmt.Errorf("%w: this node cannot reach a quorum of the nodes that store the data", model.ErrUnavailable)

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"maps"
@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// addressBook knows at which addresses nodes listen. Raft and the links know nodes by name
+// AddressBook knows at which addresses nodes listen. Raft and the links know nodes by name
 // alone, so that a node may come back at another address.
-type addressBook struct {
+type AddressBook struct {
 	seeds map[string]string // of the options; immutable
 	mu    struct {
 		sync.Mutex
@@ -20,15 +20,15 @@ type addressBook struct {
 	}
 }
 
-func newAddressBook(seeds map[string]string) *addressBook {
-	b := &addressBook{seeds: seeds}
+func NewAddressBook(seeds map[string]string) *AddressBook {
+	b := &AddressBook{seeds: seeds}
 	b.mu.said, b.mu.listed, b.mu.hints = map[string]string{}, map[string]string{}, map[string]map[string]string{}
 	return b
 }
 
-// addressesOf returns where a node may listen, the best guess first. What is not a node's name
+// Lookup returns where a node may listen, the best guess first. What is not a node's name
 // is an address.
-func (b *addressBook) addressesOf(name string) []string {
+func (b *AddressBook) Lookup(name string) []string {
 	if strings.Contains(name, ":") {
 		return []string{name}
 	}
@@ -47,22 +47,22 @@ func (b *addressBook) addressesOf(name string) []string {
 	return out
 }
 
-func (b *addressBook) noteSaid(name, addr string) {
+func (b *AddressBook) SetGreeted(name, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.said[name] = addr
 }
 
-// noteHints replaces the addresses that a source has reported.
-func (b *addressBook) noteHints(source string, addresses map[string]string) {
+// SetHints replaces the addresses that a source has reported.
+func (b *AddressBook) SetHints(source string, addresses map[string]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.hints[source] = addresses
 }
 
-// advertised returns this node's address, and those that peers have sent in their greetings. It omits hints,
+// Advertised returns this node's address, and those that peers have sent in their greetings. It omits hints,
 // so that an outdated address does not circulate.
-func (b *addressBook) advertised(name, addr string) map[string]string {
+func (b *AddressBook) Advertised(name, addr string) map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	addresses := maps.Clone(b.mu.said)
@@ -70,7 +70,7 @@ func (b *addressBook) advertised(name, addr string) map[string]string {
 	return addresses
 }
 
-func (b *addressBook) noteListed(name, addr string) {
+func (b *AddressBook) SetListed(name, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.listed[name] = addr

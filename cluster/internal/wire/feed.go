@@ -1,4 +1,4 @@
-package cluster
+package wire
 
 import (
 	"encoding/binary"
@@ -27,33 +27,30 @@ import (
 //
 // A series' key comes once in a feed, before its first sample.
 
-// maxFeedBytes bounds the samples of one answer; what goes past it is lost to the feed.
-const maxFeedBytes = 32 << 20
-
-func putFeedBatch(dst []byte, b *model.FeedBatch, room int) []byte {
-	dst = putUvarints(dst, uint64(len(b.Series)))
+func PutFeedBatch(dst []byte, b *model.FeedBatch, room int) []byte {
+	dst = PutUvarints(dst, uint64(len(b.Series)))
 	for i := range b.Series {
-		dst = putBytes(putUvarints(dst, uint64(b.Series[i].ID)), model.AppendKey(nil, b.Series[i].Labels))
+		dst = PutBytes(PutUvarints(dst, uint64(b.Series[i].ID)), model.AppendKey(nil, b.Series[i].Labels))
 	}
 	var samples []byte
 	n, prev := 0, int64(0)
 	for ; n < len(b.Samples) && len(samples) < room; n++ {
 		x := &b.Samples[n]
-		samples = putUvarints(samples, uint64(x.Series))
+		samples = PutUvarints(samples, uint64(x.Series))
 		samples = binary.AppendVarint(binary.AppendVarint(samples, x.T-prev), x.ST)
 		prev = x.T
-		if samples = putBool(samples, x.Hist != nil); x.Hist != nil {
-			samples = putBytes(samples, engine.AppendHistogram(nil, x.Hist))
+		if samples = PutBool(samples, x.Hist != nil); x.Hist != nil {
+			samples = PutBytes(samples, engine.AppendHistogram(nil, x.Hist))
 		} else {
 			samples = binary.LittleEndian.AppendUint64(samples, math.Float64bits(x.V))
 		}
 	}
-	dst = append(putUvarints(dst, uint64(n)), samples...)
+	dst = append(PutUvarints(dst, uint64(n)), samples...)
 	dst = binary.AppendVarint(dst, b.Cut)
-	dst = appendFeedFlags(putUvarints(dst, uint64(b.Lost)+uint64(len(b.Samples)-n)), b)
-	dst = putUvarints(dst, uint64(len(b.Applied)))
+	dst = appendFeedFlags(PutUvarints(dst, uint64(b.Lost)+uint64(len(b.Samples)-n)), b)
+	dst = PutUvarints(dst, uint64(len(b.Applied)))
 	for _, a := range b.Applied {
-		dst = putUvarints(dst, uint64(a.Shard), a.Index)
+		dst = PutUvarints(dst, uint64(a.Shard), a.Index)
 	}
 	return dst
 }
@@ -77,16 +74,16 @@ func appendFeedFlags(dst []byte, b *model.FeedBatch) []byte {
 	return binary.AppendVarint(append(dst, flags|feedExpired), b.Expired)
 }
 
-func (d *decoder) feedBatch(b *model.FeedBatch) {
+func (d *Decoder) FeedBatch(b *model.FeedBatch) {
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		b.Series = append(b.Series, model.FeedSeries{ID: d.number(), Labels: d.labels()})
+		b.Series = append(b.Series, model.FeedSeries{ID: d.seriesID(), Labels: d.Labels()})
 	}
 	prev := int64(0)
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		x := model.FeedSample{Series: d.number()}
+		x := model.FeedSample{Series: d.seriesID()}
 		prev += d.Varint()
 		x.T, x.ST = prev, d.Varint()
-		if d.bool() {
+		if d.Bool() {
 			h, err := engine.DecodeHistogram(d.Bytes(), x.T, x.ST)
 			if err != nil {
 				d.Bad = true
@@ -109,6 +106,6 @@ func (d *decoder) feedBatch(b *model.FeedBatch) {
 		b.Expired = d.Varint()
 	}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		b.Applied = append(b.Applied, model.ShardIndex{Shard: d.count(), Index: d.Uvarint()})
+		b.Applied = append(b.Applied, model.ShardIndex{Shard: d.Count(), Index: d.Uvarint()})
 	}
 }

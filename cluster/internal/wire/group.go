@@ -1,0 +1,84 @@
+package wire
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// MetaGroup is the ID of the metadata group. The ID of any other group is the number of its shard.
+const MetaGroup uint64 = 1 << 16
+
+// GroupName returns the name of a group in messages and in the cluster status.
+func GroupName(id uint64) string {
+	if id == MetaGroup {
+		return "metadata"
+	}
+	return fmt.Sprintf("shard %d", id)
+}
+
+// ServerID is how Raft knows a node.
+func ServerID(name, incarnation string) raft.ServerID {
+	return raft.ServerID(name + "@" + incarnation)
+}
+
+// NodeName returns the name in a Raft id.
+func NodeName(id raft.ServerID) string {
+	name, _, _ := strings.Cut(string(id), "@")
+	return name
+}
+
+// NeverFresh is the staleness of a replica that has not caught up with a leader since it started.
+// It exceeds every other staleness, and nodes exchange it as is.
+const NeverFresh time.Duration = math.MaxInt64
+
+// GroupView is what a group's leader says of it.
+type GroupView struct {
+	Index    uint64       `json:"index"` // of the configuration
+	Term     uint64       `json:"term"`
+	Consumed uint64       `json:"consumed"` // by the leader's state machine
+	Leader   string       `json:"leader"`
+	Servers  []ServerView `json:"servers"`
+}
+
+type ServerView struct {
+	ID    raft.ServerID `json:"id"`
+	Node  string        `json:"node"`
+	Voter bool          `json:"voter"`
+}
+
+func (v *GroupView) Find(id raft.ServerID) *ServerView {
+	for i := range v.Servers {
+		if v.Servers[i].ID == id {
+			return &v.Servers[i]
+		}
+	}
+	return nil
+}
+
+// VotesOn reports whether a voter is on the named node.
+func (v *GroupView) VotesOn(name string) bool {
+	return slices.ContainsFunc(v.Servers, func(s ServerView) bool { return s.Voter && s.Node == name })
+}
+
+func (v *GroupView) Votes(id raft.ServerID) bool {
+	s := v.Find(id)
+	return s != nil && s.Voter
+}
+
+// GroupChange is a change of a group's members. Only one of Add to Transfer is set.
+type GroupChange struct {
+	Add      raft.ServerID `json:"add,omitempty"`     // without a vote
+	Promote  raft.ServerID `json:"promote,omitempty"` // if it has caught up
+	Demote   raft.ServerID `json:"demote,omitempty"`
+	Remove   raft.ServerID `json:"remove,omitempty"`
+	Transfer string        `json:"transfer,omitempty"` // the leadership to a node; "*": to any
+	// Voters, if set, replaces the change by one to exactly these voters. Older versions ignore it.
+	Voters []raft.ServerID `json:"voters,omitempty"`
+	// Prev is the configuration that the change is meant for; 0: any.
+	Prev uint64 `json:"prev,omitempty"`
+}

@@ -1,0 +1,179 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/histogram"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func sampleColumns() *model.Columns {
+	h := &histogram.Histogram{Schema: 1, Count: 3, Sum: 2.5, PositiveSpans: []histogram.Span{{Offset: 0, Length: 2}}, PositiveBuckets: []int64{1, 1}}
+	return &model.Columns{T: []int64{-5, 0, 1 << 50}, V: []float64{math.Copysign(0, -1), math.Float64frombits(0x7ff0000000000002), 3}, ST: []int64{0, 1, 2},
+		Estimates: []model.Estimate{{MinT: -4, MaxT: 6, Last: 2.5, Gauge: true, Before: 30}, {MinT: 8, MaxT: 8, Before: 60}},
+		Hist:      []model.HistogramSample{{T: 7, ST: 3, H: h}, {T: 9, FH: h.ToFloat(nil)}}}
+}
+
+// TestColumnsInPieces: a series comes over in pieces of any size bit for bit.
+func TestColumnsInPieces(t *testing.T) {
+	want := sampleColumns()
+	for room := range 200 {
+		got, at := &model.Columns{Fill: model.FillSpread}, Offset{}
+		for more := true; more; {
+			var b []byte
+			b, at, more = PutColumns(nil, want, at, room)
+			d := Decode(b)
+			if m := d.Columns(got); m != more || d.End() != nil {
+				t.Fatalf("room %d at %+v: more is %v, want %v; %v", room, at, m, more, d.End())
+			}
+		}
+		if len(got.T) != 3 || len(got.Hist) != 2 || !reflect.DeepEqual(got.T, want.T) || !reflect.DeepEqual(got.ST, want.ST) || !reflect.DeepEqual(got.Hist, want.Hist) ||
+			!slices.Equal(got.Estimates, want.Estimates) {
+			t.Fatalf("room %d: %+v", room, got)
+		}
+		for i, v := range got.V {
+			if math.Float64bits(v) != math.Float64bits(want.V[i]) {
+				t.Fatalf("room %d: value %d is %x", room, i, math.Float64bits(v))
+			}
+		}
+	}
+}
+
+func FuzzColumns(f *testing.F) {
+	b, _, _ := PutColumns(nil, sampleColumns(), Offset{}, 1<<20)
+	f.Add(b)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var c model.Columns
+		d := Decode(b)
+		if d.Columns(&c); d.End() == nil && (len(c.T) != len(c.V) || len(c.ST) > len(c.T)) {
+			t.Fatalf("%d times, %d values, %d start times", len(c.T), len(c.V), len(c.ST))
+		}
+	})
+}
+
+func FuzzSelectRequest(f *testing.F) {
+	one := &model.SelectRequest{MinT: -1, MaxT: 9, MaxSeries: 3, Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "a", "b.*")}}
+	f.Add(PutSelect(nil, []int{1, 5}, one))
+	f.Add(PutSelect(nil, []int{5, 1}, one, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}))
+	f.Add(PutSelect(nil, []int{5, 5}, one))
+	f.Add(PutSelect(nil, []int{5}, WithLimits([]*model.SelectRequest{{Limit: 7, Matchers: one.Matchers}}, "replica")...))
+	f.Add(PutSelect(nil, []int{-5}, one))
+	f.Add([]byte("\x0201000\x010\x010\x00")) // a matcher of no kind, which panics when it is asked
+	f.Fuzz(func(t *testing.T, b []byte) {
+		d := Decode(b)
+		shards, reqs, together := d.SelectRequests()
+		if d.End() != nil {
+			return
+		}
+		if sorted := slices.Sorted(slices.Values(shards)); len(slices.Compact(sorted)) != len(shards) {
+			t.Fatalf("a shard is held twice: %v", shards)
+		}
+		if slices.ContainsFunc(shards, func(s int) bool { return s < 0 }) {
+			t.Fatalf("shards %v", shards)
+		}
+		again := Decode(PutSelect(nil, shards, WithLimits(reqs, together)...))
+		if s, r, _ := again.SelectRequests(); again.End() != nil || !slices.Equal(s, shards) || !slices.EqualFunc(r, reqs, sameRequest) {
+			t.Fatalf("%v %+v, want %v %+v", s, r, shards, reqs)
+		}
+	})
+}
+
+func sameRequest(a, b *model.SelectRequest) bool {
+	return a.MinT == b.MinT && a.MaxT == b.MaxT && a.MaxSeries == b.MaxSeries && slices.EqualFunc(a.Matchers, b.Matchers,
+		func(a, b *labels.Matcher) bool { return a.String() == b.String() })
+}
+
+func FuzzExemplars(f *testing.F) {
+	f.Add(PutExemplars(nil, []model.SeriesExemplars{{Labels: labels.FromStrings("a", "b"), Exemplars: []model.Exemplar{{T: 1, Value: 2, Labels: []byte{}}}}}))
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		Decode(b).Exemplars()
+		Decode(b).Strings()
+	})
+}
+
+func FuzzChanges(f *testing.F) {
+	f.Add(PutChangesRequest(&ChangesRequest{Life: 1, ShardCount: 8, Shards: []int{1, 5}, ChangesRequest: model.ChangesRequest{Since: model.Revision{3, 4}, Label: "replica"}}))
+	f.Add(PutChanges(&model.Changes{Revision: model.Revision{3, 4}, Times: []model.TimeRange{{MinT: math.MinInt64, MaxT: 7}}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		d := Decode(b)
+		if r := d.ChangesRequest(); d.End() == nil {
+			if again := Decode(PutChangesRequest(r)).ChangesRequest(); !reflect.DeepEqual(again, r) {
+				t.Errorf("got %+v, want %+v", again, r)
+			}
+		}
+		d = Decode(b)
+		if c := d.Changes(2); d.End() == nil {
+			if again := Decode(PutChanges(c)).Changes(2); !reflect.DeepEqual(again, c) {
+				t.Errorf("got %+v, want %+v", again, c)
+			}
+		}
+	})
+}
+
+func FuzzObjectReads(f *testing.F) {
+	ctx := model.AllowOmissions(f.Context())
+	omissions, _ := model.OmissionsOf(ctx)
+	omissions.AddObject(model.ObjectOmission{Shard: 1, MinT: -5, MaxT: 5, Cause: "denied"})
+	f.Add(PutObjectReads(ctx, nil))
+	f.Add([]byte{ReadObjects, 1, 100})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		Decode(b).ReadMode()
+		Decode(b).ObjectReads(t.Context())
+		Decode(b).ObjectReads(model.AllowOmissions(t.Context()))
+	})
+}
+
+func FuzzWork(f *testing.F) {
+	f.Add(PutWork(&WorkRequest{1, 2, time.Second, []int{1, 5}, []byte("x")}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		d := Decode(b)
+		w := d.Work()
+		if d.End() != nil {
+			return
+		}
+		again := Decode(PutWork(w))
+		if x := again.Work(); again.End() != nil || fmt.Sprint(x) != fmt.Sprint(w) {
+			t.Fatalf("%v, want %v", x, w)
+		}
+	})
+}
+
+func TestWindowedSeriesInSeveralPieces(t *testing.T) {
+	want := model.Columns{Bytes: 1, Summarized: 2, RolledUp: 3}
+	for i := range 100 {
+		want.T, want.V, want.N = append(want.T, int64(i)), append(want.V, float64(i)), append(want.N, int32(1+i*i))
+	}
+	w := model.Windows{First: -5, Step: 7, Width: 9, Count: 11, Need: model.NeedSum}
+	if got, fill := Decode(PutWindows(nil, w, model.FillHold)).Windows(); got != w || fill != model.FillHold {
+		t.Errorf("got %+v, want %+v", got, w)
+	}
+	var got model.Columns
+	for at, more := (Offset{}), true; more; {
+		piece, next, _ := PutColumns(nil, &want, at, 200)
+		d := Decode(append(PutWindowCounts(nil, &want, at, next), piece...))
+		if at, more = next, d.Piece(&got, w); d.End() != nil {
+			t.Fatal(d.End())
+		}
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// TestLimitIsRejectedAsMalformed checks the response of a decoder without limits, on which the fallback
+// for older nodes depends.
+func TestLimitIsRejectedAsMalformed(t *testing.T) {
+	d := Decode(PutSelect(nil, []int{0}, WithLimits([]*model.SelectRequest{{Limit: 7}}, "replica")...))
+	if d.SelectRequest(); !errors.Is(d.End(), rpc.ErrMessage) {
+		t.Error(d.End())
+	}
+}

@@ -1,0 +1,28 @@
+package wire
+
+import (
+	"time"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// WorkRequest asks for work on shards. left is the time it may take, 0: any.
+type WorkRequest struct {
+	ID, Life uint64
+	Timeout  time.Duration
+	Shards   []int
+	Request  []byte
+}
+
+func PutWork(w *WorkRequest) []byte {
+	b := PutUvarints(nil, w.ID, w.Life, uint64(w.Timeout))
+	return PutBytes(PutShards(b, w.Shards), w.Request)
+}
+
+func (d *Decoder) Work() *WorkRequest {
+	w := &WorkRequest{ID: d.Uvarint(), Life: d.Uvarint(), Timeout: time.Duration(d.Uvarint()), Shards: d.Shards(), Request: d.Bytes()}
+	if w.ID == 0 || w.Timeout < 0 || len(w.Request) > model.MaxExtendedFragmentRequest {
+		d.Bad = true
+	}
+	return w
+}
