@@ -39,7 +39,7 @@
 //     (write_rounds.go).
 //  4. Raft writes the entry to the leader's log and concurrently sends it to the followers
 //     (raftlog.Store, group_transport.go). The leader counts towards the quorum only after its own
-//     log is synced (ownFirst).
+//     log is synced (awaitLocalSync).
 //  5. When a quorum has synced the entry, it is committed and the write is durable.
 //  6. The leader applies the entry to its shard and responds (group_fsm.go, group.answerEntries). The
 //     other replicas apply the same entries in the same order.

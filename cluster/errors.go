@@ -80,18 +80,8 @@ var (
 	errNoWorker = fmt.Errorf("%w: this node is not ready to evaluate query fragments", model.ErrUnavailable)
 )
 
-// What Raft is told.
+// Rejected snapshots.
 var (
-	// errBusy: a group's Raft does not keep up with the requests for it.
-	errBusy = errors.New("too many requests are queued for this Raft group")
-	// errMixed: see wellFormed.
-	errMixed = errors.New("the sender's Raft log was truncated while the request was being built")
-	// errLaterTerm: a follower is in a later term. Raft takes any answer to a heartbeat for a sign
-	// that it is followed, and would go on to lead in the old term until it has an entry to send.
-	errLaterTerm = fmt.Errorf("%w: another node has a later Raft term", model.ErrUnavailable)
-	// errStalled: the node's disk hangs. Raft's heartbeats come from goroutines of their own, so
-	// that a leader whose disk hangs would stay one for ever.
-	errStalled = errors.New("the WAL disk is stalled")
 	// errCovered and errOverruled refuse a leader's state; see sink.Write.
 	errCovered   = errors.New("the Raft log already contains all entries of the snapshot")
 	errOverruled = errors.New("the end of the Raft log conflicts with the snapshot and must be truncated first")
@@ -99,8 +89,6 @@ var (
 
 // Log recovery.
 var (
-	// errBelowFloor: a log lacks entries that this node acknowledged.
-	errBelowFloor = fmt.Errorf("%w: the Raft log may lack acknowledged entries", model.ErrUnavailable)
 	// errOldCopy: a node runs on an older copy of its folder, or a damaged one, and has not heard
 	// yet what it lacks.
 	errOldCopy = fmt.Errorf("%w: the requesting node has lost data since it last connected", model.ErrUnavailable)

@@ -419,7 +419,7 @@ func (j *joinedFeed) pollHereLocked(dst *model.FeedBatch) error {
 
 // anyUnheard tells whether one of the replicas here may lack what was committed a while ago.
 func (n *Node) anyUnheard(shards []int) bool {
-	now := n.ageClock.now()
+	now := n.ageClock.Now()
 	return slices.ContainsFunc(shards, func(s int) bool { g := n.groups.get(uint64(s)); return g == nil || g.unheard(now) })
 }
 

@@ -57,7 +57,7 @@ func (r *feedRoutes) findUnheard() []int {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, g := range r.n.readableGroups() {
-		if g.id == wire.MetaGroup || !g.unheard(r.n.ageClock.now()) {
+		if g.id == wire.MetaGroup || !g.unheard(r.n.ageClock.Now()) {
 			continue
 		}
 		wg.Go(func() {
@@ -86,7 +86,7 @@ func (r *feedRoutes) heardElsewhere(ctx context.Context, g *group) bool {
 func staysUnheard(g *group) bool {
 	ctx, cancel := context.WithTimeout(g.ctx, g.node.opts.livenessTimeout())
 	defer cancel()
-	for g.unheard(g.node.ageClock.now()) {
+	for g.unheard(g.node.ageClock.Now()) {
 		if peers.Pause(ctx) != nil {
 			return g.ctx.Err() == nil
 		}

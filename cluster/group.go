@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -36,7 +37,7 @@ type group struct {
 	store       *raftlog.Store
 	cached      *raftlog.Cached // store, for Raft
 	snaps       *snapshots
-	trans       *transport
+	trans       *transport.Transport
 	raft        *raft.Raft
 	started     atomic.Pointer[raft.Raft] // raft, for what Raft calls while it starts
 	marks       marks
@@ -44,10 +45,11 @@ type group struct {
 	join        func(dst, op []byte) []byte // how operations make an entry
 	check       func(op []byte) (admitted []byte, refused []int)
 	fence       fence
-	recoverTo   atomic.Uint64 // index that the replica must apply before it serves reads; see recovering
-	quarantined atomic.Bool   // the replica has diverged, and another begins in its place
-	skipsSplit  atomic.Bool   // the leader has offered a snapshot in place of a split; see awaitChildren
-	stuckCount  int           // how often in a row unstick saw a candidate with a leader; its own
+	recoverTo   atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering
+	quarantined atomic.Bool                      // the replica has diverged, and another begins in its place
+	skipsSplit  atomic.Bool                      // the leader has offered a snapshot in place of a split; see awaitChildren
+	floor       atomic.Pointer[raftlog.Position] // see group_votes.go; nil if there is none
+	stuckCount  int                              // how often in a row unstick saw a candidate with a leader; its own
 	handing     struct {
 		sync.Mutex
 		not time.Time // before it leadership is not handed over
@@ -91,8 +93,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.store = raftlog.New(&raftlog.Options{Log: log, Stream: wal.StreamID(id), Fail: n.fail, Observer: n.opts.tap, Leads: g.storesOwnEntries, SendsEarly: g.sendsEarly, Flushed: m.mark, Applied: g.fsm.consumed})
 	g.cached = raftlog.NewCached(g.store, func() int { return cacheBytes / max(1, len(n.groups.running())) })
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}
-	g.trans = &transport{node: n, ctx: g.ctx, group: id, rpcs: make(chan raft.RPC, rpcQueue), consumed: g.fsm.consumed, follows: g.follows, covers: g.covers, rejectDiverged: g.rejectDiverged, rebase: g.store.Rebase, waitSynced: g.store.WaitSynced,
-		led: g.ledIndex, announce: g.announceOwn, pause: g.healPause, admitCandidate: g.admitCandidate}
+	g.trans = transport.New(g.ctx, transport.Host{ID: n.raftID, Life: n.life, Peers: n.peers, Ticker: n.heartbeats, Clock: n.ageClock, WG: &n.wg}, id, g, g.store)
 	g.join, g.check = engine.JoinPayload, engine.Admit
 	return g
 }
@@ -112,7 +113,7 @@ func (g *group) start(first *raft.Configuration, joining bool) error {
 	c.SnapshotThreshold = 1 << 62 // the engine says when
 	c.SnapshotInterval = 24 * time.Hour
 	c.NoLegacyTelemetry = true
-	c.Logger = newRaftLog(o.Logger.With("group", g.id))
+	c.Logger = transport.NewLogger(o.Logger.With("group", g.id))
 	has, err := raft.HasExistingState(g.store, g.store, g.snaps)
 	if err != nil {
 		return err
@@ -164,16 +165,22 @@ func (g *group) sendsEarly(ls []*raft.Log) bool {
 // leads tells whether this node believes to lead the group, and can.
 func (g *group) leads() bool { return g.raft.State() == raft.Leader && !g.node.stalled() }
 
-// follows tells whether this node is a follower in this term.
-func (g *group) follows(term uint64) bool {
+// Applied returns the index of the last entry that the state machine has applied.
+func (g *group) Applied() uint64 { return g.fsm.consumed() }
+
+// Stalled implements transport.Replica.
+func (g *group) Stalled() bool { return g.node.stalled() }
+
+// Follows tells whether this node is a follower in this term.
+func (g *group) Follows(term uint64) bool {
 	r := g.started.Load()
 	return r != nil && r.State() == raft.Follower && r.CurrentTerm() == term
 }
 
-// covers answers a snapshot that says only what this replica's log has; nil if it says
+// CoveredSnapshot answers a snapshot that says only what this replica's log has; nil if it says
 // more. Raft itself would drop what the log has above it. Success means no more than that
 // the entries up to it are here, which is true in any term.
-func (g *group) covers(req *raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse {
+func (g *group) CoveredSnapshot(req *raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse {
 	if !g.store.Has(req.LastLogIndex, req.LastLogTerm) {
 		return nil
 	}
@@ -192,7 +199,7 @@ func (g *group) unstickCandidate() {
 	}
 	if g.stuckCount++; g.stuckCount > 1 { // the first time it may be on its way to be a follower
 		g.stuckCount = 0
-		g.trans.standNow()
+		g.trans.Campaign()
 	}
 }
 
@@ -206,7 +213,7 @@ func (g *group) transfer(to raft.Server) error {
 	now := time.Now()
 	refused := now.Before(g.handing.not)
 	if !refused { // one that is refused does not put off the next
-		g.handing.not = now.Add(appendWait + time.Second)
+		g.handing.not = now.Add(transport.AppendWait + time.Second)
 	}
 	g.handing.Unlock()
 	if refused {
@@ -268,14 +275,14 @@ func (g *group) answerEntry(e *entry) {
 	g.node.announcements.add(g, raftlog.Position{Term: a.term, Index: e.future.Index()})
 }
 
-// ledIndex returns an index within which all lies that was acknowledged before the call, as far as
+// CommitIndexInTerm returns an index within which all lies that was acknowledged before the call, as far as
 // the leader of a term can tell. It is 0 if this node is not that leader. It is 0 too before an
 // entry of the term has been applied, since until then a leader does not know what earlier ones
 // have committed.
 //
 // That this node leads is looked at last: what a later leader has committed must not be told in
 // this term's name.
-func (g *group) ledIndex(term uint64) uint64 {
+func (g *group) CommitIndexInTerm(term uint64) uint64 {
 	r := g.started.Load()
 	if r == nil || g.fsm.term() < term {
 		return 0

@@ -7,9 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
-	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
 // announcements are commits that the followers of this node's groups may not know of. Raft
@@ -63,38 +61,26 @@ func (a *announcements) run(ctx context.Context) {
 		}
 		for g, at := range a.take() {
 			for _, s := range g.others() {
-				if !g.trans.followers.knows(s.Address, at.Index) {
-					g.announce(at, s)
+				if !g.trans.Announced(s.Address, at.Index) {
+					g.trans.Announce(at, s)
 				}
 			}
 		}
 	}
 }
 
-// announce tells a follower that an entry of ours is committed. The message is an
-// ordinary one of the protocol: in the entry's term we were the leader, and a follower
-// that has the entry has all before it.
-func (g *group) announce(at raftlog.Position, to raft.Server) {
-	g.trans.followers.noteCommit(to.Address, at.Index)
-	req := &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.raftID), Addr: []byte(g.node.name)},
-		Term:      at.Term, PrevLogEntry: at.Index, PrevLogTerm: at.Term, LeaderCommitIndex: at.Index,
-	}
-	g.node.peers.Link(string(to.Address)).Start(rpc.KindAnnounce, g.id, wire.PutAppendRequest(wire.ForMember(to.ID), req), func([]byte, error) {})
-}
-
 // announceTo announces a committed entry to one node, if that is a follower.
 func (g *group) announceTo(at raftlog.Position, name string) {
 	for _, s := range g.others() {
 		if string(s.Address) == name {
-			g.announce(at, s)
+			g.trans.Announce(at, s)
 		}
 	}
 }
 
-// announceOwn announces a committed entry to a follower, if this node made it as the
+// AnnounceCommit announces a committed entry to a follower, if this node made it as the
 // leader that it is.
-func (g *group) announceOwn(index uint64, to raft.ServerAddress) {
+func (g *group) AnnounceCommit(index uint64, to raft.ServerAddress) {
 	var l raft.Log
 	r := g.started.Load()
 	if r.State() != raft.Leader || g.cached.GetLog(index, &l) != nil || l.Term != r.CurrentTerm() {

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/raftlog"
@@ -184,10 +186,10 @@ func TestAnnounceWithoutVote(t *testing.T) {
 		c.await("an announcement to it", func() error {
 			for _, m := range c.nodes {
 				if g := m.node.groups.meta(); g.leads() && g.has(c.nodes["n4"].node.raftID) {
-					index := g.raft.CommitIndex()
-					g.trans.followers.change("n4", func(f *followerState) { *f = followerState{} })
+					index := g.raft.CommitIndex() + 1000 // which Raft has not sent
+					require.False(t, g.trans.Announced("n4", index))
 					g.announceTo(raftlog.Position{Term: g.raft.CurrentTerm(), Index: index}, "n4")
-					if !g.trans.followers.knows("n4", index) {
+					if !g.trans.Announced("n4", index) {
 						return errors.New("there is none")
 					}
 					return nil

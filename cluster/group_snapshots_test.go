@@ -79,7 +79,7 @@ func TestAppendAfterInstall(t *testing.T) {
 				req.Entries = append(req.Entries, &l)
 			}
 			answered := make(chan error, 1)
-			g.trans.receive(&rpc.Message{Kind: rpc.KindAppend, Group: g.id, Data: wire.PutAppendRequest(wire.ForMember(g.node.raftID), req)}, func(b []byte, err error) {
+			g.trans.Receive(&rpc.Message{Kind: rpc.KindAppend, Group: g.id, Data: wire.PutAppendRequest(wire.ForMember(g.node.raftID), req)}, func(b []byte, err error) {
 				var resp raft.AppendEntriesResponse
 				d := wire.Decode(b)
 				if d.AppendResponse(&resp); err == nil && !resp.Success {

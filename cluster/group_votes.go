@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/raftlog"
 	"github.com/strandline-db/strandline/wal"
@@ -77,27 +78,16 @@ func (n *Node) allowVote(ctx context.Context, id uint64) error {
 	return n.identity.setGroup(id, voter)
 }
 
-// mayVoteFor reports whether this replica may vote for a log that ends at p.
-func (t *transport) mayVoteFor(p raftlog.Position) bool {
-	floor := t.floor.Load()
-	return !t.node.abstains(t.group) && (floor == nil || !p.Before(*floor))
+// MayVoteFor reports whether this replica may vote for a log that ends at p.
+func (g *group) MayVoteFor(p raftlog.Position) bool {
+	floor := g.floor.Load()
+	return !g.node.abstains(g.id) && (floor == nil || !p.Before(*floor))
 }
 
-// rejectsVote reports whether an incoming or outgoing vote request must be dropped.
-func (t *transport) rejectsVote(command any) bool {
-	switch r := command.(type) {
-	case *raft.RequestVoteRequest:
-		return !t.mayVoteFor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
-	case *raft.RequestPreVoteRequest:
-		return !t.mayVoteFor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
-	}
-	return false
-}
-
-// admitCandidate lets Raft consider a candidate that became a voter in entries that this replica lacks.
+// AdmitCandidate lets Raft consider a candidate that became a voter in entries that this replica lacks.
 // hashicorp/raft rejects any candidate that is not a voter in the local configuration, so the two could never
 // form a quorum. It uses the ID in a request only for that check, and records the vote by address.
-func (g *group) admitCandidate(command any) {
+func (g *group) AdmitCandidate(command any) {
 	var header *raft.RPCHeader
 	var end raftlog.Position
 	switch r := command.(type) {
@@ -135,9 +125,9 @@ func (s selfVoteGuard) Set(key, val []byte) error {
 		if err != nil {
 			return err
 		}
-		if !g.trans.mayVoteFor(t.end) {
+		if !g.MayVoteFor(t.end) {
 			g.suspendElections()
-			return errBelowFloor
+			return transport.ErrBelowFloor
 		}
 	}
 	return s.StableStore.Set(key, val)
@@ -203,7 +193,7 @@ func (n *Node) clearReachedFloors() error {
 	}
 	for _, g := range n.groups.running() {
 		if _, below := n.identity.get().Floors[g.id]; !below {
-			g.trans.floor.Store(nil)
+			g.floor.Store(nil)
 		}
 	}
 	return nil

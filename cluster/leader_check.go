@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 )
 
 // onPeerGone is called when a node's connection has ended and its host says that nobody listens
@@ -16,7 +18,7 @@ func (n *Node) onPeerGone(name string) {
 	for _, g := range n.groups.running() {
 		if leader, _ := g.raft.LeaderWithID(); string(leader) == name && g.next(name) == n.raftID {
 			n.opts.Logger.Info("cluster: starting an election because the leader is unreachable", "group", g.name(), "leader", name)
-			g.trans.standNow()
+			g.trans.Campaign()
 		}
 	}
 }
@@ -28,10 +30,10 @@ func (n *Node) onPeerGone(name string) {
 // took seconds.
 func (n *Node) checkLeaders() {
 	for tick := 0; n.ctx.Err() == nil; tick++ {
-		n.heartbeats.wait(n.ctx)
+		n.heartbeats.Wait(n.ctx)
 		for _, g := range n.groups.running() {
 			g.preemptTimers(tick)
-			g.checkLeaderTimeout(n.opts.Heartbeat + n.heartbeats.every)
+			g.checkLeaderTimeout(n.opts.Heartbeat + n.heartbeats.Period)
 		}
 	}
 }
@@ -45,8 +47,8 @@ func (g *group) preemptTimers(tick int) {
 		return
 	}
 	switch state := r.State(); {
-	case state == raft.Leader && tick%heartbeatsHeld == 0,
-		state == raft.Follower && tick%(heartbeatsPerTimeout-1) == 0 && time.Since(r.LastContact()) < 2*g.node.heartbeats.every:
+	case state == raft.Leader && tick%transport.HeartbeatsHeld == 0,
+		state == raft.Follower && tick%(heartbeatsPerTimeout-1) == 0 && time.Since(r.LastContact()) < 2*g.node.heartbeats.Period:
 		g.expireTimer(r)
 	}
 }
@@ -74,11 +76,4 @@ func (g *group) expireTimer(r *raft.Raft) {
 			return
 		}
 	}
-}
-
-// standNow makes this node's Raft stand for election, as a leader does that hands over.
-func (t *transport) standNow() {
-	toRaft := raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
-		ID: []byte(t.node.raftID), Addr: []byte(t.node.name)}}, RespChan: make(chan raft.RPCResponse, 1)}
-	_ = t.queue(toRaft) // if it is busy the heartbeat decides
 }

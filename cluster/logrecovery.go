@@ -422,7 +422,7 @@ func (lr *logRecovery) answerTails() ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			if floor := g.trans.floor.Load(); floor != nil && x.end.Before(*floor) {
+			if floor := g.floor.Load(); floor != nil && x.end.Before(*floor) {
 				x.end, t.recovering = *floor, true // its view of the membership may still be outdated
 			}
 			t.groups[g.id] = x

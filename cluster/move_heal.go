@@ -75,10 +75,10 @@ func (n *Node) isHealing(shard uint64, name string) bool {
 	return ok
 }
 
-// healPause returns how long the leader waits after it has sent entries to a node, which took the given time.
+// Throttle returns how long the leader waits after it has sent entries to a node, which took the given time.
 // Replaying the Raft log costs much more per byte than fetching blocks, so it gets only a share of the time.
 // Entries from after the node was added are not delayed, so it always catches up.
-func (g *group) healPause(to string, entries []*raft.Log, size int, took time.Duration) time.Duration {
+func (g *group) Throttle(to string, entries []*raft.Log, size int, took time.Duration) time.Duration {
 	rate := g.node.opts.HealRate
 	if rate <= 0 || len(entries) == 0 || !g.node.isHealing(g.id, to) {
 		return 0

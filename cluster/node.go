@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -73,9 +74,9 @@ type Node struct {
 	// Raft groups, their members and leaders.
 	leaders        *leaders
 	membership     *membership
-	heartbeats     *heartbeatTicker
+	heartbeats     *transport.Ticker
 	announcements  *announcements
-	ageClock       *ageClock
+	ageClock       *transport.Clock
 	metaMarking    sync.Mutex    // held by the one that writes the metadata's cut
 	startStopToken chan struct{} // of the one that starts or stops a group; see wal.Log.write
 	groups         groups
@@ -190,8 +191,8 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.holders, heartbeat: n.opts.Heartbeat}
 	n.membership = &membership{n.leaders}
 	n.liveness = peers.NewLiveness(n.peers, n.leaders, n.opts.livenessTimeout())
-	n.heartbeats = newHeartbeatTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
-	n.announcements, n.ageClock = newAnnouncements(), newAgeClock(n.opts.passed)
+	n.heartbeats = transport.NewTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
+	n.announcements, n.ageClock = newAnnouncements(), transport.NewClock(n.opts.passed)
 	n.startStopToken = make(chan struct{}, 1)
 
 	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders}

@@ -13,21 +13,6 @@ import (
 // retention goes by a clock, on all nodes, because the leader says so; and a clock may be set
 // wrong.
 
-// ageClock is the time by which a node tells how old its data is. It goes on while the machine is
-// suspended, which time.Since does not: what was fresh before is old when it wakes. What judges
-// whether somebody is silent, or a disk hangs, goes by time.Since: nobody was to be heard then.
-type ageClock struct {
-	start  time.Time
-	from   time.Duration // passed, at start
-	passed func() time.Duration
-}
-
-func newAgeClock(passed func() time.Duration) *ageClock {
-	return &ageClock{start: time.Now().Round(0), from: passed(), passed: passed}
-}
-
-func (a *ageClock) now() time.Time { return a.start.Add(a.passed() - a.from) }
-
 // Time implements engine.Committer: the middle one of the times by the clocks of all nodes
 // that answer, the earlier of two in the middle. So one clock of three that is wrong removes
 // nothing too early, and keeps nothing for ever.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 )
 
 // stalled tells whether this node must send nothing that keeps it a leader, or makes it one.
@@ -20,7 +22,7 @@ func (n *Node) watchDisk() {
 	}
 }
 
-// awaitStall checks the duration of the current write at each tick. It returns errStalled, or nil when ctx ends.
+// awaitStall checks the duration of the current write at each tick. It returns ErrStalled, or nil when ctx ends.
 //
 // That duration includes any time during which the process was paused, for example by SIGSTOP or the migration
 // of a virtual machine. A ticker drops the ticks that it misses, so each tick counts for at most its period.
@@ -34,7 +36,7 @@ func awaitStall(ctx context.Context, ticks <-chan time.Time, writing func() time
 			return nil
 		}
 		if blocked = min(writing(), blocked+stallCheckEvery); blocked > stallExit {
-			return fmt.Errorf("%w: a write has been blocked for %v", errStalled, blocked.Truncate(time.Second))
+			return fmt.Errorf("%w: a write has been blocked for %v", transport.ErrStalled, blocked.Truncate(time.Second))
 		}
 		if now := blocked > stallDrop; now != warned {
 			warned = now

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/engine"
 )
 
@@ -46,8 +47,8 @@ func TestPauseIsNoStall(t *testing.T) {
 		"pause during a write":   {[]time.Duration{0, paused, paused, 0}, nil},
 		"repeated pauses":        {slices.Repeat([]time.Duration{paused, time.Millisecond}, 2*limit), nil},
 		"slow write":             {append(hung(stallCheckEvery, limit), 0), nil},
-		"hung disk":              {hung(stallCheckEvery, limit+1), errStalled},
-		"hung disk, after pause": {hung(paused, limit+1), errStalled},
+		"hung disk":              {hung(stallCheckEvery, limit+1), transport.ErrStalled},
+		"hung disk, after pause": {hung(paused, limit+1), transport.ErrStalled},
 	} {
 		ticks := make(chan time.Time, len(tc.writing))
 		for range tc.writing {
@@ -81,7 +82,7 @@ func TestHungDiskStopsNode(t *testing.T) {
 		hang := make(chan struct{})
 		c.nodes["n2"].hang.Store(&hang)
 		c.mustWrite("n1", 0, 10)
-		if err := <-failed; !errors.Is(err, errStalled) {
+		if err := <-failed; !errors.Is(err, transport.ErrStalled) {
 			t.Errorf("got error %v", err)
 		}
 		close(hang)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
@@ -39,7 +40,7 @@ func TestReadFromPeerAfterPowerFailure(t *testing.T) {
 			require.Same(t, r.node.peers.Bulk("n2"), r.node.peers.Bulk("n2"))
 		}
 		readFromN2()
-		s.step(shortWait) // until the selection is closed
+		s.step(2 * time.Second) // until the selection is closed
 		s.stop("n2", false)
 		s.start("n2")
 		readFromN2()

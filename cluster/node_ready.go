@@ -30,7 +30,7 @@ func (n *Node) Ready() error {
 	if n.wasRemoved() {
 		return wire.Unavailable("this node was removed from the cluster")
 	}
-	now := n.ageClock.now()
+	now := n.ageClock.Now()
 	for _, g := range n.readableGroups() {
 		if addr, _ := g.raft.LeaderWithID(); addr == "" {
 			return wire.Unavailable("%s has no leader", g.name())

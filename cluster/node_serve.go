@@ -211,7 +211,7 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	}
 	switch m.Kind {
 	case rpc.KindAppend, rpc.KindAnnounce, rpc.KindHeartbeat, rpc.KindVote, rpc.KindPreVote, rpc.KindInstall, rpc.KindTimeoutNow:
-		g.trans.receive(m, respond)
+		g.trans.Receive(m, respond)
 	case rpc.KindPropose:
 		g.submit(proposalFor(stamp{}, m.Data, respond))
 	case rpc.KindWrite:

@@ -269,7 +269,7 @@ func (n *Node) askStatuses(ctx context.Context, names []string) (said map[string
 // answerStatus says how the replicas here are.
 func (n *Node) answerStatus() ([]byte, error) {
 	n.peers.PingAll()
-	now := n.ageClock.now()
+	now := n.ageClock.Now()
 	groups := []GroupStatus{}
 	for _, g := range n.groups.running() {
 		groups = append(groups, g.status(now))

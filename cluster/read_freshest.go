@@ -26,7 +26,7 @@ func (n *Node) isCurrent(age time.Duration) bool { return age <= n.opts.liveness
 func (w *Wanted) acceptsAnyAge() bool { return w.Level == Stale && w.MaxStaleness == 0 }
 
 // neverCaughtUp reports whether the replica has not caught up with a leader since it started.
-func (g *group) neverCaughtUp() bool { return g.staleness(g.node.ageClock.now()) == wire.NeverFresh }
+func (g *group) neverCaughtUp() bool { return g.staleness(g.node.ageClock.Now()) == wire.NeverFresh }
 
 // syncFreshest is askSync, but reassigns each shard that has a fresher replica than the node's. It does not
 // consider the nodes in skip.

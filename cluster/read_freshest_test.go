@@ -47,7 +47,7 @@ func (c *trio) awaitOutdated(name string) {
 		for _, holder := range []string{"n1", "n2", "n3"} {
 			for s := range uint64(n.replicas.Len()) {
 				g := c.nodes[holder].node.groups.get(s)
-				if age := g.staleness(g.node.ageClock.now()); n.isCurrent(age) == (holder == name) {
+				if age := g.staleness(g.node.ageClock.Now()); n.isCurrent(age) == (holder == name) {
 					return fmt.Errorf("%s on %s is %v old", g.name(), holder, age)
 				}
 			}

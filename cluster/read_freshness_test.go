@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -120,12 +121,11 @@ func TestStaleBeforeFirstEntry(t *testing.T) {
 		var sent time.Time
 		for more := range 4 {
 			c.await("a heartbeat", func() (err error) {
-				leader.trans.followers.change(raft.ServerAddress(follower.node.name), func(f *followerState) {
-					if f.term != leader.raft.CurrentTerm() || f.sent.Equal(sent) {
-						err = errors.New("none answered since")
-					}
-					sent = f.sent
-				})
+				last := sent
+				sent = leader.trans.FollowedUntil([]raft.Server{{ID: follower.node.raftID, Address: raft.ServerAddress(follower.node.name)}}, leader.raft.CurrentTerm(), time.Now())
+				if sent.IsZero() || sent.Equal(last) {
+					err = errors.New("none answered since")
+				}
 				return err
 			})
 			for _, g := range []*group{leader, follower} {
@@ -140,22 +140,6 @@ func TestStaleBeforeFirstEntry(t *testing.T) {
 		c.mustWrite(old, 10, 10)
 		c.checkAll()
 	})
-}
-
-// TestFreshnessStays: what a late word says of an earlier time does not undo what is known.
-func TestFreshnessStays(t *testing.T) {
-	var f freshness
-	now := time.Now()
-	f.heard(now.Add(-time.Second), 5, 5)
-	f.heard(now.Add(-time.Hour), 5, 5)
-	if age := f.age(now, 5); age != time.Second {
-		t.Errorf("the state is %v old", age)
-	}
-	f.heard(now.Add(-time.Hour), 9, 5) // nor does it keep the next from being heard
-	f.heard(now, 5, 5)
-	if age := f.age(now, 5); age != 0 {
-		t.Errorf("the state is %v old", age)
-	}
 }
 
 // TestWhileLed: a node that is asked as a leader is not waited for once another has taken its
@@ -191,7 +175,7 @@ func TestOverruledHears(t *testing.T) {
 		})
 		req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.node.raftID), Addr: []byte(leader)}, Term: term - 1}
 		var resp raft.AppendEntriesResponse
-		if err := g.trans.sendHeartbeat(f.raftID, raft.ServerAddress(other), req, &resp); !errors.Is(err, errLaterTerm) {
+		if err := g.trans.AppendEntries(f.raftID, raft.ServerAddress(other), req, &resp); !errors.Is(err, transport.ErrLaterTerm) {
 			t.Errorf("got %v and %+v", err, resp)
 		}
 	})

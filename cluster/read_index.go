@@ -80,7 +80,7 @@ func (x *readIndex) indexes(ctx context.Context, groups []*group, level Level) (
 	for i, g := range groups {
 		terms[i] = g.raft.CurrentTerm()
 		if g.leads() && g.fsm.wait(ctx, 0, terms[i]) == nil {
-			indexes[i] = g.ledIndex(terms[i])
+			indexes[i] = g.CommitIndexInTerm(terms[i])
 		}
 	}
 	if level == Linearizable {

@@ -24,7 +24,7 @@ func (g *group) recoveryIndex(joining bool) (uint64, error) {
 		return math.MaxUint64, nil
 	}
 	var index uint64
-	if floor := g.trans.floor.Load(); floor != nil { // the log may have lost acknowledged entries
+	if floor := g.floor.Load(); floor != nil { // the log may have lost acknowledged entries
 		index = floor.Index
 	}
 	if g.id == wire.MetaGroup { // metadata is durable as soon as it is applied

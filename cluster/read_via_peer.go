@@ -36,7 +36,7 @@ func (p *reading) behind(g *group, now time.Time) bool {
 // splitUnheard tells the groups here that can be brought to what is wanted from those that
 // may be better read via a peer.
 func (p *reading) splitUnheard(groups []*group) (heard, unheard []*group) {
-	now := p.n.ageClock.now()
+	now := p.n.ageClock.Now()
 	viaPeer := func(g *group) bool { return g.unheard(now) && p.behind(g, now) }
 	if p.wanted.Held {
 		viaPeer = func(g *group) bool { return p.n.feedRoutes.viaPeer(int(g.id)) }

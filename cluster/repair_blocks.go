@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -77,7 +78,7 @@ func (n *Node) repairFromAny(g *group, block string) error {
 func (n *Node) repairFrom(g *group, block string, upTo uint64, addr string) error {
 	ctx, cancel := context.WithTimeout(n.ctx, offerLease)
 	defer cancel()
-	ask, done := context.WithTimeout(ctx, appendWait)
+	ask, done := context.WithTimeout(ctx, transport.AppendWait)
 	defer done()
 	b, err := n.peers.Link(addr).Call(ask, rpc.KindOffer, g.id, wire.PutUvarints(nil, upTo))
 	if err != nil {

@@ -47,9 +47,9 @@ func (g *group) contradicts(theirs raftlog.Position, term uint64) bool {
 	return ours.Term != theirs.Term
 }
 
-// rejectDiverged returns nil if what a leader sends agrees with what was applied here. Logs that
+// RejectDiverged returns nil if what a leader sends agrees with what was applied here. Logs that
 // have one entry in common have all before it, so that the last one which both know tells.
-func (g *group) rejectDiverged(command any) error {
+func (g *group) RejectDiverged(command any) error {
 	var theirs raftlog.Position
 	var term uint64
 	switch r := command.(type) {

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -88,7 +89,7 @@ func (f *fetches) blocksOf(shard uint64, from string) engine.Fetch {
 
 // piece returns a piece and, for buffers, what it lies in.
 func (f *fetches) piece(ctx context.Context, shard uint64, from string, req []byte) (b, frame []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, appendWait)
+	ctx, cancel := context.WithTimeout(ctx, transport.AppendWait)
 	defer cancel()
 	b, err = f.peers.Bulk(from).CallFor(ctx, &frame, nil, rpc.KindFetch, shard, req)
 	return b, frame, err

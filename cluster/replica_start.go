@@ -163,7 +163,7 @@ func (n *Node) runGroup(id uint64, first *raft.Configuration, empty bool) error 
 		g.join, g.check = func(dst, op []byte) []byte { return append(dst, op...) }, engine.AdmitMetadata
 	}
 	if floor, ok := n.identity.get().Floors[id]; ok {
-		g.trans.floor.Store(&floor)
+		g.floor.Store(&floor)
 	}
 	if err := g.start(first, empty); err != nil {
 		return err

@@ -21,6 +21,7 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -169,7 +170,7 @@ func (s *sim) start(name string) {
 		db, err := engine.Open(o.Dir, &engine.Options{
 			Shards: simShards, Retention: -1, MinFreeBytes: -1, SegmentBytes: simSegment, Logger: o.Logger, FS: o.FS, Clock: r.clock,
 			OnFailure: func(err error) {
-				if !r.ghost.Load() && !errors.Is(err, errStalled) {
+				if !r.ghost.Load() && !errors.Is(err, transport.ErrStalled) {
 					s.t.Errorf("%s failed: %v", name, err)
 				}
 				r.failed.Store(true)

@@ -117,7 +117,7 @@ func (g *group) standFirst() {
 		<-running
 	}
 	if ctx.Err() == nil && g.leader() == "" {
-		g.trans.standNow()
+		g.trans.Campaign()
 	}
 	for g.leader() == "" && ctx.Err() == nil {
 		time.Sleep(splitPoll)

@@ -20,19 +20,13 @@ const (
 	// stands for election. Raft's goroutine, which waits a tenth to a fifth of it, comes in time
 	// for each.
 	heartbeatsPerTimeout = 4
-	heartbeatsHeld       = 2 // of them may pass before Raft hears of them
 )
 
 // livenessTimeout is for how long another node may give no sign of life.
 func (o *Options) livenessTimeout() time.Duration { return max(2*o.Heartbeat, time.Second) }
 
-// Raft's messages.
-const (
-	shortWait    = 2 * time.Second       // for the answer to a heartbeat, or to a request for a vote
-	appendWait   = 10 * time.Second      // for that to entries, besides what they take at the slowest
-	slowest      = 256 << 10             // bytes a second
-	announceWait = 10 * time.Millisecond // that a commit waits for an entry to be told with
-)
+// announceWait is how long a commit waits for an entry that carries it, before it is announced separately.
+const announceWait = 10 * time.Millisecond
 
 // Writes.
 const (

@@ -85,7 +85,7 @@ func (q proposalQueue) propose(first *proposal) (_ <-chan struct{}, pace time.Du
 	}
 	links := map[*rpc.Link]int{}
 	for g := range entries {
-		g.trans.pipelines.count(links)
+		g.trans.CountLinks(links)
 	}
 	rpc.Expect(links)
 	for g, e := range entries {

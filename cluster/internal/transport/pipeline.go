@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"context"
@@ -17,25 +17,25 @@ import (
 // that are large they would be more than a frame holds, and keep heartbeats and the follower's
 // signs of life waiting for as long as they take.
 
-// maxAppend is how many bytes of entries go to a follower in one message; an entry that has more
+// maxAppendBytes is how many bytes of entries go to a follower in one message; an entry that has more
 // goes alone.
-const maxAppend = 4 << 20
+const maxAppendBytes = 4 << 20
 
-// fitting returns how many of the first entries go together, and their size.
-func fitting(entries []*raft.Log) (n, size int) {
-	for ; n < len(entries) && (n == 0 || size+len(entries[n].Data) <= maxAppend); n++ {
+// batchPrefix returns how many of the first entries go together, and their size.
+func batchPrefix(entries []*raft.Log) (n, size int) {
+	for ; n < len(entries) && (n == 0 || size+len(entries[n].Data) <= maxAppendBytes); n++ {
 		size += len(entries[n].Data)
 	}
 	return n, size
 }
 
-// pieces returns a request as several of which each follows on the one before. None tells that
+// splitRequest returns a request as several of which each follows on the one before. None tells that
 // more is committed than it brings but the last: what the follower has behind it may be overruled.
-func pieces(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
+func splitRequest(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 	var out []*raft.AppendEntriesRequest
 	rest := *r
 	for {
-		n, _ := fitting(rest.Entries)
+		n, _ := batchPrefix(rest.Entries)
 		piece := rest
 		out = append(out, &piece)
 		if n == len(rest.Entries) {
@@ -60,8 +60,8 @@ type appendFuture struct {
 	}
 }
 
-// answer takes in the answer to a piece: the follower has the entries if it has taken all.
-func (f *appendFuture) answer(b []byte, err error) {
+// addResponse takes in the answer to a piece: the follower has the entries if it has taken all.
+func (f *appendFuture) addResponse(b []byte, err error) {
 	var r raft.AppendEntriesResponse
 	if err == nil {
 		d := wire.Decode(b)
@@ -113,36 +113,36 @@ func (f *pipelines) remove(p *pipeline) {
 	f.mu.all = slices.DeleteFunc(f.mu.all, func(q *pipeline) bool { return p == q })
 }
 
-// count adds one for each link that the group's next entry will go to.
-func (f *pipelines) count(links map[*rpc.Link]int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, p := range f.mu.all {
+// CountLinks adds one for each link that the group's next entry will go to.
+func (t *Transport) CountLinks(links map[*rpc.Link]int) {
+	t.pipelines.mu.Lock()
+	defer t.pipelines.mu.Unlock()
+	for _, p := range t.pipelines.mu.all {
 		links[p.link]++
 	}
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p := &pipeline{trans: t, target: target, link: t.node.peers.Link(string(target)), id: id, group: t.group, inFlight: make(chan *appendFuture, pipelineCap),
-		ready: make(chan raft.AppendFuture, pipelineCap), room: semaphore.NewWeighted(maxInFlight)}
+func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	p := &pipeline{trans: t, target: target, link: t.host.Peers.Link(string(target)), id: id, group: t.group, inFlight: make(chan *appendFuture, pipelineCap),
+		ready: make(chan raft.AppendFuture, pipelineCap), capacity: semaphore.NewWeighted(maxInFlight)}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	t.pipelines.add(p)
-	go p.order()
+	go p.deliver()
 	return p, nil
 }
 
 // pipeline sends appends without waiting for their answers, which it delivers in the
 // order of the requests.
 type pipeline struct {
-	trans    *transport
+	trans    *Transport
 	target   raft.ServerAddress
 	link     *rpc.Link
 	id       raft.ServerID
 	group    uint64
 	inFlight chan *appendFuture
 	ready    chan raft.AppendFuture
-	room     *semaphore.Weighted // for bytes of entries on their way
+	capacity *semaphore.Weighted // for bytes of entries on their way
 	ctx      context.Context     // until it is closed
 	cancel   context.CancelFunc
 }
@@ -155,33 +155,33 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	case <-p.ctx.Done():
 		return nil, raft.ErrPipelineShutdown
 	}
-	if p.trans.node.stalled() {
-		f.err = errStalled
+	if p.trans.replica.Stalled() {
+		f.err = ErrStalled
 		close(f.done)
 		return f, nil
 	}
 	p.trans.followers.noteCommit(p.target, args.LeaderCommitIndex)
-	ps := pieces(args)
+	ps := splitRequest(args)
 	f.mu.open, resp.Success = len(ps), true
 	for _, piece := range ps {
-		_, size := fitting(piece.Entries)
+		_, size := batchPrefix(piece.Entries)
 		size = min(size, maxInFlight)
-		if p.room.Acquire(p.ctx, int64(size)) != nil {
+		if p.capacity.Acquire(p.ctx, int64(size)) != nil {
 			return nil, raft.ErrPipelineShutdown
 		}
 		put := func(dst []byte) []byte { return wire.PutAppendRequest(wire.PutBytes(dst, p.id), piece) }
 		p.link.Send(&rpc.Message{Kind: rpc.KindAppend, Group: p.group, Put: put}, nil, func(b []byte, err error) {
-			p.room.Release(int64(size))
-			f.answer(b, err)
+			p.capacity.Release(int64(size))
+			f.addResponse(b, err)
 		})
 	}
 	return f, nil
 }
 
-// order delivers the answers. One that failed is delivered too, and ends the pipeline:
+// deliver delivers the answers. One that failed is delivered too, and ends the pipeline:
 // its response says no success, after which Raft reads no more, and must not go on to
 // send until there is no room.
-func (p *pipeline) order() {
+func (p *pipeline) deliver() {
 	for {
 		var f *appendFuture
 		select {
@@ -195,7 +195,7 @@ func (p *pipeline) order() {
 			return
 		}
 		if f.err == nil {
-			if f.err = p.trans.ownFirst(f.args); f.err != nil {
+			if f.err = p.trans.awaitLocalSync(f.args); f.err != nil {
 				f.resp.Success = false // Raft goes by this alone
 			}
 		}

@@ -1,4 +1,4 @@
-package cluster
+package transport
 
 import (
 	"cmp"
@@ -18,32 +18,32 @@ import (
 // ticker, which is the same for all groups, and go out together: one frame to a peer, answered in
 // one. So an idle node is woken only by its ticker and by those of the others.
 
-// heartbeatTicker runs functions at the multiples of a period. It is idle while none is scheduled.
-type heartbeatTicker struct {
-	every time.Duration
-	start time.Time
-	mu    struct {
+// Ticker runs functions at the multiples of a period. It is idle while none is scheduled.
+type Ticker struct {
+	Period time.Duration
+	start  time.Time
+	mu     struct {
 		sync.Mutex
 		due []func()
 	}
 }
 
-func newHeartbeatTicker(every time.Duration) *heartbeatTicker {
-	return &heartbeatTicker{every: every, start: time.Now()}
+func NewTicker(every time.Duration) *Ticker {
+	return &Ticker{Period: every, start: time.Now()}
 }
 
 // schedule calls fn at the next tick. All functions share one goroutine, so fn must not block.
-func (b *heartbeatTicker) schedule(fn func()) {
+func (b *Ticker) schedule(fn func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.mu.due) == 0 {
-		time.AfterFunc(b.every-time.Since(b.start)%b.every, b.tick)
+		time.AfterFunc(b.Period-time.Since(b.start)%b.Period, b.tick)
 	}
 	b.mu.due = append(b.mu.due, fn)
 }
 
-// wait returns at the next tick, or when ctx ends.
-func (b *heartbeatTicker) wait(ctx context.Context) {
+// Wait returns at the next tick, or when ctx ends.
+func (b *Ticker) Wait(ctx context.Context) {
 	next := make(chan struct{})
 	b.schedule(func() { close(next) })
 	select {
@@ -52,7 +52,7 @@ func (b *heartbeatTicker) wait(ctx context.Context) {
 	}
 }
 
-func (b *heartbeatTicker) tick() {
+func (b *Ticker) tick() {
 	b.mu.Lock()
 	due := b.mu.due
 	b.mu.due = make([]func(), 0, len(due))
@@ -103,9 +103,9 @@ func (t *followers) noteCommit(to raft.ServerAddress, index uint64) {
 	t.change(to, func(f *followerState) { f.committed = max(f.committed, index) })
 }
 
-// knows tells whether a follower has been told this commit index.
-func (t *followers) knows(to raft.ServerAddress, index uint64) (knows bool) {
-	t.change(to, func(f *followerState) { knows = f.committed >= index })
+// Announced tells whether a follower has been told this commit index.
+func (t *Transport) Announced(to raft.ServerAddress, index uint64) (knows bool) {
+	t.followers.change(to, func(f *followerState) { knows = f.committed >= index })
 	return knows
 }
 
@@ -121,15 +121,15 @@ func (t *followers) claimIdleCommit(to raft.ServerAddress, index uint64) (news b
 	return news
 }
 
-// followedUntil returns the newest time at which a majority of these voters, me among them, was
+// FollowedUntil returns the newest time at which a majority of these voters, me among them, was
 // sure to follow the leader of this term; zero if none has answered it yet.
-func (t *followers) followedUntil(voters []raft.Server, me raft.ServerID, term uint64, now time.Time) time.Time {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (t *Transport) FollowedUntil(voters []raft.Server, term uint64, now time.Time) time.Time {
+	t.followers.mu.Lock()
+	defer t.followers.mu.Unlock()
 	var times []time.Time
 	for _, s := range voters {
 		at := time.Time{}
-		if f := t.mu.followers[s.Address]; s.ID == me {
+		if f := t.followers.mu.followers[s.Address]; s.ID == t.host.ID {
 			at = now
 		} else if f != nil && f.term == term {
 			at = f.sent
@@ -152,11 +152,14 @@ func (t *followers) followedUntil(voters []raft.Server, me raft.ServerID, term u
 // vote. Then a leader that has been overruled may not know it yet, for the time of its lease at
 // most. Only the metadata has such members, and no sample is read of that.
 
+// HeartbeatsHeld is the number of heartbeats that may be sent before Raft receives a response.
+const HeartbeatsHeld = 2
+
 // heartbeat is one call of Raft's heartbeat loop. While the follower responds promptly, it covers
-// heartbeatsHeld ticks and sends a heartbeat at each, so Raft learns of the responses within half its lease.
+// HeartbeatsHeld ticks and sends a heartbeat at each, so Raft learns of the responses within half its lease.
 // The ticker sends and the link's reader receives, which wakes Raft's goroutine only at the end.
 type heartbeat struct {
-	t       *transport
+	t       *Transport
 	target  raft.ServerAddress
 	term    uint64
 	request []byte // the part that is the same at every tick
@@ -167,13 +170,13 @@ type heartbeat struct {
 	done    chan error // capacity 1
 }
 
-func (t *transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	h := &heartbeat{t: t, target: target, term: args.Term, request: wire.PutAppendRequest(wire.ForMember(id), args), left: 1, done: make(chan error, 1)}
 	var last followerState
 	t.followers.change(target, func(f *followerState) { last = *f })
-	ticker, wait := t.node.heartbeats, shortWait
-	if h.echo = last.echo; last.term == args.Term && t.node.ageClock.now().Sub(last.sent) < ticker.every {
-		h.left, wait = heartbeatsHeld, wait+heartbeatsHeld*ticker.every
+	ticker, wait := t.host.Ticker, controlWait
+	if h.echo = last.echo; last.term == args.Term && t.host.Clock.Now().Sub(last.sent) < ticker.Period {
+		h.left, wait = HeartbeatsHeld, wait+HeartbeatsHeld*ticker.Period
 		ticker.schedule(h.send)
 	} else {
 		h.send()
@@ -196,18 +199,18 @@ func (t *transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 // index omits the echo, so the follower learns nothing about its staleness.
 func (h *heartbeat) send() {
 	t := h.t
-	if t.node.stalled() || t.ctx.Err() != nil {
-		h.done <- cmp.Or(t.ctx.Err(), errStalled)
+	if t.replica.Stalled() || t.ctx.Err() != nil {
+		h.done <- cmp.Or(t.ctx.Err(), ErrStalled)
 		return
 	}
-	committed := t.led(h.term)
-	if h.sent = t.node.ageClock.now(); committed == 0 {
+	committed := t.replica.CommitIndexInTerm(h.term)
+	if h.sent = t.host.Clock.Now(); committed == 0 {
 		h.echo = wire.Echo{}
 	}
 	if t.followers.claimIdleCommit(h.target, committed) {
-		go t.announce(committed, h.target) // it may read the WAL
+		go t.replica.AnnounceCommit(committed, h.target) // it may read the WAL
 	}
-	t.node.peers.Link(string(h.target)).Start(rpc.KindHeartbeat, t.group, wire.PutEcho(wire.PutUvarints(h.request, committed), h.echo), h.receive)
+	t.host.Peers.Link(string(h.target)).Start(rpc.KindHeartbeat, t.group, wire.PutEcho(wire.PutUvarints(h.request, committed), h.echo), h.receive)
 }
 
 // receive handles the response to a heartbeat.
@@ -219,7 +222,7 @@ func (h *heartbeat) receive(b []byte, err error) {
 		err = d.End()
 	}
 	if err == nil && h.resp.Term > h.term {
-		err = errLaterTerm
+		err = ErrLaterTerm
 	}
 	if err != nil || !h.resp.Success {
 		h.done <- err
@@ -230,8 +233,8 @@ func (h *heartbeat) receive(b []byte, err error) {
 			f.term, f.sent, f.echo = h.term, h.sent, h.echo
 		}
 	})
-	ticker := h.t.node.heartbeats
-	if h.left--; h.left > 0 && h.t.node.ageClock.now().Sub(h.sent) < ticker.every {
+	ticker := h.t.host.Ticker
+	if h.left--; h.left > 0 && h.t.host.Clock.Now().Sub(h.sent) < ticker.Period {
 		ticker.schedule(h.send)
 		return
 	}
@@ -245,7 +248,7 @@ func (h *heartbeat) receive(b []byte, err error) {
 //  1. a leader that waits for something to do would make its next entry in the term of the one that
 //     overruled it, and
 //  2. a follower's term could fall back behind one in which the main goroutine has just voted.
-func (t *transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error)) {
+func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error)) {
 	req := d.AppendRequest()
 	committed, echoed := d.Uvarint(), d.Echo()
 	if err := d.End(); err != nil {
@@ -254,21 +257,21 @@ func (t *transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	toRaft := raft.RPC{Command: req, RespChan: answers}
-	now := wire.Echo{t.node.life, uint64(t.node.ageClock.now().Sub(t.node.ageClock.start))}
-	handle, follows := t.heartbeatHandler.Load(), t.follows(req.Term)
+	now := wire.Echo{t.host.Life, uint64(t.host.Clock.Now().Sub(t.host.Clock.start))}
+	handle, follows := t.heartbeatHandler.Load(), t.replica.Follows(req.Term)
 	if handle == nil || !isHeartbeat(req) || !follows && !t.queue(toRaft) {
 		respond(nil, errBusy)
 		return
 	}
 	finish := func() {
-		a, ok := t.answerFromRaft(answers, func(b []byte, err error) {
+		a, ok := t.forwardResponse(answers, func(b []byte, err error) {
 			if err == nil {
 				b = wire.PutEcho(b, now)
 			}
 			respond(b, err)
 		}).(*raft.AppendEntriesResponse)
 		if ok && a.Success && echoed.Life == now.Life {
-			t.fresh.heard(t.node.ageClock.start.Add(time.Duration(echoed.Clock)), committed, t.consumed())
+			t.NoteCommitted(t.host.Clock.start.Add(time.Duration(echoed.Clock)), committed)
 		}
 	}
 	if follows {
@@ -277,6 +280,6 @@ func (t *transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 	if len(answers) > 0 {
 		finish()
 	} else {
-		t.node.wg.Go(finish)
+		t.host.WG.Go(finish)
 	}
 }

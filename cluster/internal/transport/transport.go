@@ -1,0 +1,357 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/raftlog"
+	"github.com/strandline-db/strandline/cluster/rpc"
+)
+
+const (
+	rpcQueue    = 256      // requests of one group that wait for its Raft
+	pipelineCap = 128      // appends of one group to one peer under way
+	maxInFlight = 16 << 20 // bytes of entries in them
+)
+
+// Timeouts of Raft requests.
+const (
+	controlWait = 2 * time.Second // for the response to a heartbeat or a vote request
+	// AppendWait is the timeout for log entries, in addition to their transfer time at minBytesPerSecond.
+	AppendWait        = 10 * time.Second
+	minBytesPerSecond = 256 << 10
+)
+
+// Replica is the local member of a Raft group. Its methods must be safe for concurrent use.
+type Replica interface {
+	// Applied returns the index of the last entry that the state machine has applied.
+	Applied() uint64
+	// Follows reports whether the replica is a follower in a term.
+	Follows(term uint64) bool
+	// Stalled reports whether the replica must not send anything that makes or keeps it a leader.
+	Stalled() bool
+	// CommitIndexInTerm returns an index that covers all acknowledged entries, or 0 if the replica
+	// cannot determine one as the leader of the term.
+	CommitIndexInTerm(term uint64) uint64
+	// AnnounceCommit notifies a follower of a committed entry of the current term. It may read the WAL.
+	AnnounceCommit(index uint64, to raft.ServerAddress)
+	// Throttle returns how long to pause after entries of a total size were sent to a node.
+	Throttle(to string, entries []*raft.Log, size int, took time.Duration) time.Duration
+	// RejectDiverged fails if a leader's request conflicts with an applied entry.
+	RejectDiverged(request any) error
+	// CoveredSnapshot returns the response to a snapshot whose entries are all in the log, or nil.
+	CoveredSnapshot(*raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse
+	// MayVoteFor reports whether the replica may vote for a log that ends at a position.
+	MayVoteFor(end raftlog.Position) bool
+	// AdmitCandidate may modify a vote request before Raft receives it.
+	AdmitCandidate(request any)
+}
+
+// Log is the replica's Raft log, as implemented by raftlog.Store.
+type Log interface {
+	Rebase(*raft.AppendEntriesRequest)
+	WaitSynced(index uint64) error
+}
+
+// Host holds what the transports of a node share.
+type Host struct {
+	ID     raft.ServerID
+	Life   uint64 // random ID of this process
+	Peers  *peers.Pool
+	Ticker *Ticker
+	Clock  *Clock
+	WG     *sync.WaitGroup // tracks goroutines
+}
+
+// Transport is the raft.Transport of one group.
+type Transport struct {
+	ctx              context.Context // ends with the replica
+	host             Host
+	group            uint64
+	replica          Replica
+	log              Log
+	rpcs             chan raft.RPC
+	heartbeatHandler atomic.Pointer[func(raft.RPC)]
+	followers        followers
+	fresh            freshness
+	pipelines        pipelines
+}
+
+// New returns the transport of a replica. Pending requests fail when ctx ends.
+func New(ctx context.Context, host Host, group uint64, r Replica, log Log) *Transport {
+	return &Transport{ctx: ctx, host: host, group: group, replica: r, log: log, rpcs: make(chan raft.RPC, rpcQueue)}
+}
+
+var (
+	_ raft.Transport   = (*Transport)(nil)
+	_ raft.WithPreVote = (*Transport)(nil)
+)
+
+// Consumer implements raft.Transport.
+func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
+
+// LocalAddr implements raft.Transport.
+func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.host.Peers.Self()) }
+
+// EncodePeer implements raft.Transport.
+func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
+
+// DecodePeer implements raft.Transport.
+func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
+
+// SetHeartbeatHandler implements raft.Transport.
+func (t *Transport) SetHeartbeatHandler(cb func(raft.RPC)) { t.heartbeatHandler.Store(&cb) }
+
+func (t *Transport) call(target raft.ServerAddress, wait time.Duration, k rpc.Kind, data []byte) (*wire.Decoder, error) {
+	if t.replica.Stalled() {
+		return nil, ErrStalled
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, wait)
+	defer cancel()
+	b, err := t.host.Peers.Link(string(target)).Call(ctx, k, t.group, data)
+	return wire.Decode(b), err
+}
+
+// AppendEntries implements raft.Transport. Raft goes by the entries that args has left afterwards.
+func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if isHeartbeat(args) && !t.replica.Stalled() {
+		return t.sendHeartbeat(id, target, args, resp)
+	}
+	t.followers.noteCommit(target, args.LeaderCommitIndex)
+	n, size := batchPrefix(args.Entries)
+	args.Entries = args.Entries[:n]
+	began := time.Now()
+	d, err := t.call(target, AppendWait+time.Duration(size/minBytesPerSecond)*time.Second, rpc.KindAppend, wire.PutAppendRequest(wire.ForMember(id), args))
+	if err != nil {
+		return err
+	}
+	d.AppendResponse(resp)
+	if err = d.End(); err == nil {
+		if err = t.awaitLocalSync(args); err != nil {
+			resp.Success = false
+		}
+	}
+	if wait := t.replica.Throttle(string(target), args.Entries, size, time.Since(began)); wait > 0 && resp.Success {
+		select {
+		case <-time.After(wait):
+		case <-t.ctx.Done():
+		}
+	}
+	return err
+}
+
+// awaitLocalSync waits until this node's own log holds the entries of a request that a follower
+// has answered; see raftlog.Store.WaitSynced.
+func (t *Transport) awaitLocalSync(args *raft.AppendEntriesRequest) error {
+	if n := len(args.Entries); n > 0 {
+		return t.log.WaitSynced(args.Entries[n-1].Index)
+	}
+	return nil
+}
+
+// RequestVote implements raft.Transport.
+func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if t.rejectsVote(args) {
+		return ErrBelowFloor
+	}
+	d, err := t.call(target, controlWait, rpc.KindVote, wire.PutVote(wire.ForMember(id), args))
+	if err != nil {
+		return err
+	}
+	resp.RPCHeader, resp.Term, resp.Granted = d.Granted()
+	return d.End()
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if t.rejectsVote(args) {
+		return ErrBelowFloor
+	}
+	d, err := t.call(target, controlWait, rpc.KindPreVote, wire.PutPreVote(wire.ForMember(id), args))
+	if err != nil {
+		return err
+	}
+	resp.RPCHeader, resp.Term, resp.Granted = d.Granted()
+	return d.End()
+}
+
+// InstallSnapshot implements raft.Transport. The data is a manifest, not the blocks,
+// which the follower fetches before it answers: it may take as long as that takes.
+func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	body, err := io.ReadAll(data)
+	if err != nil {
+		return err
+	}
+	b, err := t.host.Peers.Link(string(target)).Call(t.ctx, rpc.KindInstall, t.group, wire.PutInstall(wire.ForMember(id), args, body))
+	if err != nil {
+		return err
+	}
+	d := wire.Decode(b)
+	resp.RPCHeader, resp.Term, resp.Success = d.Granted()
+	return d.End()
+}
+
+// TimeoutNow implements raft.Transport.
+func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	d, err := t.call(target, controlWait, rpc.KindTimeoutNow, wire.PutHeader(wire.ForMember(id), &args.RPCHeader))
+	if err != nil {
+		return err
+	}
+	resp.RPCHeader = d.Header()
+	return d.End()
+}
+
+// Receive hands a peer's request to this group's Raft.
+func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
+	d := wire.Decode(m.Data)
+	if id := raft.ServerID(d.Bytes()); id != t.host.ID && !d.Bad {
+		respond(nil, fmt.Errorf("%w: this node is %s, not %s", wire.ErrIdentity, t.host.ID, id))
+		return
+	}
+	answers := make(chan raft.RPCResponse, 1)
+	toRaft := raft.RPC{RespChan: answers}
+	switch m.Kind {
+	case rpc.KindAppend, rpc.KindAnnounce:
+		req := d.AppendRequest()
+		if !wellFormed(req) {
+			respond(nil, errMixed)
+			return
+		}
+		if err := t.replica.RejectDiverged(req); err != nil {
+			respond(nil, err)
+			return
+		}
+		t.log.Rebase(req)
+		toRaft.Command = req
+	case rpc.KindHeartbeat:
+		t.receiveHeartbeat(d, respond)
+		return
+	case rpc.KindVote:
+		toRaft.Command = d.Vote()
+	case rpc.KindPreVote:
+		toRaft.Command = d.PreVote()
+	case rpc.KindInstall:
+		req, data := d.Install()
+		if err := t.replica.RejectDiverged(req); err != nil {
+			respond(nil, err)
+			return
+		}
+		if a := t.replica.CoveredSnapshot(req); a != nil && !d.Bad {
+			respond(wire.PutInstallResponse(nil, a), nil)
+			return
+		}
+		toRaft.Command, toRaft.Reader = req, bytes.NewReader(data)
+	case rpc.KindTimeoutNow:
+		toRaft.Command = &raft.TimeoutNowRequest{RPCHeader: d.Header()}
+	}
+	if err := d.End(); err != nil {
+		respond(nil, err)
+		return
+	}
+	if t.rejectsVote(toRaft.Command) {
+		respond(nil, ErrBelowFloor)
+		return
+	}
+	if m.Kind == rpc.KindVote || m.Kind == rpc.KindPreVote {
+		t.replica.AdmitCandidate(toRaft.Command)
+	}
+	if !t.queue(toRaft) {
+		respond(nil, errBusy)
+		return
+	}
+	go t.forwardResponse(answers, respond)
+}
+
+// wellFormed tells whether a request can come from a leader that led all the time, over a log that
+// stayed.
+//
+// Raft reads the log entry by entry, in a goroutine that goes on for a moment when the leader is
+// overruled. Then the first entries may be the leader's own, and those behind them what the next
+// leader made of its log. Or an entry is gone behind a flush.
+func wellFormed(r *raft.AppendEntriesRequest) bool {
+	term := r.PrevLogTerm
+	for _, e := range r.Entries {
+		if e.Term < term || e.Type == raftlog.TypeGone {
+			return false
+		}
+		term = e.Term
+	}
+	return term <= r.Term
+}
+
+// queue hands a request to Raft's main goroutine; false if too many wait for that.
+func (t *Transport) queue(toRaft raft.RPC) bool {
+	select {
+	case t.rpcs <- toRaft:
+		return true
+	default:
+		return false
+	}
+}
+
+// forwardResponse waits for Raft's answer and sends it. Raft answers nothing once it has been
+// shut down; then the peer is told so, which would wait for ever on a connection that
+// other groups keep alive.
+func (t *Transport) forwardResponse(answers <-chan raft.RPCResponse, respond func([]byte, error)) any {
+	var a raft.RPCResponse
+	select {
+	case a = <-answers:
+	case <-t.ctx.Done():
+		respond(nil, wire.ErrNoReplica)
+		return nil
+	}
+	var b []byte
+	switch r := a.Response.(type) {
+	case *raft.AppendEntriesResponse:
+		b = wire.PutAppendResponse(nil, r)
+	case *raft.RequestVoteResponse:
+		b = wire.PutGranted(nil, &r.RPCHeader, r.Term, r.Granted)
+	case *raft.RequestPreVoteResponse:
+		b = wire.PutGranted(nil, &r.RPCHeader, r.Term, r.Granted)
+	case *raft.InstallSnapshotResponse:
+		b = wire.PutInstallResponse(nil, r)
+	case *raft.TimeoutNowResponse:
+		b = wire.PutHeader(nil, &r.RPCHeader)
+	}
+	respond(b, a.Error)
+	return a.Response
+}
+
+// rejectsVote reports whether an incoming or outgoing vote request must be dropped.
+func (t *Transport) rejectsVote(command any) bool {
+	switch r := command.(type) {
+	case *raft.RequestVoteRequest:
+		return !t.replica.MayVoteFor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
+	case *raft.RequestPreVoteRequest:
+		return !t.replica.MayVoteFor(raftlog.Position{Term: r.LastLogTerm, Index: r.LastLogIndex})
+	}
+	return false
+}
+
+// Campaign makes this node's Raft stand for election, as a leader does that hands over.
+func (t *Transport) Campaign() {
+	toRaft := raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
+		ID: []byte(t.host.ID), Addr: []byte(t.host.Peers.Self())}}, RespChan: make(chan raft.RPCResponse, 1)}
+	_ = t.queue(toRaft) // if it is busy the heartbeat decides
+}
+
+// Announce tells a follower that an entry of ours is committed. The message is an
+// ordinary one of the protocol: in the entry's term we were the leader, and a follower
+// that has the entry has all before it.
+func (t *Transport) Announce(at raftlog.Position, to raft.Server) {
+	t.followers.noteCommit(to.Address, at.Index)
+	req := &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.host.ID), Addr: []byte(t.host.Peers.Self())},
+		Term:      at.Term, PrevLogEntry: at.Index, PrevLogTerm: at.Term, LeaderCommitIndex: at.Index,
+	}
+	t.host.Peers.Link(string(to.Address)).Start(rpc.KindAnnounce, t.group, wire.PutAppendRequest(wire.ForMember(to.ID), req), func([]byte, error) {})
+}
