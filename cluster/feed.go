@@ -111,7 +111,7 @@ func (f *feeder) Subscribe(ctx context.Context, req *model.FeedRequest) (model.F
 	j.mu.batch.Cut = noCut
 	j.ctx, j.cancel = context.WithCancelCause(ctx)
 	j.release = context.AfterFunc(n.ctx, func() { j.cancel(model.ErrClosed) })
-	placed := n.clusterMap.changed.raised()
+	placed := n.clusterMap.Raised()
 	if err := j.arrange(true); err != nil {
 		j.Close()
 		return nil, err
@@ -143,7 +143,7 @@ func (j *joinedFeed) follow(placed <-chan struct{}) {
 			return
 		}
 		timer.Stop()
-		placed, wait = j.n.clusterMap.changed.raised(), reconcileEvery
+		placed, wait = j.n.clusterMap.Raised(), reconcileEvery
 		if err := j.arrange(false); err != nil {
 			if wait = feedRetry; errors.Is(err, model.ErrLimit) {
 				j.fail(err)
@@ -220,7 +220,7 @@ func (j *joinedFeed) lacking(shards []int) []int {
 // endUseless ends the parts with shards that are not far or have left their node, and
 // returns the shards that no part brings.
 func (j *joinedFeed) endUseless(far []int) []int {
-	m := j.n.clusterMap.current()
+	m := j.n.clusterMap.Current()
 	useless := func(x *remotePart) bool {
 		return x.ended() || slices.ContainsFunc(x.shards, func(s int) bool { return !slices.Contains(far, s) || !m.Shards[s].On(x.node) })
 	}

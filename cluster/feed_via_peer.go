@@ -43,7 +43,7 @@ func (r *feedRoutes) run() {
 		if found := r.findUnheard(); !slices.Equal(found, *r.shards.Load()) {
 			r.n.opts.Logger.Debug("cluster: routing feeds through peers because the shard leaders are unreachable", "shards", found)
 			r.shards.Store(&found)
-			r.n.clusterMap.changed.raise() // which feeds follow
+			r.n.clusterMap.Raise() // which feeds follow
 		}
 	}
 }
@@ -96,7 +96,7 @@ func staysUnheard(g *group) bool {
 
 // hearsHolder tells whether there is a connection to another node that holds a shard.
 func (r *feedRoutes) hearsHolder(shard uint64) bool {
-	return slices.ContainsFunc(r.n.clusterMap.holders(shard), func(name string) bool { return name != r.n.name && r.n.peers.Link(name).Up() })
+	return slices.ContainsFunc(r.n.clusterMap.Holders(shard), func(name string) bool { return name != r.n.name && r.n.peers.Link(name).Up() })
 }
 
 // viaPeer tells whether feeds of a shard come from elsewhere although it lies here. That ends as

@@ -384,7 +384,7 @@ func (g *group) proposeTermStarts() {
 				term = g.raft.CurrentTerm()
 				g.raft.Apply(g.join(nil, nil), g.node.opts.CommitTimeout)
 				if g.id == wire.MetaGroup { // The coordinator must act before balance can transfer leadership back.
-					g.node.clusterMap.changed.raise()
+					g.node.clusterMap.Raise()
 				}
 			}
 		case <-g.ctx.Done():

@@ -20,8 +20,8 @@ import (
 // membership asks the leaders of groups for their members, and has them changed.
 type membership struct{ leaders *leaders }
 
-// of returns what a group's leader says of it.
-func (m *membership) of(ctx context.Context, id uint64) (*wire.GroupView, error) {
+// View returns what a group's leader says of it.
+func (m *membership) View(ctx context.Context, id uint64) (*wire.GroupView, error) {
 	b, err := m.leaders.call(ctx, rpc.KindConfig, id, nil)
 	if err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (g *group) answerConfig(ctx context.Context) ([]byte, error) {
 	return json.Marshal(&v)
 }
 
-// change has a group's leader change its members.
-func (m *membership) change(ctx context.Context, id uint64, c *wire.GroupChange) error {
+// Change has a group's leader change its members.
+func (m *membership) Change(ctx context.Context, id uint64, c *wire.GroupChange) error {
 	b, err := json.Marshal(c)
 	if err != nil {
 		return err
@@ -187,16 +187,8 @@ func (g *group) handLeadershipTo(name string) error {
 	return fmt.Errorf("%w: %s cannot currently become the leader of %s", model.ErrUnavailable, name, g.name())
 }
 
-// remove takes a node out of a group, which another leads by then.
-func (m *membership) remove(ctx context.Context, id uint64, v *wire.GroupView, s wire.ServerView) error {
-	if v.Leader == s.Node {
-		return m.change(ctx, id, &wire.GroupChange{Transfer: "*"})
-	}
-	return m.change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index})
-}
-
-// caughtUp tells whether a node's replica of a group is near its leader.
-func (m *membership) caughtUp(ctx context.Context, name string, id uint64, v *wire.GroupView) bool {
+// CaughtUp tells whether a node's replica of a group is near its leader.
+func (m *membership) CaughtUp(ctx context.Context, name string, id uint64, v *wire.GroupView) bool {
 	if name == m.leaders.peers.Self() {
 		g := m.leaders.groups.get(id)
 		return g != nil && g.fsm.consumed()+nearEntries >= v.Consumed

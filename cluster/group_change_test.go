@@ -21,17 +21,17 @@ func TestChangeOfMembersSeen(t *testing.T) {
 		c.mustWrite("n1", 0, 10)
 		lead, follower := c.leaderOf(0)
 		leader, n := c.nodes[lead].node, c.nodes[follower].node
-		v, err := leader.membership.of(t.Context(), 0)
+		v, err := leader.membership.View(t.Context(), 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if v.Index == 0 {
 			t.Fatal("the leader does not say at which entry the members are those")
 		}
-		if err := leader.membership.change(t.Context(), 0, &wire.GroupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
+		if err := leader.membership.Change(t.Context(), 0, &wire.GroupChange{Demote: n.raftID, Prev: v.Index}); err != nil {
 			t.Fatal(err)
 		}
-		if err := leader.membership.change(t.Context(), 0, &wire.GroupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
+		if err := leader.membership.Change(t.Context(), 0, &wire.GroupChange{Remove: n.raftID, Prev: v.Index}); err == nil {
 			t.Error("a change was made that was meant for members of before")
 		}
 	})
@@ -52,7 +52,7 @@ func TestMembersTellCommitted(t *testing.T) {
 			}
 		}
 		changed := make(chan error, 1)
-		go func() { changed <- leader.membership.change(t.Context(), 0, &wire.GroupChange{Remove: gone.raftID}) }()
+		go func() { changed <- leader.membership.Change(t.Context(), 0, &wire.GroupChange{Remove: gone.raftID}) }()
 		c.await("the change in the leader's log", func() error {
 			for _, x := range leader.groups.get(0).store.History.Configurations() {
 				if !slices.ContainsFunc(x.Servers(), func(s raft.Server) bool { return s.ID == gone.raftID }) {
@@ -61,7 +61,7 @@ func TestMembersTellCommitted(t *testing.T) {
 			}
 			return errors.New("not yet")
 		})
-		v, err := gone.membership.of(t.Context(), 0)
+		v, err := gone.membership.View(t.Context(), 0)
 		if err == nil && v.Find(gone.raftID) == nil {
 			t.Error("the leader tells of a change that no other log has")
 		}
@@ -71,9 +71,9 @@ func TestMembersTellCommitted(t *testing.T) {
 		close(disk)
 		<-changed // it has failed if there is another leader by now, and is asked for again
 		c.await("the change", func() error {
-			v, err := gone.membership.of(t.Context(), 0)
+			v, err := gone.membership.View(t.Context(), 0)
 			if err == nil && v.Find(gone.raftID) != nil {
-				err = errors.Join(wire.ErrBehind, gone.membership.change(t.Context(), 0, &wire.GroupChange{Remove: gone.raftID}))
+				err = errors.Join(wire.ErrBehind, gone.membership.Change(t.Context(), 0, &wire.GroupChange{Remove: gone.raftID}))
 			}
 			return err
 		})
@@ -91,13 +91,13 @@ func TestRemovedByMistake(t *testing.T) {
 			c.await("the removal from "+wire.GroupName(id), func() error {
 				lead, follower := c.leaderOf(id)
 				n = c.nodes[follower].node
-				if _, err := n.clusterMap.fresh(t.Context()); err != nil {
+				if _, err := n.clusterMap.Fresh(t.Context()); err != nil {
 					return err
 				}
-				return c.nodes[lead].node.membership.change(t.Context(), id, &wire.GroupChange{Remove: n.raftID})
+				return c.nodes[lead].node.membership.Change(t.Context(), id, &wire.GroupChange{Remove: n.raftID})
 			})
 			c.await("the vote in "+wire.GroupName(id), func() error {
-				v, err := n.membership.of(t.Context(), id)
+				v, err := n.membership.View(t.Context(), id)
 				if err == nil && !v.Votes(n.raftID) {
 					g := n.groups.get(id)
 					err = fmt.Errorf("%s is a %v with leader %q, and the group is %+v", n.name, g.raft.State(), g.leader(), v)
@@ -118,7 +118,7 @@ func TestTwoRemovedByMistake(t *testing.T) {
 	withFleet(t, "---", Options{}, func(t *testing.T, c *fleet) {
 		id, n := wire.MetaGroup, c.nodes["n3"].node
 		c.await("n3 as the only member", func() error {
-			v, err := n.membership.of(t.Context(), id)
+			v, err := n.membership.View(t.Context(), id)
 			if err != nil || len(v.Servers) == 1 {
 				return err
 			}
@@ -126,7 +126,7 @@ func TestTwoRemovedByMistake(t *testing.T) {
 			if v.Leader == "n3" {
 				change = wire.GroupChange{Remove: v.Servers[0].ID}
 			}
-			return errors.Join(wire.ErrBehind, n.membership.change(t.Context(), id, &change))
+			return errors.Join(wire.ErrBehind, n.membership.Change(t.Context(), id, &change))
 		})
 		c.await("three voters", func() error {
 			if voters := n.leaders.Voters(id); len(voters) != 3 {
@@ -147,7 +147,7 @@ func TestRemovalOverruled(t *testing.T) {
 		c.setOnPhase(func(n *Node, m *placement.Move) {
 			if m.Phase == placement.PhaseDeleting {
 				once.Do(func() {
-					if err := n.membership.change(n.ctx, 1, &wire.GroupChange{Add: from}); err != nil {
+					if err := n.membership.Change(n.ctx, 1, &wire.GroupChange{Add: from}); err != nil {
 						t.Error(err)
 					}
 				})
@@ -158,7 +158,7 @@ func TestRemovalOverruled(t *testing.T) {
 		}
 		c.planEnds(placement.PlanDone)
 		c.await("members", func() error {
-			v, err := c.nodes["n2"].node.membership.of(t.Context(), 1)
+			v, err := c.nodes["n2"].node.membership.View(t.Context(), 1)
 			if err == nil && v.Find(from) != nil {
 				t.Fatalf("the move is done, and its source is a member: %+v", v.Servers)
 			}
@@ -181,14 +181,14 @@ func TestRemovedStaysOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("word of the removal", func() error {
-			v, err := n.membership.of(t.Context(), wire.MetaGroup)
+			v, err := n.membership.View(t.Context(), wire.MetaGroup)
 			if err == nil && (v.Find(n4.raftID) != nil || !n4.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
 				err = errors.New("none")
 			}
 			return err
 		})
 		n4.reconcile()
-		v, err := n.membership.of(t.Context(), wire.MetaGroup)
+		v, err := n.membership.View(t.Context(), wire.MetaGroup)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,14 +26,14 @@ func TestReadyVotes(t *testing.T) {
 		for _, id := range []uint64{1, wire.MetaGroup} {
 			c.await("readiness", n.Ready)
 			c.await("the end of the vote", func() error {
-				v, err := n.membership.of(t.Context(), id)
+				v, err := n.membership.View(t.Context(), id)
 				if err != nil {
 					return err
 				}
 				if v.Leader == n.name {
-					return errors.Join(wire.ErrBehind, n.membership.change(t.Context(), id, &wire.GroupChange{Transfer: "*"}))
+					return errors.Join(wire.ErrBehind, n.membership.Change(t.Context(), id, &wire.GroupChange{Transfer: "*"}))
 				}
-				return n.membership.change(t.Context(), id, &wire.GroupChange{Demote: n.raftID, Prev: v.Index})
+				return n.membership.Change(t.Context(), id, &wire.GroupChange{Demote: n.raftID, Prev: v.Index})
 			})
 			c.await("the vote", func() error {
 				before, err := n.voting(id), n.Ready()
@@ -116,7 +116,7 @@ func TestLostFolderAfterMove(t *testing.T) {
 			return nil
 		})
 		c.await("word of the shard's leader", func() error {
-			v, err := n3.membership.of(t.Context(), 2)
+			v, err := n3.membership.View(t.Context(), 2)
 			if err == nil && v.Find(n3.raftID) != nil {
 				t.Errorf("n3 is a member of shard 2: %+v", v)
 			}
@@ -127,7 +127,7 @@ func TestLostFolderAfterMove(t *testing.T) {
 		c.checkAll()
 		c.sameHashes()
 		c.await("the refusal of a vote for one that is no member any more", func() error {
-			err := n3.membership.change(t.Context(), 0, &wire.GroupChange{Promote: left})
+			err := n3.membership.Change(t.Context(), 0, &wire.GroupChange{Promote: left})
 			if err == nil {
 				t.Fatal("it has a vote")
 			} else if errors.Is(err, wire.ErrBehind) {

@@ -11,41 +11,12 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
 // Replacing a voter takes two Raft configurations, and the first has four voters. If two of them share a zone,
 // the group cannot survive the loss of that zone. The leader therefore makes both changes on one request, and
 // appends the second as soon as the first is committed.
-
-// setVoters asks the leader of a group to make exactly these members its voters. It may make only a part of
-// the change, so the caller repeats it until the view shows the result.
-func (m *membership) setVoters(ctx context.Context, id uint64, voters []raft.ServerID, v *wire.GroupView) error {
-	c := &wire.GroupChange{Voters: voters, Prev: v.Index}
-	for _, sid := range voters {
-		if v.Votes(sid) {
-			continue
-		}
-		if _, err := m.leaders.peers.Call(ctx, wire.NodeName(sid), rpc.KindAllow, id, nil); err != nil {
-			return err
-		}
-		c.Promote = sid
-	}
-	return m.change(ctx, id, c)
-}
-
-// replaceVoter gives a member the vote of the named node, or an additional vote if that node has none. Voters that
-// are not among the shard's replicas lose their votes too, because the move must not wait for a removed node.
-func (m *membership) replaceVoter(ctx context.Context, id uint64, shard *placement.ShardRecord, name string, by raft.ServerID, v *wire.GroupView) error {
-	voters := []raft.ServerID{by}
-	for _, s := range v.Servers {
-		if s.Voter && s.Node != name && shard.On(s.Node) {
-			voters = append(voters, s.ID)
-		}
-	}
-	return m.setVoters(ctx, id, voters, v)
-}
 
 // changeVoters is the leader's side of setVoters. A leader that is to lose its vote only transfers the
 // leadership. If no remaining voter accepts that, it keeps its vote and makes the other changes.
@@ -61,7 +32,7 @@ func (g *group) changeVoters(ctx context.Context, c *wire.GroupChange) error {
 	if i := slices.IndexFunc(voters, func(x placement.Voter) bool { return x.Node == g.node.name }); i >= 0 && len(successors) == 0 {
 		voters[i].After = true
 	}
-	order, err := g.node.clusterMap.current().OrderVoterChanges(voters)
+	order, err := g.node.clusterMap.Current().OrderVoterChanges(voters)
 	if err != nil {
 		return fmt.Errorf("%w: cannot change the voters of %s yet: %w", model.ErrUnavailable, g.name(), err)
 	}

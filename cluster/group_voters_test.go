@@ -15,7 +15,7 @@ import (
 
 // zoneMove returns a move of shard 0 within zone a of an "aabc" fleet.
 func (c *fleet) zoneMove() (from, to string) {
-	if c.first().clusterMap.current().Shards[0].On("n1") {
+	if c.first().clusterMap.Current().Shards[0].On("n1") {
 		return "n1", "n2"
 	}
 	return "n2", "n1"
@@ -64,7 +64,7 @@ func TestZoneFailsDuringMove(t *testing.T) {
 				c.net.isolate("n2:1", false)
 				c.restart("n1", "n2")
 				c.checkReplicated()
-				require.True(t, c.first().clusterMap.current().Shards[0].On(to))
+				require.True(t, c.first().clusterMap.Current().Shards[0].On(to))
 				require.Positive(t, c.checkBriefWindows(0))
 			}, oneShard)
 		})
@@ -214,7 +214,7 @@ func TestStatusOfReplacedDirectories(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
 		c.sameHashes()
-		replicas := c.first().clusterMap.current().Shards[0].Replicas
+		replicas := c.first().clusterMap.Current().Shards[0].Replicas
 		for _, name := range replicas[1:] {
 			c.stop(name)
 			c.disks.mu.by[name] = nil

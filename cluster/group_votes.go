@@ -59,7 +59,7 @@ func (n *Node) allowVote(ctx context.Context, id uint64) error {
 	if n.abstains(id) {
 		ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 		defer cancel()
-		v, err := n.membership.of(ctx, id)
+		v, err := n.membership.View(ctx, id)
 		if err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func (c *fleet) moveShard(shard int, from, to string) {
 
 // spareNodes returns the members without a replica of a shard.
 func (c *fleet) spareNodes(shard int) []string {
-	m := c.first().clusterMap.current()
+	m := c.first().clusterMap.Current()
 	return slices.DeleteFunc(m.Members(placement.StateMember), m.Shards[shard].On)
 }
 
@@ -58,7 +58,7 @@ func TestRecreatedReplicaAbstains(t *testing.T) {
 					c.awaitShards(2)
 					c.checkReplicated()
 				}
-				replicas := c.first().clusterMap.current().Shards[shard].Replicas
+				replicas := c.first().clusterMap.Current().Shards[shard].Replicas
 				x, b, k, d := replicas[0], replicas[1], replicas[2], c.spareNodes(shard)[0]
 				c.stop(x)
 				c.moveShard(shard, b, d)
@@ -117,7 +117,7 @@ func TestNoVoteBeforeCatchingUp(t *testing.T) {
 func TestOutdatedVoterElectsNewVoter(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(_ *testing.T, c *fleet) {
-		replicas := c.first().clusterMap.current().Shards[0].Replicas
+		replicas := c.first().clusterMap.Current().Shards[0].Replicas
 		x, b, k, d := replicas[0], replicas[1], replicas[2], c.spareNodes(0)[0]
 		c.stop(x)
 		c.moveShard(0, b, d)
@@ -136,7 +136,7 @@ func TestOutdatedVoterElectsNewVoter(t *testing.T) {
 func TestOldSoleVoterDoesNotLead(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
-		replicas := c.first().clusterMap.current().Shards[0].Replicas
+		replicas := c.first().clusterMap.Current().Shards[0].Replicas
 		b, d := replicas[0], c.spareNodes(0)[0]
 		c.moveShard(0, replicas[1], "")
 		c.moveShard(0, replicas[2], "")

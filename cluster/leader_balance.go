@@ -29,7 +29,7 @@ func (n *Node) balance() {
 			n.handOverAll(n.ctx)
 			continue
 		}
-		m := n.clusterMap.current()
+		m := n.clusterMap.Current()
 		want, moving := n.leadersWanted(), moves.recent(m)
 		for _, g := range n.groups.running() {
 			if moving && g.id < uint64(len(m.Shards)) && m.Shards[g.id].Leader == "" {
@@ -61,7 +61,7 @@ func (a *moveActivity) recent(m *placement.Map) bool {
 
 // leadersWanted returns the node that should lead each group.
 func (n *Node) leadersWanted() map[uint64]string {
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	shards := make([][]string, len(m.Shards), len(m.Shards)+1)
 	for i := range m.Shards {
 		if m.Shards[i].On(m.Shards[i].Leader) {

@@ -68,7 +68,7 @@ func TestFullTarget(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.await("why the move waits", func() error {
-				m, err := n2.clusterMap.fresh(t.Context())
+				m, err := n2.clusterMap.Fresh(t.Context())
 				if err == nil && !strings.Contains(m.Moves[0].Error, "node n4 is low on disk space") {
 					err = fmt.Errorf("plan %+v, moves %+v", m.Plan, m.Moves)
 				}

@@ -130,7 +130,7 @@ func (lr *logRecovery) resolve(ctx context.Context) error {
 			lr.tails.Store(mine)
 			continue
 		}
-		missing := slices.DeleteFunc(missingReports(mine, reports, lr.n.clusterMap.holders), lr.n.hasFenced)
+		missing := slices.DeleteFunc(missingReports(mine, reports, lr.n.clusterMap.Holders), lr.n.hasFenced)
 		if len(missing) == 0 {
 			return lr.end(mine, reports)
 		}
@@ -182,7 +182,7 @@ func (lr *logRecovery) requestTails(ctx context.Context, mine *tails, reports ma
 			ask[string(s.Address)] = true
 		}
 		if needsAllHolders(id, mine, reports) {
-			for _, name := range lr.n.clusterMap.holders(id) {
+			for _, name := range lr.n.clusterMap.Holders(id) {
 				ask[name] = true
 			}
 		}
@@ -349,7 +349,7 @@ func (lr *logRecovery) checkOthersHold(loss wal.Doubt, mine *tails) error {
 	this := func(s raft.ServerID) bool { return s == mine.id }
 	others := func(name string) bool { return name != lr.n.name }
 	for id, g := range mine.groups {
-		alone := slices.ContainsFunc(g.members, func(c raftlog.Configuration) bool { return c.HasMajority(this) }) && !slices.ContainsFunc(lr.n.clusterMap.holders(id), others)
+		alone := slices.ContainsFunc(g.members, func(c raftlog.Configuration) bool { return c.HasMajority(this) }) && !slices.ContainsFunc(lr.n.clusterMap.Holders(id), others)
 		if alone || me.Grown && !me.Started {
 			return fmt.Errorf("%s, and no other node has %s; restore the data directory from a backup, or run `strandline cluster recover --data %s` to continue without the lost data",
 				loss.Why, wire.GroupName(id), lr.n.opts.Dir)

@@ -286,7 +286,7 @@ func (lr *logRecovery) announceLogEnd(announced uint64) uint64 {
 	if err != nil || now.End == announced || lr.n.starts.old.Load() {
 		return announced
 	}
-	for _, name := range lr.n.clusterMap.current().Members(placement.StateMember, placement.StateDraining) {
+	for _, name := range lr.n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining) {
 		if name != lr.n.name { // the greeting carries the initial position
 			lr.n.peers.Link(name).Start(rpc.KindStart, 0, b, func([]byte, error) {})
 		}

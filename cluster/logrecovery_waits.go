@@ -29,7 +29,7 @@ func (lr *logRecovery) describe(ctx context.Context, missing []string, mine *tai
 		missing[i] += lr.whyUnreachable(ctx, who, reports)
 	}
 	todo := "remove it with `strandline cluster remove NODE --force`, or restart this node with an empty data directory"
-	if alone := lacksMajority(mine, reports, lr.n.clusterMap.holders); len(alone) > 0 {
+	if alone := lacksMajority(mine, reports, lr.n.clusterMap.Holders); len(alone) > 0 {
 		todo = fmt.Sprintf("the acknowledged writes of %s cannot be determined: run `strandline cluster recover` with --server against a node that has started, "+
 			"or stop all nodes and run it on the data directory with the most recent data", strings.Join(alone, ", "))
 	}
@@ -41,7 +41,7 @@ func (lr *logRecovery) describe(ctx context.Context, missing []string, mine *tai
 // reason is unknown.
 func (lr *logRecovery) whyUnreachable(ctx context.Context, who string, reports map[raft.ServerID]*tails) string {
 	name := wire.NodeName(raft.ServerID(who))
-	if !slices.Contains(lr.n.clusterMap.current().Members(placement.StateMember, placement.StateDraining, placement.StateRemoved), name) {
+	if !slices.Contains(lr.n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining, placement.StateRemoved), name) {
 		return ""
 	}
 	another := func(id raft.ServerID) bool { return wire.NodeName(id) == name && string(id) != who && name != who }

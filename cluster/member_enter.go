@@ -91,7 +91,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	if err := json.Unmarshal(data, &e); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrMessage, err)
 	}
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	if m == nil || !m.Seeded {
 		return nil, errForming
 	}
@@ -123,7 +123,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 		if was.State == placement.StateDraining {
 			now.State = placement.StateDraining
 		}
-		err := n.clusterMap.change(func(c *model.RecordChange) error {
+		err := n.clusterMap.Change(func(c *model.RecordChange) error {
 			c.Guards = append(c.Guards, model.Guard{Key: placement.LevelKey, Rev: m.Level.Rev})
 			return placement.Put(c, placement.NodePrefix+e.Name, was.Rev, &now)
 		})

@@ -159,7 +159,7 @@ func (n *Node) reportOf(id uint64, t tail) replicaReport {
 // hasFenced reports whether this node has fenced a member, given as a Raft ID or as the name of a node.
 func (n *Node) hasFenced(who string) bool {
 	id := raft.ServerID(who)
-	if x, named := n.clusterMap.current().Nodes[who]; named {
+	if x, named := n.clusterMap.Current().Nodes[who]; named {
 		id = wire.ServerID(who, x.Incarnation)
 	}
 	return slices.Contains(n.identity.get().Fenced, id)

@@ -99,7 +99,7 @@ func TestEnterBesideRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("three without n1", func() error {
-			v, err := n2.membership.of(t.Context(), wire.MetaGroup)
+			v, err := n2.membership.View(t.Context(), wire.MetaGroup)
 			if err == nil && (len(v.Servers) != 3 || slices.ContainsFunc(v.Servers, func(s wire.ServerView) bool { return !s.Voter })) {
 				err = fmt.Errorf("%+v", v.Servers)
 			}

@@ -47,7 +47,7 @@ func (n *Node) checkMayGrow(ctx context.Context) error {
 // stop the rest.
 func (n *Node) watchAlone() {
 	for saw := uint64(0); n.identity.get().Alone; {
-		if len(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining)) > 1 {
+		if len(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining)) > 1 {
 			if err := n.identity.change(func(s *self) { s.Alone = false }); err != nil {
 				n.fail(err)
 			}
@@ -57,7 +57,7 @@ func (n *Node) watchAlone() {
 			n.fail(stopError{err})
 			return
 		}
-		if !n.clusterMap.changed.wait(n.ctx, &saw, aloneEvery) {
+		if !n.clusterMap.Wait(n.ctx, &saw, aloneEvery) {
 			return
 		}
 	}

@@ -63,7 +63,7 @@ func TestGrowWithoutTheFirst(t *testing.T) {
 		c.stop("n1")
 		c.start("n3")
 		c.await("n3 in the map", func() error {
-			if x := c.nodes["n4"].node.clusterMap.current().Nodes["n3"]; x.State != placement.StateMember {
+			if x := c.nodes["n4"].node.clusterMap.Current().Nodes["n3"]; x.State != placement.StateMember {
 				return fmt.Errorf("it is %+v", x)
 			}
 			return nil

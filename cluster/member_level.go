@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
@@ -20,12 +21,12 @@ var _ engine.Leveler = (*Node)(nil)
 
 // RequireLevel implements engine.Leveler.
 func (n *Node) RequireLevel(ctx context.Context, level int) error {
-	if m := n.clusterMap.current(); m.Below(level) == "" { // and will be: who enters is not below the cluster
+	if m := n.clusterMap.Current(); m.Below(level) == "" { // and will be: who enters is not below the cluster
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 	defer cancel()
-	m, err := n.clusterMap.fresh(ctx)
+	m, err := n.clusterMap.Fresh(ctx)
 	if err != nil {
 		return err
 	}
@@ -35,11 +36,11 @@ func (n *Node) RequireLevel(ctx context.Context, level int) error {
 		}
 	}
 	for seen := uint64(0); ; {
-		behind := n.clusterMap.current().Below(level)
+		behind := n.clusterMap.Current().Below(level)
 		if behind == "" {
 			return nil
 		}
-		if !n.clusterMap.changed.wait(ctx, &seen, reconcileEvery) {
+		if !n.clusterMap.Wait(ctx, &seen, reconcileEvery) {
 			if err := n.whyNotLevel(behind, level); err != nil {
 				return err
 			}
@@ -56,10 +57,10 @@ func (n *Node) raiseCluster(ctx context.Context, m *placement.Map, level int) er
 		}
 	}
 	n.opts.Logger.Info("cluster: raising the feature level; nodes can no longer be rolled back to an older version", "level", level)
-	err := n.clusterMap.change(func(c *model.RecordChange) error {
+	err := n.clusterMap.Change(func(c *model.RecordChange) error {
 		return placement.Put(c, placement.LevelKey, m.Level.Rev, &placement.LevelRecord{Level: level})
 	})
-	return n.clusterMap.unlessDone(ctx, err, func(m *placement.Map) bool { return m.Level.Level >= level })
+	return n.clusterMap.IgnoreConflictIf(ctx, err, func(m *placement.Map) bool { return m.Level.Level >= level })
 }
 
 // newestLevel returns the highest feature level that this node supports and max-feature-level allows.
@@ -80,7 +81,7 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	switch {
 	case err != nil:
 		return wire.Unavailable("node %s must confirm that it supports this operation, but is unreachable; %s",
-			name, startOrRemove(n.clusterMap.current(), name))
+			name, mover.StartOrRemove(n.clusterMap.Current(), name))
 	case there.Level < level && there.Held:
 		return wire.Unavailable("this operation requires feature level %d, but max-feature-level holds node %s at level %d; raise or remove that setting",
 			level, name, there.Level)
@@ -92,7 +93,7 @@ func (n *Node) whyNotLevel(name string, level int) error {
 
 // raiseFolderLevel raises this node's folder to the cluster's level, if it is below.
 func (n *Node) raiseFolderLevel() {
-	if err := n.replicas.RaiseLevel(min(n.clusterMap.current().Level.Level, n.newestLevel())); err != nil {
+	if err := n.replicas.RaiseLevel(min(n.clusterMap.Current().Level.Level, n.newestLevel())); err != nil {
 		n.opts.Logger.Warn("cluster: failed to upgrade the data format to the cluster's feature level", "err", err)
 	}
 }

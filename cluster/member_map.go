@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
@@ -20,13 +21,13 @@ type clusterMap struct {
 	n       *Node
 	now     atomic.Pointer[placement.Map]
 	decoder placement.Decoder
-	changed *changeSignal
-	grew    atomic.Pointer[time.Time] // when the number of shards last increased
+	*changeSignal
+	grew atomic.Pointer[time.Time] // when the number of shards last increased
 }
 
-// current returns the map as this node knows it. Before it is first written, it follows from the nodes
+// Current returns the map as this node knows it. Before it is first written, it follows from the nodes
 // that bootstrapped the cluster. It has at least as many shards as the engine had before the call.
-func (c *clusterMap) current() *placement.Map {
+func (c *clusterMap) Current() *placement.Map {
 	for {
 		m := c.now.Load()
 		if m == nil || len(m.Shards) >= c.n.replicas.Len() {
@@ -45,13 +46,13 @@ func (c *clusterMap) replace(old, m *placement.Map) bool {
 	if !c.now.CompareAndSwap(old, m) {
 		return false
 	}
-	c.changed.raise()
+	c.Raise()
 	return true
 }
 
 // grewAt returns when this node last learned of a split, or the zero time.
 func (c *clusterMap) grewAt() time.Time {
-	c.current()
+	c.Current()
 	if at := c.grew.Load(); at != nil {
 		return *at
 	}
@@ -75,9 +76,9 @@ func (c *clusterMap) read() (*placement.Map, error) {
 	return m.Inherit(c.n.replicas.Layout()), nil
 }
 
-// holders returns the nodes that have a replica of a group.
-func (c *clusterMap) holders(id uint64) []string {
-	m := c.current()
+// Holders returns the nodes that have a replica of a group.
+func (c *clusterMap) Holders(id uint64) []string {
+	m := c.Current()
 	if id == wire.MetaGroup {
 		return m.Members(placement.StateMember, placement.StateDraining)
 	}
@@ -141,8 +142,8 @@ func (c *clusterMap) watch(changed <-chan struct{}, stop func()) {
 	}
 }
 
-// fresh returns the map with all that was acknowledged before the call.
-func (c *clusterMap) fresh(ctx context.Context) (*placement.Map, error) {
+// Fresh returns the map with all that was acknowledged before the call.
+func (c *clusterMap) Fresh(ctx context.Context) (*placement.Map, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.n.opts.CommitTimeout)
 	defer cancel()
 	if _, err := c.n.readIndex.sync(ctx, &Wanted{Level: Linearizable}, []*group{c.n.groups.meta()}); err != nil {
@@ -155,8 +156,8 @@ func (c *clusterMap) fresh(ctx context.Context) (*placement.Map, error) {
 	return m, err
 }
 
-// change commits a change to the map.
-func (c *clusterMap) change(build func(*model.RecordChange) error) error {
+// Change commits a change to the map.
+func (c *clusterMap) Change(build func(*model.RecordChange) error) error {
 	var r model.RecordChange
 	if err := build(&r); err != nil {
 		return err
@@ -166,15 +167,30 @@ func (c *clusterMap) change(build func(*model.RecordChange) error) error {
 	return c.n.ChangeRecords(ctx, &r)
 }
 
-// unlessDone is the outcome of a change to the map: one that met its own guards, since the
+// IgnoreConflictIf is the outcome of a change to the map: one that met its own guards, since the
 // answer to its first attempt was lost, is done. ChangeRecords knows that by itself as long
 // as nobody has gone on from there (see recordsStand); the coordinator soon does.
-func (c *clusterMap) unlessDone(ctx context.Context, err error, done func(*placement.Map) bool) error {
+func (c *clusterMap) IgnoreConflictIf(ctx context.Context, err error, done func(*placement.Map) bool) error {
 	if !errors.Is(err, model.ErrConflict) {
 		return err
 	}
-	if m, merr := c.fresh(ctx); merr == nil && done(m) {
+	if m, merr := c.Fresh(ctx); merr == nil && done(m) {
 		return nil
 	}
 	return fmt.Errorf("%w: %w: the cluster was changed concurrently; check the cluster status and retry", ErrRefused, err)
 }
+
+// AsLeader returns the map with all changes of earlier metadata leaders and all completed changes of this
+// node. clusterMap.current lags slightly behind it.
+func (c *clusterMap) AsLeader(ctx context.Context) (*placement.Map, error) {
+	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
+	defer cancel()
+	g := c.n.groups.meta()
+	if err := g.fsm.wait(ctx, 0, g.raft.CurrentTerm()); err != nil {
+		return nil, err
+	}
+	return c.read()
+}
+
+// Leads reports whether this node leads the metadata group, which stores the map.
+func (c *clusterMap) Leads() bool { return c.n.LeadsMetadata() }

@@ -104,7 +104,7 @@ func (n *Node) withRecovery(ctx context.Context, do func(context.Context, *quoru
 	defer context.AfterFunc(n.ctx, cancel)()
 	links, closeLinks := n.visit(ctx)
 	defer closeLinks()
-	r, m := &quorumRecovery{n: n, links: links, survivors: map[raft.ServerID]string{}}, n.clusterMap.current()
+	r, m := &quorumRecovery{n: n, links: links, survivors: map[raft.ServerID]string{}}, n.clusterMap.Current()
 	if !m.Seeded {
 		return nil, errForming
 	}
@@ -339,7 +339,7 @@ func (r *quorumRecovery) run(ctx context.Context) (*QuorumRecovery, error) {
 		return nil, err
 	}
 	for id := range r.n.allGroups() {
-		if err := peers.Retry(ctx, func() error { _, err := r.n.membership.of(ctx, id); return err }); err != nil {
+		if err := peers.Retry(ctx, func() error { _, err := r.n.membership.View(ctx, id); return err }); err != nil {
 			return nil, err
 		}
 	}
@@ -375,7 +375,7 @@ func (r *quorumRecovery) reformShards(ctx context.Context) error {
 			}
 		}
 		select {
-		case <-time.After(coordinateSoon):
+		case <-time.After(recoveryPoll):
 		case <-ctx.Done():
 			return cmp.Or(waiting, context.Cause(ctx))
 		}
@@ -404,14 +404,14 @@ func (r *quorumRecovery) reform(ctx context.Context, id uint64) error {
 // updateMap removes the lost nodes, assigns each shard without a quorum to its source, and ends the moves that
 // involve either.
 func (r *quorumRecovery) updateMap(ctx context.Context) error {
-	m, err := r.n.clusterMap.fresh(ctx)
+	m, err := r.n.clusterMap.Fresh(ctx)
 	if err != nil {
 		return err
 	}
 	lost := func(name string) bool {
 		return slices.Contains(r.fenced, wire.ServerID(name, m.Nodes[name].Incarnation))
 	}
-	return r.n.clusterMap.change(func(c *model.RecordChange) error {
+	return r.n.clusterMap.Change(func(c *model.RecordChange) error {
 		c.Guards = append(c.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Revision()})
 		for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
 			x := m.Nodes[name]

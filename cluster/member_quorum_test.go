@@ -40,7 +40,7 @@ func (c *fleet) rebalance() {
 func TestRecoverQuorum(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
-		m := c.first().clusterMap.current()
+		m := c.first().clusterMap.Current()
 		lost, n := m.Shards[0].Replicas[1:], c.nodes[m.Shards[0].Replicas[0]].node
 		id := n.ClusterID()
 		if _, err := n.RecoverQuorum(t.Context(), ""); !errors.Is(err, ErrRefused) {
@@ -142,7 +142,7 @@ func TestRecoverFromPartitionedMajority(t *testing.T) {
 func TestRecoverWithoutReplica(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "------", Options{}, func(t *testing.T, c *fleet) {
-		for _, name := range c.first().clusterMap.current().Shards[0].Replicas {
+		for _, name := range c.first().clusterMap.Current().Shards[0].Replicas {
 			c.stop(name)
 		}
 		if g := c.recoverQuorum(c.names()[0]).Groups[0]; g.Group != "shard 0" || g.Last != 0 || g.Complete {
@@ -162,7 +162,7 @@ func TestRecoverMostAdvancedReplica(t *testing.T) {
 		c.sameHashes()
 		c.net.isolate("n1:1", true)
 		c.await("a change that n1 misses", func() error { return c.nodes["n2"].node.PauseHealing(t.Context(), true) })
-		c.await("the change on n2", func() error { _, err := c.nodes["n2"].node.clusterMap.fresh(t.Context()); return err })
+		c.await("the change on n2", func() error { _, err := c.nodes["n2"].node.clusterMap.Fresh(t.Context()); return err })
 		for _, name := range []string{"n3", "n4", "n5"} {
 			c.stop(name)
 		}
@@ -183,7 +183,7 @@ func TestRecoverWithWaitingSurvivor(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
 		c.sameHashes()
-		replicas := c.first().clusterMap.current().Shards[0].Replicas
+		replicas := c.first().clusterMap.Current().Shards[0].Replicas
 		if err := c.nodes[replicas[0]].node.replicas.Log().SetDoubt("test"); err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/shard/model"
@@ -18,7 +19,7 @@ func (n *Node) keepRegistered() {
 		if n.LeadsMetadata() {
 			n.clearRolledBackZones()
 		}
-		if !n.clusterMap.changed.wait(n.ctx, &saw, wait) {
+		if !n.clusterMap.Wait(n.ctx, &saw, wait) {
 			return
 		}
 	}
@@ -26,7 +27,7 @@ func (n *Node) keepRegistered() {
 
 // register keeps what the map says of this node true; again if it is not yet.
 func (n *Node) register() (again bool) {
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	if !m.Seeded {
 		return true // by the metadata's leader, soon
 	}
@@ -35,7 +36,7 @@ func (n *Node) register() (again bool) {
 	}
 	// A node that has just joined reads the past of the map first, in which it was another;
 	// and clusterMap.current comes a little after what the replica of the metadata has applied.
-	m, err := n.clusterMap.fresh(n.ctx)
+	m, err := n.clusterMap.Fresh(n.ctx)
 	if err != nil {
 		return true
 	}
@@ -46,8 +47,8 @@ func (n *Node) register() (again bool) {
 	if was.Rev == 0 {
 		now.State = placement.StateMember
 	}
-	err = n.clusterMap.change(func(c *model.RecordChange) error {
-		if topology := n.opts.topology(); !sameTopology(m.Topology[n.name], topology) {
+	err = n.clusterMap.Change(func(c *model.RecordChange) error {
+		if topology := n.opts.topology(); !mover.SameTopology(m.Topology[n.name], topology) {
 			if err := placement.Put(c, placement.TopologyPrefix+n.name, m.Topology[n.name].Rev, &topology); err != nil {
 				return err
 			}
@@ -65,27 +66,27 @@ func (n *Node) registration(m *placement.Map) (was, now placement.NodeRecord, sa
 	was = m.Nodes[n.name]
 	now = placement.NodeRecord{Name: n.name, Incarnation: n.identity.get().Incarnation, Address: n.addr, HTTP: n.opts.HTTP, State: was.State,
 		Level: n.replicas.Level(), Rev: was.Rev}
-	return was, now, was == now && sameTopology(m.Topology[n.name], n.opts.topology())
+	return was, now, was == now && mover.SameTopology(m.Topology[n.name], n.opts.topology())
 }
 
 // clearRolledBackZones removes the recorded zone of each non-voter that was rolled back to a version without zones.
 // Such a node cannot update the record, and is not ready until the metadata group has placement.MetaVoters voters,
 // which Map.Voters may reduce as long as every member has a zone. The node records its zone again when it is upgraded.
 func (n *Node) clearRolledBackZones() {
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	members := m.Members(placement.StateMember)
 	if m.Voters() == placement.MetaVoters(len(members)) {
 		return
 	}
 	for _, name := range members {
-		if n.groups.meta().votes(wire.ServerID(name, m.Nodes[name].Incarnation)) || !n.peers.Link(name).Answers() {
+		if n.groups.meta().votes(wire.ServerID(name, m.Nodes[name].Incarnation)) || !n.peers.Reachable(name) {
 			continue
 		}
 		if peer, err := n.hello(n.ctx, name); err != nil || peer.Placement != nil {
 			continue
 		}
 		t := m.Topology[name]
-		err := n.clusterMap.change(func(c *model.RecordChange) error {
+		err := n.clusterMap.Change(func(c *model.RecordChange) error {
 			return placement.Put(c, placement.TopologyPrefix+name, t.Rev, &placement.Topology{Weight: t.Weight})
 		})
 		if err == nil { // otherwise, the next call retries
@@ -93,5 +94,3 @@ func (n *Node) clearRolledBackZones() {
 		}
 	}
 }
-
-func sameTopology(a, b placement.Topology) bool { return a.Zone == b.Zone && a.Weight == b.Weight }

@@ -37,7 +37,7 @@ func (n *Node) askIfReplaced() {
 func (n *Node) askOwnRecord() *placement.NodeRecord {
 	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
 	defer cancel()
-	names := peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name)
+	names := peers.Without(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), n.name)
 	records := make(chan *placement.NodeRecord, len(names))
 	for _, name := range names {
 		n.wg.Go(func() {
@@ -64,7 +64,7 @@ func (n *Node) votesInMeta() bool {
 // wasRemoved tells whether this node was removed: as it was told, or read in the map while it
 // was a member of the metadata's group still.
 func (n *Node) wasRemoved() bool {
-	was := n.clusterMap.current().Nodes[n.name]
+	was := n.clusterMap.Current().Nodes[n.name]
 	return n.toldRemoved.Load() || was.State == placement.StateRemoved && was.Incarnation == n.identity.get().Incarnation
 }
 
@@ -72,7 +72,7 @@ func (n *Node) wasRemoved() bool {
 // must then stop serving clients, and call Retire.
 func (n *Node) AwaitRemoval(ctx context.Context) error {
 	for seen := uint64(0); !n.wasRemoved(); {
-		if !n.clusterMap.changed.wait(ctx, &seen, reconcileEvery) { // it may be told so by a node, without a map
+		if !n.clusterMap.Wait(ctx, &seen, reconcileEvery) { // it may be told so by a node, without a map
 			return ctx.Err()
 		}
 	}
@@ -95,14 +95,14 @@ func (n *Node) Retire(ctx context.Context) error {
 func (n *Node) leftMetadataGroup(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	v, err := n.membership.of(ctx, wire.MetaGroup)
+	v, err := n.membership.View(ctx, wire.MetaGroup)
 	return err == nil && v.Find(n.raftID) == nil
 }
 
 // answerNode says what the map has of a node, with all that was acknowledged before the
 // question: one that has entered is in it.
 func (n *Node) answerNode(ctx context.Context, name []byte) ([]byte, error) {
-	m, err := n.clusterMap.fresh(ctx)
+	m, err := n.clusterMap.Fresh(ctx)
 	if err != nil {
 		return nil, err
 	}

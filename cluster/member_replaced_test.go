@@ -82,7 +82,7 @@ func TestRegisterBehindTheMap(t *testing.T) {
 	c := newTrio(t, Options{})
 	n := c.nodes["n3"].node
 	c.await("the map", func() error { return n.Ready() })
-	behind := *n.clusterMap.current()
+	behind := *n.clusterMap.Current()
 	behind.Nodes = maps.Clone(behind.Nodes)
 	x := behind.Nodes[n.name]
 	x.Incarnation = "earlier"
@@ -118,7 +118,7 @@ func TestRemovedSaysSo(t *testing.T) {
 			t.Error(err)
 		}
 		c.await("word of the removal", func() error {
-			known := n4.clusterMap.current().Nodes["n4"].State == placement.StateRemoved
+			known := n4.clusterMap.Current().Nodes["n4"].State == placement.StateRemoved
 			err := n4.Ready()
 			switch {
 			case err != nil && strings.Contains(err.Error(), "was removed from the cluster"):
@@ -141,7 +141,7 @@ func TestRemovedWhileDown(t *testing.T) {
 			func() error { return n1.MoveShard(t.Context(), 0, "n2", "n4") },
 			func() error {
 				c.await("n4 hears that the shard is its own", func() error {
-					if !c.nodes["n4"].node.clusterMap.current().Shards[0].On("n4") {
+					if !c.nodes["n4"].node.clusterMap.Current().Shards[0].On("n4") {
 						return errors.New("it has not")
 					}
 					return nil
@@ -165,7 +165,7 @@ func TestRemovedWhileDown(t *testing.T) {
 		if err := n4.AwaitRemoval(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if !n4.clusterMap.current().Shards[0].On("n4") {
+		if !n4.clusterMap.Current().Shards[0].On("n4") {
 			t.Error("its map is not that of before")
 		}
 		if n4.reconcile() {

@@ -71,7 +71,7 @@ func (n *Node) confirmSplit(ctx context.Context, g *group) error {
 	voters, confirmed := g.voters(), 0
 	for _, s := range voters {
 		name := string(s.Address)
-		if name != n.name && !n.peers.Link(name).Answers() {
+		if name != n.name && !n.peers.Reachable(name) {
 			continue
 		}
 		switch peer, err := n.hello(ctx, name); {

@@ -109,7 +109,7 @@ func TestRecordedShardsAreNoSplit(t *testing.T) {
 		c.start("n1")
 		n := c.nodes["n1"].node
 		c.await("readiness", n.Ready)
-		_ = n.clusterMap.change(func(ch *model.RecordChange) error { // the node may stop before it responds
+		_ = n.clusterMap.Change(func(ch *model.RecordChange) error { // the node may stop before it responds
 			return placement.Put(ch, placement.ShardKey(7), 0, &placement.ShardRecord{Replicas: []string{"n1"}})
 		})
 		if err := <-failed; !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "created with shards 4, but other nodes were created with more") || n.replicas.Len() != 4 {

@@ -156,7 +156,7 @@ func formWithout(_ *testing.T, c *founders) {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
-		if r := c.nodes["n1"].node.clusterMap.current().Shards[0].Replicas; len(r) != placement.Replication {
+		if r := c.nodes["n1"].node.clusterMap.Current().Shards[0].Replicas; len(r) != placement.Replication {
 			return fmt.Errorf("shard 0 is on %q", r)
 		}
 		return nil

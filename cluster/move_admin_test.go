@@ -82,13 +82,13 @@ func TestForcedDownToTwo(t *testing.T) {
 		n2 := c.nodes["n2"].node
 		c.await("the removal", func() error { return n2.RemoveNode(t.Context(), "n1", true) })
 		c.await("one voter", func() error {
-			v, err := n2.membership.of(t.Context(), wire.MetaGroup)
+			v, err := n2.membership.View(t.Context(), wire.MetaGroup)
 			if err == nil && (len(v.Servers) != 2 || v.Servers[0].Voter == v.Servers[1].Voter) {
 				err = fmt.Errorf("%+v", v)
 			}
 			return err
 		})
-		if _, err := n2.clusterMap.fresh(t.Context()); err != nil {
+		if _, err := n2.clusterMap.Fresh(t.Context()); err != nil {
 			t.Error(err)
 		}
 		c.mustWrite("n3", 20, 10)
@@ -111,7 +111,7 @@ func TestDrainBesideADeadNode(t *testing.T) {
 			return err
 		})
 		c.await("the reason", func() error {
-			m, err := n3.clusterMap.fresh(t.Context())
+			m, err := n3.clusterMap.Fresh(t.Context())
 			if err != nil {
 				return err
 			}
@@ -138,7 +138,7 @@ func TestDrainsBesideEachOther(t *testing.T) {
 		c.join("n4", "n1")
 		n1 := c.nodes["n1"].node
 		c.await("n4 in the map", func() error {
-			m, err := n1.clusterMap.fresh(t.Context())
+			m, err := n1.clusterMap.Fresh(t.Context())
 			if err == nil && len(m.Members(placement.StateMember)) != 4 {
 				err = fmt.Errorf("%v", m.Nodes)
 			}
@@ -160,7 +160,7 @@ func TestDrainsBesideEachOther(t *testing.T) {
 		if (refusals[0] == nil) == (refusals[1] == nil) {
 			t.Errorf("%v", refusals)
 		}
-		m, err := n1.clusterMap.fresh(t.Context())
+		m, err := n1.clusterMap.Fresh(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -35,21 +35,21 @@ func TestRetentionBytesLimitsMoves(t *testing.T) {
 			c.flush(name)
 		}
 		var fullest string
-		s := c.first().survey(t.Context(), c.names())
+		s := prober{c.first()}.Survey(t.Context(), c.names())
 		for _, name := range c.names() {
-			if s.used(name) > s.used(fullest) && c.first().clusterMap.current().Replicas(name) < fleetShards {
+			if s.Used(name) > s.Used(fullest) && c.first().clusterMap.Current().Replicas(name) < fleetShards {
 				fullest = name
 			}
 		}
 		var most int64
 		for _, name := range c.names() {
-			most = max(most, s.used(name))
+			most = max(most, s.Used(name))
 		}
 		setLimit(most + 1)
-		m := c.first().clusterMap.current()
+		m := c.first().clusterMap.Current()
 		largest := -1
-		for i, size := range s.sizes(m) {
-			if !m.Shards[i].On(fullest) && size >= s.sizes(m)[largest] {
+		for i, size := range s.Sizes(m) {
+			if !m.Shards[i].On(fullest) && size >= s.Sizes(m)[largest] {
 				largest = i
 			}
 		}
@@ -62,9 +62,9 @@ func TestRetentionBytesLimitsMoves(t *testing.T) {
 
 		c.stop("n4")
 		c.awaitHealing("within retention-bytes")
-		s = c.first().survey(t.Context(), c.names())
+		s = prober{c.first()}.Survey(t.Context(), c.names())
 		for _, name := range c.names() {
-			require.LessOrEqual(t, s.used(name), limit, name)
+			require.LessOrEqual(t, s.Used(name), limit, name)
 		}
 		c.checkAll()
 		setLimit(1 << 40)
@@ -89,7 +89,7 @@ func TestAutomaticPlanLosesDestination(t *testing.T) {
 	}
 	t.Run("healing", func(t *testing.T) {
 		withFleet(t, "-----", Options{HealAfter: time.Second}, func(_ *testing.T, c *fleet) {
-			lost, failed := c.first().clusterMap.current().Shards[0].Replicas[0], failFirstDestination(c)
+			lost, failed := c.first().clusterMap.Current().Shards[0].Replicas[0], failFirstDestination(c)
 			c.stop(lost)
 			c.stop(<-failed)
 			c.awaitMap("healing on the other node", func(m *placement.Map) bool { return m.Replicas(lost) == 0 })
@@ -109,14 +109,4 @@ func TestAutomaticPlanLosesDestination(t *testing.T) {
 			c.checkReplicated()
 		})
 	})
-}
-
-func TestFirstMisfit(t *testing.T) {
-	ab, ba, bc := placement.Move{From: "a", To: "b"}, placement.Move{Shard: 1, From: "b", To: "a"}, placement.Move{Shard: 1, From: "b", To: "c"}
-	misfit := func(moves ...placement.Move) *placement.Move {
-		return firstMisfit(moves, map[int]int64{0: 4, 1: 4}, map[string]int64{"a": 7, "b": 7, "c": 6}, 10)
-	}
-	require.Equal(t, &ab, misfit(ab, ba), "an exchange between full nodes")
-	require.Nil(t, misfit(ab, bc), "a later move frees the space")
-	require.Nil(t, misfit(ab, placement.Move{Shard: 1, From: "b"}), "a removal frees the space")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
@@ -22,7 +23,7 @@ func TestZoneFailure(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "aaabbcc", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
 		c.awaitStatus("no warnings", func(s *Status) bool { return len(s.ZoneWarnings) == 0 && len(c.voterZones()) == 5 })
-		m := c.first().clusterMap.current()
+		m := c.first().clusterMap.Current()
 		for _, name := range c.names() {
 			p := &reading{n: c.nodes[name].node}
 			_, remote := p.n.locateShards(p.n.replicas.Len())
@@ -42,7 +43,7 @@ func TestZoneFailure(t *testing.T) {
 		c.writeMore()
 		c.awaitHealing("all of zone a is down")
 		c.checkAll()
-		if plan := c.first().clusterMap.current().Plan; plan.ID != m.Plan.ID || plan.Why != whyInitial {
+		if plan := c.first().clusterMap.Current().Plan; plan.ID != m.Plan.ID || plan.Why != mover.WhyInitial {
 			t.Errorf("plan %+v", plan)
 		}
 	})
@@ -53,12 +54,12 @@ func TestHealing(t *testing.T) {
 	withFleet(t, "------", Options{HealAfter: time.Second, HealRate: 1 << 20}, func(t *testing.T, c *fleet) {
 		unchanged := func(when string) {
 			t.Helper()
-			time.Sleep(surveyEvery + coordinateEvery)
-			if plan := c.first().clusterMap.current().Plan; plan != nil {
+			time.Sleep(mover.SurveyEvery + mover.CoordinateEvery)
+			if plan := c.first().clusterMap.Current().Plan; plan != nil {
 				t.Fatalf("%s: plan %+v", when, plan)
 			}
 		}
-		held := c.first().clusterMap.current().Replicas("n5")
+		held := c.first().clusterMap.Current().Replicas("n5")
 		c.stop("n5")
 		c.awaitHealing("the replicas on n5 will be rebuilt on other nodes in")
 		if got := c.gauge("strandline_cluster_shards_under_replicated"); got != float64(5*held) {
@@ -129,7 +130,7 @@ func (c *fleet) checkVacantMember(name string) {
 func TestNodeReturnsDuringHealing(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "----", Options{HealAfter: time.Second}, func(t *testing.T, c *fleet) {
-		held, release := c.first().clusterMap.current().Replicas("n4"), make(chan struct{})
+		held, release := c.first().clusterMap.Current().Replicas("n4"), make(chan struct{})
 		c.setOnPhase(func(n *Node, x *placement.Move) {
 			if x.Phase == placement.PhaseVerifying {
 				select {
@@ -145,7 +146,7 @@ func TestNodeReturnsDuringHealing(t *testing.T) {
 		close(release)
 		c.planEnds(placement.PlanCancelled)
 		c.checkReplicated()
-		if got := c.first().clusterMap.current().Replicas("n4"); got != held {
+		if got := c.first().clusterMap.Current().Replicas("n4"); got != held {
 			t.Errorf("n4 has %d replicas, want %d", got, held)
 		}
 	})
@@ -159,7 +160,7 @@ func TestAutoAdd(t *testing.T) {
 		most := 0
 		c.setOnPhase(func(n *Node, _ *placement.Move) {
 			receiving := map[string]bool{}
-			for _, x := range n.clusterMap.current().Moves {
+			for _, x := range n.clusterMap.Current().Moves {
 				if x.Phase == placement.PhaseAdding || x.Phase == placement.PhaseCatchingUp {
 					if receiving[x.To] {
 						t.Errorf("%s receives two replicas concurrently", x.To)
@@ -198,7 +199,7 @@ func TestAutoAdd(t *testing.T) {
 func TestBlockedMoves(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
-		before := c.first().clusterMap.current()
+		before := c.first().clusterMap.Current()
 		lost := before.Shards[0].Replicas[:2]
 		blocked := withoutQuorum(before, lost...)
 		if len(blocked) == 0 || len(blocked) == fleetShards {
@@ -273,7 +274,7 @@ func TestStatusWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
 		require.NoError(t, c.first().RequireLevel(t.Context(), engine.LevelSplits))
-		for _, name := range c.first().clusterMap.current().Shards[0].Replicas[:2] {
+		for _, name := range c.first().clusterMap.Current().Shards[0].Replicas[:2] {
 			c.stop(name)
 		}
 		c.requestSplit(2 * fleetShards)
@@ -296,7 +297,7 @@ func TestStatusForgetsRemovedNode(t *testing.T) {
 		c.stop("n4")
 		c.awaitHealing("still a member")
 		require.NoError(t, c.first().RemoveNode(t.Context(), "n4", false))
-		time.Sleep(coordinateEvery)
+		time.Sleep(mover.CoordinateEvery)
 		require.Empty(t, c.first().Status(t.Context()).Healing)
 	})
 }
@@ -325,9 +326,9 @@ func TestHealRateLimitsLogReplay(t *testing.T) {
 	withFleet(t, "----", Options{HealAfter: time.Second, HealRate: 1}, func(t *testing.T, c *fleet) {
 		c.writeMore()
 		c.stop("n4")
-		c.awaitMap("healing", func(m *placement.Map) bool { _, ok := healingNode(m); return ok })
+		c.awaitMap("healing", func(m *placement.Map) bool { _, ok := mover.HealingNode(m); return ok })
 		time.Sleep(10 * time.Second)
-		require.True(t, c.first().clusterMap.current().Plan.Open())
+		require.True(t, c.first().clusterMap.Current().Plan.Open())
 		c.writeMore()
 	})
 }

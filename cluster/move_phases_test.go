@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
@@ -47,7 +48,7 @@ func TestFiveAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("no shard on "+name, func() error {
-			m, err := c.nodes["n1"].node.clusterMap.fresh(t.Context())
+			m, err := c.nodes["n1"].node.clusterMap.Fresh(t.Context())
 			if err == nil && m.Plan.Open() {
 				err = fmt.Errorf("%+v %+v", m.Plan, m.Moves)
 			}
@@ -60,7 +61,7 @@ func TestFiveAndBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("three voters of the metadata", func() error {
-			v, err := c.nodes["n1"].node.membership.of(t.Context(), wire.MetaGroup)
+			v, err := c.nodes["n1"].node.membership.View(t.Context(), wire.MetaGroup)
 			if err == nil && slices.ContainsFunc(v.Servers, func(s wire.ServerView) bool { return s.Node == name }) {
 				err = fmt.Errorf("%+v", v.Servers)
 			}
@@ -101,7 +102,7 @@ func TestCancelMove(t *testing.T) {
 			if in == placement.PhaseRemoving {
 				want = "n4"
 			}
-			m, err := c.nodes["n2"].node.clusterMap.fresh(t.Context())
+			m, err := c.nodes["n2"].node.clusterMap.Fresh(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +136,7 @@ func TestRemoveTarget(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await("the pause", func() error {
-			m, err := n1.clusterMap.fresh(t.Context())
+			m, err := n1.clusterMap.Fresh(t.Context())
 			if err == nil && m.Plan.State != placement.PlanPaused {
 				err = fmt.Errorf("%+v", m.Plan)
 			}
@@ -181,7 +182,7 @@ func TestMoveOutlivesCoordinator(t *testing.T) {
 			select {
 			case name = <-stop:
 			case <-time.After(30 * time.Second):
-				t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.current().Moves)
+				t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.Current().Moves)
 			}
 			c.stop(name)
 			var other string
@@ -191,7 +192,7 @@ func TestMoveOutlivesCoordinator(t *testing.T) {
 			c.mustWrite(other, 2000, 10)
 			c.start(name)
 			c.planEnds(placement.PlanDone)
-			m, err := c.nodes[other].node.clusterMap.fresh(t.Context())
+			m, err := c.nodes[other].node.clusterMap.Fresh(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -216,7 +217,7 @@ func TestOtherPlan(t *testing.T) {
 		if _, err := n.DrainNode(t.Context(), "n3", "of another day"); !errors.Is(err, ErrRefused) {
 			t.Errorf("got %v", err)
 		}
-		m, err := n.clusterMap.fresh(t.Context())
+		m, err := n.clusterMap.Fresh(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -308,51 +309,30 @@ func (c *trio) holdInstall(to, from string) (release func()) {
 	return release
 }
 
+// outdatedMap reads an earlier version of the map, and commits changes to the current one.
+type outdatedMap struct {
+	mover.Map
+	read *placement.Map
+}
+
+func (m outdatedMap) Fresh(context.Context) (*placement.Map, error) { return m.read, nil }
+
 // TestPlanBesideRemoval: a plan does not lead to a node that was removed while it was made.
 func TestPlanBesideRemoval(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newQuartet(t, Options{}, 10)
 		n := c.nodes["n2"].node
-		m, err := n.clusterMap.fresh(t.Context())
+		m, err := n.clusterMap.Fresh(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := n.RemoveNode(t.Context(), "n4", false); err != nil {
 			t.Fatal(err)
 		}
-		p := &placement.Proposal{Moves: []placement.Move{{Shard: 1, From: "n1", To: "n4", Phase: placement.PhasePlanned}}}
-		if err := n.beginPlan(t.Context(), m, p, "test", nil); !errors.Is(err, ErrRefused) {
+		o := n.moverOptions()
+		o.Map = outdatedMap{n.clusterMap, m}
+		if err := mover.New(o).MoveShard(t.Context(), 1, "n1", "n4"); !errors.Is(err, ErrRefused) {
 			t.Errorf("a plan with a move to a node that was removed: %v", err)
-		}
-	})
-}
-
-// TestOverruledCoordinator: one that goes by what the map was takes out nobody whom the next one
-// has brought in.
-func TestOverruledCoordinator(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newQuartet(t, Options{}, 10)
-		n, n4 := c.nodes["n2"].node, c.nodes["n4"].node
-		was, err := n.clusterMap.fresh(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := n.MoveShard(t.Context(), 1, "n1", "n4"); err != nil {
-			t.Fatal(err)
-		}
-		c.planEnds(placement.PlanDone)
-		c.await("all members", func() error { return c.members("n2") })
-		before := c.view("n2", 1)
-		old := &coordinator{n: n}
-		if err := old.removeStrays(t.Context(), was); err == nil {
-			t.Error("it found nothing to do")
-		}
-		if ok, err := (&mover{n: n}).ensureOut(t.Context(), 1, "n4", before); ok || err == nil {
-			t.Error("it took out a member")
-		}
-		after := c.view("n2", 1)
-		if after.Index != before.Index || !after.Votes(n4.raftID) {
-			t.Errorf("%+v, and before %+v", after, before)
 		}
 	})
 }

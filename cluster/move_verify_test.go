@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
@@ -41,7 +42,7 @@ func TestTargetLosesFolder(t *testing.T) {
 			select {
 			case <-came:
 			case <-time.After(30 * time.Second):
-				t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.current().Moves)
+				t.Fatalf("the move never came to %s: %+v", in, c.nodes["n2"].node.clusterMap.Current().Moves)
 			}
 			c.stop("n4")
 			if err := os.RemoveAll(filepath.Join(c.dir, "n4")); err != nil {
@@ -50,7 +51,7 @@ func TestTargetLosesFolder(t *testing.T) {
 			c.start("n4")
 			c.await("the new folder", func() error {
 				n4 := c.nodes["n4"].node
-				if _, _, same := n4.registration(c.nodes["n2"].node.clusterMap.current()); !same {
+				if _, _, same := n4.registration(c.nodes["n2"].node.clusterMap.Current()); !same {
 					return errors.New("the map has the old one")
 				}
 				return nil
@@ -81,18 +82,18 @@ func TestMarkLost(t *testing.T) {
 		c := newTrio(t, Options{})
 		c.mustWrite("n1", 0, 100)
 		n := c.nodes["n2"].node
-		co := &mover{n: n}
+		co := &mover.Verifier{Peers: n.peers}
 		verify := func() error {
-			m, err := n.clusterMap.fresh(t.Context())
+			m, err := n.clusterMap.Fresh(t.Context())
 			if err != nil {
 				return err
 			}
-			v, err := n.membership.of(t.Context(), 1)
+			v, err := n.membership.View(t.Context(), 1)
 			if err != nil {
 				return err
 			}
 			m.Plan = &placement.Plan{ID: "test"}
-			return co.verify(t.Context(), m, &placement.Move{Shard: 1, To: "n3", Phase: placement.PhaseVerifying}, v)
+			return co.Verify(t.Context(), m, &placement.Move{Shard: 1, To: "n3", Phase: placement.PhaseVerifying}, v)
 		}
 		c.await("equal hashes", verify)
 		marks := &c.nodes["n3"].node.groups.get(1).marks

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -68,8 +69,8 @@ type Node struct {
 
 	// The cluster's map.
 	clusterMap *clusterMap
-	reconciled uint64                 // of clusterMap.changed; reconcileReplicas' own
-	healing    atomic.Pointer[string] // see Status.Healing; set only on the coordinator
+	reconciled uint64 // of clusterMap.changed; reconcileReplicas' own
+	mover      *mover.Mover
 
 	// Raft groups, their members and leaders.
 	leaders        *leaders
@@ -186,10 +187,11 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
 	n.refusedUs = rate.NewLimiter(rate.Every(time.Minute), 4)
 	n.peers = peers.NewPool(n.ctx, &n.wg, n.name, n.linkOptions(), n.handle)
-	n.clusterMap = &clusterMap{n: n, changed: newChangeSignal()}
+	n.clusterMap = &clusterMap{n: n, changeSignal: newChangeSignal()}
 
-	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.holders, heartbeat: n.opts.Heartbeat}
+	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.Holders, heartbeat: n.opts.Heartbeat}
 	n.membership = &membership{n.leaders}
+	n.mover = mover.New(n.moverOptions())
 	n.liveness = peers.NewLiveness(n.peers, n.leaders, n.opts.livenessTimeout())
 	n.heartbeats = transport.NewTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
 	n.announcements, n.ageClock = newAnnouncements(), transport.NewClock(n.opts.passed)
@@ -203,7 +205,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.feedRoutes, n.feedServer = newFeedRoutes(n), newFeedServer(n)
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
-	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return n.isHealing(shard, n.name) }
+	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
 	n.offers, n.notes = newOffers(n.ctx, r, n.opts.Logger), newNotes()
 	n.hashToken = make(chan struct{}, 1)
 	return n, nil
@@ -223,8 +225,8 @@ func (n *Node) runAll() {
 		n.watchSettings,                       // compares this node's settings with those of the others
 		n.watchAlone,                          // stops a cluster that began beside another
 		n.reconcileReplicas,                   // starts and stops replicas as the map says
-		n.coordinate,                          // maintains the membership, while this node leads the metadata
-		n.runPlans,                            // runs the moves, likewise
+		func() { n.mover.Coordinate(n.ctx) },  // maintains the membership, while this node leads the metadata
+		func() { n.mover.RunPlans(n.ctx) },    // runs the moves, likewise
 		n.repairBlocks,                        // brings damaged blocks back
 		n.compareReplicas,                     // has replicas compared that should be equal
 		n.clearFloors,                         // ends the vote restrictions of replicas that have caught up

@@ -17,7 +17,7 @@ import (
 // that answer, the earlier of two in the middle. So one clock of three that is wrong removes
 // nothing too early, and keeps nothing for ever.
 func (n *Node) Time(ctx context.Context, now time.Time) time.Time {
-	names := slices.DeleteFunc(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), func(name string) bool { return name == n.name })
+	names := slices.DeleteFunc(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), func(name string) bool { return name == n.name })
 	said := make(chan int64)
 	for _, name := range names {
 		go func() {

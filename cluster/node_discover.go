@@ -30,8 +30,8 @@ func (n *Node) discoverAddresses() {
 			return
 		}
 		var reachable, missing []string
-		for _, name := range peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
-			if n.peers.Link(name).Answers() {
+		for _, name := range peers.Without(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), n.name) {
+			if n.peers.Reachable(name) {
 				reachable = append(reachable, name)
 			} else {
 				missing = append(missing, name)

@@ -85,7 +85,7 @@ func TestJoinAddressOfAnotherCluster(t *testing.T) {
 		c.joining["n4"] = c.peers["n1"]
 		c.start("n4")
 		c.awaitReconnected()
-		if m, err := other.nodes["n1"].node.clusterMap.fresh(t.Context()); err != nil || len(m.Nodes) != 3 {
+		if m, err := other.nodes["n1"].node.clusterMap.Fresh(t.Context()); err != nil || len(m.Nodes) != 3 {
 			t.Errorf("the other cluster has the map %+v, error %v", m, err)
 		}
 	})

@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
-	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -23,7 +23,7 @@ type helloAnswer struct {
 	// Connected are the nodes that it has a connection to; a node of an earlier version names none.
 	Connected []string `json:"connected,omitempty"`
 	// Placement is nil in versions without zones and automatic plans.
-	Placement *placementReport `json:"placement,omitempty"`
+	Placement *mover.PlacementReport `json:"placement,omitempty"`
 	// BaseShards is the number of shards before any split. It is 0 in older versions.
 	BaseShards int `json:"baseShards,omitempty"`
 	// Advertised has the addresses of the node and of the peers that have connected to it. It is nil in older versions.
@@ -44,13 +44,6 @@ func (a *helloAnswer) shards() int {
 		return 0
 	}
 	return a.Split.Shards
-}
-
-// placementReport is what the coordinator needs to know about a node to start a plan automatically.
-type placementReport struct {
-	Topology placement.Topology `json:"topology"`          // as configured, which the map may not have yet
-	Spare    int64              `json:"spare"`             // bytes of disk space above min-free-bytes
-	Healing  string             `json:"healing,omitempty"` // from the coordinator: see Status.Healing
 }
 
 // hello asks a node, which may be this one, who it is.
@@ -77,16 +70,13 @@ func (n *Node) sayHello(to string) helloAnswer {
 	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
 		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.report(n.name).Revision}
 	a.BaseShards, a.Advertised = n.baseShards(), n.addresses.Advertised(n.name, n.addr)
-	a.Placement = &placementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes()}
+	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()
 		a.Split = &split
 	}
 	a.ExtendedFragments = !n.opts.old
 	a.Retention = *n.replicas.RetentionReport()
-	if state := n.healing.Load(); state != nil {
-		a.Placement.Healing = *state
-	}
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why
 	}

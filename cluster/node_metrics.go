@@ -69,7 +69,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	n := m.node
-	cluster := n.clusterMap.current()
+	cluster := n.clusterMap.Current()
 	for _, name := range cluster.Members(placement.StateMember, placement.StateDraining) {
 		if name != n.name {
 			link := n.peers.Link(name)
@@ -87,7 +87,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 			incomplete += cluster.MissingReplicas(i, func(string) bool { return true })
 		}
 	}
-	up := func(name string) bool { return name == n.name || n.peers.Link(name).Answers() }
+	up := func(name string) bool { return name == n.name || n.peers.Reachable(name) }
 	gauge(m.underReplicated, float64(len(underReplicated(cluster, up))))
 	gauge(m.zoneWarnings, float64(len(cluster.ZoneWarnings(n.leaders.Voters(wire.MetaGroup)))))
 	for _, d := range n.SettingDifferences() {

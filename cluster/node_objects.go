@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -35,7 +36,7 @@ func (n *Node) ReplicaStaleness(shard int) time.Duration {
 func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 	defer cancel()
-	m, err := n.clusterMap.fresh(ctx)
+	m, err := n.clusterMap.Fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +46,8 @@ func (n *Node) ObjectUses(ctx context.Context) (all []engine.ObjectUse, err erro
 		if err == nil {
 			err = json.Unmarshal(b, &uses)
 		}
-		if err != nil && !vacant(m, name) {
-			return nil, fmt.Errorf("node %s did not report its objects; %s: %w", name, startOrRemove(m, name), err)
+		if err != nil && !mover.Vacant(m, name) {
+			return nil, fmt.Errorf("node %s did not report its objects; %s: %w", name, mover.StartOrRemove(m, name), err)
 		}
 		all = append(all, uses...)
 	}

@@ -39,7 +39,7 @@ func (n *Node) Ready() error {
 			return wire.Unavailable("the local replica of %s is behind its leader", g.name())
 		}
 	}
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	if !m.Seeded { // nor can anything be asked of the cluster's map before
 		return errForming
 	}
@@ -62,7 +62,7 @@ func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, statusWait)
 	defer cancel()
 	return slices.ContainsFunc(peers.Without(m.Members(placement.StateMember), n.name), func(name string) bool {
-		if !n.peers.Link(name).Answers() {
+		if !n.peers.Reachable(name) {
 			return false
 		}
 		t, err := n.peers.Progress(ctx, name, wire.MetaGroup)

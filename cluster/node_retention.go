@@ -18,7 +18,7 @@ var _ engine.RetentionPeers = (*Node)(nil)
 func (n *Node) RetentionReports(ctx context.Context, shards bool) (map[string]*engine.RetentionReport, error) {
 	syncCtx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	m, err := n.clusterMap.fresh(syncCtx)
+	m, err := n.clusterMap.Fresh(syncCtx)
 	if err == nil && shards {
 		_, _, err = n.Sync(syncCtx, Wanted{Level: Linearizable, Held: true})
 	}
@@ -52,7 +52,7 @@ func (n *Node) SizeCutoffs(ctx context.Context, limit int64) map[string]*int64 {
 	cutoffs := map[string]*int64{}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	for _, name := range peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
+	for _, name := range peers.Without(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), n.name) {
 		wg.Go(func() {
 			cutoff := new(int64)
 			if b, err := n.peers.Call(ctx, name, rpc.KindSizeCutoff, uint64(limit), nil); err != nil || json.Unmarshal(b, cutoff) != nil {

@@ -166,7 +166,7 @@ func (n *Node) watchSettings() {
 func (n *Node) refreshAllSettings() {
 	var members []string
 	if n.settings.report(n.name).Revision != 0 { // otherwise there is nothing to compare with
-		members = n.clusterMap.current().Members(placement.StateMember, placement.StateDraining)
+		members = n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining)
 	}
 	for _, name := range peers.Without(n.settings.nodes(), n.name) {
 		if !slices.Contains(members, name) {
@@ -188,7 +188,7 @@ func (n *Node) refreshSettings(name string) bool {
 		return n.fetchSettings(n.ctx, name, hello.Settings)
 	}
 	n.extendedFragments.Delete(name)
-	if !n.peers.Link(name).Answers() { // a node that is only slow keeps its report
+	if !n.peers.Reachable(name) { // a node that is only slow keeps its report
 		n.settings.set(name, settingsReport{})
 	}
 	return false
@@ -224,7 +224,7 @@ func (n *Node) leaderBySettings(g *group, preferred string) string {
 	if g.id != wire.MetaGroup || !g.leads() || local.Revision == 0 {
 		return preferred
 	}
-	own, m := n.settings.leaderRank(n.name), n.clusterMap.current()
+	own, m := n.settings.leaderRank(n.name), n.clusterMap.Current()
 	hasMore := func(name string) bool { return n.settings.leaderRank(name) > n.settings.leaderRank(n.name) }
 	for _, s := range g.voters() {
 		name := string(s.Address)

@@ -21,7 +21,7 @@ func newChangeSignal() *changeSignal {
 	return s
 }
 
-func (s *changeSignal) raise() {
+func (s *changeSignal) Raise() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.count++
@@ -29,9 +29,9 @@ func (s *changeSignal) raise() {
 	s.mu.next = make(chan struct{})
 }
 
-// wait returns true when the signal has been raised since seen, which it brings up to
+// Wait returns true when the signal has been raised since seen, which it brings up to
 // date, or after some time; false when ctx has ended.
-func (s *changeSignal) wait(ctx context.Context, seen *uint64, most time.Duration) bool {
+func (s *changeSignal) Wait(ctx context.Context, seen *uint64, most time.Duration) bool {
 	s.mu.Lock()
 	now, next := s.mu.count, s.mu.next
 	s.mu.Unlock()
@@ -48,8 +48,8 @@ func (s *changeSignal) wait(ctx context.Context, seen *uint64, most time.Duratio
 	return ctx.Err() == nil
 }
 
-// raised returns a channel that is closed when the signal is raised next.
-func (s *changeSignal) raised() <-chan struct{} {
+// Raised returns a channel that is closed when the signal is raised next.
+func (s *changeSignal) Raised() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.next

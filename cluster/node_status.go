@@ -136,10 +136,10 @@ func markWaiting(moves []placement.Move) []placement.Move {
 
 // Status returns what this node knows, and what the others say within statusWait.
 func (n *Node) Status(ctx context.Context) Status {
-	me, m := n.identity.get(), n.clusterMap.current()
+	me, m := n.identity.get(), n.clusterMap.Current()
 	s := Status{Node: me.Name, Cluster: me.Cluster, Level: m.Level.Level, Staleness: n.Staleness().Seconds(), Plan: m.Plan, Moves: markWaiting(m.Moves)}
 	said, there := n.askStatuses(ctx, m.Members(placement.StateMember, placement.StateDraining))
-	s.Split, m = n.splitStatus(there), n.clusterMap.current()
+	s.Split, m = n.splitStatus(there), n.clusterMap.Current()
 	for id := range groupsOf(len(m.Shards)) {
 		g := joinStatuses(wire.GroupName(id), said, there, n.name)
 		if g == nil {
@@ -157,7 +157,7 @@ func (n *Node) Status(ctx context.Context) Status {
 		s.Nodes = append(s.Nodes, x)
 		if name != me.Name {
 			at := append(n.addresses.Lookup(name), "")[0]
-			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.Link(name).Answers()})
+			s.Peers = append(s.Peers, PeerStatus{Name: name, Address: at, Connected: n.peers.Reachable(name)})
 		}
 	}
 	for i := range m.Shards {
@@ -346,9 +346,9 @@ func (n *Node) Down() map[string]string {
 	if !n.LeadsMetadata() {
 		return nil
 	}
-	m, down := n.clusterMap.current(), map[string]string{}
+	m, down := n.clusterMap.Current(), map[string]string{}
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
-		if name != n.name && !n.peers.Link(name).Answers() {
+		if name != n.name && !n.peers.Reachable(name) {
 			down[name] = m.Nodes[name].HTTP
 		}
 	}

@@ -218,7 +218,7 @@ func (c *cacheFleet) move() {
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 	defer cancel()
 	shard := c.rng.IntN(fleetShards)
-	replicas := c.first().clusterMap.current().Shards[shard].Replicas
+	replicas := c.first().clusterMap.Current().Shards[shard].Replicas
 	free := slices.DeleteFunc(c.names(), func(name string) bool { return slices.Contains(replicas, name) })
 	if len(free) > 0 {
 		_ = c.first().MoveShard(ctx, shard, replicas[c.rng.IntN(len(replicas))], free[c.rng.IntN(len(free))])
@@ -247,7 +247,7 @@ func (c *cacheFleet) partition() { c.isolate(c.anyNode()) }
 
 // loseShard makes all replicas of a shard that n1 lacks unreachable.
 func (c *cacheFleet) loseShard() {
-	m := c.first().clusterMap.current()
+	m := c.first().clusterMap.Current()
 	c.isolate(m.Shards[slices.IndexFunc(m.Shards, func(s placement.ShardRecord) bool { return !s.On("n1") })].Replicas...)
 }
 

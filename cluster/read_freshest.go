@@ -63,7 +63,7 @@ func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]b
 		age time.Duration
 	}
 	n := p.n
-	names := slices.DeleteFunc(slices.Clone(n.clusterMap.holders(uint64(shard))), func(name string) bool {
+	names := slices.DeleteFunc(slices.Clone(n.clusterMap.Holders(uint64(shard))), func(name string) bool {
 		if name == n.name || skip[name] {
 			return true
 		}

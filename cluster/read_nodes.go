@@ -278,7 +278,7 @@ func (p *reading) fail(name string, of []int) {
 //
 // A node that gives no sign of life is not waited for, if the read can do without it.
 func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) {
-	m := p.n.clusterMap.current()
+	m := p.n.clusterMap.Current()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	score := map[string]int{}
@@ -290,7 +290,7 @@ func (p *reading) assign(shards []int) (byNode map[string][]int, orphans []int) 
 	for name := range score {
 		if p.mu.bad[name] || name == p.n.name || p.mu.lax && p.n.liveness.Unresponsive(name) {
 			delete(score, name)
-		} else if p.n.peers.Link(name).Answers() {
+		} else if p.n.peers.Reachable(name) {
 			score[name] += len(m.Shards)
 			if m.SameZone(p.n.name, name) {
 				score[name] += len(m.Shards)

@@ -44,7 +44,7 @@ func TestMoveDuringSelect(t *testing.T) {
 		}
 		c.await("the replica to have left", func() error {
 			if n1.holdsShard(0) {
-				return fmt.Errorf("%+v", n1.clusterMap.current().Moves)
+				return fmt.Errorf("%+v", n1.clusterMap.Current().Moves)
 			}
 			return nil
 		})

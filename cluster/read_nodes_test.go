@@ -26,7 +26,7 @@ func TestReadsAvoidHungNode(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTrio(t, Options{})
 		c.mustWrite("n1", 0, 1)
-		holders := c.nodes["n1"].node.clusterMap.holders(0)
+		holders := c.nodes["n1"].node.clusterMap.Holders(0)
 		hung, sound, n := holders[0], holders[1], c.nodes[holders[2]].node // of equals the first is asked
 		c.stop(hung)
 		ln, err := memHost{c.net, c.peers[hung]}.Listen(c.peers[hung])
@@ -402,7 +402,7 @@ func TestRemoveDead(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.planEnds(placement.PlanDone)
-		for i, s := range n1.clusterMap.current().Shards {
+		for i, s := range n1.clusterMap.Current().Shards {
 			if !slices.Equal(slices.Sorted(slices.Values(s.Replicas)), []string{"n1", "n2", "n4"}) {
 				t.Errorf("shard %d is on %v", i, s.Replicas)
 			}

@@ -39,8 +39,8 @@ func (r *clusterReader) Elsewhere() bool {
 // Extended implements model.ExtendedScatterer. It uses the hello responses that watchSettings receives.
 func (r *clusterReader) Extended() bool {
 	n := (*Node)(r)
-	for _, name := range peers.Without(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), n.name) {
-		if ok, _ := n.extendedFragments.Load(name); ok != true && n.peers.Link(name).Answers() {
+	for _, name := range peers.Without(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), n.name) {
+		if ok, _ := n.extendedFragments.Load(name); ok != true && n.peers.Reachable(name) {
 			return false
 		}
 	}
@@ -50,7 +50,7 @@ func (r *clusterReader) Extended() bool {
 // HasOlderNodes reports whether a node is known to run a release without extended requests.
 func (r *clusterReader) HasOlderNodes() bool {
 	n := (*Node)(r)
-	return slices.ContainsFunc(n.clusterMap.current().Members(placement.StateMember, placement.StateDraining), func(name string) bool {
+	return slices.ContainsFunc(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), func(name string) bool {
 		extended, _ := n.extendedFragments.Load(name)
 		return extended == false
 	})

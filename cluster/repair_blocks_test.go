@@ -235,7 +235,7 @@ func TestRepairBesideAnother(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.await("the map", func() error { _, err := c.nodes["n3"].node.clusterMap.fresh(t.Context()); return err })
+		c.await("the map", func() error { _, err := c.nodes["n3"].node.clusterMap.Fresh(t.Context()); return err })
 		for _, from := range []string{"n1", "n2"} {
 			if err := c.nodes["n3"].node.MoveShard(t.Context(), alone, from, ""); err != nil {
 				t.Fatal(err)

@@ -33,7 +33,7 @@ func (n *Node) SyncAll(ctx context.Context) error {
 // model.ErrUnavailable if there is none, and otherwise that of the last.
 func (n *Node) CopyElsewhere(ctx context.Context, shard int, copy func(data []byte, fetch engine.Fetch) error) error {
 	err := fmt.Errorf("%w: no node with a replica of shard %d can be reached", model.ErrUnavailable, shard)
-	for _, name := range n.clusterMap.holders(uint64(shard)) {
+	for _, name := range n.clusterMap.Holders(uint64(shard)) {
 		if name == n.name {
 			continue
 		}
@@ -96,7 +96,7 @@ func (n *Node) Holds(shard int) error {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s does not store shard %d; its replicas are on %s",
-		ErrRefused, n.name, shard, strings.Join(n.clusterMap.current().Shards[shard].Replicas, ", "))
+		ErrRefused, n.name, shard, strings.Join(n.clusterMap.Current().Shards[shard].Replicas, ", "))
 }
 
 // IsMapRecord tells whether a record is of the cluster's map, which means nothing to

@@ -30,7 +30,7 @@ func (n *Node) reconcileReplicas() {
 		if reconciling {
 			wait = rejoinPause
 		}
-		if !n.clusterMap.changed.wait(n.ctx, &n.reconciled, wait) {
+		if !n.clusterMap.Wait(n.ctx, &n.reconciled, wait) {
 			return
 		}
 	}
@@ -39,7 +39,7 @@ func (n *Node) reconcileReplicas() {
 // reconcile starts and ends replicas here so that they become those of the map; again
 // if they are not yet.
 func (n *Node) reconcile() (again bool) {
-	m, me := n.clusterMap.current(), n.identity.get()
+	m, me := n.clusterMap.Current(), n.identity.get()
 	if n.toldRemoved.Load() && m.Nodes[n.name].State != placement.StateRemoved {
 		return false // that map is of before: nobody tells a node that was removed while it was away how it went on
 	}
@@ -99,7 +99,7 @@ func (n *Node) lacksLeader(id uint64) bool {
 func (n *Node) rejoinIfOut(id uint64) error {
 	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
 	defer cancel()
-	v, err := n.membership.of(ctx, id)
+	v, err := n.membership.View(ctx, id)
 	if err != nil || v.Find(n.raftID) != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (n *Node) leaveIfGone(id uint64) error {
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, peers.ChangeWait)
 	defer cancel()
-	v, err := n.membership.of(ctx, id)
+	v, err := n.membership.View(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (g *group) setLeaving(on bool) {
 func (n *Node) holdsShard(i int) bool {
 	me, g := n.identity.get(), n.groups.get(uint64(i))
 	_, lost := me.Lost[uint64(i)]
-	return n.clusterMap.current().Shards[i].On(n.name) && g != nil && !g.quarantined.Load() && me.Groups[uint64(i)] == voter && !lost &&
+	return n.clusterMap.Current().Shards[i].On(n.name) && g != nil && !g.quarantined.Load() && me.Groups[uint64(i)] == voter && !lost &&
 		!n.toldRemoved.Load() // its map and replicas are no longer updated
 }
 

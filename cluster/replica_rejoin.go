@@ -39,7 +39,7 @@ func (n *Node) rejoinGroup(id uint64) error {
 	if g.votes(n.raftID) {
 		return nil
 	}
-	return n.membership.change(ctx, id, &wire.GroupChange{Promote: n.raftID}) // after an error it may be one, too
+	return n.membership.Change(ctx, id, &wire.GroupChange{Promote: n.raftID}) // after an error it may be one, too
 }
 
 // joinGroup makes this node a member without a vote, in the place of an earlier folder
@@ -47,7 +47,7 @@ func (n *Node) rejoinGroup(id uint64) error {
 func (n *Node) joinGroup(id uint64) error {
 	ctx, cancel := context.WithTimeout(n.ctx, peers.ChangeWait)
 	defer cancel()
-	v, err := n.membership.of(ctx, id)
+	v, err := n.membership.View(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -57,13 +57,13 @@ func (n *Node) joinGroup(id uint64) error {
 	for _, s := range v.Servers {
 		if s.Node == n.name && s.ID != n.raftID {
 			n.opts.Logger.Warn("cluster: removing this node's previous identity, whose data directory was lost, from a Raft group", "group", wire.GroupName(id), "id", s.ID)
-			return errors.Join(wire.ErrBehind, n.membership.change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index}))
+			return errors.Join(wire.ErrBehind, n.membership.Change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index}))
 		}
 	}
 	if v.Find(n.raftID) != nil {
 		return nil
 	}
-	return n.membership.change(ctx, id, &wire.GroupChange{Add: n.raftID, Prev: v.Index})
+	return n.membership.Change(ctx, id, &wire.GroupChange{Add: n.raftID, Prev: v.Index})
 }
 
 // confirmPlace returns nil if the current map assigns a replica of a group to this node, and no move has given
@@ -75,7 +75,7 @@ func (n *Node) confirmPlace(ctx context.Context, id uint64, v *wire.GroupView) e
 	if !n.groups.meta().has(n.raftID) { // which the map would be waited for
 		return fmt.Errorf("%w: it is not a member of the metadata group yet", wire.ErrBehind)
 	}
-	m, err := n.clusterMap.fresh(ctx)
+	m, err := n.clusterMap.Fresh(ctx)
 	if err != nil {
 		return err
 	}

@@ -220,7 +220,7 @@ func TestNewClusterHasDefaultRetention(t *testing.T) {
 // TestDryRunOfSizeLimit queries a node that has no blocks.
 func TestDryRunOfSizeLimit(t *testing.T) {
 	withFleet(t, "----", Options{}, func(t *testing.T, c *fleet) {
-		holders := c.first().clusterMap.current().Shards[0].Replicas
+		holders := c.first().clusterMap.Current().Shards[0].Replicas
 		empty := c.nodes[c.names()[slices.IndexFunc(c.names(), func(name string) bool { return !slices.Contains(holders, name) })]]
 		var stored int64
 		for _, name := range holders {

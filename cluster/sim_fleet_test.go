@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 )
@@ -148,7 +149,7 @@ func (s *moveSimulation) newestMap() *placement.Map {
 		return nil
 	})
 	applied := func(name string) int { return int(s.nodes[name].node.groups.meta().fsm.consumed()) }
-	return s.nodes[slices.MaxFunc(s.names(), func(a, b string) int { return applied(a) - applied(b) })].node.clusterMap.current()
+	return s.nodes[slices.MaxFunc(s.names(), func(a, b string) int { return applied(a) - applied(b) })].node.clusterMap.Current()
 }
 
 func (s *moveSimulation) upTo(d time.Duration) time.Duration {
@@ -231,7 +232,7 @@ func (c *fleet) restart(names ...string) {
 
 func (c *fleet) simulateHealing(rng *rand.Rand) {
 	c.stop("n1")
-	c.awaitMap("healing", func(m *placement.Map) bool { return m.Plan != nil && m.Plan.Why == whyHeal+"n1" })
+	c.awaitMap("healing", func(m *placement.Map) bool { return m.Plan != nil && m.Plan.Why == mover.WhyHeal+"n1" })
 	for range 3 {
 		name := c.names()[rng.IntN(len(c.nodes))]
 		c.net.isolate(c.peers[name], true)
@@ -272,7 +273,7 @@ func (c *fleet) simulateRecovery(rng *rand.Rand) {
 	c.restart(survivors...)
 	if p := c.recoverQuorum(survivors[rng.IntN(len(survivors))]); p.ID == "" { // the moves had preserved every quorum
 		for _, name := range replicas[:2] {
-			if c.first().clusterMap.current().Nodes[name].State != placement.StateRemoved {
+			if c.first().clusterMap.Current().Nodes[name].State != placement.StateRemoved {
 				c.start(name)
 			}
 		}

@@ -29,11 +29,11 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 	if g == nil {
 		return wire.ErrNoReplica
 	}
-	if n.clusterMap.current().Moving(shard) {
+	if n.clusterMap.Current().Moving(shard) {
 		return fmt.Errorf("%w: waiting for a move of the shard to finish", model.ErrUnavailable)
 	}
 	if p.Child() < n.replicas.Len() { // the split is being repeated
-		m, err := n.clusterMap.fresh(ctx)
+		m, err := n.clusterMap.Fresh(ctx)
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 	n.announcements.add(g, raftlog.Position{Term: a.term, Index: f.Index()})
 	if child := n.groups.get(uint64(p.Child())); child != nil {
 		child.standFirst()
-		n.clusterMap.changed.raise() // see recordShard
+		n.clusterMap.Raise() // see recordShard
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (n *Node) flushReplicas(ctx context.Context, g *group) error {
 	var all errgroup.Group
 	all.Go(func() error { return g.flush(ctx) })
 	for _, s := range g.voters() {
-		if name := string(s.Address); name != n.name && n.peers.Link(name).Answers() {
+		if name := string(s.Address); name != n.name && n.peers.Reachable(name) {
 			all.Go(func() error {
 				if _, err := n.peers.Link(name).Call(ctx, rpc.KindFlush, g.id, nil); errors.Is(err, model.ErrReadOnly) {
 					return fmt.Errorf("node %s: %w", name, err)
@@ -138,13 +138,13 @@ func (n *Node) recordShard(m *placement.Map, shard int) error {
 	record.Replicas = slices.DeleteFunc(record.Replicas, func(name string) bool { return m.Nodes[name].State == placement.StateRemoved })
 	slices.Sort(record.Replicas)
 	record.Replicas = slices.Compact(record.Replicas)
-	return n.clusterMap.change(func(c *model.RecordChange) error { return placement.Put(c, placement.ShardKey(shard), 0, &record) })
+	return n.clusterMap.Change(func(c *model.RecordChange) error { return placement.Put(c, placement.ShardKey(shard), 0, &record) })
 }
 
 // learnShards asks all nodes how many shards there are.
 func (n *Node) learnShards(ctx context.Context) error {
 	var all errgroup.Group
-	for _, name := range n.clusterMap.current().Members(placement.StateMember, placement.StateDraining) {
+	for _, name := range n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining) {
 		all.Go(func() error {
 			if there, err := n.hello(ctx, name); err == nil {
 				return n.replicas.Grow(there.shards())

@@ -29,7 +29,7 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	n, child := g.node, uint64(p.Child())
 	n.splitting.Add(1)
 	defer n.splitting.Add(-1)
-	defer n.clusterMap.changed.raise()
+	defer n.clusterMap.Raise()
 	at, err := g.markAt(raftlog.Position{Term: l.Term, Index: l.Index})
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (n *Node) awaitChildren(ctx context.Context, shard int, offer []byte) error
 		return nil
 	}
 	g.skipsSplit.Store(true)
-	n.clusterMap.changed.raise()
+	n.clusterMap.Raise()
 	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 	defer cancel()
 	for {
@@ -134,7 +134,7 @@ func (n *Node) awaitChildren(ctx context.Context, shard int, offer []byte) error
 // missingChildren returns the empty shards that belong on this node, and whose series the local replica
 // of a shard still has.
 func (n *Node) missingChildren(shard int) (missing []int) {
-	m, replica := n.clusterMap.current(), n.replicas.Shard(shard)
+	m, replica := n.clusterMap.Current(), n.replicas.Shard(shard)
 	l := n.replicas.Layout()
 	var contained []int
 	for child := l.Base; child < len(m.Shards); child++ {

@@ -41,7 +41,7 @@ func (c *fleet) simulateSplits(rng *rand.Rand, target int) {
 		}
 	}
 	for round := 0; round < 12 && c.first().replicas.Len() < target; round++ {
-		involved := c.first().clusterMap.current().Shards[c.first().replicas.SplitStatus().Next].Replicas
+		involved := c.first().clusterMap.Current().Shards[c.first().replicas.SplitStatus().Next].Replicas
 		name := involved[rng.IntN(len(involved))]
 		time.Sleep(time.Duration(rng.IntN(250)) * time.Millisecond)
 		switch rng.IntN(4) {

@@ -70,6 +70,7 @@ const (
 	askWait      = 5 * time.Second        // for the metadata's leader to answer a client's request
 	statusWait   = 500 * time.Millisecond // for the other nodes to answer for a status
 	recoveryWait = time.Minute            // for a live recovery
+	recoveryPoll = 100 * time.Millisecond // between its checks of the survivors
 	readyAge     = 5 * time.Second        // of its data, up to which a node counts as ready
 
 	discoverEvery = 2 * time.Second // between searches for the addresses of unreachable members
@@ -83,14 +84,6 @@ const (
 const (
 	reconcileEvery = 2 * time.Second        // between looks at the map, besides whenever it changes
 	rejoinPause    = 300 * time.Millisecond // between them while a replica is not what it should be
-
-	coordinateEvery  = time.Second            // between rounds, besides whenever the map changes
-	coordinateSoon   = 100 * time.Millisecond // between the steps of a move
-	strayEvery       = 30 * time.Second       // between looks for members that the map does not know
-	moveErrorEvery   = 5 * time.Second        // between notes of why a phase is not over
-	moveBlockedAfter = 2 * time.Second        // of failing steps, after which other moves may use a move's destination
-	moveTurn         = 5 * time.Minute        // after which they may do so in any case
-	surveyEvery      = 5 * time.Second        // between the coordinator's checks whether to start a plan
 )
 
 // Splits.

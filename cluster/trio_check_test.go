@@ -103,7 +103,7 @@ func (c *trio) sameHashes() {
 			}
 		}
 		for name, m := range c.nodes {
-			for i, s := range m.node.clusterMap.current().Shards {
+			for i, s := range m.node.clusterMap.Current().Shards {
 				if len(s.Replicas) != count[i] {
 					return fmt.Errorf("%s: shard %d is on %v, and %d nodes have it", name, i, s.Replicas, count[i])
 				}
@@ -193,9 +193,9 @@ func (c *trio) consistent(m *member) error {
 // members tells whether each group's members are those of the map, all voters.
 func (c *trio) members(at string) error {
 	n := c.nodes[at].node
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	for i := range m.Shards {
-		v, err := n.membership.of(context.Background(), uint64(i))
+		v, err := n.membership.View(context.Background(), uint64(i))
 		if err != nil {
 			return err
 		}
@@ -218,7 +218,7 @@ func (c *trio) members(at string) error {
 func (c *trio) view(at string, id uint64) (v *wire.GroupView) {
 	c.t.Helper()
 	c.await("the members of "+wire.GroupName(id), func() (err error) {
-		v, err = c.nodes[at].node.membership.of(context.Background(), id)
+		v, err = c.nodes[at].node.membership.View(context.Background(), id)
 		return err
 	})
 	return v
@@ -285,7 +285,7 @@ func (c *trio) missing() map[string]map[int64]uint64 {
 }
 
 func (c *trio) knows(at, name, addr string) error {
-	if x := c.nodes[at].node.clusterMap.current().Nodes[name]; x.Address != addr {
+	if x := c.nodes[at].node.clusterMap.Current().Nodes[name]; x.Address != addr {
 		return fmt.Errorf("%s has %+v", at, x)
 	}
 	return nil
@@ -342,7 +342,7 @@ func (c *trio) blocksOf(name string) []string {
 // whole tells whether a node is a voter of all groups that the map gives it, and of the
 // metadata.
 func (n *Node) whole() bool {
-	m := n.clusterMap.current()
+	m := n.clusterMap.Current()
 	for i := range m.Shards {
 		if m.Shards[i].On(n.name) && !(n.holdsShard(i) && n.groups.get(uint64(i)).votes(n.raftID)) {
 			return false

@@ -91,7 +91,7 @@ func (c *fleet) writeMore() {
 func (c *fleet) awaitMap(what string, ok func(*placement.Map) bool) (m *placement.Map) {
 	c.t.Helper()
 	c.await(what, func() (err error) {
-		if m, err = c.first().clusterMap.fresh(c.t.Context()); err == nil && !ok(m) {
+		if m, err = c.first().clusterMap.Fresh(c.t.Context()); err == nil && !ok(m) {
 			time.Sleep(200 * time.Millisecond)
 			return fmt.Errorf("%+v, plan %+v", m, m.Plan)
 		}

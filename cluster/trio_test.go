@@ -338,7 +338,7 @@ func (c *trio) planEnds(want placement.PlanState) {
 	c.t.Helper()
 	c.await("the plan's end", func() error {
 		for _, m := range c.nodes {
-			x, err := m.node.clusterMap.fresh(context.Background())
+			x, err := m.node.clusterMap.Fresh(context.Background())
 			switch {
 			case err != nil:
 				return err
@@ -487,13 +487,13 @@ func (c *trio) takeOut(name, by string) {
 	n := c.nodes[by].node
 	for id := range n.allGroups() {
 		c.await("the removal of "+name+" from "+wire.GroupName(id), func() error {
-			v, err := n.membership.of(c.t.Context(), id)
+			v, err := n.membership.View(c.t.Context(), id)
 			if err != nil {
 				return err
 			}
 			for _, s := range v.Servers {
 				if s.Node == name {
-					return errors.Join(wire.ErrBehind, n.membership.change(c.t.Context(), id, &wire.GroupChange{Remove: s.ID}))
+					return errors.Join(wire.ErrBehind, n.membership.Change(c.t.Context(), id, &wire.GroupChange{Remove: s.ID}))
 				}
 			}
 			g := n.groups.get(id)

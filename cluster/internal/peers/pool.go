@@ -80,6 +80,9 @@ func (p *Pool) links() []*rpc.Link {
 	return slices.Collect(maps.Values(p.mu.links))
 }
 
+// Reachable reports whether another node responds on its link.
+func (p *Pool) Reachable(name string) bool { return p.Link(name).Answers() }
+
 // Connected returns those that answer on their links.
 func (p *Pool) Connected() (names []string) {
 	p.mu.Lock()

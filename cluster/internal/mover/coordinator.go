@@ -1,4 +1,4 @@
-package cluster
+package mover
 
 import (
 	"context"
@@ -18,66 +18,54 @@ import (
 // coordinator is the role of the metadata leader. It seeds the map, maintains the members of the Raft
 // groups and starts automatic plans. Its durable state is in the map.
 type coordinator struct {
-	n       *Node
+	*Mover
 	strays  time.Time // when it last looked for them
 	removed int       // nodes, then
 	healer  healer
 }
 
-// coordinate is the coordinator's goroutine. It acts only while this node leads the metadata. Two
+// Coordinate is the coordinator's goroutine. It acts only while this node leads the metadata. Two
 // nodes may believe that they do. They can't both change the map. What a move does to a group is
 // done on condition that the members are those that were seen.
-func (n *Node) coordinate() {
-	c := &coordinator{n: n}
+func (mv *Mover) Coordinate(ctx context.Context) {
+	c := &coordinator{Mover: mv}
 	var saw uint64
 	for {
-		wait := coordinateEvery
-		if n.LeadsMetadata() {
-			again, err := c.round()
-			if err != nil && n.ctx.Err() == nil {
-				n.opts.Logger.Debug("cluster: coordinator step failed", "err", err)
+		wait := CoordinateEvery
+		if mv.Map.Leads() {
+			again, err := c.round(ctx)
+			if err != nil && ctx.Err() == nil {
+				mv.Logger.Debug("cluster: coordinator step failed", "err", err)
 			}
 			if again {
 				wait = coordinateSoon
 			}
 		} else {
-			*c = coordinator{n: n}
-			n.healing.Store(nil)
+			*c = coordinator{Mover: mv}
+			mv.healing.Store(nil)
 		}
-		if !n.clusterMap.changed.wait(n.ctx, &saw, wait) {
+		if !mv.Map.Wait(ctx, &saw, wait) {
 			return
 		}
 	}
 }
 
-// leaderMap returns the map with all changes of earlier metadata leaders and all completed changes of this
-// node. clusterMap.current lags slightly behind it.
-func (n *Node) leaderMap(ctx context.Context) (*placement.Map, error) {
-	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
+func (c *coordinator) round(ctx context.Context) (again bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*peers.ChangeWait)
 	defer cancel()
-	g := n.groups.meta()
-	if err := g.fsm.wait(ctx, 0, g.raft.CurrentTerm()); err != nil {
-		return nil, err
-	}
-	return n.clusterMap.read()
-}
-
-func (c *coordinator) round() (again bool, _ error) {
-	ctx, cancel := context.WithTimeout(c.n.ctx, 2*peers.ChangeWait)
-	defer cancel()
-	m, err := c.n.leaderMap(ctx)
+	m, err := c.Map.AsLeader(ctx)
 	if err != nil {
 		return true, err
 	}
 	if !m.Seeded {
-		return true, c.seed(c.n.clusterMap.current())
+		return true, c.seed(c.Map.Current())
 	}
 	return false, errors.Join(c.keepVoters(ctx, m), c.automate(ctx, m), c.removeStrays(ctx, m))
 }
 
 // seed writes the map down for the first time: what follows from who formed the cluster.
 func (c *coordinator) seed(m *placement.Map) error {
-	return c.n.clusterMap.change(func(ch *model.RecordChange) error {
+	return c.Map.Change(func(ch *model.RecordChange) error {
 		for i := range m.Shards {
 			if err := placement.Put(ch, placement.ShardKey(i), 0, &m.Shards[i]); err != nil {
 				return err
@@ -95,7 +83,7 @@ func (c *coordinator) seed(m *placement.Map) error {
 		}
 		for _, name := range m.Members(placement.StateMember) {
 			x := m.Nodes[name]
-			if at := c.n.addresses.Lookup(name); len(at) > 0 && x.Rev == 0 {
+			if at := c.Prober.Addresses(name); len(at) > 0 && x.Rev == 0 {
 				x.Address = at[0]
 			}
 			if err := placement.Put(ch, placement.NodePrefix+name, x.Rev, &x); err != nil {
@@ -109,9 +97,8 @@ func (c *coordinator) seed(m *placement.Map) error {
 // keepVoters makes the voters of the metadata group those that wantedVoters chooses, and then takes the
 // removed nodes out of the group.
 func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
-	n := c.n
 	id := wire.MetaGroup
-	v, err := n.membership.of(ctx, id)
+	v, err := c.Membership.View(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -122,13 +109,13 @@ func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 		}
 	}
 	if slices.ContainsFunc(v.Servers, func(s wire.ServerView) bool { return s.Voter != slices.Contains(wanted, s.ID) }) {
-		if err = n.membership.setVoters(ctx, id, wanted, v); err == nil {
+		if err = c.setVoters(ctx, id, wanted, v); err == nil {
 			return nil
 		}
 	}
 	for _, s := range v.Servers {
 		if m.Nodes[s.Node].State == placement.StateRemoved {
-			return n.membership.remove(ctx, id, v, s)
+			return c.remove(ctx, id, v, s)
 		}
 	}
 	return err
@@ -139,7 +126,7 @@ func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 // has replaced its replicas. In the last two cases, it keeps the vote until another node can take it.
 func (c *coordinator) wantedVoters(ctx context.Context, m *placement.Map, v *wire.GroupView) (wanted []raft.ServerID, enough bool) {
 	idOf := func(name string) raft.ServerID { return wire.ServerID(name, m.Nodes[name].Incarnation) }
-	near := func(name string) bool { return c.n.membership.caughtUp(ctx, name, wire.MetaGroup, v) }
+	near := func(name string) bool { return c.Membership.CaughtUp(ctx, name, wire.MetaGroup, v) }
 	var voters, others, chosen []string
 	for _, name := range m.Members(placement.StateMember) {
 		if v.Votes(idOf(name)) {
@@ -186,15 +173,15 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 		if m.Moving(i) || s.Rev == 0 { // see recordShard
 			continue
 		}
-		v, err := c.n.membership.of(ctx, uint64(i))
+		v, err := c.Membership.View(ctx, uint64(i))
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
 		for _, x := range v.Servers {
-			if !s.On(x.Node) && s.Learner != x.Node && !c.n.clusterMap.current().Moving(i) {
-				c.n.opts.Logger.Warn("cluster: removing a Raft group member that is not in the cluster map", "group", wire.GroupName(uint64(i)), "id", x.ID)
-				errs = append(errs, c.n.takeOut(ctx, i, v, x), wire.ErrBehind)
+			if !s.On(x.Node) && s.Learner != x.Node && !c.Map.Current().Moving(i) {
+				c.Logger.Warn("cluster: removing a Raft group member that is not in the cluster map", "group", wire.GroupName(uint64(i)), "id", x.ID)
+				errs = append(errs, c.removeStray(ctx, i, v, x), wire.ErrBehind)
 				break
 			}
 		}
@@ -206,17 +193,17 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 	return nil
 }
 
-// takeOut takes a member out of a shard's group unless the map has it there. It reads the map after
+// removeStray takes a member out of a shard's group unless the map has it there. It reads the map after
 // the members were seen. This node may no longer lead the metadata, and have gone by a map from
 // before the next coordinator went on. If that one puts the node there later, the members are
 // others by then, and the change is refused.
-func (n *Node) takeOut(ctx context.Context, shard int, v *wire.GroupView, s wire.ServerView) error {
-	m, err := n.clusterMap.fresh(ctx)
+func (mv *Mover) removeStray(ctx context.Context, shard int, v *wire.GroupView, s wire.ServerView) error {
+	m, err := mv.Map.Fresh(ctx)
 	if err != nil {
 		return err
 	}
 	if x := &m.Shards[shard]; x.On(s.Node) || x.Learner == s.Node {
 		return fmt.Errorf("%w: the cluster map has since placed shard %d on %s", wire.ErrBehind, shard, s.Node)
 	}
-	return n.membership.remove(ctx, uint64(shard), v, s)
+	return mv.remove(ctx, uint64(shard), v, s)
 }

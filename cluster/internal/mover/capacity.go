@@ -1,4 +1,4 @@
-package cluster
+package mover
 
 import (
 	"context"
@@ -13,35 +13,43 @@ import (
 // A node whose replicas exceed retention-bytes deletes the oldest samples of every shard that it leads. Moves and
 // healing therefore treat that limit like the size of a disk.
 
-// survey is the state of the nodes, as they report it.
-type survey struct {
-	groups map[string][]GroupStatus
-	hellos map[string]helloAnswer
-	limit  int64 // retention-bytes; 0: none
+// Survey is the state of some nodes, as they report it.
+type Survey struct {
+	Nodes map[string]NodeReport
+	Limit int64 // retention-bytes; 0 means no limit
 }
 
-// survey requests the state of the named nodes.
-func (n *Node) survey(ctx context.Context, names []string) *survey {
-	s := &survey{limit: n.replicas.RetentionBytes()}
-	s.groups, s.hellos = n.askStatuses(ctx, names)
-	return s
+// NodeReport is the state of one node. It is the zero value if the node did not respond.
+type NodeReport struct {
+	Responds  bool
+	Running   bool // it has started, and has reported its replicas
+	Replicas  []ReplicaReport
+	Connected []string         // the nodes that it can reach
+	Placement *PlacementReport // nil in versions without automatic plans
+}
+
+// ReplicaReport has the fields of cluster.GroupStatus that plans depend on.
+type ReplicaReport struct {
+	Group            string
+	Leads            bool
+	Bytes, TierBytes int64
 }
 
 // size returns the space that a replica needs. The object-store tier counts only against retention-bytes.
-func (s *survey) size(g *GroupStatus) int64 {
-	if s.limit > 0 {
+func (s *Survey) size(g ReplicaReport) int64 {
+	if s.Limit > 0 {
 		return g.Bytes + g.TierBytes
 	}
 	return g.Bytes
 }
 
-// sizes returns the size of each shard that has a leader.
-func (s *survey) sizes(m *placement.Map) map[int]int64 {
+// Sizes returns the size of each shard that has a leader.
+func (s *Survey) Sizes(m *placement.Map) map[int]int64 {
 	led := map[string]int64{}
-	for _, groups := range s.groups {
-		for i := range groups {
-			if groups[i].Leads {
-				led[groups[i].Group] = s.size(&groups[i])
+	for _, node := range s.Nodes {
+		for _, g := range node.Replicas {
+			if g.Leads {
+				led[g.Group] = s.size(g)
 			}
 		}
 	}
@@ -54,21 +62,21 @@ func (s *survey) sizes(m *placement.Map) map[int]int64 {
 	return sizes
 }
 
-// used returns the total size of a node's replicas.
-func (s *survey) used(name string) (bytes int64) {
-	for i := range s.groups[name] {
-		bytes += s.size(&s.groups[name][i])
+// Used returns the total size of a node's replicas.
+func (s *Survey) Used(name string) (bytes int64) {
+	for _, g := range s.Nodes[name].Replicas {
+		bytes += s.size(g)
 	}
 	return bytes
 }
 
 // spare returns the space that each running node has for more replicas.
-func (s *survey) spare() map[string]int64 {
+func (s *Survey) spare() map[string]int64 {
 	spare := map[string]int64{}
-	for name := range s.groups {
-		if p := s.hellos[name].Placement; p != nil {
-			if spare[name] = p.Spare; s.limit > 0 {
-				spare[name] = min(p.Spare, s.limit-s.used(name))
+	for name, node := range s.Nodes {
+		if p := node.Placement; node.Running && p != nil {
+			if spare[name] = p.Spare; s.Limit > 0 {
+				spare[name] = min(p.Spare, s.Limit-s.Used(name))
 			}
 		}
 	}
@@ -76,25 +84,25 @@ func (s *survey) spare() map[string]int64 {
 }
 
 // checkRetentionBytes fails with ErrRefused if moves would take a node above retention-bytes.
-func (n *Node) checkRetentionBytes(ctx context.Context, m *placement.Map, moves []placement.Move) error {
-	if n.replicas.RetentionBytes() <= 0 {
+func (mv *Mover) checkRetentionBytes(ctx context.Context, m *placement.Map, moves []placement.Move) error {
+	if mv.Prober.RetentionBytes() <= 0 {
 		return nil
 	}
 	var names []string
 	for _, x := range moves {
 		names = append(append(names, m.Shards[x.Shard].Replicas...), x.To)
 	}
-	s := n.survey(ctx, slices.Compact(slices.Sorted(slices.Values(peers.Without(names, "")))))
-	sizes, used := s.sizes(m), map[string]int64{}
+	s := mv.Prober.Survey(ctx, slices.Compact(slices.Sorted(slices.Values(peers.Without(names, "")))))
+	sizes, used := s.Sizes(m), map[string]int64{}
 	for _, x := range moves {
-		if _, known := sizes[x.Shard]; x.To != "" && (!known || s.groups[x.To] == nil) {
+		if _, known := sizes[x.Shard]; x.To != "" && (!known || !s.Nodes[x.To].Running) {
 			return wire.Unavailable("cannot determine whether shard %d fits into the retention-bytes of node %s, because that node or the shard's leader did not respond", x.Shard, x.To)
 		}
-		used[x.To] = s.used(x.To)
+		used[x.To] = s.Used(x.To)
 	}
-	if x := firstMisfit(moves, sizes, used, s.limit); x != nil {
+	if x := firstMisfit(moves, sizes, used, s.Limit); x != nil {
 		return fmt.Errorf("%w: with shard %d, node %s would store %d bytes, so retention-bytes (%d) would delete its oldest samples; raise retention-bytes, or add a node",
-			ErrRefused, x.Shard, x.To, used[x.To]+sizes[x.Shard], s.limit)
+			wire.ErrRefused, x.Shard, x.To, used[x.To]+sizes[x.Shard], s.Limit)
 	}
 	return nil
 }
@@ -131,3 +139,12 @@ func arrivals(m *placement.Map, x *placement.Move) []placement.Move {
 	}
 	return moves
 }
+
+// PlacementReport is what the coordinator needs to know about a node to start a plan automatically.
+type PlacementReport struct {
+	Topology placement.Topology `json:"topology"`          // as configured, which the map may not have yet
+	Spare    int64              `json:"spare"`             // bytes of disk space above min-free-bytes
+	Healing  string             `json:"healing,omitempty"` // from the coordinator: see Status.Healing
+}
+
+func SameTopology(a, b placement.Topology) bool { return a.Zone == b.Zone && a.Weight == b.Weight }

@@ -1,4 +1,4 @@
-package cluster
+package mover
 
 import (
 	"context"
@@ -14,10 +14,10 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// noteMove writes down a move's next phase and what becomes of its shard's record, on
+// recordMove writes down a move's next phase and what becomes of its shard's record, on
 // condition that neither they nor the plan have changed.
-func (c *mover) noteMove(m *placement.Map, i int, x *placement.Move, s *placement.ShardRecord) error {
-	return c.n.clusterMap.change(func(ch *model.RecordChange) error {
+func (c *worker) recordMove(m *placement.Map, i int, x *placement.Move, s *placement.ShardRecord) error {
+	return c.Map.Change(func(ch *model.RecordChange) error {
 		ch.Guards = append(ch.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Rev})
 		if s != nil {
 			if err := placement.Put(ch, placement.ShardKey(x.Shard), s.Rev, s); err != nil {
@@ -30,13 +30,13 @@ func (c *mover) noteMove(m *placement.Map, i int, x *placement.Move, s *placemen
 
 // stepMove does what the move's phase says, and sets the next one when that is done. It
 // returns the shard's record if it changes with it.
-func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Move) (*placement.ShardRecord, error) {
+func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Move) (*placement.ShardRecord, error) {
 	s := m.Shards[x.Shard]
 	s.Replicas = slices.Clone(s.Replicas)
 	if m.Plan.State == placement.PlanCancelling && x.Phase != placement.PhaseUndoing && x.Phase != placement.PhaseDeleting {
-		return c.turnBack(ctx, x, &s)
+		return c.rollBack(ctx, x, &s)
 	}
-	v, err := c.n.membership.of(ctx, uint64(x.Shard))
+	v, err := c.Membership.View(ctx, uint64(x.Shard))
 	if err != nil { // a move that is still planned can be cancelled without a quorum
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 			x.Phase = placement.PhaseHandover
 			return nil, nil
 		}
-		if err := c.n.checkRetentionBytes(ctx, m, arrivals(m, x)); err != nil {
+		if err := c.checkRetentionBytes(ctx, m, arrivals(m, x)); err != nil {
 			return nil, err
 		}
 		x.Phase, s.Learner = placement.PhaseAdding, x.To
@@ -59,41 +59,41 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 	case placement.PhaseAdding:
 		return nil, c.addTarget(ctx, x, to, v)
 	case placement.PhaseCatchingUp:
-		if err := c.checkTakesReplica(ctx, x.To); err != nil {
+		if err := c.checkDestination(ctx, x.To); err != nil {
 			return nil, err
 		}
-		if !c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v) {
+		if !c.Membership.CaughtUp(ctx, x.To, uint64(x.Shard), v) {
 			return nil, fmt.Errorf("%w: %s", wire.ErrBehind, x.To)
 		}
 		x.Phase = placement.PhaseVerifying
 		return nil, nil
 	case placement.PhaseVerifying:
-		return nil, c.verify(ctx, m, x, v)
+		return nil, c.verifier.Verify(ctx, m, x, v)
 	case placement.PhasePromoting:
 		if !v.Votes(to) {
-			return nil, c.n.membership.replaceVoter(ctx, uint64(x.Shard), &s, x.From, to, v)
+			return nil, c.replaceVoter(ctx, uint64(x.Shard), &s, x.From, to, v)
 		}
 		x.Phase, s.Learner = placement.PhaseHandover, ""
 		s.Replicas = append(s.Replicas, x.To)
 		return &s, nil
 	case placement.PhaseHandover:
-		return c.handOver(ctx, m, x, to, v)
+		return c.releaseSource(ctx, m, x, to, v)
 	case placement.PhaseRemoving:
-		if ok, err := c.ensureOut(ctx, x.Shard, x.From, v); !ok {
+		if ok, err := c.ensureRemoved(ctx, x.Shard, x.From, v); !ok {
 			return nil, err
 		}
 		x.Phase = placement.PhaseDeleting
 		return nil, nil
 	case placement.PhaseDeleting:
-		if ok, err := c.ensureOut(ctx, x.Shard, x.From, v); !ok { // what was late of a rejoin may have let it in again
+		if ok, err := c.ensureRemoved(ctx, x.Shard, x.From, v); !ok { // what was late of a rejoin may have let it in again
 			return nil, err
 		}
 		return nil, c.awaitDeleted(ctx, m, x, x.From, placement.PhaseDone)
 	case placement.PhaseUndoing:
-		if x.From != "" && v.Votes(to) && !v.VotesOn(x.From) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v) {
+		if x.From != "" && v.Votes(to) && !v.VotesOn(x.From) && c.Membership.CaughtUp(ctx, x.To, uint64(x.Shard), v) {
 			return c.returnVote(ctx, m, x, v)
 		}
-		if ok, err := c.ensureOut(ctx, x.Shard, x.To, v); !ok {
+		if ok, err := c.ensureRemoved(ctx, x.Shard, x.To, v); !ok {
 			return nil, err
 		}
 		return nil, c.awaitDeleted(ctx, m, x, x.To, placement.PhaseUndone)
@@ -102,29 +102,29 @@ func (c *mover) stepMove(ctx context.Context, m *placement.Map, x *placement.Mov
 }
 
 // addTarget makes a move's target a member without a vote.
-func (c *mover) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *wire.GroupView) error {
+func (c *worker) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *wire.GroupView) error {
 	if v.Find(to) != nil {
 		x.Phase = placement.PhaseCatchingUp
 		return nil
 	}
 	for _, s := range v.Servers {
 		if s.Node == x.To { // an earlier folder of it
-			return c.n.membership.remove(ctx, uint64(x.Shard), v, s)
+			return c.remove(ctx, uint64(x.Shard), v, s)
 		}
 	}
-	if err := c.checkTakesReplica(ctx, x.To); err != nil {
+	if err := c.checkDestination(ctx, x.To); err != nil {
 		return err
 	}
-	return c.n.membership.change(ctx, uint64(x.Shard), &wire.GroupChange{Add: to, Prev: v.Index})
+	return c.Membership.Change(ctx, uint64(x.Shard), &wire.GroupChange{Add: to, Prev: v.Index})
 }
 
-// checkTakesReplica returns nil if a node is one to give a replica to.
-func (c *mover) checkTakesReplica(ctx context.Context, name string) error {
+// checkDestination returns nil if a node is one to give a replica to.
+func (c *worker) checkDestination(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	none := c.n.wantsNoLeadership()
-	if name != c.n.name {
-		t, err := c.n.peers.Progress(ctx, name, wire.MetaGroup)
+	none := c.Prober.Draining()
+	if name != c.Peers.Self() {
+		t, err := c.Peers.Progress(ctx, name, wire.MetaGroup)
 		if err != nil {
 			return err
 		}
@@ -136,16 +136,16 @@ func (c *mover) checkTakesReplica(ctx context.Context, name string) error {
 	return nil
 }
 
-// handOver lets a move's source leave once it leads no more, and not before the target, which
+// releaseSource lets a move's source leave once it leads no more, and not before the target, which
 // may have failed since it got its vote, stands in for it.
-func (c *mover) handOver(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *wire.GroupView) (*placement.ShardRecord, error) {
+func (c *worker) releaseSource(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *wire.GroupView) (*placement.ShardRecord, error) {
 	switch {
 	case x.From == "":
 		x.Phase = placement.PhaseDone
 		return nil, nil
 	case v.Leader == x.From:
-		return nil, c.handLeadershipAway(ctx, m, x, v)
-	case x.To != "" && !(v.Votes(to) && c.n.membership.caughtUp(ctx, x.To, uint64(x.Shard), v)):
+		return nil, c.transferLeadership(ctx, m, x, v)
+	case x.To != "" && !(v.Votes(to) && c.Membership.CaughtUp(ctx, x.To, uint64(x.Shard), v)):
 		return nil, fmt.Errorf("%w: %s", wire.ErrBehind, x.To)
 	}
 	s := m.Shards[x.Shard]
@@ -154,26 +154,26 @@ func (c *mover) handOver(ctx context.Context, m *placement.Map, x *placement.Mov
 	return &s, nil
 }
 
-// handLeadershipAway gives the leadership of a move's shard to a replica that stays, the target
+// transferLeadership gives the leadership of a move's shard to a replica that stays, the target
 // first.
-func (c *mover) handLeadershipAway(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
+func (c *worker) transferLeadership(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
 	err := wire.ErrBehind
 	for _, name := range append([]string{x.To}, m.Shards[x.Shard].Replicas...) {
 		if name == "" || name == x.From {
 			continue
 		}
-		if err = c.n.membership.change(ctx, uint64(x.Shard), &wire.GroupChange{Transfer: name}); err == nil {
+		if err = c.Membership.Change(ctx, uint64(x.Shard), &wire.GroupChange{Transfer: name}); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-// ensureOut takes a node out of a shard's group; true when it is.
-func (c *mover) ensureOut(ctx context.Context, shard int, name string, v *wire.GroupView) (bool, error) {
+// ensureRemoved takes a node out of a shard's group; true when it is.
+func (c *worker) ensureRemoved(ctx context.Context, shard int, name string, v *wire.GroupView) (bool, error) {
 	for _, s := range v.Servers {
 		if s.Node == name {
-			return false, c.n.takeOut(ctx, shard, v, s)
+			return false, c.removeStray(ctx, shard, v, s)
 		}
 	}
 	return true, nil
@@ -181,10 +181,10 @@ func (c *mover) ensureOut(ctx context.Context, shard int, name string, v *wire.G
 
 // awaitDeleted ends a move when a node has nothing of the shard any more; of one that
 // is away nobody knows, and it deletes its files when it comes back.
-func (c *mover) awaitDeleted(ctx context.Context, m *placement.Map, x *placement.Move, name string, then placement.Phase) error {
+func (c *worker) awaitDeleted(ctx context.Context, m *placement.Map, x *placement.Move, name string, then placement.Phase) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
-	b, err := c.n.peers.Call(ctx, name, rpc.KindHolds, uint64(x.Shard), nil)
+	b, err := c.Peers.Call(ctx, name, rpc.KindHolds, uint64(x.Shard), nil)
 	if err == nil && len(b) == 1 && b[0] != 0 && m.Nodes[name].State != placement.StateRemoved {
 		return fmt.Errorf("%w: %s is still deleting its files", wire.ErrBehind, name)
 	}
@@ -194,19 +194,19 @@ func (c *mover) awaitDeleted(ctx context.Context, m *placement.Map, x *placement
 
 // returnVote gives the vote of a healthy destination back to the source of a cancelled move. That could wait
 // indefinitely unless all members are healthy, so otherwise the move is completed.
-func (c *mover) returnVote(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) (*placement.ShardRecord, error) {
+func (c *worker) returnVote(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) (*placement.ShardRecord, error) {
 	id, from := uint64(x.Shard), wire.ServerID(x.From, m.Nodes[x.From].Incarnation)
-	behind := func(s wire.ServerView) bool { return !c.n.membership.caughtUp(ctx, s.Node, id, v) }
+	behind := func(s wire.ServerView) bool { return !c.Membership.CaughtUp(ctx, s.Node, id, v) }
 	if v.Find(from) != nil && !slices.ContainsFunc(v.Servers, behind) {
-		return nil, c.n.membership.replaceVoter(ctx, id, &m.Shards[x.Shard], x.To, from, v)
+		return nil, c.replaceVoter(ctx, id, &m.Shards[x.Shard], x.To, from, v)
 	}
 	s := m.Shards[x.Shard]
 	x.Phase, s.Replicas = placement.PhaseDeleting, append(peers.Without(s.Replicas, x.From), x.To)
 	return &s, nil
 }
 
-// turnBack begins to undo a move, or, when its source is a member no longer, lets it end.
-func (c *mover) turnBack(ctx context.Context, x *placement.Move, s *placement.ShardRecord) (*placement.ShardRecord, error) {
+// rollBack begins to undo a move, or, when its source is a member no longer, lets it end.
+func (c *worker) rollBack(ctx context.Context, x *placement.Move, s *placement.ShardRecord) (*placement.ShardRecord, error) {
 	switch x.Phase {
 	case placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting:
 		x.Phase, s.Learner = placement.PhaseUndoing, ""
@@ -214,7 +214,7 @@ func (c *mover) turnBack(ctx context.Context, x *placement.Move, s *placement.Sh
 		x.Phase = placement.PhaseUndoing
 		s.Replicas = peers.Without(s.Replicas, x.To)
 	case placement.PhaseRemoving:
-		v, err := c.n.membership.of(ctx, uint64(x.Shard))
+		v, err := c.Membership.View(ctx, uint64(x.Shard))
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package cluster
+package mover
 
 import (
 	"context"
@@ -12,19 +12,25 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// mark is where a move's target and a leader are to be compared.
-type mark struct {
+// checkpoint is where a move's target and a leader are to be compared.
+type checkpoint struct {
 	of    string // the move, and the leader in its term: after a change of leader there is another mark
 	token string
 	index uint64
 }
 
-// verify compares what a move's target and the leader hold at one entry.
-func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
+// Verifier checks the new replica of one move. It is not safe for concurrent use.
+type Verifier struct {
+	Peers Peers
+	mark  checkpoint // the latest
+}
+
+// Verify compares what a move's target and the leader hold at one entry.
+func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
 	nodes := []string{v.Leader, x.To}
 	if of := fmt.Sprintf("%s-%d-%s-%d", m.Plan.ID, x.Shard, v.Leader, v.Term); c.mark.of != of {
-		next := mark{of: of, token: fmt.Sprintf("%s-%016x", of, rand.Uint64()), index: math.MaxUint64}
-		b, err := c.n.peers.Call(ctx, v.Leader, rpc.KindVerify, uint64(x.Shard), wire.PutMark(next.token, nodes...))
+		next := checkpoint{of: of, token: fmt.Sprintf("%s-%016x", of, rand.Uint64()), index: math.MaxUint64}
+		b, err := c.Peers.Call(ctx, v.Leader, rpc.KindVerify, uint64(x.Shard), wire.PutMark(next.token, nodes...))
 		if err != nil {
 			return err
 		}
@@ -44,7 +50,7 @@ func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move,
 		}
 	}
 	if sums[0] != sums[1] {
-		c.mark = mark{}
+		c.mark = checkpoint{}
 		return fmt.Errorf("shard %d at entry %d: %s has hash %016x, but %s at entry %d has %016x: the new replica differs from the leader", x.Shard, sums[0].index, v.Leader, sums[0].sum, x.To, sums[1].index, sums[1].sum)
 	}
 	x.Phase, x.Index, x.Hash = placement.PhasePromoting, sums[0].index, fmt.Sprintf("%016x", sums[0].sum)
@@ -53,8 +59,8 @@ func (c *mover) verify(ctx context.Context, m *placement.Map, x *placement.Move,
 
 // hashOf asks a node for its hash at the mark. If it has come past the mark without one,
 // there is to be another mark.
-func (c *mover) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
-	b, err := c.n.peers.Call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))
+func (c *Verifier) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
+	b, err := c.Peers.Call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))
 	if err != nil {
 		return hashAt{}, err
 	}
@@ -65,7 +71,7 @@ func (c *mover) hashOf(ctx context.Context, name string, id uint64) (hashAt, err
 		return h, d.End()
 	}
 	if h.index >= c.mark.index {
-		c.mark = mark{}
+		c.mark = checkpoint{}
 	}
 	return hashAt{}, errors.Join(d.End(), fmt.Errorf("%w: at entry %d", wire.ErrBehind, h.index))
 }
