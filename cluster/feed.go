@@ -157,7 +157,7 @@ func (j *joinedFeed) follow(placed <-chan struct{}) {
 // time lacks what was applied in between: that is told as Reset. It brings nothing a second time:
 // what it takes the place of has ended by then, and its node has all that any had.
 func (j *joinedFeed) arrange(first bool) error {
-	j.n.awaitSplit(j.ctx)
+	j.n.shards.AwaitSplit(j.ctx)
 	here, far := j.n.feedRoutes.split()
 	far = j.endUseless(far)
 	if err := j.arrangeHere(here, first); err != nil {

@@ -46,7 +46,7 @@ func selectFed[S interface{ Close() }](ctx context.Context, n *Node, reqs []*mod
 	for _, req := range reqs {
 		feeds = append(feeds, n.feeds.withMatchers(req.Matchers)...)
 	}
-	n.awaitSplit(ctx)
+	n.shards.AwaitSplit(ctx)
 	p := n.readingFor(feeds)
 	if err := n.catchUpWithLeaders(ctx, p.untold()); err != nil {
 		return nil, err

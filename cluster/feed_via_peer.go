@@ -56,7 +56,7 @@ func (r *feedRoutes) findUnheard() []int {
 	found := []int{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, g := range r.n.readableGroups() {
+	for _, g := range r.n.shards.readableGroups() {
 		if g.id == wire.MetaGroup || !g.unheard(r.n.ageClock.Now()) {
 			continue
 		}

@@ -180,7 +180,7 @@ func (g *group) checkMaySpare(ctx context.Context, id raft.ServerID, c *wire.Gro
 // handLeadershipTo gives the leadership to the named voter; "*": to any other.
 func (g *group) handLeadershipTo(name string) error {
 	for _, s := range g.voters() {
-		if to := string(s.Address); to != g.node.name && (name == "*" || name == to) && g.node.transfer(g, s) {
+		if to := string(s.Address); to != g.node.name && (name == "*" || name == to) && g.tryTransfer(s) {
 			return nil
 		}
 	}

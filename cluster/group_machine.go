@@ -19,9 +19,9 @@ import (
 
 // shardMachine is one shard's replica as the machine of its group.
 type shardMachine struct {
-	node *Node
-	id   uint64
-	r    *engine.Replica
+	storage *storage
+	id      uint64
+	r       *engine.Replica
 }
 
 func (m *shardMachine) apply(index uint64, data []byte) (any, error) { return m.r.Apply(index, data) }
@@ -37,7 +37,7 @@ type shardCut struct {
 
 func (c *shardCut) persist(at engine.Mark) error {
 	c.done = true
-	return c.m.r.Persist(c.m.node.ctx, c.c, at)
+	return c.m.r.Persist(c.m.storage.ctx, c.c, at)
 }
 
 func (c *shardCut) release() {
@@ -53,16 +53,16 @@ func (m *shardMachine) mark() (engine.Mark, bool) {
 
 // offer's data: the node to fetch blocks from, behind its length, and the engine's offer.
 func (m *shardMachine) offer() ([]byte, engine.Mark, func(), error) {
-	o, err := m.r.Offer(m.node.ctx)
+	o, err := m.r.Offer(m.storage.ctx)
 	if err != nil {
 		return nil, engine.Mark{}, nil, err
 	}
 	release := func() {
 		if err := o.Release(); err != nil {
-			m.node.opts.Logger.Error("cluster: failed to close a block offered to another replica", "err", err)
+			m.storage.opts.Logger.Error("cluster: failed to close a block offered to another replica", "err", err)
 		}
 	}
-	return append(wire.PutBytes(nil, m.node.name), o.Data...), o.Manifest.Mark(), release, nil
+	return append(wire.PutBytes(nil, m.storage.opts.Name), o.Data...), o.Manifest.Mark(), release, nil
 }
 
 func (m *shardMachine) terms(data []byte) ([]engine.TermStart, error) {
@@ -79,13 +79,14 @@ func (m *shardMachine) restore(ctx context.Context, at engine.Mark, data []byte)
 	if d.Bad {
 		return rpc.ErrMessage
 	}
-	if err := m.node.awaitChildren(ctx, int(m.id), d.B); err != nil {
+	fetch, err := m.storage.prepareInstall(ctx, m.id, from, d.B)
+	if err != nil {
 		return err
 	}
-	m.node.opts.Logger.Info("cluster: installing a shard from another node", "shard", m.id, "from", from, "index", at.Applied)
-	err := m.r.Install(ctx, d.B, at, m.node.fetches.blocksOf(m.id, from))
+	m.storage.opts.Logger.Info("cluster: installing a shard from another node", "shard", m.id, "from", from, "index", at.Applied)
+	err = m.r.Install(ctx, d.B, at, fetch)
 	if errors.Is(err, model.ErrFailed) {
-		m.node.fail(err)
+		m.storage.fail(err)
 	}
 	return err
 }
@@ -102,8 +103,8 @@ func (m *shardMachine) fetch(dst, req []byte) ([]byte, error) {
 // metaMachine replicates the metadata of metrics and the records. Its state lies in
 // the engine and is durable before apply returns, so that a cut is only its place.
 type metaMachine struct {
-	node *Node
-	r    *engine.Replicas
+	storage *storage
+	r       *engine.Replicas
 }
 
 const metaMarkName = "CLUSTER-META"
@@ -165,8 +166,8 @@ type metaMark struct {
 }
 
 func (c *metaCut) persist(at engine.Mark) error {
-	c.node.metaMarking.Lock()
-	defer c.node.metaMarking.Unlock()
+	c.storage.metaMarking.Lock()
+	defer c.storage.metaMarking.Unlock()
 	if last, ok := (*metaMachine)(c).mark(); ok && at.Applied < last.Applied {
 		return engine.ErrSuperseded
 	}
@@ -174,7 +175,7 @@ func (c *metaCut) persist(at engine.Mark) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(c.node.opts.FS, path.Join(c.node.opts.Dir, metaMarkName), b)
+	return vfs.WriteFile(c.storage.opts.FS, path.Join(c.storage.opts.Dir, metaMarkName), b)
 }
 
 func (*metaCut) release() {}
@@ -182,7 +183,7 @@ func (*metaCut) release() {}
 // mark returns the last cut; none if the state that it covers is lost, see dropLost.
 func (m *metaMachine) mark() (_ engine.Mark, ok bool) {
 	var at metaMark
-	b, err := vfs.ReadFile(m.node.opts.FS, path.Join(m.node.opts.Dir, metaMarkName))
+	b, err := vfs.ReadFile(m.storage.opts.FS, path.Join(m.storage.opts.Dir, metaMarkName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return engine.Mark{}, false
 	}
@@ -190,7 +191,7 @@ func (m *metaMachine) mark() (_ engine.Mark, ok bool) {
 		err = json.Unmarshal(b, &at)
 	}
 	if err != nil {
-		m.node.fail(fmt.Errorf("%s: %w", metaMarkName, err))
+		m.storage.fail(fmt.Errorf("%s: %w", metaMarkName, err))
 		return engine.Mark{}, false
 	}
 	if m.r.Revision() < at.Revision {
@@ -201,17 +202,17 @@ func (m *metaMachine) mark() (_ engine.Mark, ok bool) {
 
 // emptyMeta makes the metadata here empty. The mark goes first: it would count again as soon as the
 // state that comes is as new.
-func (n *Node) emptyMeta() error {
-	n.metaMarking.Lock()
-	defer n.metaMarking.Unlock()
-	err := n.opts.FS.Remove(path.Join(n.opts.Dir, metaMarkName))
+func (st *storage) emptyMeta() error {
+	st.metaMarking.Lock()
+	defer st.metaMarking.Unlock()
+	err := st.opts.FS.Remove(path.Join(st.opts.Dir, metaMarkName))
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = n.opts.FS.SyncDir(n.opts.Dir)
+		err = st.opts.FS.SyncDir(st.opts.Dir)
 	}
 	if err != nil {
 		return err
 	}
-	return n.replicas.InstallMeta(&engine.MetaImage{})
+	return st.replicas.InstallMeta(&engine.MetaImage{})
 }
 
 // metaOffer is an offer's data.

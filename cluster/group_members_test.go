@@ -109,7 +109,7 @@ func TestLostFolderAfterMove(t *testing.T) {
 		n3 := c.nodes["n3"].node
 		c.await("the shards that lie there", func() error {
 			for _, i := range []int{0, 1, 3} {
-				if !n3.holdsShard(i) || !n3.groups.get(uint64(i)).votes(n3.raftID) {
+				if !n3.shards.Holds(i) || !n3.groups.get(uint64(i)).votes(n3.raftID) {
 					return fmt.Errorf("shard %d is not whole", i)
 				}
 			}

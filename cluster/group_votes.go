@@ -32,21 +32,21 @@ const keyWiped = "wiped"
 
 // markWiped records that a new replica of a group would not be this node's first. Only a split can create a
 // voter without entries, so only its shards need the mark.
-func (n *Node) markWiped(id uint64) error {
-	if !n.fromSplit(id) {
+func (st *storage) markWiped(id uint64) error {
+	if !st.fromSplit(id) {
 		return nil
 	}
-	return n.replicas.Log().SetValue(wal.StreamID(id), keyWiped, []byte{1})
+	return st.replicas.Log().SetValue(wal.StreamID(id), keyWiped, []byte{1})
 }
 
-func (n *Node) fromSplit(id uint64) bool {
-	return id != wire.MetaGroup && id >= uint64(n.replicas.Layout().Base)
+func (st *storage) fromSplit(id uint64) bool {
+	return id != wire.MetaGroup && id >= uint64(st.replicas.Layout().Base)
 }
 
 // abstains reports whether the local replica of a shard must stay out of elections. The first replica of a
 // shard from a split does not abstain: it is a voter from the start, and its quorum may depend on it.
-func (n *Node) abstains(id uint64) bool {
-	return id != wire.MetaGroup && n.identity.get().Groups[id] == learner && !(n.fromSplit(id) && n.mayFill(id))
+func (st *storage) abstains(id uint64) bool {
+	return id != wire.MetaGroup && st.identity.get().Groups[id] == learner && !(st.fromSplit(id) && st.mayFill(id))
 }
 
 // allowVote durably records that the local replica may be a voter, as soon as that is safe. It must precede
@@ -56,7 +56,7 @@ func (n *Node) allowVote(ctx context.Context, id uint64) error {
 	if g == nil {
 		return wire.ErrNoReplica
 	}
-	if n.abstains(id) {
+	if n.storage.abstains(id) {
 		ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 		defer cancel()
 		v, err := n.membership.View(ctx, id)
@@ -81,7 +81,7 @@ func (n *Node) allowVote(ctx context.Context, id uint64) error {
 // MayVoteFor reports whether this replica may vote for a log that ends at p.
 func (g *group) MayVoteFor(p raftlog.Position) bool {
 	floor := g.floor.Load()
-	return !g.node.abstains(g.id) && (floor == nil || !p.Before(*floor))
+	return !g.node.storage.abstains(g.id) && (floor == nil || !p.Before(*floor))
 }
 
 // AdmitCandidate lets Raft consider a candidate that became a voter in entries that this replica lacks.
@@ -177,7 +177,7 @@ func (n *Node) clearReachedFloors() error {
 	}
 	me, reached := n.identity.get(), map[uint64]raftlog.Position{}
 	for id, floor := range me.Floors {
-		if t, err := tailOf(n.replicas.Log(), id, n.machine(id), nil, 0); me.Groups[id] == "" || err == nil && !t.end.Before(floor) {
+		if t, err := tailOf(n.replicas.Log(), id, n.storage.machine(id), nil, 0); me.Groups[id] == "" || err == nil && !t.end.Before(floor) {
 			reached[id] = floor
 		}
 	}

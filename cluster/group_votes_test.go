@@ -95,7 +95,7 @@ func TestLateVoteRequest(t *testing.T) {
 		}
 		require.NoError(t, n.beginLearning(0))
 		require.Error(t, n.allowVote(t.Context(), 0))
-		require.True(t, n.abstains(0))
+		require.True(t, n.storage.abstains(0))
 	}, oneShard)
 }
 
@@ -106,10 +106,10 @@ func TestNoVoteBeforeCatchingUp(t *testing.T) {
 		release := c.holdInstall("n4", "n1")
 		n := c.nodes["n4"].node
 		require.ErrorContains(t, n.allowVote(t.Context(), 0), "has not applied entry")
-		require.True(t, n.abstains(0))
+		require.True(t, n.storage.abstains(0))
 		release()
 		c.planEnds(placement.PlanDone)
-		require.False(t, n.abstains(0))
+		require.False(t, n.storage.abstains(0))
 	})
 }
 
@@ -180,7 +180,7 @@ func TestFloorOutlivesDiscardedLog(t *testing.T) {
 			if len(n.identity.get().Floors) == 0 {
 				return fmt.Errorf("the floor at %+v was removed before the log was discarded", end.end)
 			}
-			return errors.Join(err, n.emptyReplica(g, end.end))
+			return errors.Join(err, n.storage.emptyReplica(g, end.end))
 		}))
 		c.net.isolate(c.peers[n.name], false)
 		c.checkReplicated()

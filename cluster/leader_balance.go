@@ -6,40 +6,69 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/engine"
 )
 
-// balance transfers the leadership of groups to their preferred nodes, one at a time, once those have
+// balancer spreads the leaders of the groups across the nodes.
+type balancer struct {
+	groups     *groups
+	clusterMap *clusterMap
+	replicas   *engine.Replicas
+	settings   *settings.Watcher
+}
+
+// run transfers the leadership of groups to their preferred nodes, one at a time, once those have
 // caught up. It also restarts stuck elections.
-func (n *Node) balance() {
+func (b *balancer) run(ctx context.Context) {
 	tick := time.NewTicker(balanceEvery)
 	defer tick.Stop()
 	var moves moveActivity
 	for {
 		select {
 		case <-tick.C:
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
-		for _, g := range n.groups.running() {
+		for _, g := range b.groups.running() {
 			g.unstickCandidate()
 		}
-		if n.replicas.ReadOnly() {
-			n.handOverAll(n.ctx)
+		if b.replicas.ReadOnly() {
+			b.groups.handOverAll(ctx)
 			continue
 		}
-		m := n.clusterMap.Current()
-		want, moving := n.leadersWanted(), moves.recent(m)
-		for _, g := range n.groups.running() {
+		m := b.clusterMap.Current()
+		want, moving := b.preferredLeaders(), moves.recent(m)
+		for _, g := range b.groups.running() {
 			if moving && g.id < uint64(len(m.Shards)) && m.Shards[g.id].Leader == "" {
 				continue
 			}
-			if n.handOverTo(g, n.leaderBySettings(g, want[g.id])) {
+			if g.handOverTo(b.targetOf(ctx, g, want[g.id])) {
 				break
 			}
 		}
 	}
+}
+
+// targetOf returns the node to which this node should transfer the leadership of g, or "" to keep it. That
+// is the preferred node, except that the settings of the voters decide for the metadata group.
+func (b *balancer) targetOf(ctx context.Context, g *group, preferred string) string {
+	if g.id != wire.MetaGroup || !g.leads() {
+		return preferred
+	}
+	return b.settings.ChooseLeader(ctx, preferred, g.memberVoters(b.clusterMap.Current()), g.acceptsLeadership)
+}
+
+// memberVoters returns the nodes that vote in the group and are neither draining nor removed.
+func (g *group) memberVoters(m *placement.Map) (names []string) {
+	for _, s := range g.voters() {
+		if name := string(s.Address); m.Nodes[name].State == placement.StateMember {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // moveActivity tracks the progress of a plan. Each move changes the preferred leaders of many shards, and each
@@ -59,9 +88,9 @@ func (a *moveActivity) recent(m *placement.Map) bool {
 	return m.Plan.Open() && time.Since(a.changed) < balanceDelay
 }
 
-// leadersWanted returns the node that should lead each group.
-func (n *Node) leadersWanted() map[uint64]string {
-	m := n.clusterMap.Current()
+// preferredLeaders returns the node that should lead each group.
+func (b *balancer) preferredLeaders() map[uint64]string {
+	m := b.clusterMap.Current()
 	shards := make([][]string, len(m.Shards), len(m.Shards)+1)
 	for i := range m.Shards {
 		if m.Shards[i].On(m.Shards[i].Leader) {
@@ -75,12 +104,8 @@ func (n *Node) leadersWanted() map[uint64]string {
 		}
 	}
 	var voters []string
-	if g := n.groups.meta(); g != nil {
-		for _, s := range g.voters() {
-			if name := string(s.Address); m.Nodes[name].State == placement.StateMember {
-				voters = append(voters, name)
-			}
-		}
+	if g := b.groups.meta(); g != nil {
+		voters = g.memberVoters(m)
 	}
 	out := map[uint64]string{}
 	for i, name := range placement.PreferredLeaders(append(shards, voters)) {
@@ -98,13 +123,13 @@ func (n *Node) leadersWanted() map[uint64]string {
 func (n *Node) wantsNoLeadership() bool { return n.draining.Load() || n.replicas.ReadOnly() }
 
 // handOverAll transfers what this node leads to whoever takes it, until ctx ends.
-func (n *Node) handOverAll(ctx context.Context) {
-	for _, g := range n.groups.running() {
+func (s *groups) handOverAll(ctx context.Context) {
+	for _, g := range s.running() {
 		if ctx.Err() != nil || !g.leads() {
 			continue
 		}
-		for _, s := range g.voters() {
-			if s.ID != n.raftID && n.transfer(g, s) {
+		for _, v := range g.voters() {
+			if v.ID != g.node.raftID && g.tryTransfer(v) {
 				break
 			}
 		}
@@ -113,25 +138,34 @@ func (n *Node) handOverAll(ctx context.Context) {
 
 // handOverTo transfers a group that this node leads to the member that should; false if
 // there is nothing to do.
-func (n *Node) handOverTo(g *group, want string) bool {
-	if want == "" || want == n.name || !g.leads() || n.wantsNoLeadership() {
+func (g *group) handOverTo(want string) bool {
+	if want == "" || want == g.node.name || !g.leads() || g.node.wantsNoLeadership() {
 		return false
 	}
 	for _, s := range g.voters() {
 		if string(s.Address) == want {
-			return n.transfer(g, s)
+			return g.tryTransfer(s)
 		}
 	}
 	return false
 }
 
-// transfer hands a group that this node leads to a voter, if it has caught up and wants it.
-func (n *Node) transfer(g *group, to raft.Server) bool {
-	if !n.acceptsLeadership(g, string(to.Address)) {
+// tryTransfer hands a group that this node leads to a voter, if it has caught up and wants it.
+func (g *group) tryTransfer(to raft.Server) bool {
+	if !g.acceptsLeadership(string(to.Address)) {
 		return false
 	}
 	if err := g.transfer(to); err != nil {
-		n.opts.Logger.Debug("cluster: failed to transfer leadership", "group", g.id, "to", to.ID, "err", err)
+		g.node.opts.Logger.Debug("cluster: failed to transfer leadership", "group", g.id, "to", to.ID, "err", err)
 	}
 	return true
+}
+
+// acceptsLeadership reports whether a voter has caught up, and is neither stopping nor out of disk space.
+func (g *group) acceptsLeadership(name string) bool {
+	ctx, cancel := context.WithTimeout(g.node.ctx, balanceEvery)
+	defer cancel()
+	at := g.fsm.consumed() // before the request; see checkMayVote
+	t, err := g.node.peers.Progress(ctx, name, g.id)
+	return err == nil && !t[0].Draining && t[0].Applied+nearEntries >= at
 }

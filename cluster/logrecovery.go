@@ -111,7 +111,7 @@ func (lr *logRecovery) resolve(ctx context.Context) error {
 		return err
 	}
 	lr.n.opts.Logger.Error("cluster: this node's WAL may lack acknowledged entries; requesting the Raft log positions of the other nodes before voting", "why", loss.Why)
-	mine, err := lr.readTails()
+	mine, err := lr.n.storage.readTails()
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (lr *logRecovery) detectLostLog() error {
 	if !me.Started {
 		return nil
 	}
-	for id := range lr.n.allGroups() {
+	for id := range lr.n.storage.allGroups() {
 		if state := me.Groups[id]; state != voter && me.Groups != nil {
 			continue
 		}
@@ -308,7 +308,7 @@ func (lr *logRecovery) end(mine *tails, reports map[raft.ServerID]*tails) error 
 			if mine.has(id) {
 				continue
 			}
-			if err := lr.n.markWiped(id); err != nil { // the mark may have been lost too
+			if err := lr.n.storage.markWiped(id); err != nil { // the mark may have been lost too
 				return err
 			}
 		}
@@ -332,7 +332,7 @@ func (lr *logRecovery) end(mine *tails, reports map[raft.ServerID]*tails) error 
 // alignMetaLog makes the metadata log continue after the metadata state, as a shard's log does. The
 // state is durable, so it may be ahead of a truncated log.
 func (lr *logRecovery) alignMetaLog() error {
-	at, ok := lr.n.machine(wire.MetaGroup).mark()
+	at, ok := lr.n.storage.machine(wire.MetaGroup).mark()
 	if log := lr.n.replicas.Log(); ok && at.Applied > log.Last(metaStream) {
 		return log.Reset(metaStream, at.Applied)
 	}
@@ -359,11 +359,11 @@ func (lr *logRecovery) checkOthersHold(loss wal.Doubt, mine *tails) error {
 }
 
 // readTails builds this node's report from the WAL. Its groups must not be running.
-func (lr *logRecovery) readTails() (*tails, error) {
-	log := lr.n.replicas.Log()
-	t := &tails{id: lr.n.raftID, recovering: true, groups: map[uint64]tail{}}
+func (st *storage) readTails() (*tails, error) {
+	log, me := st.replicas.Log(), st.identity.get()
+	t := &tails{id: wire.ServerID(me.Name, me.Incarnation), recovering: true, groups: map[uint64]tail{}}
 	of := map[wal.StreamID]*raftlog.History{}
-	for id := range lr.n.allGroups() {
+	for id := range st.allGroups() {
 		of[wal.StreamID(id)] = &raftlog.History{}
 	}
 	if err := log.Replay(func(wal.StreamID) uint64 { return 0 }, func(e *wal.Entry) error {
@@ -372,7 +372,7 @@ func (lr *logRecovery) readTails() (*tails, error) {
 	}); err != nil {
 		return nil, err
 	}
-	for _, m := range lr.n.machines() {
+	for _, m := range st.machines() {
 		g, err := tailOf(log, m.id, m.machine, of[wal.StreamID(m.id)].Configurations(), 0)
 		if err != nil {
 			return nil, err

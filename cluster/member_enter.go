@@ -39,47 +39,47 @@ type admission struct {
 
 // enter asks a member to write this node into the cluster's map. It then follows the
 // metadata, and holds the shards that the map gives it: none, if it is new.
-func (n *Node) enter(ctx context.Context, me *self, at string) (waits []string, _ error) {
-	if last := n.replicas.Log().Last(0); last > 0 {
+func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []string, _ error) {
+	if last := b.storage.replicas.Log().Last(0); last > 0 {
 		return nil, fmt.Errorf("%w: %s contains a WAL, but the cluster of the node at %s does not recognise this data directory; restore the node's original directory, or empty this one",
-			ErrIdentity, n.opts.Dir, at)
+			ErrIdentity, b.opts.Dir, at)
 	}
-	label := n.replicas.PairLabel()
-	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: n.addr, HTTP: n.opts.HTTP, Shards: n.replicas.Len(),
-		PairLabel: &label, Level: n.newestLevel(), Held: n.held()})
+	label := b.storage.replicas.PairLabel()
+	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
+		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held()})
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*n.opts.CommitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*b.opts.CommitTimeout)
 	defer cancel()
-	b, err := n.peers.Link(at).Call(ctx, rpc.KindEnter, 0, req)
+	resp, err := b.peers.Link(at).Call(ctx, rpc.KindEnter, 0, req)
 	if errors.Is(err, ErrIdentity) {
 		return nil, err
 	}
 	if errors.Is(err, rpc.ErrDown) {
-		return []string{n.peers.Link(at).Awaited()}, nil
+		return []string{b.peers.Link(at).Awaited()}, nil
 	}
 	if err != nil {
 		return []string{fmt.Sprintf("%s (%v)", at, err)}, nil
 	}
 	var a admission
-	if err := json.Unmarshal(b, &a); err != nil {
+	if err := json.Unmarshal(resp, &a); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrMessage, err)
 	}
-	if err := n.replicas.AdoptPairLabel(a.PairLabel); err != nil {
+	if err := b.storage.replicas.AdoptPairLabel(a.PairLabel); err != nil {
 		return nil, err
 	}
 	if a.Layout == nil { // an interrupted join of another cluster may have left a layout with splits
-		a.Layout = &model.Layout{Base: n.replicas.Len(), Shards: n.replicas.Len()}
+		a.Layout = &model.Layout{Base: b.storage.replicas.Len(), Shards: b.storage.replicas.Len()}
 	}
-	if err := n.replicas.AdoptLayout(*a.Layout); err != nil {
+	if err := b.storage.replicas.AdoptLayout(*a.Layout); err != nil {
 		return nil, err
 	}
-	if err := n.replicas.RaiseLevel(a.Level); err != nil {
+	if err := b.storage.replicas.RaiseLevel(a.Level); err != nil {
 		return nil, err
 	}
-	n.opts.Logger.Info("cluster: joined", "id", a.Cluster, "by", at)
-	return nil, n.identity.change(func(s *self) {
+	b.opts.Logger.Info("cluster: joined", "id", a.Cluster, "by", at)
+	return nil, b.storage.identity.change(func(s *self) {
 		s.Cluster, s.Members, s.Grown, s.Addresses, s.Started = a.Cluster, a.Members, a.Grown, a.Addresses, true
 		s.Groups = map[uint64]replicaState{wire.MetaGroup: learner}
 	})

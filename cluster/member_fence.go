@@ -99,7 +99,7 @@ func (n *Node) answerRecovery(ctx context.Context, data []byte) ([]byte, error) 
 	case r.Switch != nil:
 		return nil, n.switchCluster(r.Switch)
 	case r.Reform == nil && waiting != nil:
-		return n.reportWaiting(waiting)
+		return n.storage.reportWaiting(waiting)
 	case !n.started.Load() || n.starts.old.Load():
 		return nil, fmt.Errorf("%w: node %s is starting; wait for it, or stop it to recover without its data", model.ErrUnavailable, n.name)
 	case r.Reform != nil:
@@ -112,7 +112,7 @@ func (n *Node) reportReplicas() ([]byte, error) {
 	n.peers.PingAll()
 	var forks []int
 	for i := range n.replicas.Len() { // before the groups are listed, so that a concurrent fork is in one list
-		if n.awaitsFork(i) || n.splitting.Load() > 0 && i >= n.replicas.Layout().Base && n.groups.get(uint64(i)) == nil {
+		if n.shards.awaitsFork(i) || n.shards.splitting.Load() > 0 && i >= n.replicas.Layout().Base && n.groups.get(uint64(i)) == nil {
 			forks = append(forks, i)
 		}
 	}
@@ -122,7 +122,7 @@ func (n *Node) reportReplicas() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		r := n.reportOf(g.id, t)
+		r := n.storage.reportOf(g.id, t)
 		if r.Applied = g.fsm.consumed(); g.id == wire.MetaGroup {
 			r.Forks = forks
 		}
@@ -135,20 +135,20 @@ func (n *Node) reportReplicas() ([]byte, error) {
 }
 
 // reportWaiting is reportReplicas for a node that is in log recovery.
-func (n *Node) reportWaiting(tails *tails) ([]byte, error) {
+func (st *storage) reportWaiting(tails *tails) ([]byte, error) {
 	var reports []replicaReport
 	for id, t := range tails.groups {
-		r := n.reportOf(id, t)
+		r := st.reportOf(id, t)
 		r.Waiting = true
 		reports = append(reports, r)
 	}
 	return json.Marshal(reports)
 }
 
-func (n *Node) reportOf(id uint64, t tail) replicaReport {
-	me := n.identity.get()
+func (st *storage) reportOf(id uint64, t tail) replicaReport {
+	me := st.identity.get()
 	_, lost := me.Lost[id]
-	r := replicaReport{Group: id, Term: t.term, End: t.end, Floor: me.Floors[id], Abstains: n.abstains(id)}
+	r := replicaReport{Group: id, Term: t.term, End: t.end, Floor: me.Floors[id], Abstains: st.abstains(id)}
 	r.Complete = me.Groups[id] == voter && !lost && !r.End.Before(r.Floor)
 	if len(t.members) > 0 {
 		r.Servers = t.members[len(t.members)-1].Servers()
@@ -193,7 +193,7 @@ func (n *Node) reformGroup(r *reform) error {
 	n.opts.Logger.Warn("cluster: re-forming a Raft group that has lost its quorum from the local replica", "group", wire.GroupName(r.Group))
 	log, stream := n.replicas.Log(), wal.StreamID(r.Group)
 	err := n.restartGroup(r.Group, func() error {
-		t, err := tailOf(log, r.Group, n.machine(r.Group), nil, 0)
+		t, err := tailOf(log, r.Group, n.storage.machine(r.Group), nil, 0)
 		if err != nil {
 			return err
 		}
@@ -247,15 +247,15 @@ func (n *Node) expel(by raft.ServerID) error {
 	if slices.Contains(n.identity.get().Fenced, by) {
 		return nil
 	}
-	err := n.fenceSelf()
-	n.toldRemoved.Store(true)
+	err := n.storage.fenceSelf()
+	n.shards.removed.Store(true)
 	n.fail(stopError{errFenced(n.opts.Dir)})
 	return err
 }
 
 // fenceSelf prevents this data directory from starting again.
-func (n *Node) fenceSelf() error {
-	return n.identity.change(func(s *self) { s.Fenced = append(slices.Clone(s.Fenced), n.raftID) })
+func (st *storage) fenceSelf() error {
+	return st.identity.change(func(s *self) { s.Fenced = append(slices.Clone(s.Fenced), wire.ServerID(s.Name, s.Incarnation)) })
 }
 
 // askRecovery sends a request over a link, or to this node if the link is nil.

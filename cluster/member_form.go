@@ -7,9 +7,19 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 )
 
-// form returns once this node belongs to a cluster. A new node asks all listed peers who they are:
+// bootstrap makes a node with a new data directory a member of a cluster.
+type bootstrap struct {
+	opts     *Options
+	storage  *storage
+	peers    *peers.Pool
+	waitsFor func(why string) // see Node.waitsFor
+}
+
+// run returns once this node belongs to a cluster. A new node asks all listed peers who they are:
 //
 //  1. If all are new, they are the members. The cluster's id follows from their incarnations, so
 //     each node comes to the same by itself.
@@ -21,21 +31,21 @@ import (
 // A node that is to join has no peers, and enters.
 //
 // Peers that can't come may be left out: see member_without.go.
-func (n *Node) form(ctx context.Context) error {
-	defer n.waitsFor("")
+func (b *bootstrap) run(ctx context.Context) error {
+	defer b.waitsFor("")
 	var logged time.Time
 	for {
-		me := n.identity.get()
+		me := b.storage.identity.get()
 		if me.Cluster != "" {
 			return nil
 		}
-		waits, err := n.tryForm(ctx, &me)
+		waits, err := b.attempt(ctx, &me)
 		if err != nil || waits == nil {
 			return err
 		}
-		n.waitsFor("waiting to bootstrap or join a cluster; waiting for " + strings.Join(waits, ", "))
+		b.waitsFor("waiting to bootstrap or join a cluster; waiting for " + strings.Join(waits, ", "))
 		if time.Since(logged) > 5*time.Second {
-			n.opts.Logger.Info("cluster: waiting to bootstrap or join a cluster", "for", waits)
+			b.opts.Logger.Info("cluster: waiting to bootstrap or join a cluster", "for", waits)
 			logged = time.Now()
 		}
 		select {
@@ -46,35 +56,35 @@ func (n *Node) form(ctx context.Context) error {
 	}
 }
 
-// tryForm returns what this node still waits for; nil when it belongs to a cluster.
-func (n *Node) tryForm(ctx context.Context, me *self) (waits []string, _ error) {
-	if n.opts.Join != "" {
-		return n.enter(ctx, me, n.opts.Join)
+// attempt returns what this node still waits for; nil when it belongs to a cluster.
+func (b *bootstrap) attempt(ctx context.Context, me *self) (waits []string, _ error) {
+	if b.opts.Join != "" {
+		return b.enter(ctx, me, b.opts.Join)
 	}
-	if err := n.checkAgreed(me); err != nil {
+	if err := b.checkAgreed(me); err != nil {
 		return nil, err
 	}
-	formed, unformed, err := n.askPeers(ctx)
+	formed, unformed, err := b.greetPeers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(formed) > 0 {
-		return n.joinFormed(ctx, me, formed)
+		return b.joinFormed(ctx, me, formed)
 	}
-	return n.found(me, unformed)
+	return b.foundCluster(me, unformed)
 }
 
-// askPeers returns the other listed nodes that answer: those of a cluster, and the new ones by name.
-func (n *Node) askPeers(ctx context.Context) (formed []self, unformed map[string]helloAnswer, _ error) {
+// greetPeers returns the other listed nodes that answer: those of a cluster, and the new ones by name.
+func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map[string]helloAnswer, _ error) {
 	unformed = map[string]helloAnswer{}
-	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
-		if name == n.name {
+	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
+		if name == b.opts.Name {
 			continue
 		}
-		switch peer, err := n.hello(ctx, name); {
+		switch peer, err := helloOn(ctx, b.peers.Link(name)); {
 		case err != nil: // its link says why
 		case peer.Name != name:
-			return nil, nil, fmt.Errorf("%w: the node at %s is %q, not %q; check cluster-peers", ErrIdentity, n.opts.Peers[name], peer.Name, name)
+			return nil, nil, fmt.Errorf("%w: the node at %s is %q, not %q; check cluster-peers", ErrIdentity, b.opts.Peers[name], peer.Name, name)
 		case peer.Cluster == "":
 			unformed[name] = peer
 		case len(formed) > 0 && formed[0].Cluster != peer.Cluster:
@@ -87,45 +97,45 @@ func (n *Node) askPeers(ctx context.Context) (formed []self, unformed map[string
 	return formed, unformed, nil
 }
 
-// found forms a cluster with peers that are new too, or returns what that waits for.
-func (n *Node) found(me *self, unformed map[string]helloAnswer) (waits []string, err error) {
-	if err := n.checkFoundersSharding(unformed); err != nil {
+// foundCluster forms a cluster with peers that are new too, or returns what that waits for.
+func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (waits []string, err error) {
+	if err := b.checkFoundersSharding(unformed); err != nil {
 		return nil, err
 	}
-	without := n.leftOut(me, unformed)
+	without := b.excludedPeers(me, unformed)
 	members := map[string]string{me.Name: me.Incarnation}
 	var others []self
-	for _, name := range slices.Sorted(maps.Keys(n.opts.Peers)) {
+	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
 		switch peer, answers := unformed[name]; {
 		case name == me.Name || slices.Contains(without, name):
 		case !answers:
-			waits = append(waits, n.peers.Link(name).Awaited())
+			waits = append(waits, b.peers.Link(name).Awaited())
 		case len(peer.Without) > 0 && !slices.Equal(peer.Without, without):
 			waits = append(waits, fmt.Sprintf("%s (which excludes %s, while this node excludes %s; set the same cluster-without on all nodes)", name, listed(peer.Without), listed(without)))
-		case n.shardingOf(&peer) != n.sharding():
+		case b.storage.shardingOf(&peer) != b.storage.sharding():
 			waits = append(waits, fmt.Sprintf("%s (whose data directory was created with %v, but that of this node with %v; empty the directory of the misconfigured node and restart it with the same settings)",
-				name, n.shardingOf(&peer), n.sharding()))
+				name, b.storage.shardingOf(&peer), b.storage.sharding()))
 		default:
 			members[name], others = peer.Incarnation, append(others, peer.self)
 		}
 	}
 	if waits == nil && len(without) > 0 {
-		waits, err = n.agree(me, clusterID(members), without, others)
+		waits, err = b.agree(me, clusterID(members), without, others)
 	}
 	if waits != nil || err != nil {
 		return waits, err
 	}
-	return nil, n.noteMembers(members)
+	return nil, b.recordMembers(members)
 }
 
 // joinFormed joins the cluster that peers have formed, with this node or with an earlier folder of
 // it. It enters by whichever lets it in: one that was removed, or is cut off from the others,
 // can't.
-func (n *Node) joinFormed(ctx context.Context, me *self, peers []self) (waits []string, _ error) {
-	peer := &peers[0]
-	for i := range peers {
-		if peers[i].Grown || slices.Contains(peers[i].Without, me.Name) { // that one knows that others were to come
-			peer = &peers[i]
+func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (waits []string, _ error) {
+	peer := &formed[0]
+	for i := range formed {
+		if formed[i].Grown || slices.Contains(formed[i].Without, me.Name) { // that one knows that others were to come
+			peer = &formed[i]
 		}
 	}
 	earlier, known := peer.Members[me.Name]
@@ -140,12 +150,12 @@ func (n *Node) joinFormed(ctx context.Context, me *self, peers []self) (waits []
 		if clusterID(peer.Members) != peer.Cluster {
 			return nil, fmt.Errorf("%w: node %s reports cluster ID %s, which does not match its members", ErrIdentity, peer.Name, peer.Cluster)
 		}
-		return nil, n.noteMembers(peer.Members)
+		return nil, b.recordMembers(peer.Members)
 	case !known && !peer.Grown && !slices.Contains(peer.Without, me.Name):
 		return nil, fmt.Errorf("%w: cluster %s was bootstrapped without node %s; start that node with cluster-join", ErrIdentity, peer.Cluster, me.Name)
 	}
-	for i := range peers {
-		why, err := n.enter(ctx, me, peers[i].Name)
+	for i := range formed {
+		why, err := b.enter(ctx, me, formed[i].Name)
 		if err != nil || why == nil {
 			return nil, err
 		}
@@ -154,8 +164,8 @@ func (n *Node) joinFormed(ctx context.Context, me *self, peers []self) (waits []
 	return waits, nil
 }
 
-func (n *Node) noteMembers(members map[string]string) error {
+func (b *bootstrap) recordMembers(members map[string]string) error {
 	id := clusterID(members)
-	n.opts.Logger.Info("cluster: bootstrapped", "id", id, "members", len(members))
-	return n.identity.change(func(s *self) { s.Cluster, s.Members = id, members })
+	b.opts.Logger.Info("cluster: bootstrapped", "id", id, "members", len(members))
+	return b.storage.identity.change(func(s *self) { s.Cluster, s.Members = id, members })
 }

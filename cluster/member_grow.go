@@ -31,7 +31,7 @@ import (
 // writes. Nodes that are away are not waited for, so watchAlone goes on looking.
 func (n *Node) checkMayGrow(ctx context.Context) error {
 	me := n.identity.get()
-	begins := me.Cluster == "" && n.holdsSingleNode()
+	begins := me.Cluster == "" && n.storage.holdsStandaloneData()
 	if begins && n.opts.Join != "" {
 		return fmt.Errorf("%w: %s contains standalone data, which can bootstrap a cluster (cluster-peers) but cannot join one (cluster-join); empty the directory first",
 			ErrIdentity, n.opts.Dir)
@@ -81,57 +81,57 @@ func (n *Node) checkNoOtherCluster(ctx context.Context) error {
 	return nil
 }
 
-// adoptSingleNode makes a cluster of its own of a folder that holds the data of a single node.
-func (n *Node) adoptSingleNode() error {
-	if n.identity.get().Cluster != "" || !n.holdsSingleNode() {
+// adoptStandaloneData makes a cluster of its own of a folder that holds the data of a single node.
+func (st *storage) adoptStandaloneData() error {
+	if st.identity.get().Cluster != "" || !st.holdsStandaloneData() {
 		return nil
 	}
-	return n.identity.change(func(s *self) {
+	return st.identity.change(func(s *self) {
 		s.Grown, s.Alone, s.Members = true, true, map[string]string{s.Name: s.Incarnation}
 		s.Cluster = clusterID(s.Members)
 	})
 }
 
-// holdsSingleNode tells whether there is data and no group of Raft's.
-func (n *Node) holdsSingleNode() bool {
+// holdsStandaloneData tells whether there is data and no group of Raft's.
+func (st *storage) holdsStandaloneData() bool {
 	data := false
-	for i := range n.replicas.Len() {
-		if _, ours := n.replicas.Log().Value(wal.StreamID(i), raftlog.KeyCurrentTerm); ours {
+	for i := range st.replicas.Len() {
+		if _, ours := st.replicas.Log().Value(wal.StreamID(i), raftlog.KeyCurrentTerm); ours {
 			return false
 		}
-		data = data || n.replicas.Log().Last(wal.StreamID(i)) > 0 || n.replicas.Shard(i).Manifest().Applied > 0
+		data = data || st.replicas.Log().Last(wal.StreamID(i)) > 0 || st.replicas.Shard(i).Manifest().Applied > 0
 	}
 	return data
 }
 
 // grow settles the data of a single node as that of the cluster that begins with it.
-func (n *Node) grow(ctx context.Context) error {
-	me := n.identity.get()
+func (st *storage) grow(ctx context.Context) error {
+	me := st.identity.get()
 	if me.Started || !me.Grown || len(me.Groups) > 0 {
 		return nil
 	}
-	n.opts.Logger.Info("cluster: bootstrapping from standalone data", "id", me.Cluster)
-	return n.flushAllWith(ctx, firstConfiguration(me.Members, 0, n.replicas.Len()))
+	st.opts.Logger.Info("cluster: bootstrapping from standalone data", "id", me.Cluster)
+	return st.flushAllWith(ctx, firstConfiguration(me.Members, 0, st.replicas.Len()))
 }
 
 // flushAllWith makes all that the log holds durable state, with a configuration of its own.
 // The logs begin behind it, so that other replicas are sent that state.
-func (n *Node) flushAllWith(ctx context.Context, c *raft.Configuration) error {
-	conf, log := raft.EncodeConfiguration(*c), n.replicas.Log()
-	if err := n.replicas.Settle(ctx, wire.IsMark, func(at engine.Mark) engine.Mark {
+func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) error {
+	conf, log := raft.EncodeConfiguration(*c), st.replicas.Log()
+	if err := st.replicas.Settle(ctx, wire.IsMark, func(at engine.Mark) engine.Mark {
 		at.Configuration, at.ConfigurationIndex = conf, at.Applied
 		return at
 	}); err != nil {
 		return err
 	}
-	for id := range n.allGroups() { // the log may have contained a split
-		if n.identity.get().Recovering {
-			if err := n.identity.setGroup(id, voter); err != nil {
+	for id := range st.allGroups() { // the log may have contained a split
+		if st.identity.get().Recovering {
+			if err := st.identity.setGroup(id, voter); err != nil {
 				return err
 			}
 		}
 	}
-	meta := &metaMachine{node: n, r: n.replicas}
+	meta := &metaMachine{storage: st, r: st.replicas}
 	t, err := tailOf(log, wire.MetaGroup, meta, nil, 0)
 	if err != nil {
 		return err
@@ -139,12 +139,12 @@ func (n *Node) flushAllWith(ctx context.Context, c *raft.Configuration) error {
 	// At least one entry: the metadata is in none, and only behind a log's begin is a
 	// state sent. And all that the records know of, if the log has lost its end: an entry
 	// of the same number would not be applied.
-	last := max(1, t.end.Index, n.replicas.MetaImage().Applied)
+	last := max(1, t.end.Index, st.replicas.MetaImage().Applied)
 	at := engine.Mark{Applied: last, Term: max(1, t.end.Term), Configuration: conf, ConfigurationIndex: last}
 	if err := errors.Join((*metaCut)(meta).persist(at), log.Reset(metaStream, at.Applied)); err != nil {
 		return err
 	}
-	for _, m := range n.machines() {
+	for _, m := range st.machines() {
 		at, _ := m.mark()
 		if err := raiseTerm(log, wal.StreamID(m.id), max(1, at.Term)); err != nil { // a log that was lost has no term
 			return err

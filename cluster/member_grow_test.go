@@ -224,13 +224,12 @@ func (c *trio) growUntil(n uint64) bool {
 	_, err := engine.Open(o.Dir, &engine.Options{Shards: 4, Retention: -1, FS: fsys, SegmentBytes: 1 << 20,
 		Replicate: func(r *engine.Replicas) (engine.Committer, error) {
 			opened = true
-			x := &Node{opts: o, replicas: r}
-			x.opts.EnsureDefaults()
-			var err error
-			if x.identity, err = loadIdentity(&x.opts); err != nil {
+			o.EnsureDefaults()
+			x, err := openStorage(context.Background(), &o, r)
+			if err != nil {
 				return nil, err
 			}
-			if err = x.adoptSingleNode(); err == nil {
+			if err = x.adoptStandaloneData(); err == nil {
 				err = x.grow(context.Background())
 			}
 			settled = err == nil

@@ -64,15 +64,15 @@ func (n *Node) raiseCluster(ctx context.Context, m *placement.Map, level int) er
 }
 
 // newestLevel returns the highest feature level that this node supports and max-feature-level allows.
-func (n *Node) newestLevel() int {
-	if n.opts.old {
+func (st *storage) newestLevel() int {
+	if st.opts.old {
 		return engine.LevelFirst
 	}
-	return n.replicas.MaxLevel()
+	return st.replicas.MaxLevel()
 }
 
 // held reports whether max-feature-level keeps this node below the level that it supports.
-func (n *Node) held() bool { return n.replicas.MaxLevel() < engine.LevelNewest }
+func (st *storage) held() bool { return st.replicas.MaxLevel() < engine.LevelNewest }
 
 // whyNotLevel returns why entries of a level can't be proposed because of a node; nil if it says
 // that it understands them.
@@ -93,7 +93,7 @@ func (n *Node) whyNotLevel(name string, level int) error {
 
 // raiseFolderLevel raises this node's folder to the cluster's level, if it is below.
 func (n *Node) raiseFolderLevel() {
-	if err := n.replicas.RaiseLevel(min(n.clusterMap.Current().Level.Level, n.newestLevel())); err != nil {
+	if err := n.replicas.RaiseLevel(min(n.clusterMap.Current().Level.Level, n.storage.newestLevel())); err != nil {
 		n.opts.Logger.Warn("cluster: failed to upgrade the data format to the cluster's feature level", "err", err)
 	}
 }

@@ -67,7 +67,7 @@ func (c *clusterMap) read() (*placement.Map, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.n.checkRecordedShards(m); err != nil {
+	if err := c.n.storage.checkRecordedShards(m); err != nil {
 		return nil, err
 	}
 	if err := c.n.replicas.Grow(shards); err != nil {
@@ -169,7 +169,7 @@ func (c *clusterMap) Change(build func(*model.RecordChange) error) error {
 
 // IgnoreConflictIf is the outcome of a change to the map: one that met its own guards, since the
 // answer to its first attempt was lost, is done. ChangeRecords knows that by itself as long
-// as nobody has gone on from there (see recordsStand); the coordinator soon does.
+// as nobody has gone on from there (see recordsMatch); the coordinator soon does.
 func (c *clusterMap) IgnoreConflictIf(ctx context.Context, err error, done func(*placement.Map) bool) error {
 	if !errors.Is(err, model.ErrConflict) {
 		return err

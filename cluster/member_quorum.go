@@ -338,7 +338,7 @@ func (r *quorumRecovery) run(ctx context.Context) (*QuorumRecovery, error) {
 	if err := r.reformShards(ctx); err != nil {
 		return nil, err
 	}
-	for id := range r.n.allGroups() {
+	for id := range r.n.storage.allGroups() {
 		if err := peers.Retry(ctx, func() error { _, err := r.n.membership.View(ctx, id); return err }); err != nil {
 			return nil, err
 		}

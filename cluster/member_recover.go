@@ -55,8 +55,8 @@ func Recover(ctx context.Context, dir string, o engine.Options, confirm func(*Su
 	var found *Survivor
 	look := o
 	look.FS, look.Logger = vfs.NewOverlay(o.FS), slog.New(slog.DiscardHandler) // found tells it all
-	damage, err := recoverWith(ctx, dir, look, func(n *Node) (err error) {
-		found, err = n.survivor()
+	damage, err := recoverWith(ctx, dir, look, func(st *storage) (err error) {
+		found, err = st.survivor()
 		return err
 	})
 	if err != nil {
@@ -66,72 +66,71 @@ func Recover(ctx context.Context, dir string, o engine.Options, confirm func(*Su
 	if !confirm(found) {
 		return ErrDeclined
 	}
-	_, err = recoverWith(ctx, dir, o, (*Node).beginAnew)
+	_, err = recoverWith(ctx, dir, o, (*storage).startNewCluster)
 	return err
 }
 
 // recoverWith opens the folder for do, after what is damaged was mended.
-func recoverWith(ctx context.Context, dir string, o engine.Options, do func(*Node) error) ([]engine.Finding, error) {
-	return engine.RecoverReplica(ctx, dir, o, func(r *engine.Replicas) (err error) {
-		n := &Node{opts: Options{Dir: dir, FS: o.FS, Logger: o.Logger, recovering: true}, replicas: r}
-		n.opts.EnsureDefaults()
-		n.ctx, n.cancel = context.WithCancel(ctx)
-		defer n.cancel()
-		if n.identity, err = loadIdentity(&n.opts); err != nil {
+func recoverWith(ctx context.Context, dir string, o engine.Options, do func(*storage) error) ([]engine.Finding, error) {
+	return engine.RecoverReplica(ctx, dir, o, func(r *engine.Replicas) error {
+		opts := &Options{Dir: dir, FS: o.FS, Logger: o.Logger, recovering: true}
+		opts.EnsureDefaults()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		st, err := openStorage(ctx, opts, r)
+		if err != nil {
 			return err
 		}
-		me := n.identity.get()
-		if me.Cluster == "" {
+		if st.identity.get().Cluster == "" {
 			return fmt.Errorf("%w: %s has never been part of a cluster, so there is nothing to recover", ErrIdentity, dir)
 		}
-		n.name, n.raftID = me.Name, wire.ServerID(me.Name, me.Incarnation)
-		return do(n)
+		return do(st)
 	})
 }
 
-// beginAnew makes the node the first of a new cluster.
-func (n *Node) beginAnew() error {
-	if err := n.renewIdentity(); err != nil {
+// startNewCluster makes the node the first of a new cluster.
+func (st *storage) startNewCluster() error {
+	if err := st.renewIdentity(); err != nil {
 		return err
 	}
-	if err := n.applyMeta(); err != nil {
+	if err := st.applyMeta(); err != nil {
 		return err
 	}
 	var clear model.RecordChange // the map of the old cluster
-	for _, r := range n.replicas.Records(placement.Prefix) {
+	for _, r := range st.replicas.Records(placement.Prefix) {
 		clear.Changes = append(clear.Changes, model.Change{Key: r.Key, Delete: true})
 	}
-	if _, err := n.replicas.ChangeRecords(0, []model.RecordChange{clear}); err != nil {
+	if _, err := st.replicas.ChangeRecords(0, []model.RecordChange{clear}); err != nil {
 		return err
 	}
-	if err := n.flushAllWith(n.ctx, firstConfiguration(n.identity.get().Members, 0, n.replicas.Len())); err != nil {
+	if err := st.flushAllWith(st.ctx, firstConfiguration(st.identity.get().Members, 0, st.replicas.Len())); err != nil {
 		return err
 	}
-	if err := errors.Join(n.replicas.Log().KeepQuarantined(), n.replicas.Log().ClearDoubt()); err != nil {
+	if err := errors.Join(st.replicas.Log().KeepQuarantined(), st.replicas.Log().ClearDoubt()); err != nil {
 		return err
 	}
-	return n.identity.change(func(s *self) { s.Recovering, s.Started = false, true })
+	return st.identity.change(func(s *self) { s.Recovering, s.Started = false, true })
 }
 
 // survivor reads what there is.
-func (n *Node) survivor() (*Survivor, error) {
-	me := n.identity.get()
-	loss, err := n.replicas.Log().Doubt()
+func (st *storage) survivor() (*Survivor, error) {
+	me := st.identity.get()
+	loss, err := st.replicas.Log().Doubt()
 	if err != nil {
 		return nil, err
 	}
-	t, err := newLogRecovery(n).readTails()
+	t, err := st.readTails()
 	if err != nil {
 		return nil, err
 	}
 	out := &Survivor{Node: me.Name, Cluster: me.Cluster, Doubt: loss.Why}
-	for id := range n.allGroups() {
+	for id := range st.allGroups() {
 		g := SurvivingGroup{Group: wire.GroupName(id)}
 		state, tail := me.Groups[id], t.groups[id]
 		g.Held = me.Groups == nil || state == voter || state == learner
 		_, lost := me.Lost[id]
 		g.Whole = g.Held && state != learner && !lost
-		at, _ := n.machine(id).mark()
+		at, _ := st.machine(id).mark()
 		g.Flushed, g.Last, g.Term = at.Applied, tail.end.Index, tail.end.Term
 		if len(tail.members) > 0 {
 			for _, s := range tail.members[len(tail.members)-1].Servers() {
@@ -145,8 +144,8 @@ func (n *Node) survivor() (*Survivor, error) {
 
 // renewIdentity gives the folder its new identity, once. From here the old cluster can't have
 // it back.
-func (n *Node) renewIdentity() error {
-	if n.identity.get().Recovering {
+func (st *storage) renewIdentity() error {
+	if st.identity.get().Recovering {
 		return nil
 	}
 	var random [8]byte
@@ -154,10 +153,10 @@ func (n *Node) renewIdentity() error {
 		return err
 	}
 	groups := map[uint64]replicaState{}
-	for id := range n.allGroups() {
+	for id := range st.allGroups() {
 		groups[id] = voter
 	}
-	return n.identity.change(func(s *self) {
+	return st.identity.change(func(s *self) {
 		s.Incarnation = hex.EncodeToString(random[:])
 		s.Members = map[string]string{s.Name: s.Incarnation}
 		s.Cluster, s.Grown, s.Recovering, s.Started = clusterID(s.Members), true, true, false
@@ -167,8 +166,8 @@ func (n *Node) renewIdentity() error {
 }
 
 // applyMeta applies what the log holds of the metadata. Done again it changes nothing.
-func (n *Node) applyMeta() error {
-	m, log := n.machine(wire.MetaGroup), n.replicas.Log()
+func (st *storage) applyMeta() error {
+	m, log := st.machine(wire.MetaGroup), st.replicas.Log()
 	at, _ := m.mark()
 	for i := max(at.Applied, log.Base(metaStream)) + 1; i <= log.Last(metaStream); i++ {
 		e, err := log.Get(metaStream, i)

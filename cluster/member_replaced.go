@@ -65,7 +65,7 @@ func (n *Node) votesInMeta() bool {
 // was a member of the metadata's group still.
 func (n *Node) wasRemoved() bool {
 	was := n.clusterMap.Current().Nodes[n.name]
-	return n.toldRemoved.Load() || was.State == placement.StateRemoved && was.Incarnation == n.identity.get().Incarnation
+	return n.shards.removed.Load() || was.State == placement.StateRemoved && was.Incarnation == n.identity.get().Incarnation
 }
 
 // AwaitRemoval waits until this node was removed from the cluster. The error is that of ctx. The caller
@@ -89,7 +89,7 @@ func (n *Node) Retire(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	return n.fenceSelf()
+	return n.storage.fenceSelf()
 }
 
 func (n *Node) leftMetadataGroup(ctx context.Context) bool {
@@ -116,7 +116,7 @@ func (n *Node) answerNode(ctx context.Context, name []byte) ([]byte, error) {
 func (n *Node) retireIfReplaced(was *placement.NodeRecord) bool {
 	switch me := n.identity.get(); {
 	case was.State == placement.StateRemoved:
-		n.toldRemoved.Store(true)
+		n.shards.removed.Store(true)
 		return true
 	case was.Incarnation != "" && was.Incarnation != me.Incarnation:
 		n.fail(stopError{fmt.Errorf("%w: node %s has since rejoined with a different data directory (ID %s, but this directory has ID %s); empty this directory to rejoin",

@@ -25,30 +25,32 @@ func (s sharding) String() string {
 }
 
 // baseShards returns the number of shards before any split.
-func (n *Node) baseShards() int {
-	if n.replicas.Level() < engine.LevelSplits { // a concurrent join may be changing the layout
-		return n.replicas.Len()
+func (st *storage) baseShards() int {
+	if st.replicas.Level() < engine.LevelSplits { // a concurrent join may be changing the layout
+		return st.replicas.Len()
 	}
-	return n.replicas.Layout().Base
+	return st.replicas.Layout().Base
 }
 
-func (n *Node) sharding() sharding { return sharding{n.baseShards(), n.replicas.PairLabel()} }
+func (st *storage) sharding() sharding {
+	return sharding{st.baseShards(), st.replicas.PairLabel()}
+}
 
 // shardingOf returns a peer's settings. An older version does not report its shards, which then count as equal.
-func (n *Node) shardingOf(peer *helloAnswer) sharding {
-	return sharding{cmp.Or(peer.BaseShards, n.baseShards()), peer.PairLabel}
+func (st *storage) shardingOf(peer *helloAnswer) sharding {
+	return sharding{cmp.Or(peer.BaseShards, st.baseShards()), peer.PairLabel}
 }
 
 // checkFoundersSharding fails if a quorum of the bootstrapping nodes agrees on other settings than this node's.
 // Without such a quorum, this node may be the correct one, so it must wait instead.
-func (n *Node) checkFoundersSharding(unformed map[string]helloAnswer) error {
+func (b *bootstrap) checkFoundersSharding(unformed map[string]helloAnswer) error {
 	names := map[sharding][]string{}
 	for _, name := range slices.Sorted(maps.Keys(unformed)) {
 		peer := unformed[name]
-		s := n.shardingOf(&peer)
-		if names[s] = append(names[s], name); s != n.sharding() && 2*len(names[s]) > len(n.opts.Peers) {
+		s := b.storage.shardingOf(&peer)
+		if names[s] = append(names[s], name); s != b.storage.sharding() && 2*len(names[s]) > len(b.opts.Peers) {
 			return fmt.Errorf("%w: this data directory was created with %v, but most nodes of the cluster (%s) use %v; empty %s and restart this node with their settings",
-				ErrIdentity, n.sharding(), listed(names[s]), s, n.opts.Dir)
+				ErrIdentity, b.storage.sharding(), listed(names[s]), s, b.opts.Dir)
 		}
 	}
 	return nil
@@ -56,10 +58,10 @@ func (n *Node) checkFoundersSharding(unformed map[string]helloAnswer) error {
 
 // checkRecordedShards fails if the cluster map has shards that this node lacks, although no shard can have been
 // split. That happens if nodes with an older version bootstrapped the cluster without comparing their shards.
-func (n *Node) checkRecordedShards(m *placement.Map) error {
-	if have := n.replicas.Layout().Shards; len(m.Shards) > have && max(m.Level.Level, n.replicas.Level()) < engine.LevelSplits {
+func (st *storage) checkRecordedShards(m *placement.Map) error {
+	if have := st.replicas.Layout().Shards; len(m.Shards) > have && max(m.Level.Level, st.replicas.Level()) < engine.LevelSplits {
 		return stopError{fmt.Errorf("%w: this data directory was created with shards %d, but other nodes were created with more; empty %s and restart this node with their shards setting",
-			ErrIdentity, have, n.opts.Dir)}
+			ErrIdentity, have, st.opts.Dir)}
 	}
 	return nil
 }
@@ -76,9 +78,9 @@ func (n *Node) confirmSplit(ctx context.Context, g *group) error {
 		}
 		switch peer, err := n.hello(ctx, name); {
 		case err != nil:
-		case n.shardingOf(&peer) != n.sharding():
+		case n.storage.shardingOf(&peer) != n.storage.sharding():
 			return fmt.Errorf("%w: the data directory of node %s was created with %v, but that of this node with %v; empty the directory that differs from the other nodes, and restart its node with their settings",
-				ErrIdentity, name, n.shardingOf(&peer), n.sharding())
+				ErrIdentity, name, n.storage.shardingOf(&peer), n.storage.sharding())
 		case peer.Split == nil:
 			return fmt.Errorf("%w: node %s has not enabled shard splits; if none was requested, check that all data directories were created with the same shards setting", model.ErrUnavailable, name)
 		default:

@@ -22,38 +22,38 @@ import (
 
 // checkAgreed refuses settings that go against what the folder has agreed to, since others may have
 // formed a cluster by it.
-func (n *Node) checkAgreed(me *self) error {
-	if len(me.Without) == 0 || slices.Equal(me.Without, slices.Sorted(slices.Values(n.opts.Without))) {
+func (b *bootstrap) checkAgreed(me *self) error {
+	if len(me.Without) == 0 || slices.Equal(me.Without, slices.Sorted(slices.Values(b.opts.Without))) {
 		return nil
 	}
 	return fmt.Errorf("%w: this data directory has committed to bootstrap a cluster without %s; set cluster-without to that value, or empty the directory",
 		ErrIdentity, listed(me.Without))
 }
 
-// leftOut returns the peers that are not waited for, sorted. Nobody is left out if all have come
+// excludedPeers returns the peers that are not waited for, sorted. Nobody is left out if all have come
 // before any has agreed to it.
-func (n *Node) leftOut(me *self, unformed map[string]helloAnswer) []string {
+func (b *bootstrap) excludedPeers(me *self, unformed map[string]helloAnswer) []string {
 	agreed := len(me.Without) > 0
 	for _, peer := range unformed {
 		agreed = agreed || len(peer.Without) > 0
 	}
-	if !agreed && len(unformed) == len(n.opts.Peers)-1 {
+	if !agreed && len(unformed) == len(b.opts.Peers)-1 {
 		return nil
 	}
-	return slices.Sorted(slices.Values(n.opts.Without))
+	return slices.Sorted(slices.Values(b.opts.Without))
 }
 
 // agree returns what the founding of cluster id by this node and the others still waits for.
-func (n *Node) agree(me *self, id string, without []string, others []self) (waits []string, _ error) {
+func (b *bootstrap) agree(me *self, id string, without []string, others []self) (waits []string, _ error) {
 	switch {
 	case me.Founding == id:
 	case me.Founding != "":
 		return []string{fmt.Sprintf("the original peers of this data directory, "+
 			"which has committed to bootstrap cluster %s (a peer's directory was replaced; if no node of that cluster remains, empty this directory too)", me.Founding)}, nil
-	case n.opts.Founding != id:
-		return []string{n.askConsent(id, without)}, nil
+	case b.opts.Founding != id:
+		return []string{b.confirmationPrompt(id, without)}, nil
 	default:
-		if err := n.identity.change(func(s *self) { s.Without, s.Founding = without, id }); err != nil {
+		if err := b.storage.identity.change(func(s *self) { s.Without, s.Founding = without, id }); err != nil {
 			return nil, err
 		}
 	}
@@ -65,10 +65,10 @@ func (n *Node) agree(me *self, id string, without []string, others []self) (wait
 	return waits, nil
 }
 
-// askConsent tells the operator what only the operator can decide.
-func (n *Node) askConsent(id string, without []string) string {
+// confirmationPrompt tells the operator what only the operator can decide.
+func (b *bootstrap) confirmationPrompt(id string, without []string) string {
 	stale := ""
-	if n.opts.Founding != "" {
+	if b.opts.Founding != "" {
 		stale = "the configured cluster-founding does not match these data directories; "
 	}
 	return fmt.Sprintf("%[1]s or confirmation to bootstrap a new cluster (%[2]sif the cluster has run before, "+

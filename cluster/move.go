@@ -91,7 +91,7 @@ func (n *Node) moverOptions() mover.Options {
 	return o
 }
 
-// prober implements mover.Prober.
+// prober reports the state of the nodes to the mover and the settings watcher.
 type prober struct{ n *Node }
 
 func (p prober) Addresses(name string) []string { return p.n.addresses.Lookup(name) }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
@@ -32,6 +33,7 @@ const metaStream = wal.StreamID(wire.MetaGroup)
 type Node struct {
 	opts     Options
 	replicas *engine.Replicas
+	storage  *storage
 	metrics  *metrics
 
 	ctx    context.Context // ends with Close
@@ -50,17 +52,16 @@ type Node struct {
 	recoveryToken chan struct{} // held while a request of a live recovery is handled
 
 	// How far its start is, and its end.
-	waits       atomic.Pointer[string] // what the start waits for; see waitsFor
-	started     atomic.Bool            // all replicas run that did before
-	draining    atomic.Bool
-	toldRemoved atomic.Bool // the map says that this node was removed
+	waits    atomic.Pointer[string] // what the start waits for; see waitsFor
+	started  atomic.Bool            // all replicas run that did before
+	draining atomic.Bool
 
 	// The other nodes.
 	listener          net.Listener
 	addresses         *peers.AddressBook
 	peers             *peers.Pool
 	liveness          *peers.Liveness
-	settings          *settingsTable
+	settings          *settings.Watcher
 	extendedFragments sync.Map // by node name: the bool of its last hello response
 	buffers           rpc.Buffers
 	refusedOthers     *rate.Limiter // of warnings: a stranger tries again twice a second
@@ -78,10 +79,10 @@ type Node struct {
 	heartbeats     *transport.Ticker
 	announcements  *announcements
 	ageClock       *transport.Clock
-	metaMarking    sync.Mutex    // held by the one that writes the metadata's cut
 	startStopToken chan struct{} // of the one that starts or stops a group; see wal.Log.write
 	groups         groups
-	splitting      atomic.Int32 // number of groups that are applying a split
+	shards         *localShards
+	balancer       *balancer
 
 	// Writes.
 	forwarder *forwarder
@@ -96,6 +97,7 @@ type Node struct {
 	feedServer *feedServer
 
 	// Repairs.
+	repairer  *blockRepairer
 	fetches   *fetches
 	offers    *offers
 	notes     *notes
@@ -111,12 +113,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err != nil {
 		return nil, err
 	}
-	if n.identity, err = loadIdentity(&n.opts); err != nil {
-		return nil, err
-	}
-	me := n.identity.get()
-	n.raftID = wire.ServerID(me.Name, me.Incarnation)
-	if n.starts, err = newStarts(r.Log(), me.Incarnation); err != nil {
+	if n.starts, err = newStarts(r.Log(), n.identity.get().Incarnation); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -130,14 +127,15 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err := n.checkMayGrow(ctx); err != nil {
 		return nil, err
 	}
-	if err := n.adoptSingleNode(); err != nil {
+	if err := n.storage.adoptStandaloneData(); err != nil {
 		return nil, err
 	}
 	if n.listener, err = n.opts.Network.Listen(n.opts.Listen); err != nil {
 		return nil, fmt.Errorf("cluster-listen: %w", err)
 	}
 	n.wg.Go(func() { n.accept(n.ctx, n.listener) })
-	if err := n.form(ctx); err != nil {
+	b := &bootstrap{opts: &n.opts, storage: n.storage, peers: n.peers, waitsFor: n.waitsFor}
+	if err := b.run(ctx); err != nil {
 		return nil, err
 	}
 	n.peers.Reconnect() // with the cluster's id
@@ -155,7 +153,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err := n.dropLost(); err != nil {
 		return nil, err
 	}
-	if err := n.grow(ctx); err != nil {
+	if err := n.storage.grow(ctx); err != nil {
 		return nil, err
 	}
 	if err := n.startGroups(); err != nil {
@@ -177,17 +175,24 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 		return nil, err
 	}
 	n.ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	var err error
+	if n.storage, err = openStorage(n.ctx, &n.opts, r); err != nil {
+		return nil, err
+	}
+	n.identity = n.storage.identity
+	n.raftID = wire.ServerID(n.opts.Name, n.identity.get().Incarnation)
 	n.metrics = newMetrics(n)
-	n.settings = newSettingsTable()
 	n.name, n.addr, n.life = n.opts.Name, n.opts.Advertise, rand.Uint64()|1
 	n.logRecovery, n.recoveryToken = newLogRecovery(n), make(chan struct{}, 1)
-	n.SetSettings(n.opts.Settings)
 
 	n.addresses = peers.NewAddressBook(n.opts.Peers)
 	n.refusedOthers = rate.NewLimiter(rate.Every(time.Minute), 4)
 	n.refusedUs = rate.NewLimiter(rate.Every(time.Minute), 4)
 	n.peers = peers.NewPool(n.ctx, &n.wg, n.name, n.linkOptions(), n.handle)
 	n.clusterMap = &clusterMap{n: n, changeSignal: newChangeSignal()}
+	n.settings = settings.NewWatcher(n.peers, prober{n}, n.opts.Logger)
+	n.settings.Set(n.opts.Settings)
+	n.shards = &localShards{opts: &n.opts, storage: n.storage, groups: &n.groups, clusterMap: n.clusterMap}
 
 	n.leaders = &leaders{peers: n.peers, groups: &n.groups, holders: n.clusterMap.Holders, heartbeat: n.opts.Heartbeat}
 	n.membership = &membership{n.leaders}
@@ -195,6 +200,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.liveness = peers.NewLiveness(n.peers, n.leaders, n.opts.livenessTimeout())
 	n.heartbeats = transport.NewTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
 	n.announcements, n.ageClock = newAnnouncements(), transport.NewClock(n.opts.passed)
+	n.balancer = &balancer{groups: &n.groups, clusterMap: n.clusterMap, replicas: r, settings: n.settings}
 	n.startStopToken = make(chan struct{}, 1)
 
 	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders}
@@ -206,6 +212,10 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
 	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
+	n.storage.prepareInstall = func(ctx context.Context, shard uint64, from string, offer []byte) (engine.Fetch, error) {
+		return n.fetches.blocksOf(shard, from), n.shards.awaitChildren(ctx, int(shard), offer)
+	}
+	n.repairer = &blockRepairer{ctx: n.ctx, storage: n.storage, groups: &n.groups, peers: n.peers, fetches: n.fetches, repairs: n.metrics.repairs}
 	n.offers, n.notes = newOffers(n.ctx, r, n.opts.Logger), newNotes()
 	n.hashToken = make(chan struct{}, 1)
 	return n, nil
@@ -217,17 +227,17 @@ func (n *Node) runAll() {
 		func() { n.queue.run(n.ctx) },         // makes log entries of writes
 		func() { n.announcements.run(n.ctx) }, // tells followers what is committed
 		n.checkLeaders,                        // notices leaders that have fallen silent
-		n.balance,                             // hands leadership to who should have it
+		func() { n.balancer.run(n.ctx) },      // hands leadership to who should have it
 		n.watchDisk,                           // gives up leadership, and stops, if the disk hangs
 		func() { n.liveness.Run(n.ctx) },      // notices nodes that do not answer
 		n.feedRoutes.run,                      // has feeds come via a peer
 		n.keepRegistered,                      // keeps true what the map says of this node
-		n.watchSettings,                       // compares this node's settings with those of the others
+		func() { n.settings.Run(n.ctx) },      // compares this node's settings with those of the others
 		n.watchAlone,                          // stops a cluster that began beside another
 		n.reconcileReplicas,                   // starts and stops replicas as the map says
 		func() { n.mover.Coordinate(n.ctx) },  // maintains the membership, while this node leads the metadata
 		func() { n.mover.RunPlans(n.ctx) },    // runs the moves, likewise
-		n.repairBlocks,                        // brings damaged blocks back
+		n.repairer.run,                        // brings damaged blocks back
 		n.compareReplicas,                     // has replicas compared that should be equal
 		n.clearFloors,                         // ends the vote restrictions of replicas that have caught up
 		n.logRecovery.watchStarts,             // detects a rollback of the data directory
@@ -259,11 +269,7 @@ var answeredErrors = []error{
 	ErrIdentity, wire.ErrBehind, rpc.ErrMessage, model.ErrObjectStore, wire.ErrNeedsObjects, engine.ErrSplit,
 }
 
-func (n *Node) fail(err error) {
-	if n.ctx.Err() == nil {
-		n.replicas.Fail(fmt.Errorf("cluster: %w", err))
-	}
-}
+func (n *Node) fail(err error) { n.storage.fail(err) }
 
 // Flush implements engine.Committer.
 func (n *Node) Flush(ctx context.Context, shard int) error {

@@ -67,9 +67,9 @@ func helloOn(ctx context.Context, l *rpc.Link) (s helloAnswer, err error) {
 
 // sayHello says another node who we are.
 func (n *Node) sayHello(to string) helloAnswer {
-	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.newestLevel(),
-		Held: n.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.report(n.name).Revision}
-	a.BaseShards, a.Advertised = n.baseShards(), n.addresses.Advertised(n.name, n.addr)
+	a := helloAnswer{self: n.identity.get(), PairLabel: n.replicas.PairLabel(), Now: n.replicas.Now().UnixMilli(), Level: n.storage.newestLevel(),
+		Held: n.storage.held(), Known: n.starts.remembered(to), Connected: n.peers.Connected(), Settings: n.settings.Report(n.name).Revision}
+	a.BaseShards, a.Advertised = n.storage.baseShards(), n.addresses.Advertised(n.name, n.addr)
 	a.Placement = &mover.PlacementReport{Topology: n.opts.topology(), Spare: n.replicas.SpareBytes(), Healing: n.mover.HealingStatus()}
 	if n.replicas.Level() >= engine.LevelSplits {
 		split := n.replicas.SplitStatus()

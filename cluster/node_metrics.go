@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 )
@@ -91,7 +92,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(m.underReplicated, float64(len(underReplicated(cluster, up))))
 	gauge(m.zoneWarnings, float64(len(cluster.ZoneWarnings(n.leaders.Voters(wire.MetaGroup)))))
 	for _, d := range n.SettingDifferences() {
-		for _, name := range d.outliers() {
+		for _, name := range settings.Outliers(d) {
 			gauge(m.settingDiffers, 1, d.Setting, name)
 		}
 	}

@@ -31,7 +31,7 @@ func (n *Node) Ready() error {
 		return wire.Unavailable("this node was removed from the cluster")
 	}
 	now := n.ageClock.Now()
-	for _, g := range n.readableGroups() {
+	for _, g := range n.shards.readableGroups() {
 		if addr, _ := g.raft.LeaderWithID(); addr == "" {
 			return wire.Unavailable("%s has no leader", g.name())
 		}
@@ -73,7 +73,7 @@ func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
 // lacksShard reports whether a shard should have a replica on this node and has no complete one. The source of a
 // move loses its vote shortly before the map shows that.
 func (n *Node) lacksShard(m *placement.Map, i int) bool {
-	return m.Shards[i].On(n.name) && !(n.holdsShard(i) && (n.voting(uint64(i)) || successorOf(m, i, n.name) != ""))
+	return m.Shards[i].On(n.name) && !(n.shards.Holds(i) && (n.voting(uint64(i)) || successorOf(m, i, n.name) != ""))
 }
 
 // voting tells whether this node has a vote in a group.

@@ -16,14 +16,14 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // accept serves the other nodes' connections until the listener closes.
 func (n *Node) accept(ctx context.Context, ln net.Listener) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	pause := acceptPause
-	for {
+	for failures := 0; ; {
 		conn, err := ln.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
@@ -32,11 +32,11 @@ func (n *Node) accept(ctx context.Context, ln net.Listener) {
 			if n.refusedOthers.Allow() {
 				n.opts.Logger.Warn("cluster: failed to accept a connection; retrying", "err", err)
 			}
-			time.Sleep(pause)
-			pause = min(2*pause, longestAcceptPause)
+			failures++
+			time.Sleep(clock.Backoff(acceptPause, maxAcceptPause, failures))
 			continue
 		}
-		pause = acceptPause
+		failures = 0
 		wg.Go(func() {
 			if err := n.serve(ctx, conn); err != nil {
 				n.opts.Logger.Debug("cluster: connection closed", "from", conn.RemoteAddr(), "err", err)
@@ -185,7 +185,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindStatus:
 		go func() { respond(n.answerStatus()) }()
 	case rpc.KindSettings:
-		go func() { respond(json.Marshal(n.settings.report(n.name))) }()
+		go func() { respond(json.Marshal(n.settings.Report(n.name))) }()
 	case rpc.KindSizeCutoff:
 		go func() { respond(json.Marshal(n.replicas.SizeCutoff(int64(m.Group)))) }()
 	case rpc.KindObjectUse:

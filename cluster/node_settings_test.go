@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
@@ -21,59 +21,6 @@ func describeDifferences(differences []SettingDifference) (texts []string) {
 		texts = append(texts, d.String())
 	}
 	return texts
-}
-
-func TestCompareSettings(t *testing.T) {
-	list := func(digest string, items map[string]string) Setting {
-		return Setting{Summary: "2 jobs", Digest: digest, Items: items}
-	}
-	many := map[string]string{}
-	for _, name := range "abcdefghijkl" {
-		many[string(name)] = "1"
-	}
-	for _, test := range []struct {
-		values   []Setting // of n1, n2 and so on; without a digest, the node lacks the setting
-		want     string
-		outliers []string
-	}{
-		{values: []Setting{plainSetting("1y"), plainSetting("1y"), {}}},
-		{values: []Setting{{Summary: "1y", Digest: "a"}, {Summary: "365d", Digest: "a"}}},
-		{[]Setting{plainSetting("30d"), plainSetting("1y"), plainSetting("1y")}, "s: 1y on n2, n3; 30d on n1", []string{"n1"}},
-		{[]Setting{plainSetting("30d"), {}, plainSetting("1y")}, "s: 30d on n1; 1y on n3", []string{"n1", "n3"}},
-		{[]Setting{list("a", map[string]string{"same": "1", "changed": "1", "old": "1"}), list("b", map[string]string{"same": "1", "changed": "2", "new": "1"})},
-			"s: 2 jobs on n1; 2 jobs with different contents on n2 (differing: changed, new, old)", []string{"n1", "n2"}},
-		{[]Setting{list("a", many), plainSetting("no jobs")}, "s: 2 jobs on n1; no jobs on n2 (differing: a, b, c, d, e, f, g, h, i, j and 2 more)", []string{"n1", "n2"}},
-	} {
-		reports := map[string]settingsReport{}
-		for i, s := range test.values {
-			settings := map[string]Setting{"equal": plainSetting("x")}
-			if s.Digest != "" {
-				settings["s"] = s
-			}
-			reports[fmt.Sprint("n", i+1)] = settingsReport{Settings: settings}
-		}
-		got := compareSettings(reports)
-		if test.want == "" {
-			require.Empty(t, got)
-			continue
-		}
-		require.Equal(t, []string{test.want}, describeDifferences(got))
-		require.Equal(t, test.outliers, got[0].outliers())
-	}
-}
-
-func FuzzSettingsReport(f *testing.F) {
-	f.Add(`{"revision": 1, "settings": {"s": {"summary": "a", "digest": "b", "items": {"c": "d"}, "enablesLeaderTask": true}}}`)
-	f.Add(`{"settings": {"s": null}}`)
-	f.Fuzz(func(t *testing.T, text string) {
-		var r settingsReport
-		if json.Unmarshal([]byte(text), &r) != nil {
-			return
-		}
-		for _, d := range compareSettings(map[string]settingsReport{"n1": {Settings: map[string]Setting{"s": plainSetting("a")}}, "n2": r}) {
-			require.Equal(t, []string{"n1", "n2"}, d.outliers(), d.String())
-		}
-	})
 }
 
 // awaitDifferences waits until every running node reports the given differences, without a status request.
@@ -148,7 +95,7 @@ func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 			})
 			g := c.nodes[name].node.groups.meta()
 			term := g.raft.CurrentTerm()
-			time.Sleep(3 * settingsPoll)
+			time.Sleep(3 * settings.PollInterval)
 			require.True(t, g.leads())
 			require.Equal(t, term, g.raft.CurrentTerm())
 		}
@@ -157,7 +104,7 @@ func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 		staysWith(others[0])
 
 		c.nodes[others[0]].node.draining.Store(true)
-		c.nodes[others[0]].node.handOverAll(c.ctx)
+		c.nodes[others[0]].node.groups.handOverAll(c.ctx)
 		staysWith(others[1])
 		c.nodes[others[0]].node.draining.Store(false)
 

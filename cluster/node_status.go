@@ -327,7 +327,7 @@ func (g *group) status(now time.Time) GroupStatus {
 	at, _ := g.machine.mark()
 	s := GroupStatus{Group: g.name(), From: g.node.name, Leader: string(leader), Leads: g.leads(), Term: g.raft.CurrentTerm(), Last: g.raft.LastIndex(),
 		Commit: g.raft.CommitIndex(), Applied: g.fsm.consumed(), Flushed: at.Applied, Staleness: g.staleness(now).Seconds(), Note: g.node.notes.text(g.id),
-		Abstains: g.node.abstains(g.id)}
+		Abstains: g.node.storage.abstains(g.id)}
 	if g.id != wire.MetaGroup {
 		s.Bytes = g.node.replicas.Shard(int(g.id)).Bytes()
 		s.TierBytes, s.TierError = g.node.replicas.Tier(int(g.id))
@@ -391,7 +391,7 @@ func (n *Node) withoutLeader() int {
 // before ctx ends, and refuses to get any.
 func (n *Node) Drain(ctx context.Context) {
 	n.draining.Store(true)
-	n.handOverAll(ctx)
+	n.groups.handOverAll(ctx)
 }
 
 // Hash is a hash of everything that a replica holds of a shard above the retention
@@ -406,14 +406,14 @@ type Hash struct {
 func (n *Node) Hashes(ctx context.Context) ([]Hash, error) {
 	out := []Hash{}
 	for i := range n.replicas.Len() {
-		if !n.holdsShard(i) {
+		if !n.shards.Holds(i) {
 			continue
 		}
 		index, sum, err := n.replicas.Shard(i).Hash(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if n.holdsShard(i) {
+		if n.shards.Holds(i) {
 			out = append(out, Hash{Shard: i, Index: index, Hash: fmt.Sprintf("%016x", sum)})
 		}
 	}

@@ -225,7 +225,7 @@ func (c *cacheFleet) move() {
 	}
 }
 
-func (c *cacheFleet) transfer() { c.nodes[c.anyNode()].node.handOverAll(c.t.Context()) }
+func (c *cacheFleet) transfer() { c.nodes[c.anyNode()].node.groups.handOverAll(c.t.Context()) }
 
 func (c *cacheFleet) crash() {
 	name := c.names()[1+c.rng.IntN(4)]

@@ -28,7 +28,7 @@ func (g *group) noteLedUntilNow(term uint64) {
 
 // Staleness returns the maximum age of the data in the local replicas. It is the maximum Duration
 // until all of them have caught up with a leader.
-func (n *Node) Staleness() time.Duration { return stalest(n.readableGroups()) }
+func (n *Node) Staleness() time.Duration { return stalest(n.shards.readableGroups()) }
 
 func stalest(groups []*group) time.Duration {
 	most := time.Duration(0)

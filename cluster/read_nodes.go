@@ -106,7 +106,7 @@ func (p *reading) sync(ctx context.Context) (time.Duration, error) {
 
 func (p *reading) syncOnce(ctx context.Context) (time.Duration, error) {
 	if !p.wanted.Metadata {
-		p.n.awaitSplit(ctx)
+		p.n.shards.AwaitSplit(ctx)
 	}
 	all, elsewhere := p.noteReplicas()
 	groups, bypassed := p.bypassOutdated(ctx, all)
@@ -371,7 +371,7 @@ func (p *reading) nearby(ctx context.Context, near []int, here func(context.Cont
 		}
 		var lost []int
 		near = slices.DeleteFunc(near, func(s int) bool {
-			if p.n.holdsShard(s) && !p.replaced(s) && (!damaged || p.n.replicas.Shard(s).Sound()) {
+			if p.n.shards.Holds(s) && !p.replaced(s) && (!damaged || p.n.replicas.Shard(s).Sound()) {
 				return false
 			}
 			lost = append(lost, s)
@@ -489,7 +489,7 @@ func (n *Node) answerSync(ctx context.Context, data []byte) ([]byte, error) {
 	var shards []int
 	for len(d.B) > 0 {
 		s := d.Uvarint()
-		if s >= uint64(n.replicas.Len()) || !n.holdsShard(int(s)) {
+		if s >= uint64(n.replicas.Len()) || !n.shards.Holds(int(s)) {
 			return nil, wire.ErrNoReplica
 		}
 		g := n.groups.get(s)

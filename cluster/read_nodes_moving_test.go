@@ -43,7 +43,7 @@ func TestMoveDuringSelect(t *testing.T) {
 			return
 		}
 		c.await("the replica to have left", func() error {
-			if n1.holdsShard(0) {
+			if n1.shards.Holds(0) {
 				return fmt.Errorf("%+v", n1.clusterMap.Current().Moves)
 			}
 			return nil
@@ -59,7 +59,7 @@ func TestMoveDuringSelect(t *testing.T) {
 	if err := n1.MoveShard(t.Context(), 0, "n4", "n1"); err != nil {
 		t.Fatal(err)
 	}
-	for !n1.holdsShard(0) {
+	for !n1.shards.Holds(0) {
 		c.check("n1")
 		c.check("n4")
 	}

@@ -29,7 +29,7 @@ var _ model.ExtendedScatterer = (*clusterReader)(nil)
 func (r *clusterReader) Elsewhere() bool {
 	n := (*Node)(r)
 	for s := range n.replicas.Len() {
-		if !n.holdsShard(s) {
+		if !n.shards.Holds(s) {
 			return true
 		}
 	}

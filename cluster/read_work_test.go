@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
@@ -109,7 +110,7 @@ func TestExtendedFragments(t *testing.T) {
 		n.SetSettings(map[string]Setting{"a": {}})
 		r := n.Reader().(model.ExtendedScatterer)
 		check := func(when string, want bool) {
-			time.Sleep(2 * settingsPoll)
+			time.Sleep(2 * settings.PollInterval)
 			n.Work(func(context.Context, model.Reader, []byte) ([]byte, error) { return nil, nil })
 			ctx, _, err := n.Sync(t.Context(), Wanted{Level: Stale})
 			if err == nil {

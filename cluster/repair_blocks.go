@@ -7,6 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -14,49 +17,59 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// repairBlocks is the goroutine that brings damaged blocks back from other replicas, one
+// blockRepairer restores corrupt blocks from other replicas.
+type blockRepairer struct {
+	ctx     context.Context // ends with the node
+	storage *storage
+	groups  *groups
+	peers   *peers.Pool
+	fetches *fetches
+	repairs prometheus.Counter
+}
+
+// run is the goroutine that brings damaged blocks back from other replicas, one
 // after another. One that no replica can serve now keeps no other waiting, and is tried again.
-func (n *Node) repairBlocks() {
+func (r *blockRepairer) run() {
 	var later []engine.Damage
 	again := time.NewTicker(repairEvery)
 	defer again.Stop()
 	for {
 		select {
-		case d := <-n.replicas.Damaged():
-			if !n.repairBlock(&d) {
+		case d := <-r.storage.replicas.Damaged():
+			if !r.repairBlock(&d) {
 				later = append(later, d)
 			}
 		case <-again.C:
-			later = slices.DeleteFunc(later, func(d engine.Damage) bool { return n.repairBlock(&d) })
-		case <-n.ctx.Done():
+			later = slices.DeleteFunc(later, func(d engine.Damage) bool { return r.repairBlock(&d) })
+		case <-r.ctx.Done():
 			return
 		}
 	}
 }
 
 // repairBlock returns true when nothing is left to do: also when the replica is gone, or the node.
-func (n *Node) repairBlock(d *engine.Damage) bool {
-	g := n.groups.get(uint64(d.Shard))
+func (r *blockRepairer) repairBlock(d *engine.Damage) bool {
+	g := r.groups.get(uint64(d.Shard))
 	if g == nil || g.ctx.Err() != nil {
 		return true
 	}
-	err := n.repairFromAny(g, d.Block)
+	err := r.repairFromAny(g, d.Block)
 	switch {
 	case err == nil:
-		n.metrics.repairs.Inc()
+		r.repairs.Inc()
 	case errors.Is(err, model.ErrFailed):
-		n.fail(err)
+		r.storage.fail(err)
 	default:
-		n.opts.Logger.Info("cluster: cannot repair a corrupt block yet", "shard", d.Shard, "block", d.Block, "err", err)
+		r.storage.opts.Logger.Info("cluster: cannot repair a corrupt block yet", "shard", d.Shard, "block", d.Block, "err", err)
 		return false
 	}
 	return true
 }
 
 // repairFromAny asks one voter after another.
-func (n *Node) repairFromAny(g *group, block string) error {
+func (r *blockRepairer) repairFromAny(g *group, block string) error {
 	err := fmt.Errorf("%w: there is no other replica", model.ErrUnavailable)
-	manifest := n.replicas.Shard(int(g.id)).Manifest()
+	manifest := r.storage.replicas.Shard(int(g.id)).Manifest()
 	upTo := manifest.LastDelete
 	for _, b := range manifest.Blocks {
 		if b.Name == block {
@@ -64,10 +77,10 @@ func (n *Node) repairFromAny(g *group, block string) error {
 		}
 	}
 	for _, s := range g.voters() {
-		if s.ID == n.raftID {
+		if s.ID == g.node.raftID {
 			continue
 		}
-		if err = n.repairFrom(g, block, upTo, string(s.Address)); err == nil {
+		if err = r.repairFrom(g, block, upTo, string(s.Address)); err == nil {
 			return nil
 		}
 	}
@@ -75,12 +88,12 @@ func (n *Node) repairFromAny(g *group, block string) error {
 }
 
 // repairFrom asks a node for what it has of a block, which reaches up to an entry.
-func (n *Node) repairFrom(g *group, block string, upTo uint64, addr string) error {
-	ctx, cancel := context.WithTimeout(n.ctx, offerLease)
+func (r *blockRepairer) repairFrom(g *group, block string, upTo uint64, addr string) error {
+	ctx, cancel := context.WithTimeout(r.ctx, offerLease)
 	defer cancel()
 	ask, done := context.WithTimeout(ctx, transport.AppendWait)
 	defer done()
-	b, err := n.peers.Link(addr).Call(ask, rpc.KindOffer, g.id, wire.PutUvarints(nil, upTo))
+	b, err := r.peers.Link(addr).Call(ask, rpc.KindOffer, g.id, wire.PutUvarints(nil, upTo))
 	if err != nil {
 		return err
 	}
@@ -89,11 +102,11 @@ func (n *Node) repairFrom(g *group, block string, upTo uint64, addr string) erro
 	if d.Bad {
 		return rpc.ErrMessage
 	}
-	defer n.peers.Link(addr).Start(rpc.KindRelease, g.id, wire.PutUvarints(nil, id), func([]byte, error) {})
+	defer r.peers.Link(addr).Start(rpc.KindRelease, g.id, wire.PutUvarints(nil, id), func([]byte, error) {})
 	if err := g.fsm.wait(ask, applied, 0); err != nil {
 		return err
 	}
-	return n.replicas.Shard(int(g.id)).Repair(ctx, block, d.B, n.fetches.blocksOf(g.id, addr))
+	return r.storage.replicas.Shard(int(g.id)).Repair(ctx, block, d.B, r.fetches.blocksOf(g.id, addr))
 }
 
 // answerOffer offers this node's sound blocks of a shard to one that repairs, which may in turn

@@ -145,14 +145,14 @@ func (n *Node) nextLed(last uint64) *group {
 // compareRecords compares the records of the metadata.
 func (n *Node) compareRecords() {
 	if g := n.groups.meta(); g.has(n.raftID) && n.identity.get().Lost[g.id] == 0 {
-		index, sum := n.hashRecords()
+		index, sum := n.storage.hashRecords()
 		g.compare(&markHash{token: tokenNow, index: index, sum: sum}, allTime)
 	}
 }
 
 // hashRecords returns a hash of all records, and the entry that changed them last.
-func (n *Node) hashRecords() (index, sum uint64) {
-	image := n.replicas.MetaImage()
+func (st *storage) hashRecords() (index, sum uint64) {
+	image := st.replicas.MetaImage()
 	d := xxhash.New()
 	for i := range image.Records {
 		r := &image.Records[i]

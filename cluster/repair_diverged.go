@@ -96,11 +96,11 @@ func (g *group) quarantine(why string, floor raftlog.Position) {
 		for {
 			err := n.restartGroup(g.id, func() (err error) {
 				if kept == "" {
-					if kept, err = n.keepCopy(g); err != nil {
+					if kept, err = n.storage.keepCopy(g); err != nil {
 						return err
 					}
 				}
-				return n.emptyReplica(g, floor)
+				return n.storage.emptyReplica(g, floor)
 			})
 			if err == nil {
 				n.notes.note(g.id, note{text: fmt.Sprintf("was quarantined at %s: %s; previous data: %s",
@@ -124,11 +124,11 @@ func (g *group) quarantine(why string, floor raftlog.Position) {
 
 // keepCopy copies the state of a halted replica, and returns where to. A replica may diverge again
 // at the same entry: what is there already is something else.
-func (n *Node) keepCopy(g *group) (kept string, err error) {
-	name := path.Join(n.opts.Dir, divergedDir, fmt.Sprintf("%s-%d", strings.ReplaceAll(g.name(), " ", "-"), g.fsm.consumed()))
+func (st *storage) keepCopy(g *group) (kept string, err error) {
+	name := path.Join(st.opts.Dir, divergedDir, fmt.Sprintf("%s-%d", strings.ReplaceAll(g.name(), " ", "-"), g.fsm.consumed()))
 	kept = name
 	for i := 2; ; i++ {
-		if _, err := n.opts.FS.Stat(kept); errors.Is(err, fs.ErrNotExist) {
+		if _, err := st.opts.FS.Stat(kept); errors.Is(err, fs.ErrNotExist) {
 			break
 		} else if err != nil {
 			return "", err
@@ -136,9 +136,9 @@ func (n *Node) keepCopy(g *group) (kept string, err error) {
 		kept = fmt.Sprintf("%s-%d", name, i)
 	}
 	if g.id == wire.MetaGroup {
-		err = n.replicas.KeepMeta(kept)
+		err = st.replicas.KeepMeta(kept)
 	} else {
-		err = n.replicas.KeepShard(n.ctx, int(g.id), kept)
+		err = st.replicas.KeepShard(st.ctx, int(g.id), kept)
 	}
 	if model.IsDamage(err) || errors.Is(err, engine.ErrDamaged) {
 		return "not kept because it was corrupt", nil
@@ -151,15 +151,15 @@ func (n *Node) keepCopy(g *group) (kept string, err error) {
 
 // emptyReplica empties a halted replica. Floor and loss are durable first: done again after a crash
 // it comes to the same.
-func (n *Node) emptyReplica(g *group, floor raftlog.Position) error {
+func (st *storage) emptyReplica(g *group, floor raftlog.Position) error {
 	if floor == (raftlog.Position{}) {
-		t, err := tailOf(n.replicas.Log(), g.id, g.machine, nil, 0)
+		t, err := tailOf(st.replicas.Log(), g.id, g.machine, nil, 0)
 		if err != nil {
 			return err
 		}
 		floor = t.end
 	}
-	if err := n.identity.change(func(s *self) {
+	if err := st.identity.change(func(s *self) {
 		s.Floors = furthest(s.Floors, map[uint64]raftlog.Position{g.id: floor})
 		if s.Lost = maps.Clone(s.Lost); s.Lost == nil {
 			s.Lost = map[uint64]uint64{}
@@ -170,11 +170,11 @@ func (n *Node) emptyReplica(g *group, floor raftlog.Position) error {
 	}
 	var err error
 	if g.id == wire.MetaGroup {
-		err = n.emptyMeta()
+		err = st.emptyMeta()
 	} else {
-		err = n.replicas.Shard(int(g.id)).Wipe(n.ctx)
+		err = st.replicas.Shard(int(g.id)).Wipe(st.ctx)
 	}
-	return errors.Join(err, n.replicas.Log().Reset(wal.StreamID(g.id), 0))
+	return errors.Join(err, st.replicas.Log().Reset(wal.StreamID(g.id), 0))
 }
 
 // cutOverruled cuts the end of the log, which a leader's state overrules and nobody has applied.

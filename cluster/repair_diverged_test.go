@@ -73,7 +73,7 @@ func TestContradicted(t *testing.T) {
 		again := f.groups.get(0)
 		names := map[string]bool{}
 		for range 3 {
-			dir, err := f.keepCopy(again)
+			dir, err := f.storage.keepCopy(again)
 			if err != nil || names[dir] {
 				t.Fatalf("what it holds at one entry is kept in %s again, %v", dir, err)
 			}

@@ -26,8 +26,8 @@ func (n *Node) dropLost() error {
 	log := n.replicas.Log()
 	floors, lost := maps.Clone(n.identity.get().Floors), maps.Clone(n.identity.get().Lost)
 	found := map[wal.StreamID]uint64{} // and to where its state goes
-	for id := range n.allGroups() {
-		stream, m := wal.StreamID(id), n.machine(id)
+	for id := range n.storage.allGroups() {
+		stream, m := wal.StreamID(id), n.storage.machine(id)
 		base := log.Base(stream)
 		state := n.identity.get().Groups[id]
 		at, _ := m.mark()

@@ -93,7 +93,7 @@ func (g *group) answerVerify(data []byte) ([]byte, error) {
 // in an earlier life. A hash that failed is told once, and then unknown.
 func (g *group) answerHash(token []byte) ([]byte, error) {
 	if g.id == wire.MetaGroup && string(token) == tokenNow {
-		index, sum := g.node.hashRecords()
+		index, sum := g.node.storage.hashRecords()
 		return wire.PutUvarints(nil, index, sum), nil
 	}
 	consumed := g.fsm.consumed() // before it looks: the mark may come meanwhile

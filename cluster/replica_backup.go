@@ -25,7 +25,7 @@ func (n *Node) SyncAll(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
 	defer cancel()
-	return n.readIndex.catchUp(ctx, Linearizable, n.readableGroups())
+	return n.readIndex.catchUp(ctx, Linearizable, n.shards.readableGroups())
 }
 
 // CopyElsewhere calls copy with what another node that holds a shard offers of it: all that
@@ -70,7 +70,7 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data
 	}
 	return n.local.startWork(ctx, from, id, 0, func(ctx context.Context) ([]byte, error) {
 		g := n.groups.get(shard)
-		if g == nil || !n.holdsShard(int(shard)) {
+		if g == nil || !n.shards.Holds(int(shard)) {
 			return nil, wire.ErrNoReplica
 		}
 		cctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
@@ -83,7 +83,7 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data
 			return nil, err
 		}
 		b, err := n.offers.lend(shard, least, (*engine.Replica).Offer)
-		if err == nil && !n.holdsShard(int(shard)) { // it may have been wiped meanwhile
+		if err == nil && !n.shards.Holds(int(shard)) { // it may have been wiped meanwhile
 			err = wire.ErrNoReplica
 		}
 		return b, err
@@ -92,7 +92,7 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data
 
 // Holds fails with ErrRefused if the replica of a shard here is none that answers reads.
 func (n *Node) Holds(shard int) error {
-	if n.holdsShard(shard) {
+	if n.shards.Holds(shard) {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s does not store shard %d; its replicas are on %s",

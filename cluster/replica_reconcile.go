@@ -40,7 +40,7 @@ func (n *Node) reconcileReplicas() {
 // if they are not yet.
 func (n *Node) reconcile() (again bool) {
 	m, me := n.clusterMap.Current(), n.identity.get()
-	if n.toldRemoved.Load() && m.Nodes[n.name].State != placement.StateRemoved {
+	if n.shards.removed.Load() && m.Nodes[n.name].State != placement.StateRemoved {
 		return false // that map is of before: nobody tells a node that was removed while it was away how it went on
 	}
 	var incomplete atomic.Bool
@@ -62,7 +62,7 @@ func (n *Node) reconcile() (again bool) {
 			step(id, n.recordShard(m, i))
 		}
 		switch placed := s.On(n.name) || s.Learner == n.name; {
-		case state == "" && n.awaitsFork(i):
+		case state == "" && n.shards.awaitsFork(i):
 		case placed && state == "":
 			step(id, n.beginLearning(id))
 			incomplete.Store(true)
@@ -146,17 +146,9 @@ func (g *group) setLeaving(on bool) {
 	g.leaving.on = on
 }
 
-// holdsShard tells whether reads of a shard are answered by the replica here.
-func (n *Node) holdsShard(i int) bool {
-	me, g := n.identity.get(), n.groups.get(uint64(i))
-	_, lost := me.Lost[uint64(i)]
-	return n.clusterMap.Current().Shards[i].On(n.name) && g != nil && !g.quarantined.Load() && me.Groups[uint64(i)] == voter && !lost &&
-		!n.toldRemoved.Load() // its map and replicas are no longer updated
-}
-
 func (n *Node) holdsAll(shards []int) bool {
 	for _, s := range shards {
-		if s >= n.replicas.Len() || !n.holdsShard(s) {
+		if s >= n.replicas.Len() || !n.shards.Holds(s) {
 			return false
 		}
 	}
@@ -166,22 +158,11 @@ func (n *Node) holdsAll(shards []int) bool {
 // locateShards separates the first count shards into those with a local replica and the others.
 func (n *Node) locateShards(count int) (here, elsewhere []int) {
 	for i := range count {
-		if n.holdsShard(i) {
+		if n.shards.Holds(i) {
 			here = append(here, i)
 		} else {
 			elsewhere = append(elsewhere, i)
 		}
 	}
 	return here, elsewhere
-}
-
-// readableGroups returns the groups whose local replicas serve reads.
-func (n *Node) readableGroups() []*group {
-	var out []*group
-	for _, g := range n.groups.running() {
-		if g.id == wire.MetaGroup || n.holdsShard(int(g.id)) {
-			out = append(out, g)
-		}
-	}
-	return out
 }

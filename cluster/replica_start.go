@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"iter"
 	"math"
 
 	"github.com/hashicorp/raft"
@@ -41,22 +40,22 @@ func (n *Node) startGroups() error {
 	if !me.Started && me.Groups == nil {
 		first = func(id uint64) *raft.Configuration { return firstConfiguration(me.Members, id, n.replicas.Len()) }
 		me.Groups = map[uint64]replicaState{}
-		for id := range n.allGroups() {
+		for id := range n.storage.allGroups() {
 			if s := suffrageIn(first(id), n.raftID); s != nil {
 				me.Groups[id] = *s
 			}
 		}
 	} else if me.Started && me.Groups == nil { // of before nodes could do without some
 		me.Groups = map[uint64]replicaState{}
-		for id := range n.allGroups() {
+		for id := range n.storage.allGroups() {
 			me.Groups[id] = voter
 		}
 	}
-	for id := range n.allGroups() {
+	for id := range n.storage.allGroups() {
 		switch state := me.Groups[id]; state {
 		case "":
 		case leaving:
-			if err := n.wipe(id); err != nil {
+			if err := n.storage.wipe(id); err != nil {
 				return err
 			}
 		default:
@@ -73,46 +72,6 @@ func (n *Node) startGroups() error {
 		return nil
 	}
 	return n.identity.change(func(s *self) { s.Started, s.Groups = true, me.Groups })
-}
-
-// allGroups yields the numbers of all groups of the cluster.
-func (n *Node) allGroups() iter.Seq[uint64] { return groupsOf(n.replicas.Len()) }
-
-func groupsOf(shards int) iter.Seq[uint64] {
-	return func(yield func(uint64) bool) {
-		for i := range shards {
-			if !yield(uint64(i)) {
-				return
-			}
-		}
-		yield(wire.MetaGroup)
-	}
-}
-
-// numbered is a machine and its group's number.
-type numbered struct {
-	id uint64
-	machine
-}
-
-// machine makes what a group replicates.
-func (n *Node) machine(id uint64) machine {
-	if id == wire.MetaGroup {
-		return &metaMachine{node: n, r: n.replicas}
-	}
-	return &shardMachine{node: n, id: id, r: n.replicas.Shard(int(id))}
-}
-
-// machines makes what the groups replicate of which this node has replicas.
-func (n *Node) machines() []numbered {
-	var out []numbered
-	me := n.identity.get()
-	for id := range n.allGroups() {
-		if state := me.Groups[id]; state == voter || state == learner || me.Groups == nil {
-			out = append(out, numbered{id, n.machine(id)})
-		}
-	}
-	return out
 }
 
 // startGroup begins to run this node's replica of a group.
@@ -158,7 +117,7 @@ func (n *Node) restartGroup(id uint64, between func() error) error {
 
 // runGroup begins to run a replica. Its caller holds startStopToken.
 func (n *Node) runGroup(id uint64, first *raft.Configuration, empty bool) error {
-	g := newGroup(n, id, n.machine(id), n.replicas.Log())
+	g := newGroup(n, id, n.storage.machine(id), n.replicas.Log())
 	if id == wire.MetaGroup {
 		g.join, g.check = func(dst, op []byte) []byte { return append(dst, op...) }, engine.AdmitMetadata
 	}
@@ -183,7 +142,7 @@ func (n *Node) leave(id uint64) error {
 	if err := n.stopGroup(id); err != nil {
 		return err
 	}
-	return n.wipe(id)
+	return n.storage.wipe(id)
 }
 
 func (n *Node) stopGroup(id uint64) error {
@@ -199,17 +158,17 @@ func (n *Node) stopGroup(id uint64) error {
 
 // wipe deletes the files and the log of a replica. Its term and vote are kept, so that a later replica
 // neither votes twice in a term nor follows a deposed leader. See group_votes.go.
-func (n *Node) wipe(id uint64) error {
+func (st *storage) wipe(id uint64) error {
 	if id != wire.MetaGroup {
-		if err := n.replicas.Shard(int(id)).Wipe(n.ctx); err != nil {
+		if err := st.replicas.Shard(int(id)).Wipe(st.ctx); err != nil {
 			return err
 		}
 	}
-	if err := n.markWiped(id); err != nil {
+	if err := st.markWiped(id); err != nil {
 		return err
 	}
-	if err := n.replicas.Log().Reset(wal.StreamID(id), 0); err != nil {
+	if err := st.replicas.Log().Reset(wal.StreamID(id), 0); err != nil {
 		return err
 	}
-	return n.identity.setGroup(id, "")
+	return st.identity.setGroup(id, "")
 }

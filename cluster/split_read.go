@@ -32,7 +32,7 @@ func splitsOf(l model.Layout) uint64 { return uint64(l.Shards - l.Base) }
 
 // groupsFor returns the groups whose local replicas can serve a read with a layout.
 func (n *Node) groupsFor(l model.Layout) []*group {
-	return slices.DeleteFunc(n.readableGroups(), func(g *group) bool {
+	return slices.DeleteFunc(n.shards.readableGroups(), func(g *group) bool {
 		return g.id != wire.MetaGroup && (int(g.id) >= l.Shards || n.replicas.Shard(int(g.id)).Behind(l))
 	})
 }
@@ -101,7 +101,7 @@ func (n *Node) serveRead(ctx context.Context, m *rpc.Message, respond func([]byt
 			respond(nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err))
 			return
 		}
-		n.awaitSplit(ctx)
+		n.shards.AwaitSplit(ctx)
 		orElsewhere(respond)(serve(context.WithValue(ctx, layoutKey{}, l)))
 	}()
 }

@@ -27,8 +27,8 @@ import (
 // applySplit applies a split in the group's state machine.
 func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	n, child := g.node, uint64(p.Child())
-	n.splitting.Add(1)
-	defer n.splitting.Add(-1)
+	n.shards.splitting.Add(1)
+	defer n.shards.splitting.Add(-1)
 	defer n.clusterMap.Raise()
 	at, err := g.markAt(raftlog.Position{Term: l.Term, Index: l.Index})
 	if err != nil {
@@ -46,7 +46,7 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	parent, members := n.replicas.Shard(int(g.id)), raft.DecodeConfiguration(at.Configuration)
 	state := suffrageIn(&members, n.raftID)
 	running := n.groups.get(child)
-	if child == g.id || !engine.Forks(l.Data) || state == nil || !parent.Behind(p.Layout) || !n.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
+	if child == g.id || !engine.Forks(l.Data) || state == nil || !parent.Behind(p.Layout) || !n.storage.mayFill(child) || running != nil && running.fsm.consumed() > 0 {
 		return parent.Split(g.ctx, l.Data, at, false)
 	}
 	if running != nil { // it is waiting for a snapshot
@@ -72,9 +72,9 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 // mayFill reports whether a split may create this node's replica of a group. It must not bring back a
 // replica that was deleted: that one would not know that it has left the group, and could elect a second
 // leader together with another such replica.
-func (n *Node) mayFill(id uint64) bool {
-	_, wiped := n.replicas.Log().Value(wal.StreamID(id), keyWiped)
-	return !wiped && n.identity.get().Groups[id] != leaving
+func (st *storage) mayFill(id uint64) bool {
+	_, wiped := st.replicas.Log().Value(wal.StreamID(id), keyWiped)
+	return !wiped && st.identity.get().Groups[id] != leaving
 }
 
 // raiseTerm makes a group's current term at least that of its last entry.
@@ -87,41 +87,41 @@ func raiseTerm(log *wal.Log, stream wal.StreamID, term uint64) error {
 
 // awaitsFork reports whether a local replica will create that of a shard when it catches up. The shard
 // then need not be fetched.
-func (n *Node) awaitsFork(shard int) bool {
-	l := n.replicas.Layout()
-	if shard < l.Base || !n.mayFill(uint64(shard)) {
+func (ls *localShards) awaitsFork(shard int) bool {
+	l := ls.storage.replicas.Layout()
+	if shard < l.Base || !ls.storage.mayFill(uint64(shard)) {
 		return false
 	}
 	parent := l.Parent(shard)
-	state, g := n.identity.get().Groups[uint64(parent)], n.groups.get(uint64(parent))
+	state, g := ls.storage.identity.get().Groups[uint64(parent)], ls.groups.get(uint64(parent))
 	if state == "" {
-		return n.awaitsFork(parent)
+		return ls.awaitsFork(parent)
 	}
 	l.Shards = shard + 1
-	return state == voter && g != nil && !g.skipsSplit.Load() && n.replicas.Shard(parent).Behind(l)
+	return state == voter && g != nil && !g.skipsSplit.Load() && ls.storage.replicas.Shard(parent).Behind(l)
 }
 
 // awaitChildren precedes the installation of a snapshot. If the snapshot is from after a split that the
 // replica lacks, the replica's data is this node's only copy of the series that have moved. It must remain
 // until their new shards are here, or a quorum could lose them.
-func (n *Node) awaitChildren(ctx context.Context, shard int, offer []byte) error {
+func (ls *localShards) awaitChildren(ctx context.Context, shard int, offer []byte) error {
 	p, err := engine.OfferedPartition(offer)
 	if p == nil || err != nil {
 		return err
 	}
-	if err := n.replicas.Grow(p.Shards); err != nil {
+	if err := ls.storage.replicas.Grow(p.Shards); err != nil {
 		return err
 	}
-	g, replica := n.groups.get(uint64(shard)), n.replicas.Shard(shard)
-	if g == nil || !replica.Behind(p.Layout) || replica.Applied() == 0 || n.identity.get().Groups[g.id] != voter {
+	g, replica := ls.groups.get(uint64(shard)), ls.storage.replicas.Shard(shard)
+	if g == nil || !replica.Behind(p.Layout) || replica.Applied() == 0 || ls.storage.identity.get().Groups[g.id] != voter {
 		return nil
 	}
 	g.skipsSplit.Store(true)
-	n.clusterMap.Raise()
+	ls.clusterMap.Raise()
 	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 	defer cancel()
 	for {
-		missing := n.missingChildren(shard)
+		missing := ls.missingChildren(shard)
 		if len(missing) == 0 {
 			return nil
 		}
@@ -133,15 +133,15 @@ func (n *Node) awaitChildren(ctx context.Context, shard int, offer []byte) error
 
 // missingChildren returns the empty shards that belong on this node, and whose series the local replica
 // of a shard still has.
-func (n *Node) missingChildren(shard int) (missing []int) {
-	m, replica := n.clusterMap.Current(), n.replicas.Shard(shard)
-	l := n.replicas.Layout()
+func (ls *localShards) missingChildren(shard int) (missing []int) {
+	m, replica := ls.clusterMap.Current(), ls.storage.replicas.Shard(shard)
+	l := ls.storage.replicas.Layout()
 	var contained []int
 	for child := l.Base; child < len(m.Shards); child++ {
 		l.Shards = child + 1
 		if parent := l.Parent(child); parent == shard && replica.Behind(l) || slices.Contains(contained, parent) {
 			contained = append(contained, child)
-			if m.Shards[child].On(n.name) && n.replicas.Shard(child).Applied() == 0 {
+			if m.Shards[child].On(ls.opts.Name) && ls.storage.replicas.Shard(child).Applied() == 0 {
 				missing = append(missing, child)
 			}
 		}
@@ -149,13 +149,13 @@ func (n *Node) missingChildren(shard int) (missing []int) {
 	return missing
 }
 
-// awaitSplit waits briefly while the latest split is in progress on this node, so that a read need not fail
+// AwaitSplit waits briefly while the latest split is in progress on this node, so that a read need not fail
 // when all replicas apply it at the same time.
-func (n *Node) awaitSplit(ctx context.Context) {
-	for start := time.Now(); n.splitting.Load() > 0 || time.Since(n.clusterMap.grewAt()) < splitWait; {
-		l := n.replicas.Layout()
+func (ls *localShards) AwaitSplit(ctx context.Context) {
+	for start := time.Now(); ls.splitting.Load() > 0 || time.Since(ls.clusterMap.grewAt()) < splitWait; {
+		l := ls.storage.replicas.Layout()
 		child := l.Shards - 1
-		if child < l.Base || !n.awaitsFork(child) && n.splitting.Load() == 0 || time.Since(start) > n.opts.CommitTimeout/2 {
+		if child < l.Base || !ls.awaitsFork(child) && ls.splitting.Load() == 0 || time.Since(start) > ls.opts.CommitTimeout/2 {
 			return
 		}
 		select {

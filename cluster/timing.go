@@ -66,7 +66,6 @@ const (
 	aloneEvery   = time.Second            // the first of a cluster looks whether the others have one
 	prefaceWait  = 5 * time.Second        // for what a node says first on a connection
 	tellEvery    = 10 * time.Second       // interval at which the log position is sent to the other nodes
-	settingsPoll = 5 * time.Second        // between checks whether another node's settings have changed
 	askWait      = 5 * time.Second        // for the metadata's leader to answer a client's request
 	statusWait   = 500 * time.Millisecond // for the other nodes to answer for a status
 	recoveryWait = time.Minute            // for a live recovery
@@ -76,8 +75,8 @@ const (
 	discoverEvery = 2 * time.Second // between searches for the addresses of unreachable members
 
 	// Between attempts to accept a connection that fail.
-	acceptPause        = 5 * time.Millisecond
-	longestAcceptPause = time.Second
+	acceptPause    = 5 * time.Millisecond
+	maxAcceptPause = time.Second
 )
 
 // Replicas here, and moves between nodes.

@@ -344,7 +344,7 @@ func (c *trio) blocksOf(name string) []string {
 func (n *Node) whole() bool {
 	m := n.clusterMap.Current()
 	for i := range m.Shards {
-		if m.Shards[i].On(n.name) && !(n.holdsShard(i) && n.groups.get(uint64(i)).votes(n.raftID)) {
+		if m.Shards[i].On(n.name) && !(n.shards.Holds(i) && n.groups.get(uint64(i)).votes(n.raftID)) {
 			return false
 		}
 	}

@@ -106,9 +106,9 @@ func (c *trio) settle() {
 	c.t.Helper()
 	c.await("a settled cluster", func() (err error) {
 		for name, m := range c.nodes {
-			want := m.node.leadersWanted()
+			want := m.node.balancer.preferredLeaders()
 			for _, g := range m.node.groups.running() {
-				m.node.handOverTo(g, want[g.id]) // balance would transfer one group per tick
+				g.handOverTo(want[g.id]) // balance would transfer one group per tick
 				if leader, _ := g.raft.LeaderWithID(); string(leader) != want[g.id] {
 					err = fmt.Errorf("%s: %s is led by %q, want %s", name, wire.GroupName(g.id), leader, want[g.id])
 				}
@@ -485,7 +485,7 @@ func (c *trio) waits() <-chan string {
 func (c *trio) takeOut(name, by string) {
 	c.t.Helper()
 	n := c.nodes[by].node
-	for id := range n.allGroups() {
+	for id := range n.storage.allGroups() {
 		c.await("the removal of "+name+" from "+wire.GroupName(id), func() error {
 			v, err := n.membership.View(c.t.Context(), id)
 			if err != nil {
@@ -529,7 +529,7 @@ func (c *trio) joined(name string) {
 	c.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		n, voters := c.nodes[name].node, 0
-		for id := range n.allGroups() {
+		for id := range n.storage.allGroups() {
 			if n.voting(id) {
 				voters++
 			}

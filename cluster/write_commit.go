@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Commit implements engine.Committer.
@@ -143,7 +144,7 @@ func (c *commit) overdue(i int) bool {
 	if now := c.n.leaders.local(uint64(c.ops[i].Shard)); now.name != "" {
 		return now != s.lead
 	}
-	return time.Since(s.sent) >= peers.AttemptWait<<min(s.number.Load()-1, 3)
+	return time.Since(s.sent) >= clock.Backoff(peers.AttemptWait, 8*peers.AttemptWait, int(s.number.Load()))
 }
 
 // takeOutcome takes an outcome in; done if it is the success of the operation's last attempt.
@@ -223,20 +224,20 @@ func (n *Node) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
 	if err := n.groups.meta().fsm.wait(ctx, a.index, 0); err != nil {
 		return err
 	}
-	if err := engine.Conflict(c, &a.r); err != nil && !(a.again && n.recordsStand(c)) {
+	if err := engine.Conflict(c, &a.r); err != nil && !(a.again && n.storage.recordsMatch(c)) {
 		return err
 	}
 	return nil
 }
 
-// recordsStand tells whether the records are as a change would make them.
-func (n *Node) recordsStand(c *model.RecordChange) bool {
+// recordsMatch tells whether the records are as a change would make them.
+func (st *storage) recordsMatch(c *model.RecordChange) bool {
 	want := map[string]model.Change{} // the last of each
 	for _, x := range c.Changes {
 		want[x.Key] = x
 	}
 	for key, x := range want {
-		is := slices.ContainsFunc(n.replicas.Records(key), func(r model.Record) bool { return r.Key == key && (x.Delete || bytes.Equal(r.Value, x.Value)) })
+		is := slices.ContainsFunc(st.replicas.Records(key), func(r model.Record) bool { return r.Key == key && (x.Delete || bytes.Equal(r.Value, x.Value)) })
 		if is == x.Delete {
 			return false
 		}
@@ -253,7 +254,7 @@ type metaOutcome struct {
 
 // commitMeta commits one proposal of the metadata's group. After a refusal it tries
 // again: a change of records whose first attempt was done in silence meets its own
-// guards then; see recordsStand.
+// guards then; see recordsMatch.
 func (n *Node) commitMeta(ctx context.Context, op []byte) (metaOutcome, error) {
 	ctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, []uint64{wire.MetaGroup})
 	defer cancel()

@@ -104,7 +104,7 @@ func TestStands(t *testing.T) {
 			{[]model.Change{{Key: "test/abc", Delete: true}}, true},
 			{[]model.Change{{Key: "test/", Delete: true}, put("test/ab", "2")}, true},
 		} {
-			if got := n.recordsStand(&model.RecordChange{Changes: x.changes}); got != x.want {
+			if got := n.storage.recordsMatch(&model.RecordChange{Changes: x.changes}); got != x.want {
 				t.Errorf("%v stands: %t", x.changes, got)
 			}
 		}

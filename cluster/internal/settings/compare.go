@@ -1,4 +1,4 @@
-package cluster
+package settings
 
 import (
 	"cmp"
@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-// maxDifferingItems is the maximum length of SettingDifference.Items.
+// maxDifferingItems is the maximum length of Difference.Items.
 const maxDifferingItems = 10
 
-// SettingDifference describes a setting that must be equal on all nodes but is not.
-type SettingDifference struct {
-	Setting string         `json:"setting"`
-	Values  []SettingValue `json:"values"` // the most common value first
+// Difference describes a setting that must be equal on all nodes but is not.
+type Difference struct {
+	Setting string  `json:"setting"`
+	Values  []Value `json:"values"` // the most common value first
 	// Items names the first rule groups, scrape jobs or other items that differ. MoreItems counts the rest.
 	Items     []string  `json:"items,omitempty"`
 	MoreItems int       `json:"moreItems,omitempty"`
 	Since     time.Time `json:"since"` // when this node detected the difference
 }
 
-// SettingValue is one value of a setting, and the nodes that have it.
-type SettingValue struct {
+// Value is one value of a setting, and the nodes that have it.
+type Value struct {
 	Value string   `json:"value"` // a description if the value is long or secret
 	Nodes []string `json:"nodes"`
 }
 
 // String returns a description such as "retention: 1y on n1, n2; 30d on n3".
-func (d SettingDifference) String() string {
+func (d Difference) String() string {
 	var parts []string
 	for _, v := range d.Values {
 		parts = append(parts, v.Value+" on "+strings.Join(v.Nodes, ", "))
@@ -44,8 +44,8 @@ func (d SettingDifference) String() string {
 	return text
 }
 
-// outliers returns the nodes that do not have the most common value, or all nodes if there is a tie.
-func (d SettingDifference) outliers() (nodes []string) {
+// Outliers returns the nodes that do not have the most common value, or all nodes if there is a tie.
+func Outliers(d Difference) (nodes []string) {
 	for i, v := range d.Values {
 		if i > 0 || len(v.Nodes) == len(d.Values[1].Nodes) {
 			nodes = append(nodes, v.Nodes...)
@@ -54,9 +54,9 @@ func (d SettingDifference) outliers() (nodes []string) {
 	return nodes
 }
 
-// compareSettings returns the differences between the reports of nodes, sorted by setting. A node that does
+// compare returns the differences between the reports of nodes, sorted by setting. A node that does
 // not report a setting, because its release lacks it, is omitted from the comparison of that setting.
-func compareSettings(reports map[string]settingsReport) (differences []SettingDifference) {
+func compare(reports map[string]Report) (differences []Difference) {
 	nodes := map[string]map[string][]string{} // by setting and digest
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		for name, s := range reports[node].Settings {
@@ -73,11 +73,11 @@ func compareSettings(reports map[string]settingsReport) (differences []SettingDi
 		groups := slices.SortedFunc(maps.Values(nodes[name]), func(a, b []string) int {
 			return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a[0], b[0]))
 		})
-		d := SettingDifference{Setting: name}
+		d := Difference{Setting: name}
 		var values []Setting
 		for _, group := range groups {
 			s := reports[group[0]].Settings[name]
-			v := SettingValue{Value: s.Summary, Nodes: group}
+			v := Value{Value: s.Summary, Nodes: group}
 			if slices.ContainsFunc(values, func(earlier Setting) bool { return earlier.Summary == s.Summary }) {
 				v.Value += " with different contents"
 			}
