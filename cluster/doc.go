@@ -9,27 +9,32 @@
 // File names start with their subject, and tests are named after the file that they test.
 //
 //	prefix        contents
-//	node_         startup, shutdown, options, settings and status; connections (peers) and liveness
+//	node_         startup, shutdown, options, durable state (storage), status and incoming requests
 //	member_       cluster membership: identity, bootstrap, joining, clusterMap, recovery of a lost quorum
-//	group_        one Raft group: state machine, snapshots, messages, membership and votes
-//	leader_       leader lookup (leaders), failure detection and leadership transfer
+//	group_        one Raft group: state machine, snapshots, membership and votes
+//	leader_       leader lookup (leaders), failure detection and leadership transfer (balancer)
 //	write_        the write path: Commit, forwarder and proposalQueue
 //	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
 //	feed_         feeds of applied samples, merged from several nodes
 //	replica_      local replicas (groups): starting, rejoining, removal, backups and the object-store tier
-//	move_         plans that move replicas between nodes, their coordinator and automatic healing
 //	split_        shard splits: proposing them, forking replicas, and reads while nodes disagree on the shards
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back
 //
-// errors.go defines the errors, and timing.go all timeouts and intervals. In tests, trio_ runs three
-// nodes in one process, and sim_ runs them in virtual time with seeded network and disk faults.
+// errors.go defines the errors, timing.go the timeouts and intervals, and move.go the requests that move replicas.
+// In tests, trio_ runs three nodes in one process, and sim_ runs them in virtual time with seeded network and
+// disk faults.
 //
-// There are three subpackages:
+// No subpackage depends on Node:
 //
 //   - placement assigns shards to nodes and plans moves.
 //   - raftlog stores the Raft logs in the node's WAL.
 //   - rpc carries messages between nodes.
+//   - internal/wire encodes their bodies.
+//   - internal/peers holds the addresses, links and liveness of the other nodes.
+//   - internal/transport carries Raft's messages, and derives staleness from its heartbeats.
+//   - internal/mover starts and runs the plans that move replicas.
+//   - internal/settings compares the settings of the nodes.
 //
 // # Write path
 //
@@ -38,8 +43,8 @@
 //  3. The leader's proposalQueue combines pending operations into one log entry per group
 //     (write_rounds.go).
 //  4. Raft writes the entry to the leader's log and concurrently sends it to the followers
-//     (raftlog.Store, group_transport.go). The leader counts towards the quorum only after its own
-//     log is synced (awaitLocalSync).
+//     (raftlog.Store, internal/transport). The leader counts towards the quorum only after its own
+//     log is synced (Transport.awaitLocalSync).
 //  5. When a quorum has synced the entry, it is committed and the write is durable.
 //  6. The leader applies the entry to its shard and responds (group_fsm.go, group.answerEntries). The
 //     other replicas apply the same entries in the same order.
@@ -83,8 +88,8 @@
 // The cluster map lists the nodes and the placement of each shard. It is stored as metadata records,
 // and each node starts and stops replicas to match it. The leader of the metadata group is also the
 // coordinator. It runs the moves of different shards in parallel, and records each phase before starting it
-// (move_run.go). The leader of a shard passes a vote on in two consecutive entries (group_voters.go).
-// The coordinator also replaces the replicas of a node that stays down (move_heal.go). Groups that
+// (internal/mover). The leader of a shard passes a vote on in two consecutive entries (group_voters.go).
+// The coordinator also replaces the replicas of a node that stays down (internal/mover/heal.go). Groups that
 // have permanently lost their quorum are re-formed at an operator's request (member_quorum.go).
 //
 // Raft and the links identify nodes by name. An address is looked up each time a node is dialed,

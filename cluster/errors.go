@@ -15,11 +15,11 @@ var (
 	ErrRefused = wire.ErrRefused
 	// ErrIdentity means that a data directory or a peer does not belong to this node or cluster.
 	ErrIdentity = wire.ErrIdentity
-	// ErrForeign: entries are wanted of a shard that this cluster does not have.
+	// ErrForeign means that a read requires entries of a shard that this cluster does not have.
 	ErrForeign = errors.New("the token does not belong to this cluster; use the token from a write response of one of its nodes")
-	// ErrDeclined: the recovery was not confirmed, and nothing was changed.
+	// ErrDeclined means that a recovery was not confirmed, and nothing was changed.
 	ErrDeclined = errors.New("not confirmed; nothing was changed")
-	// ErrTLS: the certificates between nodes are of no use.
+	// ErrTLS means that the certificates for connections between nodes cannot be used.
 	ErrTLS = rpc.ErrTLS
 )
 

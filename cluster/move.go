@@ -10,52 +10,49 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
-// Propose returns the moves that would bring every shard to where it should lie. Without a name it
-// goes by the nodes as they are. With a name it goes by what would be if that node was to be
-// drained, or, if drained is false, no longer was.
+// Propose returns the moves that would balance the replicas, and changes nothing. If name is not empty, it assumes
+// that this node is draining or, if drained is false, an ordinary member.
 func (n *Node) Propose(ctx context.Context, name string, drained bool) (*placement.Proposal, error) {
 	return n.mover.Propose(ctx, name, drained)
 }
 
-// Rebalance begins to carry out the moves that Propose returned under this id; "" is for
-// whatever they are now. It fails with ErrRefused when others would be needed by now, or
-// a plan is under way.
+// Rebalance starts the moves that Propose returned with this ID, or the current proposal if id is empty. It fails
+// with ErrRefused if the proposal has changed or a plan is in progress.
 func (n *Node) Rebalance(ctx context.Context, id, why string) (*placement.Proposal, error) {
 	return n.mover.Rebalance(ctx, id, why)
 }
 
-// MoveShard begins to bring one replica from a node to another.
+// MoveShard starts to move one replica between nodes. An empty from adds a replica, and an empty to removes one.
 func (n *Node) MoveShard(ctx context.Context, shard int, from, to string) error {
 	return n.mover.MoveShard(ctx, shard, from, to)
 }
 
-// SetPlan pauses, resumes or cancels the plan under way: the state is PlanPaused,
-// PlanRunning or PlanCancelling. What is cancelled is rolled back for each move in
-// progress, unless its source has left the group or cannot safely get its vote back. Completed moves are kept.
+// SetPlan pauses, resumes or cancels the plan in progress: state is PlanPaused, PlanRunning or PlanCancelling.
+// Cancellation rolls back each move in progress, unless its source has left the group or cannot safely get its vote
+// back. Completed moves are kept.
 func (n *Node) SetPlan(ctx context.Context, state placement.PlanState) error {
 	return n.mover.SetPlan(ctx, state)
 }
 
-// DrainNode marks a node as one that is to hold nothing, and begins to move its replicas
-// to others: by the moves of that id, "" for whatever they are.
+// DrainNode marks a node as draining, and starts to move its replicas to other nodes. id is as in Rebalance.
 func (n *Node) DrainNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
 	return n.mover.DrainNode(ctx, name, id)
 }
 
-// AddNode gives a node that has entered, or that was to be drained, its part of the shards.
+// AddNode gives a new or draining node its share of the replicas. id is as in Rebalance.
 func (n *Node) AddNode(ctx context.Context, name, id string) (*placement.Proposal, error) {
 	return n.mover.AddNode(ctx, name, id)
 }
 
-// RemoveNode takes a node out of the cluster for good. Without force it must hold
-// nothing: see DrainNode. With force it must be one that can't be reached, whose
-// replicas are given up; it fails when that would leave a shard none.
+// RemoveNode permanently removes a node from the cluster. Without force, the node must have no replicas; see
+// DrainNode. With force, it must be unreachable, and its replicas are discarded. RemoveNode fails if a shard would
+// lose its only replica.
 func (n *Node) RemoveNode(ctx context.Context, name string, force bool) error {
 	return n.mover.RemoveNode(ctx, name, force)
 }
 
-// TransferLeader makes a node the one that should lead a shard, or, with "", leaves it
-// to the cluster again. The leadership follows once the node has caught up.
+// TransferLeader sets the preferred leader of a shard, or restores the automatic choice if to is empty. The
+// leadership is transferred once that node has caught up.
 func (n *Node) TransferLeader(ctx context.Context, shard int, to string) error {
 	return n.mover.TransferLeader(ctx, shard, to)
 }

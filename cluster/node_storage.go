@@ -39,7 +39,7 @@ func (st *storage) fail(err error) {
 	}
 }
 
-// allGroups yields the numbers of all groups of the cluster.
+// allGroups yields the IDs of all groups of the cluster.
 func (st *storage) allGroups() iter.Seq[uint64] { return groupsOf(st.replicas.Len()) }
 
 func groupsOf(shards int) iter.Seq[uint64] {
@@ -53,13 +53,13 @@ func groupsOf(shards int) iter.Seq[uint64] {
 	}
 }
 
-// numbered is a machine and its group's number.
+// numbered is a state machine and the ID of its group.
 type numbered struct {
 	id uint64
 	machine
 }
 
-// machine makes what a group replicates.
+// machine returns the state machine of a group.
 func (st *storage) machine(id uint64) machine {
 	if id == wire.MetaGroup {
 		return &metaMachine{storage: st, r: st.replicas}
@@ -67,7 +67,7 @@ func (st *storage) machine(id uint64) machine {
 	return &shardMachine{storage: st, id: id, r: st.replicas.Shard(int(id))}
 }
 
-// machines makes what the groups replicate of which this node has replicas.
+// machines returns the state machines of the groups that have a replica on this node.
 func (st *storage) machines() []numbered {
 	var out []numbered
 	me := st.identity.get()

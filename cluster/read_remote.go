@@ -229,7 +229,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 	}
 	if b := r.take(seriesRead{s.i, w, fill}); b != nil {
 		d := wire.Decode(b)
-		d.Piece(dst, w)
+		d.Page(dst, w)
 		return d.End()
 	}
 	floats, hists := len(dst.T), len(dst.Hist)
@@ -243,7 +243,7 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 			return err
 		}
 		d := wire.Decode(answer.Bytes())
-		more := d.Piece(dst, w)
+		more := d.Page(dst, w)
 		if err := d.End(); err != nil || answer.Bad {
 			return rpc.ErrMessage
 		}

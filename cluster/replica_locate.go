@@ -16,7 +16,7 @@ type localShards struct {
 	splitting  atomic.Int32 // number of groups that are applying a split
 }
 
-// Holds tells whether reads of a shard are answered by the replica here.
+// Holds reports whether the local replica of a shard serves reads.
 func (ls *localShards) Holds(i int) bool {
 	me, g := ls.storage.identity.get(), ls.groups.get(uint64(i))
 	_, lost := me.Lost[uint64(i)]

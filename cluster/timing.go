@@ -2,17 +2,11 @@ package cluster
 
 import "time"
 
-// All waits and periods of the package are here, so that they can be seen beside each other. Those
-// of a connection are in package rpc. What operators set is in Options: Heartbeat, after which
-// silence a follower stands for election, and CommitTimeout, for one write or read.
+// This file has the timeouts and intervals of this package. Package rpc and the internal packages have their own.
+// Operators set only Options.Heartbeat and Options.CommitTimeout.
 //
-// Three rules hold them together:
-//
-//  1. AttemptWait is well below CommitTimeout: who gets no answer has time to ask another node.
-//  2. feedWait and workWait are below rpc.SilenceTimeout: a node that has nothing to tell yet says
-//     so before it is taken for silent.
-//  3. An "Every" is the period while all is quiet, in case a wake-up was missed. The "Soon" or
-//     "Pause" beside it is the one while something is under way.
+// A name that ends in "Every" is the interval while nothing happens, in case a wake-up was missed. A "Pause" next
+// to it is the interval while work is in progress.
 
 // Heartbeats, as parts of Options.Heartbeat.
 const (

@@ -9,8 +9,8 @@ const (
 	KindAnswer     Kind = iota + 1
 	KindError           // a response: the code and text of an error; errorcode.go of this package
 	KindHello           // who a node is; node_hello.go
-	KindAppend          // Raft's AppendEntries; group_codec.go has this and the next five
-	KindHeartbeat       // an AppendEntries that says nothing of the log; group_heartbeat.go
+	KindAppend          // Raft's AppendEntries; internal/wire/raft.go has this and the next five
+	KindHeartbeat       // an AppendEntries that says nothing of the log; internal/transport/heartbeat.go
 	KindVote            // Raft's RequestVote
 	KindPreVote         // Raft's RequestPreVote
 	KindInstall         // Raft's InstallSnapshot
@@ -36,7 +36,7 @@ const (
 	_                   // KindTails, of before it told the indexes of configurations
 	KindOffer           // sound blocks, for a replica that repairs its own; repair_blocks.go
 	KindRelease         // ends an offer
-	KindFeed            // opens a feed; feed_codec.go
+	KindFeed            // opens a feed; internal/wire/feed.go
 	KindFeedPoll        // waits a little for what a feed brings
 	KindFeedNudge       // makes the poll that waits answer now
 	KindFeedClose       // ends a feed
@@ -46,7 +46,7 @@ const (
 	KindWorkEnd         // ends the work
 	KindCut             // begins to flush a shard and offer it; the rest is as of KindWork
 	KindRelay           // as KindPropose, for a node that can't reach the leader
-	KindAnnounce        // a KindAppend without entries: what is committed; group_announce.go
+	KindAnnounce        // a KindAppend without entries: what is committed; internal/transport/transport.go
 	KindNode            // what the map says of a node; member_replaced.go
 	KindTails           // a node's last log positions; logrecovery.go
 	KindWrite           // a write; write_fence.go

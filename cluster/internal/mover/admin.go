@@ -14,8 +14,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Any node takes the requests below; what they change is in the map, which the node
-// that leads the metadata acts on.
+// Any node accepts the requests in this file. They change only the map, on which the coordinator then acts.
 
 // Propose implements cluster.Node.Propose.
 func (mv *Mover) Propose(ctx context.Context, name string, drained bool) (*placement.Proposal, error) {
@@ -32,7 +31,7 @@ func (mv *Mover) Propose(ctx context.Context, name string, drained bool) (*place
 		if x.State = placement.StateMember; drained {
 			x.State, away = placement.StateDraining, name
 		}
-		m.Nodes[name] = x // m is ours alone
+		m.Nodes[name] = x // m is a private copy
 	}
 	return placement.Propose(m, away)
 }
@@ -56,7 +55,7 @@ func (mv *Mover) Rebalance(ctx context.Context, id, why string) (*placement.Prop
 	return p, mv.beginPlan(ctx, m, p, why, nil)
 }
 
-// checkProposal fails with ErrRefused unless a proposal has the id, or that is "".
+// checkProposal fails with wire.ErrRefused unless id is empty or the proposal's ID.
 func checkProposal(p *placement.Proposal, id string) error {
 	if id == "" || id == p.ID {
 		return nil
@@ -88,8 +87,7 @@ func (mv *Mover) MoveShard(ctx context.Context, shard int, from, to string) erro
 	return mv.beginPlan(ctx, m, &placement.Proposal{Moves: moves}, "manual move", nil)
 }
 
-// beginPlan writes a plan down in the place of the last one, and with it a node whose state the
-// plan follows from; nil: no node's.
+// beginPlan replaces the last plan. If node is not nil, its record is written in the same change.
 func (mv *Mover) beginPlan(ctx context.Context, m *placement.Map, p *placement.Proposal, why string, node *placement.NodeRecord) error {
 	if len(p.Moves) == 0 && node == nil {
 		return nil
@@ -107,7 +105,7 @@ func (mv *Mover) beginPlan(ctx context.Context, m *placement.Map, p *placement.P
 		}
 		guarded := map[string]bool{}
 		for i := range p.Moves {
-			if to := p.Moves[i].To; to != "" && (node == nil || to != node.Name) && !guarded[to] { // a member still
+			if to := p.Moves[i].To; to != "" && (node == nil || to != node.Name) && !guarded[to] { // it must still be a member
 				guarded[to] = true
 				c.Guards = append(c.Guards, model.Guard{Key: placement.NodePrefix + to, Rev: m.Nodes[to].Rev})
 			}
@@ -117,7 +115,7 @@ func (mv *Mover) beginPlan(ctx context.Context, m *placement.Map, p *placement.P
 	return mv.Map.IgnoreConflictIf(ctx, err, func(m *placement.Map) bool { return m.Plan != nil && m.Plan.Made.Equal(now) && m.Plan.Why == why })
 }
 
-// putMoves adds to c that moves take the place of those that were.
+// putMoves adds changes to c that replace the previous moves.
 func putMoves(c *model.RecordChange, were, moves []placement.Move) error {
 	for i := range max(len(moves), len(were)) {
 		if i >= len(moves) {
@@ -168,8 +166,8 @@ func (mv *Mover) AddNode(ctx context.Context, name, id string) (*placement.Propo
 	return mv.changeNodeState(ctx, name, placement.StateMember, id, "add "+name)
 }
 
-// changeNodeState gives a node its state and begins the moves that follow from it, both or neither.
-// A node that was left draining by a refusal would have no vote of the metadata, and no plan.
+// changeNodeState sets a node's state and starts the resulting moves atomically. Otherwise, a rejected plan could
+// leave a node draining, without a metadata vote and without a plan.
 func (mv *Mover) changeNodeState(ctx context.Context, name string, state placement.NodeState, id, why string) (*placement.Proposal, error) {
 	m, err := mv.Map.Fresh(ctx)
 	if err != nil {
@@ -186,7 +184,7 @@ func (mv *Mover) changeNodeState(ctx context.Context, name string, state placeme
 	}
 	changed := x.State != state
 	x.State = state
-	m.Nodes[name] = x // m is ours alone
+	m.Nodes[name] = x // m is a private copy
 	away := ""
 	if state == placement.StateDraining {
 		away = name
@@ -235,7 +233,7 @@ func (mv *Mover) RemoveNode(ctx context.Context, name string, force bool) error 
 	}
 	x.State = placement.StateRemoved
 	err = mv.Map.Change(func(c *model.RecordChange) error {
-		c.Guards = append(c.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Revision()}) // that of a plan which leads nothing here
+		c.Guards = append(c.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Revision()}) // the plan must still not involve the node
 		for i := range m.Shards {
 			s := m.Shards[i]
 			if s.On(name) && len(s.Replicas) == 1 {

@@ -147,4 +147,5 @@ type PlacementReport struct {
 	Healing  string             `json:"healing,omitempty"` // from the coordinator: see Status.Healing
 }
 
+// SameTopology reports whether two records are equal except for their revisions.
 func SameTopology(a, b placement.Topology) bool { return a.Zone == b.Zone && a.Weight == b.Weight }

@@ -19,14 +19,14 @@ import (
 // groups and starts automatic plans. Its durable state is in the map.
 type coordinator struct {
 	*Mover
-	strays  time.Time // when it last looked for them
-	removed int       // nodes, then
+	strays  time.Time // time of the last successful removeStrays
+	removed int       // number of removed nodes at that time
 	healer  healer
 }
 
-// Coordinate is the coordinator's goroutine. It acts only while this node leads the metadata. Two
-// nodes may believe that they do. They can't both change the map. What a move does to a group is
-// done on condition that the members are those that were seen.
+// Coordinate runs the coordinator until ctx ends. It acts only while this node leads the metadata group. It is safe
+// if two nodes believe that they lead, because changes to the map are guarded by revisions, and changes to a group
+// by the index of its configuration.
 func (mv *Mover) Coordinate(ctx context.Context) {
 	c := &coordinator{Mover: mv}
 	var saw uint64
@@ -63,7 +63,7 @@ func (c *coordinator) round(ctx context.Context) (again bool, _ error) {
 	return false, errors.Join(c.keepVoters(ctx, m), c.automate(ctx, m), c.removeStrays(ctx, m))
 }
 
-// seed writes the map down for the first time: what follows from who formed the cluster.
+// seed stores the initial map, which is derived from the founding members.
 func (c *coordinator) seed(m *placement.Map) error {
 	return c.Map.Change(func(ch *model.RecordChange) error {
 		for i := range m.Shards {
@@ -94,8 +94,8 @@ func (c *coordinator) seed(m *placement.Map) error {
 	})
 }
 
-// keepVoters makes the voters of the metadata group those that wantedVoters chooses, and then takes the
-// removed nodes out of the group.
+// keepVoters gives the votes of the metadata group to the result of wantedVoters, and then removes the nodes that
+// have left the cluster from the group.
 func (c *coordinator) keepVoters(ctx context.Context, m *placement.Map) error {
 	id := wire.MetaGroup
 	v, err := c.Membership.View(ctx, id)
@@ -160,8 +160,8 @@ func (c *coordinator) wantedVoters(ctx context.Context, m *placement.Map, v *wir
 	return wanted, len(wanted) == count && count > 0
 }
 
-// removeStrays takes out of the shards' groups the members that the map does not have
-// there: those on nodes that were removed by force.
+// removeStrays removes the members of shard groups that the map does not list. They remain after a node is removed
+// by force.
 func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error {
 	removed := len(m.Members(placement.StateRemoved))
 	if removed == c.removed && time.Since(c.strays) < strayEvery {
@@ -170,7 +170,7 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 	var errs []error
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		if m.Moving(i) || s.Rev == 0 { // see recordShard
+		if m.Moving(i) || s.Rev == 0 { // a shard from a split is not in the map yet
 			continue
 		}
 		v, err := c.Membership.View(ctx, uint64(i))
@@ -193,10 +193,9 @@ func (c *coordinator) removeStrays(ctx context.Context, m *placement.Map) error 
 	return nil
 }
 
-// removeStray takes a member out of a shard's group unless the map has it there. It reads the map after
-// the members were seen. This node may no longer lead the metadata, and have gone by a map from
-// before the next coordinator went on. If that one puts the node there later, the members are
-// others by then, and the change is refused.
+// removeStray removes a member from a shard's group unless the map lists it. It reads the map again after v was
+// read, because this node may have been deposed and used an outdated one. If the next coordinator adds the node
+// later, the configuration differs from v, and the leader rejects the change.
 func (mv *Mover) removeStray(ctx context.Context, shard int, v *wire.GroupView, s wire.ServerView) error {
 	m, err := mv.Map.Fresh(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// remove takes a node out of a group, which another leads by then.
+// remove removes a member from a group. If that member leads, it only transfers the leadership.
 func (mv *Mover) remove(ctx context.Context, id uint64, v *wire.GroupView, s wire.ServerView) error {
 	if v.Leader == s.Node {
 		return mv.Membership.Change(ctx, id, &wire.GroupChange{Transfer: "*"})

@@ -72,6 +72,7 @@ func (c *fakeCluster) Current() *placement.Map {
 }
 
 func (c *fakeCluster) AsLeader(ctx context.Context) (*placement.Map, error) { return c.Fresh(ctx) }
+func (*fakeCluster) Draining() bool                                         { return false }
 func (*fakeCluster) Leads() bool                                            { return true }
 func (*fakeCluster) Self() string                                           { return "n2" }
 func (*fakeCluster) RetentionBytes() int64                                  { return 0 }

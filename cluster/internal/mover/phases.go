@@ -14,8 +14,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// recordMove writes down a move's next phase and what becomes of its shard's record, on
-// condition that neither they nor the plan have changed.
+// recordMove stores a move and, unless s is nil, its shard's record. It fails if either of them or the plan has
+// changed.
 func (c *worker) recordMove(m *placement.Map, i int, x *placement.Move, s *placement.ShardRecord) error {
 	return c.Map.Change(func(ch *model.RecordChange) error {
 		ch.Guards = append(ch.Guards, model.Guard{Key: placement.PlanKey, Rev: m.Plan.Rev})
@@ -28,8 +28,8 @@ func (c *worker) recordMove(m *placement.Map, i int, x *placement.Move, s *place
 	})
 }
 
-// stepMove does what the move's phase says, and sets the next one when that is done. It
-// returns the shard's record if it changes with it.
+// stepMove performs one step of the move's phase, and sets the next phase when this one is complete. It returns the
+// shard's new record, or nil if that does not change.
 func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Move) (*placement.ShardRecord, error) {
 	s := m.Shards[x.Shard]
 	s.Replicas = slices.Clone(s.Replicas)
@@ -42,7 +42,7 @@ func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Mo
 	}
 	to := wire.ServerID(x.To, m.Nodes[x.To].Incarnation)
 	if slices.Contains([]placement.Phase{placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting}, x.Phase) && v.Find(to) == nil {
-		x.Phase = placement.PhaseAdding // anew: it has lost the folder that was added
+		x.Phase = placement.PhaseAdding // the destination has lost the data directory that was added
 		return nil, nil
 	}
 	switch x.Phase {
@@ -85,7 +85,7 @@ func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Mo
 		x.Phase = placement.PhaseDeleting
 		return nil, nil
 	case placement.PhaseDeleting:
-		if ok, err := c.ensureRemoved(ctx, x.Shard, x.From, v); !ok { // what was late of a rejoin may have let it in again
+		if ok, err := c.ensureRemoved(ctx, x.Shard, x.From, v); !ok { // a delayed rejoin may have added it again
 			return nil, err
 		}
 		return nil, c.awaitDeleted(ctx, m, x, x.From, placement.PhaseDone)
@@ -101,14 +101,14 @@ func (c *worker) stepMove(ctx context.Context, m *placement.Map, x *placement.Mo
 	return nil, fmt.Errorf("invalid move phase %q", x.Phase)
 }
 
-// addTarget makes a move's target a member without a vote.
+// addTarget adds a move's destination to the group as a non-voter.
 func (c *worker) addTarget(ctx context.Context, x *placement.Move, to raft.ServerID, v *wire.GroupView) error {
 	if v.Find(to) != nil {
 		x.Phase = placement.PhaseCatchingUp
 		return nil
 	}
 	for _, s := range v.Servers {
-		if s.Node == x.To { // an earlier folder of it
+		if s.Node == x.To { // an earlier incarnation
 			return c.remove(ctx, uint64(x.Shard), v, s)
 		}
 	}
@@ -118,7 +118,7 @@ func (c *worker) addTarget(ctx context.Context, x *placement.Move, to raft.Serve
 	return c.Membership.Change(ctx, uint64(x.Shard), &wire.GroupChange{Add: to, Prev: v.Index})
 }
 
-// checkDestination returns nil if a node is one to give a replica to.
+// checkDestination fails if a node cannot accept a replica now.
 func (c *worker) checkDestination(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
@@ -136,8 +136,8 @@ func (c *worker) checkDestination(ctx context.Context, name string) error {
 	return nil
 }
 
-// releaseSource lets a move's source leave once it leads no more, and not before the target, which
-// may have failed since it got its vote, stands in for it.
+// releaseSource removes a move's source from the map. The source must no longer lead, and the destination must be
+// able to replace it, because it may have failed since it became a voter.
 func (c *worker) releaseSource(ctx context.Context, m *placement.Map, x *placement.Move, to raft.ServerID, v *wire.GroupView) (*placement.ShardRecord, error) {
 	switch {
 	case x.From == "":
@@ -149,13 +149,12 @@ func (c *worker) releaseSource(ctx context.Context, m *placement.Map, x *placeme
 		return nil, fmt.Errorf("%w: %s", wire.ErrBehind, x.To)
 	}
 	s := m.Shards[x.Shard]
-	x.Phase = placement.PhaseRemoving // from here on nobody reads there
+	x.Phase = placement.PhaseRemoving // no new reads go to the source
 	s.Replicas = peers.Without(s.Replicas, x.From)
 	return &s, nil
 }
 
-// transferLeadership gives the leadership of a move's shard to a replica that stays, the target
-// first.
+// transferLeadership transfers the leadership of a move's shard to a remaining replica, preferably the destination.
 func (c *worker) transferLeadership(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
 	err := wire.ErrBehind
 	for _, name := range append([]string{x.To}, m.Shards[x.Shard].Replicas...) {
@@ -169,7 +168,7 @@ func (c *worker) transferLeadership(ctx context.Context, m *placement.Map, x *pl
 	return err
 }
 
-// ensureRemoved takes a node out of a shard's group; true when it is.
+// ensureRemoved reports whether a node has left a shard's group, and otherwise tries to remove it.
 func (c *worker) ensureRemoved(ctx context.Context, shard int, name string, v *wire.GroupView) (bool, error) {
 	for _, s := range v.Servers {
 		if s.Node == name {
@@ -179,8 +178,8 @@ func (c *worker) ensureRemoved(ctx context.Context, shard int, name string, v *w
 	return true, nil
 }
 
-// awaitDeleted ends a move when a node has nothing of the shard any more; of one that
-// is away nobody knows, and it deletes its files when it comes back.
+// awaitDeleted ends a move once a node has deleted the shard's files. It does not wait for an unreachable node,
+// which deletes them when it returns.
 func (c *worker) awaitDeleted(ctx context.Context, m *placement.Map, x *placement.Move, name string, then placement.Phase) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AttemptWait)
 	defer cancel()
@@ -205,7 +204,7 @@ func (c *worker) returnVote(ctx context.Context, m *placement.Map, x *placement.
 	return &s, nil
 }
 
-// rollBack begins to undo a move, or, when its source is a member no longer, lets it end.
+// rollBack starts to undo a move, or lets it complete if its source has already left the group.
 func (c *worker) rollBack(ctx context.Context, x *placement.Move, s *placement.ShardRecord) (*placement.ShardRecord, error) {
 	switch x.Phase {
 	case placement.PhaseAdding, placement.PhaseCatchingUp, placement.PhaseVerifying, placement.PhasePromoting:
@@ -225,7 +224,7 @@ func (c *worker) rollBack(ctx context.Context, x *placement.Move, s *placement.S
 		x.Phase = placement.PhaseUndoing
 		s.Replicas = append(peers.Without(s.Replicas, x.To), x.From)
 	}
-	if x.To == "" { // nothing was added that must go
+	if x.To == "" { // there is no new replica to remove
 		x.Phase = placement.PhaseUndone
 	}
 	return s, nil

@@ -27,7 +27,8 @@ type worker struct {
 	trace         moveTrace
 }
 
-// RunPlans is the goroutine that starts the movers while this node leads the metadata group.
+// RunPlans runs the moves of each plan while this node leads the metadata group. It returns when ctx has ended and
+// all workers have stopped.
 func (mv *Mover) RunPlans(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

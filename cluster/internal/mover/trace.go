@@ -10,15 +10,15 @@ import (
 	"github.com/strandline-db/strandline/cluster/placement"
 )
 
-// tracedSteps is of how many steps of a phase the calls are traced: one that is stuck makes the same
-// ones for hours.
+// tracedSteps is the maximum number of traced steps per phase, because a blocked phase repeats the same calls for
+// hours.
 const tracedSteps = 10
 
-// moveTrace is the trace of a move that this node coordinates: a span, and below it one for each
-// phase. A coordinator that takes a move over begins a trace of its own.
+// moveTrace is the trace of a move: one span, with a child span per phase. A coordinator that takes over a move
+// starts a new trace.
 type moveTrace struct {
 	tracer      trace.Tracer
-	move, phase trace.Span // nil: there is none
+	move, phase trace.Span // nil if there is no trace
 	plan        string
 	index       int // of the move in the plan
 	in          placement.Phase
@@ -49,7 +49,7 @@ func (t *moveTrace) step(ctx context.Context, m *placement.Map, index int) conte
 	return trace.ContextWithSpan(ctx, t.phase)
 }
 
-// follow ends the trace if the map says that its move has ended.
+// follow ends the trace if its move has ended according to the map.
 func (t *moveTrace) follow(m *placement.Map) {
 	switch {
 	case t.move == nil:
@@ -62,7 +62,7 @@ func (t *moveTrace) follow(m *placement.Map) {
 	}
 }
 
-// end ends the trace, if there is one; unfinished says why the move is not done.
+// end ends the trace, if there is one. unfinished is the reason if the move has not completed.
 func (t *moveTrace) end(unfinished string) {
 	if t.move == nil {
 		return

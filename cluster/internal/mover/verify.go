@@ -12,9 +12,9 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// checkpoint is where a move's target and a leader are to be compared.
+// checkpoint is the log entry, called a mark, at which a move's destination and the leader are compared.
 type checkpoint struct {
-	of    string // the move, and the leader in its term: after a change of leader there is another mark
+	of    string // identifies the move, the leader and its term; a new leader requires a new mark
 	token string
 	index uint64
 }
@@ -25,7 +25,7 @@ type Verifier struct {
 	mark  checkpoint // the latest
 }
 
-// Verify compares what a move's target and the leader hold at one entry.
+// Verify compares the hashes of the destination and the leader at the same entry, and advances x if they are equal.
 func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Move, v *wire.GroupView) error {
 	nodes := []string{v.Leader, x.To}
 	if of := fmt.Sprintf("%s-%d-%s-%d", m.Plan.ID, x.Shard, v.Leader, v.Term); c.mark.of != of {
@@ -34,7 +34,7 @@ func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Mo
 		if err != nil {
 			return err
 		}
-		if d := wire.Decode(b); len(b) > 0 { // empty: a node of an earlier version
+		if d := wire.Decode(b); len(b) > 0 { // an older version does not return the index
 			next.index = d.Uvarint()
 			if err := d.End(); err != nil {
 				return err
@@ -57,8 +57,8 @@ func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Mo
 	return nil
 }
 
-// hashOf asks a node for its hash at the mark. If it has come past the mark without one,
-// there is to be another mark.
+// hashOf requests a node's hash at the mark. If the node has passed the mark without one, the next Verify proposes
+// a new mark.
 func (c *Verifier) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
 	b, err := c.Peers.Call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))
 	if err != nil {

@@ -7,34 +7,34 @@ import (
 	"sync"
 )
 
-// AddressBook knows at which addresses nodes listen. Raft and the links know nodes by name
-// alone, so that a node may come back at another address.
+// AddressBook maps node names to addresses. Raft and the links identify nodes only by name, so a node can restart
+// at another address.
 type AddressBook struct {
-	seeds map[string]string // of the options; immutable
+	seeds map[string]string // from the options; immutable
 	mu    struct {
 		sync.Mutex
-		said   map[string]string // by a node itself, when it last connected to this one
-		listed map[string]string // by the cluster's map
-		// hints holds the addresses that each source last reported; see node_discover.go.
+		greeted map[string]string // from the node's latest greeting
+		listed  map[string]string // from the cluster map
+		// hints holds the addresses that each source last reported; see ../../node_discover.go.
 		hints map[string]map[string]string
 	}
 }
 
+// NewAddressBook returns an AddressBook that starts with the configured addresses.
 func NewAddressBook(seeds map[string]string) *AddressBook {
 	b := &AddressBook{seeds: seeds}
-	b.mu.said, b.mu.listed, b.mu.hints = map[string]string{}, map[string]string{}, map[string]map[string]string{}
+	b.mu.greeted, b.mu.listed, b.mu.hints = map[string]string{}, map[string]string{}, map[string]map[string]string{}
 	return b
 }
 
-// Lookup returns where a node may listen, the best guess first. What is not a node's name
-// is an address.
+// Lookup returns the addresses of a node, the most likely first. A host:port is returned as it is.
 func (b *AddressBook) Lookup(name string) []string {
 	if strings.Contains(name, ":") {
 		return []string{name}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	known := []string{b.mu.said[name], b.mu.listed[name], b.seeds[name]}
+	known := []string{b.mu.greeted[name], b.mu.listed[name], b.seeds[name]}
 	for _, source := range slices.Sorted(maps.Keys(b.mu.hints)) {
 		known = append(known, b.mu.hints[source][name])
 	}
@@ -47,10 +47,11 @@ func (b *AddressBook) Lookup(name string) []string {
 	return out
 }
 
+// SetGreeted records the address that a node has sent in its greeting.
 func (b *AddressBook) SetGreeted(name, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.mu.said[name] = addr
+	b.mu.greeted[name] = addr
 }
 
 // SetHints replaces the addresses that a source has reported.
@@ -65,11 +66,12 @@ func (b *AddressBook) SetHints(source string, addresses map[string]string) {
 func (b *AddressBook) Advertised(name, addr string) map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	addresses := maps.Clone(b.mu.said)
+	addresses := maps.Clone(b.mu.greeted)
 	addresses[name] = addr
 	return addresses
 }
 
+// SetListed records the address of a node in the cluster map.
 func (b *AddressBook) SetListed(name, addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

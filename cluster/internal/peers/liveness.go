@@ -10,17 +10,17 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// A node that is cut off can't know it from its groups alone: it waits for a leader, as a sound
-// node does during an election. So it asks the other nodes for a sign of life while
+// A partitioned node cannot detect the partition from its groups: it waits for a leader, as a healthy node does
+// during an election. It therefore probes the other nodes while
 //
-//  1. a group here has no leader, or
-//  2. something here has waited for longer than a commit takes.
+//  1. a local replica has no leader, or
+//  2. a request has waited for longer than a commit normally takes.
 //
-// What waits for a group of which no majority answers is told so, long before its time is over. It
-// then goes to another node.
+// A request for a group without a reachable quorum then fails long before its timeout, and the client can try
+// another node.
 //
-// A partition may cut the connection of two nodes and leave all others. So what was sent to a node
-// that has fallen silent is sent again: via a peer, if that node still leads.
+// A partition may also separate only two nodes. Writes that were sent to a silent node are therefore sent again,
+// through a third node if the silent one still leads.
 
 // Groups describes the Raft groups. Its methods must be safe for concurrent use, and must not block.
 type Groups interface {
@@ -29,36 +29,36 @@ type Groups interface {
 	Leaderless() bool          // whether a local replica knows no leader
 }
 
-// Liveness tells which of the other nodes answer this one.
+// Liveness tracks which other nodes respond to this one.
 type Liveness struct {
 	pool    *Pool
 	groups  Groups
 	timeout time.Duration
-	wake    chan struct{} // something begins to wait
+	wake    chan struct{} // signals a new waiter
 	mu      struct {
 		sync.Mutex
-		waiting  map[*waiter]struct{}
-		since    time.Time            // since when the others are asked; zero: they are not
-		answered map[string]time.Time // when a node answered last
-		probed   map[string]bool      // nodes that have a question to answer
+		waiting   map[*waiter]struct{}
+		since     time.Time            // when probing began; zero while there is none
+		responded map[string]time.Time // the last response of each node
+		probed    map[string]bool      // nodes with a probe in flight
 	}
 }
 
-// waiter is something that waits for a majority of each of some groups.
+// waiter is a request that requires a quorum of each of some groups.
 type waiter struct {
 	groups []uint64
 	end    context.CancelCauseFunc
 }
 
+// NewLiveness returns a Liveness that considers a node unresponsive after timeout.
 func NewLiveness(pool *Pool, groups Groups, timeout time.Duration) *Liveness {
 	l := &Liveness{pool: pool, groups: groups, timeout: timeout, wake: make(chan struct{}, 1)}
-	l.mu.waiting, l.mu.answered, l.mu.probed = map[*waiter]struct{}{}, map[string]time.Time{}, map[string]bool{}
+	l.mu.waiting, l.mu.responded, l.mu.probed = map[*waiter]struct{}{}, map[string]time.Time{}, map[string]bool{}
 	return l
 }
 
-// WithQuorum returns a context that ends, its cause being ErrNoQuorum, when this node
-// is found to reach no majority of one of the groups, a little after the call at the
-// earliest.
+// WithQuorum returns a context with a timeout. It is also cancelled, with the cause ErrNoQuorum, when this node
+// cannot reach a quorum of one of the groups. That check starts after half the liveness timeout.
 func (l *Liveness) WithQuorum(ctx context.Context, wait time.Duration, groups []uint64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	cctx, end := context.WithCancelCause(ctx)
@@ -85,7 +85,7 @@ func (l *Liveness) WithQuorum(ctx context.Context, wait time.Duration, groups []
 	}
 }
 
-// Run is the goroutine that asks for signs of life while there is a reason to, until ctx ends.
+// Run probes the other nodes whenever that is necessary, until ctx ends.
 func (l *Liveness) Run(ctx context.Context) {
 	next := time.NewTimer(l.timeout)
 	defer next.Stop()
@@ -122,13 +122,13 @@ func (l *Liveness) waiters() map[*waiter]struct{} {
 	return out
 }
 
-// probeAll asks every node that has nothing to answer yet, if there is a reason to.
+// probeAll probes every node that has no probe in flight, if there is a reason or a waiter.
 func (l *Liveness) probeAll(ctx context.Context, reason bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !reason && len(l.mu.waiting) == 0 {
 		l.mu.since = time.Time{}
-		clear(l.mu.answered)
+		clear(l.mu.responded)
 		return false
 	}
 	if l.mu.since.IsZero() {
@@ -152,11 +152,11 @@ func (l *Liveness) probe(ctx context.Context, name string) {
 	defer l.mu.Unlock()
 	l.mu.probed[name] = false
 	if err == nil {
-		l.mu.answered[name] = time.Now()
+		l.mu.responded[name] = time.Now()
 	}
 }
 
-// lacksQuorum tells whether no majority of a group's voters has answered for as long as the timeout.
+// lacksQuorum reports whether too many voters of a group are unresponsive to form a quorum.
 func (l *Liveness) lacksQuorum(id uint64) bool {
 	voters := l.groups.Voters(id)
 	missing := len(voters)/2 + 1
@@ -168,13 +168,13 @@ func (l *Liveness) lacksQuorum(id uint64) bool {
 	return len(voters) > 0 && missing > 0
 }
 
-// Unresponsive tells whether another node has given no sign of life for as long as the timeout,
-// although it was asked for one. One that works on a request gives it.
+// Unresponsive reports whether another node has not responded to probes for the timeout. A node that is only busy
+// with a request still responds.
 func (l *Liveness) Unresponsive(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.mu.since.IsZero() && time.Since(l.mu.since) >= l.timeout && time.Since(l.mu.answered[name]) >= l.timeout
+	return !l.mu.since.IsZero() && time.Since(l.mu.since) >= l.timeout && time.Since(l.mu.responded[name]) >= l.timeout
 }
 
-// ErrNoQuorum: this node reaches no majority of a group.
+// ErrNoQuorum means that this node cannot reach a quorum of a group.
 var ErrNoQuorum = fmt.Errorf("%w: this node cannot reach a quorum of the nodes that store the data", model.ErrUnavailable)

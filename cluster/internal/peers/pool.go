@@ -12,27 +12,28 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Pool are the ways to the other nodes, by name. Each has two links, which are made when they are
-// first asked for, and connect again by themselves.
+// Pool holds the links to the other nodes, by name. Each node has two links, which are created on first use and
+// reconnect automatically.
 type Pool struct {
 	me      string          // this node
 	ctx     context.Context // ends all links
-	wg      *sync.WaitGroup // of the node, which joins them
+	wg      *sync.WaitGroup // tracks the goroutines of the links
 	options *rpc.LinkOptions
-	here    Handler // answers what this node asks itself
+	local   Handler // handles this node's requests to itself
 	mu      struct {
 		sync.Mutex
 		links map[string]*rpc.Link
-		bulks map[string]*rpc.Link // for what is large, so that it keeps nothing else waiting
+		bulks map[string]*rpc.Link // for large messages, so that they delay no others
 		stop  map[*rpc.Link]context.CancelFunc
 	}
 }
 
-// Handler starts the work of a request and returns. It calls respond once, when that is done.
+// Handler starts to process a request and returns without blocking. It calls respond exactly once.
 type Handler func(ctx context.Context, from *rpc.Wire, m *rpc.Message, respond func([]byte, error))
 
-func NewPool(ctx context.Context, wg *sync.WaitGroup, me string, o *rpc.LinkOptions, here Handler) *Pool {
-	p := &Pool{me: me, ctx: ctx, wg: wg, options: o, here: here}
+// NewPool returns the pool of the node named me. Its links run until ctx ends.
+func NewPool(ctx context.Context, wg *sync.WaitGroup, me string, o *rpc.LinkOptions, local Handler) *Pool {
+	p := &Pool{me: me, ctx: ctx, wg: wg, options: o, local: local}
 	p.mu.links, p.mu.bulks, p.mu.stop = map[string]*rpc.Link{}, map[string]*rpc.Link{}, map[*rpc.Link]context.CancelFunc{}
 	return p
 }
@@ -67,13 +68,13 @@ func (p *Pool) linkIn(links map[string]*rpc.Link, to string, bulk bool) *rpc.Lin
 		if ctx.Err() == nil {
 			p.wg.Go(func() { l.Run(ctx) })
 		} else {
-			l.Run(ctx) // which has ended: nobody is to wait for it
+			l.Run(ctx) // returns immediately, and makes all requests fail
 		}
 	}
 	return l
 }
 
-// links returns the links on which requests go.
+// links returns the links, except those for large messages.
 func (p *Pool) links() []*rpc.Link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,7 +84,7 @@ func (p *Pool) links() []*rpc.Link {
 // Reachable reports whether another node responds on its link.
 func (p *Pool) Reachable(name string) bool { return p.Link(name).Answers() }
 
-// Connected returns those that answer on their links.
+// Connected returns the names of the reachable nodes.
 func (p *Pool) Connected() (names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,15 +96,14 @@ func (p *Pool) Connected() (names []string) {
 	return names
 }
 
-// PingAll keeps the result of connected current, because a hung peer is noticed only when it is sent a
-// request.
+// PingAll keeps the result of Connected current, because a hung peer is noticed only when it is sent a request.
 func (p *Pool) PingAll() {
 	for _, l := range p.links() {
 		l.Ping()
 	}
 }
 
-// Reconnect ends the connections, so that new ones say what has become known.
+// Reconnect closes all connections, so that the links send a new greeting.
 func (p *Pool) Reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -114,13 +114,13 @@ func (p *Pool) Reconnect() {
 	}
 }
 
-// Call asks a node, which may be this one.
+// Call sends a request to a node, which may be this one, and returns the response.
 func (p *Pool) Call(ctx context.Context, name string, k rpc.Kind, id uint64, data []byte) ([]byte, error) {
 	if name != p.me {
 		return p.Link(name).Call(ctx, k, id, data)
 	}
 	ch := make(chan rpc.Reply, 1)
-	p.here(ctx, nil, &rpc.Message{Kind: k, Group: id, Data: data}, func(b []byte, err error) { ch <- rpc.Reply{Data: b, Err: err} })
+	p.local(ctx, nil, &rpc.Message{Kind: k, Group: id, Data: data}, func(b []byte, err error) { ch <- rpc.Reply{Data: b, Err: err} })
 	select {
 	case r := <-ch:
 		return r.Data, r.Err
@@ -129,14 +129,14 @@ func (p *Pool) Call(ctx context.Context, name string, k rpc.Kind, id uint64, dat
 	}
 }
 
-// Progress is what a member says of itself in one group.
+// Progress is the state of a node's replica of one group.
 type Progress struct {
 	Term     uint64
-	Applied  uint64 // entries that its state machine has seen
-	Draining bool   // it wants no leadership
+	Applied  uint64 // index of the last applied entry
+	Draining bool   // the node does not accept leadership
 }
 
-// Progress asks a node how far it is in each of the groups.
+// Progress requests the state of another node's replica of each group.
 func (p *Pool) Progress(ctx context.Context, name string, groups ...uint64) ([]Progress, error) {
 	b, err := p.Link(name).Call(ctx, rpc.KindTerms, 0, wire.PutUvarints(nil, groups...))
 	if err != nil {
@@ -150,6 +150,7 @@ func (p *Pool) Progress(ctx context.Context, name string, groups ...uint64) ([]P
 	return out, d.End()
 }
 
+// Without returns a copy of names that omits name.
 func Without(names []string, name string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(x string) bool { return x == name })
 }

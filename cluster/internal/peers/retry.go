@@ -5,15 +5,17 @@ import (
 	"time"
 )
 
-const AttemptWait = time.Second // for an answer, if no leader is known; doubles
+// Timeouts of requests to other nodes.
+const (
+	// AttemptWait is the timeout of one attempt. It is well below the commit timeout, which leaves time to try
+	// another node.
+	AttemptWait = time.Second
+	ChangeWait  = 5 * time.Second       // for one change of a group's members
+	HelloWait   = time.Second           // for the response to a hello
+	RetryWait   = 20 * time.Millisecond // between attempts
+)
 
-const ChangeWait = 5 * time.Second // for one change of a group's members
-
-const HelloWait = time.Second // for who a node is
-
-const RetryWait = 20 * time.Millisecond // between attempts; see also retryDelay
-
-// Pause waits a little before a try again; an error if ctx ends first.
+// Pause waits for RetryWait. It returns the cause of ctx if that ends first.
 func Pause(ctx context.Context) error {
 	select {
 	case <-time.After(RetryWait):

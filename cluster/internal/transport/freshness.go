@@ -7,33 +7,34 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
-// Clock is the time by which a node tells how old its data is. It goes on while the machine is
-// suspended, which time.Since does not: what was fresh before is old when it wakes. What judges
-// whether somebody is silent, or a disk hangs, goes by time.Since: nobody was to be heard then.
+// Clock measures the age of a node's data. Unlike time.Since, it advances while the machine is suspended, so data
+// is stale after a resume. Timeouts for peers and disks use time.Since instead, because neither can respond during
+// a suspension.
 type Clock struct {
 	start  time.Time
-	from   time.Duration // passed, at start
+	from   time.Duration // the result of passed at start
 	passed func() time.Duration
 }
 
+// NewClock returns a Clock that advances with passed, which is normally clock.SinceBoot.
 func NewClock(passed func() time.Duration) *Clock {
 	return &Clock{start: time.Now().Round(0), from: passed(), passed: passed}
 }
 
+// Now returns a time that is comparable only with others from this clock.
 func (a *Clock) Now() time.Time { return a.start.Add(a.passed() - a.from) }
 
 // freshness tracks how old a follower's state may be.
 type freshness struct {
 	mu struct {
 		sync.Mutex
-		at      time.Time // everything that was committed then is here
-		nextAt  time.Time // what was committed then
-		nextIdx uint64    // lies within this index
+		at      time.Time // all entries that were committed at this time have been applied
+		nextAt  time.Time // the next value of at, or zero
+		nextIdx uint64    // the index that must be applied for nextAt
 	}
 }
 
-// observe notes that all which was committed at a time lies within an index. What is known of a
-// later time stays known.
+// observe records that an index covers all entries that were committed at a time. It ignores outdated times.
 func (f *freshness) observe(at time.Time, committed, consumed uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,10 +13,9 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// Raft has a goroutine for each group and follower. Each sends ten heartbeats in the time in which
-// the follower wants to hear one, by a timer of its own. Here they wait for the node's heartbeat
-// ticker, which is the same for all groups, and go out together: one frame to a peer, answered in
-// one. So an idle node is woken only by its ticker and by those of the others.
+// Raft has a goroutine and a timer for each group and follower, and sends ten heartbeats per timeout. Here, the
+// heartbeats wait for the node's Ticker, which all groups share, and go to each peer in one frame with one
+// response. An idle node is therefore woken only by its own ticker and those of its peers.
 
 // Ticker runs functions at the multiples of a period. It is idle while none is scheduled.
 type Ticker struct {
@@ -28,6 +27,7 @@ type Ticker struct {
 	}
 }
 
+// NewTicker returns a Ticker with the given period.
 func NewTicker(every time.Duration) *Ticker {
 	return &Ticker{Period: every, start: time.Now()}
 }
@@ -62,12 +62,12 @@ func (b *Ticker) tick() {
 	}
 }
 
-// isHeartbeat tells the requests of Raft's heartbeat loop, which say nothing of the log.
+// isHeartbeat reports whether a request is from Raft's heartbeat loop. Such requests have no log position.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return len(r.Entries) == 0 && r.PrevLogEntry == 0 && r.LeaderCommitIndex == 0
 }
 
-// followers is what a leader has told each follower, and heard from it.
+// followers is what a leader has sent to each follower and received from it.
 type followers struct {
 	mu struct {
 		sync.Mutex
@@ -76,14 +76,14 @@ type followers struct {
 }
 
 type followerState struct {
-	committed uint64    // the newest commit index that it was told
-	before    uint64    // the newest at the last heartbeat
-	term      uint64    // of the last heartbeat that it answered
-	sent      time.Time // when that was sent
-	echo      wire.Echo // what its answer said
+	committed uint64    // the highest commit index that was sent
+	before    uint64    // the commit index at the previous heartbeat
+	term      uint64    // of the last acknowledged heartbeat
+	sent      time.Time // when that heartbeat was sent
+	echo      wire.Echo // from its response
 }
 
-// change calls fn with what is known of a follower.
+// change calls fn with the state of a follower, while holding the lock.
 func (t *followers) change(name raft.ServerAddress, fn func(*followerState)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,19 +98,19 @@ func (t *followers) change(name raft.ServerAddress, fn func(*followerState)) {
 	fn(f)
 }
 
-// noteCommit notes that a follower is told a commit index.
+// noteCommit records that a commit index is being sent to a follower.
 func (t *followers) noteCommit(to raft.ServerAddress, index uint64) {
 	t.change(to, func(f *followerState) { f.committed = max(f.committed, index) })
 }
 
-// Announced tells whether a follower has been told this commit index.
+// Announced reports whether this or a later commit index has been sent to a follower.
 func (t *Transport) Announced(to raft.ServerAddress, index uint64) (knows bool) {
 	t.followers.change(to, func(f *followerState) { knows = f.committed >= index })
 	return knows
 }
 
-// claimIdleCommit tells whether this commit index is that of the last heartbeat, and a follower has
-// not been told it. From then on the follower counts as told.
+// claimIdleCommit reports whether the commit index is unchanged since the previous heartbeat, and has not been sent
+// to a follower. If so, the caller must send it.
 func (t *followers) claimIdleCommit(to raft.ServerAddress, index uint64) (news bool) {
 	t.change(to, func(f *followerState) {
 		if news = index > f.committed && index == f.before; news {
@@ -121,8 +121,8 @@ func (t *followers) claimIdleCommit(to raft.ServerAddress, index uint64) (news b
 	return news
 }
 
-// FollowedUntil returns the newest time at which a majority of these voters, me among them, was
-// sure to follow the leader of this term; zero if none has answered it yet.
+// FollowedUntil returns the latest time at which a quorum of the voters certainly followed this node as the leader
+// of a term. It returns the zero time if no quorum has responded yet.
 func (t *Transport) FollowedUntil(voters []raft.Server, term uint64, now time.Time) time.Time {
 	t.followers.mu.Lock()
 	defer t.followers.mu.Unlock()
@@ -143,14 +143,13 @@ func (t *Transport) FollowedUntil(voters []raft.Server, term uint64, now time.Ti
 	return times[len(times)/2]
 }
 
-// A heartbeat consists of Raft's request, the leader's commit index, and the echo: the follower's
-// own time, as its last answer gave it. All that was committed at that time lies within the index,
-// however long the heartbeat was on its way. By that a follower knows how fresh it is.
+// A heartbeat consists of Raft's request, the leader's commit index, and the echo, which is the follower's own time
+// from its last response. The index covers all entries that were committed at that time, however long the heartbeat
+// was delayed. The follower derives its staleness from that.
 //
-// This rests on the two nodes, neither of which was in a later term at that time. Of three or four
-// voters no majority is without both. Two cases are weaker: more voters, and a follower without a
-// vote. Then a leader that has been overruled may not know it yet, for the time of its lease at
-// most. Only the metadata has such members, and no sample is read of that.
+// This holds because neither node was in a later term at that time, and every quorum of three or four voters
+// includes one of the two. With more voters, or for a non-voter, a deposed leader may be wrong for up to its lease.
+// Only the metadata group has such members, and it stores no samples.
 
 // HeartbeatsHeld is the number of heartbeats that may be sent before Raft receives a response.
 const HeartbeatsHeld = 2
@@ -241,13 +240,12 @@ func (h *heartbeat) receive(b []byte, err error) {
 	h.done <- nil
 }
 
-// receiveHeartbeat handles a heartbeat on the connection's reader if this node is a follower in the
-// heartbeat's term. That writes nothing to disk, and does not wait for Raft's main goroutine, which may be
-// writing. Any other heartbeat changes the state and the term, and is left to the main goroutine. Otherwise
+// receiveHeartbeat handles a heartbeat on the connection's reader if this node is a follower in the heartbeat's
+// term. That writes nothing to disk, and does not wait for Raft's main goroutine, which may be writing. Any other
+// heartbeat changes the state and the term, and is left to the main goroutine. Otherwise
 //
-//  1. a leader that waits for something to do would make its next entry in the term of the one that
-//     overruled it, and
-//  2. a follower's term could fall back behind one in which the main goroutine has just voted.
+//  1. an idle leader would create its next entry in the term of its successor, and
+//  2. a follower's term could fall below one in which the main goroutine has just voted.
 func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error)) {
 	req := d.AppendRequest()
 	committed, echoed := d.Uvarint(), d.Echo()

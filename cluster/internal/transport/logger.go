@@ -8,13 +8,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logger passes Raft's messages to slog, quieter than Raft rates them: what is an
-// error to each of many groups is one node that is away, of which status tells.
+// logger passes Raft's messages to slog at the debug level. One node that is down would otherwise cause an error in
+// each of many groups, although the cluster status already reports it.
 type logger struct {
-	hclog.Logger // what Raft does not call
+	hclog.Logger // the methods that Raft does not call
 	to           *slog.Logger
 }
 
+// NewLogger returns a logger for raft.Config.
 func NewLogger(to *slog.Logger) hclog.Logger { return &logger{hclog.NewNullLogger(), to} }
 
 func (l *logger) log(level slog.Level, msg string, args []any) {

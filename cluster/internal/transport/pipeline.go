@@ -13,15 +13,13 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 )
 
-// Raft counts the entries that go to a follower at once, and not their bytes. Of requests to write
-// that are large they would be more than a frame holds, and keep heartbeats and the follower's
-// signs of life waiting for as long as they take.
+// Raft limits the number of entries per request, but not their size. Large entries would exceed the maximum frame
+// size, and delay heartbeats and their responses.
 
-// maxAppendBytes is how many bytes of entries go to a follower in one message; an entry that has more
-// goes alone.
+// maxAppendBytes is the maximum size of the entries in one message. A larger entry is sent individually.
 const maxAppendBytes = 4 << 20
 
-// batchPrefix returns how many of the first entries go together, and their size.
+// batchPrefix returns how many of the first entries fit into one message, and their size.
 func batchPrefix(entries []*raft.Log) (n, size int) {
 	for ; n < len(entries) && (n == 0 || size+len(entries[n].Data) <= maxAppendBytes); n++ {
 		size += len(entries[n].Data)
@@ -29,25 +27,25 @@ func batchPrefix(entries []*raft.Log) (n, size int) {
 	return n, size
 }
 
-// splitRequest returns a request as several of which each follows on the one before. None tells that
-// more is committed than it brings but the last: what the follower has behind it may be overruled.
+// splitRequest splits a request into consecutive ones that each fit into a message. Only the last may have a commit
+// index beyond its entries, because the follower's later entries may conflict with the leader's.
 func splitRequest(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 	var out []*raft.AppendEntriesRequest
 	rest := *r
 	for {
 		n, _ := batchPrefix(rest.Entries)
-		piece := rest
-		out = append(out, &piece)
+		part := rest
+		out = append(out, &part)
 		if n == len(rest.Entries) {
 			return out
 		}
 		last := rest.Entries[n-1]
-		piece.Entries, piece.LeaderCommitIndex = rest.Entries[:n], min(rest.LeaderCommitIndex, last.Index)
+		part.Entries, part.LeaderCommitIndex = rest.Entries[:n], min(rest.LeaderCommitIndex, last.Index)
 		rest.Entries, rest.PrevLogEntry, rest.PrevLogTerm = rest.Entries[n:], last.Index, last.Term
 	}
 }
 
-// appendFuture is a request on its way in a pipeline, and what becomes of it.
+// appendFuture is a request in flight in a pipeline.
 type appendFuture struct {
 	start time.Time
 	args  *raft.AppendEntriesRequest
@@ -56,11 +54,11 @@ type appendFuture struct {
 	err   error
 	mu    struct {
 		sync.Mutex
-		open int // pieces without an answer
+		open int // parts without a response
 	}
 }
 
-// addResponse takes in the answer to a piece: the follower has the entries if it has taken all.
+// addResponse merges the response to one part. The request succeeds only if all parts do.
 func (f *appendFuture) addResponse(b []byte, err error) {
 	var r raft.AppendEntriesResponse
 	if err == nil {
@@ -93,7 +91,7 @@ func (f *appendFuture) Request() *raft.AppendEntriesRequest { return f.args }
 // Response implements raft.AppendFuture.
 func (f *appendFuture) Response() *raft.AppendEntriesResponse { return f.resp }
 
-// pipelines is the pipelines of a group.
+// pipelines holds the open pipelines of a group.
 type pipelines struct {
 	mu struct {
 		sync.Mutex
@@ -132,8 +130,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	return p, nil
 }
 
-// pipeline sends appends without waiting for their answers, which it delivers in the
-// order of the requests.
+// pipeline sends entries without waiting for the responses, which it delivers in request order.
 type pipeline struct {
 	trans    *Transport
 	target   raft.ServerAddress
@@ -142,8 +139,8 @@ type pipeline struct {
 	group    uint64
 	inFlight chan *appendFuture
 	ready    chan raft.AppendFuture
-	capacity *semaphore.Weighted // for bytes of entries on their way
-	ctx      context.Context     // until it is closed
+	capacity *semaphore.Weighted // limits the bytes in flight
+	ctx      context.Context     // ends with Close
 	cancel   context.CancelFunc
 }
 
@@ -163,13 +160,13 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	p.trans.followers.noteCommit(p.target, args.LeaderCommitIndex)
 	ps := splitRequest(args)
 	f.mu.open, resp.Success = len(ps), true
-	for _, piece := range ps {
-		_, size := batchPrefix(piece.Entries)
+	for _, part := range ps {
+		_, size := batchPrefix(part.Entries)
 		size = min(size, maxInFlight)
 		if p.capacity.Acquire(p.ctx, int64(size)) != nil {
 			return nil, raft.ErrPipelineShutdown
 		}
-		put := func(dst []byte) []byte { return wire.PutAppendRequest(wire.PutBytes(dst, p.id), piece) }
+		put := func(dst []byte) []byte { return wire.PutAppendRequest(wire.PutBytes(dst, p.id), part) }
 		p.link.Send(&rpc.Message{Kind: rpc.KindAppend, Group: p.group, Put: put}, nil, func(b []byte, err error) {
 			p.capacity.Release(int64(size))
 			f.addResponse(b, err)
@@ -178,9 +175,8 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	return f, nil
 }
 
-// deliver delivers the answers. One that failed is delivered too, and ends the pipeline:
-// its response says no success, after which Raft reads no more, and must not go on to
-// send until there is no room.
+// deliver passes the responses to Raft. A failure is delivered too, and closes the pipeline: Raft stops reading
+// after it, and would otherwise keep sending until it blocks.
 func (p *pipeline) deliver() {
 	for {
 		var f *appendFuture
@@ -196,7 +192,7 @@ func (p *pipeline) deliver() {
 		}
 		if f.err == nil {
 			if f.err = p.trans.awaitLocalSync(f.args); f.err != nil {
-				f.resp.Success = false // Raft goes by this alone
+				f.resp.Success = false // Raft ignores the error
 			}
 		}
 		select {

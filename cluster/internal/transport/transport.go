@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	rpcQueue    = 256      // requests of one group that wait for its Raft
-	pipelineCap = 128      // appends of one group to one peer under way
-	maxInFlight = 16 << 20 // bytes of entries in them
+	rpcQueue    = 256      // maximum number of requests that wait for a group's Raft
+	pipelineCap = 128      // maximum number of appends in flight per group and peer
+	maxInFlight = 16 << 20 // maximum size of their entries
 )
 
 // Timeouts of Raft requests.
@@ -121,7 +121,8 @@ func (t *Transport) call(target raft.ServerAddress, wait time.Duration, k rpc.Ki
 	return wire.Decode(b), err
 }
 
-// AppendEntries implements raft.Transport. Raft goes by the entries that args has left afterwards.
+// AppendEntries implements raft.Transport. It removes the entries that do not fit into one message from args, which
+// Raft reads afterwards.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) && !t.replica.Stalled() {
 		return t.sendHeartbeat(id, target, args, resp)
@@ -149,8 +150,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return err
 }
 
-// awaitLocalSync waits until this node's own log holds the entries of a request that a follower
-// has answered; see raftlog.Store.WaitSynced.
+// awaitLocalSync waits until the local log has synced the entries that a follower has acknowledged. See
+// raftlog.Store.WaitSynced.
 func (t *Transport) awaitLocalSync(args *raft.AppendEntriesRequest) error {
 	if n := len(args.Entries); n > 0 {
 		return t.log.WaitSynced(args.Entries[n-1].Index)
@@ -184,8 +185,8 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	return d.End()
 }
 
-// InstallSnapshot implements raft.Transport. The data is a manifest, not the blocks,
-// which the follower fetches before it answers: it may take as long as that takes.
+// InstallSnapshot implements raft.Transport. The data is only a manifest. The follower fetches the blocks before it
+// responds, so there is no timeout.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	body, err := io.ReadAll(data)
 	if err != nil {
@@ -210,7 +211,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 	return d.End()
 }
 
-// Receive hands a peer's request to this group's Raft.
+// Receive passes a peer's request to Raft without blocking. It calls respond exactly once.
 func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 	d := wire.Decode(m.Data)
 	if id := raft.ServerID(d.Bytes()); id != t.host.ID && !d.Bad {
@@ -271,12 +272,10 @@ func (t *Transport) Receive(m *rpc.Message, respond func([]byte, error)) {
 	go t.forwardResponse(answers, respond)
 }
 
-// wellFormed tells whether a request can come from a leader that led all the time, over a log that
-// stayed.
+// wellFormed reports whether a request can have been built by a leader whose log did not change meanwhile.
 //
-// Raft reads the log entry by entry, in a goroutine that goes on for a moment when the leader is
-// overruled. Then the first entries may be the leader's own, and those behind them what the next
-// leader made of its log. Or an entry is gone behind a flush.
+// Raft reads the log entry by entry, in a goroutine that continues briefly after the leader is deposed. The first
+// entries may then be its own, and the later ones its successor's. A flush may also remove an entry.
 func wellFormed(r *raft.AppendEntriesRequest) bool {
 	term := r.PrevLogTerm
 	for _, e := range r.Entries {
@@ -288,7 +287,7 @@ func wellFormed(r *raft.AppendEntriesRequest) bool {
 	return term <= r.Term
 }
 
-// queue hands a request to Raft's main goroutine; false if too many wait for that.
+// queue passes a request to Raft's main goroutine. It returns false if the queue is full.
 func (t *Transport) queue(toRaft raft.RPC) bool {
 	select {
 	case t.rpcs <- toRaft:
@@ -298,9 +297,8 @@ func (t *Transport) queue(toRaft raft.RPC) bool {
 	}
 }
 
-// forwardResponse waits for Raft's answer and sends it. Raft answers nothing once it has been
-// shut down; then the peer is told so, which would wait for ever on a connection that
-// other groups keep alive.
+// forwardResponse waits for Raft's response and sends it. After a shutdown Raft never responds, so an error is sent
+// instead. The peer would otherwise wait indefinitely, because other groups keep the connection alive.
 func (t *Transport) forwardResponse(answers <-chan raft.RPCResponse, respond func([]byte, error)) any {
 	var a raft.RPCResponse
 	select {
@@ -337,16 +335,16 @@ func (t *Transport) rejectsVote(command any) bool {
 	return false
 }
 
-// Campaign makes this node's Raft stand for election, as a leader does that hands over.
+// Campaign starts an election immediately, as in a leadership transfer.
 func (t *Transport) Campaign() {
 	toRaft := raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax,
 		ID: []byte(t.host.ID), Addr: []byte(t.host.Peers.Self())}}, RespChan: make(chan raft.RPCResponse, 1)}
-	_ = t.queue(toRaft) // if it is busy the heartbeat decides
+	_ = t.queue(toRaft) // if Raft is busy, the heartbeat timeout starts the election
 }
 
-// Announce tells a follower that an entry of ours is committed. The message is an
-// ordinary one of the protocol: in the entry's term we were the leader, and a follower
-// that has the entry has all before it.
+// Announce notifies a follower that an entry is committed. This node must have created the entry as the leader. The
+// message is then an ordinary AppendEntries request of the entry's term, because a follower that has the entry also
+// has all earlier ones.
 func (t *Transport) Announce(at raftlog.Position, to raft.Server) {
 	t.followers.noteCommit(to.Address, at.Index)
 	req := &raft.AppendEntriesRequest{

@@ -8,8 +8,7 @@ import (
 	"github.com/strandline-db/strandline/wal/varint"
 )
 
-// Messages are uvarints, byte strings behind their length, and flags, in the order
-// of the fields below; the kind of the message says which they are.
+// A message is a sequence of uvarints, length-prefixed byte strings and flags. Its rpc.Kind determines the fields.
 
 func PutBytes[T ~[]byte | ~string](dst []byte, b T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
@@ -22,13 +21,13 @@ func PutBool(dst []byte, b bool) []byte {
 	return append(dst, 0)
 }
 
-// Decoder reads a message. After the first fault every call returns zero.
+// Decoder reads a message. After the first error, every method returns a zero value.
 type Decoder struct{ varint.Reader }
 
-// Decode returns a decoder of a message. What it returns aliases that.
+// Decode returns a decoder for a message. Decoded byte slices alias b.
 func Decode(b []byte) *Decoder { return &Decoder{varint.Reader{B: b}} }
 
-// Count is an uvarint that fits an int on every machine, so that it is not below zero.
+// Count decodes a uvarint that is a non-negative int on every platform.
 func (d *Decoder) Count() int {
 	v := d.Uvarint()
 	if v > math.MaxInt32 {
@@ -40,7 +39,7 @@ func (d *Decoder) Count() int {
 
 func (d *Decoder) Bool() bool { return d.Byte() != 0 }
 
-// End fails if the message was malformed, or has more than was read.
+// End returns rpc.ErrMessage if the message was malformed or has unread bytes.
 func (d *Decoder) End() error {
 	if d.Bad || len(d.B) > 0 {
 		return rpc.ErrMessage
@@ -63,7 +62,7 @@ func PutShards(dst []byte, shards []int) []byte {
 	return dst
 }
 
-// Shards decodes shards, each named once: a reader holds each once.
+// Shards decodes a list of shards. It rejects duplicates, because a reader locks each shard once.
 func (d *Decoder) Shards() (shards []int) {
 	seen := map[int]bool{}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
@@ -90,7 +89,7 @@ func (d *Decoder) Strings() (list []string) {
 	return list
 }
 
-// seriesID reads the number of a series.
+// seriesID decodes the ID of a series in a feed.
 func (d *Decoder) seriesID() uint32 {
 	v := d.Uvarint()
 	if v > math.MaxUint32 {

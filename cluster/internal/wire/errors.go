@@ -7,25 +7,25 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// ErrRefused: the cluster is not in the state that the request needs.
+// ErrRefused is cluster.ErrRefused.
 var ErrRefused = errors.New("refused")
 
-// ErrIdentity: the data folder, or a peer, is not the one that belongs here.
+// ErrIdentity is cluster.ErrIdentity.
 var ErrIdentity = errors.New("cluster identity")
 
-// ErrNotLeader: a request for a group's leader went to another member.
+// ErrNotLeader means that a request for a group's leader went to another member.
 var ErrNotLeader = fmt.Errorf("%w: this node is not the leader of the Raft group", model.ErrUnavailable)
 
-// ErrNoReplica: a request for a group went to a node that has none of it.
+// ErrNoReplica means that a request for a group went to a node without a usable replica.
 var ErrNoReplica = fmt.Errorf("%w: this node has no replica of the Raft group", model.ErrUnavailable)
 
-// ErrBehind: a node is not yet what the next step of a change needs.
+// ErrBehind means that a node is not ready for the next step of a membership change.
 var ErrBehind = errors.New("the node has not caught up")
 
-// ErrLeaderUnreachable ends the waiting of replicas here that have not heard their leaders since it
-// began.
+// ErrLeaderUnreachable means that a replica receives no heartbeats, so another replica should serve the read.
 var ErrLeaderUnreachable = fmt.Errorf("%w: the leader of a shard has not been heard of", model.ErrUnavailable)
 
+// ErrNeedsObjects means that a read must be repeated with the mode ReadObjects.
 var ErrNeedsObjects = errors.New("the read requires the object store")
 
 // Unavailable returns a model.ErrUnavailable without that error's text, for causes other than unreachable

@@ -8,15 +8,15 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// A feed of shards at another node:
+// The messages of a feed from another node:
 //
-//	KindFeed:      uvarint number (the asker's choice, random), uvarint buffer, the shards,
-//	               matchers and most series as in KindSelect; flag, or nothing: it goes on where
-//	               another has ended
-//	   answer:     flag: too many series match; uvarint the node's life
+//	KindFeed:      uvarint number (random, chosen by the client), uvarint buffer, the shards,
+//	               matchers and series limit as in KindSelect; optional flag: the feed replaces
+//	               one that has ended
+//	   response:   flag: too many series match; uvarint the node's life
 //	KindFeedPoll:  uvarint number
-//	   answer:     flag: too many series match; uvarint the last nudge that it covers; batch
-//	KindFeedNudge: uvarint number, uvarint nudge, which ascends
+//	   response:   flag: too many series match; uvarint the last nudge that it covers; batch
+//	KindFeedNudge: uvarint number, uvarint nudge, which increases
 //	KindFeedClose: uvarint number
 //
 //	batch:  uvarint series, each: uvarint number, key
@@ -25,7 +25,7 @@ import (
 //	        varint cut, uvarint lost, flag: reset
 //	        uvarint shards, each: uvarint number, uvarint index applied
 //
-// A series' key comes once in a feed, before its first sample.
+// The key of a series is sent once per feed, before its first sample.
 
 func PutFeedBatch(dst []byte, b *model.FeedBatch, room int) []byte {
 	dst = PutUvarints(dst, uint64(len(b.Series)))

@@ -21,12 +21,12 @@ func GroupName(id uint64) string {
 	return fmt.Sprintf("shard %d", id)
 }
 
-// ServerID is how Raft knows a node.
+// ServerID returns the Raft ID of a node's incarnation.
 func ServerID(name, incarnation string) raft.ServerID {
 	return raft.ServerID(name + "@" + incarnation)
 }
 
-// NodeName returns the name in a Raft id.
+// NodeName returns the node name in a Raft ID.
 func NodeName(id raft.ServerID) string {
 	name, _, _ := strings.Cut(string(id), "@")
 	return name
@@ -36,21 +36,23 @@ func NodeName(id raft.ServerID) string {
 // It exceeds every other staleness, and nodes exchange it as is.
 const NeverFresh time.Duration = math.MaxInt64
 
-// GroupView is what a group's leader says of it.
+// GroupView is the response to rpc.KindConfig: the state of a group according to its leader.
 type GroupView struct {
 	Index    uint64       `json:"index"` // of the configuration
 	Term     uint64       `json:"term"`
-	Consumed uint64       `json:"consumed"` // by the leader's state machine
+	Consumed uint64       `json:"consumed"` // the last entry that the leader has applied
 	Leader   string       `json:"leader"`
 	Servers  []ServerView `json:"servers"`
 }
 
+// ServerView is a member of a group.
 type ServerView struct {
 	ID    raft.ServerID `json:"id"`
 	Node  string        `json:"node"`
 	Voter bool          `json:"voter"`
 }
 
+// Find returns the member with an ID, or nil.
 func (v *GroupView) Find(id raft.ServerID) *ServerView {
 	for i := range v.Servers {
 		if v.Servers[i].ID == id {
@@ -65,20 +67,21 @@ func (v *GroupView) VotesOn(name string) bool {
 	return slices.ContainsFunc(v.Servers, func(s ServerView) bool { return s.Voter && s.Node == name })
 }
 
+// Votes reports whether a member is a voter.
 func (v *GroupView) Votes(id raft.ServerID) bool {
 	s := v.Find(id)
 	return s != nil && s.Voter
 }
 
-// GroupChange is a change of a group's members. Only one of Add to Transfer is set.
+// GroupChange is the body of rpc.KindChange. Only one of the fields from Add to Transfer is set.
 type GroupChange struct {
-	Add      raft.ServerID `json:"add,omitempty"`     // without a vote
+	Add      raft.ServerID `json:"add,omitempty"`     // as a non-voter
 	Promote  raft.ServerID `json:"promote,omitempty"` // if it has caught up
 	Demote   raft.ServerID `json:"demote,omitempty"`
 	Remove   raft.ServerID `json:"remove,omitempty"`
-	Transfer string        `json:"transfer,omitempty"` // the leadership to a node; "*": to any
+	Transfer string        `json:"transfer,omitempty"` // the name of the next leader, or "*" for any voter
 	// Voters, if set, replaces the change by one to exactly these voters. Older versions ignore it.
 	Voters []raft.ServerID `json:"voters,omitempty"`
-	// Prev is the configuration that the change is meant for; 0: any.
+	// Prev is the index of the configuration to which the change applies, or 0 for any.
 	Prev uint64 `json:"prev,omitempty"`
 }

@@ -67,7 +67,7 @@ func (d *Decoder) PreVote() *raft.RequestPreVoteRequest {
 	return &raft.RequestPreVoteRequest{RPCHeader: d.Header(), Term: d.Uvarint(), LastLogIndex: d.Uvarint(), LastLogTerm: d.Uvarint()}
 }
 
-// PutGranted encodes the answer to a vote and to a pre-vote.
+// PutGranted encodes the response to a vote or pre-vote request.
 func PutGranted(dst []byte, h *raft.RPCHeader, term uint64, granted bool) []byte {
 	return PutBool(PutUvarints(PutHeader(dst, h), term), granted)
 }
@@ -76,7 +76,7 @@ func (d *Decoder) Granted() (h raft.RPCHeader, term uint64, granted bool) {
 	return d.Header(), d.Uvarint(), d.Bool()
 }
 
-// PutInstall encodes the request with the snapshot's bytes behind it.
+// PutInstall encodes an InstallSnapshot request, followed by the snapshot's data.
 func PutInstall(dst []byte, r *raft.InstallSnapshotRequest, data []byte) []byte {
 	dst = PutUvarints(PutHeader(dst, &r.RPCHeader), uint64(r.SnapshotVersion), r.Term, r.LastLogIndex, r.LastLogTerm, r.ConfigurationIndex)
 	return PutBytes(PutBytes(dst, r.Configuration), data)
@@ -94,12 +94,12 @@ func PutInstallResponse(dst []byte, r *raft.InstallSnapshotResponse) []byte {
 	return PutGranted(dst, &r.RPCHeader, r.Term, r.Success)
 }
 
-// ForMember begins a request with the id of the member that it is for. What answers at its
-// address may be a later incarnation, which must not answer, still less vote, for it.
+// ForMember starts a request with the ID of its recipient. The node at that address may be a later incarnation,
+// which must not respond or vote in its place.
 func ForMember(id raft.ServerID) []byte { return PutBytes(nil, id) }
 
-// Echo is a time by the clock of a follower, for it alone: the process' random number and
-// the nanoseconds since its start. Zero: none.
+// Echo is a time that only the follower that created it can interpret: the random ID of its process, and the
+// nanoseconds since its start. The zero value means no time.
 type Echo struct{ Life, Clock uint64 }
 
 func PutEcho(b []byte, e Echo) []byte { return PutUvarints(b, e.Life, e.Clock) }

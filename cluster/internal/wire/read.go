@@ -12,31 +12,31 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// A piece of a series between nodes:
+// A page of a series between nodes:
 //
 //	uvarint floats, byte flags: 1 if start times follow, 2 if estimates do
 //	floats times: varint t minus the previous t, value as 8 bytes, [varint start time]
 //	uvarint histograms, each: varint t minus the previous t, varint start time, bytes
-//	if estimates, which only the last piece has: uvarint n, n times: varint MinT minus the previous MaxT,
+//	if estimates, which only the last page has: uvarint n, n times: varint MinT minus the previous MaxT,
 //	  varint MaxT minus MinT, Last as 8 bytes, flag Gauge, varint Before minus the previous Before
-//	flag: the series goes on in the next piece
+//	flag: the series continues in the next page
 //
 // Times start from 0. The bytes of a histogram are those of a shard's log.
 
-// Flags of a piece. Estimates exist only once every node supports engine.LevelRules.
+// Flags of a page. Estimates exist only once every node supports engine.LevelRules.
 const (
-	pieceStarts = 1 << iota
-	pieceEstimates
+	pageStarts = 1 << iota
+	pageEstimates
 )
 
-// Offset is where a piece of a series begins.
+// Offset is the position in a series at which a page starts.
 type Offset struct{ Floats, Histograms int }
 
-// PutColumns encodes from a place on until room bytes are used; next is where the rest
-// begins, and more whether there is any.
+// PutColumns encodes a page of about room bytes that starts at an offset. If more is true, the rest of the series
+// starts at next.
 func PutColumns(dst []byte, c *model.Columns, at Offset, room int) (_ []byte, next Offset, more bool) {
 	end := len(dst) + room
-	const each = 2*binary.MaxVarintLen64 + 8 // at most
+	const each = 2*binary.MaxVarintLen64 + 8 // maximum bytes per float
 	floats := min(len(c.T)-at.Floats, max(1, room/each))
 	hasST := len(c.ST) > 0
 	dst = PutBool(PutUvarints(dst, uint64(floats)), hasST)
@@ -67,7 +67,7 @@ func PutColumns(dst []byte, c *model.Columns, at Offset, room int) (_ []byte, ne
 	dst = append(PutUvarints(dst, uint64(n)), hists...)
 	more = next.Floats < len(c.T) || next.Histograms < len(c.Hist)
 	if !more && len(c.Estimates) > 0 {
-		dst[flags] |= pieceEstimates
+		dst[flags] |= pageEstimates
 		dst = putEstimates(dst, c.Estimates)
 	}
 	return PutBool(dst, more), next, more
@@ -95,10 +95,10 @@ func (d *Decoder) estimates(list []model.Estimate) []model.Estimate {
 	return list
 }
 
-// Columns appends a piece to c.
+// Columns appends a page to c.
 func (d *Decoder) Columns(c *model.Columns) (more bool) {
 	n, flags := d.Uvarint(), d.Byte()
-	hasST := flags&pieceStarts != 0
+	hasST := flags&pageStarts != 0
 	if n > uint64(len(d.B)/9) {
 		d.Bad = true
 		return false
@@ -127,16 +127,16 @@ func (d *Decoder) Columns(c *model.Columns) (more bool) {
 		}
 		c.Hist = append(c.Hist, h)
 	}
-	if flags&pieceEstimates != 0 {
+	if flags&pageEstimates != 0 {
 		c.Estimates = d.estimates(c.Estimates)
 	}
 	return d.Bool()
 }
 
 // A read request can end with windows: first, step and width as varints, then count, need and fill as
-// uvarints. Older nodes reject it. Each piece of the response then starts with:
+// uvarints. Older nodes reject it. Each page of the response then starts with:
 //
-//	uvarint bytes decoded, samples from statistics, samples from rollups; 0 except in the first piece
+//	uvarint bytes decoded, samples from statistics, samples from rollups; 0 except in the first page
 //	uvarint number of counts (0, or one per float), each: uvarint samples that the float represents
 
 // PutWindows appends w and fill. A zero w requests all samples, and is omitted for model.FillSpread.
@@ -160,7 +160,7 @@ func (d *Decoder) Windows() (model.Windows, model.Fill) {
 	return w, model.Fill(fill)
 }
 
-// PutWindowCounts encodes the start of the piece from at to next.
+// PutWindowCounts encodes the start of the page from at to next.
 func PutWindowCounts(dst []byte, c *model.Columns, at, next Offset) []byte {
 	if at == (Offset{}) {
 		dst = PutUvarints(dst, uint64(c.Bytes), uint64(c.Summarized), uint64(c.RolledUp))
@@ -175,8 +175,8 @@ func PutWindowCounts(dst []byte, c *model.Columns, at, next Offset) []byte {
 	return dst
 }
 
-// Piece appends a piece of the response to a read with these windows to c.
-func (d *Decoder) Piece(c *model.Columns, w model.Windows) (more bool) {
+// Page appends a page of the response to a read with these windows to c.
+func (d *Decoder) Page(c *model.Columns, w model.Windows) (more bool) {
 	if w == (model.Windows{}) {
 		return d.Columns(c)
 	}
@@ -191,7 +191,7 @@ func (d *Decoder) Piece(c *model.Columns, w model.Windows) (more bool) {
 	return more
 }
 
-// PutSelect encodes what to read of which shards.
+// PutSelect encodes a list of shards and the requests for them.
 func PutSelect(dst []byte, shards []int, reqs ...*model.SelectRequest) []byte {
 	dst = PutShards(dst, shards)
 	for _, req := range reqs {
@@ -245,7 +245,7 @@ func (d *Decoder) request(together *string) *model.SelectRequest {
 			continue
 		}
 		m, err := labels.NewMatcher(labels.MatchType(kind), name, value)
-		if err != nil || kind > uint64(labels.MatchNotRegexp) { // of which nothing could be asked
+		if err != nil || kind > uint64(labels.MatchNotRegexp) { // such a matcher would panic
 			d.Bad = true
 			return req
 		}
@@ -279,7 +279,7 @@ func (d *Decoder) Exemplars() (list []model.SeriesExemplars) {
 	return list
 }
 
-// Labels reads a key.
+// Labels decodes a series key.
 func (d *Decoder) Labels() labels.Labels {
 	key := d.Bytes()
 	if d.Bad || model.CheckKey(key) != nil {

@@ -23,8 +23,8 @@ func sampleColumns() *model.Columns {
 		Hist:      []model.HistogramSample{{T: 7, ST: 3, H: h}, {T: 9, FH: h.ToFloat(nil)}}}
 }
 
-// TestColumnsInPieces: a series comes over in pieces of any size bit for bit.
-func TestColumnsInPieces(t *testing.T) {
+// TestColumnsInPages: a series comes over in pages of any size bit for bit.
+func TestColumnsInPages(t *testing.T) {
 	want := sampleColumns()
 	for room := range 200 {
 		got, at := &model.Columns{Fill: model.FillSpread}, Offset{}
@@ -147,7 +147,7 @@ func FuzzWork(f *testing.F) {
 	})
 }
 
-func TestWindowedSeriesInSeveralPieces(t *testing.T) {
+func TestWindowedSeriesInSeveralPages(t *testing.T) {
 	want := model.Columns{Bytes: 1, Summarized: 2, RolledUp: 3}
 	for i := range 100 {
 		want.T, want.V, want.N = append(want.T, int64(i)), append(want.V, float64(i)), append(want.N, int32(1+i*i))
@@ -158,9 +158,9 @@ func TestWindowedSeriesInSeveralPieces(t *testing.T) {
 	}
 	var got model.Columns
 	for at, more := (Offset{}), true; more; {
-		piece, next, _ := PutColumns(nil, &want, at, 200)
-		d := Decode(append(PutWindowCounts(nil, &want, at, next), piece...))
-		if at, more = next, d.Piece(&got, w); d.End() != nil {
+		page, next, _ := PutColumns(nil, &want, at, 200)
+		d := Decode(append(PutWindowCounts(nil, &want, at, next), page...))
+		if at, more = next, d.Page(&got, w); d.End() != nil {
 			t.Fatal(d.End())
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// WorkRequest asks for work on shards. left is the time it may take, 0: any.
+// WorkRequest is the body of rpc.KindWork, which evaluates a query fragment on some shards. A Timeout of 0 means no
+// limit.
 type WorkRequest struct {
 	ID, Life uint64
 	Timeout  time.Duration

@@ -2,8 +2,8 @@ package wire
 
 import "github.com/strandline-db/strandline/engine"
 
-// PutOutcome encodes what became of a forwarded operation: with how much was lost, unless it
-// was forwarded without a stamp.
+// PutOutcome encodes the result of a forwarded operation. counted adds the numbers of dropped samples, which
+// versions without stamps do not expect.
 func PutOutcome(dst []byte, index uint64, r *engine.Result, counted bool) []byte {
 	dst = PutUvarints(dst, index, uint64(len(r.Refused)))
 	for _, x := range r.Refused {
