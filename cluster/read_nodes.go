@@ -209,9 +209,10 @@ func (p *reading) syncAtOnce(ctx context.Context, shards []int) (time.Duration, 
 func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(context.Context, string, []int) error) error {
 	var unheard atomic.Bool // by a node that holds some
 	var objectErr error     // of a node that was reached, but could not read from the object store
+	failed := map[string][]int{}
 	for open := shards; len(open) > 0; {
 		byNode, orphans := p.assign(open)
-		if len(orphans) > 0 {
+		if orphans = p.assignAgain(byNode, orphans, failed); len(orphans) > 0 {
 			if !syncing && slices.ContainsFunc(orphans, func(s int) bool { return slices.Contains(p.bypassed, s) }) {
 				return errBypassFailed
 			}
@@ -244,6 +245,7 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 				unheard.CompareAndSwap(false, errors.Is(err, wire.ErrLeaderUnreachable))
 				mu.Lock()
 				defer mu.Unlock()
+				failed[name] = of
 				if open = append(open, of...); errors.Is(err, model.ErrObjectStore) {
 					objectErr = err
 				}
@@ -255,6 +257,20 @@ func (p *reading) each(ctx context.Context, shards []int, syncing bool, fn func(
 		}
 	}
 	return nil
+}
+
+// assignAgain adds orphans to byNode where a node's failed request also had other shards, and returns the rest.
+// One shard fails a whole request, for example if its replica is moved away, while the node may be the only
+// one that can serve the others. Each attempt has fewer shards than the failed one, so the retries end.
+func (p *reading) assignAgain(byNode map[string][]int, orphans []int, failed map[string][]int) []int {
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		again := slices.DeleteFunc(slices.Clone(orphans), func(s int) bool { return !slices.Contains(failed[name], s) })
+		if len(again) > 0 && len(again) < len(failed[name]) && p.n.peers.Link(name).Answers() {
+			byNode[name] = append(byNode[name], again...)
+			orphans = slices.DeleteFunc(orphans, func(s int) bool { return slices.Contains(again, s) })
+		}
+	}
+	return orphans
 }
 
 func (p *reading) fail(name string, of []int) {

@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -48,6 +51,53 @@ func TestReadsAvoidHungNode(t *testing.T) {
 		})
 		if byNode, _ := (&reading{n: n}).assign([]int{0}); len(byNode[sound]) != 1 {
 			t.Errorf("%s hangs, and shards are read at %v", hung, byNode)
+		}
+	})
+}
+
+// TestReadSurvivesLossOfAnotherShard: a replica that leaves a node during a read does not fail the shards that
+// only this node can serve.
+func TestReadSurvivesLossOfAnotherShard(t *testing.T) {
+	t.Parallel()
+	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
+		m := c.first().clusterMap.Current()
+		const moved = 0
+		source, other, reader := m.Shards[moved].Replicas[0], m.Shards[moved].Replicas[1], m.Shards[moved].Replicas[2]
+		single := slices.IndexFunc(m.Shards, func(s placement.ShardRecord) bool { return s.On(source) && !s.On(other) })
+		if single < 0 {
+			t.Fatalf("%s has no shard that %s lacks", source, other)
+		}
+		n := c.nodes[reader].node
+		c.await("a connection", func() error {
+			if n.peers.PingAll(); !n.peers.Link(source).Answers() {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		// read returns the node that served each shard, if source has lost the given ones.
+		read := func(lost ...int) (map[int]string, error) {
+			p, served := &reading{n: n}, map[int]string{}
+			for _, name := range peers.Without(peers.Without(c.names(), source), other) {
+				p.fail(name, nil)
+			}
+			var mu sync.Mutex
+			return served, p.each(t.Context(), []int{moved, single}, true, func(_ context.Context, name string, of []int) error {
+				if name == source && slices.ContainsFunc(of, func(s int) bool { return slices.Contains(lost, s) }) {
+					return wire.ErrNoReplica
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				for _, s := range of {
+					served[s] += name
+				}
+				return nil
+			})
+		}
+		if served, err := read(moved); err != nil || !maps.Equal(served, map[int]string{moved: other, single: source}) {
+			t.Errorf("the shards were read at %v: %v", served, err)
+		}
+		if served, err := read(moved, single); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("a shard without a replica was read at %v: %v", served, err)
 		}
 	})
 }
