@@ -232,7 +232,7 @@ func (r *cachedRange) compute(ctx context.Context, x *extension) *promql.Result 
 		}
 		defer q.Close()
 		res := q.evaluate(ctx)
-		if errors.Is(res.Err, model.ErrObjectStore) || footprint.Exhausted(res.Err) { // so would all steps
+		if errors.Is(res.Err, model.ErrObjectStore) || budget.Exhausted(res.Err) { // so would all steps
 			return &promql.Result{Err: res.Err}
 		}
 		part := r.part(ctx, q, res, at)

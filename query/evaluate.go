@@ -68,7 +68,7 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	case err == nil:
 	case ended != nil:
 		return nil, ended
-	case footprint.Exhausted(err):
+	case budget.Exhausted(err):
 		return nil, err
 	case errors.Is(err, errNeedsObjects):
 		a = &partial.Answer{Unfit: errNeedsObjects.Error()}

@@ -150,7 +150,7 @@ func (s *scattered) push(ctx context.Context, same []*part) error {
 			a, err = s.result(ctx, x)
 		}
 		x.took = s.e.opts.Clock.Now().Sub(start)
-		if footprint.Exhausted(err) {
+		if budget.Exhausted(err) {
 			return err
 		}
 		if err != nil {
@@ -249,7 +249,7 @@ func (s *scattered) gather(ctx context.Context, req partial.Request) (*partial.A
 func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial.Answer, error) {
 	none, memory := &partial.Answer{}, &budget.Meter{Read: budget.Of(ctx)}
 	answers, err := s.send(ctx, req, memory)
-	if err != nil && !footprint.Exhausted(err) && req.Trace && !req.Objects && !req.Histograms && ctx.Err() == nil { // an older node rejects the request
+	if err != nil && !budget.Exhausted(err) && req.Trace && !req.Objects && !req.Histograms && ctx.Err() == nil { // an older node rejects the request
 		req.Trace = false
 		answers, err = s.send(ctx, req, memory)
 	}

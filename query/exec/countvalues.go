@@ -64,7 +64,7 @@ func (q *Query) CheckCountValues(ctx context.Context, p Part) error {
 	}
 	defer operand.Close()
 	res := operand.Exec(ctx)
-	if footprint.Exhausted(res.Err) {
+	if budget.Exhausted(res.Err) {
 		return res.Err
 	}
 	m, _ := res.Value.(promql.Matrix)

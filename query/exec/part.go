@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Part is a part of a query's expression that this package has no code for, and at which times
@@ -67,7 +67,7 @@ func (ev *evaluation) fallbackNode(expr parser.Expr, g grid) node {
 		if tooMany, is := errors.AsType[promql.ErrTooManySamples](res.Err); is {
 			return nil, tooMany
 		}
-		if footprint.Exhausted(res.Err) {
+		if budget.Exhausted(res.Err) {
 			return nil, res.Err
 		}
 		if res.Err != nil { // the whole query is to end in it

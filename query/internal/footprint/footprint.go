@@ -1,9 +1,7 @@
 package footprint
 
 import (
-	"errors"
 	"math"
-	"strings"
 	"unsafe"
 
 	"github.com/prometheus/prometheus/promql"
@@ -18,12 +16,6 @@ const Point = 16
 
 // Series is the size of a series in a result, without its labels and points.
 const Series = int(unsafe.Sizeof(promql.Series{}))
-
-// Exhausted reports whether a read has failed for lack of memory, on this node or another. Evaluating the
-// query in another way would only use more. Errors from other nodes keep only their kind and their text.
-func Exhausted(err error) bool {
-	return (errors.Is(err, model.ErrLimit) || errors.Is(err, model.ErrOverloaded)) && strings.Contains(err.Error(), "memory")
-}
 
 // Resize changes the charge of m to n bytes.
 func Resize(m *budget.Meter, n int) error {

@@ -61,6 +61,8 @@ type Budget struct {
 	bytes    [classes]int64
 	freed    chan struct{} // closed when memory is released; nil if no read waits for that
 	failures Failures
+	// contending has the restartable reads that have waited for memory, or are running after a restart.
+	contending map[*account]struct{}
 }
 
 type clientKey struct {
@@ -73,6 +75,7 @@ type client struct {
 	accounts        int
 	bytes           int64
 	starved         int // reservations that wait for memory
+	restarted       int // accounts that repeat a failed read
 	running, queued [slotKinds]int
 	lastTurn        uint64
 }
@@ -85,10 +88,11 @@ func New(o Options) *Budget {
 	o.Wait = cmp.Or(o.Wait, 5*time.Second)
 	o.Clock = cmp.Or[clock.Clock](o.Clock, clock.Real{})
 	// IDs begin at random, so that an ID from another node or from before a restart matches no read.
-	return &Budget{opts: o, lastID: rand.Uint64N(1 << 62), accounts: map[*account]struct{}{}, clients: map[clientKey]*client{}}
+	return &Budget{opts: o, lastID: rand.Uint64N(1 << 62), accounts: map[*account]struct{}{}, clients: map[clientKey]*client{},
+		contending: map[*account]struct{}{}}
 }
 
-// Failures counts the reads that a budget has failed, by cause.
+// Failures counts the reads that a budget has failed, by cause, including those that were then restarted.
 type Failures struct {
 	TooLarge, NoMemory, QueueFull, QueueTimeout, Evicted int64
 }
@@ -213,7 +217,11 @@ func (b *Budget) open(req Request) *account {
 
 // close requires b.mu.
 func (b *Budget) close(a *account) {
+	if a.restarted {
+		a.client.restarted--
+	}
 	b.grant(a, -a.granted.Load())
+	b.stopContending(a)
 	delete(b.accounts, a)
 	if a.client.accounts--; a.client.accounts == 0 {
 		delete(b.clients, clientKey{a.Class, a.Client})

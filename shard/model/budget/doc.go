@@ -16,6 +16,9 @@
 // then fails with model.ErrOverloaded. While it waits, it may evict another read by canceling its
 // context (see Budget.victim).
 //
+// A read that can be repeated (see Read.AllowRestart) does not fail for its client in either case. The
+// oldest of such reads keeps its memory, and the others return to the queue and then run one at a time.
+//
 // # Slots
 //
 // Each Class has its own slots and queue. A free slot goes to the client with the fewest running

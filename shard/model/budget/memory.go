@@ -2,7 +2,6 @@ package budget
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -10,14 +9,12 @@ import (
 
 const (
 	// evictionTicks is how many times a waiting read looks for a victim within Options.Wait.
-	evictionTicks = 25
+	evictionTicks = 250
+	// patientTicks is how many of them pass before it evicts a read that cannot restart. A read that
+	// can restart itself waits for lateTicks before it claims its client's share.
+	patientTicks, lateTicks = 10, 200
 	// stalledAfter is how long a response can make no progress before any waiting read may evict it.
 	stalledAfter = 10 * time.Second
-)
-
-var (
-	errNoMemory = fmt.Errorf("%w: other reads are using the memory for queries; retry later", model.ErrOverloaded)
-	errEvicted  = fmt.Errorf("%w: the read was canceled to free memory for other reads; retry later", model.ErrOverloaded)
 )
 
 // clientLimit is the memory that one client can use.
@@ -48,20 +45,24 @@ func (b *Budget) grow(ctx context.Context, a *account) error {
 	}
 	a.starved++
 	a.client.starved++
+	if a.restartable {
+		b.contending[a] = struct{}{}
+	}
 	defer func() {
 		a.starved--
 		a.client.starved--
 		b.dispatchAll()
 	}()
 	for tick := range evictionTicks {
-		if tick > 0 || a.Class == Rule { // clients first wait for other reads to finish
-			b.evictFor(a)
+		if tick > 0 || a.Class == Rule || b.small(a) { // large reads first wait for others to finish
+			b.evictFor(a, tick)
 		}
 		if done, err := b.growWithin(ctx, a, b.opts.Wait/evictionTicks); done {
 			return err
 		}
 	}
 	b.failures.NoMemory++
+	a.timedOut = true
 	return errNoMemory
 }
 
@@ -111,8 +112,7 @@ func (b *Budget) tryGrow(a *account) (done bool, err error) {
 
 func (b *Budget) tooLarge() error {
 	b.failures.TooLarge++
-	return &model.LimitError{What: "bytes of memory", Limit: b.clientLimit(), Flag: "the server's memory limit",
-		Remedy: "select fewer series, shorten the time range, increase the step"}
+	return memoryError{&model.LimitError{What: "bytes of memory", Limit: b.clientLimit(), Flag: "the server's memory limit", Remedy: tooLargeRemedy}}
 }
 
 // available returns the memory that can be granted to an account now.
@@ -121,6 +121,9 @@ func (b *Budget) available(a *account) int64 {
 	free := min(b.opts.Bytes-shared-b.bytes[Rule], b.clientLimit()-a.client.bytes)
 	if a.Class == Rule {
 		return free
+	}
+	if a.restartable && !b.small(a) { // so that small reads rarely have to wait for an eviction
+		shared += b.opts.Bytes / 32
 	}
 	return min(free, b.sharedLimit()-shared)
 }
@@ -141,7 +144,7 @@ func (b *Budget) grant(a *account, n int64) {
 }
 
 // evictFor cancels other reads until the account will fit when they have been closed.
-func (b *Budget) evictFor(a *account) {
+func (b *Budget) evictFor(a *account, tick int) {
 	need := a.used.Load() - a.granted.Load()
 	missing := need - b.available(a)
 	ownOnly := a.client.bytes+need > b.clientLimit() // the memory of other clients would not help
@@ -151,7 +154,10 @@ func (b *Budget) evictFor(a *account) {
 		}
 	}
 	for missing > 0 && !a.evicted {
-		v := b.victim(a, need, ownOnly)
+		v := b.restartVictim(a, ownOnly, tick >= patientTicks)
+		if v == nil && (tick >= patientTicks || a.Class == Rule) {
+			v = b.victim(a, need, ownOnly, tick >= lateTicks)
+		}
 		if v == nil {
 			return
 		}
@@ -169,8 +175,9 @@ func (b *Budget) evictFor(a *account) {
 //     the largest read of any client if a is a rule;
 //  3. the newest read that is waiting for memory too, because neither could finish otherwise.
 //
-// Only a rule can evict a rule.
-func (b *Budget) victim(a *account, need int64, ownOnly bool) (victim *account) {
+// Only a rule can evict a rule. The second case does not apply between restartable reads, which take
+// turns instead, and applies to a restartable a only if it is late.
+func (b *Budget) victim(a *account, need int64, ownOnly, late bool) (victim *account) {
 	holders := 0
 	for _, c := range b.clients {
 		if c.bytes > 0 || c == a.client {
@@ -188,7 +195,7 @@ func (b *Budget) victim(a *account, need int64, ownOnly bool) (victim *account) 
 			rank = 4
 		case a.Class == Rule && v.Class != Rule:
 			rank = 3
-		case v.client.bytes > share && a.client.bytes+need <= share:
+		case v.client.bytes > share && a.client.bytes+need <= share && (!a.restartable || late && !v.restartable):
 			rank = 2
 		case v.starved > 0 && v.id > a.id && (v.client == a.client || v.client.bytes+v.used.Load()-weight > share):
 			rank, weight = 1, int64(v.id)

@@ -28,6 +28,9 @@ type account struct {
 	evicted bool
 	state   State
 	yielded time.Time // when the state became Sending
+
+	restartable, restarted bool // see Read.AllowRestart
+	timedOut               bool // while it waited for memory
 }
 
 // Read is the slot and the memory of one read. It is safe for concurrent use. A nil *Read has no
@@ -164,6 +167,8 @@ func (r *Read) Yield() {
 	defer b.mu.Unlock()
 	r.releaseSlot()
 	r.account.state, r.account.yielded = Sending, b.opts.Clock.Now()
+	r.account.restartable = false
+	b.stopContending(r.account)
 }
 
 // Close releases the read's slot and memory. Closing the last part of a read cancels its context. It

@@ -22,7 +22,7 @@ const objectQueuePerSlot = 3
 // pool is the slots of one class and kind. It is guarded by Budget.mu.
 type pool struct {
 	running int
-	queue   []*ticket // in order of arrival
+	queue   []*ticket // in order of arrival; a restarted read keeps its place
 }
 
 // ticket is a slot, or a place in the queue for one. It is guarded by Budget.mu.
@@ -70,7 +70,11 @@ func (r *Read) awaitSlot(ctx context.Context, kind int) error {
 	t := &ticket{account: a, kind: kind, decided: make(chan struct{})}
 	r.slot, a.state = t, Queued
 	p := &b.pools[a.Class][kind]
-	p.queue = append(p.queue, t)
+	at := len(p.queue)
+	for a.restarted && at > 0 && p.queue[at-1].account.id > a.id {
+		at--
+	}
+	p.queue = slices.Insert(p.queue, at, t)
 	a.client.queued[kind]++
 	b.dispatch(p)
 	b.trimQueue(p, t)
@@ -157,6 +161,9 @@ func (b *Budget) dispatch(p *pool) {
 		if next == nil {
 			return
 		}
+		if next.account.restarted {
+			b.contending[next.account] = struct{}{}
+		}
 		b.turns++
 		next.account.client.lastTurn = b.turns
 		p.dequeue(next, nil)
@@ -167,7 +174,10 @@ func (b *Budget) dispatch(p *pool) {
 // memory stay in the queue, where they need none, until its running reads have finished.
 func (b *Budget) mayStart(p *pool, t *ticket) bool {
 	c := t.account.client
-	short := t.kind == localSlot && (c.starved > 0 || c.bytes > b.clientLimit()/4*3)
+	if t.kind == localSlot && t.account.restarted {
+		return b.mayRestart(t.account)
+	}
+	short := t.kind == localSlot && (c.starved > 0 || c.restarted > 0 || c.bytes > b.clientLimit()/4*3)
 	return c.running[t.kind] == 0 || !short && p.running < b.opts.Slots-b.opts.Slots/10
 }
 

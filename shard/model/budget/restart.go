@@ -1,0 +1,76 @@
+package budget
+
+// AllowRestart declares that the caller repeats the read if NeedsRestart reports true. Until it yields,
+// such a read makes room for older and for small reads almost immediately.
+//
+// If the read is such a repetition, previous is the failed read, and otherwise nil. The read then has
+// the ID and the age of previous, and must wait for a slot before it reserves memory.
+func (r *Read) AllowRestart(previous *Read) {
+	if r == nil {
+		return
+	}
+	a := r.account
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	if a.restartable = true; previous != nil {
+		a.id, a.since, a.restarted = previous.account.id, previous.account.since, true
+		a.client.restarted++
+	}
+}
+
+// NeedsRestart reports whether a read that allows restarts was evicted, or has timed out waiting for memory.
+func (r *Read) NeedsRestart() bool {
+	if r == nil {
+		return false
+	}
+	a := r.account
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	return a.restartable && (a.evicted || a.timedOut)
+}
+
+// mayRestart reports whether it is the turn of a restarted read. Those run one at a time, and only after
+// the older reads that they would compete with. It and the following methods require b.mu.
+func (b *Budget) mayRestart(a *account) bool {
+	for v := range b.contending {
+		if v != a && (v.restarted || v.id < a.id) {
+			return false
+		}
+	}
+	return true
+}
+
+// stopContending lets the next restarted read begin.
+func (b *Budget) stopContending(a *account) {
+	if _, ok := b.contending[a]; ok {
+		delete(b.contending, a)
+		b.dispatchAll()
+	}
+}
+
+// small reports whether a's client uses and waits for so little memory that it should not have to wait.
+func (b *Budget) small(a *account) bool {
+	return a.client.bytes+a.used.Load()-a.granted.Load() <= b.opts.Bytes/64
+}
+
+// restartVictim returns the newest read that can restart to make room for a, or nil. A small read can
+// displace any large one except the oldest. Other reads displace only newer reads that are waiting too.
+func (b *Budget) restartVictim(a *account, ownOnly, overdue bool) (victim *account) {
+	var oldest *account
+	for v := range b.accounts {
+		if v.restartable && v.state != Queued && !v.evicted && !b.small(v) && (oldest == nil || v.id < oldest.id) {
+			oldest = v
+		}
+	}
+	for v := range b.accounts {
+		switch {
+		case !v.restartable, v == a, v.evicted, v.granted.Load() == 0, ownOnly && v.client != a.client, victim != nil && v.id < victim.id:
+		case b.small(a) && !b.small(v) && v != oldest:
+			victim = v
+		case v.starved == 0 && v.state != Queued, b.small(v) && !overdue:
+		case v.id > a.id || a.state == Sending: // a response that has begun cannot restart
+			victim = v
+		}
+	}
+	return victim
+}

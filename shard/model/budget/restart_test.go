@@ -1,0 +1,101 @@
+package budget_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// grow runs a read that reserves size in ten steps, and repeats it if necessary. It returns the number of attempts.
+func grow(t *testing.T, b *budget.Budget, client string, size int64, pause time.Duration) (attempts int) {
+	for previous := (*budget.Read)(nil); ; {
+		attempts++
+		ctx, outer := b.Hold(t.Context(), budget.Request{Client: client})
+		outer.AllowRestart(previous)
+		_, r, err := b.Admit(ctx, budget.Request{})
+		for i := 0; i < 10 && err == nil; i++ {
+			if err = r.Reserve(size / 10); err == nil {
+				select {
+				case <-time.After(pause):
+				case <-ctx.Done():
+					err = context.Cause(ctx)
+				}
+			}
+		}
+		r.Close()
+		outer.Close()
+		if previous = outer; err == nil || !outer.NeedsRestart() || attempts == 100 {
+			assert.NoError(t, err)
+			return attempts
+		}
+	}
+}
+
+func TestHeavyReadsTakeTurns(t *testing.T) {
+	for _, clients := range []int{1, 10, 50} {
+		for _, pause := range []time.Duration{100 * time.Millisecond, time.Second} { // a read outlasts Options.Wait
+			synctest.Test(t, func(t *testing.T) {
+				b, began := budget.New(budget.Options{Bytes: 160 * mib}), time.Now()
+				var wg sync.WaitGroup
+				attempts := make([]int, 50)
+				for i := range attempts {
+					wg.Go(func() { attempts[i] = grow(t, b, fmt.Sprint(i%clients), 100*mib, pause) })
+					synctest.Wait()
+				}
+				wg.Wait()
+				require.Equal(t, 1, attempts[0], "the oldest read keeps its memory")
+				require.Less(t, time.Since(began), 50*10*pause*11/10, "the clock is simulated")
+				require.Empty(t, b.Status().Reads)
+			})
+		}
+	}
+}
+
+func TestSmallReadDoesNotWaitForHeavyReads(t *testing.T) {
+	for _, clients := range []int{1, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			b := budget.New(budget.Options{Bytes: 160 * mib})
+			var wg sync.WaitGroup
+			for i := range 50 {
+				wg.Go(func() { grow(t, b, fmt.Sprint(i%clients), 100*mib, 100*time.Millisecond) })
+				synctest.Wait()
+			}
+			for range 500 {
+				began := time.Now() // simulated
+				assert.Equal(t, 1, grow(t, b, "other", 2*mib, 0))
+				assert.LessOrEqual(t, time.Since(began), 50*time.Millisecond)
+				time.Sleep(7 * time.Millisecond)
+			}
+			wg.Wait()
+		})
+	}
+}
+
+func TestExhausted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(budget.Options{Bytes: 160 * mib})
+		ctx, _ := hold(t, b, budget.Client, "a", 110*mib)
+		_, r := hold(t, b, budget.Client, "a", 0)
+		tooLarge, noMemory := r.Check(200*mib), r.Reserve(60*mib)
+		hold(t, b, budget.Rule, "", 110*mib)
+		for err, kind := range map[error]error{tooLarge: model.ErrLimit, noMemory: model.ErrOverloaded, context.Cause(ctx): model.ErrOverloaded} {
+			require.ErrorIs(t, err, kind)
+			require.True(t, budget.Exhausted(fmt.Errorf("expanding series: %w", err)), err)
+			require.True(t, budget.Exhausted(fmt.Errorf("%w: %s (reported by another node)", kind, err.Error())), err)
+		}
+	})
+	for _, err := range []error{nil, errors.New("memory"), fmt.Errorf("node memory-1: %w", model.ErrOverloaded),
+		fmt.Errorf("node_memory_bytes: %w", model.TooManySeries(1))} {
+		require.False(t, budget.Exhausted(err), err)
+	}
+}
