@@ -130,7 +130,7 @@ func (s *Server) receive(ctx *fasthttp.RequestCtx, r route) (held int, err error
 		return held, err
 	}
 	ctx.Request.SetBodyRaw(body)
-	return held, readForm(ctx)
+	return held, readForm(ctx, r)
 }
 
 // piece is the key of the user value that holds what a request has of Server.pieces.

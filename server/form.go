@@ -20,12 +20,13 @@ var (
 
 // readForm makes the parts of a multipart form (curl -F) parameters as those of any other form are,
 // for all handlers alike. The request has its body.
-func readForm(ctx *fasthttp.RequestCtx) error {
+func readForm(ctx *fasthttp.RequestCtx, r route) error {
 	kind, params, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType()))
 	switch {
 	case err != nil:
 		return nil // whoever needs a form says that this is none
-	case kind == "application/x-www-form-urlencoded" && bytes.Count(ctx.Request.Body(), []byte("&")) >= maxParameters:
+	// curl sends any data with this content type by default.
+	case kind == "application/x-www-form-urlencoded" && !r.rawBody && bytes.Count(ctx.Request.Body(), []byte("&")) >= maxParameters:
 		return errParameters
 	case kind != "multipart/form-data":
 		return nil

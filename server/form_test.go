@@ -60,6 +60,21 @@ func TestForms(t *testing.T) {
 	}
 }
 
+func TestParameterLimitAppliesOnlyToForms(t *testing.T) {
+	base := listening(t, serverWithBudget(t, nil, func(*fasthttp.RequestCtx) {}))
+	body := strings.Repeat(`m{url="/?a&b"} 1`+"\n", maxParameters)
+	for path, want := range map[string]int{"/api/v1/import": 200, "/write": 200, "/metrics/job/a": 200, "/api/v1/dashboards/import": 200,
+		"/query": 400, "/api/v1/query": 400, "/api/v1/custom": 400} {
+		res, err := http.Post("http://"+base+path, "application/x-www-form-urlencoded", strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if res.Body.Close(); res.StatusCode != want {
+			t.Errorf("%s: got %s, want %d", path, res.Status, want)
+		}
+	}
+}
+
 // TestInfluxToken: a client of InfluxDB shows a token under another name.
 func TestInfluxToken(t *testing.T) {
 	sum := sha256.Sum256([]byte("secret"))

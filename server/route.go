@@ -27,6 +27,7 @@ type route struct {
 	service api.Service // empty if the path is not in the route table
 
 	admission api.Admission
+	rawBody   bool // see api.Route.HasRawBody
 }
 
 // Values of route.name that the server treats specially.
@@ -52,7 +53,7 @@ func (s *Server) routeOf(method, path string) route {
 	case r != nil && r.Role == api.Public:
 		return route{name: r.Group, service: r.Service}
 	case r != nil:
-		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service, r.Admission} // a row without a role is not public
+		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service, r.Admission, r.HasRawBody()} // a row without a role is not public
 	case web.IsView(path):
 		return route{name: routePage, service: api.ServiceUI}
 	case s.o.ListedRoutesOnly:

@@ -68,7 +68,7 @@ func TestRoutesKeepReleasedRoles(t *testing.T) {
 // TestQueryPathIsShared checks that /query is both a public view and an InfluxDB write route.
 func TestQueryPathIsShared(t *testing.T) {
 	s, view := serverWithRoles(t, true), route{name: routePage, service: api.ServiceUI}
-	for method, want := range map[string]route{"GET": view, "HEAD": view, "POST": {"write", auth.Write, api.ServiceTextIngest, api.Unqueued}} {
+	for method, want := range map[string]route{"GET": view, "HEAD": view, "POST": {"write", auth.Write, api.ServiceTextIngest, api.Unqueued, false}} {
 		if got := s.routeOf(method, "/query"); got != want {
 			t.Errorf("%s: got %v, want %v", method, got, want)
 		}

@@ -70,7 +70,7 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		httpjson.Error(rc, fasthttp.StatusUnsupportedMediaType, "bad_data",
 			fmt.Sprintf("parameters must be sent in the URL or as a form, not as %.100q", rc.Request.Header.ContentType()))
 	default:
-		a.serve(rc, &form{rc: rc}, rt)
+		a.serve(rc, &form{rc: rc, rawBody: rt.HasRawBody()}, rt)
 	}
 	return true
 }

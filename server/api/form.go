@@ -27,11 +27,12 @@ var (
 // form reads the arguments of a request: those of a form in its body come before those
 // of the URL. All strings are copies.
 type form struct {
-	rc *fasthttp.RequestCtx
+	rc      *fasthttp.RequestCtx
+	rawBody bool // see Route.HasRawBody
 }
 
 // hasBody tells whether the request may have a form in its body.
-func (f *form) hasBody() bool { return f.rc.IsPost() || f.rc.IsPut() }
+func (f *form) hasBody() bool { return !f.rawBody && (f.rc.IsPost() || f.rc.IsPut()) }
 
 func (f *form) get(name string) string {
 	if f.hasBody() {

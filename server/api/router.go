@@ -129,6 +129,9 @@ func section(name string, routes []Route) []Route {
 	return routes
 }
 
+// HasRawBody reports whether the route's request body is data, and so is never parsed as a form.
+func (r *Route) HasRawBody() bool { return r.spec.body != "" }
+
 // parameters returns the names of all parameters, and of those that are required.
 func (s *spec) parameters() (all, required []string) {
 	for name := range strings.FieldsSeq(s.params) {
