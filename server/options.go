@@ -56,9 +56,11 @@ type Options struct {
 	// Memory limits the total size of in-flight request bodies, in bytes. Default: 8 times MaxBody.
 	Memory *semaphore.Weighted
 	// Budget limits all requests except writes and public routes. Share it with the query engine and
-	// the API. Default: the default slots, and no limit on memory.
+	// the API. Default: the default slots, and no limit on memory. Without that limit, the parsing of
+	// concurrent requests is limited to 512 MiB.
 	Budget *budget.Budget
-	// QueueTimeout is the maximum time that a request waits for a slot of the budget. Default: 2m.
+	// QueueTimeout is the maximum time that a request waits for a slot of the budget, including
+	// restarts for lack of memory. Default: 2m.
 	QueueTimeout time.Duration
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/server/socket"
@@ -23,6 +24,8 @@ const (
 	parseBytesPerByte = 512
 	// maxParseBytes is the limit that the parsers enforce for one request.
 	maxParseBytes = 256 << 20
+	// parseMemory is the memory for parsing all requests together, if the budget has no limit.
+	parseMemory = 2 * maxParseBytes
 	// freeInput is the input size, in bytes, up to which a request reserves nothing.
 	freeInput = 8 << 10
 )
@@ -32,8 +35,28 @@ const statusCanceled = 499
 
 var errQueueTimeout = fmt.Errorf("%w: the request timed out in the queue (%w); retry later", model.ErrOverloaded, context.DeadlineExceeded)
 
-// serveRead calls the handler of a request within the budget of reads.
+// serveRead calls the handler of a request within the budget of reads. A request that loses its memory to
+// other reads before its response has begun is repeated, until its timeout expires.
 func (s *Server) serveRead(rc *fasthttp.RequestCtx, path string, r route) {
+	var header fasthttp.ResponseHeader
+	rc.Response.Header.CopyTo(&header)
+	began, left := time.Now(), s.o.QueueTimeout
+	for read := (*budget.Read)(nil); ; {
+		read = s.attemptRead(rc, path, r, read, left)
+		if rc.Response.StatusCode() < statusCanceled || !read.NeedsRestart() {
+			return
+		}
+		if left = admission.Of(rc).Timeout(s.o.QueueTimeout) - time.Since(began); left <= 0 {
+			return
+		}
+		rc.Response.ResetBody()
+		header.CopyTo(&rc.Response.Header)
+	}
+}
+
+// attemptRead sets the response, and returns the read. previous is the read of the attempt that has failed,
+// or nil. The timeout applies to the queue, and after a restart to the handler too.
+func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, previous *budget.Read, timeout time.Duration) *budget.Read {
 	req := budget.Request{Client: quota.Client(rc), What: describe(rc)}
 	if r.admission == api.Unqueued { // so that a client can inspect a server that it has saturated
 		req.Client += " (status)"
@@ -41,18 +64,36 @@ func (s *Server) serveRead(rc *fasthttp.RequestCtx, path string, r route) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	ctx, parsing := s.o.Budget.Hold(ctx, req)
 	defer parsing.Close()
-	ctx, err := s.admit(ctx, cancel, rc, r)
-	if err != nil {
-		api.Fail(rc, err)
-		return
+	// Only these routes are known to change nothing, and to respond before their handler returns.
+	if r.role == auth.Read && r.service != "" && r.service != api.ServiceLive && r.admission != api.Unqueued {
+		parsing.AllowRestart(previous)
 	}
+	// The estimate is for the worst input, so it is capped to leave memory for the read.
+	size := min(parseBytes(rc), parsing.Remaining()/2)
+	stopWaiting := func() {}
+	if r.admission == api.Queued || previous != nil || size > 0 {
+		timer := time.AfterFunc(timeout, func() { cancel(errQueueTimeout) })
+		defer timer.Stop()
+		unwatch := socket.Watch(rc.Conn(), 100*time.Millisecond, func() { cancel(context.Canceled) })
+		stopWaiting = func() {
+			if unwatch(); previous == nil {
+				timer.Stop()
+			}
+		}
+	}
+	ctx, parsed, err := s.admit(ctx, size, r.admission == api.Queued || previous != nil)
+	if stopWaiting(); err != nil {
+		api.Fail(rc, err)
+		return parsing
+	}
+	defer parsed()
 	read := admission.Attach(ctx, rc)
 	s.dispatch(rc, path, r)
 	parsing.Close()
 
 	if rc.Response.IsBodyStream() || len(rc.Response.Body()) > keptBuffer {
 		if err = read.Send(rc); err == nil {
-			return
+			return parsing
 		}
 	} else if cause := context.Cause(ctx); rc.Response.StatusCode() == statusCanceled && errors.Is(cause, model.ErrOverloaded) {
 		err = cause // The read was evicted; the client did not disconnect.
@@ -62,29 +103,40 @@ func (s *Server) serveRead(rc *fasthttp.RequestCtx, path string, r route) {
 		api.Fail(rc, err)
 	}
 	_ = read.Close() // It does not fail. A small response fits in the buffers of the connection.
+	return parsing
 }
 
-// admit charges the read of ctx for parsing the request, and begins the part of it that the handler
-// uses. It calls cancel if the client disconnects or the queue timeout expires in the meantime.
-func (s *Server) admit(ctx context.Context, cancel context.CancelCauseFunc, rc *fasthttp.RequestCtx, r route) (context.Context, error) {
+// parseBytes returns the memory for parsing a request.
+func parseBytes(rc *fasthttp.RequestCtx) int64 {
 	size := int64(len(rc.URI().QueryString()) + len(rc.Request.Body()))
 	if string(rc.Path()) == api.Prefix+"read" {
 		size = max(size, int64(api.ReadRequestSize(rc.Request.Body())))
 	}
-	// The estimate is for the worst input, so it is capped to leave memory for the read.
-	if parsing := budget.Of(ctx); size > freeInput {
-		if err := parsing.Reserve(min(size*parseBytesPerByte, maxParseBytes, parsing.Remaining()/2)); err != nil {
-			return nil, err
+	if size <= freeInput {
+		return 0
+	}
+	return min(size*parseBytesPerByte, maxParseBytes)
+}
+
+// admit begins the part of the read of ctx that the handler uses, with a slot if queued is set, and charges
+// the read size bytes for parsing. The caller must call parsed when the handler has returned.
+func (s *Server) admit(ctx context.Context, size int64, queued bool) (_ context.Context, parsed func(), err error) {
+	parsing := budget.Of(ctx)
+	if !queued {
+		ctx, _ = budget.Part(ctx)
+	} else if ctx, _, err = s.o.Budget.Admit(ctx, budget.Request{}); err != nil {
+		return nil, nil, err
+	}
+	parsed = func() {}
+	if err = parsing.Reserve(size); err == nil && size > 0 && s.parsing != nil {
+		if parsed = func() { s.parsing.Release(size) }; s.parsing.Acquire(ctx, size) != nil {
+			err = context.Cause(ctx)
 		}
 	}
-	if r.admission != api.Queued {
-		ctx, _ = budget.Part(ctx)
-		return ctx, nil
+	if err != nil {
+		budget.Of(ctx).Close()
 	}
-	defer socket.Watch(rc.Conn(), 100*time.Millisecond, func() { cancel(context.Canceled) })()
-	defer time.AfterFunc(s.o.QueueTimeout, func() { cancel(errQueueTimeout) }).Stop()
-	ctx, _, err := s.o.Budget.Admit(ctx, budget.Request{})
-	return ctx, err
+	return ctx, parsed, err
 }
 
 // describe returns the path of a request with its selectors. Other parameters may be secret.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -107,7 +109,7 @@ func TestQueuedRequestEndsWithItsConnection(t *testing.T) {
 
 func TestParsingIsCharged(t *testing.T) {
 	b, used := budget.New(budget.Options{Bytes: 128 << 20, Wait: time.Millisecond}), int64(0)
-	s := serverWithBudget(t, &Options{Budget: b}, func(*fasthttp.RequestCtx) { used = b.Status().Bytes })
+	s := serverWithBudget(t, &Options{Budget: b, QueueTimeout: 100 * time.Millisecond}, func(*fasthttp.RequestCtx) { used = b.Status().Bytes })
 	large := strings.Repeat("a", 1<<20)
 	for _, c := range []struct {
 		uri, body string
@@ -174,4 +176,58 @@ func TestResponseThatNeverFits(t *testing.T) {
 	require.Empty(t, res.Header.ContentEncoding())
 	require.Contains(t, string(res.Body()), "bytes of memory")
 	require.Empty(t, b.Status().Reads)
+}
+
+func TestReadRestartsWithoutMemory(t *testing.T) {
+	for _, c := range []struct {
+		name, uri        string
+		timeout          time.Duration
+		attempts, status int
+	}{
+		{"queued", "/api/v1/series", 0, 3, 200},
+		{"queued by its handler", "/api/v1/query", 0, 3, 200},
+		{"timeout parameter", "/api/v1/query", time.Nanosecond, 1, 503},
+		{"admin", "/api/v1/admin/tsdb/delete_series", 0, 1, 503},
+		{"unlisted", "/api/v1/custom", 0, 1, 503},
+	} {
+		b := budget.New(budget.Options{Bytes: 128 << 20, Wait: time.Millisecond})
+		_, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule})
+		require.NoError(t, rule.Reserve(90<<20))
+		var ids []uint64
+		res := serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) {
+			read := budget.Of(api.Context(t.Context(), rc))
+			if ids = append(ids, read.ID()); len(ids) == 3 {
+				rule.Close()
+			}
+			admission.Of(rc).SetTimeout(c.timeout)
+			rc.Response.Header.Add("Warning", "once")
+			if err := read.Reserve(90 << 20); err != nil {
+				api.Fail(rc, err)
+			}
+		}).call("POST", c.uri, "")
+		require.Equal(t, c.status, res.StatusCode(), c.name)
+		require.Equal(t, slices.Repeat(ids[:1], c.attempts), ids, c.name)
+		require.Len(t, res.Header.PeekAll("Warning"), 1, c.name)
+		require.Equal(t, c.status == 200, len(res.Body())+len(res.Header.Peek("Retry-After")) == 0, c.name)
+		rule.Close()
+		require.Empty(t, b.Status().Reads, c.name)
+	}
+}
+
+func TestParsingIsLimitedWithoutBudget(t *testing.T) {
+	large, statuses := strings.Repeat("a", 1<<20), []int{}
+	var s *Server
+	s = serverWithBudget(t, &Options{QueueTimeout: 500 * time.Millisecond}, func(rc *fasthttp.RequestCtx) {
+		if len(rc.Request.Body()) > 0 { // each large request is still in progress during the next one
+			require.Less(t, len(statuses), 2)
+			statuses = append(statuses, s.call("POST", "/api/v1/query", "").StatusCode())
+			status := s.call("POST", "/api/v1/query", large).StatusCode()
+			statuses = append(statuses, status)
+		}
+	})
+	for range 2 {
+		statuses = nil
+		require.Equal(t, 200, s.call("POST", "/api/v1/query", large).StatusCode())
+		require.Equal(t, []int{200, 200, 503, 200}, statuses)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/server/api"
@@ -62,6 +63,7 @@ type Server struct {
 	metrics  *metrics
 	conns    *connLimiter
 	quotas   *quota.Quotas
+	parsing  *semaphore.Weighted // see parseMemory; nil if the budget limits memory
 	page     *web.Page
 	below    string                // path of ExternalURL without the slash at its end
 	pieces   sync.Pool             // *[firstPiece]byte
@@ -85,6 +87,9 @@ func New(o *Options) (*Server, error) {
 	s.o.EnsureDefaults()
 	if err := s.o.Validate(); err != nil {
 		return nil, err
+	}
+	if s.o.Budget.Status().Capacity == math.MaxInt64 {
+		s.parsing = semaphore.NewWeighted(parseMemory)
 	}
 	s.rejectedWrites = rejectlog.New(s.o.Logger)
 	var err error

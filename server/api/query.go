@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/util/stats"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/internal/admission"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -85,6 +86,7 @@ func queryOptions(f *form, limit int) (query.QueryOptions, error) {
 		if o.Timeout <= 0 {
 			return o, badParam(fmt.Errorf("timeout must be positive, got %s", o.Timeout), "timeout")
 		}
+		admission.Of(f.rc).SetTimeout(o.Timeout)
 	}
 	if s := f.get("lookback_delta"); s != "" {
 		if o.Lookback, err = parseDuration(s); err != nil {

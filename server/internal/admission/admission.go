@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"time"
 
 	"github.com/valyala/fasthttp"
 
@@ -10,10 +11,11 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// Read is the read of one request. A nil *Read supports Context and Close.
+// Read is the read of one request. A nil *Read supports all methods except Send.
 type Read struct {
-	ctx  context.Context
-	sent func() // nil unless the response is being sent
+	ctx     context.Context
+	sent    func()        // nil unless the response is being sent
+	timeout time.Duration // that the client has requested; 0: none
 }
 
 type readKey struct{}
@@ -30,6 +32,21 @@ func Attach(ctx context.Context, rc *fasthttp.RequestCtx) *Read {
 func Of(rc *fasthttp.RequestCtx) *Read {
 	r, _ := rc.UserValue(readKey{}).(*Read)
 	return r
+}
+
+// SetTimeout records the timeout that the client has requested, so that restarts do not exceed it.
+func (r *Read) SetTimeout(d time.Duration) {
+	if r != nil {
+		r.timeout = d
+	}
+}
+
+// Timeout returns the timeout that the client has requested, but at most limit.
+func (r *Read) Timeout(limit time.Duration) time.Duration {
+	if r == nil || r.timeout == 0 {
+		return limit
+	}
+	return min(r.timeout, limit)
 }
 
 // Context returns a child of ctx that carries the read and is canceled with it.
