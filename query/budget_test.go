@@ -123,13 +123,29 @@ func (m *samplesRead) Queried(n int64) { m.Store(n) }
 func TestTooLargeQueryIsRejectedEarly(t *testing.T) {
 	s := querytest.New()
 	load(t, s, budgetSeries, 20)
-	for _, expr := range []string{"m", "2 * rate(m[1m])", "sum by (i) (m)", "limitk(1, m)"} {
+	for _, expr := range []string{"m", "2 * rate(m[1m])", "sum by (i) (m)", "limitk(1, m)",
+		"m > -1", "count_over_time(m[1m]) > 0", "2 * (0 < (count_over_time(m[1m])))"} {
 		e, _ := budgetEngine(t, s, 2*smallBudget, query.Options{})
 		var read samplesRead
 		_, err := budgetRange(query.Allowance{Samples: 1 << 30, Meter: &read}.Context(t.Context()), e, expr)
 		if wantTooLarge(t, err); read.Load() == 0 || read.Load() > budgetSeries*20/10 {
 			t.Errorf("%s: read %d samples before the rejection", expr, read.Load())
 		}
+	}
+}
+
+func TestFilteredQueryIsNotRejectedEarly(t *testing.T) {
+	s := querytest.New()
+	load(t, s, budgetSeries, 20)
+	const n = "count_over_time(m[1m])" // rises from 1 to 20
+	for _, expr := range []string{n + " > 19", "19 < " + n, "-" + n + " > 0", n + " - 19 > 0", "ln(" + n + ") > 3", n + " > 0 > 19",
+		n + " > time() + 100", "m < -1", "timestamp(m) < 0"} {
+		e, _ := budgetEngine(t, s, 2*smallBudget, query.Options{})
+		res, err := budgetRange(query.Allowance{Workers: 1}.Context(t.Context()), e, expr)
+		if err != nil {
+			t.Fatalf("%s: %v", expr, err)
+		}
+		res.Close()
 	}
 }
 

@@ -11,14 +11,15 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// checkRetained fails if the query retains every value of the selector, and a sample of the unread series
-// shows that they can never fit. Otherwise the query would fail only after it has filled its memory.
+// checkRetained fails if the query retains every value of the selector, or those that pass a comparison, and
+// a sample of the unread series shows that they can never fit. Otherwise the query would fail only after it
+// has filled its memory.
 func (s *selector) checkRetained(ctx context.Context) error {
 	list, read := s.sel.list, s.ev.read
 	if len(s.sel.filters) > 0 || int64(len(list))*int64(s.when.n)*footprint.Point <= read.Remaining() {
 		return nil
 	}
-	size, by := s.ev.retainedBytes(s.sel.of)
+	size, by, keep := s.ev.retainedBytes(s.sel.of)
 	if size == 0 {
 		return nil
 	}
@@ -30,7 +31,7 @@ func (s *selector) checkRetained(ctx context.Context) error {
 		})
 	}
 	// The read equals that of the workers, so that it shares their downloads and cached responses.
-	r := &reading{}
+	r := &reading{kernel: s.kernel()}
 	r.cols = model.Columns{Context: ctx, Fill: s.workers[0].cols.Fill, Histograms: &r.hists}
 	return read.Check(footprint.Project(len(list), func(i int) (bytes int) {
 		if r.cols.Reset(); readWindows(list[i], &r.cols, &s.workers[0].windows) != nil {
@@ -39,6 +40,9 @@ func (s *selector) checkRetained(ctx context.Context) error {
 		s.useFloats(r)
 		w := &r.win
 		w.locate(s.when, s.width)
+		if keep != nil {
+			return size * r.countKept(ctx, list[i], keep)
+		}
 		for k, hi := range w.hi {
 			if n := w.count(w.lo[k], hi); s.stale && n > 0 && !isAbsent(w.v[hi-1]) || !s.stale && n > 1 {
 				bytes += size
@@ -48,39 +52,82 @@ func (s *selector) checkRetained(ctx context.Context) error {
 	}))
 }
 
+// countKept computes the values of the series in r.win, and returns how many of them keep accepts.
+func (r *reading) countKept(ctx context.Context, src model.Series, keep func(float64) bool) (n int) {
+	r.arena, r.win.src = slices.Grow(r.arena[:0], len(r.win.hi))[:len(r.win.hi)], &series{src: src}
+	if len(r.win.t) == 0 || r.kernel.run(ctx, &r.win, r.arena) != nil {
+		return 0
+	}
+	for _, v := range r.arena {
+		if !isAbsent(v) && keep(v) {
+			n++
+		}
+	}
+	return n
+}
+
+// constantFilter returns the condition of a comparison with a number, or nil if e is anything else.
+func constantFilter(e *parser.BinaryExpr) func(float64) bool {
+	if !e.Op.IsComparisonOperator() {
+		return nil
+	}
+	op := operators[e.Op]
+	if r, ok := numberOf(e.RHS); ok {
+		return func(v float64) bool { _, keep := op(v, r); return keep }
+	}
+	if l, ok := numberOf(e.LHS); ok {
+		return func(v float64) bool { _, keep := op(l, v); return keep }
+	}
+	return nil
+}
+
+func numberOf(e parser.Expr) (float64, bool) {
+	switch e := e.(type) {
+	case *parser.StepInvariantExpr:
+		return numberOf(e.Expr)
+	case *parser.NumberLiteral:
+		return e.Val, true
+	}
+	return 0, false
+}
+
 // retainedBytes returns the memory that the query certainly retains for each value of a selector, or, if by
-// is not nil, for each value of a group.
-func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) (size int, by *grouping) {
-	relabeled := false
+// is not nil, for each value of a group. If keep is not nil, only the values that it accepts count.
+func (ev *evaluation) retainedBytes(vs *parser.VectorSelector) (size int, by *grouping, keep func(float64) bool) {
+	relabeled, unchanged := false, true // unchanged: the values are still those of the selector's kernel
 	var child parser.Expr = vs
 	for _, parent := range slices.Backward(ancestors(ev.q.Stmt.Expr, vs)) {
 		var retains, passes bool
 		switch e := parent.(type) {
-		case *parser.ParenExpr, *parser.UnaryExpr, *parser.MatrixSelector:
+		case *parser.ParenExpr, *parser.MatrixSelector:
 			passes = true
+		case *parser.UnaryExpr:
+			passes, unchanged = true, false
 		case *parser.Call:
 			name := e.Func.Name
-			retains = name == "histogram_quantile"
+			retains, unchanged = name == "histogram_quantile", unchanged && rangeFunctions[name] != nil
 			relabeled = relabeled || strings.HasPrefix(name, "label_")
 			passes = valueFunctions[name] != nil || strings.HasPrefix(name, "label_") || rangeFunctions[name] != nil && name != "absent_over_time"
 		case *parser.AggregateExpr:
 			if f, ok := folds[e.Op]; ok && !relabeled && !newGrouping(e).keepsNames() {
-				return f.bytes(), new(newGrouping(e))
+				return f.bytes(), new(newGrouping(e)), keep
 			}
 			retains = e.Op == parser.QUANTILE
 		case *parser.BinaryExpr:
 			if m := e.VectorMatching; e.LHS.Type() == parser.ValueTypeVector && e.RHS.Type() == parser.ValueTypeVector {
 				retains = !e.Op.IsSetOperator() && (m.Card == parser.CardOneToMany) == (child == e.LHS)
-			} else {
-				passes = !filters(e)
+			} else if passes = !filters(e); !passes && unchanged {
+				keep = constantFilter(e)
+				passes = keep != nil
 			}
+			unchanged = false
 		}
 		if retains {
-			return valueBytes, nil
+			return valueBytes, nil, keep
 		}
 		if child = parent; !passes {
-			return 0, nil
+			return 0, nil, nil
 		}
 	}
-	return ev.resultBytes, nil
+	return ev.resultBytes, nil, keep
 }
