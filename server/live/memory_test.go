@@ -5,9 +5,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/live/client"
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -33,4 +36,21 @@ func TestConnectionsAreCharged(t *testing.T) {
 	until(t, "the rejected connection is closed", func() bool { return len(b.Status().Reads) == 1 })
 	b.Cancel(b.Status().Reads[0].ID, errNoMemory)
 	until(t, "the connection is closed", func() bool { return len(b.Status().Reads) == 0 && f.idle() })
+}
+
+func TestClientResubscribesWhenMemoryIsFree(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 256 << 10})
+	f := newFixture(t, &Options{Budget: b})
+	_, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule})
+	require.NoError(t, rule.Reserve(190<<10)) // leaves memory for the connection, but not for the subscription
+	c, err := client.New([]string{"http://" + f.addr}, &client.Options{MinBackoff: time.Millisecond})
+	require.NoError(t, err)
+	defer c.Close()
+	sub, err := c.Subscribe(client.Query{Expr: "vector(1)" + strings.Repeat(" ", 57<<10), Step: 100 * time.Millisecond})
+	require.NoError(t, err)
+	until(t, "the subscription is rejected twice", func() bool { return testutil.ToFloat64(f.metrics.frames[frame.Error]) >= 2 })
+	rule.Close()
+	u, err := sub.Next(t.Context())
+	require.NoError(t, err)
+	require.Len(t, u.Samples, 1)
 }

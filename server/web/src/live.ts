@@ -38,6 +38,8 @@ const silence = 15_000 // the server is due to say something every 5 s
 const longestWait = 30_000
 const maxHeartbeatAge = 60 // seconds that a heartbeat can wait behind other frames
 
+const backoff = (failures: number) => Math.min(longestWait, 500 * 2 ** failures) * (0.5 + Math.random())
+
 /** Keeps one WebSocket for all live queries of the page, and resumes them after a break. */
 export class Live {
   state: State = { is: 'idle' }
@@ -45,6 +47,8 @@ export class Live {
   private readonly subs = new Map<string, Subscription>()
   private readonly numbers = new Map<string, Map<number, Series>>() // of this connection
   private readonly behind = new Set<string>() // subscriptions that still get what was
+  private readonly paused = new Map<string, number>() // timers of subscriptions that the server could not serve
+  private readonly rejections = new WeakMap<Subscription, number>() // since the last data
   private next = 0
   private failures = 0
   private heard = 0
@@ -64,6 +68,7 @@ export class Live {
     else if (!this.socket && this.timer === 0) this.connect()
     return () => {
       this.numbers.delete(id)
+      this.unpause(id)
       if (!this.subs.delete(id)) return // it has ended
       this.behind.delete(id)
       if (this.socket?.readyState === WebSocket.OPEN) this.socket.send(JSON.stringify({ op: 'unsubscribe', id }))
@@ -108,10 +113,26 @@ export class Live {
   }
 
   private ask(ws: WebSocket, id: string, s: Subscription): void {
+    this.unpause(id)
     this.behind.add(id)
     const from = s.t === undefined ? { backfill: s.range } : { resume: s.t, backfill: s.range, seen: s.seen }
     ws.send(JSON.stringify({ op: 'subscribe', id, query: s.query, step: s.result.step, ...from }))
     this.progress()
+  }
+
+  /** Subscribes again after a delay. A new connection does so immediately. */
+  private pause(id: string, s: Subscription): void {
+    const n = this.rejections.get(s) ?? 0
+    this.rejections.set(s, n + 1)
+    this.numbers.delete(id)
+    this.paused.set(id, setTimeout(() => {
+      if (this.socket?.readyState === WebSocket.OPEN) this.ask(this.socket, id, s)
+    }, backoff(n + 1)))
+  }
+
+  private unpause(id: string): void {
+    clearTimeout(this.paused.get(id))
+    this.paused.delete(id)
   }
 
   /** A refused handshake does not tell a page why: ask in a way that does. */
@@ -120,7 +141,7 @@ export class Live {
     this.socket = null
     ws.onclose = ws.onmessage = ws.onopen = null
     ws.close()
-    const wait = Math.min(longestWait, 500 * 2 ** this.failures++) * (0.5 + Math.random())
+    const wait = backoff(this.failures++)
     this.timer = setTimeout(() => this.retry(), wait)
     this.set({ is: 'reconnecting', at: Date.now() + wait })
     if (!refused) return
@@ -162,6 +183,7 @@ export class Live {
         this.name(id, sub, f.series)
         break
       case 'data':
+        this.rejections.delete(sub)
         this.data(id, sub, f.t, f.rev, f.v)
         sub.on.data([...f.warnings ?? [], ...f.infos ?? []])
         break
@@ -170,6 +192,11 @@ export class Live {
         sub.on.missing(f.from, f.to)
         break
       case 'error':
+        if (f.ended && f.errorType === 'unavailable') {
+          this.pause(id, sub)
+          sub.on.error(f.error, false)
+          break
+        }
         if (f.ended) {
           this.subs.delete(id)
           this.behind.delete(id)

@@ -1,0 +1,52 @@
+import { afterEach, expect, test, vi } from 'vitest'
+import { Live } from './live'
+import type { Result } from './result'
+import type { Server } from './server'
+
+vi.mock('./address', () => ({ base: '/' }))
+
+afterEach(() => {
+  vi.useRealTimers()
+  vi.unstubAllGlobals()
+})
+
+/** Subscribes over a fake connection, on which the server ends the subscription with an error. */
+function failWith(errorType: string) {
+  const sent: unknown[] = []
+  const socket = {
+    readyState: 1,
+    onopen: (): void => undefined,
+    onmessage: vi.fn<(e: { data: string }) => void>(),
+    send: (text: string) => sent.push(JSON.parse(text)),
+  }
+  vi.useFakeTimers()
+  vi.stubGlobal('WebSocket', Object.assign(function () { return socket }, { OPEN: 1 }))
+  vi.stubGlobal('location', { href: 'http://localhost/' })
+  vi.stubGlobal('addEventListener', vi.fn())
+  const on = { data: vi.fn(), error: vi.fn(), full: vi.fn(), missing: vi.fn() }
+  const result = Object.create({ step: 1 }) as Result
+  const unsubscribe = new Live(Object.create(null) as Server, vi.fn()).subscribe({ query: 'up', range: 60, t: 100, result, on })
+  socket.onopen()
+  socket.onmessage({ data: JSON.stringify({ type: 'error', id: '0', errorType, error: 'failed', ended: true }) })
+  return { sent, on, unsubscribe }
+}
+
+const request = { op: 'subscribe', id: '0', query: 'up', step: 1, resume: 100, backfill: 60 }
+
+test.each([
+  ['unavailable', [request, request], false],
+  ['bad_data', [request], true],
+])('the requests after an error of type %s', (errorType, want, ended) => {
+  const { sent, on } = failWith(errorType)
+  expect(sent).toEqual([request])
+  vi.advanceTimersByTime(5000)
+  expect(sent).toEqual(want)
+  expect(on.error).toHaveBeenCalledWith('failed', ended)
+})
+
+test('unsubscribing cancels the retry', () => {
+  const { sent, unsubscribe } = failWith('unavailable')
+  unsubscribe()
+  vi.advanceTimersByTime(5000)
+  expect(sent).toEqual([request, { op: 'unsubscribe', id: '0' }])
+})
