@@ -192,5 +192,5 @@ func (c *clusterMap) AsLeader(ctx context.Context) (*placement.Map, error) {
 	return c.read()
 }
 
-// Leads reports whether this node leads the metadata group, which stores the map.
-func (c *clusterMap) Leads() bool { return c.n.LeadsMetadata() }
+// Term returns the term in which this node leads the metadata group, which stores the map, or 0.
+func (c *clusterMap) Term() uint64 { return c.n.MetadataTerm() }

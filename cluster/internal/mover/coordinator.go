@@ -19,6 +19,7 @@ import (
 // groups and starts automatic plans. Its durable state is in the map.
 type coordinator struct {
 	*Mover
+	term    uint64    // see Map.Term
 	strays  time.Time // time of the last successful removeStrays
 	removed int       // number of removed nodes at that time
 	healer  healer
@@ -32,7 +33,7 @@ func (mv *Mover) Coordinate(ctx context.Context) {
 	var saw uint64
 	for {
 		wait := CoordinateEvery
-		if mv.Map.Leads() {
+		if c.setTerm(mv.Map.Term()); c.term != 0 {
 			again, err := c.round(ctx)
 			if err != nil && ctx.Err() == nil {
 				mv.Logger.Debug("cluster: coordinator step failed", "err", err)
@@ -40,13 +41,18 @@ func (mv *Mover) Coordinate(ctx context.Context) {
 			if again {
 				wait = coordinateSoon
 			}
-		} else {
-			*c = coordinator{Mover: mv}
-			mv.healing.Store(nil)
 		}
 		if !mv.Map.Wait(ctx, &saw, wait) {
 			return
 		}
+	}
+}
+
+// setTerm discards the observations of an earlier term. A node that was down then may have been up since.
+func (c *coordinator) setTerm(term uint64) {
+	if term != c.term {
+		*c = coordinator{Mover: c.Mover, term: term}
+		c.healing.Store(nil)
 	}
 }
 

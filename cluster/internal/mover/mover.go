@@ -32,8 +32,8 @@ type Map interface {
 	Current() *placement.Map
 	// Fresh returns a private copy with all changes that were acknowledged before the call.
 	Fresh(context.Context) (*placement.Map, error)
-	// Leads reports whether this node leads the metadata group.
-	Leads() bool
+	// Term returns the Raft term in which this node leads the metadata group, or 0 if it does not lead.
+	Term() uint64
 	// AsLeader is like Fresh, but trusts that this node still leads.
 	AsLeader(context.Context) (*placement.Map, error)
 	// Change commits a change. It fails with model.ErrConflict if a guard does not hold.

@@ -73,7 +73,7 @@ func (c *fakeCluster) Current() *placement.Map {
 
 func (c *fakeCluster) AsLeader(ctx context.Context) (*placement.Map, error) { return c.Fresh(ctx) }
 func (*fakeCluster) Draining() bool                                         { return false }
-func (*fakeCluster) Leads() bool                                            { return true }
+func (*fakeCluster) Term() uint64                                           { return 1 }
 func (*fakeCluster) Self() string                                           { return "n2" }
 func (*fakeCluster) RetentionBytes() int64                                  { return 0 }
 
@@ -220,4 +220,15 @@ func TestDeposedCoordinator(t *testing.T) {
 		require.Equal(t, before.Index, c.mu.view.Index)
 		require.Equal(t, []string{"n2", "n3", "n4"}, c.members())
 	})
+}
+
+// TestNewTermForgetsFailures covers a leadership that was lost and regained between two rounds.
+func TestNewTermForgetsFailures(t *testing.T) {
+	c := &coordinator{Mover: &Mover{}, term: 3, healer: healer{down: map[string]time.Time{"n2": time.Unix(1, 0)}}}
+	if c.setTerm(3); len(c.healer.down) != 1 {
+		t.Error("the failure was forgotten within the term")
+	}
+	if c.setTerm(5); len(c.healer.down) != 0 || c.term != 5 {
+		t.Errorf("in term %d, these nodes count as down: %v", c.term, c.healer.down)
+	}
 }

@@ -35,7 +35,7 @@ func (mv *Mover) RunPlans(ctx context.Context) {
 	workers := map[int]*worker{} // by shard
 	for saw := uint64(0); ; {
 		wait := CoordinateEvery
-		if p := mv.Map.Current().Plan; mv.Map.Leads() && p.Open() && p.State != placement.PlanPaused {
+		if p := mv.Map.Current().Plan; mv.Map.Term() != 0 && p.Open() && p.State != placement.PlanPaused {
 			wait = coordinateSoon
 			if err := mv.dispatchMoves(ctx, &wg, workers); err != nil && ctx.Err() == nil {
 				mv.Logger.Debug("cluster: failed to advance the plan", "err", err)
@@ -83,7 +83,7 @@ func (mv *Mover) endPlan(m *placement.Map) error {
 // run advances the move until it has ended, the plan is paused or this node is no longer the coordinator.
 func (c *worker) run(ctx context.Context) {
 	defer c.ended.Store(true)
-	for progressed := time.Now(); c.Map.Leads(); {
+	for progressed := time.Now(); c.Map.Term() != 0; {
 		advanced := false
 		m, err := c.Map.AsLeader(ctx)
 		if err == nil {
