@@ -11,6 +11,8 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // The metrics that alerting rules write, and the label that tells the state.
@@ -83,6 +85,10 @@ func NewAlerts(s *Spec, env *Environment) *Alerts {
 	return a
 }
 
+// manyAlerts is the size of a result above which the limit is checked before any alert is created. Below
+// it, duplicate alerts are reported first, as in Prometheus.
+const manyAlerts = 10_000
+
 func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 
 // Evaluate asks the expression at ts, less offset, and moves each instance on. It
@@ -93,6 +99,10 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	res, err := r.expand.env.Query(ctx, r.spec.Query, ts.Add(-offset))
 	if err != nil {
 		return nil, err
+	}
+	if limit > 0 && len(res) > max(limit, manyAlerts) {
+		r.Replace(nil)
+		return nil, fmt.Errorf("%w of %d with %d alerts", ErrLimit, limit, len(res))
 	}
 	now, err := r.instances(ctx, res, ts)
 	if err != nil {
@@ -128,7 +138,7 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 
 // instances turns a result into new, pending alerts by label bytes.
 func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time) (map[string]*Alert, error) {
-	now := make(map[string]*Alert, len(res))
+	now, memory := map[string]*Alert{}, budget.Meter{Read: budget.Of(ctx)}
 	lb := labels.NewBuilder(labels.EmptyLabels())
 	for _, s := range res {
 		text := r.expand.at(ctx, s, ts)
@@ -139,6 +149,10 @@ func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time)
 		notes := labels.NewScratchBuilder(r.spec.Annotations.Len())
 		r.spec.Annotations.Range(func(l labels.Label) { notes.Add(l.Name, text(l.Value)) })
 		a := &Alert{State: Pending, Labels: lb.Labels(), Annotations: notes.Labels(), Value: s.F, ActiveAt: ts}
+		// The alert, its notification and its two series.
+		if err := memory.Add(3*outputBytes(promql.Sample{Metric: a.Labels}) + int(a.Annotations.ByteSize())); err != nil {
+			return nil, err
+		}
 		key := labelKey(a.Labels)
 		if now[key] != nil {
 			return nil, ErrDuplicateAlert

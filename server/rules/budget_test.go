@@ -1,12 +1,20 @@
 package rules
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
@@ -43,4 +51,45 @@ groups:
 		defer mu.Unlock()
 		p.expect("rule names", names, slices.Repeat([]string{"large", "small", "Down"}, 4))
 	})
+}
+
+func TestOutputIsCharged(t *testing.T) {
+	large := strings.Repeat("x", 100<<10)
+	for name, test := range map[string]struct {
+		spec          Spec
+		series, limit int
+		want          error
+	}{
+		"small output":         {Spec{}, 100, 0, nil},
+		"many series":          {Spec{}, 10_000, 0, model.ErrLimit},
+		"large labels":         {Spec{Labels: labels.FromStrings("a", large)}, 10, 0, model.ErrLimit},
+		"few alerts":           {Spec{Alerting: true}, 100, 0, nil},
+		"large annotations":    {Spec{Alerting: true, Annotations: labels.FromStrings("a", large)}, 10, 0, model.ErrLimit},
+		"far beyond the limit": {Spec{Alerting: true}, manyAlerts + 1, 500, ErrLimit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, charged := budget.New(budget.Options{Bytes: 1 << 20}), int64(0)
+			o := &Options{Budget: b, Query: func(context.Context, string, time.Time) (v promql.Vector, _ error) {
+				for i := range test.series {
+					v = append(v, promql.Sample{Metric: labels.FromStrings("id", strconv.Itoa(i))})
+				}
+				return v, nil
+			}, Appender: appendFunc(func() { charged = b.Status().Bytes })}
+			o.EnsureDefaults()
+			test.spec.Name = "rule"
+			test.spec.Labels = labels.NewBuilder(test.spec.Labels).Set("team", strings.Repeat("y", 50)).Labels()
+			g := newGroup(&GroupSpec{Limit: test.limit, Rules: []Spec{test.spec}}, o, nil)
+			_, _, err := g.evaluateRule(t.Context(), g.rules[0], time.Unix(1, 0), map[string]struct{}{})
+			if !errors.Is(err, test.want) || (charged > 0) != (err == nil) || len(b.Status().Reads) > 0 {
+				t.Errorf("got %v, want %v; %d bytes were charged during the write; afterwards: %+v", err, test.want, charged, b.Status())
+			}
+		})
+	}
+}
+
+type appendFunc func()
+
+func (f appendFunc) Append(context.Context, *model.Batch) (model.AppendResult, error) {
+	f()
+	return model.AppendResult{}, nil
 }

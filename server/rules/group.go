@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/prometheus/util/strutil"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -87,10 +88,12 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 // rule can be sure to see them.
 func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written map[string]struct{}) (n int, seen, err error) {
 	t := ts.Add(-g.spec.Offset)
+	readCtx, read := g.o.Budget.Hold(ctx, budget.Request{Class: budget.Rule, Client: "rules: " + r.spec.Name, What: r.spec.Query})
+	defer read.Close()
 	var v promql.Vector
 	if r.alerts == nil {
-		v, err = r.record(ctx, g.o.Query, t, g.spec.Limit)
-	} else if v, err = r.alerts.Evaluate(ctx, ts, g.spec.Offset, g.spec.Limit); err == nil {
+		v, err = r.record(readCtx, g.o.Query, t, g.spec.Limit)
+	} else if v, err = r.alerts.Evaluate(readCtx, ts, g.spec.Offset, g.spec.Limit); err == nil {
 		g.tell(r, ts)
 	}
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -37,6 +38,8 @@ type Options struct {
 	Appender  Appender          // required
 	Notifier  Notifier          // nil: alerts are told to nobody
 	Store     Store             // nil: what was told is forgotten at a restart
+	// Budget, if set, is charged for the output of a rule until it is stored. It must be the budget of Query.
+	Budget *budget.Budget
 	// Sync waits until this node sees all that was written before, and w. Nil: it always does.
 	Sync        func(ctx context.Context, w model.Applied) error
 	Leadership  Leadership // nil: always this node

@@ -9,6 +9,8 @@ import (
 	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Health says how a rule's last evaluation went.
@@ -82,11 +84,15 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 		return nil, err
 	}
 	lb := labels.NewBuilder(labels.EmptyLabels())
+	memory := budget.Meter{Read: budget.Of(ctx)}
 	for i := range v {
 		lb.Reset(v[i].Metric)
 		lb.Set(commonmodel.MetricNameLabel, r.spec.Name)
 		r.spec.Labels.Range(func(l labels.Label) { lb.Set(l.Name, l.Value) })
 		v[i].Metric, v[i].T = lb.Labels(), t.UnixMilli()
+		if err := memory.Add(outputBytes(v[i])); err != nil {
+			return nil, err
+		}
 	}
 	if v.ContainsSameLabelset() {
 		return nil, ErrDuplicate

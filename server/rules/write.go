@@ -39,6 +39,16 @@ func addSample(b *model.Batch, s promql.Sample) {
 	b.Series = append(b.Series, model.BatchSeries{Key: model.AppendKey(nil, s.Metric), HFrom: n, HTo: n + 1})
 }
 
+// outputBytes estimates the memory of a sample that store writes. Its labels are also keys in two maps,
+// which share them, and are in the batch and in the WAL entry.
+func outputBytes(s promql.Sample) int {
+	n := 256 + 4*int(s.Metric.ByteSize())
+	if s.H != nil {
+		n += 2 * s.H.Size()
+	}
+	return n
+}
+
 // store writes a rule's result, and stale markers at t for the series that the rule
 // wrote before and does not now. written are the series of the whole iteration: what
 // another rule wrote at t is not marked. It returns how far a reader must have come to see it all.
