@@ -98,7 +98,7 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 		return nil, feedError(err)
 	}
 	x.idle = time.AfterFunc(feedIdle, func() { f.feeds.end(id, from) })
-	if err := f.feeds.add(id, from, x); err != nil {
+	if err := f.feeds.add(ctx, id, from, x); err != nil {
 		x.close()
 		return nil, err
 	}

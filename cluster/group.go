@@ -91,7 +91,7 @@ func newGroup(n *Node, id uint64, m machine, log *wal.Log) *group {
 	g.fsm = newFSM(g.ctx, m, n.fail)
 	g.fsm.hashAtMark, g.fsm.applySplit, g.fsm.rejectDivergedState = g.hashAtMark, g.applySplit, g.rejectDivergedState
 	g.store = raftlog.New(&raftlog.Options{Log: log, Stream: wal.StreamID(id), Fail: n.fail, Observer: n.opts.tap, Leads: g.storesOwnEntries, SendsEarly: g.sendsEarly, Flushed: m.mark, Applied: g.fsm.consumed})
-	g.cached = raftlog.NewCached(g.store, func() int { return cacheBytes / max(1, len(n.groups.running())) })
+	g.cached = raftlog.NewCached(g.store, n.cacheBytes)
 	g.snaps = &snapshots{m: m, log: g.store, cutOverruled: g.cutOverruled}
 	g.trans = transport.New(g.ctx, transport.Host{ID: n.raftID, Life: n.life, Peers: n.peers, Ticker: n.heartbeats, Clock: n.ageClock, WG: &n.wg}, id, g, g.store)
 	g.join, g.check = engine.JoinPayload, engine.Admit
@@ -395,6 +395,6 @@ func (g *group) proposeTermStarts() {
 
 func (g *group) name() string { return wire.GroupName(g.id) }
 
-// cacheBytes bounds the entries that a node keeps in memory for followers and its own state
-// machines: its groups have equal shares. What is older is read from the log.
-const cacheBytes = 16 << 20
+// cacheBytes limits the entries that each group keeps in memory for followers and its own state
+// machine. Older entries are read from the WAL.
+func (n *Node) cacheBytes() int { return int(n.opts.MemoryBytes/9) / max(1, len(n.groups.running())) }

@@ -204,6 +204,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.startStopToken = make(chan struct{}, 1)
 
 	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders}
+	n.buffers.MaxQueued = int(n.opts.MemoryBytes / 9 * 4)
 	n.queue = make(proposalQueue, maxProposals)
 
 	n.readIndex = &readIndex{n.leaders}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"sync"
 
@@ -32,11 +33,11 @@ func newPeerHandles[T any](what string, most int, end func(T)) *peerHandles[T] {
 	return o
 }
 
-// add fails with model.ErrOverloaded, or if the number is 0 or in use.
-func (o *peerHandles[T]) add(id uint64, owner *rpc.Wire, x T) error {
+// add fails with model.ErrOverloaded, or if the number is 0 or in use. Rules can exceed the limit by a quarter.
+func (o *peerHandles[T]) add(ctx context.Context, id uint64, owner *rpc.Wire, x T) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.mu.open) >= o.most {
+	if n := len(o.mu.open); n >= o.most && !rpc.IsRule(ctx) || n >= o.most+o.most/4 {
 		return fmt.Errorf("%w: this node has reached its limit of %d open %s for other nodes", model.ErrOverloaded, o.most, o.what)
 	}
 	if _, used := o.mu.open[id]; id == 0 || used {

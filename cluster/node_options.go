@@ -77,8 +77,12 @@ type Options struct {
 	// OnWait, if set, is called with a description of what Start is waiting for and how to resolve
 	// it, and with "" when the wait ends. It must not block.
 	OnWait func(why string)
-	// Budget, if set, limits the reads that this node serves for other nodes, in class budget.Peer.
+	// Budget, if set, limits the reads that this node serves for other nodes, in class budget.Peer,
+	// or in class budget.Rule if the sender used rpc.WithRule.
 	Budget *budget.Budget
+	// MemoryBytes is the memory for the Raft log cache, which gets a ninth, and for the send queues of
+	// connections, of which two can be full at the same time. Default: 144 MiB.
+	MemoryBytes int64
 	// Registerer, if set, registers the node's metrics.
 	Registerer prometheus.Registerer
 
@@ -118,6 +122,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.CommitTimeout == 0 {
 		o.CommitTimeout = 5 * time.Second
+	}
+	if o.MemoryBytes == 0 {
+		o.MemoryBytes = 144 << 20
 	}
 	if o.TrailingLogs == 0 {
 		o.TrailingLogs = 1024

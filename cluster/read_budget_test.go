@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
@@ -109,4 +110,62 @@ func TestPeerBudget(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestRuleReserveOnPeers reads through a node without replicas while users occupy the other nodes.
+func TestRuleReserveOnPeers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		budgets := map[string]*budget.Budget{}
+		c := emptyTrio(t, Options{}, nil)
+		c.adjust = func(o *Options) {
+			o.Budget = budget.New(budget.Options{Bytes: 8 << 20, Slots: 1, Queued: -1})
+			budgets[o.Name] = o.Budget
+		}
+		c.startAll()
+		c.mustWrite("n1", 0, 1)
+		c.join("n4", "n1")
+		for name, m := range c.nodes {
+			m.node.Work(func(context.Context, model.Reader, []byte) ([]byte, error) { return []byte("done"), nil })
+			_, read, err := budgets[name].Admit(t.Context(), budget.Request{Class: budget.Peer, Client: "another node"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer read.Close()
+		}
+		r := (*clusterReader)(c.nodes["n4"].node)
+		for name, read := range map[string]func(context.Context) error{
+			"select": func(ctx context.Context) error {
+				sels, err := r.SelectAll(ctx, []*model.SelectRequest{everything()})
+				if err == nil {
+					defer model.CloseAll(sels)
+					err = sels[0].Series[9].Read(&model.Columns{})
+				}
+				return err
+			},
+			"labels":   func(ctx context.Context) error { _, err := r.LabelNames(ctx, everything()); return err },
+			"fragment": func(ctx context.Context) error { _, err := r.Scatter(ctx, []byte("x")); return err },
+		} {
+			for ctx, want := range map[context.Context]error{t.Context(): model.ErrOverloaded, rpc.WithRule(t.Context()): nil} {
+				ctx, _, err := (*Node)(r).Sync(ctx, Wanted{Level: Linearizable})
+				if err == nil {
+					err = read(ctx)
+				}
+				if !errors.Is(err, want) {
+					t.Errorf("%s: got %v, want %v", name, err, want)
+				}
+			}
+		}
+	})
+}
+
+func TestRuleReserveOfHandles(t *testing.T) {
+	handles, id := newPeerHandles("selections", 8, func(int) {}), uint64(1)
+	for i, ctx := range []context.Context{t.Context(), rpc.WithRule(t.Context())} {
+		for id < 100 && handles.add(ctx, id, nil, 0) == nil {
+			id++
+		}
+		if got, want := handles.count(), []int{8, 10}[i]; got != want {
+			t.Errorf("%d handles are open, want %d", got, want)
+		}
+	}
 }

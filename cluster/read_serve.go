@@ -47,9 +47,13 @@ func newLocalReads(life uint64, replicas *engine.Replicas, holdsAll func([]int) 
 type peerKey struct{}
 
 // peerRequest describes a read for the node that sent the request of ctx. Such a read never waits for
-// another node, so nodes cannot wait for each other's slots.
+// another node, so nodes cannot wait for each other's slots. Rules do wait for other nodes, but only one
+// node evaluates them.
 func peerRequest(ctx context.Context, what string) budget.Request {
 	node, _ := ctx.Value(peerKey{}).(string)
+	if rpc.IsRule(ctx) {
+		return budget.Request{Class: budget.Rule, Client: node, What: what}
+	}
 	return budget.Request{Class: budget.Peer, Client: node, What: what}
 }
 
@@ -150,7 +154,7 @@ func (l *localReads) lendSelections(ctx context.Context, from *rpc.Wire, sels []
 			}
 		}
 		if x.busy.Unlock(); err == nil {
-			err = l.selections.add(ids[i], from, x)
+			err = l.selections.add(ctx, ids[i], from, x)
 		}
 		if err != nil {
 			x.close()

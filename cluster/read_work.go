@@ -198,7 +198,7 @@ func (l *localReads) startWork(ctx context.Context, from *rpc.Wire, id uint64, l
 		ctx, x.cancel = context.WithCancel(ctx)
 	}
 	x.idle = time.AfterFunc(workIdle, func() { l.works.end(id, from) })
-	if err := l.works.add(id, from, x); err != nil {
+	if err := l.works.add(ctx, id, from, x); err != nil {
 		x.idle.Stop()
 		x.cancel()
 		return nil, err

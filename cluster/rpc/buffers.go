@@ -9,7 +9,12 @@ const (
 
 // Buffers lends large buffers, which would else be cleared and collected one after another
 // while blocks are fetched. One that is not given back is the collector's.
-type Buffers struct{ pool sync.Pool }
+type Buffers struct {
+	// MaxQueued limits the bytes that wait for each connection that uses these buffers. Default: 64 MiB.
+	MaxQueued int
+
+	pool sync.Pool
+}
 
 // Get returns a buffer of n bytes with anything in it.
 func (p *Buffers) Get(n int) []byte {

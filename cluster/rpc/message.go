@@ -22,13 +22,18 @@ type Message struct {
 	trace []byte              // what KindTrace says of it; nil: it is not traced
 
 	request string // what KindRequest says of it; empty: it is for no request of a user
+	rule    bool   // see WithRule
 }
 
 // append encodes the message. The length of what put brings is known too late for it to
 // take no more bytes than it must: it takes putLength.
 func (m *Message) append(b []byte) []byte {
-	if m.request != "" {
-		b = binary.AppendUvarint(append(b, byte(KindRequest), 0, 0), uint64(len(m.request)))
+	if m.request != "" || m.rule {
+		var group byte
+		if m.rule {
+			group = groupRule
+		}
+		b = binary.AppendUvarint(append(b, byte(KindRequest), 0, group), uint64(len(m.request)))
 		b = append(b, m.request...)
 	}
 	if m.trace != nil {
@@ -63,6 +68,7 @@ func Room(dst []byte, n int) []byte {
 // Buffers, to which the receiver of a large message may give it back.
 func EachMessage(body []byte, lent bool, fn func(*Message)) error {
 	var trace, request []byte
+	var rule bool
 	for d := (varint.Reader{B: body}); len(d.B) > 0; {
 		kind, id, group := Kind(d.Byte()), d.Uvarint(), d.Uvarint()
 		data := d.Take(d.Uvarint())
@@ -74,11 +80,11 @@ func EachMessage(body []byte, lent bool, fn func(*Message)) error {
 			trace = data
 			continue
 		case KindRequest:
-			request = data[:min(len(data), model.MaxRequestID)]
+			request, rule = data[:min(len(data), model.MaxRequestID)], group == groupRule
 			continue
 		}
-		m := Message{Kind: kind, ID: id, Group: group, Data: data, trace: trace, request: string(request)}
-		trace, request = nil, nil
+		m := Message{Kind: kind, ID: id, Group: group, Data: data, trace: trace, request: string(request), rule: rule}
+		trace, request, rule = nil, nil, false
 		if lent && len(m.Data) >= largeFrame && len(d.B) == 0 {
 			m.frame = body
 		}

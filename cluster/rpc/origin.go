@@ -14,21 +14,37 @@ import (
 // The id of a user's request goes as a message of KindRequest with the number 0, before the message
 // that it belongs to. A node of an earlier version answers that with an error, for which nobody waits.
 // It goes before KindTrace too, which such a node takes to be about the very next message.
+//
+// The group of that message is groupRule if the read is for a rule. Earlier versions ignore the group.
 type Origin struct {
 	request string
+	rule    bool
 	span    trace.Span // may be nil
 }
+
+const groupRule = 1
+
+type ruleKey struct{}
+
+// WithRule returns a context whose requests to other nodes are marked as the reads of a rule.
+func WithRule(ctx context.Context) context.Context { return context.WithValue(ctx, ruleKey{}, true) }
+
+// IsRule reports whether ctx is from WithRule, or from Message.Identified for a marked request.
+func IsRule(ctx context.Context) bool { return ctx.Value(ruleKey{}) != nil }
 
 // OriginOf returns the request and the span that ctx belongs to.
 func OriginOf(ctx context.Context) Origin {
 	id := model.RequestOf(ctx)
-	return Origin{id[:min(len(id), model.MaxRequestID)], trace.SpanFromContext(ctx)}
+	return Origin{id[:min(len(id), model.MaxRequestID)], IsRule(ctx), trace.SpanFromContext(ctx)}
 }
 
 // Identified returns a context with the id of the user's request for which the node from has sent m,
 // and a respond that logs a failure. That is for debugging: most are mended by another attempt, and
 // the user is told of the others.
 func (m *Message) Identified(ctx context.Context, log *slog.Logger, from string, respond func([]byte, error)) (context.Context, func([]byte, error)) {
+	if m.rule {
+		ctx = WithRule(ctx)
+	}
 	if m.request == "" {
 		return ctx, respond
 	}

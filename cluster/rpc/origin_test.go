@@ -57,3 +57,24 @@ func TestOriginBytes(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// TestRuleMark also checks that the mark is only the group of KindRequest, which earlier versions ignore.
+func TestRuleMark(t *testing.T) {
+	var frame []byte
+	for _, ctx := range []context.Context{WithRule(t.Context()), t.Context()} {
+		m := &Message{Kind: KindSelect}
+		linkOver(nil).Trace(OriginOf(ctx), m)
+		frame = m.append(frame)
+	}
+	if want := []byte{byte(KindRequest), 0, 1, 0, byte(KindSelect), 0, 0, 0, byte(KindSelect), 0, 0, 0}; !slices.Equal(frame, want) {
+		t.Errorf("got %v, want %v", frame, want)
+	}
+	var marks []bool
+	err := EachMessage(frame, false, func(m *Message) {
+		ctx, _ := m.Identified(t.Context(), slog.New(slog.DiscardHandler), "n1", nil)
+		marks = append(marks, IsRule(ctx))
+	})
+	if err != nil || !slices.Equal(marks, []bool{true, false}) {
+		t.Errorf("marks %v: %v", marks, err)
+	}
+}

@@ -28,7 +28,7 @@ func (l *Link) Trace(o Origin, m *Message) (end func(error)) {
 	if tasks[m.Kind] == "" {
 		return func(error) {}
 	}
-	m.request = o.request
+	m.request, m.rule = o.request, o.rule
 	parent := o.span
 	if parent == nil || !parent.IsRecording() {
 		return func(error) {}

@@ -34,7 +34,7 @@ const (
 	MaxMessage  = 128 << 20 // that we send: nodes of earlier versions take frames of twice that
 	fullFrame   = 1 << 20   // no message is added to a frame that has as much
 	lifeBytes   = 256 << 10 // of a larger frame between signs of life
-	maxQueued   = 64 << 20  // bytes that wait for a connection
+	maxQueued   = 64 << 20  // default of Buffers.MaxQueued
 	errorRoom   = 1 << 20   // of answers besides that are errors
 	maxWhole    = 64        // whole frames that wait for a connection: more than a node asks for at a time
 	maxSpare    = 4 << 20   // of a buffer that is kept for the next frame
@@ -139,6 +139,9 @@ func (w *Wire) queue(m *Message, with *together, expected bool) error {
 		return nil
 	}
 	most := maxQueued
+	if w.pool != nil && w.pool.MaxQueued > 0 {
+		most = w.pool.MaxQueued
+	}
 	if m.Kind == KindError {
 		most += errorRoom
 	}

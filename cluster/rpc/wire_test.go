@@ -134,3 +134,15 @@ func TestPutMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestMaxQueued(t *testing.T) {
+	a, b := net.Pipe()
+	defer b.Close()
+	w := NewWire(a, &Buffers{MaxQueued: 1500})
+	defer w.Close()
+	for i, want := range []error{nil, nil, errQueueFull} {
+		if err := w.Send(&Message{Kind: KindWrite, Data: make([]byte, 1000)}); !errors.Is(err, want) {
+			t.Errorf("message %d: got %v, want %v", i, err, want)
+		}
+	}
+}
