@@ -328,8 +328,11 @@ func (db *DB) limitWarner() func(context.Context) error {
 		for _, u := range db.LimitUses() {
 			if _, logged := warned[u.Setting+u.Of]; u.Near() && u.Series > 0 && !logged {
 				warned[u.Setting+u.Of] = now
-				db.opts.Logger.Warn("approaching a series limit, above which new series are rejected; drop labels at the sender, or raise the limit",
-					"setting", u.Setting, "of", cmp.Or(u.Of, "all"), "series", u.Series, "limit", u.Limit)
+				problem := "approaching a series limit, above which new series are rejected"
+				if u.Series > u.Limit { // for example, because the limit was lowered
+					problem = "above a series limit, so new series are rejected, but samples of active series are accepted"
+				}
+				db.opts.Logger.Warn(problem+"; drop labels at the sender, or raise the limit", "setting", u.Setting, "of", cmp.Or(u.Of, "all"), "series", u.Series, "limit", u.Limit)
 			}
 		}
 		return nil

@@ -97,6 +97,8 @@ func (db *DB) rejectOverMemory(ops []shard.Op, rejected map[int]error) map[int]e
 	if rejected == nil {
 		rejected = map[int]error{}
 	}
+	noMemory := fmt.Errorf("%w: series use %d bytes, and their share of the memory limit is %d; samples of active series are still accepted",
+		errSeriesMemory, db.opts.SeriesBytes-free, db.opts.SeriesBytes)
 	admitted := map[uint64]bool{} // a batch can repeat a series
 	for k := range ops {
 		if !db.holds(k) { // all its series look new, and they use the memory of other nodes
@@ -109,7 +111,7 @@ func (db *DB) rejectOverMemory(ops []shard.Op, rejected map[int]error) map[int]e
 				free -= seriesCost(it.Key)
 				admitted[it.Hash] = true
 			default:
-				rejected[it.Series] = errSeriesMemory
+				rejected[it.Series] = noMemory
 			}
 		}
 	}
@@ -134,7 +136,7 @@ func (db *DB) memoryUse() LimitUse {
 		u.Series += int(series)
 	}
 	used := max(1, db.seriesUsage().bytes)
-	u.Limit = max(1, int(float64(u.Series)*float64(used+max(0, db.freeSeriesBytes()))/float64(used)))
+	u.Limit = max(1, int(float64(u.Series)*float64(db.opts.SeriesBytes)/float64(used)))
 	return u
 }
 

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -47,6 +49,38 @@ func TestSeriesBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.stores(largeSeries(200, 260), 60, "") // the idle series were evicted
+}
+
+// TestLoweredSeriesLimits reopens a directory that has more series than the new limit, as after an upgrade.
+func TestLoweredSeriesLimits(t *testing.T) {
+	for message, lower := range map[string]func(*Options){
+		"raise max-series":                           func(o *Options) { o.MaxSeries = 40 },
+		"their share of the memory limit is 400000;": func(o *Options) { o.SeriesBytes = 400_000 },
+	} {
+		for _, flush := range []bool{false, true} {
+			var log strings.Builder
+			o := memOptions(vfs.NewMem())
+			db, err := Open("data", o)
+			require.NoError(t, err)
+			_, err = db.Append(t.Context(), largeSeries(0, 100))
+			require.NoError(t, err)
+			if flush {
+				require.NoError(t, db.Flush(t.Context()))
+			}
+			require.NoError(t, db.Close())
+
+			lower(o)
+			o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			db, err = Open("data", o)
+			require.NoError(t, err)
+			res, err := db.Append(t.Context(), largeSeries(0, 110))
+			require.NoError(t, errors.Join(err, db.limitWarner()(t.Context()), db.Close()))
+			require.Equal(t, 100, res.Samples)
+			require.Len(t, res.Rejected, 10)
+			require.ErrorContains(t, res.Err(), message)
+			require.Contains(t, log.String(), "above a series limit")
+		}
+	}
 }
 
 // TestSamplesOverMemory checks that writes are retryable while samples exceed their share, until a flush.

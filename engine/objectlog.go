@@ -25,9 +25,9 @@ const (
 	// Any replica can, because all have the same entries.
 	shipTakeover = shipInterval + 15*time.Second
 
-	// segmentBytes and keptPieceBytes are uncompressed sizes at which a segment and a keptEntries end.
-	segmentBytes, keptPieceBytes = 32 << 20, 4 << 20
-	// maxKeptBytes limits the memory for entries that the WAL no longer has. Beyond it, a gap opens.
+	// keptPieceBytes is the uncompressed size at which a keptEntries ends.
+	keptPieceBytes = 4 << 20
+	// maxKeptBytes is the default limit on the memory for entries that the WAL no longer has. Beyond it, a gap opens.
 	maxKeptBytes = 64 << 20
 	// maxMarks limits the applyMarks of all shards, and maxChangeBytes the history of records.
 	maxMarks, maxChangeBytes = 1 << 17, 8 << 20
@@ -80,7 +80,7 @@ func (c *recordChange) size() int { return 64 + len(c.record.Key) + len(c.record
 
 func newLogShipper(db *DB) *logShipper {
 	l := &logShipper{db: db, shipping: make(chan struct{}, 1)}
-	l.maxKept.Store(maxKeptBytes)
+	l.maxKept.Store(db.opts.Objects.BackupMemoryBytes / 2)
 	l.host, _ = os.Hostname() // It is only informational.
 	l.loadTimes()
 	return l

@@ -25,12 +25,17 @@ type ObjectOptions struct {
 	CacheBytes int64
 	// MemoryBytes limits the buffers for reads from the store. Default: 192 MiB.
 	MemoryBytes int64
+	// BackupMemoryBytes is the memory for continuous backup: half for entries that the WAL no longer has,
+	// and half for the segment that is being uploaded. Default: 128 MiB.
+	BackupMemoryBytes int64
 }
 
 func (o *ObjectOptions) validate() error {
 	switch {
 	case o.BackupKeep < 0 || o.TierAfter < 0:
 		return errors.New("Objects.BackupKeep and Objects.TierAfter must not be negative")
+	case o.BackupMemoryBytes < 0:
+		return errors.New("Objects.BackupMemoryBytes must not be negative")
 	case o.Store == nil && (o.BackupKeep > 0 || o.TierAfter > 0):
 		return errors.New("Objects.BackupKeep and Objects.TierAfter require Objects.Store")
 	}

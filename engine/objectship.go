@@ -174,6 +174,7 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 
 // buildSections returns the sections of the next segment.
 func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ error) {
+	segmentBytes := int(max(l.db.opts.Objects.BackupMemoryBytes/4, keptPieceBytes)) // uncompressed; encoding copies it
 	room := segmentBytes
 	current := l.db.owner.ready() // A replica that is behind only appears to be idle.
 	for i, bound := range sh.bounds.last {

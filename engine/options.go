@@ -153,6 +153,7 @@ func (o *Options) EnsureDefaults() {
 	def(&o.PieceSeries, 8192)
 	def(&o.MinFreeBytes, 256<<20)
 	def(&o.Objects.CacheBytes, 1<<30)
+	def(&o.Objects.BackupMemoryBytes, 2*maxKeptBytes)
 }
 
 func def[T int | int64 | time.Duration](v *T, d T) {
