@@ -4,68 +4,55 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
-
-	"github.com/strandline-db/strandline/server/rules"
 )
 
 // leadershipPollInterval is how often a node checks whether it leads the metadata group.
 const leadershipPollInterval = 500 * time.Millisecond
 
-// leadership tracks whether this node leads the metadata group and therefore evaluates rules.
-// Listeners read the last polled state, not the live one. Otherwise a listener could observe a brief
-// change that the poller missed, and never be notified when it is reverted.
+// leadership implements rules.Leadership for one listener, which must call Leads after each notification.
+// The listener observes the end of every term, even if the next one has already begun, because another
+// node may have evaluated the rules in between.
 type leadership struct {
-	leads    func() bool
-	isLeader atomic.Bool
-	changed  []chan struct{} // one per listener
-	close    func()          // stops polling
+	leads   atomic.Bool
+	changed chan struct{} // unbuffered
+	close   func()        // stops polling
 }
 
-// watchLeadership polls leads on behalf of n listeners.
-func watchLeadership(leads func() bool, n int) *leadership {
-	l := &leadership{leads: leads}
-	for range n {
-		l.changed = append(l.changed, make(chan struct{}, 1))
-	}
-	l.close = background(l.watch)
+// watchLeadership polls term, which is cluster.Node.MetadataTerm.
+func watchLeadership(term func() uint64) *leadership {
+	l := &leadership{changed: make(chan struct{})}
+	l.close = background(func(ctx context.Context) { l.watch(ctx, term) })
 	return l
 }
 
-func (l *leadership) watch(ctx context.Context) {
-	tick := time.NewTicker(leadershipPollInterval)
-	defer tick.Stop()
-	for {
-		if now := l.leads(); l.isLeader.Swap(now) != now {
-			for _, ch := range l.changed {
-				select {
-				case ch <- struct{}{}:
-				default:
-				}
-			}
-		}
+func (l *leadership) watch(ctx context.Context, term func() uint64) {
+	notify := func(leads bool) {
+		l.leads.Store(leads)
 		select {
+		case l.changed <- struct{}{}:
 		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
-}
-
-// listener returns the nth listener, or nil in standalone mode.
-func (l *leadership) listener(n int) rules.Leadership {
-	if l == nil {
-		return nil
+	for current := uint64(0); ctx.Err() == nil; {
+		switch now := term(); {
+		case now == current:
+			select {
+			case <-ctx.Done():
+			case <-time.After(leadershipPollInterval):
+			}
+		case current == 0:
+			current = now
+			notify(true)
+		default:
+			current = 0
+			notify(false)
+			notify(false) // The listener receives this only after it has acted on the first.
+		}
 	}
-	return listener{l, n}
-}
-
-type listener struct {
-	*leadership
-	n int
 }
 
 // Leads implements rules.Leadership.
-func (l listener) Leads() bool { return l.isLeader.Load() }
+func (l *leadership) Leads() bool { return l.leads.Load() }
 
 // Changed implements rules.Leadership.
-func (l listener) Changed() <-chan struct{} { return l.changed[l.n] }
+func (l *leadership) Changed() <-chan struct{} { return l.changed }

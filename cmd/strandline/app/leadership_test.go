@@ -1,45 +1,47 @@
 package app
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-// TestLeadershipIsToldToAll: whoever else asks meanwhile, each listener learns of each
-// change, and then asks for no less.
-func TestLeadershipIsToldToAll(t *testing.T) {
-	var leads atomic.Bool
-	l := watchLeadership(leads.Load, 2)
-	defer l.close()
-	stop := make(chan struct{})
-	asked := make(chan struct{})
-	go func() { // as the handlers of requests do
-		defer close(asked)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
-				l.listener(0).Leads()
-				l.listener(1).Leads()
-				time.Sleep(time.Millisecond)
-			}
-		}
-	}()
-	for _, now := range []bool{true, false, true} {
-		leads.Store(now)
-		for n := range 2 {
-			select {
-			case <-l.listener(n).Changed():
-			case <-time.After(30 * time.Second):
-				t.Fatalf("listener %d was not told of %v", n, now)
-			}
-			if got := l.listener(n).Leads(); got != now {
-				t.Errorf("listener %d: got %v, want %v", n, got, now)
-			}
-		}
+func TestListenerObservesEveryTerm(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"fast listener": 0, "slow listener": 3 * leadershipPollInterval} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var term atomic.Uint64
+				l := watchLeadership(term.Load)
+				defer l.close()
+				var seen []bool
+				stop, stopped := make(chan struct{}), make(chan struct{})
+				go func() {
+					defer close(stopped)
+					for {
+						select {
+						case <-l.Changed():
+							time.Sleep(delay)
+							seen = append(seen, l.Leads())
+						case <-stop:
+							return
+						}
+					}
+				}()
+				for _, now := range []uint64{1, 0, 3, 5, 5} { // no poll sees the gap between 3 and 5
+					term.Store(now)
+					for range 20 {
+						time.Sleep(leadershipPollInterval)
+						l.Leads() // as request handlers do
+					}
+				}
+				close(stop)
+				<-stopped
+				if got, want := slices.Compact(seen), []bool{true, false, true, false, true}; !slices.Equal(got, want) {
+					t.Errorf("got %v, want %v", got, want)
+				}
+			})
+		})
 	}
-	close(stop)
-	<-asked
 }

@@ -3,8 +3,14 @@ package app
 import (
 	"context"
 	"errors"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	promstorage "github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/alertmanager"
@@ -50,7 +56,7 @@ type ruleService struct {
 	api     *rules.API
 	sender  *alertmanager.Sender
 	alerts  *alerts.Service
-	leads   *leadership // nil in standalone mode
+	leads   []*leadership
 	proxy   *rulesProxy // nil in standalone mode
 }
 
@@ -76,12 +82,11 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if err != nil {
 		return nil, err
 	}
-	o := &rules.Options{Query: rules.EngineQuery(q, "rules"), Queryable: q.Queryable(), Appender: store.db, Store: store.db, Notifier: r.sender,
+	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: store.db, Store: store.db, Notifier: r.sender,
+		Budget: env.budget, Leadership: r.newLeadership(store.cluster),
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
-		r.leads = watchLeadership(store.cluster.LeadsMetadata, 2)
-		o.Leadership = r.leads.listener(0)
 		o.Sync = func(ctx context.Context, w model.Applied) error {
 			ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
 			defer cancel()
@@ -96,13 +101,47 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if store.cluster != nil {
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
 	}
-	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: rules.EngineQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
-		ExternalLabels: env.externalLabels, Leadership: r.leads.listener(1), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
+	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
+		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
 		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
 		return nil, err
 	}
 	return r, nil
+}
+
+// newLeadership returns the leadership for one listener, or nil in standalone mode.
+func (r *ruleService) newLeadership(node *cluster.Node) rules.Leadership {
+	if node == nil {
+		return nil
+	}
+	l := watchLeadership(node.MetadataTerm)
+	r.leads = append(r.leads, l)
+	return l
+}
+
+// ruleQuery is rules.EngineQuery, but also uses the reserve for rules on other nodes.
+func ruleQuery(q *query.Engine, client string) rules.QueryFunc {
+	run := rules.EngineQuery(q, client)
+	return func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
+		return run(rpc.WithRule(ctx), expr, t)
+	}
+}
+
+// ruleQueryable uses the reserve for rules on other nodes to restore the state of alerts.
+type ruleQueryable struct{ promstorage.Queryable }
+
+// Querier implements storage.Queryable.
+func (q ruleQueryable) Querier(minT, maxT int64) (promstorage.Querier, error) {
+	querier, err := q.Queryable.Querier(minT, maxT)
+	return ruleQuerier{querier}, err
+}
+
+type ruleQuerier struct{ promstorage.Querier }
+
+// Select implements storage.Querier.
+func (q ruleQuerier) Select(ctx context.Context, sorted bool, hints *promstorage.SelectHints, ms ...*labels.Matcher) promstorage.SeriesSet {
+	return q.Querier.Select(rpc.WithRule(ctx), sorted, hints, ms...)
 }
 
 func (r *ruleService) close() error {
@@ -116,8 +155,8 @@ func (r *ruleService) close() error {
 	if r.sender != nil {
 		errs = append(errs, r.sender.Close())
 	}
-	if r.leads != nil {
-		r.leads.close()
+	for _, l := range r.leads {
+		l.close()
 	}
 	return errors.Join(errs...)
 }
