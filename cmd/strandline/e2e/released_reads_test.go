@@ -1,0 +1,148 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/prompb"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/placement"
+)
+
+const mixedRules = `groups:
+- name: mixed
+  interval: 1s
+  rules:
+  - {record: total, expr: sum(m)}
+  - {record: doubled, expr: m * 2}
+`
+
+// TestReleasedReads checks queries, limited selections and rules in a cluster in which no node has all
+// shards. The node that evaluates rules is first the only upgraded node, and then the only old one.
+func TestReleasedReads(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	rules := filepath.Join(t.TempDir(), "rules.yml")
+	write(t, rules, mixedRules)
+	c := formClusterIn(t, "aaaaa", *released, "--rule-files", rules, "--cluster-heal-after=0", "--flush-interval=2h")
+	restart := func(i int, binary string) {
+		c.nodes[i].terminate(t)
+		c.launch(t, i, binary)
+		awaitReady(t, c.nodes[i].child, c.nodes[i].base+"/-/ready")
+	}
+	evaluator := preferredMetadataLeader(t, c)
+	check := func(value int) {
+		await(t, "the leadership", func() error {
+			if metric(t, c.nodes[evaluator], "strandline_rule_evaluating") != "1" {
+				return fmt.Errorf("n%d does not evaluate rules", evaluator+1)
+			}
+			return nil
+		})
+		var series []prompb.TimeSeries
+		for i := range 100 {
+			series = append(series, prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "m"}, {Name: "id", Value: fmt.Sprintf("%02d", i)}},
+				Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli(), Value: float64(value + i)}}})
+		}
+		require.NoError(t, writeRetrying(t.Context(), c.nodes[evaluator], series))
+		for _, n := range c.nodes {
+			total := 100*value + 4950
+			for expr, want := range map[string]int{"sum(m)": total, `m{id="42"}`: value + 42, "total": total, "sum(doubled)": 2 * total} {
+				await(t, expr, func() error {
+					var v struct{ Result []struct{ Value [2]any } }
+					if err := getJSON(t.Context(), n.base+"/api/v1/query?"+form("query", expr), &v); err != nil || len(v.Result) != 1 || v.Result[0].Value[1] != fmt.Sprint(want) {
+						return fmt.Errorf("%s: got %+v, %w; want %d", n.base, v, err, want)
+					}
+					return nil
+				})
+			}
+			for _, matchers := range [][]any{{"match[]", "m"}, {"match[]", `m{id=~".[02468]"}`, "match[]", `m{id=~".[13579]"}`}} {
+				for _, limit := range []int{7, 1000} {
+					var got []struct{ ID string }
+					require.NoError(t, getJSON(t.Context(), n.base+"/api/v1/series?"+form(slices.Concat(matchers, []any{"limit", limit})...), &got))
+					require.Len(t, got, min(limit, 100))
+					for i, s := range got {
+						require.Equal(t, fmt.Sprintf("%02d", i), s.ID, "%s %v", n.base, matchers)
+					}
+				}
+			}
+		}
+	}
+	restart(evaluator, program)
+	check(1000)
+	for i := range c.nodes {
+		if i != evaluator {
+			restart(i, program)
+		}
+	}
+	check(2000)
+	restart(evaluator, *released)
+	check(3000)
+}
+
+// preferredMetadataLeader returns the index of the node to which the leadership of the metadata always returns.
+func preferredMetadataLeader(t *testing.T, c *zonedCluster) int {
+	const shards = 8
+	voters := make([][]string, shards+1)
+	c.awaitStatus(t, "all groups", func(s *cluster.Status) bool {
+		clear(voters)
+		for _, g := range s.Groups {
+			id := shards
+			_, _ = fmt.Sscanf(g.Group, "shard %d", &id) // fails for the metadata group
+			voters[id] = nil
+			for _, m := range g.Members {
+				if m.Voter {
+					voters[id] = append(voters[id], m.Address)
+				}
+			}
+		}
+		return !slices.ContainsFunc(voters, func(names []string) bool { return len(names) < 3 })
+	})
+	return int(placement.PreferredLeaders(voters)[shards][1] - '1')
+}
+
+// TestReleasedUpgradeAboveSeriesLimit upgrades a server whose series use more than their new share of memory.
+func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
+	if *released == "" {
+		t.Skip("make released runs it")
+	}
+	dir, addr := t.TempDir(), freeAddr(t)
+	launch := func(binary string) *strandline {
+		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0")
+		cmd.Env = append(os.Environ(), "GOMEMLIMIT=256MiB")
+		s := &strandline{child: startCommand(t, cmd), base: "http://" + addr}
+		awaitReady(t, s.child, s.base+"/-/ready")
+		return s
+	}
+	send := func(s *strandline, batch int) error {
+		var series []prompb.TimeSeries
+		for i := range 100 {
+			series = append(series, prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "m"}, {Name: "id", Value: fmt.Sprint(100*batch+i, strings.Repeat("x", 10_000))}},
+				Samples: []prompb.Sample{{Timestamp: time.Now().UnixMilli(), Value: 1}}})
+		}
+		return writeRetrying(t.Context(), s, series)
+	}
+	const batches = 48 // of 1 MB; the new share is 45 MB
+	var s *strandline
+	for _, binary := range []string{*released, program} {
+		if s != nil {
+			s.terminate(t)
+		}
+		s = launch(binary)
+		for batch := range batches {
+			require.NoError(t, send(s, batch))
+		}
+	}
+	err := send(s, batches)
+	require.ErrorContains(t, err, fmt.Sprint("write: ", http.StatusBadRequest))
+	require.ErrorContains(t, err, "their share of the memory limit")
+}
