@@ -85,7 +85,7 @@ func TestSeriesFloodUnderMemoryLimit(t *testing.T) {
 	if code, body := write(0); code != http.StatusNoContent {
 		t.Errorf("active series: %d %.300s", code, body)
 	}
-	if _, body := p.get("/api/v1/status/flags"); !strings.Contains(body, `"max-series":"41943"`) {
+	if _, body := p.get("/api/v1/status/flags"); !strings.Contains(body, `"max-series":"55924"`) {
 		t.Errorf("flags: %s", body)
 	}
 }

@@ -36,8 +36,9 @@ type Config struct {
 	TracesRatio                                       float64
 	SelfScrapeInterval                                time.Duration
 
-	ScrapeConfig  string
-	ScrapeTargets []string
+	ScrapeConfig      string
+	ScrapeTargets     []string
+	ScrapeMemoryBytes int64 // 0: automatic
 
 	Retention, WarmAfter, ColdAfter, FlushInterval, MaxFuture time.Duration
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64

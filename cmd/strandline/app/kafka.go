@@ -18,7 +18,7 @@ func (s *services) startKafka(front *frontend, o *api.Options) error {
 		return nil
 	}
 	consumer, err := kafka.New(kafka.Options{Settings: &c.Kafka, InstanceID: kafkaInstanceID(c), MaxBodyBytes: c.MaxBodyBytes, Clustered: c.ClusterNode != "",
-		Ingest: front.ingest, OTLP: front.otlp, Logger: s.env.log, Registerer: s.env.reg})
+		MemoryBytes: s.env.memory().kafka, Ingest: front.ingest, OTLP: front.otlp, Logger: s.env.log, Registerer: s.env.reg})
 	if err != nil {
 		return err
 	}

@@ -72,8 +72,9 @@ func memoryShort() bool { return liveBytes() > uint64(debug.SetMemoryLimit(-1))/
 const (
 	// baseBytes is for the runtime, connections, WAL buffers and other small consumers.
 	baseBytes = 16 << 20
-	// typicalSeriesBytes is the memory of an active series, including its newest samples.
-	typicalSeriesBytes = 400
+	// An automatic max-series allows one series per autoSeriesBytes, beyond a reserve of autoReserveBytes.
+	// It is only an upper bound: memoryShares.series is what protects the process.
+	autoSeriesBytes, autoReserveBytes = 600, 512 << 20
 	// bodyMemoryFactor is the memory for all in-flight request bodies, as a multiple of max-body-bytes.
 	// A single request of the maximum size and the maximum expansion uses seven.
 	bodyMemoryFactor = 8
@@ -88,13 +89,45 @@ type memoryShares struct {
 
 	indexCache, queryCache, dashboardCache, relabelCache, objectBuffers int64
 
+	featureShares
+
 	maxSeries int // 0: no limit
 }
 
-// divideMemory returns the shares of a memory limit, which is math.MaxInt64 if there is none. A setting
-// that was given takes precedence, and a larger value does not reduce the other shares. Series get what
-// the others leave of nine tenths of the limit; the last tenth is headroom for the garbage collector.
-func divideMemory(c *config.Config, limit int64) memoryShares {
+// featureShares is the memory of the optional features, in bytes, for when they are in use.
+type featureShares struct{ scrape, kafka, cluster, backup int64 }
+
+func scrapes(c *config.Config) bool { return c.ScrapeConfig != "" || len(c.ScrapeTargets) > 0 }
+
+// reserveFeatures returns the shares of the optional features, and the sum of those that are enabled.
+// They shrink proportionally if that would exceed half of the limit.
+func reserveFeatures(c *config.Config, limit int64) (f featureShares, reserved int64) {
+	f = featureShares{scrape: min(cmp.Or(c.ScrapeMemoryBytes, limit/3), limit/2),
+		kafka: min(160<<20, limit/8), cluster: min(144<<20, limit/8), backup: min(128<<20, limit/8)}
+	enabled := map[*int64]bool{&f.scrape: scrapes(c) || c.ScrapeMemoryBytes > 0, &f.kafka: len(c.Kafka.Brokers) > 0,
+		&f.cluster: c.ClusterNode != "", &f.backup: c.ObjectStore.BackupKeep > 0 && c.ObjectStore.URL != ""}
+	for share, on := range enabled {
+		if on {
+			reserved += *share
+		}
+	}
+	for share := range enabled {
+		if reserved > limit/2 {
+			*share = int64(float64(*share) * float64(limit/2) / float64(reserved))
+		}
+	}
+	f.scrape = cmp.Or(c.ScrapeMemoryBytes, f.scrape)
+	f.kafka += 5 * max(0, c.MaxBodyBytes-32<<20) // it raises the maximum size of a record batch
+	return f, min(reserved, limit/2)
+}
+
+// divideMemory returns the shares of a memory limit, which is math.MaxInt64 if there is none. The optional
+// features come first, and the other shares are fractions of the rest. A setting that was given takes
+// precedence, and a larger value does not reduce the other shares. Series get what the others leave of
+// nine tenths of the rest; the last tenth is headroom for the garbage collector.
+func divideMemory(c *config.Config, total int64) memoryShares {
+	features, reserved := reserveFeatures(c, total)
+	limit := total - reserved
 	left := limit/10*9 - baseBytes - limit/4 // the quarter is for reads
 	// share returns the value of a setting, and deducts that many copies of it from the memory that is left.
 	share := func(setting string, value, fraction, copies int64) int64 {
@@ -112,14 +145,15 @@ func divideMemory(c *config.Config, limit int64) memoryShares {
 		// These are rarely in use and full, so they come out of the headroom.
 		relabelCache:  share("write-relabel-cache-bytes", c.WriteRelabelCacheBytes, limit/64, 0),
 		objectBuffers: min(192<<20, limit/20),
+		featureShares: features,
 		maxSeries:     c.MaxSeries,
 	}
-	left = min(max(left, limit/4), limit/5*3)
-	if limit < math.MaxInt64 {
+	left = min(max(left, limit/4-reserved/6), limit/5*3) // the minimum keeps a limit below 512 MiB usable
+	if total < math.MaxInt64 {
 		m.reads, m.series = limit/4, left/3*2
 	}
 	if c.MaxSeriesAuto {
-		m.maxSeries = int(max(1, min(left/typicalSeriesBytes, int64(c.MaxSeries))))
+		m.maxSeries = int(max(1, min((total-min(autoReserveBytes, total/2))/autoSeriesBytes, int64(c.MaxSeries))))
 	}
 	return m
 }

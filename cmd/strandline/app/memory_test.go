@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -64,8 +65,8 @@ func TestSeriesLimitsFollowMemory(t *testing.T) {
 		memory, mib int64
 		series      int
 	}{
-		{nil, 250 << 20, 41, 163_840},
-		{nil, 5 << 30, 1834, 7_214_202},
+		{nil, 250 << 20, 41, 218_453},
+		{nil, 5 << 30, 1834, 8_053_063},
 		{nil, 50 << 30, 20 << 10, 10_000_000},
 		{nil, math.MaxInt64, 0, 10_000_000},
 		{map[string]string{"max-series": "10000000"}, 250 << 20, 41, 10_000_000},
@@ -81,17 +82,49 @@ func TestSeriesLimitsFollowMemory(t *testing.T) {
 	}
 }
 
+// TestMemorySharesAddUp checks every combination of the optional features.
 func TestMemorySharesAddUp(t *testing.T) {
-	cfg, err := config.Load(nil, nil)
-	if err != nil {
-		t.Fatal(err)
+	for features := range 1 << 4 {
+		cfg, err := config.Load(nil, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for container := int64(512 << 20); container <= 1<<40; container += container / 2 {
+			var m memoryShares
+			var shares []*int64
+			if features&1 != 0 {
+				cfg.ScrapeConfig, shares = "scrape.yml", append(shares, &m.scrape)
+			}
+			if features&2 != 0 {
+				cfg.Kafka.Brokers, shares = []string{"broker"}, append(shares, &m.kafka)
+			}
+			if features&4 != 0 {
+				cfg.ClusterNode, shares = "n1", append(shares, &m.cluster)
+			}
+			if features&8 != 0 {
+				cfg.ObjectStore.URL, cfg.ObjectStore.BackupKeep, shares = "s3://b", time.Hour, append(shares, &m.backup)
+			}
+			limit := container / 10 * 9
+			m = divideMemory(cfg, limit)
+			sum := baseBytes + m.reads + m.bodies + 2*m.head + m.series*3/2 + m.indexCache*3/2 + m.queryCache + m.dashboardCache + m.relabelCache + m.objectBuffers
+			for _, share := range shares {
+				sum += *share
+			}
+			if sum > limit || m.series < 16<<20 || features == 0 && m.reads != limit/4 || m.maxSeries < 400_000 {
+				t.Errorf("features %04b, limit %d: the shares add up to %d: %+v", features, limit, sum, m)
+			}
+		}
 	}
-	for container := int64(512 << 20); container <= 1<<40; container += container / 2 {
-		limit := container / 10 * 9
-		m := divideMemory(cfg, limit)
-		sum := baseBytes + m.reads + m.bodies + 2*m.head + m.series*3/2 + m.indexCache*3/2 + m.queryCache + m.dashboardCache + m.relabelCache + m.objectBuffers
-		if sum > limit || m.reads != limit/4 || m.maxSeries < 300_000 {
-			t.Errorf("limit %d: the shares add up to %d: %+v", limit, sum, m)
+}
+
+func TestScrapeMemorySetting(t *testing.T) {
+	for setting, want := range map[string][2]int64{"0": {400, 200}, "40MiB": {40, 290}, "1GiB": {1024, 150}} {
+		cfg, err := config.Load(nil, map[string]string{"scrape": "localhost:9100", "scrape-memory-bytes": setting})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if m := divideMemory(cfg, 1200<<20); [2]int64{m.scrape >> 20, m.reads >> 20} != want {
+			t.Errorf("%s: got %+v, want %v MiB for scraping and reads", setting, m, want)
 		}
 	}
 }
@@ -101,7 +134,7 @@ func TestSettingsOverrideMemoryShares(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := divideMemory(cfg, 460<<20); m.head != 48<<20 || m.bodies != 256<<20 || m.queryCache != 0 || m.indexCache != 1<<30 || m.maxSeries < 300_000 {
+	if m := divideMemory(cfg, 460<<20); m.head != 48<<20 || m.bodies != 256<<20 || m.queryCache != 0 || m.indexCache != 1<<30 || m.series < 80<<20 {
 		t.Errorf("%+v", m)
 	}
 }

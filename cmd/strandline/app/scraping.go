@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"runtime/debug"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
@@ -28,7 +27,7 @@ func Warnings(c *config.Config) []string {
 // newScraper returns a scraper that has no jobs until services.apply sets them.
 func newScraper(env *environment, front *frontend, store *storage, q *query.Engine) *scraper.Scraper {
 	o := scraper.Options{Appender: front.ingest, Storage: q.Queryable(), Node: env.cfg.ClusterNode,
-		UserAgent: "Strandline/" + env.version, MemoryLimit: debug.SetMemoryLimit(-1), Logger: env.log, Registerer: env.reg}
+		UserAgent: "Strandline/" + env.version, MemoryBytes: env.memory().scrape, Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
 		o.Cluster = scrapeCluster{store.cluster}
 	}

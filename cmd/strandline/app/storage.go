@@ -38,7 +38,7 @@ func startEngine(env *environment) (*startingStorage, error) {
 	if o.Objects, err = objectOptions(&env.cfg.ObjectStore, env.reg); err != nil {
 		return nil, err
 	}
-	o.Objects.MemoryBytes = env.memory().objectBuffers
+	o.Objects.MemoryBytes, o.Objects.BackupMemoryBytes = env.memory().objectBuffers, env.memory().backup
 	o.OnFailure = func(err error) { s.failed <- err }
 	if env.cfg.ClusterNode != "" {
 		o.Replicate = s.awaitNode
@@ -85,7 +85,7 @@ func startCluster(ctx context.Context, env *environment, httpAddr string, initia
 		return nil, err
 	}
 	o.HTTP, o.Logger, o.Registerer, o.Tracer = httpAddr, env.log, env.reg, env.traces.For("cluster")
-	o.Budget = env.budget
+	o.Budget, o.MemoryBytes = env.budget, env.memory().cluster
 	o.Settings = sharedSettings(initial, env.cfg)
 	o.OnWait = func(reason string) { env.health.waiting.Store(&reason) }
 	return cluster.Start(ctx, o, r)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ const (
 	leaveTimeout = 3 * time.Second
 )
 
-// Options configure a Consumer. All fields are required.
+// Options configure a Consumer. All fields except MemoryBytes are required.
 type Options struct {
 	Settings *config.Kafka
 	// InstanceID is unique in the group and stays the same after a restart, so that a process replaces its
@@ -40,6 +41,8 @@ type Options struct {
 	InstanceID string
 	// MaxBodyBytes limits the size of a decompressed record batch, unless it is below 32 MiB.
 	MaxBodyBytes int64
+	// MemoryBytes limits the decompressed records, with three quarters for one batch. 0 means no limit.
+	MemoryBytes int64
 	// Clustered makes a node that cannot store samples leave the group for a while, so that its
 	// partitions move to the other nodes.
 	Clustered  bool
@@ -85,6 +88,7 @@ func New(o Options) (_ *Consumer, err error) {
 		return nil, err
 	}
 	c.decompressor.limit = min(max(o.MaxBodyBytes, minBatchBytes), math.MaxInt32)
+	c.decompressor.memory = cmp.Or(o.MemoryBytes, math.MaxInt64)
 	c.connection = append(c.connection, kgo.WithLogger(clientLogger{o.Logger}), kgo.MaxDecompressBatchBytes(int(c.decompressor.limit)))
 	if c.monitor, err = kgo.NewClient(c.connection...); err != nil {
 		return nil, err
@@ -144,10 +148,11 @@ func (c *Consumer) consume(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		c.decompressor.used.Store(0)
+		c.decompressor.held.Store(c.decompressor.used.Swap(0))
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) { c.checkDeleted(client, &p) })
 		var postponed sync.Map // kgo.EpochOffset, by partitionID
-		if err := c.storeAll(ctx, client, fetches, &postponed); err != nil {
+		err := c.storeAll(ctx, client, fetches, &postponed)
+		if c.decompressor.held.Store(0); err != nil {
 			return err
 		}
 		for key, next := range postponed.Range {
@@ -239,7 +244,7 @@ func (c *Consumer) handleFetchError(client *kgo.Client, id partitionID, err erro
 		client.MarkCommitOffsets(next)
 		c.metrics.skipped.WithLabelValues(id.topic, reasonInvalid).Add(float64(max(0, batch.NextOffset-batch.Offset)))
 		c.status.report(skipped, fmt.Errorf("topic %s, partition %d, offsets %d to %d: the record batch is corrupt or decompresses to more than %d bytes; "+
-			"send smaller batches or raise max-body-bytes", id.topic, id.partition, batch.Offset, batch.NextOffset-1, c.decompressor.limit))
+			"send smaller batches, or raise max-body-bytes or the memory limit", id.topic, id.partition, batch.Offset, batch.NextOffset-1, min(c.decompressor.limit, c.decompressor.maxBatchMemory())))
 		return true
 	}
 	if _, ok := errors.AsType[*kgo.ErrDataLoss](err); ok { // The client has already moved to a valid offset.

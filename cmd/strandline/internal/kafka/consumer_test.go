@@ -152,8 +152,30 @@ func TestDecompressionIsBounded(t *testing.T) {
 	require.Zero(t, testutil.ToFloat64(n.metrics.errors))
 
 	tiny := []byte(strings.Repeat("\x0c\x00\x00\x00\x01\x01\x00", 2000))
-	_, err := (&decompressor{inner: n.decompressor.inner, limit: 150 << 10}).Decompress(snappy.Encode(nil, tiny), kgo.CodecSnappy)
+	_, err := (&decompressor{inner: n.decompressor.inner, limit: 150 << 10, memory: 1 << 30}).Decompress(snappy.Encode(nil, tiny), kgo.CodecSnappy)
 	require.ErrorIs(t, err, kgo.ErrMaxDecompress, "each record needs memory")
+}
+
+func TestMemoryLimitsFetches(t *testing.T) {
+	t.Parallel()
+	b := newBroker(t, kfake.SeedTopics(1, "t"))
+	var want []string
+	for i, kib := range []int{100, 100, 100, 310, 100, 100} {
+		b.produce(record("t", 0, fmt.Sprintf("m%d 1\n", i)+strings.Repeat("#"+strings.Repeat(" ", 1022)+"\n", kib)))
+		if kib == 100 {
+			want = append(want, fmt.Sprintf("m%d 1 5000", i))
+		}
+	}
+	n := b.newNode("kafka-topics", "t=prometheus")
+	n.decompressor.memory = 400 << 10
+	n.failWith(model.ErrOverloaded)
+	n.start().awaitProblem("paused")
+	require.EqualValues(t, 100, n.decompressor.held.Load()>>10, "one batch fills the quarter that is not for the next batch")
+	_, err := n.decompressor.Decompress(snappy.Encode(nil, []byte("x")), kgo.CodecSnappy)
+	require.ErrorIs(t, err, errFetchFull, "records count until they are stored")
+	n.failWith(nil)
+	n.awaitSamples(want...)
+	n.awaitProblem("offsets 3 to 3: the record batch is corrupt or decompresses to more than 307200 bytes")
 }
 
 func TestDeletedRecordsAreReported(t *testing.T) {

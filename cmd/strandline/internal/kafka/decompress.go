@@ -22,15 +22,20 @@ var errFetchFull = errors.New("the memory limit for fetched records is reached")
 // decompressor limits the memory of decompressed record batches, individually and between two polls.
 // The client limits only the size of each batch, and one fetch can have thousands of them.
 type decompressor struct {
-	inner kgo.Decompressor // rejects batches of more than limit bytes
-	limit int64
-	used  atomic.Int64 // since the last poll
+	inner  kgo.Decompressor // rejects batches of more than limit bytes
+	limit  int64
+	memory int64        // limits used and held together, including the batch that is being decompressed
+	used   atomic.Int64 // since the last poll
+	held   atomic.Int64 // by the last poll, until its records are stored
 }
+
+// maxBatchMemory limits one batch, including the overhead of its records.
+func (d *decompressor) maxBatchMemory() int64 { return min(3*d.limit, d.memory/4*3) }
 
 // Decompress implements kgo.Decompressor. It returns kgo.ErrMaxDecompress for every batch that can
 // never be decompressed, because only that error makes the client report the offsets to skip.
 func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if d.used.Load() >= d.limit {
+	if used := d.used.Load(); used >= d.limit || used+d.held.Load() >= d.memory-d.maxBatchMemory() {
 		return nil, errFetchFull
 	}
 	batch, err := d.inner.Decompress(src, codec)
@@ -38,7 +43,7 @@ func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([
 		return nil, fmt.Errorf("%w: %w", kgo.ErrMaxDecompress, err)
 	}
 	overhead := recordOverhead * countRecords(batch)
-	if overhead > 2*d.limit {
+	if overhead > 2*d.limit || int64(len(batch))+overhead > d.maxBatchMemory() {
 		return nil, kgo.ErrMaxDecompress
 	}
 	d.used.Add(int64(len(batch)) + overhead)

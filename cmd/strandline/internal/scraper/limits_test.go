@@ -129,7 +129,7 @@ func TestMemoryLimit(t *testing.T) {
 			fmt.Fprintf(w, "a%d{b=%q} 1\n", i, value)
 		}
 	})
-	s, _, _ := startScraper(t, Options{MemoryLimit: 24 << 20}, fmt.Sprintf(`
+	s, _, _ := startScraper(t, Options{MemoryBytes: 15 << 20}, fmt.Sprintf(`
 global: {scrape_interval: 500ms}
 scrape_configs:
 - {job_name: ordinary, static_configs: &all [{targets: [%q]}]}
@@ -145,11 +145,12 @@ scrape_configs:
 }
 
 func TestMemoryBudget(t *testing.T) {
-	m := newMemoryBudget(4 * 80 << 20)
+	m := newMemoryBudget(200 << 20)
 	b := scrape.NewTarget(labels.FromStrings("__scheme__", "http", "__address__", "b", jobLabel, "job"), &config.ScrapeConfig{}, nil, nil)
 	set := func(host string, mib int64) error { return m.set(targetKey{"job", "http://" + host}, mib<<20) }
 	require.NoError(t, set("a", 40))
 	require.NoError(t, set("b", 30))
+	require.NoError(t, set("e", 35))
 	require.Error(t, set("c", 2), "the rest is for small targets")
 	require.NoError(t, set("c", 1))
 	require.NoError(t, set("b", 30), "a target keeps its memory")

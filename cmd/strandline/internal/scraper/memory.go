@@ -30,10 +30,10 @@ type memoryBudget struct {
 
 type targetKey struct{ job, url string }
 
-// newMemoryBudget returns the budget for the memory limit of the process, which is 0 if there is none.
-func newMemoryBudget(process int64) *memoryBudget {
-	process = cmp.Or(process, math.MaxInt64)
-	return &memoryBudget{limit: process / 4, targetLimit: process / 8, writes: semaphore.NewWeighted(process / 8), charges: map[targetKey]int64{}}
+// newMemoryBudget returns a budget of n bytes, or without a limit if n is 0. Two fifths are for writes.
+func newMemoryBudget(n int64) *memoryBudget {
+	fifth := cmp.Or(n, math.MaxInt64) / 5
+	return &memoryBudget{limit: 3 * fifth, targetLimit: fifth, writes: semaphore.NewWeighted(fifth), charges: map[targetKey]int64{}}
 }
 
 // startWrite waits until a target's scrape can be written. The caller must release the weight from m.writes.
@@ -58,9 +58,9 @@ func (m *memoryBudget) set(target targetKey, n int64) error {
 	defer m.mu.Unlock()
 	others := m.used - m.charges[target]
 	if n > m.targetLimit {
-		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and the maximum per target is %d", n, m.targetLimit)
+		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and the maximum per target is %d; raise scrape-memory-bytes or the memory limit", n, m.targetLimit)
 	} else if n > m.charges[target] && (others+n > m.limit || n > smallTarget && others+n > m.limit/8*7) {
-		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and other targets use %d of %d", n, others, m.limit)
+		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and other targets use %d of %d; raise scrape-memory-bytes or the memory limit", n, others, m.limit)
 	}
 	m.used, m.charges[target] = others+n, n
 	return nil

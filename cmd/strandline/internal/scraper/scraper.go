@@ -53,7 +53,7 @@ type Options struct {
 	Cluster     Cluster           // nil in standalone mode
 	Node        string            // name of this node in the cluster
 	UserAgent   string
-	MemoryLimit int64        // of the process, in bytes; 0 means none
+	MemoryBytes int64        // for all targets and their writes; 0 means no limit
 	Logger      *slog.Logger // receives the URLs of targets; see redact.Logs
 	Registerer  prometheus.Registerer
 }
@@ -91,7 +91,7 @@ func New(o Options) *Scraper {
 	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
-	s.memory = newMemoryBudget(o.MemoryLimit)
+	s.memory = newMemoryBudget(o.MemoryBytes)
 	s.responses.New = func() any { return &response{} }
 	s.batches.New = func() any { return &scrapeBatch{} }
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "strandline_scrape_dropped_samples_total",

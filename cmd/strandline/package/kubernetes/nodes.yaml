@@ -68,7 +68,7 @@ spec:
         readinessProbe:
           httpGet: {path: /-/ready, port: http}
           periodSeconds: 5
-        # The server divides its memory limit: 2Gi allows 1.9 million active series and 461 MiB for
+        # The server divides its memory limit: 2Gi allows 1.7 million active series and 424 MiB for
         # queries. The minimum is 512Mi. See the sizing page of the manual.
         resources:
           requests: {cpu: 500m, memory: 2Gi}
