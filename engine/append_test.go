@@ -127,7 +127,7 @@ func TestCountedAgain(t *testing.T) {
 	b.Series = b.Series[:5]
 	f.append(b)
 	d := &dropping{Committer: f.committer}
-	f.committer = d
+	f.setCommitter(d)
 	res := f.append(b)
 	checkMixed(t, &res, 0, 1, 2, 4)
 	if !d.done {

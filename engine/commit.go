@@ -52,6 +52,30 @@ type Committer interface {
 	Close() error
 }
 
+// capabilities are the optional interfaces of the Committer. A field is nil if the Committer lacks it.
+type capabilities struct {
+	leveler    Leveler
+	splitter   Splitter
+	holder     Holder
+	member     Member
+	tier       TierCommitter
+	objectUser ObjectUser
+	staleness  StalenessReporter
+	peers      RetentionPeers
+	local      *localLog
+}
+
+// setCommitter sets the Committer and resolves its capabilities.
+func (db *DB) setCommitter(c Committer) {
+	db.committer, db.caps = c, capabilities{as[Leveler](c), as[Splitter](c), as[Holder](c), as[Member](c), as[TierCommitter](c),
+		as[ObjectUser](c), as[StalenessReporter](c), as[RetentionPeers](c), as[*localLog](c)}
+}
+
+func as[T any](c Committer) T {
+	t, _ := c.(T)
+	return t
+}
+
 // request is one caller's operations, waiting.
 type request struct {
 	ops  []Op

@@ -36,6 +36,7 @@ type DB struct {
 	earlyLog   *earlyLog   // and is a single node
 	loaded     atomic.Bool // the shards have been loaded
 	committer  Committer
+	caps       capabilities
 	applying   sync.RWMutex // held for reading while the local log applies a batch
 	appenders  appenders
 	orders     orders
@@ -231,14 +232,14 @@ func (db *DB) startCommitter() (err error) {
 		if err := db.log.ClearDoubt(); err != nil { // it was told; there is nobody to ask
 			return err
 		}
-		db.committer = newLocalLog(db)
+		db.setCommitter(newLocalLog(db))
 		if err := db.repeatLostSplits(); err != nil {
 			return errors.Join(err, db.committer.Close())
 		}
 		return nil
 	}
-	db.committer, err = db.opts.Replicate(&Replicas{db: db})
-	if _, ok := db.committer.(Member); err == nil && !ok && db.owner != nil {
+	c, err := db.opts.Replicate(&Replicas{db: db})
+	if db.setCommitter(c); err == nil && db.caps.member == nil && db.owner != nil {
 		return errors.Join(errors.New("Objects.Store requires that the Committer from Options.Replicate implements Member"), db.committer.Close())
 	}
 	return err

@@ -39,9 +39,8 @@ func (db *DB) DownsampledBefore() int64 {
 	if t > math.MinInt64 {
 		return t
 	}
-	_, standalone := db.committer.(*localLog)
 	hasBlocks := func(s *shard.Shard) bool { return len(s.Blocks()) > 0 }
-	if level := db.level.Load(); !standalone && (level >= LevelSummaries || level >= LevelRules && !slices.ContainsFunc(db.shards(), hasBlocks)) {
+	if level := db.level.Load(); db.caps.local == nil && (level >= LevelSummaries || level >= LevelRules && !slices.ContainsFunc(db.shards(), hasBlocks)) {
 		return db.opts.Clock.Now().UnixMilli() // other nodes may have imported any time range, or applied earlier rules
 	}
 	return db.policy().downsamplingAt(db.opts.Clock.Now()).Latest()

@@ -35,11 +35,10 @@ type Leveler interface {
 
 // requireLevel is to come before the first proposal of what has a level.
 func (db *DB) requireLevel(ctx context.Context, level int) error {
-	l, ok := db.committer.(Leveler)
-	if !ok {
+	if db.caps.leveler == nil {
 		return fmt.Errorf("%w: cannot determine whether all replicas support log entries of feature level %d", model.ErrUnavailable, level)
 	}
-	return l.RequireLevel(ctx, level)
+	return db.caps.leveler.RequireLevel(ctx, level)
 }
 
 // RequireLevel implements Leveler: the only reader is who opens the folder next.

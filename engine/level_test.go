@@ -77,7 +77,8 @@ func TestLevelLasts(t *testing.T) {
 
 // TestLevelUnknown: a Committer that says nothing of levels gets no entry of a new kind.
 func TestLevelUnknown(t *testing.T) {
-	db := &DB{committer: struct{ Committer }{}}
+	db := &DB{}
+	db.setCommitter(struct{ Committer }{})
 	if err := db.requireLevel(t.Context(), LevelLowerCut); !errors.Is(err, model.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}

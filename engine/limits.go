@@ -156,8 +156,7 @@ type Holder interface {
 }
 
 func (db *DB) holds(shard int) bool {
-	h, some := db.committer.(Holder)
-	return !some || h.Holds(shard) == nil
+	return db.caps.holder == nil || db.caps.holder.Holds(shard) == nil
 }
 
 func (db *DB) heldShards() (n int) {

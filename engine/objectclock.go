@@ -51,7 +51,7 @@ func (l *logShipper) interval(stream int, now int64) interval {
 		if !l.started.Load() {
 			return interval{latest: now}
 		}
-		if r, ok := l.db.committer.(StalenessReporter); ok {
+		if r := l.db.caps.staleness; r != nil {
 			staleness = r.ReplicaStaleness(stream)
 		}
 	}

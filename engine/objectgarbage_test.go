@@ -232,7 +232,7 @@ func TestDelayContinuesWhileANodeIsDown(t *testing.T) {
 	h.restart()
 	h.dropEverything()
 	replicas := &replicaUses{Committer: h.db.committer, uses: (&Replicas{db: h.db}).ObjectUses(func(int) bool { return true })}
-	h.db.committer = replicas
+	h.db.setCommitter(replicas)
 	for day := range tierHoldPasses + 1 {
 		if replicas.err = nil; day%10 == 9 || day == tierHoldPasses {
 			replicas.err = errors.New("node n3 is down")
@@ -322,7 +322,7 @@ func TestShorterKeepRequiresAllNodes(t *testing.T) {
 	h.opts.Objects.BackupKeep = short
 	h.restart()
 	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.committer = replicas
+	h.db.setCommitter(replicas)
 	for _, replicas.uses = range [][]ObjectUse{nil, keeps(short, 0), keeps(short, 2*short), keeps(short, long)} {
 		require.NoError(t, collect(), "%v", replicas.uses)
 	}

@@ -300,7 +300,7 @@ func tierUse(uses []ObjectUse) func(bucket.Key) bool {
 
 // objectUses returns nothing unless it can describe all replicas.
 func (db *DB) objectUses(ctx context.Context) ([]ObjectUse, error) {
-	if user, ok := db.committer.(ObjectUser); ok {
+	if user := db.caps.objectUser; user != nil {
 		uses, err := user.ObjectUses(ctx)
 		if err != nil {
 			return nil, err

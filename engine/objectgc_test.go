@@ -330,7 +330,7 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 		return ObjectUse{ObjectUse: shard.ObjectUse{Keys: keys, Closed: closed}}
 	}
 	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.committer = replicas
+	h.db.setCommitter(replicas)
 	for i, step := range []struct {
 		uses []ObjectUse
 		err  error

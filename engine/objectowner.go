@@ -177,7 +177,7 @@ func newStoreOwner(db *DB) *storeOwner {
 
 // identity returns the objectState.Owner and the name of this node.
 func (o *storeOwner) identity() (owner, node string) {
-	if m, ok := o.db.committer.(Member); ok {
+	if m := o.db.caps.member; m != nil {
 		return m.ClusterID(), m.NodeName()
 	}
 	return o.db.claim.self.Store, standaloneNode
@@ -194,8 +194,8 @@ func (o *storeOwner) holds(shard int) bool {
 	if db := o.db; shard >= db.baseShards && (db.shards()[shard].Partition() == nil || db.log.Last(wal.StreamID(shard)) == 0) {
 		return false
 	}
-	m, ok := o.db.committer.(Member)
-	return !ok || m.Holds(shard) == nil
+	m := o.db.caps.member
+	return m == nil || m.Holds(shard) == nil
 }
 
 // starting reports whether the node is still starting. The wait is limited, because a node that has only
@@ -205,8 +205,8 @@ func (o *storeOwner) starting() bool {
 }
 
 func (o *storeOwner) ready() bool {
-	m, ok := o.db.committer.(Member)
-	return !ok || m.Ready() == nil
+	m := o.db.caps.member
+	return m == nil || m.Ready() == nil
 }
 
 func (o *storeOwner) emptyState() *objectState {

@@ -178,15 +178,14 @@ func (t *objectTier) step(ctx context.Context, i int) error {
 // its disk. Only then can the objects be deleted. It reports whether it has removed any.
 func (t *objectTier) release(ctx context.Context, i int) bool {
 	db, seals := t.db, t.db.shards()[i].Seals()
-	c, ok := db.committer.(TierCommitter)
-	if len(seals) == 0 || !ok || !db.committer.Leads(i) || t.uses(i) != nil {
+	if len(seals) == 0 || db.caps.tier == nil || !db.committer.Leads(i) || t.uses(i) != nil {
 		return false
 	}
 	var ops []Op
 	for _, s := range seals {
 		ops = append(ops, Op{Shard: i, Bytes: shard.AppendUnsealOp(nil, s)})
 	}
-	err := c.ConfirmLocal(ctx, i)
+	err := db.caps.tier.ConfirmLocal(ctx, i)
 	if err == nil {
 		err = t.commit(ctx, ops...)
 	}
@@ -287,8 +286,7 @@ func (t *objectTier) foreign(key string) bool {
 // compactions and purges do not wait for the store.
 func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 	db := t.db
-	c, ok := db.committer.(TierCommitter)
-	if !ok || db.owner == nil {
+	if db.caps.tier == nil || db.owner == nil {
 		return fmt.Errorf("%w: the Committer does not support the object-store tier", model.ErrUnavailable)
 	}
 	if err := db.requireLevel(ctx, LevelObjects); err != nil {
@@ -305,7 +303,7 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 	}
 	err = t.commit(ctx, Op{Shard: i, Bytes: shard.AppendSealOp(nil, w.MinT, w.MaxT)})
 	if s, ok := db.shards()[i].OpenSeal(); err == nil && ok {
-		err = t.upload(ctx, c, bucket.Key{Store: store, Kind: bucket.KindTier, Shard: i, Seq: s.Index, ID: bucket.NewID()})
+		err = t.upload(ctx, bucket.Key{Store: store, Kind: bucket.KindTier, Shard: i, Seq: s.Index, ID: bucket.NewID()})
 	}
 	if err != nil {
 		_ = t.abandon(ctx, i) // otherwise the next run does it
@@ -314,7 +312,7 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 }
 
 // upload stores the object of the open seal key.Seq, and adopts it.
-func (t *objectTier) upload(ctx context.Context, c TierCommitter, key bucket.Key) (err error) {
+func (t *objectTier) upload(ctx context.Context, key bucket.Key) (err error) {
 	db, s := t.db, t.db.shards()[key.Shard]
 	lost, release, err := t.substitute(ctx, key.Shard)
 	if err != nil {
@@ -324,7 +322,7 @@ func (t *objectTier) upload(ctx context.Context, c TierCommitter, key bucket.Key
 	u, err := s.Upload(ctx, key.Seq, key.String())
 	if err == nil {
 		defer func() { err = errors.Join(err, u.Close()) }()
-		err = c.ConfirmObject(ctx, key.Shard, key.Seq, u.Object)
+		err = db.caps.tier.ConfirmObject(ctx, key.Shard, key.Seq, u.Object)
 	}
 	if err != nil { // No log entry names the object. If it cannot be deleted, garbage collection finds it.
 		ctx, cancel := context.WithTimeout(ctx, tierRequestTimeout)

@@ -184,7 +184,7 @@ func (db *DB) changeSettings(ctx context.Context, rules []model.RetentionRule, c
 // peerReports synchronizes the records, so that an outdated policy deletes nothing, and returns the
 // reports of the other members.
 func (db *DB) peerReports(ctx context.Context, shards bool) (map[string]*RetentionReport, error) {
-	if c, ok := db.committer.(RetentionPeers); ok {
+	if c := db.caps.peers; c != nil {
 		return c.RetentionReports(ctx, shards)
 	}
 	return nil, nil

@@ -149,10 +149,10 @@ func TestStaleLeaderDeletesNothing(t *testing.T) {
 	w := newRuleWorld(t, 10*oneDay, keepRule("a", 5*oneDay))
 	w.fill(10)
 	local := w.committer.(*localLog)
-	w.committer = staleLeader{local}
+	w.setCommitter(staleLeader{local})
 	w.after(13 * time.Hour)
 	w.has(5, 10, 10)
-	w.committer = local
+	w.setCommitter(local)
 	w.afterGracePeriod()
 	w.has(4, 9, 9)
 }
@@ -294,7 +294,7 @@ func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
 		id := RetentionSettings{Retention: c.set}.id()
 		peer := &withPeer{localLog: w.committer.(*localLog)}
 		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
-		w.committer = peer
+		w.setCommitter(peer)
 		w.retention.report.Store(&RetentionReport{Settings: id, New: true})
 		w.after(time.Minute)
 		require.Regexp(t, "^No retention policy is recorded yet.*: n2.$", w.warnings())
@@ -314,7 +314,7 @@ func TestGracePeriodWhileNodeIsDown(t *testing.T) {
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
 	peer := &withPeer{w.committer.(*localLog), &RetentionReport{Settings: next.id()}}
-	w.committer = peer
+	w.setCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
 	want := Withheld{Until: start.Add(notice).Local(), Samples: 60}
 	require.Equal(t, &want, w.Stats().Withheld)
@@ -338,7 +338,7 @@ func TestOverdueExpiryWhileNodeIsDown(t *testing.T) {
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
 	peer := &withPeer{w.committer.(*localLog), &RetentionReport{Settings: next.id()}}
-	w.committer = peer
+	w.setCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
 	peer.report = nil
 	w.after(5 * oneDay)
@@ -440,7 +440,7 @@ func TestUnknownBackupKeepWarns(t *testing.T) {
 	h := newHistory(t, 3, ObjectOptions{BackupKeep: time.Hour})
 	h.workForADay()
 	replicas := &replicaUses{Committer: h.db.committer}
-	h.db.committer = replicas
+	h.db.setCommitter(replicas)
 	for _, other := range []time.Duration{0, time.Hour} {
 		replicas.uses = keeps(time.Hour, other)
 		h.nextDay()

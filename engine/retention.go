@@ -51,7 +51,7 @@ func (r *Replicas) SizeCutoff(limit int64) int64 {
 // its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
 func (db *DB) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
 	kept = db.retained(newPolicy(noLimit, nil, limit), now)
-	if c, ok := db.committer.(RetentionPeers); ok && limit > 0 {
+	if c := db.caps.peers; c != nil && limit > 0 {
 		cutoffs := c.SizeCutoffs(ctx, limit)
 		for _, name := range slices.Sorted(maps.Keys(cutoffs)) {
 			if cutoffs[name] == nil {

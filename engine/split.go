@@ -68,7 +68,7 @@ func (db *DB) Split(ctx context.Context, target int) error {
 	if target == shards {
 		return nil
 	}
-	if _, ok := db.committer.(Splitter); !ok {
+	if db.caps.splitter == nil {
 		return fmt.Errorf("%w: the Committer does not implement Splitter", model.ErrUnavailable)
 	}
 	if err := db.requireLevel(ctx, LevelSplits); err != nil {
@@ -185,8 +185,7 @@ func (db *DB) runSplits(ctx context.Context) {
 // splitNext proposes at most one split, and reports whether any may still be due. Besides the next split of
 // the plan, that includes an earlier one that a shard has lost in a disaster recovery.
 func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
-	splitter, ok := db.committer.(Splitter)
-	if !ok || db.opts.Passive && db.opts.Replicate != nil {
+	if db.caps.splitter == nil || db.opts.Passive && db.opts.Replicate != nil {
 		return false, nil
 	}
 	db.splitting.lock()
@@ -202,7 +201,7 @@ func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
 				continue
 			}
 			if db.committer.Leads(i) {
-				return true, db.proposeSplit(ctx, splitter, i, db.layoutOf(child+1))
+				return true, db.proposeSplit(ctx, i, db.layoutOf(child+1))
 			}
 			pending = pending || shards[i].Applied() > 0 // otherwise, this node has no replica
 		}
@@ -211,13 +210,13 @@ func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
 }
 
 // proposeSplit flushes the shard first, because writes wait while the split flushes the rest.
-func (db *DB) proposeSplit(ctx context.Context, splitter Splitter, i int, after model.Layout) error {
+func (db *DB) proposeSplit(ctx context.Context, i int, after model.Layout) error {
 	err := db.writable()
 	if err == nil {
 		err = db.flushShard(ctx, i)
 	}
 	if err == nil {
-		err = splitter.Split(ctx, i, shard.SplitPayload(after, db.pairLabel))
+		err = db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, db.pairLabel))
 	}
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", i, err)
