@@ -15,37 +15,6 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-// TestAgeClock: a clock that is set is believed once it has gone on for a day; until then
-// nothing grows old sooner than by what has passed, nor sooner than by that clock.
-func TestAgeClock(t *testing.T) {
-	for name, set := range map[string]time.Duration{"ahead": year, "back": -year} {
-		t.Run(name, func(t *testing.T) {
-			c := newAgeClock(nil, start)
-			judge := func(passed, set time.Duration, want time.Time, wantWaits bool) {
-				t.Helper()
-				seen := start.Add(passed)
-				at, waits, _, _ := c.judge(seen, seen.Add(set))
-				if !at.Equal(want) || waits != wantWaits {
-					t.Fatalf("after %s: %s, waits %v; want %s, %v", passed, at, waits, want, wantWaits)
-				}
-			}
-			judge(time.Minute, 0, start.Add(time.Minute), false)
-			judge(2*time.Minute, time.Hour, start.Add(time.Hour+2*time.Minute), false) // little is believed
-			judge(3*time.Minute, 0, start.Add(3*time.Minute), false)
-			for h := range 23 {
-				passed := time.Duration(h+1) * time.Hour
-				judge(passed, set, start.Add(passed+min(0, set)), true)
-			}
-			judge(24*time.Hour, 0, start.Add(24*time.Hour), false) // it has come back: the wait begins anew
-			for h := range 23 {
-				passed := time.Duration(h+25) * time.Hour
-				judge(passed, set, start.Add(passed+min(0, set)), true)
-			}
-			judge(48*time.Hour, set, start.Add(48*time.Hour+set), false)
-		})
-	}
-}
-
 // TestClockLeaps: after a restart with a clock that shows a year more, what is not too old
 // by the time before is kept and taken in for a day of running, over further restarts, and
 // then goes, after notice. Samples that come with the new time change nothing about it.

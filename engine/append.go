@@ -256,9 +256,9 @@ func (db *DB) limits() shard.Limits {
 	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: db.seriesErr}
 	if p := db.policy(); db.retention.withheld.Load() == nil {
 		if len(p.rules) > 0 {
-			lim.SetRules(p.exact(db.ages.now(now)))
+			lim.SetRules(p.exact(db.ages.Now(now)))
 		} else if p.fallback > 0 {
-			lim.MinT = max(lim.MinT, db.ages.now(now).Add(-p.fallback).UnixMilli())
+			lim.MinT = max(lim.MinT, db.ages.Now(now).Add(-p.fallback).UnixMilli())
 		}
 	}
 	if db.opts.MaxFuture > 0 {

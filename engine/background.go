@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -24,14 +25,7 @@ const (
 
 // each calls fn at every tick until ctx ends or it fails.
 func (db *DB) each(ctx context.Context, tick time.Duration, fn func(ctx context.Context) error) {
-	for {
-		ch, release := db.opts.Clock.After(tick)
-		select {
-		case <-ctx.Done():
-			release()
-			return
-		case <-ch:
-		}
+	for timing.Sleep(ctx, db.opts.Clock, tick) == nil {
 		if err := fn(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrUnavailable) {
 			_ = db.fail(err) // reported there
 			return
@@ -229,8 +223,8 @@ func (db *DB) tryUpkeep(ctx context.Context) {
 // deduplication, and the dropping of idle series. In read-only mode, it proposes
 // only retention cutoffs, because they free disk space.
 func (db *DB) proposeUpkeep(ctx context.Context) error {
-	db.proposing.lock()
-	defer db.proposing.unlock()
+	db.proposing.Lock()
+	defer db.proposing.Unlock()
 	full := db.writable() != nil
 	if db.failure.Load() != nil || db.opts.Passive {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -83,16 +84,12 @@ func (b *backup) copyShard(ctx context.Context, i, minSplit int) (c *shardCopy, 
 func (b *backup) retry(ctx context.Context, fn func() error) error {
 	for start := b.db.opts.Clock.Now(); ; {
 		err := fn()
-		if !errors.Is(err, model.ErrUnavailable) || b.o.Sync == nil || len(b.db.shards()) == b.db.baseShards || b.db.elapsed(start, backupSplitWait) {
+		if !errors.Is(err, model.ErrUnavailable) || b.o.Sync == nil || len(b.db.shards()) == b.db.baseShards || timing.Elapsed(b.db.opts.Clock, start, backupSplitWait) {
 			return err
 		}
 		b.synced = nil
-		after, release := b.db.opts.Clock.After(splitPause)
-		select {
-		case <-after:
-		case <-ctx.Done():
-			release()
-			return errors.Join(context.Cause(ctx), err)
+		if cause := timing.Sleep(ctx, b.db.opts.Clock, splitPause); cause != nil {
+			return errors.Join(cause, err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/engine/feed"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -31,7 +32,7 @@ type DB struct {
 	baseShards int                            // see model.Layout
 	shardList  atomic.Pointer[[]*shard.Shard] // see shards
 	meta       *metaStore
-	ages       *ageClock
+	ages       *timing.AgeClock
 	early      *early      // nil unless it was opened by Start
 	earlyLog   *earlyLog   // and is a single node
 	loaded     atomic.Bool // the shards have been loaded
@@ -64,13 +65,13 @@ type DB struct {
 	histograms   histogramFormat
 	failure      atomic.Pointer[error]
 	level        atomic.Int32              // of the folder; see LevelFirst
-	formatting   chanMutex                 // held to change FORMAT
+	formatting   timing.Mutex              // held to change FORMAT
 	filesClosed  bool                      // guarded by formatting
-	splitting    chanMutex                 // held while this node proposes a split
+	splitting    timing.Mutex              // held while this node proposes a split
 	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
 	retention    retentionState
-	proposing    chanMutex       // held during upkeep, and to change the retention settings
+	proposing    timing.Mutex    // held during upkeep, and to change the retention settings
 	flushing     chan struct{}   // a flush of a shard for each core at a time; a disk may hold them up for long
 	backingUp    sync.Mutex      // held by the one backup
 	life         context.Context // until Close
@@ -87,7 +88,7 @@ func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 
 func newDB(dir string) *DB {
 	return &DB{dir: dir, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
-		formatting: make(chanMutex, 1), splitting: make(chanMutex, 1), proposing: make(chanMutex, 1)}
+		formatting: make(timing.Mutex, 1), splitting: make(timing.Mutex, 1), proposing: make(timing.Mutex, 1)}
 }
 
 func open(dir string, o *Options, early *early) (_ *DB, err error) {
@@ -159,7 +160,7 @@ func (db *DB) openStored() (err error) {
 	if err != nil {
 		return err
 	}
-	db.ages = newAgeClock(db.meta.age(), db.opts.Clock.Now())
+	db.ages = timing.NewAgeClock(db.meta.age(), db.opts.Clock.Now())
 	return db.openData()
 }
 
@@ -413,9 +414,9 @@ func (db *DB) Close() error {
 }
 
 func (db *DB) closeFiles() error {
-	db.formatting.lock() // a request of another node may be adding a shard
+	db.formatting.Lock() // a request of another node may be adding a shard
 	db.filesClosed = true
-	db.formatting.unlock()
+	db.formatting.Unlock()
 	var errs []error
 	if db.log != nil {
 		errs = append(errs, db.log.Close())

@@ -48,8 +48,8 @@ func (db *DB) grow(count int) error {
 	if count > maxShards {
 		return fmt.Errorf("%w: %d shards exceed the limit of %d", model.ErrLimit, count, maxShards)
 	}
-	db.formatting.lock()
-	defer db.formatting.unlock()
+	db.formatting.Lock()
+	defer db.formatting.Unlock()
 	list := db.shards()
 	if db.filesClosed {
 		return model.ErrClosed
@@ -73,13 +73,6 @@ func (db *DB) grow(count int) error {
 	}
 	return nil
 }
-
-// chanMutex is a mutex that is held during disk writes or commits. Waiting for a sync.Mutex would stop the
-// clock in tests that use virtual time.
-type chanMutex chan struct{}
-
-func (m chanMutex) lock()   { m <- struct{}{} }
-func (m chanMutex) unlock() { <-m }
 
 // Layout returns the assignment of series to shards, as far as this node knows.
 func (r *Replicas) Layout() model.Layout { return r.db.layout() }

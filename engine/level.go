@@ -47,8 +47,8 @@ func (l *localLog) RequireLevel(_ context.Context, level int) error { return l.d
 // raiseLevel has the folder refused, durably, by binaries that don't understand entries of a
 // level. There is no way back.
 func (db *DB) raiseLevel(level int) error {
-	db.formatting.lock()
-	defer db.formatting.unlock()
+	db.formatting.Lock()
+	defer db.formatting.Unlock()
 	if int(db.level.Load()) >= level {
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -271,3 +272,5 @@ func decodeValue(b []byte, v any) error {
 	}
 	return json.Unmarshal(b[4:], v)
 }
+
+type age = timing.Age

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -114,7 +115,7 @@ func (a *backupAuditor) streams(s *objectState) (streams []int) {
 
 func (a *backupAuditor) due() bool {
 	s := a.db.owner.current()
-	if last := a.db.owner.verified.Load(); last == nil || last.key.Store != s.Store || !a.db.elapsed(a.last, a.delay) {
+	if last := a.db.owner.verified.Load(); last == nil || last.key.Store != s.Store || !timing.Elapsed(a.db.opts.Clock, a.last, a.delay) {
 		return false
 	}
 	var last lastAudit
@@ -122,7 +123,7 @@ func (a *backupAuditor) due() bool {
 		return time.UnixMilli(a.db.objects.log.now()).Sub(time.UnixMilli(last.Time)).Abs() >= auditTakeover && len(a.streams(s)) > 0
 	}
 	return slices.ContainsFunc(a.streams(s), func(i int) bool {
-		return a.store != s.Store || a.db.elapsed(a.last, backupAuditInterval) || a.db.auditFinding(s.Store, i).Problem != ""
+		return a.store != s.Store || timing.Elapsed(a.db.opts.Clock, a.last, backupAuditInterval) || a.db.auditFinding(s.Store, i).Problem != ""
 	})
 }
 
@@ -146,7 +147,7 @@ func (a *backupAuditor) run(ctx context.Context) error {
 	delay := minAuditDelay
 	for _, i := range streams {
 		if findings[i].Problem != "" {
-			delay = min(2*a.delay, backupAuditInterval)
+			delay = timing.Backoff(a.delay, minAuditDelay, backupAuditInterval)
 		}
 		if err := a.publish(ctx, s.Store, i, findings[i]); err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -92,7 +93,7 @@ func (db *DB) startObjects() {
 	every := func(r *retryState, maxDelay time.Duration, failed string, due func(failing bool) bool, fn func(context.Context) error) {
 		b.wg.Go(func() {
 			db.each(ctx, tick, func(ctx context.Context) error {
-				if db.owner.starting() || !due(r.failure.Load() != nil) || r.delay > 0 && !db.elapsed(r.last, r.delay) {
+				if db.owner.starting() || !due(r.failure.Load() != nil) || r.delay > 0 && !timing.Elapsed(db.opts.Clock, r.last, r.delay) {
 					return nil
 				}
 				if err := fn(ctx); ctx.Err() == nil {
@@ -104,7 +105,7 @@ func (db *DB) startObjects() {
 	}
 	claimDue := func(failing bool) bool {
 		last := db.owner.verified.Load()
-		return failing || last == nil || last.key.Store != db.owner.storeID() || db.elapsed(last.at, claimInterval)
+		return failing || last == nil || last.key.Store != db.owner.storeID() || timing.Elapsed(db.opts.Clock, last.at, claimInterval)
 	}
 	if b.log == nil {
 		every(&b.shipping, maxStateRetryDelay, "failed to verify access to the object store", claimDue, func(ctx context.Context) error {
@@ -207,22 +208,16 @@ func (r *retryState) record(db *DB, err error, maxDelay time.Duration, failed st
 		}
 		return
 	}
-	r.last, r.delay = db.opts.Clock.Now(), min(max(2*r.delay, minRetryDelay), maxDelay)
+	r.last, r.delay = db.opts.Clock.Now(), timing.Backoff(r.delay, minRetryDelay, maxDelay)
 	f := &objectFailure{fmt.Errorf("%s: %w", failed, err), r.last}
 	if previous != nil {
 		f.since = previous.since
 	}
 	r.failure.Store(f)
-	if previous == nil || db.elapsed(r.logged, claimInterval) {
+	if previous == nil || timing.Elapsed(db.opts.Clock, r.logged, claimInterval) {
 		r.logged = r.last
 		db.opts.Logger.Warn(failed+"; retrying", "object_store", db.opts.Objects.Name, "err", err)
 	}
-}
-
-// elapsed reports whether d has passed since a reading of the engine's clock, or the clock was set back.
-func (db *DB) elapsed(since time.Time, d time.Duration) bool {
-	passed := db.opts.Clock.Now().Sub(since)
-	return passed >= d || passed < 0
 }
 
 // putObject uploads an object. It has no deadline, because the store fails a transfer that makes no progress.

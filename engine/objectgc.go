@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -117,12 +118,12 @@ func (c *objectCollector) failpoint(name string) {
 }
 
 // now returns the time that retention uses, which does not follow a jump of the clock.
-func (c *objectCollector) now() time.Time { return c.db.ages.now(c.db.opts.Clock.Now()) }
+func (c *objectCollector) now() time.Time { return c.db.ages.Now(c.db.opts.Clock.Now()) }
 
 // collect makes a pass if one is due.
 func (c *objectCollector) collect(ctx context.Context) error {
 	db := c.db
-	if !db.committer.Leads(0) || !db.ages.trusted() || db.owner.storeID() == "" {
+	if !db.committer.Leads(0) || !db.ages.Trusted() || db.owner.storeID() == "" {
 		c.failure.Store(nil)
 		return nil
 	}
@@ -196,7 +197,7 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 		log.Info("delaying the deletion of unused objects from before this start", "backup_objects", h.Objects-h.TierObjects, "tier_objects", h.TierObjects, "bytes", h.Bytes)
 	}
 	if aborter, ok := o.Store.(objstore.UploadAborter); ok {
-		return aborter.AbortUploads(ctx, id+"/", earlier(c.now(), time.UnixMilli(listing.Newest())).Add(-abandonedUpload))
+		return aborter.AbortUploads(ctx, id+"/", timing.Earlier(c.now(), time.UnixMilli(listing.Newest())).Add(-abandonedUpload))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -50,8 +51,8 @@ type logShipper struct {
 
 	keptBytes, gaps atomic.Int64
 	maxKept         atomic.Int64
-	savedTimes      []byte        // see saveTimes
-	shipping        chan struct{} // held during a shipment
+	savedTimes      []byte       // see saveTimes
+	shipping        timing.Mutex // held during a shipment
 	mu              struct {
 		sync.Mutex
 		changes     []recordChange
@@ -79,7 +80,7 @@ type recordChange struct {
 func (c *recordChange) size() int { return 64 + len(c.record.Key) + len(c.record.Value) }
 
 func newLogShipper(db *DB) *logShipper {
-	l := &logShipper{db: db, shipping: make(chan struct{}, 1)}
+	l := &logShipper{db: db, shipping: make(timing.Mutex, 1)}
 	l.maxKept.Store(db.opts.Objects.BackupMemoryBytes / 2)
 	l.host, _ = os.Hostname() // It is only informational.
 	l.loadTimes()
@@ -313,7 +314,7 @@ func (l *logShipper) waited(i int, p *streamProgress, d time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w := l.stream(i).wait
-	return w.matches(p) && l.db.elapsed(w.since, d)
+	return w.matches(p) && timing.Elapsed(l.db.opts.Clock, w.since, d)
 }
 
 // takes reports whether this node should ship a stream. With all, it does not wait for another node.

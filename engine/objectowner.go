@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal"
@@ -149,7 +150,7 @@ type storeOwner struct {
 	created  atomic.Pointer[string] // the last store ID that this process chose, which no other has used before
 	parsed   atomic.Pointer[parsedState]
 	verified atomic.Pointer[verifiedClaim] // the last successful claim of this process
-	claiming chan struct{}                 // held during a claim
+	claiming timing.Mutex                  // held during a claim
 }
 
 type parsedState struct {
@@ -165,7 +166,7 @@ type verifiedClaim struct {
 
 // newStoreOwner must be called after the WAL is opened and before anything is appended to it.
 func newStoreOwner(db *DB) *storeOwner {
-	o := &storeOwner{db: db, session: bucket.NewID(), started: db.opts.Clock.Now(), claiming: make(chan struct{}, 1)}
+	o := &storeOwner{db: db, session: bucket.NewID(), started: db.opts.Clock.Now(), claiming: make(timing.Mutex, 1)}
 	s := o.read()
 	for i := range s.shards() {
 		if db.opts.Replicate == nil && s.stream(i).Limit > db.log.Last(wal.StreamID(i)) {
@@ -201,7 +202,7 @@ func (o *storeOwner) holds(shard int) bool {
 // starting reports whether the node is still starting. The wait is limited, because a node that has only
 // some of its shards available can back those up.
 func (o *storeOwner) starting() bool {
-	return o.verified.Load() == nil && !o.db.elapsed(o.started, shipInterval) && !o.ready()
+	return o.verified.Load() == nil && !timing.Elapsed(o.db.opts.Clock, o.started, shipInterval) && !o.ready()
 }
 
 func (o *storeOwner) ready() bool {
@@ -353,12 +354,10 @@ func (o *storeOwner) storeID() string { return o.current().Store }
 func (o *storeOwner) claim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	select {
-	case o.claiming <- struct{}{}:
-		defer func() { <-o.claiming }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := o.claiming.LockContext(ctx); err != nil {
+		return nil, err
 	}
+	defer o.claiming.Unlock()
 	s, err := o.tryClaim(ctx, fn)
 	if errors.Is(err, errStoreChanged) {
 		return o.tryClaim(ctx, fn)
@@ -459,7 +458,7 @@ func (o *storeOwner) verify(ctx context.Context, before *objectState) ([]bucket.
 // this process runs on a copy of the data directory and the original has not noticed it yet.
 func (o *storeOwner) deleteOldClaims(ctx context.Context, n nodeClaims, last *verifiedClaim) {
 	for _, key := range last.listed {
-		if key == last.key || key.String() == n.Confirmed || !n.covers(key) || key.ID != o.session && !o.db.elapsed(o.started, nodeAbsence) {
+		if key == last.key || key.String() == n.Confirmed || !n.covers(key) || key.ID != o.session && !timing.Elapsed(o.db.opts.Clock, o.started, nodeAbsence) {
 			continue
 		}
 		if err := o.db.opts.Objects.Store.Delete(ctx, key.String()); err != nil {

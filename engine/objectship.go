@@ -55,12 +55,10 @@ type shipment struct {
 // ship makes a claim, and uploads what had been applied before it in the streams that this node takes. With
 // all, it takes every stream that it can and always writes a segment.
 func (l *logShipper) ship(ctx context.Context, all bool) error {
-	select {
-	case l.shipping <- struct{}{}:
-		defer func() { <-l.shipping }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := l.shipping.LockContext(ctx); err != nil {
+		return err
 	}
+	defer l.shipping.Unlock()
 	l.syncClock(ctx)
 	for {
 		sh := &shipment{counts: l.db.owner.current().segmentCounts, force: all}

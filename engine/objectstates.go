@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -28,7 +29,7 @@ const (
 // its uploader for as long as possible, regardless of leadership.
 type stateUploader struct {
 	db        *DB
-	uploading chan struct{} // guards the following fields
+	uploading timing.Mutex // guards the following fields
 	shards    []shardUploads
 	nodes     map[string]seenNode
 }
@@ -47,7 +48,7 @@ type seenNode struct {
 }
 
 func newStateUploader(db *DB) *stateUploader {
-	u := &stateUploader{db: db, uploading: make(chan struct{}, 1), nodes: map[string]seenNode{}}
+	u := &stateUploader{db: db, uploading: make(timing.Mutex, 1), nodes: map[string]seenNode{}}
 	u.grow()
 	return u
 }
@@ -68,7 +69,7 @@ func (u *stateUploader) takes(s *objectState, i int) bool {
 	if seen, ok := u.nodes[name]; !ok || seen.claim != s.Nodes[name].Confirmed {
 		u.nodes[name] = seenNode{s.Nodes[name].Confirmed, u.db.opts.Clock.Now()}
 	}
-	return u.db.elapsed(u.nodes[name].since, s.stream(i).uploaderTimeout())
+	return timing.Elapsed(u.db.opts.Clock, u.nodes[name].since, s.stream(i).uploaderTimeout())
 }
 
 // uploaderTimeout is how long an uploader can be absent before it is replaced. Its successor must upload all
@@ -82,12 +83,10 @@ func (p *streamProgress) uploaderTimeout() time.Duration {
 
 // uploadDue uploads the states that are due. With now, it does not wait for stateInterval.
 func (u *stateUploader) uploadDue(ctx context.Context, now bool) (err error) {
-	select {
-	case u.uploading <- struct{}{}:
-		defer func() { <-u.uploading }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := u.uploading.LockContext(ctx); err != nil {
+		return err
 	}
+	defer u.uploading.Unlock()
 	u.grow()
 	for i := range u.shards {
 		// A failure must not keep the other shards from being uploaded.
@@ -102,7 +101,7 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 	db, own, state := u.db, &u.shards[i], u.db.owner.current()
 	p, me := state.stream(i), db.owner.node()
 	if !db.owner.holds(i) {
-		if p.Uploader != me || !db.elapsed(own.held, p.uploaderTimeout()) {
+		if p.Uploader != me || !timing.Elapsed(db.opts.Clock, own.held, p.uploaderTimeout()) {
 			return nil
 		}
 		return u.assign(ctx, state.Store, i, me, "")
@@ -116,14 +115,14 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 		if err := u.assign(ctx, state.Store, i, p.Uploader, me); err != nil || db.owner.current().stream(i).Uploader != me {
 			return err
 		}
-	} else if p.complete() && !now && !db.elapsed(own.checked, stateInterval) {
+	} else if p.complete() && !now && !timing.Elapsed(db.opts.Clock, own.checked, stateInterval) {
 		return nil
 	}
 	if p.complete() && u.awaitsRewrite(i) {
 		return nil
 	}
 	m := db.shards()[i].Manifest()
-	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && db.elapsed(time.UnixMilli(p.State.Time), idleStateInterval) {
+	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && timing.Elapsed(db.opts.Clock, time.UnixMilli(p.State.Time), idleStateInterval) {
 		if err := u.upload(ctx, state.Store, i, p); errors.Is(err, errSplitNotShipped) {
 			return nil
 		} else if err != nil {
@@ -145,7 +144,7 @@ func (u *stateUploader) awaitsRewrite(i int) bool {
 	if own.shared.IsZero() {
 		own.shared = u.db.opts.Clock.Now()
 	}
-	return !u.db.elapsed(own.shared, idleStateInterval)
+	return !timing.Elapsed(u.db.opts.Clock, own.shared, idleStateInterval)
 }
 
 // assign changes the uploader of a shard, unless another node has done so first.

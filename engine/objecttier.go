@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -60,7 +61,7 @@ type objectTier struct {
 
 // shardTier is the tier's state for one shard.
 type shardTier struct {
-	turn chan struct{} // held while the shard is processed
+	turn timing.Mutex // held while the shard is processed
 	// sealed is when this node last uploaded each window, by its start. It is guarded by turn.
 	sealed map[int64]time.Time
 
@@ -75,7 +76,7 @@ type shardTier struct {
 // shard returns the state of a shard, which a split may just have added.
 func (t *objectTier) shard(i int) *shardTier {
 	if t.shards[i].Load() == nil {
-		t.shards[i].CompareAndSwap(nil, &shardTier{turn: make(chan struct{}, 1), sealed: map[int64]time.Time{}})
+		t.shards[i].CompareAndSwap(nil, &shardTier{turn: make(timing.Mutex, 1), sealed: map[int64]time.Time{}})
 	}
 	return t.shards[i].Load()
 }
@@ -120,12 +121,10 @@ func (t *objectTier) run(ctx context.Context) error {
 // maintain runs the work of one shard, and records the outcome.
 func (t *objectTier) maintain(ctx context.Context, i int) error {
 	st := t.shard(i)
-	select {
-	case st.turn <- struct{}{}:
-		defer func() { <-st.turn }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := st.turn.LockContext(ctx); err != nil {
+		return err
 	}
+	defer st.turn.Unlock()
 	start := t.db.opts.Clock.Now()
 	err := t.step(ctx, i)
 	if ctx.Err() != nil {
@@ -136,7 +135,7 @@ func (t *objectTier) maintain(ctx context.Context, i int) error {
 	if st.mu.err = err; err == nil {
 		st.mu.backoff = 0
 	} else { // an attempt that fails late must not keep a core busy
-		st.mu.backoff = max(min(2*st.mu.backoff+minTierBackoff, maxTierBackoff), min(2*now.Sub(start), resealInterval))
+		st.mu.backoff = max(timing.Backoff(st.mu.backoff+minTierBackoff/2, minTierBackoff, maxTierBackoff), min(2*now.Sub(start), resealInterval))
 	}
 	backoff := st.mu.backoff
 	st.mu.retryAt = now.Add(backoff)
@@ -233,7 +232,7 @@ func (t *objectTier) sealDue(ctx context.Context, i int) error {
 	if err := t.abandon(ctx, i); err != nil { // its uploader has crashed or is no longer the leader
 		return err
 	}
-	due, err := db.shards()[i].DueSeals(db.ages.now(now).Add(-db.opts.Objects.TierAfter).UnixMilli())
+	due, err := db.shards()[i].DueSeals(db.ages.Now(now).Add(-db.opts.Objects.TierAfter).UnixMilli())
 	if err != nil {
 		return err
 	}
@@ -358,14 +357,7 @@ func (t *objectTier) purge(ctx context.Context, i int, deadline time.Time) error
 	if t.db.opts.Passive || t.db.opts.Clock.Now().After(deadline) {
 		return fmt.Errorf("%w; this continues in the background, so retry later", shard.ErrSealed)
 	}
-	wait, release := t.db.opts.Clock.After(tick)
-	defer release()
-	select {
-	case <-wait:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return timing.Sleep(ctx, t.db.opts.Clock, tick)
 }
 
 // VerifyObject returns nil if the local replica of a shard has the same samples for an open seal as an

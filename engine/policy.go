@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -264,9 +265,9 @@ func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings
 	}
 	confirmed := func(i int, candidates ...time.Duration) time.Duration {
 		for _, keep := range candidates {
-			// Cutoffs advance hourly, and now is at most leap after the last maintenance. now lags while this
+			// Cutoffs advance hourly, and now is at most timing.MaxJump after the last maintenance. now lags while this
 			// node distrusts the clock, but the cutoffs may have followed the latest time.
-			from, to := now.Add(-keep-leap-time.Hour).UnixMilli(), max(now.UnixMilli(), latest.UnixMilli())+(leap-keep).Milliseconds()
+			from, to := now.Add(-keep-timing.MaxJump-time.Hour).UnixMilli(), max(now.UnixMilli(), latest.UnixMilli())+(timing.MaxJump-keep).Milliseconds()
 			if keep > 0 && !slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return cs[i].T < from || cs[i].T > to }) {
 				return keep
 			}

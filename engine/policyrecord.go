@@ -164,7 +164,7 @@ func (db *DB) changeSettings(ctx context.Context, rules []model.RetentionRule, c
 	if db.life.Err() != nil {
 		return model.ErrClosed
 	}
-	db.proposing.lock()
+	db.proposing.Lock()
 	s := *db.retention.settings.Load()
 	s.Rules = slices.Clone(rules)
 	change(&s)
@@ -174,7 +174,7 @@ func (db *DB) changeSettings(ctx context.Context, rules []model.RetentionRule, c
 		db.retention.updateReport(func(r *RetentionReport) { *r = RetentionReport{Settings: s.id(), New: r.New} })
 		db.retention.matched = time.Time{}
 	}
-	db.proposing.unlock()
+	db.proposing.Unlock()
 	if changed {
 		db.tryUpkeep(ctx)
 	}
@@ -223,7 +223,7 @@ func (db *DB) firstPolicy(peers map[string]*RetentionReport, now time.Time) *ret
 	if len(cutoffs) == 0 {
 		return nil
 	}
-	return inferPolicy(cutoffs, downsampled, own, now, db.ages.latest())
+	return inferPolicy(cutoffs, downsampled, own, now, db.ages.Latest())
 }
 
 // updatePolicy brings the records up to date with the settings of the members. It returns the policy by
@@ -239,7 +239,7 @@ func (db *DB) updatePolicy(ctx context.Context, now time.Time) (_ *retentionPoli
 	}
 	record, graceRecord := db.recordedPolicy(), db.meta.record(graceKey)
 	// Nodes that distrust the clock differ in now, so the grace period uses the time of the cluster.
-	in := &policyInput{recorded: record.policy, own: *db.retention.settings.Load(), peers: peers, now: db.ages.latest(), full: db.readOnly.Load(),
+	in := &policyInput{recorded: record.policy, own: *db.retention.settings.Load(), peers: peers, now: db.ages.Latest(), full: db.readOnly.Load(),
 		abrupt: func(from, to *retentionPolicy) bool { return db.needsGrace(ctx, from, to, now) }}
 	if json.Unmarshal(graceRecord.Value, &in.grace) != nil {
 		in.grace = gracePeriod{}
@@ -301,7 +301,7 @@ func (db *DB) startRetention(ctx context.Context) {
 		return
 	}
 	record := db.recordedPolicy()
-	wanted, now := record.policy.with(*db.retention.settings.Load()), db.ages.now(db.opts.Clock.Now())
+	wanted, now := record.policy.with(*db.retention.settings.Load()), db.ages.Now(db.opts.Clock.Now())
 	slow := db.mayNeedGrace(record.policy, wanted, now)
 	if slow || record.exists && wanted.id != record.policy.id {
 		db.retention.withheld.Store(&Withheld{})
@@ -327,8 +327,8 @@ func (db *DB) startRetention(ctx context.Context) {
 
 // examinePolicy calls updatePolicy without deleting anything.
 func (db *DB) examinePolicy(ctx context.Context) error {
-	db.proposing.lock()
-	defer db.proposing.unlock()
+	db.proposing.Lock()
+	defer db.proposing.Unlock()
 	now, err := db.upkeepTime(ctx)
 	if err != nil {
 		return db.fail(err)

@@ -44,7 +44,7 @@ func (db *DB) retained(p *retentionPolicy, now time.Time) span {
 // SizeCutoff returns the time, in milliseconds, before which a size limit would delete the samples of the
 // shards that this node leads, or math.MinInt64 if its blocks fit.
 func (r *Replicas) SizeCutoff(limit int64) int64 {
-	return r.db.retained(newPolicy(noLimit, nil, limit), r.db.ages.now(r.db.opts.Clock.Now())).minT
+	return r.db.retained(newPolicy(noLimit, nil, limit), r.db.ages.Now(r.db.opts.Clock.Now())).minT
 }
 
 // predictSizeLimit returns the time range that a size limit would keep. Any node can become the leader of
@@ -130,9 +130,9 @@ func (db *DB) retain(ctx context.Context, p *retentionPolicy, i int, kept span, 
 	remains := span{kept.minT, math.MaxInt64}
 	log := db.opts.Logger.With("shard", i, "clock", now.UTC())
 	// Lowering the cutoff deletes nothing, so it does not wait until the clock is trusted.
-	lost := cut > db.ages.latest().Add(cutMargin).UnixMilli() ||
-		db.ages.rewound() && longest > 0 && cut > kept.minT+slackOf(longest).Milliseconds()
-	ahead := db.ages.trusted() && slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.MaxT > kept.maxT })
+	lost := cut > db.ages.Latest().Add(cutMargin).UnixMilli() ||
+		db.ages.Rewound() && longest > 0 && cut > kept.minT+slackOf(longest).Milliseconds()
+	ahead := db.ages.Trusted() && slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.MaxT > kept.maxT })
 	if lost || ahead {
 		err := db.requireLevel(ctx, LevelLowerCut)
 		switch {
@@ -159,7 +159,7 @@ func (db *DB) retain(ctx context.Context, p *retentionPolicy, i int, kept span, 
 func (db *DB) lowerCutoffOp(ctx context.Context, p *retentionPolicy, i int, kept span) []byte {
 	// The margin and the latest time keep a leader whose clock is slow or distrusted from lowering the cutoff.
 	cut := db.shards()[i].Stats().Cut
-	if cut <= kept.minT || p.longest() > 0 && cut <= db.ages.latest().Add(cutMargin-p.longest()).UnixMilli() {
+	if cut <= kept.minT || p.longest() > 0 && cut <= db.ages.Latest().Add(cutMargin-p.longest()).UnixMilli() {
 		return nil
 	}
 	if p.fallback < 0 && db.retention.settings.Load().Retention >= 0 { // it may only be inferred, which must not raise the feature level
@@ -223,3 +223,27 @@ func (db *DB) retentionOps(ctx context.Context, now time.Time) (expire, downsamp
 
 // utc is a time in milliseconds for the log.
 func utc(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
+
+// upkeepTime returns the time on which maintenance operations are based, and records it.
+func (db *DB) upkeepTime(ctx context.Context) (time.Time, error) {
+	seen := db.opts.Clock.Now()
+	reported := db.committer.Time(ctx, seen)
+	at, waits, changed, record := db.ages.Observe(seen, reported)
+	log := db.opts.Logger.With("clock", reported.UTC(), "retention_goes_by", at.UTC())
+	// Either time may be the wrong one. The later one would expire the samples that are accepted from
+	// here on, so it must not be trusted if it comes back.
+	rewound := db.ages.Rewind(db.policy().with(*db.retention.settings.Load()).slack())
+	switch {
+	case rewound != nil:
+		log.Warn("the clock was set back; retention uses the new time")
+		record = rewound
+	case changed && waits:
+		log.Warn("the clock differs from the expected time; retention uses the earlier of the two until the clock has been stable for 24 hours")
+	case changed:
+		log.Info("retention uses the system clock again")
+	}
+	if record == nil || db.writable() != nil { // a full disk may skip the hourly record
+		return at, nil
+	}
+	return at, db.meta.recordAge(record)
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -54,7 +55,7 @@ func (p *retentionPolicy) slack() time.Duration {
 }
 
 // slackOf returns how far the cutoff of a retention can move before that counts as more than normal aging.
-func slackOf(keep time.Duration) time.Duration { return max(leap, keep/10) }
+func slackOf(keep time.Duration) time.Duration { return max(timing.MaxJump, keep/10) }
 
 // cutoffs returns a cutoff for each rule, and a last one for all other series. oldest returns the
 // time from which samples are kept under a limited retention.
@@ -105,7 +106,7 @@ func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
 // rulesPending reports whether the rules of a local replica differ from the configured ones.
 func (db *DB) rulesPending() bool {
 	p := db.policy().with(*db.retention.settings.Load())
-	target, margin := p.target(db.ages.now(db.opts.Clock.Now())), leap.Milliseconds()
+	target, margin := p.target(db.ages.Now(db.opts.Clock.Now())), timing.MaxJump.Milliseconds()
 	near := func(a, b shard.Cutoff) bool { return a.T <= b.T+margin && b.T <= a.T+margin }
 	for i, s := range db.shards() {
 		if current := s.RetentionRules(); db.holds(i) && !(current.SameMatchers(target) && slices.EqualFunc(current, target, near)) {
@@ -146,7 +147,7 @@ func ruleOp(current shard.Cutoffs, currentCut int64, target shard.Cutoffs, cut i
 	// Moving a cutoff back can cost a rewrite of blocks, which a leader with a slower clock must not cause.
 	target = slices.Clone(target)
 	for i, c := range current {
-		if c.T <= target[i].T+leap.Milliseconds() {
+		if c.T <= target[i].T+timing.MaxJump.Milliseconds() {
 			target[i].T = max(target[i].T, c.T)
 		}
 	}
@@ -202,7 +203,7 @@ func (db *DB) PreviewRetentionSettings(ctx context.Context, r model.Reader, s Re
 	if err != nil {
 		return nil, nil, err
 	}
-	p, now := db.policy().with(s), db.ages.now(db.opts.Clock.Now())
+	p, now := db.policy().with(s), db.ages.Now(db.opts.Clock.Now())
 	a, cs := compareSettings(db.policy(), s, peers), p.hourly(now)
 	warnings = a.warnings(s)
 	kept, unknown := db.predictSizeLimit(ctx, p.bytes, now)

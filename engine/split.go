@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -85,8 +86,8 @@ func (db *DB) Split(ctx context.Context, target int) error {
 // CancelSplit stops a Split after the shard that is being split. The shards that exist remain in use, and
 // a later Split continues from there.
 func (db *DB) CancelSplit(ctx context.Context) error {
-	db.splitting.lock() // openShards relies on the plan while the WAL has a split to replay
-	defer db.splitting.unlock()
+	db.splitting.Lock() // openShards relies on the plan while the WAL has a split to replay
+	defer db.splitting.Unlock()
 	db.splitErr.Store(nil)
 	return db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: splitRecord, Delete: true}}})
 }
@@ -172,11 +173,7 @@ func (db *DB) runSplits(ctx context.Context) {
 				return
 			}
 		}
-		after, release := db.opts.Clock.After(splitPause)
-		select {
-		case <-after:
-		case <-ctx.Done():
-			release()
+		if timing.Sleep(ctx, db.opts.Clock, splitPause) != nil {
 			return
 		}
 	}
@@ -188,8 +185,8 @@ func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
 	if db.caps.splitter == nil || db.opts.Passive && db.opts.Replicate != nil {
 		return false, nil
 	}
-	db.splitting.lock()
-	defer db.splitting.unlock()
+	db.splitting.Lock()
+	defer db.splitting.Unlock()
 	shards := db.shards()
 	l, last := db.layoutOf(len(shards)), len(shards)-1
 	if !db.opts.Passive && db.splitPlan().Target > l.Shards {
