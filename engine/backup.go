@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -169,7 +169,7 @@ func (b *backup) addMeta() error {
 }
 
 func (b *backup) addFile(name string, content []byte) error {
-	b.info.Files = append(b.info.Files, shard.CopiedFile{Path: name, Size: int64(len(content)), CRC: crc32.Checksum(content, castagnoli)})
+	b.info.Files = append(b.info.Files, shard.CopiedFile{Path: name, Size: int64(len(content)), CRC: header.Checksum(content)})
 	return vfs.WriteFile(b.db.opts.FS, path.Join(b.dir, name), content)
 }
 

@@ -16,7 +16,9 @@ import (
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -508,12 +510,12 @@ func FuzzBackupManifest(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b[backupHead:])
+		f.Add(b[header.Size:])
 	}
 	f.Add([]byte(`{"shards":1,"indexes":[1],"files":[{"path":"FORMAT","size":1,"crc":1},{"path":"META"}]}`))
 	f.Add([]byte(`{"shards":1,"indexes":[1],"files":[{"path":"FORMAT"},{"path":"META"},{"path":"../x"}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		b, err := decodeBackup("x", sealed(backupVersion, body))
+		b, err := decodeBackup("x", backupHeader().Encode(backupVersion, body))
 		if err != nil {
 			return
 		}
@@ -607,4 +609,11 @@ func TestBackupsIntoOneFolder(t *testing.T) {
 	if begun < 2 {
 		t.Error("the test says nothing")
 	}
+}
+
+func TestBackupOfNewerVersion(t *testing.T) {
+	_, err := decodeBackup("x", backupHeader().Encode(splitBackupVersion+1, []byte("{}")))
+	require.ErrorIs(t, err, ErrBackup)
+	require.ErrorIs(t, err, model.ErrVersion)
+	require.False(t, model.IsDamage(err))
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"path"
@@ -16,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -221,7 +221,7 @@ func FuzzMeta(f *testing.F) {
 		if err := decodeValue(body, &md); err == nil && len(body) < 4 {
 			t.Fatal("no checksum")
 		}
-		sum := binary.LittleEndian.AppendUint32(nil, crc32.Checksum(body, castagnoli))
+		sum := binary.LittleEndian.AppendUint32(nil, header.Checksum(body))
 		if decodeValue(append(sum, body...), &md) != nil {
 			return
 		}

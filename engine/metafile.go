@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"path"
 	"runtime/debug"
@@ -16,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -255,19 +255,17 @@ func (p *plainMeta) save(_ *metaChange, after func() *metaState) error {
 
 func (*plainMeta) close() error { return nil }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // encodeValue makes what is stored of v: its CRC32C and then JSON.
 func encodeValue(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return nil, err
 	}
-	return append(binary.LittleEndian.AppendUint32(nil, crc32.Checksum(body, castagnoli)), body...), nil
+	return append(binary.LittleEndian.AppendUint32(nil, header.Checksum(body)), body...), nil
 }
 
 func decodeValue(b []byte, v any) error {
-	if len(b) < 4 || crc32.Checksum(b[4:], castagnoli) != binary.LittleEndian.Uint32(b) {
+	if len(b) < 4 || header.Checksum(b[4:]) != binary.LittleEndian.Uint32(b) {
 		return errors.New("checksum mismatch")
 	}
 	return json.Unmarshal(b[4:], v)

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"maps"
 	"math"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -218,7 +218,7 @@ func TestNewerVersion(t *testing.T) {
 	if err := errors.Join(db.Flush(t.Context()), db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	crc := func(parts ...[]byte) uint32 { return crc32.Checksum(slices.Concat(parts...), castagnoli) }
+	crc := func(parts ...[]byte) uint32 { return header.Checksum(slices.Concat(parts...)) }
 	shardOf := 0
 	if _, err := mem.Stat(path.Join("data", shardPath(1), "0000000000000000.blk")); err == nil {
 		shardOf = 1

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -20,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -575,7 +575,7 @@ func TestRestoreRejectsInvalidStates(t *testing.T) {
 		body, err := json.Marshal(m)
 		h.must(err)
 		manifest := binary.LittleEndian.AppendUint32([]byte("SLMF\x01\x00\x00\x00"), uint32(len(body)))
-		manifest = append(binary.LittleEndian.AppendUint32(manifest, crc32.Checksum(slices.Concat(manifest, body), castagnoli)), body...)
+		manifest = append(binary.LittleEndian.AppendUint32(manifest, header.Checksum(slices.Concat(manifest, body))), body...)
 		state.Offer = append(binary.AppendUvarint(nil, uint64(len(manifest))), manifest...)
 		encoded, err := state.Encode()
 		h.must(err)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"flag"
-	"hash/crc32"
 	"os"
 	"reflect"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -161,8 +161,8 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		_, _ = decode(key, b)
-		_, _ = decode(key, frame(firstVersion, s2.Encode(nil, b)))
-		c, last := Section{First: 41, Last: 46, Size: int64(len(b)), CRC: crc32.Checksum(b, castagnoli)}, uint64(40)
+		_, _ = decode(key, frame().Encode(firstVersion, s2.Encode(nil, b)))
+		c, last := Section{First: 41, Last: 46, Size: int64(len(b)), CRC: header.Checksum(b)}, uint64(40)
 		_ = new(Segment).Entries(c, b, func(e Entry) error {
 			if e.Index <= last || e.Index > c.Last {
 				t.Fatalf("entry %d follows entry %d", e.Index, last)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -22,14 +23,14 @@ func (m Marks) Encode() []byte {
 	for _, hash := range slices.Sorted(maps.Keys(m)) {
 		b = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(b, hash), m[hash])
 	}
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.LittleEndian.AppendUint32(b, header.Checksum(b))
 }
 
 // DecodeMarks is the inverse of Marks.Encode. It fails with a model.CorruptionError.
 func DecodeMarks(key Key, b []byte) (Marks, error) {
 	end := len(b) - crc32.Size
 	if end < len(marksMagic) || string(b[:len(marksMagic)]) != marksMagic || (end-len(marksMagic))%markSize != 0 ||
-		crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
+		header.Checksum(b[:end]) != binary.LittleEndian.Uint32(b[end:]) {
 		return nil, &model.CorruptionError{Path: key.String(), Err: errors.New("invalid magic number, size or checksum")}
 	}
 	m := make(Marks, end/markSize)

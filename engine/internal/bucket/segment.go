@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/klauspost/compress/s2"
+
+	"github.com/strandline-db/strandline/engine/internal/header"
 )
 
 // Segment is the header of an object that holds committed log entries.
@@ -121,7 +123,7 @@ func (s *Segment) Encode(sections ...[][]byte) (_ []byte, err error) {
 		c := &s.Sections[i]
 		c.Size, c.CRC, parts = 0, 0, append(parts, blocks...)
 		for _, b := range blocks {
-			c.Size, c.CRC = c.Size+int64(len(b)), crc32.Update(c.CRC, castagnoli, b)
+			c.Size, c.CRC = c.Size+int64(len(b)), crc32.Update(c.CRC, crc32.MakeTable(crc32.Castagnoli), b)
 		}
 	}
 	if parts[0], err = encodeHeader(s.Format.version(), s); err != nil {
@@ -155,7 +157,7 @@ func (s *Segment) Entries(c Section, b []byte, fn func(Entry) error) (err error)
 	if int64(len(b)) != c.Size {
 		return corrupt(s.Key, c.Offset, errTruncated)
 	}
-	if crc32.Checksum(b, castagnoli) != c.CRC {
+	if header.Checksum(b) != c.CRC {
 		return corrupt(s.Key, c.Offset, errChecksum)
 	}
 	var block []byte
