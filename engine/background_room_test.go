@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -146,7 +147,7 @@ func TestUnreadableBlock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	name := path.Join("data", shardPath(0), db.shards()[0].Blocks()[0].Name)
+	name := path.Join("data", datadir.ShardPath(0), db.shards()[0].Blocks()[0].Name)
 	bad.Store(&name)
 	if err := db.Maintain(t.Context()); err != nil {
 		t.Fatal(err)
@@ -200,7 +201,7 @@ func TestMergeFailsBesideDamage(t *testing.T) {
 		}
 	}
 	s := db.shards()[0]
-	name := path.Join("data", shardPath(0), s.Blocks()[0].Name)
+	name := path.Join("data", datadir.ShardPath(0), s.Blocks()[0].Name)
 	write = func() error {
 		bad.Store(&name)
 		return errors.Join(s.Scrub(t.Context(), nil), syscall.ENOSPC)

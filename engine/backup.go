@@ -3,12 +3,12 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -85,7 +85,7 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 		return nil, err
 	}
 	b := &backup{db: db, o: o, dir: final + db.unfinishedSuffix(o), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
-		HashVersion: hashVersion(db.pairLabel)}}
+		HashVersion: datadir.HashVersion(db.pairLabel)}}
 	defer func() {
 		if err != nil {
 			db.opts.Logger.Error("backup failed", "name", name, "err", err)
@@ -141,16 +141,12 @@ func (b *backup) make(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, path.Join(b.dir, backupName), manifest) // syncs the folder
+	return vfs.WriteFile(fsys, path.Join(b.dir, datadir.BackupName), manifest) // syncs the folder
 }
 
-// addFormat writes the folder's format, behind the shards: its level is then that of all they hold.
+// addFormat must follow the shards, so that the feature level covers all they contain.
 func (b *backup) addFormat() error {
-	form, err := encodeFormat(b.info.layout(), b.db.pairLabel, int(b.db.level.Load()))
-	if err != nil {
-		return err
-	}
-	return b.addFile(formatName, form)
+	return b.addFile(datadir.FormatName, datadir.Format{Layout: b.info.layout(), PairLabel: b.db.pairLabel, Level: int(b.db.level.Load())}.Encode())
 }
 
 // addMeta writes metadata and records as those of a single node.
@@ -165,7 +161,7 @@ func (b *backup) addMeta() error {
 	if err != nil {
 		return err
 	}
-	return b.addFile(imageName, raw)
+	return b.addFile(datadir.ImageName, raw)
 }
 
 func (b *backup) addFile(name string, content []byte) error {
@@ -194,10 +190,10 @@ func (b *backup) formerFiles(i int) func(name string) string {
 	var dirs []string
 	for id, l := i, b.db.layout(); ; id = l.Parent(id) {
 		if id != i {
-			dirs = append(dirs, path.Join(b.dir, shardPath(id)))
+			dirs = append(dirs, path.Join(b.dir, datadir.ShardPath(id)))
 		}
 		if b.former != "" {
-			dirs = append(dirs, path.Join(b.former, shardPath(id)))
+			dirs = append(dirs, path.Join(b.former, datadir.ShardPath(id)))
 		}
 		if id < l.Base {
 			break
@@ -205,7 +201,7 @@ func (b *backup) formerFiles(i int) func(name string) string {
 	}
 	return func(name string) string {
 		for _, dir := range dirs {
-			if file := dir + strings.TrimPrefix(name, path.Join(b.dir, shardPath(i))); exists(b.db.opts.FS, file) {
+			if file := dir + strings.TrimPrefix(name, path.Join(b.dir, datadir.ShardPath(i))); datadir.Exists(b.db.opts.FS, file) {
 				return file
 			}
 		}
@@ -215,7 +211,3 @@ func (b *backup) formerFiles(i int) func(name string) string {
 
 // reserve is how much of the disk stays free.
 func (b *backup) reserve() int64 { return max(0, b.db.opts.MinFreeBytes) }
-
-func shardName(i int) string { return fmt.Sprintf("%03d", i) }
-
-func shardPath(i int) string { return path.Join("shards", shardName(i)) }

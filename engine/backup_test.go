@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -169,7 +170,7 @@ func TestBackupLinks(t *testing.T) {
 	blocks := 0
 	for i, s := range db.shards() {
 		for _, b := range s.Blocks() {
-			file := filepath.Join(shardPath(i), b.Name)
+			file := filepath.Join(datadir.ShardPath(i), b.Name)
 			var infos []os.FileInfo
 			for _, dir := range []string{"data", "backups/b1", "backups/b2"} {
 				fi, err := os.Stat(filepath.Join(root, dir, file))
@@ -451,12 +452,12 @@ func restoredState(state *vfs.MemFS, l *ledger) (kind string, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	if slices.Contains(names, restoringName) {
+	if slices.Contains(names, datadir.RestoringName) {
 		kind = "half"
 		if _, err := Open("restored", memOptions(state)); !errors.Is(err, ErrHalfRestored) {
 			return "", fmt.Errorf("opened: %w", err)
 		}
-	} else if slices.Contains(names, formatName) {
+	} else if slices.Contains(names, datadir.FormatName) {
 		return "whole", judgeDir(state, "restored", l)
 	}
 	if _, err := Restore(context.Background(), state, "backups/b", "restored"); err != nil {
@@ -474,7 +475,7 @@ func TestBackupFlippedBit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := []string{backupName}
+	files := []string{datadir.BackupName}
 	for _, f := range b.Files {
 		files = append(files, f.Path)
 	}

@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -18,7 +19,7 @@ const backupsLock = ".LOCK" // not a valid backup name
 
 // lockBackups creates the backup directory and locks it.
 func (db *DB) lockBackups(dir string) (io.Closer, error) {
-	if err := db.claim.verifyBackupDir(dir); err != nil {
+	if err := db.claim.VerifyBackupDir(dir); err != nil {
 		return nil, err
 	}
 	if err := vfs.MakeDir(db.opts.FS, dir); err != nil {
@@ -28,7 +29,7 @@ func (db *DB) lockBackups(dir string) (io.Closer, error) {
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("%w: another node is writing to the same directory", ErrBackupRuns)
 	}
-	if locksUnsupported(err) {
+	if datadir.LocksUnsupported(err) {
 		db.opts.Logger.Warn("failed to lock the backup directory; make sure that no other node makes a backup in it at the same time", "dir", dir, "err", err)
 		return io.NopCloser(nil), nil
 	}
@@ -36,7 +37,7 @@ func (db *DB) lockBackups(dir string) (io.Closer, error) {
 }
 
 // BackupStore returns the Backup.Store of a backup that is made with these options.
-func (db *DB) BackupStore(o *BackupOptions) string { return cmp.Or(o.Store, db.claim.self.Store) }
+func (db *DB) BackupStore(o *BackupOptions) string { return cmp.Or(o.Store, db.claim.StoreID()) }
 
 // unfinishedSuffix ends the name of a backup that is being written or removed. It contains the
 // store's ID, so that ownership is established together with the directory.
@@ -46,7 +47,7 @@ func (db *DB) unfinishedSuffix(o *BackupOptions) string {
 
 // OwnsBackup reports whether b was made by this store or by the cluster that o.Store identifies.
 func (db *DB) OwnsBackup(b *Backup, o *BackupOptions) bool {
-	return b.Store == db.BackupStore(o) || b.Store == db.claim.self.Store
+	return b.Store == db.BackupStore(o) || b.Store == db.claim.StoreID()
 }
 
 // RemoveBackup deletes the backup called name in o.Dir. It fails with ErrWrongDirectory unless
@@ -61,7 +62,7 @@ func (db *DB) RemoveBackup(name string, o *BackupOptions) error {
 	if err != nil {
 		return err
 	}
-	if !db.OwnsBackup(b, o) || !isBackup(fsys, dir) {
+	if !db.OwnsBackup(b, o) || !datadir.IsBackup(fsys, dir) {
 		return fmt.Errorf("%w: %s was not made by this store, or is used as a data directory", ErrWrongDirectory, dir)
 	}
 	unfinished := dir + db.unfinishedSuffix(o)

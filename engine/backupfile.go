@@ -9,6 +9,7 @@ import (
 	"path"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -17,10 +18,8 @@ import (
 
 // The file BACKUP makes a directory a backup: see FORMAT.md. It is written last.
 const (
-	backupName = "BACKUP"
 	// A backup of split shards has its own version, because earlier releases check FORMAT only at startup.
 	backupVersion, splitBackupVersion = 1, 2
-	imageName                         = "META" // the metadata and records
 )
 
 // Backup describes a backup.
@@ -98,18 +97,18 @@ func decodeBackup(name string, b []byte) (*Backup, error) {
 		}
 		seen[f.Path] = true
 	}
-	if !seen[formatName] || !seen[imageName] {
-		return nil, bad(header.Size, "%s or %s is missing", formatName, imageName)
+	if !seen[datadir.FormatName] || !seen[datadir.ImageName] {
+		return nil, bad(header.Size, "%s or %s is missing", datadir.FormatName, datadir.ImageName)
 	}
 	return x, nil
 }
 
 // ReadBackup reads the description of a backup. It does not verify the backup's other files.
 func ReadBackup(fsys vfs.FS, dir string) (*Backup, error) {
-	name := path.Join(dir, backupName)
+	name := path.Join(dir, datadir.BackupName)
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s has no file %s, so it is not a backup or the backup is incomplete", ErrBackup, dir, backupName)
+		return nil, fmt.Errorf("%w: %s has no file %s, so it is not a backup or the backup is incomplete", ErrBackup, dir, datadir.BackupName)
 	}
 	if err != nil {
 		return nil, err
@@ -119,7 +118,7 @@ func ReadBackup(fsys vfs.FS, dir string) (*Backup, error) {
 
 // readImage reads the metadata and records of a backup.
 func readImage(fsys vfs.FS, dir string) (*MetaImage, error) {
-	name := path.Join(dir, imageName)
+	name := path.Join(dir, datadir.ImageName)
 	b, err := vfs.ReadFile(fsys, name)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -16,7 +17,7 @@ import (
 // copyWithWAL backs up shard i up to the WAL index last without writing to the data disk. It copies
 // the offer to a staging directory in the backup, and replays and flushes the WAL there.
 func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, last uint64) (_ []shard.CopiedFile, index uint64, err error) {
-	db, dir := b.db, path.Join(b.dir, shardPath(i))
+	db, dir := b.db, path.Join(b.dir, datadir.ShardPath(i))
 	staging := dir + vfs.TempSuffix
 	if err := shard.CheckSpace(db.opts.FS, b.dir, b.reserve()+db.shards()[i].FlushBytes()); err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", model.ErrReadOnly, err)

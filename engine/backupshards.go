@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -69,7 +70,7 @@ func (b *backup) copyShard(ctx context.Context, i, minSplit int) (c *shardCopy, 
 		return err
 	})
 	if err == nil {
-		err = shard.Localize(ctx, b.db.opts.FS, b.db.bucket, path.Join(b.dir, shardPath(i)), c.files, b.formerFiles(i), b.reserve())
+		err = shard.Localize(ctx, b.db.opts.FS, b.db.bucket, path.Join(b.dir, datadir.ShardPath(i)), c.files, b.formerFiles(i), b.reserve())
 	}
 	if err != nil {
 		return nil, err
@@ -126,7 +127,7 @@ func (b *backup) prepareCopy(i int, p *Partition, minSplit int) (*shardCopy, err
 	if p.LastSplit() < minSplit {
 		return nil, fmt.Errorf("%w: the replica has not applied the split to %d shards yet; retry later", model.ErrUnavailable, minSplit)
 	}
-	return &shardCopy{lastSplit: p.LastSplit()}, vfs.RemoveAll(b.db.opts.FS, path.Join(b.dir, shardPath(i)))
+	return &shardCopy{lastSplit: p.LastSplit()}, vfs.RemoveAll(b.db.opts.FS, path.Join(b.dir, datadir.ShardPath(i)))
 }
 
 // copyHere copies the local replica.
@@ -163,7 +164,7 @@ func (b *backup) copyHere(ctx context.Context, i, minSplit int) (_ *shardCopy, e
 	case err != nil:
 	case offer.Manifest.Applied >= least:
 		c.index = offer.Manifest.Applied
-		c.files, err = offer.CopyTo(ctx, path.Join(b.dir, shardPath(i)), b.formerFiles(i), b.reserve())
+		c.files, err = offer.CopyTo(ctx, path.Join(b.dir, datadir.ShardPath(i)), b.formerFiles(i), b.reserve())
 	case noSpace:
 		c.files, c.index, err = b.copyWithWAL(ctx, i, offer, least)
 	default:
@@ -180,7 +181,7 @@ func (b *backup) copyElsewhere(ctx context.Context, i, minSplit int) (c *shardCo
 			c, err = b.prepareCopy(i, p, minSplit)
 		}
 		if err == nil {
-			c.files, c.index, err = shard.CopyOffer(ctx, b.db.opts.FS, i, path.Join(b.dir, shardPath(i)), data, fetch, b.reserve())
+			c.files, c.index, err = shard.CopyOffer(ctx, b.db.opts.FS, i, path.Join(b.dir, datadir.ShardPath(i)), data, fetch, b.reserve())
 		}
 		return err
 	})

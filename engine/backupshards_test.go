@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -37,11 +38,11 @@ func TestBackupDuringSplits(t *testing.T) {
 			grown += b.Shards - before
 			sound(t, fsys, dir)
 			for i := range b.Shards {
-				m, err := shard.ReadManifest(fsys, path.Join(dir, shardPath(i)))
+				m, err := shard.ReadManifest(fsys, path.Join(dir, datadir.ShardPath(i)))
 				require.NoError(t, err)
 				require.Equal(t, db.layoutOf(b.Shards).LastSplit(i), m.Partition.LastSplit())
 			}
-			description, err := vfs.ReadFile(fsys, path.Join(dir, backupName))
+			description, err := vfs.ReadFile(fsys, path.Join(dir, datadir.BackupName))
 			require.NoError(t, err)
 			require.Equal(t, b.Shards > 2, binary.LittleEndian.Uint32(description[4:]) == splitBackupVersion)
 
@@ -80,7 +81,7 @@ func TestVerifyBackupChecksPartitions(t *testing.T) {
 	require.NoError(t, err)
 	b.Shards, b.Indexes = 2, b.Indexes[:2]
 	description, err := encodeBackup(b)
-	require.NoError(t, errors.Join(err, vfs.WriteFile(fsys, "backups/b/"+backupName, description)))
+	require.NoError(t, errors.Join(err, vfs.WriteFile(fsys, "backups/b/"+datadir.BackupName, description)))
 	var problems []string
 	_, err = VerifyBackup(t.Context(), fsys, "backups/b", func(path string, _ error) { problems = append(problems, path) })
 	require.NoError(t, err)

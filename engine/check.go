@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -27,24 +28,24 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 	db.opts.EnsureDefaults()
 	db.opts.Passive = true // it must not continue a plan of splits
 	fsys := db.opts.FS
-	if !exists(fsys, path.Join(dir, formatName)) && !exists(fsys, path.Join(dir, "shards")) {
-		return fmt.Errorf("%s is not a data directory: it has no file %s", dir, formatName)
+	if !datadir.Exists(fsys, path.Join(dir, datadir.FormatName)) && !datadir.Exists(fsys, path.Join(dir, "shards")) {
+		return fmt.Errorf("%s is not a data directory: it has no file %s", dir, datadir.FormatName)
 	}
-	dirs := &claim{opts: &db.opts, dir: dir}
-	defer func() { err = errors.Join(err, dirs.release()) }()
-	if err := dirs.lockData(stopServerFirst); err != nil {
+	dirs := datadir.New(dir, db.opts.dirs())
+	defer func() { err = errors.Join(err, dirs.Release()) }()
+	if err := dirs.LockData(stopServerFirst); err != nil {
 		return err
 	}
-	if _, err := readOwner(fsys, dir); err != nil {
-		report(path.Join(dir, ownerName), err)
+	if _, err := datadir.ReadOwner(fsys, dir); err != nil {
+		report(path.Join(dir, datadir.OwnerName), err)
 	}
-	if err := dirs.verifyTiers(); err != nil {
+	if err := dirs.VerifyTiers(); err != nil {
 		report(dir, err)
 		return nil
 	}
 	db.opts.FS = vfs.NewOverlay(fsys)
 	if err := db.loadFiles(); err != nil {
-		report(path.Join(dir, formatName), err)
+		report(path.Join(dir, datadir.FormatName), err)
 		return nil
 	}
 	var told []string

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path"
-	"reflect"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,8 +16,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -94,16 +93,16 @@ func (l layout) wantSamples(t *testing.T, fsys vfs.FS, want int) {
 func (l layout) unmark(t *testing.T, fsys vfs.FS) {
 	t.Helper()
 	for _, dir := range []string{l.data, l.warm, l.cold} {
-		must(t, vfs.RemoveAll(fsys, path.Join(dir, ownerName)))
+		must(t, vfs.RemoveAll(fsys, path.Join(dir, datadir.OwnerName)))
 	}
-	must(t, vfs.RemoveAll(fsys, path.Join(l.warm, lockName)), vfs.RemoveAll(fsys, path.Join(l.cold, lockName)))
+	must(t, vfs.RemoveAll(fsys, path.Join(l.warm, datadir.LockName)), vfs.RemoveAll(fsys, path.Join(l.cold, datadir.LockName)))
 }
 
 // readTree returns the content of every file below dir, by path.
 func readTree(t *testing.T, fsys vfs.FS, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	names, err := listDir(fsys, dir)
+	names, err := datadir.ListDir(fsys, dir)
 	must(t, err)
 	for _, name := range names {
 		name = path.Join(dir, name)
@@ -283,7 +282,7 @@ func TestValidLayouts(t *testing.T) {
 		l.create(t, fsys, 1)
 		store := func(l layout) string {
 			l.wantSamples(t, fsys, samplesPerRound)
-			o, err := readOwner(fsys, l.data)
+			o, err := datadir.ReadOwner(fsys, l.data)
 			must(t, err)
 			return o.Store
 		}
@@ -337,7 +336,7 @@ func TestAdoptAfterCrash(t *testing.T) {
 	leftovers := []string{fmt.Sprintf("a/cold/000/%016x.blk.tmp", m.NextBlock)}
 	putFile(t, fsys, leftovers[0], "unfinished")
 	for name, content := range before {
-		if !exists(fsys, name) {
+		if !datadir.Exists(fsys, name) {
 			leftovers = append(leftovers, name)
 			putFile(t, fsys, name, content)
 		}
@@ -348,7 +347,7 @@ func TestAdoptAfterCrash(t *testing.T) {
 	}
 	l.wantSamples(t, fsys, 2*samplesPerRound)
 	for _, name := range append(foreign, leftovers...) {
-		if got, want := exists(fsys, name), slices.Contains(foreign, name); got != want || len(leftovers) < 2 {
+		if got, want := datadir.Exists(fsys, name), slices.Contains(foreign, name); got != want || len(leftovers) < 2 {
 			t.Errorf("%s exists: %v, want %v (%d leftovers)", name, got, want, len(leftovers))
 		}
 	}
@@ -382,7 +381,7 @@ func TestOpenBackup(t *testing.T) {
 	}
 
 	putFile(t, fsys, "volume/lost+found/#12", "recovered by fsck")
-	putFile(t, fsys, "volume/"+restoringName, "")
+	putFile(t, fsys, "volume/"+datadir.RestoringName, "")
 	putFile(t, fsys, "volume/notes", "not ours")
 	if _, err := Restore(t.Context(), fsys, backup.data, "volume"); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("restore next to another file: %v", err)
@@ -391,7 +390,7 @@ func TestOpenBackup(t *testing.T) {
 	_, err = Restore(t.Context(), fsys, backup.data, "volume")
 	must(t, err)
 	layout{data: "volume"}.wantSamples(t, fsys, samplesPerRound)
-	if !exists(fsys, "volume/lost+found/#12") {
+	if !datadir.Exists(fsys, "volume/lost+found/#12") {
 		t.Error("the restore emptied lost+found")
 	}
 
@@ -419,27 +418,7 @@ func TestBackupsKeepForeignFiles(t *testing.T) {
 	if err := ours.RemoveBackup("theirs", o); !errors.Is(err, ErrWrongDirectory) {
 		t.Errorf("removing another store's backup: %v", err)
 	}
-	if after := readTree(t, fsys, dir+"/backups"); !maps.Equal(before, after) || !exists(fsys, dir+"/elsewhere/file") {
+	if after := readTree(t, fsys, dir+"/backups"); !maps.Equal(before, after) || !datadir.Exists(fsys, dir+"/elsewhere/file") {
 		t.Errorf("files after: %v", slices.Sorted(maps.Keys(after)))
 	}
-}
-
-func FuzzOwner(f *testing.F) {
-	f.Add([]byte(`{"version":1,"store":"1f","node":"n1","roles":["data"],"data":"/d","tiers":{"cold":{"path":"/c","tokens":["2e"]}}}`))
-	f.Add([]byte(`{"version":2}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		o, err := decodeOwner(ownerName, b)
-		if err != nil {
-			if !isCorruptOwner(err) && !errors.Is(err, model.ErrVersion) {
-				t.Fatal(err)
-			}
-			return
-		}
-		fsys := vfs.NewMem()
-		must(t, writeOwner(fsys, ".", o))
-		again, err := readOwner(fsys, ".")
-		if err != nil || again.String() != o.String() || !reflect.DeepEqual(again.Roles, o.Roles) || len(o.Roles) == 0 {
-			t.Fatalf("%+v became %+v: %v", o, again, err)
-		}
-	})
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/engine/feed"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
@@ -22,12 +23,20 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
+var (
+	// ErrWrongDirectory means that a configured directory belongs to another store, has another role,
+	// or cannot be shown to belong to this store. Nothing in it was changed.
+	ErrWrongDirectory = datadir.ErrWrongDirectory
+	// ErrTierMissing means that none of a tier's blocks is in the tier's directory.
+	ErrTierMissing = datadir.ErrTierMissing
+)
+
 // DB is an open engine. All methods are safe for concurrent use.
 type DB struct {
 	opts       Options
 	dir        string
 	pairLabel  string // of the folder; see place
-	claim      *claim
+	claim      *datadir.Claim
 	log        *wal.Log
 	baseShards int                            // see model.Layout
 	shardList  atomic.Pointer[[]*shard.Shard] // see shards
@@ -110,7 +119,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db.histograms.standalone = db.opts.Replicate == nil && !db.opts.Passive
 	db.indexCache, db.orders.maxBytes = db.opts.newBlockCache(), int(db.opts.IndexCacheBytes/2)
 	db.seriesErr = seriesLimitError(&db.opts)
-	if db.claim, err = claimDirs(dir, &db.opts, false, "is another strandline running on it?"); err != nil {
+	if db.claim, err = datadir.Acquire(dir, db.opts.dirs(), false, "is another strandline running on it?"); err != nil {
 		return nil, err
 	}
 	db.bucket = db.newBucket()
@@ -142,7 +151,7 @@ func (db *DB) openFiles() error {
 	if err := db.CheckRetentionRules(db.opts.RetentionRules); err != nil { // against the directory's replica label
 		return err
 	}
-	if err := db.claim.mark(); err != nil {
+	if err := db.claim.Mark(); err != nil {
 		return err
 	}
 	return db.openStored()
@@ -166,10 +175,10 @@ func (db *DB) openStored() (err error) {
 
 // loadFiles reads the format of a folder that nothing has been broken off in.
 func (db *DB) loadFiles() error {
-	if err := refuseHalfRestored(db.opts.FS, db.dir); err != nil {
+	if err := datadir.CheckRestored(db.opts.FS, db.dir); err != nil {
 		return err
 	}
-	if exists(db.opts.FS, path.Join(db.dir, recoveringName)) {
+	if datadir.Exists(db.opts.FS, path.Join(db.dir, recoveringName)) {
 		return fmt.Errorf("data directory %s: %w", db.dir, ErrHalfRecovered)
 	}
 	return db.loadFormat()
@@ -279,7 +288,7 @@ func (db *DB) checkLogReaches() error {
 }
 
 func (db *DB) shardOptions(i int) shard.Options {
-	o := db.opts.shardDirs(db.dir, i)
+	o := db.opts.dirs().ShardDirs(db.dir, i)
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
@@ -406,7 +415,7 @@ func (db *DB) Close() error {
 		db.feeds.Close()
 		db.unregisterMetrics()
 		if db.failure.Load() == nil {
-			err = errors.Join(err, db.claim.mark())
+			err = errors.Join(err, db.claim.Mark())
 		}
 		db.closeErr = errors.Join(err, db.closeFiles())
 	})
@@ -431,7 +440,7 @@ func (db *DB) closeFiles() error {
 		errs = append(errs, db.meta.close())
 	}
 	if db.claim != nil {
-		errs = append(errs, db.claim.release())
+		errs = append(errs, db.claim.Release())
 	}
 	return errors.Join(errs...)
 }

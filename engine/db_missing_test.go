@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -33,7 +34,7 @@ func TestMissingFiles(t *testing.T) {
 	if err := errors.Join(db.Flush(t.Context()), db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"data/FORMAT", path.Join("data", shardPath(0), "MANIFEST"), path.Join("data", shardPath(1), "MANIFEST")} {
+	for _, name := range []string{"data/FORMAT", path.Join("data", datadir.ShardPath(0), "MANIFEST"), path.Join("data", datadir.ShardPath(1), "MANIFEST")} {
 		if err := mem.Rename(name, "aside"); err != nil {
 			t.Fatal(err)
 		}

@@ -50,7 +50,7 @@
 // # Directories and disk space
 //
 // Open verifies and locks the data and tier directories before it changes any file, so that it never
-// deletes another store's blocks (claim.go, and FORMAT.md for the owner file). Below
+// deletes another store's blocks (internal/datadir, and FORMAT.md for the owner file). Below
 // Options.MinFreeBytes the engine rejects writes, but deletes, retention and backups continue to work
 // (space.go).
 //

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -129,11 +130,11 @@ func TestPairLabelOfOldFolder(t *testing.T) {
 
 // TestDamagedFormat: whatever is wrong with the file, the error says what to do.
 func TestDamagedFormat(t *testing.T) {
-	for _, raw := range []string{"", "{", `{"version":1,"shards":8,"hashVersion":1`, fmt.Sprintf(`{"version":%d,"shards":8,"hashVersion":1}`, formatVersion+LevelNewest+1), `{"wersion":1,"shards":8,"hashVersion":1}`,
+	for _, raw := range []string{"", "{", `{"version":1,"shards":8,"hashVersion":1`, fmt.Sprintf(`{"version":%d,"shards":8,"hashVersion":1}`, LevelNewest+2), `{"wersion":1,"shards":8,"hashVersion":1}`,
 		`{"version":1,"sjards":8,"hashVersion":1}`, `{"version":1,"shards":"8","hashVersion":1}`, `{"version":1,"shards":8,"hashVersion":9}`,
 		strings.Replace(string(vfs.Seal([]byte(`{"version":1,"shards":8,"hashVersion":1}`))), "8", "9", 1)} {
 		dir := t.TempDir()
-		name := filepath.Join(dir, formatName)
+		name := filepath.Join(dir, datadir.FormatName)
 		if err := os.WriteFile(name, []byte(raw), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +152,7 @@ func TestUnknownPlacement(t *testing.T) {
 		`{"version":1,"shards":2,"hashVersion":3,"pairLabel":"r"}`,
 	} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, formatName), []byte(raw), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, datadir.FormatName), []byte(raw), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Open(dir, nil); err == nil || !strings.Contains(err.Error(), "hash version") {

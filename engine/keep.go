@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -23,7 +24,7 @@ func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 			return err
 		}
 		defer func() { err = errors.Join(err, o.Release()) }()
-		_, err = o.CopyTo(ctx, path.Join(dir, shardPath(i)), nil, max(0, r.db.opts.MinFreeBytes))
+		_, err = o.CopyTo(ctx, path.Join(dir, datadir.ShardPath(i)), nil, max(0, r.db.opts.MinFreeBytes))
 		return err
 	})
 }
@@ -51,11 +52,8 @@ func (r *Replicas) keep(dir string, fill func(dir string) error) error {
 	if err := fill(unfinished); err != nil {
 		return errors.Join(err, vfs.RemoveAll(fsys, unfinished))
 	}
-	format, err := r.db.format(int(r.db.level.Load())) // after the shards, so that it covers all they contain
-	if err != nil {
-		return err
-	}
-	if err := vfs.WriteFile(fsys, path.Join(unfinished, formatName), format); err != nil {
+	// The level is read after the shards are copied, so that it covers all they contain.
+	if err := (datadir.Format{Layout: r.Layout(), PairLabel: r.PairLabel(), Level: r.Level()}).Write(fsys, unfinished); err != nil {
 		return err
 	}
 	if err := fsys.SyncDir(shards); err != nil {

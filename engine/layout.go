@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -129,4 +130,46 @@ func (db *DB) commitOps(ctx context.Context, ops []Op) error {
 		count = max(count, ops[i].Result.Shards)
 	}
 	return db.grow(count)
+}
+
+// PairLabel returns the HA replica label that is ignored when series are assigned to shards, or ""
+// if there is none.
+func (r *Replicas) PairLabel() string { return r.db.pairLabel }
+
+// AdoptPairLabel sets the HA replica label of an empty data directory to that of the cluster it is
+// joining. Only a Committer that has not started yet may call it.
+func (r *Replicas) AdoptPairLabel(label string) error {
+	if r.db.pairLabel == label {
+		return nil
+	}
+	r.db.opts.Logger.Info("adopting the cluster's replica-label for the data directory", "label", label, "instead_of", r.db.pairLabel)
+	r.db.pairLabel = label
+	return r.db.writeFormat(r.db.layout(), r.Level())
+}
+
+// loadFormat reads the FORMAT file, or writes that of a new directory.
+func (db *DB) loadFormat() error {
+	f, err := datadir.ReadFormat(db.opts.FS, db.dir)
+	if err != nil {
+		return err
+	}
+	if f == nil {
+		db.baseShards, db.pairLabel = db.opts.Shards, db.opts.PairLabel
+		return db.writeFormat(db.layout(), LevelFirst)
+	}
+	db.opts.Shards, db.baseShards, db.pairLabel = f.Layout.Shards, f.Layout.Base, f.PairLabel
+	db.level.Store(int32(f.Level))
+	if limit := db.opts.MaxLevel; limit != nil && *limit < f.Level {
+		db.opts.Logger.Warn("the data directory is already above max-feature-level; the level cannot be lowered, but will not be raised further",
+			"level", f.Level, "max_feature_level", *limit)
+	}
+	if f.PairLabel != db.opts.PairLabel && db.opts.PairLabel != "" {
+		db.opts.Logger.Info("replica-label differs from the value that the data directory was created with; HA pairs are deduplicated at query time but not on disk",
+			"created_with", f.PairLabel, "setting", db.opts.PairLabel)
+	}
+	return nil
+}
+
+func (db *DB) writeFormat(l model.Layout, level int) error {
+	return datadir.Format{Layout: l, PairLabel: db.pairLabel, Level: level}.Write(db.opts.FS, db.dir)
 }

@@ -21,7 +21,7 @@ const (
 	LevelSplits     = 6 // shards may be split
 	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
 
-	LevelNewest = LevelSummaries // highest level that this binary supports
+	LevelNewest = LevelSummaries // highest level that this binary supports; also in package datadir
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -82,4 +85,8 @@ func TestLevelUnknown(t *testing.T) {
 	if err := db.requireLevel(t.Context(), LevelLowerCut); !errors.Is(err, model.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}
+}
+
+func TestDataDirHasTheSameLevels(t *testing.T) {
+	require.Equal(t, []int{LevelSplits, LevelNewest}, []int{datadir.LevelSplits, datadir.LevelNewest})
 }

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -28,7 +29,7 @@ func inMachine(fsys vfs.FS) bool {
 func lostMeta(fsys vfs.FS, dir string) error {
 	name := metaName(fsys, dir)
 	fi, err := fsys.Stat(name)
-	if !inMachine(fsys) || err == nil && fi.Size() > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) || !exists(fsys, filepath.Join(dir, "wal")) {
+	if !inMachine(fsys) || err == nil && fi.Size() > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) || !datadir.Exists(fsys, filepath.Join(dir, "wal")) {
 		return nil
 	}
 	return &model.CorruptionError{Path: name, Err: errors.New("the file is missing or empty")}

@@ -181,7 +181,7 @@ func (o *storeOwner) identity() (owner, node string) {
 	if m := o.db.caps.member; m != nil {
 		return m.ClusterID(), m.NodeName()
 	}
-	return o.db.claim.self.Store, standaloneNode
+	return o.db.claim.StoreID(), standaloneNode
 }
 
 func (o *storeOwner) node() string {
@@ -318,7 +318,7 @@ func (o *storeOwner) bind(ctx context.Context) (*objectState, error) {
 	switch {
 	case owner == "":
 		return nil, fmt.Errorf("%w: the cluster has not formed yet", model.ErrUnavailable)
-	case s.Store != "" && s.Owner != owner && s.Owner == o.db.claim.self.Store: // a standalone server became a cluster
+	case s.Store != "" && s.Owner != owner && s.Owner == o.db.claim.StoreID(): // a standalone server became a cluster
 		return o.update(ctx, s.Store, func(s *objectState) error {
 			s.Owner = owner
 			for i := range s.Streams {

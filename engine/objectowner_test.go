@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -32,7 +33,7 @@ func TestSecondOwnerLeavesTheStoreUnchanged(t *testing.T) {
 		}},
 		"another directory ID": {reasonNewOwner, func(u *uploader) *uploader {
 			c := u.copyDisk()
-			u.must(c.fs.Remove("/data/" + ownerName))
+			u.must(c.fs.Remove("/data/" + datadir.OwnerName))
 			return c
 		}},
 		"outdated copy": {reasonForeign, func(u *uploader) *uploader {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -30,7 +31,7 @@ func (h *history) restoreLatest(store objstore.Store) *RestoredPoint {
 	p, err := RestoreFromObjects(h.t.Context(), store, "restored", &ObjectRestoreOptions{FS: fsys})
 	h.must(err)
 	for i := range p.Indexes { // before Open, which would repeat a missing split
-		m, err := shard.ReadManifest(fsys, "restored/"+shardPath(i))
+		m, err := shard.ReadManifest(fsys, "restored/"+datadir.ShardPath(i))
 		h.must(err)
 		require.Equal(h.t, h.db.layoutOf(len(p.Indexes)).LastSplit(i), m.Partition.LastSplit())
 	}

@@ -324,7 +324,7 @@ func (u *stateUploader) readState(ctx context.Context, key bucket.Key) (state *b
 // uploadFile uploads a file unless the bucket has it. It does not read a file that it recognizes.
 func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f shard.OfferedFile, stored *storedFiles) (bucket.File, error) {
 	own := &u.shards[stored.next.Shard]
-	file := bucket.File{Name: f.Name, Size: f.Size, Source: digest(u.db.claim.self.Store + " " + f.Identity)}
+	file := bucket.File{Name: f.Name, Size: f.Size, Source: digest(u.db.claim.StoreID() + " " + f.Identity)}
 	found := func(key bucket.Key, ok bool) bool {
 		size, usable := stored.sizes[key]
 		file.Key = key

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -16,7 +17,7 @@ import (
 )
 
 // maxShards is the maximum number of shards of a store.
-const maxShards = 1024
+const maxShards = datadir.MaxShards
 
 // Options configure an engine. A nil *Options or a zero field selects the default.
 type Options struct {
@@ -202,4 +203,9 @@ func (o *Options) newBlockCache() *block.Cache {
 // flushFiles returns the share of MaxOpenFiles for one flush. Every core may flush one shard.
 func (o *Options) flushFiles() int {
 	return max(1, o.MaxOpenFiles/4/max(1, min(o.Shards, runtime.GOMAXPROCS(0))))
+}
+
+func (o *Options) dirs() *datadir.Options {
+	return &datadir.Options{FS: o.FS, Logger: o.Logger, WarmDir: o.WarmDir, ColdDir: o.ColdDir, BackupDir: o.BackupDir,
+		NodeName: o.NodeName, Replicated: o.Replicate != nil}
 }

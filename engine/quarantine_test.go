@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -124,7 +125,7 @@ func TestQuarantine(t *testing.T) {
 	for _, h := range harms {
 		t.Run(h.name, func(t *testing.T) {
 			fsys := mem.CrashClone(rand.New(rand.NewPCG(1, 1)), 100)
-			name := path.Join("data", shardPath(1), "0000000000000000.blk")
+			name := path.Join("data", datadir.ShardPath(1), "0000000000000000.blk")
 			h.to(t, fsys, name)
 			db, err := Open("data", memOptions(fsys))
 			if err != nil {
@@ -220,7 +221,7 @@ func TestNewerVersion(t *testing.T) {
 	}
 	crc := func(parts ...[]byte) uint32 { return header.Checksum(slices.Concat(parts...)) }
 	shardOf := 0
-	if _, err := mem.Stat(path.Join("data", shardPath(1), "0000000000000000.blk")); err == nil {
+	if _, err := mem.Stat(path.Join("data", datadir.ShardPath(1), "0000000000000000.blk")); err == nil {
 		shardOf = 1
 	}
 	for name, renew := range map[string]func(b []byte){
@@ -235,7 +236,7 @@ func TestNewerVersion(t *testing.T) {
 		},
 	} {
 		fsys := mem.CrashClone(rand.New(rand.NewPCG(1, 1)), 100)
-		file := path.Join("data", shardPath(shardOf), name)
+		file := path.Join("data", datadir.ShardPath(shardOf), name)
 		(&harm{name, func(b []byte) []byte { renew(b); return b }}).to(t, fsys, file)
 		for _, replicate := range []func(*Replicas) (Committer, error){nil, func(*Replicas) (Committer, error) { return nil, errors.New("it opens") }} {
 			o := memOptions(fsys)

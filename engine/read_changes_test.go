@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -69,11 +70,11 @@ func TestDamageChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	shardOf := 0
-	if _, err := mem.Stat(path.Join("data", shardPath(1), "0000000000000000.blk")); err == nil {
+	if _, err := mem.Stat(path.Join("data", datadir.ShardPath(1), "0000000000000000.blk")); err == nil {
 		shardOf = 1
 	}
 	h := &harm{"flip in a chunk", flipAt(func(n int) int { return n / 4 })}
-	h.to(t, mem, path.Join("data", shardPath(shardOf), "0000000000000000.blk"))
+	h.to(t, mem, path.Join("data", datadir.ShardPath(shardOf), "0000000000000000.blk"))
 	if db, err = Open("data", memOptions(mem)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -30,8 +31,10 @@ var (
 	ErrHalfRecovered = errors.New("recovery of this data directory was interrupted; run `strandline recover` again")
 )
 
-// recoveringName is a file that is there while Recover changes a folder.
-const recoveringName = "RECOVERING"
+const (
+	recoveringName  = "RECOVERING" // a file that exists while Recover changes the directory
+	stopServerFirst = "stop the server first"
+)
 
 // Recover repairs a standalone data directory that has corrupt or missing files, so that it can be
 // opened. It keeps all data that can be read and verified. Corrupt files are kept with the suffix
@@ -51,20 +54,20 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if _, err := fsys.Stat(path.Join(dir, "shards")); err != nil {
 		return nil, fmt.Errorf("%s is not a data directory: %w", dir, err)
 	}
-	dirs, err := claimDirs(dir, &db.opts, true, stopServerFirst)
+	dirs, err := datadir.Acquire(dir, db.opts.dirs(), true, stopServerFirst)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, dirs.release()) }()
-	if err := refuseHalfRestored(fsys, dir); err != nil {
+	defer func() { err = errors.Join(err, dirs.Release()) }()
+	if err := datadir.CheckRestored(fsys, dir); err != nil {
 		return nil, err
 	}
 	dry := newRecovery(db.opts, dir, vfs.NewOverlay(fsys))
 	if err := errors.Join(dry.load(ctx), dry.db.closeShards()); err != nil {
 		return nil, err
 	}
-	begun := exists(fsys, path.Join(dir, recoveringName))
-	if _, err := readOwner(fsys, dir); err != nil {
+	begun := datadir.Exists(fsys, path.Join(dir, recoveringName))
+	if _, err := datadir.ReadOwner(fsys, dir); err != nil {
 		dry.find(err, "")
 	}
 	if len(dry.found) == 0 && !begun {
@@ -73,7 +76,7 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if !confirm(dry.found) {
 		return dry.found, ErrDeclined
 	}
-	if err := dirs.mark(); err != nil {
+	if err := dirs.Mark(); err != nil {
 		return nil, err
 	}
 	if err := vfs.WriteFile(fsys, path.Join(dir, recoveringName), nil); err != nil {
@@ -94,11 +97,6 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 		return nil, err
 	}
 	return dry.found, errors.Join(fsys.Remove(path.Join(dir, recoveringName)), fsys.SyncDir(dir))
-}
-
-func exists(fsys vfs.FS, name string) bool {
-	_, err := fsys.Stat(name)
-	return err == nil
 }
 
 // recovery reads a damaged folder. It runs twice: over an Overlay, to tell what it will do, and
@@ -163,11 +161,11 @@ func (r *recovery) judgeBlocks(ctx context.Context) error {
 			return err
 		}
 		for _, b := range damaged {
-			r.find(fmt.Errorf("%s/%s: the block is corrupt or missing", shardPath(b.Shard), b.Block),
+			r.find(fmt.Errorf("%s/%s: the block is corrupt or missing", datadir.ShardPath(b.Shard), b.Block),
 				"%d of its %d samples, between %s", b.Samples-b.Kept, b.Samples, model.Span(b.MinT, b.MaxT))
 		}
 		if n := s.Quarantined() - len(damaged); n > 0 {
-			r.find(fmt.Errorf("%s: the local index of %d blocks in the object store is corrupt or missing; the server rebuilds it from the objects when it starts with its object-store settings", shardPath(s.ID()), n), "")
+			r.find(fmt.Errorf("%s: the local index of %d blocks in the object store is corrupt or missing; the server rebuilds it from the objects when it starts with its object-store settings", datadir.ShardPath(s.ID()), n), "")
 		}
 	}
 	return nil
@@ -188,12 +186,12 @@ func (r *recovery) loadFormat() error {
 		return errors.Join(err, lerr)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return len(name) != 3 })
-	if len(names) == 0 || path.Join("shards", names[len(names)-1]) != shardPath(len(names)-1) {
+	if len(names) == 0 || path.Join("shards", names[len(names)-1]) != datadir.ShardPath(len(names)-1) {
 		return fmt.Errorf("%w; the shard directories are also incomplete", err)
 	}
 	db.opts.Shards, db.baseShards, r.format = len(names), len(names), true
 	for i := range names {
-		if m, err := shard.ReadManifest(db.opts.FS, path.Join(db.dir, shardPath(i))); err == nil && m.Partition != nil {
+		if m, err := shard.ReadManifest(db.opts.FS, path.Join(db.dir, datadir.ShardPath(i))); err == nil && m.Partition != nil {
 			db.baseShards, db.pairLabel = m.Partition.Base, m.Partition.PairLabel
 		}
 	}
@@ -335,7 +333,7 @@ func (r *recovery) openShards(tails []tail) error {
 // it filled the new shard does not count, because the parent still has the only copy of those series.
 func (r *recovery) partitionOf(l model.Layout, i int) *shard.Partition {
 	if last := l.Shards - 1; last >= l.Base && i == l.Parent(last) {
-		if m, err := shard.ReadManifest(r.db.opts.FS, path.Join(r.db.dir, shardPath(last))); err == nil && m.Applied == 0 {
+		if m, err := shard.ReadManifest(r.db.opts.FS, path.Join(r.db.dir, datadir.ShardPath(last))); err == nil && m.Applied == 0 {
 			l.Shards--
 		}
 	}
@@ -469,7 +467,7 @@ func (r *recovery) persist(ctx context.Context) error {
 func (r *recovery) replaceDamaged() error {
 	db := r.db
 	if r.format {
-		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, formatName), damagedSuffix), db.writeFormat(db.layout(), LevelNewest)); err != nil {
+		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, datadir.FormatName), damagedSuffix), db.writeFormat(db.layout(), LevelNewest)); err != nil {
 			return err
 		}
 	}

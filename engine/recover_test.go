@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -316,7 +317,7 @@ func TestRecoverWithOldTable(t *testing.T) {
 			}
 		}
 		f.close()
-		if err := os.Remove(filepath.Join(f.dir, shardPath(0), "MANIFEST")); err != nil {
+		if err := os.Remove(filepath.Join(f.dir, datadir.ShardPath(0), "MANIFEST")); err != nil {
 			t.Fatal(err)
 		}
 		found, err := Recover(t.Context(), f.dir, &f.opts, func([]Finding) bool { return true })

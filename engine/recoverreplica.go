@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -23,16 +24,16 @@ func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Repli
 	if dryRun {
 		base.FS = over.Base()
 	}
-	dirs, err := claimDirs(dir, &base, true, stopServerFirst)
+	dirs, err := datadir.Acquire(dir, base.dirs(), true, stopServerFirst)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, dirs.release()) }()
-	if err := refuseHalfRestored(o.FS, dir); err != nil {
+	defer func() { err = errors.Join(err, dirs.Release()) }()
+	if err := datadir.CheckRestored(o.FS, dir); err != nil {
 		return nil, err
 	}
 	if !dryRun {
-		if err := dirs.mark(); err != nil {
+		if err := dirs.Mark(); err != nil {
 			return nil, err
 		}
 	}

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -43,10 +42,10 @@ func VerifyBackup(ctx context.Context, fsys vfs.FS, dir string, report func(path
 		return b, nil
 	}
 	if _, err := readImage(fsys, dir); err != nil {
-		report(path.Join(dir, imageName), err)
+		report(path.Join(dir, datadir.ImageName), err)
 	}
 	for i := range b.Shards {
-		at := path.Join(dir, shardPath(i))
+		at := path.Join(dir, datadir.ShardPath(i))
 		shard.Check(ctx, shard.Options{ID: i, Dir: at, FS: fsys}, report)
 		switch m, err := shard.ReadManifest(fsys, at); {
 		case err != nil: // Check has reported it
@@ -69,28 +68,12 @@ func compareFile(name string, f *shard.CopiedFile, size int64, crc uint32) error
 	return nil
 }
 
-const (
-	restoringName = "RESTORING" // marks a data directory whose restore has not finished
-	downloadsName = "downloads" // holds the objects of a restore from an object store until it has finished
-)
-
 var (
 	// ErrHalfRestored means that a restore into the data directory was interrupted.
-	ErrHalfRestored = errors.New("a restore into this directory was interrupted; run it again, or empty the directory")
+	ErrHalfRestored = datadir.ErrHalfRestored
 	// ErrNotEmpty means that the target directory of a restore is not empty.
-	ErrNotEmpty = errors.New("the directory is not empty")
+	ErrNotEmpty = datadir.ErrNotEmpty
 )
-
-func refuseHalfRestored(fsys vfs.FS, dir string) error {
-	_, err := fsys.Stat(path.Join(dir, restoringName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = ErrHalfRestored
-	}
-	return fmt.Errorf("data directory %s: %w", dir, err)
-}
 
 // Restore creates a standalone data directory in dir from the backup in from. dir must be empty or
 // not exist, and will contain all tiers. Each file is verified as it is copied.
@@ -102,84 +85,21 @@ func Restore(ctx context.Context, fsys vfs.FS, from, dir string) (_ *Backup, err
 	if err != nil {
 		return nil, err
 	}
-	lock, err := lockVacant(fsys, dir)
+	lock, err := datadir.LockVacant(fsys, dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := beginRestore(fsys, dir); err != nil {
+	if err := datadir.BeginRestore(fsys, dir); err != nil {
 		return nil, err
 	}
-	if err = vfs.RemoveAll(fsys, path.Join(dir, downloadsName)); err == nil {
+	if err = vfs.RemoveAll(fsys, path.Join(dir, datadir.DownloadsName)); err == nil {
 		err = fill(ctx, fsys, b, from, dir)
 	}
 	if err != nil {
-		return nil, errors.Join(err, removeRestored(fsys, dir), unmark(fsys, dir))
+		return nil, errors.Join(err, datadir.RemoveRestored(fsys, dir), datadir.EndRestore(fsys, dir))
 	}
-	return b, unmark(fsys, dir)
-}
-
-// lockVacant creates and locks the target directory of a restore.
-func lockVacant(fsys vfs.FS, dir string) (io.Closer, error) {
-	if err := vacant(fsys, dir); err != nil {
-		return nil, err
-	}
-	if err := vfs.MakeDir(fsys, dir); err != nil {
-		return nil, err
-	}
-	lock, err := fsys.Lock(path.Join(dir, lockName))
-	if err != nil {
-		return nil, fmt.Errorf("data directory %s: %w", dir, err)
-	}
-	if err := vacant(fsys, dir); err != nil { // again, because it could change until it was locked
-		return nil, errors.Join(err, lock.Close())
-	}
-	return lock, nil
-}
-
-// beginRestore marks dir as incomplete, and removes the result of an interrupted restore.
-func beginRestore(fsys vfs.FS, dir string) error {
-	if err := vfs.WriteFile(fsys, path.Join(dir, restoringName), nil); err != nil {
-		return err
-	}
-	return removeRestored(fsys, dir)
-}
-
-// restoredNames returns the entries that a restore creates in the data directory.
-func restoredNames(fsys vfs.FS) []string {
-	meta := path.Base(metaName(fsys, "."))
-	return []string{formatName, formatName + vfs.TempSuffix, imageName, meta, meta + vfs.TempSuffix, "shards", "wal"}
-}
-
-// vacant fails if dir contains anything other than the files of an interrupted restore. The
-// lost+found directory of a new file system is allowed.
-func vacant(fsys vfs.FS, dir string) error {
-	names, err := listDir(fsys, dir)
-	if err != nil {
-		return err
-	}
-	allowed := []string{lockName, "lost+found", restoringName, restoringName + vfs.TempSuffix}
-	if slices.Contains(names, restoringName) {
-		allowed = slices.Concat(allowed, restoredNames(fsys), []string{downloadsName})
-	}
-	for _, name := range names {
-		if !slices.Contains(allowed, name) {
-			return fmt.Errorf("%w: %s contains %s; restore into an empty directory", ErrNotEmpty, dir, name)
-		}
-	}
-	return nil
-}
-
-// removeRestored removes the files that a restore has copied.
-func removeRestored(fsys vfs.FS, dir string) (err error) {
-	for _, name := range restoredNames(fsys) {
-		err = errors.Join(err, vfs.RemoveAll(fsys, path.Join(dir, name)))
-	}
-	return errors.Join(err, fsys.SyncDir(dir))
-}
-
-func unmark(fsys vfs.FS, dir string) error {
-	return errors.Join(fsys.Remove(path.Join(dir, restoringName)), fsys.SyncDir(dir))
+	return b, datadir.EndRestore(fsys, dir)
 }
 
 // fill copies the backup into dir.
@@ -206,7 +126,7 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(restoreMeta(fsys, dir, image), fsys.Remove(path.Join(dir, imageName))); err != nil {
+	if err := errors.Join(restoreMeta(fsys, dir, image), fsys.Remove(path.Join(dir, datadir.ImageName))); err != nil {
 		return err
 	}
 	for d := range dirs {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -101,7 +102,7 @@ func RestoreFromObjects(ctx context.Context, store objstore.Store, dir string, o
 
 func (r *objectRestore) restore(ctx context.Context) (_ *RestoredPoint, err error) {
 	fsys, store, dir := r.opts.FS, r.store, r.dir
-	if err := vacant(fsys, dir); err != nil {
+	if err := datadir.CheckVacant(fsys, dir); err != nil {
 		return nil, err
 	}
 	c, err := loadCatalog(ctx, store, r.opts.StoreID)
@@ -112,7 +113,7 @@ func (r *objectRestore) restore(ctx context.Context) (_ *RestoredPoint, err erro
 	if err := r.prepare(ctx, c); err != nil {
 		return nil, err
 	}
-	lock, err := lockVacant(fsys, dir)
+	lock, err := datadir.LockVacant(fsys, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -122,16 +123,16 @@ func (r *objectRestore) restore(ctx context.Context) (_ *RestoredPoint, err erro
 	}
 	point.Time, point.Newest, point.Missing = utc(r.plan.Point), utc(r.plan.Newest), r.missing
 	for i := range r.plan.Shards {
-		m, err := shard.ReadManifest(fsys, path.Join(dir, shardPath(i)))
+		m, err := shard.ReadManifest(fsys, path.Join(dir, datadir.ShardPath(i)))
 		if err != nil {
 			return nil, err
 		}
 		point.Indexes = append(point.Indexes, m.Applied)
 	}
-	return point, unmark(fsys, dir)
+	return point, datadir.EndRestore(fsys, dir)
 }
 
-// objectRestore is one attempt of RestoreFromObjects. It downloads all objects into downloadsName, builds the
+// objectRestore is one attempt of RestoreFromObjects. It downloads all objects into datadir.DownloadsName, builds the
 // shards from hard links to them, and removes the downloads.
 type objectRestore struct {
 	opts  ObjectRestoreOptions
@@ -144,8 +145,7 @@ type objectRestore struct {
 	plan      *catalog.Plan
 	states    []*storedState // by shard
 	downloads map[bucket.Key]download
-	format    []byte
-	pairLabel string
+	format    datadir.Format
 	image     *MetaImage
 }
 
@@ -203,7 +203,7 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog) (err er
 	if r.plan.Layout.Shards > r.plan.Layout.Base {
 		level = LevelSplits
 	}
-	r.downloads, r.pairLabel = map[bucket.Key]download{}, c.PairLabel
+	r.downloads = map[bucket.Key]download{}
 	for i, p := range r.plan.Shards {
 		st, err := r.remainingState(ctx, i)
 		if err != nil {
@@ -223,9 +223,7 @@ func (r *objectRestore) prepare(ctx context.Context, c *catalog.Catalog) (err er
 			r.downloads[s.Segment.Key], level = segmentDownload(s.Segment), max(level, s.Segment.Header.Format.Level)
 		}
 	}
-	if r.format, err = encodeFormat(r.plan.Layout, c.PairLabel, level); err != nil {
-		return err
-	}
+	r.format = datadir.Format{Layout: r.plan.Layout, PairLabel: c.PairLabel, Level: level}
 	if r.lacksRecords() {
 		r.noteMissing(metaStream, r.plan.Meta.Time, "their newest copy is lost")
 	}
@@ -249,17 +247,17 @@ func (r *objectRestore) id() []byte {
 	return fmt.Appendf(nil, "%x\n", h.Sum(nil))
 }
 
-// run does everything except the removal of restoringName. It returns the number of downloaded bytes.
+// run does everything except the removal of datadir.RestoringName. It returns the number of downloaded bytes.
 func (r *objectRestore) run(ctx context.Context) (downloaded int64, err error) {
-	fsys, marker := r.opts.FS, path.Join(r.dir, restoringName)
-	d := &downloader{fs: fsys, store: r.store, dir: path.Join(r.dir, downloadsName), progress: r.opts.Progress}
+	fsys, marker := r.opts.FS, path.Join(r.dir, datadir.RestoringName)
+	d := &downloader{fs: fsys, store: r.store, dir: path.Join(r.dir, datadir.DownloadsName), progress: r.opts.Progress}
 	// The marker holds the ID while the downloads are being removed, because they cannot be reused then.
 	built, err := vfs.ReadFile(fsys, marker)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
 	}
 	if !bytes.Equal(built, r.id()) {
-		if err := beginRestore(fsys, r.dir); err != nil {
+		if err := datadir.BeginRestore(fsys, r.dir); err != nil {
 			return 0, err
 		}
 		if downloaded, err = r.download(ctx, d); err != nil {
@@ -306,5 +304,5 @@ func (r *objectRestore) build(ctx context.Context, d *downloader) error {
 	if err := errors.Join(fsys.SyncDir(path.Join(r.dir, "shards")), restoreMeta(fsys, r.dir, r.image)); err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, path.Join(r.dir, formatName), r.format)
+	return r.format.Write(fsys, r.dir)
 }

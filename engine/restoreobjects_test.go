@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -321,13 +322,13 @@ func TestRestoreResumesAfterPowerCut(t *testing.T) {
 }
 
 func resumeRestore(h *history, fsys *vfs.MemFS, maxDownloads int) error {
-	marked := exists(fsys, "restored/"+restoringName)
+	marked := datadir.Exists(fsys, "restored/"+datadir.RestoringName)
 	if marked {
 		if _, err := Open("restored", memOptions(fsys)); !errors.Is(err, ErrHalfRestored) {
 			return fmt.Errorf("opened an incomplete directory: %w", err)
 		}
 	}
-	if marked || !exists(fsys, "restored/"+formatName) {
+	if marked || !datadir.Exists(fsys, "restored/"+datadir.FormatName) {
 		var downloads sync.Mutex
 		o := &ObjectRestoreOptions{FS: fsys, Failpoint: func(name string) {
 			downloads.Lock()
@@ -340,7 +341,7 @@ func resumeRestore(h *history, fsys *vfs.MemFS, maxDownloads int) error {
 			return err
 		}
 	}
-	if maxDownloads < 0 || exists(fsys, "restored/"+downloadsName) {
+	if maxDownloads < 0 || datadir.Exists(fsys, "restored/"+datadir.DownloadsName) {
 		return fmt.Errorf("repeated %d downloads, or left the downloads behind", -maxDownloads)
 	}
 	var problems error
@@ -411,7 +412,7 @@ func TestRestoreCorruptObjects(t *testing.T) {
 					if err := compareDir(fsys, "restored", p.contents); err != nil {
 						t.Fatalf("%s %s: %v", key, name, err)
 					}
-				} else if failures++; exists(fsys, "restored") && !exists(fsys, "restored/"+restoringName) {
+				} else if failures++; datadir.Exists(fsys, "restored") && !datadir.Exists(fsys, "restored/"+datadir.RestoringName) {
 					t.Fatalf("%s %s: the failed restore left an unmarked directory: %v", key, name, err)
 				}
 			}
@@ -438,7 +439,7 @@ func TestRestoreReportsRecoverableRanges(t *testing.T) {
 		t.Helper()
 		fsys := vfs.NewMem()
 		_, err := RestoreFromObjects(t.Context(), store, "restored", &ObjectRestoreOptions{FS: fsys, Time: at})
-		if !errors.Is(err, ErrNotRecoverable) || exists(fsys, "restored") || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(err.Error(), s) }) {
+		if !errors.Is(err, ErrNotRecoverable) || datadir.Exists(fsys, "restored") || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(err.Error(), s) }) {
 			t.Fatalf("got %v, want %q", err, texts)
 		}
 	}

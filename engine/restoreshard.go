@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -53,9 +54,9 @@ func (r *shardRestore) build(ctx context.Context) (err error) {
 // dirOf returns the directory of the target, or a temporary one for an ancestor.
 func (r *shardRestore) dirOf(id int) string {
 	if id == r.target {
-		return path.Join(r.dir, shardPath(id))
+		return path.Join(r.dir, datadir.ShardPath(id))
 	}
-	return path.Join(r.dir, shardPath(id)+vfs.TempSuffix)
+	return path.Join(r.dir, datadir.ShardPath(id)+vfs.TempSuffix)
 }
 
 func (r *shardRestore) open(id int) (*shard.Shard, error) {
@@ -129,7 +130,7 @@ func (r *shardRestore) completeSplits(ctx context.Context) error {
 // split applies the split that results in count shards, as the log entry index.
 func (r *shardRestore) split(ctx context.Context, count int, index uint64) error {
 	parent, at := r.current, Mark{Applied: index, Term: 1}
-	p := &Partition{Layout: r.plan.Layout, Shard: parent.ID(), PairLabel: r.pairLabel}
+	p := &Partition{Layout: r.plan.Layout, Shard: parent.ID(), PairLabel: r.format.PairLabel}
 	if p.Shards = count; count <= p.Base || p.Shard != p.Child() && p.Shard != p.Parent(p.Child()) {
 		return fmt.Errorf("%w: shard %d has no part in the split that results in %d shards", shard.ErrBadPayload, p.Shard, count)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -301,7 +302,7 @@ func TestRulesAfterRebuild(t *testing.T) {
 	w.after(3 * oneDay)
 	w.close()
 	for i := range w.shards() {
-		w.must(w.mem.Remove(path.Join(w.dir, shardPath(i), "MANIFEST")))
+		w.must(w.mem.Remove(path.Join(w.dir, datadir.ShardPath(i), "MANIFEST")))
 	}
 	_, err := Recover(t.Context(), w.dir, &w.opts, func([]Finding) bool { return true })
 	w.must(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -128,7 +129,7 @@ func TestSplitSharesBlocks(t *testing.T) {
 	block := f.shards()[0].Blocks()[0]
 	var files []os.FileInfo
 	for i := range 4 {
-		info, err := os.Stat(filepath.Join(f.dir, shardPath(i), block.Name))
+		info, err := os.Stat(filepath.Join(f.dir, datadir.ShardPath(i), block.Name))
 		require.NoError(t, err)
 		files = append(files, info)
 		require.True(t, os.SameFile(files[0], info))
@@ -241,7 +242,7 @@ func TestSplitCrashes(t *testing.T) {
 
 // Recover must not make a shard return its sibling's series, which are still in its blocks.
 func TestRecoverAfterSplit(t *testing.T) {
-	for _, file := range []string{formatName, "shards/000/MANIFEST", "shards/002/MANIFEST"} {
+	for _, file := range []string{datadir.FormatName, "shards/000/MANIFEST", "shards/002/MANIFEST"} {
 		t.Run(file, func(t *testing.T) {
 			f := newFixture(t, Options{Shards: 2, PairLabel: "replica"})
 			want := map[string]map[int64]uint64{}

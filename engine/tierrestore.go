@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -65,7 +66,7 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	opts = cmp.Or(opts, &TierRestoreOptions{})
 	o := &Options{FS: opts.FS, Shards: opts.Shards, PairLabel: opts.PairLabel}
 	o.EnsureDefaults()
-	if err := errors.Join(o.Validate(), vacant(o.FS, dir)); err != nil {
+	if err := errors.Join(o.Validate(), datadir.CheckVacant(o.FS, dir)); err != nil {
 		return nil, err
 	}
 	b, result := block.NewBucket(block.BucketOptions{Store: store}), &RestoredTier{}
@@ -86,17 +87,17 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if err != nil {
 		return nil, err
 	}
-	lock, err := lockVacant(o.FS, dir)
+	lock, err := datadir.LockVacant(o.FS, dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := errors.Join(beginRestore(o.FS, dir), vfs.RemoveAll(o.FS, path.Join(dir, downloadsName))); err != nil {
+	if err := errors.Join(datadir.BeginRestore(o.FS, dir), vfs.RemoveAll(o.FS, path.Join(dir, datadir.DownloadsName))); err != nil {
 		return nil, err
 	}
 	db, shards := &DB{opts: *o, dir: dir, baseShards: o.Shards, pairLabel: o.PairLabel}, make([]shard.Options, o.Shards)
 	for i := range shards {
-		shards[i] = o.shardDirs(dir, i)
+		shards[i] = o.dirs().ShardDirs(dir, i)
 		shards[i].Bucket, shards[i].Failpoint = b, opts.Failpoint
 	}
 	place := func(key []byte) int { return db.place(db.layout(), key, model.HashKey(key)) }
@@ -110,7 +111,7 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, &MetaImage{}), db.writeFormat(db.layout(), LevelObjects)); err != nil {
 		return nil, err
 	}
-	return result, unmark(o.FS, dir)
+	return result, datadir.EndRestore(o.FS, dir)
 }
 
 // listVersions describes the tier objects of the stores, newest first.

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -385,7 +386,7 @@ func TestSnapshotKeepsAWindowWithAMissingHalf(t *testing.T) {
 		lost, snapshot := x.keys(bucket.KindTier), x.fs.CrashClone(x.rng, 0)
 		for _, b := range x.db.shards()[0].Blocks() {
 			if !withIndex {
-				x.must(snapshot.Remove(path.Join("data", shardPath(0), "cold", b.Name)))
+				x.must(snapshot.Remove(path.Join("data", datadir.ShardPath(0), "cold", b.Name)))
 			}
 		}
 		x.must(splitTo(x.db, 2))

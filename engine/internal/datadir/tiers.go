@@ -1,4 +1,4 @@
-package engine
+package datadir
 
 import (
 	"fmt"
@@ -18,20 +18,20 @@ func (o *Options) tierRoot(t shard.Tier) string {
 	return o.ColdDir
 }
 
-// shardDirs returns options that locate the files of shard i of the data directory dir.
-func (o *Options) shardDirs(dir string, i int) shard.Options {
-	s := shard.Options{ID: i, Dir: path.Join(dir, shardPath(i)), FS: o.FS}
+// ShardDirs returns options that locate the files of shard i of the data directory dir.
+func (o *Options) ShardDirs(dir string, i int) shard.Options {
+	s := shard.Options{ID: i, Dir: path.Join(dir, ShardPath(i)), FS: o.FS}
 	if o.WarmDir != "" {
-		s.WarmDir = path.Join(o.WarmDir, shardName(i))
+		s.WarmDir = path.Join(o.WarmDir, ShardName(i))
 	}
 	if o.ColdDir != "" {
-		s.ColdDir = path.Join(o.ColdDir, shardName(i))
+		s.ColdDir = path.Join(o.ColdDir, ShardName(i))
 	}
 	return s
 }
 
-// verifyTiers fails unless the warm and cold tiers are where the options specify. It only reads.
-func (c *claim) verifyTiers() error {
+// VerifyTiers fails unless the warm and cold tiers are where the options specify. It only reads.
+func (c *Claim) VerifyTiers() error {
 	for _, t := range []shard.Tier{shard.Warm, shard.Cold} {
 		c.addTier(t)
 	}
@@ -50,7 +50,7 @@ func (c *claim) verifyTiers() error {
 
 // addTier records the directory of a tier. Both tiers may share a directory, and a tier may use the
 // data directory itself, which has an owner file and a lock already.
-func (c *claim) addTier(t shard.Tier) {
+func (c *Claim) addTier(t shard.Tier) {
 	fsys, root := c.opts.FS, c.opts.tierRoot(t)
 	if root == "" {
 		return
@@ -69,7 +69,7 @@ func (c *claim) addTier(t shard.Tier) {
 }
 
 // recorded returns what the data directory recorded about a tier at its last start.
-func (c *claim) recorded(t shard.Tier) tierLink {
+func (c *Claim) recorded(t shard.Tier) tierLink {
 	if c.found == nil {
 		return tierLink{}
 	}
@@ -78,16 +78,16 @@ func (c *claim) recorded(t shard.Tier) tierLink {
 
 // verifyOwner checks the owner file of a tier directory, if it has one. It sets d.token if the
 // directory is the one that the data directory used last, and otherwise verifies its contents.
-func (c *claim) verifyOwner(d *tierDir) (err error) {
+func (c *Claim) verifyOwner(d *tierDir) (err error) {
 	fsys := c.opts.FS
-	if d.found, err = c.readOwner(d.path); err != nil {
+	if d.found, err = c.readValidOwner(d.path); err != nil {
 		return err
 	}
 	o := d.found
 	switch {
-	case isBackup(fsys, d.path):
+	case IsBackup(fsys, d.path):
 		return d.errorf("is a backup; each node needs its own tier directories")
-	case exists(fsys, path.Join(d.path, formatName)) || o != nil && o.has(roleData):
+	case Exists(fsys, path.Join(d.path, FormatName)) || o != nil && o.has(roleData):
 		return d.errorf("is the data directory of another store; each node needs its own tier directories")
 	case o == nil:
 		return c.verifyContents(d)
@@ -100,7 +100,7 @@ func (c *claim) verifyOwner(d *tierDir) (err error) {
 	switch {
 	case c.found == nil && o.Data == c.self.Data:
 		return d.errorf("belongs to %v, but %s has no valid %s; if the data directory was emptied or restored, use an empty tier directory; if only that file was lost, delete %s",
-			o, c.dir, ownerName, path.Join(d.path, ownerName))
+			o, c.dir, OwnerName, path.Join(d.path, OwnerName))
 	case !ours && !current:
 		return d.errorf("belongs to %v; each node needs its own tier directories, and a restored backup needs none; if that data directory is permanently gone, empty this directory", o)
 	case !slices.ContainsFunc(d.roles(), o.has):
@@ -114,11 +114,11 @@ func (c *claim) verifyOwner(d *tierDir) (err error) {
 
 // survey applies one of the methods of shard.Survey to tier t of every shard that has a directory
 // in the data directory or in the tier.
-func (c *claim) survey(v *shard.Survey, o *Options, t shard.Tier, add func(*shard.Survey, shard.Options, shard.Tier) error) error {
-	names, err := listDir(o.FS, path.Join(c.dir, "shards"))
+func (c *Claim) survey(v *shard.Survey, o *Options, t shard.Tier, add func(*shard.Survey, shard.Options, shard.Tier) error) error {
+	names, err := ListDir(o.FS, path.Join(c.dir, "shards"))
 	if root := o.tierRoot(t); root != "" && err == nil {
 		var more []string
-		more, err = listDir(o.FS, root)
+		more, err = ListDir(o.FS, root)
 		names = append(names, more...)
 	}
 	if err != nil {
@@ -126,9 +126,9 @@ func (c *claim) survey(v *shard.Survey, o *Options, t shard.Tier, add func(*shar
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		if i, err := strconv.Atoi(name); err != nil || i < 0 || i >= maxShards || shardName(i) != name {
+		if i, err := strconv.Atoi(name); err != nil || i < 0 || i >= MaxShards || ShardName(i) != name {
 			continue
-		} else if err := add(v, o.shardDirs(c.dir, i), t); err != nil {
+		} else if err := add(v, o.ShardDirs(c.dir, i), t); err != nil {
 			return err
 		}
 	}
@@ -137,7 +137,7 @@ func (c *claim) survey(v *shard.Survey, o *Options, t shard.Tier, add func(*shar
 
 // verifyPresent fails if all blocks of a tier are missing, which more likely means that they are
 // elsewhere than that they are lost.
-func (c *claim) verifyPresent(t shard.Tier) error {
+func (c *Claim) verifyPresent(t shard.Tier) error {
 	var v shard.Survey
 	if err := c.survey(&v, c.opts, t, (*shard.Survey).Count); err != nil || v.Listed == 0 || v.Present > 0 {
 		return err
@@ -150,11 +150,11 @@ func (c *claim) verifyPresent(t shard.Tier) error {
 		return nil
 	case at >= 0 && c.tiers[at].token == "", at < 0 && moved:
 		// This is not the directory that was used last.
-	case v.Listed-v.Tiered <= 1, c.found != nil && c.opts.Replicate != nil:
+	case v.Listed-v.Tiered <= 1, c.found != nil && c.opts.Replicated:
 		return nil // Quarantine and repair handle it like any missing block.
 	}
 	remedy := "if the tier is permanently lost, run `strandline recover` with the same directories"
-	if c.opts.Replicate != nil {
+	if c.opts.Replicated {
 		remedy = "if the tier is permanently lost and other nodes have its data, empty this node's data and tier directories so that it rejoins the cluster"
 	}
 	if before != "" && moved {
@@ -168,7 +168,7 @@ func (c *claim) verifyPresent(t shard.Tier) error {
 }
 
 // blocksInDataDir reports whether blocks of tier t are in their default place, as after a restore.
-func (c *claim) blocksInDataDir(t shard.Tier) (bool, error) {
+func (c *Claim) blocksInDataDir(t shard.Tier) (bool, error) {
 	var v shard.Survey
 	err := c.survey(&v, &Options{FS: c.opts.FS}, t, (*shard.Survey).Count)
 	return v.Present > 0, err
@@ -179,7 +179,7 @@ func insideRemedy(t shard.Tier) string {
 }
 
 // verifyContents fails unless a directory without a current token matches the manifests.
-func (c *claim) verifyContents(d *tierDir) error {
+func (c *Claim) verifyContents(d *tierDir) error {
 	var v shard.Survey
 	for _, t := range d.tiers {
 		if err := c.survey(&v, c.opts, t, (*shard.Survey).Count); err != nil {
@@ -199,7 +199,7 @@ func (c *claim) verifyContents(d *tierDir) error {
 		return d.errorf("holds blocks of another tier, such as %s; check whether warm-dir and cold-dir are swapped", v.Swapped[0])
 	}
 	// Only a store that already uses a directory for both may mix blocks and backups.
-	shared := v.Verified > 0 || c.opts.BackupDir != "" && sameDir(c.opts.FS, d.path, c.opts.BackupDir) && exists(c.opts.FS, path.Join(c.dir, formatName))
+	shared := v.Verified > 0 || c.opts.BackupDir != "" && sameDir(c.opts.FS, d.path, c.opts.BackupDir) && Exists(c.opts.FS, path.Join(c.dir, FormatName))
 	if d.found == nil && !shared && containsBackups(c.opts.FS, d.path) {
 		return d.errorf("contains backups; use a separate directory for the tier")
 	}

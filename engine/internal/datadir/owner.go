@@ -1,4 +1,4 @@
-package engine
+package datadir
 
 import (
 	"crypto/rand"
@@ -17,13 +17,12 @@ import (
 )
 
 const (
-	ownerName    = "STRANDLINE.OWNER"
 	ownerVersion = 1
 	roleData     = "data" // The other roles are the names of the tiers.
 )
 
-// owner is the content of the file that identifies a data or tier directory. See FORMAT.md.
-type owner struct {
+// Owner is the content of the file that identifies a data or tier directory. See FORMAT.md.
+type Owner struct {
 	Version int      `json:"version"`
 	Store   string   `json:"store"`          // random ID of the data directory
 	Node    string   `json:"node,omitempty"` // name of the cluster node
@@ -43,19 +42,19 @@ type tierLink struct {
 	Tokens []string `json:"tokens,omitempty"`
 }
 
-func (o *owner) has(role string) bool { return slices.Contains(o.Roles, role) }
+func (o *Owner) has(role string) bool { return slices.Contains(o.Roles, role) }
 
 // String describes the owner for error messages.
-func (o *owner) String() string {
+func (o *Owner) String() string {
 	if o.Node != "" {
 		return fmt.Sprintf("node %s (store %s, data directory %s)", o.Node, o.Store, o.Data)
 	}
 	return fmt.Sprintf("store %s (data directory %s)", o.Store, o.Data)
 }
 
-// readOwner returns the owner of dir, or nil if the directory is unmarked or does not exist.
-func readOwner(fsys vfs.FS, dir string) (*owner, error) {
-	name := path.Join(dir, ownerName)
+// ReadOwner returns the owner of dir, or nil if the directory is unmarked or does not exist.
+func ReadOwner(fsys vfs.FS, dir string) (*Owner, error) {
+	name := path.Join(dir, OwnerName)
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -66,8 +65,8 @@ func readOwner(fsys vfs.FS, dir string) (*owner, error) {
 	return decodeOwner(name, b)
 }
 
-func decodeOwner(name string, b []byte) (*owner, error) {
-	o := &owner{}
+func decodeOwner(name string, b []byte) (*Owner, error) {
+	o := &Owner{}
 	err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, o))
 	switch {
 	case err != nil:
@@ -81,12 +80,12 @@ func decodeOwner(name string, b []byte) (*owner, error) {
 	return nil, &model.CorruptionError{Path: name, Err: err}
 }
 
-func writeOwner(fsys vfs.FS, dir string, o *owner) error {
+func writeOwner(fsys vfs.FS, dir string, o *Owner) error {
 	b, err := json.Marshal(o)
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, path.Join(dir, ownerName), vfs.Seal(b))
+	return vfs.WriteFile(fsys, path.Join(dir, OwnerName), vfs.Seal(b))
 }
 
 func randomID() string {
@@ -98,7 +97,7 @@ func randomID() string {
 // absolutePath returns the path of dir, which need not exist, without symbolic links.
 func absolutePath(fsys vfs.FS, dir string) string {
 	abs, err := filepath.Abs(dir)
-	if err != nil || !inMachine(fsys) {
+	if err != nil || !OnDisk(fsys) {
 		return path.Clean(dir)
 	}
 	if resolved, err := filepath.EvalSymlinks(abs); err == nil {

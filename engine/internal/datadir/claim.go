@@ -1,10 +1,10 @@
-package engine
+package datadir
 
 import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
+	"log/slog"
 	"path"
 	"reflect"
 	"slices"
@@ -16,31 +16,34 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
+// Package engine documents these errors.
 var (
-	// ErrWrongDirectory means that a configured directory belongs to another store, has another role,
-	// or cannot be shown to belong to this store. Nothing in it was changed.
 	ErrWrongDirectory = errors.New("wrong directory")
-	// ErrTierMissing means that none of a tier's blocks is in the tier's directory.
-	ErrTierMissing = errors.New("all blocks of the tier are missing")
+	ErrTierMissing    = errors.New("all blocks of the tier are missing")
+	ErrHalfRestored   = errors.New("a restore into this directory was interrupted; run it again, or empty the directory")
+	ErrNotEmpty       = errors.New("the directory is not empty")
 )
 
-const (
-	lockName        = "LOCK"
-	stopServerFirst = "stop the server first"
-)
+// Options are the fields of engine.Options that concern directories. FS and Logger are required.
+type Options struct {
+	FS                                    vfs.FS
+	Logger                                *slog.Logger
+	WarmDir, ColdDir, BackupDir, NodeName string
+	Replicated                            bool // other nodes can repair missing blocks
+}
 
-// claim is a store's exclusive hold on its data and tier directories.
+// Claim is a store's exclusive hold on its data and tier directories.
 //
-// It is made in three steps. lockData and verifyTiers change no existing file, and mark records the
+// It is made in three steps. LockData and VerifyTiers change no existing file, and Mark records the
 // ownership. Nothing may be deleted, written or fetched until all three have succeeded.
-type claim struct {
+type Claim struct {
 	opts *Options
 	dir  string
 	// recovering permits a tier whose blocks are lost and shards whose manifests are lost.
 	recovering bool
 
-	found *owner // as read from the data directory; nil if it is unmarked
-	self  owner
+	found *Owner // as read from the data directory; nil if it is unmarked
+	self  Owner
 	tiers []*tierDir // the configured directories outside the data directory's own lock
 	locks []io.Closer
 }
@@ -49,7 +52,7 @@ type claim struct {
 type tierDir struct {
 	path  string
 	tiers []shard.Tier
-	found *owner // nil if it is unmarked
+	found *Owner // nil if it is unmarked
 	token string // its current token, if the data directory accepts that
 }
 
@@ -64,28 +67,35 @@ func (d *tierDir) errorf(format string, args ...any) error {
 	return fmt.Errorf("%w: %v-dir %s %s", ErrWrongDirectory, d.tiers[0], d.path, fmt.Sprintf(format, args...))
 }
 
-// claimDirs verifies and locks the data directory, which it creates if necessary, and the tier
+// New returns a Claim that holds nothing yet, for a caller that performs the steps of Acquire individually.
+func New(dir string, o *Options) *Claim { return &Claim{opts: o, dir: dir} }
+
+// StoreID returns the random ID of the data directory.
+func (c *Claim) StoreID() string { return c.self.Store }
+
+// Acquire verifies and locks the data directory, which it creates if necessary, and the tier
 // directories. ifLocked is the remedy to report if another process holds the data directory.
-func claimDirs(dir string, o *Options, recovering bool, ifLocked string) (*claim, error) {
-	c := &claim{opts: o, dir: dir, recovering: recovering}
-	err := c.lockData(ifLocked)
+func Acquire(dir string, o *Options, recovering bool, ifLocked string) (*Claim, error) {
+	c := New(dir, o)
+	c.recovering = recovering
+	err := c.LockData(ifLocked)
 	if err == nil {
-		err = c.verifyTiers()
+		err = c.VerifyTiers()
 	}
 	if err == nil && o.BackupDir != "" {
-		err = c.verifyBackupDir(o.BackupDir)
+		err = c.VerifyBackupDir(o.BackupDir)
 	}
 	if err == nil {
 		err = c.lockTiers()
 	}
 	if err != nil {
-		return nil, errors.Join(err, c.release())
+		return nil, errors.Join(err, c.Release())
 	}
 	return c, nil
 }
 
-// lockData locks the data directory and determines the store's identity.
-func (c *claim) lockData(ifLocked string) error {
+// LockData locks the data directory and determines the store's identity.
+func (c *Claim) LockData(ifLocked string) error {
 	fsys := c.opts.FS
 	if err := verifyDataDir(fsys, c.dir); err != nil {
 		return err
@@ -93,7 +103,7 @@ func (c *claim) lockData(ifLocked string) error {
 	if err := fsys.MkdirAll(c.dir); err != nil {
 		return err
 	}
-	lock, err := fsys.Lock(path.Join(c.dir, lockName))
+	lock, err := fsys.Lock(path.Join(c.dir, LockName))
 	if errors.Is(err, vfs.ErrLocked) {
 		return fmt.Errorf("data directory %s: %w (%s)", c.dir, err, ifLocked)
 	}
@@ -101,10 +111,10 @@ func (c *claim) lockData(ifLocked string) error {
 		return fmt.Errorf("data directory %s: %w", c.dir, err)
 	}
 	c.locks = append(c.locks, lock)
-	if c.found, err = c.readOwner(c.dir); err != nil {
+	if c.found, err = c.readValidOwner(c.dir); err != nil {
 		return err
 	}
-	c.self = owner{Version: ownerVersion, Store: randomID(), Node: c.opts.NodeName, Roles: []string{roleData}, Data: absolutePath(fsys, c.dir)}
+	c.self = Owner{Version: ownerVersion, Store: randomID(), Node: c.opts.NodeName, Roles: []string{roleData}, Data: absolutePath(fsys, c.dir)}
 	if c.found == nil {
 		return nil
 	}
@@ -120,20 +130,20 @@ func (c *claim) lockData(ifLocked string) error {
 
 // otherDataDir returns the owner file of the data directory that o names, if that directory is not
 // ours and still holds o's store. It distinguishes a copied data directory from a moved one.
-func (c *claim) otherDataDir(o *owner) *owner {
+func (c *Claim) otherDataDir(o *Owner) *Owner {
 	if sameDir(c.opts.FS, o.Data, c.dir) {
 		return nil
 	}
-	other, err := readOwner(c.opts.FS, o.Data)
+	other, err := ReadOwner(c.opts.FS, o.Data)
 	if err != nil || other == nil || other.Store != o.Store || !other.has(roleData) {
 		return nil
 	}
 	return other
 }
 
-// readOwner treats a corrupt owner file as missing: the directory's contents decide then.
-func (c *claim) readOwner(dir string) (*owner, error) {
-	o, err := readOwner(c.opts.FS, dir)
+// readValidOwner treats a corrupt owner file as missing: the directory's contents decide then.
+func (c *Claim) readValidOwner(dir string) (*Owner, error) {
+	o, err := ReadOwner(c.opts.FS, dir)
 	if isCorruptOwner(err) {
 		c.opts.Logger.Warn("ignoring a corrupt owner file; the directory is verified against the manifests", "err", err)
 		return nil, nil
@@ -148,7 +158,7 @@ func isCorruptOwner(err error) bool {
 
 // verifyDataDir fails if dir holds something other than a store that a store would interfere with.
 func verifyDataDir(fsys vfs.FS, dir string) error {
-	o, err := readOwner(fsys, dir)
+	o, err := ReadOwner(fsys, dir)
 	if err != nil && !isCorruptOwner(err) {
 		return err
 	}
@@ -156,76 +166,77 @@ func verifyDataDir(fsys vfs.FS, dir string) error {
 		return fmt.Errorf("%w: data directory %s %s", ErrWrongDirectory, dir, fmt.Sprintf(format, args...))
 	}
 	switch {
-	case isBackup(fsys, dir):
+	case IsBackup(fsys, dir):
 		return wrong("is a backup, and opening it would make it unrestorable; run `strandline restore --from %s --data NEW_DIRECTORY` and use the new directory", dir)
 	case o != nil && !o.has(roleData):
 		return wrong("holds the %s tier of %v; check the data, warm-dir and cold-dir settings", strings.Join(o.Roles, " and "), o)
-	case exists(fsys, path.Join(dir, formatName)):
-	case exists(fsys, path.Join(dir, "chunks_head")):
+	case Exists(fsys, path.Join(dir, FormatName)):
+	case Exists(fsys, path.Join(dir, "chunks_head")):
 		return wrong("belongs to Prometheus; use an empty directory, and migrate the data with `strandline import %s`", dir)
 	case containsBackups(fsys, dir):
 		return wrong("contains backups; use an empty directory, or restore one of them with `strandline restore`")
-	case exists(fsys, path.Join(dir, shardName(0))):
+	case Exists(fsys, path.Join(dir, ShardName(0))):
 		return wrong("has the layout of a tier directory; check the data, warm-dir and cold-dir settings")
 	}
 	return nil
 }
 
-// isBackup reports whether dir is a backup. One with a WAL is not: an earlier version has used it as
+// IsBackup reports whether dir is a backup. One with a WAL is not: an earlier version has used it as
 // a data directory.
-func isBackup(fsys vfs.FS, dir string) bool {
-	fi, err := fsys.Stat(path.Join(dir, backupName))
-	return err == nil && !fi.IsDir() && !exists(fsys, path.Join(dir, "wal"))
+func IsBackup(fsys vfs.FS, dir string) bool {
+	fi, err := fsys.Stat(path.Join(dir, BackupName))
+	return err == nil && !fi.IsDir() && !Exists(fsys, path.Join(dir, "wal"))
 }
 
 func containsBackups(fsys vfs.FS, dir string) bool {
 	names, _ := fsys.List(dir) // If it cannot be read, the start fails later.
-	return slices.ContainsFunc(names, func(name string) bool { return isBackup(fsys, path.Join(dir, name)) })
+	return slices.ContainsFunc(names, func(name string) bool { return IsBackup(fsys, path.Join(dir, name)) })
 }
 
-// verifyBackupDir fails if dir cannot hold backups. Stores may share such a directory, because each
+// VerifyBackupDir fails if dir cannot hold backups. Stores may share such a directory, because each
 // backup records its own store.
-func (c *claim) verifyBackupDir(dir string) error {
+func (c *Claim) VerifyBackupDir(dir string) error {
 	fsys := c.opts.FS
-	if isBackup(fsys, dir) {
+	if IsBackup(fsys, dir) {
 		return fmt.Errorf("%w: backup-dir %s is itself a backup; use its parent directory", ErrWrongDirectory, dir)
 	}
 	if sameDir(fsys, dir, c.dir) || slices.ContainsFunc(c.tiers, func(d *tierDir) bool { return sameDir(fsys, dir, d.path) }) {
 		return nil
 	}
 	// A backup disk that cannot be read must not prevent a start. The backup reports the error.
-	if o, _ := readOwner(fsys, dir); o != nil {
+	if o, _ := ReadOwner(fsys, dir); o != nil {
 		return fmt.Errorf("%w: backup-dir %s is the %s directory of %v; use a separate directory for backups", ErrWrongDirectory, dir, strings.Join(o.Roles, " and "), o)
 	}
 	return nil
 }
 
 // lockTiers locks the verified tier directories, and fails if another store has claimed one since.
-func (c *claim) lockTiers() error {
+func (c *Claim) lockTiers() error {
 	fsys := c.opts.FS
 	for _, d := range c.tiers {
 		if err := vfs.MakeDir(fsys, d.path); err != nil {
 			return err
 		}
-		lock, err := fsys.Lock(path.Join(d.path, lockName))
+		lock, err := fsys.Lock(path.Join(d.path, LockName))
 		switch {
 		case err == nil:
 			c.locks = append(c.locks, lock)
 		case errors.Is(err, vfs.ErrLocked):
 			return d.errorf("is locked by another process; each node needs its own tier directories")
-		case locksUnsupported(err) || cannotWrite(err):
+		case LocksUnsupported(err) || cannotWrite(err):
 			c.opts.Logger.Warn("failed to lock a tier directory; make sure that no other node uses it", "dir", d.path, "err", err)
 		default:
 			return err
 		}
-		if now, _ := readOwner(fsys, d.path); !reflect.DeepEqual(now, d.found) {
+		if now, _ := ReadOwner(fsys, d.path); !reflect.DeepEqual(now, d.found) {
 			return d.errorf("was claimed by another process during startup; each node needs its own tier directories")
 		}
 	}
 	return nil
 }
 
-func locksUnsupported(err error) bool {
+// LocksUnsupported reports whether err is due to a file system without locks.
+func LocksUnsupported(err error) bool {
 	return errors.Is(err, syscall.ENOLCK) || errors.Is(err, errors.ErrUnsupported)
 }
 
@@ -234,10 +245,10 @@ func cannotWrite(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
 }
 
-// mark writes the owner files and gives each tier directory a new token, so that an older copy of
+// Mark writes the owner files and gives each tier directory a new token, so that an older copy of
 // the data directory is no longer trusted with it. A full disk is not an error, because a start must
 // be able to free space: the next start verifies the directories' contents instead.
-func (c *claim) mark() error {
+func (c *Claim) Mark() error {
 	err := c.writeOwners()
 	if cannotWrite(err) {
 		c.opts.Logger.Warn("failed to write an owner file; the next start will try again", "err", err)
@@ -246,7 +257,7 @@ func (c *claim) mark() error {
 	return err
 }
 
-func (c *claim) writeOwners() error {
+func (c *Claim) writeOwners() error {
 	token := randomID()
 	for _, d := range c.tiers {
 		link := tierLink{Path: absolutePath(c.opts.FS, d.path), Tokens: []string{token}}
@@ -279,20 +290,11 @@ func (c *claim) writeOwners() error {
 	return errors.Join(errs...)
 }
 
-// release unlocks the directories.
-func (c *claim) release() (err error) {
+// Release unlocks the directories.
+func (c *Claim) Release() (err error) {
 	for _, lock := range slices.Backward(c.locks) {
 		err = errors.Join(err, lock.Close())
 	}
 	c.locks = nil
 	return err
-}
-
-// listDir is List for a directory that need not exist.
-func listDir(fsys vfs.FS, dir string) ([]string, error) {
-	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return names, err
 }
