@@ -91,7 +91,7 @@ type backupAuditor struct {
 
 	segments int // how many of the newest ones had to be read
 	headers  catalog.StateCache
-	states   map[catalog.Object]*storedState
+	states   map[catalog.Object]*catalog.StoredState
 	contents contentChecker
 }
 
@@ -163,7 +163,7 @@ func (a *backupAuditor) inspect(ctx context.Context, s *objectState, listing cat
 	if err != nil {
 		return nil, err
 	}
-	findings, states := map[int]*auditFinding{}, map[catalog.Object]*storedState{}
+	findings, states := map[int]*auditFinding{}, map[catalog.Object]*catalog.StoredState{}
 	var present []auditedObject
 	for _, i := range streams {
 		f := &auditFinding{}
@@ -175,8 +175,8 @@ func (a *backupAuditor) inspect(ctx context.Context, s *objectState, listing cat
 		for _, d := range needed {
 			o, err := a.locate(ctx, listing, d)
 			if err == nil {
-				present = append(present, auditedObject{o, d, f, slices.Contains(a.db.auditFinding(s.Store, i).Corrupt, d.key)})
-			} else if err := f.add(d.key, err); err != nil {
+				present = append(present, auditedObject{o, d, f, slices.Contains(a.db.auditFinding(s.Store, i).Corrupt, d.Key)})
+			} else if err := f.add(d.Key, err); err != nil {
 				return nil, err
 			}
 		}
@@ -227,11 +227,11 @@ func shippedChain(c *catalog.Catalog, s *objectState, i int) (plan catalog.Shard
 }
 
 // needed returns the objects from which a stream is restored. It adds the state that it uses to states.
-func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objectState, i int, f *auditFinding, states map[catalog.Object]*storedState) ([]download, error) {
+func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objectState, i int, f *auditFinding, states map[catalog.Object]*catalog.StoredState) ([]catalog.Ref, error) {
 	if i == metaStream {
 		metas := c.Listing.Of(bucket.KindMeta)
 		if n := len(metas); n > 0 && metas[n-1].Seq >= s.stream(i).Shipped {
-			return []download{{key: metas[n-1].Key, size: metas[n-1].Size}}, nil
+			return []catalog.Ref{{Key: metas[n-1].Key, Size: metas[n-1].Size}}, nil
 		}
 		f.report(errors.New("the newest metadata and records are missing"))
 		return nil, nil
@@ -243,42 +243,32 @@ func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objec
 	}
 	st := a.states[plan.State]
 	if st == nil {
-		if st, err = readStoredState(ctx, a.db.opts.Objects.Store, plan.State); err != nil {
+		if st, err = catalog.ReadState(ctx, a.db.opts.Objects.Store, plan.State); err != nil {
 			return nil, f.add(plan.State.Key, err)
 		}
 	}
 	states[plan.State] = st
-	needed := slices.Concat([]download{{key: plan.State.Key, size: plan.State.Size}}, st.indexFiles, tierDownloads(st.manifest))
-	for _, name := range slices.Sorted(maps.Keys(st.files)) {
-		if d := st.files[name]; d.key.Kind == bucket.KindFile {
+	needed := slices.Concat([]catalog.Ref{{Key: plan.State.Key, Size: plan.State.Size}}, st.IndexFiles, catalog.TierRefs(st.Manifest))
+	for _, name := range slices.Sorted(maps.Keys(st.Files)) {
+		if d := st.Files[name]; d.Key.Kind == bucket.KindFile {
 			needed = append(needed, d)
 		}
 	}
 	for _, section := range plan.Sections {
-		needed = append(needed, segmentDownload(section.Segment))
+		needed = append(needed, catalog.SegmentRef(section.Segment))
 	}
 	return needed, nil
 }
 
-// tierDownloads returns the tier objects that a restore needs. It uses the local blocks of the other windows.
-func tierDownloads(m *shard.Manifest) (all []download) {
-	for _, b := range m.Blocks {
-		if b.Object != nil {
-			all = append(all, tierDownload(*b.Object))
-		}
-	}
-	return all
-}
-
 // locate fails unless an object exists, has the right size and is not archived.
-func (a *backupAuditor) locate(ctx context.Context, listing catalog.Listing, d download) (catalog.Object, error) {
-	o, err := listing.Locate(ctx, a.db.opts.Objects.Store, d.key)
+func (a *backupAuditor) locate(ctx context.Context, listing catalog.Listing, d catalog.Ref) (catalog.Object, error) {
+	o, err := listing.Locate(ctx, a.db.opts.Objects.Store, d.Key)
 	switch {
 	case err != nil:
 	case o.Archived:
-		err = fmt.Errorf("%s: %w", d.key, objstore.ErrArchived)
-	case o.Size != d.size:
-		err = corruptObject(d.key, "%d bytes instead of %d", o.Size, d.size)
+		err = fmt.Errorf("%s: %w", d.Key, objstore.ErrArchived)
+	case o.Size != d.Size:
+		err = catalog.Corrupt(d.Key, "%d bytes instead of %d", o.Size, d.Size)
 	}
 	return o, err
 }
@@ -308,8 +298,8 @@ func (a *backupAuditor) checkMount(ctx context.Context, s *objectState, stream i
 // It is safe for concurrent use.
 func (a *backupAuditor) checkNewChain(ctx context.Context, state bucket.Key, m *shard.Manifest) error {
 	f := &auditFinding{Corrupt: a.db.auditFinding(state.Store, state.Shard).Corrupt}
-	for _, d := range tierDownloads(m) {
-		if _, err := a.locate(ctx, nil, d); f.add(d.key, err) != nil {
+	for _, d := range catalog.TierRefs(m) {
+		if _, err := a.locate(ctx, nil, d); f.add(d.Key, err) != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -219,7 +220,7 @@ func TestOverwrittenObjectIsAuditedAfterALargeDownload(t *testing.T) {
 	h := newHistory(t, 1, ObjectOptions{BackupKeep: time.Hour})
 	data := strings.Repeat("x", smallObject+1)
 	key := bucket.Key{Store: h.db.owner.storeID(), Kind: bucket.KindFile, ID: fmt.Sprintf("%x", sha256.Sum256([]byte(data)))}
-	o := auditedObject{download: fileDownload(bucket.File{Key: key, Size: int64(len(data))}), finding: &auditFinding{}}
+	o := auditedObject{Ref: catalog.FileRef(bucket.File{Key: key, Size: int64(len(data))}), finding: &auditFinding{}}
 	c := &contentChecker{db: h.db}
 	for _, data := range []string{data, "y" + data[1:]} {
 		require.Empty(t, o.finding.Problem)

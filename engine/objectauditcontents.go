@@ -24,7 +24,7 @@ const (
 // auditedObject is an object that exists, and the finding that receives its problem.
 type auditedObject struct {
 	listed catalog.Object
-	download
+	catalog.Ref
 	finding    *auditFinding
 	wasCorrupt bool
 }
@@ -46,15 +46,15 @@ type contentCheck struct {
 func (c *contentChecker) check(ctx context.Context, objects []auditedObject) error {
 	now := c.db.opts.Clock.Now()
 	c.schedule(objects, now)
-	slices.SortStableFunc(objects, func(a, b auditedObject) int { return c.checks[a.key].due.Compare(c.checks[b.key].due) })
+	slices.SortStableFunc(objects, func(a, b auditedObject) int { return c.checks[a.Key].due.Compare(c.checks[b.Key].due) })
 	c.credit = min(c.credit+auditBytes, auditBytes)
 	reads, done := 0, map[bucket.Key]bool{}
 	for _, o := range objects {
-		check := c.checks[o.key]
+		check := c.checks[o.Key]
 		// Corruption is confirmed regardless of the limits: after a restart, or if an upload may have repaired it.
-		confirm := o.wasCorrupt && (check.err == nil || o.key.Kind != bucket.KindTier)
-		affordable := c.credit > 0 || o.size <= smallObject || check.due.IsZero()
-		if !done[o.key] && (confirm || !check.due.After(now) && reads < auditReads && affordable) {
+		confirm := o.wasCorrupt && (check.err == nil || o.Key.Kind != bucket.KindTier)
+		affordable := c.credit > 0 || o.Size <= smallObject || check.due.IsZero()
+		if !done[o.Key] && (confirm || !check.due.After(now) && reads < auditReads && affordable) {
 			err := c.verify(ctx, o)
 			if catalog.IsUnusable(err) { // It may have been corrupted in transit.
 				err = c.verify(ctx, o)
@@ -62,11 +62,11 @@ func (c *contentChecker) check(ctx context.Context, objects []auditedObject) err
 			if err != nil && !catalog.IsUnusable(err) {
 				return err
 			}
-			check.err, check.due, done[o.key] = err, now.Add(recheckInterval), true
-			reads, c.credit = reads+1, c.credit-o.size
+			check.err, check.due, done[o.Key] = err, now.Add(recheckInterval), true
+			reads, c.credit = reads+1, c.credit-o.Size
 		}
-		if f := o.finding; check.err != nil && f.add(o.key, check.err) == nil && len(f.Corrupt) < maxCorruptKeys {
-			f.Corrupt = append(f.Corrupt, o.key)
+		if f := o.finding; check.err != nil && f.add(o.Key, check.err) == nil && len(f.Corrupt) < maxCorruptKeys {
+			f.Corrupt = append(f.Corrupt, o.Key)
 		}
 	}
 	return nil
@@ -77,13 +77,13 @@ func (c *contentChecker) check(ctx context.Context, objects []auditedObject) err
 func (c *contentChecker) schedule(objects []auditedObject, now time.Time) {
 	checks := map[bucket.Key]*contentCheck{}
 	for _, o := range objects {
-		switch old := c.checks[o.key]; {
+		switch old := c.checks[o.Key]; {
 		case old == nil: // Of the objects that are new together, as after a restart, the most recently modified comes first.
-			checks[o.key] = &contentCheck{listed: o.listed, due: now.Add(-time.Duration(o.listed.Modified / 1000))}
+			checks[o.Key] = &contentCheck{listed: o.listed, due: now.Add(-time.Duration(o.listed.Modified / 1000))}
 		case old.listed != o.listed:
-			checks[o.key] = &contentCheck{listed: o.listed}
+			checks[o.Key] = &contentCheck{listed: o.listed}
 		default:
-			checks[o.key] = old
+			checks[o.Key] = old
 		}
 	}
 	c.checks = checks
@@ -91,34 +91,34 @@ func (c *contentChecker) schedule(objects []auditedObject, now time.Time) {
 
 func (c *contentChecker) verify(ctx context.Context, o auditedObject) error {
 	store := c.db.opts.Objects.Store
-	switch o.key.Kind {
+	switch o.Key.Kind {
 	case bucket.KindState:
-		_, err := readStoredState(ctx, store, o.listed)
+		_, err := catalog.ReadState(ctx, store, o.listed)
 		return err
 	case bucket.KindMeta:
-		_, err := readStoredMeta(ctx, store, o.listed)
+		_, err := catalog.ReadMeta(ctx, store, o.listed)
 		return err
 	case bucket.KindLog:
-		b := make([]byte, o.size)
-		if err := objstore.ReadAt(ctx, store, o.key.String(), b, 0); err != nil {
+		b := make([]byte, o.Size)
+		if err := objstore.ReadAt(ctx, store, o.Key.String(), b, 0); err != nil {
 			return err
 		}
-		_, err := bucket.DecodeSegment(o.key, b)
-		for _, s := range o.segment.Sections {
+		_, err := bucket.DecodeSegment(o.Key, b)
+		for _, s := range o.Segment.Sections {
 			if err == nil {
-				err = o.segment.Entries(s, b[s.Offset:s.Offset+s.Size], func(bucket.Entry) error { return nil })
+				err = o.Segment.Entries(s, b[s.Offset:s.Offset+s.Size], func(bucket.Entry) error { return nil })
 			}
 		}
 		return err
 	}
-	r, err := store.Get(ctx, o.key.String(), 0, o.size)
+	r, err := store.Get(ctx, o.Key.String(), 0, o.Size)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
 	sum := sha256.New()
-	if _, err = io.Copy(sum, objstore.Exactly(r, o.size)); err == nil && hex.EncodeToString(sum.Sum(nil)) != o.sha256 {
-		err = corruptObject(o.key, "SHA-256 mismatch")
+	if _, err = io.Copy(sum, objstore.Exactly(r, o.Size)); err == nil && hex.EncodeToString(sum.Sum(nil)) != o.SHA256 {
+		err = catalog.Corrupt(o.Key, "SHA-256 mismatch")
 	}
 	return err
 }

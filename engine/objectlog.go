@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -126,7 +127,7 @@ func (l *logShipper) noteApplied(entries ...wal.Entry) {
 	for i := range entries {
 		e := &entries[i]
 		s, at := l.stream(int(e.Stream)), l.interval(int(e.Stream), now)
-		if late := at.latest - at.earliest; s.note(e.Index, len(e.Data), at) && late > bucket.ClockTolerance && hasDelete(e.Data, late) {
+		if late := at.latest - at.earliest; s.note(e.Index, len(e.Data), at) && late > bucket.ClockTolerance && catalog.HasDelete(e.Data, late) {
 			s.lateDelete.Store(e.Index)
 		}
 	}
@@ -229,7 +230,7 @@ type sectionBuilder struct {
 func (c *sectionBuilder) add(e *wal.Entry, at interval, requested int64) {
 	time := c.times.stamp(at)
 	c.w.Add(bucket.Entry{Index: e.Index, Time: time, Data: e.Data})
-	if c.timing.Spread = max(c.timing.Spread, at.latest-time); requested <= time || !hasDelete(e.Data, requested-time) {
+	if c.timing.Spread = max(c.timing.Spread, at.latest-time); requested <= time || !catalog.HasDelete(e.Data, requested-time) {
 		return
 	}
 	if n := len(c.timing.Ambiguous); n > 0 && c.timing.Ambiguous[n-1].Contains(time) {
@@ -242,13 +243,6 @@ func (c *sectionBuilder) add(e *wal.Entry, at interval, requested int64) {
 func (c *sectionBuilder) sectionTiming() bucket.Timing {
 	c.timing.Add(bucket.Timing{ClockChanged: c.times.clockChanged})
 	return c.timing
-}
-
-// hasDelete reports whether a payload removes samples that a restore must keep, given the uncertainty of its time
-// in milliseconds. Retention and downsampling run regularly, so for them a small uncertainty is accepted.
-func hasDelete(payload []byte, uncertainty int64) bool {
-	w, _ := shard.Walk(payload, func(shard.Brought) {}) // Shard.Apply reports an invalid payload.
-	return w.Deletes || w.Expires && uncertainty > bucket.ClockTolerance
 }
 
 var errFull = errors.New("the segment is full")
@@ -323,7 +317,7 @@ func (l *logShipper) takes(s *objectState, i int, all bool) bool {
 	switch {
 	case !l.holds(i) || s.covering(l.db.layout(), i) != i:
 		return false
-	case p.Shipper == "" || p.Shipper == standaloneNode:
+	case p.Shipper == "" || p.Shipper == bucket.StandaloneNode:
 		return true
 	case l.db.opts.Replicate != nil && l.hasGap(i, p): // Another replica may still have the entries.
 		return l.waited(i, p, 2*shipTakeover)

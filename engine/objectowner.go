@@ -26,8 +26,6 @@ const (
 	objectStateKey = objectRecords + "state"
 	// compressedState precedes an objectState that is stored as an S2 block of at most maxStateBytes.
 	compressedState, maxStateBytes = "s2", 16 << 20
-	// standaloneNode is the node name of a standalone server.
-	standaloneNode = "standalone"
 
 	// claimInterval is how often an idle node verifies its access to the bucket and its ownership.
 	claimInterval = 10 * time.Minute
@@ -181,7 +179,7 @@ func (o *storeOwner) identity() (owner, node string) {
 	if m := o.db.caps.member; m != nil {
 		return m.ClusterID(), m.NodeName()
 	}
-	return o.db.claim.StoreID(), standaloneNode
+	return o.db.claim.StoreID(), bucket.StandaloneNode
 }
 
 func (o *storeOwner) node() string {
@@ -322,7 +320,7 @@ func (o *storeOwner) bind(ctx context.Context) (*objectState, error) {
 		return o.update(ctx, s.Store, func(s *objectState) error {
 			s.Owner = owner
 			for i := range s.Streams {
-				if p := &s.Streams[i]; p.Uploader == standaloneNode {
+				if p := &s.Streams[i]; p.Uploader == bucket.StandaloneNode {
 					p.Uploader = node
 				}
 			}

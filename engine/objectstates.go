@@ -204,8 +204,8 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 	if state.Offer, _, err = offer.Split(); err != nil {
 		return err
 	}
-	for _, o := range tierDownloads(&offer.Manifest) {
-		state.Objects = append(state.Objects, o.key.String())
+	for _, o := range catalog.TierRefs(&offer.Manifest) {
+		state.Objects = append(state.Objects, o.Key.String())
 	}
 	for _, f := range offer.Files() {
 		file, err := u.uploadFile(ctx, offer, f, files)

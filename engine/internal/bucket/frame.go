@@ -16,6 +16,8 @@ const (
 	// them because of their shard count, and restore only the time before the split.
 	firstVersion, splitVersion = 1, 2
 
+	// StandaloneNode is the node name of a standalone server.
+	StandaloneNode = "standalone"
 	// FrameBytes is the number of bytes at the start of an object that HeaderBytes requires.
 	FrameBytes = header.Size
 	// MaxBytes is the maximum size of a state, a segment or a Meta, and of any decompressed part of one.

@@ -282,7 +282,7 @@ func (ld *loader) read(ctx context.Context, o Object) error {
 // ReadHeader returns at least the header of a segment, or a whole state or Meta.
 func ReadHeader(ctx context.Context, s objstore.Store, o Object) ([]byte, error) {
 	if o.Size < bucket.FrameBytes || o.Size > bucket.MaxBytes {
-		return nil, corrupt(o.Key, "invalid size of %d bytes", o.Size)
+		return nil, Corrupt(o.Key, "invalid size of %d bytes", o.Size)
 	}
 	if o.Kind != bucket.KindLog {
 		return readStart(ctx, s, o.Key, o.Size)
@@ -312,7 +312,8 @@ func readStart(ctx context.Context, s objstore.Store, key bucket.Key, n int64) (
 	return b, nil
 }
 
-func corrupt(key bucket.Key, format string, args ...any) error {
+// Corrupt returns a *model.CorruptionError for an object.
+func Corrupt(key bucket.Key, format string, args ...any) error {
 	return &model.CorruptionError{Path: key.String(), Err: fmt.Errorf(format, args...)}
 }
 
@@ -328,7 +329,7 @@ func (ld *loader) addStateLocked(o Object, b []byte) error {
 	for _, name := range decoded.Objects {
 		key, ok := bucket.ParseKey(name)
 		if !ok || key.Kind != bucket.KindTier {
-			return corrupt(o.Key, "invalid tier object %.200q", name)
+			return Corrupt(o.Key, "invalid tier object %.200q", name)
 		}
 		st.refs = append(st.refs, unique.Make(reference{key, unknownSize}))
 	}
@@ -343,7 +344,7 @@ func (ld *loader) addSegmentLocked(o Object, b []byte) error {
 	}
 	for _, c := range header.Sections {
 		if c.Offset+c.Size > o.Size {
-			return corrupt(o.Key, "the object is truncated to %d bytes", o.Size)
+			return Corrupt(o.Key, "the object is truncated to %d bytes", o.Size)
 		}
 	}
 	ld.mu.segments = append(ld.mu.segments, &Segment{o, header})
@@ -389,7 +390,7 @@ func (c *Catalog) addSegments(segments []*Segment) {
 // If so, it adds those to the layout.
 func (c *Catalog) addFormat(key bucket.Key, f bucket.Format) bool {
 	if f.Layout().Base != c.Layout.Base || f.PairLabel != c.PairLabel {
-		c.report(key, corrupt(key, "the initial shard count or the replica label differs from the newest state's"))
+		c.report(key, Corrupt(key, "the initial shard count or the replica label differs from the newest state's"))
 		return false
 	}
 	c.Layout.Shards = max(c.Layout.Shards, f.Shards)
@@ -424,7 +425,7 @@ func (c *Catalog) checkReference(ctx context.Context, s objstore.Store, ref refe
 	case err != nil:
 		return err
 	case ref.size != unknownSize && o.Size != ref.size:
-		return corrupt(ref.key, "%d bytes instead of %d", o.Size, ref.size)
+		return Corrupt(ref.key, "%d bytes instead of %d", o.Size, ref.size)
 	case o.Archived: // It can still be read if the operator has retrieved it from the archive.
 		_, err = readStart(ctx, s, ref.key, min(1, o.Size))
 	}

@@ -1,4 +1,4 @@
-package engine
+package restore
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -16,10 +17,10 @@ import (
 // replayFlushBytes is the size of the payloads after which a restore flushes a shard, to limit its memory.
 const replayFlushBytes = 256 << 20
 
-// shardRestore builds one shard from the downloads of an objectRestore. If its plan starts with the state of
+// shardRestore builds one shard from the downloads of an attempt. If its plan starts with the state of
 // an ancestor, it repeats each split, and continues with the half that contains the target's series.
 type shardRestore struct {
-	*objectRestore
+	*attempt
 	files  *downloader
 	target int
 
@@ -29,11 +30,11 @@ type shardRestore struct {
 
 func (r *shardRestore) build(ctx context.Context) (err error) {
 	st, files := r.states[r.target], map[string]string{}
-	for name, f := range st.files {
-		files[name] = r.files.path(f.key)
+	for name, f := range st.Files {
+		files[name] = r.files.path(f.Key)
 	}
-	id := st.manifest.Shard
-	if err := shard.Assemble(ctx, r.opts.FS, id, r.dirOf(id), st.manifest, files); err != nil {
+	id := st.Manifest.Shard
+	if err := shard.Assemble(ctx, r.opts.FS, id, r.dirOf(id), st.Manifest, files); err != nil {
 		return err
 	}
 	if r.current, err = r.open(id); err != nil {
@@ -75,7 +76,7 @@ func (r *shardRestore) replay(ctx context.Context) error {
 			return nil
 		case !p.Includes(e):
 			return errPointReached
-		case p.HasWrongTime(e) && hasDelete(e.Data, math.MaxInt64):
+		case p.HasWrongTime(e) && catalog.HasDelete(e.Data, math.MaxInt64):
 			return fmt.Errorf("%w this time, because a delete near it was logged while the clock was ahead; select a time a few minutes earlier or later", ErrNotRecoverable)
 		}
 		if err := r.apply(ctx, e); err != nil {
@@ -94,12 +95,14 @@ func (r *shardRestore) replay(ctx context.Context) error {
 }
 
 func (r *shardRestore) apply(ctx context.Context, e bucket.Entry) error {
-	switch p, err := ParseSplit(e.Data); {
-	case err != nil:
-		return err
-	case p != nil && p.Shards > r.plan.Layout.Shards:
-		return errPointReached
-	case p != nil:
+	if shard.IsSplit(e.Data) {
+		p, err := shard.ParseSplit(e.Data)
+		if err != nil {
+			return err
+		}
+		if p.Shards > r.plan.Layout.Shards {
+			return errPointReached
+		}
 		return r.split(ctx, p.Shards, e.Index)
 	}
 	if _, err := r.current.Apply(e.Index, e.Data); err != nil {
@@ -129,8 +132,8 @@ func (r *shardRestore) completeSplits(ctx context.Context) error {
 
 // split applies the split that results in count shards, as the log entry index.
 func (r *shardRestore) split(ctx context.Context, count int, index uint64) error {
-	parent, at := r.current, Mark{Applied: index, Term: 1}
-	p := &Partition{Layout: r.plan.Layout, Shard: parent.ID(), PairLabel: r.format.PairLabel}
+	parent, at := r.current, shard.Mark{Applied: index, Term: 1}
+	p := &shard.Partition{Layout: r.plan.Layout, Shard: parent.ID(), PairLabel: r.format.PairLabel}
 	if p.Shards = count; count <= p.Base || p.Shard != p.Child() && p.Shard != p.Parent(p.Child()) {
 		return fmt.Errorf("%w: shard %d has no part in the split that results in %d shards", shard.ErrBadPayload, p.Shard, count)
 	}

@@ -1,4 +1,4 @@
-package engine
+package restore
 
 import (
 	"context"
@@ -16,21 +16,14 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// VerifyObjectBackup reads every object of a continuous backup, including the tier objects that it refers
-// to. It verifies all checksums, decodes every block and log segment, and checks that no log entries are
-// missing. It reports each problem with the key of its object, and returns an error only if there is no
-// backup or the verification could not run. It ignores o.Time. An unusable state that the server has replaced
-// is only listed in the result's Problems, and the result's Ranges omit the times that need it.
-//
-// Up to eight objects at a time are stored in tempDir, which no other call may use concurrently.
-func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir string, o *ObjectRestoreOptions, report func(key string, err error)) (*ObjectBackup, error) {
-	opts := o.withDefaults()
+// Verify implements engine.VerifyObjectBackup.
+func Verify(ctx context.Context, store objstore.Store, tempDir string, opts Options, report func(key string, err error)) (*catalog.Catalog, error) {
 	c, err := loadCatalog(ctx, store, opts.StoreID)
 	if err != nil {
 		return nil, err
 	}
-	v := &objectVerifier{downloader: &downloader{fs: opts.FS, store: store, dir: tempDir, progress: opts.Progress}, report: report,
-		objects: map[bucket.Key]download{}, checks: map[bucket.Key]shard.FileCheck{}, reported: map[string]bool{}, notFound: map[bucket.Key]error{}}
+	v := &verifier{downloader: &downloader{fs: opts.FS, store: store, dir: tempDir, progress: opts.Progress}, report: report,
+		objects: map[bucket.Key]catalog.Ref{}, checks: map[bucket.Key]shard.FileCheck{}, reported: map[string]bool{}, notFound: map[bucket.Key]error{}}
 	v.catalogProblems(c)
 	if err := v.readHeaders(ctx, c); err != nil {
 		return nil, err
@@ -38,7 +31,7 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 	if err := vfs.MakeDir(opts.FS, tempDir); err != nil {
 		return nil, err
 	}
-	objects := slices.DeleteFunc(slices.Collect(maps.Values(v.objects)), func(d download) bool { return v.reported[d.key.String()] })
+	objects := slices.DeleteFunc(slices.Collect(maps.Values(v.objects)), func(d catalog.Ref) bool { return v.reported[d.Key.String()] })
 	v.advance(0, totalSize(objects))
 	if err := v.each(ctx, objects, v.check); err != nil {
 		return nil, err
@@ -49,12 +42,12 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 		}
 	}
 	v.reportMissing(c)
-	return describeCatalog(c), nil
+	return c, nil
 }
 
 // reportMissing reports what a catalog lacks. Objects that garbage collection has deleted since an earlier
 // catalog are neither listed in it nor needed by it.
-func (v *objectVerifier) reportMissing(c *catalog.Catalog) {
+func (v *verifier) reportMissing(c *catalog.Catalog) {
 	v.catalogProblems(c)
 	for key, err := range v.notFound {
 		if _, listed := c.Listing.Find(key); listed {
@@ -71,17 +64,17 @@ func (v *objectVerifier) reportMissing(c *catalog.Catalog) {
 }
 
 // catalogProblems reports the problems of a catalog, and exempts the replaced states from all reports.
-func (v *objectVerifier) catalogProblems(c *catalog.Catalog) {
+func (v *verifier) catalogProblems(c *catalog.Catalog) {
 	for _, p := range c.Problems {
 		v.reported[p.Key] = v.reported[p.Key] || p.Replaced
 		v.problem(p.Key, p.Err)
 	}
 }
 
-// objectVerifier is one run of VerifyObjectBackup.
-type objectVerifier struct {
+// verifier is one run of Verify.
+type verifier struct {
 	*downloader
-	objects map[bucket.Key]download
+	objects map[bucket.Key]catalog.Ref
 	checks  map[bucket.Key]shard.FileCheck
 
 	reporting sync.Mutex // guards the following fields
@@ -91,7 +84,7 @@ type objectVerifier struct {
 }
 
 // problem reports the first problem of each object.
-func (v *objectVerifier) problem(key string, err error) {
+func (v *verifier) problem(key string, err error) {
 	v.reporting.Lock()
 	defer v.reporting.Unlock()
 	if !v.reported[key] {
@@ -101,7 +94,7 @@ func (v *objectVerifier) problem(key string, err error) {
 }
 
 // unlessUnusable reports err if it is a problem of the object, and returns any other error.
-func (v *objectVerifier) unlessUnusable(key bucket.Key, err error) error {
+func (v *verifier) unlessUnusable(key bucket.Key, err error) error {
 	if errors.Is(err, objstore.ErrNotFound) {
 		v.reporting.Lock()
 		defer v.reporting.Unlock()
@@ -116,51 +109,51 @@ func (v *objectVerifier) unlessUnusable(key bucket.Key, err error) error {
 }
 
 // readHeaders verifies the states and Metas, and collects the objects to download.
-func (v *objectVerifier) readHeaders(ctx context.Context, c *catalog.Catalog) error {
+func (v *verifier) readHeaders(ctx context.Context, c *catalog.Catalog) error {
 	for _, s := range c.Segments {
-		v.objects[s.Key] = segmentDownload(s)
-		if err := checkBackupFormat(s.Key, s.Header.Format); err != nil {
+		v.objects[s.Key] = catalog.SegmentRef(s)
+		if err := catalog.CheckFormat(s.Key, s.Header.Format); err != nil {
 			v.problem(s.Key.String(), err)
 		}
 	}
 	for _, o := range c.Listing.Of(bucket.KindMeta) {
-		if _, err := readStoredMeta(ctx, v.store, o); v.unlessUnusable(o.Key, err) != nil {
+		if _, err := catalog.ReadMeta(ctx, v.store, o); v.unlessUnusable(o.Key, err) != nil {
 			return err
 		}
 	}
 	for _, o := range c.Listing.Of(bucket.KindState) {
-		st, err := readStoredState(ctx, v.store, o)
+		st, err := catalog.ReadState(ctx, v.store, o)
 		if err != nil {
 			if v.unlessUnusable(o.Key, err) != nil {
 				return err
 			}
 			continue
 		}
-		for _, d := range st.indexFiles {
-			v.objects[d.key] = d
+		for _, d := range st.IndexFiles {
+			v.objects[d.Key] = d
 		}
-		for name, check := range st.manifest.FileChecks() {
-			d := st.files[name]
-			v.objects[d.key], v.checks[d.key] = d, check
+		for name, check := range st.Manifest.FileChecks() {
+			d := st.Files[name]
+			v.objects[d.Key], v.checks[d.Key] = d, check
 		}
 	}
 	return nil
 }
 
 // check downloads an object, verifies it and removes the file.
-func (v *objectVerifier) check(ctx context.Context, o download) (err error) {
-	file := v.path(o.key)
+func (v *verifier) check(ctx context.Context, o catalog.Ref) (err error) {
+	file := v.path(o.Key)
 	defer func() {
 		if rerr := v.fs.Remove(file); !errors.Is(rerr, fs.ErrNotExist) {
 			err = errors.Join(err, rerr)
 		}
 	}()
 	if err := v.fetch(ctx, o); err != nil {
-		return v.unlessUnusable(o.key, err)
+		return v.unlessUnusable(o.Key, err)
 	}
-	if check := v.checks[o.key]; check != nil {
+	if check := v.checks[o.Key]; check != nil {
 		if err := check(ctx, v.fs, file); err != nil && ctx.Err() == nil {
-			v.problem(o.key.String(), err)
+			v.problem(o.Key.String(), err)
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package engine
+package restore
 
 import (
 	"context"
@@ -17,32 +17,15 @@ import (
 	"github.com/strandline-db/strandline/shard/objstore"
 )
 
-// MissingData describes data that a restore with ObjectRestoreOptions.AllowMissing has omitted.
-type MissingData struct {
-	// Shard is the shard that lacks the data, or -1 for the records and metric metadata.
-	Shard int
-	// Block is set if a block is missing. Range then contains the timestamps of its samples. Otherwise changes
-	// are missing, and Range contains the times at which they were made. Its From is zero if that is unknown.
-	Block bool
-	Range TimeRange
-	// Reason describes the lost object.
-	Reason string
+// Missing is the source of an engine.MissingData.
+type Missing struct {
+	Shard    int // or metaStream
+	Block    bool
+	From, To time.Time
+	Reason   string
 }
 
-// String describes the data in one line.
-func (m MissingData) String() string {
-	when := "up to " + m.Range.To.Format(time.RFC3339Nano)
-	if !m.Range.From.IsZero() {
-		when = "from " + m.Range.String()
-	}
-	switch {
-	case m.Shard == metaStream:
-		return fmt.Sprintf("records and metric metadata: changes made %s (%s)", when, m.Reason)
-	case m.Block:
-		return fmt.Sprintf("shard %d: samples with timestamps %s (%s)", m.Shard, when, m.Reason)
-	}
-	return fmt.Sprintf("shard %d: writes and deletes made %s (%s)", m.Shard, when, m.Reason)
-}
+const metaStream = -1
 
 // lostObjects are the objects that a restore has found to be unusable. It is safe for concurrent use.
 type lostObjects struct {
@@ -63,7 +46,7 @@ func (e errPlanAgain) Unwrap() error { return e.error }
 
 // noteLost returns err, as an errPlanAgain if the restore can continue without the object. Garbage collection
 // may have deleted an object that is not found, so that is possible even without AllowMissing.
-func (r *objectRestore) noteLost(key bucket.Key, err error) error {
+func (r *attempt) noteLost(key bucket.Key, err error) error {
 	if !errors.Is(err, objstore.ErrNotFound) && (!r.opts.AllowMissing || !catalog.IsUnusable(err) || errors.Is(err, model.ErrVersion)) {
 		return err
 	}
@@ -104,36 +87,36 @@ func (s storeWithout) Stat(ctx context.Context, key string) (objstore.Info, erro
 }
 
 // noteMissing records that the changes of a stream since a time, which is 0 if unknown, are missing.
-func (r *objectRestore) noteMissing(stream int, since int64, reason string) {
-	m := MissingData{Shard: stream, Range: TimeRange{To: utc(r.end)}, Reason: reason}
+func (r *attempt) noteMissing(stream int, since int64, reason string) {
+	m := Missing{Shard: stream, To: utc(r.end), Reason: reason}
 	if since > 0 {
-		m.Range.From = utc(min(since, r.end))
+		m.From = utc(min(since, r.end))
 	}
 	r.missing = append(r.missing, m)
 }
 
 // remainingState returns the state of a shard's plan without its lost files, and records what is missing.
-func (r *objectRestore) remainingState(ctx context.Context, i int) (*storedState, error) {
+func (r *attempt) remainingState(ctx context.Context, i int) (*catalog.StoredState, error) {
 	p := &r.plan.Shards[i]
 	if p.State.Store == "" {
 		r.noteMissing(i, 0, "all states of the shard are lost")
 		for i >= r.plan.Layout.Base {
 			i = r.plan.Layout.Parent(i)
 		}
-		return &storedState{manifest: &shard.Manifest{Shard: i, Term: 1, Cut: math.MinInt64, NextNo: 1}}, nil
+		return &catalog.StoredState{Manifest: &shard.Manifest{Shard: i, Term: 1, Cut: math.MinInt64, NextNo: 1}}, nil
 	}
-	st, err := readStoredState(ctx, r.store, p.State)
+	st, err := catalog.ReadState(ctx, r.store, p.State)
 	if err != nil || !r.opts.AllowMissing {
 		return st, r.noteLost(p.State.Key, err)
 	}
-	m, lost := st.manifest, map[string]error{}
-	maps.DeleteFunc(st.files, func(name string, d download) bool {
-		lost[name] = r.lost.get(d.key.String())
+	m, lost := st.Manifest, map[string]error{}
+	maps.DeleteFunc(st.Files, func(name string, d catalog.Ref) bool {
+		lost[name] = r.lost.get(d.Key.String())
 		return lost[name] != nil
 	})
 	m.Blocks = slices.DeleteFunc(m.Blocks, func(b shard.BlockRef) bool {
 		if lost[b.Name] != nil {
-			r.missing = append(r.missing, MissingData{i, true, TimeRange{utc(b.MinT), utc(b.MaxT)}, lost[b.Name].Error()})
+			r.missing = append(r.missing, Missing{i, true, utc(b.MinT), utc(b.MaxT), lost[b.Name].Error()})
 		}
 		return lost[b.Name] != nil
 	})
@@ -151,7 +134,7 @@ func (r *objectRestore) remainingState(ctx context.Context, i int) (*storedState
 }
 
 // lacksRecords reports whether the planned records may be older than the restored point.
-func (r *objectRestore) lacksRecords() bool {
+func (r *attempt) lacksRecords() bool {
 	for name := range r.lost.errs {
 		if key, _ := bucket.ParseKey(name); key.Kind == bucket.KindMeta && key.Seq >= r.plan.Meta.Seq && r.opts.AllowMissing {
 			return true

@@ -1,4 +1,4 @@
-package engine
+package restore
 
 import (
 	"context"
@@ -8,35 +8,44 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/objstore"
 )
 
 // plannedImage returns the metadata and records at the point of the plan. If the records at that point are
 // unknown, it returns the times for which that is so.
-func (r *objectRestore) plannedImage(ctx context.Context) (_ *MetaImage, unknown []catalog.Range, _ error) {
-	plan, state := r.plan, newMetaState()
+func (r *attempt) plannedImage(ctx context.Context) (_ *bucket.Meta, unknown []catalog.Range, _ error) {
+	plan, metadata, records := r.plan, map[string]model.Metadata{}, map[string]model.Record{}
+	apply := func(mds []model.Metadata, changed []model.Record) {
+		for _, md := range mds {
+			metadata[md.Metric] = md
+		}
+		for _, r := range changed {
+			if records[r.Key] = r; r.Value == nil {
+				delete(records, r.Key)
+			}
+		}
+	}
 	if plan.Meta.Store != "" {
-		meta, err := readStoredMeta(ctx, r.store, plan.Meta)
+		meta, err := catalog.ReadMeta(ctx, r.store, plan.Meta)
 		if err != nil {
 			return nil, nil, r.noteLost(plan.Meta.Key, err)
 		}
-		state.apply(&metaChange{described: meta.Metadata, records: meta.Records})
+		apply(meta.Metadata, meta.Records)
 	}
 	if plan.NextMeta != nil {
-		next, err := readStoredMeta(ctx, r.store, *plan.NextMeta)
+		next, err := catalog.ReadMeta(ctx, r.store, *plan.NextMeta)
 		if err != nil {
 			return nil, nil, r.noteLost(plan.NextMeta.Key, err)
 		}
-		var records []model.Record
-		records, unknown = changesUpTo(plan, &state, next)
-		state.apply(&metaChange{described: next.Metadata, records: records})
+		var changed []model.Record
+		changed, unknown = changesUpTo(plan, records, next)
+		apply(next.Metadata, changed)
 	}
 	if slices.ContainsFunc(unknown, func(u catalog.Range) bool { return u.Contains(plan.Point) }) {
 		return nil, unknown, nil
 	}
-	image := &MetaImage{Metadata: slices.Collect(maps.Values(state.known)), Records: slices.Collect(maps.Values(state.records)), Rev: plan.Meta.Seq}
+	image := &bucket.Meta{Key: plan.Meta.Key, Metadata: slices.Collect(maps.Values(metadata)), Records: slices.Collect(maps.Values(records))}
 	for _, r := range image.Records {
-		image.Rev = max(image.Rev, r.Rev)
+		image.Key.Seq = max(image.Key.Seq, r.Rev)
 	}
 	return image, nil, nil
 }
@@ -44,7 +53,7 @@ func (r *objectRestore) plannedImage(ctx context.Context) (_ *MetaImage, unknown
 // changesUpTo returns the changes between base and next that can precede the point of a plan, and the times at
 // which the records cannot be determined. As with samples, a write of uncertain time is included, and a deletion
 // of uncertain time is not acceptable.
-func changesUpTo(plan *catalog.Plan, base *metaState, next *bucket.Meta) (records []model.Record, unknown []catalog.Range) {
+func changesUpTo(plan *catalog.Plan, base map[string]model.Record, next *bucket.Meta) (records []model.Record, unknown []catalog.Range) {
 	listed, reached := map[string]bool{}, false
 	for _, c := range next.Changes {
 		listed[c.Record.Key] = true
@@ -58,7 +67,7 @@ func changesUpTo(plan *catalog.Plan, base *metaState, next *bucket.Meta) (record
 	if plan.Changing == nil || plan.Point <= plan.Meta.Time {
 		return records, unknown
 	}
-	deleted := maps.Clone(base.records)
+	deleted := maps.Clone(base)
 	maps.DeleteFunc(deleted, func(key string, _ model.Record) bool { return listed[key] })
 	for _, r := range next.Records {
 		if delete(deleted, r.Key); !listed[r.Key] {
@@ -69,12 +78,4 @@ func changesUpTo(plan *catalog.Plan, base *metaState, next *bucket.Meta) (record
 		unknown = append(unknown, catalog.Range{From: max(plan.Changing.From, plan.Meta.Time+1), To: plan.Changing.To})
 	}
 	return records, unknown
-}
-
-func readStoredMeta(ctx context.Context, store objstore.Store, o catalog.Object) (*bucket.Meta, error) {
-	b, err := catalog.ReadHeader(ctx, store, o)
-	if err != nil {
-		return nil, err
-	}
-	return bucket.DecodeMeta(o.Key, b)
 }
