@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -154,7 +155,7 @@ func (b *backup) addMeta() error {
 	image := b.db.meta.image()
 	image.Applied = 0 // of a log that it is not restored with
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
-		return strings.HasPrefix(r.Key, objectRecords) || r.Key == splitRecord || b.o.Skip != nil && b.o.Skip(r.Key)
+		return strings.HasPrefix(r.Key, replicator.RecordPrefix) || r.Key == splitRecord || b.o.Skip != nil && b.o.Skip(r.Key)
 	})
 	b.info.Revision = image.Rev
 	raw, err := encodeValue(&image)

@@ -334,7 +334,7 @@ func (l *localLog) applyBatch(b *logBatch) error {
 			}
 		}
 	}
-	l.db.objects.log.noteApplied(b.entries...)
+	l.db.shipper.NoteApplied(b.entries...)
 	return nil
 }
 

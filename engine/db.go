@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
@@ -56,10 +57,9 @@ type DB struct {
 	limiter    limiter
 	seriesErr  error // see seriesLimitError
 	feeds      *feed.Feeds
-	collector  *collector  // nil without a registerer
-	owner      *storeOwner // nil without Objects.Store
-	objects    objectBackup
-	gc         *objectCollector // nil without Objects.Store
+	collector  *collector             // nil without a registerer
+	replicator *replicator.Replicator // nil without Objects.Store
+	shipper    *replicator.Shipper    // nil without continuous backup
 	tier       *objectTier
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
@@ -135,7 +135,9 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db.life, db.stop = ctx, cancel
 	db.checkDisk()
 	db.startRetention(ctx)
-	db.startObjects()
+	if db.replicator != nil && !db.opts.Passive {
+		db.replicator.Start(ctx)
+	}
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
 	db.wg.Go(func() { db.runSplits(ctx) })
@@ -217,7 +219,7 @@ const replicatedPace = 4 * time.Millisecond
 
 func (db *DB) logOptions(fsys vfs.FS) *wal.Options {
 	o := &wal.Options{FS: fsys, Logger: db.opts.Logger, SegmentSize: db.opts.SegmentBytes, Failpoint: db.opts.Failpoint}
-	o.BeforeTruncate = func(s wal.StreamID, upto uint64) { db.objects.log.keep(s, upto) }
+	o.BeforeTruncate = func(s wal.StreamID, upto uint64) { db.shipper.Keep(s, upto) }
 	if db.opts.Replicate != nil {
 		o.Pace, o.Quarantine = replicatedPace, true
 	}
@@ -249,7 +251,7 @@ func (db *DB) startCommitter() (err error) {
 		return nil
 	}
 	c, err := db.opts.Replicate(&Replicas{db: db})
-	if db.setCommitter(c); err == nil && db.caps.member == nil && db.owner != nil {
+	if db.setCommitter(c); err == nil && db.caps.member == nil && db.replicator != nil {
 		return errors.Join(errors.New("Objects.Store requires that the Committer from Options.Replicate implements Member"), db.committer.Close())
 	}
 	return err
@@ -406,7 +408,7 @@ func (db *DB) fail(cause error) error {
 // replayed by the next Open; call Flush first for a faster startup. Close is idempotent.
 func (db *DB) Close() error {
 	db.closed.Do(func() {
-		db.stopObjects()
+		db.replicator.Stop(db.life)
 		db.stop()
 		db.backingUp.Lock() // the backup under way ends by itself now
 		defer db.backingUp.Unlock()

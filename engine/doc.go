@@ -57,9 +57,8 @@
 // # Continuous backup
 //
 // With Options.Objects, committed log entries and new blocks are uploaded in the background
-// (objectbackup.go). Everything that publishes or deletes objects first verifies that no copy of the
-// data directory uses the same store ID (objectowner.go). A stopped original cannot be detected, so
-// objects that are older than the process are deleted late (objectgarbage.go). See internal/bucket/FORMAT.md.
+// (internal/replicator), and RestoreFromObjects creates a data directory from them (internal/restore).
+// objects.go has the API, and host.go implements the interfaces that the internal packages require.
 //
 // # Object-store tier
 //

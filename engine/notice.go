@@ -149,8 +149,8 @@ func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionRepor
 			warnings = append(warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, own.Rules[i].Selector()))
 		}
 	}
-	if db.owner != nil {
-		if s, _ := db.garbageState(db.owner.storeID()); s.NoKeep {
+	if db.replicator != nil {
+		if _, noKeep := db.replicator.Garbage(); noKeep {
 			warnings = append(warnings, "object-store.backup.keep is not applied, so the last daily garbage collection expired no backups. Upgrade and start every node, and set the same value on all of them.")
 		}
 	}

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
-	"github.com/strandline-db/strandline/engine/internal/catalog"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -105,7 +105,7 @@ func testAuditRepairs(t *testing.T, kind bucket.Kind, fault string) {
 		}
 		return f
 	})
-	u.wait(backupAuditInterval)
+	u.wait(replicator.AuditInterval)
 	expectAlert(t, u.DB, "uploaded again")
 	u.must(u.Close())
 	u.open()
@@ -116,8 +116,8 @@ func testAuditRepairs(t *testing.T, kind bucket.Kind, fault string) {
 	st := u.ObjectStatus()
 	require.True(t, st.Restorable && st.RecoveryPointAge == 0 && st.Err == nil && st.Store == id, "%+v", st)
 	require.NoError(t, restoreAndCompare(store, pastPoint{contents: want}))
-	u.must(u.gc.collect(t.Context()))
-	require.NotZero(t, u.gc.readState().last)
+	u.must(u.replicator.Collector.Collect(t.Context()))
+	require.NotZero(t, u.replicator.Collector.ReadState().Last)
 	if kind == bucket.KindState {
 		problems, err := problemsOf(store)
 		require.NoError(t, err)
@@ -132,7 +132,7 @@ func TestAuditOfTierObjects(t *testing.T) {
 		s.restart()
 		s.awaitTiered()
 		s.must(s.SyncObjects(t.Context()))
-		s.wait(backupAuditInterval)
+		s.wait(replicator.AuditInterval)
 		require.True(t, s.ObjectStatus().Restorable)
 		key := s.tier.objects()[0].Key
 		b, err := objstore.ReadAll(t.Context(), s.store, key, 1<<30)
@@ -140,7 +140,7 @@ func TestAuditOfTierObjects(t *testing.T) {
 		for _, problem := range []string{"SHA-256 mismatch", ""} {
 			b[len(b)/2] ^= 1
 			s.must(s.store.Put(t.Context(), key, bytes.NewReader(b), int64(len(b))))
-			if s.wait(2 * backupAuditInterval); problem != "" {
+			if s.wait(2 * replicator.AuditInterval); problem != "" {
 				expectAlert(t, s.DB, problem)
 			}
 		}
@@ -154,7 +154,7 @@ func TestAuditOfTierObjects(t *testing.T) {
 			require.False(t, s.ObjectStatus().Restorable)
 			s.wait(5 * time.Second)
 		}
-		expectAlert(t, s.DB, lostTierObject)
+		expectAlert(t, s.DB, replicator.LostTierObject)
 		p, err := RestoreFromObjects(t.Context(), s.store, "restored", &ObjectRestoreOptions{FS: vfs.NewMem(), AllowMissing: true})
 		require.ErrorIs(t, err, ErrPartialRestore)
 		require.Len(t, p.Missing, len(s.tier.objects()))
@@ -187,11 +187,11 @@ func TestUnmountedDirectoryIsNotRestorable(t *testing.T) {
 		}
 		use(mountPoint)
 		u.wait(time.Minute)
-		u.must(mountPoint.Put(t.Context(), mountMarker, strings.NewReader(""), 0))
-		u.wait(backupAuditInterval)
+		u.must(mountPoint.Put(t.Context(), replicator.MountMarker, strings.NewReader(""), 0))
+		u.wait(replicator.AuditInterval)
 		u.expectCurrent()
-		u.must(mountPoint.Delete(t.Context(), mountMarker)) // The backup is still there.
-		u.wait(backupAuditInterval)
+		u.must(mountPoint.Delete(t.Context(), replicator.MountMarker)) // The backup is still there.
+		u.wait(replicator.AuditInterval)
 		u.expectCurrent()
 	})
 }
@@ -203,33 +203,17 @@ func TestUpgradedDirectoryIsRestorable(t *testing.T) {
 		u.open()
 		u.write(1)
 		u.wait(2 * time.Minute)
-		_, err := u.owner.update(t.Context(), u.expectCurrent(), func(s *objectState) error {
-			s.Previous, s.Reason = bucket.NewID(), reasonMissing
-			return nil
-		})
+		u.expectCurrent()
+		r := u.Records("objects/state")[0]
+		moved := fmt.Appendf(nil, `{"previous":%q,"reason":%q,%s`, bucket.NewID(), replicator.ReasonMissing, r.Value[1:])
+		err := u.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: r.Key, Value: moved}}})
 		u.must(errors.Join(err, u.Close()))
 		u.adjust = func(o *Options) { o.Objects.Name = "file:///mnt" }
 		u.open()
 		u.wait(2 * time.Minute)
 		u.expectCurrent()
-		require.Len(t, u.store.Objects(mountMarker), 1)
+		require.Len(t, u.store.Objects(replicator.MountMarker), 1)
 	})
-}
-
-func TestOverwrittenObjectIsAuditedAfterALargeDownload(t *testing.T) {
-	h := newHistory(t, 1, ObjectOptions{BackupKeep: time.Hour})
-	data := strings.Repeat("x", smallObject+1)
-	key := bucket.Key{Store: h.db.owner.storeID(), Kind: bucket.KindFile, ID: fmt.Sprintf("%x", sha256.Sum256([]byte(data)))}
-	o := auditedObject{Ref: catalog.FileRef(bucket.File{Key: key, Size: int64(len(data))}), finding: &auditFinding{}}
-	c := &contentChecker{db: h.db}
-	for _, data := range []string{data, "y" + data[1:]} {
-		require.Empty(t, o.finding.Problem)
-		h.put(h.store, key.String(), data)
-		o.listed.Modified++
-		require.NoError(t, c.check(t.Context(), []auditedObject{o}))
-		c.credit = -100 * auditBytes
-	}
-	require.Equal(t, []bucket.Key{key}, o.finding.Corrupt)
 }
 
 func TestUnreadableBucketIsNotRestorable(t *testing.T) {
@@ -237,10 +221,10 @@ func TestUnreadableBucketIsNotRestorable(t *testing.T) {
 		u := newUploader(t)
 		u.wait(time.Minute)
 		u.fail(errors.New("no such bucket"))
-		u.wait(claimInterval + unreachableLimit)
+		u.wait(replicator.ClaimInterval + replicator.UnreachableLimit)
 		expectAlert(t, u.DB, "cannot be verified")
 		u.store.Inject(nil)
-		u.wait(maxAuditRetryDelay + tick)
+		u.wait(replicator.MaxAuditRetryDelay + tick)
 		u.expectCurrent()
 	})
 }

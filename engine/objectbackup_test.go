@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -205,7 +205,7 @@ func (u *uploader) hang() {
 
 // stall blocks a request until it is canceled, or until the store would give up for lack of progress.
 func stall(ctx context.Context) objstoretest.Fault {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	ctx, cancel := context.WithTimeout(ctx, replicator.ClaimTimeout)
 	defer cancel()
 	<-ctx.Done()
 	return objstoretest.Fault{Err: ctx.Err()}
@@ -391,7 +391,7 @@ func TestBackupSurvivesBucketFaults(t *testing.T) {
 				u.wait(70 * time.Second)
 			}
 			u.store.Inject(nil)
-			u.wait(maxStateRetryDelay + claimTimeout)
+			u.wait(replicator.MaxStateRetryDelay + replicator.ClaimTimeout)
 			u.expectCurrent()
 			if st := u.ObjectStatus(); !failed || st.Gaps != 0 || st.Previous != "" {
 				t.Errorf("seed %d: %+v", seed, st)
@@ -401,11 +401,11 @@ func TestBackupSurvivesBucketFaults(t *testing.T) {
 }
 
 func TestBucketOutage(t *testing.T) {
-	for name, maxKept := range map[string]int64{"entries fit in memory": maxKeptBytes, "gap": 1} {
+	for name, maxKept := range map[string]int64{"entries fit in memory": replicator.MaxKeptBytes, "gap": 1} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				u := newUploader(t)
-				u.objects.log.maxKept.Store(maxKept)
+				u.shipper.MaxKept.Store(maxKept)
 				u.write(0)
 				u.wait(5 * time.Second)
 				store := u.expectCurrent()
@@ -425,11 +425,11 @@ func TestBucketOutage(t *testing.T) {
 				u.store.Inject(nil)
 				u.wait(time.Minute)
 				u.write(11)
-				u.wait(shipInterval + 2*tick)
+				u.wait(replicator.ShipInterval + 2*tick)
 				u.expectCurrent()
 				gap, oldChain := u.ObjectStatus().Gaps > 0, u.replay(first, math.MaxInt64)
-				if gap != (maxKept == 1) || gap == slices.Equal(oldChain, u.written) || u.objects.log.keptBytes.Load() != 0 {
-					t.Errorf("gap: %v; the first chain contains %v; %d bytes are kept", gap, oldChain, u.objects.log.keptBytes.Load())
+				if gap != (maxKept == 1) || gap == slices.Equal(oldChain, u.written) || u.shipper.KeptBytes.Load() != 0 {
+					t.Errorf("gap: %v; the first chain contains %v; %d bytes are kept", gap, oldChain, u.shipper.KeptBytes.Load())
 				}
 			})
 		})
@@ -444,7 +444,7 @@ func TestShutdownWithUnreachableBucket(t *testing.T) {
 		u.write(1)
 		u.wait(5 * time.Minute)
 		began := time.Now()
-		if u.must(u.Close()); time.Since(began) > finalShipTimeout {
+		if u.must(u.Close()); time.Since(began) > replicator.FinalShipTimeout {
 			t.Errorf("Close took %v of virtual time", time.Since(began))
 		}
 		u.open()
@@ -469,10 +469,10 @@ func TestShutdownDuringFirstUpload(t *testing.T) {
 			u.wait(after)
 			u.write(1)
 			u.must(errors.Join(u.Flush(t.Context()), u.Close()))
-			u.expect(u.owner.storeID(), u.written)
+			u.expect(u.replicator.Owner.StoreID(), u.written)
 			u.open()
 			u.wait(3 * tick)
-			if u.expectCurrent(); u.objects.log.gaps.Load() > 0 {
+			if u.expectCurrent(); u.ObjectStatus().Gaps > 0 {
 				t.Errorf("a shutdown after %v left a gap", after)
 			}
 		})
@@ -503,54 +503,20 @@ func TestEntryTimesSurviveACrash(t *testing.T) {
 	})
 }
 
-const goldenTimes = `{"version":1,"shards":[[[7,1700000000900],[9,1700000001000]],null],"crc32c":"d518b225"}` + "\n"
-
-func TestTimesFormat(t *testing.T) {
-	if got, _, err := decodeTimes([]byte(goldenTimes), 2); err != nil || !slices.Equal(got[0], applyMarks{{7, interval{0, 1700000000900}}, {9, interval{0, 1700000001000}}}) {
-		t.Errorf("decoded %v, %v", got, err)
-	}
-	b, err := encodeTimes([]applyMarks{{{5, interval{50, 100}}, {7, interval{800, 900}}, {9, interval{0, 1000}}}, nil}, nil)
-	if err != nil || !bytes.HasPrefix(b, []byte(`{"version":1,"shards":[[[7,900,50],[9,1000,0]],null],`)) {
-		t.Fatalf("encoded %s, %v", b, err)
-	}
-	if got, _, err := decodeTimes(b, 2); err != nil || !slices.Equal(got[0], applyMarks{{7, interval{50, 900}}, {9, interval{0, 1000}}}) {
-		t.Errorf("decoded %v, %v", got, err)
-	}
-	for _, torn := range [][]byte{b[:len(b)/2], bytes.Replace(b, []byte("[9"), []byte("[8"), 1)} {
-		if _, _, err := decodeTimes(torn, 2); err == nil {
-			t.Errorf("accepted %s", torn)
-		}
-	}
-}
-
-func FuzzDecodeTimes(f *testing.F) {
-	f.Add([]byte(`{"version":1,"shards":[[[7,5],[9,4]],null]}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if shards, deletion, err := decodeTimes(b, 2); err == nil {
-			if b, err = encodeTimes(shards, deletion); err == nil {
-				_, _, err = decodeTimes(b, 2)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-	})
-}
-
 func TestMetadataAndRecordsAreBackedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUploader(t)
 		u.wait(5 * time.Second)
 		var want []string
 		for _, c := range []model.Change{{Key: "dashboards/a", Value: []byte("1")}, {Key: "dashboards/b", Value: []byte("2")}, {Key: "dashboards/a", Delete: true}} {
-			u.must(u.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{c, {Key: clusterRecords + "plan", Value: []byte("x")}}}))
+			u.must(u.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{c, {Key: replicator.ClusterPrefix + "plan", Value: []byte("x")}}}))
 			want = append(want, fmt.Sprint(time.Now().UnixMilli(), c.Key, c.Value, c.Delete))
 			u.wait(time.Second)
 		}
-		u.wait(shipInterval)
+		u.wait(replicator.ShipInterval)
 		_, err := u.Append(t.Context(), &model.Batch{Metadata: []model.Metadata{{Metric: "m", Type: "gauge"}}})
 		u.must(err)
-		u.wait(claimInterval + 2*shipInterval)
+		u.wait(replicator.ClaimInterval + 2*replicator.ShipInterval)
 		var metas []*bucket.Meta
 		for _, key := range u.keys(u.expectCurrent(), bucket.KindMeta) {
 			m, err := bucket.DecodeMeta(key, u.get(key))
@@ -571,25 +537,4 @@ func TestMetadataAndRecordsAreBackedUp(t *testing.T) {
 			t.Errorf("the last metadata object is %+v", m)
 		}
 	})
-}
-
-func TestApplyMarksAreBoundedAndContainTheTime(t *testing.T) {
-	s, rng := &shipStream{maxMarks: 64}, rand.New(rand.NewPCG(1, 2))
-	times, now := map[uint64]int64{}, int64(1e12)
-	for index := uint64(1); index <= 5000; index++ {
-		if now += rng.Int64N(5); index == 2500 {
-			now -= 3600_000
-		}
-		times[index] = now
-		s.note(index, 0, interval{now, now})
-	}
-	marks := s.marks()
-	if len(marks) > 64 {
-		t.Errorf("%d marks", len(marks))
-	}
-	for _, index := range slices.Sorted(maps.Keys(times)) {
-		if m := marks.from(index)[0]; m.earliest > times[index] || m.latest < times[index] || m.latest-m.earliest > 1000 {
-			t.Fatalf("entry %d of the time %d has the interval %v", index, times[index], m.interval)
-		}
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 )
@@ -54,15 +55,15 @@ func (h *history) dropEverything() {
 // TestCopyHoldsTheOriginalsObjects starts an exact copy of a stopped server. It restarts often, and its clock jumps.
 func TestCopyHoldsTheOriginalsObjects(t *testing.T) {
 	original := newTieredHistory(t, 1)
-	store, keys := original.db.owner.storeID(), original.keys(bucket.KindTier)
+	store, keys := original.db.replicator.Owner.StoreID(), original.keys(bucket.KindTier)
 	original.must(original.db.Close())
 	c := original.fork()
 	c.open()
 	c.dropEverything()
-	for day := range tierHoldPasses {
+	for day := range replicator.TierHoldPasses {
 		require.Empty(t, c.nextDay(), "day %d", day)
 		held := c.db.Stats().Tier.Garbage.Held
-		require.Equal(t, []int{2, tierHoldPasses - day}, []int{held.TierObjects, held.TierDays})
+		require.Equal(t, []int{2, replicator.TierHoldPasses - day}, []int{held.TierObjects, held.TierDays})
 		require.InDelta(t, 1, held.TierShare, 1e-9)
 		require.Contains(t, c.db.ObjectStatus().DeletionWarning, "the tier has shrunk by 100%")
 		if day%4 == 0 {
@@ -72,12 +73,12 @@ func TestCopyHoldsTheOriginalsObjects(t *testing.T) {
 			c.clock.Advance(365 * 24 * time.Hour)
 		}
 	}
-	require.Equal(t, store, c.db.owner.storeID())
+	require.Equal(t, store, c.db.replicator.Owner.StoreID())
 
 	original.clock, original.store, original.opts.Clock, original.opts.Objects.Store = c.clock, c.store, c.clock, c.store
 	original.open()
 	require.NoError(t, compareDB(original.db, original.now))
-	_, err := original.db.owner.confirm(t.Context())
+	_, err := original.db.replicator.Owner.Confirm(t.Context())
 	require.NoError(t, err)
 	original.moveToTier()
 
@@ -123,9 +124,9 @@ func TestCopyHoldsTheOriginalsBackup(t *testing.T) {
 	h.nextDay()
 	h.opts.Objects.BackupKeep = time.Hour
 	h.restart()
-	for day := range backupHoldPasses {
+	for day := range replicator.BackupHoldPasses {
 		h.nextDay()
-		require.Contains(t, h.db.ObjectStatus().DeletionWarning, fmt.Sprintf("deleted in %d days", backupHoldPasses-day))
+		require.Contains(t, h.db.ObjectStatus().DeletionWarning, fmt.Sprintf("deleted in %d days", replicator.BackupHoldPasses-day))
 	}
 	for _, p := range points {
 		require.NoError(t, restoreAndCompare(h.store, p))
@@ -178,7 +179,7 @@ func TestRewritingAnObjectDoesNotEndItsHold(t *testing.T) {
 	h.nextDay()
 	rewrite(keys[0])
 	h.dropEverything()
-	for range tierHoldPasses {
+	for range replicator.TierHoldPasses {
 		require.Empty(t, h.nextDay())
 		rewrite(keys[1])
 	}
@@ -187,7 +188,7 @@ func TestRewritingAnObjectDoesNotEndItsHold(t *testing.T) {
 
 // A state is corrupt when the next one is uploaded. Its files must stay until it expires, in case it is repaired.
 func TestGarbageCollectionWithReplacedState(t *testing.T) {
-	h := newHistory(t, 3, ObjectOptions{BackupKeep: 4 * gcInterval})
+	h := newHistory(t, 3, ObjectOptions{BackupKeep: 4 * replicator.GCInterval})
 	flush := func() {
 		for range 5 {
 			h.write()
@@ -200,7 +201,7 @@ func TestGarbageCollectionWithReplacedState(t *testing.T) {
 	b, err := objstore.ReadAll(t.Context(), h.store, key, 1<<20)
 	h.must(err)
 	h.put(h.store, key, strings.Repeat("x", 100))
-	h.clock.Advance(gcInterval)
+	h.clock.Advance(replicator.GCInterval)
 	_, err = h.collect()
 	require.ErrorIs(t, h.db.ObjectStatus().GCErr, err)
 	require.ErrorContains(t, err, key)
@@ -233,8 +234,8 @@ func TestDelayContinuesWhileANodeIsDown(t *testing.T) {
 	h.dropEverything()
 	replicas := &replicaUses{Committer: h.db.committer, uses: (&Replicas{db: h.db}).ObjectUses(func(int) bool { return true })}
 	h.db.setCommitter(replicas)
-	for day := range tierHoldPasses + 1 {
-		if replicas.err = nil; day%10 == 9 || day == tierHoldPasses {
+	for day := range replicator.TierHoldPasses + 1 {
+		if replicas.err = nil; day%10 == 9 || day == replicator.TierHoldPasses {
 			replicas.err = errors.New("node n3 is down")
 		}
 		require.Empty(t, h.nextDay())
@@ -263,11 +264,11 @@ func TestGarbageCollectionHasNoDailyLimit(t *testing.T) {
 	h := newTieredHistory(t, 6)
 	used := h.keys(bucket.KindTier)
 	for range objects {
-		h.put(h.store, bucket.Key{Store: h.db.owner.storeID(), Kind: bucket.KindTier, ID: bucket.NewID()}.String(), "x")
+		h.put(h.store, bucket.Key{Store: h.db.replicator.Owner.StoreID(), Kind: bucket.KindTier, ID: bucket.NewID()}.String(), "x")
 	}
 	for range 2 {
-		h.clock.Advance(gcInterval)
-		h.must(errors.Join(h.db.Maintain(t.Context()), h.db.gc.collect(t.Context())))
+		h.clock.Advance(replicator.GCInterval)
+		h.must(errors.Join(h.db.Maintain(t.Context()), h.db.replicator.Collector.Collect(t.Context())))
 	}
 	require.Equal(t, GarbageStatus{DeletedObjects: objects, DeletedBytes: objects}, h.db.Stats().Tier.Garbage)
 	require.Equal(t, used, h.keys(bucket.KindTier))
@@ -278,27 +279,6 @@ func keeps(values ...time.Duration) (uses []ObjectUse) {
 		uses = append(uses, ObjectUse{BackupKeep: keep})
 	}
 	return uses
-}
-
-func TestAgreedKeep(t *testing.T) {
-	for _, c := range []struct {
-		recorded time.Duration
-		uses     []ObjectUse
-		want     time.Duration
-	}{
-		{14, keeps(1, 1, 1), 1},
-		{14, keeps(1, 14, 14), 14},
-		{14, keeps(1, 7, 7), 14},
-		{14, keeps(1, 1, 0), 14},
-		{14, keeps(0, 0, 0), 14},
-		{14, keeps(14, 30, 0), 30},
-		{14, nil, 14},
-		{0, keeps(1, 14), 14},
-		{0, keeps(1, 0), 0},
-		{0, nil, 0},
-	} {
-		require.Equal(t, c.want, agreedKeep(c.recorded, c.uses), "%+v", c)
-	}
 }
 
 // TestShorterKeepRequiresAllNodes gives the node that collects garbage a shorter backup.keep than was agreed.

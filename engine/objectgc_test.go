@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -29,7 +30,7 @@ func (h *history) collect() (deleted []string, err error) {
 	h.t.Helper()
 	before := h.store.Objects("")
 	h.must(h.db.Maintain(h.t.Context()))
-	err = h.db.gc.collect(h.t.Context())
+	err = h.db.replicator.Collector.Collect(h.t.Context())
 	after := h.store.Objects("")
 	for _, o := range before {
 		if !slices.Contains(after, o) && !strings.Contains(o.Key, "/claims/") && !strings.Contains(o.Key, "/marks/") {
@@ -42,7 +43,7 @@ func (h *history) collect() (deleted []string, err error) {
 // nextDay advances to the next pass of the garbage collector, which must succeed.
 func (h *history) nextDay() (deleted []string) {
 	h.t.Helper()
-	h.clock.Advance(gcInterval)
+	h.clock.Advance(replicator.GCInterval)
 	deleted, err := h.collect()
 	h.must(err)
 	return deleted
@@ -60,7 +61,7 @@ func (h *history) release() HeldGarbage {
 func (h *history) workForADay() {
 	h.t.Helper()
 	for range 2 {
-		h.clock.Advance(gcInterval / 2)
+		h.clock.Advance(replicator.GCInterval / 2)
 		h.work(5)
 	}
 }
@@ -183,13 +184,13 @@ func TestGarbageCollectionDeletesNothingInDoubt(t *testing.T) {
 	}
 	newestState := func(h *history) string { return slices.Max(h.keys(bucket.KindState)) }
 	foreignClaim := func(h *history) {
-		h.put(h.store, bucket.Key{Store: h.db.owner.storeID(), Kind: bucket.KindClaim, Seq: 1, ID: bucket.NewID()}.String(), "")
+		h.put(h.store, bucket.Key{Store: h.db.replicator.Owner.StoreID(), Kind: bucket.KindClaim, Seq: 1, ID: bucket.NewID()}.String(), "")
 	}
 	base := withMarkedGarbage(t)
 	for name, doubt := range map[string]func(h *history){
 		"none": func(*history) {},
 		"incomplete listing": func(h *history) {
-			fail(h, objstoretest.List, h.db.owner.storeID()+"/", objstoretest.Fault{Err: errors.New("timeout")})
+			fail(h, objstoretest.List, h.db.replicator.Owner.StoreID()+"/", objstoretest.Fault{Err: errors.New("timeout")})
 		},
 		"state times out": func(h *history) {
 			fail(h, objstoretest.Get, newestState(h), objstoretest.Fault{Err: errors.New("timeout")})
@@ -235,14 +236,14 @@ func TestGarbageCollectionWithWrongClock(t *testing.T) {
 	h.opts.Clock = ahead
 	h.open()
 	for range 5 {
-		ahead.Advance(gcInterval)
+		ahead.Advance(replicator.GCInterval)
 		h.must(h.db.Flush(t.Context()))
 		h.sync()
 		if deleted := h.nextDay(); len(deleted) > 0 {
 			t.Fatalf("deleted %v", deleted)
 		}
 	}
-	if last := h.db.gc.readState().last; last.Before(h.clock.Now()) {
+	if last := h.db.replicator.Collector.ReadState().Last; last.Before(h.clock.Now()) {
 		t.Fatalf("the last pass was at %s", last)
 	}
 	for _, p := range points {
@@ -253,7 +254,7 @@ func TestGarbageCollectionWithWrongClock(t *testing.T) {
 // TestGarbageCollectionKeepsNewestBackup stops all writes for longer than backups are kept.
 func TestGarbageCollectionKeepsNewestBackup(t *testing.T) {
 	h := withMarkedGarbage(t)
-	id := h.db.owner.storeID()
+	id := h.db.replicator.Owner.StoreID()
 	orphan := bucket.Key{Store: id, Kind: bucket.KindFile, ID: strings.Repeat("a", 64)}
 	uploading, otherStore := orphan, orphan
 	uploading.Seq, otherStore.Store = 1000, bucket.NewID()
@@ -317,7 +318,7 @@ func TestGarbageCollectionOfTierObjects(t *testing.T) {
 	h.store, h.opts = objstoretest.NewMem(h.clock.Now), memOptions(h.fs)
 	h.opts.Clock, h.opts.Objects = h.clock, ObjectOptions{Store: h.store, TierAfter: 60 * 24 * time.Hour}
 	h.open()
-	id, err := h.db.owner.confirm(t.Context())
+	id, err := h.db.replicator.Owner.Confirm(t.Context())
 	h.must(err)
 	object := func(shard int, seal uint64) string {
 		key := bucket.Key{Store: id, Kind: bucket.KindTier, Shard: shard, Seq: seal, ID: bucket.NewID()}.String()
@@ -355,10 +356,10 @@ func TestConcurrentCollectors(t *testing.T) {
 	for step, reached := 1, true; reached; step += 4 {
 		h, steps := base.fork(), 0
 		h.open()
-		stale := h.db.gc.readState()
+		stale := h.db.replicator.Collector.ReadState()
 		h.db.opts.Failpoint = func(string) {
 			if steps++; steps == step {
-				if err := (&objectCollector{db: h.db}).pass(t.Context(), stale); !errors.Is(err, model.ErrConflict) {
+				if err := replicator.NewCollector(h.db.replicator.Owner).Pass(t.Context(), stale); !errors.Is(err, model.ErrConflict) {
 					t.Errorf("the second collector returned %v", err)
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -30,8 +31,8 @@ func TestBackupMemoryLimitsSegments(t *testing.T) {
 			_, err := u.Append(t.Context(), b)
 			u.must(err)
 		}
-		u.wait(3 * shipInterval)
-		if segments, kept := len(u.keys(store, bucket.KindLog))-before, u.objects.log.maxKept.Load(); segments < 3 || kept != 8<<20 {
+		u.wait(3 * replicator.ShipInterval)
+		if segments, kept := len(u.keys(store, bucket.KindLog))-before, u.shipper.MaxKept.Load(); segments < 3 || kept != 8<<20 {
 			t.Errorf("10 MB were uploaded in %d segments, and %d bytes can be kept", segments, kept)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -31,17 +32,17 @@ func TestSecondOwnerLeavesTheStoreUnchanged(t *testing.T) {
 			u.must(err)
 			return c
 		}},
-		"another directory ID": {reasonNewOwner, func(u *uploader) *uploader {
+		"another directory ID": {replicator.ReasonNewOwner, func(u *uploader) *uploader {
 			c := u.copyDisk()
 			u.must(c.fs.Remove("/data/" + datadir.OwnerName))
 			return c
 		}},
-		"outdated copy": {reasonForeign, func(u *uploader) *uploader {
+		"outdated copy": {replicator.ReasonForeign, func(u *uploader) *uploader {
 			c := u.copyDisk()
 			u.write(2)
 			return c
 		}},
-		"lost end of the WAL": {reasonLostWAL, func(u *uploader) *uploader {
+		"lost end of the WAL": {replicator.ReasonLostWAL, func(u *uploader) *uploader {
 			c := u.copyDisk()
 			u.write(2)
 			u.must(u.SyncObjects(u.t.Context()))
@@ -64,7 +65,7 @@ func TestSecondOwnerLeavesTheStoreUnchanged(t *testing.T) {
 				for value := 10; value < 15; value++ { // It overtakes the original's log.
 					second.write(value)
 				}
-				second.wait(nodeAbsence + claimInterval)
+				second.wait(replicator.NodeAbsence + replicator.ClaimInterval)
 				if own := second.expectCurrent(); own == store || second.ObjectStatus().Reason != c.reason {
 					t.Errorf("the second owner has the status %+v; the original's store is %s", second.ObjectStatus(), store)
 				}
@@ -103,12 +104,12 @@ func TestRacingCopiesNeverMixTheirLogs(t *testing.T) {
 				}
 				return objstoretest.Fault{}
 			})
-			u.must(u.objects.log.ship(t.Context(), true))
+			u.must(u.shipper.Ship(t.Context(), true))
 			u.store.Inject(nil)
 			reached = requests > step
 			u.write(5)
 			c.write(6)
-			u.wait(2 * shipInterval)
+			u.wait(2 * replicator.ShipInterval)
 			if u.expectCurrent() == c.expectCurrent() {
 				t.Fatalf("step %d: both use one store", step)
 			}
@@ -133,12 +134,12 @@ func TestIdleOriginalExposesACopy(t *testing.T) {
 		u := &uploader{t: t, fs: vfs.NewMem(), store: objstoretest.NewMem(time.Now), adjust: func(o *Options) { o.Objects.BackupKeep = 0 }}
 		u.open()
 		u.wait(5 * time.Second)
-		store, c := u.owner.storeID(), u.copyDisk()
+		store, c := u.replicator.Owner.StoreID(), u.copyDisk()
 		c.adjust = u.adjust
 		c.open()
-		u.wait(2*claimInterval + time.Minute)
+		u.wait(2*replicator.ClaimInterval + time.Minute)
 		for _, x := range []*uploader{u, c} {
-			if id, err := x.owner.confirm(t.Context()); err != nil || id == store || x.ObjectStatus().Previous != store {
+			if id, err := x.replicator.Owner.Confirm(t.Context()); err != nil || id == store || x.ObjectStatus().Previous != store {
 				t.Errorf("confirm returned %q, %v; status %+v", id, err, x.ObjectStatus())
 			}
 		}
@@ -153,8 +154,8 @@ func TestAnotherBucketGetsAFullBackup(t *testing.T) {
 		for _, o := range u.store.Objects("") {
 			u.must(u.store.Delete(t.Context(), o.Key))
 		}
-		u.wait(claimInterval + time.Minute)
-		if u.expectCurrent(); u.ObjectStatus().Reason != reasonMissing {
+		u.wait(replicator.ClaimInterval + time.Minute)
+		if u.expectCurrent(); u.ObjectStatus().Reason != replicator.ReasonMissing {
 			t.Errorf("status: %+v", u.ObjectStatus())
 		}
 		u.must(u.Close())
@@ -173,7 +174,7 @@ func TestNoBackupYet(t *testing.T) {
 		if st := u.ObjectStatus(); st.Restorable || st.RecoveryPointAge != 10*time.Minute || !errors.Is(st.Err, objstore.ErrDenied) {
 			t.Errorf("status: %+v", st)
 		}
-		if _, err := u.owner.confirm(t.Context()); !errors.Is(err, objstore.ErrDenied) {
+		if _, err := u.replicator.Owner.Confirm(t.Context()); !errors.Is(err, objstore.ErrDenied) {
 			t.Errorf("confirm returned %v", err)
 		}
 	})

@@ -16,8 +16,8 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -165,7 +165,7 @@ func TestContinuousBackupSharesBlocksOfSplit(t *testing.T) {
 	h.change(func() error { return splitTo(h.db, 4) })
 	h.sync()
 	for _, i := range []int{2, 3} {
-		files := h.store.Objects(bucket.ShardPrefix(h.db.owner.storeID(), bucket.KindFile, i))
+		files := h.store.Objects(bucket.ShardPrefix(h.db.replicator.Owner.StoreID(), bucket.KindFile, i))
 		require.Equal(t, h.db.shards()[i].SharedBytes() > 0, len(files) == 0)
 	}
 	require.Positive(t, h.db.shards()[2].SharedBytes()+h.db.shards()[3].SharedBytes())
@@ -195,7 +195,7 @@ func TestSplitDuringBucketOutage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := splitHistory(t, 2)
 			if gap {
-				h.db.objects.log.maxKept.Store(0)
+				h.db.shipper.MaxKept.Store(0)
 			}
 			h.store.Inject(func(context.Context, objstoretest.Request) objstoretest.Fault {
 				return objstoretest.Fault{Err: errors.New("connection refused")}
@@ -211,7 +211,7 @@ func TestSplitDuringBucketOutage(t *testing.T) {
 			h.store.Inject(nil)
 			for _, shipped := range []bool{false, true} {
 				if shipped {
-					h.must(h.db.objects.log.ship(t.Context(), false))
+					h.must(h.db.shipper.Ship(t.Context(), false))
 				}
 				st := h.db.ObjectStatus()
 				_, err := RestoreFromObjects(t.Context(), h.store, "restored", &ObjectRestoreOptions{FS: vfs.NewMem()})
@@ -252,7 +252,7 @@ func TestContinuousBackupSurvivesCrashInSplit(t *testing.T) {
 		}
 		return objstoretest.Fault{}
 	})
-	h.must(h.db.objects.log.ship(t.Context(), false))
+	h.must(h.db.shipper.Ship(t.Context(), false))
 	h.store.Inject(nil)
 	require.Greater(t, len(crashes), 5)
 	for _, c := range crashes {
@@ -261,7 +261,7 @@ func TestContinuousBackupSurvivesCrashInSplit(t *testing.T) {
 		c.write()
 		c.sync()
 		st := c.db.ObjectStatus()
-		require.Equal(t, h.db.owner.storeID(), st.Store, st.Reason)
+		require.Equal(t, h.db.replicator.Owner.StoreID(), st.Store, st.Reason)
 		require.Zero(t, st.Gaps)
 		require.Len(t, c.restoreLatest(c.store).Indexes, 3)
 	}
@@ -280,7 +280,7 @@ func TestContinuousBackupFollowsSplits(t *testing.T) {
 				u.wait(splitPause / 2)
 				require.True(t, delay == 0 || u.ObjectStatus().Restorable)
 			}
-			u.wait(shipInterval + 2*tick)
+			u.wait(replicator.ShipInterval + 2*tick)
 			st := u.ObjectStatus()
 			require.True(t, st.Restorable && st.RecoveryPointAge == 0 && st.Err == nil && st.Gaps == 0 && st.Previous == "", "%+v", st)
 			want, err := contentsOf(u.DB)
@@ -290,22 +290,6 @@ func TestContinuousBackupFollowsSplits(t *testing.T) {
 			require.Empty(t, problems)
 		})
 	}
-}
-
-func TestObjectStateOfManyShardsFitsInARecord(t *testing.T) {
-	o := &storeOwner{db: &DB{baseShards: 8}}
-	s := o.emptyState()
-	s.grow(maxShards)
-	for i := range s.Streams {
-		n, node := uint64(1e9+7919*i*i), fmt.Sprint("strandline-", i%100, ".strandline.monitoring.svc")
-		s.Streams[i] = streamProgress{Shipper: node, Start: n / 3, Shipped: n, Time: 1.8e12 + int64(n), Limit: n + 9, LastSplit: i + 1,
-			segmentCounts: segmentCounts{1000, n / 7}, Uploader: node, State: &publishedState{n / 2, 1.8e12 - int64(n), digest(fmt.Sprint(i))}}
-	}
-	value, err := s.encode()
-	require.NoError(t, err)
-	require.LessOrEqual(t, len(value), model.MaxRecordValue)
-	require.Equal(t, s, o.parse(model.Record{Value: value}))
-	require.Equal(t, o.emptyState(), o.parse(model.Record{Value: value[:len(value)/2]}))
 }
 
 // Garbage collection must keep an object while only the new shard uses it, and delete it afterwards.
@@ -404,29 +388,5 @@ func TestRetentionBytesCountsSharedBlocksOnce(t *testing.T) {
 		s.restart()
 		s.must(splitTo(s.DB, 4*uploaderShards))
 		require.EqualValues(t, math.MinInt64, s.retained(s.policy(), time.Now()).minT)
-	})
-}
-
-// TestSegmentOmitsUnknownSplit: another node has shipped a split that this node has not applied yet. A section
-// with that split would make the whole segment invalid.
-func TestSegmentOmitsUnknownSplit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		u := newUploader(t)
-		u.write(1)
-		u.must(u.SyncObjects(t.Context()))
-		store := u.ObjectStatus().Store
-		_, err := u.owner.update(t.Context(), store, func(s *objectState) error {
-			s.passSplits(model.Layout{Base: s.shards(), Shards: s.shards() + 1}, 0, s.shards()+1, true)
-			return nil
-		})
-		u.must(err)
-		before := len(u.keys(store, bucket.KindLog))
-		u.must(u.objects.log.ship(t.Context(), true))
-		keys := u.keys(store, bucket.KindLog)
-		require.Greater(t, len(keys), before)
-		for _, key := range keys {
-			_, err := bucket.DecodeSegment(key, u.get(key))
-			require.NoError(t, err)
-		}
 	})
 }

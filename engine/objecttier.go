@@ -259,7 +259,7 @@ func (t *objectTier) sealDue(ctx context.Context, i int) error {
 // those that are certain to be sealed anyway. They must be copied, because another copy of the data
 // directory may own that ID, and would delete them according to its own retention and deletes.
 func (t *objectTier) foreignWindows(ctx context.Context, i int, due []shard.DueSeal) (foreign []shard.DueSeal, err error) {
-	if t.db.owner == nil || t.db.owner.storeID() == "" {
+	if t.db.replicator == nil || t.db.replicator.Owner.StoreID() == "" {
 		return nil, nil
 	}
 	for _, s := range t.db.shards()[i].Seals() {
@@ -278,14 +278,14 @@ func (t *objectTier) foreignWindows(ctx context.Context, i int, due []shard.DueS
 // foreign reports whether an object is not known to be under the current store ID.
 func (t *objectTier) foreign(key string) bool {
 	k, _ := bucket.ParseKey(key)
-	return t.db.owner != nil && k.Store != t.db.owner.storeID()
+	return t.db.replicator != nil && k.Store != t.db.replicator.Owner.StoreID()
 }
 
 // seal seals a window, uploads it, and adopts the object. After a failure, it removes the seal, so that
 // compactions and purges do not wait for the store.
 func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 	db := t.db
-	if db.caps.tier == nil || db.owner == nil {
+	if db.caps.tier == nil || db.replicator == nil {
 		return fmt.Errorf("%w: the Committer does not support the object-store tier", model.ErrUnavailable)
 	}
 	if err := db.requireLevel(ctx, LevelObjects); err != nil {
@@ -296,7 +296,7 @@ func (t *objectTier) seal(ctx context.Context, i int, w model.TimeRange) error {
 			return err
 		}
 	}
-	store, err := db.owner.confirm(ctx)
+	store, err := db.replicator.Owner.Confirm(ctx)
 	if err != nil {
 		return err
 	}

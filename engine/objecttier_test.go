@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -307,11 +308,11 @@ func TestCopiedDirectoryCopiesTheOriginalsObjects(t *testing.T) {
 		keys := original.tierKeys()
 		c := &tierServer{uploader: original.copyDisk(), start: original.start, want: original.want}
 		c.adjust = original.adjust
-		original.wait(claimInterval)
+		original.wait(replicator.ClaimInterval)
 		c.open()
 		c.must(c.verify())
 		c.awaitTiered()
-		added := slices.DeleteFunc(c.tierKeys(), func(key string) bool { return strings.HasPrefix(key, original.owner.storeID()) })
+		added := slices.DeleteFunc(c.tierKeys(), func(key string) bool { return strings.HasPrefix(key, original.replicator.Owner.StoreID()) })
 		if len(added) != len(keys) || len(c.tierKeys()) != 2*len(keys) || c.Stats().Tier.Foreign > 0 {
 			t.Errorf("the original has %v, and the copy has added %v and reports %+v", keys, added, c.Stats().Tier)
 		}

@@ -47,7 +47,11 @@ func (t *objectTier) status(st *Stats) TierStatus {
 	o := st.Objects
 	out := TierStatus{Blocks: o.Blocks, Bytes: o.Bytes, Windows: o.Windows, Pending: o.Pending, Failures: t.failures.Load(),
 		Downloading: t.db.opts.Objects.TierAfter == 0 && t.db.bucket != nil && o.Windows+o.Blocks > 0,
-		Replaced:    t.replaced.Load(), Garbage: t.db.garbageStatus()}
+		Replaced:    t.replaced.Load()}
+	if r := t.db.replicator; r != nil {
+		out.Garbage.Held, _ = r.Garbage()
+		out.Garbage.DeletedObjects, out.Garbage.DeletedBytes = r.Collector.DeletedObjects.Load(), r.Collector.DeletedBytes.Load()
+	}
 	for _, o := range t.objects() {
 		if t.foreign(o.Key) {
 			out.Foreign++

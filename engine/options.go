@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -154,7 +155,7 @@ func (o *Options) EnsureDefaults() {
 	def(&o.PieceSeries, 8192)
 	def(&o.MinFreeBytes, 256<<20)
 	def(&o.Objects.CacheBytes, 1<<30)
-	def(&o.Objects.BackupMemoryBytes, 2*maxKeptBytes)
+	def(&o.Objects.BackupMemoryBytes, 2*replicator.MaxKeptBytes)
 }
 
 func def[T int | int64 | time.Duration](v *T, d T) {

@@ -126,7 +126,7 @@ type (
 func (r *Replica) Apply(index uint64, payload []byte) ([]Result, error) {
 	results, err := r.s.Apply(index, payload)
 	if err == nil {
-		r.db.objects.log.noteApplied(wal.Entry{Stream: r.id, Index: index, Data: payload})
+		r.db.shipper.NoteApplied(wal.Entry{Stream: r.id, Index: index, Data: payload})
 	}
 	return results, err
 }
@@ -173,7 +173,7 @@ func (r *Replica) Install(ctx context.Context, data []byte, m Mark, fetch shard.
 	if err := r.s.Install(ctx, data, m, fetch); err != nil {
 		return err
 	}
-	r.db.objects.log.noteReached(int(r.id), m.Applied)
+	r.db.shipper.NoteReached(int(r.id), m.Applied)
 	return r.db.log.Reset(r.id, m.Applied)
 }
 

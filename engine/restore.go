@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -141,7 +142,7 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 func restoreMeta(fsys vfs.FS, dir string, image *MetaImage) error {
 	// A grace period that ended before the backup must not let retention delete the restored data immediately.
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
-		return strings.HasPrefix(r.Key, noticeRecords) || strings.HasPrefix(r.Key, objectRecords)
+		return strings.HasPrefix(r.Key, noticeRecords) || strings.HasPrefix(r.Key, replicator.RecordPrefix)
 	})
 	m, err := openMeta(fsys, dir)
 	if err != nil {

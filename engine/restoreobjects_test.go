@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/header"
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -190,7 +191,7 @@ func (h *history) work(n int) {
 
 // keys returns the keys of one kind, in order.
 func (h *history) keys(kind bucket.Kind) (keys []string) {
-	for _, o := range h.store.Objects(bucket.Prefix(h.db.owner.storeID(), kind)) {
+	for _, o := range h.store.Objects(bucket.Prefix(h.db.replicator.Owner.StoreID(), kind)) {
 		keys = append(keys, o.Key)
 	}
 	return keys
@@ -236,7 +237,7 @@ func contentsOf(db *DB) (contents, error) {
 		}
 	}
 	for _, r := range db.Records("") {
-		if r.Key != policyKey && (db.owner == nil || isBackedUp(r.Key)) {
+		if r.Key != policyKey && (db.replicator == nil || replicator.IsBackedUp(r.Key)) {
 			got.records[r.Key] = string(r.Value)
 		}
 	}
@@ -457,7 +458,7 @@ func TestRestoreReportsRecoverableRanges(t *testing.T) {
 	rejects(h.store, first.To.Add(time.Millisecond), "outside", first.String())
 
 	withoutShard := h.store.Clone()
-	for _, o := range h.store.Objects(bucket.ShardPrefix(h.db.owner.storeID(), bucket.KindState, 1)) {
+	for _, o := range h.store.Objects(bucket.ShardPrefix(h.db.replicator.Owner.StoreID(), bucket.KindState, 1)) {
 		h.must(withoutShard.Delete(t.Context(), o.Key))
 	}
 	rejects(withoutShard, time.Time{}, "shard 1 of 2 is missing")
@@ -490,7 +491,7 @@ func TestRestoredStoreIsIndependent(t *testing.T) {
 	if _, err := RestoreFromObjects(t.Context(), h.store, "data", &ObjectRestoreOptions{FS: h.fs}); !errors.Is(err, ErrNotEmpty) {
 		t.Fatal(err)
 	}
-	original, then := h.db.owner.storeID(), h.now.clone()
+	original, then := h.db.replicator.Owner.StoreID(), h.now.clone()
 	h.must(h.db.Close())
 	objects := h.store.Objects(original)
 	h.opts.FS = vfs.NewMem()
@@ -498,7 +499,7 @@ func TestRestoredStoreIsIndependent(t *testing.T) {
 	h.must(err)
 	h.open()
 	h.work(10)
-	restored := h.db.owner.storeID()
+	restored := h.db.replicator.Owner.StoreID()
 	if restored == original || !slices.Equal(h.store.Objects(original), objects) {
 		t.Fatal("the restored directory uses the original's store ID")
 	}

@@ -74,7 +74,7 @@ func TestRestoreAllowMissing(t *testing.T) {
 		}
 	}
 	withoutShard := h.store.Clone()
-	for _, o := range h.store.Objects(bucket.ShardPrefix(h.db.owner.storeID(), bucket.KindState, 1)) {
+	for _, o := range h.store.Objects(bucket.ShardPrefix(h.db.replicator.Owner.StoreID(), bucket.KindState, 1)) {
 		h.must(withoutShard.Delete(t.Context(), o.Key))
 	}
 	require.Contains(t, h.checkPartial(withoutShard, pastPoint{contents: h.now})[0].String(), "shard 1: writes and deletes made up to")

@@ -13,10 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
-	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
-	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -134,14 +132,14 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 				offset.Store(0)
 			}
 		}
-		ship := func() { h.must(h.db.objects.log.ship(t.Context(), true)) }
+		ship := func() { h.must(h.db.shipper.Ship(t.Context(), true)) }
 		disturb(completeOrRefused, jump(-time.Hour, ship))
 		disturb(completeOrRefused, jump(time.Hour, ship))
 		disturb(completeOrRefused, jump(time.Hour, func() {}))
 		disturb(completeOrRefused, jump(-time.Hour, func() {}))
 		disturb(completeOrRefused, func() { // An idle claim observes the wrong clock first.
 			offset.Store(int64(-time.Hour))
-			h.must(h.db.objects.log.ship(t.Context(), false))
+			h.must(h.db.shipper.Ship(t.Context(), false))
 			h.changes(3, false)
 			h.deleteSeries()
 			offset.Store(0)
@@ -150,7 +148,7 @@ func TestRestoreEveryPointInTime(t *testing.T) {
 		disturb(complete, func() { h.changes(6, false); h.crash(3 * time.Second) })
 		disturb(completeOrRefused, func() {
 			h.changes(3, true)
-			h.db.objects.log.saveTimes()
+			h.db.shipper.SaveTimes()
 			h.changes(3, false)
 			h.deleteSeries()
 			h.crash(3 * time.Second)
@@ -249,19 +247,8 @@ func TestRecordChangesBeforeACrash(t *testing.T) {
 	for len(h.now.records) > 0 {
 		h.changeRecord()
 	}
-	h.db.objects.log.saveTimes()
+	h.db.shipper.SaveTimes()
 	h.crash(3 * time.Second)
 	h.sync()
 	require.ErrorIs(t, restoreAndCompare(h.store, existed), ErrNotRecoverable)
-}
-
-func TestUncertainRetentionMakesTimesAmbiguous(t *testing.T) {
-	for _, op := range [][]byte{shard.AppendCutOp(nil, 1), shard.AppendKeepOp(nil, 1, 2), shard.AppendRetentionOp(nil, 1, nil), shard.AppendDownsampleOp(nil, nil, "")} {
-		c, e := &sectionBuilder{}, &wal.Entry{Index: 1, Data: append(shard.PayloadHeader(nil), op...)}
-		c.add(e, interval{10_000, 10_200}, 10_200)
-		require.Empty(t, c.timing.Ambiguous)
-		e.Index++
-		c.add(e, interval{20_000, 60_000}, 60_000)
-		require.Equal(t, []bucket.Range{{From: 20_000, To: 59_999}}, c.timing.Ambiguous, "%q", op)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -19,7 +20,7 @@ var ErrBadSplit = errors.New("invalid number of shards")
 
 const (
 	// splitRecord is the key of the splitPlan. Like the cluster map, it is not part of a backup.
-	splitRecord = clusterRecords + "split"
+	splitRecord = replicator.ClusterPrefix + "split"
 	// splitPause is the time between two splits, in which writes catch up. It also applies after a failure.
 	splitPause = 200 * time.Millisecond
 )
@@ -156,7 +157,7 @@ func (db *DB) repeatLostSplits() (err error) {
 
 // runSplits is the goroutine that proposes the splits of the shards that this node leads.
 func (db *DB) runSplits(ctx context.Context) {
-	changed, stop := db.meta.watch(clusterRecords)
+	changed, stop := db.meta.watch(replicator.ClusterPrefix)
 	defer stop()
 	for {
 		pending, err := db.splitNext(ctx)
@@ -292,6 +293,6 @@ func (r *Replica) Split(ctx context.Context, payload []byte, at Mark, fork bool)
 	if forked {
 		applied = append(applied, wal.Entry{Stream: wal.StreamID(p.Child()), Index: at.Applied})
 	}
-	r.db.objects.log.noteApplied(applied...)
+	r.db.shipper.NoteApplied(applied...)
 	return nil
 }

@@ -239,35 +239,35 @@ func (x *oldSamples) rollBack(snapshot *vfs.MemFS) {
 	x.must(x.db.Close())
 	x.fs, x.opts.FS = snapshot, snapshot
 	x.open()
-	_, err := x.db.owner.confirm(x.t.Context())
+	_, err := x.db.replicator.Owner.Confirm(x.t.Context())
 	x.must(err)
 }
 
 // TestRestoreTierFromTwoStores loses a server that has copied only one shard to its new store ID.
 func TestRestoreTierFromTwoStores(t *testing.T) {
 	x := newOldSamples(t, 1, 2)
-	old, snapshot := x.db.owner.storeID(), x.fs.CrashClone(x.rng, 0)
-	_, err := x.db.owner.confirm(t.Context())
+	old, snapshot := x.db.replicator.Owner.StoreID(), x.fs.CrashClone(x.rng, 0)
+	_, err := x.db.replicator.Owner.Confirm(t.Context())
 	require.NoError(t, err)
 	x.rollBack(snapshot)
 	x.must(x.db.tier.maintain(t.Context(), 0))
 	_, err = RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: vfs.NewMem()})
 	require.ErrorIs(t, err, ErrAmbiguousBackup)
-	r := restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{x.db.owner.storeID(), old}}, x.now)
+	r := restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{x.db.replicator.Owner.StoreID(), old}}, x.now)
 	require.Len(t, r.Windows[0].Objects, 2)
-	_, err = RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: vfs.NewMem(), StoreIDs: []string{x.db.owner.storeID()}})
+	_, err = RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: vfs.NewMem(), StoreIDs: []string{x.db.replicator.Owner.StoreID()}})
 	require.ErrorIs(t, err, ErrUnreadableObject)
 }
 
 // The only shard has copied one of its two windows, so each window of the new store is complete.
 func TestRestoreTierFromPartlyCopiedStore(t *testing.T) {
 	x := newOldSamples(t, 1, 1)
-	old, snapshot := x.db.owner.storeID(), x.fs.CrashClone(x.rng, 0)
-	_, err := x.db.owner.confirm(t.Context())
+	old, snapshot := x.db.replicator.Owner.StoreID(), x.fs.CrashClone(x.rng, 0)
+	_, err := x.db.replicator.Owner.Confirm(t.Context())
 	require.NoError(t, err)
 	x.rollBack(snapshot)
 	x.moveToTier()
-	id := x.db.owner.storeID()
+	id := x.db.replicator.Owner.StoreID()
 	restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{id}}, x.now)
 
 	x.must(x.store.Delete(t.Context(), x.keys(bucket.KindTier)[1]))
@@ -281,7 +281,7 @@ func TestRestoreTierFromPartlyCopiedStore(t *testing.T) {
 func TestRestoreTierFromStoresWithDifferentShardCounts(t *testing.T) {
 	for _, shards := range [][2]int{{3, 2}, {2, 3}, {4, 1}} {
 		newer, older := newOldSamples(t, 1, shards[0]), newOldSamples(t, 1, shards[1])
-		ids := []string{newer.db.owner.storeID(), older.db.owner.storeID()}
+		ids := []string{newer.db.replicator.Owner.StoreID(), older.db.replicator.Owner.StoreID()}
 		for _, from := range []*objstoretest.Mem{newer.store, newer.withoutOrigins()} {
 			for _, store := range []*objstoretest.Mem{older.store.Clone(), older.withoutOrigins()} {
 				for _, o := range from.Objects(bucket.ShardPrefix(ids[0], bucket.KindTier, 0)) {
@@ -298,7 +298,7 @@ func TestRestoreTierFromStoresWithDifferentShardCounts(t *testing.T) {
 func TestRestoreTierDetectsMissingShards(t *testing.T) {
 	x := newOldSamples(t, 1, 3)
 	x.must(splitTo(x.db, 4))
-	replaced := x.store.Objects(bucket.ShardPrefix(x.db.owner.storeID(), bucket.KindTier, 0))
+	replaced := x.store.Objects(bucket.ShardPrefix(x.db.replicator.Owner.StoreID(), bucket.KindTier, 0))
 	x.moveToTier()
 	for _, o := range replaced {
 		x.must(x.store.Delete(t.Context(), o.Key))
@@ -421,7 +421,7 @@ func TestSnapshotKeepsAMissingObjectWithoutSuccessor(t *testing.T) {
 	old := x.keys(bucket.KindTier)
 	x.deleteGroup(1)
 	snapshot, saved := x.fs.CrashClone(x.rng, 0), x.store.Clone()
-	_, err := x.db.owner.confirm(t.Context())
+	_, err := x.db.replicator.Owner.Confirm(t.Context())
 	require.NoError(t, err)
 	lost := x.keys(bucket.KindTier)[len(old)]
 	x.must(x.store.Delete(t.Context(), lost))

@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"cmp"
@@ -57,7 +57,7 @@ type keptEntries struct {
 // changes of the metadata. It is safe for concurrent use.
 type shipStream struct {
 	maxMarks int
-	wait     shipWait // guarded by logShipper.mu
+	wait     shipWait // guarded by Shipper.mu
 	// lateDelete is the index of the last delete that this replica applied while it was behind.
 	lateDelete atomic.Uint64
 

@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"context"
@@ -28,7 +28,10 @@ const (
 // stateUploader uploads the manifests and files of shards. Replicas have different files, so each shard keeps
 // its uploader for as long as possible, regardless of leadership.
 type stateUploader struct {
-	db        *DB
+	env       *Env
+	owner     *Owner
+	log       *Shipper
+	audit     *backupAuditor
 	uploading timing.Mutex // guards the following fields
 	shards    []shardUploads
 	nodes     map[string]seenNode
@@ -47,38 +50,32 @@ type seenNode struct {
 	since time.Time
 }
 
-func newStateUploader(db *DB) *stateUploader {
-	u := &stateUploader{db: db, uploading: make(timing.Mutex, 1), nodes: map[string]seenNode{}}
-	u.grow()
-	return u
-}
-
 // grow adds the shards that the uploader does not know yet.
 func (u *stateUploader) grow() {
-	for len(u.shards) < len(u.db.shards()) {
-		u.shards = append(u.shards, shardUploads{held: u.db.opts.Clock.Now()})
+	for len(u.shards) < len(u.env.Shards.All()) {
+		u.shards = append(u.shards, shardUploads{held: u.env.Clock.Now()})
 	}
 }
 
 // takes reports whether this node is the uploader of a shard that it holds, or should become it.
 func (u *stateUploader) takes(s *objectState, i int) bool {
 	name := s.stream(i).Uploader
-	if name == "" || name == u.db.owner.node() {
+	if name == "" || name == u.owner.node() {
 		return true
 	}
 	if seen, ok := u.nodes[name]; !ok || seen.claim != s.Nodes[name].Confirmed {
-		u.nodes[name] = seenNode{s.Nodes[name].Confirmed, u.db.opts.Clock.Now()}
+		u.nodes[name] = seenNode{s.Nodes[name].Confirmed, u.env.Clock.Now()}
 	}
-	return timing.Elapsed(u.db.opts.Clock, u.nodes[name].since, s.stream(i).uploaderTimeout())
+	return u.env.elapsed(u.nodes[name].since, s.stream(i).uploaderTimeout())
 }
 
 // uploaderTimeout is how long an uploader can be absent before it is replaced. Its successor must upload all
-// blocks again, which is worth avoiding only while the shard can be restored. An idle node claims every claimInterval.
+// blocks again, which is worth avoiding only while the shard can be restored. An idle node claims every ClaimInterval.
 func (p *streamProgress) uploaderTimeout() time.Duration {
 	if p.complete() {
-		return nodeAbsence
+		return NodeAbsence
 	}
-	return claimInterval + 2*claimTimeout
+	return ClaimInterval + 2*ClaimTimeout
 }
 
 // uploadDue uploads the states that are due. With now, it does not wait for stateInterval.
@@ -98,38 +95,38 @@ func (u *stateUploader) uploadDue(ctx context.Context, now bool) (err error) {
 }
 
 func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error {
-	db, own, state := u.db, &u.shards[i], u.db.owner.current()
-	p, me := state.stream(i), db.owner.node()
-	if !db.owner.holds(i) {
-		if p.Uploader != me || !timing.Elapsed(db.opts.Clock, own.held, p.uploaderTimeout()) {
+	env, own, state := u.env, &u.shards[i], u.owner.current()
+	p, me := state.stream(i), u.owner.node()
+	if !u.owner.holds(i) {
+		if p.Uploader != me || !env.elapsed(own.held, p.uploaderTimeout()) {
 			return nil
 		}
 		return u.assign(ctx, state.Store, i, me, "")
 	}
-	own.held = db.opts.Clock.Now()
+	own.held = env.Clock.Now()
 	// Files are uploaded only to a store that this process has claimed, once the start of the chain is known.
-	if last := db.owner.verified.Load(); last == nil || last.key.Store != state.Store || p.Shipper == "" || !u.takes(state, i) {
+	if last := u.owner.verified.Load(); last == nil || last.key.Store != state.Store || p.Shipper == "" || !u.takes(state, i) {
 		return nil
 	}
 	if p.Uploader != me {
-		if err := u.assign(ctx, state.Store, i, p.Uploader, me); err != nil || db.owner.current().stream(i).Uploader != me {
+		if err := u.assign(ctx, state.Store, i, p.Uploader, me); err != nil || u.owner.current().stream(i).Uploader != me {
 			return err
 		}
-	} else if p.complete() && !now && !timing.Elapsed(db.opts.Clock, own.checked, stateInterval) {
+	} else if p.complete() && !now && !env.elapsed(own.checked, stateInterval) {
 		return nil
 	}
 	if p.complete() && u.awaitsRewrite(i) {
 		return nil
 	}
-	m := db.shards()[i].Manifest()
-	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && timing.Elapsed(db.opts.Clock, time.UnixMilli(p.State.Time), idleStateInterval) {
+	m := env.Shards.All()[i].Manifest()
+	if !p.complete() || p.State.Blocks != blocksDigest(&m) || p.State.Index < m.Applied && env.elapsed(time.UnixMilli(p.State.Time), idleStateInterval) {
 		if err := u.upload(ctx, state.Store, i, p); errors.Is(err, errSplitNotShipped) {
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	own.checked, own.sums = db.opts.Clock.Now(), nil
+	own.checked, own.sums = env.Clock.Now(), nil
 	return nil
 }
 
@@ -137,19 +134,19 @@ func (u *stateUploader) uploadIfDue(ctx context.Context, i int, now bool) error 
 // bucket has those under the parent, and compaction soon replaces them. If not, the wait ends after a day.
 func (u *stateUploader) awaitsRewrite(i int) bool {
 	own := &u.shards[i]
-	if i < u.db.baseShards || u.db.shards()[i].SharedBytes() == 0 {
+	if i < u.env.Shards.Layout().Base || u.env.Shards.All()[i].SharedBytes() == 0 {
 		own.shared = time.Time{}
 		return false
 	}
 	if own.shared.IsZero() {
-		own.shared = u.db.opts.Clock.Now()
+		own.shared = u.env.Clock.Now()
 	}
-	return !timing.Elapsed(u.db.opts.Clock, own.shared, idleStateInterval)
+	return !u.env.elapsed(own.shared, idleStateInterval)
 }
 
 // assign changes the uploader of a shard, unless another node has done so first.
 func (u *stateUploader) assign(ctx context.Context, store string, i int, from, to string) error {
-	_, err := u.db.owner.update(ctx, store, func(s *objectState) error {
+	_, err := u.owner.update(ctx, store, func(s *objectState) error {
 		if s.stream(i).Uploader != from {
 			return errUnchanged
 		}
@@ -179,8 +176,8 @@ var errSplitNotShipped = errors.New("the log of the shard has not been uploaded 
 
 // upload writes a new state of shard i, after the files that the bucket lacks.
 func (u *stateUploader) upload(ctx context.Context, store string, i int, p *streamProgress) (err error) {
-	db := u.db
-	if db.shards()[i].Partition().LastSplit() > p.LastSplit {
+	env := u.env
+	if env.Shards.All()[i].Partition().LastSplit() > p.LastSplit {
 		return errSplitNotShipped
 	}
 	newest, err := u.newestState(ctx, store, i)
@@ -196,8 +193,8 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 		return err
 	}
 	defer func() { err = errors.Join(err, offer.Release()) }()
-	state := &bucket.State{Format: db.bucketFormat(), Node: db.owner.node(), Replaces: files.unusable, Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
-		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: db.objects.log.now(), ID: bucket.NewID()}}
+	state := &bucket.State{Format: env.bucketFormat(), Node: u.owner.node(), Replaces: files.unusable, Key: bucket.Key{Store: store, Kind: bucket.KindState, Shard: i,
+		Seq: newest.Seq + 1, Index: offer.Manifest.Applied, Time: u.log.now(), ID: bucket.NewID()}}
 	if state.LastSplit = offer.Manifest.Partition.LastSplit(); state.LastSplit > p.LastSplit {
 		return errSplitNotShipped
 	}
@@ -215,22 +212,22 @@ func (u *stateUploader) upload(ctx context.Context, store string, i int, p *stre
 		state.Files = append(state.Files, file)
 	}
 	if !p.complete() {
-		if err := db.objects.audit.checkNewChain(ctx, state.Key, &offer.Manifest); err != nil {
+		if err := u.audit.checkNewChain(ctx, state.Key, &offer.Manifest); err != nil {
 			return err
 		}
 	}
 	if err := u.publish(ctx, state, blocksDigest(&offer.Manifest)); err != nil {
 		return err
 	}
-	db.opts.Logger.Info("uploaded a shard to the object store", "shard", i, "index", state.Key.Index, "files", len(state.Files), "uploaded_bytes", files.uploaded)
+	env.Logger.Info("uploaded a shard to the object store", "shard", i, "index", state.Key.Index, "files", len(state.Files), "uploaded_bytes", files.uploaded)
 	return nil
 }
 
 // offer pins the shard's files, at an index from which the shipped log continues.
 func (u *stateUploader) offer(ctx context.Context, i int, p *streamProgress) (offer *shard.Offer, err error) {
-	s := u.db.shards()[i]
+	s := u.env.Shards.All()[i]
 	if s.Manifest().Applied < p.Start {
-		err = u.db.flushShard(ctx, i)
+		err = u.env.Shards.Flush(ctx, i)
 	} else if !p.complete() {
 		err = s.Await(ctx)
 	}
@@ -240,7 +237,7 @@ func (u *stateUploader) offer(ctx context.Context, i int, p *streamProgress) (of
 	if err != nil {
 		return nil, err
 	}
-	if offer.Manifest.Applied < p.Start || !u.db.owner.holds(i) {
+	if offer.Manifest.Applied < p.Start || !u.owner.holds(i) {
 		return nil, errors.Join(fmt.Errorf("%w: this replica has not reached entry %d", model.ErrUnavailable, p.Start), offer.Release())
 	}
 	return offer, nil
@@ -249,7 +246,7 @@ func (u *stateUploader) offer(ctx context.Context, i int, p *streamProgress) (of
 // newestState returns the key of a state with the shard's highest generation, which is 0 if there is none.
 func (u *stateUploader) newestState(ctx context.Context, store string, i int) (bucket.Key, error) {
 	newest := bucket.Key{Store: store, Shard: i}
-	states, err := u.db.listObjects(ctx, bucket.ShardPrefix(store, bucket.KindState, i))
+	states, err := u.env.listObjects(ctx, bucket.ShardPrefix(store, bucket.KindState, i))
 	for key := range states {
 		if key.Seq > newest.Seq || key.Seq == newest.Seq && key.ID > newest.ID {
 			newest = key
@@ -273,11 +270,11 @@ type storedFiles struct {
 func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_ *storedFiles, err error) {
 	files := &storedFiles{next: bucket.Key{Store: newest.Store, Kind: bucket.KindFile, Shard: newest.Shard, Seq: newest.Seq + 1},
 		bySource: map[string]bucket.Key{}, bySum: map[string]bucket.Key{}, sizes: map[bucket.Key]int64{}}
-	listings, err := catalog.List(ctx, u.db.opts.Objects.Store, bucket.ShardPrefix(newest.Store, bucket.KindFile, newest.Shard))
+	listings, err := catalog.List(ctx, u.env.Store, bucket.ShardPrefix(newest.Store, bucket.KindFile, newest.Shard))
 	if err != nil {
 		return nil, err
 	}
-	corrupt := u.db.auditFinding(newest.Store, newest.Shard).Corrupt
+	corrupt := u.env.auditFinding(newest.Store, newest.Shard).Corrupt
 	for _, o := range listings[newest.Store] {
 		if !o.Archived && !slices.Contains(corrupt, o.Key) {
 			files.sizes[o.Key] = o.Size
@@ -289,7 +286,7 @@ func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_
 	if newest.Seq == 0 {
 		return files, nil
 	}
-	state, err := u.readState(ctx, newest)
+	state, err := u.ReadState(ctx, newest)
 	if err != nil {
 		return nil, err
 	}
@@ -302,11 +299,11 @@ func (u *stateUploader) reusableFiles(ctx context.Context, newest bucket.Key) (_
 	return files, nil
 }
 
-// readState returns an empty state if the object is unusable, so that the backup continues without it.
-func (u *stateUploader) readState(ctx context.Context, key bucket.Key) (state *bucket.State, err error) {
+// ReadState returns an empty state if the object is unusable, so that the backup continues without it.
+func (u *stateUploader) ReadState(ctx context.Context, key bucket.Key) (state *bucket.State, err error) {
 	for range 2 { // Corruption in transit must not cause a full upload.
 		var b []byte
-		b, err = objstore.ReadAll(ctx, u.db.opts.Objects.Store, key.String(), bucket.MaxBytes)
+		b, err = objstore.ReadAll(ctx, u.env.Store, key.String(), bucket.MaxBytes)
 		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) {
 			break
 		}
@@ -317,14 +314,14 @@ func (u *stateUploader) readState(ctx context.Context, key bucket.Key) (state *b
 			return state, nil
 		}
 	}
-	u.db.opts.Logger.Warn("failed to read the previous backup of a shard; uploading all of its blocks again", "key", key.String(), "err", err)
+	u.env.Logger.Warn("failed to read the previous backup of a shard; uploading all of its blocks again", "key", key.String(), "err", err)
 	return &bucket.State{}, nil
 }
 
 // uploadFile uploads a file unless the bucket has it. It does not read a file that it recognizes.
 func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f shard.OfferedFile, stored *storedFiles) (bucket.File, error) {
 	own := &u.shards[stored.next.Shard]
-	file := bucket.File{Name: f.Name, Size: f.Size, Source: digest(u.db.claim.StoreID() + " " + f.Identity)}
+	file := bucket.File{Name: f.Name, Size: f.Size, Source: digest(u.env.Node.DirID() + " " + f.Identity)}
 	found := func(key bucket.Key, ok bool) bool {
 		size, usable := stored.sizes[key]
 		file.Key = key
@@ -359,15 +356,15 @@ func (u *stateUploader) uploadFile(ctx context.Context, offer *shard.Offer, f sh
 			file.Key.ID = sum
 		}
 		stored.uploaded += f.Size
-		return u.db.putObject(ctx, file.Key, r, f.Size)
+		return u.env.putObject(ctx, file.Key, r, f.Size)
 	})
 	return file, err
 }
 
 // publish writes a state whose files are in the bucket, if nothing has invalidated it during their upload.
 func (u *stateUploader) publish(ctx context.Context, state *bucket.State, blocks string) error {
-	db, key := u.db, state.Key
-	s, err := db.owner.claim(ctx, func(s *objectState) {
+	env, key := u.env, state.Key
+	s, err := u.owner.claim(ctx, func(s *objectState) {
 		s.stream(key.Shard).Limit = max(s.stream(key.Shard).Limit, key.Index)
 	})
 	if err != nil {
@@ -383,10 +380,10 @@ func (u *stateUploader) publish(ctx context.Context, state *bucket.State, blocks
 	if newest.Seq+1 != key.Seq || s.stream(key.Shard).Uploader != state.Node {
 		return fmt.Errorf("%w: another upload of the shard has superseded this one", model.ErrUnavailable)
 	}
-	if err := db.putEncoded(ctx, key, state.Encode); err != nil {
+	if err := env.putEncoded(ctx, key, state.Encode); err != nil {
 		return err
 	}
-	_, err = db.owner.update(ctx, key.Store, func(s *objectState) error {
+	_, err = u.owner.update(ctx, key.Store, func(s *objectState) error {
 		if p := s.stream(key.Shard); p.Uploader == state.Node {
 			if !p.complete() {
 				s.Chains++

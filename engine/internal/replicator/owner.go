@@ -1,8 +1,7 @@
-package engine
+package replicator
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,43 +11,29 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
-
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
-	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/wal"
 )
 
 const (
-	// objectRecords is the prefix of the records that describe the bucket. Backups omit them.
-	objectRecords  = "objects/"
-	objectStateKey = objectRecords + "state"
+	// RecordPrefix is the prefix of the records that describe the bucket. Backups omit them.
+	RecordPrefix   = "objects/"
+	objectStateKey = RecordPrefix + "state"
 	// compressedState precedes an objectState that is stored as an S2 block of at most maxStateBytes.
 	compressedState, maxStateBytes = "s2", 16 << 20
 
-	// claimInterval is how often an idle node verifies its access to the bucket and its ownership.
-	claimInterval = 10 * time.Minute
-	// nodeAbsence is how long a node can make no claim before it is considered to be gone.
-	nodeAbsence = 3 * claimInterval
-	// claimTimeout limits a claim, a change of the record, and the time that a listing makes no progress.
-	claimTimeout = 30 * time.Second
+	// ClaimInterval is how often an idle node verifies its access to the bucket and its ownership.
+	ClaimInterval = 10 * time.Minute
+	// NodeAbsence is how long a node can make no claim before it is considered to be gone.
+	NodeAbsence = 3 * ClaimInterval
+	// ClaimTimeout limits a claim, a change of the record, and the time that a listing makes no progress.
+	ClaimTimeout = 30 * time.Second
 	// keptSessions is the number of a node's sessions that are remembered even without a claim in the
 	// bucket, because a request can take effect after its process has ended.
 	keptSessions = 8
 )
-
-// Member is an optional interface of a replicated Committer. Options.Objects requires it.
-type Member interface {
-	// ClusterID returns the ID of the cluster, or "" until it has formed.
-	ClusterID() string
-	// NodeName returns this node's name, which is unique in the cluster.
-	NodeName() string
-	// Holds returns an error unless this node has a complete replica of the shard.
-	Holds(shard int) error
-	// Ready returns an error while this node is starting, or one of its replicas is behind.
-	Ready() error
-}
 
 // objectState is the record of what a server or cluster has written to the bucket.
 type objectState struct {
@@ -58,7 +43,7 @@ type objectState struct {
 	// Previous is the store that was abandoned for this one, and Reason says why.
 	Previous string `json:"previous,omitempty"`
 	Reason   string `json:"reason,omitempty"`
-	// Emptied is set for reasonMissing until an audit finds the mountMarker. Releases without that file never set it.
+	// Emptied is set for ReasonMissing until an audit finds the MountMarker. Releases without that file never set it.
 	Emptied bool `json:"emptied,omitempty"`
 
 	segmentCounts
@@ -125,10 +110,10 @@ func (s *objectState) lacksClaims(before *objectState, claims []bucket.Key) bool
 
 // The values of objectState.Reason.
 const (
-	reasonNewOwner = "the data directory was restored, copied or recovered"
-	reasonForeign  = "another copy of the data directory has used the store, or the data directory was rolled back"
-	reasonLostWAL  = "the store contains log entries that the WAL has lost"
-	reasonMissing  = "the bucket does not contain the store's objects, so it was emptied or object-store.url was changed"
+	ReasonNewOwner = "the data directory was restored, copied or recovered"
+	ReasonForeign  = "another copy of the data directory has used the store, or the data directory was rolled back"
+	ReasonLostWAL  = "the store contains log entries that the WAL has lost"
+	ReasonMissing  = "the bucket does not contain the store's objects, so it was emptied or object-store.url was changed"
 )
 
 var (
@@ -136,10 +121,10 @@ var (
 	errUnchanged    = errors.New("the record needs no change")
 )
 
-// storeOwner decides under which store ID this node may publish and delete objects. See Ownership in
-// internal/bucket/FORMAT.md. It is safe for concurrent use.
-type storeOwner struct {
-	db      *DB
+// Owner decides under which store ID this node may publish and delete objects. See Ownership in
+// ../bucket/FORMAT.md. It is safe for concurrent use.
+type Owner struct {
+	env     *Env
 	session string
 	started time.Time
 	// outdated is the store, if any, that was ahead of the WAL when the WAL was opened.
@@ -162,12 +147,12 @@ type verifiedClaim struct {
 	listed []bucket.Key
 }
 
-// newStoreOwner must be called after the WAL is opened and before anything is appended to it.
-func newStoreOwner(db *DB) *storeOwner {
-	o := &storeOwner{db: db, session: bucket.NewID(), started: db.opts.Clock.Now(), claiming: make(timing.Mutex, 1)}
+// newOwner must be called after the WAL is opened and before anything is appended to it.
+func newOwner(env *Env) *Owner {
+	o := &Owner{env: env, session: bucket.NewID(), started: env.Clock.Now(), claiming: make(timing.Mutex, 1)}
 	s := o.read()
 	for i := range s.shards() {
-		if db.opts.Replicate == nil && s.stream(i).Limit > db.log.Last(wal.StreamID(i)) {
+		if !env.Replicated && s.stream(i).Limit > env.WAL.Last(wal.StreamID(i)) {
 			o.outdated = s.Store
 		}
 	}
@@ -175,60 +160,60 @@ func newStoreOwner(db *DB) *storeOwner {
 }
 
 // identity returns the objectState.Owner and the name of this node.
-func (o *storeOwner) identity() (owner, node string) {
-	if m := o.db.caps.member; m != nil {
+func (o *Owner) identity() (owner, node string) {
+	if m := o.env.Node.Member(); m != nil {
 		return m.ClusterID(), m.NodeName()
 	}
-	return o.db.claim.StoreID(), bucket.StandaloneNode
+	return o.env.Node.DirID(), bucket.StandaloneNode
 }
 
-func (o *storeOwner) node() string {
+func (o *Owner) node() string {
 	_, node := o.identity()
 	return node
 }
 
 // holds reports whether this node has a complete replica of a shard. A new shard is empty, and has no log,
 // until its split is applied here.
-func (o *storeOwner) holds(shard int) bool {
-	if db := o.db; shard >= db.baseShards && (db.shards()[shard].Partition() == nil || db.log.Last(wal.StreamID(shard)) == 0) {
+func (o *Owner) holds(shard int) bool {
+	if env := o.env; shard >= env.Shards.Layout().Base && (env.Shards.All()[shard].Partition() == nil || env.WAL.Last(wal.StreamID(shard)) == 0) {
 		return false
 	}
-	m := o.db.caps.member
+	m := o.env.Node.Member()
 	return m == nil || m.Holds(shard) == nil
 }
 
 // starting reports whether the node is still starting. The wait is limited, because a node that has only
 // some of its shards available can back those up.
-func (o *storeOwner) starting() bool {
-	return o.verified.Load() == nil && !timing.Elapsed(o.db.opts.Clock, o.started, shipInterval) && !o.ready()
+func (o *Owner) starting() bool {
+	return o.verified.Load() == nil && !o.env.elapsed(o.started, ShipInterval) && !o.ready()
 }
 
-func (o *storeOwner) ready() bool {
-	m := o.db.caps.member
+func (o *Owner) ready() bool {
+	m := o.env.Node.Member()
 	return m == nil || m.Ready() == nil
 }
 
-func (o *storeOwner) emptyState() *objectState {
-	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, o.db.baseShards+1)}
+func (o *Owner) emptyState() *objectState {
+	return &objectState{Nodes: map[string]nodeClaims{}, Streams: make([]streamProgress, o.env.Shards.Layout().Base+1)}
 }
 
 // parse treats an invalid record as missing, which leads to a new store.
-func (o *storeOwner) parse(r model.Record) *objectState {
+func (o *Owner) parse(r model.Record) *objectState {
 	s, text := &objectState{}, r.Value
 	if compressed, ok := bytes.CutPrefix(text, []byte(compressedState)); ok {
 		if n, err := s2.DecodedLen(compressed); err == nil && n <= maxStateBytes {
 			text, _ = s2.Decode(nil, compressed) // nil is invalid JSON
 		}
 	}
-	if json.Unmarshal(text, s) != nil || s.Nodes == nil || s.shards() < o.db.baseShards {
+	if json.Unmarshal(text, s) != nil || s.Nodes == nil || s.shards() < o.env.Shards.Layout().Base {
 		return o.emptyState()
 	}
 	return s
 }
 
 // read returns this node's copy of the record, which may be another owner's. It must not be modified.
-func (o *storeOwner) read() *objectState {
-	r := o.db.meta.record(objectStateKey)
+func (o *Owner) read() *objectState {
+	r := o.env.Records.Record(objectStateKey)
 	p := o.parsed.Load()
 	if p == nil || p.rev != r.Rev {
 		p = &parsedState{r.Rev, o.parse(r)}
@@ -238,7 +223,7 @@ func (o *storeOwner) read() *objectState {
 }
 
 // current is like read, but returns an empty state unless the record is this owner's.
-func (o *storeOwner) current() *objectState {
+func (o *Owner) current() *objectState {
 	s := o.read()
 	if owner, _ := o.identity(); s.Owner != owner || s.Store == o.outdated {
 		return o.emptyState()
@@ -248,11 +233,11 @@ func (o *storeOwner) current() *objectState {
 
 // update changes the record if it still names the store, and returns the result. It calls fn again
 // whenever another change came first. If fn returns errUnchanged, nothing is written.
-func (o *storeOwner) update(ctx context.Context, store string, fn func(*objectState) error) (*objectState, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+func (o *Owner) update(ctx context.Context, store string, fn func(*objectState) error) (*objectState, error) {
+	ctx, cancel := context.WithTimeout(ctx, ClaimTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
-		r := o.db.meta.record(objectStateKey)
+		r := o.env.Records.Record(objectStateKey)
 		s := o.parse(r)
 		if s.Store != store {
 			return nil, errStoreChanged
@@ -264,8 +249,8 @@ func (o *storeOwner) update(ctx context.Context, store string, fn func(*objectSt
 		}
 		value, err := s.encode()
 		c := &model.RecordChange{Guards: []model.Guard{{Key: objectStateKey, Rev: r.Rev}}, Changes: []model.Change{{Key: objectStateKey, Value: value}}}
-		if err = errors.Join(err, c.Validate(), o.db.claimSpace(0)); err == nil {
-			err = o.db.committer.ChangeRecords(ctx, c)
+		if err = errors.Join(err, c.Validate()); err == nil {
+			err = o.env.Records.ChangeUrgently(ctx, c)
 		}
 		if err == nil {
 			return s, nil
@@ -279,7 +264,7 @@ func (o *storeOwner) update(ctx context.Context, store string, fn func(*objectSt
 
 // replaceStore abandons a store for a new one, unless reason returns "" for the latest record. It returns
 // errStoreChanged if the store was replaced.
-func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func(*objectState) (string, error)) error {
+func (o *Owner) replaceStore(ctx context.Context, store string, reason func(*objectState) (string, error)) error {
 	s, err := o.update(ctx, store, func(s *objectState) error {
 		why, err := reason(s)
 		if err != nil {
@@ -290,9 +275,9 @@ func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func
 		}
 		*s = *o.emptyState()
 		s.Owner, _ = o.identity()
-		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.db.opts.Clock.Now())
+		s.Store, s.Since = bucket.NewID(), bucket.Millis(o.env.Clock.Now())
 		if store != "" {
-			s.Previous, s.Reason, s.Emptied = store, why, why == reasonMissing
+			s.Previous, s.Reason, s.Emptied = store, why, why == ReasonMissing
 		}
 		return nil
 	})
@@ -300,7 +285,7 @@ func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func
 		return err
 	}
 	o.created.Store(&s.Store)
-	log := o.db.opts.Logger.With("object_store", o.db.opts.Objects.Name, "store", s.Store)
+	log := o.env.Logger.With("object_store", o.env.Name, "store", s.Store)
 	if store == "" {
 		log.Info("created a store ID for the object store")
 	} else {
@@ -310,13 +295,13 @@ func (o *storeOwner) replaceStore(ctx context.Context, store string, reason func
 }
 
 // bind returns the record, after making sure that it belongs to this owner.
-func (o *storeOwner) bind(ctx context.Context) (*objectState, error) {
+func (o *Owner) bind(ctx context.Context) (*objectState, error) {
 	owner, node := o.identity()
 	s := o.read()
 	switch {
 	case owner == "":
 		return nil, fmt.Errorf("%w: the cluster has not formed yet", model.ErrUnavailable)
-	case s.Store != "" && s.Owner != owner && s.Owner == o.db.claim.StoreID(): // a standalone server became a cluster
+	case s.Store != "" && s.Owner != owner && s.Owner == o.env.Node.DirID(): // a standalone server became a cluster
 		return o.update(ctx, s.Store, func(s *objectState) error {
 			s.Owner = owner
 			for i := range s.Streams {
@@ -327,16 +312,16 @@ func (o *storeOwner) bind(ctx context.Context) (*objectState, error) {
 			return nil
 		})
 	case s.Store == "" || s.Owner != owner:
-		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return reasonNewOwner, nil })
+		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return ReasonNewOwner, nil })
 	case s.Store == o.outdated:
-		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return reasonLostWAL, nil })
+		return nil, o.replaceStore(ctx, s.Store, func(*objectState) (string, error) { return ReasonLostWAL, nil })
 	}
 	return s, nil
 }
 
-// confirm returns the store ID under which this node may publish and delete objects now. The ID changes
+// Confirm returns the store ID under which this node may publish and delete objects now. The ID changes
 // if a second owner appears, so callers must not keep it for later operations.
-func (o *storeOwner) confirm(ctx context.Context) (store string, err error) {
+func (o *Owner) Confirm(ctx context.Context) (store string, err error) {
 	s, err := o.claim(ctx, func(*objectState) {})
 	if err != nil {
 		return "", err
@@ -344,13 +329,13 @@ func (o *storeOwner) confirm(ctx context.Context) (store string, err error) {
 	return s.Store, nil
 }
 
-// storeID returns the current store ID without verifying it, or "" if there is none yet.
-func (o *storeOwner) storeID() string { return o.current().Store }
+// StoreID returns the current store ID without verifying it, or "" if there is none yet.
+func (o *Owner) StoreID() string { return o.current().Store }
 
-// claim is confirm with an additional change of the record, which it returns. The caller may then publish
+// claim is Confirm with an additional change of the record, which it returns. The caller may then publish
 // the log entries and states that were committed before the call. fn may be called several times.
-func (o *storeOwner) claim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+func (o *Owner) claim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
+	ctx, cancel := context.WithTimeout(ctx, ClaimTimeout)
 	defer cancel()
 	if err := o.claiming.LockContext(ctx); err != nil {
 		return nil, err
@@ -363,7 +348,7 @@ func (o *storeOwner) claim(ctx context.Context, fn func(*objectState)) (*objectS
 	return s, err
 }
 
-func (o *storeOwner) tryClaim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
+func (o *Owner) tryClaim(ctx context.Context, fn func(*objectState)) (*objectState, error) {
 	s, err := o.bind(ctx)
 	if err != nil {
 		return nil, err
@@ -385,7 +370,7 @@ func (o *storeOwner) tryClaim(ctx context.Context, fn func(*objectState)) (*obje
 	if err != nil {
 		return nil, err
 	}
-	if err := o.db.putObject(ctx, key, bytes.NewReader(nil), 0); err != nil {
+	if err := o.env.putObject(ctx, key, bytes.NewReader(nil), 0); err != nil {
 		return nil, err
 	}
 	listed, err := o.verify(ctx, s)
@@ -395,7 +380,7 @@ func (o *storeOwner) tryClaim(ctx context.Context, fn func(*objectState)) (*obje
 	if !slices.Contains(listed, key) {
 		return nil, fmt.Errorf("the object store does not list %s after storing it; it must provide read-after-write consistency", key)
 	}
-	last = &verifiedClaim{key, o.db.opts.Clock.Now(), listed}
+	last = &verifiedClaim{key, o.env.Clock.Now(), listed}
 	if first { // Record the evidence that this is the store's bucket without delay.
 		s, err = o.update(ctx, s.Store, func(s *objectState) error { o.nextClaim(s, last); return nil })
 		if err != nil {
@@ -408,7 +393,7 @@ func (o *storeOwner) tryClaim(ctx context.Context, fn func(*objectState)) (*obje
 }
 
 // nextClaim increments this session's counter in s, and records the last verified claim.
-func (o *storeOwner) nextClaim(s *objectState, last *verifiedClaim) uint64 {
+func (o *Owner) nextClaim(s *objectState, last *verifiedClaim) uint64 {
 	old, own := s.Nodes[o.node()], claimSession{ID: o.session}
 	n := nodeClaims{Confirmed: old.Confirmed}
 	if last.key.Store != "" {
@@ -429,8 +414,8 @@ func (o *storeOwner) nextClaim(s *objectState, last *verifiedClaim) uint64 {
 
 // verify lists the claims of the store that before names, and replaces the store if they contradict the
 // record. In a cluster, a contradiction with an outdated record is resolved when the change conflicts.
-func (o *storeOwner) verify(ctx context.Context, before *objectState) ([]bucket.Key, error) {
-	objects, err := o.db.listObjects(ctx, bucket.Prefix(before.Store, bucket.KindClaim))
+func (o *Owner) verify(ctx context.Context, before *objectState) ([]bucket.Key, error) {
+	objects, err := o.env.listObjects(ctx, bucket.Prefix(before.Store, bucket.KindClaim))
 	if err != nil {
 		return nil, err
 	}
@@ -442,46 +427,26 @@ func (o *storeOwner) verify(ctx context.Context, before *objectState) ([]bucket.
 		last := o.verified.Load()
 		switch {
 		case s.hasForeign(claims):
-			return reasonForeign, nil
+			return ReasonForeign, nil
 		case !s.lacksClaims(before, claims):
 			return "", nil
 		case last != nil && last.key.Store != s.Store && len(claims) == 0: // Otherwise the nodes would take turns.
-			return "", fmt.Errorf("another node has moved the cluster to store %s, which is not in %s; set the same object-store.url on all nodes", s.Store, o.db.opts.Objects.Name)
+			return "", fmt.Errorf("another node has moved the cluster to store %s, which is not in %s; set the same object-store.url on all nodes", s.Store, o.env.Name)
 		}
-		return reasonMissing, nil
+		return ReasonMissing, nil
 	})
 }
 
 // deleteOldClaims deletes this node's superseded claims. Those of earlier processes stay at first, in case
 // this process runs on a copy of the data directory and the original has not noticed it yet.
-func (o *storeOwner) deleteOldClaims(ctx context.Context, n nodeClaims, last *verifiedClaim) {
+func (o *Owner) deleteOldClaims(ctx context.Context, n nodeClaims, last *verifiedClaim) {
 	for _, key := range last.listed {
-		if key == last.key || key.String() == n.Confirmed || !n.covers(key) || key.ID != o.session && !timing.Elapsed(o.db.opts.Clock, o.started, nodeAbsence) {
+		if key == last.key || key.String() == n.Confirmed || !n.covers(key) || key.ID != o.session && !o.env.elapsed(o.started, NodeAbsence) {
 			continue
 		}
-		if err := o.db.opts.Objects.Store.Delete(ctx, key.String()); err != nil {
-			o.db.opts.Logger.Warn("failed to delete an old claim from the object store", "key", key.String(), "err", err)
+		if err := o.env.Store.Delete(ctx, key.String()); err != nil {
+			o.env.Logger.Warn("failed to delete an old claim from the object store", "key", key.String(), "err", err)
 			return
 		}
 	}
-}
-
-// listObjects returns the size of each object with the prefix. It omits keys that are not Strandline's.
-func (db *DB) listObjects(ctx context.Context, prefix string) (map[bucket.Key]int64, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stalled := time.AfterFunc(claimTimeout, func() { cancel(fmt.Errorf("timed out after %s without progress", claimTimeout)) })
-	defer stalled.Stop()
-	sizes := map[bucket.Key]int64{}
-	err := db.opts.Objects.Store.List(ctx, prefix, func(info objstore.Info) error {
-		stalled.Reset(claimTimeout)
-		if key, ok := bucket.ParseKey(info.Key); ok {
-			sizes[key] = info.Size
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("failed to list %s: %w", prefix, cmp.Or(context.Cause(ctx), err))
-	}
-	return sizes, nil
 }

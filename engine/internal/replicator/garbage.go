@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"cmp"
@@ -21,35 +21,23 @@ import (
 // is stopped. It therefore holds the unused objects that are older than itself for many passes before it
 // deletes them. The delay counts passes instead of time, so that a clock jump cannot shorten it.
 const (
-	tierHoldPasses   = 30 // a tier object can be the only copy of its samples
-	backupHoldPasses = 7
+	TierHoldPasses   = 30 // a tier object can be the only copy of its samples
+	BackupHoldPasses = 7
 	// unusualShrinkage is the part of the tier whose removal causes a warning. It exceeds one window of a year.
 	unusualShrinkage = 0.1
 
-	garbageRecord = objectRecords + "garbage" // a garbageState
-	releaseRecord = objectRecords + "release" // the key of the marks that were current at the last ReleaseGarbage
+	garbageRecord = RecordPrefix + "garbage" // a garbageState
+	releaseRecord = RecordPrefix + "release" // the key of the marks that were current at the last ReleaseGarbage
 )
 
-// GarbageStatus describes the garbage collection in the object store.
-type GarbageStatus struct {
-	// Held describes the unused objects whose deletion is delayed, as of the last run on any node.
-	Held HeldGarbage `json:"held"`
-	// DeletedObjects and DeletedBytes count the deletions by this node since it started.
-	DeletedObjects int64 `json:"deletedObjects"`
-	DeletedBytes   int64 `json:"deletedBytes"`
-}
-
-// HeldGarbage describes unused objects that another copy of the data directory may still need.
+// HeldGarbage is documented in package engine.
 type HeldGarbage struct {
-	Objects int   `json:"objects"`
-	Bytes   int64 `json:"bytes"`
-	// TierObjects counts the Objects that belong to the object-store tier. TierShare is their part of the
-	// tier's bytes, from 0 to 1, and TierDays the minimum number of days until the first is deleted.
+	Objects     int     `json:"objects"`
+	Bytes       int64   `json:"bytes"`
 	TierObjects int     `json:"tierObjects"`
 	TierShare   float64 `json:"tierShare"`
 	TierDays    int     `json:"tierDays"`
-	// Warning explains why the deletion is unusual. It is empty if objects have only expired or been replaced.
-	Warning string `json:"warning,omitempty"`
+	Warning     string  `json:"warning,omitempty"`
 }
 
 // garbageState is the result of the last completed pass.
@@ -74,10 +62,10 @@ func (s *garbageState) setKeep(keep time.Duration, pass uint64) {
 
 // setHeld sets s.Held, and adds its Warning. Splits, uploads of a window and restarts all cause holds, but none of them
 // makes the tier much smaller or the backups shorter.
-func (s *garbageState) setHeld(held HeldGarbage, m *marking, tier catalog.Listing, uses []ObjectUse) {
+func (s *garbageState) setHeld(held HeldGarbage, m *marking, tier catalog.Listing, uses []Use) {
 	h, previous, inUse := &s.Held, s.Held, tierUse(uses)
 	*h = held
-	if days := int(s.Shortened) + backupHoldPasses - int(m.pass); s.Shortened > m.released && days > 0 && h.Objects > h.TierObjects {
+	if days := int(s.Shortened) + BackupHoldPasses - int(m.pass); s.Shortened > m.released && days > 0 && h.Objects > h.TierObjects {
 		h.Warning = fmt.Sprintf("object-store.backup.keep was shortened, and older backups will be deleted in %d days", days)
 	}
 	if len(uses) == 0 { // The size of the tier is unknown.
@@ -104,14 +92,14 @@ func (s *garbageState) setHeld(held HeldGarbage, m *marking, tier catalog.Listin
 
 // garbageState returns the record, and the last pass whose marks have been released. Only Keep outlasts a
 // change of the store ID.
-func (db *DB) garbageState(store string) (s garbageState, released uint64) {
-	if json.Unmarshal(db.meta.record(garbageRecord).Value, &s) != nil {
+func (env *Env) garbageState(store string) (s garbageState, released uint64) {
+	if json.Unmarshal(env.Records.Record(garbageRecord).Value, &s) != nil {
 		return garbageState{}, 0
 	}
 	if s.Marks.Store != store {
 		return garbageState{Keep: s.Keep}, 0
 	}
-	if key, _ := bucket.ParseKey(string(db.meta.record(releaseRecord).Value)); key.Store == store {
+	if key, _ := bucket.ParseKey(string(env.Records.Record(releaseRecord).Value)); key.Store == store {
 		released = key.Seq
 	}
 	if released >= s.Marks.Seq {
@@ -120,36 +108,30 @@ func (db *DB) garbageState(store string) (s garbageState, released uint64) {
 	return s, released
 }
 
-func (db *DB) garbageStatus() GarbageStatus {
-	if db.owner == nil {
-		return GarbageStatus{}
-	}
-	s, _ := db.garbageState(db.owner.storeID())
-	return GarbageStatus{Held: s.Held, DeletedObjects: db.gc.deletedObjects.Load(), DeletedBytes: db.gc.deletedBytes.Load()}
+// Garbage returns the held objects as of the last pass on any node, and whether that pass expired no backups
+// because the nodes had not agreed on backup.keep.
+func (r *Replicator) Garbage() (held HeldGarbage, noKeep bool) {
+	s, _ := r.env.garbageState(r.Owner.StoreID())
+	return s.Held, s.NoKeep
 }
 
-// ReleaseGarbage confirms that no other copy of the data directory needs the objects in GarbageStatus.Held,
-// and returns them. The next garbage collection deletes those that are still unused. The confirmation does
-// not extend to objects that become unused later, so a later copy cannot inherit it.
-func (db *DB) ReleaseGarbage(ctx context.Context) (HeldGarbage, error) {
-	if db.owner == nil {
-		return HeldGarbage{}, nil
-	}
-	s, _ := db.garbageState(db.owner.storeID())
+// ReleaseGarbage implements engine.DB.ReleaseGarbage.
+func (r *Replicator) ReleaseGarbage(ctx context.Context) (HeldGarbage, error) {
+	s, _ := r.env.garbageState(r.Owner.StoreID())
 	if s.Held.Objects == 0 {
 		return s.Held, nil
 	}
-	if err := db.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: releaseRecord, Value: []byte(s.Marks.String())}}}); err != nil {
+	if err := r.env.Records.Change(ctx, &model.RecordChange{Changes: []model.Change{{Key: releaseRecord, Value: []byte(s.Marks.String())}}}); err != nil {
 		return HeldGarbage{}, err
 	}
-	db.opts.Logger.Info("released held objects for the next garbage collection", "objects", s.Held.Objects, "bytes", s.Held.Bytes, "tier_objects", s.Held.TierObjects)
+	r.env.Logger.Info("released held objects for the next garbage collection", "objects", s.Held.Objects, "bytes", s.Held.Bytes, "tier_objects", s.Held.TierObjects)
 	return s.Held, nil
 }
 
 // agreedKeep returns how long backups are kept, given the recorded value and the settings of all replicas,
 // of which there are none if a node did not respond. Only a value that all of them have can shorten it.
 // It returns 0, which expires no backup, if no value is recorded and a setting is unknown.
-func agreedKeep(recorded time.Duration, uses []ObjectUse) time.Duration {
+func agreedKeep(recorded time.Duration, uses []Use) time.Duration {
 	if len(uses) == 0 {
 		return recorded
 	}
@@ -195,9 +177,9 @@ func (m *marking) held(key bucket.Key) bool {
 func (m *marking) remaining(key bucket.Key) int {
 	delay := 1
 	if m.held(key) && key.Kind == bucket.KindTier {
-		delay = tierHoldPasses
+		delay = TierHoldPasses
 	} else if m.held(key) {
-		delay = backupHoldPasses
+		delay = BackupHoldPasses
 	}
 	return max(0, int(m.since(key))+delay-int(m.pass))
 }
@@ -227,19 +209,19 @@ func (m *marking) next(unused, tier catalog.Listing, tierKnown bool) (marks buck
 }
 
 // loadMarks returns no marks if their object is lost or corrupt, which restarts all delays.
-func (db *DB) loadMarks(ctx context.Context, key bucket.Key, listing catalog.Listing) (marks bucket.Marks, err error) {
+func (env *Env) loadMarks(ctx context.Context, key bucket.Key, listing catalog.Listing) (marks bucket.Marks, err error) {
 	if key.Store == "" {
 		return nil, nil
 	}
 	err = objstore.ErrNotFound
 	if i := slices.IndexFunc(listing, func(o catalog.Object) bool { return o.Key == key }); i >= 0 {
 		var b []byte
-		if b, err = objstore.ReadAll(ctx, db.opts.Objects.Store, key.String(), bucket.MaxBytes); err == nil {
+		if b, err = objstore.ReadAll(ctx, env.Store, key.String(), bucket.MaxBytes); err == nil {
 			marks, err = bucket.DecodeMarks(key, b)
 		}
 	}
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || model.IsDamage(err) {
-		db.opts.Logger.Warn("the list of unused objects is missing or corrupt, so garbage collection restarts their delay", "key", key.String(), "err", err)
+		env.Logger.Warn("the list of unused objects is missing or corrupt, so garbage collection restarts their delay", "key", key.String(), "err", err)
 		return nil, nil
 	}
 	return marks, err

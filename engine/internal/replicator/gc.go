@@ -1,10 +1,9 @@
-package engine
+package replicator
 
 import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -22,8 +21,8 @@ import (
 // passes have marked, and marks the rest. Passes are at least a day apart. Their time is in a record and the
 // marks are in an object, so that neither a restart nor a change of leader repeats a pass or loses the marks.
 const (
-	gcRecord   = objectRecords + "gc"
-	gcInterval = 24 * time.Hour
+	gcRecord   = RecordPrefix + "gc"
+	GCInterval = 24 * time.Hour
 	// gcStartDelay gives the original of a copied data directory time to reveal itself.
 	gcStartDelay = time.Hour
 	// gcBatch is the number of deletes after which the ownership is confirmed again.
@@ -33,41 +32,24 @@ const (
 	abandonedUpload = 7 * 24 * time.Hour
 )
 
-// ObjectUse describes the objects that one replica needs.
-type ObjectUse struct {
-	Shard int `json:"shard"`
+// Use is engine.ObjectUse.
+type Use struct {
+	Shard int
 	shard.ObjectUse
-	// BackupKeep is ObjectOptions.BackupKeep on the replica's node. Older versions do not report it.
-	BackupKeep time.Duration `json:"backupKeep,omitempty"`
+	BackupKeep time.Duration
 }
 
-// ObjectUser is an optional interface of a replicated Committer. Without it, tier objects and backups
-// are never deleted.
-type ObjectUser interface {
-	// ObjectUses returns the results of Replicas.ObjectUses on all nodes. It fails unless every node responds.
-	ObjectUses(ctx context.Context) ([]ObjectUse, error)
-}
-
-// ObjectUses describes the local replicas that have data, and those for which expected returns true.
-func (r *Replicas) ObjectUses(expected func(shard int) bool) (uses []ObjectUse) {
-	for i, s := range r.db.shards() {
-		if expected(i) || s.Applied() > 0 || s.Manifest().Applied > 0 {
-			uses = append(uses, ObjectUse{i, s.ObjectUse(), r.db.opts.Objects.BackupKeep})
-		}
-	}
-	return uses
-}
-
-// gcState is the value of gcRecord: the time of the last pass in Unix milliseconds, as a 64-bit little-endian
+// GCState is the value of gcRecord: the time of the last pass in Unix milliseconds, as a 64-bit little-endian
 // integer. Older versions append their marks, which are ignored.
-type gcState struct {
+type GCState struct {
 	rev  uint64 // of the record; 0 if there is none
-	last time.Time
+	Last time.Time
 }
 
-// objectCollector deletes garbage from the object store. Only one goroutine may call its methods.
-type objectCollector struct {
-	db     *DB
+// Collector deletes garbage from the object store. Only one goroutine may call its methods.
+type Collector struct {
+	env    *Env
+	owner  *Owner
 	states catalog.StateCache
 
 	// firstListed holds the remaining objects of this process's first listing of the store firstStore.
@@ -75,61 +57,58 @@ type objectCollector struct {
 	firstStore  string
 
 	failure                      atomic.Pointer[objectFailure] // of the last pass
-	deletedObjects, deletedBytes atomic.Int64
+	DeletedObjects, DeletedBytes atomic.Int64
 }
+
+// NewCollector returns a Collector for the store of an Owner.
+func NewCollector(o *Owner) *Collector { return &Collector{env: o.env, owner: o} }
 
 // run is the background loop.
-func (c *objectCollector) run(ctx context.Context) {
+func (c *Collector) run(ctx context.Context) {
 	uptime := time.Duration(0) // counted in ticks, so that it does not depend on the wall clock
-	c.db.each(ctx, maintainTick, func(ctx context.Context) error {
-		if uptime += maintainTick; uptime < gcStartDelay {
-			return nil
+	for timing.Sleep(ctx, c.env.Clock, time.Minute) == nil {
+		if uptime += time.Minute; uptime < gcStartDelay {
+			continue
 		}
-		if err := c.collect(ctx); err != nil && ctx.Err() == nil {
-			c.db.opts.Logger.Warn("garbage collection in the object store failed; the next attempt is in a day", "object_store", c.db.opts.Objects.Name, "err", err)
+		if err := c.Collect(ctx); err != nil && ctx.Err() == nil {
+			c.env.Logger.Warn("garbage collection in the object store failed; the next attempt is in a day", "object_store", c.env.Name, "err", err)
 		}
-		return nil
-	})
+	}
 }
 
-func (c *objectCollector) readState() *gcState {
-	r := c.db.meta.record(gcRecord)
-	s := &gcState{rev: r.Rev}
+// ReadState returns the record of the last pass.
+func (c *Collector) ReadState() *GCState {
+	r := c.env.Records.Record(gcRecord)
+	s := &GCState{rev: r.Rev}
 	if len(r.Value) >= 8 {
-		s.last = time.UnixMilli(int64(binary.LittleEndian.Uint64(r.Value)))
+		s.Last = time.UnixMilli(int64(binary.LittleEndian.Uint64(r.Value)))
 	}
 	return s
 }
 
 // writeState records the current time together with other changes, unless another node has changed the record.
-func (c *objectCollector) writeState(ctx context.Context, s *gcState, changes ...model.Change) error {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+func (c *Collector) writeState(ctx context.Context, s *GCState, changes ...model.Change) error {
+	ctx, cancel := context.WithTimeout(ctx, ClaimTimeout)
 	defer cancel()
 	changes = append(changes, model.Change{Key: gcRecord, Value: binary.LittleEndian.AppendUint64(nil, uint64(c.now().UnixMilli()))})
-	err := c.db.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: gcRecord, Rev: s.rev}}, Changes: changes})
-	s.rev = c.db.meta.record(gcRecord).Rev
+	err := c.env.Records.Change(ctx, &model.RecordChange{Guards: []model.Guard{{Key: gcRecord, Rev: s.rev}}, Changes: changes})
+	s.rev = c.env.Records.Record(gcRecord).Rev
 	return err
 }
 
-func (c *objectCollector) failpoint(name string) {
-	if c.db.opts.Failpoint != nil {
-		c.db.opts.Failpoint(name)
-	}
-}
-
 // now returns the time that retention uses, which does not follow a jump of the clock.
-func (c *objectCollector) now() time.Time { return c.db.ages.Now(c.db.opts.Clock.Now()) }
+func (c *Collector) now() time.Time { return c.env.Ages.Now(c.env.Clock.Now()) }
 
-// collect makes a pass if one is due.
-func (c *objectCollector) collect(ctx context.Context) error {
-	db := c.db
-	if !db.committer.Leads(0) || !db.ages.Trusted() || db.owner.storeID() == "" {
+// Collect makes a pass if one is due.
+func (c *Collector) Collect(ctx context.Context) error {
+	env := c.env
+	if !env.Node.Leads(0) || !env.Ages.Trusted() || c.owner.StoreID() == "" {
 		c.failure.Store(nil)
 		return nil
 	}
-	s := c.readState()
-	since := c.now().Sub(s.last)
-	if since.Abs() < gcInterval {
+	s := c.ReadState()
+	since := c.now().Sub(s.Last)
+	if since.Abs() < GCInterval {
 		return nil
 	}
 	// The record comes first, so that a pass that fails or crashes is not repeated before the next day.
@@ -137,47 +116,48 @@ func (c *objectCollector) collect(ctx context.Context) error {
 	if c.writeState(ctx, s) != nil || since < 0 { // The clock was set back, so the day starts again.
 		return nil
 	}
-	err := c.pass(ctx, s)
+	err := c.Pass(ctx, s)
 	if err == nil {
 		c.failure.Store(nil)
 	} else {
-		c.failure.Store(&objectFailure{err, db.opts.Clock.Now()})
+		c.failure.Store(&objectFailure{err, env.Clock.Now()})
 	}
 	return err
 }
 
-func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
-	db, o := c.db, &c.db.opts.Objects
-	id, err := db.owner.confirm(ctx)
+// Pass makes a pass regardless of when the last one was.
+func (c *Collector) Pass(ctx context.Context, s *GCState) error {
+	env := c.env
+	id, err := c.owner.Confirm(ctx)
 	if err != nil {
 		return err
 	}
-	listings, err := catalog.List(ctx, o.Store, id+"/")
+	listings, err := catalog.List(ctx, env.Store, id+"/")
 	if err != nil {
 		return err
 	}
 	listing := listings[id]
-	state, released := db.garbageState(id)
+	state, released := env.garbageState(id)
 	m := &marking{pass: state.Marks.Seq + 1, released: released, inherited: c.inherited(id, listing)}
-	if m.marks, err = db.loadMarks(ctx, state.Marks, listing); err != nil {
+	if m.marks, err = env.loadMarks(ctx, state.Marks, listing); err != nil {
 		return err
 	}
-	uses, err := db.objectUses(ctx)
+	uses, err := env.Node.Uses(ctx)
 	tier := listing.Of(bucket.KindTier)
 	if err != nil && len(tier) > 0 {
-		db.opts.Logger.Warn("garbage collection keeps all objects of the object-store tier, because it cannot determine which are in use", "err", err)
+		env.Logger.Warn("garbage collection keeps all objects of the object-store tier, because it cannot determine which are in use", "err", err)
 	}
 	state.setKeep(agreedKeep(state.Keep, uses), m.pass)
-	state.NoKeep = state.Keep == 0 && o.BackupKeep > 0
-	expiry, err := catalog.LoadExpiry(ctx, o.Store, listing, bucket.Millis(c.now()), c.backupKeep(state.Keep), &c.states)
+	state.NoKeep = state.Keep == 0 && env.BackupKeep > 0
+	expiry, err := catalog.LoadExpiry(ctx, env.Store, listing, bucket.Millis(c.now()), c.backupKeep(state.Keep), &c.states)
 	if err != nil {
 		return err
 	}
 	for _, p := range expiry.Problems() {
-		db.opts.Logger.Error("an object of the backup is corrupt or missing; run strandline backup verify", "object_store", o.Name, "err", p.Err)
+		env.Logger.Error("an object of the backup is corrupt or missing; run strandline backup verify", "object_store", env.Name, "err", p.Err)
 	}
 	inUse := tierUse(uses)
-	c.failpoint("gc-before-delete")
+	c.env.Failpoint("gc-before-delete")
 	deleted, err := c.sweep(ctx, id, expiry.Garbage(m.deletable, inUse))
 	if err != nil {
 		return err
@@ -189,14 +169,14 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 	if err := c.saveMarks(ctx, s, state, marks, listing); err != nil {
 		return err
 	}
-	db.opts.Logger.Info("garbage collection in the object store completed", "object_store", o.Name, "objects", len(listing),
+	env.Logger.Info("garbage collection in the object store completed", "object_store", env.Name, "objects", len(listing),
 		"deleted", len(deleted), "unused", len(marks), "held", state.Held.Objects, "held_bytes", state.Held.Bytes)
-	if h, log := state.Held, db.opts.Logger.With("object_store", o.Name, "store", id); h.Warning != "" {
+	if h, log := state.Held, env.Logger.With("object_store", env.Name, "store", id); h.Warning != "" {
 		log.Warn("unused objects from before this start will be deleted; if this server runs on a copy of a data directory, stop it, because the original may need them", "reason", h.Warning)
 	} else if h.Objects > 0 {
 		log.Info("delaying the deletion of unused objects from before this start", "backup_objects", h.Objects-h.TierObjects, "tier_objects", h.TierObjects, "bytes", h.Bytes)
 	}
-	if aborter, ok := o.Store.(objstore.UploadAborter); ok {
+	if aborter, ok := env.Store.(objstore.UploadAborter); ok {
 		return aborter.AbortUploads(ctx, id+"/", timing.Earlier(c.now(), time.UnixMilli(listing.Newest())).Add(-abandonedUpload))
 	}
 	return nil
@@ -204,8 +184,8 @@ func (c *objectCollector) pass(ctx context.Context, s *gcState) error {
 
 // inherited returns the objects that may be older than this process. It does not use their modification times,
 // because rewriting an object in place, for example to change its encryption, must not shorten its delay.
-func (c *objectCollector) inherited(id string, listing catalog.Listing) map[bucket.Key]bool {
-	if created := c.db.owner.created.Load(); created != nil && *created == id {
+func (c *Collector) inherited(id string, listing catalog.Listing) map[bucket.Key]bool {
+	if created := c.owner.created.Load(); created != nil && *created == id {
 		return nil
 	}
 	keys := map[bucket.Key]bool{}
@@ -219,12 +199,12 @@ func (c *objectCollector) inherited(id string, listing catalog.Listing) map[buck
 }
 
 // backupKeep returns the age at which this pass expires backups, or 0 if it expires none.
-func (c *objectCollector) backupKeep(agreed time.Duration) time.Duration {
-	own := c.db.opts.Objects.BackupKeep
+func (c *Collector) backupKeep(agreed time.Duration) time.Duration {
+	own := c.env.BackupKeep
 	if own == 0 || agreed == own {
 		return own
 	}
-	c.db.opts.Logger.Warn("object-store.backup.keep is not applied, because not all nodes report the same value; backups are kept for the last agreed or the longest period, or until the nodes agree if there is none",
+	c.env.Logger.Warn("object-store.backup.keep is not applied, because not all nodes report the same value; backups are kept for the last agreed or the longest period, or until the nodes agree if there is none",
 		"keep", own, "agreed", agreed)
 	if agreed == 0 {
 		return 0
@@ -233,20 +213,20 @@ func (c *objectCollector) backupKeep(agreed time.Duration) time.Duration {
 }
 
 // saveMarks completes a pass, and deletes the marks of earlier ones.
-func (c *objectCollector) saveMarks(ctx context.Context, s *gcState, state garbageState, marks bucket.Marks, listing catalog.Listing) error {
-	c.failpoint("gc-before-marks")
+func (c *Collector) saveMarks(ctx context.Context, s *GCState, state garbageState, marks bucket.Marks, listing catalog.Listing) error {
+	c.env.Failpoint("gc-before-marks")
 	value, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}
-	if err := c.db.putEncoded(ctx, state.Marks, func() ([]byte, error) { return marks.Encode(), nil }); err != nil {
+	if err := c.env.putEncoded(ctx, state.Marks, func() ([]byte, error) { return marks.Encode(), nil }); err != nil {
 		return err
 	}
 	if err := c.writeState(ctx, s, model.Change{Key: garbageRecord, Value: value}); err != nil {
 		return fmt.Errorf("failed to update the record %s: %w", gcRecord, err)
 	}
 	for _, o := range listing.Of(bucket.KindMarks) {
-		if err := c.db.opts.Objects.Store.Delete(ctx, o.Key.String()); err != nil {
+		if err := c.env.Store.Delete(ctx, o.Key.String()); err != nil {
 			return fmt.Errorf("failed to delete %s: %w", o.Key, err)
 		}
 	}
@@ -254,36 +234,36 @@ func (c *objectCollector) saveMarks(ctx context.Context, s *gcState, state garba
 }
 
 // sweep deletes objects in order, and stops at the first error. It logs and counts what it has deleted.
-func (c *objectCollector) sweep(ctx context.Context, id string, garbage catalog.Listing) (map[bucket.Key]bool, error) {
-	log, deleted := c.db.opts.Logger.With("object_store", c.db.opts.Objects.Name), map[bucket.Key]bool{}
+func (c *Collector) sweep(ctx context.Context, id string, garbage catalog.Listing) (map[bucket.Key]bool, error) {
+	log, deleted := c.env.Logger.With("object_store", c.env.Name), map[bucket.Key]bool{}
 	defer func() {
 		if done := garbage[:len(deleted)]; len(done) > 0 {
 			log.Info("deleted unused objects from the object store", "store", id, "objects", len(done), "bytes", done.Bytes())
 		}
 	}()
 	for batch := range slices.Chunk(garbage, gcBatch) {
-		if confirmed, err := c.db.owner.confirm(ctx); err != nil {
+		if confirmed, err := c.owner.Confirm(ctx); err != nil {
 			return nil, err
 		} else if confirmed != id {
 			return nil, errStoreChanged
 		}
 		for _, o := range batch {
-			if err := c.db.opts.Objects.Store.Delete(ctx, o.Key.String()); err != nil {
+			if err := c.env.Store.Delete(ctx, o.Key.String()); err != nil {
 				return nil, fmt.Errorf("failed to delete %s: %w", o.Key, err)
 			}
 			if deleted[o.Key] = true; o.Kind == bucket.KindTier {
 				log.Info("deleted an unused tier object", "key", o.Key.String(), "bytes", o.Size)
 			}
-			c.deletedObjects.Add(1)
-			c.deletedBytes.Add(o.Size)
-			c.failpoint("gc-after-delete")
+			c.DeletedObjects.Add(1)
+			c.DeletedBytes.Add(o.Size)
+			c.env.Failpoint("gc-after-delete")
 		}
 	}
 	return deleted, nil
 }
 
 // tierUse returns a function that reports whether any replica needs a tier object, or may come to need it.
-func tierUse(uses []ObjectUse) func(bucket.Key) bool {
+func tierUse(uses []Use) func(bucket.Key) bool {
 	keys, closed := map[string]bool{}, map[int]uint64{}
 	for _, use := range uses {
 		if other, ok := closed[use.Shard]; !ok || use.Closed < other {
@@ -297,19 +277,4 @@ func tierUse(uses []ObjectUse) func(bucket.Key) bool {
 		index, known := closed[key.Shard]
 		return !known || key.Seq > index || keys[key.String()]
 	}
-}
-
-// objectUses returns nothing unless it can describe all replicas.
-func (db *DB) objectUses(ctx context.Context) ([]ObjectUse, error) {
-	if user := db.caps.objectUser; user != nil {
-		uses, err := user.ObjectUses(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return uses, nil
-	}
-	if db.opts.Replicate != nil {
-		return nil, errors.New("the Committer does not implement ObjectUser")
-	}
-	return (&Replicas{db: db}).ObjectUses(func(int) bool { return true }), nil
 }

@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"context"
@@ -31,7 +31,7 @@ type auditedObject struct {
 
 // contentChecker downloads and verifies a limited part of the backup in each audit.
 type contentChecker struct {
-	db     *DB
+	env    *Env
 	checks map[bucket.Key]*contentCheck
 	credit int64 // bytes; negative after a large object
 }
@@ -44,7 +44,7 @@ type contentCheck struct {
 
 // check verifies the objects that are due, and adds the known corruption of all objects to their findings.
 func (c *contentChecker) check(ctx context.Context, objects []auditedObject) error {
-	now := c.db.opts.Clock.Now()
+	now := c.env.Clock.Now()
 	c.schedule(objects, now)
 	slices.SortStableFunc(objects, func(a, b auditedObject) int { return c.checks[a.Key].due.Compare(c.checks[b.Key].due) })
 	c.credit = min(c.credit+auditBytes, auditBytes)
@@ -90,7 +90,7 @@ func (c *contentChecker) schedule(objects []auditedObject, now time.Time) {
 }
 
 func (c *contentChecker) verify(ctx context.Context, o auditedObject) error {
-	store := c.db.opts.Objects.Store
+	store := c.env.Store
 	switch o.Key.Kind {
 	case bucket.KindState:
 		_, err := catalog.ReadState(ctx, store, o.listed)

@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"context"
@@ -22,14 +22,13 @@ func (b *shipBounds) of(stream int) uint64 {
 	return b.last[stream]
 }
 
-func (l *logShipper) bounds() *shipBounds {
-	l.db.applying.Lock() // so that all shards include the same writes
-	defer l.db.applying.Unlock()
+func (l *Shipper) bounds() *shipBounds {
+	defer l.env.Shards.PauseWrites()() // so that all shards include the same writes
 	// Each interval is read before its bound, because a replica can apply entries in between.
 	now := l.now()
 	b := &shipBounds{next: map[int]interval{metaStream: l.interval(metaStream, now)}}
 	b.meta = l.stream(metaStream).bound()
-	for i := range l.db.shards() {
+	for i := range l.env.Shards.All() {
 		b.next[i] = l.interval(i, now)
 		b.last = append(b.last, l.stream(i).bound())
 	}
@@ -37,7 +36,7 @@ func (l *logShipper) bounds() *shipBounds {
 }
 
 // until returns a time before which no entry above a stream's bound was acknowledged.
-func (l *logShipper) until(b *shipBounds, stream int, times *stamper) int64 {
+func (l *Shipper) until(b *shipBounds, stream int, times *stamper) int64 {
 	return times.stamp(interval{b.next[stream].earliest, l.now()})
 }
 
@@ -52,16 +51,16 @@ type shipment struct {
 	split bool // whether a split was shipped
 }
 
-// ship makes a claim, and uploads what had been applied before it in the streams that this node takes. With
+// Ship makes a claim, and uploads what had been applied before it in the streams that this node takes. With
 // all, it takes every stream that it can and always writes a segment.
-func (l *logShipper) ship(ctx context.Context, all bool) error {
+func (l *Shipper) Ship(ctx context.Context, all bool) error {
 	if err := l.shipping.LockContext(ctx); err != nil {
 		return err
 	}
 	defer l.shipping.Unlock()
 	l.syncClock(ctx)
 	for {
-		sh := &shipment{counts: l.db.owner.current().segmentCounts, force: all}
+		sh := &shipment{counts: l.owner.current().segmentCounts, force: all}
 		sh.bounds = l.bounds()
 		// The log of a new shard needs a claim of its own, after its split.
 		if err := l.claimAndShip(ctx, sh, all); err != nil || !sh.split {
@@ -70,10 +69,10 @@ func (l *logShipper) ship(ctx context.Context, all bool) error {
 	}
 }
 
-func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (err error) {
-	before := l.db.owner.current()
+func (l *Shipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (err error) {
+	before := l.owner.current()
 	var skipped []int
-	sh.state, err = l.db.owner.claim(ctx, func(s *objectState) {
+	sh.state, err = l.owner.claim(ctx, func(s *objectState) {
 		sh.shards, skipped = nil, nil
 		s.grow(len(sh.bounds.last))
 		for i := metaStream; i < len(sh.bounds.last); i++ {
@@ -88,9 +87,9 @@ func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (
 			}
 		}
 	})
-	if len(skipped) > 0 && l.db.owner.current().stream(skipped[0]).Start > before.stream(skipped[0]).Start {
+	if len(skipped) > 0 && l.owner.current().stream(skipped[0]).Start > before.stream(skipped[0]).Start {
 		l.gaps.Add(1)
-		l.db.opts.Logger.Warn("the WAL was truncated before its entries were uploaded; the backup resumes with the next upload of blocks, and cannot restore to a time within the gap", "shards", skipped)
+		l.env.Logger.Warn("the WAL was truncated before its entries were uploaded; the backup resumes with the next upload of blocks, and cannot restore to a time within the gap", "shards", skipped)
 	}
 	if err != nil {
 		return err
@@ -109,29 +108,29 @@ func (l *logShipper) claimAndShip(ctx context.Context, sh *shipment, all bool) (
 }
 
 // begin makes this node the shipper of a stream, and reports whether it had to skip entries.
-func (l *logShipper) begin(s *objectState, i int, b *shipBounds) (skipped bool) {
+func (l *Shipper) begin(s *objectState, i int, b *shipBounds) (skipped bool) {
 	p := s.stream(i)
 	if i != metaStream {
 		if skipped = p.Shipper != "" && l.hasGap(i, p); skipped && p.complete() {
 			p.Broken = p.Time
 		}
 		if skipped || p.Shipper == "" {
-			m := l.db.shards()[i].Manifest()
-			s.passSplits(l.db.layout(), i, m.Partition.LastSplit(), false)
+			m := l.env.Shards.All()[i].Manifest()
+			s.passSplits(l.env.Shards.Layout(), i, m.Partition.LastSplit(), false)
 			p = s.stream(i)
 			p.Shipped = max(p.Shipped, m.Applied)
 			p.Start = p.Shipped
 		}
 		p.Limit = max(p.Limit, p.Shipped, b.of(i))
 	}
-	if p.Shipper = l.db.owner.node(); b.of(i) <= p.Shipped {
+	if p.Shipper = l.owner.node(); b.of(i) <= p.Shipped {
 		p.Time = max(p.Time, b.next[i].earliest) // Only an upload may lower it, which reveals the change of the clock.
 	}
 	return skipped
 }
 
 // shipLog uploads segments until the shards have reached their bounds, or have no more entries here.
-func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
+func (l *Shipper) shipLog(ctx context.Context, sh *shipment) error {
 	for ; ; sh.force = false {
 		sections, err := l.buildSections(sh)
 		hasEntries := slices.ContainsFunc(sections, func(c *sectionBuilder) bool { return c.last >= c.first })
@@ -147,7 +146,7 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 			count = 1
 		}
 		sh.counts.Segments += count
-		sh.state, err = l.db.owner.update(ctx, sh.state.Store, func(s *objectState) error {
+		sh.state, err = l.owner.update(ctx, sh.state.Store, func(s *objectState) error {
 			s.Segments += count
 			for k, c := range segment.Sections {
 				p, split := s.stream(c.Shard), sections[k].split
@@ -157,7 +156,7 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 				if p.Shipped, p.Time = c.Last, c.Until; split == 0 {
 					p.segmentCounts = sh.counts
 				} else { // Both shards still need a section that reaches the present.
-					s.passSplits(l.db.layout(), c.Shard, split, true)
+					s.passSplits(l.env.Shards.Layout(), c.Shard, split, true)
 					sh.split = true
 				}
 			}
@@ -171,17 +170,17 @@ func (l *logShipper) shipLog(ctx context.Context, sh *shipment) error {
 }
 
 // buildSections returns the sections of the next segment.
-func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ error) {
-	segmentBytes := int(max(l.db.opts.Objects.BackupMemoryBytes/4, keptPieceBytes)) // uncompressed; encoding copies it
+func (l *Shipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ error) {
+	segmentBytes := int(max(l.env.MemoryBytes/4, keptPieceBytes)) // uncompressed; encoding copies it
 	room := segmentBytes
-	current := l.db.owner.ready() // A replica that is behind only appears to be idle.
+	current := l.owner.ready() // A replica that is behind only appears to be idle.
 	for i, bound := range sh.bounds.last {
 		p := sh.state.stream(i)
 		idle := current && bound <= p.Shipped && p.Shipper != "" && l.holds(i)
 		if !idle && !slices.Contains(sh.shards, i) {
 			continue
 		}
-		if p.LastSplit > l.db.layout().LastSplit(i) { // The segment's format would lack a split that another node has shipped.
+		if p.LastSplit > l.env.Shards.Layout().LastSplit(i) { // The segment's format would lack a split that another node has shipped.
 			continue
 		}
 		c := &sectionBuilder{shard: i, first: p.Shipped + 1, last: p.Shipped, limit: bound, marks: l.stream(i).marks(), times: stamper{last: p.Time}}
@@ -202,9 +201,9 @@ func (l *logShipper) buildSections(sh *shipment) (sections []*sectionBuilder, _ 
 }
 
 // putSegment uploads a segment, and returns its header.
-func (l *logShipper) putSegment(ctx context.Context, sh *shipment, sections []*sectionBuilder) (*bucket.Segment, error) {
-	key := bucket.Key{Store: sh.state.Store, Kind: bucket.KindLog, Seq: l.db.meta.revision(), Time: l.now(), ID: bucket.NewID()}
-	segment := &bucket.Segment{Key: key, Format: l.db.bucketFormat(), Node: l.db.owner.node(), Host: l.host, Meta: sh.state.stream(metaStream).Shipped}
+func (l *Shipper) putSegment(ctx context.Context, sh *shipment, sections []*sectionBuilder) (*bucket.Segment, error) {
+	key := bucket.Key{Store: sh.state.Store, Kind: bucket.KindLog, Seq: l.env.Records.Revision(), Time: l.now(), ID: bucket.NewID()}
+	segment := &bucket.Segment{Key: key, Format: l.env.bucketFormat(), Node: l.owner.node(), Host: l.host, Meta: sh.state.stream(metaStream).Shipped}
 	var data [][][]byte
 	for _, c := range sections {
 		until := c.times.last
@@ -215,32 +214,33 @@ func (l *logShipper) putSegment(ctx context.Context, sh *shipment, sections []*s
 			LastSplit: sh.state.stream(c.shard).LastSplit, Until: until, Timing: c.sectionTiming()})
 		data = append(data, append(c.kept, c.w.Blocks()...))
 	}
-	return segment, l.db.putEncoded(ctx, key, func() ([]byte, error) { return segment.Encode(data...) })
+	return segment, l.env.putEncoded(ctx, key, func() ([]byte, error) { return segment.Encode(data...) })
 }
 
-func (l *logShipper) shipMeta(ctx context.Context, sh *shipment) error {
-	image, state := l.db.meta.image(), sh.state
+func (l *Shipper) shipMeta(ctx context.Context, sh *shipment) error {
+	metadata, records, rev := l.env.Records.Snapshot()
+	state := sh.state
 	times := stamper{last: state.stream(metaStream).Time}
 	m := &bucket.Meta{
-		Key:      bucket.Key{Store: state.Store, Kind: bucket.KindMeta, Seq: image.Rev, Time: l.now(), ID: bucket.NewID()},
-		Metadata: image.Metadata,
-		Records:  slices.DeleteFunc(image.Records, func(r model.Record) bool { return !isBackedUp(r.Key) }),
+		Key:      bucket.Key{Store: state.Store, Kind: bucket.KindMeta, Seq: rev, Time: l.now(), ID: bucket.NewID()},
+		Metadata: metadata,
+		Records:  slices.DeleteFunc(records, func(r model.Record) bool { return !IsBackedUp(r.Key) }),
 	}
 	l.mu.Lock()
 	for _, c := range l.mu.changes {
-		if c.rev > state.stream(metaStream).Shipped && c.rev <= image.Rev {
+		if c.rev > state.stream(metaStream).Shipped && c.rev <= rev {
 			m.Changes = append(m.Changes, bucket.Change{Time: times.stamp(c.at), Latest: l.requestedBy(c.at), Record: c.record})
 		}
 	}
 	l.mu.Unlock()
 	until := l.until(sh.bounds, metaStream, &times)
 	m.ClockChanged = times.clockChanged && len(m.Changes) > 0
-	if err := l.db.putEncoded(ctx, m.Key, m.Encode); err != nil {
+	if err := l.env.putEncoded(ctx, m.Key, m.Encode); err != nil {
 		return err
 	}
-	updated, err := l.db.owner.update(ctx, state.Store, func(s *objectState) error {
-		if p := s.stream(metaStream); image.Rev > p.Shipped {
-			p.Shipped, p.Time = image.Rev, until
+	updated, err := l.owner.update(ctx, state.Store, func(s *objectState) error {
+		if p := s.stream(metaStream); rev > p.Shipped {
+			p.Shipped, p.Time = rev, until
 		}
 		return nil
 	})

@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"cmp"
@@ -23,18 +23,18 @@ import (
 // that all nodes report it, and makes the uploader start a new chain. Only a later audit that finds no problem
 // removes the record. An audit needs no replica, so any node takes over if the next one is overdue.
 const (
-	backupAuditInterval = 10 * time.Minute
-	auditTakeover       = backupAuditInterval + time.Minute
+	AuditInterval = 10 * time.Minute
+	auditTakeover = AuditInterval + time.Minute
 	// auditorRecord is a lastAudit.
-	auditorRecord = objectRecords + "auditor"
+	auditorRecord = RecordPrefix + "auditor"
 	// minAuditDelay is the time until the first audit, and until the first repetition of one that found a problem.
 	minAuditDelay = 10 * time.Second
 	// auditRecords is the prefix of the findings. The number of the stream follows it.
-	auditRecords = objectRecords + "audit/"
+	auditRecords = RecordPrefix + "audit/"
 	// maxCorruptKeys limits the keys in a finding, which must fit in a record.
 	maxCorruptKeys = 1000
-	// mountMarker is a file that distinguishes a directory from the empty mount point that it hides.
-	mountMarker = "STRANDLINE-MOUNTED"
+	// MountMarker is a file that distinguishes a directory from the empty mount point that it hides.
+	MountMarker = "STRANDLINE-MOUNTED"
 )
 
 // lastAudit describes the last completed audit on any node.
@@ -61,13 +61,13 @@ func (f *auditFinding) add(key bucket.Key, err error) error {
 		return err
 	case key.Kind != bucket.KindTier:
 		f.report(err)
-	case !strings.HasPrefix(f.Problem, lostTierObject): // It outlasts the other problems, so it replaces them.
-		f.Problem = fmt.Sprintf("%s, and cannot be uploaded again: %v; restore the object, or correct object-store.url", lostTierObject, err)
+	case !strings.HasPrefix(f.Problem, LostTierObject): // It outlasts the other problems, so it replaces them.
+		f.Problem = fmt.Sprintf("%s, and cannot be uploaded again: %v; restore the object, or correct object-store.url", LostTierObject, err)
 	}
 	return nil
 }
 
-const lostTierObject = "a block of the object-store tier is unusable"
+const LostTierObject = "a block of the object-store tier is unusable"
 
 // report records a problem that a new upload solves.
 func (f *auditFinding) report(err error) {
@@ -75,8 +75,8 @@ func (f *auditFinding) report(err error) {
 }
 
 // auditFinding returns the zero value unless a stream has a problem in the store.
-func (db *DB) auditFinding(store string, stream int) (f auditFinding) {
-	if r := db.meta.record(fmt.Sprint(auditRecords, stream)); r.Value == nil || json.Unmarshal(r.Value, &f) != nil || f.Store != store {
+func (env *Env) auditFinding(store string, stream int) (f auditFinding) {
+	if r := env.Records.Record(fmt.Sprint(auditRecords, stream)); r.Value == nil || json.Unmarshal(r.Value, &f) != nil || f.Store != store {
 		return auditFinding{}
 	}
 	return f
@@ -84,7 +84,9 @@ func (db *DB) auditFinding(store string, stream int) (f auditFinding) {
 
 // backupAuditor compares the bucket with the record objectState. Only one goroutine may call due and run.
 type backupAuditor struct {
-	db    *DB
+	env   *Env
+	owner *Owner
+	log   *Shipper
 	last  time.Time
 	delay time.Duration // until the next audit, if a stream has a finding
 	store string        // of the last audit
@@ -93,10 +95,6 @@ type backupAuditor struct {
 	headers  catalog.StateCache
 	states   map[catalog.Object]*catalog.StoredState
 	contents contentChecker
-}
-
-func newBackupAuditor(db *DB) *backupAuditor {
-	return &backupAuditor{db: db, last: db.opts.Clock.Now(), delay: minAuditDelay, contents: contentChecker{db: db}}
 }
 
 // streams returns the streams that can be audited now.
@@ -114,27 +112,27 @@ func (a *backupAuditor) streams(s *objectState) (streams []int) {
 }
 
 func (a *backupAuditor) due() bool {
-	s := a.db.owner.current()
-	if last := a.db.owner.verified.Load(); last == nil || last.key.Store != s.Store || !timing.Elapsed(a.db.opts.Clock, a.last, a.delay) {
+	s := a.owner.current()
+	if last := a.owner.verified.Load(); last == nil || last.key.Store != s.Store || !a.env.elapsed(a.last, a.delay) {
 		return false
 	}
 	var last lastAudit
-	if json.Unmarshal(a.db.meta.record(auditorRecord).Value, &last) == nil && last.Store == s.Store && last.Node != a.db.owner.node() {
-		return time.UnixMilli(a.db.objects.log.now()).Sub(time.UnixMilli(last.Time)).Abs() >= auditTakeover && len(a.streams(s)) > 0
+	if json.Unmarshal(a.env.Records.Record(auditorRecord).Value, &last) == nil && last.Store == s.Store && last.Node != a.owner.node() {
+		return time.UnixMilli(a.log.now()).Sub(time.UnixMilli(last.Time)).Abs() >= auditTakeover && len(a.streams(s)) > 0
 	}
 	return slices.ContainsFunc(a.streams(s), func(i int) bool {
-		return a.store != s.Store || timing.Elapsed(a.db.opts.Clock, a.last, backupAuditInterval) || a.db.auditFinding(s.Store, i).Problem != ""
+		return a.store != s.Store || a.env.elapsed(a.last, AuditInterval) || a.env.auditFinding(s.Store, i).Problem != ""
 	})
 }
 
 // run makes one audit. It fails only if it cannot complete the audit.
 func (a *backupAuditor) run(ctx context.Context) error {
-	db, s := a.db, a.db.owner.current()
-	revision, streams := db.meta.revision(), a.streams(s)
+	env, s := a.env, a.owner.current()
+	revision, streams := env.Records.Revision(), a.streams(s)
 	if len(streams) == 0 {
 		return nil
 	}
-	listings, err := catalog.List(ctx, db.opts.Objects.Store, s.Store+"/")
+	listings, err := catalog.List(ctx, env.Store, s.Store+"/")
 	if err != nil {
 		return err
 	}
@@ -147,14 +145,14 @@ func (a *backupAuditor) run(ctx context.Context) error {
 	delay := minAuditDelay
 	for _, i := range streams {
 		if findings[i].Problem != "" {
-			delay = timing.Backoff(a.delay, minAuditDelay, backupAuditInterval)
+			delay = timing.Backoff(a.delay, minAuditDelay, AuditInterval)
 		}
 		if err := a.publish(ctx, s.Store, i, findings[i]); err != nil {
 			return err
 		}
 	}
-	a.last, a.delay, a.store = db.opts.Clock.Now(), delay, s.Store
-	return errors.Join(a.write(ctx, auditorRecord, lastAudit{s.Store, db.owner.node(), db.objects.log.now()}), a.repair(ctx, s, findings))
+	a.last, a.delay, a.store = env.Clock.Now(), delay, s.Store
+	return errors.Join(a.write(ctx, auditorRecord, lastAudit{s.Store, a.owner.node(), a.log.now()}), a.repair(ctx, s, findings))
 }
 
 // inspect returns a finding for each of the streams.
@@ -175,7 +173,7 @@ func (a *backupAuditor) inspect(ctx context.Context, s *objectState, listing cat
 		for _, d := range needed {
 			o, err := a.locate(ctx, listing, d)
 			if err == nil {
-				present = append(present, auditedObject{o, d, f, slices.Contains(a.db.auditFinding(s.Store, i).Corrupt, d.Key)})
+				present = append(present, auditedObject{o, d, f, slices.Contains(a.env.auditFinding(s.Store, i).Corrupt, d.Key)})
 			} else if err := f.add(d.Key, err); err != nil {
 				return nil, err
 			}
@@ -198,7 +196,7 @@ func (a *backupAuditor) loadChains(ctx context.Context, s *objectState, listing 
 	log := listing.Of(bucket.KindLog)
 	for n := max(16, a.segments); ; n *= 2 {
 		newest := log[max(0, len(log)-n):]
-		c, err := catalog.LoadHeaders(ctx, a.db.opts.Objects.Store, slices.Concat(newest, listing.Of(bucket.KindMeta), states), &a.headers)
+		c, err := catalog.LoadHeaders(ctx, a.env.Store, slices.Concat(newest, listing.Of(bucket.KindMeta), states), &a.headers)
 		if err != nil {
 			return nil, err
 		}
@@ -243,7 +241,7 @@ func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objec
 	}
 	st := a.states[plan.State]
 	if st == nil {
-		if st, err = catalog.ReadState(ctx, a.db.opts.Objects.Store, plan.State); err != nil {
+		if st, err = catalog.ReadState(ctx, a.env.Store, plan.State); err != nil {
 			return nil, f.add(plan.State.Key, err)
 		}
 	}
@@ -262,7 +260,7 @@ func (a *backupAuditor) needed(ctx context.Context, c *catalog.Catalog, s *objec
 
 // locate fails unless an object exists, has the right size and is not archived.
 func (a *backupAuditor) locate(ctx context.Context, listing catalog.Listing, d catalog.Ref) (catalog.Object, error) {
-	o, err := listing.Locate(ctx, a.db.opts.Objects.Store, d.Key)
+	o, err := listing.Locate(ctx, a.env.Store, d.Key)
 	switch {
 	case err != nil:
 	case o.Archived:
@@ -276,34 +274,34 @@ func (a *backupAuditor) locate(ctx context.Context, listing catalog.Listing, d c
 // checkMount adds a problem to the finding of shard 0 if the store is a directory that has lost its contents. An
 // unmounted volume looks the same, and the backup would then be on the local disk.
 func (a *backupAuditor) checkMount(ctx context.Context, s *objectState, stream int, f *auditFinding) error {
-	o := &a.db.opts.Objects
+	o := a.env
 	if stream != 0 || !strings.HasPrefix(o.Name, "file://") {
 		return nil
 	}
-	switch _, err := o.Store.Stat(ctx, mountMarker); {
+	switch _, err := o.Store.Stat(ctx, MountMarker); {
 	case err == nil && s.Emptied:
-		_, err = a.db.owner.update(ctx, s.Store, func(s *objectState) error { s.Emptied = false; return nil })
+		_, err = a.owner.update(ctx, s.Store, func(s *objectState) error { s.Emptied = false; return nil })
 		return err
 	case !errors.Is(err, objstore.ErrNotFound):
 		return err
 	case !s.Emptied:
-		return o.Store.Put(ctx, mountMarker, strings.NewReader(""), 0)
+		return o.Store.Put(ctx, MountMarker, strings.NewReader(""), 0)
 	}
 	f.Problem = fmt.Sprintf("%s no longer contains the previous backup, so its volume is probably not mounted; "+
-		"mount it, or create the file %s in the directory to confirm that it is the correct one", o.Name, mountMarker)
+		"mount it, or create the file %s in the directory to confirm that it is the correct one", o.Name, MountMarker)
 	return nil
 }
 
 // checkNewChain publishes the problems that a chain has from its start, so that it never counts as restorable.
 // It is safe for concurrent use.
 func (a *backupAuditor) checkNewChain(ctx context.Context, state bucket.Key, m *shard.Manifest) error {
-	f := &auditFinding{Corrupt: a.db.auditFinding(state.Store, state.Shard).Corrupt}
+	f := &auditFinding{Corrupt: a.env.auditFinding(state.Store, state.Shard).Corrupt}
 	for _, d := range catalog.TierRefs(m) {
 		if _, err := a.locate(ctx, nil, d); f.add(d.Key, err) != nil {
 			return err
 		}
 	}
-	if err := a.checkMount(ctx, a.db.owner.current(), state.Shard, f); err != nil || f.Problem == "" {
+	if err := a.checkMount(ctx, a.owner.current(), state.Shard, f); err != nil || f.Problem == "" {
 		return err
 	}
 	return a.publish(ctx, state.Store, state.Shard, f)
@@ -311,17 +309,17 @@ func (a *backupAuditor) checkNewChain(ctx context.Context, state bucket.Key, m *
 
 // publish replaces the finding of a stream.
 func (a *backupAuditor) publish(ctx context.Context, store string, stream int, f *auditFinding) error {
-	db, old := a.db, a.db.auditFinding(store, stream)
+	env, old := a.env, a.env.auditFinding(store, stream)
 	if f.Problem == old.Problem && slices.Equal(f.Corrupt, old.Corrupt) {
 		return nil
 	}
-	key, log := fmt.Sprint(auditRecords, stream), db.opts.Logger.With("object_store", db.opts.Objects.Name, "store", store)
+	key, log := fmt.Sprint(auditRecords, stream), env.Logger.With("object_store", env.Name, "store", store)
 	if f.Problem == "" {
 		log.Info("a problem of the continuous backup is resolved", "problem", old.Problem)
 		return a.write(ctx, key, nil)
 	}
 	log.Error("the continuous backup cannot be restored", "problem", f.Problem)
-	f.Store, f.Since = store, cmp.Or(old.Since, db.objects.log.now())
+	f.Store, f.Since = store, cmp.Or(old.Since, a.log.now())
 	return a.write(ctx, key, f)
 }
 
@@ -331,23 +329,23 @@ func (a *backupAuditor) write(ctx context.Context, key string, value any) (err e
 	if value != nil {
 		change.Value, err = json.Marshal(value)
 	}
-	if err = errors.Join(err, a.db.claimSpace(0)); err != nil {
+	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ClaimTimeout)
 	defer cancel()
-	return a.db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{change}})
+	return a.env.Records.ChangeUrgently(ctx, &model.RecordChange{Changes: []model.Change{change}})
 }
 
 // repair makes the other loops upload the streams with repairable problems again.
 func (a *backupAuditor) repair(ctx context.Context, audited *objectState, findings map[int]*auditFinding) error {
 	if f := findings[metaStream]; f != nil && f.repairable {
-		a.db.objects.log.noteReached(metaStream, a.db.meta.revision()+1)
-		if err := a.db.objects.log.ship(ctx, false); err != nil {
+		a.log.NoteReached(metaStream, a.env.Records.Revision()+1)
+		if err := a.log.Ship(ctx, false); err != nil {
 			return err
 		}
 	}
-	_, err := a.db.owner.update(ctx, audited.Store, func(s *objectState) error {
+	_, err := a.owner.update(ctx, audited.Store, func(s *objectState) error {
 		result := errUnchanged
 		for i, f := range findings {
 			if p := s.stream(i); f.repairable && p.complete() && *p.State == *audited.stream(i).State {

@@ -1,4 +1,4 @@
-package engine
+package replicator
 
 import (
 	"math"
@@ -8,7 +8,7 @@ import (
 )
 
 // The backup of a new shard continues that of its parent, so it needs no state of its own and is restorable
-// from the start. See Splits in internal/bucket/FORMAT.md.
+// from the start. See Splits in ../bucket/FORMAT.md.
 
 // metaStream is the number of the metadata's stream. Those of the shards have the shards' numbers.
 const metaStream = -1
@@ -65,3 +65,31 @@ func (s *objectState) passSplits(l model.Layout, i, count int, shipped bool) {
 	}
 	p.LastSplit = max(p.LastSplit, count)
 }
+
+// streamProgress describes the backup of one shard. The metadata has only Shipper, Shipped and Time, and
+// uses the revision of the records as its index. Times are Unix milliseconds.
+type streamProgress struct {
+	Shipper string `json:"shipper,omitempty"` // the node that uploads the log; "" before the first attempt
+	Start   uint64 `json:"start,omitempty"`   // the bucket has all entries above Start, up to Shipped
+	Shipped uint64 `json:"shipped,omitempty"`
+	Time    int64  `json:"time,omitempty"`  // no entry above Shipped was acknowledged before it
+	Limit   uint64 `json:"limit,omitempty"` // the bucket has no entry or state above it
+	// LastSplit is that of the shard's partition at Shipped; see model.Layout.LastSplit.
+	LastSplit int `json:"lastSplit,omitempty"`
+	// The counters of objectState that the last section of this shard follows.
+	segmentCounts
+	// Broken is the recovery point while the chain is incomplete, or 0 if there has never been one.
+	Broken int64 `json:"broken,omitempty"`
+
+	Uploader string          `json:"uploader,omitempty"` // the node that uploads states
+	State    *publishedState `json:"state,omitempty"`    // the last one, or the parent's last before the split
+}
+
+type publishedState struct {
+	Index  uint64 `json:"index"`
+	Time   int64  `json:"time"`
+	Blocks string `json:"blocks"` // see blocksDigest
+}
+
+// complete reports whether the shard can be restored up to Shipped.
+func (p *streamProgress) complete() bool { return p.State != nil && p.State.Index >= p.Start }

@@ -1,0 +1,87 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// host implements the interfaces through which the internal packages use the engine.
+type host struct{ *Replicas }
+
+func (h host) All() []*shard.Shard                    { return h.db.shards() }
+func (h host) Flush(ctx context.Context, i int) error { return h.db.flushShard(ctx, i) }
+func (h host) Record(key string) model.Record         { return h.db.meta.record(key) }
+func (h host) DirID() string                          { return h.db.claim.StoreID() }
+func (h host) Member() replicator.Member              { return h.db.caps.member }
+func (h host) Failed() bool                           { return h.db.failure.Load() != nil }
+func (h host) Leads(i int) bool                       { return h.db.committer.Leads(i) }
+
+func (h host) Time(ctx context.Context, t time.Time) time.Time { return h.db.committer.Time(ctx, t) }
+
+func (h host) PauseWrites() (resume func()) {
+	h.db.applying.Lock()
+	return h.db.applying.Unlock
+}
+
+func (h host) Snapshot() ([]model.Metadata, []model.Record, uint64) {
+	image := h.MetaImage()
+	return image.Metadata, image.Records, image.Rev
+}
+
+func (h host) Change(ctx context.Context, c *model.RecordChange) error {
+	return h.db.ChangeRecords(ctx, c)
+}
+
+func (h host) ChangeUrgently(ctx context.Context, c *model.RecordChange) error {
+	if err := h.db.claimSpace(0); err != nil {
+		return err
+	}
+	return h.db.committer.ChangeRecords(ctx, c)
+}
+
+func (h host) Staleness(i int) time.Duration {
+	if h.db.caps.staleness == nil {
+		return 0
+	}
+	return h.db.caps.staleness.ReplicaStaleness(i)
+}
+
+func (h host) Uses(ctx context.Context) (all []replicator.Use, err error) {
+	var uses []ObjectUse
+	if h.db.opts.Replicate == nil && h.db.caps.objectUser == nil {
+		uses = h.ObjectUses(func(int) bool { return true })
+	} else if h.db.caps.objectUser == nil {
+		return nil, errors.New("the Committer does not implement ObjectUser")
+	} else if uses, err = h.db.caps.objectUser.ObjectUses(ctx); err != nil {
+		return nil, err
+	}
+	for _, use := range uses {
+		all = append(all, replicator.Use(use))
+	}
+	return all, nil
+}
+
+func (h host) failpoint(name string) {
+	if h.db.opts.Failpoint != nil {
+		h.db.opts.Failpoint(name)
+	}
+}
+
+// prepareObjects must be called after the WAL is opened and before anything is appended to it.
+func (db *DB) prepareObjects() {
+	o, h := &db.opts, host{&Replicas{db}}
+	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
+		db.replicator = replicator.New(&replicator.Env{Store: o.Objects.Store, Name: o.Objects.Name, BackupKeep: o.Objects.BackupKeep,
+			Replicated: o.Replicate != nil, FS: o.FS, Dir: db.dir, Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Failpoint: h.failpoint,
+			MemoryBytes: o.Objects.BackupMemoryBytes,
+			Shards:      h, Records: h, Node: h, WAL: db.log}, o.Passive)
+		if db.shipper = db.replicator.Shipper; db.shipper != nil {
+			db.meta.observe = func(c *metaChange, rev uint64) { db.shipper.NoteMeta(c.records, len(c.described) > 0, rev) }
+		}
+	}
+}

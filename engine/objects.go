@@ -1,0 +1,231 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"path"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/block"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/objstore"
+)
+
+// ObjectOptions configure continuous backup to an object store, and the object-store tier.
+type ObjectOptions struct {
+	// Store is the object store. BackupKeep and TierAfter require it.
+	Store objstore.Store
+	// Name identifies the store in errors and logs, such as "s3://bucket/prefix". It must not contain
+	// credentials.
+	Name string
+	// BackupKeep is how far back a restore can go. 0 disables continuous backup. In a cluster, a shorter
+	// value takes effect only when all nodes have it.
+	BackupKeep time.Duration
+	// TierAfter is the age at which blocks move to the store. If it is 0, all data is kept on the local
+	// disk, and blocks that were moved earlier are downloaded again.
+	TierAfter time.Duration
+	// CacheBytes is the maximum size of the disk cache for reads from the store. Default: 1 GiB.
+	// Negative: no cache.
+	CacheBytes int64
+	// MemoryBytes limits the buffers for reads from the store. Default: 192 MiB.
+	MemoryBytes int64
+	// BackupMemoryBytes is the memory for continuous backup: half for entries that the WAL no longer has,
+	// and half for the segment that is being uploaded. Default: 128 MiB.
+	BackupMemoryBytes int64
+}
+
+func (o *ObjectOptions) validate() error {
+	switch {
+	case o.BackupKeep < 0 || o.TierAfter < 0:
+		return errors.New("Objects.BackupKeep and Objects.TierAfter must not be negative")
+	case o.BackupMemoryBytes < 0:
+		return errors.New("Objects.BackupMemoryBytes must not be negative")
+	case o.Store == nil && (o.BackupKeep > 0 || o.TierAfter > 0):
+		return errors.New("Objects.BackupKeep and Objects.TierAfter require Objects.Store")
+	}
+	return nil
+}
+
+// objectCacheName is the directory, in the data directory, of the cache for reads of tiered blocks.
+const objectCacheName = "object-cache"
+
+// newBucket returns the reader of tiered blocks, or nil if there is no object store. Its cache leaves twice
+// MinFreeBytes free, so that it does not cause read-only mode.
+func (db *DB) newBucket() *block.Bucket {
+	o := &db.opts
+	if o.Objects.Store == nil {
+		return nil
+	}
+	return block.NewBucket(block.BucketOptions{Store: o.Objects.Store, FS: o.FS, CacheDir: path.Join(db.dir, objectCacheName),
+		CacheBytes: max(0, o.Objects.CacheBytes), MemoryBytes: max(0, o.Objects.MemoryBytes), Reserve: 2 * max(0, o.MinFreeBytes), Logger: o.Logger})
+}
+
+// Member is an optional interface of a replicated Committer. Options.Objects requires it.
+type Member interface {
+	// ClusterID returns the ID of the cluster, or "" until it has formed.
+	ClusterID() string
+	// NodeName returns this node's name, which is unique in the cluster.
+	NodeName() string
+	// Holds returns an error unless this node has a complete replica of the shard.
+	Holds(shard int) error
+	// Ready returns an error while this node is starting, or one of its replicas is behind.
+	Ready() error
+}
+
+// StalenessReporter is an optional interface of a replicated Committer. Without it, continuous backup assumes
+// that a node applies each change before any node acknowledges it.
+type StalenessReporter interface {
+	// ReplicaStaleness returns a duration d such that the local replica of a shard has applied every change that
+	// was acknowledged more than d ago. Shard -1 is the metadata. It must not block, because Apply calls it.
+	ReplicaStaleness(shard int) time.Duration
+}
+
+// ObjectUse describes the objects that one replica needs.
+type ObjectUse struct {
+	Shard int `json:"shard"`
+	shard.ObjectUse
+	// BackupKeep is ObjectOptions.BackupKeep on the replica's node. Older versions do not report it.
+	BackupKeep time.Duration `json:"backupKeep,omitempty"`
+}
+
+// ObjectUser is an optional interface of a replicated Committer. Without it, tier objects and backups
+// are never deleted.
+type ObjectUser interface {
+	// ObjectUses returns the results of Replicas.ObjectUses on all nodes. It fails unless every node responds.
+	ObjectUses(ctx context.Context) ([]ObjectUse, error)
+}
+
+// ObjectUses describes the local replicas that have data, and those for which expected returns true.
+func (r *Replicas) ObjectUses(expected func(shard int) bool) (uses []ObjectUse) {
+	for i, s := range r.db.shards() {
+		if expected(i) || s.Applied() > 0 || s.Manifest().Applied > 0 {
+			uses = append(uses, ObjectUse{i, s.ObjectUse(), r.db.opts.Objects.BackupKeep})
+		}
+	}
+	return uses
+}
+
+// ObjectStatus describes this node's use of the object store.
+type ObjectStatus struct {
+	Store string    // the store ID, which is the first element of all keys; "" until it is chosen
+	Since time.Time // when it was chosen
+	// Previous is the store ID that was abandoned for the given Reason. Both are set for 24 hours.
+	Previous, Reason string
+
+	Backup bool // whether continuous backup is enabled; the next four fields require it
+	// Restorable reports whether there is a backup of every shard, and Problem is empty.
+	Restorable bool
+	// Problem describes why the contents of the object store cannot be restored, as found at ProblemSince.
+	Problem      string
+	ProblemSince time.Time
+	// RecoveryPointAge is the age of the oldest change on this node that a restore would lose, or 0 if there
+	// is none. If the backup is not Restorable, it is the time since a gap in the log, or else since the backup began.
+	RecoveryPointAge time.Duration
+
+	Err          error // of the last attempt to upload or audit; nil if it succeeded
+	FailingSince time.Time
+	Gaps         int64 // times since the start that this node skipped log entries that the WAL no longer had
+
+	GCFailing bool  // whether this node collects garbage, and its last run failed
+	GCErr     error // of that run
+	GCFailed  time.Time
+	// DeletionWarning is the HeldGarbage.Warning of the last run on any node.
+	DeletionWarning string
+}
+
+// ObjectStatus returns nil if no object store is configured. It makes no request.
+func (db *DB) ObjectStatus() *ObjectStatus {
+	if db.replicator == nil {
+		return nil
+	}
+	return (*ObjectStatus)(db.replicator.Status())
+}
+
+// SyncObjects brings the continuous backup up to date without waiting for its next interval. It uploads the
+// applied log entries, the metadata, and the changed blocks of the shards that this node uploads. It fails
+// with model.ErrUnavailable if one of this node's shards cannot be restored up to the time of the call yet.
+func (db *DB) SyncObjects(ctx context.Context) error {
+	if db.shipper == nil {
+		return errors.New("continuous backup is not enabled; set Objects.BackupKeep")
+	}
+	if db.life.Err() != nil {
+		return model.ErrClosed
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(db.life, cancel)()
+	return db.replicator.Sync(ctx)
+}
+
+// GarbageStatus describes the garbage collection in the object store.
+type GarbageStatus struct {
+	// Held describes the unused objects whose deletion is delayed, as of the last run on any node.
+	Held HeldGarbage `json:"held"`
+	// DeletedObjects and DeletedBytes count the deletions by this node since it started.
+	DeletedObjects int64 `json:"deletedObjects"`
+	DeletedBytes   int64 `json:"deletedBytes"`
+}
+
+// HeldGarbage describes unused objects that another copy of the data directory may still need. Objects and
+// Bytes count all of them, and TierObjects those of the object-store tier. TierShare is their part of the tier's
+// bytes, from 0 to 1, and TierDays the minimum number of days until the first is deleted. Warning explains why the
+// deletion is unusual. It is empty if objects have only expired or been replaced.
+type HeldGarbage = replicator.HeldGarbage
+
+// ReleaseGarbage confirms that no other copy of the data directory needs the objects in GarbageStatus.Held,
+// and returns them. The next garbage collection deletes those that are still unused. The confirmation does
+// not extend to objects that become unused later, so a later copy cannot inherit it.
+func (db *DB) ReleaseGarbage(ctx context.Context) (HeldGarbage, error) {
+	if db.replicator == nil {
+		return HeldGarbage{}, nil
+	}
+	return db.replicator.ReleaseGarbage(ctx)
+}
+
+// objectMetric is a metric that is exported only with an object store, and with continuous backup if backup is set.
+type objectMetric struct {
+	desc   *prometheus.Desc
+	kind   prometheus.ValueType
+	backup bool
+	of     func(*ObjectStatus) float64
+}
+
+func objectMetrics() []objectMetric {
+	c, g := prometheus.CounterValue, prometheus.GaugeValue
+	desc := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
+	flag := func(set bool) float64 {
+		if set {
+			return 1
+		}
+		return 0
+	}
+	return []objectMetric{
+		{desc("strandline_backup_recovery_point_age_seconds", "Age of the oldest change on this node that a restore from the object store would lose, in seconds. While the backup is not restorable, the time since it began or since the gap in its log."),
+			g, true, func(s *ObjectStatus) float64 { return s.RecoveryPointAge.Seconds() }},
+		{desc("strandline_backup_restorable", "Whether the object store has a backup of every shard, its log has no open gap, and the last audit found no missing, corrupt or archived object (1), or not (0)."),
+			g, true, func(s *ObjectStatus) float64 { return flag(s.Restorable) }},
+		{desc("strandline_backup_gaps_total", "Total number of times that WAL entries were truncated before they could be uploaded to the object store."),
+			c, true, func(s *ObjectStatus) float64 { return float64(s.Gaps) }},
+		{desc("strandline_object_store_failing", "Whether the last backup upload, audit or access check of the object store failed (1) or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.Err != nil) }},
+		{desc("strandline_object_store_gc_failing", "Whether this node's last garbage collection in the object store failed (1) or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.GCFailing) }},
+		{desc("strandline_object_store_gc_unusual_deletion", "Whether held objects will be deleted because the tier has shrunk by more than 10% or backup.keep was shortened (1), or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.DeletionWarning != "") }},
+		{desc("strandline_object_store_id_changed", "Whether the store ID was replaced in the last 24 hours (1), for example because a copy of the data directory used it, or not (0)."),
+			g, false, func(s *ObjectStatus) float64 { return flag(s.Previous != "") }},
+	}
+}
+
+func (c *collector) collectObjectStatus(ch chan<- prometheus.Metric) {
+	st := c.db.ObjectStatus()
+	for _, m := range objectMetrics() {
+		if st != nil && (st.Backup || !m.backup) {
+			ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.of(st))
+		}
+	}
+}
