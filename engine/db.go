@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
@@ -60,7 +61,7 @@ type DB struct {
 	collector  *collector             // nil without a registerer
 	replicator *replicator.Replicator // nil without Objects.Store
 	shipper    *replicator.Shipper    // nil without continuous backup
-	tier       *objectTier
+	tier       *tier.Tier
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
 	recordingUsage  atomic.Bool  // see recordUsage
@@ -141,7 +142,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
 	db.wg.Go(func() { db.runSplits(ctx) })
-	db.tier.start(ctx)
+	db.tier.Start(ctx, &db.wg)
 	return db, nil
 }
 
@@ -161,7 +162,6 @@ func (db *DB) openFiles() error {
 
 // openStored opens the metadata, the shards and the log.
 func (db *DB) openStored() (err error) {
-	db.tier = &objectTier{db: db}
 	_ = db.claimSpace(0) // opening writes a little, and reports its own errors
 	if db.opts.Replicate != nil {
 		db.meta, err = db.openReplicatedMeta()

@@ -133,7 +133,7 @@ func (db *DB) purgeShard(ctx context.Context, i int, deadline time.Time) (err er
 			done, err = s.Purge(ctx)
 		}
 		for errors.Is(err, shard.ErrSealed) {
-			if err := db.tier.purge(ctx, i, deadline); err != nil {
+			if err := db.tier.Purge(ctx, i, deadline); err != nil {
 				return err
 			}
 			done, err = s.Purge(ctx)

@@ -63,7 +63,7 @@
 // # Object-store tier
 //
 // With Options.Objects.TierAfter, the leader of each shard uploads its old cold windows, and every
-// replica replaces them with an index (objecttier.go, and shard/TIER.md for the protocol). This runs
+// replica replaces them with an index (internal/tier, and shard/TIER.md for the protocol). This runs
 // in its own goroutine, and its errors never stop the engine.
 //
 // # Failure and concurrency

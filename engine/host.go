@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -18,6 +19,7 @@ func (h host) Flush(ctx context.Context, i int) error { return h.db.flushShard(c
 func (h host) Record(key string) model.Record         { return h.db.meta.record(key) }
 func (h host) DirID() string                          { return h.db.claim.StoreID() }
 func (h host) Member() replicator.Member              { return h.db.caps.member }
+func (h host) Confirmer() tier.Confirmer              { return h.db.caps.tier }
 func (h host) Failed() bool                           { return h.db.failure.Load() != nil }
 func (h host) Leads(i int) bool                       { return h.db.committer.Leads(i) }
 
@@ -42,6 +44,21 @@ func (h host) ChangeUrgently(ctx context.Context, c *model.RecordChange) error {
 		return err
 	}
 	return h.db.committer.ChangeRecords(ctx, c)
+}
+
+func (h host) RequireTierLevel(ctx context.Context) error {
+	return h.db.requireLevel(ctx, LevelObjects)
+}
+
+func (h host) Commit(ctx context.Context, i int, encoded [][]byte) error {
+	if err := h.db.claimSpace(0); err != nil {
+		return err
+	}
+	var ops []Op
+	for _, b := range encoded {
+		ops = append(ops, Op{Shard: i, Bytes: b})
+	}
+	return h.db.committer.Commit(ctx, ops)
 }
 
 func (h host) Staleness(i int) time.Duration {
@@ -75,13 +92,16 @@ func (h host) failpoint(name string) {
 // prepareObjects must be called after the WAL is opened and before anything is appended to it.
 func (db *DB) prepareObjects() {
 	o, h := &db.opts, host{&Replicas{db}}
+	env := &tier.Env{Bucket: db.bucket, Name: o.Objects.Name, TierAfter: o.Objects.TierAfter, Passive: o.Passive,
+		Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Shards: h, Committer: h}
 	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
 		db.replicator = replicator.New(&replicator.Env{Store: o.Objects.Store, Name: o.Objects.Name, BackupKeep: o.Objects.BackupKeep,
 			Replicated: o.Replicate != nil, FS: o.FS, Dir: db.dir, Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Failpoint: h.failpoint,
-			MemoryBytes: o.Objects.BackupMemoryBytes,
-			Shards:      h, Records: h, Node: h, WAL: db.log}, o.Passive)
+			MemoryBytes: o.Objects.BackupMemoryBytes, Shards: h, Records: h, Node: h, WAL: db.log}, o.Passive)
+		env.Owner = db.replicator.Owner
 		if db.shipper = db.replicator.Shipper; db.shipper != nil {
 			db.meta.observe = func(c *metaChange, rev uint64) { db.shipper.NoteMeta(c.records, len(c.described) > 0, rev) }
 		}
 	}
+	db.tier = tier.New(env)
 }

@@ -134,7 +134,7 @@ func TestAuditOfTierObjects(t *testing.T) {
 		s.must(s.SyncObjects(t.Context()))
 		s.wait(replicator.AuditInterval)
 		require.True(t, s.ObjectStatus().Restorable)
-		key := s.tier.objects()[0].Key
+		key := s.tier.Objects()[0].Key
 		b, err := objstore.ReadAll(t.Context(), s.store, key, 1<<30)
 		s.must(err)
 		for _, problem := range []string{"SHA-256 mismatch", ""} {
@@ -157,7 +157,7 @@ func TestAuditOfTierObjects(t *testing.T) {
 		expectAlert(t, s.DB, replicator.LostTierObject)
 		p, err := RestoreFromObjects(t.Context(), s.store, "restored", &ObjectRestoreOptions{FS: vfs.NewMem(), AllowMissing: true})
 		require.ErrorIs(t, err, ErrPartialRestore)
-		require.Len(t, p.Missing, len(s.tier.objects()))
+		require.Len(t, p.Missing, len(s.tier.Objects()))
 	})
 }
 

@@ -306,10 +306,10 @@ func TestGarbageCollectionOfInheritedTierObjects(t *testing.T) {
 	shared := h.keys(bucket.KindTier)
 	h.must(errors.Join(splitTo(h.db, 8), h.db.Maintain(t.Context())))
 	for i := range 2 {
-		h.must(h.db.tier.maintain(t.Context(), i))
+		h.must(h.db.tier.Maintain(t.Context(), i))
 	}
 	inUse := func() (keys []string) {
-		for _, o := range h.db.tier.objects() {
+		for _, o := range h.db.tier.Objects() {
 			keys = append(keys, o.Key)
 		}
 		return slices.Compact(slices.Sorted(slices.Values(keys)))

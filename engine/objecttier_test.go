@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -110,7 +111,7 @@ func (s *tierServer) awaitTiered() {
 	s.t.Helper()
 	s.wait(maintainTick + 2*tick)
 	for i := 0; i < 10 && s.Stats().Tier.Error != ""; i++ {
-		s.wait(maxTierBackoff / 10)
+		s.wait(tier.MaxBackoff / 10)
 	}
 	if st := s.Stats().Tier; st.Blocks != 2*uploaderShards || st.Windows != st.Blocks || st.Pending > 0 || st.Error != "" {
 		s.t.Fatalf("the tier has %+v", st)
@@ -190,7 +191,7 @@ func TestTierLateSamplesAndPurge(t *testing.T) {
 		if s.awaitTiered(); len(s.tierKeys()) != first+1 {
 			t.Errorf("a window was uploaded again within the hour: %v", s.tierKeys())
 		}
-		s.wait(resealInterval)
+		s.wait(tier.ResealInterval)
 		if s.awaitTiered(); s.Stats().Blocks != [3]int{shard.Cold: first} {
 			t.Errorf("late samples remain in the blocks %v", s.Stats().Blocks)
 		}
@@ -286,7 +287,7 @@ func TestTierWithWrongSettings(t *testing.T) {
 			s.restart()
 			s.write(-40 * 24 * 3600_000) // for another window
 			s.must(s.Flush(t.Context()))
-			s.wait(firstAudit + tick)
+			s.wait(tier.FirstAudit + tick)
 			s.wantError(c.want)
 			if err := s.verify(); !errors.Is(err, model.ErrObjectStore) || s.shards()[0].Quarantined() > 0 {
 				t.Errorf("a read returned %v", err)

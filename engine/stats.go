@@ -57,7 +57,7 @@ func (db *DB) Stats() Stats {
 		}
 		t.add(&x)
 	}
-	t.Tier, t.Split = db.tier.status(&t), db.SplitStatus()
+	t.Tier, t.Split = db.tierStatus(&t), db.SplitStatus()
 	return t
 }
 

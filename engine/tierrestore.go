@@ -138,7 +138,7 @@ func listVersions(ctx context.Context, b *block.Bucket, ids []string, skip func(
 			return nil, fmt.Errorf("%w for the store ID %q", ErrNoTier, id)
 		}
 		previous := map[int]string{} // by shard, according to its newest object
-		for _, o := range newestFirst(stores[id]) {
+		for _, o := range stores[id].NewestTierFirst() {
 			key := o.Key.String()
 			if meta, err := b.Meta(ctx, key, o.Size); err == nil {
 				versions = append(versions, shard.Version{Key: key, Size: o.Size, Meta: meta})

@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -75,7 +76,7 @@ func (x *oldSamples) add() {
 	_, err := x.db.Append(x.t.Context(), b)
 	x.must(err)
 	x.writes++
-	x.clock.Advance(resealInterval)
+	x.clock.Advance(tier.ResealInterval)
 }
 
 func (x *oldSamples) deleteGroup(group int) {
@@ -152,7 +153,7 @@ func TestRestoreTier(t *testing.T) {
 			x.must(splitTo(x.db, len(x.db.shards())+2))
 			x.must(errors.Join(x.db.Flush(t.Context()), x.db.Maintain(t.Context())))
 			for _, i := range x.rng.Perm(len(x.db.shards())) {
-				x.must(x.db.tier.maintain(t.Context(), i))
+				x.must(x.db.tier.Maintain(t.Context(), i))
 				check()
 			}
 		}
@@ -250,7 +251,7 @@ func TestRestoreTierFromTwoStores(t *testing.T) {
 	_, err := x.db.replicator.Owner.Confirm(t.Context())
 	require.NoError(t, err)
 	x.rollBack(snapshot)
-	x.must(x.db.tier.maintain(t.Context(), 0))
+	x.must(x.db.tier.Maintain(t.Context(), 0))
 	_, err = RestoreTier(t.Context(), x.store, "restored", &TierRestoreOptions{FS: vfs.NewMem()})
 	require.ErrorIs(t, err, ErrAmbiguousBackup)
 	r := restoreTier(t, x.store, TierRestoreOptions{StoreIDs: []string{x.db.replicator.Owner.StoreID(), old}}, x.now)
@@ -390,8 +391,8 @@ func TestSnapshotKeepsAWindowWithAMissingHalf(t *testing.T) {
 			}
 		}
 		x.must(splitTo(x.db, 2))
-		x.must(errors.Join(x.db.Flush(t.Context()), x.db.Maintain(t.Context()), x.db.tier.maintain(t.Context(), 0)))
-		x.must(x.db.tier.maintain(t.Context(), 1))
+		x.must(errors.Join(x.db.Flush(t.Context()), x.db.Maintain(t.Context()), x.db.tier.Maintain(t.Context(), 0)))
+		x.must(x.db.tier.Maintain(t.Context(), 1))
 		withBoth := x.store.Clone()
 		for _, key := range x.keys(bucket.KindTier) {
 			if k, _ := bucket.ParseKey(key); k.Shard == 1 || slices.Contains(lost, key) {
@@ -473,7 +474,7 @@ func TestTierAuditFindsArchivedObjects(t *testing.T) {
 		s.awaitTiered()
 		s.objects.Store = archivedStore{s.store}
 		s.restart()
-		s.wait(firstAudit + tick)
+		s.wait(tier.FirstAudit + tick)
 		s.wantError(objstore.ErrArchived.Error())
 	})
 }

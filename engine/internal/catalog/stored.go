@@ -1,8 +1,10 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
@@ -125,4 +127,12 @@ func ReadMeta(ctx context.Context, store objstore.Store, o Object) (*bucket.Meta
 func HasDelete(payload []byte, uncertainty int64) bool {
 	w, _ := shard.Walk(payload, func(shard.Brought) {}) // Shard.Apply reports an invalid payload.
 	return w.Deletes || w.Expires && uncertainty > bucket.ClockTolerance
+}
+
+// NewestTierFirst returns the tier objects of a listing by descending seal index. A split continues the log of
+// the parent, so that orders all objects that can contain the same series.
+func (l Listing) NewestTierFirst() Listing {
+	objects := slices.Clone(l.Of(bucket.KindTier))
+	slices.SortStableFunc(objects, func(a, b Object) int { return cmp.Compare(b.Seq, a.Seq) })
+	return objects
 }

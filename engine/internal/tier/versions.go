@@ -1,7 +1,6 @@
-package engine
+package tier
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,14 +18,6 @@ import (
 // them, but the replacements contain the same samples, apart from later writes and deletes. The snapshot has
 // a new store ID and seals every window again anyway, so it reads the replacements for that.
 
-// newestFirst returns the tier objects of a listing by descending seal index. A split continues the log of
-// the parent, so that orders all objects that can contain the same series.
-func newestFirst(l catalog.Listing) catalog.Listing {
-	objects := slices.Clone(l.Of(bucket.KindTier))
-	slices.SortStableFunc(objects, func(a, b catalog.Object) int { return cmp.Compare(b.Seq, a.Seq) })
-	return objects
-}
-
 // descends reports whether a shard is ancestor, or was split from it directly or indirectly.
 func descends(l model.Layout, shard, ancestor int) bool {
 	for shard > ancestor && shard >= l.Base {
@@ -37,18 +28,18 @@ func descends(l model.Layout, shard, ancestor int) bool {
 
 // successors returns nothing if the object of an adopted seal of shard i exists under an earlier store ID.
 // If it is missing, successors returns the later versions of its window, or fails if there are none.
-func (t *objectTier) successors(ctx context.Context, i int, s shard.Seal) (versions []shard.Version, err error) {
+func (t *Tier) successors(ctx context.Context, i int, s shard.Seal) (versions []shard.Version, err error) {
 	missing := t.stat(ctx, *s.Block.Object)
 	lost, ok := bucket.ParseKey(s.Block.Object.Key)
 	if !ok || !errors.Is(missing, objstore.ErrNotFound) {
 		return nil, missing
 	}
-	listings, err := catalog.List(ctx, t.db.opts.Objects.Store, bucket.Prefix(lost.Store, bucket.KindTier))
+	listings, err := catalog.List(ctx, t.env.Bucket.Store(), bucket.Prefix(lost.Store, bucket.KindTier))
 	if err != nil {
 		return nil, err
 	}
-	for _, o := range newestFirst(listings[lost.Store]) {
-		if l := t.db.layout(); o.Seq <= lost.Seq || !descends(l, o.Shard, i) && !descends(l, i, o.Shard) {
+	for _, o := range listings[lost.Store].NewestTierFirst() {
+		if l := t.env.Shards.Layout(); o.Seq <= lost.Seq || !descends(l, o.Shard, i) && !descends(l, i, o.Shard) {
 			continue
 		}
 		meta, err := t.describe(ctx, o)
@@ -66,11 +57,11 @@ func (t *objectTier) successors(ctx context.Context, i int, s shard.Seal) (versi
 }
 
 // describe reads the description of an object once, because the search for successors is repeated.
-func (t *objectTier) describe(ctx context.Context, o catalog.Object) (block.Meta, error) {
+func (t *Tier) describe(ctx context.Context, o catalog.Object) (block.Meta, error) {
 	if meta, ok := t.described.Load(o.Key); ok {
 		return meta.(block.Meta), nil
 	}
-	meta, err := t.db.bucket.Meta(ctx, o.Key.String(), o.Size)
+	meta, err := t.env.Bucket.Meta(ctx, o.Key.String(), o.Size)
 	if err == nil {
 		t.described.Store(o.Key, meta)
 	}
@@ -80,11 +71,11 @@ func (t *objectTier) describe(ctx context.Context, o catalog.Object) (block.Meta
 // substitute prepares a shard for reading the window of its open seal, if the window's object is missing
 // under an earlier store ID and has successors. It then returns the key of that object. The caller must call
 // release unless there is an error.
-func (t *objectTier) substitute(ctx context.Context, i int) (lost string, release func() error, err error) {
-	s := t.db.shards()[i]
+func (t *Tier) substitute(ctx context.Context, i int) (lost string, release func() error, err error) {
+	s := t.env.Shards.All()[i]
 	open, ok := s.OpenSeal()
 	for _, old := range s.Seals() {
-		if !ok || old.Block == nil || old.MinT != open.MinT || !t.foreign(old.Block.Object.Key) ||
+		if !ok || old.Block == nil || old.MinT != open.MinT || !t.Foreign(old.Block.Object.Key) ||
 			!slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.Seal == old.Index }) {
 			continue
 		}
