@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
-	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
-	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -53,7 +53,7 @@ func (b *Backup) layout() model.Layout {
 }
 
 func backupHeader() header.Format {
-	return header.Format{Name: "backup manifest", Magic: "SLBK", Newest: splitBackupVersion}
+	return header.Format{Name: "backup manifest", Magic: "SLBK", Newest: splitBackupVersion, Invalid: ErrBackup}
 }
 
 func encodeBackup(x *Backup) ([]byte, error) {
@@ -68,37 +68,32 @@ func encodeBackup(x *Backup) ([]byte, error) {
 }
 
 func decodeBackup(name string, b []byte) (*Backup, error) {
-	bad := func(off int64, format string, args ...any) error {
-		return &model.CorruptionError{Path: name, Offset: off, Err: fmt.Errorf("%w: "+format, append([]any{ErrBackup}, args...)...)}
+	body, err := backupHeader().DecodeFile(name, b)
+	if err != nil {
+		return nil, err
 	}
-	body, err := backupHeader().Decode(name, b)
-	switch {
-	case errors.Is(err, model.ErrVersion): // A flipped bit looks the same.
-		return nil, bad(4, "%w", err)
-	case err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrBackup, err)
-	case len(body) != len(b)-header.Size:
-		return nil, bad(8, "the recorded length does not match the file size")
+	bad := func(format string, args ...any) error {
+		return backupHeader().Corrupt(name, header.Size, format, args...)
 	}
 	x := &Backup{}
 	if err := json.Unmarshal(body, x); err != nil {
-		return nil, bad(header.Size, "%v", err)
+		return nil, bad("%v", err)
 	}
 	if x.Shards < 1 || x.Shards > maxShards || len(x.Indexes) != x.Shards {
-		return nil, bad(header.Size, "%d shards with %d indexes", x.Shards, len(x.Indexes))
+		return nil, bad("%d shards with %d indexes", x.Shards, len(x.Indexes))
 	}
 	if x.BaseShards < 0 || x.BaseShards > x.Shards {
-		return nil, bad(header.Size, "%d shards cannot result from splits of %d", x.Shards, x.BaseShards)
+		return nil, bad("%d shards cannot result from splits of %d", x.Shards, x.BaseShards)
 	}
 	seen := map[string]bool{}
 	for _, f := range x.Files {
 		if !fs.ValidPath(f.Path) || f.Path == "." || f.Size < 0 || seen[f.Path] {
-			return nil, bad(header.Size, "invalid file entry %q of %d bytes", f.Path, f.Size)
+			return nil, bad("invalid file entry %q of %d bytes", f.Path, f.Size)
 		}
 		seen[f.Path] = true
 	}
 	if !seen[datadir.FormatName] || !seen[datadir.ImageName] {
-		return nil, bad(header.Size, "%s or %s is missing", datadir.FormatName, datadir.ImageName)
+		return nil, bad("%s or %s is missing", datadir.FormatName, datadir.ImageName)
 	}
 	return x, nil
 }

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/strandline-db/strandline/engine/internal/header"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )

@@ -20,9 +20,9 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
-	"github.com/strandline-db/strandline/engine/internal/header"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/tsdbutil"
 
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/internal/samplebuf"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -206,11 +207,11 @@ func FuzzManifest(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(b)
-	f.Add(b[manifestHead:])
+	f.Add(b[header.Size:])
 	f.Add([]byte(`{"deletes":[{"index":1,"maxT":5,"series":[[["a","=~","b+"]]]},null]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeManifest("m", b)
-		m, err := decodeManifest("m", frameManifest(b))
+		m, err := decodeManifest("m", manifestHeader().Encode(manifestVersion, b))
 		if err != nil {
 			if !errors.Is(err, ErrManifest) {
 				t.Fatal(err)

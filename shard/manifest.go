@@ -1,17 +1,15 @@
 package shard
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"io/fs"
 	"path"
 	"slices"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -21,9 +19,7 @@ import (
 // file, never torn, nothing to replay. See FORMAT.md.
 const (
 	manifestName    = "MANIFEST"
-	manifestMagic   = "SLMF"
 	manifestVersion = 1
-	manifestHead    = 16
 )
 
 // Tier says where data of a certain age lives.
@@ -138,68 +134,47 @@ func (m *Manifest) setMark(at *Mark) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+func manifestHeader() header.Format {
+	return header.Format{Name: "manifest file", Magic: "SLMF", Newest: manifestVersion, Invalid: ErrManifest}
+}
+
 func encodeManifest(m *Manifest) ([]byte, error) {
 	body, err := json.Marshal(m)
 	if err != nil {
 		return nil, err
 	}
-	return frameManifest(body), nil
-}
-
-// frameManifest puts the header, with its checksum, before a manifest's JSON.
-func frameManifest(body []byte) []byte {
-	b := append([]byte(nil), manifestMagic...)
-	b = binary.LittleEndian.AppendUint32(b, manifestVersion)
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
-	crc := crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, body)
-	b = binary.LittleEndian.AppendUint32(b, crc)
-	return append(b, body...)
+	return manifestHeader().Encode(manifestVersion, body), nil
 }
 
 func decodeManifest(name string, b []byte) (*Manifest, error) {
-	bad := func(off int64, format string, args ...any) error {
-		return &model.CorruptionError{Path: name, Offset: off, Err: fmt.Errorf("%w: "+format, append([]any{ErrManifest}, args...)...)}
+	body, err := manifestHeader().DecodeFile(name, b)
+	if err != nil {
+		return nil, err
 	}
-	// whole tells whether the checksum is right if the version is the one that is given.
-	whole := func(version uint32) bool {
-		head := binary.LittleEndian.AppendUint32([]byte(manifestMagic), version)
-		crc := crc32.Checksum(append(head, b[8:12]...), castagnoli)
-		return crc32.Update(crc, castagnoli, b[manifestHead:]) == binary.LittleEndian.Uint32(b[12:])
-	}
-	switch {
-	case len(b) < manifestHead:
-		return nil, bad(0, "the file is truncated (%d bytes)", len(b))
-	case string(b[:4]) != manifestMagic:
-		return nil, bad(0, "not a manifest file")
-	case binary.LittleEndian.Uint32(b[4:]) != manifestVersion && !whole(manifestVersion):
-		return nil, bad(4, "version %d: %w", binary.LittleEndian.Uint32(b[4:]), model.ErrVersion)
-	case int64(binary.LittleEndian.Uint32(b[8:])) != int64(len(b)-manifestHead):
-		return nil, bad(8, "the length in the header does not match the file size")
-	}
-	if !whole(binary.LittleEndian.Uint32(b[4:])) {
-		return nil, bad(12, "checksum mismatch")
+	bad := func(format string, args ...any) error {
+		return manifestHeader().Corrupt(name, header.Size, format, args...)
 	}
 	m := &Manifest{}
-	if err := json.Unmarshal(b[manifestHead:], m); err != nil {
-		return nil, bad(manifestHead, "%v", err)
+	if err := json.Unmarshal(body, m); err != nil {
+		return nil, bad("%v", err)
 	}
 	if slices.Contains(m.Deletes, nil) {
-		return nil, bad(manifestHead, "the list of deletes contains null")
+		return nil, bad("the list of deletes contains null")
 	}
 	if !m.Partition.valid() || slices.ContainsFunc(m.Deletes, func(d *Delete) bool { return !d.Outside.valid() }) {
-		return nil, bad(manifestHead, "invalid partition")
+		return nil, bad("invalid partition")
 	}
 	for _, o := range m.Objects() {
 		if !o.valid() {
-			return nil, bad(manifestHead, "invalid reference to object %q", o.Key)
+			return nil, bad("invalid reference to object %q", o.Key)
 		}
 	}
 	if slices.ContainsFunc(m.Seals, func(s Seal) bool { return s.Block != nil && s.Block.Object == nil }) {
-		return nil, bad(manifestHead, "an adopted block has no object")
+		return nil, bad("an adopted block has no object")
 	}
 	for _, n := range m.names() {
 		if n != path.Base(n) || n == "." || n == ".." || n == "/" {
-			return nil, bad(manifestHead, "invalid file name %q", n)
+			return nil, bad("invalid file name %q", n)
 		}
 	}
 	return m, nil

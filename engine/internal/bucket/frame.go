@@ -7,7 +7,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/strandline-db/strandline/engine/internal/header"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -61,6 +61,9 @@ var (
 
 // decodeHeader decodes the header at the start of b into v, whose field stored must then equal key.
 func decodeHeader(key Key, b []byte, v any, stored *Key) (size int, err error) {
+	if size, err = HeaderBytes(key, b); err != nil {
+		return 0, err
+	}
 	body, err := frame().Decode(key.String(), b)
 	if err != nil {
 		return 0, err
@@ -75,7 +78,7 @@ func decodeHeader(key Key, b []byte, v any, stored *Key) (size int, err error) {
 	if err != nil {
 		return 0, corrupt(key, FrameBytes, err)
 	}
-	return FrameBytes + len(body), nil
+	return size, nil
 }
 
 func decompress(dst, b []byte) ([]byte, error) {

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/strandline-db/strandline/engine/internal/header"
+	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 )
 

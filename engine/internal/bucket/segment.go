@@ -5,12 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/strandline-db/strandline/engine/internal/header"
+	"github.com/strandline-db/strandline/shard/header"
 )
 
 // Segment is the header of an object that holds committed log entries.
@@ -121,9 +120,9 @@ func (s *Segment) Encode(sections ...[][]byte) (_ []byte, err error) {
 	parts := [][]byte{nil}
 	for i, blocks := range sections {
 		c := &s.Sections[i]
-		c.Size, c.CRC, parts = 0, 0, append(parts, blocks...)
+		c.Size, c.CRC, parts = 0, header.Checksum(blocks...), append(parts, blocks...)
 		for _, b := range blocks {
-			c.Size, c.CRC = c.Size+int64(len(b)), crc32.Update(c.CRC, crc32.MakeTable(crc32.Castagnoli), b)
+			c.Size += int64(len(b))
 		}
 	}
 	if parts[0], err = encodeHeader(s.Format.version(), s); err != nil {

@@ -28,6 +28,28 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestDecodeFile(t *testing.T) {
+	f := Format{Name: "test file", Magic: "TEST", Newest: 2, Invalid: errors.New("invalid")}
+	b := f.Encode(2, []byte("body"))
+	body, err := f.DecodeFile("p", b)
+	require.NoError(t, err)
+	require.Equal(t, "body", string(body))
+	corrupt := [][]byte{append(slices.Clone(b), 0)}
+	for i := range b {
+		flipped := slices.Clone(b)
+		flipped[i] ^= 0x10
+		corrupt = append(corrupt, flipped, b[:i])
+	}
+	for _, b := range corrupt {
+		_, err := f.DecodeFile("p", b)
+		require.ErrorIs(t, err, f.Invalid)
+		require.True(t, model.IsDamage(err), "%q: %v", b, err)
+	}
+	_, err = f.DecodeFile("p", f.Encode(3, []byte("body")))
+	require.ErrorIs(t, err, model.ErrVersion)
+	require.ErrorContains(t, err, "unsupported version 3")
+}
+
 func FuzzDecode(f *testing.F) {
 	format := Format{Name: "test file", Magic: "TEST", Newest: 1}
 	f.Add(format.Encode(1, []byte("body")))
