@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 
 // each calls fn at every tick until ctx ends or it fails.
 func (db *DB) each(ctx context.Context, tick time.Duration, fn func(ctx context.Context) error) {
-	for timing.Sleep(ctx, db.opts.Clock, tick) == nil {
+	for clock.Sleep(ctx, db.opts.Clock, tick) {
 		if err := fn(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrUnavailable) {
 			_ = db.fail(err) // reported there
 			return

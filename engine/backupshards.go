@@ -12,6 +12,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -89,8 +90,8 @@ func (b *backup) retry(ctx context.Context, fn func() error) error {
 			return err
 		}
 		b.synced = nil
-		if cause := timing.Sleep(ctx, b.db.opts.Clock, splitPause); cause != nil {
-			return errors.Join(cause, err)
+		if !clock.Sleep(ctx, b.db.opts.Clock, splitPause) {
+			return errors.Join(context.Cause(ctx), err)
 		}
 	}
 }

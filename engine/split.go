@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/replicator"
-	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // ErrBadSplit means that a requested number of shards is invalid.
@@ -174,7 +174,7 @@ func (db *DB) runSplits(ctx context.Context) {
 				return
 			}
 		}
-		if timing.Sleep(ctx, db.opts.Clock, splitPause) != nil {
+		if !clock.Sleep(ctx, db.opts.Clock, splitPause) {
 			return
 		}
 	}

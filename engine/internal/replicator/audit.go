@@ -13,10 +13,10 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
-	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // One node audits the objects that a restore of the latest point needs. It publishes a problem in a record, so
@@ -84,12 +84,12 @@ func (env *Env) auditFinding(store string, stream int) (f auditFinding) {
 
 // backupAuditor compares the bucket with the record objectState. Only one goroutine may call due and run.
 type backupAuditor struct {
-	env   *Env
-	owner *Owner
-	log   *Shipper
-	last  time.Time
-	delay time.Duration // until the next audit, if a stream has a finding
-	store string        // of the last audit
+	env      *Env
+	owner    *Owner
+	log      *Shipper
+	last     time.Time
+	problems int    // consecutive audits that found a problem
+	store    string // of the last audit
 
 	segments int // how many of the newest ones had to be read
 	headers  catalog.StateCache
@@ -113,7 +113,7 @@ func (a *backupAuditor) streams(s *objectState) (streams []int) {
 
 func (a *backupAuditor) due() bool {
 	s := a.owner.current()
-	if last := a.owner.verified.Load(); last == nil || last.key.Store != s.Store || !a.env.elapsed(a.last, a.delay) {
+	if last := a.owner.verified.Load(); last == nil || last.key.Store != s.Store || !a.env.elapsed(a.last, clock.Backoff(minAuditDelay, AuditInterval, a.problems+1)) {
 		return false
 	}
 	var last lastAudit
@@ -142,16 +142,16 @@ func (a *backupAuditor) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	delay := minAuditDelay
+	problems := 0
 	for _, i := range streams {
 		if findings[i].Problem != "" {
-			delay = timing.Backoff(a.delay, minAuditDelay, AuditInterval)
+			problems = a.problems + 1
 		}
 		if err := a.publish(ctx, s.Store, i, findings[i]); err != nil {
 			return err
 		}
 	}
-	a.last, a.delay, a.store = env.Clock.Now(), delay, s.Store
+	a.last, a.problems, a.store = env.Clock.Now(), problems, s.Store
 	return errors.Join(a.write(ctx, auditorRecord, lastAudit{s.Store, a.owner.node(), a.log.now()}), a.repair(ctx, s, findings))
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // Garbage collection marks and sweeps. A pass lists this store's objects, deletes the garbage that earlier
@@ -66,7 +67,7 @@ func NewCollector(o *Owner) *Collector { return &Collector{env: o.env, owner: o}
 // run is the background loop.
 func (c *Collector) run(ctx context.Context) {
 	uptime := time.Duration(0) // counted in ticks, so that it does not depend on the wall clock
-	for timing.Sleep(ctx, c.env.Clock, time.Minute) == nil {
+	for clock.Sleep(ctx, c.env.Clock, time.Minute) {
 		if uptime += time.Minute; uptime < gcStartDelay {
 			continue
 		}

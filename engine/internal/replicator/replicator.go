@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
@@ -43,7 +44,7 @@ func New(env *Env, passive bool) *Replicator {
 	b := &Replicator{env: env, Owner: newOwner(env)}
 	if b.Collector = NewCollector(b.Owner); env.BackupKeep > 0 && !passive {
 		b.Shipper = newShipper(b.Owner)
-		b.audit = &backupAuditor{env: env, owner: b.Owner, log: b.Shipper, last: env.Clock.Now(), delay: minAuditDelay, contents: contentChecker{env: env}}
+		b.audit = &backupAuditor{env: env, owner: b.Owner, log: b.Shipper, last: env.Clock.Now(), contents: contentChecker{env: env}}
 		b.states = &stateUploader{env: env, owner: b.Owner, log: b.Shipper, audit: b.audit, uploading: make(timing.Mutex, 1), nodes: map[string]seenNode{}}
 		b.states.grow()
 	}
@@ -56,12 +57,12 @@ func (b *Replicator) Start(ctx context.Context) {
 	b.wg.Go(func() { b.Collector.run(ctx) })
 	every := func(r *retryState, maxDelay time.Duration, failed string, due func(failing bool) bool, fn func(context.Context) error) {
 		b.wg.Go(func() {
-			for timing.Sleep(ctx, b.env.Clock, tick) == nil {
-				if b.Owner.starting() || !due(r.failure.Load() != nil) || r.delay > 0 && !b.env.elapsed(r.last, r.delay) {
+			for clock.Sleep(ctx, b.env.Clock, tick) {
+				if b.Owner.starting() || !due(r.failure.Load() != nil) || !b.env.elapsed(r.last, clock.Backoff(minRetryDelay, maxDelay, r.failures)) {
 					continue
 				}
 				if err := fn(ctx); ctx.Err() == nil {
-					r.record(b.env, err, maxDelay, failed)
+					r.record(b.env, err, failed)
 				}
 			}
 		})
@@ -79,7 +80,7 @@ func (b *Replicator) Start(ctx context.Context) {
 	}
 	b.Shipper.noteRecovered()
 	b.wg.Go(func() {
-		for timing.Sleep(ctx, b.env.Clock, tick) == nil {
+		for clock.Sleep(ctx, b.env.Clock, tick) {
 			b.Shipper.SaveTimes()
 		}
 	})
@@ -144,10 +145,10 @@ func (b *Replicator) Sync(ctx context.Context) error {
 
 // retryState is the backoff and the last error of a loop. Only failure may be read by others.
 type retryState struct {
-	failure atomic.Pointer[objectFailure] // nil after a success
-	last    time.Time
-	delay   time.Duration
-	logged  time.Time
+	failure  atomic.Pointer[objectFailure] // nil after a success
+	last     time.Time
+	failures int // consecutive
+	logged   time.Time
 }
 
 type objectFailure struct {
@@ -155,15 +156,15 @@ type objectFailure struct {
 	since time.Time
 }
 
-func (r *retryState) record(env *Env, err error, maxDelay time.Duration, failed string) {
+func (r *retryState) record(env *Env, err error, failed string) {
 	previous := r.failure.Load()
 	if err == nil {
-		if r.delay = 0; r.failure.Swap(nil) != nil {
+		if r.failures = 0; r.failure.Swap(nil) != nil {
 			env.Logger.Info("uploads to the object store have resumed", "object_store", env.Name, "failing_since", previous.since)
 		}
 		return
 	}
-	r.last, r.delay = env.Clock.Now(), timing.Backoff(r.delay, minRetryDelay, maxDelay)
+	r.last, r.failures = env.Clock.Now(), r.failures+1
 	f := &objectFailure{fmt.Errorf("%s: %w", failed, err), r.last}
 	if previous != nil {
 		f.since = previous.since

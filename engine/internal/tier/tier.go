@@ -119,7 +119,7 @@ func (t *Tier) Start(ctx context.Context, wg *sync.WaitGroup) {
 	t.audit.dueAt = t.env.Clock.Now().Add(FirstAudit)
 	if t.started.Store(true); !t.env.Passive {
 		wg.Go(func() {
-			for timing.Sleep(ctx, t.env.Clock, tick) == nil {
+			for clock.Sleep(ctx, t.env.Clock, tick) {
 				t.run(ctx)
 			}
 		})
@@ -157,7 +157,8 @@ func (t *Tier) Maintain(ctx context.Context, i int) error {
 	if st.mu.err = err; err == nil {
 		st.mu.backoff = 0
 	} else { // an attempt that fails late must not keep a core busy
-		st.mu.backoff = max(timing.Backoff(st.mu.backoff+minBackoff/2, minBackoff, MaxBackoff), min(2*now.Sub(start), ResealInterval))
+		// A slow attempt raises the delay, so the next one doubles the previous delay instead of counting failures.
+		st.mu.backoff = max(clock.Backoff(st.mu.backoff+minBackoff/2, MaxBackoff, 2), min(2*now.Sub(start), ResealInterval))
 	}
 	backoff := st.mu.backoff
 	st.mu.retryAt = now.Add(backoff)
@@ -376,7 +377,10 @@ func (t *Tier) Purge(ctx context.Context, i int, deadline time.Time) error {
 	if t.env.Passive || t.env.Clock.Now().After(deadline) {
 		return fmt.Errorf("%w; this continues in the background, so retry later", shard.ErrSealed)
 	}
-	return timing.Sleep(ctx, t.env.Clock, tick)
+	if !clock.Sleep(ctx, t.env.Clock, tick) {
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // VerifyObject implements engine.Replicas.VerifyObject.

@@ -1,3 +1,3 @@
-// Package timing has the waits and clocks of the engine's background work: sleeping, backoff, a mutex
-// that works in virtual time, and the clock by which samples age. Time comes only from the caller.
+// Package timing has the clock by which samples age, and a mutex that works in virtual time. Time comes
+// only from the caller, and all types are safe for concurrent use.
 package timing

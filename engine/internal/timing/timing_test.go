@@ -46,24 +46,16 @@ func TestAgeClock(t *testing.T) {
 	}
 }
 
-func TestSleepAndLockEndWithContext(t *testing.T) {
+func TestElapsedAndLockContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cause, m, begin := errors.New("stopped"), make(Mutex, 1), time.Now()
 		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Minute, cause)
 		defer cancel()
-		require.NoError(t, errors.Join(m.LockContext(ctx), Sleep(ctx, clock.Real{}, time.Second)))
+		require.NoError(t, m.LockContext(ctx))
+		time.Sleep(time.Second)
 		require.True(t, Elapsed(clock.Real{}, begin, time.Second))
 		require.False(t, Elapsed(clock.Real{}, begin, 2*time.Second))
 		require.True(t, Elapsed(clock.Real{}, begin.Add(time.Hour), time.Minute), "the clock was set back")
 		require.ErrorIs(t, m.LockContext(ctx), cause)
-		require.ErrorIs(t, Sleep(ctx, clock.Real{}, time.Hour), cause)
 	})
-}
-
-func TestBackoff(t *testing.T) {
-	var d time.Duration
-	for _, want := range []time.Duration{2, 4, 8, 15, 15} {
-		d = Backoff(d, 2, 15)
-		require.Equal(t, want, d)
-	}
 }
