@@ -213,40 +213,6 @@ func (db *DB) storeHalves(ctx context.Context, b *model.Batch) (res model.Append
 	return res, err
 }
 
-// describeBytes is about how much metadata is stored at a time.
-const describeBytes = 1 << 20
-
-// describe stores the new and changed metadata. It drops entries that exceed maxMetadataBytes.
-func (db *DB) describe(ctx context.Context, mds []model.Metadata) (refused []model.MetadataRejection, _ error) {
-	m, reserved := db.meta, int64(0)
-	defer func() { m.pending.Add(-reserved) }()
-	fresh := m.fresh(mds, func(i int, md *model.Metadata) error { // called with m.mu held
-		err := md.Check()
-		if err != nil {
-			refused = append(refused, model.MetadataRejection{Metadata: i, Err: err})
-		} else if growth := metadataBytes(*md) - metadataBytes(m.mu.known[md.Metric]); growth > 0 && *md != tombstone(md.Metric) {
-			if reserved += growth; m.pending.Add(growth)+m.mu.bytes > maxMetadataBytes {
-				if n := m.dropped.Add(1); n&(n-1) == 0 { // each time the count doubles
-					db.opts.Logger.Warn("metric metadata limit reached; new metadata is dropped, but samples are stored", "dropped", n)
-				}
-				return model.ErrBadMetadata
-			}
-		}
-		return err
-	})
-	for len(fresh) > 0 {
-		n, size := 0, 0
-		for ; n < len(fresh) && size < describeBytes; n++ {
-			size += fresh[n].Size()
-		}
-		if err := db.committer.Describe(ctx, fresh[:n]); err != nil {
-			return nil, err
-		}
-		fresh = fresh[n:]
-	}
-	return refused, nil
-}
-
 func (a *appender) pending() bool {
 	return slices.ContainsFunc(a.items, func(is []shard.Item) bool { return len(is) > 0 })
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/header"
@@ -152,13 +153,13 @@ func (b *backup) addFormat() error {
 
 // addMeta writes metadata and records as those of a single node.
 func (b *backup) addMeta() error {
-	image := b.db.meta.image()
+	image := b.db.meta.Image()
 	image.Applied = 0 // of a log that it is not restored with
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
 		return strings.HasPrefix(r.Key, replicator.RecordPrefix) || r.Key == splitRecord || b.o.Skip != nil && b.o.Skip(r.Key)
 	})
 	b.info.Revision = image.Rev
-	raw, err := encodeValue(&image)
+	raw, err := metastore.EncodeImage(&image)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func filled(t *testing.T, fsys vfs.FS, dir string) (*DB, *ledger, func(n int)) {
 	}
 	if err := errors.Join(
 		db.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: "kept/a", Value: []byte("1")}, {Key: "left/b", Value: []byte("2")}}}),
-		db.meta.put([]model.Metadata{{Metric: "m", Type: "gauge", Help: "h"}}),
+		db.meta.PutMetadata([]model.Metadata{{Metric: "m", Type: "gauge", Help: "h"}}),
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
@@ -119,7 +120,7 @@ func readImage(fsys vfs.FS, dir string) (*MetaImage, error) {
 		return nil, err
 	}
 	image := &MetaImage{}
-	if err := decodeValue(b, image); err != nil {
+	if err := metastore.DecodeImage(b, image); err != nil {
 		return nil, &model.CorruptionError{Path: name, Err: err}
 	}
 	return image, nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -53,8 +54,8 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 		told = append(told, err.Error())
 		report(path, err)
 	}
-	if _, err := tryMeta(db.opts.FS, dir); err != nil {
-		tell(metaName(fsys, dir), err)
+	if _, err := metastore.Salvage(db.opts.FS, dir); err != nil {
+		tell(datadir.MetaPath(fsys, dir), err)
 	}
 	for i := range db.opts.Shards {
 		shard.Check(context.Background(), db.shardOptions(i), tell)

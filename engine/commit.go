@@ -62,13 +62,17 @@ type capabilities struct {
 	objectUser ObjectUser
 	staleness  StalenessReporter
 	peers      RetentionPeers
+	reader     clusterReader
 	local      *localLog
 }
+
+// clusterReader provides a reader of all shards, including those on other nodes.
+type clusterReader interface{ Reader() model.Reader }
 
 // setCommitter sets the Committer and resolves its capabilities.
 func (db *DB) setCommitter(c Committer) {
 	db.committer, db.caps = c, capabilities{as[Leveler](c), as[Splitter](c), as[Holder](c), as[Member](c), as[TierCommitter](c),
-		as[ObjectUser](c), as[StalenessReporter](c), as[RetentionPeers](c), as[*localLog](c)}
+		as[ObjectUser](c), as[StalenessReporter](c), as[RetentionPeers](c), as[clusterReader](c), as[*localLog](c)}
 }
 
 func as[T any](c Committer) T {
@@ -129,7 +133,7 @@ func newLocalLog(db *DB) *localLog {
 
 // Describe implements Committer.
 func (l *localLog) Describe(_ context.Context, mds []model.Metadata) error {
-	if err := l.db.meta.put(mds); err != nil {
+	if err := l.db.meta.PutMetadata(mds); err != nil {
 		err = fmt.Errorf("%w: metadata: %w", model.ErrFailed, err)
 		_ = l.db.fail(err)
 		return err

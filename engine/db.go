@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/engine/internal/timing"
@@ -42,7 +43,7 @@ type DB struct {
 	log        *wal.Log
 	baseShards int                            // see model.Layout
 	shardList  atomic.Pointer[[]*shard.Shard] // see shards
-	meta       *metaStore
+	meta       *metastore.Store
 	ages       *timing.AgeClock
 	early      *early      // nil unless it was opened by Start
 	earlyLog   *earlyLog   // and is a single node
@@ -164,14 +165,14 @@ func (db *DB) openFiles() error {
 func (db *DB) openStored() (err error) {
 	_ = db.claimSpace(0) // opening writes a little, and reports its own errors
 	if db.opts.Replicate != nil {
-		db.meta, err = db.openReplicatedMeta()
-	} else if err = lostMeta(db.opts.FS, db.dir); err == nil {
-		db.meta, err = openMeta(db.opts.FS, db.dir)
+		db.meta, err = metastore.OpenReplica(db.opts.FS, db.dir, db.opts.Logger)
+	} else if err = metastore.CheckPresent(db.opts.FS, db.dir); err == nil {
+		db.meta, err = metastore.Open(db.opts.FS, db.dir)
 	}
 	if err != nil {
 		return err
 	}
-	db.ages = timing.NewAgeClock(db.meta.age(), db.opts.Clock.Now())
+	db.ages = timing.NewAgeClock(db.meta.Age(), db.opts.Clock.Now())
 	return db.openData()
 }
 
@@ -439,7 +440,7 @@ func (db *DB) closeFiles() error {
 	}
 	db.bucket.Close()
 	if db.meta != nil {
-		errs = append(errs, db.meta.close())
+		errs = append(errs, db.meta.Close())
 	}
 	if db.claim != nil {
 		errs = append(errs, db.claim.Release())

@@ -16,7 +16,7 @@ type host struct{ *Replicas }
 
 func (h host) All() []*shard.Shard                    { return h.db.shards() }
 func (h host) Flush(ctx context.Context, i int) error { return h.db.flushShard(ctx, i) }
-func (h host) Record(key string) model.Record         { return h.db.meta.record(key) }
+func (h host) Record(key string) model.Record         { return h.db.meta.Record(key) }
 func (h host) DirID() string                          { return h.db.claim.StoreID() }
 func (h host) Member() replicator.Member              { return h.db.caps.member }
 func (h host) Confirmer() tier.Confirmer              { return h.db.caps.tier }
@@ -100,7 +100,7 @@ func (db *DB) prepareObjects() {
 			MemoryBytes: o.Objects.BackupMemoryBytes, Shards: h, Records: h, Node: h, WAL: db.log}, o.Passive)
 		env.Owner = db.replicator.Owner
 		if db.shipper = db.replicator.Shipper; db.shipper != nil {
-			db.meta.observe = func(c *metaChange, rev uint64) { db.shipper.NoteMeta(c.records, len(c.described) > 0, rev) }
+			db.meta.Observe = db.shipper.NoteMeta
 		}
 	}
 	db.tier = tier.New(env)

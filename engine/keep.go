@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -32,13 +33,13 @@ func (r *Replicas) KeepShard(ctx context.Context, i int, dir string) error {
 // KeepMeta is like KeepShard, for metric metadata and records.
 func (r *Replicas) KeepMeta(dir string) error {
 	return r.keep(dir, func(dir string) error {
-		m, err := openMeta(r.db.opts.FS, dir)
+		m, err := metastore.Open(r.db.opts.FS, dir)
 		if err != nil {
 			return err
 		}
-		image := r.db.meta.image()
+		image := r.db.meta.Image()
 		image.Applied = 0 // of a log that is not here
-		return errors.Join(m.install(&image), m.close())
+		return errors.Join(m.Install(&image), m.Close())
 	})
 }
 

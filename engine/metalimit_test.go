@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -40,15 +41,15 @@ func TestMetadataLimit(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	stored := db.meta.get("")
-	require.LessOrEqual(t, int64(len(stored))*metadataBytes(stored[0]), int64(maxMetadataBytes))
+	stored := db.meta.Metadata("")
+	require.LessOrEqual(t, int64(len(stored))*metastore.MetadataBytes(stored[0]), int64(metastore.MaxMetadataBytes))
 	require.EqualValues(t, writers*each-len(stored), db.Stats().MetadataDropped)
 	require.EqualValues(t, writers, db.Stats().Series)
-	require.Zero(t, db.meta.pending.Load())
+	require.Zero(t, db.meta.Reserved.Load())
 
 	_, err = db.Append(t.Context(), describedBatch(stored[0].Metric, "s", "changed"))
 	require.NoError(t, err)
-	require.Equal(t, "changed", db.meta.get(stored[0].Metric)[0].Help)
+	require.Equal(t, "changed", db.meta.Metadata(stored[0].Metric)[0].Help)
 }
 
 func TestMetadataExpires(t *testing.T) {
@@ -71,50 +72,11 @@ func TestMetadataExpires(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(30 * time.Minute)
 			var got []string
-			for _, md := range db.meta.get("") {
+			for _, md := range db.meta.Metadata("") {
 				got = append(got, md.Metric)
 			}
 			require.Equal(t, want, got)
 		}
 		require.NoError(t, db.Close())
 	})
-}
-
-func TestMetadataIsRemoved(t *testing.T) {
-	a, b, c := model.Metadata{Metric: "a"}, model.Metadata{Metric: "b"}, model.Metadata{Metric: "c"}
-	eachMeta(t, func(t *testing.T, m *metaStore, reopen func() *metaStore) {
-		expect := func(want ...model.Metadata) {
-			for range 2 {
-				require.Equal(t, want, m.get(""))
-				require.Equal(t, int64(len(want))*metadataBytes(a), m.mu.bytes)
-				m = reopen()
-			}
-		}
-		require.NoError(t, m.put([]model.Metadata{a, b, c, tombstone("c")}))
-		expect(a, b)
-		require.NoError(t, m.install(&MetaImage{Metadata: []model.Metadata{b, c, tombstone("d")}}))
-		expect(b, c)
-	})
-}
-
-func TestOversizedMetadataShrinksOnOpen(t *testing.T) {
-	dir := t.TempDir()
-	m, err := openMeta(vfs.OS{}, dir)
-	require.NoError(t, err)
-	all := make([]model.Metadata, 300_000)
-	for i := range all {
-		all[i].Metric = fmt.Sprintf("m%06d", i)
-	}
-	require.NoError(t, m.put(all))
-	var sizes []int
-	for range 2 {
-		require.NoError(t, m.close())
-		m, err = openMeta(vfs.OS{}, dir)
-		require.NoError(t, err)
-		sizes = append(sizes, len(m.mu.known))
-	}
-	require.Less(t, sizes[0], 250_000)
-	require.Equal(t, sizes[0], sizes[1])
-	require.Equal(t, all[:1], m.get(all[0].Metric))
-	require.NoError(t, m.close())
 }

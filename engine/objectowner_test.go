@@ -46,8 +46,8 @@ func TestSecondOwnerLeavesTheStoreUnchanged(t *testing.T) {
 			c := u.copyDisk()
 			u.write(2)
 			u.must(u.SyncObjects(u.t.Context()))
-			meta, err := vfs.ReadFile(u.fs, metaName(u.fs, "/data"))
-			u.must(errors.Join(err, vfs.WriteFile(c.fs, metaName(c.fs, "/data"), meta)))
+			meta, err := vfs.ReadFile(u.fs, datadir.MetaPath(u.fs, "/data"))
+			u.must(errors.Join(err, vfs.WriteFile(c.fs, datadir.MetaPath(c.fs, "/data"), meta)))
 			return c
 		}},
 	} {

@@ -101,7 +101,7 @@ type policyRecord struct {
 
 // recordedPolicy returns the policy in this node's records. In a cluster, it may be outdated.
 func (db *DB) recordedPolicy() *policyRecord {
-	first := db.meta.record(policyKey)
+	first := db.meta.Record(policyKey)
 	if r := db.retention.cache.Load(); r != nil && r.first.Rev == first.Rev && bytes.Equal(r.first.Value, first.Value) {
 		return r
 	}
@@ -237,7 +237,7 @@ func (db *DB) updatePolicy(ctx context.Context, now time.Time) (_ *retentionPoli
 	if err != nil {
 		return nil, false, err
 	}
-	record, graceRecord := db.recordedPolicy(), db.meta.record(graceKey)
+	record, graceRecord := db.recordedPolicy(), db.meta.Record(graceKey)
 	// Nodes that distrust the clock differ in now, so the grace period uses the time of the cluster.
 	in := &policyInput{recorded: record.policy, own: *db.retention.settings.Load(), peers: peers, now: db.ages.Latest(), full: db.readOnly.Load(),
 		abrupt: func(from, to *retentionPolicy) bool { return db.needsGrace(ctx, from, to, now) }}

@@ -18,7 +18,7 @@ import (
 // recordFinishedGracePeriod records that the grace period of the recorded policy has ended.
 func (db *DB) recordFinishedGracePeriod(ctx context.Context) error {
 	d := &policyDecision{policy: db.policy(), grace: gracePeriod{db.policy().id, start.Add(-2 * notice).UnixMilli()}}
-	return db.recordDecision(ctx, d, db.recordedPolicy(), gracePeriod{}, db.meta.record(graceKey).Rev)
+	return db.recordDecision(ctx, d, db.recordedPolicy(), gracePeriod{}, db.meta.Record(graceKey).Rev)
 }
 
 func (w *ruleWorld) restartWith(s RetentionSettings) {

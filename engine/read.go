@@ -275,5 +275,5 @@ func (db *DB) Metadata(ctx context.Context, metric string) ([]model.Metadata, er
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	return db.meta.get(metric), nil
+	return db.meta.Metadata(metric), nil
 }

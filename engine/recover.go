@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
@@ -104,9 +105,9 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 type recovery struct {
 	db      *DB
 	log     *wal.Salvage
-	format  bool       // FORMAT is to be written anew
-	meta    *metaState // what takes the place of meta.db; nil: it is sound
-	rebuilt bool       // the log must begin anew behind the shards
+	format  bool                // FORMAT is to be written anew
+	meta    *metastore.Salvaged // replaces meta.db; nil if that is intact
+	rebuilt bool                // the log must begin anew behind the shards
 	found   []Finding
 }
 
@@ -146,6 +147,15 @@ func (r *recovery) loadFiles() ([]tail, error) {
 		return nil, err
 	}
 	return tails, r.openShards(tails)
+}
+
+func (r *recovery) loadMeta() (err error) {
+	if r.meta, err = metastore.Salvage(r.db.opts.FS, r.db.dir); r.meta == nil || err == nil {
+		return err
+	}
+	metadata, records := r.meta.Len()
+	r.find(err, "all metric metadata except %d readable entries, and all records (such as alert subscriptions) except %d", metadata, records)
+	return nil
 }
 
 // judgeBlocks finds what the series tell of a lost FORMAT, and the blocks that are damaged.
@@ -467,12 +477,12 @@ func (r *recovery) persist(ctx context.Context) error {
 func (r *recovery) replaceDamaged() error {
 	db := r.db
 	if r.format {
-		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, datadir.FormatName), damagedSuffix), db.writeFormat(db.layout(), LevelNewest)); err != nil {
+		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, datadir.FormatName), datadir.CorruptSuffix), db.writeFormat(db.layout(), LevelNewest)); err != nil {
 			return err
 		}
 	}
 	if r.meta != nil {
-		return replaceMeta(db.opts.FS, db.dir, r.meta)
+		return r.meta.Replace(db.opts.FS, db.dir)
 	}
 	return nil
 }
@@ -492,9 +502,6 @@ func (db *DB) giveUpDamaged(ctx context.Context) error {
 	}
 	return nil
 }
-
-// damagedSuffix marks files that were damaged and are kept.
-const damagedSuffix = ".damaged"
 
 // renewLog lets the log begin anew behind what the shards hold.
 func (r *recovery) renewLog() (err error) {

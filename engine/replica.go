@@ -67,7 +67,7 @@ func (r *Replicas) Damaged() <-chan Damage { return r.db.damage }
 // already stored, and metadata whose name is too long for any version to store, which older logs
 // may contain.
 func (r *Replicas) StoreMetadata(mds []model.Metadata) error {
-	fresh := r.db.meta.fresh(mds, func(_ int, md *model.Metadata) error {
+	fresh := r.db.meta.Changed(mds, func(_ int, md *model.Metadata) error {
 		err := md.CheckName()
 		if err != nil {
 			r.db.metadataRefused.Add(1)
@@ -78,7 +78,7 @@ func (r *Replicas) StoreMetadata(mds []model.Metadata) error {
 	if len(fresh) == 0 {
 		return nil
 	}
-	return r.db.meta.put(fresh)
+	return r.db.meta.PutMetadata(fresh)
 }
 
 // Reader returns a reader of the local replicas of the given shards.

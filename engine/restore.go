@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -144,9 +145,9 @@ func restoreMeta(fsys vfs.FS, dir string, image *MetaImage) error {
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
 		return strings.HasPrefix(r.Key, noticeRecords) || strings.HasPrefix(r.Key, replicator.RecordPrefix)
 	})
-	m, err := openMeta(fsys, dir)
+	m, err := metastore.Open(fsys, dir)
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.install(image), m.close(), fsys.MkdirAll(path.Join(dir, "wal")))
+	return errors.Join(m.Install(image), m.Close(), fsys.MkdirAll(path.Join(dir, "wal")))
 }

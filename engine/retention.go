@@ -245,5 +245,5 @@ func (db *DB) upkeepTime(ctx context.Context) (time.Time, error) {
 	if record == nil || db.writable() != nil { // a full disk may skip the hourly record
 		return at, nil
 	}
-	return at, db.meta.recordAge(record)
+	return at, db.meta.SetAge(record)
 }

@@ -128,7 +128,7 @@ func localBytes(s *shard.Stats) int64 {
 func (r *Replicas) SplitStatus() SplitStatus { return r.db.SplitStatus() }
 
 func (db *DB) splitPlan() (plan splitPlan) {
-	for _, r := range db.meta.list(splitRecord) {
+	for _, r := range db.meta.Records(splitRecord) {
 		if r.Key == splitRecord && json.Unmarshal(r.Value, &plan) != nil {
 			return splitPlan{}
 		}
@@ -157,7 +157,7 @@ func (db *DB) repeatLostSplits() (err error) {
 
 // runSplits is the goroutine that proposes the splits of the shards that this node leads.
 func (db *DB) runSplits(ctx context.Context) {
-	changed, stop := db.meta.watch(replicator.ClusterPrefix)
+	changed, stop := db.meta.Watch(replicator.ClusterPrefix)
 	defer stop()
 	for {
 		pending, err := db.splitNext(ctx)

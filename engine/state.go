@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -22,12 +23,12 @@ func (db *DB) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
 }
 
 // Records returns the records whose keys begin with prefix, sorted by key.
-func (db *DB) Records(prefix string) []model.Record { return db.meta.list(prefix) }
+func (db *DB) Records(prefix string) []model.Record { return db.meta.Records(prefix) }
 
 // WatchRecords returns a channel that receives a value after records whose keys begin with prefix
 // have changed. Notifications are coalesced. Call stop to cancel the watch.
 func (db *DB) WatchRecords(prefix string) (changed <-chan struct{}, stop func()) {
-	return db.meta.watch(prefix)
+	return db.meta.Watch(prefix)
 }
 
 // conflict returns the error of a change of which guards failed.
@@ -49,7 +50,7 @@ func Conflict(c *model.RecordChange, r *Result) error {
 
 // ChangeRecords implements Committer.
 func (l *localLog) ChangeRecords(_ context.Context, c *model.RecordChange) error {
-	failed, err := l.db.meta.change(0, []model.RecordChange{*c})
+	failed, err := l.db.meta.ChangeRecords(0, []model.RecordChange{*c})
 	if err != nil {
 		err = fmt.Errorf("%w: records: %w", model.ErrFailed, err)
 		_ = l.db.fail(err)
@@ -65,7 +66,7 @@ func (r *Replicas) ChangeRecords(index uint64, changes []model.RecordChange) ([]
 	if r.ReadOnly() {
 		_ = r.db.claimSpace(0) // a committed entry must be applied in any case
 	}
-	failed, err := r.db.meta.change(index, changes)
+	failed, err := r.db.meta.ChangeRecords(index, changes)
 	if err != nil {
 		return nil, err
 	}
@@ -79,18 +80,22 @@ func (r *Replicas) ChangeRecords(index uint64, changes []model.RecordChange) ([]
 }
 
 // Records returns the records whose keys begin with prefix, sorted by key.
-func (r *Replicas) Records(prefix string) []model.Record { return r.db.meta.list(prefix) }
+func (r *Replicas) Records(prefix string) []model.Record { return r.db.meta.Records(prefix) }
 
 // WatchRecords is like DB.WatchRecords.
 func (r *Replicas) WatchRecords(prefix string) (<-chan struct{}, func()) {
-	return r.db.meta.watch(prefix)
+	return r.db.meta.Watch(prefix)
 }
 
+// MetaImage is a snapshot of all metric metadata and records, for transfer to another replica. Rev is the
+// revision of the records, and Applied the last entry of the metadata log that changed them.
+type MetaImage = metastore.Image
+
 // MetaImage returns all metadata and records, for InstallMeta on another node.
-func (r *Replicas) MetaImage() MetaImage { return r.db.meta.image() }
+func (r *Replicas) MetaImage() MetaImage { return r.db.meta.Image() }
 
 // Revision returns the durable revision of this node's records. It increases with each change.
-func (r *Replicas) Revision() uint64 { return r.db.meta.revision() }
+func (r *Replicas) Revision() uint64 { return r.db.meta.Revision() }
 
 // InstallMeta replaces this node's metadata and records with another node's MetaImage.
-func (r *Replicas) InstallMeta(i *MetaImage) error { return r.db.meta.install(i) }
+func (r *Replicas) InstallMeta(i *MetaImage) error { return r.db.meta.Install(i) }

@@ -40,7 +40,7 @@ type Stats struct {
 // Stats returns a snapshot of the engine's statistics.
 func (db *DB) Stats() Stats {
 	t := Stats{Shards: len(db.shards()), ReadOnly: db.readOnly.Load(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.retention.withheld.Load()}
-	t.MetadataDropped = db.meta.dropped.Load()
+	t.MetadataDropped = db.meta.Dropped.Load()
 	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()
 	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt

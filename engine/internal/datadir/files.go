@@ -135,3 +135,6 @@ func RemoveRestored(fsys vfs.FS, dir string) (err error) {
 func EndRestore(fsys vfs.FS, dir string) error {
 	return errors.Join(fsys.Remove(path.Join(dir, RestoringName)), fsys.SyncDir(dir))
 }
+
+// CorruptSuffix ends the name under which a corrupt file is kept.
+const CorruptSuffix = ".damaged"

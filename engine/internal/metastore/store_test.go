@@ -1,7 +1,6 @@
-package engine
+package metastore
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -15,32 +14,34 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// eachMeta runs a test on a store over bbolt and on one over a plain file; reopen
-// closes it and opens it again.
-func eachMeta(t *testing.T, test func(t *testing.T, m *metaStore, reopen func() *metaStore)) {
+// eachStore runs a test with a bbolt file and with a plain file. reopen closes and reopens the store.
+func eachStore(t *testing.T, test func(t *testing.T, m *Store, reopen func() *Store)) {
 	run := func(fsys vfs.FS, dir string) func(t *testing.T) {
 		return func(t *testing.T) {
-			var m *metaStore
-			open := func() *metaStore {
+			var m *Store
+			open := func() *Store {
 				if m != nil {
-					if err := m.close(); err != nil {
+					if err := m.Close(); err != nil {
 						t.Fatal(err)
 					}
 				}
 				var err error
-				if m, err = openMeta(fsys, dir); err != nil {
+				if m, err = Open(fsys, dir); err != nil {
 					t.Fatal(err)
 				}
 				return m
 			}
 			open()
 			test(t, m, open)
-			if err := m.close(); err != nil {
+			if err := m.Close(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -58,20 +59,20 @@ func put(key, value string, guards ...model.Guard) model.RecordChange {
 }
 
 func TestRecords(t *testing.T) {
-	eachMeta(t, func(t *testing.T, m *metaStore, reopen func() *metaStore) {
+	eachStore(t, func(t *testing.T, m *Store, reopen func() *Store) {
 		must := func(index uint64, want [][]int, changes ...model.RecordChange) {
 			t.Helper()
-			failed, err := m.change(index, changes)
+			failed, err := m.ChangeRecords(index, changes)
 			if err != nil || !reflect.DeepEqual(failed, want) {
 				t.Fatalf("failed guards %v, %v; want %v", failed, err, want)
 			}
 		}
-		changed, stop := m.watch("a/")
+		changed, stop := m.Watch("a/")
 		defer stop()
 		must(1, [][]int{nil}, put("b/1", "other"))
 		select {
 		case <-changed:
-			t.Fatal("told of another prefix")
+			t.Fatal("notify of another prefix")
 		default:
 		}
 		// The second of one entry sees the first; the third fails and changes nothing.
@@ -81,7 +82,7 @@ func TestRecords(t *testing.T) {
 		want := []model.Record{{Key: "a/1", Value: []byte("x"), Rev: 2}, {Key: "a/2", Value: []byte{}, Rev: 3}}
 		check := func() {
 			t.Helper()
-			if got := m.list("a/"); !reflect.DeepEqual(got, want) {
+			if got := m.Records("a/"); !reflect.DeepEqual(got, want) {
 				t.Fatalf("got %+v, want %+v", got, want)
 			}
 		}
@@ -102,67 +103,44 @@ func TestRecords(t *testing.T) {
 	})
 }
 
-// TestInstallMeta: a store that takes another's image is like it, also for what comes then.
-func TestInstallMeta(t *testing.T) {
-	eachMeta(t, func(t *testing.T, m *metaStore, reopen func() *metaStore) {
+func TestInstall(t *testing.T) {
+	eachStore(t, func(t *testing.T, m *Store, reopen func() *Store) {
 		rng := rand.New(rand.NewPCG(1, 2))
-		other := &metaStore{file: &plainMeta{fs: vfs.NewMem(), name: "o"}}
-		other.mu.metaState, other.mu.watchers = newMetaState(), map[*watcher]struct{}{}
+		other := &Store{file: &plainFile{fs: vfs.NewMem(), name: "o"}}
+		other.mu.state, other.mu.watchers = newState(), map[*watcher]struct{}{}
 		for i := range uint64(50) {
 			key := "k" + strconv.Itoa(rng.IntN(8))
 			c := []model.RecordChange{put(key, strconv.Itoa(int(i)))}
 			c[0].Changes[0].Delete = rng.IntN(3) == 0
-			if _, err := other.change(i+1, c); err != nil {
+			if _, err := other.ChangeRecords(i+1, c); err != nil {
 				t.Fatal(err)
 			}
 			if i < 10 {
-				if _, err := m.change(i+1, c); err != nil {
+				if _, err := m.ChangeRecords(i+1, c); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		if err := other.put([]model.Metadata{{Metric: "up", Type: "gauge"}}); err != nil {
+		if err := other.PutMetadata([]model.Metadata{{Metric: "up", Type: "gauge"}}); err != nil {
 			t.Fatal(err)
 		}
-		image := other.image()
-		if err := m.install(&image); err != nil {
+		image := other.Image()
+		if err := m.Install(&image); err != nil {
 			t.Fatal(err)
 		}
-		if m = reopen(); !reflect.DeepEqual(m.image(), image) {
-			t.Fatalf("got %+v, want %+v", m.image(), image)
+		if m = reopen(); !reflect.DeepEqual(m.Image(), image) {
+			t.Fatalf("got %+v, want %+v", m.Image(), image)
 		}
 	})
 }
 
-func TestChangeRecords(t *testing.T) {
-	ctx := context.Background()
-	f := newFixture(t, Options{})
-	c := put("x", "1", model.Guard{Key: "x"})
-	if err := f.DB.ChangeRecords(ctx, &c); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.DB.ChangeRecords(ctx, &c); !errors.Is(err, model.ErrConflict) {
-		t.Fatalf("a guard that does not hold: %v", err)
-	}
-	c.Changes[0].Key = ""
-	if err := f.DB.ChangeRecords(ctx, &c); !errors.Is(err, model.ErrBadRecord) {
-		t.Fatalf("an empty key: %v", err)
-	}
-	f.close()
-	f.open()
-	if got := f.DB.Records("x"); len(got) != 1 || string(got[0].Value) != "1" || got[0].Rev != 2 { // after the retention policy
-		t.Fatalf("after a restart: %+v", got)
-	}
-}
-
-// TestMetaDamage: a flipped bit of the plain file is found.
-func TestMetaDamage(t *testing.T) {
+func TestPlainFileCorruption(t *testing.T) {
 	mem := vfs.NewMem()
-	m, err := openMeta(mem, "")
+	m, err := Open(mem, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.change(1, []model.RecordChange{put("k", "v")}); err != nil {
+	if _, err := m.ChangeRecords(1, []model.RecordChange{put("k", "v")}); err != nil {
 		t.Fatal(err)
 	}
 	name := path.Join("", "meta.json")
@@ -176,14 +154,14 @@ func TestMetaDamage(t *testing.T) {
 		if err := vfs.WriteFile(mem, name, c); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openMeta(mem, ""); err == nil {
+		if _, err := Open(mem, ""); err == nil {
 			t.Fatalf("a bit flipped in byte %d was not found", i)
 		}
 	}
 }
 
-// TestMetaStopsAtFailure: after a save that failed nothing is saved any more.
-func TestMetaStopsAtFailure(t *testing.T) {
+// After a failed save, nothing more is saved.
+func TestStopsAtFailure(t *testing.T) {
 	failing := false
 	mem := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
 		if failing && op.Kind == vfs.OpSync {
@@ -191,26 +169,26 @@ func TestMetaStopsAtFailure(t *testing.T) {
 		}
 		return nil
 	})
-	m, err := openMeta(mem, "")
+	m, err := Open(mem, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	failing = true
-	if _, err := m.change(1, []model.RecordChange{put("k", "v")}); !errors.Is(err, syscall.EIO) {
+	if _, err := m.ChangeRecords(1, []model.RecordChange{put("k", "v")}); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 	failing = false
 	before := mem.Ops()
-	if _, err := m.change(2, []model.RecordChange{put("k", "w")}); !errors.Is(err, syscall.EIO) {
+	if _, err := m.ChangeRecords(2, []model.RecordChange{put("k", "w")}); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the next change: %v", err)
 	}
-	if n := mem.Ops() - before; n > 0 || len(m.list("")) > 0 {
-		t.Errorf("%d operations, records %v", n, m.list(""))
+	if n := mem.Ops() - before; n > 0 || len(m.Records("")) > 0 {
+		t.Errorf("%d operations, records %v", n, m.Records(""))
 	}
 }
 
-// FuzzMeta: a stored value that can be read is written again the same.
-func FuzzMeta(f *testing.F) {
+// A value that can be decoded survives a round trip.
+func FuzzDecodeValue(f *testing.F) {
 	b, err := encodeValue(&model.Metadata{Metric: "up", Type: "gauge", Help: "is \xff up"})
 	if err != nil {
 		f.Fatal(err)
@@ -235,24 +213,25 @@ func FuzzMeta(f *testing.F) {
 	})
 }
 
-// TestBoltDamage: bytes flipped in the file's pages, or a file that was cut, give a corruption
-// error or what was stored, and never a panic.
-func TestBoltDamage(t *testing.T) {
-	skipIfShort(t)
+// Flipped bytes and truncation result in a corruption error or in the stored data, never in a panic.
+func TestBoltCorruption(t *testing.T) {
+	if testing.Short() {
+		t.Skip("skipped with -short")
+	}
 	dir := t.TempDir()
-	m, err := openMeta(vfs.OS{}, dir)
+	m, err := Open(vfs.OS{}, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 200 {
-		if _, err := m.change(uint64(i+1), []model.RecordChange{put(fmt.Sprintf("k%03d", i), strings.Repeat("v", 100))}); err != nil {
+		if _, err := m.ChangeRecords(uint64(i+1), []model.RecordChange{put(fmt.Sprintf("k%03d", i), strings.Repeat("v", 100))}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := m.close(); err != nil {
+	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	name := metaName(vfs.OS{}, dir)
+	name := datadir.MetaPath(vfs.OS{}, dir)
 	sound, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -262,14 +241,14 @@ func TestBoltDamage(t *testing.T) {
 		if err := errors.Join(os.RemoveAll(name), os.WriteFile(name, b, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		m, err := openMeta(vfs.OS{}, dir)
-		var damage *model.CorruptionError
+		m, err := Open(vfs.OS{}, dir)
+		var corruption *model.CorruptionError
 		switch {
 		case err == nil:
-			if err := m.close(); err != nil {
+			if err := m.Close(); err != nil {
 				t.Error(err)
 			}
-		case !errors.As(err, &damage):
+		case !errors.As(err, &corruption):
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -284,4 +263,43 @@ func TestBoltDamage(t *testing.T) {
 		try(fmt.Sprintf("cut at %d", at), sound[:at])
 	}
 	try("cut within a page", sound[:6000])
+}
+
+func TestMetadataIsRemoved(t *testing.T) {
+	a, b, c := model.Metadata{Metric: "a"}, model.Metadata{Metric: "b"}, model.Metadata{Metric: "c"}
+	eachStore(t, func(t *testing.T, m *Store, reopen func() *Store) {
+		expect := func(want ...model.Metadata) {
+			for range 2 {
+				require.Equal(t, want, m.Metadata(""))
+				require.Equal(t, int64(len(want))*MetadataBytes(a), m.mu.bytes)
+				m = reopen()
+			}
+		}
+		require.NoError(t, m.PutMetadata([]model.Metadata{a, b, c, Tombstone("c")}))
+		expect(a, b)
+		require.NoError(t, m.Install(&Image{Metadata: []model.Metadata{b, c, Tombstone("d")}}))
+		expect(b, c)
+	})
+}
+
+func TestOversizedMetadataShrinksOnOpen(t *testing.T) {
+	dir := t.TempDir()
+	m, err := Open(vfs.OS{}, dir)
+	require.NoError(t, err)
+	all := make([]model.Metadata, 300_000)
+	for i := range all {
+		all[i].Metric = fmt.Sprintf("m%06d", i)
+	}
+	require.NoError(t, m.PutMetadata(all))
+	var sizes []int
+	for range 2 {
+		require.NoError(t, m.Close())
+		m, err = Open(vfs.OS{}, dir)
+		require.NoError(t, err)
+		sizes = append(sizes, len(m.mu.metadata))
+	}
+	require.Less(t, sizes[0], 250_000)
+	require.Equal(t, sizes[0], sizes[1])
+	require.Equal(t, all[:1], m.Metadata(all[0].Metric))
+	require.NoError(t, m.Close())
 }

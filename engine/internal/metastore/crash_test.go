@@ -1,4 +1,4 @@
-package engine
+package metastore
 
 import (
 	"errors"
@@ -16,9 +16,8 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// boltTwin is a bbolt file and its twin in a memory that loses what is not synced. A commit of
-// bbolt's is repeated there in bbolt's order: pages, a sync, the page that names the new state,
-// a sync. What goes through the file-system interface goes to both.
+// boltTwin is a bbolt file and its twin in a file system that loses unsynced writes. Each commit is repeated
+// there in bbolt's order: data pages, a sync, the meta page, a sync. Writes through vfs.FS go to both.
 type boltTwin struct {
 	vfs.OS
 	t    *testing.T
@@ -26,8 +25,8 @@ type boltTwin struct {
 	name string
 	mem  *vfs.MemFS
 	bad  error // of the twin's syncs
-	b    *boltMeta
-	s    metaState
+	b    *boltFile
+	s    state
 	last int // change that must be there after a power cut
 }
 
@@ -144,7 +143,7 @@ func twinKey(i int) string { return fmt.Sprintf("k%d", i%twinKeys) }
 func (w *boltTwin) save(bad error) {
 	w.t.Helper()
 	i := w.last + 1
-	c := &metaChange{place: &place{Rev: uint64(i)}, records: []model.Record{{Key: twinKey(i), Value: []byte(strconv.Itoa(i) + strings.Repeat(" ", 300))}}}
+	c := &change{position: &position{Rev: uint64(i)}, records: []model.Record{{Key: twinKey(i), Value: []byte(strconv.Itoa(i) + strings.Repeat(" ", 300))}}}
 	w.commit(func() {
 		if err := w.b.save(c, nil); err != nil {
 			w.t.Fatal(err)
@@ -176,7 +175,7 @@ func (w *boltTwin) cut() {
 		if err := m.close(); err != nil {
 			w.t.Fatal(err)
 		}
-		at := int(s.place.Rev)
+		at := int(s.position.Rev)
 		if at != w.last && at != w.last+1 {
 			w.t.Fatalf("change %d is the last after a power cut with %d %% kept, not %d", at, percent, w.last)
 		}
@@ -191,7 +190,9 @@ func (w *boltTwin) cut() {
 // TestBoltRestartThenPowerCut: a commit whose last sync failed, or never was, shows in the next
 // life. All that is built on it survives a power cut at any step.
 func TestBoltRestartThenPowerCut(t *testing.T) {
-	skipIfShort(t)
+	if testing.Short() {
+		t.Skip("skipped with -short")
+	}
 	for _, bad := range []error{syscall.EIO, errKilled} {
 		w := newBoltTwin(t)
 		w.load(vfs.OS{})
@@ -201,7 +202,7 @@ func TestBoltRestartThenPowerCut(t *testing.T) {
 		w.save(bad)
 		w.close()
 		w.commit(func() { w.load(w) }, nil)
-		if w.last = int(w.s.place.Rev); w.last != 21 {
+		if w.last = int(w.s.position.Rev); w.last != 21 {
 			t.Fatalf("%v: change %d is the last", bad, w.last)
 		}
 		for range 5 {
@@ -211,9 +212,8 @@ func TestBoltRestartThenPowerCut(t *testing.T) {
 	}
 }
 
-// TestBoltBornWhole: no file stands under its name before it is whole, and what is left of an
-// earlier attempt does not matter.
-func TestBoltBornWhole(t *testing.T) {
+// The file gets its name only when it is complete, and the remains of an earlier attempt are ignored.
+func TestBoltIsCreatedAtomically(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "meta.db")
 	broken := vfs.NewFault(vfs.OS{}, func(op vfs.Op) error {
 		if op.Kind == vfs.OpRename {
@@ -239,14 +239,14 @@ func TestBoltBornWhole(t *testing.T) {
 	}
 }
 
-// TestBoltPageTwice: a page that is referred to in place of another is noticed.
+// A page that is referenced in place of another is detected.
 func TestBoltPageTwice(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "meta.db")
 	b, _, err := loadBolt(vfs.OS{}, name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &metaChange{}
+	c := &change{}
 	for i := range 100 {
 		c.records = append(c.records, model.Record{Key: fmt.Sprintf("k%03d", i), Value: make([]byte, 300)})
 	}
@@ -266,8 +266,8 @@ func TestBoltPageTwice(t *testing.T) {
 	if err := os.WriteFile(name, file, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var damage *model.CorruptionError
-	if _, _, err := loadBolt(vfs.OS{}, name); !errors.As(err, &damage) {
+	var corruption *model.CorruptionError
+	if _, _, err := loadBolt(vfs.OS{}, name); !errors.As(err, &corruption) {
 		t.Errorf("got %v", err)
 	}
 }

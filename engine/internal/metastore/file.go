@@ -1,4 +1,4 @@
-package engine
+package metastore
 
 import (
 	"bytes"
@@ -21,30 +21,29 @@ import (
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
-// boltMeta keeps each description, each record and their place as a value of its own.
-type boltMeta struct{ db *bbolt.DB }
+// boltFile stores each metadata entry, each record and the position as a separate value.
+type boltFile struct{ db *bbolt.DB }
 
 var (
 	bucketMetadata = []byte("metadata")
 	bucketRecords  = []byte("records")
-	bucketPlace    = []byte("place")
+	bucketPosition = []byte("place")
 	bucketAge      = []byte("age")
-	keyPlace       = []byte("place")
+	keyPosition    = []byte("place")
 	keyAge         = []byte("age")
 )
 
-// loadBolt opens and reads a file. Its pages have no checksums, and bbolt takes them at their
-// word: what is wrong with them may show as a panic or as a fault of the mapped file. After
-// one while it opens, bbolt leaves the file open.
-func loadBolt(fsys vfs.FS, file string) (b *boltMeta, s metaState, err error) {
+// loadBolt opens and reads a file. bbolt trusts its pages, which have no checksums, so corruption can cause a
+// panic or a memory fault. If that happens in bbolt.Open, the file remains open.
+func loadBolt(fsys vfs.FS, file string) (b *boltFile, s state, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	damaged := func(why error) error { return &model.CorruptionError{Path: file, Err: why} }
+	corrupt := func(why error) error { return &model.CorruptionError{Path: file, Err: why} }
 	defer func() {
 		if p := recover(); p != nil {
-			b, err = nil, damaged(fmt.Errorf("%v", p))
+			b, err = nil, corrupt(fmt.Errorf("%v", p))
 		}
 	}()
-	if err := makeBolt(fsys, file); err != nil {
+	if err := createBolt(fsys, file); err != nil {
 		return nil, s, err
 	}
 	db, err := bbolt.Open(file, 0o600, &bbolt.Options{Timeout: 5 * time.Second})
@@ -54,10 +53,10 @@ func loadBolt(fsys vfs.FS, file string) (b *boltMeta, s metaState, err error) {
 		return nil, s, fmt.Errorf("%s: %w", file, err)
 	}
 	if err != nil {
-		return nil, s, damaged(err)
+		return nil, s, corrupt(err)
 	}
-	b = &boltMeta{db}
-	if err = b.renewHeads(fsys); err == nil {
+	b = &boltFile{db}
+	if err = b.rewriteMetaPages(fsys); err == nil {
 		s, err = b.load()
 	}
 	if err != nil {
@@ -66,9 +65,9 @@ func loadBolt(fsys vfs.FS, file string) (b *boltMeta, s metaState, err error) {
 	return b, s, nil
 }
 
-// makeBolt makes an empty file if there is none. Under its name it is whole at once: of what bbolt
-// makes in place, a power cut may leave a part that it refuses.
-func makeBolt(fsys vfs.FS, file string) error {
+// createBolt atomically creates an empty file if there is none. If bbolt created it in place, a power failure
+// could leave a partial file that bbolt rejects.
+func createBolt(fsys vfs.FS, file string) error {
 	if fi, err := fsys.Stat(file); err == nil && fi.Size() > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -89,13 +88,13 @@ func makeBolt(fsys vfs.FS, file string) error {
 	return fsys.SyncDir(path.Dir(file))
 }
 
-// renewHeads makes the state durable that the file was opened with, before anything is built on it.
+// rewriteMetaPages makes the state with which the file was opened durable, before any change depends on it.
 //
-// The first two pages name the last state by turns. All that the state holds was synced before, but
-// the page itself may not have been: the process was killed over it, or its sync failed. Then it is
-// in the page cache, perhaps clean, and not on the disk. There the state before it counts, and the
-// next commit writes over pages of that. Only writing the page anew brings it to the disk.
-func (b *boltMeta) renewHeads(fsys vfs.FS) (err error) {
+// The first two pages alternately refer to the last state. Its data was synced, but the meta page may not have
+// been, because the process was killed or the sync failed. The page is then only in the page cache, possibly
+// marked clean. On disk, the previous state is current, and the next commit overwrites its pages. Only a new
+// write puts the meta page on disk.
+func (b *boltFile) rewriteMetaPages(fsys vfs.FS) (err error) {
 	f, err := fsys.OpenReadWrite(b.db.Path())
 	if err != nil {
 		return err
@@ -111,10 +110,10 @@ func (b *boltMeta) renewHeads(fsys vfs.FS) (err error) {
 	return f.Sync()
 }
 
-func (b *boltMeta) load() (s metaState, err error) {
-	s = newMetaState()
+func (b *boltFile) load() (s state, err error) {
+	s = newState()
 	if err := b.db.Update(func(tx *bbolt.Tx) error {
-		for _, name := range [][]byte{bucketMetadata, bucketRecords, bucketPlace, bucketAge} {
+		for _, name := range [][]byte{bucketMetadata, bucketRecords, bucketPosition, bucketAge} {
 			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 				return err
 			}
@@ -123,10 +122,10 @@ func (b *boltMeta) load() (s metaState, err error) {
 	}); err != nil {
 		return s, fmt.Errorf("%s: %w", b.db.Path(), err)
 	}
-	ages := map[string]*age{}
+	ages := map[string]*timing.Age{}
 	err = b.db.View(func(tx *bbolt.Tx) error {
-		return errors.Join(readBucket(tx, bucketMetadata, s.known), readBucket(tx, bucketRecords, s.records),
-			readBucket(tx, bucketPlace, map[string]*place{string(keyPlace): &s.place}), readBucket(tx, bucketAge, ages))
+		return errors.Join(readBucket(tx, bucketMetadata, s.metadata), readBucket(tx, bucketRecords, s.records),
+			readBucket(tx, bucketPosition, map[string]*position{string(keyPosition): &s.position}), readBucket(tx, bucketAge, ages))
 	})
 	if err != nil {
 		return s, &model.CorruptionError{Path: b.db.Path(), Err: err}
@@ -136,14 +135,14 @@ func (b *boltMeta) load() (s metaState, err error) {
 }
 
 // trimMetadata discards the last keys of metadata that a release without a limit has stored. JSON makes
-// an entry at most six times as large, so metadata within maxMetadataBytes is never affected.
+// an entry at most six times as large, so metadata within MaxMetadataBytes is never affected.
 func trimMetadata(tx *bbolt.Tx) error {
 	var kept [][2][]byte // valid until the transaction ends
 	c, size := tx.Bucket(bucketMetadata).Cursor(), 0
-	for k, v := c.First(); k != nil && size < 7*maxMetadataBytes; k, v = c.Next() {
+	for k, v := c.First(); k != nil && size < 7*MaxMetadataBytes; k, v = c.Next() {
 		kept, size = append(kept, [2][]byte{k, v}), size+1000+len(v)
 	}
-	if size < 7*maxMetadataBytes {
+	if size < 7*MaxMetadataBytes {
 		return nil
 	}
 	deleteErr := tx.DeleteBucket(bucketMetadata) // deleting millions of keys would load their pages
@@ -154,8 +153,9 @@ func trimMetadata(tx *bbolt.Tx) error {
 	return errors.Join(deleteErr, err)
 }
 
-// readBucket decodes a bucket's values into a map; where that holds a pointer, into
-// what it points to. A page that refers back to another would be read for ever.
+// readBucket decodes a bucket's values into a map. If the map already has a pointer for a key, the value is
+// decoded into its target. The order is checked, because a page that refers back to another would cause an
+// endless loop.
 func readBucket[V any](tx *bbolt.Tx, name []byte, into map[string]V) error {
 	var last []byte
 	return tx.Bucket(name).ForEach(func(k, v []byte) error {
@@ -172,10 +172,10 @@ func readBucket[V any](tx *bbolt.Tx, name []byte, into map[string]V) error {
 	})
 }
 
-func (b *boltMeta) save(c *metaChange, _ func() *metaState) error {
+func (b *boltFile) save(c *change, _ func() *state) error {
 	return b.db.Update(func(tx *bbolt.Tx) error {
-		for _, md := range c.described {
-			if md == tombstone(md.Metric) {
+		for _, md := range c.metadata {
+			if md == Tombstone(md.Metric) {
 				if err := tx.Bucket(bucketMetadata).Delete([]byte(md.Metric)); err != nil {
 					return err
 				}
@@ -198,10 +198,10 @@ func (b *boltMeta) save(c *metaChange, _ func() *metaState) error {
 				return err
 			}
 		}
-		if c.place == nil {
+		if c.position == nil {
 			return nil
 		}
-		return putValue(tx, bucketPlace, keyPlace, c.place)
+		return putValue(tx, bucketPosition, keyPosition, c.position)
 	})
 }
 
@@ -213,11 +213,11 @@ func putValue(tx *bbolt.Tx, bucket, key []byte, v any) error {
 	return tx.Bucket(bucket).Put(key, b)
 }
 
-func (b *boltMeta) close() error { return b.db.Close() }
+func (b *boltFile) close() error { return b.db.Close() }
 
-// plainMeta keeps all in one file, written anew with each change: for file systems on
-// which bbolt can't work.
-type plainMeta struct {
+// plainFile stores everything in one file, which each change rewrites. It is for file systems that bbolt cannot
+// use.
+type plainFile struct {
 	fs   vfs.FS
 	name string
 }
@@ -225,37 +225,37 @@ type plainMeta struct {
 type plainContent struct {
 	Metadata map[string]model.Metadata `json:"metadata"`
 	Records  map[string]model.Record   `json:"records"`
-	Place    place                     `json:"place"`
-	Age      *age                      `json:"age"`
+	Position position                  `json:"place"`
+	Age      *timing.Age               `json:"age"`
 }
 
-func (p *plainMeta) load() (metaState, error) {
+func (p *plainFile) load() (state, error) {
 	b, err := vfs.ReadFile(p.fs, p.name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return newMetaState(), nil
+		return newState(), nil
 	}
 	c := plainContent{Metadata: map[string]model.Metadata{}, Records: map[string]model.Record{}}
 	if err != nil {
-		return metaState{}, fmt.Errorf("%s: %w", p.name, err)
+		return state{}, fmt.Errorf("%s: %w", p.name, err)
 	}
 	if err := decodeValue(b, &c); err != nil {
-		return metaState{}, &model.CorruptionError{Path: p.name, Err: err}
+		return state{}, &model.CorruptionError{Path: p.name, Err: err}
 	}
-	return metaState{known: c.Metadata, records: c.Records, place: c.Place, age: c.Age}, nil
+	return state{metadata: c.Metadata, records: c.Records, position: c.Position, age: c.Age}, nil
 }
 
-func (p *plainMeta) save(_ *metaChange, after func() *metaState) error {
+func (p *plainFile) save(_ *change, after func() *state) error {
 	s := after()
-	b, err := encodeValue(&plainContent{s.known, s.records, s.place, s.age})
+	b, err := encodeValue(&plainContent{s.metadata, s.records, s.position, s.age})
 	if err != nil {
 		return err
 	}
 	return vfs.WriteFile(p.fs, p.name, b)
 }
 
-func (*plainMeta) close() error { return nil }
+func (*plainFile) close() error { return nil }
 
-// encodeValue makes what is stored of v: its CRC32C and then JSON.
+// encodeValue returns a CRC32C followed by the JSON encoding of v.
 func encodeValue(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -270,5 +270,3 @@ func decodeValue(b []byte, v any) error {
 	}
 	return json.Unmarshal(b[4:], v)
 }
-
-type age = timing.Age

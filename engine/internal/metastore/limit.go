@@ -1,0 +1,54 @@
+package metastore
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// MaxMetadataBytes is enforced before the Raft log, so that replicas of any release apply the same entries.
+const MaxMetadataBytes = 32 << 20
+
+// MetadataBytes estimates the memory of an entry. It is 0 for the zero value.
+func MetadataBytes(md model.Metadata) int64 { return int64(200*min(1, len(md.Metric)) + md.Size()) }
+
+// Tombstone returns the entry that removes a metric's metadata. Older releases store it like any other.
+func Tombstone(metric string) model.Metadata {
+	return model.Metadata{Metric: metric, Type: "unknown", Help: "The metadata of this metric has expired."}
+}
+
+// Reserve returns the new and changed entries of mds that fit in MaxMetadataBytes, and the invalid entries. The
+// caller must pass reserved to Release when it has committed the entries, or has failed to.
+func (m *Store) Reserve(mds []model.Metadata, logger *slog.Logger) (changed []model.Metadata, invalid []model.MetadataRejection, reserved int64) {
+	changed = m.Changed(mds, func(i int, md *model.Metadata) error { // called with m.mu held
+		err := md.Check()
+		if err != nil {
+			invalid = append(invalid, model.MetadataRejection{Metadata: i, Err: err})
+		} else if growth := MetadataBytes(*md) - MetadataBytes(m.mu.metadata[md.Metric]); growth > 0 && *md != Tombstone(md.Metric) {
+			if reserved += growth; m.Reserved.Add(growth)+m.mu.bytes > MaxMetadataBytes {
+				if n := m.Dropped.Add(1); n&(n-1) == 0 { // each time the count doubles
+					logger.Warn("metric metadata limit reached; new metadata is dropped, but samples are stored", "dropped", n)
+				}
+				return model.ErrBadMetadata
+			}
+		}
+		return err
+	})
+	return changed, invalid, reserved
+}
+
+// Release ends a reservation.
+func (m *Store) Release(reserved int64) { m.Reserved.Add(-reserved) }
+
+// Expired returns tombstones for the candidates whose metric family has no series. names are the sorted
+// names of all stored metrics.
+func Expired(candidates []model.Metadata, names []string) (expired []model.Metadata) {
+	for _, md := range candidates {
+		stored := func(suffix string) bool { _, ok := slices.BinarySearch(names, md.Metric+suffix); return ok }
+		if !slices.ContainsFunc([]string{"", "_total", "_bucket", "_count", "_sum", "_gcount", "_gsum", "_info"}, stored) {
+			expired = append(expired, Tombstone(md.Metric))
+		}
+	}
+	return expired
+}
