@@ -40,11 +40,13 @@ func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, tick, db.sweep) })
 	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
 	db.wg.Go(func() { db.each(ctx, warnTick, db.limitWarner()) })
-	db.wg.Go(func() { db.each(ctx, warnTick, func(context.Context) error { db.checkTierSpace(); return nil }) })
+	db.wg.Go(func() {
+		db.each(ctx, warnTick, func(context.Context) error { db.disk.UpdateTiers(db.shards()); return nil })
+	})
 	db.wg.Go(func() { db.each(ctx, 30*time.Minute, db.metadataExpirer()) })
 	flushed := slices.Repeat([]time.Time{db.opts.Clock.Now()}, len(db.shards()))
 	db.each(ctx, tick, func(ctx context.Context) error {
-		db.checkDisk()
+		db.disk.Update(db.bucket)
 		for len(flushed) < len(db.shards()) { // the split has flushed it
 			flushed = append(flushed, db.opts.Clock.Now())
 		}
@@ -58,7 +60,7 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 	now, full, crowded := db.opts.Clock.Now(), db.fullest(), db.excessSampleBytes() > db.opts.HeadBytes
 	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
-		freesSpace := purged || deleted && db.readOnly.Load()
+		freesSpace := purged || deleted && db.disk.ReadOnly()
 		if !freesSpace && !crowded && !slices.Contains(full, i) && !manyEnded(s) && now.Sub(flushed[i]) < db.opts.FlushInterval {
 			continue
 		}
@@ -66,7 +68,7 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 			s.Hasten()
 			continue
 		}
-		if !db.roomToFlush(s) && (!freesSpace || db.claimSpace(s.FlushBytes()) != nil) {
+		if !db.disk.CanFlush(s.FlushBytes()) && (!freesSpace || db.claimSpace(s.FlushBytes()) != nil) {
 			continue
 		}
 		switch err := db.flushShard(ctx, i); {
@@ -182,7 +184,7 @@ func (db *DB) flushShard(ctx context.Context, i int) error {
 		return ctx.Err()
 	}
 	defer func() { <-db.flushing }()
-	if err := db.checkSpace(db.shards()[i].FlushBytes()); err != nil {
+	if err := db.disk.Check(db.shards()[i].FlushBytes()); err != nil {
 		return err
 	}
 	err := db.committer.Flush(ctx, i)
@@ -207,7 +209,7 @@ func (db *DB) Maintain(ctx context.Context) error {
 			return err
 		}
 	}
-	db.checkTierSpace()
+	db.disk.UpdateTiers(db.shards())
 	return nil
 }
 

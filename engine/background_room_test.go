@@ -116,7 +116,7 @@ func (f *roomFixture) put(at int64) {
 func (f *roomFixture) maintainWith(free uint64) {
 	f.t.Helper()
 	f.mem.SetFree(free)
-	f.checkDisk()
+	f.disk.Update(f.bucket)
 	if err := f.Maintain(f.t.Context()); err != nil {
 		f.t.Fatal(err)
 	}
@@ -237,7 +237,7 @@ func TestFlushOnFullDisk(t *testing.T) {
 	}
 	due := make([]time.Time, 1) // since long
 	mem.SetFree(0)
-	db.checkDisk()
+	db.disk.Update(db.bucket)
 	if err := db.flushDue(t.Context(), due); err != nil || !due[0].IsZero() {
 		t.Fatalf("the flush: %v", err)
 	}
@@ -253,7 +253,7 @@ func TestFlushOnFullDisk(t *testing.T) {
 		t.Errorf("a read: %v", err)
 	}
 	mem.SetFree(1 << 40)
-	db.checkDisk()
+	db.disk.Update(db.bucket)
 	if err := db.flushDue(t.Context(), due); err != nil || db.Stats().Blocks[0] != 1 {
 		t.Errorf("the flush once there is room: %v, blocks %v", err, db.Stats().Blocks)
 	}

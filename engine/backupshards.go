@@ -145,7 +145,7 @@ func (b *backup) copyHere(ctx context.Context, i, minSplit int) (_ *shardCopy, e
 	if !b.o.SkipHead {
 		least = s.Applied()
 		err := ErrNoSpace
-		if b.db.roomToFlush(s) {
+		if b.db.disk.CanFlush(s.FlushBytes()) {
 			err = b.db.flushShard(ctx, i)
 		}
 		if noSpace = errors.Is(err, ErrNoSpace); err != nil && !noSpace {

@@ -120,17 +120,12 @@ func (db *DB) growth() (bytes float64) {
 	return bytes
 }
 
-// tierDirs returns the folder of each tier.
-func (db *DB) tierDirs() [3]string {
-	return [3]string{db.dir, cmp.Or(db.opts.WarmDir, db.dir), cmp.Or(db.opts.ColdDir, db.dir)}
-}
-
 // localShare estimates the part of a tiered block that stays on disk, as its index and rollups.
 const localShare = 0.25
 
 // daysUntilFull is TierCapacity.DaysUntilFull. Tiers in different folders are taken to have a disk each.
 func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
-	dirs := db.tierDirs()
+	dirs := db.disk.Dirs
 	free, err := db.opts.FS.Free(dirs[tier])
 	if err != nil || growth == 0 {
 		return nil

@@ -22,17 +22,13 @@ import (
 // treated as a cluster node's and is not replayed; the function itself is not called. Check returns
 // an error only if it could not run, for example because a server is using the directory.
 func Check(dir string, o *Options, report func(path string, err error)) (err error) {
-	db := newDB(dir)
-	if o != nil {
-		db.opts = *o
-	}
-	db.opts.EnsureDefaults()
-	db.opts.Passive = true // it must not continue a plan of splits
-	fsys := db.opts.FS
+	opts := o.withDefaults()
+	opts.Passive = true // it must not continue a plan of splits
+	fsys := opts.FS
 	if !datadir.Exists(fsys, path.Join(dir, datadir.FormatName)) && !datadir.Exists(fsys, path.Join(dir, "shards")) {
 		return fmt.Errorf("%s is not a data directory: it has no file %s", dir, datadir.FormatName)
 	}
-	dirs := datadir.New(dir, db.opts.dirs())
+	dirs := datadir.New(dir, opts.dirs())
 	defer func() { err = errors.Join(err, dirs.Release()) }()
 	if err := dirs.LockData(stopServerFirst); err != nil {
 		return err
@@ -44,7 +40,8 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 		report(dir, err)
 		return nil
 	}
-	db.opts.FS = vfs.NewOverlay(fsys)
+	opts.FS = vfs.NewOverlay(fsys)
+	db := newDB(dir, opts)
 	if err := db.loadFiles(); err != nil {
 		report(path.Join(dir, datadir.FormatName), err)
 		return nil

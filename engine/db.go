@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/diskspace"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/tier"
@@ -32,6 +34,10 @@ var (
 	ErrWrongDirectory = datadir.ErrWrongDirectory
 	// ErrTierMissing means that none of a tier's blocks is in the tier's directory.
 	ErrTierMissing = datadir.ErrTierMissing
+
+	// ErrNoSpace reports that an operation was postponed for lack of disk space. Nothing was lost, and
+	// the engine keeps running. It wraps model.ErrUnavailable.
+	ErrNoSpace = shard.ErrNoSpace
 )
 
 // DB is an open engine. All methods are safe for concurrent use.
@@ -68,11 +74,7 @@ type DB struct {
 	recordingUsage  atomic.Bool  // see recordUsage
 
 	damage       chan Damage // blocks in quarantine, for a committer that can repair them
-	readOnly     atomic.Bool
-	spare        atomic.Int64   // free bytes above MinFreeBytes
-	brimful      atomic.Bool    // less than half of what makes it read-only is free
-	tierFull     [3]atomic.Bool // see checkTierSpace
-	ballast      ballast
+	disk         *diskspace.Monitor
 	histograms   histogramFormat
 	failure      atomic.Pointer[error]
 	level        atomic.Int32              // of the folder; see LevelFirst
@@ -97,18 +99,16 @@ type DB struct {
 // It fails with ErrWrongDirectory or ErrTierMissing if they do not.
 func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 
-func newDB(dir string) *DB {
-	return &DB{dir: dir, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
+// newDB returns a DB without open files. The options must have their defaults.
+func newDB(dir string, o Options) *DB {
+	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
+	return &DB{opts: o, dir: dir, disk: disk, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		formatting: make(timing.Mutex, 1), splitting: make(timing.Mutex, 1), proposing: make(timing.Mutex, 1)}
 }
 
 func open(dir string, o *Options, early *early) (_ *DB, err error) {
-	db := newDB(dir)
+	db := newDB(dir, o.withDefaults())
 	db.early = early
-	if o != nil {
-		db.opts = *o
-	}
-	db.opts.EnsureDefaults()
 	if err := db.opts.Validate(); err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	db.life, db.stop = ctx, cancel
-	db.checkDisk()
+	db.disk.Update(db.bucket)
 	db.startRetention(ctx)
 	if db.replicator != nil && !db.opts.Passive {
 		db.replicator.Start(ctx)
@@ -296,7 +296,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
 	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.baseShards, db.pairLabel }
-	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.opts.headroom(), db.releaseBallast
+	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.disk.Headroom(), db.disk.ReleaseBallast
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {
 			select {
@@ -374,7 +374,7 @@ func (db *DB) openAnew(i int, why error) (*shard.Shard, error) {
 
 // urgentlyWritable is writable for what may use half of the disk's reserve.
 func (db *DB) urgentlyWritable() error {
-	if err := db.writable(); db.brimful.Load() || !errors.Is(err, model.ErrReadOnly) {
+	if err := db.writable(); db.disk.Critical() || !errors.Is(err, model.ErrReadOnly) {
 		return err
 	}
 	return nil
@@ -385,10 +385,19 @@ func (db *DB) writable() error {
 	if f := db.failure.Load(); f != nil {
 		return *f
 	}
-	if db.readOnly.Load() {
+	if db.disk.ReadOnly() {
 		return fmt.Errorf("%w: less than %s of disk space is free (min-free-bytes)", model.ErrReadOnly, units.Base2Bytes(db.opts.MinFreeBytes))
 	}
 	return nil
+}
+
+// claimSpace replaces writable for operations that free disk space. It succeeds in read-only mode,
+// and releases the ballast if necessary.
+func (db *DB) claimSpace(bytes int64) error {
+	if f := db.failure.Load(); f != nil {
+		return *f
+	}
+	return db.disk.Claim(bytes)
 }
 
 // fail stops the engine for good and tells the owner, once.

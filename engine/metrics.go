@@ -145,7 +145,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(c.deletedSamples, prometheus.CounterValue, float64(counts.samples.Load()), reason)
 		}
 	}
-	dirs := c.db.tierDirs()
+	dirs := c.db.disk.Dirs
 	for i, tier := range []string{"hot", "warm", "cold"} {
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)], prometheus.GaugeValue, float64(st.Blocks[i]), tier)
 		ch <- prometheus.MustNewConstMetric(c.descs[len(fs)+1], prometheus.GaugeValue, float64(st.BlockBytes[i]), tier)

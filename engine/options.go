@@ -210,3 +210,12 @@ func (o *Options) dirs() *datadir.Options {
 	return &datadir.Options{FS: o.FS, Logger: o.Logger, WarmDir: o.WarmDir, ColdDir: o.ColdDir, BackupDir: o.BackupDir,
 		NodeName: o.NodeName, Replicated: o.Replicate != nil}
 }
+
+// withDefaults returns a copy of o, which may be nil, with the defaults filled in.
+func (o *Options) withDefaults() (opts Options) {
+	if o != nil {
+		opts = *o
+	}
+	opts.EnsureDefaults()
+	return opts
+}

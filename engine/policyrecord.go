@@ -239,7 +239,7 @@ func (db *DB) updatePolicy(ctx context.Context, now time.Time) (_ *retentionPoli
 	}
 	record, graceRecord := db.recordedPolicy(), db.meta.Record(graceKey)
 	// Nodes that distrust the clock differ in now, so the grace period uses the time of the cluster.
-	in := &policyInput{recorded: record.policy, own: *db.retention.settings.Load(), peers: peers, now: db.ages.Latest(), full: db.readOnly.Load(),
+	in := &policyInput{recorded: record.policy, own: *db.retention.settings.Load(), peers: peers, now: db.ages.Latest(), full: db.disk.ReadOnly(),
 		abrupt: func(from, to *retentionPolicy) bool { return db.needsGrace(ctx, from, to, now) }}
 	if json.Unmarshal(graceRecord.Value, &in.grace) != nil {
 		in.grace = gracePeriod{}

@@ -46,16 +46,12 @@ const (
 //
 // If Recover is interrupted, the directory cannot be opened until Recover is run again.
 func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding) bool) (found []Finding, err error) {
-	db := newDB(dir)
-	if o != nil {
-		db.opts = *o
-	}
-	db.opts.EnsureDefaults()
-	fsys := db.opts.FS
+	opts := o.withDefaults()
+	fsys := opts.FS
 	if _, err := fsys.Stat(path.Join(dir, "shards")); err != nil {
 		return nil, fmt.Errorf("%s is not a data directory: %w", dir, err)
 	}
-	dirs, err := datadir.Acquire(dir, db.opts.dirs(), true, stopServerFirst)
+	dirs, err := datadir.Acquire(dir, opts.dirs(), true, stopServerFirst)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +59,7 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if err := datadir.CheckRestored(fsys, dir); err != nil {
 		return nil, err
 	}
-	dry := newRecovery(db.opts, dir, vfs.NewOverlay(fsys))
+	dry := newRecovery(opts, dir, vfs.NewOverlay(fsys))
 	if err := errors.Join(dry.load(ctx), dry.db.closeShards()); err != nil {
 		return nil, err
 	}
@@ -83,7 +79,7 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	if err := vfs.WriteFile(fsys, path.Join(dir, recoveringName), nil); err != nil {
 		return nil, err
 	}
-	r := newRecovery(db.opts, dir, fsys)
+	r := newRecovery(opts, dir, fsys)
 	if err := errors.Join(r.load(ctx), ctx.Err()); err != nil {
 		return nil, errors.Join(err, r.db.closeShards())
 	}
@@ -113,8 +109,8 @@ type recovery struct {
 
 func newRecovery(o Options, dir string, fsys vfs.FS) *recovery {
 	o.FS, o.Replicate = fsys, nil
-	db := newDB(dir)
-	db.opts, db.indexCache = o, o.newBlockCache()
+	db := newDB(dir, o)
+	db.indexCache = o.newBlockCache()
 	return &recovery{db: db}
 }
 

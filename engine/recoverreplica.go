@@ -79,8 +79,8 @@ func openReplica(dir string, o Options, then func(*Replicas) error) (err error) 
 		}
 		return nil, errReplicaRecovered
 	}
-	db := newDB(dir)
-	db.opts, db.indexCache = o, o.newBlockCache()
+	db := newDB(dir, o)
+	db.indexCache = o.newBlockCache()
 	defer func() { err = errors.Join(err, db.closeFiles()) }()
 	if err := db.loadFormat(); err != nil {
 		return err

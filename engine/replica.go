@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"encoding/json"
-	"math"
 	"time"
 
 	"github.com/strandline-db/strandline/shard"
@@ -43,16 +42,11 @@ func (r *Replicas) Shard(i int) *Replica {
 func (r *Replicas) Fail(err error) { _ = r.db.fail(err) }
 
 // ReadOnly reports whether the disk is nearly full.
-func (r *Replicas) ReadOnly() bool { return r.db.readOnly.Load() }
+func (r *Replicas) ReadOnly() bool { return r.db.disk.ReadOnly() }
 
 // SpareBytes returns the disk space of the data directory above Options.MinFreeBytes, as of the last
 // check. It is unlimited if free space is not checked.
-func (r *Replicas) SpareBytes() int64 {
-	if r.db.opts.MinFreeBytes < 0 {
-		return math.MaxInt64
-	}
-	return r.db.spare.Load()
-}
+func (r *Replicas) SpareBytes() int64 { return r.db.disk.Spare() }
 
 // Now returns the current time on this node's clock.
 func (r *Replicas) Now() time.Time { return r.db.opts.Clock.Now() }

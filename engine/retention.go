@@ -247,3 +247,9 @@ func (db *DB) upkeepTime(ctx context.Context) (time.Time, error) {
 	}
 	return at, db.meta.SetAge(record)
 }
+
+// RetentionBytes returns the limit on the size of a node's blocks, or 0 if there is none. Without a recorded
+// limit, it returns this node's setting, which nodes with an older version may be enforcing.
+func (r *Replicas) RetentionBytes() int64 {
+	return cmp.Or(r.db.retentionBytes(), max(r.db.retention.settings.Load().Bytes, 0))
+}

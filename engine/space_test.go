@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/diskspace"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -143,7 +144,7 @@ func (f *spaceFixture) write(series string, from time.Time, n int) {
 
 func (f *spaceFixture) leave(free int64) {
 	f.disks.leave("data", free)
-	f.checkDisk()
+	f.disk.Update(f.bucket)
 }
 
 func (f *spaceFixture) wantSamples(db *DB, want map[string]int) {
@@ -199,7 +200,7 @@ func TestFullDiskRemedies(t *testing.T) {
 				f.wantSamples(f.DB, map[string]int{"old": 0, "keep": c.kept, "head": 1})
 				f.leave(1 << 30)
 				f.write("head", start, 2)
-				if n := f.disks.used("data/" + ballastName); n != spaceMinFree/4 {
+				if n := f.disks.used("data/" + diskspace.BallastName); n != spaceMinFree/4 {
 					t.Errorf("the ballast has %d bytes, want %d", n, spaceMinFree/4)
 				}
 			})

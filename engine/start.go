@@ -86,7 +86,7 @@ func (e *early) begin(db *DB, commit func(context.Context, *appender, shard.Limi
 	for _, s := range db.shards() {
 		e.cut = max(e.cut, s.Manifest().Cut, s.Manifest().Retention.Current().Latest())
 	}
-	db.checkDisk()
+	db.disk.Update(db.bucket)
 	close(e.begun)
 }
 

@@ -1,0 +1,58 @@
+package diskspace
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// smallDisk reports a given amount of free space, plus that of the ballast once it is deleted.
+type smallDisk struct {
+	vfs.FS
+	free uint64
+}
+
+func (d *smallDisk) Free(string) (uint64, error) { return d.free, nil }
+
+func (d *smallDisk) Remove(name string) error {
+	err := d.FS.Remove(name)
+	if err == nil {
+		d.free += minFree / 4
+	}
+	return err
+}
+
+func (*smallDisk) ShrinkCache() {}
+
+const minFree = 6400
+
+func TestStages(t *testing.T) {
+	d := &smallDisk{FS: vfs.NewMem()}
+	require.NoError(t, d.MkdirAll("data"))
+	m := &Monitor{FS: d, Dirs: [3]string{"data", "data", "data"}, MinFreeBytes: minFree, Logger: slog.New(slog.DiscardHandler)}
+	type stage struct{ readOnly, critical, canFlush, tierFull, ballast bool }
+	check := func(free uint64, want stage) {
+		t.Helper()
+		d.free = free
+		m.Update(d)
+		m.UpdateTiers(nil)
+		_, err := d.Stat("data/" + BallastName)
+		require.Equal(t, want, stage{m.ReadOnly(), m.Critical(), m.CanFlush(0), m.TierFull(0), err == nil})
+		require.EqualValues(t, int64(free)-minFree, m.Spare())
+	}
+	check(minFree, stage{canFlush: true})
+	check(minFree+minFree/4, stage{canFlush: true, ballast: true})
+	check(minFree-1, stage{readOnly: true, canFlush: true, tierFull: true, ballast: true})
+	check(minFree/2-1, stage{readOnly: true, critical: true, canFlush: true, tierFull: true, ballast: true})
+	check(0, stage{readOnly: true, critical: true, tierFull: true, ballast: true})
+
+	require.ErrorIs(t, m.Check(1000), shard.ErrNoSpace)
+	require.NoError(t, m.Claim(1000))
+	require.ErrorIs(t, m.Claim(minFree/4), shard.ErrNoSpace, "the headroom stays free")
+	check(minFree, stage{canFlush: true})
+	check(2*minFree, stage{canFlush: true, ballast: true})
+}
