@@ -60,7 +60,7 @@ func (db *DB) Append(ctx context.Context, b *model.Batch) (res model.AppendResul
 	if err := db.writable(); err != nil {
 		return res, err
 	}
-	if db.excessSampleBytes()/2 > db.opts.HeadBytes {
+	if db.limiter.ExcessSampleBytes()/2 > db.opts.HeadBytes {
 		return res, errHeadFull
 	}
 	return db.AppendUrgent(ctx, b)
@@ -100,11 +100,11 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 	db.routeAll(a, b, &res)
 	lim := db.limits()
 	db.encode(a, b, &lim, &res)
-	refused, done, err := db.admit(ctx, a.ops)
+	refused, done, err := db.limiter.Admit(ctx, a.ops)
 	if err != nil {
 		return res, err
 	}
-	if refused = db.rejectOverMemory(a.ops, refused); len(refused) > 0 {
+	if refused = db.limiter.RejectOverMemory(a.ops, refused); len(refused) > 0 {
 		a.without(refused)
 		db.encode(a, b, &lim, &res)
 	}
@@ -119,7 +119,7 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 		return res, err
 	}
 	db.appenders.Put(a)
-	if err := db.recordUsage(db.seriesUsage()); err != nil {
+	if err := db.recordUsage(db.limiter.Usage()); err != nil {
 		return res, db.fail(err)
 	}
 	return res, nil

@@ -39,7 +39,7 @@ func (db *DB) background(ctx context.Context) {
 	db.wg.Go(func() { db.each(ctx, maintainTick, db.Maintain) })
 	db.wg.Go(func() { db.each(ctx, tick, db.sweep) })
 	db.wg.Go(func() { db.each(ctx, tick, db.histogramUpgrader()) })
-	db.wg.Go(func() { db.each(ctx, warnTick, db.limitWarner()) })
+	db.wg.Go(func() { db.each(ctx, warnTick, db.limiter.Warner(db.opts.Clock, db.opts.Logger)) })
 	db.wg.Go(func() {
 		db.each(ctx, warnTick, func(context.Context) error { db.disk.UpdateTiers(db.shards()); return nil })
 	})
@@ -57,7 +57,7 @@ func (db *DB) background(ctx context.Context) {
 // flushDue flushes the shards that are due, all but those whose blocks are being changed: they
 // are due until they can be flushed, and keep no other waiting.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
-	now, full, crowded := db.opts.Clock.Now(), db.fullest(), db.excessSampleBytes() > db.opts.HeadBytes
+	now, full, crowded := db.opts.Clock.Now(), db.fullest(), db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
 	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
 		freesSpace := purged || deleted && db.disk.ReadOnly()

@@ -1,12 +1,12 @@
 package engine
 
 import (
-	"cmp"
 	"math"
-	"slices"
-	"strings"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard"
 )
 
@@ -41,20 +41,17 @@ type TierCapacity struct {
 	DaysUntilFull *float64 `json:"daysUntilFull"`
 }
 
-// SeriesCount is the number of series of a metric, job or label.
-type SeriesCount struct {
-	Name   string `json:"name"`
-	Series int    `json:"series"`
-}
+// SeriesCount is the number of Series of the metric, job or label with a Name.
+type SeriesCount = limiter.SeriesCount
 
-// mostCounted is how many of each a Capacity lists.
-const mostCounted = 10
+// topCount is the length of the lists in a Capacity.
+const topCount = 10
 
 // Capacity returns the capacity of this node. It does not read from disk or iterate over series.
 func (db *DB) Capacity() *Capacity {
 	st := db.Stats()
 	c := &Capacity{Series: st.Series + st.Ended, Limits: db.LimitUses(), ObjectTier: st.Tier,
-		ByMetric: db.seriesByValue(metricName, mostCounted), ByJob: db.seriesByValue("job", mostCounted),
+		ByMetric: limiter.LargestByValue(db.shards(), labels.MetricName, topCount), ByJob: limiter.LargestByValue(db.shards(), "job", topCount),
 		MemoryByPart: map[string]int64{"series": st.Memory.Series, "labels": st.Memory.Labels, "index": st.Memory.Index,
 			"samples": st.Memory.Samples, "index_cache": st.IndexCache.Bytes, "order_cache": db.orders.size()}}
 	c.BytesPerSeries = ratio(st.Memory.Total(), int64(c.Series))
@@ -62,8 +59,8 @@ func (db *DB) Capacity() *Capacity {
 	for _, s := range db.shards() {
 		s.AddSeriesByLabel(byLabel)
 	}
-	delete(byLabel, metricName)
-	c.ByLabel = largest(byLabel, mostCounted)
+	delete(byLabel, labels.MetricName)
+	c.ByLabel = limiter.Largest(byLabel, topCount)
 	growth := db.growth()
 	for t := range c.Tiers {
 		c.Tiers[t] = TierCapacity{Tier: shard.Tier(t).String(), Bytes: st.BlockBytes[t], IndexBytes: st.IndexBytes[t], RollupBytes: st.RollupBytes[t],
@@ -78,24 +75,6 @@ func ratio(a, b int64) float64 {
 		return 0
 	}
 	return float64(a) / float64(b)
-}
-
-func (db *DB) seriesByValue(label string, most int) []SeriesCount {
-	counts := map[string]int{}
-	for _, s := range db.shards() {
-		s.AddSeriesByValue(counts, label)
-	}
-	return largest(counts, most)
-}
-
-func largest(counts map[string]int, most int) []SeriesCount {
-	out := make([]SeriesCount, 0, most+1)
-	for name, n := range counts {
-		c := SeriesCount{name, n}
-		i, _ := slices.BinarySearchFunc(out, c, func(a, b SeriesCount) int { return cmp.Or(b.Series-a.Series, strings.Compare(a.Name, b.Name)) })
-		out = slices.Insert(out, i, c)[:min(len(out)+1, most)]
-	}
-	return out
 }
 
 func days(d time.Duration) float64 { return d.Hours() / 24 }

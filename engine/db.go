@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/engine/feed"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/diskspace"
+	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/tier"
@@ -62,7 +63,7 @@ type DB struct {
 	indexCache *block.Cache
 	bucket     *block.Bucket // nil if there is no object store
 	symbols    shard.Symbols
-	limiter    limiter
+	limiter    *limiter.Limiter
 	seriesErr  error // see seriesLimitError
 	feeds      *feed.Feeds
 	collector  *collector             // nil without a registerer
@@ -71,7 +72,6 @@ type DB struct {
 	tier       *tier.Tier
 
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
-	recordingUsage  atomic.Bool  // see recordUsage
 
 	damage       chan Damage // blocks in quarantine, for a committer that can repair them
 	disk         *diskspace.Monitor
@@ -102,8 +102,10 @@ func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 // newDB returns a DB without open files. The options must have their defaults.
 func newDB(dir string, o Options) *DB {
 	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
-	return &DB{opts: o, dir: dir, disk: disk, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
+	db := &DB{opts: o, dir: dir, disk: disk, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		formatting: make(timing.Mutex, 1), splitting: make(timing.Mutex, 1), proposing: make(timing.Mutex, 1)}
+	db.limiter = &limiter.Limiter{MaxSeries: o.MaxSeries, SeriesBytes: o.SeriesBytes, Shards: newHost(db), Symbols: &db.symbols}
+	return db
 }
 
 func open(dir string, o *Options, early *early) (_ *DB, err error) {

@@ -14,12 +14,15 @@ import (
 // host implements the interfaces through which the internal packages use the engine.
 type host struct{ *Replicas }
 
+func newHost(db *DB) host { return host{&Replicas{db}} }
+
 func (h host) All() []*shard.Shard                    { return h.db.shards() }
 func (h host) Flush(ctx context.Context, i int) error { return h.db.flushShard(ctx, i) }
 func (h host) Record(key string) model.Record         { return h.db.meta.Record(key) }
 func (h host) DirID() string                          { return h.db.claim.StoreID() }
 func (h host) Member() replicator.Member              { return h.db.caps.member }
 func (h host) Confirmer() tier.Confirmer              { return h.db.caps.tier }
+func (h host) Holds(i int) bool                       { return h.db.holds(i) }
 func (h host) Failed() bool                           { return h.db.failure.Load() != nil }
 func (h host) Leads(i int) bool                       { return h.db.committer.Leads(i) }
 
@@ -91,7 +94,7 @@ func (h host) failpoint(name string) {
 
 // prepareObjects must be called after the WAL is opened and before anything is appended to it.
 func (db *DB) prepareObjects() {
-	o, h := &db.opts, host{&Replicas{db}}
+	o, h := &db.opts, newHost(db)
 	env := &tier.Env{Bucket: db.bucket, Name: o.Objects.Name, TierAfter: o.Objects.TierAfter, Passive: o.Passive,
 		Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Shards: h, Committer: h}
 	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.

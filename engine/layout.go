@@ -70,7 +70,7 @@ func (db *DB) grow(count int) error {
 			return db.fail(err)
 		}
 		list = append(list, s)
-		db.addShard(list)
+		db.limiter.AddShard(s, func() { db.setShards(list) })
 	}
 	return nil
 }
@@ -172,4 +172,9 @@ func (db *DB) loadFormat() error {
 
 func (db *DB) writeFormat(l model.Layout, level int) error {
 	return datadir.Format{Layout: l, PairLabel: db.pairLabel, Level: level}.Write(db.opts.FS, db.dir)
+}
+
+// holds reports whether this node has a replica of a shard.
+func (db *DB) holds(shard int) bool {
+	return db.caps.holder == nil || db.caps.holder.Holds(shard) == nil
 }

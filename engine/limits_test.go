@@ -28,10 +28,10 @@ func (f *fixture) stores(b *model.Batch, want int, reason string) {
 }
 
 func TestSeriesLimits(t *testing.T) {
-	api := SelectorLimit{[]*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "job", "a.i")}, 15}
+	api := SelectorLimit{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchRegexp, "job", "a.i")}, Series: 15}
 	var log bytes.Buffer
-	f := newFixture(t, Options{SeriesLimits: SeriesLimits{10, []SelectorLimit{api}}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	warn := f.limitWarner()
+	f := newFixture(t, Options{SeriesLimits: SeriesLimits{PerMetric: 10, Selectors: []SelectorLimit{api}}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	warn := f.limiter.Warner(f.opts.Clock, f.opts.Logger)
 	for series, warnings := range []int{7: 0, 8: 1, 9: 1} {
 		f.stores(pods("a", 0, series, start), series, "")
 		if _ = warn(t.Context()); strings.Count(log.String(), "setting=max-series-per-metric of=a") != warnings {
@@ -43,14 +43,14 @@ func TestSeriesLimits(t *testing.T) {
 	f.stores(twice, 2, "")
 	f.stores(pods("a", 0, 30, start), 10, "10 of a (drop labels at the sender, or raise max-series-per-metric)")
 	unsorted := pods("a", 0, 1, start)
-	unsorted.Series[0].Key = model.AppendKeyLabel(model.AppendKeyLabel(nil, "z", "1"), metricName, "a")
+	unsorted.Series[0].Key = model.AppendKeyLabel(model.AppendKeyLabel(nil, "z", "1"), labels.MetricName, "a")
 	f.stores(unsorted, 0, "10 of a")
 	f.stores(pods("b", 0, 9, start), 5, `15 of {job=~"a.i"}`)
 
 	f.close()
 	f.open()
 	f.stores(pods("c", 0, 1, start), 0, "series-limits")
-	f.SetSeriesLimits(SeriesLimits{2, []SelectorLimit{api}})
+	f.SetSeriesLimits(SeriesLimits{PerMetric: 2, Selectors: []SelectorLimit{api}})
 	f.stores(pods("a", 0, 11, start), 10, "2 of a")
 	for range idleFlushes + 1 {
 		f.flush()

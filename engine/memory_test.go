@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -34,7 +35,7 @@ func TestSeriesBytes(t *testing.T) {
 	f.stores(largeSeries(0, 59), 59, "")
 	f.stores(largeSeries(0, 60), 60, "")
 	res := f.append(largeSeries(60, 200))
-	if stored := 60 + res.Samples; stored < 90 || stored >= 100 || !errors.Is(res.Err(), errSeriesMemory) {
+	if stored := 60 + res.Samples; stored < 90 || stored >= 100 || !errors.Is(res.Err(), limiter.ErrMemory) {
 		t.Fatalf("%d series of 10,000 bytes fit in 1,000,000 bytes; error: %v", stored, res.Err())
 	}
 	f.stores(largeSeries(0, 60), 60, "")
@@ -74,7 +75,7 @@ func TestLoweredSeriesLimits(t *testing.T) {
 			db, err = Open("data", o)
 			require.NoError(t, err)
 			res, err := db.Append(t.Context(), largeSeries(0, 110))
-			require.NoError(t, errors.Join(err, db.limitWarner()(t.Context()), db.Close()))
+			require.NoError(t, errors.Join(err, db.limiter.Warner(db.opts.Clock, o.Logger)(t.Context()), db.Close()))
 			require.Equal(t, 100, res.Samples)
 			require.Len(t, res.Rejected, 10)
 			require.ErrorContains(t, res.Err(), message)

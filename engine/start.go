@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -116,7 +117,7 @@ func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendRes
 // forwardTo returns the commit of early writes through the other replicas, which know the series.
 func (db *DB) forwardTo(others Committer) func(context.Context, *appender, shard.Limits) error {
 	return func(ctx context.Context, a *appender, lim shard.Limits) error {
-		if len(db.opts.SeriesLimits.count(a)) > 0 {
+		if len(limiter.Count(&db.opts.SeriesLimits, a.items)) > 0 {
 			lim.MaxSeries = knownSeriesOnly // known ones pass; new ones can't be counted here yet
 		}
 		if size := a.seal(&lim); size == 0 || size > model.MaxBatch || others.Commit(ctx, a.commits) != nil {

@@ -92,7 +92,7 @@ func TestDoubtfulWritesWait(t *testing.T) {
 // TestLimitsWhileStarting: with limits of series a start takes what is certain to keep within them.
 func TestLimitsWhileStarting(t *testing.T) {
 	metric := SeriesLimits{PerMetric: 10}
-	selector := SeriesLimits{Selectors: []SelectorLimit{{[]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, metricName, "m")}, 10}}}
+	selector := SeriesLimits{Selectors: []SelectorLimit{{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, labels.MetricName, "m")}, Series: 10}}}
 	for name, c := range map[string]struct {
 		before, after SeriesLimits
 		crashed       bool

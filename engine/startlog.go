@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal"
 )
@@ -29,7 +30,7 @@ type earlyLog struct {
 		next   []uint64 // log index, by shard
 		series []int    // estimate of the active series, including those of early writes, by shard
 		memory int64    // estimate of the bytes of these series
-		came   map[limited]int
+		came   map[limiter.Scope]int
 		bytes  int
 	}
 }
@@ -40,7 +41,7 @@ func (db *DB) beginEarlyLog() error {
 		return err
 	}
 	e := &earlyLog{db: db, selectorRoom: make([]int, len(db.opts.SeriesLimits.Selectors))}
-	e.mu.came = map[limited]int{}
+	e.mu.came = map[limiter.Scope]int{}
 	flushed := true
 	for i, s := range db.shards() {
 		series, err := s.FlushedSeries()
@@ -54,11 +55,11 @@ func (db *DB) beginEarlyLog() error {
 	if flushed { // or else the log may hold a flood, which each crash would let grow
 		e.findRoom(&db.opts.SeriesLimits)
 	}
-	recorded, step := db.recordedUsage(), db.usageStep()
-	e.mu.memory = recorded.bytes + step.bytes
+	recorded, step := limiter.RecordedUsage(db.log), db.limiter.UsageStep()
+	e.mu.memory = recorded.Bytes + step.Bytes
 	if !flushed {
 		for i, series := range e.mu.series {
-			e.mu.series[i] = max(series, int(recorded.fullest+step.fullest))
+			e.mu.series[i] = max(series, int(recorded.Fullest+step.Fullest))
 		}
 	}
 	db.earlyLog = e
@@ -88,11 +89,11 @@ func (e *earlyLog) findRoom(limits *SeriesLimits) {
 	}
 }
 
-func (e *earlyLog) room(x limited) int {
-	if x.metric != "" {
+func (e *earlyLog) room(x limiter.Scope) int {
+	if x.Metric != "" {
 		return e.metricRoom
 	}
-	return e.selectorRoom[x.selector]
+	return e.selectorRoom[x.Selector]
 }
 
 // end waits for the commits under way, lets no more in, and tells whether there were any.
@@ -126,19 +127,19 @@ func (e *earlyLog) commit(_ context.Context, a *appender, lim shard.Limits) erro
 	return err
 }
 
-func (e *earlyLog) usage() seriesUsage {
+func (e *earlyLog) usage() limiter.Usage {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return seriesUsage{int64(slices.Max(e.mu.series)), e.mu.memory}
+	return limiter.Usage{Fullest: int64(slices.Max(e.mu.series)), Bytes: e.mu.memory}
 }
 
 // enter gives commits their places in the log, if there is room for their bytes and their series.
 func (e *earlyLog) enter(a *appender, size, maxSeries int) (wal.Pending, error) {
-	brought := e.db.opts.SeriesLimits.count(a)
+	brought := limiter.Count(&e.db.opts.SeriesLimits, a.items)
 	var memory int64
 	for _, items := range a.items {
 		for _, it := range items {
-			memory += seriesCost(it.Key)
+			memory += limiter.SeriesCost(it.Key)
 		}
 	}
 	e.mu.Lock()

@@ -1,0 +1,158 @@
+package limiter
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal"
+)
+
+// Memory differs between replicas and between runs, so Apply must not depend on it. New series are
+// checked against engine.Options.SeriesBytes before they are logged: by the node that receives a write, and
+// in a cluster also by the leader of the shard.
+
+// seriesOverhead is an estimate of the bytes that a new series needs in addition to its labels.
+const seriesOverhead = 256
+
+// ErrMemory rejects a new series that exceeds SeriesBytes.
+var ErrMemory = fmt.Errorf("%w: not enough memory for new series (drop labels at the sender, or raise the memory limit)", model.ErrSeriesLimit)
+
+// SeriesCost estimates the memory of a new series.
+func SeriesCost(key []byte) int64 { return seriesOverhead + int64(len(key)) }
+
+// Usage is what counts against MaxSeries and SeriesBytes.
+type Usage struct {
+	Fullest int64 // active series in the shard that has the most
+	Bytes   int64 // of all series in memory, without their samples
+}
+
+// Usage returns the current usage.
+func (l *Limiter) Usage() Usage {
+	u := Usage{Bytes: l.Symbols.Bytes()}
+	for _, s := range l.Shards.All() {
+		series, bytes := s.SeriesUsage()
+		u.Fullest, u.Bytes = max(u.Fullest, series), u.Bytes+bytes
+	}
+	return u
+}
+
+// FreeBytes returns the memory that is left for new series. SeriesBytes must be set.
+func (l *Limiter) FreeBytes() int64 {
+	return l.SeriesBytes - l.Usage().Bytes
+}
+
+// ExcessSampleBytes returns the memory of the samples in the head that does not fit in the share of the
+// series. Unlike HeadBytes, it counts the newest samples of each series, which are large for histograms.
+func (l *Limiter) ExcessSampleBytes() int64 {
+	if l.SeriesBytes <= 0 {
+		return 0
+	}
+	var samples int64
+	for _, s := range l.Shards.All() {
+		samples += s.SampleBytes()
+	}
+	if samples -= l.SeriesBytes / 2; samples <= 0 {
+		return 0
+	}
+	return samples - max(0, l.FreeBytes())
+}
+
+// RejectOverMemory adds the new series that do not fit in memory to rejected, by position in the
+// batch. Concurrent writes do not reserve memory, so they can exceed the limit by their own size.
+func (l *Limiter) RejectOverMemory(ops []shard.Op, rejected map[int]error) map[int]error {
+	if l.SeriesBytes <= 0 {
+		return rejected
+	}
+	var cost int64
+	for k := range ops {
+		for it := range ops[k].New {
+			cost += SeriesCost(it.Key)
+		}
+	}
+	if cost == 0 {
+		return rejected
+	}
+	free := l.FreeBytes()
+	if cost <= free {
+		return rejected
+	}
+	if rejected == nil {
+		rejected = map[int]error{}
+	}
+	noMemory := fmt.Errorf("%w: series use %d bytes, and their share of the memory limit is %d; samples of active series are still accepted",
+		ErrMemory, l.SeriesBytes-free, l.SeriesBytes)
+	admitted := map[uint64]bool{} // a batch can repeat a series
+	for k := range ops {
+		if !l.Shards.Holds(k) { // all its series look new, and they use the memory of other nodes
+			continue
+		}
+		for it := range ops[k].New {
+			switch {
+			case admitted[it.Hash], rejected[it.Series] != nil, l.Shards.All()[k].Knows(it):
+			case SeriesCost(it.Key) <= free:
+				free -= SeriesCost(it.Key)
+				admitted[it.Hash] = true
+			default:
+				rejected[it.Series] = noMemory
+			}
+		}
+	}
+	return rejected
+}
+
+// memoryUse expresses the memory of the series as a series limit, at their current average size.
+func (l *Limiter) memoryUse() LimitUse {
+	u := LimitUse{Setting: "memory limit"}
+	for _, s := range l.Shards.All() {
+		series, _ := s.SeriesUsage()
+		u.Series += int(series)
+	}
+	used := max(1, l.Usage().Bytes)
+	u.Limit = max(1, int(float64(u.Series)*float64(l.SeriesBytes)/float64(used)))
+	return u
+}
+
+// A standalone node acknowledges writes while it starts, before it can count the series in its WAL.
+// If it relied on the last flush alone, every crash would admit more series. So it records its
+// Usage as a value in the WAL whenever that has changed by a step: two uvarints.
+const (
+	usageStream wal.StreamID = 0
+	usageKey                 = "series-usage"
+	usageSteps               = 64 // per limit
+)
+
+// UsageStep returns the maximum difference between the current and the recorded usage.
+func (l *Limiter) UsageStep() Usage {
+	return Usage{int64(max(0, l.MaxSeries) / len(l.Shards.All()) / usageSteps), l.SeriesBytes / usageSteps}
+}
+
+// WAL is the part of a wal.Log that stores the Usage.
+type WAL interface {
+	Value(wal.StreamID, string) ([]byte, bool)
+	SetValue(wal.StreamID, string, []byte) error
+}
+
+// RecordedUsage returns the Usage in the WAL, which is zero if there is none.
+func RecordedUsage(log WAL) Usage {
+	b, _ := log.Value(usageStream, usageKey)
+	fullest, n := binary.Uvarint(b)
+	bytes, _ := binary.Uvarint(b[max(0, n):])
+	return Usage{int64(fullest), int64(bytes)}
+}
+
+// RecordUsage writes u to the WAL if it differs from the recorded usage by more than a step.
+// It skips the write while another one is in progress.
+func (l *Limiter) RecordUsage(log WAL, u Usage) error {
+	if !l.recording.CompareAndSwap(false, true) {
+		return nil
+	}
+	defer l.recording.Store(false)
+	old, step := RecordedUsage(log), l.UsageStep()
+	differs := func(a, b, step int64) bool { return max(a-b, b-a) > step }
+	if !(l.MaxSeries > 0 && differs(u.Fullest, old.Fullest, step.Fullest)) && !(l.SeriesBytes > 0 && differs(u.Bytes, old.Bytes, step.Bytes)) {
+		return nil
+	}
+	return log.SetValue(usageStream, usageKey, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Fullest)), uint64(u.Bytes)))
+}
