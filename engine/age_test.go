@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -59,7 +60,7 @@ func TestClockLeaps(t *testing.T) {
 	f.open()
 	f.clock.Advance(4 * time.Hour)
 	maintain()
-	f.clock.Advance(notice)
+	f.clock.Advance(retention.GraceDuration)
 	maintain()
 	f.flush()
 	has(3)
@@ -95,7 +96,7 @@ func TestFirstStartWithClockAhead(t *testing.T) {
 			restartAt(start.Add(c.ahead))
 			defer func() { must(t, db.Close()) }()
 			if c.cutoff {
-				cut := shard.AppendCutOp(nil, start.Add(c.ahead-defaultRetention).UnixMilli())
+				cut := shard.AppendCutOp(nil, start.Add(c.ahead-retention.Default).UnixMilli())
 				must(t, db.committer.Commit(t.Context(), []Op{{Bytes: cut}}))
 			}
 
@@ -108,7 +109,7 @@ func TestFirstStartWithClockAhead(t *testing.T) {
 
 			restartAt(start.Add(c.ahead))
 			for range 3 {
-				o.Clock.(*clock.Manual).Advance(notice)
+				o.Clock.(*clock.Manual).Advance(retention.GraceDuration)
 				must(t, db.Maintain(t.Context()))
 			}
 			if got := storedTimes(t, db, "__name__", "m"); !slices.Equal(got, want) {

@@ -220,13 +220,7 @@ func (a *appender) pending() bool {
 func (db *DB) limits() shard.Limits {
 	now := db.opts.Clock.Now()
 	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: db.seriesErr}
-	if p := db.policy(); db.retention.withheld.Load() == nil {
-		if len(p.rules) > 0 {
-			lim.SetRules(p.exact(db.ages.Now(now)))
-		} else if p.fallback > 0 {
-			lim.MinT = max(lim.MinT, db.ages.Now(now).Add(-p.fallback).UnixMilli())
-		}
-	}
+	db.retention.LimitWrites(&lim, now)
 	if db.opts.MaxFuture > 0 {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())
 	}

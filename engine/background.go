@@ -231,11 +231,11 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	if db.failure.Load() != nil || db.opts.Passive {
 		return nil
 	}
-	now, err := db.upkeepTime(ctx)
+	now, err := db.retention.Now(ctx)
 	if err != nil {
 		return db.fail(err)
 	}
-	expire, downsample, deleted := db.retentionOps(ctx, now)
+	expire, downsample, deleted := db.retention.Ops(ctx, now)
 	var ops []Op
 	for i, s := range db.shards() {
 		if !db.committer.Leads(i) {
@@ -261,11 +261,11 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	if err := db.claimSpace(0); err != nil {
 		return err
 	}
-	deleted.log() // first, because a commit that fails may still take effect
+	deleted.Log() // first, because a commit that fails may still take effect
 	if err := db.committer.Commit(ctx, ops); err != nil {
 		return err
 	}
-	deleted.count()
+	deleted.Count()
 	return nil
 }
 

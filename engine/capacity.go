@@ -110,10 +110,10 @@ func (db *DB) daysUntilFull(tier int, growth float64, st *Stats) *float64 {
 		return nil
 	}
 	kept := float64(math.MaxInt32)
-	if longest := db.policy().longest(); longest > 0 {
+	if longest := db.retention.Policy().Longest(); longest > 0 {
 		kept = days(longest)
 	}
-	if limit := db.retentionBytes(); limit > 0 {
+	if limit := db.retention.Policy().MaxBytes(); limit > 0 {
 		kept = min(kept, float64(limit)/growth)
 	}
 	// Data moves on a whole window at a time: so it may be older by one.

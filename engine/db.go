@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
@@ -83,7 +84,7 @@ type DB struct {
 	splitting    timing.Mutex              // held while this node proposes a split
 	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
-	retention    retentionState
+	retention    *retention.Manager
 	proposing    timing.Mutex    // held during upkeep, and to change the retention settings
 	flushing     chan struct{}   // a flush of a shard for each core at a time; a disk may hold them up for long
 	backingUp    sync.Mutex      // held by the one backup

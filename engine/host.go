@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/engine/internal/tier"
+	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -62,6 +64,31 @@ func (h host) Commit(ctx context.Context, i int, encoded [][]byte) error {
 		ops = append(ops, Op{Shard: i, Bytes: b})
 	}
 	return h.db.committer.Commit(ctx, ops)
+}
+
+func (h host) DedupLabel() string         { return h.db.dedupLabel() }
+func (h host) SetAge(a *timing.Age) error { return h.db.meta.SetAge(a) }
+func (h host) Peers() retention.Peers     { return h.db.caps.peers }
+
+func (h host) LocalReader(from, to int) model.Reader {
+	return &part{db: h.db, shards: h.db.shards()[from:to]}
+}
+
+func (h host) RequireLowerCutLevel(ctx context.Context) error {
+	return h.db.requireLevel(ctx, LevelLowerCut)
+}
+
+func (h host) RequireRulesLevel(ctx context.Context) error { return h.db.requireLevel(ctx, LevelRules) }
+
+func (h host) KeepsLateSamples(ctx context.Context) bool {
+	return h.Level() >= LevelSummaries && h.db.KeepLateSamples(ctx) == nil
+}
+
+func (h host) BackupKeepUnknown() (unknown bool) {
+	if h.db.replicator != nil {
+		_, unknown = h.db.replicator.Garbage()
+	}
+	return unknown
 }
 
 func (h host) Staleness(i int) time.Duration {

@@ -138,11 +138,10 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	c.collectCapacity(ch)
 	c.collectObjectStatus(ch)
-	for i, reason := range deletionReasons() {
-		counts := &c.db.retention.deleted[i]
-		ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(counts.deletions.Load()), reason)
-		if i != byDownsampling {
-			ch <- prometheus.MustNewConstMetric(c.deletedSamples, prometheus.CounterValue, float64(counts.samples.Load()), reason)
+	for _, t := range c.db.retention.Totals() {
+		ch <- prometheus.MustNewConstMetric(c.deletions, prometheus.CounterValue, float64(t.Deletions), t.Reason)
+		if t.HasSamples {
+			ch <- prometheus.MustNewConstMetric(c.deletedSamples, prometheus.CounterValue, float64(t.Samples), t.Reason)
 		}
 	}
 	dirs := c.db.disk.Dirs

@@ -20,6 +20,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -533,7 +534,7 @@ func TestMetadataAndRecordsAreBackedUp(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("changes: %v, want %v", got, want)
 		}
-		if m := metas[2]; len(m.Records) != 2 || m.Records[0].Key != "dashboards/b" || m.Records[1].Key != policyKey || len(m.Metadata) != 1 || len(m.Changes) != 0 {
+		if m := metas[2]; len(m.Records) != 2 || m.Records[0].Key != "dashboards/b" || m.Records[1].Key != retention.PolicyKey || len(m.Metadata) != 1 || len(m.Changes) != 0 {
 			t.Errorf("the last metadata object is %+v", m)
 		}
 	})

@@ -209,3 +209,6 @@ func VerifyObjectBackup(ctx context.Context, store objstore.Store, tempDir strin
 	}
 	return describeCatalog(c), nil
 }
+
+// utc converts a time in milliseconds.
+func utc(ms int64) time.Time { return time.UnixMilli(ms).UTC() }

@@ -387,6 +387,6 @@ func TestRetentionBytesCountsSharedBlocksOnce(t *testing.T) {
 		s.more = func(o *Options) { o.RetentionBytes = (st.Tier.Bytes + st.BlockBytes[2]) * 5 / 4 }
 		s.restart()
 		s.must(splitTo(s.DB, 4*uploaderShards))
-		require.EqualValues(t, math.MinInt64, s.retained(s.policy(), time.Now()).minT)
+		require.EqualValues(t, math.MinInt64, s.retention.SizeCutoff(s.Retention().Bytes))
 	})
 }

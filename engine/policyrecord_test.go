@@ -3,8 +3,10 @@ package engine
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,13 +14,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
+// policyID returns the ID of the recorded policy.
+func policyID(db *DB) any { return retention.New(nil, db.Retention(), false).Report().Settings }
+
 // recordFinishedGracePeriod records that the grace period of the recorded policy has ended.
 func (db *DB) recordFinishedGracePeriod(ctx context.Context) error {
-	d := &policyDecision{policy: db.policy(), grace: gracePeriod{db.policy().id, start.Add(-2 * notice).UnixMilli()}}
-	return db.recordDecision(ctx, d, db.recordedPolicy(), gracePeriod{}, db.meta.Record(graceKey).Rev)
+	grace, err := json.Marshal(map[string]any{"policy": policyID(db), "since": start.Add(-2 * retention.GraceDuration).UnixMilli()})
+	if err != nil {
+		return err
+	}
+	return db.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: retention.GraceKey, Value: grace}}})
 }
 
 func (w *ruleWorld) restartWith(s RetentionSettings) {
@@ -32,7 +41,7 @@ func (w *ruleWorld) restartWith(s RetentionSettings) {
 func (w *ruleWorld) afterGracePeriod() {
 	w.t.Helper()
 	w.after(time.Minute)
-	w.after(notice)
+	w.after(retention.GraceDuration)
 }
 
 func (w *ruleWorld) warnings() string { return strings.Join(w.RetentionWarnings(), "\n") }
@@ -41,7 +50,7 @@ func TestAbsentSettingsKeepRecordedPolicy(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		t.Run(fmt.Sprint("full=", full), func(t *testing.T) {
 			w := newRuleWorld(t, 0)
-			w.restartWith(RetentionSettings{410 * oneDay, ruleList(keepRule("a", 5*year)), 1 << 30})
+			w.restartWith(RetentionSettings{Retention: 410 * oneDay, Rules: ruleList(keepRule("a", 5*year)), Bytes: 1 << 30})
 			w.fill(420)
 			if full {
 				w.opts.MinFreeBytes = roomWanted
@@ -53,14 +62,14 @@ func TestAbsentSettingsKeepRecordedPolicy(t *testing.T) {
 			for _, want := range []string{"recorded value, 410d,", "`retention-rules: []`", "recorded limit, 1GiB,"} {
 				require.Contains(t, w.warnings(), want)
 			}
-			require.EqualValues(t, 1<<30, w.retentionBytes())
-			require.Positive(t, w.retainedBytes())
+			require.EqualValues(t, 1<<30, w.retention.Policy().MaxBytes())
+			require.Positive(t, w.retention.RetainedBytes())
 			require.True(t, full || w.write("a", 4*year) && w.write("b", 400*oneDay) && !w.write("b", 411*oneDay))
 
-			w.restartWith(RetentionSettings{10 * oneDay, ruleList(), -1})
+			w.restartWith(RetentionSettings{Retention: 10 * oneDay, Rules: ruleList(), Bytes: -1})
 			if w.after(time.Minute); !full {
 				w.has(421, 411, 410)
-				w.after(notice)
+				w.after(retention.GraceDuration)
 			}
 			w.has(10, 10, 10)
 			require.Empty(t, w.warnings())
@@ -95,7 +104,7 @@ func TestStoreWithoutRecord(t *testing.T) {
 			w.restartWith(c.before)
 			w.fill(420)
 			w.after(time.Minute)
-			w.must(w.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
+			w.must(w.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: retention.PolicyKey, Delete: true}}}))
 			w.clock.Advance(100 * time.Minute)
 			w.restartWith(RetentionSettings{})
 			w.after(10 * oneDay)
@@ -110,14 +119,14 @@ func TestStoreWithoutRecord(t *testing.T) {
 func TestBackupContainsPolicy(t *testing.T) {
 	w := newRuleWorld(t, 5*year, keepRule("a", -1))
 	w.fill(1)
-	want := w.policy().id
+	want := policyID(w.DB)
 	_, err := w.Backup(t.Context(), "b", backupOptions("backups"))
 	w.must(err)
 	_, err = Restore(t.Context(), w.mem, "backups/b", "restored")
 	w.must(err)
 	w.dir = "restored"
 	w.restartWith(RetentionSettings{})
-	require.Equal(t, want, w.policy().id)
+	require.Equal(t, want, policyID(w.DB))
 }
 
 func TestLargestPolicyIsRecorded(t *testing.T) {
@@ -128,12 +137,12 @@ func TestLargestPolicyIsRecorded(t *testing.T) {
 	w := newRuleWorld(t, oneDay, rules...)
 	w.restartWith(RetentionSettings{})
 	require.Len(t, w.Retention().Rules, len(rules))
-	for _, r := range w.Records(policyRecords) {
+	for _, r := range w.Records(retention.PolicyPrefix) {
 		require.LessOrEqual(t, len(r.Value), model.MaxRecordValue)
 	}
 	w.set()
-	require.Len(t, w.Records(policyRecords), 1)
-	require.Equal(t, RetentionSettings{oneDay, ruleList(), -1}, w.Retention())
+	require.Len(t, w.Records(retention.PolicyPrefix), 1)
+	require.Equal(t, RetentionSettings{Retention: oneDay, Rules: ruleList(), Bytes: -1}, w.Retention())
 }
 
 // staleLeader leads every shard, but cannot confirm that its records are current.
@@ -173,7 +182,7 @@ func TestRetentionAndRulesChangeTogether(t *testing.T) {
 func TestPreviewOfSizeLimit(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(60)
-	next := RetentionSettings{Bytes: w.retainedBytes() / 2}
+	next := RetentionSettings{Bytes: w.retention.RetainedBytes() / 2}
 	effects, warnings, err := w.PreviewRetentionSettings(t.Context(), w.Reader(), next)
 	w.must(err)
 	require.Len(t, warnings, 2) // retention is absent too
@@ -209,7 +218,7 @@ func TestRuleWithoutSeriesWarns(t *testing.T) {
 	require.Len(t, w.RetentionWarnings(), 1)
 	require.Contains(t, w.warnings(), `rule 2, {s=~"x"}, applies to no stored series`)
 	w.write("x", 0)
-	w.after(matchInterval)
+	w.after(retention.MatchInterval)
 	require.Empty(t, w.warnings())
 }
 
@@ -264,10 +273,10 @@ func TestFirstPolicyAfterFullDisk(t *testing.T) {
 	for range 5 {
 		w.after(time.Hour)
 	}
-	w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
+	w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: retention.PolicyKey, Delete: true}}}))
 	w.restartWith(RetentionSettings{})
 	w.after(time.Minute)
-	require.Equal(t, defaultRetention, w.Retention().Retention)
+	require.Equal(t, retention.Default, w.Retention().Retention)
 }
 
 // withPeer gives an engine one other member.
@@ -289,13 +298,13 @@ func TestFirstPolicyWhileNodeIsDown(t *testing.T) {
 	for _, c := range []struct {
 		set, age, recorded time.Duration
 		samples            int
-	}{{0, 390 * oneDay, defaultRetention, 1}, {0, 1000 * oneDay, noLimit, 1}, {30 * oneDay, 1000 * oneDay, 30 * oneDay, 0}} {
+	}{{0, 390 * oneDay, retention.Default, 1}, {0, 1000 * oneDay, -1, 1}, {30 * oneDay, 1000 * oneDay, 30 * oneDay, 0}} {
 		w := newRuleWorld(t, c.set)
-		id := RetentionSettings{Retention: c.set}.id()
+		id := w.retention.Report().Settings
 		peer := &withPeer{localLog: w.committer.(*localLog)}
-		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: policyKey, Delete: true}}}))
+		w.must(w.committer.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{{Key: retention.PolicyKey, Delete: true}}}))
 		w.setCommitter(peer)
-		w.retention.report.Store(&RetentionReport{Settings: id, New: true})
+		*w.retention.Report() = RetentionReport{Settings: id, New: true}
 		w.after(time.Minute)
 		require.Regexp(t, "^No retention policy is recorded yet.*: n2.$", w.warnings())
 		require.True(t, w.write("a", c.age))
@@ -313,10 +322,10 @@ func TestGracePeriodWhileNodeIsDown(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
-	peer := &withPeer{w.committer.(*localLog), &RetentionReport{Settings: next.id()}}
+	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
 	w.setCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
-	want := Withheld{Until: start.Add(notice).Local(), Samples: 60}
+	want := Withheld{Until: start.Add(retention.GraceDuration).Local(), Samples: 60}
 	require.Equal(t, &want, w.Stats().Withheld)
 
 	report := peer.report
@@ -337,12 +346,12 @@ func TestOverdueExpiryWhileNodeIsDown(t *testing.T) {
 	w := newRuleWorld(t, 30*oneDay)
 	w.fill(30)
 	next := RetentionSettings{Retention: 10 * oneDay}
-	peer := &withPeer{w.committer.(*localLog), &RetentionReport{Settings: next.id()}}
+	peer := &withPeer{w.committer.(*localLog), retention.New(nil, next, false).Report()}
 	w.setCommitter(peer)
 	w.must(w.SetRetention(t.Context(), next))
 	peer.report = nil
 	w.after(5 * oneDay)
-	w.after(notice)
+	w.after(retention.GraceDuration)
 	w.has(25, 25, 25)
 }
 
@@ -350,9 +359,9 @@ func TestGracePeriodCountsSizeLimit(t *testing.T) {
 	w := newRuleWorld(t, -1)
 	w.fill(60)
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 50 * oneDay, Bytes: 1}))
-	require.Equal(t, &Withheld{Until: start.Add(notice).Local(), Samples: 180, OverLimit: true}, w.Stats().Withheld)
+	require.Equal(t, &Withheld{Until: start.Add(retention.GraceDuration).Local(), Samples: 180, OverLimit: true}, w.Stats().Withheld)
 	w.has(60, 60, 60)
-	w.after(notice)
+	w.after(retention.GraceDuration)
 	w.has(0, 0, 0)
 }
 
@@ -365,7 +374,7 @@ func TestLongerRetentionAcceptsOlderWrites(t *testing.T) {
 			w.fill(60)
 			w.write("c", 41*oneDay)
 			w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 40 * oneDay}))
-			w.clock.Advance(notice)
+			w.clock.Advance(retention.GraceDuration)
 			w.must(w.proposeUpkeep(t.Context())) // without a compaction
 			require.False(t, w.write("a", 50*oneDay))
 			require.EqualValues(t, LevelFirst, w.level.Load())
@@ -398,7 +407,7 @@ func TestCutoffStaysWithoutLongerRetention(t *testing.T) {
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: oneDay}))
 	w.after(time.Minute)
 	require.False(t, w.write("a", 101*oneDay), "in a grace period")
-	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 200 * oneDay, Bytes: w.retainedBytes()}))
+	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 200 * oneDay, Bytes: w.retention.RetainedBytes()}))
 	w.after(time.Minute)
 	require.False(t, w.write("a", 101*oneDay), "at the size limit")
 	require.EqualValues(t, LevelFirst, w.level.Load())
@@ -415,7 +424,8 @@ func TestDownsamplingOfNoSeriesIsNotLogged(t *testing.T) {
 	w.afterGracePeriod()
 	require.NotEmpty(t, w.shards()[0].DownsamplingRules())
 	require.NotContains(t, log.String(), "deleting samples")
-	require.Zero(t, w.retention.deleted[byDownsampling].deletions.Load())
+	totals := w.retention.Totals()
+	require.Zero(t, totals[slices.IndexFunc(totals, func(x retention.Total) bool { return x.Reason == "downsampling" })].Deletions)
 }
 
 func TestExpiryInTierIsLogged(t *testing.T) {
@@ -425,7 +435,7 @@ func TestExpiryInTierIsLogged(t *testing.T) {
 	x.restart()
 	expire := func(s RetentionSettings) {
 		x.must(x.db.SetRetention(t.Context(), s))
-		x.clock.Advance(notice)
+		x.clock.Advance(retention.GraceDuration)
 		x.must(x.db.Maintain(t.Context()))
 	}
 	expire(RetentionSettings{Rules: ruleList(keepRule("none", oneDay))})

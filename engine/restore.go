@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -143,7 +144,7 @@ func fill(ctx context.Context, fsys vfs.FS, b *Backup, from, dir string) error {
 func restoreMeta(fsys vfs.FS, dir string, image *MetaImage) error {
 	// A grace period that ended before the backup must not let retention delete the restored data immediately.
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
-		return strings.HasPrefix(r.Key, noticeRecords) || strings.HasPrefix(r.Key, replicator.RecordPrefix)
+		return strings.HasPrefix(r.Key, retention.GracePrefix) || strings.HasPrefix(r.Key, replicator.RecordPrefix)
 	})
 	m, err := metastore.Open(fsys, dir)
 	if err != nil {

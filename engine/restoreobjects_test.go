@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
@@ -237,7 +238,7 @@ func contentsOf(db *DB) (contents, error) {
 		}
 	}
 	for _, r := range db.Records("") {
-		if r.Key != policyKey && (db.replicator == nil || replicator.IsBackedUp(r.Key)) {
+		if r.Key != retention.PolicyKey && (db.replicator == nil || replicator.IsBackedUp(r.Key)) {
 			got.records[r.Key] = string(r.Value)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
@@ -272,7 +273,7 @@ func TestPassiveKeepsRules(t *testing.T) {
 	w.opts.Passive, w.opts.Retention = true, time.Hour
 	w.restart()
 	w.after(time.Minute)
-	w.after(2 * notice)
+	w.after(2 * retention.GraceDuration)
 	w.has(5, 10, 10)
 	if got := w.Stats().Applied; got != applied {
 		t.Errorf("%d entries were added to the log", got-applied)
@@ -307,7 +308,7 @@ func TestRulesAfterRebuild(t *testing.T) {
 	_, err := Recover(t.Context(), w.dir, &w.opts, func([]Finding) bool { return true })
 	w.must(err)
 	w.open()
-	w.after(notice)
+	w.after(retention.GraceDuration)
 	w.has(60, 7, 17)
 }
 
@@ -364,7 +365,7 @@ func (m *ruleModel) keepOf(s string) time.Duration {
 // pass advances the clock, waits for any grace period, and expires the samples of the model.
 func (m *ruleModel) pass(d time.Duration) {
 	if m.after(d); m.Stats().Withheld != nil {
-		m.after(notice)
+		m.after(retention.GraceDuration)
 	}
 	for _, s := range "abcd" {
 		key := classLabels(string(s)).String()
@@ -465,4 +466,8 @@ func TestRulesStateIsBounded(t *testing.T) {
 	if got := w.Stats().BlockSamples; got[0]+got[1]+got[2] > 73+1+9+2 { // a cold block has up to 3 samples of c
 		t.Errorf("%v samples are on disk", got)
 	}
+}
+
+func ruleList(rules ...model.RetentionRule) []model.RetentionRule {
+	return append([]model.RetentionRule{}, rules...)
 }

@@ -1,4 +1,4 @@
-package engine
+package retention
 
 import (
 	"context"
@@ -25,9 +25,9 @@ func deletionReasons() [reasonCount]string {
 	return [...]string{"retention", "retention-rules", "retention-bytes", "future", "downsampling"}
 }
 
-// deletions collects what the operations of one maintenance run delete.
-type deletions struct {
-	db       *DB
+// Deletions collects what the operations of one maintenance run delete.
+type Deletions struct {
+	m        *Manager
 	byReason [reasonCount]struct {
 		shards    []int
 		cutoff    int64 // the latest one
@@ -36,7 +36,7 @@ type deletions struct {
 	}
 }
 
-func (d *deletions) add(reason, i int, cutoff, samples int64, counted bool) {
+func (d *Deletions) add(reason, i int, cutoff, samples int64, counted bool) {
 	if samples <= 0 && counted {
 		return
 	}
@@ -49,16 +49,16 @@ func (d *deletions) add(reason, i int, cutoff, samples int64, counted bool) {
 
 // addExpired counts what shard i loses by cutoffs, of which the last is that of the series without a
 // rule, and by the size limit, which narrows the time range to remains.
-func (d *deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, remains span) {
-	s := d.db.shards()[i]
+func (d *Deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, remains span) {
+	s := d.m.env.Shards.All()[i]
 	oldest := oldestSample(s)
 	count := func(reason int, cs shard.Cutoffs, rule int, within span, cutoff int64) {
 		// Counting tiered samples would download their blocks every hour.
 		if slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.Object != nil && b.MinT <= within.maxT && b.MaxT >= within.minT }) {
-			d.add(reason, i, cutoff, 0, !mayHaveSeries(ctx, d.db.shardReader(i), cs, rule, within))
+			d.add(reason, i, cutoff, 0, !mayHaveSeries(ctx, d.m.shardReader(i), cs, rule, within))
 			return
 		}
-		_, samples, err := countWithin(model.AllowOmissions(ctx), d.db.shardReader(i), cs, rule, within)
+		_, samples, err := countWithin(model.AllowOmissions(ctx), d.m.shardReader(i), cs, rule, within)
 		d.add(reason, i, cutoff, samples, err == nil)
 	}
 	for rule, c := range cs {
@@ -79,17 +79,17 @@ func (d *deletions) addExpired(ctx context.Context, i int, cs shard.Cutoffs, rem
 }
 
 // addDownsampled notes a downsampling of shard i. Counting its samples would read all of the history.
-func (d *deletions) addDownsampled(ctx context.Context, i int, cs shard.Cutoffs) {
-	oldest := oldestSample(d.db.shards()[i])
+func (d *Deletions) addDownsampled(ctx context.Context, i int, cs shard.Cutoffs) {
+	oldest := oldestSample(d.m.env.Shards.All()[i])
 	for rule, c := range cs {
-		if oldest < c.T && mayHaveSeries(ctx, d.db.shardReader(i), cs, rule, span{oldest, c.T - 1}) {
+		if oldest < c.T && mayHaveSeries(ctx, d.m.shardReader(i), cs, rule, span{oldest, c.T - 1}) {
 			d.add(byDownsampling, i, c.T, 0, false)
 		}
 	}
 }
 
-// log writes one line per reason.
-func (d *deletions) log() {
+// Log writes one line per reason.
+func (d *Deletions) Log() {
 	for reason, r := range d.byReason {
 		if len(r.shards) == 0 {
 			continue
@@ -103,15 +103,30 @@ func (d *deletions) log() {
 		} else if r.uncounted {
 			samples.Key = "samples_at_least"
 		}
-		d.db.opts.Logger.Log(context.Background(), level, "deleting samples because of the retention policy",
+		d.m.env.Logger.Log(context.Background(), level, "deleting samples because of the retention policy",
 			"reason", deletionReasons()[reason], samples, "cutoff", utc(r.cutoff), "shards", r.shards)
 	}
 }
 
-// count adds the deletions to the metrics.
-func (d *deletions) count() {
+// Count adds the deletions to the metrics.
+func (d *Deletions) Count() {
 	for reason, r := range d.byReason {
-		d.db.retention.deleted[reason].deletions.Add(int64(len(r.shards)))
-		d.db.retention.deleted[reason].samples.Add(r.samples)
+		d.m.deleted[reason].deletions.Add(int64(len(r.shards)))
+		d.m.deleted[reason].samples.Add(r.samples)
 	}
+}
+
+// Total counts the deletions for one reason since the start.
+type Total struct {
+	Reason             string
+	Deletions, Samples int64
+	HasSamples         bool // false for downsampling, whose samples are not counted
+}
+
+// Totals returns the total of each reason.
+func (m *Manager) Totals() (totals []Total) {
+	for i, reason := range deletionReasons() {
+		totals = append(totals, Total{reason, m.deleted[i].deletions.Load(), m.deleted[i].samples.Load(), i != byDownsampling})
+	}
+	return totals
 }

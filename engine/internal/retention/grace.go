@@ -1,4 +1,4 @@
-package engine
+package retention
 
 import (
 	"context"
@@ -20,9 +20,9 @@ import (
 // after a grace period. So does any change of the retention rules that has the same effect. A record
 // marks the start of the grace period for all nodes of a cluster.
 const (
-	notice        = time.Hour
-	noticeRecords = "retention/"
-	matchInterval = 10 * time.Minute // between searches for rules that match no series
+	GraceDuration = time.Hour
+	GracePrefix   = "retention/"     // of the records that a restore removes
+	MatchInterval = 10 * time.Minute // between searches for rules that match no series
 )
 
 // Withheld describes a change of the retention or of the retention rules that would delete much data,
@@ -40,10 +40,10 @@ type Withheld struct {
 
 // mayNeedGrace reports whether going from one policy to another may delete much more than normal aging
 // does. It reads no series, so with retention rules it can only rule that out.
-func (db *DB) mayNeedGrace(from, to *retentionPolicy, now time.Time) bool {
+func (m *Manager) mayNeedGrace(from, to *Policy, now time.Time) bool {
 	overdue := to.overdue(now)
-	return slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool {
-		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || db.mayDownsampleAbruptly(from, to, s, now)
+	return slices.ContainsFunc(m.env.Shards.All(), func(s *shard.Shard) bool {
+		return oldestSample(s) < overdue.Latest() && !s.RetentionRules().AtLeast(s.Stats().Cut).Covers(overdue) || m.mayDownsampleAbruptly(from, to, s, now)
 	})
 }
 
@@ -62,38 +62,38 @@ func oldestSample(s *shard.Shard) int64 {
 // needsGrace reports whether a policy needs a grace period. It compares the policy with the stored
 // series, so it makes no difference whether a rule was added, removed, moved or changed, or whether
 // the samples come from an old backup.
-func (db *DB) needsGrace(ctx context.Context, from, to *retentionPolicy, now time.Time) bool {
-	if !db.mayNeedGrace(from, to, now) {
+func (m *Manager) needsGrace(ctx context.Context, from, to *Policy, now time.Time) bool {
+	if !m.mayNeedGrace(from, to, now) {
 		return false
 	}
 	if len(from.rules)+len(to.rules) == 0 {
 		return true
 	}
-	w, err := db.countAffected(ctx, from, to, now, to.overdue(now))
+	w, err := m.countAffected(ctx, from, to, now, to.overdue(now))
 	return w.Samples > 0 || err != nil
 }
 
 // reportGrace publishes and logs the state of the grace period.
-func (db *DB) reportGrace(ctx context.Context, d *policyDecision, now time.Time) {
-	was, end := db.retention.withheld.Load(), d.grace.end()
+func (m *Manager) reportGrace(ctx context.Context, d *policyDecision, now time.Time) {
+	was, end := m.withheld.Load(), d.grace.end()
 	next, down := d.pending, len(d.unreachable) > 0 && d.grace.Policy == d.wanted.id && d.wanted.id != d.policy.id
 	if down { // the period keeps running, so the change can take effect as soon as the node returns
 		next = d.wanted
 	}
 	switch {
 	case next == nil:
-		if db.retention.withheld.Store(nil); was != nil && !was.Until.IsZero() && d.grace.Policy == d.policy.id {
-			db.opts.Logger.Warn("the grace period has ended; deleting or downsampling older samples", "policy", d.policy.String())
+		if m.withheld.Store(nil); was != nil && !was.Until.IsZero() && d.grace.Policy == d.policy.id {
+			m.env.Logger.Warn("the grace period has ended; deleting or downsampling older samples", "policy", d.policy.String())
 		}
 	case d.grace.Policy != next.id:
-		db.retention.withheld.Store(&Withheld{})
+		m.withheld.Store(&Withheld{})
 	case was == nil || !was.Until.Equal(end) || was.NodeDown != down:
 		cs := next.exact(now)
-		kept, _ := db.predictSizeLimit(ctx, next.bytes, now)
-		w, err := db.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
+		kept, _ := m.predictSizeLimit(ctx, next.bytes, now)
+		w, err := m.countAffected(ctx, d.policy, next, now, cs.AtLeast(kept.minT))
 		w.Until, w.OverLimit, w.NodeDown = end, !cs.Covers(cs.AtLeast(kept.minT)), down
-		db.retention.withheld.Store(&w)
-		log := db.opts.Logger.With("policy", next.String(), "samples", w.Samples, "at", end.UTC())
+		m.withheld.Store(&w)
+		log := m.env.Logger.With("policy", next.String(), "samples", w.Samples, "at", end.UTC())
 		if err != nil {
 			log = log.With("not_all_counted", err)
 		}
@@ -107,15 +107,15 @@ func (db *DB) reportGrace(ctx context.Context, d *policyDecision, now time.Time)
 
 // countAffected counts the samples on this node that are before their cutoff, or that are downsampled
 // abruptly. It skips corrupt blocks.
-func (db *DB) countAffected(ctx context.Context, from, to *retentionPolicy, now time.Time, cs shard.Cutoffs) (w Withheld, err error) {
+func (m *Manager) countAffected(ctx context.Context, from, to *Policy, now time.Time, cs shard.Cutoffs) (w Withheld, err error) {
 	ctx = model.AllowOmissions(ctx)
-	for i := range db.shards() {
-		samples, err := db.countAbruptDownsampling(ctx, from, to, i, now, cs)
+	for i := range m.env.Shards.All() {
+		samples, err := m.countAbruptDownsampling(ctx, from, to, i, now, cs)
 		if w.Samples, w.Downsampled = w.Samples+samples, w.Downsampled+samples; err != nil {
 			return w, err
 		}
 		for rule := range cs {
-			_, samples, err := countBefore(ctx, db.shardReader(i), cs, rule)
+			_, samples, err := countBefore(ctx, m.shardReader(i), cs, rule)
 			if w.Samples += samples; err != nil {
 				return w, err
 			}
@@ -124,23 +124,20 @@ func (db *DB) countAffected(ctx context.Context, from, to *retentionPolicy, now 
 	return w, nil
 }
 
-// shardReader returns a reader of the local replica of shard i.
-func (db *DB) shardReader(i int) model.Reader { return &part{db: db, shards: db.shards()[i : i+1]} }
-
-// RetentionWarnings describes, as of the last maintenance run, the settings that are missing or not in
+// Warnings describes, as of the last maintenance run, the settings that are missing or not in
 // effect, and the rules that match no series. Each warning says what to do. The caller must not modify them.
-func (db *DB) RetentionWarnings() []string {
-	if w := db.retention.warnings.Load(); w != nil {
+func (m *Manager) Warnings() []string {
+	if w := m.warnings.Load(); w != nil {
 		return *w
 	}
 	return nil
 }
 
 // reportWarnings publishes the warnings of a decision.
-func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionReport) {
-	own := *db.retention.settings.Load()
+func (m *Manager) reportWarnings(d *policyDecision, peers map[string]*Report) {
+	own := m.Settings()
 	warnings := d.warnings(own)
-	for _, i := range db.retention.report.Load().Unmatched {
+	for _, i := range m.Report().Unmatched {
 		unmatched := len(d.differing)+len(d.unreachable) == 0
 		for _, r := range peers {
 			unmatched = unmatched && slices.Contains(r.Unmatched, i)
@@ -149,29 +146,27 @@ func (db *DB) reportWarnings(d *policyDecision, peers map[string]*RetentionRepor
 			warnings = append(warnings, fmt.Sprintf("Retention rule %d, %s, applies to no stored series. Check its selector and the rules before it.", i+1, own.Rules[i].Selector()))
 		}
 	}
-	if db.replicator != nil {
-		if _, noKeep := db.replicator.Garbage(); noKeep {
-			warnings = append(warnings, "object-store.backup.keep is not applied, so the last daily garbage collection expired no backups. Upgrade and start every node, and set the same value on all of them.")
-		}
+	if m.env.Node.BackupKeepUnknown() {
+		warnings = append(warnings, "object-store.backup.keep is not applied, so the last daily garbage collection expired no backups. Upgrade and start every node, and set the same value on all of them.")
 	}
-	db.publishWarnings(warnings)
+	m.publishWarnings(warnings)
 }
 
-// publishWarnings replaces the RetentionWarnings, and logs the new ones.
-func (db *DB) publishWarnings(warnings []string) {
+// publishWarnings replaces the Warnings, and logs the new ones.
+func (m *Manager) publishWarnings(warnings []string) {
 	for _, w := range warnings {
-		if !slices.Contains(db.RetentionWarnings(), w) {
-			db.opts.Logger.Warn("check the retention settings", "warning", w)
+		if !slices.Contains(m.Warnings(), w) {
+			m.env.Logger.Warn("check the retention settings", "warning", w)
 		}
 	}
-	db.retention.warnings.Store(&warnings)
+	m.warnings.Store(&warnings)
 }
 
 // warnings explains how the recorded policy differs from this node's settings.
-func (a *agreement) warnings(own RetentionSettings) (list []string) {
+func (a *agreement) warnings(own Settings) (list []string) {
 	add := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
 	p := a.extended
-	if own.Retention == 0 && p.fallback != defaultRetention {
+	if own.Retention == 0 && p.fallback != Default {
 		add("retention is not set, so the recorded value, %s, stays in effect. To change it, set it on every node, for example `retention: 395d`.", formatKeep(p.fallback))
 	}
 	if own.Rules == nil && len(p.rules) > 0 {
@@ -190,7 +185,7 @@ func (a *agreement) warnings(own RetentionSettings) (list []string) {
 }
 
 // String summarizes the policy for operators.
-func (p *retentionPolicy) String() string {
+func (p *Policy) String() string {
 	return fmt.Sprintf("retention: %s, retention-rules: %d, retention-bytes: %s", formatKeep(p.fallback), len(p.rules), units.Base2Bytes(max(0, p.bytes)))
 }
 
@@ -209,19 +204,19 @@ func mayHaveSeries(ctx context.Context, r model.Reader, cs shard.Cutoffs, i int,
 	return eachSeriesOfRule(model.AllowOmissions(ctx), r, cs, i, within, func(model.Series) error { return errMatched }) != nil
 }
 
-// findUnmatchedRules updates RetentionReport.Unmatched when it is due. The caller must hold db.proposing.
-func (db *DB) findUnmatchedRules(ctx context.Context, now time.Time) {
-	r, rules := &db.retention, db.retention.settings.Load().Rules
-	if !r.matched.IsZero() && (len(r.report.Load().Unmatched) == 0 || now.Sub(r.matched).Abs() < matchInterval) {
+// findUnmatchedRules updates Report.Unmatched when it is due.
+func (m *Manager) findUnmatchedRules(ctx context.Context, now time.Time) {
+	rules := m.Settings().Rules
+	if !m.matched.IsZero() && (len(m.report.Load().Unmatched) == 0 || now.Sub(m.matched).Abs() < MatchInterval) {
 		return
 	}
 	cs := newPolicy(noLimit, rules, noLimit).hourly(now)
 	var unmatched []int
 	for i := range rules {
-		if !mayHaveSeries(ctx, &part{db: db, shards: db.shards()}, cs, i, span{-maxTime, maxTime}) {
+		if !mayHaveSeries(ctx, m.env.Shards.LocalReader(0, len(m.env.Shards.All())), cs, i, span{-maxTime, maxTime}) {
 			unmatched = append(unmatched, i)
 		}
 	}
-	r.matched = now
-	r.updateReport(func(r *RetentionReport) { r.Unmatched = unmatched })
+	m.matched = now
+	m.updateReport(func(r *Report) { r.Unmatched = unmatched })
 }

@@ -1,4 +1,4 @@
-package engine
+package retention
 
 import (
 	"cmp"
@@ -13,17 +13,15 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// Samples are deleted by one recorded policy, never by the settings of a node. This file has the pure
-// functions that decide how the settings change the record, and policyrecord.go applies their result.
-
 const (
-	defaultRetention = 395 * 24 * time.Hour
-	noLimit          = -1 // as a retention or as a size limit
+	// Default is the retention of a new store without settings.
+	Default = 395 * 24 * time.Hour
+	noLimit = -1 // as a retention or as a size limit
 )
 
-// RetentionSettings are the retention settings of one node. A zero field is not set, and keeps the
+// Settings are the retention settings of one node. A zero field is not set, and keeps the
 // value that the store has recorded.
-type RetentionSettings struct {
+type Settings struct {
 	Retention time.Duration         // negative: forever
 	Rules     []model.RetentionRule // empty but not nil: no rules
 	Bytes     int64                 // negative: no limit
@@ -36,7 +34,7 @@ type policyID struct {
 	Bytes     int64         `json:"bytes,omitempty"`
 }
 
-func (s RetentionSettings) id() policyID {
+func (s Settings) id() policyID {
 	id := policyID{Retention: max(s.Retention, noLimit), Bytes: max(s.Bytes, noLimit)}
 	if s.Rules != nil {
 		var text []byte
@@ -53,16 +51,16 @@ func (id policyID) over(base policyID) policyID {
 	return policyID{cmp.Or(id.Retention, base.Retention), cmp.Or(id.Rules, base.Rules), cmp.Or(id.Bytes, base.Bytes)}
 }
 
-func newPolicy(retention time.Duration, rules []model.RetentionRule, bytes int64) *retentionPolicy {
-	s := RetentionSettings{retention, append([]model.RetentionRule{}, rules...), bytes}
+func newPolicy(retention time.Duration, rules []model.RetentionRule, bytes int64) *Policy {
+	s := Settings{retention, append([]model.RetentionRule{}, rules...), bytes}
 	id := s.id()
-	return &retentionPolicy{rules: s.Rules, fallback: id.Retention, bytes: id.Bytes, id: id}
+	return &Policy{rules: s.Rules, fallback: id.Retention, bytes: id.Bytes, id: id}
 }
 
-func defaultPolicy() *retentionPolicy { return newPolicy(defaultRetention, nil, noLimit) }
+func defaultPolicy() *Policy { return newPolicy(Default, nil, noLimit) }
 
 // with returns the policy that results from applying the settings that are set.
-func (p *retentionPolicy) with(s RetentionSettings) *retentionPolicy {
+func (p *Policy) with(s Settings) *Policy {
 	if s.Rules == nil {
 		s.Rules = p.rules
 	}
@@ -78,7 +76,7 @@ func larger[T ~int64](a, b T) T {
 }
 
 // rule returns rule i with its effective limits, or the fallback for i == len(p.rules).
-func (p *retentionPolicy) rule(i int) (r model.RetentionRule) {
+func (p *Policy) rule(i int) (r model.RetentionRule) {
 	if i < len(p.rules) {
 		r = p.rules[i]
 	}
@@ -87,7 +85,7 @@ func (p *retentionPolicy) rule(i int) (r model.RetentionRule) {
 }
 
 // keepsAllOf reports whether p provably keeps every series, and its raw samples, at least as long as old.
-func (p *retentionPolicy) keepsAllOf(old *retentionPolicy) bool {
+func (p *Policy) keepsAllOf(old *Policy) bool {
 	for i := range len(p.rules) + 1 {
 		for j := range len(old.rules) + 1 {
 			a, b := p.rule(i), old.rule(j)
@@ -106,14 +104,14 @@ func (p *retentionPolicy) keepsAllOf(old *retentionPolicy) bool {
 // extends reports whether one node may replace the rules of old with those of p. Equivalent rules do not
 // qualify, because two nodes would keep replacing each other's. Neither does the removal of a rule that
 // would protect its series from a shorter retention later.
-func (p *retentionPolicy) extends(old *retentionPolicy) bool {
-	shortest := RetentionSettings{Retention: 1}
+func (p *Policy) extends(old *Policy) bool {
+	shortest := Settings{Retention: 1}
 	return p.keepsAllOf(old) && !old.keepsAllOf(p) && p.with(shortest).keepsAllOf(old.with(shortest))
 }
 
-// RetentionReport is what the other members of a cluster need to know about a node's retention
+// Report is what the other members of a cluster need to know about a node's retention
 // settings. It is exchanged as JSON. The zero value represents a node that has set nothing.
-type RetentionReport struct {
+type Report struct {
 	Settings policyID `json:"settings,omitzero"`
 	// Harmless is an agreed policy that needs no grace period for the samples on this node.
 	Harmless policyID `json:"harmless,omitzero"`
@@ -130,25 +128,25 @@ type gracePeriod struct {
 	Since  int64    `json:"since"` // Unix milliseconds
 }
 
-func (g gracePeriod) end() time.Time { return time.UnixMilli(g.Since).Add(notice) }
+func (g gracePeriod) end() time.Time { return time.UnixMilli(g.Since).Add(GraceDuration) }
 
 // policyInput is the snapshot from which a node decides on the policy.
 type policyInput struct {
-	recorded *retentionPolicy
+	recorded *Policy
 	grace    gracePeriod
-	own      RetentionSettings
-	peers    map[string]*RetentionReport // all other members; nil for one that did not respond
+	own      Settings
+	peers    map[string]*Report // all other members; nil for one that did not respond
 	now      time.Time
 	full     bool // this node's disk
 	// abrupt reports whether going from one policy to another needs a grace period for this node's samples.
-	abrupt func(from, to *retentionPolicy) bool
+	abrupt func(from, to *Policy) bool
 }
 
 // agreement compares the settings of the members.
 type agreement struct {
-	extended    *retentionPolicy // the recorded policy with the changes that only keep more
-	wanted      *retentionPolicy // extended with all of this node's settings
-	differing   []string         // members whose settings result in another policy than wanted
+	extended    *Policy  // the recorded policy with the changes that only keep more
+	wanted      *Policy  // extended with all of this node's settings
+	differing   []string // members whose settings result in another policy than wanted
 	unreachable []string
 }
 
@@ -159,7 +157,7 @@ func (a *agreement) agreed() bool {
 
 // compareSettings requires agreement on the whole policy, because a shorter retention that all members
 // have set must not apply to series that a rule on only one of them keeps.
-func compareSettings(recorded *retentionPolicy, own RetentionSettings, peers map[string]*RetentionReport) (a agreement) {
+func compareSettings(recorded *Policy, own Settings, peers map[string]*Report) (a agreement) {
 	retention, bytes := larger(recorded.fallback, own.Retention), larger(recorded.bytes, own.Bytes)
 	for _, r := range peers {
 		if r != nil {
@@ -167,11 +165,11 @@ func compareSettings(recorded *retentionPolicy, own RetentionSettings, peers map
 		}
 	}
 	a.extended = newPolicy(retention, recorded.rules, bytes)
-	if p := a.extended.with(RetentionSettings{Rules: own.Rules}); p.id != a.extended.id && p.extends(a.extended) {
+	if p := a.extended.with(Settings{Rules: own.Rules}); p.id != a.extended.id && p.extends(a.extended) {
 		a.extended = p
 	}
 	limit := largestLimit(own, peers)
-	a.wanted = a.extended.with(own).with(RetentionSettings{Bytes: limit})
+	a.wanted = a.extended.with(own).with(Settings{Bytes: limit})
 	for _, name := range slices.Sorted(maps.Keys(peers)) {
 		if r := peers[name]; r == nil {
 			a.unreachable = append(a.unreachable, name)
@@ -184,7 +182,7 @@ func compareSettings(recorded *retentionPolicy, own RetentionSettings, peers map
 
 // largestLimit returns the largest size limit of all members if each has set one, and otherwise 0. Unlike a
 // retention, it is agreed even if the values differ, because each member's limit deletes at least as much.
-func largestLimit(own RetentionSettings, peers map[string]*RetentionReport) int64 {
+func largestLimit(own Settings, peers map[string]*Report) int64 {
 	smallest, largest := own.Bytes, own.Bytes
 	for _, r := range peers {
 		if r != nil {
@@ -200,10 +198,10 @@ func largestLimit(own RetentionSettings, peers map[string]*RetentionReport) int6
 // policyDecision is what a node records, and whether it may apply it.
 type policyDecision struct {
 	agreement
-	policy   *retentionPolicy
+	policy   *Policy
 	grace    gracePeriod
-	pending  *retentionPolicy // if not nil, no samples expire until this policy has taken effect
-	harmless policyID         // see RetentionReport
+	pending  *Policy  // if not nil, no samples expire until this policy has taken effect
+	harmless policyID // see Report
 }
 
 // decidePolicy returns the next state of the records.
@@ -220,7 +218,7 @@ func decidePolicy(in *policyInput) policyDecision {
 	}
 	switch {
 	case d.grace.Policy == target.id:
-		if d.grace.Since > in.now.Add(notice).UnixMilli() { // the clock was ahead
+		if d.grace.Since > in.now.Add(GraceDuration).UnixMilli() { // the clock was ahead
 			d.grace.Since = in.now.UnixMilli()
 		}
 	case !in.abrupt(d.policy, target):
@@ -241,7 +239,7 @@ func decidePolicy(in *policyInput) policyDecision {
 	}
 	// A node with a full disk leads no shard, so it ends the grace period for the other nodes too.
 	if agreed && in.full {
-		d.grace.Since = min(d.grace.Since, in.now.Add(-notice).UnixMilli())
+		d.grace.Since = min(d.grace.Since, in.now.Add(-GraceDuration).UnixMilli())
 	}
 	if in.now.Before(d.grace.end()) {
 		d.pending = target
@@ -258,7 +256,7 @@ func decidePolicy(in *policyInput) policyDecision {
 // The age of a cutoff does not reveal the retention, because older versions stop advancing it when the
 // retention is increased. It can only confirm this node's setting or the default. All other series are kept
 // forever, and no size limit applies, until the members agree on a policy.
-func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings, now, latest time.Time) *retentionPolicy {
+func inferPolicy(shards []shard.Cutoffs, downsampled bool, own Settings, now, latest time.Time) *Policy {
 	first := shards[0]
 	if slices.ContainsFunc(shards, func(cs shard.Cutoffs) bool { return !cs.SameMatchers(first) }) {
 		return newPolicy(noLimit, nil, noLimit)
@@ -286,7 +284,7 @@ func inferPolicy(shards []shard.Cutoffs, downsampled bool, own RetentionSettings
 			rules[i].DownsampleAfter = own.Rules[i].DownsampleAfter
 		}
 	}
-	return newPolicy(confirmed(len(rules), own.Retention, defaultRetention), rules, noLimit)
+	return newPolicy(confirmed(len(rules), own.Retention, Default), rules, noLimit)
 }
 
 // cutoffsOf returns the cutoffs of a shard, with a last one for the series that match no rule.

@@ -1,0 +1,239 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/pair"
+)
+
+const (
+	// farFuture is the distance from the clock beyond which samples effectively never expire, such as
+	// those with timestamps in microseconds.
+	farFuture = 24 * time.Hour
+	// Samples in the far future are deleted only if they use more than 1/futureShare of the size limit.
+	futureShare = 100
+	// cutoffMargin is how far a retention cutoff may be ahead of the clock. Earlier versions used the end
+	// of a bucket, and clocks differ.
+	cutoffMargin = 3 * pair.Bucket * time.Millisecond
+)
+
+// span is a time range in milliseconds, inclusive.
+type span struct{ minT, maxT int64 }
+
+// retained returns the time range that a policy keeps of at least one series. By age it moves in
+// steps of an hour, since each step is a log entry.
+func (m *Manager) retained(p *Policy, now time.Time) span {
+	kept := span{math.MinInt64, math.MaxInt64}
+	if longest := p.Longest(); longest > 0 {
+		kept.minT = now.Add(-longest).Truncate(time.Hour).UnixMilli()
+	}
+	if p.bytes > 0 {
+		kept.fit(m.retainedBlocks(), now.UnixMilli(), p.bytes)
+	}
+	return kept
+}
+
+// predictSizeLimit returns the time range that a size limit would keep. Any node can become the leader of
+// its shards, so the latest cutoff of all nodes counts. unknown names the nodes that did not report theirs.
+func (m *Manager) predictSizeLimit(ctx context.Context, limit int64, now time.Time) (kept span, unknown []string) {
+	kept = m.retained(newPolicy(noLimit, nil, limit), now)
+	if c := m.env.Node.Peers(); c != nil && limit > 0 {
+		cutoffs := c.SizeCutoffs(ctx, limit)
+		for _, name := range slices.Sorted(maps.Keys(cutoffs)) {
+			if cutoffs[name] == nil {
+				unknown = append(unknown, name)
+			} else {
+				kept.minT = max(kept.minT, *cutoffs[name])
+			}
+		}
+	}
+	return kept, unknown
+}
+
+// retainedBlocks returns this node's blocks, with the sizes that count against retention-bytes.
+func (m *Manager) retainedBlocks() (blocks []shard.BlockRef) {
+	for _, s := range m.env.Shards.All() {
+		manifest := s.Manifest()
+		for _, b := range s.BlocksOnDisk() {
+			if b.Object != nil { // otherwise, years of tiered blocks would be deleted to free their indexes
+				b.Bytes += b.Object.Size
+			}
+			b.Bytes >>= manifest.PendingSplits(b.Name) // a shared block must count only once in total
+			blocks = append(blocks, b)
+		}
+	}
+	return blocks
+}
+
+// RetainedBytes returns the total size of retainedBlocks.
+func (m *Manager) RetainedBytes() (bytes int64) {
+	for _, b := range m.retainedBlocks() {
+		bytes += b.Bytes
+	}
+	return bytes
+}
+
+// fit narrows the range until the blocks have at most limit bytes. It first drops samples in the far future,
+// starting with the latest, because they would never expire. It then drops the oldest blocks, but only those
+// that end before now, because a later cutoff would reject current writes.
+func (k *span) fit(blocks []shard.BlockRef, now, limit int64) {
+	far := now + farFuture.Milliseconds()
+	var total, ahead int64
+	for _, b := range blocks {
+		if total += b.Bytes; b.MinT > far {
+			ahead += b.Bytes
+		}
+	}
+	slices.SortFunc(blocks, func(a, b shard.BlockRef) int { return cmp.Compare(b.MinT, a.MinT) })
+	for _, b := range blocks {
+		if total <= limit || b.MinT <= far {
+			break
+		}
+		if total -= b.Bytes; ahead > limit/futureShare {
+			k.maxT = pair.Floor(b.MinT) - 1
+		}
+	}
+	slices.SortFunc(blocks, func(a, b shard.BlockRef) int { return cmp.Compare(a.MaxT, b.MaxT) })
+	for _, b := range blocks {
+		// Deduplication requires that whole buckets are deleted; see shard.Dedup.
+		end := pair.Floor(b.MaxT) + pair.Bucket
+		if total <= limit || end > now {
+			break
+		}
+		k.minT, total = max(k.minT, end), total-b.Bytes
+	}
+}
+
+// retain returns the operation that reduces a shard to the kept range, or nil if none is due. It also returns
+// the range that remains after the operation.
+func (m *Manager) retain(ctx context.Context, p *Policy, i int, kept span, now time.Time) ([]byte, span) {
+	s := m.env.Shards.All()[i]
+	cut, longest := s.Stats().Cut, p.Longest()
+	remains := span{kept.minT, math.MaxInt64}
+	log := m.env.Logger.With("shard", i, "clock", now.UTC())
+	// Lowering the cutoff deletes nothing, so it does not wait until the clock is trusted.
+	lost := cut > m.env.Ages.Latest().Add(cutoffMargin).UnixMilli() ||
+		m.env.Ages.Rewound() && longest > 0 && cut > kept.minT+slackOf(longest).Milliseconds()
+	ahead := m.env.Ages.Trusted() && slices.ContainsFunc(s.Blocks(), func(b shard.BlockRef) bool { return b.MaxT > kept.maxT })
+	if lost || ahead {
+		err := m.env.Levels.RequireLowerCutLevel(ctx)
+		switch {
+		case err != nil && lost:
+			log.Warn("the retention cutoff is later than the current time allows and cannot be lowered yet; samples before it are rejected as too old", "cut", utc(cut), "err", err)
+		case err != nil:
+			log.Warn("the blocks exceed retention-bytes, but samples far in the future cannot be deleted yet", "err", err)
+		case lost:
+			log.Warn("the retention cutoff is later than the current time allows; lowering it", "cut", utc(cut), "to", utc(kept.minT))
+			return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64), remains
+		default:
+			log.Warn("deleting samples far in the future because the blocks exceed retention-bytes", "from", utc(kept.maxT+1))
+			return shard.AppendKeepOp(nil, max(cut, kept.minT), kept.maxT), kept
+		}
+	}
+	if kept.minT > cut {
+		return shard.AppendCutOp(nil, kept.minT), remains
+	}
+	return nil, remains
+}
+
+// lowerCutoffOp returns the operation that lets shard i accept writes within a retention that has become
+// longer, or nil. The operation keeps expired samples hidden, even if they are still on disk.
+func (m *Manager) lowerCutoffOp(ctx context.Context, p *Policy, i int, kept span) []byte {
+	// The margin and the latest time keep a leader whose clock is slow or distrusted from lowering the cutoff.
+	cut := m.env.Shards.All()[i].Stats().Cut
+	if cut <= kept.minT || p.Longest() > 0 && cut <= m.env.Ages.Latest().Add(cutoffMargin-p.Longest()).UnixMilli() {
+		return nil
+	}
+	if p.fallback < 0 && m.Settings().Retention >= 0 { // it may only be inferred, which must not raise the feature level
+		return nil
+	}
+	if p.bytes > 0 && m.RetainedBytes() > p.bytes-p.bytes/10 { // older samples would be the first to be deleted
+		return nil
+	}
+	if err := m.env.Levels.RequireLowerCutLevel(ctx); err != nil {
+		m.env.Logger.Warn("the retention cutoff cannot be lowered yet; samples before it are rejected as too old", "shard", i, "cut", utc(cut), "err", err)
+		return nil
+	}
+	m.env.Logger.Info("lowering the retention cutoff to accept older samples", "shard", i, "cut", utc(cut), "retention", formatKeep(p.Longest()))
+	return shard.AppendKeepOp(nil, kept.minT, math.MaxInt64)
+}
+
+// Ops returns the operations that apply the recorded policy to the shards that this node leads,
+// and what they delete.
+func (m *Manager) Ops(ctx context.Context, now time.Time) (expire, downsample map[int][]byte, _ *Deletions) {
+	m.findUnmatchedRules(ctx, now)
+	p, withheld, err := m.updatePolicy(ctx, now)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, model.ErrConflict) { // after a conflict, the next run uses the new record
+		m.env.Logger.Warn("failed to confirm the retention policy; no samples expire until this succeeds", "err", err)
+	}
+	if p == nil {
+		p, withheld = newPolicy(noLimit, nil, noLimit), true
+	}
+	if withheld {
+		p = newPolicy(noLimit, nil, p.bytes)
+	}
+	kept, deleted := m.retained(p, now), &Deletions{m: m}
+	var rules map[int][]byte
+	if !withheld {
+		rules = m.ruleOps(ctx, p, now, kept.minT)
+	}
+	expire, downsample = map[int][]byte{}, map[int][]byte{}
+	for i, s := range m.env.Shards.All() {
+		if !m.env.Node.Leads(i) {
+			continue
+		}
+		op, remains, applied := rules[i], span{kept.minT, math.MaxInt64}, p // a rule operation sets the cutoff too
+		if op == nil {
+			op, remains = m.retain(ctx, p, i, kept, now)
+			applied = newPolicy(p.Longest(), nil, p.bytes)
+		}
+		if op != nil {
+			expire[i] = op
+			deleted.addExpired(ctx, i, applied.hourly(now), remains)
+		} else if !withheld {
+			expire[i] = m.lowerCutoffOp(ctx, p, i, kept)
+		}
+		if !m.writable() {
+			continue
+		}
+		if downsample[i] = m.downsampleOp(ctx, p, s, now); downsample[i] != nil {
+			deleted.addDownsampled(ctx, i, s.RoundDownsampling(now, p.DownsamplingAt(now), m.env.Shards.DedupLabel()))
+		}
+	}
+	return expire, downsample, deleted
+}
+
+// utc converts a time in milliseconds for the server log.
+func utc(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
+
+// Now returns the time on which maintenance operations are based, and records it.
+func (m *Manager) Now(ctx context.Context) (time.Time, error) {
+	seen := m.env.Clock.Now()
+	reported := m.env.Node.Time(ctx, seen)
+	at, waits, changed, record := m.env.Ages.Observe(seen, reported)
+	log := m.env.Logger.With("clock", reported.UTC(), "retention_goes_by", at.UTC())
+	// Either time may be the wrong one. The later one would expire the samples that are accepted from
+	// here on, so it must not be trusted if it comes back.
+	rewound := m.env.Ages.Rewind(m.Policy().with(m.Settings()).slack())
+	switch {
+	case rewound != nil:
+		log.Warn("the clock was set back; retention uses the new time")
+		record = rewound
+	case changed && waits:
+		log.Warn("the clock differs from the expected time; retention uses the earlier of the two until the clock has been stable for 24 hours")
+	case changed:
+		log.Info("retention uses the system clock again")
+	}
+	if record == nil || !m.writable() { // a full disk may skip the hourly record
+		return at, nil
+	}
+	return at, m.env.Records.SetAge(record)
+}

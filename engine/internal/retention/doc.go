@@ -1,0 +1,9 @@
+// Package retention decides which samples are deleted or downsampled, and which writes are too old.
+//
+// Samples are deleted by one recorded Policy, never by the Settings of a node. Pure functions (decide.go) derive
+// the next policy from the settings of all members, and the Manager records it (record.go). A change that only keeps
+// more needs one node. Any other needs every member, and a grace period if it deletes much data (grace.go). The
+// leader of each shard turns the policy into operations (cutoff.go, policy.go, downsample.go), which the caller commits.
+//
+// The package reads the shards but never changes them, and starts no goroutine. See ../../DESIGN.md.
+package retention

@@ -1,0 +1,159 @@
+package retention
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline-db/strandline/engine/internal/timing"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// maxTime bounds timestamps, as in package engine.
+const maxTime = math.MaxInt64 / 4
+
+// Env has the dependencies of a Manager. All of them must be safe for concurrent use.
+type Env struct {
+	Clock   clock.Clock
+	Ages    *timing.AgeClock
+	Logger  *slog.Logger
+	Shards  Shards
+	Records Records
+	Node    Node
+	Levels  Levels
+}
+
+// Shards are the local replicas.
+type Shards interface {
+	All() []*shard.Shard                   // the list only grows
+	Holds(shard int) bool                  // whether the replica is complete
+	LocalReader(from, to int) model.Reader // of All()[from:to]
+	DedupLabel() string                    // "" unless HA pairs are deduplicated on disk
+}
+
+// Records are the replicated records, and the local state of the age clock.
+type Records interface {
+	Record(key string) model.Record
+	Records(prefix string) []model.Record
+	ChangeUrgently(context.Context, *model.RecordChange) error // also in read-only mode
+	SetAge(*timing.Age) error
+}
+
+// Node is the standalone server or the cluster member.
+type Node interface {
+	Leads(shard int) bool
+	Time(ctx context.Context, now time.Time) time.Time // the cluster's time at a local clock reading
+	ReadOnly() bool
+	Failed() bool
+	Peers() Peers            // nil if there are no other members
+	BackupKeepUnknown() bool // whether that kept the last garbage collection from expiring backups
+}
+
+// Peers is engine.RetentionPeers.
+type Peers interface {
+	RetentionReports(ctx context.Context, shards bool) (map[string]*Report, error)
+	SizeCutoffs(ctx context.Context, limit int64) map[string]*int64
+}
+
+// Levels provides the feature levels that operations require.
+type Levels interface {
+	RequireLowerCutLevel(context.Context) error
+	RequireRulesLevel(context.Context) error
+	KeepsLateSamples(context.Context) bool // whether a downsampling may use shard.SetKeepLate
+}
+
+// Manager is one node's view of the policy. The caller must serialize SetSettings, Now, Examine and Ops. All other
+// methods are safe for concurrent use.
+type Manager struct {
+	env      *Env
+	settings atomic.Pointer[Settings]
+	report   atomic.Pointer[Report]
+	cache    atomic.Pointer[policyRecord]
+	withheld atomic.Pointer[Withheld] // nil: the recorded policy is in effect
+	warnings atomic.Pointer[[]string]
+	matched  time.Time // when report.Unmatched was computed
+	deleted  [reasonCount]struct{ deletions, samples atomic.Int64 }
+}
+
+// New returns the Manager of a node with these settings. empty reports that the node has never stored a write.
+func New(env *Env, s Settings, empty bool) *Manager {
+	m := &Manager{env: env}
+	m.settings.Store(&s)
+	m.report.Store(&Report{Settings: s.id(), New: empty})
+	return m
+}
+
+// Start stops LimitWrites from rejecting samples if the settings may change the policy. It reports whether the
+// first Examine may have to count samples, which can be slow.
+func (m *Manager) Start() (slow bool) {
+	record := m.recordedPolicy()
+	wanted, now := record.policy.with(m.Settings()), m.env.Ages.Now(m.env.Clock.Now())
+	slow = m.mayNeedGrace(record.policy, wanted, now)
+	if slow || record.exists && wanted.id != record.policy.id {
+		m.withheld.Store(&Withheld{})
+	}
+	return slow
+}
+
+// Settings returns this node's settings. The caller must not modify the rules.
+func (m *Manager) Settings() Settings { return *m.settings.Load() }
+
+// SetSettings replaces this node's settings, and reports whether they have changed.
+func (m *Manager) SetSettings(s Settings) (changed bool) {
+	if s.id() == m.Report().Settings {
+		return false
+	}
+	m.settings.Store(&s)
+	m.updateReport(func(r *Report) { *r = Report{Settings: s.id(), New: r.New} })
+	m.matched = time.Time{}
+	return true
+}
+
+// Report returns this node's report to the other members. The caller must not modify it.
+func (m *Manager) Report() *Report { return m.report.Load() }
+
+func (m *Manager) updateReport(change func(*Report)) {
+	report := *m.Report()
+	change(&report)
+	m.report.Store(&report)
+}
+
+// Withheld returns the change that is in its grace period, or nil.
+func (m *Manager) Withheld() *Withheld { return m.withheld.Load() }
+
+// Examine updates the recorded policy, but deletes nothing. now is the result of Now.
+func (m *Manager) Examine(ctx context.Context, now time.Time) error {
+	_, _, err := m.updatePolicy(ctx, now)
+	return err
+}
+
+// LimitWrites makes lim reject the samples that have expired when this node's clock reads now.
+func (m *Manager) LimitWrites(lim *shard.Limits, now time.Time) {
+	switch p := m.Policy(); {
+	case m.Withheld() != nil:
+	case len(p.rules) > 0:
+		lim.SetRules(p.exact(m.env.Ages.Now(now)))
+	case p.fallback > 0:
+		lim.MinT = max(lim.MinT, m.env.Ages.Now(now).Add(-p.fallback).UnixMilli())
+	}
+}
+
+// KeepsBefore reports whether the policy keeps samples that a shard with this cutoff rejects.
+func (m *Manager) KeepsBefore(cutoff int64) bool {
+	return slices.ContainsFunc(m.Policy().exact(m.env.Clock.Now().Add(cutoffMargin)), func(c shard.Cutoff) bool { return cutoff > c.T })
+}
+
+// SizeCutoff implements engine.Replicas.SizeCutoff.
+func (m *Manager) SizeCutoff(limit int64) int64 {
+	return m.retained(newPolicy(noLimit, nil, limit), m.env.Ages.Now(m.env.Clock.Now())).minT
+}
+
+func (m *Manager) writable() bool { return !m.env.Node.ReadOnly() && !m.env.Node.Failed() }
+
+// shardReader returns a reader of the local replica of shard i.
+func (m *Manager) shardReader(i int) model.Reader { return m.env.Shards.LocalReader(i, i+1) }

@@ -1,0 +1,200 @@
+package retention
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// The policy is a storedPolicy in JSON. Long rules exceed the size of a record, so it is split over
+// numbered records. They are not below GracePrefix, which older versions and a restore remove.
+const (
+	PolicyPrefix = "retention-policy/"
+	PolicyKey    = PolicyPrefix + "00"
+	GraceKey     = GracePrefix + "grace" // a gracePeriod in JSON
+)
+
+type storedPolicy struct {
+	Retention time.Duration `json:"retention"` // nanoseconds, like all durations; negative: forever
+	Rules     []storedRule  `json:"rules,omitempty"`
+	Bytes     int64         `json:"bytes"` // negative: no limit
+}
+
+type storedRule struct {
+	Match           shard.Matchers `json:"match"`
+	Keep            time.Duration  `json:"keep,omitempty"`
+	DownsampleAfter time.Duration  `json:"downsampleAfter,omitempty"`
+}
+
+func encodePolicy(p *Policy) ([]byte, error) {
+	stored := storedPolicy{Retention: p.fallback, Bytes: p.bytes}
+	for _, r := range p.rules {
+		stored.Rules = append(stored.Rules, storedRule{r.Matchers, r.Keep, r.DownsampleAfter})
+	}
+	return json.Marshal(&stored)
+}
+
+// decodePolicy returns nil unless data is a complete and valid policy.
+func decodePolicy(data []byte) *Policy {
+	var stored storedPolicy
+	if json.Unmarshal(data, &stored) != nil || stored.Retention == 0 || stored.Bytes == 0 {
+		return nil
+	}
+	var rules []model.RetentionRule
+	for _, r := range stored.Rules {
+		rules = append(rules, model.RetentionRule{Matchers: r.Match, Keep: r.Keep, DownsampleAfter: r.DownsampleAfter})
+	}
+	if model.ValidateRetentionRules(rules, "") != nil {
+		return nil
+	}
+	return newPolicy(stored.Retention, rules, stored.Bytes)
+}
+
+// policyRecord is the decoded policy. It is immutable.
+type policyRecord struct {
+	first  model.Record
+	parts  int
+	exists bool
+	policy *Policy // keeps everything unless the record exists
+}
+
+// recordedPolicy returns the policy in this node's records. In a cluster, it may be outdated.
+func (m *Manager) recordedPolicy() *policyRecord {
+	first := m.env.Records.Record(PolicyKey)
+	if r := m.cache.Load(); r != nil && r.first.Rev == first.Rev && bytes.Equal(r.first.Value, first.Value) {
+		return r
+	}
+	r, data := &policyRecord{}, []byte(nil)
+	for _, part := range m.env.Records.Records(PolicyPrefix) {
+		if r.parts, data = r.parts+1, append(data, part.Value...); part.Key == PolicyKey {
+			r.first = part
+		}
+	}
+	if r.policy = decodePolicy(data); r.policy != nil {
+		r.exists = true
+	} else {
+		r.policy = newPolicy(noLimit, nil, noLimit)
+	}
+	m.cache.Store(r)
+	return r
+}
+
+// Policy returns the recorded policy.
+func (m *Manager) Policy() *Policy { return m.recordedPolicy().policy }
+
+// peerReports synchronizes the records, so that an outdated policy deletes nothing, and returns the
+// reports of the other members.
+func (m *Manager) peerReports(ctx context.Context, shards bool) (map[string]*Report, error) {
+	if c := m.env.Node.Peers(); c != nil {
+		return c.RetentionReports(ctx, shards)
+	}
+	return nil, nil
+}
+
+// firstPolicy returns the policy of a store without a record, or nil if another member must provide it.
+func (m *Manager) firstPolicy(peers map[string]*Report, now time.Time) *Policy {
+	// Samples of any age are accepted until a policy is recorded, and the default must not delete them.
+	own, defaultCutoff := m.Settings(), now.Add(-Default).UnixMilli()
+	established := own.Retention == 0 && slices.ContainsFunc(m.env.Shards.All(), func(s *shard.Shard) bool { return oldestSample(s) < defaultCutoff })
+	for _, r := range peers {
+		established = established || r != nil && !r.New
+	}
+	if established {
+		m.updateReport(func(r *Report) { r.New = false })
+	}
+	if m.Report().New {
+		switch a := compareSettings(defaultPolicy(), own, peers); {
+		case len(a.unreachable) > 0:
+			m.publishWarnings([]string{fmt.Sprintf("No retention policy is recorded yet, so no samples expire and retention-bytes does not apply. "+
+				"Start or remove these nodes, whose settings are unknown: %s.", strings.Join(a.unreachable, ", "))})
+			return nil
+		case a.agreed():
+			return a.wanted
+		}
+		return defaultPolicy()
+	}
+	var cutoffs []shard.Cutoffs
+	downsampled := true
+	for i, s := range m.env.Shards.All() {
+		if m.env.Shards.Holds(i) {
+			cutoffs = append(cutoffs, cutoffsOf(s))
+			downsampled = downsampled && s.DownsamplingRules().Covers(m.overdueDownsampling(defaultPolicy().with(own), s, now))
+		}
+	}
+	if len(cutoffs) == 0 {
+		return nil
+	}
+	return inferPolicy(cutoffs, downsampled, own, now, m.env.Ages.Latest())
+}
+
+// updatePolicy brings the records up to date with the settings of the members. It returns the policy by
+// which samples may be deleted now, and whether only its size limit applies because of a pending change.
+// The policy is nil if none is recorded.
+func (m *Manager) updatePolicy(ctx context.Context, now time.Time) (_ *Policy, withheld bool, _ error) {
+	peers, err := m.peerReports(ctx, false)
+	if err == nil && !m.recordedPolicy().exists {
+		peers, err = m.peerReports(ctx, true)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	record, graceRecord := m.recordedPolicy(), m.env.Records.Record(GraceKey)
+	// Nodes that distrust the clock differ in now, so the grace period uses the time of the cluster.
+	in := &policyInput{recorded: record.policy, own: m.Settings(), peers: peers, now: m.env.Ages.Latest(), full: m.env.Node.ReadOnly(),
+		abrupt: func(from, to *Policy) bool { return m.needsGrace(ctx, from, to, now) }}
+	if json.Unmarshal(graceRecord.Value, &in.grace) != nil {
+		in.grace = gracePeriod{}
+	}
+	if !record.exists {
+		if in.recorded = m.firstPolicy(peers, now); in.recorded == nil {
+			return nil, false, nil
+		}
+	}
+	d := decidePolicy(in)
+	if err := m.recordDecision(ctx, &d, record, in.grace, graceRecord.Rev); err != nil {
+		return nil, false, err
+	}
+	m.updateReport(func(r *Report) { r.Harmless, r.New = d.harmless, false })
+	m.reportGrace(ctx, &d, now)
+	m.reportWarnings(&d, peers)
+	return d.policy, d.pending != nil, nil
+}
+
+// recordDecision changes the records if they differ from a decision, in read-only mode too.
+func (m *Manager) recordDecision(ctx context.Context, d *policyDecision, old *policyRecord, oldGrace gracePeriod, graceRev uint64) error {
+	c := &model.RecordChange{Guards: []model.Guard{{Key: PolicyKey, Rev: old.first.Rev}, {Key: GraceKey, Rev: graceRev}}}
+	changed := !old.exists || d.policy.id != old.policy.id
+	if changed {
+		data, err := encodePolicy(d.policy)
+		if err != nil {
+			return err
+		}
+		for i := 0; len(data) > 0 || i < old.parts; i++ {
+			n := min(len(data), model.MaxRecordValue)
+			c.Changes = append(c.Changes, model.Change{Key: fmt.Sprintf("%s%02d", PolicyPrefix, i), Value: data[:n], Delete: n == 0})
+			data = data[n:]
+		}
+	}
+	if d.grace != oldGrace {
+		data, err := json.Marshal(d.grace)
+		if err != nil {
+			return err
+		}
+		c.Changes = append(c.Changes, model.Change{Key: GraceKey, Value: data, Delete: d.grace == gracePeriod{}})
+	}
+	if len(c.Changes) == 0 {
+		return nil
+	}
+	err := m.env.Records.ChangeUrgently(ctx, c)
+	if err == nil && changed {
+		m.env.Logger.Info("recorded the retention policy", "policy", d.policy.String())
+	}
+	return err
+}
