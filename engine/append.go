@@ -22,7 +22,7 @@ type appender struct {
 
 func (db *DB) newAppender() *appender {
 	a := &appender{}
-	a.reset(db.layout())
+	a.reset(db.set.Layout())
 	return a
 }
 
@@ -96,7 +96,7 @@ func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.Appen
 // store stores a batch's series, in one write to each shard's log if they fit.
 func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	a := db.appenders.Get().(*appender)
-	a.reset(db.layout())
+	a.reset(db.set.Layout())
 	db.routeAll(a, b, &res)
 	lim := db.limits()
 	db.encode(a, b, &lim, &res)
@@ -139,7 +139,7 @@ func (db *DB) routeAll(a *appender, b *model.Batch, res *model.AppendResult) {
 func (db *DB) route(a *appender, b *model.Batch, series int) {
 	key := b.Series[series].Key
 	hash := model.HashKey(key)
-	k := db.place(a.layout, key, hash)
+	k := db.set.Place(a.layout, key, hash)
 	a.items[k] = append(a.items[k], shard.Item{Series: series, Hash: hash, Key: key})
 }
 
@@ -162,7 +162,7 @@ func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *s
 		if a.countStored(lim, res); !a.pending() {
 			return nil
 		}
-		if l := db.layout(); l != a.layout {
+		if l := db.set.Layout(); l != a.layout {
 			db.reroute(a, l)
 			attempts = 3
 		}
@@ -178,7 +178,7 @@ func (db *DB) reroute(a *appender, l model.Layout) {
 	items := slices.Concat(a.items...)
 	a.reset(l)
 	for _, it := range items {
-		k := db.place(l, it.Key, it.Hash)
+		k := db.set.Place(l, it.Key, it.Hash)
 		a.items[k] = append(a.items[k], it)
 	}
 }
@@ -224,7 +224,7 @@ func (db *DB) limits() shard.Limits {
 	if db.opts.MaxFuture > 0 {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())
 	}
-	if n := db.layout().Round(); db.opts.MaxSeries > 0 { // see seriesLimit
+	if n := db.set.Layout().Round(); db.opts.MaxSeries > 0 { // see seriesLimit
 		lim.MaxSeries = (db.opts.MaxSeries + n - 1) / n
 	}
 	return lim
@@ -246,7 +246,7 @@ func (db *DB) encode(a *appender, b *model.Batch, lim *shard.Limits, res *model.
 		}
 	}
 	for _, it := range canon {
-		k := db.place(a.layout, it.Key, it.Hash)
+		k := db.set.Place(a.layout, it.Key, it.Hash)
 		db.shards()[k].Encode(&a.ops[k], b, []shard.Item{it}, lim)
 	}
 }

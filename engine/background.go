@@ -204,7 +204,7 @@ func (db *DB) Maintain(ctx context.Context) error {
 	}
 	now := db.opts.Clock.Now()
 	// A block that two shards share is freed only when both have rewritten it, so they take turns.
-	for _, i := range db.layout().Family() {
+	for _, i := range db.set.Layout().Family() {
 		if err := db.shards()[i].Maintain(ctx, now); err != nil && !errors.Is(err, ErrNoSpace) {
 			return err
 		}
@@ -247,8 +247,8 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 		if full {
 			continue
 		}
-		if t, due := s.DueDedup(now, db.dedupLabel()); due {
-			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDedupOp(nil, t, db.pairLabel)})
+		if t, due := s.DueDedup(now, db.set.DedupLabel()); due {
+			ops = append(ops, Op{Shard: i, Bytes: shard.AppendDedupOp(nil, t, db.set.PairLabel)})
 		}
 		if op := downsample[i]; op != nil {
 			ops = append(ops, Op{Shard: i, Bytes: op})
@@ -267,13 +267,4 @@ func (db *DB) proposeUpkeep(ctx context.Context) error {
 	}
 	deleted.Count()
 	return nil
-}
-
-// dedupLabel returns the label by which shards deduplicate senders, "" if they don't: it
-// must be set, and be the one without which the folder places series.
-func (db *DB) dedupLabel() string {
-	if db.opts.PairLabel != db.pairLabel {
-		return ""
-	}
-	return db.pairLabel
 }

@@ -87,7 +87,7 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 		return nil, err
 	}
 	b := &backup{db: db, o: o, dir: final + db.unfinishedSuffix(o), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
-		HashVersion: datadir.HashVersion(db.pairLabel)}}
+		HashVersion: datadir.HashVersion(db.set.PairLabel)}}
 	defer func() {
 		if err != nil {
 			db.opts.Logger.Error("backup failed", "name", name, "err", err)
@@ -148,7 +148,7 @@ func (b *backup) make(ctx context.Context) error {
 
 // addFormat must follow the shards, so that the feature level covers all they contain.
 func (b *backup) addFormat() error {
-	return b.addFile(datadir.FormatName, datadir.Format{Layout: b.info.layout(), PairLabel: b.db.pairLabel, Level: int(b.db.level.Load())}.Encode())
+	return b.addFile(datadir.FormatName, datadir.Format{Layout: b.info.layout(), PairLabel: b.db.set.PairLabel, Level: b.db.set.Level()}.Encode())
 }
 
 // addMeta writes metadata and records as those of a single node.
@@ -190,7 +190,7 @@ func (b *backup) findFormer() {
 // file with the same name in the previous backup, or in an ancestor of the shard in either backup.
 func (b *backup) formerFiles(i int) func(name string) string {
 	var dirs []string
-	for id, l := i, b.db.layout(); ; id = l.Parent(id) {
+	for id, l := i, b.db.set.Layout(); ; id = l.Parent(id) {
 		if id != i {
 			dirs = append(dirs, path.Join(b.dir, datadir.ShardPath(id)))
 		}

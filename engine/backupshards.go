@@ -29,7 +29,7 @@ type shardCopy struct {
 // addShards copies all shards of one layout, without delaying splits. The layout includes the splits that
 // any copy includes, and all earlier ones. A copy that lacks one of them is made again.
 func (b *backup) addShards(ctx context.Context) error {
-	l, copies := b.db.layoutOf(b.db.baseShards), map[int]*shardCopy{}
+	l, copies := b.db.set.LayoutOf(b.db.set.Base), map[int]*shardCopy{}
 	for i := 0; i < l.Shards; i++ {
 		if c := copies[i]; c != nil && c.lastSplit == l.LastSplit(i) {
 			continue
@@ -41,7 +41,7 @@ func (b *backup) addShards(ctx context.Context) error {
 		if copies[i] = c; c.lastSplit > l.Shards {
 			l.Shards, i = c.lastSplit, -1
 		}
-		if err := b.db.grow(l.Shards); err != nil { // another node's copy may be the first evidence of a split
+		if err := b.db.set.Grow(l.Shards); err != nil { // another node's copy may be the first evidence of a split
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (b *backup) copyShard(ctx context.Context, i, minSplit int) (c *shardCopy, 
 func (b *backup) retry(ctx context.Context, fn func() error) error {
 	for start := b.db.opts.Clock.Now(); ; {
 		err := fn()
-		if !errors.Is(err, model.ErrUnavailable) || b.o.Sync == nil || len(b.db.shards()) == b.db.baseShards || timing.Elapsed(b.db.opts.Clock, start, backupSplitWait) {
+		if !errors.Is(err, model.ErrUnavailable) || b.o.Sync == nil || len(b.db.shards()) == b.db.set.Base || timing.Elapsed(b.db.opts.Clock, start, backupSplitWait) {
 			return err
 		}
 		b.synced = nil

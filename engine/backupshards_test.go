@@ -40,7 +40,7 @@ func TestBackupDuringSplits(t *testing.T) {
 			for i := range b.Shards {
 				m, err := shard.ReadManifest(fsys, path.Join(dir, datadir.ShardPath(i)))
 				require.NoError(t, err)
-				require.Equal(t, db.layoutOf(b.Shards).LastSplit(i), m.Partition.LastSplit())
+				require.Equal(t, db.set.LayoutOf(b.Shards).LastSplit(i), m.Partition.LastSplit())
 			}
 			description, err := vfs.ReadFile(fsys, path.Join(dir, datadir.BackupName))
 			require.NoError(t, err)

@@ -54,7 +54,7 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 	if _, err := metastore.Salvage(db.opts.FS, dir); err != nil {
 		tell(datadir.MetaPath(fsys, dir), err)
 	}
-	for i := range db.opts.Shards {
+	for i := range db.set.Stored {
 		shard.Check(context.Background(), db.shardOptions(i), tell)
 	}
 	logDir := path.Join(dir, "wal")

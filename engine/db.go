@@ -21,6 +21,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/retention"
+	"github.com/strandline-db/strandline/engine/internal/shardset"
 	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
@@ -46,11 +47,9 @@ var (
 type DB struct {
 	opts       Options
 	dir        string
-	pairLabel  string // of the folder; see place
 	claim      *datadir.Claim
 	log        *wal.Log
-	baseShards int                            // see model.Layout
-	shardList  atomic.Pointer[[]*shard.Shard] // see shards
+	set        *shardset.Set
 	meta       *metastore.Store
 	ages       *timing.AgeClock
 	early      *early      // nil unless it was opened by Start
@@ -78,9 +77,6 @@ type DB struct {
 	disk         *diskspace.Monitor
 	histograms   histogramFormat
 	failure      atomic.Pointer[error]
-	level        atomic.Int32              // of the folder; see LevelFirst
-	formatting   timing.Mutex              // held to change FORMAT
-	filesClosed  bool                      // guarded by formatting
 	splitting    timing.Mutex              // held while this node proposes a split
 	splitErr     atomic.Pointer[string]    // of its last attempt
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
@@ -104,7 +100,8 @@ func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 func newDB(dir string, o Options) *DB {
 	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
 	db := &DB{opts: o, dir: dir, disk: disk, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
-		formatting: make(timing.Mutex, 1), splitting: make(timing.Mutex, 1), proposing: make(timing.Mutex, 1)}
+		splitting: make(timing.Mutex, 1), proposing: make(timing.Mutex, 1)}
+	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: newHost(db)})
 	db.limiter = &limiter.Limiter{MaxSeries: o.MaxSeries, SeriesBytes: o.SeriesBytes, Shards: newHost(db), Symbols: &db.symbols}
 	return db
 }
@@ -187,7 +184,7 @@ func (db *DB) loadFiles() error {
 	if datadir.Exists(db.opts.FS, path.Join(db.dir, recoveringName)) {
 		return fmt.Errorf("data directory %s: %w", db.dir, ErrHalfRecovered)
 	}
-	return db.loadFormat()
+	return db.set.Load()
 }
 
 // openData opens the shards and the log.
@@ -298,7 +295,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.Logger, o.IndexCache, o.Symbols, o.Failpoint = db.opts.Logger, db.indexCache, &db.symbols, db.opts.Failpoint
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
-	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.baseShards, db.pairLabel }
+	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.set.Base, db.set.PairLabel }
 	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.disk.Headroom(), db.disk.ReleaseBallast
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {
@@ -314,7 +311,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 // openShards opens the shards. If one fails, those that are open are closeFiles' all the same. Files are
 // synced one shard after another, since what could not be synced for one must not be for the next.
 func (db *DB) openShards() error {
-	db.setShards(make([]*shard.Shard, db.opts.Shards))
+	db.set.Publish(make([]*shard.Shard, db.set.Stored))
 	errs := make([]error, len(db.shards()))
 	for i := range db.shards() {
 		if db.shards()[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.refillable(errs[i]) {
@@ -326,7 +323,7 @@ func (db *DB) openShards() error {
 		return nil // see Replicas.Load
 	case db.opts.Replicate != nil: // what a replica misses is fetched from other nodes
 		return db.loadShards(errs)
-	case db.early != nil && !db.lacksSplit() && db.splitPlan().Target <= db.opts.Shards: // the WAL has no split to replay
+	case db.early != nil && !db.set.LacksSplit() && db.splitPlan().Target <= db.set.Stored: // the WAL has no split to replay
 		if err := db.beginEarlyLog(); err != nil {
 			return err
 		}
@@ -438,18 +435,12 @@ func (db *DB) Close() error {
 }
 
 func (db *DB) closeFiles() error {
-	db.formatting.Lock() // a request of another node may be adding a shard
-	db.filesClosed = true
-	db.formatting.Unlock()
+	db.set.StopGrowing() // a request of another node may be adding a shard
 	var errs []error
 	if db.log != nil {
 		errs = append(errs, db.log.Close())
 	}
-	for _, s := range db.shards() {
-		if s != nil {
-			errs = append(errs, s.Close())
-		}
-	}
+	errs = append(errs, db.set.Close())
 	db.bucket.Close()
 	if db.meta != nil {
 		errs = append(errs, db.meta.Close())

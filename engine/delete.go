@@ -82,7 +82,7 @@ func (db *DB) dropIdle(ctx context.Context, sync func(context.Context) error) er
 // engine has applied every write that was acknowledged before the call; it may be nil if the engine
 // is always up to date.
 func (db *DB) Purge(ctx context.Context, sync func(context.Context) error) error {
-	if db.level.Load() < LevelDeletes {
+	if db.set.Level() < LevelDeletes {
 		return nil // nothing was ever deleted
 	}
 	if err := db.orderAll(ctx, shard.AppendPurgeOp(nil)); err != nil {

@@ -109,10 +109,10 @@ func TestDeleteLimits(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if db.level.Load() != LevelFirst {
+	if db.set.Level() != LevelFirst {
 		t.Error("the folder was raised for deletes that were refused")
 	}
-	if err := db.Purge(t.Context(), nil); err != nil || db.level.Load() != LevelFirst {
+	if err := db.Purge(t.Context(), nil); err != nil || db.set.Level() != LevelFirst {
 		t.Errorf("a purge of nothing: %v", err)
 	}
 	for i := range int64(maxDeletes) {

@@ -22,7 +22,7 @@ type histogramFormat struct {
 // the other nodes, because a flush must not depend on them.
 func (db *DB) columnarHistograms() bool {
 	f := &db.histograms
-	if f.needed.Store(true); !f.columnar.Load() && f.standalone && db.raiseLevel(LevelHistograms) == nil {
+	if f.needed.Store(true); !f.columnar.Load() && f.standalone && db.set.RaiseLevel(LevelHistograms) == nil {
 		f.columnar.Store(true)
 	}
 	return f.columnar.Load()
@@ -38,7 +38,7 @@ func (db *DB) histogramUpgrader() func(context.Context) error {
 			return nil
 		}
 		received := func(s *shard.Shard) bool { return s.Stats().Histograms > 0 }
-		if db.level.Load() < LevelHistograms && !f.needed.Load() && !slices.ContainsFunc(db.shards(), received) {
+		if db.set.Level() < LevelHistograms && !f.needed.Load() && !slices.ContainsFunc(db.shards(), received) {
 			return nil
 		}
 		err := db.requireLevel(ctx, LevelHistograms)

@@ -30,11 +30,11 @@ func TestOnlyHistogramsRaiseTheirLevel(t *testing.T) {
 	f := newFixture(t, Options{})
 	f.append(floats(labels.FromStrings("__name__", "f"), []int64{start.UnixMilli()}, []float64{1}))
 	f.flush()
-	if err := f.histogramUpgrader()(t.Context()); err != nil || f.level.Load() != LevelFirst {
-		t.Fatalf("level %d without histograms: %v", f.level.Load(), err)
+	if err := f.histogramUpgrader()(t.Context()); err != nil || f.set.Level() != LevelFirst {
+		t.Fatalf("level %d without histograms: %v", f.set.Level(), err)
 	}
 	if f.flushHistograms("h"); formatOf(t, f.DB.opts.FS, f.dir) != `{"version":5` {
-		t.Errorf("level %d after histograms were flushed", f.level.Load())
+		t.Errorf("level %d after histograms were flushed", f.set.Level())
 	}
 }
 
@@ -50,16 +50,16 @@ func TestMaxLevel(t *testing.T) {
 	if err := f.Delete(t.Context(), selector, math.MinInt64, math.MaxInt64); !errors.Is(err, model.ErrUnavailable) || !strings.Contains(err.Error(), "max-feature-level") {
 		t.Errorf("delete: %v", err)
 	}
-	if err := errors.Join(f.histogramUpgrader()(t.Context()), f.requireLevel(t.Context(), LevelLowerCut)); err != nil || f.level.Load() != LevelLowerCut {
-		t.Fatalf("level %d: %v", f.level.Load(), err)
+	if err := errors.Join(f.histogramUpgrader()(t.Context()), f.requireLevel(t.Context(), LevelLowerCut)); err != nil || f.set.Level() != LevelLowerCut {
+		t.Fatalf("level %d: %v", f.set.Level(), err)
 	}
 	reopen(nil, true) // a tool, which does not know the setting
-	if f.flushHistograms("b"); f.level.Load() != LevelLowerCut {
-		t.Fatalf("a tool raised the level to %d", f.level.Load())
+	if f.flushHistograms("b"); f.set.Level() != LevelLowerCut {
+		t.Fatalf("a tool raised the level to %d", f.set.Level())
 	}
 	reopen(nil, false)
-	if size := f.flushHistograms("c"); size > plain/4 || f.level.Load() != LevelHistograms {
-		t.Errorf("level %d; %d bytes, and %d while held", f.level.Load(), size, plain)
+	if size := f.flushHistograms("c"); size > plain/4 || f.set.Level() != LevelHistograms {
+		t.Errorf("level %d; %d bytes, and %d while held", f.set.Level(), size, plain)
 	}
 	reopen(new(LevelFirst), false) // too late
 	if size := f.flushHistograms("d"); size > plain/4 || len(f.read()) != 4 {

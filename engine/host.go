@@ -66,7 +66,7 @@ func (h host) Commit(ctx context.Context, i int, encoded [][]byte) error {
 	return h.db.committer.Commit(ctx, ops)
 }
 
-func (h host) DedupLabel() string         { return h.db.dedupLabel() }
+func (h host) DedupLabel() string         { return h.db.set.DedupLabel() }
 func (h host) SetAge(a *timing.Age) error { return h.db.meta.SetAge(a) }
 func (h host) Peers() retention.Peers     { return h.db.caps.peers }
 
@@ -89,6 +89,17 @@ func (h host) BackupKeepUnknown() (unknown bool) {
 		_, unknown = h.db.replicator.Garbage()
 	}
 	return unknown
+}
+
+func (h host) ClaimSpace() error      { return h.db.claimSpace(0) }
+func (h host) Stop(cause error) error { return h.db.fail(cause) }
+
+func (h host) AddShard(i int, publish func(*shard.Shard)) error {
+	s, err := shard.Open(h.db.shardOptions(i))
+	if err == nil {
+		h.db.limiter.AddShard(s, func() { publish(s) })
+	}
+	return err
 }
 
 func (h host) Staleness(i int) time.Duration {

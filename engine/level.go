@@ -42,48 +42,16 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 }
 
 // RequireLevel implements Leveler: the only reader is who opens the folder next.
-func (l *localLog) RequireLevel(_ context.Context, level int) error { return l.db.raiseLevel(level) }
-
-// raiseLevel has the folder refused, durably, by binaries that don't understand entries of a
-// level. There is no way back.
-func (db *DB) raiseLevel(level int) error {
-	db.formatting.Lock()
-	defer db.formatting.Unlock()
-	if int(db.level.Load()) >= level {
-		return nil
-	}
-	if level > LevelNewest {
-		return fmt.Errorf("%w: this version does not support log entries of feature level %d; upgrade it", model.ErrUnavailable, level)
-	}
-	if limit := db.maxLevel(); level > limit {
-		return fmt.Errorf("%w: this operation requires feature level %d, but max-feature-level holds the data directory at level %d; raise or remove that setting",
-			model.ErrUnavailable, level, limit)
-	}
-	if err := db.claimSpace(0); err != nil {
-		return err
-	}
-	if err := db.writeFormat(db.layout(), level); err != nil {
-		return db.fail(err)
-	}
-	db.level.Store(int32(level))
-	db.opts.Logger.Info("raised the feature level; older versions of strandline can no longer open the data directory", "level", level)
-	return nil
-}
-
-// maxLevel returns the highest level that the binary and Options.MaxLevel allow.
-func (db *DB) maxLevel() int {
-	if db.opts.MaxLevel == nil {
-		return LevelNewest
-	}
-	return max(min(*db.opts.MaxLevel, LevelNewest), int(db.level.Load()))
+func (l *localLog) RequireLevel(_ context.Context, level int) error {
+	return l.db.set.RaiseLevel(level)
 }
 
 // MaxLevel returns the highest level to which the data directory can be raised.
-func (r *Replicas) MaxLevel() int { return r.db.maxLevel() }
+func (r *Replicas) MaxLevel() int { return r.db.set.MaxLevel() }
 
 // Level returns the feature level that a binary must support to open this data directory.
-func (r *Replicas) Level() int { return int(r.db.level.Load()) }
+func (r *Replicas) Level() int { return r.db.set.Level() }
 
 // RaiseLevel durably raises the feature level, which never decreases. It fails with
 // model.ErrUnavailable if the level is above MaxLevel, and also if the disk is full or has failed.
-func (r *Replicas) RaiseLevel(level int) error { return r.db.raiseLevel(level) }
+func (r *Replicas) RaiseLevel(level int) error { return r.db.set.RaiseLevel(level) }

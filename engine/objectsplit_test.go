@@ -33,7 +33,7 @@ func (h *history) restoreLatest(store objstore.Store) *RestoredPoint {
 	for i := range p.Indexes { // before Open, which would repeat a missing split
 		m, err := shard.ReadManifest(fsys, "restored/"+datadir.ShardPath(i))
 		h.must(err)
-		require.Equal(h.t, h.db.layoutOf(len(p.Indexes)).LastSplit(i), m.Partition.LastSplit())
+		require.Equal(h.t, h.db.set.LayoutOf(len(p.Indexes)).LastSplit(i), m.Partition.LastSplit())
 	}
 	db, err := Open("restored", memOptions(fsys))
 	h.must(err)
@@ -95,7 +95,7 @@ func TestRestoreAfterEveryUploadOfSplits(t *testing.T) {
 // withLaggingShards returns a copy of the bucket in which the uploads of each shard end at a random time, as
 // when different nodes make them. A shard has none unless its split was uploaded.
 func (h *history) withLaggingShards() *objstoretest.Mem {
-	store, l := h.store.Clone(), h.db.layout()
+	store, l := h.store.Clone(), h.db.set.Layout()
 	read := func(name string) (bucket.Key, []byte) {
 		key, _ := bucket.ParseKey(name)
 		b, err := objstore.ReadAll(h.t.Context(), store, name, bucket.MaxBytes)

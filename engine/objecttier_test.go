@@ -136,8 +136,8 @@ func TestTierAndBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTierServer(t)
 		s.awaitTiered()
-		if s.level.Load() != LevelObjects {
-			t.Errorf("the feature level is %d", s.level.Load())
+		if s.set.Level() != LevelObjects {
+			t.Errorf("the feature level is %d", s.set.Level())
 		}
 
 		s.more = func(o *Options) { o.ScrubRate = 1 << 20 }

@@ -111,7 +111,7 @@ func TestStoreWithoutRecord(t *testing.T) {
 			w.afterGracePeriod()
 			w.has(c.want...)
 			require.Equal(t, name == "default", w.warnings() == "", w.warnings())
-			require.Equal(t, name != "rule", w.level.Load() == LevelFirst)
+			require.Equal(t, name != "rule", w.DB.set.Level() == LevelFirst)
 		})
 	}
 }
@@ -377,7 +377,7 @@ func TestLongerRetentionAcceptsOlderWrites(t *testing.T) {
 			w.clock.Advance(retention.GraceDuration)
 			w.must(w.proposeUpkeep(t.Context())) // without a compaction
 			require.False(t, w.write("a", 50*oneDay))
-			require.EqualValues(t, LevelFirst, w.level.Load())
+			require.EqualValues(t, LevelFirst, w.DB.set.Level())
 			if restart {
 				w.restartWith(next)
 			} else {
@@ -410,7 +410,7 @@ func TestCutoffStaysWithoutLongerRetention(t *testing.T) {
 	w.must(w.SetRetention(t.Context(), RetentionSettings{Retention: 200 * oneDay, Bytes: w.retention.RetainedBytes()}))
 	w.after(time.Minute)
 	require.False(t, w.write("a", 101*oneDay), "at the size limit")
-	require.EqualValues(t, LevelFirst, w.level.Load())
+	require.EqualValues(t, LevelFirst, w.DB.set.Level())
 }
 
 func TestDownsamplingOfNoSeriesIsNotLogged(t *testing.T) {

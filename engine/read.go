@@ -31,7 +31,7 @@ type part struct {
 }
 
 // PairLabel implements model.Placed.
-func (p *part) PairLabel() string { return p.db.pairLabel }
+func (p *part) PairLabel() string { return p.db.set.PairLabel }
 
 // fanOut calls fn in parallel with the index of each shard in the part, and returns the first error.
 func fanOut[T any](ctx context.Context, p *part, fn func(context.Context, int) (T, error)) ([]T, error) {

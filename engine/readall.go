@@ -50,7 +50,7 @@ func fanOutVerified[T any](ctx context.Context, p *part, read func(context.Conte
 func (db *DB) whole() *part {
 	p := &part{db: db, shards: db.shards()}
 	if db.opts.Replicate == nil {
-		p.layout = db.layoutOf(len(p.shards))
+		p.layout = db.set.LayoutOf(len(p.shards))
 	}
 	return p
 }
@@ -134,4 +134,4 @@ func (r *streamingReader) Changes(ctx context.Context, req *model.ChangesRequest
 	return r.db.Changes(ctx, req)
 }
 
-func (r *streamingReader) PairLabel() string { return r.db.pairLabel }
+func (r *streamingReader) PairLabel() string { return r.db.set.PairLabel }

@@ -60,7 +60,7 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 		return nil, err
 	}
 	dry := newRecovery(opts, dir, vfs.NewOverlay(fsys))
-	if err := errors.Join(dry.load(ctx), dry.db.closeShards()); err != nil {
+	if err := errors.Join(dry.load(ctx), dry.db.set.Close()); err != nil {
 		return nil, err
 	}
 	begun := datadir.Exists(fsys, path.Join(dir, recoveringName))
@@ -81,13 +81,13 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	}
 	r := newRecovery(opts, dir, fsys)
 	if err := errors.Join(r.load(ctx), ctx.Err()); err != nil {
-		return nil, errors.Join(err, r.db.closeShards())
+		return nil, errors.Join(err, r.db.set.Close())
 	}
 	err = r.persist(ctx)
 	if err == nil {
 		err = errors.Join(r.replaceDamaged(), r.db.giveUpDamaged(ctx))
 	}
-	if err := errors.Join(err, r.db.closeShards()); err != nil {
+	if err := errors.Join(err, r.db.set.Close()); err != nil {
 		return nil, err
 	}
 	if err := r.renewLog(); err != nil {
@@ -156,7 +156,7 @@ func (r *recovery) loadMeta() (err error) {
 
 // judgeBlocks finds what the series tell of a lost FORMAT, and the blocks that are damaged.
 func (r *recovery) judgeBlocks(ctx context.Context) error {
-	if l := r.db.layout(); r.format && l.Base == l.Shards { // after a split, the manifests have the label
+	if l := r.db.set.Layout(); r.format && l.Base == l.Shards { // after a split, the manifests have the label
 		if err := r.findPairLabel(ctx); err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (r *recovery) judgeBlocks(ctx context.Context) error {
 // loadFormat reads FORMAT, or takes the number of shards from their folders.
 func (r *recovery) loadFormat() error {
 	db := r.db
-	err := db.loadFormat()
+	err := db.set.Load()
 	if err == nil {
 		return nil
 	}
@@ -195,10 +195,10 @@ func (r *recovery) loadFormat() error {
 	if len(names) == 0 || path.Join("shards", names[len(names)-1]) != datadir.ShardPath(len(names)-1) {
 		return fmt.Errorf("%w; the shard directories are also incomplete", err)
 	}
-	db.opts.Shards, db.baseShards, r.format = len(names), len(names), true
+	db.set.Stored, db.set.Base, r.format = len(names), len(names), true
 	for i := range names {
 		if m, err := shard.ReadManifest(db.opts.FS, path.Join(db.dir, datadir.ShardPath(i))); err == nil && m.Partition != nil {
-			db.baseShards, db.pairLabel = m.Partition.Base, m.Partition.PairLabel
+			db.set.Base, db.set.PairLabel = m.Partition.Base, m.Partition.PairLabel
 		}
 	}
 	r.find(err, "")
@@ -217,7 +217,7 @@ func (r *recovery) findPairLabel(ctx context.Context) error {
 		labels = append(labels, names...)
 	}
 	for _, label := range slices.Compact(labels) {
-		db.pairLabel = label
+		db.set.PairLabel = label
 		if ok, err := r.placed(ctx); ok || err != nil {
 			return err
 		}
@@ -234,7 +234,7 @@ func (r *recovery) placed(ctx context.Context) (bool, error) {
 		}
 		for _, x := range sel.Series {
 			key := model.AppendKey(nil, x.Labels())
-			if r.db.place(r.db.layout(), key, model.HashKey(key)) != i {
+			if r.db.set.Place(r.db.set.Layout(), key, model.HashKey(key)) != i {
 				return false, sel.Close()
 			}
 		}
@@ -253,7 +253,7 @@ type tail struct {
 
 // readLog finds what can be read of the log.
 func (r *recovery) readLog() ([]tail, error) {
-	tails := make([]tail, r.db.opts.Shards)
+	tails := make([]tail, r.db.set.Stored)
 	dir := path.Join(r.db.dir, "wal")
 	if err := r.db.opts.FS.MkdirAll(dir); err != nil {
 		return nil, err
@@ -311,7 +311,7 @@ func (r *recovery) nextNo(id wal.StreamID, free uint32) func(uint64, uint32) (ui
 }
 
 func (r *recovery) openShards(tails []tail) error {
-	layout := r.db.layout()
+	layout := r.db.set.Layout()
 	for i, t := range tails {
 		o := r.db.shardOptions(i)
 		o.Partition = r.partitionOf(layout, i)
@@ -327,7 +327,7 @@ func (r *recovery) openShards(tails []tail) error {
 		if err != nil {
 			return err
 		}
-		r.db.setShards(append(r.db.shards(), s))
+		r.db.set.Publish(append(r.db.shards(), s))
 		if err := s.LoadBlocks(); err != nil {
 			return err
 		}
@@ -346,7 +346,7 @@ func (r *recovery) partitionOf(l model.Layout, i int) *shard.Partition {
 	if l.Shards = l.LastSplit(i); l.Shards == 0 {
 		return nil
 	}
-	return &shard.Partition{Layout: l, Shard: i, PairLabel: r.db.pairLabel}
+	return &shard.Partition{Layout: l, Shard: i, PairLabel: r.db.set.PairLabel}
 }
 
 // missed is what the replay of one shard could not bring back.
@@ -473,7 +473,7 @@ func (r *recovery) persist(ctx context.Context) error {
 func (r *recovery) replaceDamaged() error {
 	db := r.db
 	if r.format {
-		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, datadir.FormatName), datadir.CorruptSuffix), db.writeFormat(db.layout(), LevelNewest)); err != nil {
+		if err := errors.Join(vfs.KeepCopy(db.opts.FS, path.Join(db.dir, datadir.FormatName), datadir.CorruptSuffix), db.set.WriteFormat(db.set.Layout(), LevelNewest)); err != nil {
 			return err
 		}
 	}
@@ -521,14 +521,6 @@ func (r *recovery) renewLog() (err error) {
 		}
 	}
 	return l.ClearDoubt()
-}
-
-func (db *DB) closeShards() error {
-	var errs []error
-	for _, s := range db.shards() {
-		errs = append(errs, s.Close())
-	}
-	return errors.Join(errs...)
 }
 
 // remedy adds to an error for which a single node's folder does not open what can be done.

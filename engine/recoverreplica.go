@@ -45,7 +45,7 @@ func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Repli
 	if err == nil && !dryRun { // it writes blocks
 		err = r.db.giveUpDamaged(ctx)
 	}
-	if err := errors.Join(err, r.db.closeShards()); err != nil {
+	if err := errors.Join(err, r.db.set.Close()); err != nil {
 		return nil, err
 	}
 	if err := openReplica(dir, o, then); err != nil {
@@ -82,7 +82,7 @@ func openReplica(dir string, o Options, then func(*Replicas) error) (err error) 
 	db := newDB(dir, o)
 	db.indexCache = o.newBlockCache()
 	defer func() { err = errors.Join(err, db.closeFiles()) }()
-	if err := db.loadFormat(); err != nil {
+	if err := db.set.Load(); err != nil {
 		return err
 	}
 	if err := db.openStored(); !errors.Is(err, errReplicaRecovered) {

@@ -223,7 +223,7 @@ func contentsOf(db *DB) (contents, error) {
 	defer sels[0].Close()
 	for _, part := range sels[0].Shards {
 		for _, s := range part.Series {
-			if db.place(db.layout(), s.Key(), model.HashKey(s.Key())) != part.Shard {
+			if db.set.Place(db.set.Layout(), s.Key(), model.HashKey(s.Key())) != part.Shard {
 				return got, fmt.Errorf("%s is in shard %d", s.Labels(), part.Shard)
 			}
 			var c model.Columns

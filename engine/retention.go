@@ -70,7 +70,7 @@ func (db *DB) CheckRetentionRules(rules []model.RetentionRule) error {
 	if err := model.ValidateRetentionRules(rules, db.opts.PairLabel); err != nil {
 		return err
 	}
-	return model.ValidateRetentionRules(rules, db.pairLabel)
+	return model.ValidateRetentionRules(rules, db.set.PairLabel)
 }
 
 // SetRetention replaces Options.Retention, RetentionRules and RetentionBytes together. If a rule is
@@ -143,7 +143,7 @@ func (db *DB) DownsampledBefore() int64 {
 		return t
 	}
 	hasBlocks := func(s *shard.Shard) bool { return len(s.Blocks()) > 0 }
-	if level := db.level.Load(); db.caps.local == nil && (level >= LevelSummaries || level >= LevelRules && !slices.ContainsFunc(db.shards(), hasBlocks)) {
+	if level := db.set.Level(); db.caps.local == nil && (level >= LevelSummaries || level >= LevelRules && !slices.ContainsFunc(db.shards(), hasBlocks)) {
 		return db.opts.Clock.Now().UnixMilli() // other nodes may have imported any time range, or applied earlier rules
 	}
 	return db.retention.Policy().DownsamplingAt(db.opts.Clock.Now()).Latest()

@@ -193,7 +193,7 @@ func TestEarlierGracePeriodDoesNotCount(t *testing.T) {
 func TestRulesLimitWrites(t *testing.T) {
 	w := newRuleWorld(t, 20*oneDay)
 	w.after(time.Minute)
-	if w.write("a", 21*oneDay) || w.level.Load() != LevelFirst {
+	if w.write("a", 21*oneDay) || w.DB.set.Level() != LevelFirst {
 		t.Fatal("a write before the retention was accepted, or the level was raised without a rule")
 	}
 	w.set(keepRule("a", 100*oneDay), keepRule("b", oneDay), model.RetentionRule{DownsampleAfter: oneDay})
@@ -206,8 +206,8 @@ func TestRulesLimitWrites(t *testing.T) {
 		}
 	}
 	w.has(1, 1, 1)
-	if w.level.Load() != LevelRules {
-		t.Errorf("level %d", w.level.Load())
+	if w.DB.set.Level() != LevelRules {
+		t.Errorf("level %d", w.DB.set.Level())
 	}
 }
 
@@ -326,7 +326,7 @@ func TestPreviewRetention(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	w.has(30, 30, 30)
-	if w.level.Load() != LevelFirst {
+	if w.DB.set.Level() != LevelFirst {
 		t.Error("a dry run raised the feature level")
 	}
 }

@@ -53,7 +53,7 @@ func (r *Replicas) Settle(ctx context.Context, skip func(data []byte) bool, mark
 // settleSplits applies the splits that the shards lack. The replica of a node that was down during a split
 // may have the only copy of the child's series.
 func (db *DB) settleSplits() error {
-	l := db.layout()
+	l := db.set.Layout()
 	for child := l.Base; child < l.Shards; child++ {
 		for _, i := range []int{l.Parent(child), child} {
 			if err := db.checkLogReaches(); err != nil { // a split may have filled the shard
@@ -63,7 +63,7 @@ func (db *DB) settleSplits() error {
 			if s.Partition().LastSplit() > child {
 				continue
 			}
-			e := wal.Entry{Stream: stream, Index: db.log.Last(stream) + 1, Term: s.Manifest().Term, Data: shard.SplitPayload(db.layoutOf(child+1), db.pairLabel)}
+			e := wal.Entry{Stream: stream, Index: db.log.Last(stream) + 1, Term: s.Manifest().Term, Data: shard.SplitPayload(db.set.LayoutOf(child+1), db.set.PairLabel)}
 			if e.Index-1 > db.log.Base(stream) {
 				last, err := db.log.Get(stream, e.Index-1)
 				if err != nil {

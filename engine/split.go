@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/replicator"
@@ -95,7 +94,7 @@ func (db *DB) CancelSplit(ctx context.Context) error {
 
 // SplitStatus returns the progress of Split.
 func (db *DB) SplitStatus() SplitStatus {
-	l := db.layout()
+	l := db.set.Layout()
 	st := SplitStatus{Shards: l.Shards, From: l.Shards, Target: l.Shards, Doubled: min(2*l.Round(), maxShards), Next: l.Parent(l.Shards)}
 	if plan := db.splitPlan(); plan.Target > l.Shards {
 		st.From, st.Target = plan.From, plan.Target
@@ -138,18 +137,12 @@ func (db *DB) splitPlan() (plan splitPlan) {
 
 // ApplyingSplit reports whether SplitStatus already counts a shard whose split is still being applied. It is
 // meaningful only on a standalone server.
-func (db *DB) ApplyingSplit() bool { return db.lacksSplit() }
-
-// lacksSplit reports whether the manifest of any shard is older than the layout.
-func (db *DB) lacksSplit() bool {
-	l := db.layout()
-	return slices.ContainsFunc(db.shards(), func(s *shard.Shard) bool { return s.Manifest().Partition.LastSplit() < l.LastSplit(s.ID()) })
-}
+func (db *DB) ApplyingSplit() bool { return db.set.LacksSplit() }
 
 // repeatLostSplits completes the splits of a standalone server whose log entries Recover could not read.
 // It must precede all writes, because a split fills only an empty shard.
 func (db *DB) repeatLostSplits() (err error) {
-	for pending := true; pending && err == nil && db.lacksSplit(); {
+	for pending := true; pending && err == nil && db.set.LacksSplit(); {
 		pending, err = db.splitNext(context.Background())
 	}
 	return err
@@ -189,7 +182,7 @@ func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
 	db.splitting.Lock()
 	defer db.splitting.Unlock()
 	shards := db.shards()
-	l, last := db.layoutOf(len(shards)), len(shards)-1
+	l, last := db.set.LayoutOf(len(shards)), len(shards)-1
 	if !db.opts.Passive && db.splitPlan().Target > l.Shards {
 		pending, last = true, l.Shards
 	}
@@ -199,7 +192,7 @@ func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
 				continue
 			}
 			if db.committer.Leads(i) {
-				return true, db.proposeSplit(ctx, i, db.layoutOf(child+1))
+				return true, db.proposeSplit(ctx, i, db.set.LayoutOf(child+1))
 			}
 			pending = pending || shards[i].Applied() > 0 // otherwise, this node has no replica
 		}
@@ -214,7 +207,7 @@ func (db *DB) proposeSplit(ctx context.Context, i int, after model.Layout) error
 		err = db.flushShard(ctx, i)
 	}
 	if err == nil {
-		err = db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, db.pairLabel))
+		err = db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, db.set.PairLabel))
 	}
 	if err != nil {
 		return fmt.Errorf("shard %d: %w", i, err)
@@ -228,11 +221,11 @@ func (db *DB) applySplit(ctx context.Context, s *shard.Shard, payload []byte, at
 	if p, err = shard.ParseSplit(payload); err != nil {
 		return nil, false, err
 	}
-	if p.Base != db.baseShards || p.PairLabel != db.pairLabel {
+	if p.Base != db.set.Base || p.PairLabel != db.set.PairLabel {
 		return nil, false, fmt.Errorf("%w: the split is for a data directory created with %d shards and the replica label %q", shard.ErrBadPayload, p.Base, p.PairLabel)
 	}
 	start := db.opts.Clock.Now()
-	if err := db.grow(p.Shards); err != nil {
+	if err := db.set.Grow(p.Shards); err != nil {
 		return nil, false, err
 	}
 	var child *shard.Shard

@@ -37,7 +37,7 @@ func scrape(n int) *model.Batch {
 // splitTo splits without waiting for the clock.
 func splitTo(db *DB, target int) error {
 	err := db.Split(context.Background(), target)
-	for err == nil && (len(db.shards()) < target || db.lacksSplit()) {
+	for err == nil && (len(db.shards()) < target || db.set.LacksSplit()) {
 		_, err = db.splitNext(context.Background())
 	}
 	return err
@@ -52,7 +52,7 @@ func requirePlaced(t *testing.T, db *DB, series int) {
 	require.Equal(t, series, sels[0].Len())
 	for _, s := range sels[0].Shards {
 		for _, x := range s.Series {
-			require.Equal(t, db.place(db.layout(), x.Key(), model.HashKey(x.Key())), s.Shard, x.Labels())
+			require.Equal(t, db.set.Place(db.set.Layout(), x.Key(), model.HashKey(x.Key())), s.Shard, x.Labels())
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/catalog"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/shardset"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -95,12 +96,13 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 	if err := errors.Join(datadir.BeginRestore(o.FS, dir), vfs.RemoveAll(o.FS, path.Join(dir, datadir.DownloadsName))); err != nil {
 		return nil, err
 	}
-	db, shards := &DB{opts: *o, dir: dir, baseShards: o.Shards, pairLabel: o.PairLabel}, make([]shard.Options, o.Shards)
+	set, shards := shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards}), make([]shard.Options, o.Shards)
+	set.Base, set.PairLabel = o.Shards, o.PairLabel
 	for i := range shards {
 		shards[i] = o.dirs().ShardDirs(dir, i)
 		shards[i].Bucket, shards[i].Failpoint = b, opts.Failpoint
 	}
-	place := func(key []byte) int { return db.place(db.layout(), key, model.HashKey(key)) }
+	place := func(key []byte) int { return set.Place(set.Layout(), key, model.HashKey(key)) }
 	if result.Windows, err = shard.RestoreVersions(ctx, shards, place, versions, skip); err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func RestoreTier(ctx context.Context, store objstore.Store, dir string, opts *Ti
 		return nil, errors.Join(append([]error{fmt.Errorf("%w that can be read", ErrNoTier)}, result.Skipped...)...)
 	}
 	// The objects can contain the chunk encodings of all levels below that of the tier.
-	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, &MetaImage{}), db.writeFormat(db.layout(), LevelObjects)); err != nil {
+	if err := errors.Join(o.FS.SyncDir(path.Join(dir, "shards")), restoreMeta(o.FS, dir, &MetaImage{}), set.WriteFormat(set.Layout(), LevelObjects)); err != nil {
 		return nil, err
 	}
 	return result, datadir.EndRestore(o.FS, dir)

@@ -1,0 +1,209 @@
+package shardset
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+
+	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/timing"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// Options configure a Set.
+type Options struct {
+	FS        vfs.FS
+	Dir       string
+	Shards    int    // for a new directory
+	PairLabel string // the setting, which only a new directory adopts
+	MaxLevel  *int   // see engine.Options
+	Logger    *slog.Logger
+	Node      Node
+}
+
+// Node provides what a change of FORMAT requires.
+type Node interface {
+	// ClaimSpace returns nil if a small write can succeed, even in read-only mode.
+	ClaimSpace() error
+	// Stop stops the engine because of a failed write, and returns the error to report.
+	Stop(cause error) error
+	// AddShard opens the new shard i and passes it to publish.
+	AddShard(i int, publish func(*shard.Shard)) error
+}
+
+// Set is the shards of a data directory.
+type Set struct {
+	// Base is model.Layout.Base, and PairLabel the label that the placement of series ignores. Stored is the
+	// number of shards until they are open. All three may be changed only before the Set is used concurrently.
+	Base, Stored int
+	PairLabel    string
+
+	opts   Options
+	list   atomic.Pointer[[]*shard.Shard]
+	level  atomic.Int32
+	mu     timing.Mutex // held to change FORMAT
+	closed bool         // guarded by mu
+}
+
+// New returns a Set without open shards. See Load.
+func New(o Options) *Set { return &Set{Stored: o.Shards, opts: o, mu: make(timing.Mutex, 1)} }
+
+// Load reads the FORMAT file, or writes that of a new directory.
+func (s *Set) Load() error {
+	o := &s.opts
+	f, err := datadir.ReadFormat(o.FS, o.Dir)
+	if err != nil {
+		return err
+	}
+	if f == nil {
+		s.Base, s.PairLabel = s.Stored, o.PairLabel
+		return s.WriteFormat(s.Layout(), 0)
+	}
+	s.Stored, s.Base, s.PairLabel = f.Layout.Shards, f.Layout.Base, f.PairLabel
+	s.level.Store(int32(f.Level))
+	if o.MaxLevel != nil && *o.MaxLevel < f.Level {
+		o.Logger.Warn("the data directory is already above max-feature-level; the level cannot be lowered, but will not be raised further",
+			"level", f.Level, "max_feature_level", *o.MaxLevel)
+	}
+	if f.PairLabel != o.PairLabel && o.PairLabel != "" {
+		o.Logger.Info("replica-label differs from the value that the data directory was created with; HA pairs are deduplicated at query time but not on disk",
+			"created_with", f.PairLabel, "setting", o.PairLabel)
+	}
+	return nil
+}
+
+// WriteFormat replaces the FORMAT file, but does not change the Set. It must not be used concurrently.
+func (s *Set) WriteFormat(l model.Layout, level int) error {
+	return datadir.Format{Layout: l, PairLabel: s.PairLabel, Level: level}.Write(s.opts.FS, s.opts.Dir)
+}
+
+// All returns the open shards. The list only grows, and the returned slice never changes.
+func (s *Set) All() []*shard.Shard {
+	if list := s.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// Publish replaces the result of All. Close closes the shards.
+func (s *Set) Publish(list []*shard.Shard) { s.list.Store(&list) }
+
+// Layout returns the current assignment of series to shards.
+func (s *Set) Layout() model.Layout { return s.LayoutOf(cmp.Or(len(s.All()), s.Stored)) }
+
+// LayoutOf returns the layout with a number of shards.
+func (s *Set) LayoutOf(shards int) model.Layout { return model.Layout{Base: s.Base, Shards: shards} }
+
+// Place returns the shard of the series with a key and its HashKey. The series of an HA pair are in one
+// shard, so that the shard can deduplicate them.
+func (s *Set) Place(l model.Layout, key []byte, hash uint64) int {
+	if s.PairLabel != "" {
+		hash = model.PairHash(key, hash, s.PairLabel)
+	}
+	return l.ShardOf(hash)
+}
+
+// DedupLabel returns the label by which shards deduplicate HA pairs, or "" if they do not. The setting must
+// equal the label that the placement ignores.
+func (s *Set) DedupLabel() string {
+	if s.opts.PairLabel != s.PairLabel {
+		return ""
+	}
+	return s.PairLabel
+}
+
+// LacksSplit reports whether the manifest of any shard is older than the layout.
+func (s *Set) LacksSplit() bool {
+	l := s.Layout()
+	return slices.ContainsFunc(s.All(), func(x *shard.Shard) bool { return x.Manifest().Partition.LastSplit() < l.LastSplit(x.ID()) })
+}
+
+// Grow durably adds empty shards until there are count of them. The split that results in that count
+// must be committed.
+func (s *Set) Grow(count int) error {
+	if count <= len(s.All()) {
+		return nil
+	}
+	if count > datadir.MaxShards {
+		return fmt.Errorf("%w: %d shards exceed the limit of %d", model.ErrLimit, count, datadir.MaxShards)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return model.ErrClosed
+	}
+	if count <= len(s.All()) {
+		return nil
+	}
+	_ = s.opts.Node.ClaimSpace() // the writes below report their own errors
+	level := max(s.Level(), datadir.LevelSplits)
+	if err := s.WriteFormat(s.LayoutOf(count), level); err != nil {
+		return s.opts.Node.Stop(err)
+	}
+	s.level.Store(int32(level))
+	for i := len(s.All()); i < count; i++ {
+		if err := s.opts.Node.AddShard(i, func(x *shard.Shard) { s.Publish(append(slices.Clip(s.All()), x)) }); err != nil {
+			return s.opts.Node.Stop(err)
+		}
+	}
+	return nil
+}
+
+// Level returns the feature level that a binary must support to open the directory.
+func (s *Set) Level() int { return int(s.level.Load()) }
+
+// MaxLevel returns the highest level that the binary and Options.MaxLevel allow.
+func (s *Set) MaxLevel() int {
+	if s.opts.MaxLevel == nil {
+		return datadir.LevelNewest
+	}
+	return max(min(*s.opts.MaxLevel, datadir.LevelNewest), s.Level())
+}
+
+// RaiseLevel durably makes binaries that do not support a level reject the directory. It cannot be undone.
+func (s *Set) RaiseLevel(level int) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Level() >= level {
+		return nil
+	}
+	if level > datadir.LevelNewest {
+		return fmt.Errorf("%w: this version does not support log entries of feature level %d; upgrade it", model.ErrUnavailable, level)
+	}
+	if limit := s.MaxLevel(); level > limit {
+		return fmt.Errorf("%w: this operation requires feature level %d, but max-feature-level holds the data directory at level %d; raise or remove that setting",
+			model.ErrUnavailable, level, limit)
+	}
+	if err := s.opts.Node.ClaimSpace(); err != nil {
+		return err
+	}
+	if err := s.WriteFormat(s.Layout(), level); err != nil {
+		return s.opts.Node.Stop(err)
+	}
+	s.level.Store(int32(level))
+	s.opts.Logger.Info("raised the feature level; older versions of strandline can no longer open the data directory", "level", level)
+	return nil
+}
+
+// StopGrowing waits for a Grow in progress, and makes later ones fail.
+func (s *Set) StopGrowing() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+}
+
+// Close closes the shards that are open. If Grow may be running, call StopGrowing first.
+func (s *Set) Close() error {
+	var errs []error
+	for _, x := range s.All() {
+		if x != nil {
+			errs = append(errs, x.Close())
+		}
+	}
+	return errors.Join(errs...)
+}
