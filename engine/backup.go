@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/splitter"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/header"
 	"github.com/strandline-db/strandline/shard/model"
@@ -156,7 +157,7 @@ func (b *backup) addMeta() error {
 	image := b.db.meta.Image()
 	image.Applied = 0 // of a log that it is not restored with
 	image.Records = slices.DeleteFunc(image.Records, func(r model.Record) bool {
-		return strings.HasPrefix(r.Key, replicator.RecordPrefix) || r.Key == splitRecord || b.o.Skip != nil && b.o.Skip(r.Key)
+		return strings.HasPrefix(r.Key, replicator.RecordPrefix) || r.Key == splitter.Record || b.o.Skip != nil && b.o.Skip(r.Key)
 	})
 	b.info.Revision = image.Rev
 	raw, err := metastore.EncodeImage(&image)

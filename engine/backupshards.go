@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/datadir"
+	"github.com/strandline-db/strandline/engine/internal/splitter"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
@@ -90,7 +91,7 @@ func (b *backup) retry(ctx context.Context, fn func() error) error {
 			return err
 		}
 		b.synced = nil
-		if !clock.Sleep(ctx, b.db.opts.Clock, splitPause) {
+		if !clock.Sleep(ctx, b.db.opts.Clock, splitter.Pause) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/engine/internal/retention"
 	"github.com/strandline-db/strandline/engine/internal/shardset"
+	"github.com/strandline-db/strandline/engine/internal/splitter"
 	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/engine/internal/timing"
 	"github.com/strandline-db/strandline/shard"
@@ -77,8 +78,7 @@ type DB struct {
 	disk         *diskspace.Monitor
 	histograms   histogramFormat
 	failure      atomic.Pointer[error]
-	splitting    timing.Mutex              // held while this node proposes a split
-	splitErr     atomic.Pointer[string]    // of its last attempt
+	splitter     *splitter.Splitter
 	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
 	retention    *retention.Manager
 	proposing    timing.Mutex    // held during upkeep, and to change the retention settings
@@ -100,9 +100,11 @@ func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 func newDB(dir string, o Options) *DB {
 	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
 	db := &DB{opts: o, dir: dir, disk: disk, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
-		splitting: make(timing.Mutex, 1), proposing: make(timing.Mutex, 1)}
-	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: newHost(db)})
-	db.limiter = &limiter.Limiter{MaxSeries: o.MaxSeries, SeriesBytes: o.SeriesBytes, Shards: newHost(db), Symbols: &db.symbols}
+		proposing: make(timing.Mutex, 1)}
+	h := newHost(db)
+	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: h})
+	db.limiter = &limiter.Limiter{MaxSeries: o.MaxSeries, SeriesBytes: o.SeriesBytes, Shards: h, Symbols: &db.symbols}
+	db.splitter = splitter.New(splitter.Env{Passive: o.Passive, Clock: o.Clock, Logger: o.Logger, Shards: db.set, Records: h, Committer: h})
 	return db
 }
 
@@ -142,7 +144,7 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	}
 	db.wg.Go(func() { db.background(ctx) })
 	db.wg.Go(func() { db.scrub(ctx) })
-	db.wg.Go(func() { db.runSplits(ctx) })
+	db.wg.Go(func() { db.splitter.Run(ctx) })
 	db.tier.Start(ctx, &db.wg)
 	return db, nil
 }
@@ -246,7 +248,7 @@ func (db *DB) startCommitter() (err error) {
 			return err
 		}
 		db.setCommitter(newLocalLog(db))
-		if err := db.repeatLostSplits(); err != nil {
+		if err := db.splitter.RepeatLost(); err != nil {
 			return errors.Join(err, db.committer.Close())
 		}
 		return nil
@@ -323,7 +325,7 @@ func (db *DB) openShards() error {
 		return nil // see Replicas.Load
 	case db.opts.Replicate != nil: // what a replica misses is fetched from other nodes
 		return db.loadShards(errs)
-	case db.early != nil && !db.set.LacksSplit() && db.splitPlan().Target <= db.set.Stored: // the WAL has no split to replay
+	case db.early != nil && !db.set.LacksSplit() && db.splitter.Plan().Target <= db.set.Stored: // the WAL has no split to replay
 		if err := db.beginEarlyLog(); err != nil {
 			return err
 		}

@@ -146,3 +146,22 @@ func (db *DB) prepareObjects() {
 	}
 	db.tier = tier.New(env)
 }
+
+func (h host) CanSplit() bool {
+	return h.db.caps.splitter != nil && !(h.db.opts.Passive && h.db.opts.Replicate != nil)
+}
+
+// ProposeSplit flushes the shard first, because writes wait while the split flushes the rest.
+func (h host) ProposeSplit(ctx context.Context, i int, after model.Layout) error {
+	if err := h.db.writable(); err != nil {
+		return err
+	}
+	if err := h.db.flushShard(ctx, i); err != nil {
+		return err
+	}
+	return h.db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, h.PairLabel()))
+}
+
+func (h host) DeleteRecord(ctx context.Context, key string) error {
+	return h.db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: key, Delete: true}}})
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/bucket"
 	"github.com/strandline-db/strandline/engine/internal/datadir"
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/splitter"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/objstore"
 	"github.com/strandline-db/strandline/shard/objstore/objstoretest"
@@ -277,7 +278,7 @@ func TestContinuousBackupFollowsSplits(t *testing.T) {
 			u.must(u.Split(t.Context(), 12))
 			for value := 1; value <= 30; value++ {
 				u.write(value)
-				u.wait(splitPause / 2)
+				u.wait(splitter.Pause / 2)
 				require.True(t, delay == 0 || u.ObjectStatus().Restorable)
 			}
 			u.wait(replicator.ShipInterval + 2*tick)

@@ -5,30 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/splitter"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
-	"github.com/strandline-db/strandline/wal/clock"
 )
 
 // ErrBadSplit means that a requested number of shards is invalid.
 var ErrBadSplit = errors.New("invalid number of shards")
-
-const (
-	// splitRecord is the key of the splitPlan. Like the cluster map, it is not part of a backup.
-	splitRecord = replicator.ClusterPrefix + "split"
-	// splitPause is the time between two splits, in which writes catch up. It also applies after a failure.
-	splitPause = 200 * time.Millisecond
-)
-
-// splitPlan is the request to split shards. It remains after it has been carried out.
-type splitPlan struct {
-	From   int `json:"from"`
-	Target int `json:"target"`
-}
 
 // Splitter is an optional interface of a Committer. Without it, shards cannot be split.
 type Splitter interface {
@@ -75,32 +60,24 @@ func (db *DB) Split(ctx context.Context, target int) error {
 	if err := db.requireLevel(ctx, LevelSplits); err != nil {
 		return err
 	}
-	value, err := json.Marshal(splitPlan{From: db.SplitStatus().From, Target: target})
+	value, err := json.Marshal(splitter.Plan{From: db.SplitStatus().From, Target: target})
 	if err != nil {
 		return err
 	}
 	db.opts.Logger.Info("splitting shards", "shards", shards, "target", target)
-	return db.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: splitRecord, Value: value}}})
+	return db.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: splitter.Record, Value: value}}})
 }
 
 // CancelSplit stops a Split after the shard that is being split. The shards that exist remain in use, and
 // a later Split continues from there.
-func (db *DB) CancelSplit(ctx context.Context) error {
-	db.splitting.Lock() // openShards relies on the plan while the WAL has a split to replay
-	defer db.splitting.Unlock()
-	db.splitErr.Store(nil)
-	return db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: splitRecord, Delete: true}}})
-}
+func (db *DB) CancelSplit(ctx context.Context) error { return db.splitter.Cancel(ctx) }
 
 // SplitStatus returns the progress of Split.
 func (db *DB) SplitStatus() SplitStatus {
 	l := db.set.Layout()
 	st := SplitStatus{Shards: l.Shards, From: l.Shards, Target: l.Shards, Doubled: min(2*l.Round(), maxShards), Next: l.Parent(l.Shards)}
-	if plan := db.splitPlan(); plan.Target > l.Shards {
-		st.From, st.Target = plan.From, plan.Target
-		if err := db.splitErr.Load(); err != nil {
-			st.Error = *err
-		}
+	if plan := db.splitter.Plan(); plan.Target > l.Shards {
+		st.From, st.Target, st.Error = plan.From, plan.Target, db.splitter.Failure()
 	}
 	for _, s := range db.shards() {
 		st.SharedBytes += s.SharedBytes()
@@ -126,94 +103,9 @@ func localBytes(s *shard.Stats) int64 {
 // SplitStatus is DB.SplitStatus.
 func (r *Replicas) SplitStatus() SplitStatus { return r.db.SplitStatus() }
 
-func (db *DB) splitPlan() (plan splitPlan) {
-	for _, r := range db.meta.Records(splitRecord) {
-		if r.Key == splitRecord && json.Unmarshal(r.Value, &plan) != nil {
-			return splitPlan{}
-		}
-	}
-	return plan
-}
-
 // ApplyingSplit reports whether SplitStatus already counts a shard whose split is still being applied. It is
 // meaningful only on a standalone server.
 func (db *DB) ApplyingSplit() bool { return db.set.LacksSplit() }
-
-// repeatLostSplits completes the splits of a standalone server whose log entries Recover could not read.
-// It must precede all writes, because a split fills only an empty shard.
-func (db *DB) repeatLostSplits() (err error) {
-	for pending := true; pending && err == nil && db.set.LacksSplit(); {
-		pending, err = db.splitNext(context.Background())
-	}
-	return err
-}
-
-// runSplits is the goroutine that proposes the splits of the shards that this node leads.
-func (db *DB) runSplits(ctx context.Context) {
-	changed, stop := db.meta.Watch(replicator.ClusterPrefix)
-	defer stop()
-	for {
-		pending, err := db.splitNext(ctx)
-		if err == nil {
-			db.splitErr.Store(nil)
-		} else if text := err.Error(); ctx.Err() == nil && db.splitErr.Swap(&text) == nil {
-			db.opts.Logger.Warn("failed to split a shard; retrying", "err", err)
-		}
-		if !pending {
-			select {
-			case <-changed:
-				continue
-			case <-ctx.Done():
-				return
-			}
-		}
-		if !clock.Sleep(ctx, db.opts.Clock, splitPause) {
-			return
-		}
-	}
-}
-
-// splitNext proposes at most one split, and reports whether any may still be due. Besides the next split of
-// the plan, that includes an earlier one that a shard has lost in a disaster recovery.
-func (db *DB) splitNext(ctx context.Context) (pending bool, _ error) {
-	if db.caps.splitter == nil || db.opts.Passive && db.opts.Replicate != nil {
-		return false, nil
-	}
-	db.splitting.Lock()
-	defer db.splitting.Unlock()
-	shards := db.shards()
-	l, last := db.set.LayoutOf(len(shards)), len(shards)-1
-	if !db.opts.Passive && db.splitPlan().Target > l.Shards {
-		pending, last = true, l.Shards
-	}
-	for child := l.Base; child <= last; child++ {
-		for _, i := range []int{l.Parent(child), child} {
-			if i >= l.Shards || shards[i].Partition().LastSplit() > child {
-				continue
-			}
-			if db.committer.Leads(i) {
-				return true, db.proposeSplit(ctx, i, db.set.LayoutOf(child+1))
-			}
-			pending = pending || shards[i].Applied() > 0 // otherwise, this node has no replica
-		}
-	}
-	return pending, nil
-}
-
-// proposeSplit flushes the shard first, because writes wait while the split flushes the rest.
-func (db *DB) proposeSplit(ctx context.Context, i int, after model.Layout) error {
-	err := db.writable()
-	if err == nil {
-		err = db.flushShard(ctx, i)
-	}
-	if err == nil {
-		err = db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, db.set.PairLabel))
-	}
-	if err != nil {
-		return fmt.Errorf("shard %d: %w", i, err)
-	}
-	return nil
-}
 
 // applySplit applies a log entry for which shard.IsSplit is true. With fork, the new shard gets its
 // half of the data, and forked reports that its log must be reset to the entry's index.

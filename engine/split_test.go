@@ -38,7 +38,7 @@ func scrape(n int) *model.Batch {
 func splitTo(db *DB, target int) error {
 	err := db.Split(context.Background(), target)
 	for err == nil && (len(db.shards()) < target || db.set.LacksSplit()) {
-		_, err = db.splitNext(context.Background())
+		_, err = db.splitter.Next(context.Background())
 	}
 	return err
 }
