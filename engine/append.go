@@ -6,41 +6,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/model"
 )
-
-// appender is the scratch of one Append.
-type appender struct {
-	layout  model.Layout   // by which the items are routed
-	items   [][]shard.Item // by shard
-	ops     []shard.Op     // by shard
-	commits []Op
-}
-
-func (db *DB) newAppender() *appender {
-	a := &appender{}
-	a.reset(db.set.Layout())
-	return a
-}
-
-func (a *appender) reset(l model.Layout) {
-	if a.layout != l {
-		a.layout, a.items, a.ops = l, make([][]shard.Item, l.Shards), make([]shard.Op, l.Shards)
-	}
-	for i := range a.items {
-		clear(a.items[i])
-		a.items[i] = a.items[i][:0]
-		a.ops[i].Reset()
-	}
-	clear(a.commits)
-	a.commits = a.commits[:0]
-}
-
-// appenders hands out scratch. One whose commit was not waited for is not put back.
-type appenders struct{ sync.Pool }
 
 // maxTime bounds timestamps, so that arithmetic on them can't overflow.
 const maxTime = math.MaxInt64 / 4
@@ -97,16 +66,16 @@ func (db *DB) AppendUrgent(ctx context.Context, b *model.Batch) (res model.Appen
 func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	a := db.appenders.Get().(*appender)
 	a.reset(db.set.Layout())
-	db.routeAll(a, b, &res)
+	a.routeAll(b, &res)
 	lim := db.limits()
-	db.encode(a, b, &lim, &res)
+	a.encode(b, &lim, &res)
 	refused, done, err := db.limiter.Admit(ctx, a.ops)
 	if err != nil {
 		return res, err
 	}
 	if refused = db.limiter.RejectOverMemory(a.ops, refused); len(refused) > 0 {
 		a.without(refused)
-		db.encode(a, b, &lim, &res)
+		a.encode(b, &lim, &res)
 	}
 	err = db.commitAll(ctx, a, b, &lim, &res)
 	if done(); err == nil && len(refused) > 0 {
@@ -115,7 +84,7 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 	if errors.Is(err, errLarge) {
 		return db.storeHalves(ctx, b)
 	}
-	if err != nil { // a is lost to the pool: the commit may still read it
+	if err != nil { // a is not reused, because the commit may still read it
 		return res, err
 	}
 	db.appenders.Put(a)
@@ -123,32 +92,6 @@ func (db *DB) store(ctx context.Context, b *model.Batch) (res model.AppendResult
 		return res, db.fail(err)
 	}
 	return res, nil
-}
-
-// routeAll makes the sound series of a batch pending at their shards.
-func (db *DB) routeAll(a *appender, b *model.Batch, res *model.AppendResult) {
-	for i := range b.Series {
-		if err := b.CheckSeries(i); err != nil {
-			res.Rejected = append(res.Rejected, model.Rejection{Series: i, Err: err})
-			continue
-		}
-		db.route(a, b, i)
-	}
-}
-
-func (db *DB) route(a *appender, b *model.Batch, series int) {
-	key := b.Series[series].Key
-	hash := model.HashKey(key)
-	k := db.set.Place(a.layout, key, hash)
-	a.items[k] = append(a.items[k], shard.Item{Series: series, Hash: hash, Key: key})
-}
-
-// without takes series out of those that are pending; the rest are to be encoded again.
-func (a *appender) without(refused map[int]error) {
-	for k := range a.items {
-		a.items[k] = slices.DeleteFunc(a.items[k], func(it shard.Item) bool { return refused[it.Series] != nil })
-		a.ops[k].Reset()
-	}
 }
 
 // commitAll commits the encoded operations, and resends with labels the series whose numbers no
@@ -163,7 +106,7 @@ func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *s
 			return nil
 		}
 		if l := db.set.Layout(); l != a.layout {
-			db.reroute(a, l)
+			a.reroute(l)
 			attempts = 3
 		}
 		for k := range a.ops {
@@ -173,21 +116,11 @@ func (db *DB) commitAll(ctx context.Context, a *appender, b *model.Batch, lim *s
 	return fmt.Errorf("%w: a shard leader did not accept the labels of a series; retry later", model.ErrOverloaded)
 }
 
-// reroute distributes the pending items by a newer layout.
-func (db *DB) reroute(a *appender, l model.Layout) {
-	items := slices.Concat(a.items...)
-	a.reset(l)
-	for _, it := range items {
-		k := db.set.Place(l, it.Key, it.Hash)
-		a.items[k] = append(a.items[k], it)
-	}
-}
-
-// errLarge: operations take more than model.MaxBatch. None is committed.
+// errLarge means that the operations exceed model.MaxBatch. None of them is committed.
 var errLarge = errors.New("the batch is too large for one write")
 
-// storeHalves stores what is too large for one write: the first half of the series, or of what
-// the only one has, and then the second. A second try of what is stored already is harmless.
+// storeHalves stores a batch that is too large for one write in two halves: of its series or, if it has only
+// one, of that series' samples. Storing a sample twice has no effect.
 func (db *DB) storeHalves(ctx context.Context, b *model.Batch) (res model.AppendResult, err error) {
 	first, second := *b, *b
 	at := len(b.Series) / 2
@@ -213,10 +146,6 @@ func (db *DB) storeHalves(ctx context.Context, b *model.Batch) (res model.Append
 	return res, err
 }
 
-func (a *appender) pending() bool {
-	return slices.ContainsFunc(a.items, func(is []shard.Item) bool { return len(is) > 0 })
-}
-
 func (db *DB) limits() shard.Limits {
 	now := db.opts.Clock.Now()
 	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: db.seriesErr}
@@ -230,49 +159,8 @@ func (db *DB) limits() shard.Limits {
 	return lim
 }
 
-// encode turns the pending items into operations, one a shard. Series whose label
-// bytes are unusual are put into canonical form, which may belong to another shard.
-func (db *DB) encode(a *appender, b *model.Batch, lim *shard.Limits, res *model.AppendResult) {
-	var canon []shard.Item
-	for k, s := range db.shards()[:len(a.ops)] {
-		for _, it := range s.Encode(&a.ops[k], b, a.items[k], lim) {
-			key, err := model.CanonicalKey(nil, it.Key)
-			if err != nil {
-				res.Rejected = append(res.Rejected, model.Rejection{Series: it.Series, Err: err})
-				continue
-			}
-			it.Key, it.Hash = key, model.HashKey(key)
-			canon = append(canon, it)
-		}
-	}
-	for _, it := range canon {
-		k := db.set.Place(a.layout, it.Key, it.Hash)
-		db.shards()[k].Encode(&a.ops[k], b, []shard.Item{it}, lim)
-	}
-}
-
-// seriesLimit returns a shard's series limit. While only some shards are split, these get half of the limit.
-func (a *appender) seriesLimit(shard, limit int) int {
-	if a.layout.Share(shard) > a.layout.Round() {
-		return (limit + 1) / 2
-	}
-	return limit
-}
-
-// seal makes commits of the operations, and returns their bytes.
-func (a *appender) seal(lim *shard.Limits) (size int) {
-	a.commits = a.commits[:0]
-	for k := range a.ops {
-		if !a.ops[k].Empty() {
-			a.commits = append(a.commits, Op{Shard: k, Bytes: a.ops[k].Bytes(&shard.Limits{MaxSeries: a.seriesLimit(k, lim.MaxSeries)})})
-			size += len(a.commits[len(a.commits)-1].Bytes)
-		}
-	}
-	return size
-}
-
 func (db *DB) commit(ctx context.Context, a *appender, lim *shard.Limits) error {
-	size := a.seal(lim)
+	size := a.finish(lim)
 	if len(a.commits) == 0 {
 		return nil
 	}
@@ -280,22 +168,4 @@ func (db *DB) commit(ctx context.Context, a *appender, lim *shard.Limits) error 
 		return errLarge
 	}
 	return db.commitOps(ctx, a.commits)
-}
-
-// countStored counts what was stored and makes pending again what must be sent with labels.
-func (a *appender) countStored(lim *shard.Limits, res *model.AppendResult) {
-	for k := range a.items {
-		a.items[k] = a.items[k][:0]
-	}
-	for i := range a.commits {
-		c := &a.commits[i]
-		res.Applied = append(res.Applied, model.ShardIndex{Shard: c.Shard, Index: c.Index})
-		a.items[c.Shard] = append(a.items[c.Shard], a.ops[c.Shard].Outcome(&c.Result, lim, res)...)
-	}
-	for k := range a.ops {
-		if a.ops[k].Empty() {
-			res.Rejected = append(res.Rejected, a.ops[k].Rejected...)
-		}
-		a.ops[k].Reset()
-	}
 }

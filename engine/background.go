@@ -57,7 +57,7 @@ func (db *DB) background(ctx context.Context) {
 // flushDue flushes the shards that are due, all but those whose blocks are being changed: they
 // are due until they can be flushed, and keep no other waiting.
 func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
-	now, full, crowded := db.opts.Clock.Now(), db.fullest(), db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
+	now, full, crowded := db.opts.Clock.Now(), shardsOverHeadBytes(db.shards(), db.opts.HeadBytes, db.opts.MemoryShort), db.limiter.ExcessSampleBytes() > db.opts.HeadBytes
 	for i, s := range db.shards()[:len(flushed)] {
 		deleted, purged := s.Unflushed()
 		freesSpace := purged || deleted && db.disk.ReadOnly()
@@ -84,12 +84,11 @@ func (db *DB) flushDue(ctx context.Context, flushed []time.Time) error {
 	return nil
 }
 
-// fullest returns the shards that must be flushed for no more to stay in memory than is to. These
-// come to take turns, so that blocks are nearly twice as large as if all were flushed together.
-// Shards that are busy are among them if any is, and don't count.
-func (db *DB) fullest() (full []int) {
+// shardsOverHeadBytes returns the largest shards that must be flushed to bring the head below the limit. Shards
+// therefore take turns, and blocks are nearly twice as large as if all were flushed together. Busy shards do not
+// count against the limit, but are included if any shard is.
+func shardsOverHeadBytes(shards []*shard.Shard, limit int64, memoryShort func() bool) (full []int) {
 	var busy []int
-	shards := db.shards()
 	bytes, all := make([]int64, len(shards)), int64(0)
 	for i, s := range shards {
 		if s.Busy() {
@@ -99,14 +98,13 @@ func (db *DB) fullest() (full []int) {
 			all += bytes[i]
 		}
 	}
-	most := db.opts.HeadBytes
-	if all > most/4 && db.opts.MemoryShort != nil && db.opts.MemoryShort() {
-		most = 0
+	if all > limit/4 && memoryShort != nil && memoryShort() {
+		limit = 0
 	}
-	if all > most {
+	if all > limit {
 		full = busy
 	}
-	for all > most {
+	for all > limit {
 		i := slices.Index(bytes, slices.Max(bytes))
 		full, all, bytes[i] = append(full, i), all-bytes[i], 0
 	}

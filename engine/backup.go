@@ -78,17 +78,17 @@ func (db *DB) Backup(ctx context.Context, name string, o *BackupOptions) (_ *Bac
 	if db.life.Err() != nil {
 		return nil, model.ErrClosed
 	}
-	lock, err := db.lockBackups(o.Dir)
+	final := path.Join(o.Dir, name)
+	b := &backup{db: db, o: o, dir: final + unfinishedSuffix(db.BackupStore(o)), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
+		HashVersion: datadir.HashVersion(db.set.PairLabel)}}
+	lock, err := b.lockDir()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	final := path.Join(o.Dir, name)
-	if err := db.removeUnfinished(o, final); err != nil {
+	if err := b.removeUnfinished(final); err != nil {
 		return nil, err
 	}
-	b := &backup{db: db, o: o, dir: final + db.unfinishedSuffix(o), info: Backup{Name: name, Store: db.BackupStore(o), Made: db.opts.Clock.Now().UTC(),
-		HashVersion: datadir.HashVersion(db.set.PairLabel)}}
 	defer func() {
 		if err != nil {
 			db.opts.Logger.Error("backup failed", "name", name, "err", err)

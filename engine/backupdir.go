@@ -17,8 +17,9 @@ import (
 // a cluster may share the directory, and must not remove each other's unfinished backups.
 const backupsLock = ".LOCK" // not a valid backup name
 
-// lockBackups creates the backup directory and locks it.
-func (db *DB) lockBackups(dir string) (io.Closer, error) {
+// lockDir creates the backup directory and locks it.
+func (b *backup) lockDir() (io.Closer, error) {
+	db, dir := b.db, b.o.Dir
 	if err := db.claim.VerifyBackupDir(dir); err != nil {
 		return nil, err
 	}
@@ -41,9 +42,7 @@ func (db *DB) BackupStore(o *BackupOptions) string { return cmp.Or(o.Store, db.c
 
 // unfinishedSuffix ends the name of a backup that is being written or removed. It contains the
 // store's ID, so that ownership is established together with the directory.
-func (db *DB) unfinishedSuffix(o *BackupOptions) string {
-	return "." + db.BackupStore(o) + vfs.TempSuffix
-}
+func unfinishedSuffix(store string) string { return "." + store + vfs.TempSuffix }
 
 // OwnsBackup reports whether b was made by this store or by the cluster that o.Store identifies.
 func (db *DB) OwnsBackup(b *Backup, o *BackupOptions) bool {
@@ -65,7 +64,7 @@ func (db *DB) RemoveBackup(name string, o *BackupOptions) error {
 	if !db.OwnsBackup(b, o) || !datadir.IsBackup(fsys, dir) {
 		return fmt.Errorf("%w: %s was not made by this store, or is used as a data directory", ErrWrongDirectory, dir)
 	}
-	unfinished := dir + db.unfinishedSuffix(o)
+	unfinished := dir + unfinishedSuffix(db.BackupStore(o))
 	if err := fsys.Rename(dir, unfinished); err != nil {
 		return err
 	}
@@ -76,8 +75,8 @@ func (db *DB) RemoveBackup(name string, o *BackupOptions) error {
 }
 
 // removeUnfinished removes this store's unfinished backups. It fails if the name final is taken.
-func (db *DB) removeUnfinished(o *BackupOptions, final string) error {
-	fsys := db.opts.FS
+func (b *backup) removeUnfinished(final string) error {
+	db, o, fsys := b.db, b.o, b.db.opts.FS
 	if _, err := fsys.Stat(final); err == nil {
 		return fmt.Errorf("%w: %s", ErrBackupExists, path.Base(final))
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -88,7 +87,7 @@ func (db *DB) removeUnfinished(o *BackupOptions, final string) error {
 		return err
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, db.unfinishedSuffix(o)) {
+		if !strings.HasSuffix(name, unfinishedSuffix(db.BackupStore(o))) {
 			continue
 		}
 		db.opts.Logger.Info("removing an unfinished backup", "name", name)

@@ -34,7 +34,7 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 		return nil, 0, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	if err := db.replayInto(ctx, s, last); err != nil {
+	if err := replayInto(ctx, db.log, s, last); err != nil {
 		return nil, 0, err
 	}
 	if index, err = s.Flush(ctx); err != nil {
@@ -59,13 +59,13 @@ func (b *backup) copyWithWAL(ctx context.Context, i int, offer *shard.Offer, las
 // replayInto applies WAL entries up to the index last to a copy of a shard. The live shard must have
 // applied them, so an entry that is not a shard payload belongs to the Committer. A split flushes the shard,
 // so a split entry after the manifest is a repetition without effect.
-func (db *DB) replayInto(ctx context.Context, s *shard.Shard, last uint64) error {
+func replayInto(ctx context.Context, log *wal.Log, s *shard.Shard, last uint64) error {
 	header := shard.PayloadHeader(nil)
 	for index := s.Applied() + 1; index <= last; index++ {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		e, err := db.log.Get(wal.StreamID(s.ID()), index)
+		e, err := log.Get(wal.StreamID(s.ID()), index)
 		if errors.Is(err, wal.ErrNotFound) {
 			return fmt.Errorf("%w: the WAL changed during the backup; try again: %w", model.ErrUnavailable, err)
 		}

@@ -61,7 +61,7 @@ func (db *DB) Capacity() *Capacity {
 	}
 	delete(byLabel, labels.MetricName)
 	c.ByLabel = limiter.Largest(byLabel, topCount)
-	growth := db.growth()
+	growth := dailyGrowth(db.shards(), db.opts.Clock.Now())
 	for t := range c.Tiers {
 		c.Tiers[t] = TierCapacity{Tier: shard.Tier(t).String(), Bytes: st.BlockBytes[t], IndexBytes: st.IndexBytes[t], RollupBytes: st.RollupBytes[t],
 			Samples: st.BlockSamples[t], BytesPerSample: ratio(st.BlockBytes[t], st.BlockSamples[t]), DaysUntilFull: db.daysUntilFull(t, growth, &st)}
@@ -79,12 +79,11 @@ func ratio(a, b int64) float64 {
 
 func days(d time.Duration) float64 { return d.Hours() / 24 }
 
-// growth returns how many bytes of blocks a day of the last week has, of shards that have an hour of it.
-// Unlike the free bytes of a disk that is known at a start, and does not swing with the log.
-func (db *DB) growth() (bytes float64) {
-	now := db.opts.Clock.Now()
+// dailyGrowth returns the size of the blocks per day of the last week, for the shards that have at least an hour
+// of it. Unlike the change in free disk space, it is known at startup and does not vary with the WAL.
+func dailyGrowth(shards []*shard.Shard, now time.Time) (bytes float64) {
 	since := now.Add(-7 * 24 * time.Hour).UnixMilli()
-	for _, s := range db.shards() {
+	for _, s := range shards {
 		first, last, sum := now.UnixMilli(), since, 0.0
 		for _, b := range s.Manifest().Blocks {
 			if from, to := max(b.MinT, since), min(b.MaxT, now.UnixMilli()); from <= to {

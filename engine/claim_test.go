@@ -409,10 +409,10 @@ func TestBackupsKeepForeignFiles(t *testing.T) {
 	_, err := theirs.Backup(t.Context(), "theirs", o)
 	must(t, err)
 	putFile(t, fsys, dir+"/backups/dump.tmp/table", "another program's")
-	putFile(t, fsys, dir+"/backups/next"+theirs.unfinishedSuffix(o)+"/META", "another store's")
+	putFile(t, fsys, dir+"/backups/next"+unfinishedSuffix(theirs.BackupStore(o))+"/META", "another store's")
 	putFile(t, fsys, dir+"/elsewhere/file", "linked")
 	before := readTree(t, fsys, dir+"/backups")
-	must(t, os.Symlink("../elsewhere", dir+"/backups/link"+ours.unfinishedSuffix(o)))
+	must(t, os.Symlink("../elsewhere", dir+"/backups/link"+unfinishedSuffix(ours.BackupStore(o))))
 	_, err = ours.Backup(t.Context(), "ours", o)
 	must(t, err, os.Symlink("../../elsewhere", dir+"/backups/ours/link"), ours.RemoveBackup("ours", o))
 	if err := ours.RemoveBackup("theirs", o); !errors.Is(err, ErrWrongDirectory) {

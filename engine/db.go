@@ -126,12 +126,12 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	if db.claim, err = datadir.Acquire(dir, db.opts.dirs(), false, "is another strandline running on it?"); err != nil {
 		return nil, err
 	}
-	db.bucket = db.newBucket()
+	db.bucket = db.opts.newBucket(dir)
 	if err := db.openFiles(); err != nil {
 		return nil, db.remedy(err)
 	}
 	db.SetSeriesLimits(db.opts.SeriesLimits)
-	db.appenders.New = func() any { return db.newAppender() }
+	db.appenders.New = func() any { return newAppender(db.set) }
 	if err := db.registerMetrics(); err != nil {
 		return nil, err
 	}
@@ -316,7 +316,7 @@ func (db *DB) openShards() error {
 	db.set.Publish(make([]*shard.Shard, db.set.Stored))
 	errs := make([]error, len(db.shards()))
 	for i := range db.shards() {
-		if db.shards()[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.refillable(errs[i]) {
+		if db.shards()[i], errs[i] = shard.Prepare(db.shardOptions(i)); errs[i] != nil && !db.canRefetch(errs[i]) {
 			return errs[i]
 		}
 	}
@@ -345,7 +345,7 @@ func (db *DB) loadShards(errs []error) error {
 	_ = g.Wait() // none returns an error
 	for i, err := range errs {
 		if err != nil {
-			if db.shards()[i], err = db.openAnew(i, err); err != nil {
+			if db.shards()[i], err = db.openEmpty(i, err); err != nil {
 				return err
 			}
 		}
@@ -355,18 +355,18 @@ func (db *DB) loadShards(errs []error) error {
 	return nil
 }
 
-// refillable tells whether other replicas can make good for why a shard can't be opened.
-func (db *DB) refillable(err error) bool {
+// canRefetch reports whether a shard that failed to open with err can be restored from another replica.
+func (db *DB) canRefetch(err error) bool {
 	var damage *model.CorruptionError
 	return db.opts.Replicate != nil && errors.As(err, &damage) && !errors.Is(err, model.ErrVersion)
 }
 
-// openAnew opens a shard that could not be opened, with nothing in it if others can fill it.
-func (db *DB) openAnew(i int, why error) (*shard.Shard, error) {
-	if !db.refillable(why) {
-		return nil, why
+// openEmpty quarantines a shard that failed to open and opens it empty, if another replica can restore it.
+func (db *DB) openEmpty(i int, cause error) (*shard.Shard, error) {
+	if !db.canRefetch(cause) {
+		return nil, cause
 	}
-	db.opts.Logger.Error("failed to open a shard; starting it empty so that it can be restored from another replica", "shard", i, "err", why)
+	db.opts.Logger.Error("failed to open a shard; starting it empty so that it can be restored from another replica", "shard", i, "err", cause)
 	o := db.shardOptions(i)
 	if err := shard.Quarantine(o); err != nil {
 		return nil, err
@@ -374,7 +374,7 @@ func (db *DB) openAnew(i int, why error) (*shard.Shard, error) {
 	return shard.Open(o)
 }
 
-// urgentlyWritable is writable for what may use half of the disk's reserve.
+// urgentlyWritable is like writable, for writes that may use half of Options.MinFreeBytes.
 func (db *DB) urgentlyWritable() error {
 	if err := db.writable(); db.disk.Critical() || !errors.Is(err, model.ErrReadOnly) {
 		return err
@@ -382,7 +382,7 @@ func (db *DB) urgentlyWritable() error {
 	return nil
 }
 
-// writable returns why nothing can be written now, or nil.
+// writable returns the reason why writes are rejected, or nil.
 func (db *DB) writable() error {
 	if f := db.failure.Load(); f != nil {
 		return *f
@@ -402,7 +402,7 @@ func (db *DB) claimSpace(bytes int64) error {
 	return db.disk.Claim(bytes)
 }
 
-// fail stops the engine for good and tells the owner, once.
+// fail stops the engine permanently, and calls Options.OnFailure once.
 func (db *DB) fail(cause error) error {
 	if !errors.Is(cause, model.ErrFailed) {
 		cause = fmt.Errorf("%w: %w", model.ErrFailed, cause)

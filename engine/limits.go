@@ -81,12 +81,12 @@ func (db *DB) storeKnown(ctx context.Context, b *model.Batch, refused map[int]er
 		}
 		return nil
 	}
-	a, had := db.newAppender(), len(res.Rejected)
+	a, had := newAppender(db.set), len(res.Rejected)
 	for _, i := range series {
-		db.route(a, b, i)
+		a.route(b, i)
 	}
 	lim.MaxSeries = knownSeriesOnly
-	db.encode(a, b, &lim, res)
+	a.encode(b, &lim, res)
 	err := db.commitAll(ctx, a, b, &lim, res)
 	for i, r := range res.Rejected[had:] {
 		if errors.Is(r.Err, model.ErrSeriesLimit) {

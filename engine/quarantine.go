@@ -23,8 +23,8 @@ var (
 	ErrReplicated = errors.New("cannot discard a block on a cluster node; corrupt blocks are restored from another replica automatically")
 )
 
-// block finds a block by its name, which may be the path of its file.
-func (db *DB) block(name string) (*shard.Shard, string, error) {
+// findBlock finds a block by its name, which may be the path of its file.
+func findBlock(shards []*shard.Shard, name string) (*shard.Shard, string, error) {
 	dir, file := path.Split(strings.TrimSuffix(name, "/"))
 	for _, tier := range []string{"warm", "cold"} {
 		if path.Base(dir) == tier {
@@ -35,10 +35,10 @@ func (db *DB) block(name string) (*shard.Shard, string, error) {
 	if err != nil || file == "" {
 		return nil, "", fmt.Errorf("%w, not %q", ErrBlockName, name)
 	}
-	if i >= uint64(len(db.shards())) {
+	if i >= uint64(len(shards)) {
 		return nil, "", fmt.Errorf("%w: there is no shard %d", ErrBlockName, i)
 	}
-	return db.shards()[i], file, nil
+	return shards[i], file, nil
 }
 
 // Damaged returns the quarantined blocks and what can still be read from each.
@@ -56,7 +56,7 @@ func (db *DB) Damaged(ctx context.Context) ([]Remains, error) {
 
 // Remains reports what can still be read from a block. See ErrBlockName for the format of its name.
 func (db *DB) Remains(ctx context.Context, name string) (*Remains, error) {
-	s, file, err := db.block(name)
+	s, file, err := findBlock(db.shards(), name)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (db *DB) GiveUp(ctx context.Context, name string) (*Remains, error) {
 	if db.opts.Replicate != nil {
 		return nil, ErrReplicated
 	}
-	s, file, err := db.block(name)
+	s, file, err := findBlock(db.shards(), name)
 	if err != nil {
 		return nil, err
 	}

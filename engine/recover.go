@@ -85,7 +85,7 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 	}
 	err = r.persist(ctx)
 	if err == nil {
-		err = errors.Join(r.replaceDamaged(), r.db.giveUpDamaged(ctx))
+		err = errors.Join(r.replaceDamaged(), r.discardCorruptBlocks(ctx))
 	}
 	if err := errors.Join(err, r.db.set.Close()); err != nil {
 		return nil, err
@@ -483,9 +483,9 @@ func (r *recovery) replaceDamaged() error {
 	return nil
 }
 
-// giveUpDamaged gives up what can't be read of damaged blocks.
-func (db *DB) giveUpDamaged(ctx context.Context) error {
-	for _, s := range db.shards() {
+// discardCorruptBlocks replaces each corrupt block with its readable part.
+func (r *recovery) discardCorruptBlocks(ctx context.Context) error {
+	for _, s := range r.db.shards() {
 		damaged, err := s.Damaged(ctx)
 		if err != nil {
 			return err

@@ -41,9 +41,9 @@ func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Repli
 		return nil, err
 	}
 	r := newRecovery(o, dir, o.FS)
-	err = r.mend(ctx)
+	err = r.repairFiles(ctx)
 	if err == nil && !dryRun { // it writes blocks
-		err = r.db.giveUpDamaged(ctx)
+		err = r.discardCorruptBlocks(ctx)
 	}
 	if err := errors.Join(err, r.db.set.Close()); err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Repli
 
 // mend puts what can be read in the place of damaged files. It reads all blocks: once the node is
 // the first of a new cluster, no other has what is damaged.
-func (r *recovery) mend(ctx context.Context) error {
+func (r *recovery) repairFiles(ctx context.Context) error {
 	if _, err := r.loadFiles(); err != nil {
 		return err
 	}

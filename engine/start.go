@@ -97,9 +97,9 @@ func (e *early) append(ctx context.Context, b *model.Batch) (res model.AppendRes
 		len(db.meta.Changed(b.Metadata, func(int, *model.Metadata) error { return nil })) > 0 {
 		return res, errNotEarly
 	}
-	a, lim := db.newAppender(), db.limits()
+	a, lim := newAppender(db.set), db.limits()
 	lim.MinT = max(lim.MinT, e.cut)
-	db.routeAll(a, b, &res)
+	a.routeAll(b, &res)
 	for k := range a.ops {
 		if unusual := a.ops[k].Add(b, a.items[k], &lim); len(unusual)+len(res.Rejected)+len(a.ops[k].Rejected) > 0 {
 			return res, errNotEarly
@@ -120,7 +120,7 @@ func (db *DB) forwardTo(others Committer) func(context.Context, *appender, shard
 		if len(limiter.Count(&db.opts.SeriesLimits, a.items)) > 0 {
 			lim.MaxSeries = knownSeriesOnly // known ones pass; new ones can't be counted here yet
 		}
-		if size := a.seal(&lim); size == 0 || size > model.MaxBatch || others.Commit(ctx, a.commits) != nil {
+		if size := a.finish(&lim); size == 0 || size > model.MaxBatch || others.Commit(ctx, a.commits) != nil {
 			return errNotEarly
 		}
 		return nil

@@ -110,7 +110,7 @@ func (e *earlyLog) end() (written bool) {
 func (e *earlyLog) commit(_ context.Context, a *appender, lim shard.Limits) error {
 	e.gate.RLock()
 	defer e.gate.RUnlock()
-	size := a.seal(&shard.Limits{})
+	size := a.finish(&shard.Limits{})
 	if e.gate.ended || size == 0 || size+len(a.commits) > maxLogBatch {
 		return errNotEarly
 	}

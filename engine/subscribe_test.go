@@ -355,13 +355,13 @@ func TestFeedTellsOfInstall(t *testing.T) {
 // payloadOf is the log entry of one sample.
 func payloadOf(t *testing.T, f *fixture, ls labels.Labels, at int64) []byte {
 	t.Helper()
-	a := f.newAppender()
+	a := newAppender(f.set)
 	b := floats(ls, []int64{at}, []float64{1})
 	key := b.Series[0].Key
 	a.items[0] = append(a.items[0], shard.Item{Hash: model.HashKey(key), Key: key})
 	lim := f.limits()
 	var res model.AppendResult
-	f.encode(a, b, &lim, &res)
+	a.encode(b, &lim, &res)
 	return JoinPayload(nil, a.ops[0].Bytes(&lim))
 }
 
