@@ -46,49 +46,55 @@ var (
 
 // DB is an open engine. All methods are safe for concurrent use.
 type DB struct {
-	opts       Options
-	dir        string
+	opts Options
+	dir  string
+
+	// Storage.
 	claim      *datadir.Claim
+	disk       *diskspace.Monitor
 	log        *wal.Log
 	set        *shardset.Set
 	meta       *metastore.Store
-	ages       *timing.AgeClock
-	early      *early      // nil unless it was opened by Start
-	earlyLog   *earlyLog   // and is a single node
-	loaded     atomic.Bool // the shards have been loaded
-	committer  Committer
-	caps       capabilities
-	applying   sync.RWMutex // held for reading while the local log applies a batch
-	appenders  appenders
-	orders     orders
-	indexCache *block.Cache
-	bucket     *block.Bucket // nil if there is no object store
 	symbols    shard.Symbols
-	limiter    *limiter.Limiter
-	seriesErr  error // see seriesLimitError
-	feeds      *feed.Feeds
-	collector  *collector             // nil without a registerer
-	replicator *replicator.Replicator // nil without Objects.Store
-	shipper    *replicator.Shipper    // nil without continuous backup
-	tier       *tier.Tier
+	indexCache *block.Cache
+	bucket     *block.Bucket // nil without Objects.Store
+	histograms histogramFormat
+	damage     chan Damage // quarantined blocks, for a Committer that can repair them
 
+	// Writes and reads.
+	early           *early      // nil unless opened by Start
+	earlyLog        *earlyLog   // nil unless opened by Start on a standalone node
+	loaded          atomic.Bool // the shards have been loaded
+	committer       Committer
+	caps            capabilities
+	applying        sync.RWMutex // held for reading while the local log applies a batch
+	appenders       appenders
+	limiter         *limiter.Limiter
+	seriesErr       error        // see seriesLimitError
 	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
+	orders          orders
+	feeds           *feed.Feeds
 
-	damage       chan Damage // blocks in quarantine, for a committer that can repair them
-	disk         *diskspace.Monitor
-	histograms   histogramFormat
-	failure      atomic.Pointer[error]
-	splitter     *splitter.Splitter
-	flushedEarly atomic.Pointer[time.Time] // when a shard last was before its interval; nil: never
+	// Background work.
+	ages         *timing.AgeClock
 	retention    *retention.Manager
-	proposing    timing.Mutex    // held during upkeep, and to change the retention settings
-	flushing     chan struct{}   // a flush of a shard for each core at a time; a disk may hold them up for long
-	backingUp    sync.Mutex      // held by the one backup
-	life         context.Context // until Close
-	stop         context.CancelFunc
-	wg           sync.WaitGroup
-	closed       sync.Once
-	closeErr     error
+	proposing    timing.Mutex              // serializes the changes of retention, and the operations that result
+	flushing     chan struct{}             // limits concurrent flushes to one per core
+	flushedEarly atomic.Pointer[time.Time] // when a shard was last flushed before its interval; nil: never
+	splitter     *splitter.Splitter
+	replicator   *replicator.Replicator // nil without Objects.Store
+	shipper      *replicator.Shipper    // nil without continuous backup
+	tier         *tier.Tier
+	backingUp    sync.Mutex // held during a backup
+	collector    *collector // nil without a registerer
+
+	// Lifecycle.
+	failure  atomic.Pointer[error]
+	life     context.Context // until Close
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
+	closed   sync.Once
+	closeErr error
 }
 
 // Open opens the data directory dir, which it creates if necessary, and replays the WAL. It locks

@@ -24,15 +24,15 @@
 //  1. Series numbers are never reused. If an operation refers to a number that no longer exists,
 //     that series is rejected and resent with its labels.
 //  2. The limit on all series is part of the operation. Limits per metric and per selector require
-//     the counts of all shards, so they are checked before the commit (limits.go).
+//     the counts of all shards, so they are checked before the commit (internal/limiter).
 //  3. Timestamp bounds are checked before a batch is encoded. The retention cutoff is checked when
 //     it is applied.
 //
 // # Splits
 //
-// Split adds shards while the engine runs (split.go, and shard/SPLIT.md for the protocol). Code must
-// therefore take the list of shards once per operation, and must not assume that it is still complete
-// afterwards (layout.go, readall.go).
+// Split adds shards while the engine runs (internal/splitter, and shard/SPLIT.md for the protocol). Code
+// must therefore take the list of shards once per operation, and must not assume that it is still complete
+// afterwards (internal/shardset, readall.go).
 //
 // # HA deduplication
 //
@@ -42,29 +42,33 @@
 // # Retention
 //
 // One recorded policy decides what is deleted and which writes are too old. It is replicated and backed up
-// like any record (policyrecord.go). A setting that is not set keeps the recorded value. A change that only
-// keeps more needs one node, and any other needs every member and possibly a grace period (policy.go,
-// notice.go). The leader of each shard turns the policy into log entries (retention.go), and logs and counts
-// what they delete (deletions.go).
+// like any record. A setting that is not set keeps the recorded value. A change that only keeps more needs one
+// node, and any other needs every member and possibly a grace period. The leader of each shard turns the policy
+// into log entries, and logs and counts the deleted samples (internal/retention).
 //
 // # Directories and disk space
 //
 // Open verifies and locks the data and tier directories before it changes any file, so that it never
 // deletes another store's blocks (internal/datadir, and FORMAT.md for the owner file). Below
 // Options.MinFreeBytes the engine rejects writes, but deletes, retention and backups continue to work
-// (space.go).
+// (internal/diskspace).
 //
 // # Continuous backup
 //
 // With Options.Objects, committed log entries and new blocks are uploaded in the background
 // (internal/replicator), and RestoreFromObjects creates a data directory from them (internal/restore).
-// objects.go has the API, and host.go implements the interfaces that the internal packages require.
+// objects.go has the API.
 //
 // # Object-store tier
 //
 // With Options.Objects.TierAfter, the leader of each shard uploads its old cold windows, and every
 // replica replaces them with an index (internal/tier, and shard/TIER.md for the protocol). This runs
 // in its own goroutine, and its errors never stop the engine.
+//
+// # Internal packages
+//
+// No internal package refers to the DB. Each declares the interfaces that it requires, and host.go implements
+// them. Metric metadata and records are stored by internal/metastore.
 //
 // # Failure and concurrency
 //

@@ -18,27 +18,15 @@ type host struct{ *Replicas }
 
 func newHost(db *DB) host { return host{&Replicas{db}} }
 
-func (h host) All() []*shard.Shard                    { return h.db.shards() }
-func (h host) Flush(ctx context.Context, i int) error { return h.db.flushShard(ctx, i) }
-func (h host) Record(key string) model.Record         { return h.db.meta.Record(key) }
-func (h host) DirID() string                          { return h.db.claim.StoreID() }
-func (h host) Member() replicator.Member              { return h.db.caps.member }
-func (h host) Confirmer() tier.Confirmer              { return h.db.caps.tier }
-func (h host) Holds(i int) bool                       { return h.db.holds(i) }
-func (h host) Failed() bool                           { return h.db.failure.Load() != nil }
-func (h host) Leads(i int) bool                       { return h.db.committer.Leads(i) }
+// For several packages.
 
+func (h host) All() []*shard.Shard                             { return h.db.shards() }
+func (h host) Holds(i int) bool                                { return h.db.holds(i) }
+func (h host) Flush(ctx context.Context, i int) error          { return h.db.flushShard(ctx, i) }
+func (h host) Record(key string) model.Record                  { return h.db.meta.Record(key) }
+func (h host) Failed() bool                                    { return h.db.failure.Load() != nil }
+func (h host) Leads(i int) bool                                { return h.db.committer.Leads(i) }
 func (h host) Time(ctx context.Context, t time.Time) time.Time { return h.db.committer.Time(ctx, t) }
-
-func (h host) PauseWrites() (resume func()) {
-	h.db.applying.Lock()
-	return h.db.applying.Unlock
-}
-
-func (h host) Snapshot() ([]model.Metadata, []model.Record, uint64) {
-	image := h.MetaImage()
-	return image.Metadata, image.Records, image.Rev
-}
 
 func (h host) Change(ctx context.Context, c *model.RecordChange) error {
 	return h.db.ChangeRecords(ctx, c)
@@ -51,24 +39,46 @@ func (h host) ChangeUrgently(ctx context.Context, c *model.RecordChange) error {
 	return h.db.committer.ChangeRecords(ctx, c)
 }
 
-func (h host) RequireTierLevel(ctx context.Context) error {
-	return h.db.requireLevel(ctx, LevelObjects)
+// For package shardset.
+
+func (h host) ClaimSpace() error      { return h.db.claimSpace(0) }
+func (h host) Stop(cause error) error { return h.db.fail(cause) }
+
+func (h host) AddShard(i int, publish func(*shard.Shard)) error {
+	s, err := shard.Open(h.db.shardOptions(i))
+	if err == nil {
+		h.db.limiter.AddShard(s, func() { publish(s) })
+	}
+	return err
 }
 
-func (h host) Commit(ctx context.Context, i int, encoded [][]byte) error {
-	if err := h.db.claimSpace(0); err != nil {
+// For package splitter.
+
+func (h host) CanSplit() bool {
+	return h.db.caps.splitter != nil && !(h.db.opts.Passive && h.db.opts.Replicate != nil)
+}
+
+// ProposeSplit flushes the shard first, because writes wait while the split flushes the rest.
+func (h host) ProposeSplit(ctx context.Context, i int, after model.Layout) error {
+	if err := h.db.writable(); err != nil {
 		return err
 	}
-	var ops []Op
-	for _, b := range encoded {
-		ops = append(ops, Op{Shard: i, Bytes: b})
+	if err := h.db.flushShard(ctx, i); err != nil {
+		return err
 	}
-	return h.db.committer.Commit(ctx, ops)
+	return h.db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, h.PairLabel()))
 }
 
-func (h host) DedupLabel() string         { return h.db.set.DedupLabel() }
-func (h host) SetAge(a *timing.Age) error { return h.db.meta.SetAge(a) }
-func (h host) Peers() retention.Peers     { return h.db.caps.peers }
+func (h host) DeleteRecord(ctx context.Context, key string) error {
+	return h.db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: key, Delete: true}}})
+}
+
+// For package retention.
+
+func (h host) DedupLabel() string                          { return h.db.set.DedupLabel() }
+func (h host) SetAge(a *timing.Age) error                  { return h.db.meta.SetAge(a) }
+func (h host) Peers() retention.Peers                      { return h.db.caps.peers }
+func (h host) RequireRulesLevel(ctx context.Context) error { return h.db.requireLevel(ctx, LevelRules) }
 
 func (h host) LocalReader(from, to int) model.Reader {
 	return &part{db: h.db, shards: h.db.shards()[from:to]}
@@ -77,8 +87,6 @@ func (h host) LocalReader(from, to int) model.Reader {
 func (h host) RequireLowerCutLevel(ctx context.Context) error {
 	return h.db.requireLevel(ctx, LevelLowerCut)
 }
-
-func (h host) RequireRulesLevel(ctx context.Context) error { return h.db.requireLevel(ctx, LevelRules) }
 
 func (h host) KeepsLateSamples(ctx context.Context) bool {
 	return h.Level() >= LevelSummaries && h.db.KeepLateSamples(ctx) == nil
@@ -91,15 +99,19 @@ func (h host) BackupKeepUnknown() (unknown bool) {
 	return unknown
 }
 
-func (h host) ClaimSpace() error      { return h.db.claimSpace(0) }
-func (h host) Stop(cause error) error { return h.db.fail(cause) }
+// For package replicator.
 
-func (h host) AddShard(i int, publish func(*shard.Shard)) error {
-	s, err := shard.Open(h.db.shardOptions(i))
-	if err == nil {
-		h.db.limiter.AddShard(s, func() { publish(s) })
-	}
-	return err
+func (h host) DirID() string             { return h.db.claim.StoreID() }
+func (h host) Member() replicator.Member { return h.db.caps.member }
+
+func (h host) PauseWrites() (resume func()) {
+	h.db.applying.Lock()
+	return h.db.applying.Unlock
+}
+
+func (h host) Snapshot() ([]model.Metadata, []model.Record, uint64) {
+	image := h.MetaImage()
+	return image.Metadata, image.Records, image.Rev
 }
 
 func (h host) Staleness(i int) time.Duration {
@@ -130,38 +142,21 @@ func (h host) failpoint(name string) {
 	}
 }
 
-// prepareObjects must be called after the WAL is opened and before anything is appended to it.
-func (db *DB) prepareObjects() {
-	o, h := &db.opts, newHost(db)
-	env := &tier.Env{Bucket: db.bucket, Name: o.Objects.Name, TierAfter: o.Objects.TierAfter, Passive: o.Passive,
-		Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Shards: h, Committer: h}
-	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
-		db.replicator = replicator.New(&replicator.Env{Store: o.Objects.Store, Name: o.Objects.Name, BackupKeep: o.Objects.BackupKeep,
-			Replicated: o.Replicate != nil, FS: o.FS, Dir: db.dir, Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Failpoint: h.failpoint,
-			MemoryBytes: o.Objects.BackupMemoryBytes, Shards: h, Records: h, Node: h, WAL: db.log}, o.Passive)
-		env.Owner = db.replicator.Owner
-		if db.shipper = db.replicator.Shipper; db.shipper != nil {
-			db.meta.Observe = db.shipper.NoteMeta
-		}
-	}
-	db.tier = tier.New(env)
+// For package tier.
+
+func (h host) Confirmer() tier.Confirmer { return h.db.caps.tier }
+
+func (h host) RequireTierLevel(ctx context.Context) error {
+	return h.db.requireLevel(ctx, LevelObjects)
 }
 
-func (h host) CanSplit() bool {
-	return h.db.caps.splitter != nil && !(h.db.opts.Passive && h.db.opts.Replicate != nil)
-}
-
-// ProposeSplit flushes the shard first, because writes wait while the split flushes the rest.
-func (h host) ProposeSplit(ctx context.Context, i int, after model.Layout) error {
-	if err := h.db.writable(); err != nil {
+func (h host) Commit(ctx context.Context, i int, encoded [][]byte) error {
+	if err := h.db.claimSpace(0); err != nil {
 		return err
 	}
-	if err := h.db.flushShard(ctx, i); err != nil {
-		return err
+	var ops []Op
+	for _, b := range encoded {
+		ops = append(ops, Op{Shard: i, Bytes: b})
 	}
-	return h.db.caps.splitter.Split(ctx, i, shard.SplitPayload(after, h.PairLabel()))
-}
-
-func (h host) DeleteRecord(ctx context.Context, key string) error {
-	return h.db.committer.ChangeRecords(ctx, &model.RecordChange{Changes: []model.Change{{Key: key, Delete: true}}})
+	return h.db.committer.Commit(ctx, ops)
 }

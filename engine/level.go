@@ -21,7 +21,7 @@ const (
 	LevelSplits     = 6 // shards may be split
 	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
 
-	LevelNewest = LevelSummaries // highest level that this binary supports; also in package datadir
+	LevelNewest = LevelSummaries // highest level that this binary supports; equals datadir.LevelNewest
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
@@ -33,7 +33,7 @@ type Leveler interface {
 	RequireLevel(ctx context.Context, level int) error
 }
 
-// requireLevel is to come before the first proposal of what has a level.
+// requireLevel must succeed before an operation of a feature level is proposed.
 func (db *DB) requireLevel(ctx context.Context, level int) error {
 	if db.caps.leveler == nil {
 		return fmt.Errorf("%w: cannot determine whether all replicas support log entries of feature level %d", model.ErrUnavailable, level)
@@ -41,7 +41,7 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 	return db.caps.leveler.RequireLevel(ctx, level)
 }
 
-// RequireLevel implements Leveler: the only reader is who opens the folder next.
+// RequireLevel implements Leveler. The only other reader is the next process that opens the directory.
 func (l *localLog) RequireLevel(_ context.Context, level int) error {
 	return l.db.set.RaiseLevel(level)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/engine/internal/replicator"
+	"github.com/strandline-db/strandline/engine/internal/tier"
 	"github.com/strandline-db/strandline/shard"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
@@ -227,4 +228,21 @@ func (c *collector) collectObjectStatus(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.of(st))
 		}
 	}
+}
+
+// prepareObjects must be called after the WAL is opened and before anything is appended to it.
+func (db *DB) prepareObjects() {
+	o, h := &db.opts, newHost(db)
+	env := &tier.Env{Bucket: db.bucket, Name: o.Objects.Name, TierAfter: o.Objects.TierAfter, Passive: o.Passive,
+		Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Shards: h, Committer: h}
+	if o.Objects.Store != nil && db.meta != nil { // Check opens the WAL without the metadata.
+		db.replicator = replicator.New(&replicator.Env{Store: o.Objects.Store, Name: o.Objects.Name, BackupKeep: o.Objects.BackupKeep,
+			Replicated: o.Replicate != nil, FS: o.FS, Dir: db.dir, Clock: o.Clock, Ages: db.ages, Logger: o.Logger, Failpoint: h.failpoint,
+			MemoryBytes: o.Objects.BackupMemoryBytes, Shards: h, Records: h, Node: h, WAL: db.log}, o.Passive)
+		env.Owner = db.replicator.Owner
+		if db.shipper = db.replicator.Shipper; db.shipper != nil {
+			db.meta.Observe = db.shipper.NoteMeta
+		}
+	}
+	db.tier = tier.New(env)
 }

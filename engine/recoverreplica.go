@@ -54,8 +54,8 @@ func RecoverReplica(ctx context.Context, dir string, o Options, then func(*Repli
 	return r.found, errors.Join(o.FS.Remove(path.Join(dir, recoveringName)), o.FS.SyncDir(dir))
 }
 
-// mend puts what can be read in the place of damaged files. It reads all blocks: once the node is
-// the first of a new cluster, no other has what is damaged.
+// repairFiles replaces corrupt files with their readable parts. It verifies all blocks, because the node is
+// about to bootstrap a new cluster, in which no other replica could repair them.
 func (r *recovery) repairFiles(ctx context.Context) error {
 	if _, err := r.loadFiles(); err != nil {
 		return err
@@ -71,7 +71,7 @@ func (r *recovery) repairFiles(ctx context.Context) error {
 	return r.replaceDamaged()
 }
 
-// openReplica opens a mended folder for then.
+// openReplica opens a repaired data directory and calls then.
 func openReplica(dir string, o Options, then func(*Replicas) error) (err error) {
 	o.Replicate = func(r *Replicas) (Committer, error) {
 		if err := then(r); err != nil {

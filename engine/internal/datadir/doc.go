@@ -5,6 +5,6 @@
 // contents (tiers.go). [Format] is the file that assigns series to shards. files.go has the file names, and
 // prepares the target of a restore.
 //
-// The package uses only the file system and the logger that it is given. Of the methods of a Claim, only
-// StoreID and VerifyBackupDir are safe for concurrent use.
+// The package uses only the file system and the logger that it is given. Claim.StoreID and
+// Claim.VerifyBackupDir are safe for concurrent use, but the other methods are not.
 package datadir
