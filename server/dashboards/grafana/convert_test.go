@@ -1,6 +1,7 @@
 package grafana
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,7 +15,10 @@ import (
 	"github.com/strandline-db/strandline/server/dashboards"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the results under testdata anew")
+var (
+	rewrite        = flag.Bool("rewrite", false, "rewrite the golden files in testdata")
+	dashboardFiles = flag.String("dashboards", "", "pattern of Grafana dashboard files for TestTypicalDashboards and TestShape")
+)
 
 // written returns what came out of a conversion as a file, with the notes as comments.
 func written(t *testing.T, out *dashboards.Imported) string {
@@ -63,15 +67,12 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestWidelyUsed reads dashboards that are used widely, if they lie beside the project: each panel is
-// taken over, and each query can be asked.
-func TestWidelyUsed(t *testing.T) {
-	files, err := filepath.Glob("../../../../shared/data/grafana/*.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(files) == 0 {
-		t.Skip("there are no dashboards of others beside the project")
+// TestTypicalDashboards imports dashboards with the features that monitoring mixins and community
+// dashboards use. Every panel must be converted, and every query must be valid.
+func TestTypicalDashboards(t *testing.T) {
+	files, err := filepath.Glob(cmp.Or(*dashboardFiles, "testdata/typical/*.json"))
+	if err != nil || len(files) == 0 {
+		t.Fatal(files, err)
 	}
 	p := parser.NewParser(parser.Options{})
 	for _, file := range files {

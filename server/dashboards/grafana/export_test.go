@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/server/dashboards"
 )
@@ -238,28 +240,37 @@ func shapes(all map[string]bool, path string, v any) {
 	}
 }
 
-// TestShape: each value that is written is of the kind that it has in dashboards of others, if they lie
-// beside the project. What those do not use stands in testdata.
-func TestShape(t *testing.T) {
-	files, err := filepath.Glob("../../../../shared/data/grafana/*.json")
-	if err != nil {
-		t.Fatal(err)
+// knownShapes returns the paths and JSON types that occur in Node Exporter Full and the dashboards of
+// kube-prometheus. To update the list, run TestShape with -rewrite and -dashboards.
+func knownShapes(t *testing.T) map[string]bool {
+	const list = "testdata/known-shapes.txt"
+	known := map[string]bool{}
+	if *dashboardFiles == "" {
+		data, err := os.ReadFile(list)
+		require.NoError(t, err)
+		for shape := range strings.Lines(string(data)) {
+			known[strings.TrimSuffix(shape, "\n")] = true
+		}
+		return known
 	}
-	if len(files) == 0 {
-		t.Skip("there are no dashboards of others beside the project")
-	}
-	theirs, ours := map[string]bool{}, map[string]bool{}
+	files, err := filepath.Glob(*dashboardFiles)
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 	for _, file := range files {
 		data, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var d object
-		if err := json.Unmarshal(data, &d); err != nil {
-			t.Fatal(err)
-		}
-		shapes(theirs, "", d)
+		require.NoError(t, json.Unmarshal(data, &d))
+		shapes(known, "", d)
 	}
+	golden(t, list, strings.Join(slices.Sorted(maps.Keys(known)), "\n")+"\n")
+	return known
+}
+
+// TestShape: each exported value has the JSON type that it has in dashboards that Grafana wrote. The golden
+// file lists the values that those dashboards do not use.
+func TestShape(t *testing.T) {
+	theirs, ours := knownShapes(t), map[string]bool{}
 	for seed := range uint64(30) {
 		data, _, err := Export("id", generator{rand.New(rand.NewPCG(seed, 1))}.dashboard())
 		if err != nil {
