@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/testport"
 	"github.com/strandline-db/strandline/server/config"
 )
 
@@ -81,7 +81,7 @@ func startFixture(t *testing.T, extra ...string) *fixture {
 
 // startClusterFixture starts a cluster of three nodes, of which the first is the fixture.
 func startClusterFixture(t *testing.T) *fixture {
-	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", freeAddr(t), freeAddr(t), freeAddr(t))
+	peers := fmt.Sprintf("n1=%s,n2=%s,n3=%s", testport.Addr(t), testport.Addr(t), testport.Addr(t))
 	for _, name := range []string{"n2", "n3"} {
 		c := testConfig(t, t.TempDir(), "cluster-node", name, "cluster-peers", peers, "replica-label", "replica")
 		t.Cleanup(background(func(ctx context.Context) {
@@ -91,13 +91,6 @@ func startClusterFixture(t *testing.T) *fixture {
 		}))
 	}
 	return startFixture(t, "cluster-node", "n1", "cluster-peers", peers)
-}
-
-func freeAddr(t *testing.T) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 // open sends a request as an administrator. The caller must close the response body.
