@@ -64,7 +64,7 @@ func TestPageBelowAPath(t *testing.T) {
 			Secure, HTTPOnly     bool
 		}
 	}
-	if err := json.Unmarshal(p.call("Storage.getCookies", nil), &got); err != nil || len(got.Cookies) != 2 {
+	if err := json.Unmarshal(p.cookies(), &got); err != nil || len(got.Cookies) != 2 {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	for _, c := range got.Cookies {

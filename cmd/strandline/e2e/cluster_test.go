@@ -24,6 +24,8 @@ type trio struct {
 	nodes    [3]*strandline
 	more     func(name string) []string // arguments
 	counts   map[string]int             // of faults
+
+	inProcess bool // see newTrioInProcess
 }
 
 // newTrio starts a cluster; linearizable reads are the default, so that a check sees
@@ -96,10 +98,13 @@ func servers() map[string]func(*testing.T, string, ...string) *strandline {
 func (c *trio) launch(t *testing.T, i int) {
 	t.Helper()
 	name := fmt.Sprintf("n%d", i+1)
-	args := append([]string{"serve", "--data", filepath.Join(c.dir, name), "--listen", c.addrs[i], "--retention=0", "--self-scrape-interval=0",
-		"--cluster-node", name, "--cluster-peers", c.peers, "--consistency", "linearizable"}, tinyFlush()...)
+	args := append(serveArgs(c.addrs[i], filepath.Join(c.dir, name), "--cluster-node", name, "--cluster-peers", c.peers, "--consistency", "linearizable"), tinyFlush()...)
 	if c.more != nil {
 		args = append(args, c.more(name)...)
+	}
+	if c.inProcess {
+		c.nodes[i] = &strandline{child: startInProcess(t, args), base: "http://" + c.addrs[i]}
+		return
 	}
 	args = append(append(slices.Clone(c.command[i]), cmp.Or(c.programs[i], program)), args...)
 	c.nodes[i] = &strandline{child: start(t, args[0], args[1:]...), base: "http://" + c.addrs[i]}
@@ -238,7 +243,7 @@ func writeFor(t *testing.T, base string, body []byte) (token string) {
 // TestReadYourWrites: the token of a write makes it visible at another node at once.
 func TestReadYourWrites(t *testing.T) {
 	t.Parallel()
-	c, l := newTrio(t, nil), newLedger()
+	c, l := newTrioInProcess(t, nil), newLedger()
 	now := time.Now().UnixMilli()
 	for i := range 30 {
 		body, done := l.request(0, 1, now+int64(i))

@@ -61,9 +61,8 @@ func TestPageShowsBackupStatus(t *testing.T) {
 // TestReleasedClusterWithBackup backs up a cluster that has a node of the released version, and then rolls
 // an uploading node back to that version.
 func TestReleasedClusterWithBackup(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	url := "file://" + t.TempDir()
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
 	c.more = func(name string) []string {

@@ -25,7 +25,7 @@ var (
 	soakSize = flag.Int("rounds", 0, "how many rounds of faults a soak does; 0: as many as each test has")
 )
 
-// rounds is the number of faults: fast in make test, or of a soak.
+// rounds is the number of faults: fast by default, or long in a soak.
 func rounds(fast, long int) int {
 	switch {
 	case !*soak:

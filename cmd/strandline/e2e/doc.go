@@ -1,6 +1,10 @@
 // Package e2e tests the built binary using only HTTP and signals. The tests use a real Prometheus
 // as sender and reference, and cover SIGKILL under load, lost responses, malformed requests and
-// graceful shutdown.
+// graceful shutdown. Tests that use only the API run the server in the test process instead
+// (serveInProcess). Browser tests share one Chromium, in which each tab has its own cookies and storage.
+//
+// The Makefile divides the tests into groups. `make test` runs E2E_BASIC, which needs only Go, and
+// `make test-integration` runs the others.
 //
 // Each test records every acknowledged sample (series, timestamp and value bits). TestMain builds
 // the binary once with the invariants tag, unless STRANDLINE_BINARY specifies one. With -race, the

@@ -114,13 +114,10 @@ func (c *trio) writeToAny(ctx context.Context, l *ledger, writer int, ms int64, 
 
 func writeToAny(ctx context.Context, addrs []string, l *ledger, writer int, ms int64, g *gaps) int64 {
 	client := &http.Client{Timeout: clientPatience}
-	at, pause := writer%len(addrs), 5*time.Millisecond // so that waiting for a node does not use all cores
-	if *soak {
-		pause = 20 * time.Millisecond // the ledger must hold hours of writes
-	}
+	at := writer % len(addrs)
 	for ; ctx.Err() == nil; ms++ {
 		body, done := l.request(writer, faultSeries, ms)
-		for status := 0; status/100 != 2; {
+		for status, attempt := 0, 1; status/100 != 2; attempt++ {
 			var err error
 			status, _, err = post(ctx, client, "http://"+addrs[at], v1, body)
 			if ctx.Err() != nil {
@@ -128,12 +125,16 @@ func writeToAny(ctx context.Context, addrs []string, l *ledger, writer int, ms i
 			}
 			if err != nil || status/100 != 2 {
 				at = (at + 1) % len(addrs)
-				time.Sleep(pause)
+				if attempt%len(addrs) == 0 { // every server has failed, and spinning would only delay their recovery
+					time.Sleep(time.Millisecond)
+				}
 			}
 		}
 		done()
 		g.acknowledged()
-		time.Sleep(pause)
+		if *soak { // the ledger must hold hours of writes
+			time.Sleep(20 * time.Millisecond)
+		}
 	}
 	return ms
 }

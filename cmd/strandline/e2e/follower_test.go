@@ -82,7 +82,7 @@ func later(t *testing.T, token string) string {
 // node, once that has the write: a stale read there then sees it.
 func TestLiveFollowsAWrite(t *testing.T) {
 	t.Parallel()
-	c, l := newTrio(t, nil), newLedger()
+	c, l := newTrioInProcess(t, nil), newLedger()
 	now := time.Now().UnixMilli()
 	write := func(i int) (token string) {
 		t.Helper()

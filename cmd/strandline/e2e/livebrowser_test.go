@@ -9,15 +9,9 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"runtime"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/strandline-db/strandline/server/live/frame"
 )
@@ -156,37 +150,12 @@ func (b *browsed) awaitStep(t *testing.T, at time.Time) {
 	})
 }
 
-// browse starts a browser and returns the folder of its profile. It is many processes, which may
-// write there for a moment after the first of them has been killed.
-func browse(t *testing.T, chromium, url string) string {
-	profile := t.TempDir()
-	cmd := exec.Command(chromium, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--disable-breakpad", "--no-first-run",
-		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-component-extensions-with-background-pages",
-		// The popups of the address bar are web pages, which take most of the CPU time of the startup.
-		"--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
-		"--remote-debugging-port=0", "--user-data-dir="+profile, url)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	// As root the browser would raise its priority, and starve the servers of other tests. It inherits
-	// from this thread that it may not. Who can't give that right up seldom has it.
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	_ = unix.Prctl(unix.PR_CAPBSET_DROP, unix.CAP_SYS_NICE, 0, 0, 0)
-	startCommand(t, cmd)
-	t.Cleanup(func() {
-		await(t, "the browser's profile to be gone", func() error {
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // what is left; it may be nothing
-			return os.RemoveAll(profile)
-		})
-	})
-	return profile
-}
-
 // TestLiveBrowser: in a real browser an EventSource whose connection breaks again and again, in a
 // kill of the server too, resumes by the Last-Event-ID that the browser sends; where it gives up,
 // at a 503, the page resumes. No step is missing and none comes twice in a revision.
 func TestLiveBrowser(t *testing.T) {
 	t.Parallel()
-	chromium := need(t, "apt-get install chromium", func() (string, error) { return exec.LookPath("chromium") })
+	browser.devTools(t) // skip the test before it starts a writer
 	addr, dir := freeAddr(t), t.TempDir()
 	s := serveAt(t, addr, dir)
 	b := &browsed{base: s.base}
@@ -196,8 +165,8 @@ func TestLiveBrowser(t *testing.T) {
 	stop := make(chan struct{})
 	writing.Go(func() { w.run(t.Context(), stop) })
 	page := httptest.NewServer(b)
-	t.Cleanup(page.Close) // once the browser is gone
-	browse(t, chromium, page.URL)
+	t.Cleanup(page.Close) // after the tab has closed
+	newTab(t).open(page.URL)
 	b.awaitStep(t, time.Now())
 	for i := range 4 {
 		w.correct(t.Context())

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 	} else {
 		code = m.Run()
+		browser.stop()
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -41,6 +42,7 @@ func prepare(dir string) (err error) {
 	if program, err = theProgram(dir); err != nil {
 		return err
 	}
+	browser.dir = dir
 	transport := http.DefaultTransport.(*http.Transport)
 	transport.DialContext = dial
 	// The wrapper hides CloseIdleConnections. Each httptest.Server calls that at its end, which can

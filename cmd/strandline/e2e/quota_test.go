@@ -20,7 +20,7 @@ func TestQuotas(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yml")
 	write(t, file, fmt.Sprintf("tokens:\n- {name: small, sha256: %x, role: admin, max-series: 1, max-query-samples: 5}\n- {name: free, sha256: %x, role: admin}\n",
 		sha256.Sum256([]byte("small")), sha256.Sum256([]byte("free"))))
-	s, now := serve(t, t.TempDir(), "--config", file), time.Now().Unix()
+	s, now := serveInProcess(t, t.TempDir(), "--config", file), time.Now().Unix()
 	for i := range int64(10) { // m is stored beside what is refused
 		call{"/api/v1/import/prometheus", "text/plain", fmt.Sprintf("m 1 %d000\nn 1\n", now-10+i)}.expect(t, s, "small", 400, "max-series")
 	}

@@ -19,9 +19,8 @@ import (
 // runs the previous release, that the others can be rolled back until it succeeds, and that the data
 // then survives a crash of all nodes.
 func TestReleasedClusterWithDownsampledImport(t *testing.T) {
-	if *previous == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *previous)
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *previous}}
 	c.more = func(string) []string { return []string{"--shards=2", "--flush-interval=2h", "--head-bytes=64MiB"} }
 	c.place(t)

@@ -14,9 +14,8 @@ import (
 // TestReleasedClusterWithHistogramSums queries native histograms from a node without shards while the
 // other nodes are upgraded. The result is always the same, and the sum is pushed down in the end.
 func TestReleasedClusterWithHistogramSums(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}, more: func(string) []string { return []string{"--shards", "4"} }}
 	c.place(t)
 	c.form(t)

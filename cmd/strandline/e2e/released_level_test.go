@@ -64,9 +64,8 @@ func (l *histogramLoad) more(t *testing.T) {
 // TestReleasedClusterWithHistograms upgrades a cluster under a load of native histograms. It can be
 // rolled back for as long as one node is old or held, and the released version rejects it afterwards.
 func TestReleasedClusterWithHistograms(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c, held := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}}, "n3"
 	c.more = func(name string) []string {
 		if name == held && c.programs[name[1]-'1'] == program {

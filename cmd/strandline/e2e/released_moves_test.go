@@ -15,9 +15,8 @@ var previous = flag.String("previous", "", "the binary of the latest release, fo
 // release and of a rollback. The source, the destination, the shard's leader and the coordinator thereby run
 // different versions.
 func TestReleasedMoves(t *testing.T) {
-	if *previous == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *previous)
 	c := newZonedCluster(t, *previous)
 	move := func() {
 		t.Helper()

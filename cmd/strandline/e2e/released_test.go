@@ -19,13 +19,20 @@ import (
 
 var released = flag.String("released", "", "the program of an earlier version, for TestReleased")
 
+// needRelease skips the test unless the binary of an earlier version was specified.
+func needRelease(t *testing.T, binary string) {
+	t.Helper()
+	if binary == "" {
+		t.Skip("make test-released runs this test")
+	}
+}
+
 // TestReleased: nodes of an earlier version and of this one make a cluster, under writes and in
 // every order of upgrades, and back. What the earlier one does not understand is refused while it is
 // there, and afterwards it refuses the folder. One that understands all takes the folder back.
 func TestReleased(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c := &trio{dir: t.TempDir(), programs: [3]string{*released, *released, *released}}
 	got := collectSpans(t)
 	c.more = func(name string) []string { // the new nodes tell the others of their traces
@@ -111,9 +118,8 @@ func rejectsNewerFormat(t *testing.T, back *child) {
 // TestReleasedRollbackWithRules checks that a standalone server can be rolled back until a retention
 // rule takes effect, which a rule that deletes data does only after its grace period.
 func TestReleasedRollbackWithRules(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	dir, file, l := t.TempDir(), rulesFile(t), newLedger()
 	s := serve(t, dir)
 	old := time.Now().AddDate(-2, 0, 0).UnixMilli()
@@ -143,9 +149,8 @@ func TestReleasedRollbackWithRules(t *testing.T) {
 // TestReleasedClusterWithRules checks that retention rules wait for a node of the released version, which
 // cannot agree to them, and that the other nodes can be rolled back until then.
 func TestReleasedClusterWithRules(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	file := filepath.Join(t.TempDir(), "strandline.yml")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -198,9 +203,8 @@ func TestReleasedClusterWithRules(t *testing.T) {
 // TestReleasedClusterWithLongerRetention lowers the cutoff while one replica runs the released version. That
 // replica must accept the older samples too, and must not return the expired ones.
 func TestReleasedClusterWithLongerRetention(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	retention := "31d"
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, program}}
 	c.more = func(string) []string { return []string{"--retention", retention, "--shards", "4"} }
@@ -256,9 +260,8 @@ func awaitMaintenance(t *testing.T, what string, done func() bool) {
 // TestReleasedDashboards checks that the released version, in a mixed cluster and after a rollback,
 // preserves the dashboards that it cannot read and their history, and serves the others.
 func TestReleasedDashboards(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c := &trio{dir: t.TempDir(), programs: [3]string{program, program, *released}}
 	c.place(t)
 	c.form(t)

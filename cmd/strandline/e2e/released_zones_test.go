@@ -162,9 +162,8 @@ func (c *zonedCluster) verify(t *testing.T) {
 // TestReleasedRollingUpgrade upgrades five nodes under load, rolls one of them back on the way, and then uses the
 // features that the released version lacks.
 func TestReleasedRollingUpgrade(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c := newZonedCluster(t, *released)
 	c.gaps.more(t, 100)
 
@@ -205,9 +204,8 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 // TestReleasedRollbackWithThreeVoters rolls back the nodes of a zone that has three of five nodes. Two of them have
 // no vote in the metadata group, and a version without zones is not ready without one.
 func TestReleasedRollbackWithThreeVoters(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c := formClusterIn(t, "aaabc", program, "--max-feature-level=0", "--cluster-heal-after=0")
 	threeVoters := func(s *cluster.Status) bool {
 		voters := slices.DeleteFunc(s.Groups[len(s.Groups)-1].Members, func(m cluster.Member) bool { return !m.Voter })

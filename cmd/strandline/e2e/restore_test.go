@@ -85,7 +85,7 @@ func (b *backedUp) start(i int) {
 
 // serveArgs returns the arguments of the standalone server.
 func (b *backedUp) serveArgs() []string {
-	return append([]string{"serve", "--data", filepath.Join(b.dir, "n1"), "--listen", b.addrs[0], "--retention=0", "--self-scrape-interval=0"}, b.more("")...)
+	return serveArgs(b.addrs[0], filepath.Join(b.dir, "n1"), b.more("")...)
 }
 
 // cli runs the binary with the bucket's environment, and returns its output.
@@ -116,7 +116,7 @@ func (b *backedUp) load() (stop func()) {
 		writers.Go(func() {
 			for ms := b.first; ctx.Err() == nil && ms < b.first+readWindow; ms++ {
 				b.write(ctx, w, ms)
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(2 * time.Millisecond) // spreads the readWindow requests over the faults
 			}
 		})
 	}

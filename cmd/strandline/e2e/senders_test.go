@@ -22,7 +22,7 @@ import (
 
 func TestPushgatewayClient(t *testing.T) {
 	t.Parallel()
-	s := serve(t, t.TempDir())
+	s := serveInProcess(t, t.TempDir())
 	reg := prometheus.NewRegistry()
 	rows := promauto.With(reg).NewGauge(prometheus.GaugeOpts{Name: "backup_rows"})
 	promauto.With(reg).NewHistogram(prometheus.HistogramOpts{Name: "backup_seconds", Buckets: []float64{1}, NativeHistogramBucketFactor: 1.1}).Observe(0.5)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/bench/peers"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/testport"
 )
 
 // patience bounds every wait for a condition; it is not a measure of speed.
@@ -154,30 +155,20 @@ func serve(t *testing.T, dir string, args ...string) *strandline {
 // serveAt is serve at an address that clients know.
 func serveAt(t *testing.T, addr, dir string, args ...string) *strandline {
 	t.Helper()
-	// The tests' samples may lie in 1970, and nothing but what they send may be there.
-	all := append([]string{"serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"}, args...)
-	s := &strandline{child: start(t, program, all...), base: "http://" + addr}
+	s := &strandline{child: start(t, program, serveArgs(addr, dir, args...)...), base: "http://" + addr}
 	awaitReady(t, s.child, s.base+"/-/ready")
 	return s
 }
 
-// givenAddrs are those that tests have got. One stays a test's while its server is down.
-var givenAddrs sync.Map
+// serveArgs returns a serve command that accepts samples of any age, and stores none of its own.
+func serveArgs(addr, dir string, more ...string) []string {
+	return append([]string{"serve", "--data", dir, "--listen", addr, "--retention=0", "--self-scrape-interval=0"}, more...)
+}
 
-// freeAddr returns an address that nobody listens on, and that no other call returns.
+// freeAddr returns an address that stays reserved for the test while its server is down.
 func freeAddr(t *testing.T) string {
 	t.Helper()
-	syscall.ForkLock.RLock() // a child that starts now would hold the socket that tries the address
-	defer syscall.ForkLock.RUnlock()
-	for {
-		addr, err := peers.FreeAddr()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, given := givenAddrs.LoadOrStore(addr, true); !given {
-			return addr
-		}
-	}
+	return testport.Addr(t)
 }
 
 func awaitReady(t *testing.T, c *child, url string) {

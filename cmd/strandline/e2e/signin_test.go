@@ -132,7 +132,7 @@ func (p *tab) cookie() string {
 	var got struct {
 		Cookies []struct{ Name, Value string }
 	}
-	if err := json.Unmarshal(p.call("Storage.getCookies", nil), &got); err != nil || len(got.Cookies) != 1 {
+	if err := json.Unmarshal(p.cookies(), &got); err != nil || len(got.Cookies) != 1 {
 		p.t.Fatalf("got %+v, %v", got, err)
 	}
 	return got.Cookies[0].Name + "=" + got.Cookies[0].Value

@@ -127,9 +127,7 @@ func TestSplitSIGKILL(t *testing.T) {
 	require.NotEmpty(t, names)
 	for _, name := range names {
 		t.Run(name+"/standalone", func(t *testing.T) { t.Parallel(); killStandaloneInSplit(t, name) })
-		if *soak || strings.HasSuffix(name, "-manifest") { // on both sides of the commit point
-			t.Run(name+"/cluster", func(t *testing.T) { t.Parallel(); killNodesInSplit(t, name) })
-		}
+		t.Run(name+"/cluster", func(t *testing.T) { t.Parallel(); killNodesInSplit(t, name) })
 	}
 }
 
@@ -272,9 +270,8 @@ func TestSplitThenAddNode(t *testing.T) {
 // TestReleasedRejectsSplit checks that a node of the released version prevents a split, and that it rejects
 // a data directory after one.
 func TestReleasedRejectsSplit(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	c := &trio{dir: t.TempDir(), programs: [3]string{2: *released}, more: func(string) []string { return []string{"--shards=2"} }}
 	c.place(t)
 	c.form(t)

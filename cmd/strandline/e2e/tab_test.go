@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,6 +18,8 @@ type tab struct {
 	t  *testing.T
 	ws *websocket.Conn
 	id int
+
+	cookies func() json.RawMessage // returns the cookies of the tab's browser context
 }
 
 // watch notes in a page what it must not do.
@@ -26,43 +27,6 @@ const watch = `window.faults = []
 addEventListener('error', e => faults.push(e.message))
 addEventListener('unhandledrejection', e => faults.push(String(e.reason)))
 addEventListener('securitypolicyviolation', e => faults.push(e.violatedDirective + ' ' + e.blockedURI))`
-
-// newTab starts a browser with an empty page.
-func newTab(t *testing.T) *tab {
-	t.Helper()
-	chromium := need(t, "apt-get install chromium", func() (string, error) { return exec.LookPath("chromium") })
-	profile := browse(t, chromium, "about:blank")
-	p := &tab{t: t}
-	await(t, "the browser's page", func() error {
-		b, err := os.ReadFile(filepath.Join(profile, "DevToolsActivePort"))
-		if err != nil {
-			return err
-		}
-		port, _, _ := strings.Cut(string(b), "\n")
-		var pages []struct {
-			Type string
-			URL  string `json:"webSocketDebuggerUrl"`
-		}
-		list, err := get(t.Context(), "http://127.0.0.1:"+port+"/json/list")
-		if err == nil {
-			err = json.Unmarshal([]byte(list), &pages)
-		}
-		if err != nil {
-			return err
-		}
-		for _, page := range pages {
-			if page.Type == "page" {
-				p.ws, _, err = websocket.DefaultDialer.DialContext(t.Context(), page.URL, nil)
-				return err
-			}
-		}
-		return errors.New("there is none")
-	})
-	t.Cleanup(func() { _ = p.ws.Close() })
-	p.call("Page.enable", nil)
-	p.call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": watch})
-	return p
-}
 
 // call sends a command, which must succeed, and returns its result.
 func (p *tab) call(method string, params any) json.RawMessage {

@@ -180,9 +180,8 @@ func TestTierCluster(t *testing.T) {
 
 // TestReleasedClusterWithTier checks that the tier waits for a node of the released version.
 func TestReleasedClusterWithTier(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	t.Parallel()
+	needRelease(t, *released)
 	x := newTiered(t, s3test.Versitygw)
 	x.programs = [3]string{program, program, *released}
 	x.more = func(name string) []string {

@@ -82,11 +82,11 @@ func (c *spans) await(t *testing.T, pattern string) {
 func TestTraces(t *testing.T) {
 	t.Parallel()
 	got := collectSpans(t)
-	c := newTrio(t, func(string) []string {
+	c := newTrioInProcess(t, func(string) []string {
 		return []string{"--shards", "1", "--traces-url", got.url, "--traces-ratio", "0"}
 	})
 	first, _, _ := strings.Cut(strings.TrimPrefix(c.peers, "n1="), ",")
-	n4 := serve(t, t.TempDir(), "--shards", "1", "--cluster-node", "n4", "--cluster-listen", freeAddr(t), "--cluster-join", first,
+	n4 := serveInProcess(t, t.TempDir(), "--shards", "1", "--cluster-node", "n4", "--cluster-listen", freeAddr(t), "--cluster-join", first,
 		"--consistency", "linearizable", "--traces-url", got.url, "--traces-ratio", "1")
 	call{path: "/api/v1/%ff"}.expect(t, n4, "", 404, "") // what is no UTF-8 takes no spans with it
 	call{"/api/v1/import/prometheus", "text/plain", "m 7\n"}.expect(t, n4, "", 200, "")
