@@ -13,6 +13,10 @@ VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+# The latest release, and an older one that lacks the feature levels above 2, zones and healing.
+RELEASED := fcf1f6b6
+OLDER := b1dddc9
+RELEASES := $(CACHE)/released/$(RELEASED) $(CACHE)/released/$(OLDER)
 FUZZTIME := 60s
 JOBS := $(shell nproc 2>/dev/null || echo 2)
 SEEDS := 100000
@@ -24,10 +28,13 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup quick test test-others check go-check web-check api-check race fuzz alerts-test released soak bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
+.PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers quick compile-tests
+.PHONY: test test-others test-integration test-faults test-browser test-peers test-released test-long test-race
+.PHONY: check go-check web-check api-check race fuzz alerts-test soak
+.PHONY: bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-14s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  %-17s %s\n", $$1, $$2}'
 
 # Without cgo, the binary is static and runs on any Linux system, including an empty container
 # image.
@@ -56,6 +63,8 @@ dist-test: dist ## verify that dist is reproducible, then install and run its ar
 	@rm -r $(CACHE)/dist
 	go test -count=1 -v -exec 'unshare --mount --net' ./cmd/strandline/package -args -dist $(abspath $(DIST))
 
+FAIL_IN_CI := [ "$${CI:-}" != true ]
+
 WEB := server/web
 # Installs the npm dependencies if the lock file has changed.
 MODULES := [ $(WEB)/node_modules/.package-lock.json -nt $(WEB)/package-lock.json ] || npm --prefix $(WEB) ci --no-audit --no-fund
@@ -65,8 +74,8 @@ web: ## rebuild the web UI after changing its sources; requires Node
 	npm --prefix $(WEB) run build
 
 web-check: # type-check, lint and test the web UI, and verify that the committed build is up to date
-	@if ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)' 2>/dev/null; then echo "Skipped the web UI check: it requires Node 20 or later"; \
-	elif ! { $(MODULES); }; then echo "Skipped the web UI check: its dependencies could not be installed"; \
+	@if ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)' 2>/dev/null; then echo "Skipped the web UI check: it requires Node 20 or later"; $(FAIL_IN_CI); \
+	elif ! { $(MODULES); }; then echo "Skipped the web UI check: its dependencies could not be installed"; $(FAIL_IN_CI); \
 	else npm --prefix $(WEB) run check; fi
 
 screenshots: ## save a screenshot of each web UI view in bin/screenshots; requires chromium and Node
@@ -100,62 +109,127 @@ cluster: build ## build, then run three nodes on ./data/n1 to n3, at 127.0.0.1:9
 # their CPU time.
 LAZY_GC := GOGC=400
 
-# Prometheus is built without service discovery, because the cloud SDKs are slow to compile. For the same
-# reason, versitygw is not optimized, and rclone comes from conda-forge if possible.
-# Debian's version has no S3 server.
+# A failure does not stop the other jobs.
+QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
+
+# A tool that cannot be installed is not an error here. Its tests are skipped, or fail if CI is true.
 setup: ## install Prometheus and two S3 servers for the tests; as root, also install the other test tools
 	@mkdir -p $(CACHE)/bin
-	@missing=; for p in prometheus-node-exporter prometheus-alertmanager chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount; do \
-		command -v $${p%:*} >/dev/null || missing+=" $${p#*:}"; done; \
+	@$(MAKE) $(QUEUE) setup-packages setup-servers
+
+# Each program, followed by its Debian package if that has another name.
+PROGRAMS := prometheus-node-exporter prometheus-alertmanager chromium vmagent:victoria-metrics ip:iproute2 strace mkfs.ext4:e2fsprogs losetup:mount gcc:build-essential
+MISSING_PACKAGES = for p in $(PROGRAMS); do command -v $${p%:*} >/dev/null || echo $${p\#*:}; done
+
+setup-packages:
+	@missing=$$($(MISSING_PACKAGES)); \
 	if [ -n "$$missing" ] && [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
+
+# Prometheus is built without service discovery, because the cloud SDKs are slow to compile. For the same
+# reason, versitygw and promtool's Kubernetes client are not optimized, and rclone comes from conda-forge if
+# possible. Debian's version has no S3 server.
+UNOPTIMIZED := -N -l -dwarf=false
+
+setup-servers:
 	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] || \
-		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w $(PROMETHEUS) $(PROMTOOL) || true
-	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -gcflags='github.com/...=-N -l -dwarf=false' -ldflags=-w $(VERSITYGW) || true
+		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w \
+		-gcflags='k8s.io/api/...=$(UNOPTIMIZED)' -gcflags='k8s.io/client-go/...=$(UNOPTIMIZED)' $(PROMETHEUS) $(PROMTOOL) || true
+	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -gcflags='github.com/...=$(UNOPTIMIZED)' -ldflags=-w $(VERSITYGW) || true
 	@[ -x $(CACHE)/bin/rclone ] || { command -v micromamba >/dev/null && \
 		micromamba create -qy -p $(CACHE)/rclone -c conda-forge rclone=$(RCLONE) && ln -sf ../rclone/bin/rclone $(CACHE)/bin/; } || \
 		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -ldflags=-w github.com/rclone/rclone@v$(RCLONE) || true
-
-# The slowest packages are tested first, so that no core is idle at the end. A failure does not stop
-# the other packages.
-QUEUE := --no-print-directory --keep-going --jobs $(JOBS)
-WEB_TESTS := web-check
-LONGEST := cmd/strandline/e2e cluster engine query shard
-# These tests start servers or measure memory, so they use the default GC settings.
-DEFAULT_GC := cmd/strandline/e2e cmd/strandline server/live server
-TESTED = $(shell go list -e -find -tags invariants -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | cut -d/ -f4-)
-FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
-	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
-
-# Compile everything first. Parallel jobs would otherwise compile shared packages twice and starve
-# running tests.
-test: setup ## run all tests, deterministically; as root, it first installs the packages that they need
-	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
-	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(DEFAULT_GC:%=test/%) $(WEB_TESTS)
-	@missing=; \
-	command -v prometheus-node-exporter >/dev/null || missing+=' prometheus-node-exporter (apt-get install prometheus-node-exporter)'; \
-	command -v prometheus-alertmanager >/dev/null || missing+=' prometheus-alertmanager (apt-get install prometheus-alertmanager)'; \
-	command -v chromium >/dev/null || missing+=' chromium (apt-get install chromium)'; \
-	command -v vmagent >/dev/null || missing+=' vmagent (apt-get install victoria-metrics)'; \
-	[ -x $(CACHE)/bin/prometheus ] || missing+=' prometheus (GOBIN=$(CACHE)/bin go install $(PROMETHEUS))'; \
-	[ -x $(CACHE)/bin/promtool ] || missing+=' promtool (GOBIN=$(CACHE)/bin go install $(PROMTOOL))'; \
-	for p in versitygw rclone; do [ -x $(CACHE)/bin/$$p ] || missing+=" $$p (make setup)"; done; \
-	if [ -n "$$missing" ]; then echo "Skipped the tests that require:$$missing"; [ "$${CI:-}" != true ]; fi
 
 # -count=1: the end-to-end tests build the binary themselves, so the test cache would miss changes.
 # -vet=off: make check runs go vet, and go test would analyze every dependency again.
 # -ldflags=-w: debug information takes most of the time of linking.
 # -parallel: the end-to-end and cluster tests mostly wait for elections and heartbeats.
+# All targets use the same build tag, so that each package is compiled once.
 GO_TEST := go test -count=1 -vet=off -ldflags=-w -tags invariants -timeout 20m -parallel 4
 
+# $(call only,TestA TestB) is a pattern for -run or -skip that matches exactly these tests.
+only = '^($(subst $() ,|,$(strip $(1))))$$'
+
+E2E := cmd/strandline/e2e
+S3 := cmd/strandline/internal/s3
+TESTED = $(shell go list -e -find -tags invariants -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | cut -d/ -f4-)
+FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir=node_modules '^func Fuzz' [a-z]* | \
+	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
+
+# The groups of end-to-end tests. test-faults runs every test that is in none of them.
+E2E_IN_PROCESS := TestQuotas TestPushgatewayClient TestTraces TestReadYourWrites TestLiveFollowsAWrite TestMemoryLimitCoversRoutes
+E2E_BASIC := $(E2E_IN_PROCESS) TestKillUnderIngest TestFailpoints TestCleanStopKeepsAll TestReload TestDelete TestBackup TestLiveKill \
+	TestAdminOfOneNode TestRelabeling TestDashboardCommand TestHostileBodies TestClusterFaults
+E2E_BROWSER := TestPage.* TestPanels TestImportedPanels TestExploreTools TestDashboardTools TestDashboardBanner TestDashboardEditor \
+	TestDashboardOverfull TestLiveBrowser TestSignIn TestSessionIsNoneOfOthers
+E2E_PEERS := TestSameAnswersAsPrometheus TestScrapesLikePrometheus TestDeltasMatchPrometheus TestPrometheusReads TestPairOfPrometheuses \
+	TestImportPrometheus TestImportVictoriaMetrics TestClients TestHistogramsFromRealSenders TestShippedDashboards TestKubernetes
+E2E_RELEASED := TestReleased.*
+
+# The slowest packages are tested first, so that no core is idle at the end.
+LONGEST := cluster engine query $(E2E) shard
+# These tests start servers or measure memory, so they use the default GC settings.
+DEFAULT_GC := $(E2E) cmd/strandline server/live server
+
+# Parallel jobs would otherwise compile shared packages twice and starve running tests.
+compile-tests:
+	@echo "compiling the tests"; $(LAZY_GC) go list -export -test -tags invariants ./... >/dev/null
+
+test: compile-tests ## run the tests that need only Go; installs nothing
+	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(DEFAULT_GC)))
+
 test/%:
-	@echo "testing $*"; $(LAZY_GC) $(GO_TEST) ./$*
+	@echo "testing $*"; $(LAZY_GC) $(GO_TEST) ./$* $(SELECTION)
 
 $(DEFAULT_GC:%=test/%): LAZY_GC :=
+test/$(E2E): SELECTION := -run $(call only,$(E2E_BASIC))
+test/cluster: SELECTION := -seeds 20 -move-seeds 5 -recovery-seeds 2
 
 # For most packages, starting the go command takes longer than their tests.
 test-others:
-	@echo "testing the other packages"; $(LAZY_GC) $(GO_TEST) $(addprefix ./,$(filter-out $(LONGEST) $(DEFAULT_GC),$(TESTED)))
+	@echo "testing the other packages"; $(LAZY_GC) $(GO_TEST) $(addprefix ./,$(filter-out $(LONGEST) $(DEFAULT_GC) $(S3),$(TESTED)))
+
+# The end-to-end tests mostly wait, so a second lane uses the idle CPU time. Two groups of them at the same time
+# would starve each other's servers. The GitHub workflow runs each target on its own machine.
+lane/waiting: TARGETS := test-faults test-browser test-peers test-released
+lane/computing: TARGETS := test-long test-race
+
+lane/%:
+	@status=0; for target in $(TARGETS); do $(MAKE) --no-print-directory --assume-old=setup $$target || status=1; done; exit $$status
+
+test-integration: setup compile-tests ## run the browser, peer, fault, upgrade, long and race tests; installs their tools
+	@$(MAKE) $(QUEUE) $(RELEASES)
+	@$(MAKE) $(QUEUE) lane/waiting lane/computing
+	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
+	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
+
+test-faults: setup ## test processes under kills, power cuts, partitions and overload
+	$(GO_TEST) ./$(E2E) -skip $(call only,$(E2E_BASIC) $(E2E_BROWSER) $(E2E_PEERS) $(E2E_RELEASED))
+
+test-browser: setup ## test the web UI in Chromium
+	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_BROWSER))
+
+test-peers: setup ## test with Prometheus, VictoriaMetrics and S3 servers
+	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_PEERS))
+	$(GO_TEST) ./$(S3)
+
+test-released: setup $(RELEASES) ## test clusters that mix this version with earlier ones (RELEASED, OLDER)
+	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_RELEASED)) -previous $(word 1,$(RELEASES)) -released $(word 2,$(RELEASES))
+
+test-long: ## run all seeds of the cluster simulations
+	$(LAZY_GC) $(GO_TEST) ./cluster -run $(call only,TestSimulation TestFleetSimulation)
+
+# These packages have few dependencies, which the race detector must compile again. `make race` covers the rest.
+RACE_PACKAGES := ./wal ./cluster/rpc ./shard ./engine ./cluster
+RACE_TESTS := TestReadersBesideWrites TestHashesAtOnce TestSplitUnderLoad TestFlushBesideMerge TestSeriesLimitAtOnce \
+	TestCloseUnderWrites TestFeedsComeBackAtOnce TestSimulation TestFleetSimulation
+RACE := CGO_ENABLED=1 $(LAZY_GC)
+
+test-race: ## run the most concurrent tests with the race detector; requires a C compiler
+	$(RACE) nice go list -race -export -test -tags invariants $(RACE_PACKAGES) >/dev/null
+	$(RACE) $(GO_TEST) -race ./wal ./cluster/rpc
+	$(RACE) $(GO_TEST) -race -short ./shard ./engine -run $(call only,$(RACE_TESTS))
+	$(RACE) $(GO_TEST) -race ./cluster -run $(call only,$(RACE_TESTS)) -seeds 5 -move-seeds 2 -recovery-seeds 1
 
 # The suites of these packages are too slow to repeat after every edit of a dependency, so `make quick`
 # runs each only if its own directory has uncommitted changes. It never runs the end-to-end tests.
@@ -178,7 +252,7 @@ go-check: api-check
 
 # The end-to-end tests build the binary with the detector too; -count=1 as in test.
 race: ## run all tests under the race detector
-	go test -race -count=1 -tags invariants -timeout 60m ./...
+	CGO_ENABLED=1 go test -race -count=1 -tags invariants -timeout 60m ./...
 
 # A failing input is saved below the package's testdata/fuzz. Commit it: make test runs those inputs.
 fuzz: ## fuzz every target with random input for FUZZTIME (default 60s)
@@ -203,10 +277,6 @@ fuzz/%:
 alerts-test: setup ## trigger each built-in alert and verify that it fires and resolves; requires root
 	go test -count=1 -tags invariants -timeout 20m -parallel 6 -v ./cmd/strandline/e2e -run TestProvokedAlerts -args -provoke
 
-# The latest release, and an older one that lacks the feature levels above 2, zones and healing.
-RELEASED := fcf1f6b6
-OLDER := b1dddc9
-
 # Earlier versions come from the git history, so they cannot be edited to make a check pass.
 $(CACHE)/source/%/go.mod:
 	@git cat-file -e '$*^{commit}' || { echo "This target needs commit $*. Use a full clone, or run: git fetch --unshallow"; exit 1; }
@@ -218,13 +288,8 @@ api-check: $(CACHE)/source/$(RELEASED)/go.mod ## fail if the exported Go API has
 	[ -z "$$changes" ] || { echo "Incompatible API changes since $(RELEASED):"; echo "$$changes"; exit 1; }; \
 	echo "The API is compatible with $(RELEASED)."
 
-$(CACHE)/released/%:
-	@rm -rf $@.source; mkdir -p $@.source; git archive $* | tar -x -C $@.source
-	cd $@.source && go build -o $@ ./cmd/strandline
-	@rm -r $@.source
-
-released: $(CACHE)/released/$(RELEASED) $(CACHE)/released/$(OLDER) ## test clusters that mix this version with earlier ones (RELEASED, OLDER)
-	go test -count=1 -v ./cmd/strandline/e2e -run TestReleased -args -previous $(word 1,$^) -released $(word 2,$^)
+$(RELEASES): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
+	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline
 
 soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 2h ./shard -run TestTierModel -args -tier-seeds 300

@@ -13,11 +13,19 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  test:
+  # Together, these jobs run the same as .ci/run.
+  make:
+    name: ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [check, test, test-faults, test-long, test-race, test-browser, test-peers, test-released]
     runs-on: ubuntu-latest
-    # The end-to-end tests need Debian packages, which `make test` installs only when it runs as root.
-    container: golang:1.26-bookworm
-    timeout-minutes: 60
+    # `make setup` installs Debian packages only as root. The fault tests use network namespaces and loop devices.
+    container:
+      image: golang:1.26-bookworm
+      options: ${{ matrix.target == 'test-faults' && '--init --privileged --volume /dev:/dev' || '--init' }}
+    timeout-minutes: 45
     env:
       GOTOOLCHAIN: auto # the image disables toolchain downloads, but go.mod may require a newer Go
     steps:
@@ -25,8 +33,16 @@ jobs:
         with:
           fetch-depth: 0 # compatibility checks need the released commits
       - uses: actions/setup-node@v4
+        if: matrix.target == 'check'
         with:
           node-version: 20
+      - uses: actions/cache@v4
+        with:
+          path: |
+            .cache/bin
+            /go/pkg/mod
+            ~/.cache/go-build
+          key: ${{ matrix.target }}-${{ hashFiles('go.sum', 'Makefile') }}
       - name: Trust the checkout, which belongs to a different user than the container's
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: make ${{ matrix.target }}

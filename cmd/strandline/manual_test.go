@@ -104,7 +104,7 @@ func TestManualExampleRuns(t *testing.T) {
 	if err := os.WriteFile(file, []byte(code), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", bin, file).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-tags=invariants", "-buildvcs=false", "-ldflags=-w", "-o", bin, file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	cmd := exec.Command(bin)

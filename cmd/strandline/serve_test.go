@@ -33,7 +33,8 @@ func TestMain(m *testing.M) {
 	}
 	binary = filepath.Join(dir, "strandline")
 	code := 1
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", binary, ".").CombinedOutput(); err != nil {
+	// With the same tag as the tests, the binary only needs to be linked.
+	if out, err := exec.Command("go", "build", "-tags=invariants", "-buildvcs=false", "-ldflags=-w", "-o", binary, ".").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
 	} else {
 		code = m.Run()
