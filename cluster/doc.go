@@ -10,13 +10,13 @@
 //
 //	prefix        contents
 //	node_         startup, shutdown, options, durable state (storage), status and incoming requests
-//	member_       cluster membership: identity, bootstrap, joining, clusterMap, recovery of a lost quorum
+//	member_       cluster membership: identity, bootstrap, joining, registrar, clusterMap, recovery of a lost quorum
 //	group_        one Raft group: state machine, snapshots, membership and votes
 //	leader_       leader lookup (leaders), failure detection and leadership transfer (balancer)
 //	write_        the write path: Commit, forwarder and proposalQueue
 //	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
 //	feed_         feeds of applied samples, merged from several nodes
-//	replica_      local replicas (groups): starting, rejoining, removal, backups and the object-store tier
+//	replica_      local replicas: starting (groupRunner), rejoining and removal (reconciler), backups and the tier
 //	split_        shard splits: proposing them, forking replicas, and reads while nodes disagree on the shards
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back

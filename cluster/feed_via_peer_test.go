@@ -227,7 +227,7 @@ func TestFeedWithoutOneShard(t *testing.T) {
 		c.await("a feed", func() error { return f.poll(false) })
 		const gone = 0
 		for _, name := range []string{"n1", "n2", "n3"} {
-			if err := c.nodes[name].node.stopGroup(gone); err != nil {
+			if err := c.nodes[name].node.runner.stopGroup(gone); err != nil {
 				t.Fatal(err)
 			}
 		}

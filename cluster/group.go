@@ -171,15 +171,15 @@ func (g *group) Applied() uint64 { return g.fsm.consumed() }
 // Stalled implements transport.Replica.
 func (g *group) Stalled() bool { return g.node.stalled() }
 
-// Follows tells whether this node is a follower in this term.
+// Follows reports whether this node is a follower in a term.
 func (g *group) Follows(term uint64) bool {
 	r := g.started.Load()
 	return r != nil && r.State() == raft.Follower && r.CurrentTerm() == term
 }
 
-// CoveredSnapshot answers a snapshot that says only what this replica's log has; nil if it says
-// more. Raft itself would drop what the log has above it. Success means no more than that
-// the entries up to it are here, which is true in any term.
+// CoveredSnapshot returns the response to a snapshot whose entries are all in the log, and otherwise nil. Raft
+// would discard the later entries. Success means only that the replica has the entries up to the snapshot, which is
+// true in any term.
 func (g *group) CoveredSnapshot(req *raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse {
 	if !g.store.Has(req.LastLogIndex, req.LastLogTerm) {
 		return nil
@@ -275,13 +275,11 @@ func (g *group) answerEntry(e *entry) {
 	g.node.announcements.add(g, raftlog.Position{Term: a.term, Index: e.future.Index()})
 }
 
-// CommitIndexInTerm returns an index within which all lies that was acknowledged before the call, as far as
-// the leader of a term can tell. It is 0 if this node is not that leader. It is 0 too before an
-// entry of the term has been applied, since until then a leader does not know what earlier ones
-// have committed.
+// CommitIndexInTerm returns an index that covers all entries that were acknowledged before the call, as far as the
+// leader of a term knows. It returns 0 if this node is not that leader, or has not applied an entry of the term,
+// because until then it does not know what earlier leaders have committed.
 //
-// That this node leads is looked at last: what a later leader has committed must not be told in
-// this term's name.
+// The leadership is checked last, so that a later leader's commit index is not reported for this term.
 func (g *group) CommitIndexInTerm(term uint64) uint64 {
 	r := g.started.Load()
 	if r == nil || g.fsm.term() < term {

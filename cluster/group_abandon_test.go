@@ -45,7 +45,7 @@ func TestAbandon(t *testing.T) {
 				propose()
 			}
 			ended := make(chan error, 1)
-			go func() { ended <- n.stopGroup(g.id) }()
+			go func() { ended <- n.runner.stopGroup(g.id) }()
 			for g.ctx.Err() == nil { // and while it ends
 				propose()
 			}

@@ -182,12 +182,12 @@ func TestRemovedStaysOut(t *testing.T) {
 		}
 		c.await("word of the removal", func() error {
 			v, err := n.membership.View(t.Context(), wire.MetaGroup)
-			if err == nil && (v.Find(n4.raftID) != nil || !n4.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
+			if err == nil && (v.Find(n4.raftID) != nil || !n4.registrar.wasRemoved() || n4.groups.meta().has(n4.raftID)) {
 				err = errors.New("none")
 			}
 			return err
 		})
-		n4.reconcile()
+		n4.reconciler.reconcile()
 		v, err := n.membership.View(t.Context(), wire.MetaGroup)
 		if err != nil {
 			t.Fatal(err)

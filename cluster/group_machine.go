@@ -200,8 +200,8 @@ func (m *metaMachine) mark() (_ engine.Mark, ok bool) {
 	return at.Mark, true
 }
 
-// emptyMeta makes the metadata here empty. The mark goes first: it would count again as soon as the
-// state that comes is as new.
+// emptyMeta deletes the local metadata. It removes the mark first, which would otherwise become valid again when
+// the new state reaches its revision.
 func (st *storage) emptyMeta() error {
 	st.metaMarking.Lock()
 	defer st.metaMarking.Unlock()

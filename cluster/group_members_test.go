@@ -150,14 +150,14 @@ func TestNoVoteWhileLeaving(t *testing.T) {
 		go func() {
 			var err error
 			for !over.Load() {
-				if err = n.leaveIfGone(0); err == nil {
+				if err = n.reconciler.leaveIfGone(0); err == nil {
 					break
 				}
 			}
 			asked <- err
 		}()
 		c.await("the vote to be refused", func() error {
-			if err := n.allowVote(t.Context(), 0); !errors.Is(err, wire.ErrNoReplica) {
+			if err := n.reconciler.allowVote(t.Context(), 0); !errors.Is(err, wire.ErrNoReplica) {
 				return fmt.Errorf("it was taken: %v", err)
 			}
 			return nil
@@ -167,7 +167,7 @@ func TestNoVoteWhileLeaving(t *testing.T) {
 		if err := <-asked; err == nil {
 			t.Fatal("a member has left")
 		}
-		if err := n.allowVote(t.Context(), 0); err != nil {
+		if err := n.reconciler.allowVote(t.Context(), 0); err != nil {
 			t.Error(err)
 		}
 		c.start(old)

@@ -51,20 +51,20 @@ func (st *storage) abstains(id uint64) bool {
 
 // allowVote durably records that the local replica may be a voter, as soon as that is safe. It must precede
 // the promotion, because a voter that loses its log must never start empty.
-func (n *Node) allowVote(ctx context.Context, id uint64) error {
-	g := n.groups.get(id)
+func (rc *reconciler) allowVote(ctx context.Context, id uint64) error {
+	g := rc.groups.get(id)
 	if g == nil {
 		return wire.ErrNoReplica
 	}
-	if n.storage.abstains(id) {
+	if rc.storage.abstains(id) {
 		ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 		defer cancel()
-		v, err := n.membership.View(ctx, id)
+		v, err := rc.membership.View(ctx, id)
 		if err != nil {
 			return err
 		}
-		if v.Find(n.raftID) == nil {
-			return fmt.Errorf("%w: %s is not a member", wire.ErrBehind, n.raftID)
+		if v.Find(rc.raftID) == nil {
+			return fmt.Errorf("%w: %s is not a member", wire.ErrBehind, rc.raftID)
 		}
 		if err := g.fsm.wait(ctx, v.Index, 0); err != nil {
 			return err
@@ -75,7 +75,7 @@ func (n *Node) allowVote(ctx context.Context, id uint64) error {
 	if g.leaving.on || g.ctx.Err() != nil {
 		return wire.ErrNoReplica
 	}
-	return n.identity.setGroup(id, voter)
+	return rc.storage.identity.setGroup(id, voter)
 }
 
 // MayVoteFor reports whether this replica may vote for a log that ends at p.
@@ -148,20 +148,20 @@ func (g *group) suspendElections() {
 }
 
 // clearFloors periodically ends the restrictions of the replicas that have caught up.
-func (n *Node) clearFloors() {
+func (gr *groupRunner) clearFloors() {
 	tick := time.NewTicker(balanceEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-n.ctx.Done():
+		case <-gr.ctx.Done():
 			return
 		}
-		if me := n.identity.get(); len(me.Floors)+len(me.Lost) == 0 {
+		if me := gr.storage.identity.get(); len(me.Floors)+len(me.Lost) == 0 {
 			continue
 		}
-		if err := n.clearReachedFloors(); err != nil {
-			n.fail(err)
+		if err := gr.clearReachedFloors(); err != nil {
+			gr.storage.fail(err)
 			return
 		}
 	}
@@ -169,30 +169,30 @@ func (n *Node) clearFloors() {
 
 // clearReachedFloors holds startStopToken, because a floor is recorded before the log that reaches it is
 // discarded.
-func (n *Node) clearReachedFloors() error {
-	n.startStopToken <- struct{}{}
-	defer func() { <-n.startStopToken }()
-	if err := n.forgetFilled(); err != nil {
+func (gr *groupRunner) clearReachedFloors() error {
+	gr.startStopToken <- struct{}{}
+	defer func() { <-gr.startStopToken }()
+	if err := gr.forgetFilled(); err != nil {
 		return err
 	}
-	me, reached := n.identity.get(), map[uint64]raftlog.Position{}
+	me, reached := gr.storage.identity.get(), map[uint64]raftlog.Position{}
 	for id, floor := range me.Floors {
-		if t, err := tailOf(n.replicas.Log(), id, n.storage.machine(id), nil, 0); me.Groups[id] == "" || err == nil && !t.end.Before(floor) {
+		if t, err := tailOf(gr.storage.replicas.Log(), id, gr.storage.machine(id), nil, 0); me.Groups[id] == "" || err == nil && !t.end.Before(floor) {
 			reached[id] = floor
 		}
 	}
 	if len(reached) == 0 {
 		return nil
 	}
-	err := n.identity.change(func(s *self) { // log recovery may have raised a floor meanwhile
+	err := gr.storage.identity.change(func(s *self) { // log recovery may have raised a floor meanwhile
 		s.Floors = maps.Clone(s.Floors)
 		maps.DeleteFunc(s.Floors, func(id uint64, floor raftlog.Position) bool { return reached[id] == floor })
 	})
 	if err != nil {
 		return err
 	}
-	for _, g := range n.groups.running() {
-		if _, below := n.identity.get().Floors[g.id]; !below {
+	for _, g := range gr.groups.running() {
+		if _, below := gr.storage.identity.get().Floors[g.id]; !below {
 			g.floor.Store(nil)
 		}
 	}

@@ -93,8 +93,8 @@ func TestLateVoteRequest(t *testing.T) {
 		for _, name := range peers.Without(c.names(), to) {
 			c.stop(name)
 		}
-		require.NoError(t, n.beginLearning(0))
-		require.Error(t, n.allowVote(t.Context(), 0))
+		require.NoError(t, n.reconciler.beginLearning(0))
+		require.Error(t, n.reconciler.allowVote(t.Context(), 0))
 		require.True(t, n.storage.abstains(0))
 	}, oneShard)
 }
@@ -105,7 +105,7 @@ func TestNoVoteBeforeCatchingUp(t *testing.T) {
 		c := newTrio(t, Options{TrailingLogs: 1})
 		release := c.holdInstall("n4", "n1")
 		n := c.nodes["n4"].node
-		require.ErrorContains(t, n.allowVote(t.Context(), 0), "has not applied entry")
+		require.ErrorContains(t, n.reconciler.allowVote(t.Context(), 0), "has not applied entry")
 		require.True(t, n.storage.abstains(0))
 		release()
 		c.planEnds(placement.PlanDone)
@@ -149,7 +149,7 @@ func TestOldSoleVoterDoesNotLead(t *testing.T) {
 		c.net.isolate(c.peers[b], true)
 		require.NoError(t, n.identity.addGroup(0, learner))
 		require.NoError(t, n.replicas.Log().Append([]wal.Entry{{Index: 1, Term: 1, Type: uint8(raft.LogConfiguration), Data: alone.Data}}))
-		require.NoError(t, n.startGroup(0, nil, true))
+		require.NoError(t, n.runner.startGroup(0, nil, true))
 		g := n.groups.get(0)
 		require.Len(t, g.voters(), 1)
 		require.True(t, g.votes(n.raftID))
@@ -173,7 +173,7 @@ func TestFloorOutlivesDiscardedLog(t *testing.T) {
 		n := c.first()
 		c.net.isolate(c.peers[n.name], true)
 		g := n.groups.get(0)
-		require.NoError(t, n.restartGroup(0, func() error {
+		require.NoError(t, n.runner.restartGroup(0, func() error {
 			end, err := tailOf(n.replicas.Log(), 0, g.machine, nil, 0)
 			err = errors.Join(err, n.identity.change(func(s *self) { s.Floors = map[uint64]raftlog.Position{0: end.end} }))
 			time.Sleep(3 * balanceEvery)

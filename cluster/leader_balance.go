@@ -122,7 +122,7 @@ func (b *balancer) preferredLeaders() map[uint64]string {
 // nearly full, and as a leader it would refuse what the others can take.
 func (n *Node) wantsNoLeadership() bool { return n.draining.Load() || n.replicas.ReadOnly() }
 
-// handOverAll transfers what this node leads to whoever takes it, until ctx ends.
+// handOverAll transfers each group that this node leads to any voter that accepts it, until ctx ends.
 func (s *groups) handOverAll(ctx context.Context) {
 	for _, g := range s.running() {
 		if ctx.Err() != nil || !g.leads() {
@@ -136,8 +136,7 @@ func (s *groups) handOverAll(ctx context.Context) {
 	}
 }
 
-// handOverTo transfers a group that this node leads to the member that should; false if
-// there is nothing to do.
+// handOverTo transfers the leadership to a node, if this node leads. It reports whether it has tried.
 func (g *group) handOverTo(want string) bool {
 	if want == "" || want == g.node.name || !g.leads() || g.node.wantsNoLeadership() {
 		return false
@@ -150,7 +149,7 @@ func (g *group) handOverTo(want string) bool {
 	return false
 }
 
-// tryTransfer hands a group that this node leads to a voter, if it has caught up and wants it.
+// tryTransfer transfers the leadership to a voter, if that accepts it. It reports whether it has tried.
 func (g *group) tryTransfer(to raft.Server) bool {
 	if !g.acceptsLeadership(string(to.Address)) {
 		return false

@@ -316,14 +316,14 @@ func (lr *logRecovery) restart(by string) error {
 	if err := lr.resolve(lr.n.ctx); err != nil {
 		return err
 	}
-	if err := lr.n.dropLost(); err != nil {
+	if err := lr.n.runner.dropLost(); err != nil {
 		return err
 	}
 	for id, state := range lr.n.identity.get().Groups {
 		if state == leaving {
 			continue
 		}
-		if err := lr.n.restartGroup(id, func() error { return nil }); err != nil {
+		if err := lr.n.runner.restartGroup(id, func() error { return nil }); err != nil {
 			return err
 		}
 	}

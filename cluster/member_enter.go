@@ -37,8 +37,8 @@ type admission struct {
 	Layout    *model.Layout     `json:"layout,omitempty"` // nil if no shard has been split
 }
 
-// enter asks a member to write this node into the cluster's map. It then follows the
-// metadata, and holds the shards that the map gives it: none, if it is new.
+// enter requests a member to add this node to the cluster map. The node then replicates the metadata, and the
+// shards that the map assigns to it. A new node has none.
 func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []string, _ error) {
 	if last := b.storage.replicas.Log().Last(0); last > 0 {
 		return nil, fmt.Errorf("%w: %s contains a WAL, but the cluster of the node at %s does not recognise this data directory; restore the node's original directory, or empty this one",
@@ -95,7 +95,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	if m == nil || !m.Seeded {
 		return nil, errForming
 	}
-	if n.wasRemoved() { // it would never hear that the other has entered
+	if n.registrar.wasRemoved() { // it would never hear that the other has entered
 		return nil, fmt.Errorf("%w: node %s was removed from this cluster; set cluster-join to a current member", model.ErrUnavailable, n.name)
 	}
 	layout := n.replicas.Layout()

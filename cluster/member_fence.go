@@ -192,7 +192,7 @@ func (n *Node) reformGroup(r *reform) error {
 	}
 	n.opts.Logger.Warn("cluster: re-forming a Raft group that has lost its quorum from the local replica", "group", wire.GroupName(r.Group))
 	log, stream := n.replicas.Log(), wal.StreamID(r.Group)
-	err := n.restartGroup(r.Group, func() error {
+	err := n.runner.restartGroup(r.Group, func() error {
 		t, err := tailOf(log, r.Group, n.storage.machine(r.Group), nil, 0)
 		if err != nil {
 			return err

@@ -19,18 +19,17 @@ type bootstrap struct {
 	waitsFor func(why string) // see Node.waitsFor
 }
 
-// run returns once this node belongs to a cluster. A new node asks all listed peers who they are:
+// run returns once this node belongs to a cluster. A new node sends a hello to all listed peers:
 //
-//  1. If all are new, they are the members. The cluster's id follows from their incarnations, so
-//     each node comes to the same by itself.
-//  2. If a peer is a member already, it says who formed its cluster. This node takes the same if
-//     its incarnation is among them.
-//  3. Otherwise the cluster has formed without this node, or with an earlier folder of it. It
-//     enters, in the place of that.
+//  1. If all are new, they are the founding members. The cluster ID is derived from their incarnations, so each
+//     node computes the same one.
+//  2. A peer that is already a member reports the founding members. This node adopts them if its incarnation is one
+//     of them.
+//  3. Otherwise the cluster was bootstrapped without this node, or with an earlier incarnation of it, and this node
+//     joins.
 //
-// A node that is to join has no peers, and enters.
-//
-// Peers that can't come may be left out: see member_without.go.
+// A node with Options.Join has no peers, and always joins. Unavailable peers can be excluded; see
+// member_without.go.
 func (b *bootstrap) run(ctx context.Context) error {
 	defer b.waitsFor("")
 	var logged time.Time
@@ -56,7 +55,7 @@ func (b *bootstrap) run(ctx context.Context) error {
 	}
 }
 
-// attempt returns what this node still waits for; nil when it belongs to a cluster.
+// attempt returns what this node is still waiting for, or nil once it belongs to a cluster.
 func (b *bootstrap) attempt(ctx context.Context, me *self) (waits []string, _ error) {
 	if b.opts.Join != "" {
 		return b.enter(ctx, me, b.opts.Join)
@@ -74,7 +73,7 @@ func (b *bootstrap) attempt(ctx context.Context, me *self) (waits []string, _ er
 	return b.foundCluster(me, unformed)
 }
 
-// greetPeers returns the other listed nodes that answer: those of a cluster, and the new ones by name.
+// greetPeers returns the listed peers that respond: the members of a cluster, and the new nodes by name.
 func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map[string]helloAnswer, _ error) {
 	unformed = map[string]helloAnswer{}
 	for _, name := range slices.Sorted(maps.Keys(b.opts.Peers)) {
@@ -82,7 +81,7 @@ func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map
 			continue
 		}
 		switch peer, err := helloOn(ctx, b.peers.Link(name)); {
-		case err != nil: // its link says why
+		case err != nil: // its link reports the reason
 		case peer.Name != name:
 			return nil, nil, fmt.Errorf("%w: the node at %s is %q, not %q; check cluster-peers", ErrIdentity, b.opts.Peers[name], peer.Name, name)
 		case peer.Cluster == "":
@@ -97,7 +96,7 @@ func (b *bootstrap) greetPeers(ctx context.Context) (formed []self, unformed map
 	return formed, unformed, nil
 }
 
-// foundCluster forms a cluster with peers that are new too, or returns what that waits for.
+// foundCluster bootstraps a cluster with other new nodes, or returns what it is waiting for.
 func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (waits []string, err error) {
 	if err := b.checkFoundersSharding(unformed); err != nil {
 		return nil, err
@@ -128,13 +127,12 @@ func (b *bootstrap) foundCluster(me *self, unformed map[string]helloAnswer) (wai
 	return nil, b.recordMembers(members)
 }
 
-// joinFormed joins the cluster that peers have formed, with this node or with an earlier folder of
-// it. It enters by whichever lets it in: one that was removed, or is cut off from the others,
-// can't.
+// joinFormed joins the cluster that some peers have bootstrapped, with this node or an earlier incarnation of it.
+// It tries each of them, because a removed or partitioned peer cannot admit it.
 func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (waits []string, _ error) {
 	peer := &formed[0]
 	for i := range formed {
-		if formed[i].Grown || slices.Contains(formed[i].Without, me.Name) { // that one knows that others were to come
+		if formed[i].Grown || slices.Contains(formed[i].Without, me.Name) { // this peer expects more nodes
 			peer = &formed[i]
 		}
 	}
@@ -143,7 +141,7 @@ func (b *bootstrap) joinFormed(ctx context.Context, me *self, formed []self) (wa
 	case earlier == me.Incarnation && slices.ContainsFunc(me.Without, func(name string) bool { return peer.Members[name] != "" }):
 		return nil, fmt.Errorf("%w: cluster %s of node %s was bootstrapped with nodes that this data directory has committed to exclude (%s); empty the directory to join",
 			ErrIdentity, peer.Cluster, peer.Name, listed(me.Without))
-	case earlier == me.Incarnation && me.Founding != "" && me.Founding != peer.Cluster: // a node of an earlier version looks at names alone
+	case earlier == me.Incarnation && me.Founding != "" && me.Founding != peer.Cluster: // an older version compares only the names
 		return nil, fmt.Errorf("%w: node %s bootstrapped cluster %s, but this data directory has committed to bootstrap %s; upgrade that node, and empty both data directories",
 			ErrIdentity, peer.Name, peer.Cluster, me.Founding)
 	case earlier == me.Incarnation:

@@ -81,7 +81,7 @@ func (n *Node) checkNoOtherCluster(ctx context.Context) error {
 	return nil
 }
 
-// adoptStandaloneData makes a cluster of its own of a folder that holds the data of a single node.
+// adoptStandaloneData gives a data directory with standalone data the identity of a one-node cluster.
 func (st *storage) adoptStandaloneData() error {
 	if st.identity.get().Cluster != "" || !st.holdsStandaloneData() {
 		return nil
@@ -92,7 +92,7 @@ func (st *storage) adoptStandaloneData() error {
 	})
 }
 
-// holdsStandaloneData tells whether there is data and no group of Raft's.
+// holdsStandaloneData reports whether there is data but no Raft state.
 func (st *storage) holdsStandaloneData() bool {
 	data := false
 	for i := range st.replicas.Len() {
@@ -104,7 +104,7 @@ func (st *storage) holdsStandaloneData() bool {
 	return data
 }
 
-// grow settles the data of a single node as that of the cluster that begins with it.
+// grow converts standalone data into the initial state of the cluster.
 func (st *storage) grow(ctx context.Context) error {
 	me := st.identity.get()
 	if me.Started || !me.Grown || len(me.Groups) > 0 {
@@ -114,8 +114,8 @@ func (st *storage) grow(ctx context.Context) error {
 	return st.flushAllWith(ctx, firstConfiguration(me.Members, 0, st.replicas.Len()))
 }
 
-// flushAllWith makes all that the log holds durable state, with a configuration of its own.
-// The logs begin behind it, so that other replicas are sent that state.
+// flushAllWith flushes all entries in the WAL, and gives every group the configuration c. The Raft logs start after
+// the flushed state, so other replicas receive it as a snapshot.
 func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) error {
 	conf, log := raft.EncodeConfiguration(*c), st.replicas.Log()
 	if err := st.replicas.Settle(ctx, wire.IsMark, func(at engine.Mark) engine.Mark {
@@ -136,9 +136,9 @@ func (st *storage) flushAllWith(ctx context.Context, c *raft.Configuration) erro
 	if err != nil {
 		return err
 	}
-	// At least one entry: the metadata is in none, and only behind a log's begin is a
-	// state sent. And all that the records know of, if the log has lost its end: an entry
-	// of the same number would not be applied.
+	// The index is at least 1, because no entry contains the metadata, and a snapshot is sent only if the log starts
+	// after it. It also covers all entries that the records have applied, in case the log has lost its end: a new
+	// entry with the same index would be skipped.
 	last := max(1, t.end.Index, st.replicas.MetaImage().Applied)
 	at := engine.Mark{Applied: last, Term: max(1, t.end.Term), Configuration: conf, ConfigurationIndex: last}
 	if err := errors.Join((*metaCut)(meta).persist(at), log.Reset(metaStream, at.Applied)); err != nil {

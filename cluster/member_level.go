@@ -91,9 +91,9 @@ func (n *Node) whyNotLevel(name string, level int) error {
 	return nil
 }
 
-// raiseFolderLevel raises this node's folder to the cluster's level, if it is below.
-func (n *Node) raiseFolderLevel() {
-	if err := n.replicas.RaiseLevel(min(n.clusterMap.Current().Level.Level, n.storage.newestLevel())); err != nil {
-		n.opts.Logger.Warn("cluster: failed to upgrade the data format to the cluster's feature level", "err", err)
+// raiseDataLevel raises the feature level of the data directory to that of the cluster.
+func (r *registrar) raiseDataLevel() {
+	if err := r.storage.replicas.RaiseLevel(min(r.clusterMap.Current().Level.Level, r.storage.newestLevel())); err != nil {
+		r.opts.Logger.Warn("cluster: failed to upgrade the data format to the cluster's feature level", "err", err)
 	}
 }

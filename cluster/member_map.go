@@ -142,7 +142,7 @@ func (c *clusterMap) watch(changed <-chan struct{}, stop func()) {
 	}
 }
 
-// Fresh returns the map with all that was acknowledged before the call.
+// Fresh returns a private copy of the map with all changes that were acknowledged before the call.
 func (c *clusterMap) Fresh(ctx context.Context) (*placement.Map, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.n.opts.CommitTimeout)
 	defer cancel()
@@ -167,9 +167,9 @@ func (c *clusterMap) Change(build func(*model.RecordChange) error) error {
 	return c.n.ChangeRecords(ctx, &r)
 }
 
-// IgnoreConflictIf is the outcome of a change to the map: one that met its own guards, since the
-// answer to its first attempt was lost, is done. ChangeRecords knows that by itself as long
-// as nobody has gone on from there (see recordsMatch); the coordinator soon does.
+// IgnoreConflictIf returns the outcome of a change to the map. If the response to its first attempt was lost, the
+// retry conflicts with it, although the change is done. ChangeRecords detects that only until the records change
+// again (see recordsMatch), which the coordinator soon causes.
 func (c *clusterMap) IgnoreConflictIf(ctx context.Context, err error, done func(*placement.Map) bool) error {
 	if !errors.Is(err, model.ErrConflict) {
 		return err
@@ -180,8 +180,8 @@ func (c *clusterMap) IgnoreConflictIf(ctx context.Context, err error, done func(
 	return fmt.Errorf("%w: %w: the cluster was changed concurrently; check the cluster status and retry", ErrRefused, err)
 }
 
-// AsLeader returns the map with all changes of earlier metadata leaders and all completed changes of this
-// node. clusterMap.current lags slightly behind it.
+// AsLeader returns the map with all changes of earlier metadata leaders and all completed changes of this node.
+// Current lags slightly behind it.
 func (c *clusterMap) AsLeader(ctx context.Context) (*placement.Map, error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.ChangeWait)
 	defer cancel()

@@ -158,7 +158,7 @@ func (r *quorumRecovery) findSurvivors(ctx context.Context, m *placement.Map) er
 			}
 		}
 	}
-	if r.n.wasRemoved() || slices.Contains(r.fenced, r.n.raftID) {
+	if r.n.registrar.wasRemoved() || slices.Contains(r.fenced, r.n.raftID) {
 		return fmt.Errorf("%w: node %s was removed from the cluster; send the request to another node", ErrRefused, r.n.name)
 	}
 	for _, name := range names {

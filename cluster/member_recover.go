@@ -88,7 +88,7 @@ func recoverWith(ctx context.Context, dir string, o engine.Options, do func(*sto
 	})
 }
 
-// startNewCluster makes the node the first of a new cluster.
+// startNewCluster makes this node the only member of a new cluster.
 func (st *storage) startNewCluster() error {
 	if err := st.renewIdentity(); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (st *storage) startNewCluster() error {
 	return st.identity.change(func(s *self) { s.Recovering, s.Started = false, true })
 }
 
-// survivor reads what there is.
+// survivor describes the contents of the data directory.
 func (st *storage) survivor() (*Survivor, error) {
 	me := st.identity.get()
 	loss, err := st.replicas.Log().Doubt()
@@ -142,8 +142,8 @@ func (st *storage) survivor() (*Survivor, error) {
 	return out, nil
 }
 
-// renewIdentity gives the folder its new identity, once. From here the old cluster can't have
-// it back.
+// renewIdentity gives the data directory a new identity, unless an interrupted recovery has done so. Afterwards, it
+// cannot rejoin the old cluster.
 func (st *storage) renewIdentity() error {
 	if st.identity.get().Recovering {
 		return nil
@@ -160,12 +160,12 @@ func (st *storage) renewIdentity() error {
 		s.Incarnation = hex.EncodeToString(random[:])
 		s.Members = map[string]string{s.Name: s.Incarnation}
 		s.Cluster, s.Grown, s.Recovering, s.Started = clusterID(s.Members), true, true, false
-		s.Alone = false // what is left of the old cluster must not stop this one
+		s.Alone = false // the remaining nodes of the old cluster must not stop this one
 		s.Addresses, s.Floors, s.Lost, s.Fenced, s.Groups = nil, nil, nil, nil, groups
 	})
 }
 
-// applyMeta applies what the log holds of the metadata. Done again it changes nothing.
+// applyMeta applies the metadata entries in the WAL. It is idempotent.
 func (st *storage) applyMeta() error {
 	m, log := st.machine(wire.MetaGroup), st.replicas.Log()
 	at, _ := m.mark()

@@ -18,31 +18,31 @@ import (
 // member of the metadata's group any more, and nobody tells it of the change to the map that says
 // so. So it asks while it hears of no leader.
 
-// askIfReplaced asks the other nodes what the map says of this one. If that is what it is, it may
-// be no member all the same, and becomes one again.
-func (n *Node) askIfReplaced() {
-	if !n.lacksLeader(wire.MetaGroup) {
+// checkReplaced requests this node's record from the other nodes, if the metadata group has no known leader. If the
+// record is valid but the group has removed this node, it rejoins.
+func (rc *reconciler) checkReplaced() {
+	if !rc.lacksLeader(wire.MetaGroup) {
 		return
 	}
-	was := n.askOwnRecord()
-	if was != nil && !n.retireIfReplaced(was) && was.Incarnation != "" && n.votesInMeta() {
-		if err := n.rejoinIfOut(wire.MetaGroup); err != nil {
-			n.opts.Logger.Debug("cluster: failed to determine whether this node is a member of the metadata group", "err", err)
+	was := rc.fetchOwnRecord()
+	if was != nil && !rc.registrar.retireIfReplaced(was) && was.Incarnation != "" && rc.votesInMeta() {
+		if err := rc.rejoinIfOut(wire.MetaGroup); err != nil {
+			rc.opts.Logger.Debug("cluster: failed to determine whether this node is a member of the metadata group", "err", err)
 		}
 	}
 }
 
-// askOwnRecord returns this node's record from the first node that has a current map, or nil. It asks all nodes
+// fetchOwnRecord returns this node's record from the first node that has a current map, or nil. It asks all nodes
 // concurrently, because one that cannot reach the metadata leader responds only after a timeout.
-func (n *Node) askOwnRecord() *placement.NodeRecord {
-	ctx, cancel := context.WithTimeout(n.ctx, peers.AttemptWait)
+func (rc *reconciler) fetchOwnRecord() *placement.NodeRecord {
+	ctx, cancel := context.WithTimeout(rc.ctx, peers.AttemptWait)
 	defer cancel()
-	names := peers.Without(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), n.name)
+	names := peers.Without(rc.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), rc.opts.Name)
 	records := make(chan *placement.NodeRecord, len(names))
 	for _, name := range names {
-		n.wg.Go(func() {
+		rc.wg.Go(func() {
 			record := &placement.NodeRecord{}
-			if b, err := n.peers.Link(name).Call(ctx, rpc.KindNode, 0, []byte(n.name)); err != nil || json.Unmarshal(b, record) != nil {
+			if b, err := rc.peers.Link(name).Call(ctx, rpc.KindNode, 0, []byte(rc.opts.Name)); err != nil || json.Unmarshal(b, record) != nil {
 				record = nil // it has no quorum either, or runs a release without this request
 			}
 			records <- record
@@ -56,22 +56,21 @@ func (n *Node) askOwnRecord() *placement.NodeRecord {
 	return nil
 }
 
-// votesInMeta tells whether this node takes itself for more than one that is about to enter.
-func (n *Node) votesInMeta() bool {
-	return n.identity.get().Groups[wire.MetaGroup] == voter || n.groups.meta().has(n.raftID)
+// votesInMeta reports whether this node has finished joining the metadata group.
+func (rc *reconciler) votesInMeta() bool {
+	return rc.storage.identity.get().Groups[wire.MetaGroup] == voter || rc.groups.meta().has(rc.raftID)
 }
 
-// wasRemoved tells whether this node was removed: as it was told, or read in the map while it
-// was a member of the metadata's group still.
-func (n *Node) wasRemoved() bool {
-	was := n.clusterMap.Current().Nodes[n.name]
-	return n.shards.removed.Load() || was.State == placement.StateRemoved && was.Incarnation == n.identity.get().Incarnation
+// wasRemoved reports whether this node was removed, according to another node or the local map.
+func (r *registrar) wasRemoved() bool {
+	was := r.clusterMap.Current().Nodes[r.opts.Name]
+	return r.shards.removed.Load() || was.State == placement.StateRemoved && was.Incarnation == r.storage.identity.get().Incarnation
 }
 
 // AwaitRemoval waits until this node was removed from the cluster. The error is that of ctx. The caller
 // must then stop serving clients, and call Retire.
 func (n *Node) AwaitRemoval(ctx context.Context) error {
-	for seen := uint64(0); !n.wasRemoved(); {
+	for seen := uint64(0); !n.registrar.wasRemoved(); {
 		if !n.clusterMap.Wait(ctx, &seen, reconcileEvery) { // it may be told so by a node, without a map
 			return ctx.Err()
 		}
@@ -110,17 +109,17 @@ func (n *Node) answerNode(ctx context.Context, name []byte) ([]byte, error) {
 	return json.Marshal(&was)
 }
 
-// retireIfReplaced acts on what the map, all of it, says of this node if this folder is no longer
-// it; then it returns true. A node is in the map before it hears that it has entered, so
-// another folder there came later, also where this one never had a vote.
-func (n *Node) retireIfReplaced(was *placement.NodeRecord) bool {
-	switch me := n.identity.get(); {
+// retireIfReplaced returns true, and retires this node, if its record in the current map shows that it was removed
+// or replaced. A node is in the map before its join succeeds, so any other incarnation there is a later one, even
+// if this node never voted.
+func (r *registrar) retireIfReplaced(was *placement.NodeRecord) bool {
+	switch me := r.storage.identity.get(); {
 	case was.State == placement.StateRemoved:
-		n.shards.removed.Store(true)
+		r.shards.removed.Store(true)
 		return true
 	case was.Incarnation != "" && was.Incarnation != me.Incarnation:
-		n.fail(stopError{fmt.Errorf("%w: node %s has since rejoined with a different data directory (ID %s, but this directory has ID %s); empty this directory to rejoin",
-			ErrIdentity, n.name, was.Incarnation, me.Incarnation)})
+		r.storage.fail(stopError{fmt.Errorf("%w: node %s has since rejoined with a different data directory (ID %s, but this directory has ID %s); empty this directory to rejoin",
+			ErrIdentity, r.opts.Name, was.Incarnation, me.Incarnation)})
 		return true
 	}
 	return false

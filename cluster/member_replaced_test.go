@@ -88,7 +88,7 @@ func TestRegisterBehindTheMap(t *testing.T) {
 	x.Incarnation = "earlier"
 	behind.Nodes[n.name] = x
 	n.clusterMap.now.Store(&behind)
-	n.register() // the trio's OnFailure fails the test
+	n.registrar.register() // the trio's OnFailure fails the test
 	if err := n.clusterMap.load(); err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestRemovedWhileDown(t *testing.T) {
 		if !n4.clusterMap.Current().Shards[0].On("n4") {
 			t.Error("its map is not that of before")
 		}
-		if n4.reconcile() {
+		if n4.reconciler.reconcile() {
 			t.Error("it tries to become what it was")
 		}
 		if s := n1.Status(t.Context()); slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.Name == "n4" }) {

@@ -69,18 +69,18 @@ func (st *storage) checkRecordedShards(m *placement.Map) error {
 // confirmSplit checks that a quorum of the group's voters can apply a split from this node, and that no reachable
 // voter cannot. The engine repeats a split based on local state only, and a replica stops at an entry that it
 // cannot apply.
-func (n *Node) confirmSplit(ctx context.Context, g *group) error {
+func (g *group) confirmSplit(ctx context.Context) error {
 	voters, confirmed := g.voters(), 0
 	for _, s := range voters {
 		name := string(s.Address)
-		if name != n.name && !n.peers.Reachable(name) {
+		if name != g.node.name && !g.node.peers.Reachable(name) {
 			continue
 		}
-		switch peer, err := n.hello(ctx, name); {
+		switch peer, err := g.node.hello(ctx, name); {
 		case err != nil:
-		case n.storage.shardingOf(&peer) != n.storage.sharding():
+		case g.node.storage.shardingOf(&peer) != g.node.storage.sharding():
 			return fmt.Errorf("%w: the data directory of node %s was created with %v, but that of this node with %v; empty the directory that differs from the other nodes, and restart its node with their settings",
-				ErrIdentity, name, n.storage.shardingOf(&peer), n.storage.sharding())
+				ErrIdentity, name, g.node.storage.shardingOf(&peer), g.node.storage.sharding())
 		case peer.Split == nil:
 			return fmt.Errorf("%w: node %s has not enabled shard splits; if none was requested, check that all data directories were created with the same shards setting", model.ErrUnavailable, name)
 		default:

@@ -20,8 +20,8 @@ import (
 // A folder that was emptied has a new incarnation, so no id that was told before fits it. A node
 // that was left out enters when it comes.
 
-// checkAgreed refuses settings that go against what the folder has agreed to, since others may have
-// formed a cluster by it.
+// checkAgreed rejects settings that contradict the data directory's commitment, on which other nodes may have
+// relied.
 func (b *bootstrap) checkAgreed(me *self) error {
 	if len(me.Without) == 0 || slices.Equal(me.Without, slices.Sorted(slices.Values(b.opts.Without))) {
 		return nil
@@ -30,8 +30,8 @@ func (b *bootstrap) checkAgreed(me *self) error {
 		ErrIdentity, listed(me.Without))
 }
 
-// excludedPeers returns the peers that are not waited for, sorted. Nobody is left out if all have come
-// before any has agreed to it.
+// excludedPeers returns the sorted peers to bootstrap without. It returns none if all peers respond before any node
+// has committed to exclude one.
 func (b *bootstrap) excludedPeers(me *self, unformed map[string]helloAnswer) []string {
 	agreed := len(me.Without) > 0
 	for _, peer := range unformed {
@@ -43,7 +43,8 @@ func (b *bootstrap) excludedPeers(me *self, unformed map[string]helloAnswer) []s
 	return slices.Sorted(slices.Values(b.opts.Without))
 }
 
-// agree returns what the founding of cluster id by this node and the others still waits for.
+// agree commits this node to a bootstrap ID once the operator has confirmed it, and returns what the bootstrap is
+// still waiting for.
 func (b *bootstrap) agree(me *self, id string, without []string, others []self) (waits []string, _ error) {
 	switch {
 	case me.Founding == id:
@@ -65,7 +66,7 @@ func (b *bootstrap) agree(me *self, id string, without []string, others []self) 
 	return waits, nil
 }
 
-// confirmationPrompt tells the operator what only the operator can decide.
+// confirmationPrompt returns the text that asks the operator to confirm a bootstrap ID.
 func (b *bootstrap) confirmationPrompt(id string, without []string) string {
 	stale := ""
 	if b.opts.Founding != "" {

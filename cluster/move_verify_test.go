@@ -51,7 +51,7 @@ func TestTargetLosesFolder(t *testing.T) {
 			c.start("n4")
 			c.await("the new folder", func() error {
 				n4 := c.nodes["n4"].node
-				if _, _, same := n4.registration(c.nodes["n2"].node.clusterMap.Current()); !same {
+				if _, _, same := n4.registrar.registration(c.nodes["n2"].node.clusterMap.Current()); !same {
 					return errors.New("the map has the old one")
 				}
 				return nil

@@ -28,8 +28,7 @@ import (
 // metaStream is the log stream, and the number, of the metadata's group.
 const metaStream = wal.StreamID(wire.MetaGroup)
 
-// Node is a member of a cluster, and the engine's Committer. Each of its components is documented
-// with its type.
+// Node is a member of a cluster, and the engine's Committer. Each of its components is documented with its type.
 type Node struct {
 	opts     Options
 	replicas *engine.Replicas
@@ -41,19 +40,19 @@ type Node struct {
 	wg     sync.WaitGroup
 	once   sync.Once // of Close
 
-	// Who this node is.
+	// Identity.
 	name          string
 	raftID        raft.ServerID
-	addr          string // at which the others reach this node
+	addr          string // the address at which other nodes reach this one
 	identity      *identity
-	life          uint64 // of this start: what Sync has brought about ends with it
+	life          uint64 // random ID of this process
 	starts        *starts
 	logRecovery   *logRecovery
 	recoveryToken chan struct{} // held while a request of a live recovery is handled
 
-	// How far its start is, and its end.
-	waits    atomic.Pointer[string] // what the start waits for; see waitsFor
-	started  atomic.Bool            // all replicas run that did before
+	// Startup and shutdown.
+	waits    atomic.Pointer[string] // what startup is waiting for; see waitsFor
+	started  atomic.Bool            // all existing replicas are running
 	draining atomic.Bool
 
 	// The other nodes.
@@ -64,25 +63,26 @@ type Node struct {
 	settings          *settings.Watcher
 	extendedFragments sync.Map // by node name: the bool of its last hello response
 	buffers           rpc.Buffers
-	refusedOthers     *rate.Limiter // of warnings: a stranger tries again twice a second
-	refusedUs         *rate.Limiter // of warnings of nodes that refuse this one
+	refusedOthers     *rate.Limiter // limits warnings, because a rejected node retries twice per second
+	refusedUs         *rate.Limiter // limits warnings about nodes that reject this one
 	answerer          atomic.Pointer[Answerer]
 
 	// The cluster's map.
 	clusterMap *clusterMap
-	reconciled uint64 // of clusterMap.changed; reconcileReplicas' own
+	registrar  *registrar
 	mover      *mover.Mover
 
 	// Raft groups, their members and leaders.
-	leaders        *leaders
-	membership     *membership
-	heartbeats     *transport.Ticker
-	announcements  *announcements
-	ageClock       *transport.Clock
-	startStopToken chan struct{} // of the one that starts or stops a group; see wal.Log.write
-	groups         groups
-	shards         *localShards
-	balancer       *balancer
+	leaders       *leaders
+	membership    *membership
+	heartbeats    *transport.Ticker
+	announcements *announcements
+	ageClock      *transport.Clock
+	groups        groups
+	shards        *localShards
+	balancer      *balancer
+	runner        *groupRunner
+	reconciler    *reconciler
 
 	// Writes.
 	forwarder *forwarder
@@ -101,7 +101,7 @@ type Node struct {
 	fetches   *fetches
 	offers    *offers
 	notes     *notes
-	hashToken chan struct{} // of the one that hashes a replica
+	hashToken chan struct{} // held while a replica is hashed
 }
 
 var _ engine.Committer = (*Node)(nil)
@@ -150,13 +150,13 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	if err := n.logRecovery.resolve(ctx); err != nil {
 		return nil, err
 	}
-	if err := n.dropLost(); err != nil {
+	if err := n.runner.dropLost(); err != nil {
 		return nil, err
 	}
 	if err := n.storage.grow(ctx); err != nil {
 		return nil, err
 	}
-	if err := n.startGroups(); err != nil {
+	if err := n.runner.startGroups(); err != nil {
 		return nil, err
 	}
 	if err := n.metrics.register(n.opts.Registerer); err != nil {
@@ -167,7 +167,7 @@ func Start(ctx context.Context, o *Options, r *engine.Replicas) (_ *Node, err er
 	return n, nil
 }
 
-// newNode returns a node that does nothing yet.
+// newNode creates the components of a node, and starts none of them.
 func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error) {
 	n := &Node{opts: *o, replicas: r}
 	n.opts.EnsureDefaults()
@@ -201,7 +201,11 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.heartbeats = transport.NewTicker(n.opts.Heartbeat / heartbeatsPerTimeout)
 	n.announcements, n.ageClock = newAnnouncements(), transport.NewClock(n.opts.passed)
 	n.balancer = &balancer{groups: &n.groups, clusterMap: n.clusterMap, replicas: r, settings: n.settings}
-	n.startStopToken = make(chan struct{}, 1)
+	n.runner = &groupRunner{ctx: n.ctx, wg: &n.wg, opts: &n.opts, storage: n.storage, groups: &n.groups, repairs: n.metrics.repairs, startStopToken: make(chan struct{}, 1),
+		newGroup: func(id uint64) *group { return newGroup(n, id, n.storage.machine(id), r.Log()) }}
+	n.registrar = &registrar{ctx: n.ctx, opts: &n.opts, storage: n.storage, groups: &n.groups, shards: n.shards, clusterMap: n.clusterMap, peers: n.peers, hello: n.hello}
+	n.reconciler = &reconciler{ctx: n.ctx, wg: &n.wg, opts: &n.opts, raftID: n.raftID, storage: n.storage, groups: &n.groups, shards: n.shards,
+		runner: n.runner, registrar: n.registrar, clusterMap: n.clusterMap, membership: n.membership, peers: n.peers}
 
 	n.forwarder = &forwarder{ctx: n.ctx, silence: n.opts.livenessTimeout() / 2, leaders: n.leaders}
 	n.buffers.MaxQueued = int(n.opts.MemoryBytes / 9 * 4)
@@ -222,25 +226,25 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	return n, nil
 }
 
-// runAll starts what a node does by itself, each until it closes.
+// runAll starts the background goroutines, which run until the node closes.
 func (n *Node) runAll() {
 	for _, run := range []func(){
-		func() { n.queue.run(n.ctx) },         // makes log entries of writes
-		func() { n.announcements.run(n.ctx) }, // tells followers what is committed
-		n.checkLeaders,                        // notices leaders that have fallen silent
-		func() { n.balancer.run(n.ctx) },      // hands leadership to who should have it
-		n.watchDisk,                           // gives up leadership, and stops, if the disk hangs
-		func() { n.liveness.Run(n.ctx) },      // notices nodes that do not answer
-		n.feedRoutes.run,                      // has feeds come via a peer
-		n.keepRegistered,                      // keeps true what the map says of this node
+		func() { n.queue.run(n.ctx) },         // combines writes into log entries
+		func() { n.announcements.run(n.ctx) }, // notifies followers of commits
+		n.checkLeaders,                        // detects silent leaders
+		func() { n.balancer.run(n.ctx) },      // transfers leadership to the preferred nodes
+		n.watchDisk,                           // stops the node if the disk hangs
+		func() { n.liveness.Run(n.ctx) },      // detects unresponsive nodes
+		n.feedRoutes.run,                      // routes feeds around unreachable leaders
+		n.registrar.run,                       // maintains this node's record in the map
 		func() { n.settings.Run(n.ctx) },      // compares this node's settings with those of the others
-		n.watchAlone,                          // stops a cluster that began beside another
-		n.reconcileReplicas,                   // starts and stops replicas as the map says
+		n.watchAlone,                          // stops a new cluster if its peers belong to another
+		n.reconciler.run,                      // starts and stops replicas to match the map
 		func() { n.mover.Coordinate(n.ctx) },  // maintains the membership, while this node leads the metadata
 		func() { n.mover.RunPlans(n.ctx) },    // runs the moves, likewise
-		n.repairer.run,                        // brings damaged blocks back
-		n.compareReplicas,                     // has replicas compared that should be equal
-		n.clearFloors,                         // ends the vote restrictions of replicas that have caught up
+		n.repairer.run,                        // repairs corrupt blocks
+		n.compareReplicas,                     // compares the replicas of each shard
+		n.runner.clearFloors,                  // ends the vote restrictions of replicas that have caught up
 		n.logRecovery.watchStarts,             // detects a rollback of the data directory
 	} {
 		n.wg.Go(run)
@@ -316,9 +320,9 @@ func (n *Node) Close() error {
 	var err error
 	n.once.Do(func() {
 		n.cancel()
-		n.startStopToken <- struct{}{} // from here on no group starts
+		n.runner.startStopToken <- struct{}{} // from here on no group starts
 		order := n.groups.running()
-		<-n.startStopToken
+		<-n.runner.startStopToken
 		var futures []raft.Future
 		for _, g := range order {
 			futures = append(futures, g.raft.Shutdown())

@@ -27,7 +27,7 @@ func (n *Node) Ready() error {
 	if err := n.checkLost(); err != nil {
 		return err
 	}
-	if n.wasRemoved() {
+	if n.registrar.wasRemoved() {
 		return wire.Unavailable("this node was removed from the cluster")
 	}
 	now := n.ageClock.Now()

@@ -227,7 +227,7 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 		n.offers.extend(m.Group)
 		go n.fetches.answer(from, m.ID, g, m.Data, respond)
 	case rpc.KindOffer:
-		go func() { respond(n.answerOffer(ctx, g, m.Data)) }()
+		go func() { respond(g.answerOffer(ctx, m.Data)) }()
 	case rpc.KindRelease:
 		d := wire.Decode(m.Data)
 		id := d.Uvarint()
@@ -244,13 +244,13 @@ func (n *Node) handleGroup(ctx context.Context, from *rpc.Wire, m *rpc.Message, 
 	case rpc.KindHashOf:
 		respond(g.answerHash(m.Data))
 	case rpc.KindVerifyObject:
-		n.wg.Go(func() { respond(nil, n.answerVerifyObject(ctx, g, m.Data)) }) // it uses the shard's files
+		n.wg.Go(func() { respond(nil, g.answerVerifyObject(ctx, m.Data)) }) // it uses the shard's files
 	case rpc.KindUsesTier:
-		go func() { respond(nil, n.answerUsesTier(g)) }()
+		go func() { respond(nil, g.answerUsesTier()) }()
 	case rpc.KindFlush:
 		n.wg.Go(func() { respond(nil, g.answerFlush(ctx)) })
 	case rpc.KindAllow:
-		go func() { respond(nil, n.allowVote(ctx, m.Group)) }()
+		go func() { respond(nil, n.reconciler.allowVote(ctx, m.Group)) }()
 	default:
 		respond(nil, rpc.ErrMessage)
 	}

@@ -149,7 +149,7 @@ func (n *Node) Status(ctx context.Context) Status {
 	}
 	explainBlockedSplit(s.Split, &s.Groups[s.Split.Next])
 	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
-		x := n.nodeStatus(m, name, said)
+		x := nodeStatus(m, name, said)
 		x.Waits, x.Level = there[name].Waits, max(x.Level, there[name].Level)
 		if p := there[name].Placement; p != nil {
 			s.Healing, x.DiskFull = cmp.Or(p.Healing, s.Healing), p.Spare < 0
@@ -224,7 +224,7 @@ func groupStatusOf(m *placement.Map, id uint64) *GroupStatus {
 	return g
 }
 
-func (n *Node) nodeStatus(m *placement.Map, name string, said map[string][]GroupStatus) NodeStatus {
+func nodeStatus(m *placement.Map, name string, said map[string][]GroupStatus) NodeStatus {
 	x := m.Nodes[name]
 	groups, answers := said[name]
 	s := NodeStatus{Name: name, Address: x.Address, HTTP: x.HTTP, State: x.State, Level: x.Level, Answers: answers,

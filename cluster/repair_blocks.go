@@ -27,8 +27,8 @@ type blockRepairer struct {
 	repairs prometheus.Counter
 }
 
-// run is the goroutine that brings damaged blocks back from other replicas, one
-// after another. One that no replica can serve now keeps no other waiting, and is tried again.
+// run repairs corrupt blocks one at a time, until the node closes. A block that no replica can supply is retried
+// later, and does not delay the others.
 func (r *blockRepairer) run() {
 	var later []engine.Damage
 	again := time.NewTicker(repairEvery)
@@ -47,7 +47,7 @@ func (r *blockRepairer) run() {
 	}
 }
 
-// repairBlock returns true when nothing is left to do: also when the replica is gone, or the node.
+// repairBlock returns true if the block is repaired, the replica is gone or the node has failed.
 func (r *blockRepairer) repairBlock(d *engine.Damage) bool {
 	g := r.groups.get(uint64(d.Shard))
 	if g == nil || g.ctx.Err() != nil {
@@ -66,7 +66,7 @@ func (r *blockRepairer) repairBlock(d *engine.Damage) bool {
 	return true
 }
 
-// repairFromAny asks one voter after another.
+// repairFromAny tries each other voter until the repair succeeds.
 func (r *blockRepairer) repairFromAny(g *group, block string) error {
 	err := fmt.Errorf("%w: there is no other replica", model.ErrUnavailable)
 	manifest := r.storage.replicas.Shard(int(g.id)).Manifest()
@@ -87,7 +87,7 @@ func (r *blockRepairer) repairFromAny(g *group, block string) error {
 	return err
 }
 
-// repairFrom asks a node for what it has of a block, which reaches up to an entry.
+// repairFrom repairs a block from a node whose flushed state includes the entry upTo.
 func (r *blockRepairer) repairFrom(g *group, block string, upTo uint64, addr string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, offerLease)
 	defer cancel()
@@ -109,12 +109,11 @@ func (r *blockRepairer) repairFrom(g *group, block string, upTo uint64, addr str
 	return r.storage.replicas.Shard(int(g.id)).Repair(ctx, block, d.B, r.fetches.blocksOf(g.id, addr))
 }
 
-// answerOffer offers this node's sound blocks of a shard to one that repairs, which may in turn
-// have those that are damaged here. It makes durable what that needs: it may be long until a
-// replica with few new samples would flush by itself.
-func (n *Node) answerOffer(ctx context.Context, g *group, data []byte) ([]byte, error) {
+// answerOffer offers the intact blocks of the replica to a node that repairs its own, and may in turn have those
+// that are corrupt here. It flushes if necessary, because a replica with few new samples rarely does.
+func (g *group) answerOffer(ctx context.Context, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
-	upTo := uint64(0) // that of a node of an earlier version
+	upTo := uint64(0) // an older version sends none
 	if len(data) > 0 {
 		upTo = d.Uvarint()
 	}
@@ -126,5 +125,5 @@ func (n *Node) answerOffer(ctx context.Context, g *group, data []byte) ([]byte, 
 			return nil, err
 		}
 	}
-	return n.offers.lend(g.id, upTo, (*engine.Replica).OfferSound)
+	return g.node.offers.lend(g.id, upTo, (*engine.Replica).OfferSound)
 }

@@ -47,8 +47,8 @@ func (g *group) contradicts(theirs raftlog.Position, term uint64) bool {
 	return ours.Term != theirs.Term
 }
 
-// RejectDiverged returns nil if what a leader sends agrees with what was applied here. Logs that
-// have one entry in common have all before it, so that the last one which both know tells.
+// RejectDiverged returns nil if a leader's request agrees with the applied entries. Logs that share an entry also
+// share all earlier ones, so it compares only the last entry that both have.
 func (g *group) RejectDiverged(command any) error {
 	var theirs raftlog.Position
 	var term uint64
@@ -94,7 +94,7 @@ func (g *group) quarantine(why string, floor raftlog.Position) {
 	n.wg.Go(func() {
 		kept := ""
 		for {
-			err := n.restartGroup(g.id, func() (err error) {
+			err := n.runner.restartGroup(g.id, func() (err error) {
 				if kept == "" {
 					if kept, err = n.storage.keepCopy(g); err != nil {
 						return err
@@ -122,8 +122,8 @@ func (g *group) quarantine(why string, floor raftlog.Position) {
 	})
 }
 
-// keepCopy copies the state of a halted replica, and returns where to. A replica may diverge again
-// at the same entry: what is there already is something else.
+// keepCopy copies the state of a halted replica, and returns the directory. It never overwrites a copy, because a
+// replica may diverge again at the same entry.
 func (st *storage) keepCopy(g *group) (kept string, err error) {
 	name := path.Join(st.opts.Dir, divergedDir, fmt.Sprintf("%s-%d", strings.ReplaceAll(g.name(), " ", "-"), g.fsm.consumed()))
 	kept = name
@@ -149,8 +149,8 @@ func (st *storage) keepCopy(g *group) (kept string, err error) {
 	return kept, nil
 }
 
-// emptyReplica empties a halted replica. Floor and loss are durable first: done again after a crash
-// it comes to the same.
+// emptyReplica deletes the data of a halted replica. It stores the floor and the loss first, so it can be repeated
+// after a crash.
 func (st *storage) emptyReplica(g *group, floor raftlog.Position) error {
 	if floor == (raftlog.Position{}) {
 		t, err := tailOf(st.replicas.Log(), g.id, g.machine, nil, 0)
@@ -184,7 +184,7 @@ func (g *group) cutOverruled(from uint64) {
 	n.opts.Logger.Warn("cluster: truncating unapplied Raft log entries that conflict with the leader's snapshot",
 		"group", g.name(), "from", from)
 	n.wg.Go(func() {
-		err := n.restartGroup(g.id, func() error {
+		err := n.runner.restartGroup(g.id, func() error {
 			last, err := g.store.LastIndex()
 			if err == nil && last >= from {
 				err = g.store.DeleteRange(from, last)

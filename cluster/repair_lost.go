@@ -18,20 +18,19 @@ import (
 //  2. the log is dropped, so that Raft brings the leader's entries or state, and
 //  3. other nodes answer reads of it until that is here.
 
-// dropLost finds such replicas and prepares them. The floors are durable first; done
-// twice it changes nothing.
-func (n *Node) dropLost() error {
-	n.startStopToken <- struct{}{} // see clearReachedFloors
-	defer func() { <-n.startStopToken }()
-	log := n.replicas.Log()
-	floors, lost := maps.Clone(n.identity.get().Floors), maps.Clone(n.identity.get().Lost)
-	found := map[wal.StreamID]uint64{} // and to where its state goes
-	for id := range n.storage.allGroups() {
-		stream, m := wal.StreamID(id), n.storage.machine(id)
+// dropLost finds such replicas and discards their logs. It stores the floors first, and is idempotent.
+func (gr *groupRunner) dropLost() error {
+	gr.startStopToken <- struct{}{} // see clearReachedFloors
+	defer func() { <-gr.startStopToken }()
+	log := gr.storage.replicas.Log()
+	floors, lost := maps.Clone(gr.storage.identity.get().Floors), maps.Clone(gr.storage.identity.get().Lost)
+	found := map[wal.StreamID]uint64{} // the last index of each flushed state
+	for id := range gr.storage.allGroups() {
+		stream, m := wal.StreamID(id), gr.storage.machine(id)
 		base := log.Base(stream)
-		state := n.identity.get().Groups[id]
+		state := gr.storage.identity.get().Groups[id]
 		at, _ := m.mark()
-		if base <= at.Applied || state == leaving || state == "" { // or its log was about to go
+		if base <= at.Applied || state == leaving || state == "" { // or its log was about to be deleted
 			continue
 		}
 		t, err := tailOf(log, id, m, nil, 0)
@@ -57,11 +56,11 @@ func (n *Node) dropLost() error {
 	if len(found) == 0 {
 		return nil
 	}
-	if err := n.identity.change(func(s *self) { s.Floors, s.Lost = floors, lost }); err != nil {
+	if err := gr.storage.identity.change(func(s *self) { s.Floors, s.Lost = floors, lost }); err != nil {
 		return err
 	}
 	for stream, applied := range found {
-		n.opts.Logger.Error("cluster: local replica is lost; fetching it from another node", "group", wire.GroupName(uint64(stream)))
+		gr.opts.Logger.Error("cluster: local replica is lost; fetching it from another node", "group", wire.GroupName(uint64(stream)))
 		if err := log.Reset(stream, applied); err != nil {
 			return err
 		}
@@ -79,21 +78,21 @@ func (n *Node) checkLost() error {
 	return nil
 }
 
-// forgetFilled forgets the lost shards that have been filled.
-func (n *Node) forgetFilled() error {
-	lost := n.identity.get().Lost
+// forgetFilled removes the shards that have been restored from self.Lost.
+func (gr *groupRunner) forgetFilled() error {
+	lost := gr.storage.identity.get().Lost
 	left := map[uint64]uint64{}
 	for id, until := range lost {
-		if n.identity.get().Groups[id] == "" {
+		if gr.storage.identity.get().Groups[id] == "" {
 			continue // it is no longer here
-		} else if g := n.groups.get(id); g == nil || g.fsm.consumed() < until {
+		} else if g := gr.groups.get(id); g == nil || g.fsm.consumed() < until {
 			left[id] = until
 		} else {
-			n.metrics.repairs.Inc()
+			gr.repairs.Inc()
 		}
 	}
 	if len(left) == len(lost) {
 		return nil
 	}
-	return n.identity.change(func(s *self) { s.Lost = left })
+	return gr.storage.identity.change(func(s *self) { s.Lost = left })
 }

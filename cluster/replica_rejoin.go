@@ -14,72 +14,69 @@ const (
 	nearEntries = 8 // behind the leader, for one that is to become a voter
 )
 
-// rejoinGroup makes this node a voter of a group that is to have a replica here. The group may not
-// have this node as a member, or with an earlier folder. Then the old member is removed, and the
-// new one added without a vote. It gets one when it has caught up. The caller tries again until it
-// succeeds.
-func (n *Node) rejoinGroup(id uint64) error {
-	g := n.groups.get(id)
+// rejoinGroup makes this node a voter of a group that the map assigns to it. If necessary, it first replaces an
+// earlier incarnation, joins as a non-voter and catches up. The caller retries until it succeeds.
+func (rc *reconciler) rejoinGroup(id uint64) error {
+	g := rc.groups.get(id)
 	if g == nil {
 		return wire.ErrNoReplica
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, 2*peers.ChangeWait)
+	ctx, cancel := context.WithTimeout(rc.ctx, 2*peers.ChangeWait)
 	defer cancel()
-	if !g.votes(n.raftID) {
-		if err := n.joinGroup(id); err != nil {
+	if !g.votes(rc.raftID) {
+		if err := rc.joinGroup(id); err != nil {
 			return err
 		}
 		if err := g.fsm.wait(ctx, 1, 0); err != nil { // it has received the group's state
 			return err
 		}
 	}
-	if err := n.allowVote(ctx, id); err != nil {
+	if err := rc.allowVote(ctx, id); err != nil {
 		return err
 	}
-	if g.votes(n.raftID) {
+	if g.votes(rc.raftID) {
 		return nil
 	}
-	return n.membership.Change(ctx, id, &wire.GroupChange{Promote: n.raftID}) // after an error it may be one, too
+	return rc.membership.Change(ctx, id, &wire.GroupChange{Promote: rc.raftID}) // the promotion may succeed despite an error
 }
 
-// joinGroup makes this node a member without a vote, in the place of an earlier folder
-// of it.
-func (n *Node) joinGroup(id uint64) error {
-	ctx, cancel := context.WithTimeout(n.ctx, peers.ChangeWait)
+// joinGroup adds this node to a group as a non-voter, after removing any earlier incarnation of it.
+func (rc *reconciler) joinGroup(id uint64) error {
+	ctx, cancel := context.WithTimeout(rc.ctx, peers.ChangeWait)
 	defer cancel()
-	v, err := n.membership.View(ctx, id)
+	v, err := rc.membership.View(ctx, id)
 	if err != nil {
 		return err
 	}
-	if err := n.confirmPlace(ctx, id, v); err != nil { // from here on a move that takes it away changes the members
+	if err := rc.confirmPlace(ctx, id, v); err != nil { // any later move changes the configuration, which fails the requests below
 		return err
 	}
 	for _, s := range v.Servers {
-		if s.Node == n.name && s.ID != n.raftID {
-			n.opts.Logger.Warn("cluster: removing this node's previous identity, whose data directory was lost, from a Raft group", "group", wire.GroupName(id), "id", s.ID)
-			return errors.Join(wire.ErrBehind, n.membership.Change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index}))
+		if s.Node == rc.opts.Name && s.ID != rc.raftID {
+			rc.opts.Logger.Warn("cluster: removing this node's previous identity, whose data directory was lost, from a Raft group", "group", wire.GroupName(id), "id", s.ID)
+			return errors.Join(wire.ErrBehind, rc.membership.Change(ctx, id, &wire.GroupChange{Remove: s.ID, Prev: v.Index}))
 		}
 	}
-	if v.Find(n.raftID) != nil {
+	if v.Find(rc.raftID) != nil {
 		return nil
 	}
-	return n.membership.Change(ctx, id, &wire.GroupChange{Add: n.raftID, Prev: v.Index})
+	return rc.membership.Change(ctx, id, &wire.GroupChange{Add: rc.raftID, Prev: v.Index})
 }
 
 // confirmPlace returns nil if the current map assigns a replica of a group to this node, and no move has given
 // its vote to another node. A node that has just joined replays old versions of the map, which may differ.
-func (n *Node) confirmPlace(ctx context.Context, id uint64, v *wire.GroupView) error {
+func (rc *reconciler) confirmPlace(ctx context.Context, id uint64, v *wire.GroupView) error {
 	if id == wire.MetaGroup {
 		return nil
 	}
-	if !n.groups.meta().has(n.raftID) { // which the map would be waited for
+	if !rc.groups.meta().has(rc.raftID) { // Fresh would wait for that
 		return fmt.Errorf("%w: it is not a member of the metadata group yet", wire.ErrBehind)
 	}
-	m, err := n.clusterMap.Fresh(ctx)
+	m, err := rc.clusterMap.Fresh(ctx)
 	if err != nil {
 		return err
 	}
-	if to := successorOf(m, int(id), n.name); !m.Shards[id].On(n.name) || v.VotesOn(to) {
+	if to := successorOf(m, int(id), rc.opts.Name); !m.Shards[id].On(rc.opts.Name) || v.VotesOn(to) {
 		return fmt.Errorf("%w: %s is not assigned to this node", wire.ErrNoReplica, wire.GroupName(id))
 	}
 	return nil

@@ -1,16 +1,33 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"math"
+	"sync"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
 )
+
+// groupRunner starts and stops the local replicas.
+type groupRunner struct {
+	ctx      context.Context // ends with the node
+	wg       *sync.WaitGroup
+	opts     *Options
+	storage  *storage
+	groups   *groups
+	newGroup func(id uint64) *group
+	repairs  prometheus.Counter
+	// startStopToken is held while a group starts or stops. It is a channel because its holder may block; see
+	// invariant 9 in doc.go.
+	startStopToken chan struct{}
+}
 
 // loadReplicas has the shards loaded. Meanwhile a node that has run before passes writes on to the
 // leaders, as one without replicas does. It does not listen yet, so nobody waits for its shards.
@@ -32,30 +49,31 @@ func (n *Node) noteAddresses() {
 	}
 }
 
-// startGroups brings up the groups of which this node has replicas; of a cluster that
-// has just formed, those that follow from its members.
-func (n *Node) startGroups() error {
-	me := n.identity.get()
+// startGroups starts the local replicas. After the bootstrap, it derives them from the founding members.
+func (gr *groupRunner) startGroups() error {
+	me := gr.storage.identity.get()
 	var first func(uint64) *raft.Configuration
 	if !me.Started && me.Groups == nil {
-		first = func(id uint64) *raft.Configuration { return firstConfiguration(me.Members, id, n.replicas.Len()) }
+		first = func(id uint64) *raft.Configuration {
+			return firstConfiguration(me.Members, id, gr.storage.replicas.Len())
+		}
 		me.Groups = map[uint64]replicaState{}
-		for id := range n.storage.allGroups() {
-			if s := suffrageIn(first(id), n.raftID); s != nil {
+		for id := range gr.storage.allGroups() {
+			if s := suffrageIn(first(id), wire.ServerID(me.Name, me.Incarnation)); s != nil {
 				me.Groups[id] = *s
 			}
 		}
-	} else if me.Started && me.Groups == nil { // of before nodes could do without some
+	} else if me.Started && me.Groups == nil { // an older version, in which every node had all groups
 		me.Groups = map[uint64]replicaState{}
-		for id := range n.storage.allGroups() {
+		for id := range gr.storage.allGroups() {
 			me.Groups[id] = voter
 		}
 	}
-	for id := range n.storage.allGroups() {
+	for id := range gr.storage.allGroups() {
 		switch state := me.Groups[id]; state {
 		case "":
 		case leaving:
-			if err := n.storage.wipe(id); err != nil {
+			if err := gr.storage.wipe(id); err != nil {
 				return err
 			}
 		default:
@@ -63,7 +81,7 @@ func (n *Node) startGroups() error {
 			if first != nil {
 				c = first(id)
 			}
-			if err := n.startGroup(id, c, state == learner); err != nil {
+			if err := gr.startGroup(id, c, state == learner); err != nil {
 				return err
 			}
 		}
@@ -71,20 +89,20 @@ func (n *Node) startGroups() error {
 	if me.Started {
 		return nil
 	}
-	return n.identity.change(func(s *self) { s.Started, s.Groups = true, me.Groups })
+	return gr.storage.identity.change(func(s *self) { s.Started, s.Groups = true, me.Groups })
 }
 
-// startGroup begins to run this node's replica of a group.
-func (n *Node) startGroup(id uint64, first *raft.Configuration, empty bool) error {
-	n.startStopToken <- struct{}{}
-	defer func() { <-n.startStopToken }()
-	if n.ctx.Err() != nil {
+// startGroup starts the local replica of a group, unless it is running.
+func (gr *groupRunner) startGroup(id uint64, first *raft.Configuration, empty bool) error {
+	gr.startStopToken <- struct{}{}
+	defer func() { <-gr.startStopToken }()
+	if gr.ctx.Err() != nil {
 		return model.ErrClosed
 	}
-	if n.groups.get(id) != nil {
+	if gr.groups.get(id) != nil {
 		return nil
 	}
-	return n.runGroup(id, first, empty)
+	return gr.runGroup(id, first, empty)
 }
 
 // halt ends what a replica does. It stays until another begins in its place, for those who ask it.
@@ -96,15 +114,14 @@ func (g *group) halt() error {
 	return g.flushApplied()
 }
 
-// restartGroup halts this node's replica of a group, if it has one, and begins anew on what between
-// makes of its files.
-func (n *Node) restartGroup(id uint64, between func() error) error {
-	n.startStopToken <- struct{}{}
-	defer func() { <-n.startStopToken }()
-	if n.ctx.Err() != nil {
+// restartGroup halts the local replica of a group, if there is one, calls between, and starts it again.
+func (gr *groupRunner) restartGroup(id uint64, between func() error) error {
+	gr.startStopToken <- struct{}{}
+	defer func() { <-gr.startStopToken }()
+	if gr.ctx.Err() != nil {
 		return model.ErrClosed
 	}
-	if g := n.groups.get(id); g != nil {
+	if g := gr.groups.get(id); g != nil {
 		if err := g.halt(); err != nil {
 			return err
 		}
@@ -112,43 +129,42 @@ func (n *Node) restartGroup(id uint64, between func() error) error {
 	if err := between(); err != nil {
 		return err
 	}
-	return n.runGroup(id, nil, n.identity.get().Groups[id] == learner)
+	return gr.runGroup(id, nil, gr.storage.identity.get().Groups[id] == learner)
 }
 
-// runGroup begins to run a replica. Its caller holds startStopToken.
-func (n *Node) runGroup(id uint64, first *raft.Configuration, empty bool) error {
-	g := newGroup(n, id, n.storage.machine(id), n.replicas.Log())
+// runGroup starts a replica. The caller must hold startStopToken.
+func (gr *groupRunner) runGroup(id uint64, first *raft.Configuration, empty bool) error {
+	g := gr.newGroup(id)
 	if id == wire.MetaGroup {
 		g.join, g.check = func(dst, op []byte) []byte { return append(dst, op...) }, engine.AdmitMetadata
 	}
-	if floor, ok := n.identity.get().Floors[id]; ok {
+	if floor, ok := gr.storage.identity.get().Floors[id]; ok {
 		g.floor.Store(&floor)
 	}
 	if err := g.start(first, empty); err != nil {
 		return err
 	}
-	n.wg.Go(g.answerEntries)
-	n.wg.Go(g.proposeTermStarts)
-	n.groups.put(g)
+	gr.wg.Go(g.answerEntries)
+	gr.wg.Go(g.proposeTermStarts)
+	gr.groups.put(g)
 	return nil
 }
 
-// leave ends this node's replica of a group, of which it is a member no longer, and
-// deletes its files.
-func (n *Node) leave(id uint64) error {
-	if err := n.identity.setGroup(id, leaving); err != nil {
+// leave stops the local replica of a group that has removed this node, and deletes its files.
+func (gr *groupRunner) leave(id uint64) error {
+	if err := gr.storage.identity.setGroup(id, leaving); err != nil {
 		return err
 	}
-	if err := n.stopGroup(id); err != nil {
+	if err := gr.stopGroup(id); err != nil {
 		return err
 	}
-	return n.storage.wipe(id)
+	return gr.storage.wipe(id)
 }
 
-func (n *Node) stopGroup(id uint64) error {
-	n.startStopToken <- struct{}{}
-	defer func() { <-n.startStopToken }()
-	g := n.groups.remove(id)
+func (gr *groupRunner) stopGroup(id uint64) error {
+	gr.startStopToken <- struct{}{}
+	defer func() { <-gr.startStopToken }()
+	g := gr.groups.remove(id)
 	if g == nil {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (n *Node) ConfirmObject(ctx context.Context, shard int, seal uint64, o engi
 	return nil
 }
 
-func (n *Node) answerVerifyObject(ctx context.Context, g *group, data []byte) error {
+func (g *group) answerVerifyObject(ctx context.Context, data []byte) error {
 	d := wire.Decode(data)
 	o := engine.ObjectRef{Key: string(d.Bytes())}
 	seal := d.Uvarint()
@@ -57,12 +57,12 @@ func (n *Node) answerVerifyObject(ctx context.Context, g *group, data []byte) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(g.ctx, cancel)()
-	applied, stop := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	applied, stop := context.WithTimeout(ctx, g.node.opts.CommitTimeout)
 	defer stop()
 	if err := g.fsm.wait(applied, seal, 0); err != nil {
 		return err
 	}
-	return n.replicas.VerifyObject(ctx, int(g.id), seal, o)
+	return g.node.replicas.VerifyObject(ctx, int(g.id), seal, o)
 }
 
 // ConfirmLocal implements engine.TierCommitter. Every member of the group must respond, including those
@@ -86,9 +86,9 @@ func (n *Node) ConfirmLocal(ctx context.Context, shard int) error {
 	return nil
 }
 
-func (n *Node) answerUsesTier(g *group) error {
+func (g *group) answerUsesTier() error {
 	if g.id == wire.MetaGroup {
 		return rpc.ErrMessage
 	}
-	return n.replicas.UsesTier(int(g.id))
+	return g.node.replicas.UsesTier(int(g.id))
 }

@@ -41,10 +41,10 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 			payload = engine.WithoutFork(payload)
 		}
 	}
-	if err := n.confirmSplit(ctx, g); err != nil {
+	if err := g.confirmSplit(ctx); err != nil {
 		return err
 	}
-	if err := n.flushReplicas(ctx, g); err != nil {
+	if err := g.flushReplicas(ctx); err != nil {
 		return err
 	}
 	f := g.raft.Apply(payload, n.opts.CommitTimeout)
@@ -65,15 +65,15 @@ func (n *Node) Split(ctx context.Context, shard int, payload []byte) error {
 
 // flushReplicas flushes all reachable replicas of a group, so that the split has little left to write. It
 // fails if one of them is out of disk space.
-func (n *Node) flushReplicas(ctx context.Context, g *group) error {
+func (g *group) flushReplicas(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, splitFlushWait)
 	defer cancel()
 	var all errgroup.Group
 	all.Go(func() error { return g.flush(ctx) })
 	for _, s := range g.voters() {
-		if name := string(s.Address); name != n.name && n.peers.Reachable(name) {
+		if name := string(s.Address); name != g.node.name && g.node.peers.Reachable(name) {
 			all.Go(func() error {
-				if _, err := n.peers.Link(name).Call(ctx, rpc.KindFlush, g.id, nil); errors.Is(err, model.ErrReadOnly) {
+				if _, err := g.node.peers.Link(name).Call(ctx, rpc.KindFlush, g.id, nil); errors.Is(err, model.ErrReadOnly) {
 					return fmt.Errorf("node %s: %w", name, err)
 				}
 				return nil
@@ -126,8 +126,8 @@ func (g *group) standFirst() {
 
 // recordShard adds a shard that a split has created to the cluster map, if this node leads it. Until then,
 // all nodes assume the placement of its parent, and some do not know of the shard.
-func (n *Node) recordShard(m *placement.Map, shard int) error {
-	g := n.groups.get(uint64(shard))
+func (rc *reconciler) recordShard(m *placement.Map, shard int) error {
+	g := rc.groups.get(uint64(shard))
 	if g == nil || !g.leads() {
 		return wire.ErrNotLeader
 	}
@@ -138,7 +138,7 @@ func (n *Node) recordShard(m *placement.Map, shard int) error {
 	record.Replicas = slices.DeleteFunc(record.Replicas, func(name string) bool { return m.Nodes[name].State == placement.StateRemoved })
 	slices.Sort(record.Replicas)
 	record.Replicas = slices.Compact(record.Replicas)
-	return n.clusterMap.Change(func(c *model.RecordChange) error { return placement.Put(c, placement.ShardKey(shard), 0, &record) })
+	return rc.clusterMap.Change(func(c *model.RecordChange) error { return placement.Put(c, placement.ShardKey(shard), 0, &record) })
 }
 
 // learnShards asks all nodes how many shards there are.

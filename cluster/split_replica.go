@@ -38,8 +38,8 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 		return err
 	}
 	select {
-	case n.startStopToken <- struct{}{}:
-		defer func() { <-n.startStopToken }()
+	case n.runner.startStopToken <- struct{}{}:
+		defer func() { <-n.runner.startStopToken }()
 	case <-g.ctx.Done():
 		return g.ctx.Err()
 	}
@@ -66,7 +66,7 @@ func (g *group) applySplit(l *raft.Log, p *engine.Partition) error {
 	if err := n.ctx.Err(); err != nil {
 		return err
 	}
-	return n.runGroup(child, nil, n.identity.get().Groups[child] == learner)
+	return n.runner.runGroup(child, nil, n.identity.get().Groups[child] == learner)
 }
 
 // mayFill reports whether a split may create this node's replica of a group. It must not bring back a

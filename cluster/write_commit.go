@@ -230,7 +230,7 @@ func (n *Node) ChangeRecords(ctx context.Context, c *model.RecordChange) error {
 	return nil
 }
 
-// recordsMatch tells whether the records are as a change would make them.
+// recordsMatch reports whether the records have the values that a change would give them.
 func (st *storage) recordsMatch(c *model.RecordChange) bool {
 	want := map[string]model.Change{} // the last of each
 	for _, x := range c.Changes {
