@@ -89,8 +89,10 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 	x := &servedFeed{shards: shards, kick: make(chan struct{}, 1)}
 	var err error
 	ctx, x.memory.Read = f.n.opts.Budget.Hold(ctx, peerRequest(ctx, fmt.Sprint("feed of ", req.Matchers)))
-	x.feed, err = f.n.replicas.Subscribe(ctx, shards, &model.FeedRequest{Matchers: req.Matchers, MaxSeries: req.MaxSeries,
-		Buffer: int(min(buffer, maxFeedBuffer)), Wake: x.wake})
+	if err = wire.CompileMatchers(x.memory.Read, req); err == nil {
+		x.feed, err = f.n.replicas.Subscribe(ctx, shards, &model.FeedRequest{Matchers: req.Matchers, MaxSeries: req.MaxSeries,
+			Buffer: int(min(buffer, maxFeedBuffer)), Wake: x.wake})
+	}
 	if err != nil {
 		if x.memory.Read.Close(); tooManySeries(err) {
 			return wire.PutUvarints(wire.PutBool(nil, true), f.n.life), nil

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -167,5 +169,26 @@ func TestRuleReserveOfHandles(t *testing.T) {
 		if got, want := handles.count(), []int{8, 10}[i]; got != want {
 			t.Errorf("%d handles are open, want %d", got, want)
 		}
+	}
+}
+
+func TestMatchersOfPeersAreCharged(t *testing.T) {
+	_, read := budget.New(budget.Options{Bytes: 8 << 20}).Hold(t.Context(), budget.Request{Class: budget.Peer})
+	defer read.Close()
+	compile := func(pattern string) (*labels.Matcher, error) {
+		sent := &model.SelectRequest{Matchers: []*labels.Matcher{{Type: labels.MatchRegexp, Name: "a", Value: pattern}}}
+		_, req := wire.Decode(wire.PutSelect(nil, []int{0}, sent)).SelectRequest()
+		err := wire.CompileMatchers(read, req)
+		return req.Matchers[0], err
+	}
+	if _, err := compile(strings.Repeat(`host\.example|`, 5000)); !errors.Is(err, model.ErrLimit) {
+		t.Errorf("a pattern that never fits: %v", err)
+	}
+	m, err := compile(strings.Repeat("[a-z]{1000}", 14))
+	if err != nil || !m.Matches(strings.Repeat("a", 14_000)) || read.Bytes() < 600<<10 || read.Bytes() > 1200<<10 {
+		t.Errorf("charged %d bytes: %v", read.Bytes(), err)
+	}
+	if _, err := compile("("); !errors.Is(err, rpc.ErrMessage) {
+		t.Errorf("an invalid pattern: %v", err)
 	}
 }

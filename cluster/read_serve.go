@@ -106,7 +106,11 @@ func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []by
 		return nil, wire.ErrNoReplica
 	}
 	ctx, read, err := l.budget.Admit(ctx, peerRequest(ctx, fmt.Sprint("select ", reqs[0].Matchers)))
+	if err == nil {
+		err = wire.CompileMatchers(read, reqs...)
+	}
 	if err != nil {
+		read.Close()
 		return nil, err
 	}
 	sel := selectAll
@@ -294,6 +298,9 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 		return nil, err
 	}
 	defer read.Close()
+	if err := wire.CompileMatchers(read, req); err != nil {
+		return nil, err
+	}
 	r := l.replicas.ReaderOf(layoutOf(ctx), shards)
 	var out []byte
 	var list []string

@@ -238,3 +238,38 @@ func TestRulesRunWhileClientsUseAllSlots(t *testing.T) {
 		t.Errorf("got %v and %d tracked queries", err, tracked.Load())
 	}
 }
+
+func TestLargeQueryIsCompiledAfterTheQueue(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 8 << 20, Slots: 1, Queued: -1})
+	e := newEngine(t, querytest.New(), &query.Options{Budget: b})
+	run := func(pattern string) (*query.Result, error) {
+		return e.Instant(t.Context(), `m{a=~"`+pattern+`"}`, time.Unix(1, 0), query.QueryOptions{})
+	}
+	large := strings.Repeat("[a-z]{1000}", 14)
+	_, slot, err := b.Admit(t.Context(), budget.Request{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for pattern, want := range map[string]query.Kind{"(": query.BadData, large + "(": query.Unavailable} {
+		if _, err := run(pattern); query.KindOf(err) != want {
+			t.Errorf("%.20s while the queue is full: %v", pattern, err)
+		}
+	}
+	slot.Close()
+	if _, err := run(large + "("); query.KindOf(err) != query.BadData {
+		t.Errorf("invalid pattern: %v", err)
+	}
+	if _, err := run(strings.Repeat(`host\\.example|`, 5000)); !errors.Is(err, model.ErrLimit) || query.KindOf(err) != query.Execution {
+		t.Errorf("a pattern that never fits: %v", err)
+	}
+	res, err := run(large)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := b.Status().Bytes; n < 600<<10 || n > 1200<<10 {
+		t.Errorf("the result is charged %d bytes", n)
+	}
+	if res.Close(); len(b.Status().Reads) > 0 {
+		t.Errorf("reads were not closed: %+v", b.Status().Reads)
+	}
+}

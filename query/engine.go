@@ -176,7 +176,7 @@ func (e *Engine) Upstream() promql.QueryEngine { return e.ng }
 
 // Instant evaluates expr at t. A failure is an *Error.
 func (e *Engine) Instant(ctx context.Context, expr string, t time.Time, o QueryOptions) (*Result, error) {
-	return e.run(ctx, expr, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
+	return e.run(ctx, ActiveQuery{Expr: expr, Start: t, End: t}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
 		return e.ng.NewInstantQuery(ctx, q, po, expr, t)
 	})
 }
@@ -187,7 +187,7 @@ func (e *Engine) Range(ctx context.Context, expr string, start, end time.Time, s
 	if step <= 0 {
 		return nil, &Error{Kind: BadData, Err: fmt.Errorf("step must be positive, got %s", step)}
 	}
-	return e.run(ctx, expr, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
+	return e.run(ctx, ActiveQuery{Expr: expr, Start: start, End: end, Step: step}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
 		qry, err := e.ng.NewRangeQuery(ctx, q, po, expr, start, end, step)
 		if err == nil {
 			e.cached(qry, expr, &o, po)
@@ -198,7 +198,27 @@ func (e *Engine) Range(ctx context.Context, expr string, start, end time.Time, s
 
 type builder func(context.Context, storage.Queryable, promql.QueryOpts) (promql.Query, error)
 
-func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build builder) (r *Result, why error) {
+// prepare builds a query, after charging the read of ctx for its parsed size. A failure is an *Error.
+func (e *Engine) prepare(ctx context.Context, o *QueryOptions, build builder, parsed int64) (promql.Query, error) {
+	// The charge is not reduced, because the cache and push-down parse the query again.
+	if _, err := budget.Of(ctx).ReserveParse(parsed); err != nil {
+		return nil, failure(ctx, err)
+	}
+	qry, err := build(ctx, e.source(o.Stats), promql.NewPrometheusQueryOpts(o.Stats, o.Lookback, o.StartTimestamps))
+	if err != nil {
+		kind := KindOf(err)
+		if kind == Execution {
+			kind = BadData
+		}
+		return nil, &Error{Kind: kind, Err: err}
+	}
+	if stmt, ok := qry.Statement().(*parser.EvalStmt); ok {
+		e.Used(stmt.Expr, cmp.Or(o.Source, SourceQuery))
+	}
+	return qry, nil
+}
+
+func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, build builder) (r *Result, why error) {
 	defer func() {
 		if why != nil {
 			e.failures[KindOf(why)].Add(1)
@@ -210,30 +230,25 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	// A query that can't be built never takes a turn in the queue.
-	qry, err := build(ctx, e.source(o.Stats), promql.NewPrometheusQueryOpts(o.Stats, o.Lookback, o.StartTimestamps))
-	if err != nil {
-		kind := KindOf(err)
-		if kind == Execution {
-			kind = BadData
+	// A small query that cannot be built never takes a turn in the queue. A large one needs no memory there.
+	qry, parsed := promql.Query(nil), ParsedBytes(asked.Expr)
+	if parsed <= FreeParsedBytes {
+		parsed = 0
+		if qry, why = e.prepare(ctx, &o, build, 0); why != nil {
+			return nil, why
 		}
-		return nil, &Error{Kind: kind, Err: err}
 	}
-	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
-	ctx, end := span(ctx, expr, cmp.Or(o.Source, SourceQuery))
+	asked.Client, asked.Rule, asked.Source = o.Client, o.Rule, cmp.Or(o.Source, SourceQuery)
+	ctx, end := span(ctx, asked.Expr, asked.Source)
 	defer func() { end(why) }()
-	asked := ActiveQuery{Expr: expr, Client: o.Client, Rule: o.Rule, Source: cmp.Or(o.Source, SourceQuery)}
-	if stmt, ok := qry.Statement().(*parser.EvalStmt); ok {
-		e.Used(stmt.Expr, asked.Source)
-		asked.Start, asked.End, asked.Step = stmt.Start, stmt.End, stmt.Interval
-	}
-	trace := e.trace(expr, &o)
-	dq.tracer = trace.tracer
-	_, waited := dq.tracer.Stage("wait in the queue")
+	trace := e.trace(asked.Expr, &o)
+	_, waited := trace.tracer.Stage("wait in the queue")
 	ctx, done, err := e.active.enter(ctx, asked)
 	waited()
 	if err != nil {
-		qry.Close()
+		if qry != nil {
+			qry.Close()
+		}
 		return nil, &Error{Kind: KindOf(err), Err: err}
 	}
 	read := budget.Of(ctx)
@@ -242,12 +257,20 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 			read.Close()
 		}
 	}()
+	if qry == nil {
+		if qry, err = e.prepare(ctx, &o, build, parsed); err != nil {
+			done(cost{}, err)
+			return nil, err
+		}
+	}
+	dq := qry.(*dispatchedQuery) // the only type that the dispatcher returns
+	dq.tracer = trace.tracer
 	res := qry.Exec(ctx)
 	if res.Err == nil && !readable(res.Value) {
 		res.Err = errLongLabel
 	}
 	if res.Err == nil && e.opts.Budget != nil {
-		res.Err = chargeOnly(read, res.Value)
+		res.Err = chargeOnly(read, res.Value, parsed)
 	}
 	took := dq.cost()
 	took.objects = model.ObjectReadsOf(ctx).Take()
@@ -265,12 +288,12 @@ func (e *Engine) run(ctx context.Context, expr string, o QueryOptions, build bui
 	return r, nil
 }
 
-// chargeOnly changes the charge of a read to the size of its result. That includes points which are shared
-// with the cache, because the result keeps them in memory if they are evicted.
-func chargeOnly(read *budget.Read, v parser.Value) error {
+// chargeOnly changes the charge of a read to the size of its result and its parsed query. That includes points
+// which are shared with the cache, because the result keeps them in memory if they are evicted.
+func chargeOnly(read *budget.Read, v parser.Value, parsed int64) error {
 	size, _ := footprint.Value(v)
-	read.Release(read.Bytes() - int64(size))
-	return read.Reserve(int64(size) - read.Bytes())
+	read.Release(read.Bytes() - int64(size) - parsed)
+	return read.Reserve(int64(size) + parsed - read.Bytes())
 }
 
 // errLongLabel: label_replace or label_join has made a value that labels.Labels can't hold.

@@ -53,6 +53,12 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 		return nil, err
 	}
 	defer budget.Of(ctx).Close()
+	if downsampled.RecorderOf(ctx) == nil { // otherwise, the query on this node has been charged
+		if _, err := budget.Of(ctx).ReserveParse(ParsedBytes(req.Text)); err != nil {
+			done(cost{}, err)
+			return nil, err
+		}
+	}
 	if !req.Objects {
 		ctx = model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: func(context.Context) error { return errNeedsObjects }})
 	}

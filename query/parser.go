@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/strutil"
+
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -19,7 +21,10 @@ const (
 	// in the nesting depth, and it cannot be canceled. At this limit it needs less than a second.
 	maxWeight = 200_000
 	// nestingWeight is the weight of a token that can nest, which is any token outside braces.
-	nestingWeight = 10
+	nestingWeight    = 10
+	treeBytesPerByte = 32 // memory of a syntax tree and its plan, per byte of PromQL text
+	// FreeParsedBytes is the ParsedBytes up to which a query is parsed without a slot and without a charge.
+	FreeParsedBytes = 32 << 10
 )
 
 var errTooManyTokens = fmt.Errorf("%w: the expression is too large; the maximum is %d names, numbers, operators and brackets, or ten times as many within braces", ErrTooExpensive, maxWeight/nestingWeight)
@@ -66,7 +71,7 @@ func (p boundedParser) ParseMetricSelectors(texts []string) ([][]*labels.Matcher
 
 // checkTokens checks the limits that must hold before the texts of one request are parsed.
 func checkTokens(texts ...string) error {
-	var budget RegexpBudget
+	var regexps RegexpBudget
 	weight := 0
 	for _, text := range texts {
 		if len(texts) > 1 || len(text) > maxWeight/nestingWeight {
@@ -74,7 +79,7 @@ func checkTokens(texts ...string) error {
 				return errTooManyTokens
 			}
 		}
-		if err := budget.ChargeQuery(text); err != nil {
+		if err := regexps.ChargeQuery(text); err != nil {
 			return err
 		}
 	}
@@ -102,6 +107,23 @@ func weigh(text string) int {
 // parser of NewParser does this for each expression; a request with several expressions calls it
 // to share one budget among them. It does not report syntax errors.
 func (b *RegexpBudget) ChargeQuery(text string) error {
+	return eachPattern(text, b.ChargeMatcher, b.chargeSubmatch)
+}
+
+// ParsedBytes estimates the memory of PromQL text after parsing: its syntax tree and its compiled regular
+// expressions. It compiles nothing.
+func ParsedBytes(text string) int64 {
+	compiled, rest := int64(0), len(text)
+	add := func(pattern string) error {
+		compiled, rest = compiled+budget.RegexpBytes(pattern), rest-len(pattern)
+		return nil
+	}
+	_ = eachPattern(text, add, add) // add does not fail
+	return compiled + int64(len(text)+treeBytesPerByte*min(max(rest, 0), 2*maxWeight))
+}
+
+// eachPattern visits the patterns of the matchers and of the label_replace calls in PromQL text.
+func eachPattern(text string, matcher, submatch func(pattern string) error) error {
 	const replace = "label_replace"
 	if !strings.Contains(text, "~") && !strings.Contains(text, replace) {
 		return nil
@@ -115,14 +137,14 @@ func (b *RegexpBudget) ChargeQuery(text string) error {
 		case parser.STRING:
 			lastString, _ = strutil.Unquote(item.Val) // The parser reports invalid strings.
 			if previous.Typ == parser.EQL_REGEX || previous.Typ == parser.NEQ_REGEX {
-				err = b.ChargeMatcher(lastString)
+				err = matcher(lastString)
 			}
 		case parser.LEFT_PAREN:
 			inReplace = append(inReplace, previous.Val == replace)
 		case parser.RIGHT_PAREN:
 			if n := len(inReplace) - 1; n >= 0 {
 				if inReplace[n] { // The pattern is the last argument.
-					err = b.chargeSubmatch(lastString)
+					err = submatch(lastString)
 				}
 				inReplace = inReplace[:n]
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/admission"
@@ -20,12 +21,11 @@ import (
 
 // Parsing PromQL, regular expressions, YAML or JSON uses far more memory than the input itself.
 const (
-	// parseBytesPerByte is the memory that a request reserves per byte of its query string and body.
-	parseBytesPerByte = 512
-	// maxParseBytes is the limit that the parsers enforce for one request.
-	maxParseBytes = 256 << 20
+	// parseBytesPerByte is the memory that a request reserves per byte of its input, except for selectors.
+	parseBytesPerByte  = 512
+	maxReadStructBytes = 5 << 20 // memory of a remote read with the maximum number of protobuf fields
 	// parseMemory is the memory for parsing all requests together, if the budget has no limit.
-	parseMemory = 2 * maxParseBytes
+	parseMemory = 2 * budget.MaxParseBytes
 	// freeInput is the input size, in bytes, up to which a request reserves nothing.
 	freeInput = 8 << 10
 )
@@ -68,10 +68,10 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 	if r.role == auth.Read && r.service != "" && r.service != api.ServiceLive && r.admission != api.Unqueued {
 		parsing.AllowRestart(previous)
 	}
-	// The estimate is for the worst input, so it is capped to leave memory for the read.
-	size := min(parseBytes(rc), parsing.Remaining()/2)
+	size, selectors := s.parseBytes(rc, r)
+	size = min(size, parsing.Remaining()/2) // It is for the worst input, so leave memory for the read.
 	stopWaiting := func() {}
-	if r.admission == api.Queued || previous != nil || size > 0 {
+	if r.admission == api.Queued || previous != nil || size > 0 || selectors > query.FreeParsedBytes {
 		timer := time.AfterFunc(timeout, func() { cancel(errQueueTimeout) })
 		defer timer.Stop()
 		unwatch := socket.Watch(rc.Conn(), 100*time.Millisecond, func() { cancel(context.Canceled) })
@@ -82,6 +82,13 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 		}
 	}
 	ctx, parsed, err := s.admit(ctx, size, r.admission == api.Queued || previous != nil)
+	shrink := func() {}
+	if err == nil && selectors > query.FreeParsedBytes {
+		if shrink, err = budget.Of(ctx).ReserveParse(selectors); err != nil {
+			parsed()
+			budget.Of(ctx).Close()
+		}
+	}
 	if stopWaiting(); err != nil {
 		api.Fail(rc, err)
 		return parsing
@@ -89,6 +96,7 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 	defer parsed()
 	read := admission.Attach(ctx, rc)
 	s.dispatch(rc, path, r)
+	shrink() // A streamed response keeps its compiled selectors.
 	parsing.Close()
 
 	if rc.Response.IsBodyStream() || len(rc.Response.Body()) > keptBuffer {
@@ -106,16 +114,36 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 	return parsing
 }
 
-// parseBytes returns the memory for parsing a request.
-func parseBytes(rc *fasthttp.RequestCtx) int64 {
-	size := int64(len(rc.URI().QueryString()) + len(rc.Request.Body()))
+// parseBytes returns the memory for parsing the input of a request, and the size of its selectors after parsing.
+func (s *Server) parseBytes(rc *fasthttp.RequestCtx, r route) (input, selectors int64) {
+	size, known := int64(len(rc.Request.Body())), int64(0) // known: input whose parsed size is charged separately
+	lists := []*fasthttp.Args{rc.QueryArgs()}
 	if string(rc.Path()) == api.Prefix+"read" {
-		size = max(size, int64(api.ReadRequestSize(rc.Request.Body())))
+		size, known = 0, max(size, int64(api.ReadRequestSize(rc.Request.Body())))
+		input = min(known*parseBytesPerByte, maxReadStructBytes)
+	} else if !r.rawBody && rc.PostArgs().Len() > 0 {
+		size, lists = 0, append(lists, rc.PostArgs())
 	}
-	if size <= freeInput {
-		return 0
+	for _, args := range lists {
+		for name, value := range args.All() {
+			switch size += int64(len(name)); string(name) {
+			case "query", "match[]", "match_target", "metric", "metrics":
+				// A handler that queues a query has it charged when it leaves the queue.
+				if known += int64(len(value)); string(name) != "query" || r.admission != api.QueuedByHandler {
+					selectors += query.ParsedBytes(string(value))
+				}
+			default:
+				size += int64(len(value))
+			}
+		}
 	}
-	return min(size*parseBytesPerByte, maxParseBytes)
+	if size+known <= freeInput {
+		return 0, selectors
+	}
+	if s.parsing != nil { // nothing else limits the selectors
+		size += known
+	}
+	return min(input+size*parseBytesPerByte+2*known, budget.MaxParseBytes), selectors // the text is copied twice
 }
 
 // admit begins the part of the read of ctx that the handler uses, with a slot if queued is set, and charges

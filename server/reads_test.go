@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"io"
@@ -107,6 +108,26 @@ func TestQueuedRequestEndsWithItsConnection(t *testing.T) {
 	awaitReads(t, b, 1, budget.Running)
 }
 
+// repetitions is a short selector that compiles to almost 1 MiB.
+var repetitions = `{a=~"` + strings.Repeat("[a-z]{1000}", 14) + `"}`
+
+func TestStreamKeepsItsSelectorsCharged(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 16 << 20})
+	s := serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) { rc.SetBodyStream(strings.NewReader("a"), -1) })
+	res := s.call("GET", "/api/v1/export?match[]="+strings.Repeat(repetitions, 8), "")
+	require.Equal(t, 422, res.StatusCode())
+	require.Contains(t, string(res.Body()), "shorten the regular expressions")
+	require.Empty(t, b.Status().Reads)
+
+	conn := dial(t, listening(t, serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) {
+		rc.SetBodyStream(rand.Reader, -1)
+	})))
+	_, err := io.WriteString(conn, "GET /api/v1/export?match[]="+repetitions+" HTTP/1.1\r\nHost: x\r\n\r\n")
+	require.NoError(t, err)
+	require.InDelta(t, 1<<20, awaitReads(t, b, 1, budget.Sending)[0].Bytes, 256<<10)
+	require.NoError(t, conn.Close())
+}
+
 func TestParsingIsCharged(t *testing.T) {
 	b, used := budget.New(budget.Options{Bytes: 128 << 20, Wait: time.Millisecond}), int64(0)
 	s := serverWithBudget(t, &Options{Budget: b, QueueTimeout: 100 * time.Millisecond}, func(*fasthttp.RequestCtx) { used = b.Status().Bytes })
@@ -117,8 +138,10 @@ func TestParsingIsCharged(t *testing.T) {
 	}{
 		{"/api/v1/query?query=up", "", 0},
 		{"/api/v1/query", large[:16<<10], 8 << 20},
-		{"/api/v1/query?query=" + large, "", 48 << 20}, // half of what a client can use
-		{"/api/v1/read", "\x80\x80\x40", 48 << 20},     // declares 1 MiB
+		{"/api/v1/query?other=" + large, "", 48 << 20},  // half of what a client can use
+		{"/api/v1/query?query=" + large, "", 2 << 20},   // the engine charges for the rest
+		{"/api/v1/read", "\x80\x80\x40", 7<<20 + 1<<19}, // declares 1 MiB
+		{"/api/v1/series?match[]=" + repetitions, "", 3 << 20},
 		{"/api/v1/import", large, 0},
 	} {
 		require.Equal(t, 200, s.call("POST", c.uri, c.body).StatusCode())

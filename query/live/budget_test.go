@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -135,4 +136,20 @@ func TestLimitedClientLeavesQueries(t *testing.T) {
 		}
 	}
 	require.Equal(t, []int{4, 2, 2}, []int{started("ann", true), started("bob", true), started("admin", false)})
+}
+
+func TestCompiledMatchersAreCharged(t *testing.T) {
+	r, b := newBudgetRig(t, 16<<20, 1, 1)
+	subscribe := func(i int, pattern string) error {
+		_, err := r.hub.Subscribe(t.Context(), live.Request{Query: fmt.Sprintf("m%d{a=~`%s`}", i, pattern), Client: "ann"})
+		return err
+	}
+	large := strings.Repeat("[a-z]{1000}", 14) // two copies use more than 1 MB
+	for i := range 3 {
+		require.NoError(t, subscribe(i, large))
+	}
+	require.ErrorIs(t, subscribe(3, large), model.ErrOverloaded)
+	require.ErrorContains(t, subscribe(4, strings.Repeat(`host\.example|`, 10_000)), "shorten the regular expressions")
+	require.NoError(t, r.hub.Close())
+	require.Empty(t, b.Status().Reads)
 }

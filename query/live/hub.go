@@ -89,7 +89,7 @@ func (h *Hub) Subscribe(ctx context.Context, req Request) (*Subscription, error)
 	if err := h.check(&req); err != nil {
 		return nil, err
 	}
-	p, err := h.plan(&req)
+	p, err := h.planCharged(ctx, &req)
 	if err != nil {
 		return nil, err
 	}

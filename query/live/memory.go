@@ -1,11 +1,13 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
@@ -13,7 +15,6 @@ import (
 // Estimates of memory use, in bytes.
 const (
 	evaluationBytes   = 8 << 10 // an idle evaluation
-	queryTextFactor   = 32      // per byte of the query: its syntax tree, plan and matchers
 	stepBytes         = 320     // a step and its entry in the ring
 	valueBytes        = 48      // a value and its encodings
 	seriesBytes       = 256     // a series in a feed or in the registry, where its labels are added
@@ -45,6 +46,23 @@ type account struct {
 	read    *budget.Read // nil after the evaluation has ended
 	bytes   int64        // counted for the owner and the hub
 	unwatch func() bool
+}
+
+// planCharged is like plan. If the query is large, it first waits for a slot and for the memory to parse it.
+func (h *Hub) planCharged(ctx context.Context, req *Request) (*plan, error) {
+	if parsed := query.ParsedBytes(req.Query); parsed > query.FreeParsedBytes {
+		ctx, cancel := context.WithTimeout(ctx, h.engine.Options().Timeout)
+		defer cancel()
+		_, read, err := h.opts.Budget.Admit(ctx, budget.Request{Client: cmp.Or(req.Client, "live"), What: req.Query})
+		defer read.Close()
+		if err == nil {
+			_, err = read.ReserveParse(parsed)
+		}
+		if err != nil {
+			return nil, kindOf(err)
+		}
+	}
+	return h.plan(req)
 }
 
 // openAccount makes the evaluation a read of the budget. The evaluation ends if that is canceled.
@@ -107,7 +125,7 @@ func (e *evaluation) charge() error {
 	// Most recent steps are also in the ring.
 	size := max(e.mu.ring.bytes, e.mu.recent.bytes) + e.mu.pieces.bytes + e.mu.series.bytes
 	e.mu.RUnlock()
-	size += evaluationBytes + queryTextFactor*int64(len(e.plan.text)) + a.source.Load() + e.heldBytes.Load()
+	size += evaluationBytes + e.plan.bytes + a.source.Load() + e.heldBytes.Load()
 	reserved := a.read.Bytes()
 	switch missing := size - reserved; {
 	case missing <= 0:

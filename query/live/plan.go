@@ -16,6 +16,7 @@ type plan struct {
 	matchers []*labels.Matcher // of a plain selector, for samples mode
 	chain    *chain            // nil: it must be stepped
 	reaches  []reach           // what it reads
+	bytes    int64             // the memory of expr, and of the second syntax tree that reaches refers to
 	// byStep is set if a range query can differ from one instant query per step, which defines
 	// the result.
 	byStep bool
@@ -46,7 +47,7 @@ func (h *Hub) plan(req *Request) (*plan, error) {
 	if err != nil {
 		return nil, badData("%w", err)
 	}
-	p.reaches = reachOf(resolved, o.LookbackDelta)
+	p.reaches, p.bytes = reachOf(resolved, o.LookbackDelta), 2*query.ParsedBytes(p.text)
 	if c := chainOf(expr, o.LookbackDelta.Milliseconds()); c != nil && !o.DelayedNameRemoval && !(o.StartTimestamps && c.fn != nil) {
 		p.chain = c
 	}

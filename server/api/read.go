@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/remote"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -33,6 +34,9 @@ func (a *API) remoteRead(ctx context.Context, f *form) (*answer, error) {
 	req, err := readRequest(f.rc.PostBody())
 	if err != nil {
 		return nil, badData(err)
+	}
+	if err := checkQueries(budget.Of(ctx), req.Queries); err != nil {
+		return nil, err
 	}
 	chunked, err := wantsChunks(req.AcceptedResponseTypes)
 	if err != nil {
@@ -96,7 +100,7 @@ func readRequest(body []byte) (*prompb.ReadRequest, error) {
 	if err := req.Unmarshal(raw); err != nil {
 		return nil, err
 	}
-	return req, checkQueries(req.Queries)
+	return req, nil
 }
 
 // ReadRequestSize returns the decompressed size that a remote-read body declares, in bytes, or 0 if
@@ -134,19 +138,22 @@ func countFields(msg []byte, depth int) int {
 	return n
 }
 
-// checkQueries applies the limits of match[] parameters to the queries of a remote read.
-func checkQueries(queries []*prompb.Query) error {
+// checkQueries applies the limits of match[] parameters to the queries of a remote read, and charges read for them.
+func checkQueries(read *budget.Read, queries []*prompb.Query) error {
 	if len(queries) > query.MaxSelectors {
-		return fmt.Errorf("%w: it has %d queries, and the maximum is %d; split the request", query.ErrTooExpensive, len(queries), query.MaxSelectors)
+		return badData(fmt.Errorf("%w: it has %d queries, and the maximum is %d; split the request", query.ErrTooExpensive, len(queries), query.MaxSelectors))
 	}
-	var budget query.RegexpBudget
+	var regexps query.RegexpBudget
 	for _, q := range queries {
 		for _, m := range q.Matchers {
 			if m.Type != prompb.LabelMatcher_RE && m.Type != prompb.LabelMatcher_NRE {
 				continue
 			}
-			if err := budget.ChargeMatcher(m.Value); err != nil {
+			if _, err := read.ReserveParse(budget.RegexpBytes(m.Value)); err != nil {
 				return err
+			}
+			if err := regexps.ChargeMatcher(m.Value); err != nil {
+				return badData(err)
 			}
 		}
 	}

@@ -8,8 +8,10 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // A page of a series between nodes:
@@ -234,7 +236,7 @@ func WithLimits(reqs []*model.SelectRequest, together string) []*model.SelectReq
 	return out
 }
 
-// request decodes a request. It accepts a limit only if together is not nil.
+// request decodes a request, whose matchers require CompileMatchers. It accepts a limit only if together is not nil.
 func (d *Decoder) request(together *string) *model.SelectRequest {
 	req := &model.SelectRequest{MinT: d.Varint(), MaxT: d.Varint(), MaxSeries: int(d.Uvarint())}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
@@ -244,14 +246,33 @@ func (d *Decoder) request(together *string) *model.SelectRequest {
 			req.Limit, *together, d.Bad = limit, name, d.Bad || err != nil || limit <= 0
 			continue
 		}
-		m, err := labels.NewMatcher(labels.MatchType(kind), name, value)
-		if err != nil || kind > uint64(labels.MatchNotRegexp) { // such a matcher would panic
+		if kind > uint64(labels.MatchNotRegexp) { // such a matcher would panic
 			d.Bad = true
 			return req
 		}
-		req.Matchers = append(req.Matchers, m)
+		req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchType(kind), Name: name, Value: value})
 	}
 	return req
+}
+
+// CompileMatchers compiles the matchers of decoded requests, and charges read for them.
+func CompileMatchers(read *budget.Read, reqs ...*model.SelectRequest) error {
+	for _, req := range reqs {
+		for i, m := range req.Matchers {
+			if m.Type == labels.MatchEqual || m.Type == labels.MatchNotEqual {
+				continue
+			}
+			shrink, err := read.ReserveParse(budget.RegexpBytes(m.Value))
+			if err != nil {
+				return err
+			}
+			if req.Matchers[i], err = labels.NewMatcher(m.Type, m.Name, m.Value); err != nil {
+				return rpc.ErrMessage
+			}
+			shrink()
+		}
+	}
+	return nil
 }
 
 func PutExemplars(dst []byte, list []model.SeriesExemplars) []byte {
