@@ -20,7 +20,7 @@ type heavyRead struct {
 	name   string // distinguishes the requests of a route
 	path   string // default: route
 	method string // default: GET
-	params string
+	params string // the body, if the method is POST and body is empty
 	body   string
 	status int // default: 200
 	// mayExceed allows status 422, for a request that may need more than the whole memory budget.
@@ -70,11 +70,25 @@ func heavyReads(t *testing.T, now time.Time) []heavyRead {
 		{route: "/api/v1/read", name: "samples", method: http.MethodPost, body: remoteReadOfWeek(t, now, prompb.ReadRequest_SAMPLES), mayExceed: true, large: true},
 		{route: "/api/v1/read", name: "chunks", method: http.MethodPost, body: remoteReadOfWeek(t, now, prompb.ReadRequest_STREAMED_XOR_CHUNKS), large: true},
 		{route: "/api/v1/export", params: last(3*time.Hour, "match[]", allSeries), large: true},
+		{route: "/api/v1/query", name: "host list", method: http.MethodPost, params: form("query", "count("+exceptHosts("queue_length", 1000)+")")},
+		{route: "/api/v1/query", name: "huge host list", method: http.MethodPost, params: form("query", exceptHosts("queue_length", 36_000)),
+			status: http.StatusUnprocessableEntity},
+		{route: "/api/v1/export", name: "host list", method: http.MethodPost,
+			params: last(24*time.Hour, "match[]", exceptHosts("node_cpu_seconds_total", 10_000)), large: true},
 		{route: "/federate", params: form("match[]", allSeries), large: true},
 		{route: "/api/v1/metrics/realtime", params: form("metrics", "queue_length,app_metric_0,app_metric_1,app_metric_2")},
 		{route: "/api/v1/metrics/historical", params: form("metric", `node_cpu_seconds_total{mode="user"}`, "period", "7d", "granularity", "1h"), large: true},
 		{route: "/api/v1/status/tsdb", params: last(fleetHistory, "match[]", allSeries, "limit", 100)},
 	}, liveReads(), lightReads())
+}
+
+// exceptHosts returns a selector with a list of n hosts, escaped as Grafana does.
+func exceptHosts(metric string, n int) string {
+	hosts := make([]string, n)
+	for i := range hosts {
+		hosts[i] = fmt.Sprintf(`%08x\.prod\.example\.com:9100`, uint32(i)*2654435761)
+	}
+	return fmt.Sprintf("%s{instance!~%q}", metric, strings.Join(hosts, "|"))
 }
 
 func remoteReadOfWeek(t *testing.T, now time.Time, response prompb.ReadRequest_ResponseType) string {

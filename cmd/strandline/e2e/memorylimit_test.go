@@ -265,9 +265,16 @@ func (r *heavyRead) send(ctx context.Context, client *http.Client, s *strandline
 			return r.subscribe(ctx, "ws://"+s.addr()+target, body, read)
 		}
 	}
+	isForm := r.method == http.MethodPost && body == ""
+	if isForm {
+		target, body = cmp.Or(r.path, r.route), r.params
+	}
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(r.method, http.MethodGet), s.base+target, strings.NewReader(body))
 	if err != nil {
 		return 0, "", err
+	}
+	if isForm {
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}
 	req.Header.Set("Accept-Encoding", []string{"identity", "gzip"}[n%2])
 	res, err := client.Do(req)
