@@ -192,3 +192,58 @@ func TestMatchersOfPeersAreCharged(t *testing.T) {
 		t.Errorf("an invalid pattern: %v", err)
 	}
 }
+
+// TestProgressingSelectionIsNotStalled reads one series per 20 seconds from nodes that are short of memory.
+func TestProgressingSelectionIsNotStalled(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const capacity, series = 256 << 20, 9
+		budgets := map[string]*budget.Budget{}
+		c := emptyTrio(t, Options{}, nil)
+		c.adjust = func(o *Options) {
+			o.Budget = budget.New(budget.Options{Bytes: capacity})
+			budgets[o.Name] = o.Budget
+		}
+		c.engine = func(_ string, o *engine.Options) { o.Shards = 1 }
+		c.startAll()
+		for i := range series {
+			b, ls := &model.Batch{}, labels.FromStrings("__name__", "long", "id", fmt.Sprint(i))
+			b.Add(ls, time.UnixMilli(0), 1)
+			for ms := range int64(pieceBytes / 16) { // so that each series needs a request
+				b.T, b.V = append(b.T, ms+1), append(b.V, 1)
+				b.Series[0].To++
+			}
+			if _, err := c.nodes["n1"].db.Append(t.Context(), b); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.join("n4", "n1")
+		n := c.nodes["n4"].node
+		ctx, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable})
+		if err != nil {
+			t.Fatal(err)
+		}
+		sels, err := n.Reader().SelectAll(ctx, []*model.SelectRequest{everything()})
+		if err != nil || len(sels[0].Series) != series {
+			t.Fatal(sels, err)
+		}
+		defer model.CloseAll(sels)
+		for _, s := range sels[0].Series {
+			time.Sleep(20 * time.Second)
+			if err := s.Read(&model.Columns{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for name, b := range budgets {
+			_, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule})
+			_, query := b.Hold(t.Context(), budget.Request{})
+			if err := rule.Reserve(capacity / 2); err != nil {
+				t.Fatal(err)
+			}
+			if err := query.Reserve(capacity - b.Status().Bytes + 1); !errors.Is(err, model.ErrOverloaded) || b.Status().Failures.Evicted > 0 {
+				t.Errorf("%s: %v, %+v", name, err, b.Status().Failures)
+			}
+			rule.Close()
+			query.Close()
+		}
+	})
+}

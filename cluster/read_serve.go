@@ -216,6 +216,7 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	}
 	x.busy.Lock()
 	defer x.busy.Unlock()
+	x.memory.Read.Yield() // The selection has not stalled.
 	switch {
 	case x.err != nil:
 		return nil, x.err

@@ -3,6 +3,7 @@ package budget
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -39,6 +40,8 @@ type Options struct {
 	Wait time.Duration
 	// Clock is the system clock by default.
 	Clock clock.Clock
+	// Logger, if set, receives evictions of reads that cannot restart, at most one per second.
+	Logger *slog.Logger
 }
 
 // Request describes a read.
@@ -61,6 +64,7 @@ type Budget struct {
 	bytes    [classes]int64
 	freed    chan struct{} // closed when memory is released; nil if no read waits for that
 	failures Failures
+	logged   time.Time // of the last eviction in the log
 	// contending has the restartable reads that have waited for memory, or are running after a restart.
 	contending map[*account]struct{}
 }

@@ -3,7 +3,9 @@ package budget_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -203,4 +205,34 @@ func TestRandomReadsStayWithinTheBudget(t *testing.T) {
 		_, r := hold(t, b, budget.Client, "", capacity/4*3) // nothing has leaked
 		require.Zero(t, r.Remaining())
 	})
+}
+
+func TestStalledReadsAreEvictedOnlyIfThatHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		class   budget.Class
+		size    int64
+		idle    time.Duration
+		evicted bool
+	}{
+		"large response":      {budget.Client, 30 * mib, time.Minute, true},
+		"small response":      {budget.Client, mib, time.Minute, false},
+		"busy other node":     {budget.Peer, 30 * mib, time.Minute, false},
+		"abandoned selection": {budget.Peer, 30 * mib, 3 * time.Minute, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log strings.Builder
+				b := budget.New(budget.Options{Bytes: 160 * mib, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+				ctx, stalled := hold(t, b, c.class, "slow", c.size)
+				stalled.Yield()
+				time.Sleep(c.idle)
+				hold(t, b, budget.Rule, "rule", 80*mib-c.size)
+				_, r := hold(t, b, budget.Client, "b", 0)
+				require.Equal(t, c.evicted, r.Reserve(100*mib) == nil)
+				require.Equal(t, c.evicted, ctx.Err() != nil)
+				synctest.Wait()
+				require.Equal(t, c.evicted, strings.Contains(log.String(), "client=slow"), log.String())
+			})
+		})
+	}
 }

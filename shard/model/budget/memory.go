@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -15,6 +16,8 @@ const (
 	patientTicks, lateTicks = 10, 200
 	// stalledAfter is how long a response can make no progress before any waiting read may evict it.
 	stalledAfter = 10 * time.Second
+	// remoteStalledAfter applies to a selection of another node instead, which may be reading other shards.
+	remoteStalledAfter = 2 * time.Minute
 )
 
 // clientLimit is the memory that one client can use.
@@ -156,7 +159,7 @@ func (b *Budget) evictFor(a *account, tick int) {
 	for missing > 0 && !a.evicted {
 		v := b.restartVictim(a, ownOnly, tick >= patientTicks)
 		if v == nil && (tick >= patientTicks || a.Class == Rule) {
-			v = b.victim(a, need, ownOnly, tick >= lateTicks)
+			v = b.victim(a, need, missing, ownOnly, tick >= lateTicks)
 		}
 		if v == nil {
 			return
@@ -165,19 +168,29 @@ func (b *Budget) evictFor(a *account, tick int) {
 		v.cancel(errEvicted)
 		b.failures.Evicted++
 		missing -= v.granted.Load()
+		if now := b.opts.Clock.Now(); !v.restartable && b.opts.Logger != nil && now.Sub(b.logged) >= time.Second {
+			b.logged = now // The log can block, so it is written without the lock.
+			go b.opts.Logger.Warn("canceled a read to free memory for other reads", "class", v.Class.String(), "client", v.Client,
+				"read", fmt.Sprintf("%.256s", v.What), "state", v.state, "bytes", v.granted.Load(), "for_client", a.Client)
+		}
 	}
+}
+
+// stalled reports whether a response has waited too long for its receiver.
+func (a *account) stalled(now time.Time) bool {
+	return a.state == Sending && (a.Class == Client && now.Sub(a.yielded) >= stalledAfter || now.Sub(a.yielded) >= remoteStalledAfter)
 }
 
 // victim returns the read that has to make room for a, or nil. In order of preference, that is:
 //
-//  1. the largest response that has stalled;
+//  1. the largest response that has stalled, if such responses together hold the missing bytes;
 //  2. the largest read of a client that is above its share, if a's client stays within its own, or
 //     the largest read of any client if a is a rule;
 //  3. the newest read that is waiting for memory too, because neither could finish otherwise.
 //
 // Only a rule can evict a rule. The second case does not apply between restartable reads, which take
 // turns instead, and applies to a restartable a only if it is late.
-func (b *Budget) victim(a *account, need int64, ownOnly, late bool) (victim *account) {
+func (b *Budget) victim(a *account, need, missing int64, ownOnly, late bool) (victim *account) {
 	holders := 0
 	for _, c := range b.clients {
 		if c.bytes > 0 || c == a.client {
@@ -185,13 +198,21 @@ func (b *Budget) victim(a *account, need int64, ownOnly, late bool) (victim *acc
 		}
 	}
 	share, now := b.sharedLimit()/int64(holders), b.opts.Clock.Now()
+	eligible := func(v *account) bool {
+		return v != a && !v.evicted && (!ownOnly || v.client == a.client) && (v.Class != Rule || a.Class == Rule)
+	}
+	for v := range b.accounts {
+		if eligible(v) && v.stalled(now) {
+			missing -= v.granted.Load()
+		}
+	}
 	var bestRank int
 	var bestWeight int64
 	for v := range b.accounts {
 		rank, weight := 0, v.granted.Load()
 		switch {
-		case v == a, v.evicted, weight == 0, ownOnly && v.client != a.client, v.Class == Rule && a.Class != Rule:
-		case v.state == Sending && now.Sub(v.yielded) >= stalledAfter:
+		case weight == 0, !eligible(v):
+		case missing <= 0 && v.stalled(now):
 			rank = 4
 		case a.Class == Rule && v.Class != Rule:
 			rank = 3
