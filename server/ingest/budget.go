@@ -39,6 +39,10 @@ type budget struct {
 	maxBody int64
 	maxHeld int64 // maximum that one request can acquire from pool
 
+	h         *Handler // for Options.SpareMemory
+	usesSpare bool
+	spareLeft int64
+
 	wire, decoded int64 // size of the body as received, and decompressed so far
 	expanded      int64
 	reserved      int64
@@ -51,15 +55,26 @@ func (b *budget) reserve(n int64) error {
 	if b == nil {
 		return nil
 	}
-	if limit := max(b.maxHeld, minRequestMemory); b.reserved+n > limit {
+	if limit := max(requestMemory*b.maxBody, minRequestMemory); b.reserved+n > limit {
 		return fmt.Errorf("%w: decoding it requires more than %d bytes of memory; send smaller batches or raise max-body-bytes", ErrTooLarge, limit)
 	}
 	acquire := min(n, b.maxHeld-b.held)
-	if !b.pool.TryAcquire(acquire) {
-		return fmt.Errorf("%w: memory limit for in-flight request bodies reached; retry later", model.ErrOverloaded)
+	if b.usesSpare || b.reserved+n > max(b.maxHeld, minRequestMemory) || !b.pool.TryAcquire(acquire) {
+		if acquire = 0; !b.reserveSpare(n) {
+			return fmt.Errorf("%w: memory limit for in-flight request bodies reached; retry later", model.ErrOverloaded)
+		}
 	}
 	b.reserved, b.held = b.reserved+n, b.held+acquire
 	return b.ctx.Err()
+}
+
+// reserveSpare reserves n bytes of Options.SpareMemory, if the request is large and no other is using that.
+func (b *budget) reserveSpare(n int64) bool {
+	if !b.usesSpare && b.h.o.SpareMemory != nil && b.reserved+n > b.maxBody/4 && b.h.spareInUse.CompareAndSwap(false, true) {
+		b.usesSpare, b.spareLeft = true, b.h.o.SpareMemory()
+	}
+	b.spareLeft -= n
+	return b.usesSpare && b.spareLeft >= 0
 }
 
 // grow raises the reservation for a reusable buffer from *size to n bytes.
@@ -75,7 +90,10 @@ func (b *budget) grow(size *int64, n int64) error {
 // release returns all reserved memory to the pool.
 func (b *budget) release() {
 	b.pool.Release(b.held)
-	b.reserved, b.held = 0, 0
+	if b.usesSpare {
+		b.h.spareInUse.Store(false)
+	}
+	b.reserved, b.held, b.usesSpare = 0, 0, false
 }
 
 func (b *budget) expansionLimit() int64 {

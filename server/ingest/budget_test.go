@@ -283,3 +283,23 @@ func FuzzZstdWindow(f *testing.F) {
 		}
 	})
 }
+
+func TestLargeRequestUsesSpareMemory(t *testing.T) {
+	const mib = 1 << 20
+	pool, spare := semaphore.NewWeighted(64*mib), int64(200*mib)
+	h := newHandler(t, &recorder{}, &Options{Memory: pool, MemoryBytes: 64 * mib, SpareMemory: func() int64 { return spare }})
+	first, second := h.newRequest(t.Context(), nil), h.newRequest(t.Context(), nil)
+	for range 192 {
+		require.NoError(t, first.Reserve(mib))
+	}
+	require.ErrorIs(t, first.Reserve(1), ErrTooLarge)
+	require.NoError(t, second.Reserve(mib), "small requests continue")
+	require.ErrorIs(t, second.Reserve(100*mib), model.ErrOverloaded, "only one request at a time")
+	first.release()
+
+	spare = 150 * mib
+	require.NoError(t, second.Reserve(100*mib))
+	require.ErrorIs(t, second.Reserve(51*mib), model.ErrOverloaded)
+	second.release()
+	require.True(t, pool.TryAcquire(64*mib))
+}

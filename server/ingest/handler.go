@@ -66,6 +66,7 @@ type Handler struct {
 	slots      chan struct{}
 	failures   *rejectlog.Logger
 	databases  influxDatabases
+	spareInUse atomic.Bool // see Options.SpareMemory
 
 	firstTenant                  atomic.Value // a string
 	tenantsLogged, stringsLogged sync.Once

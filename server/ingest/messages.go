@@ -47,6 +47,7 @@ func (h *Handler) WriteMessages(ctx context.Context, write func(*MessageWriter) 
 	defer h.release(w.pending)
 	// A merged batch is small. If it competed for memory with the message that fills it, a retry could never succeed.
 	w.store.budget.pool = semaphore.NewWeighted(math.MaxInt64)
+	defer w.store.budget.release()
 	if err := write(w); err != nil {
 		return nil, err
 	}

@@ -19,9 +19,11 @@ type Options struct {
 	// Memory limits the bytes that all in-flight requests use for decompression and decoding.
 	// Default: eight times MaxBodyBytes. One request may use six times MaxBodyBytes.
 	Memory *semaphore.Weighted
-	// MemoryBytes is the size of Memory, which also limits one request. It is required if that size is less
-	// than the default, and must then be at least twice MaxBodyBytes.
-	MemoryBytes    int64
+	// MemoryBytes is the size of Memory. It is required if that size is less than the default, and must
+	// then be at least twice MaxBodyBytes.
+	MemoryBytes int64
+	// SpareMemory returns the bytes that are free outside Memory, for one large request at a time. Optional.
+	SpareMemory    func() int64
 	RequestTimeout time.Duration         // for storing; default 30 s
 	Influx         InfluxNaming          // how line protocol is mapped to series
 	Logger         *slog.Logger          // nil: discard

@@ -87,9 +87,10 @@ func (h *Handler) checkTenant(ctx context.Context, header *fasthttp.RequestHeade
 }
 
 func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
-	b := budget{ctx: ctx, pool: h.o.Memory, maxBody: int64(h.o.MaxBodyBytes), wire: int64(len(body))}
-	if b.maxHeld = requestMemory * b.maxBody; h.o.MemoryBytes > 0 { // the body's buffer is from the same pool
-		b.maxHeld = min(b.maxHeld, h.o.MemoryBytes-min(max(2*b.wire, readAhead), b.maxBody+1))
+	b := budget{ctx: ctx, pool: h.o.Memory, h: h, maxBody: int64(h.o.MaxBodyBytes), wire: int64(len(body))}
+	if b.maxHeld = requestMemory * b.maxBody; h.o.MemoryBytes > 0 {
+		// The body's buffer is from the same pool, and an eighth is left to other requests.
+		b.maxHeld = min(b.maxHeld, h.o.MemoryBytes/8*7-min(max(2*b.wire, readAhead), b.maxBody+1))
 	}
 	return &Request{h: h, budget: b}
 }

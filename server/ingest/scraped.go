@@ -122,12 +122,13 @@ func (c *scrapeCost) addFamilies(body []byte) {
 
 func (c *scrapeCost) addMetric(b []byte) {
 	const label, summary, histogram, bucket, negativeCount, positiveCount, exemplar = 1, 4, 7, 3, 11, 14, 16 // field numbers
-	series, labels, size, buckets := 1, 0, 0, 0
+	series, labels, size, buckets, empty, last := 1, 0, 0, 0, 0, [2]int64{}
 	for f := (fields{b: b}); f.next(); f.data = nil {
 		if f.num == label {
 			labels, size = labels+1, size+len(f.data)
 		}
 		for h := (fields{b: f.data}); (f.num == summary || f.num == histogram) && h.next(); h.data = nil {
+			empty += emptyBuckets(&h, &last)
 			if buckets++; h.num <= bucket || h.num == exemplar { // or a count, sum or quantile
 				series++
 			} else if h.num == negativeCount || h.num == positiveCount {
@@ -138,5 +139,29 @@ func (c *scrapeCost) addMetric(b []byte) {
 		}
 	}
 	c.series, c.labels = c.series+series, c.labels+series*size+8*buckets
-	c.work += series*labels*labels + buckets*buckets/bucketMoves // histograms are compacted in quadratic time
+	// Removing an empty native bucket, or inserting a classic one, moves the other buckets.
+	c.work += series*labels*labels + (empty+series)*buckets/bucketMoves
+}
+
+// emptyBuckets counts the empty native buckets in a field of a histogram, which may be packed. last has
+// the latest negative and positive bucket, to which the next delta applies.
+func emptyBuckets(h *fields, last *[2]int64) (n int) {
+	const negativeDelta, negativeCount, positiveDelta, positiveCount = 10, 11, 13, 14 // field numbers
+	packed, isDelta := fields{b: h.data, typ: typeVarint, v: h.v}, h.num == negativeDelta || h.num == positiveDelta
+	if h.num == negativeCount || h.num == positiveCount {
+		packed.typ = typeFixed64
+	} else if !isDelta {
+		return 0
+	}
+	for single := h.typ != typeBytes; single || packed.value(packed.i); single = false {
+		count := int64(packed.v << 1) // a float without its sign
+		if sum := &last[h.num/positiveDelta]; isDelta {
+			*sum += int64(packed.v>>1) ^ -int64(packed.v&1)
+			count = *sum
+		}
+		if count == 0 {
+			n++
+		}
+	}
+	return n
 }

@@ -2,13 +2,16 @@ package ingest
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/expfmt"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 func TestScrapedText(t *testing.T) {
@@ -50,5 +53,28 @@ func BenchmarkCheckScraped(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*1400), "ns/sample")
 		})
+	}
+}
+
+func TestScrapedNativeHistograms(t *testing.T) {
+	message := func(num protowire.Number, b []byte) []byte {
+		return protowire.AppendBytes(protowire.AppendTag(nil, num, protowire.BytesType), b)
+	}
+	one, zero := binary.LittleEndian.AppendUint64(nil, math.Float64bits(1)), make([]byte, 8)
+	for name, c := range map[string]struct {
+		histograms int
+		buckets    []byte
+		ok         bool
+	}{
+		"full":            {100, append([]byte{13 << 3, 2}, bytes.Repeat([]byte{13 << 3, 0}, 1999)...), true},
+		"some empty":      {100, message(13, bytes.Repeat([]byte{2, 0, 0, 1}, 500)), true},
+		"full floats":     {100, message(14, bytes.Repeat(one, 2000)), true},
+		"sparse":          {1, bytes.Repeat([]byte{13 << 3, 2, 13 << 3, 1}, 50_000), false},
+		"sparse negative": {1, append(message(13, []byte{2}), message(10, bytes.Repeat([]byte{2, 1}, 50_000))...), false},
+		"sparse floats":   {1, message(14, bytes.Repeat(append(zero, one...), 50_000)), false},
+	} {
+		body := protowire.AppendBytes(nil, bytes.Repeat(message(familyMetric, message(7, c.buckets)), c.histograms))
+		_, err := CheckScraped(t.Context(), body, 1000, 32<<20, true, false)
+		require.Equal(t, c.ok, err == nil, "%s: %v", name, err)
 	}
 }
