@@ -9,19 +9,34 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// connBytes is the memory of an idle connection: mostly the stack of its reader.
-const connBytes = 12 << 10
+const (
+	connBytes    = 12 << 10 // an idle connection: mostly the stack of its reader
+	tlsBytes     = 48 << 10 // its TLS state and buffers
+	inflateBytes = 80 << 10 // the decompressor of a message
+)
 
 var errNoMemory = fmt.Errorf("%w: no memory is available for another live connection or subscription; retry later", model.ErrOverloaded)
 
 // hold makes the connection a read of the budget. It is disconnected if that read is canceled.
-func (c *conn) hold() error {
+func (c *conn) hold(secure bool) error {
 	ctx, read := c.s.opts.Budget.Hold(context.Background(), budget.Request{Client: c.client})
 	c.read, c.unwatch = read, context.AfterFunc(ctx, c.kill)
-	if !read.TryReserve(connBytes) {
+	if !read.TryReserve(connBytes) || secure && !read.TryReserve(tlsBytes) {
 		return errNoMemory
 	}
 	return nil
+}
+
+// beginMessage reserves the memory for receiving a message, which the client may never finish. A few
+// messages are free, so that a client without memory can still unsubscribe.
+func (c *conn) beginMessage() (end func(), ok bool) {
+	select {
+	case c.s.freeMessages <- struct{}{}:
+		return func() { <-c.s.freeMessages }, true
+	default:
+		size := int64(2*c.s.opts.MaxMessage + inflateBytes)
+		return func() { c.read.Release(size) }, c.read.TryReserve(size)
+	}
 }
 
 // subBytes returns the memory of a subscription, excluding the evaluation that it shares with others.

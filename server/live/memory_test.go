@@ -54,3 +54,22 @@ func TestClientResubscribesWhenMemoryIsFree(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, u.Samples, 1)
 }
+
+func TestUnfinishedMessagesAreCharged(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 512 << 10}) // enough for one message
+	f := newFixture(t, &Options{Budget: b})
+	for range cap(f.freeMessages) {
+		f.freeMessages <- struct{}{}
+	}
+	begin := func() *rawClient {
+		c := f.dial(PathLive, nil)
+		_, err := c.ws.NetConn().Write([]byte{textFrame, 0x80 | 100, 0, 0, 0, 0, '{'}) // 1 of 100 bytes
+		require.NoError(t, err)
+		return c
+	}
+	first := begin()
+	until(t, "the message is charged", func() bool { return b.Status().Bytes > 128<<10 })
+	begin().closed(1013)
+	require.NoError(t, first.ws.Close())
+	until(t, "the memory is released", func() bool { return b.Status().Bytes == 0 })
+}

@@ -48,6 +48,8 @@ type Server struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 
+	freeMessages chan struct{} // see conn.beginMessage
+
 	buffers, frames       sync.Pool
 	packers               sync.Pool // of *packer
 	writers, own, readers sync.WaitGroup
@@ -79,7 +81,7 @@ func New(hub *qlive.Hub, o *Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{hub: hub, opts: o, metrics: m, ready: make(chan *conn, o.MaxConns), working: make(chan struct{}, maxRequests),
-		waits: make(chan struct{}, maxWaiting), first: make(chan struct{}, 1)}
+		waits: make(chan struct{}, maxWaiting), first: make(chan struct{}, 1), freeMessages: make(chan struct{}, maxRequests)}
 	s.SetOrigins(o.Origins)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.mu.empty = make(chan struct{})
@@ -297,7 +299,7 @@ func (s *Server) open(rc *fasthttp.RequestCtx) (*conn, bool) {
 	if err == nil {
 		// A separate share keeps the client's queued requests from delaying the workers of the hub.
 		c.client, c.limited = quota.Client(rc)+" (live)", quota.Limited(rc)
-		if err = c.hold(); err != nil {
+		if err = c.hold(rc.IsTLS()); err != nil {
 			c.abandon(making)
 		}
 	}

@@ -196,10 +196,16 @@ func (t *wsTransport) read() error {
 		if err != nil {
 			return err
 		}
+		end, ok := t.c.beginMessage()
+		if !ok {
+			t.c.close(websocket.CloseTryAgainLater, "no memory is available for this message; retry later")
+			return errNoMemory
+		}
 		// Not by the library's limit, which is for the bytes on the wire: they may be compressed.
 		msg, err := io.ReadAll(io.LimitReader(r, int64(t.c.s.opts.MaxMessage)+1))
 		switch {
 		case err != nil:
+			end()
 			return err
 		case t.c.isClosing():
 		case len(msg) > t.c.s.opts.MaxMessage:
@@ -216,6 +222,7 @@ func (t *wsTransport) read() error {
 			}()
 			<-done
 		}
+		end()
 	}
 }
 
