@@ -180,6 +180,9 @@ func (db *DB) openStored() (err error) {
 	if err != nil {
 		return err
 	}
+	if kept, trimmed := db.meta.Trimmed(); trimmed {
+		db.opts.Logger.Warn("discarded stored metric metadata that exceeds the limit", "kept", kept)
+	}
 	db.ages = timing.NewAgeClock(db.meta.Age(), db.opts.Clock.Now())
 	return db.openData()
 }

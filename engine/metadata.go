@@ -2,9 +2,11 @@ package engine
 
 import (
 	"context"
+	"time"
 
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // describeBytes is the approximate size of the metadata in one commit.
@@ -39,9 +41,19 @@ func (db *DB) metadataExpirer() func(context.Context) error {
 		if len(candidates) == 0 || !db.committer.Leads(0) || db.opts.Passive || db.writable() != nil {
 			return nil
 		}
-		names, err := reader.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: -maxTime, MaxT: maxTime})
+		ctx, read := db.opts.Budget.Hold(ctx, budget.Request{Client: "metadata expiry", What: "metric names"})
+		defer read.Close()
+		var err error
+		// Most metrics have recent samples, so the indexes of older blocks are rarely needed.
+		for _, minT := range []int64{db.opts.Clock.Now().Add(-time.Hour).UnixMilli(), -maxTime} {
+			if len(candidates) > 0 && err == nil {
+				var names []string
+				names, err = reader.LabelValues(ctx, "__name__", &model.SelectRequest{MinT: minT, MaxT: maxTime})
+				candidates = metastore.Expired(candidates, names)
+			}
+		}
 		if err == nil {
-			_, err = db.describe(ctx, metastore.Expired(candidates, names))
+			_, err = db.describe(ctx, candidates)
 		}
 		if err != nil && ctx.Err() == nil {
 			db.opts.Logger.Warn("failed to expire metric metadata", "err", err)

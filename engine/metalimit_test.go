@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/engine/internal/metastore"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
@@ -79,4 +80,16 @@ func TestMetadataExpires(t *testing.T) {
 		}
 		require.NoError(t, db.Close())
 	})
+}
+
+func TestMetadataExpiryUsesTheBudget(t *testing.T) {
+	b := budget.New(budget.Options{Bytes: 4})
+	db, err := Open(t.TempDir(), &Options{MinFreeBytes: -1, Retention: -1, Budget: b})
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.Append(t.Context(), describedBatch("unused", "other", ""))
+	require.NoError(t, err)
+	require.NoError(t, db.metadataExpirer()(t.Context()))
+	require.Positive(t, b.Status().Failures.TooLarge)
+	require.Len(t, db.meta.Metadata(""), 1, "nothing expires after an error")
 }

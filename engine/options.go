@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/engine/internal/replicator"
 	"github.com/strandline-db/strandline/shard/block"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -25,6 +26,7 @@ type Options struct {
 	FS         vfs.FS      // default: the operating system's file system
 	Clock      clock.Clock // default: the system clock
 	Logger     *slog.Logger
+	Budget     *budget.Budget        // for background reads; default: no limit
 	Registerer prometheus.Registerer // nil: no metrics
 
 	// Shards is the number of hash partitions in a new data directory. An existing directory keeps

@@ -118,7 +118,8 @@ func (b *boltFile) load() (s state, err error) {
 				return err
 			}
 		}
-		return trimMetadata(tx)
+		s.trimmed, err = trimMetadata(tx)
+		return err
 	}); err != nil {
 		return s, fmt.Errorf("%s: %w", b.db.Path(), err)
 	}
@@ -136,21 +137,22 @@ func (b *boltFile) load() (s state, err error) {
 
 // trimMetadata discards the last keys of metadata that a release without a limit has stored. JSON makes
 // an entry at most six times as large, so metadata within MaxMetadataBytes is never affected.
-func trimMetadata(tx *bbolt.Tx) error {
+func trimMetadata(tx *bbolt.Tx) (trimmed bool, _ error) {
 	var kept [][2][]byte // valid until the transaction ends
 	c, size := tx.Bucket(bucketMetadata).Cursor(), 0
-	for k, v := c.First(); k != nil && size < 7*MaxMetadataBytes; k, v = c.Next() {
+	k, v := c.First()
+	for ; k != nil && size < 7*MaxMetadataBytes; k, v = c.Next() {
 		kept, size = append(kept, [2][]byte{k, v}), size+1000+len(v)
 	}
-	if size < 7*MaxMetadataBytes {
-		return nil
+	if k == nil {
+		return false, nil
 	}
 	deleteErr := tx.DeleteBucket(bucketMetadata) // deleting millions of keys would load their pages
 	b, err := tx.CreateBucket(bucketMetadata)
 	for i := 0; i < len(kept) && err == nil; i++ {
 		err = b.Put(kept[i][0], kept[i][1])
 	}
-	return errors.Join(deleteErr, err)
+	return true, errors.Join(deleteErr, err)
 }
 
 // readBucket decodes a bucket's values into a map. If the map already has a pointer for a key, the value is

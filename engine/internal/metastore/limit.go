@@ -41,6 +41,13 @@ func (m *Store) Reserve(mds []model.Metadata, logger *slog.Logger) (changed []mo
 // Release ends a reservation.
 func (m *Store) Release(reserved int64) { m.Reserved.Add(-reserved) }
 
+// Trimmed reports whether Open has discarded metadata above the limit, and returns the number of entries.
+func (m *Store) Trimmed() (entries int, trimmed bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return len(m.mu.metadata), m.mu.trimmed
+}
+
 // Expired returns tombstones for the candidates whose metric family has no series. names are the sorted
 // names of all stored metrics.
 func Expired(candidates []model.Metadata, names []string) (expired []model.Metadata) {

@@ -41,6 +41,7 @@ type state struct {
 	records  map[string]model.Record
 	position position
 	age      *timing.Age // nil if never recorded; local to the directory, so not part of an Image
+	trimmed  bool        // by trimMetadata, when it was loaded
 }
 
 // position identifies the last change of the records.

@@ -292,11 +292,13 @@ func TestOversizedMetadataShrinksOnOpen(t *testing.T) {
 	}
 	require.NoError(t, m.PutMetadata(all))
 	var sizes []int
-	for range 2 {
+	for i := range 2 {
 		require.NoError(t, m.Close())
 		m, err = Open(vfs.OS{}, dir)
 		require.NoError(t, err)
-		sizes = append(sizes, len(m.mu.metadata))
+		entries, trimmed := m.Trimmed()
+		require.Equal(t, i == 0, trimmed)
+		sizes = append(sizes, entries)
 	}
 	require.Less(t, sizes[0], 250_000)
 	require.Equal(t, sizes[0], sizes[1])
