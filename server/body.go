@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,9 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/socket"
 	"github.com/strandline-db/strandline/server/tracing"
@@ -20,8 +23,9 @@ import (
 const (
 	// firstPiece is how much memory a body gets before any of it has come; then it doubles.
 	firstPiece    = 64 << 10
-	maxParameters = 10_000 // of a form, or of a long URL
-	// keptBuffer is the largest buffer of an answer that a connection keeps for the next.
+	maxParameters = 10_000  // of a form, or of a long URL
+	smallBody     = 8 << 10 // such as that of a usual query
+	// keptBuffer is the largest response buffer that is reused. See also dropBuffers.
 	keptBuffer = 64 << 10
 	// lingerTime is how long a sender may go on with a body that nobody wants.
 	lingerTime = 30 * time.Second
@@ -78,6 +82,14 @@ func (s *Server) wants(h *fasthttp.RequestHeader, n int) bool {
 	return why == nil && r.role != "" && n <= s.o.MaxBody && s.quotas.Over(id.Caller(), r.reads()) == ""
 }
 
+// acquireAbove acquires n bytes if that leaves the reserve free.
+func acquireAbove(pool *semaphore.Weighted, n, reserve int64) (ok bool) {
+	if ok = pool.TryAcquire(n + reserve); ok {
+		pool.Release(reserve)
+	}
+	return ok
+}
+
 // receive reads the body of a request that may be served, so that handlers find it in memory,
 // and returns how many bytes of that it holds: until release. It takes no more than twice
 // what has come, whatever the sender declares.
@@ -104,16 +116,19 @@ func (s *Server) receive(ctx *fasthttp.RequestCtx, r route) (held int, err error
 	if length < 0 {
 		most = s.o.MaxBody + 1
 	}
+	reserve := s.o.WriteReserve
+	if r.role == auth.Write || most <= smallBody {
+		reserve = 0
+	}
 	var body []byte
 	deadline := idleDeadline{timeout: s.http.ReadTimeout}
 	for err == nil && len(body) != length {
 		if len(body) == cap(body) {
 			size := min(max(firstPiece, 2*cap(body)), most)
-			if !s.o.Memory.TryAcquire(int64(size)) {
+			if !acquireAbove(s.o.Memory, int64(size-held), reserve) {
 				return held, errNoRoom
 			}
 			body = append(s.room(ctx, size), body...)
-			s.o.Memory.Release(int64(held))
 			held = size
 		}
 		var n int
@@ -167,6 +182,25 @@ func (s *Server) release(ctx *fasthttp.RequestCtx, held int) {
 	}
 }
 
+// dropBuffers frees the buffers of a request after its response. An idle connection would keep over a megabyte after
+// thousands of headers and parameters. Successful writes with short headers are exempt, so that they allocate nothing.
+func dropBuffers(ctx *fasthttp.RequestCtx, r route) {
+	if h := &ctx.Request.Header; r.role != auth.Write || !r.rawBody || ctx.Response.StatusCode() >= fasthttp.StatusMultipleChoices ||
+		len(h.RequestURI()) > 256 || len(h.RawHeaders()) > 2<<10 || bytes.Count(h.RawHeaders(), []byte("\n")) > 32 {
+		ctx.SetUserValue((*requestBuffers)(nil), (*requestBuffers)(ctx))
+	}
+}
+
+type requestBuffers fasthttp.RequestCtx
+
+// Close implements io.Closer. fasthttp calls it before it reuses the context, for this or another connection.
+func (b *requestBuffers) Close() error {
+	b.Request.Header = fasthttp.RequestHeader{} // first, so that PostArgs does not read the body
+	*b.Request.URI(), *b.Request.PostArgs(), b.Response.Header = fasthttp.URI{}, fasthttp.Args{}, fasthttp.ResponseHeader{}
+	b.Response.ReleaseBody(0)
+	return nil
+}
+
 // unread answers a request that could not be read. One that was slow may be a write, and its
 // sender drops for ever what is answered 4xx, 408 too: it is told to try again.
 func (s *Server) unread(ctx *fasthttp.RequestCtx, err error) {
@@ -210,6 +244,7 @@ func (s *Server) unheard(ctx *fasthttp.RequestCtx, err error) {
 	}
 	ctx.Response.Header.Set(tracing.HeaderRequest, tracing.Identify(ctx))
 	s.unread(ctx, err)
+	dropBuffers(ctx, route{})
 }
 
 // hasBody reports whether the request came with a body.

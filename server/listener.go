@@ -8,7 +8,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"github.com/strandline-db/strandline/wal/clock"
@@ -18,14 +17,14 @@ import (
 // stops serving after any error from Accept. Its connections accept long URLs.
 type retryListener struct {
 	net.Listener
-	tls      *tls.Config         // nil: none
-	memory   *semaphore.Weighted // for long URLs
+	tls      *tls.Config // nil: none
+	line     firstLine   // the initial state for each connection
 	log      *slog.Logger
 	warnings *rate.Limiter
 }
 
 func newRetryListener(ln net.Listener, o *Options) *retryListener {
-	return &retryListener{Listener: ln, tls: o.TLS, memory: o.Memory, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
+	return &retryListener{Listener: ln, tls: o.TLS, line: firstLine{memory: o.Memory, reserve: o.WriteReserve}, log: o.Logger, warnings: rate.NewLimiter(rate.Every(10*time.Second), 1)}
 }
 
 // Accept implements net.Listener.
@@ -47,12 +46,12 @@ func (l *retryListener) Accept() (net.Conn, error) {
 }
 
 func (l *retryListener) wrap(tcp *net.TCPConn) net.Conn {
-	c := &conn{TCPConn: tcp, first: firstLine{memory: l.memory}, writes: idleDeadline{timeout: writeTimeout}}
+	c := &conn{TCPConn: tcp, first: l.line, writes: idleDeadline{timeout: writeTimeout}}
 	if l.tls == nil {
 		return c
 	}
 	c.first = firstLine{part: lineOver}
-	return &secured{Conn: tls.Server(c, l.tls), first: firstLine{memory: l.memory}}
+	return &secured{Conn: tls.Server(c, l.tls), first: l.line}
 }
 
 // secured is a connection with TLS.

@@ -35,11 +35,12 @@ const (
 // them, whose buffer is as large for each connection as for the longest head. It is for the
 // connection's goroutine.
 type firstLine struct {
-	memory *semaphore.Weighted // bounds what is kept, with the bodies of all requests
-	part   int
-	length int // so far
-	rest   []byte
-	eof    bool // a read has returned io.EOF
+	memory  *semaphore.Weighted // bounds what is kept, with the bodies of all requests
+	reserve int64               // see Options.WriteReserve
+	part    int
+	length  int // so far
+	rest    []byte
+	eof     bool // a read has returned io.EOF
 }
 
 // begin makes ready for the next request.
@@ -115,7 +116,7 @@ func (l *firstLine) shorten(b []byte) (int, error) {
 func (l *firstLine) keep(b []byte) error {
 	if need := len(l.rest) + len(b); need > cap(l.rest) {
 		size := max(headBuffer, 2*cap(l.rest), need)
-		if !l.memory.TryAcquire(int64(size)) {
+		if !acquireAbove(l.memory, int64(size), l.reserve) {
 			return errNoRoom
 		}
 		grown := append(make([]byte, 0, size), l.rest...)

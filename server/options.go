@@ -55,6 +55,8 @@ type Options struct {
 	MaxConns int // default 4096
 	// Memory limits the total size of in-flight request bodies, in bytes. Default: 8 times MaxBody.
 	Memory *semaphore.Weighted
+	// WriteReserve is the part of Memory, in bytes, that long URLs and large bodies of reads must leave free.
+	WriteReserve int64
 	// Budget limits all requests except writes and public routes. Share it with the query engine and
 	// the API. Default: the default slots, and no limit on memory. Without that limit, the parsing of
 	// concurrent requests is limited to 512 MiB.

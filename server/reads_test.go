@@ -71,7 +71,19 @@ func TestRoutesUseTheBudget(t *testing.T) {
 		}
 	}
 	require.ElementsMatch(t, strings.Fields(`query query_range metrics/realtime metrics/historical slo live live/sse metrics/stream
-		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications cluster/status /metrics`), unqueued)
+		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications cluster/status /metrics
+		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers silences alerts/subscribe
+		alerts/subscribe/x health/circuits dashboards dashboards/x manual status/config status/self_metrics status/capacity
+		status/tsdb/blocks status/top_queries openapi.yaml targets targets/metadata scrape_pools scrape_pools/config`), unqueued)
+}
+
+func TestListingsHaveTheirOwnQueue(t *testing.T) {
+	s := serverWithBudget(t, &Options{QueueTimeout: 50 * time.Millisecond}, func(*fasthttp.RequestCtx) {})
+	for range cap(s.listings) {
+		s.listings <- struct{}{}
+	}
+	require.Equal(t, 503, s.call("GET", "/api/v1/targets", "").StatusCode())
+	require.Equal(t, 200, s.call("GET", "/api/v1/status/reads", "").StatusCode())
 }
 
 func TestQueueTimeout(t *testing.T) {

@@ -64,6 +64,7 @@ type Server struct {
 	conns    *connLimiter
 	quotas   *quota.Quotas
 	parsing  *semaphore.Weighted // see parseMemory; nil if the budget limits memory
+	listings chan struct{}       // the slots of api.QueuedSeparately
 	page     *web.Page
 	below    string                // path of ExternalURL without the slash at its end
 	pieces   sync.Pool             // *[firstPiece]byte
@@ -80,7 +81,7 @@ type Server struct {
 
 // New validates the options and returns a Server, which responds with 503 until it is mounted.
 func New(o *Options) (*Server, error) {
-	s := &Server{router: api.NewRouter()}
+	s := &Server{router: api.NewRouter(), listings: make(chan struct{}, 16)}
 	if o != nil {
 		s.o = *o
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/internal/admission"
+	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -77,7 +78,7 @@ func (a *API) queryRange(ctx context.Context, f *form) (*answer, error) {
 }
 
 func queryOptions(f *form, limit int) (query.QueryOptions, error) {
-	o := query.QueryOptions{Limit: limit, Client: f.rc.RemoteIP().String(), Stats: f.get("stats") == "all"}
+	o := query.QueryOptions{Limit: limit, Client: quota.Client(f.rc), Stats: f.get("stats") == "all"}
 	var err error
 	if s := f.get("timeout"); s != "" {
 		if o.Timeout, err = parseDuration(s); err != nil {
