@@ -81,7 +81,7 @@ func Run(ctx context.Context, c Config) error {
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
 		defer background(func(ctx context.Context) { tuneGC(ctx, opened) })()
 	}
-	env.budget = newBudget(env.cfg)
+	env.budget = newBudget(env.cfg, env.log)
 	if err := env.startTracing(); err != nil {
 		return err
 	}

@@ -62,15 +62,16 @@ func listen(env *environment, requests lifecycleRequests) (_ *frontend, err erro
 
 func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err error) {
 	c := env.cfg
+	conns := maxConnections(c, debug.SetMemoryLimit(-1))
 	o := &server.Options{
-		Memory: f.bodies, ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
+		Memory: f.bodies, WriteReserve: env.memory().bodies / 2, ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
 		Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
-		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(c.MaxConnections, maxOpenFiles()),
+		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
 		Budget: env.budget, QueueTimeout: c.QueryTimeout,
 		Ready: env.health.ready, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
 		Metrics: fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(env.reg, promhttp.HandlerOpts{EnableOpenMetrics: true})),
 	}
-	if o.MaxConns < c.MaxConnections {
+	if o.MaxConns < conns {
 		env.log.Warn("connections are limited to fewer than max-connections because half of the open file limit is reserved for storage; raise ulimit -n",
 			"connections", o.MaxConns, "open_files", maxOpenFiles())
 	}
@@ -103,7 +104,8 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
 	f.ingest, err = ingest.New(db, &ingest.Options{
-		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, Logger: env.log, Registerer: env.reg,
+		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env.spareMemory,
+		Logger: env.log, Registerer: env.reg,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {

@@ -162,8 +162,25 @@ func divideMemory(c *config.Config, total int64) memoryShares {
 func (e *environment) memory() memoryShares { return divideMemory(e.cfg, debug.SetMemoryLimit(-1)) }
 
 // newBudget returns the budget of all reads.
-func newBudget(c *config.Config) *budget.Budget {
-	return budget.New(budget.Options{Slots: c.QueryMaxConcurrent, Bytes: divideMemory(c, debug.SetMemoryLimit(-1)).reads})
+func newBudget(c *config.Config, log *slog.Logger) *budget.Budget {
+	return budget.New(budget.Options{Logger: log, Slots: c.QueryMaxConcurrent, Bytes: divideMemory(c, debug.SetMemoryLimit(-1)).reads})
+}
+
+// spareMemory returns the memory that is neither in use nor set aside for reads and request bodies.
+func (e *environment) spareMemory() int64 {
+	m := e.memory()
+	return debug.SetMemoryLimit(-1) - int64(liveBytes()) - m.bodies - max(0, m.reads-e.budget.Status().Bytes)
+}
+
+// maxConnections returns max-connections, whose default is lowered until idle connections fit in an eighth of limit.
+func maxConnections(c *config.Config, limit int64) int {
+	size := int64(32 << 10) // buffers and stack
+	if c.IsSet("max-connections") {
+		return c.MaxConnections
+	} else if c.TLSCert != "" {
+		size *= 2
+	}
+	return int(min(int64(c.MaxConnections), max(256, limit/8/size)))
 }
 
 func liveBytes() uint64 {

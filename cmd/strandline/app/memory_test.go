@@ -138,3 +138,24 @@ func TestSettingsOverrideMemoryShares(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 }
+
+func TestMaxConnections(t *testing.T) {
+	const limit = 512 << 20 / 10 * 9
+	for _, c := range []struct {
+		flags map[string]string
+		cert  string
+		limit int64
+		want  int
+	}{
+		{nil, "", limit, 1843}, {nil, "cert.pem", limit, 921}, {nil, "", math.MaxInt64, 4096},
+		{map[string]string{"max-connections": "4096"}, "", limit, 4096},
+	} {
+		cfg, err := config.Load(nil, c.flags)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cfg.TLSCert = c.cert; maxConnections(cfg, c.limit) != c.want {
+			t.Errorf("%+v: got %d", c, maxConnections(cfg, c.limit))
+		}
+	}
+}

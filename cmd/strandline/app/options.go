@@ -124,6 +124,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Node:              env.cfg.ClusterNode,
 		Scraper:           scraper,
 		Budget:            env.budget,
+		Logger:            env.log,
 		Schemas:           responseSchemas(),
 	}
 	o.Recover, o.ReleaseObjects, o.Splitter = store.recover, store.releaseObjects, splitter{store}

@@ -39,7 +39,7 @@ func startEngine(env *environment) (*startingStorage, error) {
 		return nil, err
 	}
 	o.Objects.MemoryBytes, o.Objects.BackupMemoryBytes = env.memory().objectBuffers, env.memory().backup
-	o.OnFailure = func(err error) { s.failed <- err }
+	o.Budget, o.OnFailure = env.budget, func(err error) { s.failed <- err }
 	if env.cfg.ClusterNode != "" {
 		o.Replicate = s.awaitNode
 	} else if err := checkStandalone(env.cfg.Data); err != nil {
