@@ -199,7 +199,7 @@ func (t *wsTransport) read() error {
 		end, ok := t.c.beginMessage()
 		if !ok {
 			t.c.close(websocket.CloseTryAgainLater, "no memory is available for this message; retry later")
-			return errNoMemory
+			continue
 		}
 		// Not by the library's limit, which is for the bytes on the wire: they may be compressed.
 		msg, err := io.ReadAll(io.LimitReader(r, int64(t.c.s.opts.MaxMessage)+1))
