@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
@@ -153,5 +154,18 @@ func TestReadyIsLoggedOnlyWhenReady(t *testing.T) {
 	in.env.health.stopping.Store(false)
 	if in.reportReady() != nil || !strings.Contains(out.String(), "msg=ready") {
 		t.Errorf("ready, but logged %q", out.String())
+	}
+}
+
+func TestAPIWritesToTheServerLog(t *testing.T) {
+	var out bytes.Buffer
+	db, err := engine.Open(t.TempDir(), &engine.Options{Shards: 1, MinFreeBytes: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	o := apiOptions(newTestInstance(t, &out).env, &storage{db: db}, nil)
+	if o.Logger.Error("request failed"); !strings.Contains(out.String(), "request failed") {
+		t.Errorf("logged %q", out.String())
 	}
 }
