@@ -30,7 +30,7 @@ export function ActiveQueries(): JSX.Element {
       <thead><tr><th scope="col">Duration</th><th scope="col">Query</th><th scope="col">Client</th><th scope="col">{session.may('admin') ? 'Action' : <>Canceling requires the <code>admin</code> role</>}</th></tr></thead>
       <tbody>{list.map(q => <tr key={q.id}>
         <td class="word">{short(q.seconds, 'seconds')} {q.state === 'waiting' && 'queued'}</td>
-        <th scope="row"><Expression query={q.query} range={Math.max(60, (Date.parse(q.end) - Date.parse(q.start)) / 1000 || 3600)} /></th>
+        <th scope="row">{q.kind === 'request' ? <code>{q.query}</code> : <Expression query={q.query} range={Math.max(60, (Date.parse(q.end) - Date.parse(q.start)) / 1000 || 3600)} />}</th>
         <td class="word">{q.client || '–'} <i>{q.kind}</i></td>
         <td class="word">{session.may('admin') && q.kind !== 'fragment' && <button class="danger" aria-label={`Cancel ${q.query}`} title="Cancel the query. Its client receives an error." onClick={() => cancel(q)}>Cancel</button>}</td>
       </tr>)}</tbody>
