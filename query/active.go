@@ -114,8 +114,8 @@ func (a *active) enter(ctx context.Context, q ActiveQuery) (_ context.Context, d
 	e.Running, e.began = true, a.opts.Clock.Now()
 	a.mu.Unlock()
 	untrack := func() {}
-	if a.opts.Track != nil {
-		untrack = a.opts.Track(e.ActiveQuery)
+	if a.opts.Tracker != nil {
+		untrack = a.opts.Tracker.Track(e.ActiveQuery)
 	}
 	return ctx, func(c cost, err error) {
 		untrack()

@@ -210,10 +210,10 @@ func TestRulesRunWhileClientsUseAllSlots(t *testing.T) {
 	g := &gate{querytest.New(), make(chan struct{}), make(chan struct{})}
 	b := budget.New(budget.Options{Slots: 1, Queued: -1})
 	var tracked atomic.Int64
-	e := newEngine(t, g, &query.Options{Budget: b, Track: func(query.ActiveQuery) func() {
+	e := newEngine(t, g, &query.Options{Budget: b, Tracker: trackerFunc(func(query.ActiveQuery) func() {
 		tracked.Add(1)
 		return func() { tracked.Add(-1) }
-	}})
+	})})
 	run := func(o query.QueryOptions) error {
 		res, err := e.Instant(t.Context(), "m", time.Unix(0, 0), o)
 		if err == nil {
@@ -273,3 +273,7 @@ func TestLargeQueryIsCompiledAfterTheQueue(t *testing.T) {
 		t.Errorf("reads were not closed: %+v", b.Status().Reads)
 	}
 }
+
+type trackerFunc func(query.ActiveQuery) func()
+
+func (f trackerFunc) Track(q query.ActiveQuery) func() { return f(q) }

@@ -43,9 +43,8 @@ type Options struct {
 	SlowQuery time.Duration
 	// Logger receives slow queries and internal errors. Default: none.
 	Logger *slog.Logger
-	// Track, if set, is called when a query begins to run, and done when it has ended. Both must be fast
-	// and safe for concurrent use.
-	Track func(ActiveQuery) (done func())
+	// Tracker, if set, is notified of running queries.
+	Tracker Tracker
 	// Clock times queries for the list of active queries and the slow query log. Timeouts always
 	// use the system clock. Default: the system clock.
 	Clock clock.Clock
@@ -98,4 +97,11 @@ func (o *Options) Validate() error {
 		errs = append(errs, fmt.Errorf("query: CacheBytes must not be negative, got %d", o.CacheBytes))
 	}
 	return errors.Join(errs...)
+}
+
+// Tracker records running queries, for example to log them after a crash.
+type Tracker interface {
+	// Track is called when a query begins to run, and done when it has ended. Both must be fast and safe for
+	// concurrent use.
+	Track(ActiveQuery) (done func())
 }

@@ -31,12 +31,12 @@ groups:
 		var mu sync.Mutex
 		var names []string
 		var err error
-		p.engine, err = query.New(p.data, &query.Options{Budget: budget.New(budget.Options{Bytes: 1 << 20}), Track: func(q query.ActiveQuery) func() {
+		p.engine, err = query.New(p.data, &query.Options{Budget: budget.New(budget.Options{Bytes: 1 << 20}), Tracker: trackerFunc(func(q query.ActiveQuery) func() {
 			mu.Lock()
 			defer mu.Unlock()
 			names = append(names, q.Rule)
 			return func() {}
-		}})
+		})})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,3 +93,7 @@ func (f appendFunc) Append(context.Context, *model.Batch) (model.AppendResult, e
 	f()
 	return model.AppendResult{}, nil
 }
+
+type trackerFunc func(query.ActiveQuery) func()
+
+func (f trackerFunc) Track(q query.ActiveQuery) func() { return f(q) }

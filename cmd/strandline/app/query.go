@@ -30,7 +30,7 @@ func (s *services) newQueryEngine(r model.Reader) (_ *query.Engine, err error) {
 	if s.tracker, err = querytracker.Open(filepath.Join(s.env.cfg.Data, "queries.active"), s.env.log); err != nil {
 		s.env.log.Warn("failed to create the file of running queries; they will not be logged after a crash", "err", err)
 	} else {
-		o.Track = s.tracker.Track
+		o.Tracker = s.tracker
 	}
 	return query.New(r, o)
 }
