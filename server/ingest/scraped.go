@@ -105,7 +105,7 @@ func addBounds(bounds map[string]bool, line []byte) {
 
 // addFamilies skips the rest of a malformed message, where the parser fails.
 func (c *scrapeCost) addFamilies(body []byte) {
-	for from, to := span(body, 0); to >= 0; from, to = span(body, to) {
+	for from, to := span(body, 0); to >= 0 && c.emptyFamilies <= maxEmptyFamilies; from, to = span(body, to) {
 		name, before := 0, c.series
 		for f := (fields{b: body[from:to]}); f.next(); f.data = nil {
 			if c.longest = max(c.longest, len(f.data)); f.num == familyMetric {
