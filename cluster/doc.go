@@ -14,10 +14,9 @@
 //	group_        one Raft group: state machine, snapshots, membership and votes
 //	leader_       leader lookup (leaders), failure detection and leadership transfer (balancer)
 //	write_        the write path: Commit, forwarder and proposalQueue
-//	read_         read consistency (readIndex), choice of nodes (reading) and sample encoding
-//	feed_         feeds of applied samples, merged from several nodes
+//	read_         the consistency of local replicas: read index, staleness and recovery
 //	replica_      local replicas: starting (groupRunner), rejoining and removal (reconciler), backups and the tier
-//	split_        shard splits: proposing them, forking replicas, and reads while nodes disagree on the shards
+//	split_        shard splits: proposing them and forking replicas
 //	repair_       corrupt blocks, lost shards, and replicas that differ or have diverged
 //	logrecovery   rejoining after WAL data was lost or the data directory was rolled back
 //
@@ -33,6 +32,7 @@
 //   - internal/wire encodes their bodies.
 //   - internal/peers holds the addresses, links and liveness of the other nodes.
 //   - internal/transport carries Raft's messages, and derives staleness from its heartbeats.
+//   - internal/reads serves reads and feeds from local and remote replicas.
 //   - internal/mover starts and runs the plans that move replicas.
 //   - internal/settings compares the settings of the nodes.
 //
@@ -56,32 +56,9 @@
 //
 // # Read path
 //
-// Node.Sync selects a local or remote replica of each shard, and waits until it satisfies the
-// requested consistency. The reader then reads from the same replicas. If a result can be computed
-// per shard, the nodes return partial results instead of samples (read_work.go).
-//
-// A shard is read from another node if:
-//
-//  1. there is no local replica,
-//  2. the local replica cannot reach its leader (read_via_peer.go),
-//  3. the local replica has not caught up since a restart (read_recovery.go, read_freshest.go), or
-//  4. the index of one of its blocks is corrupt.
-//
-// A remote node may be slow or fail during a read. rpc.Link detects unresponsive nodes, and
-// reading.each (read_nodes.go) fails over to the next replica:
-//
-//  1. A slow node that is still reachable gets Options.CommitTimeout to reach the requested
-//     consistency, and then the query's timeout to return the data.
-//  2. If a node sends nothing for rpc.SilenceTimeout, the next replica is tried.
-//  3. If no replica is left, a read that allows partial results omits the shard. Other reads fail.
-//  4. If the node fails after its series were selected, the read fails, because it must come from one
-//     snapshot. It also fails if corruption is found only when the samples are read. The block is
-//     repaired in the background.
-//
-// The query cache learns what has changed from the same replicas (read_changes.go).
-//
-// Feeds work in the same way. FeedReader reads each shard from the node that supplies its feed, so
-// there is no gap between the read and the feed.
+// Node.Sync (read.go) chooses a local or remote replica of each shard, and waits until it has the requested
+// consistency. Package internal/reads describes that choice, failover and feeds. A local replica reaches the
+// consistency by applying its leader's read index (read_sync.go, read_index.go).
 //
 // # Nodes and shards
 //

@@ -23,18 +23,6 @@ var (
 	ErrTLS = rpc.ErrTLS
 )
 
-// localError is a failure of this node during a read from another node, so another replica would not help.
-type localError struct{ error }
-
-func (e localError) Unwrap() error { return e.error }
-
-func withoutFailover(err error) error {
-	if err == nil {
-		return nil
-	}
-	return localError{err}
-}
-
 // Who leads a group, and who is in it.
 var (
 	// errMoved: a group has another leader than the one that was asked.
@@ -48,14 +36,6 @@ var (
 	errForming = fmt.Errorf("%w: the cluster is bootstrapping", rpc.ErrDown)
 )
 
-// Who hears whom.
-var (
-	// errBypassFailed ends a read whose remote replicas have failed, although an outdated local one is usable.
-	errBypassFailed = fmt.Errorf("%w: no current replica of a shard can be reached", model.ErrUnavailable)
-	// errMetaUnheard: this node's metadata may lack what a read wants.
-	errMetaUnheard = fmt.Errorf("%w: this node cannot reach the leader of the metadata group", model.ErrUnavailable)
-)
-
 // Attempts to write.
 var (
 	// errSlow has an attempt looked at again that has not been answered.
@@ -66,18 +46,6 @@ var (
 	errOvertaken = fmt.Errorf("%w: the write was superseded by a retry or addressed to a previous leader", model.ErrUnavailable)
 	// errEarlier: the next attempt goes out as nodes of that version know it.
 	errEarlier = fmt.Errorf("%w: the node runs an older version", model.ErrUnavailable)
-)
-
-// What other nodes have open here.
-var (
-	// errSelection: a selection was closed, by its owner or with the connection.
-	errSelection = fmt.Errorf("%w: the selection is closed", model.ErrUnavailable)
-	// errFeed: a feed was closed, by its owner, with the connection, or because nobody polled.
-	errFeed = fmt.Errorf("%w: the feed is closed", model.ErrUnavailable)
-	// errNoWork: the result is not here, or no longer.
-	errNoWork = fmt.Errorf("%w: unknown query fragment", model.ErrUnavailable)
-	// errNoWorker: this node can't work on requests, or not yet.
-	errNoWorker = fmt.Errorf("%w: this node is not ready to evaluate query fragments", model.ErrUnavailable)
 )
 
 // Rejected snapshots.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"math"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -52,7 +54,7 @@ func (d *detour) goAround() *Node {
 	n := d.nodes[d.near].node
 	d.apart(d.near, d.leader, true)
 	d.await("feeds via the peer", func() error {
-		if !n.feedRoutes.viaPeer(d.shard) {
+		if !n.reads.FeedViaPeer(d.shard) {
 			return errors.New("they come from here")
 		}
 		return nil
@@ -99,7 +101,11 @@ func TestAppliedViaPeer(t *testing.T) {
 		d.subscribe(n)
 		d.apart(d.near, d.leader, false)
 		d.awaitWrite(n, 1)
-		d.await("the leader", func() error { return n.catchUpWithLeaders(t.Context(), []int{d.shard}) })
+		d.await("the leader", func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), peers.AttemptWait)
+			defer cancel()
+			return n.readIndex.catchUp(ctx, Leader, []*group{n.groups.get(uint64(d.shard))})
+		})
 		d.apart(d.peer, d.leader, true)
 		d.awaitWrite(n, 2)
 		d.shows(n, 2)
@@ -136,17 +142,4 @@ func TestAppliedWithoutReplica(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestFeedsComeBackAtOnce: replicas that hear their leader again serve feeds before the next look
-// at the routes. Otherwise each could send a subscriber to the others.
-func TestFeedsComeBackAtOnce(t *testing.T) {
-	withDetour(t, func(_ *testing.T, d *detour) {
-		for _, m := range d.nodes {
-			m.node.feedRoutes.shards.Store(&[]int{d.shard})
-		}
-		n := d.nodes[d.near].node
-		d.subscribe(n)
-		d.shows(n, 0)
-	})
 }

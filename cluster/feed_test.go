@@ -109,18 +109,14 @@ func once(t testing.TB, s *live.Subscription, names map[uint32]string, seen map[
 	}
 }
 
-// servers are the nodes that a feed of this node comes from.
+// servers returns the other nodes from which the feeds of this node come.
 func (n *Node) servers() (out []string) {
-	n.feeds.mu.Lock()
-	defer n.feeds.mu.Unlock()
-	for j := range n.feeds.mu.open {
-		j.mu.Lock()
-		for _, x := range j.mu.parts {
-			if !x.ended() && !slices.Contains(out, x.node) {
-				out = append(out, x.node)
+	for _, sources := range n.reads.FeedSources() {
+		for _, s := range sources {
+			if s.Node != n.name && !slices.Contains(out, s.Node) {
+				out = append(out, s.Node)
 			}
 		}
-		j.mu.Unlock()
 	}
 	return out
 }
@@ -272,7 +268,7 @@ func TestLiveElsewhere(t *testing.T) {
 		n4.close(t)
 		for name, m := range c.nodes {
 			c.await("no feed left open at "+name, func() error {
-				if n := m.node.feedServer.feeds.count(); n > 0 {
+				if _, n, _ := m.node.reads.OpenHandles(); n > 0 {
 					return fmt.Errorf("%d are", n)
 				}
 				return nil
@@ -523,9 +519,9 @@ func TestFeedGoesToWhoLags(t *testing.T) {
 			return nil
 		}
 		first := n.servers()[0]
-		p := &reading{n: n, wanted: Wanted{Level: Leader}}
-		p.fail(first, nil)
-		byNode, _ := p.assign([]int{0, 1, 2, 3})
+		p := n.reads.NewRead(Wanted{Level: Leader})
+		p.Fail(first, nil)
+		byNode, _ := p.Assign([]int{0, 1, 2, 3})
 		next := slices.Collect(maps.Keys(byNode))
 		if len(next) != 1 || next[0] == first {
 			t.Fatalf("the shards are at %s, then at %v", first, next)

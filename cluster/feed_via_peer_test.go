@@ -1,17 +1,14 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -61,49 +58,6 @@ func TestLiveViaPeer(t *testing.T) {
 		})
 		rounds.run("in the end", unheard)
 		rounds.end()
-	})
-}
-
-// TestFeedsFromTwoNodes: while feeds of one selector come from different nodes, of which one
-// is behind, a Select shows what came before the other's feed began.
-func TestFeedsFromTwoNodes(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newQuartet(t, Options{CommitTimeout: 10 * time.Second}, 1)
-		n := c.nodes["n4"].node
-		ms := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}
-		var feeds []*joinedFeed
-		for range 2 {
-			f, err := n.Feeder().Subscribe(t.Context(), &model.FeedRequest{Matchers: ms})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer f.Close()
-			feeds = append(feeds, f.(*joinedFeed))
-		}
-		server := n.servers()[0]
-		behind := map[string]string{"n1": "n2", "n2": "n3", "n3": "n1"}[server]
-		for _, name := range []string{"n1", "n2", "n3"} {
-			if name != behind {
-				c.net.part(c.peers[behind], c.peers[name], true)
-			}
-		}
-		feeds[1].mu.Lock()
-		for _, x := range feeds[1].mu.parts {
-			x.node, x.life = behind, c.nodes[behind].node.life
-		}
-		feeds[1].mu.Unlock()
-		c.mustWrite(server, 100, 1)
-		for range 10 { // the feeds have no order
-			var sel *model.Selection
-			c.await("a read", func() (err error) {
-				sel, err = model.Select(t.Context(), n.FeedReader(), &model.SelectRequest{MinT: 100_000, MaxT: math.MaxInt64, Matchers: ms})
-				return err
-			})
-			if len(sel.Series) != 10 {
-				t.Errorf("%d series", len(sel.Series))
-			}
-			sel.Close()
-		}
 	})
 }
 
@@ -171,46 +125,6 @@ func (f *follower) poll(lacks bool) error {
 		return fmt.Errorf("lacks: %t", f.b.Lacks)
 	}
 	return nil
-}
-
-// TestFeedWhileOneComes: while a replica that has come here can't be brought to what its leader
-// has, the feed goes on with the others.
-func TestFeedWhileOneComes(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		c := newTrio(t, Options{CommitTimeout: 5 * time.Second})
-		c.mustWrite("n1", 0, 1)
-		n := c.nodes["n1"].node
-		came := -1
-		c.await("a shard that another node leads", func() error {
-			for s := range n.replicas.Len() {
-				if leader := n.leaders.localName(uint64(s)); leader != "" && leader != "n1" {
-					came = s
-					return nil
-				}
-			}
-			return wire.ErrNotLeader
-		})
-		j := &joinedFeed{n: n, ready: make(chan struct{}, 1), failed: make(chan struct{}, 1), release: func() bool { return true }}
-		j.ctx, j.cancel = context.WithCancelCause(t.Context())
-		if err := j.arrange(true); err != nil {
-			t.Fatal(err)
-		}
-		defer j.Close()
-		j.mu.local.here = slices.DeleteFunc(slices.Clone(j.mu.local.here), func(s int) bool { return s == came })
-		c.net.isolate(c.peers["n1"], true)
-		if err := j.arrange(false); !errors.Is(err, model.ErrUnavailable) {
-			t.Errorf("a leader that can't be reached: %v", err)
-		}
-		f := &follower{f: j}
-		if err := f.poll(true); err != nil || j.mu.local.feed == nil {
-			t.Errorf("%v; there is a feed of the others: %t", err, j.mu.local.feed != nil)
-		}
-		c.net.isolate(c.peers["n1"], false)
-		c.await("all of them", func() error { return errors.Join(j.arrange(false), f.poll(false)) })
-		if !f.reset {
-			t.Error("it has not begun anew")
-		}
-	})
 }
 
 // TestFeedWithoutOneShard: a feed goes on elsewhere with what can be had, if one shard can't.

@@ -165,6 +165,9 @@ func (g *group) sendsEarly(ls []*raft.Log) bool {
 // leads tells whether this node believes to lead the group, and can.
 func (g *group) leads() bool { return g.raft.State() == raft.Leader && !g.node.stalled() }
 
+// ID returns the ID of the group.
+func (g *group) ID() uint64 { return g.id }
+
 // Applied returns the index of the last entry that the state machine has applied.
 func (g *group) Applied() uint64 { return g.fsm.consumed() }
 

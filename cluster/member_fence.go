@@ -126,7 +126,7 @@ func (n *Node) reportReplicas() ([]byte, error) {
 		if r.Applied = g.fsm.consumed(); g.id == wire.MetaGroup {
 			r.Forks = forks
 		}
-		if age := g.staleness(n.ageClock.Now()); age != wire.NeverFresh {
+		if age := g.Staleness(n.ageClock.Now()); age != wire.NeverFresh {
 			r.Age = age.Seconds()
 		}
 		reports = append(reports, r)

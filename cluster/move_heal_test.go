@@ -25,10 +25,11 @@ func TestZoneFailure(t *testing.T) {
 		c.awaitStatus("no warnings", func(s *Status) bool { return len(s.ZoneWarnings) == 0 && len(c.voterZones()) == 5 })
 		m := c.first().clusterMap.Current()
 		for _, name := range c.names() {
-			p := &reading{n: c.nodes[name].node}
-			_, remote := p.n.locateShards(p.n.replicas.Len())
+			n := c.nodes[name].node
+			p := n.reads.NewRead(Wanted{})
+			_, remote := n.locateShards(n.replicas.Len())
 			c.await("reads within the zone", func() error {
-				byNode, orphans := p.assign(remote)
+				byNode, orphans := p.Assign(remote)
 				for from := range byNode {
 					if c.zones[from] != c.zones[name] || len(orphans) > 0 {
 						return fmt.Errorf("%s reads from %v", name, byNode)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/mover"
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/internal/transport"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
@@ -56,16 +57,15 @@ type Node struct {
 	draining atomic.Bool
 
 	// The other nodes.
-	listener          net.Listener
-	addresses         *peers.AddressBook
-	peers             *peers.Pool
-	liveness          *peers.Liveness
-	settings          *settings.Watcher
-	extendedFragments sync.Map // by node name: the bool of its last hello response
-	buffers           rpc.Buffers
-	refusedOthers     *rate.Limiter // limits warnings, because a rejected node retries twice per second
-	refusedUs         *rate.Limiter // limits warnings about nodes that reject this one
-	answerer          atomic.Pointer[Answerer]
+	listener      net.Listener
+	addresses     *peers.AddressBook
+	peers         *peers.Pool
+	liveness      *peers.Liveness
+	settings      *settings.Watcher
+	buffers       rpc.Buffers
+	refusedOthers *rate.Limiter // limits warnings, because a rejected node retries twice per second
+	refusedUs     *rate.Limiter // limits warnings about nodes that reject this one
+	answerer      atomic.Pointer[Answerer]
 
 	// The cluster's map.
 	clusterMap *clusterMap
@@ -90,11 +90,8 @@ type Node struct {
 	numbers   numbers
 
 	// Reads, and feeds of subscribers.
-	readIndex  *readIndex
-	local      *localReads
-	feeds      openFeeds
-	feedRoutes *feedRoutes
-	feedServer *feedServer
+	readIndex *readIndex
+	reads     *reads.Service
 
 	// Repairs.
 	repairer  *blockRepairer
@@ -212,8 +209,7 @@ func newNode(ctx context.Context, o *Options, r *engine.Replicas) (*Node, error)
 	n.queue = make(proposalQueue, maxProposals)
 
 	n.readIndex = &readIndex{n.leaders}
-	n.local = newLocalReads(n.life, r, n.holdsAll, n.opts.Budget, n.metrics.worked)
-	n.feedRoutes, n.feedServer = newFeedRoutes(n), newFeedServer(n)
+	n.reads = reads.New(n.ctx, n.readsOptions())
 
 	n.fetches = newFetches(n.peers, n.opts.FetchRate, n.metrics.fetched)
 	n.fetches.healLimit, n.fetches.healing = fetchLimiter(n.opts.HealRate), func(shard uint64) bool { return mover.IsHealing(n.clusterMap.Current(), shard, n.name) }
@@ -235,7 +231,7 @@ func (n *Node) runAll() {
 		func() { n.balancer.run(n.ctx) },      // transfers leadership to the preferred nodes
 		n.watchDisk,                           // stops the node if the disk hangs
 		func() { n.liveness.Run(n.ctx) },      // detects unresponsive nodes
-		n.feedRoutes.run,                      // routes feeds around unreachable leaders
+		n.reads.RouteFeeds,                    // routes feeds around unreachable leaders
 		n.registrar.run,                       // maintains this node's record in the map
 		func() { n.settings.Run(n.ctx) },      // compares this node's settings with those of the others
 		n.watchAlone,                          // stops a new cluster if its peers belong to another

@@ -27,7 +27,7 @@ func (n *Node) ReplicaStaleness(shard int) time.Duration {
 	if g == nil {
 		return wire.NeverFresh
 	}
-	return g.staleness(n.ageClock.Now())
+	return g.Staleness(n.ageClock.Now())
 }
 
 // ObjectUses implements engine.ObjectUser. A node that is down may still refer to objects that the others

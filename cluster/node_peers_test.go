@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -30,12 +30,17 @@ func TestReadFromPeerAfterPowerFailure(t *testing.T) {
 			}
 			require.NoError(t, s.mended())
 			r, series := s.run("n3"), 0
-			p := &reading{n: r.node, wanted: Wanted{Level: Linearizable}, layout: r.node.replicas.Layout(), here: map[int]*group{}}
-			p.fail("n1", nil)
+			o := r.node.readsOptions()
+			o.Locator = noReplicas{o.Locator}
+			remote := reads.New(t.Context(), o)
+			ctx, _, err := remote.Sync(t.Context(), Wanted{Level: Linearizable})
+			require.NoError(t, err)
+			p := readOf(ctx, t, r.node)
+			p.Fail("n1", nil)
 			for err := model.ErrUnavailable; err != nil; s.step(peers.RetryWait) {
-				_, err = p.askSync(t.Context(), "n2", []int{0, 1})
+				_, err = p.SyncOn(t.Context(), "n2", []int{0, 1})
 			}
-			require.NoError(t, r.read(context.WithValue(t.Context(), readingKey{}, p), "m", func(labels.Labels, *model.Columns) { series++ }))
+			require.NoError(t, r.read(ctx, "m", func(labels.Labels, *model.Columns) { series++ }))
 			require.GreaterOrEqual(t, series, simSeries)
 			require.Same(t, r.node.peers.Bulk("n2"), r.node.peers.Bulk("n2"))
 		}
@@ -46,3 +51,9 @@ func TestReadFromPeerAfterPowerFailure(t *testing.T) {
 		readFromN2()
 	})
 }
+
+// noReplicas makes a node read all shards from other nodes.
+type noReplicas struct{ reads.Locator }
+
+func (noReplicas) Holds(int) bool            { return false }
+func (noReplicas) Readable() []reads.Replica { return nil }

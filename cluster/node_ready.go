@@ -35,7 +35,7 @@ func (n *Node) Ready() error {
 		if addr, _ := g.raft.LeaderWithID(); addr == "" {
 			return wire.Unavailable("%s has no leader", g.name())
 		}
-		if age := g.staleness(now); age > readyAge {
+		if age := g.Staleness(now); age > readyAge {
 			return wire.Unavailable("the local replica of %s is behind its leader", g.name())
 		}
 	}

@@ -4,18 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/rpc"
-	"github.com/strandline-db/strandline/engine"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -63,7 +59,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		}
 		return err
 	}
-	ctx = context.WithValue(ctx, peerKey{}, from.Name)
+	ctx = reads.WithPeer(ctx, from.Name)
 	var old error
 	if from.Cluster != "" && from.Address != "" && n.identity.admits(&from) == nil {
 		n.addresses.SetGreeted(from.Name, from.Address)
@@ -102,26 +98,8 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) error {
 		}
 	})
 	w.Close()
-	n.local.selections.end(0, w)
-	n.feedServer.feeds.end(0, w)
-	n.local.works.end(0, w)
+	n.reads.Disconnect(w)
 	return errors.Join(err, <-wrote)
-}
-
-// orElsewhere makes damage of a replica here, of what answers a read, one that sends the read to
-// another.
-func orElsewhere(respond func([]byte, error)) func([]byte, error) {
-	return func(data []byte, err error) {
-		if model.IsDamage(err) {
-			err = fmt.Errorf("%w: %w", model.ErrUnavailable, err)
-		}
-		// Errors are recognized only at the start of the text. An error can match several of these.
-		known := []error{engine.ErrSplit, wire.ErrNeedsObjects, model.ErrObjectStore, model.ErrUnavailable, model.ErrOverloaded, model.ErrLimit}
-		if i := slices.IndexFunc(known, func(e error) bool { return errors.Is(err, e) }); i >= 0 && !strings.HasPrefix(err.Error(), known[i].Error()) {
-			err = fmt.Errorf("%w: %w", known[i], err)
-		}
-		respond(data, err)
-	}
 }
 
 // handle starts the work of a request that came by a connection and returns; respond is called
@@ -145,14 +123,6 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	switch m.Kind {
 	case rpc.KindTerms:
 		respond(n.answerTerms(m.Data))
-	case rpc.KindSelect:
-		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerSelect(ctx, from, m.Data) })
-	case rpc.KindRead:
-		go func() { orElsewhere(respond)(n.local.answerRead(from, m.Data)) }()
-	case rpc.KindNames:
-		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerNames(ctx, m.Data) })
-	case rpc.KindChanges:
-		go func() { respond(n.local.answerChanges(ctx, m.Data)) }()
 	case rpc.KindRelay:
 		n.forwarder.relay(ctx, m.Group, stamp{}, m.Data, respond)
 	case rpc.KindRelayed:
@@ -162,24 +132,6 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 			return true
 		}
 		n.forwarder.relay(ctx, m.Group, s, op, respond)
-	case rpc.KindSync:
-		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.answerSync(ctx, m.Data) })
-	case rpc.KindClose:
-		respond(n.local.selections.answerEnd(from, m.Data))
-	case rpc.KindFeed:
-		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.feedServer.open(ctx, from, m.Data) })
-	case rpc.KindFeedPoll:
-		go func() { orElsewhere(respond)(n.feedServer.poll(ctx, from, m.Data)) }()
-	case rpc.KindFeedNudge:
-		respond(nil, n.feedServer.nudge(from, m.Data))
-	case rpc.KindFeedClose:
-		respond(n.feedServer.feeds.answerEnd(from, m.Data))
-	case rpc.KindWork:
-		n.serveRead(ctx, m, respond, func(ctx context.Context) ([]byte, error) { return n.local.answerWork(ctx, from, m.Data) })
-	case rpc.KindWorkPoll:
-		go func() { orElsewhere(respond)(n.local.answerWorkPoll(from, m.Data)) }()
-	case rpc.KindWorkEnd:
-		respond(n.local.works.answerEnd(from, m.Data))
 	case rpc.KindAsk:
 		go func() { respond(n.answerAsk(ctx, m.Data)) }()
 	case rpc.KindStatus:
@@ -197,7 +149,7 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 	case rpc.KindReadIndex:
 		go func() { respond(n.readIndex.answer(ctx, m.Data)) }()
 	default:
-		return false
+		return n.reads.Handle(ctx, from, m, respond)
 	}
 	return true
 }

@@ -46,9 +46,9 @@ func (p prober) Names() []string { return p.n.clusterMap.Holders(wire.MetaGroup)
 func (p prober) Revision(ctx context.Context, name string) (uint64, error) {
 	hello, err := p.n.hello(ctx, name)
 	if err != nil {
-		p.n.extendedFragments.Delete(name)
+		p.n.reads.ForgetNode(name)
 		return 0, err
 	}
-	p.n.extendedFragments.Store(name, hello.ExtendedFragments)
+	p.n.reads.SetExtended(name, hello.ExtendedFragments)
 	return hello.Settings, nil
 }

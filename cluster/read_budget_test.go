@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -47,12 +46,15 @@ func TestPeerBudget(t *testing.T) {
 			reqs := []*model.SelectRequest{everything()}
 			reqs[0].Limit, reqs[0].Matchers = limit, []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", metric)}
 			streams, err := model.SelectStreams(ctx, n.Reader(), reqs, "")
-			sels, err := collect(ctx, streams, reqs, err)
 			if err != nil {
-				model.CloseAll(sels)
 				return nil, err
 			}
-			return sels[0], nil
+			sel = &model.Selection{Release: streams[0].Close}
+			if err := streams[0].Each(model.KeepPieces(ctx), reqs[0], func(list []model.Series) { sel.Series = append(sel.Series, list...) }); err != nil {
+				sel.Close()
+				return nil, err
+			}
+			return sel, nil
 		}
 		peerReads := func() (reads []budget.ReadStatus) {
 			time.Sleep(time.Second)
@@ -134,7 +136,8 @@ func TestRuleReserveOnPeers(t *testing.T) {
 			}
 			defer read.Close()
 		}
-		r := (*clusterReader)(c.nodes["n4"].node)
+		n := c.nodes["n4"].node
+		r := n.Reader()
 		for name, read := range map[string]func(context.Context) error{
 			"select": func(ctx context.Context) error {
 				sels, err := r.SelectAll(ctx, []*model.SelectRequest{everything()})
@@ -145,10 +148,10 @@ func TestRuleReserveOnPeers(t *testing.T) {
 				return err
 			},
 			"labels":   func(ctx context.Context) error { _, err := r.LabelNames(ctx, everything()); return err },
-			"fragment": func(ctx context.Context) error { _, err := r.Scatter(ctx, []byte("x")); return err },
+			"fragment": func(ctx context.Context) error { _, err := r.(model.Scatterer).Scatter(ctx, []byte("x")); return err },
 		} {
 			for ctx, want := range map[context.Context]error{t.Context(): model.ErrOverloaded, rpc.WithRule(t.Context()): nil} {
-				ctx, _, err := (*Node)(r).Sync(ctx, Wanted{Level: Linearizable})
+				ctx, _, err := n.Sync(ctx, Wanted{Level: Linearizable})
 				if err == nil {
 					err = read(ctx)
 				}
@@ -158,39 +161,6 @@ func TestRuleReserveOnPeers(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestRuleReserveOfHandles(t *testing.T) {
-	handles, id := newPeerHandles("selections", 8, func(int) {}), uint64(1)
-	for i, ctx := range []context.Context{t.Context(), rpc.WithRule(t.Context())} {
-		for id < 100 && handles.add(ctx, id, nil, 0) == nil {
-			id++
-		}
-		if got, want := handles.count(), []int{8, 10}[i]; got != want {
-			t.Errorf("%d handles are open, want %d", got, want)
-		}
-	}
-}
-
-func TestMatchersOfPeersAreCharged(t *testing.T) {
-	_, read := budget.New(budget.Options{Bytes: 8 << 20}).Hold(t.Context(), budget.Request{Class: budget.Peer})
-	defer read.Close()
-	compile := func(pattern string) (*labels.Matcher, error) {
-		sent := &model.SelectRequest{Matchers: []*labels.Matcher{{Type: labels.MatchRegexp, Name: "a", Value: pattern}}}
-		_, req := wire.Decode(wire.PutSelect(nil, []int{0}, sent)).SelectRequest()
-		err := wire.CompileMatchers(read, req)
-		return req.Matchers[0], err
-	}
-	if _, err := compile(strings.Repeat(`host\.example|`, 5000)); !errors.Is(err, model.ErrLimit) {
-		t.Errorf("a pattern that never fits: %v", err)
-	}
-	m, err := compile(strings.Repeat("[a-z]{1000}", 14))
-	if err != nil || !m.Matches(strings.Repeat("a", 14_000)) || read.Bytes() < 600<<10 || read.Bytes() > 1200<<10 {
-		t.Errorf("charged %d bytes: %v", read.Bytes(), err)
-	}
-	if _, err := compile("("); !errors.Is(err, rpc.ErrMessage) {
-		t.Errorf("an invalid pattern: %v", err)
-	}
 }
 
 // TestProgressingSelectionIsNotStalled reads one series per 20 seconds from nodes that are short of memory.
@@ -208,7 +178,7 @@ func TestProgressingSelectionIsNotStalled(t *testing.T) {
 		for i := range series {
 			b, ls := &model.Batch{}, labels.FromStrings("__name__", "long", "id", fmt.Sprint(i))
 			b.Add(ls, time.UnixMilli(0), 1)
-			for ms := range int64(pieceBytes / 16) { // so that each series needs a request
+			for ms := range int64(reads.PageBytes / 16) { // so that each series needs a request
 				b.T, b.V = append(b.T, ms+1), append(b.V, 1)
 				b.Series[0].To++
 			}

@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
+	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
@@ -39,7 +41,7 @@ func TestChanges(t *testing.T) {
 		wantChanged := func(when string, since model.Revision, want model.TimeRange) model.Revision {
 			t.Helper()
 			got := changesSince(sync(), n, since)
-			if got == nil || !slices.Equal(mergeRanges(got.Times, 2), []model.TimeRange{want}) {
+			if got == nil || !slices.Equal(wire.MergeRanges(got.Times, 2), []model.TimeRange{want}) {
 				t.Fatalf("%s: got %+v, want changes in %v", when, got, want)
 			}
 			return got.Revision
@@ -54,7 +56,7 @@ func TestChanges(t *testing.T) {
 		}
 
 		_, remote := n.locateShards(fleetShards)
-		source := sync().Value(readingKey{}).(*reading).sources()[remote[0]].name
+		source := readOf(sync(), t, n).Sources()[remote[0]].Node
 		c.stop(source)
 		c.start(source)
 		c.await("readiness", c.nodes[source].node.Ready)
@@ -66,7 +68,7 @@ func TestChanges(t *testing.T) {
 			t.Errorf("a read without Sync reports changes: %+v", got)
 		}
 		ctx := sync()
-		ctx.Value(readingKey{}).(*reading).warn("something is missing")
+		readOf(ctx, t, n).Warn("something is missing")
 		if got := changesSince(ctx, n, nil); got != nil {
 			t.Errorf("a partial read reports changes: %+v", got)
 		}
@@ -84,7 +86,7 @@ func TestChangesAfterFailover(t *testing.T) {
 			t.Fatalf("no changes before the failover; error: %v", err)
 		}
 		_, remote := n.locateShards(fleetShards)
-		source := ctx.Value(readingKey{}).(*reading).sources()[remote[0]].name
+		source := readOf(ctx, t, n).Sources()[remote[0]].Node
 		for name, m := range c.nodes {
 			if name != source { // it remains reachable, but rejects the request
 				m.node.Work(func(context.Context, model.Reader, []byte) ([]byte, error) { return nil, nil })
@@ -97,20 +99,6 @@ func TestChangesAfterFailover(t *testing.T) {
 			t.Errorf("got %+v, want unknown changes", got)
 		}
 	})
-}
-
-func TestMergeRanges(t *testing.T) {
-	ranges := func(bounds ...int64) (out []model.TimeRange) {
-		for pair := range slices.Chunk(bounds, 2) {
-			out = append(out, model.TimeRange{MinT: pair[0], MaxT: pair[1]})
-		}
-		return out
-	}
-	for limit, want := range map[int][]model.TimeRange{3: ranges(1, 5, 7, 8, 10, 12), 2: ranges(1, 8, 10, 12), 1: ranges(1, 12)} {
-		if got := mergeRanges(ranges(10, 12, 2, 3, 7, 8, 1, 5), limit); !slices.Equal(got, want) {
-			t.Errorf("limit %d: got %v, want %v", limit, got, want)
-		}
-	}
 }
 
 var cacheSeeds = flag.Int("cache-seeds", 1, "number of seeds for TestCacheDifferential")
@@ -301,7 +289,7 @@ func (c *cacheFleet) compare(expr string) {
 		c.t.Fatalf("%s on %s with %+v: cached\n%v\n%v\nuncached\n%v\n%v", expr, name, wanted, results[1], results[1].Warnings, results[0], results[0].Warnings)
 	}
 	c.compared++
-	if len(Warnings(ctx)) > 0 {
+	if len(reads.Warnings(ctx)) > 0 {
 		c.partial++
 	}
 	if strings.Contains(fmt.Sprint(results[1].Warnings), "downsampled") {

@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"testing"
@@ -11,7 +10,9 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -47,7 +48,7 @@ func (c *trio) awaitOutdated(name string) {
 		for _, holder := range []string{"n1", "n2", "n3"} {
 			for s := range uint64(n.replicas.Len()) {
 				g := c.nodes[holder].node.groups.get(s)
-				if age := g.staleness(g.node.ageClock.Now()); n.isCurrent(age) == (holder == name) {
+				if age := g.Staleness(g.node.ageClock.Now()); (age <= n.opts.livenessTimeout()) == (holder == name) {
 					return fmt.Errorf("%s on %s is %v old", g.name(), holder, age)
 				}
 			}
@@ -80,11 +81,11 @@ func TestStaleReadsPreferCurrentReplicas(t *testing.T) {
 func (c *trio) checkStaleReads(reader, outdated string) {
 	t, n := c.t, c.nodes[reader].node
 	ctx, age, err := n.Sync(t.Context(), Wanted{})
-	if err != nil || age < 0 || !n.isCurrent(age) {
+	if err != nil || age < 0 || age > n.opts.livenessTimeout() {
 		t.Fatalf("staleness %v, error %v", age, err)
 	}
-	if p, _ := n.readingOf(ctx); p.sources() == nil || slices.ContainsFunc(p.sources(), func(at synced) bool { return at.name == outdated }) {
-		t.Errorf("changes are tracked on %v", p.sources())
+	if p, _ := n.reads.ReadOf(ctx); p.Sources() == nil || slices.ContainsFunc(p.Sources(), func(at reads.Source) bool { return at.Node == outdated }) {
+		t.Errorf("changes are tracked on %v", p.Sources())
 	}
 	recent := &model.SelectRequest{MinT: 25_000, MaxT: math.MaxInt64}
 	want := []string{"0", "2", "3", "4", "5", "6", "7", "8", "9"}
@@ -127,9 +128,11 @@ func TestFailoverPrefersCurrentReplica(t *testing.T) {
 						if err != nil {
 							t.Fatal(err)
 						}
-						p, _ := n.readingOf(ctx)
-						p.fail(failed, slices.Collect(maps.Keys(p.mu.at)))
-						p.mu.lax = lax
+						p, _ := n.reads.ReadOf(ctx)
+						if lax {
+							p.Relax()
+						}
+						p.Fail(failed, []int{0, 1, 2, 3})
 						got, err := n.Reader().LabelValues(ctx, "s", &model.SelectRequest{MinT: 25_000, MaxT: math.MaxInt64})
 						if err != nil || len(got) != 9 {
 							t.Errorf("after the failure of %s (lax: %v): label values %v, error %v", failed, lax, got, err)
@@ -155,11 +158,11 @@ func TestRestartedReplicaDefersToCurrentOnes(t *testing.T) {
 
 		// An older version uses any node that accepts these requests.
 		n := c.nodes["n1"].node
-		if _, err := n.answerSync(t.Context(), wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, wire.ErrLeaderUnreachable) {
+		if _, err := n.peers.Call(t.Context(), n.name, rpc.KindSync, 0, wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, wire.ErrLeaderUnreachable) {
 			t.Errorf("read from another node: got error %v", err)
 		}
 		all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
-		if _, err := n.feedServer.open(t.Context(), nil, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
+		if _, err := n.peers.Call(t.Context(), n.name, rpc.KindFeed, 0, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("feed for another node: got error %v", err)
 		}
 	})
@@ -188,15 +191,15 @@ func testReadFallsBack(t *testing.T, w Wanted) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := n.readingOf(ctx); len(p.bypassed) != n.replicas.Len() {
-		t.Fatalf("only the shards %v are read from other nodes", p.bypassed)
+	if p, _ := n.reads.ReadOf(ctx); p.Sources() == nil || slices.ContainsFunc(p.Sources(), func(at reads.Source) bool { return at.Node == n.name }) {
+		t.Fatalf("not all shards are read from other nodes: %v", p.Sources())
 	}
 	for _, other := range others { // Stopping a node would wait for its held requests.
 		c.net.part(c.peers["n1"], c.peers[other], true)
 	}
 	got, err := n.Reader().LabelValues(ctx, "s", everything())
-	if err != nil || len(got) != 10 || len(Warnings(ctx)) > 0 || Age(ctx) != unknownAge {
-		t.Errorf("label values %v, warnings %v, staleness %v, error %v", got, Warnings(ctx), Age(ctx), err)
+	if err != nil || len(got) != 10 || len(reads.Warnings(ctx)) > 0 || reads.Age(ctx) != reads.UnknownAge {
+		t.Errorf("label values %v, warnings %v, staleness %v, error %v", got, reads.Warnings(ctx), reads.Age(ctx), err)
 	}
 }
 
@@ -211,7 +214,7 @@ func TestOutdatedReplicaIsUsedAsLastResort(t *testing.T) {
 		}
 		n := c.nodes["n4"].node
 		ctx, age, err := n.Sync(t.Context(), Wanted{})
-		if err != nil || age != unknownAge {
+		if err != nil || age != reads.UnknownAge {
 			t.Fatalf("staleness %v, error %v", age, err)
 		}
 		if got, err := n.Reader().LabelValues(ctx, "s", everything()); err != nil || len(got) != 10 {

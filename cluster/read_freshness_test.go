@@ -45,7 +45,7 @@ func TestStaleAfterLeading(t *testing.T) {
 		led := time.Now()
 		c.await("a majority behind the leader", func() error {
 			now := time.Now()
-			if !g.leads() || g.staleness(now) >= now.Sub(led) {
+			if !g.leads() || g.Staleness(now) >= now.Sub(led) {
 				return errors.New("not since the write")
 			}
 			return nil
@@ -57,7 +57,7 @@ func TestStaleAfterLeading(t *testing.T) {
 		}
 		c.await("a follower that knows how old its data is", func() error {
 			now := time.Now()
-			if g.raft.State() == raft.Leader || g.staleness(now) > now.Sub(led) {
+			if g.raft.State() == raft.Leader || g.Staleness(now) > now.Sub(led) {
 				return errors.New("leads, or does not know")
 			}
 			return nil
@@ -130,7 +130,7 @@ func TestStaleBeforeFirstEntry(t *testing.T) {
 			})
 			for _, g := range []*group{leader, follower} {
 				now := time.Now()
-				if age := g.staleness(now); age < now.Sub(down) {
+				if age := g.Staleness(now); age < now.Sub(down) {
 					t.Fatalf("after %d more heartbeats what %s has is taken to be %v old, and no leader has committed anything for %v", more, g.node.name, age, now.Sub(down))
 				}
 			}

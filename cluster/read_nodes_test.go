@@ -5,18 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -49,55 +47,8 @@ func TestReadsAvoidHungNode(t *testing.T) {
 			}
 			return nil
 		})
-		if byNode, _ := (&reading{n: n}).assign([]int{0}); len(byNode[sound]) != 1 {
+		if byNode, _ := n.reads.NewRead(Wanted{}).Assign([]int{0}); len(byNode[sound]) != 1 {
 			t.Errorf("%s hangs, and shards are read at %v", hung, byNode)
-		}
-	})
-}
-
-// TestReadSurvivesLossOfAnotherShard: a replica that leaves a node during a read does not fail the shards that
-// only this node can serve.
-func TestReadSurvivesLossOfAnotherShard(t *testing.T) {
-	t.Parallel()
-	withFleet(t, "-----", Options{}, func(t *testing.T, c *fleet) {
-		m := c.first().clusterMap.Current()
-		const moved = 0
-		source, other, reader := m.Shards[moved].Replicas[0], m.Shards[moved].Replicas[1], m.Shards[moved].Replicas[2]
-		single := slices.IndexFunc(m.Shards, func(s placement.ShardRecord) bool { return s.On(source) && !s.On(other) })
-		if single < 0 {
-			t.Fatalf("%s has no shard that %s lacks", source, other)
-		}
-		n := c.nodes[reader].node
-		c.await("a connection", func() error {
-			if n.peers.PingAll(); !n.peers.Link(source).Answers() {
-				return errors.New("not yet")
-			}
-			return nil
-		})
-		// read returns the node that served each shard, if source has lost the given ones.
-		read := func(lost ...int) (map[int]string, error) {
-			p, served := &reading{n: n}, map[int]string{}
-			for _, name := range peers.Without(peers.Without(c.names(), source), other) {
-				p.fail(name, nil)
-			}
-			var mu sync.Mutex
-			return served, p.each(t.Context(), []int{moved, single}, true, func(_ context.Context, name string, of []int) error {
-				if name == source && slices.ContainsFunc(of, func(s int) bool { return slices.Contains(lost, s) }) {
-					return wire.ErrNoReplica
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				for _, s := range of {
-					served[s] += name
-				}
-				return nil
-			})
-		}
-		if served, err := read(moved); err != nil || !maps.Equal(served, map[int]string{moved: other, single: source}) {
-			t.Errorf("the shards were read at %v: %v", served, err)
-		}
-		if served, err := read(moved, single); !errors.Is(err, model.ErrUnavailable) {
-			t.Errorf("a shard without a replica was read at %v: %v", served, err)
 		}
 	})
 }
@@ -181,7 +132,7 @@ func TestElsewhere(t *testing.T) {
 		}
 		for name, m := range c.nodes {
 			c.await("no selection left open at "+name, func() error {
-				if n := m.node.local.selections.count(); n > 0 {
+				if n, _, _ := m.node.reads.OpenHandles(); n > 0 {
 					return fmt.Errorf("%d are", n)
 				}
 				return nil
@@ -196,12 +147,12 @@ func TestRestartBeforeSelect(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newQuartet(t, Options{}, 20)
 		n := c.nodes["n4"].node
-		sync := func() (context.Context, *reading) {
+		sync := func() (context.Context, *reads.Read) {
 			ctx, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable})
 			if err != nil {
 				t.Fatal(err)
 			}
-			p, err := n.readingOf(ctx)
+			p, err := n.reads.ReadOf(ctx)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -209,15 +160,15 @@ func TestRestartBeforeSelect(t *testing.T) {
 		}
 		_, other := sync()
 		ctx, p := sync()
-		at := p.mu.at[0].name
+		at := p.Sources()[0].Node
 		c.await("two reads that go to the same node", func() error {
-			if other.mu.at[0].name == at && p.mu.at[1].name == at {
+			if other.Sources()[0].Node == at && p.Sources()[1].Node == at {
 				return nil
 			}
-			err := fmt.Errorf("chosen were %v and %v", other.mu.at, p.mu.at)
+			err := fmt.Errorf("chosen were %v and %v", other.Sources(), p.Sources())
 			other = p
 			ctx, p = sync()
-			at = p.mu.at[0].name
+			at = p.Sources()[0].Node
 			return err
 		})
 		for _, name := range []string{"n1", "n2", "n3"} {
@@ -242,10 +193,10 @@ func TestRestartBeforeSelect(t *testing.T) {
 		c.check("n4")
 		// Brought up to date for one shard, the node is not so for the others.
 		c.await("one shard brought up to date", func() error {
-			_, err := other.askSync(t.Context(), at, []int{1})
+			_, err := other.SyncOn(t.Context(), at, []int{1})
 			return err
 		})
-		if late, _ := other.notSynced(at, []int{0, 1}); !slices.Equal(late, []int{0}) {
+		if late, _ := other.NotSynced(at, []int{0, 1}); !slices.Equal(late, []int{0}) {
 			t.Errorf("to be brought up to date: %v", late)
 		}
 	})
@@ -262,20 +213,20 @@ func TestAgeAfterLoss(t *testing.T) {
 		var told time.Duration
 		c.await("an age that is known", func() (err error) {
 			ctx, told, err = n.Sync(t.Context(), Wanted{Level: Stale})
-			if err == nil && told == unknownAge {
+			if err == nil && told == reads.UnknownAge {
 				err = errors.New("a replica has not caught up with its leader")
 			}
 			return err
 		})
-		if told != Age(ctx) {
-			t.Errorf("told %v, and then %v", told, Age(ctx))
+		if told != reads.Age(ctx) {
+			t.Errorf("told %v, and then %v", told, reads.Age(ctx))
 		}
-		p, err := n.readingOf(ctx)
+		p, err := n.reads.ReadOf(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
 		left := "n1"
-		if p.mu.at[0].name == left {
+		if p.Sources()[0].Node == left {
 			left = "n2"
 		}
 		c.await("a known age at the remaining node", func() error {
@@ -293,7 +244,7 @@ func TestAgeAfterLoss(t *testing.T) {
 		c.await("data that is older than what was told", func() error {
 			now := time.Now()
 			for shard := range n.replicas.Len() {
-				if age := c.nodes[left].node.groups.get(uint64(shard)).staleness(now); age < least {
+				if age := c.nodes[left].node.groups.get(uint64(shard)).Staleness(now); age < least {
 					return fmt.Errorf("shard %d is %v old", shard, age)
 				}
 			}
@@ -304,10 +255,10 @@ func TestAgeAfterLoss(t *testing.T) {
 			t.Fatal(err)
 		}
 		sel.Close()
-		if age := Age(ctx); age < least {
+		if age := reads.Age(ctx); age < least {
 			t.Errorf("data of more than %v ago is told to be %v old", least, age)
 		}
-		if w := Warnings(ctx); len(w) > 0 {
+		if w := reads.Warnings(ctx); len(w) > 0 {
 			t.Error(w)
 		}
 		for _, name := range []string{"n1", "n2", "n3"} {
@@ -339,14 +290,14 @@ func TestPartial(t *testing.T) {
 		}
 		series := len(sel.Series)
 		sel.Close()
-		if w := strings.Join(Warnings(ctx), "; "); series > 0 || !strings.Contains(w, "are missing") {
+		if w := strings.Join(reads.Warnings(ctx), "; "); series > 0 || !strings.Contains(w, "are missing") {
 			t.Errorf("%d series, warnings: %s", series, w)
 		}
 		c.net.isolate(c.peers["n4"], false)
 		c.await("all of it again", func() error {
 			ctx, _, err := n.Sync(t.Context(), Wanted{Level: Linearizable, Partial: true})
-			if err == nil && len(Warnings(ctx)) > 0 {
-				err = fmt.Errorf("%v", Warnings(ctx))
+			if err == nil && len(reads.Warnings(ctx)) > 0 {
+				err = fmt.Errorf("%v", reads.Warnings(ctx))
 			}
 			return err
 		})
@@ -379,7 +330,7 @@ func TestPartialStale(t *testing.T) {
 			}
 			series := len(sel.Series)
 			sel.Close()
-			if w := strings.Join(Warnings(ctx), "; "); series != 10 || !strings.Contains(w, "may be older") || strings.Contains(w, "are missing") {
+			if w := strings.Join(reads.Warnings(ctx), "; "); series != 10 || !strings.Contains(w, "may be older") || strings.Contains(w, "are missing") {
 				t.Errorf("%d series, warnings: %s", series, w)
 			}
 		}
@@ -403,12 +354,12 @@ func TestNobodyAnswers(t *testing.T) {
 			}
 			return nil
 		})
-		p := &reading{n: n}
-		if _, orphans := p.assign([]int{0, 1}); len(orphans) > 0 {
+		p := n.reads.NewRead(Wanted{})
+		if _, orphans := p.Assign([]int{0, 1}); len(orphans) > 0 {
 			t.Errorf("shards %v are asked of nobody, though nobody was waited for", orphans)
 		}
-		p.mu.lax = true
-		if byNode, orphans := p.assign([]int{0, 1}); len(orphans) != 2 {
+		p.Relax()
+		if byNode, orphans := p.Assign([]int{0, 1}); len(orphans) != 2 {
 			t.Errorf("silent nodes are asked: %v", byNode)
 		}
 		groups := n.Status(t.Context()).Groups

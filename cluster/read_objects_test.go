@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/objstore"
@@ -50,8 +51,8 @@ func TestRemoteReadsOfTieredBlocks(t *testing.T) {
 				t.Errorf("%s with a missing object: %v", expr, err)
 			}
 			partial := model.AllowOmissions(t.Context())
-			if got, _, err := run(partial); err != nil || got != "" || !strings.Contains(strings.Join(Warnings(partial), ""), "lifecycle rule") {
-				t.Errorf("%s with partial results: %q, %v, warnings %q", expr, got, err, Warnings(partial))
+			if got, _, err := run(partial); err != nil || got != "" || !strings.Contains(strings.Join(reads.Warnings(partial), ""), "lifecycle rule") {
+				t.Errorf("%s with partial results: %q, %v, warnings %q", expr, got, err, reads.Warnings(partial))
 			}
 
 			c.store.Inject(func(context.Context, objstoretest.Request) objstoretest.Fault {

@@ -52,14 +52,14 @@ func (g *group) recoveryIndex(joining bool) (uint64, error) {
 	return index, nil
 }
 
-// recovering reports whether the replica may lack entries that it had applied or acknowledged
+// Recovering reports whether the replica may lack entries that it had applied or acknowledged
 // before it started. A new leader can discard the end of the log, so recovery also ends when the
 // replica has caught up with a leader.
-func (g *group) recovering() bool {
+func (g *group) Recovering() bool {
 	if g.fsm.consumed() >= g.recoverTo.Load() {
 		return false
 	}
-	if g.neverCaughtUp() {
+	if g.NeverCaughtUp() {
 		return true
 	}
 	g.recoverTo.Store(0)
@@ -68,7 +68,7 @@ func (g *group) recovering() bool {
 
 // awaitRecovery waits until none of the groups is recovering.
 func (x *readIndex) awaitRecovery(ctx context.Context, groups []*group) error {
-	recovering := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !g.recovering() })
+	recovering := slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return !g.Recovering() })
 	if len(recovering) == 0 {
 		return nil
 	}
@@ -77,12 +77,4 @@ func (x *readIndex) awaitRecovery(ctx context.Context, groups []*group) error {
 			"start a quorum of nodes: %w", x.leaders.peers.Self(), err)
 	}
 	return nil
-}
-
-// anyRecovering reports whether the local replica of any of the shards is recovering.
-func (n *Node) anyRecovering(shards []int) bool {
-	return slices.ContainsFunc(shards, func(s int) bool {
-		g := n.groups.get(uint64(s))
-		return g != nil && g.recovering()
-	})
 }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -40,16 +42,16 @@ func TestRecoveringReplicaRejectsReads(t *testing.T) {
 				t.Errorf("%+v: got error %v", w, err)
 			}
 		}
-		if _, err := n.answerSync(t.Context(), wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, model.ErrUnavailable) {
+		if _, err := n.peers.Call(t.Context(), n.name, rpc.KindSync, 0, wire.PutUvarints(nil, uint64(Stale), 0, 0, 0, 1, 2, 3)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("read from another node: got error %v", err)
 		}
 		all := &model.SelectRequest{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")}}
-		if _, err := n.feedServer.open(t.Context(), nil, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
+		if _, err := n.peers.Call(t.Context(), n.name, rpc.KindFeed, 0, wire.PutSelect(wire.PutUvarints(nil, 1, 1), []int{0, 1, 2, 3}, all)); !errors.Is(err, model.ErrUnavailable) {
 			t.Errorf("feed for another node: got error %v", err)
 		}
 
 		ctx, age, err := n.Sync(t.Context(), Wanted{Partial: true})
-		if w := Warnings(ctx); err != nil || age != unknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
+		if w := reads.Warnings(ctx); err != nil || age != reads.UnknownAge || len(w) != 1 || !strings.Contains(w[0], "has not caught up") {
 			t.Errorf("partial read: age %v, warnings %q, error %v", age, w, err)
 		}
 		if model.ChangesOf(ctx, n.Reader(), &model.ChangesRequest{}) != nil {
@@ -69,8 +71,8 @@ func TestFlushedReplicaServesReadsWithoutQuorum(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c, n := restartAlone(t, true)
 		ctx, age, err := n.Sync(t.Context(), Wanted{})
-		if err != nil || age != unknownAge || Age(ctx) != unknownAge || len(Warnings(ctx)) > 0 {
-			t.Errorf("age %v, warnings %q, error %v", age, Warnings(ctx), err)
+		if err != nil || age != reads.UnknownAge || reads.Age(ctx) != reads.UnknownAge || len(reads.Warnings(ctx)) > 0 {
+			t.Errorf("age %v, warnings %q, error %v", age, reads.Warnings(ctx), err)
 		}
 		c.checkRead("n1", Wanted{})
 	})

@@ -3,14 +3,11 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -92,29 +89,4 @@ func TestRemoteRollups(t *testing.T) {
 			}
 		}
 	})
-}
-
-// readWindowsFrom starts a windowed read of the only series of a selection at the other end of x.
-func readWindowsFrom(t *testing.T, x *asked, dst *model.Columns, w model.Windows) <-chan error {
-	r := &remoteSelection{link: x.n.peers.Bulk("n1"), ctx: t.Context(), id: 7, total: 1, asking: make(chan struct{}, 1)}
-	done := make(chan error, 1)
-	go func() { done <- (&remoteSeries{r: r}).ReadWindows(dst, &w) }()
-	return done
-}
-
-func TestReadWindowsFromOlderNode(t *testing.T) {
-	x, want := newAsked(t), model.Columns{T: []int64{1, 2}, V: []float64{3, 4}}
-	var got model.Columns
-	done := readWindowsFrom(t, x, &got, model.Windows{First: 2, Width: 5, Count: 1, Need: model.NeedLast})
-	m := <-x.got
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
-	m = <-x.got
-	if released := wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 7), false), 0, 0, 0); !slices.Equal(m.Data, released) {
-		t.Fatalf("the second request is %v, want %v", m.Data, released)
-	}
-	piece, _, _ := wire.PutColumns(nil, &want, wire.Offset{}, pieceBytes)
-	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutBytes(nil, piece)})
-	if err := <-done; err != nil || !slices.Equal(got.T, want.T) || !slices.Equal(got.V, want.V) {
-		t.Errorf("got %+v, %v", got, err)
-	}
 }

@@ -4,104 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
-	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
 )
-
-// Level says what a read must see.
-type Level int
-
-// Levels of consistency.
-const (
-	// Stale reads the local replicas, unless they are still recovering from a restart.
-	Stale Level = iota
-	// Leader sees what the leaders have committed, as far as they know to be leaders.
-	Leader
-	// Linearizable sees every write that was acknowledged before the read began.
-	Linearizable
-)
-
-// ParseLevel reads the name of a level.
-func ParseLevel(s string) (Level, error) {
-	switch s {
-	case "stale":
-		return Stale, nil
-	case "leader":
-		return Leader, nil
-	case "linearizable":
-		return Linearizable, nil
-	}
-	return 0, fmt.Errorf("%q is not stale, leader or linearizable", s)
-}
-
-// Wanted is what a read asks for.
-type Wanted struct {
-	Level Level
-	// MaxStaleness bounds how old a Stale read may be; what is older is read as at
-	// level Leader. 0: any age.
-	MaxStaleness time.Duration
-	// Applied are entries that must have been applied.
-	Applied model.Applied
-	// Partial lets a read leave out shards that nobody can be asked for; see Warnings. A node
-	// that is lost while series are read that were selected there fails the read all the same.
-	Partial bool
-	// NoWarnings specifies that the caller cannot report warnings. A Partial read then fails
-	// instead of returning data that is older than requested.
-	NoWarnings bool
-	// Held wants it of all replicas here that feeds come from, for those who read feeds.
-	// Otherwise a shard whose leader can't be heard here may be read at another node.
-	// Without Partial the feeds themselves come to Applied too, wherever they come from.
-	Held bool
-	// Metadata wants it of the metadata alone, which lies on every node: nothing is read of
-	// shards.
-	Metadata bool
-}
-
-// Sync returns once a read with the context that it returns gives what is wanted. It also returns
-// the maximum age of the data of that read, which is negative if it is unknown.
-//
-// If a node that was chosen is lost after that, a read at level Stale without MaxStaleness goes on
-// at another, whose data may be older: Age tells.
-//
-// Sync fails with ErrForeign if Applied names a shard that there is not. It fails with
-// model.ErrUnavailable if a group has no leader or no majority within ctx and the commit timeout,
-// unless Partial allows for it.
-func (n *Node) Sync(ctx context.Context, w Wanted) (context.Context, time.Duration, error) {
-	unknown := func(a model.ShardIndex) bool { return a.Shard >= n.replicas.Len() }
-	if slices.ContainsFunc(w.Applied, unknown) && n.replicas.Level() >= engine.LevelSplits {
-		if err := n.learnShards(ctx); err != nil {
-			return ctx, 0, err
-		}
-	}
-	if slices.ContainsFunc(w.Applied, unknown) {
-		return ctx, 0, ErrForeign
-	}
-	p := &reading{n: n, wanted: w, age: &atomic.Int64{}, failedOver: &atomic.Bool{}}
-	groups := []uint64{wire.MetaGroup}
-	if !w.Metadata {
-		groups = nil
-		for s := range n.replicas.Len() {
-			groups = append(groups, uint64(s))
-		}
-	}
-	sctx, cancel := n.liveness.WithQuorum(ctx, n.opts.CommitTimeout, groups)
-	defer cancel()
-	age, err := p.sync(sctx)
-	if err == nil && w.Held && !w.Partial && len(w.Applied) > 0 {
-		err = n.feeds.await(sctx, w.Applied)
-	}
-	p.noteAge(age)
-	return context.WithValue(ctx, readingKey{}, p), time.Duration(p.age.Load()), err
-}
 
 // sync is Sync for some of the groups that have a replica here.
 func (x *readIndex) sync(ctx context.Context, w *Wanted, groups []*group) (time.Duration, error) {
@@ -184,4 +96,23 @@ func (x *readIndex) catchUp(ctx context.Context, level Level, open []*group) err
 			return fmt.Errorf("%w; %s has no leader confirmed by a quorum", cause, open[0].name())
 		}
 	}
+}
+
+// Sync implements reads.Freshness.
+func (x *readIndex) Sync(ctx context.Context, w *Wanted, replicas []reads.Replica) (time.Duration, error) {
+	return x.sync(ctx, w, asGroups(replicas))
+}
+
+// CatchUp implements reads.Freshness.
+func (x *readIndex) CatchUp(ctx context.Context, level Level, replicas []reads.Replica) error {
+	return x.catchUp(ctx, level, asGroups(replicas))
+}
+
+// asGroups converts the replicas that localShards has returned.
+func asGroups(replicas []reads.Replica) []*group {
+	groups := make([]*group, len(replicas))
+	for i, r := range replicas {
+		groups[i] = r.(*group)
+	}
+	return groups
 }

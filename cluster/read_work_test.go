@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/settings"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -197,7 +198,7 @@ func (c *trio) noWork() {
 	c.t.Helper()
 	for name, m := range c.nodes {
 		c.await("no work left at "+name, func() error {
-			if n := m.node.local.works.count(); n > 0 {
+			if _, _, n := m.node.reads.OpenHandles(); n > 0 {
 				return fmt.Errorf("%d are", n)
 			}
 			return nil
@@ -322,16 +323,16 @@ func TestWorkFails(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := len(Warnings(pctx))
-		if _, err := r.Scatter(pctx, []byte("x")); !errors.Is(err, model.ErrUnavailable) || len(Warnings(pctx)) != before {
-			t.Errorf("all or nothing: %v, %v", err, Warnings(pctx))
+		before := len(reads.Warnings(pctx))
+		if _, err := r.Scatter(pctx, []byte("x")); !errors.Is(err, model.ErrUnavailable) || len(reads.Warnings(pctx)) != before {
+			t.Errorf("all or nothing: %v, %v", err, reads.Warnings(pctx))
 		}
 		q, err := query.New(n.Reader(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, qctx, err := c.ask(q, "n4", Wanted{Level: Leader, Partial: true}, `count(m) or vector(7)`, 0)
-		if w := strings.Join(Warnings(qctx), "; "); err != nil || !strings.Contains(got, "7 @") || !strings.Contains(w, "are missing") {
+		if w := strings.Join(reads.Warnings(qctx), "; "); err != nil || !strings.Contains(got, "7 @") || !strings.Contains(w, "are missing") {
 			t.Errorf("%s, %v, %s", got, err, w)
 		}
 		if _, err := r.Scatter(t.Context(), []byte("x")); !errors.Is(err, model.ErrUnavailable) {
@@ -359,7 +360,7 @@ func TestMetadataAlone(t *testing.T) {
 			if err == nil && (len(got) != 1 || got[0] != md) {
 				err = fmt.Errorf("got %v", got)
 			}
-			return age, Warnings(ctx), err
+			return age, reads.Warnings(ctx), err
 		}
 		if age, warnings, err := read(Wanted{Level: Linearizable, Metadata: true}); err != nil || len(warnings) > 0 || age != 0 {
 			t.Errorf("%v, %v, %v", age, warnings, err)

@@ -116,7 +116,7 @@ func TestReadPastDamage(t *testing.T) {
 			}
 			if x.ask != "" {
 				_, elsewhere := n.locateShards(n.replicas.Len())
-				if _, err := ctx.Value(readingKey{}).(*reading).askSync(ctx, x.ask, elsewhere); err != nil {
+				if _, err := readOf(ctx, t, n).SyncOn(ctx, x.ask, elsewhere); err != nil {
 					t.Fatal(err)
 				}
 			}

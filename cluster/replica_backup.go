@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
@@ -48,7 +49,7 @@ func (n *Node) CopyElsewhere(ctx context.Context, shard int, copy func(data []by
 func (n *Node) copyFrom(ctx context.Context, name string, shard uint64, copy func(data []byte, fetch engine.Fetch) error) error {
 	l, id := n.peers.Bulk(name), rand.Uint64()|1
 	b, err := l.Call(ctx, rpc.KindCut, shard, wire.PutUvarints(nil, id))
-	if b, err = awaitWork(ctx, l, id, b, err); err != nil {
+	if b, err = reads.AwaitWork(ctx, l, id, b, err); err != nil {
 		return err
 	}
 	d := wire.Decode(b)
@@ -68,7 +69,7 @@ func (n *Node) answerCut(ctx context.Context, from *rpc.Wire, shard uint64, data
 	if err := d.End(); err != nil || id == 0 || shard >= placement.MaxShards {
 		return nil, rpc.ErrMessage
 	}
-	return n.local.startWork(ctx, from, id, 0, func(ctx context.Context) ([]byte, error) {
+	return n.reads.StartWork(ctx, from, id, func(ctx context.Context) ([]byte, error) {
 		g := n.groups.get(shard)
 		if g == nil || !n.shards.Holds(int(shard)) {
 			return nil, wire.ErrNoReplica

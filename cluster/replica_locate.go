@@ -3,6 +3,7 @@ package cluster
 import (
 	"sync/atomic"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
@@ -33,4 +34,22 @@ func (ls *localShards) readableGroups() []*group {
 		}
 	}
 	return out
+}
+
+// Readable implements reads.Locator.
+func (ls *localShards) Readable() []reads.Replica {
+	groups := ls.readableGroups()
+	replicas := make([]reads.Replica, len(groups))
+	for i, g := range groups {
+		replicas[i] = g
+	}
+	return replicas
+}
+
+// Replica implements reads.Locator.
+func (ls *localShards) Replica(id uint64) reads.Replica {
+	if g := ls.groups.get(id); g != nil {
+		return g
+	}
+	return nil
 }

@@ -160,24 +160,3 @@ func (g *group) setLeaving(on bool) {
 	defer g.leaving.Unlock()
 	g.leaving.on = on
 }
-
-func (n *Node) holdsAll(shards []int) bool {
-	for _, s := range shards {
-		if s >= n.replicas.Len() || !n.shards.Holds(s) {
-			return false
-		}
-	}
-	return true
-}
-
-// locateShards separates the first count shards into those with a local replica and the others.
-func (n *Node) locateShards(count int) (here, elsewhere []int) {
-	for i := range count {
-		if n.shards.Holds(i) {
-			here = append(here, i)
-		} else {
-			elsewhere = append(elsewhere, i)
-		}
-	}
-	return here, elsewhere
-}

@@ -41,19 +41,6 @@ const (
 	stallCheckEvery = stallDrop / 2 // between checks of the current WAL write
 )
 
-// Feeds and work for other nodes.
-const (
-	viaPeerEvery      = time.Second            // between looks for shards to feed via a peer
-	feedRetry         = 200 * time.Millisecond // before a feed looks again for what it lacks
-	feedWait          = time.Second            // a poll that has nothing to tell says so by then
-	feedIdle          = 30 * time.Second       // a feed that nobody polls ends
-	feedAwaited       = 30 * time.Second       // after a wait for a write, in which new feeds must have it
-	feedLeaderTimeout = 3 * time.Second        // without hearing a leader, after which feeds end
-
-	workWait = time.Second      // that an answer waits for a result
-	workIdle = 20 * time.Second // after which a result that nobody fetches is dropped
-)
-
 // Nodes that form, enter, and are asked how they are.
 const (
 	formWait     = 200 * time.Millisecond // between rounds of asking

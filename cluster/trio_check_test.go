@@ -10,10 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/cluster/internal/reads"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/shard/model"
@@ -353,4 +356,24 @@ func (n *Node) whole() bool {
 
 func everything() *model.SelectRequest {
 	return &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64}
+}
+
+// locateShards separates the first count shards into those with a local replica and the others.
+func (n *Node) locateShards(count int) (local, remote []int) {
+	for s := range count {
+		if n.shards.Holds(s) {
+			local = append(local, s)
+		} else {
+			remote = append(remote, s)
+		}
+	}
+	return local, remote
+}
+
+// readOf returns the read of a context from Sync.
+func readOf(ctx context.Context, t testing.TB, n *Node) *reads.Read {
+	t.Helper()
+	p, err := n.reads.ReadOf(ctx)
+	require.NoError(t, err)
+	return p
 }

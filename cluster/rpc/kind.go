@@ -26,11 +26,11 @@ const (
 	KindAllow           // a node is about to get a vote; group_change.go
 	KindVerify          // puts a mark into a shard's log; repair_marks.go
 	KindHashOf          // what a replica hashed at a mark; repair_marks.go
-	KindSync            // brings replicas to what a read wants; read_nodes.go
-	KindSelect          // opens a selection; read_serve.go
-	KindRead            // samples of a selection; read_serve.go
+	KindSync            // brings replicas to what a read wants; internal/reads/sync.go
+	KindSelect          // opens a selection; internal/reads/serve.go
+	KindRead            // samples of a selection; internal/reads/serve.go
 	KindClose           // ends a selection
-	KindNames           // label names and values, and exemplars; read_serve.go
+	KindNames           // label names and values, and exemplars; internal/reads/serve.go
 	KindStatus          // how a node's replicas are; node_status.go
 	KindHolds           // whether a node has files of a replica
 	_                   // KindTails, of before it told the indexes of configurations
@@ -41,7 +41,7 @@ const (
 	KindFeedNudge       // makes the poll that waits answer now
 	KindFeedClose       // ends a feed
 	KindAsk             // a request of the HTTP API that this node answers; node_ask.go
-	KindWork            // begins work on shards; read_work.go
+	KindWork            // begins work on shards; internal/reads/work.go
 	KindWorkPoll        // waits a little for the work's result
 	KindWorkEnd         // ends the work
 	KindCut             // begins to flush a shard and offer it; the rest is as of KindWork
@@ -60,7 +60,7 @@ const (
 	KindUsesTier     // whether a replica needs the object-store tier; replica_tier.go
 	KindRecover      // a step of a live recovery; member_fence.go
 	KindFlush        // flushes a replica before a split; split_propose.go
-	KindChanges      // which time ranges of some shards have changed; read_changes.go
+	KindChanges      // which time ranges of some shards have changed; internal/reads/changes.go
 	KindSettings     // the settings that must be equal on all nodes; node_settings.go
 	KindSizeCutoff   // the cutoff that a size limit would cause; node_retention.go
 )

@@ -57,7 +57,7 @@ func (c *Verifier) Verify(ctx context.Context, m *placement.Map, x *placement.Mo
 	return nil
 }
 
-// hashOf requests a node's hash at the mark. If the node has passed the mark without one, the next Verify proposes
+// hashOf returns a node's hash at the mark. If the node has passed the mark without one, the next Verify proposes
 // a new mark.
 func (c *Verifier) hashOf(ctx context.Context, name string, id uint64) (hashAt, error) {
 	b, err := c.Peers.Call(ctx, name, rpc.KindHashOf, id, []byte(c.mark.token))

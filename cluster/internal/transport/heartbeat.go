@@ -255,7 +255,7 @@ func (t *Transport) receiveHeartbeat(d *wire.Decoder, respond func([]byte, error
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	toRaft := raft.RPC{Command: req, RespChan: answers}
-	now := wire.Echo{t.host.Life, uint64(t.host.Clock.Now().Sub(t.host.Clock.start))}
+	now := wire.Echo{Life: t.host.Life, Clock: uint64(t.host.Clock.Now().Sub(t.host.Clock.start))}
 	handle, follows := t.heartbeatHandler.Load(), t.replica.Follows(req.Term)
 	if handle == nil || !isHeartbeat(req) || !follows && !t.queue(toRaft) {
 		respond(nil, errBusy)

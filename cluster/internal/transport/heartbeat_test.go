@@ -121,7 +121,7 @@ func TestHeartbeatLate(t *testing.T) {
 			t.Errorf("%v old with all of it", age())
 		}
 		time.Sleep(time.Second)
-		if heartbeat(12, wire.Echo{last.Life + 1, uint64(time.Hour)}); age() != time.Second {
+		if heartbeat(12, wire.Echo{Life: last.Life + 1, Clock: uint64(time.Hour)}); age() != time.Second {
 			t.Errorf("%v old by the clock of another life", age())
 		}
 	})

@@ -1,7 +1,9 @@
 package wire
 
 import (
+	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -63,4 +65,22 @@ func putTimeRange(b []byte, r model.TimeRange) []byte {
 
 func (d *Decoder) timeRange() model.TimeRange {
 	return model.TimeRange{MinT: d.Varint(), MaxT: d.Varint()}
+}
+
+// MergeRanges returns at most limit sorted, disjoint ranges that cover the given ones. It reuses their memory.
+func MergeRanges(ranges []model.TimeRange, limit int) []model.TimeRange {
+	slices.SortFunc(ranges, func(a, b model.TimeRange) int { return cmp.Compare(a.MinT, b.MinT) })
+	out := ranges[:0]
+	for _, r := range ranges {
+		if last := len(out) - 1; last >= 0 && r.MinT <= out[last].MaxT {
+			out[last].MaxT = max(out[last].MaxT, r.MaxT)
+		} else {
+			out = append(out, r)
+		}
+	}
+	if extra := len(out) - limit; extra > 0 {
+		out[extra].MinT = out[0].MinT
+		return out[extra:]
+	}
+	return out
 }

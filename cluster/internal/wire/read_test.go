@@ -6,6 +6,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 func sampleColumns() *model.Columns {
@@ -175,5 +177,40 @@ func TestLimitIsRejectedAsMalformed(t *testing.T) {
 	d := Decode(PutSelect(nil, []int{0}, WithLimits([]*model.SelectRequest{{Limit: 7}}, "replica")...))
 	if d.SelectRequest(); !errors.Is(d.End(), rpc.ErrMessage) {
 		t.Error(d.End())
+	}
+}
+
+func TestMergeRanges(t *testing.T) {
+	ranges := func(bounds ...int64) (out []model.TimeRange) {
+		for pair := range slices.Chunk(bounds, 2) {
+			out = append(out, model.TimeRange{MinT: pair[0], MaxT: pair[1]})
+		}
+		return out
+	}
+	for limit, want := range map[int][]model.TimeRange{3: ranges(1, 5, 7, 8, 10, 12), 2: ranges(1, 8, 10, 12), 1: ranges(1, 12)} {
+		if got := MergeRanges(ranges(10, 12, 2, 3, 7, 8, 1, 5), limit); !slices.Equal(got, want) {
+			t.Errorf("limit %d: got %v, want %v", limit, got, want)
+		}
+	}
+}
+
+func TestMatchersOfPeersAreCharged(t *testing.T) {
+	_, read := budget.New(budget.Options{Bytes: 8 << 20}).Hold(t.Context(), budget.Request{Class: budget.Peer})
+	defer read.Close()
+	compile := func(pattern string) (*labels.Matcher, error) {
+		sent := &model.SelectRequest{Matchers: []*labels.Matcher{{Type: labels.MatchRegexp, Name: "a", Value: pattern}}}
+		_, req := Decode(PutSelect(nil, []int{0}, sent)).SelectRequest()
+		err := CompileMatchers(read, req)
+		return req.Matchers[0], err
+	}
+	if _, err := compile(strings.Repeat(`host\.example|`, 5000)); !errors.Is(err, model.ErrLimit) {
+		t.Errorf("a pattern that never fits: %v", err)
+	}
+	m, err := compile(strings.Repeat("[a-z]{1000}", 14))
+	if err != nil || !m.Matches(strings.Repeat("a", 14_000)) || read.Bytes() < 600<<10 || read.Bytes() > 1200<<10 {
+		t.Errorf("charged %d bytes: %v", read.Bytes(), err)
+	}
+	if _, err := compile("("); !errors.Is(err, rpc.ErrMessage) {
+		t.Errorf("an invalid pattern: %v", err)
 	}
 }

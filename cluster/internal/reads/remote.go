@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"cmp"
@@ -15,40 +15,38 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// pieceCache bounds what a selection at another node keeps here of series that came in
-// one piece with those that were asked for, in bytes.
-const pieceCache = 16 << 20
+// pageCacheBytes limits a remote selection's cache of series that arrived together with a requested one.
+const pageCacheBytes = 16 << 20
 
-// What KindNames asks for.
+// The queries of rpc.KindNames.
 const (
-	askNames = iota
-	askValues
-	askExemplars
+	queryNames = iota
+	queryValues
+	queryExemplars
 )
 
-// remoteSelection is the client's end of a selection at another node. Samples come when
-// they are read, in pieces.
+// remoteSelection is the client side of a selection on another node. Samples are fetched on demand, in pages.
 type remoteSelection struct {
-	link   *rpc.Link
-	ctx    context.Context
-	cancel context.CancelFunc
-	id     uint64
-	total  int           // series
-	asking chan struct{} // holds a token while a request is under way
+	link     *rpc.Link
+	ctx      context.Context
+	cancel   context.CancelFunc
+	id       uint64
+	total    int           // series
+	inFlight chan struct{} // holds a token while a request is in flight
 	// rawOnly is set once the node has rejected a read with windows, because it runs an older version.
 	rawOnly atomic.Bool
 	// spreadOnly is set once the node has rejected a fill after model.FillHold, for the same reason.
 	spreadOnly atomic.Bool
-	objects    bool // reads use mode ReadObjects; guarded by asking
+	objects    bool // reads use mode ReadObjects; guarded by inFlight
 	mu         struct {
 		sync.Mutex
-		pieces map[seriesRead][]byte // complete series that have not been read yet
-		order  []seriesRead
-		bytes  int
+		pages map[seriesRead][]byte // complete series that have not been read yet
+		order []seriesRead
+		bytes int
 	}
-	// memory is the part of the read that pays for the series and for the largest size of mu.pieces.
+	// memory is the part of the read that pays for the series and for the largest size of mu.pages.
 	memory    *budget.Read
-	maxCached int // guarded by asking
+	maxCached int // guarded by inFlight
 }
 
 // seriesRead identifies the result of reading one series of a selection.
@@ -58,16 +56,16 @@ type seriesRead struct {
 	fill    model.Fill
 }
 
-// selectAt opens selections of shards at a node, which sees them at one instant. One of an
-// earlier version can't, and is asked for one after another.
-func (n *Node) selectAt(ctx context.Context, at synced, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	b := n.peers.Bulk(at.name)
-	out, err := openSelections(ctx, b, at.life, shards, reqs)
+// selectAt opens selections on another node, from one snapshot. An older version does not support that, and
+// receives one request per selection.
+func (svc *Service) selectAt(ctx context.Context, at Source, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+	b := svc.opts.Peers.Bulk(at.Node)
+	out, err := openSelections(ctx, b, at.Life, shards, reqs)
 	if len(reqs) == 1 || !errors.Is(err, rpc.ErrMessage) {
 		return out, err
 	}
 	for i := range reqs {
-		one, err := openSelections(ctx, b, at.life, shards, reqs[i:i+1])
+		one, err := openSelections(ctx, b, at.Life, shards, reqs[i:i+1])
 		if err != nil {
 			model.CloseAll(out)
 			return nil, err
@@ -79,7 +77,7 @@ func (n *Node) selectAt(ctx context.Context, at synced, shards []int, reqs []*mo
 
 // openSelections opens selections of shards at the link's node.
 func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	late := func(b []byte, err error) { // nobody waits for it any more
+	late := func(b []byte, err error) { // the caller has stopped waiting
 		if err == nil {
 			for _, r := range openedSelections(l, wire.Decode(b), len(reqs)) {
 				r.close()
@@ -102,7 +100,7 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 	for i, r := range all {
 		r.ctx, r.cancel = context.WithCancel(ctx)
 		_, r.memory = budget.Part(ctx)
-		context.AfterFunc(r.ctx, r.close) // after Release, or when the reader has left
+		context.AfterFunc(r.ctx, r.close) // after Release, or when ctx ends
 		out[i] = &model.Selection{Release: func() { r.cancel(); r.memory.Close() }}
 	}
 	for i, r := range all {
@@ -120,28 +118,28 @@ func openSelections(ctx context.Context, l *rpc.Link, life uint64, shards []int,
 	return out, nil
 }
 
-// openedSelections decodes which selections an answer of KindSelect has opened; none if they have
-// too many series.
+// openedSelections decodes the selections in a response to rpc.KindSelect. It returns nil if they have too many
+// series.
 func openedSelections(l *rpc.Link, d *wire.Decoder, n int) (all []*remoteSelection) {
 	if d.Bool() {
 		return nil
 	}
 	for range n {
-		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.Count(), asking: make(chan struct{}, 1)}
-		if r.mu.pieces = map[seriesRead][]byte{}; !d.Bad {
+		r := &remoteSelection{link: l, id: d.Uvarint(), total: d.Count(), inFlight: make(chan struct{}, 1)}
+		if r.mu.pages = map[seriesRead][]byte{}; !d.Bad {
 			all = append(all, r)
 		}
 	}
 	return all
 }
 
-// close ends the other end's selection.
+// close closes the selection on the other node.
 func (r *remoteSelection) close() {
 	r.memory.Close()
 	r.link.Start(rpc.KindClose, 0, wire.PutUvarints(nil, r.id), func([]byte, error) {})
 }
 
-// keys makes the selection's series, whose keys come in pieces, the first from d.
+// keys creates the series of the selection. d has the first page of their keys.
 func (r *remoteSelection) keys(sel *model.Selection, d *wire.Decoder) error {
 	if err := r.memory.Reserve(int64(r.total) * remoteSeriesBytes); err != nil {
 		return withoutFailover(err)
@@ -222,8 +220,8 @@ func (s *remoteSeries) readFilled(dst *model.Columns, w model.Windows, fill mode
 func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill) error {
 	r := s.r
 	select {
-	case r.asking <- struct{}{}:
-		defer func() { <-r.asking }()
+	case r.inFlight <- struct{}{}:
+		defer func() { <-r.inFlight }()
 	case <-r.ctx.Done():
 		return context.Cause(r.ctx)
 	}
@@ -248,12 +246,12 @@ func (s *remoteSeries) read(dst *model.Columns, w model.Windows, fill model.Fill
 			return rpc.ErrMessage
 		}
 		if !more {
-			return r.keep(answer, seriesRead{s.i + 1, w, fill})
+			return r.cache(answer, seriesRead{s.i + 1, w, fill})
 		}
 	}
 }
 
-// chargeCache charges for a response that is about to be added to the cache. The caller must hold r.asking.
+// chargeCache charges for a response that is about to be added to the cache. The caller must hold r.inFlight.
 func (r *remoteSelection) chargeCache(response int) error {
 	r.mu.Lock()
 	size := max(r.maxCached, r.mu.bytes+response)
@@ -265,36 +263,36 @@ func (r *remoteSelection) chargeCache(response int) error {
 	return err
 }
 
-// take hands out a series that came with another.
+// take removes a series from the cache and returns it, or nil.
 func (r *remoteSelection) take(i seriesRead) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b := r.mu.pieces[i]
-	delete(r.mu.pieces, i)
+	b := r.mu.pages[i]
+	delete(r.mu.pages, i)
 	r.mu.bytes -= len(b)
 	return b
 }
 
-// keep puts aside the whole series, from a number on, that the rest of an answer holds.
-func (r *remoteSelection) keep(d *wire.Decoder, i seriesRead) error {
+// cache stores the complete series in the rest of a response, starting with series i.
+func (r *remoteSelection) cache(d *wire.Decoder, i seriesRead) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for ; len(d.B) > 0 && !d.Bad; i.series++ {
-		piece := d.Bytes()
-		if len(piece) == 0 || piece[len(piece)-1] != 0 {
-			break // it goes on in another, and is asked for when it is read
+		page := d.Bytes()
+		if len(page) == 0 || page[len(page)-1] != 0 {
+			break // it is incomplete, and is requested when it is read
 		}
-		if r.mu.pieces[i] == nil {
-			r.mu.pieces[i] = piece
+		if r.mu.pages[i] == nil {
+			r.mu.pages[i] = page
 			r.mu.order = append(r.mu.order, i)
-			r.mu.bytes += len(piece)
+			r.mu.bytes += len(page)
 		}
 	}
-	for r.mu.bytes > pieceCache && len(r.mu.order) > 0 {
+	for r.mu.bytes > pageCacheBytes && len(r.mu.order) > 0 {
 		old := r.mu.order[0]
 		r.mu.order = r.mu.order[1:]
-		r.mu.bytes -= len(r.mu.pieces[old])
-		delete(r.mu.pieces, old)
+		r.mu.bytes -= len(r.mu.pages[old])
+		delete(r.mu.pages, old)
 	}
 	if d.Bad {
 		return rpc.ErrMessage

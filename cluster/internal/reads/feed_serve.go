@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -16,31 +16,31 @@ import (
 )
 
 const (
-	maxServedFeeds = 8192    // of other nodes, open here
-	maxFeedBuffer  = 1 << 16 // samples that wait for another node, a feed
+	maxServedFeeds = 8192    // maximum number of open feeds for other nodes
+	maxFeedBuffer  = 1 << 16 // maximum number of buffered samples per feed
 )
 
-// feedServer serves other nodes with feeds of the replicas here.
+// feedServer serves feeds of the local replicas to other nodes.
 type feedServer struct {
-	n     *Node
-	feeds *peerHandles[*servedFeed]
+	svc   *Service
+	feeds *handles[*servedFeed]
 }
 
-func newFeedServer(n *Node) *feedServer {
-	return &feedServer{n, newPeerHandles("feeds", maxServedFeeds, (*servedFeed).close)}
+func newFeedServer(svc *Service) *feedServer {
+	return &feedServer{svc, newHandles("feeds", maxServedFeeds, (*servedFeed).close)}
 }
 
-// servedFeed is one that another node has open here.
+// servedFeed is a feed that another node has opened.
 type servedFeed struct {
-	shards []int
-	feed   model.Feed
-	memory budget.Meter  // guarded by busy, except for its Read
-	kick   chan struct{} // capacity 1: there is something to tell
-	idle   *time.Timer   // ends it when nobody polls
-	busy   sync.Mutex    // one poll at a time
-	batch  model.FeedBatch
-	told   uint64 // the last nudge that was covered
-	mu     struct {
+	shards  []int
+	feed    model.Feed
+	memory  budget.Meter  // guarded by busy, except for its Read
+	kick    chan struct{} // capacity 1: there is data or a nudge
+	idle    *time.Timer   // closes the feed if it is not polled
+	busy    sync.Mutex    // one poll at a time
+	batch   model.FeedBatch
+	covered uint64 // the last nudge that a response has covered
+	mu      struct {
 		sync.Mutex
 		nudge uint64
 	}
@@ -64,38 +64,39 @@ func (x *servedFeed) charge() error {
 	return x.memory.GrowTo(3 * (cap(x.batch.Samples)*int(unsafe.Sizeof(model.FeedSample{})) + cap(x.batch.Series)*int(unsafe.Sizeof(model.FeedSeries{}))))
 }
 
-// open opens a feed of shards that lie here. They are brought to what their leaders
-// have first, so that whoever was told of a write finds it. If these can't be asked, the
-// feed begins with what is here, unless it goes on where one from elsewhere has ended: it
-// would bring again what that one has brought. A recovering replica serves no feed. A node that does
-// not receive a leader's heartbeats serves no feed that another could.
+// open opens a feed of local shards. They first catch up with their leaders, so that the feed includes all
+// acknowledged writes. If that fails, the feed starts with the local data, unless
+//
+//  1. it replaces another feed, whose samples it would repeat,
+//  2. a replica is recovering, or
+//  3. another node has a current replica.
 func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	id, buffer := d.Uvarint(), d.Uvarint()
 	shards, req := d.SelectRequest()
-	goesOn := len(d.B) > 0 && d.Bool()
+	replaces := len(d.B) > 0 && d.Bool()
 	if err := d.End(); err != nil {
 		return nil, err
 	}
-	if !f.n.feedRoutes.serves(shards) {
+	if !f.svc.feedRoutes.serves(shards) {
 		return nil, wire.ErrNoReplica
 	}
-	if err := f.n.catchUpWithLeaders(ctx, shards); err != nil {
-		if goesOn || f.n.anyRecovering(shards) || f.n.currentElsewhere(ctx, shards) {
+	if err := f.svc.catchUpWithLeaders(ctx, shards); err != nil {
+		if replaces || f.svc.anyRecovering(shards) || f.svc.currentElsewhere(ctx, shards) {
 			return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 		}
-		f.n.opts.Logger.Debug("cluster: failed to catch up before starting a feed; using the local data", "err", err)
+		f.svc.opts.Logger.Debug("cluster: failed to catch up before starting a feed; using the local data", "err", err)
 	}
 	x := &servedFeed{shards: shards, kick: make(chan struct{}, 1)}
 	var err error
-	ctx, x.memory.Read = f.n.opts.Budget.Hold(ctx, peerRequest(ctx, fmt.Sprint("feed of ", req.Matchers)))
+	ctx, x.memory.Read = f.svc.opts.Budget.Hold(ctx, peerRequest(ctx, fmt.Sprint("feed of ", req.Matchers)))
 	if err = wire.CompileMatchers(x.memory.Read, req); err == nil {
-		x.feed, err = f.n.replicas.Subscribe(ctx, shards, &model.FeedRequest{Matchers: req.Matchers, MaxSeries: req.MaxSeries,
+		x.feed, err = f.svc.opts.Replicas.Subscribe(ctx, shards, &model.FeedRequest{Matchers: req.Matchers, MaxSeries: req.MaxSeries,
 			Buffer: int(min(buffer, maxFeedBuffer)), Wake: x.wake})
 	}
 	if err != nil {
 		if x.memory.Read.Close(); tooManySeries(err) {
-			return wire.PutUvarints(wire.PutBool(nil, true), f.n.life), nil
+			return wire.PutUvarints(wire.PutBool(nil, true), f.svc.opts.Life), nil
 		}
 		return nil, feedError(err)
 	}
@@ -107,11 +108,11 @@ func (f *feedServer) open(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 	if x.memory.Read != nil {
 		context.AfterFunc(ctx, func() { f.feeds.end(id, from) }) // when the budget evicts it
 	}
-	if from.Ended() || !f.n.feedRoutes.serves(shards) {
+	if from.Ended() || !f.svc.feedRoutes.serves(shards) {
 		f.feeds.end(id, from)
 		return nil, errFeed
 	}
-	return wire.PutUvarints(wire.PutBool(nil, false), f.n.life), nil
+	return wire.PutUvarints(wire.PutBool(nil, false), f.svc.opts.Life), nil
 }
 
 // feedError returns the error of a feed for another node, which reopens the feed unless it can never fit.
@@ -122,11 +123,10 @@ func feedError(err error) error {
 	return fmt.Errorf("%w: %w", errFeed, err)
 }
 
-// poll waits until a feed has something to tell, or is nudged, or for feedWait.
+// poll waits until a feed has data or is nudged, but at most for feedWait.
 //
-// While the leader of a shard is not heard, there may be much that this node does not know of. So
-// the feed ends. The other node then looks for one that hears the leader, and knows what it lacks
-// while nobody does.
+// It fails if the leader of a shard is silent, because this node may be missing many writes. The other node then
+// looks for a replica that is in contact with the leader, and reports the gap until it finds one.
 func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	id := d.Uvarint()
@@ -157,13 +157,13 @@ func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 			return nil, feedError(err)
 		}
 		switch {
-		case !f.n.feedRoutes.serves(x.shards):
+		case !f.svc.feedRoutes.serves(x.shards):
 			return nil, wire.ErrNoReplica
 		case f.leaderSilent(x.shards):
 			return nil, wire.ErrLeaderUnreachable
 		}
-		if last || nudge > x.told || !x.batch.Empty() || x.batch.Cut > noCut || x.batch.Expired != 0 {
-			x.told = nudge
+		if last || nudge > x.covered || !x.batch.Empty() || x.batch.Cut > noCut || x.batch.Expired != 0 {
+			x.covered = nudge
 			return wire.PutFeedBatch(wire.PutUvarints(wire.PutBool(nil, false), nudge), &x.batch, maxFeedBytes), nil
 		}
 		select {
@@ -176,13 +176,12 @@ func (f *feedServer) poll(ctx context.Context, from *rpc.Wire, data []byte) ([]b
 	}
 }
 
-// leaderSilent tells whether the leader of one of these shards has not been heard here for long.
-// One that is heard and goes ahead of the replica is not meant: a feed elsewhere would be no
-// faster.
+// leaderSilent reports whether the leader of one of the shards has been silent for feedLeaderTimeout. A replica
+// that only lags does not count, because another node's feed would be no faster.
 func (f *feedServer) leaderSilent(shards []int) bool {
 	return slices.ContainsFunc(shards, func(s int) bool {
-		g := f.n.groups.get(uint64(s))
-		return g == nil || !g.leads() && time.Since(g.raft.LastContact()) > feedLeaderTimeout
+		g := f.svc.opts.Locator.Replica(uint64(s))
+		return g == nil || g.LeaderSilentFor(feedLeaderTimeout)
 	})
 }
 
@@ -192,7 +191,7 @@ func (x *servedFeed) nudged() uint64 {
 	return x.mu.nudge
 }
 
-// nudge makes a feed tell at once what it has by now.
+// nudge makes the pending poll of a feed respond immediately.
 func (f *feedServer) nudge(from *rpc.Wire, data []byte) error {
 	d := wire.Decode(data)
 	id, nudge := d.Uvarint(), d.Uvarint()
@@ -210,5 +209,5 @@ func (f *feedServer) nudge(from *rpc.Wire, data []byte) error {
 	return nil
 }
 
-// maxFeedBytes bounds the samples of one answer; what goes past it is lost to the feed.
+// maxFeedBytes limits the samples in one response. The rest are reported as lost.
 const maxFeedBytes = 32 << 20

@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -15,49 +15,44 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// Reader reads the whole cluster: shards with a replica here from it, the others at
-// nodes that hold them. With a context of Sync it gives what was asked for there; with
-// any other it reads at level Leader.
-func (n *Node) Reader() model.Reader { return (*clusterReader)(n) }
+// Reader implements cluster.Node.Reader.
+func (svc *Service) Reader() model.Reader { return (*reader)(svc) }
 
-type clusterReader Node
+type reader Service
 
 var (
-	_ model.ShardedReader = (*clusterReader)(nil)
-	_ model.ChangesReader = (*clusterReader)(nil)
+	_ model.ShardedReader = (*reader)(nil)
+	_ model.ChangesReader = (*reader)(nil)
 )
 
-// Warnings tells what a read with a context of Sync left out.
+// Warnings implements cluster.Warnings.
 func Warnings(ctx context.Context) []string {
-	damaged := model.Omitted(ctx)
-	p, ok := ctx.Value(readingKey{}).(*reading)
+	corrupt := model.Omitted(ctx)
+	p, ok := ctx.Value(readKey{}).(*Read)
 	if !ok {
-		return damaged
+		return corrupt
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append(slices.Clone(p.mu.warnings), damaged...)
+	return append(slices.Clone(p.mu.warnings), corrupt...)
 }
 
-// Age tells how old at most the data is that a read with a context of Sync has seen so far. That is
-// what Sync said, or more if a node was lost since and another was asked. It is negative if the age
-// is unknown.
+// Age implements cluster.Age.
 func Age(ctx context.Context) time.Duration {
-	p, ok := ctx.Value(readingKey{}).(*reading)
+	p, ok := ctx.Value(readKey{}).(*Read)
 	if !ok || p.age == nil {
-		return unknownAge
+		return UnknownAge
 	}
 	return time.Duration(p.age.Load())
 }
 
 // SelectAll implements model.Reader.
-func (r *clusterReader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
-	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, reqs, selectAll, func(s *model.Selection) *model.Selection { return s })
+func (r *reader) SelectAll(ctx context.Context, reqs []*model.SelectRequest) ([]*model.Selection, error) {
+	parts, err := selectEverywhere(ctx, (*Service)(r), reqs, reqs, selectAll, func(s *model.Selection) *model.Selection { return s })
 	return joinAll(parts, reqs, err)
 }
 
-// joinAll makes one selection for each request of those that nodes have, or closes all if to get
-// them has failed with err.
+// joinAll merges the nodes' selections into one per request. If err is set, it closes them instead.
 func joinAll(parts [][]*model.Selection, reqs []*model.SelectRequest, err error) ([]*model.Selection, error) {
 	out := make([]*model.Selection, len(reqs))
 	for k, req := range reqs {
@@ -72,14 +67,14 @@ func joinAll(parts [][]*model.Selection, reqs []*model.SelectRequest, err error)
 	return out, nil
 }
 
-// SelectStreams implements model.StreamReader. Series come in pieces where all shards are read
-// here. Where they are not, aggregations are done in parts, each over the shards of one node.
-func (r *clusterReader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
-	n := (*Node)(r)
+// SelectStreams implements model.StreamReader. It streams the series only if one node has all shards. Otherwise,
+// aggregations are pushed down to the nodes instead.
+func (r *reader) SelectStreams(ctx context.Context, reqs []*model.SelectRequest, together string) ([]*model.Stream, error) {
+	svc := (*Service)(r)
 	here := func(ctx context.Context, r model.Reader, reqs []*model.SelectRequest) ([]*model.Stream, error) {
 		return model.SelectStreams(ctx, r, reqs, together)
 	}
-	parts, err := selectEverywhere(ctx, n, reqs, wire.WithLimits(reqs, together), here, (*model.Selection).Stream)
+	parts, err := selectEverywhere(ctx, svc, reqs, wire.WithLimits(reqs, together), here, (*model.Selection).Stream)
 	if err == nil && len(parts) == 1 {
 		return parts[0], nil
 	}
@@ -102,9 +97,9 @@ func collect(ctx context.Context, streams []*model.Stream, reqs []*model.SelectR
 	return sels, err
 }
 
-// SelectSharded implements model.ShardedReader. What other nodes have is of unknown shards.
-func (r *clusterReader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
-	parts, err := selectEverywhere(ctx, (*Node)(r), reqs, reqs, model.SelectSharded, (*model.Selection).Sharded)
+// SelectSharded implements model.ShardedReader. The shards of remote series are unknown.
+func (r *reader) SelectSharded(ctx context.Context, reqs []*model.SelectRequest) ([]*model.ShardedSelection, error) {
+	parts, err := selectEverywhere(ctx, (*Service)(r), reqs, reqs, model.SelectSharded, (*model.Selection).Sharded)
 	out := make([]*model.ShardedSelection, len(reqs))
 	for k, req := range reqs {
 		out[k] = &model.ShardedSelection{Release: func() {
@@ -126,13 +121,12 @@ func (r *clusterReader) SelectSharded(ctx context.Context, reqs []*model.SelectR
 	return out, nil
 }
 
-// selectEverywhere returns, by node, the selections for each request, also those that there are
-// when it fails. Those of other nodes are brought into the form of those here. Other nodes receive
-// remote, which is reqs or the result of WithLimits.
-func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs, remote []*model.SelectRequest,
+// selectEverywhere returns the selections for each request, by node. The caller must close them even after an
+// error. far converts the selections of other nodes, which receive remote: reqs, or the result of wire.WithLimits.
+func selectEverywhere[S interface{ Close() }](ctx context.Context, svc *Service, reqs, remote []*model.SelectRequest,
 	here selectFunc[S], far func(*model.Selection) S,
 ) (parts [][]S, err error) {
-	err = n.read(ctx, func(ctx context.Context, p *reading) (err error) {
+	err = svc.read(ctx, func(ctx context.Context, p *Read) (err error) {
 		for _, part := range parts { // of a read that a split has interrupted
 			closeAll(part)
 		}
@@ -142,24 +136,24 @@ func selectEverywhere[S interface{ Close() }](ctx context.Context, n *Node, reqs
 	return parts, err
 }
 
-func selectWith[S interface{ Close() }](ctx context.Context, p *reading, reqs, remote []*model.SelectRequest,
+func selectWith[S interface{ Close() }](ctx context.Context, p *Read, reqs, remote []*model.SelectRequest,
 	here selectFunc[S], far func(*model.Selection) S,
 ) (parts [][]S, err error) {
 	var mu sync.Mutex
 	var near []S
-	n := p.n
-	// What is selected outlives the parallel calls: it ends with the caller's context.
+	svc := p.svc
+	// The selections outlive the parallel calls, so they use the caller's context.
 	err = p.run(ctx,
 		func(ctx context.Context, shards []int) error {
 			closeAll(near) // one of their shards has moved away
 			var err error
-			near, err = selectHere(ctx, n.local, shards, here, reqs)
+			near, err = selectHere(ctx, svc.local, shards, here, reqs)
 			return err
 		},
-		func(_ context.Context, at synced, shards []int) error {
-			sels, err := n.selectAt(ctx, at, shards, remote)
+		func(_ context.Context, at Source, shards []int) error {
+			sels, err := svc.selectAt(ctx, at, shards, remote)
 			if errors.Is(err, rpc.ErrMessage) && !slices.Equal(remote, reqs) { // the node runs an older version
-				sels, err = n.selectAt(ctx, at, shards, reqs)
+				sels, err = svc.selectAt(ctx, at, shards, reqs)
 			}
 			if err != nil {
 				return err
@@ -179,7 +173,7 @@ func selectWith[S interface{ Close() }](ctx context.Context, p *reading, reqs, r
 	return parts, err
 }
 
-// joinSelections makes one of those that nodes have for the request with a number.
+// joinSelections merges the nodes' selections for request k.
 func joinSelections(parts [][]*model.Selection, k int) *model.Selection {
 	if len(parts) == 1 {
 		return parts[0][k]
@@ -197,21 +191,21 @@ func joinSelections(parts [][]*model.Selection, k int) *model.Selection {
 }
 
 // gather returns the local result of a KindNames request, and those of the other nodes.
-func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *model.SelectRequest,
+func gather[T any](ctx context.Context, svc *Service, what uint64, name string, req *model.SelectRequest,
 	here func(context.Context, model.Reader) ([]T, error), parse func(*wire.Decoder) []T,
 ) (near, far []T, _ error) {
 	var mu sync.Mutex
-	err := n.read(ctx, func(ctx context.Context, p *reading) error {
+	err := svc.read(ctx, func(ctx context.Context, p *Read) error {
 		near, far = nil, nil
 		return p.run(ctx, func(ctx context.Context, shards []int) (err error) {
-			near, err = here(ctx, n.replicas.ReaderOf(p.layout, shards))
-			if err == nil && !n.holdsAll(shards) {
+			near, err = here(ctx, svc.opts.Replicas.ReaderOf(p.layout, shards))
+			if err == nil && !svc.holdsAll(shards) {
 				err = wire.ErrNoReplica
 			}
 			return err
-		}, func(ctx context.Context, at synced, shards []int) error {
-			request := append(wire.PutBytes(wire.PutUvarints(nil, at.life, what), name), wire.PutSelect(nil, shards, req)...)
-			b, err := n.peers.Bulk(at.name).Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
+		}, func(ctx context.Context, at Source, shards []int) error {
+			request := append(wire.PutBytes(wire.PutUvarints(nil, at.Life, what), name), wire.PutSelect(nil, shards, req)...)
+			b, err := svc.opts.Peers.Bulk(at.Node).Call(ctx, rpc.KindNames, splitsOf(p.layout), request)
 			if err == nil {
 				err = withoutFailover(budget.Of(ctx).Reserve(3 * int64(len(b)))) // the response and its decoded form
 			}
@@ -228,10 +222,10 @@ func gather[T any](ctx context.Context, n *Node, what uint64, name string, req *
 	return near, far, err
 }
 
-func (r *clusterReader) strings(ctx context.Context, what uint64, name string, req *model.SelectRequest,
+func (r *reader) strings(ctx context.Context, what uint64, name string, req *model.SelectRequest,
 	local func(context.Context, model.Reader) ([]string, error),
 ) ([]string, error) {
-	near, far, err := gather(ctx, (*Node)(r), what, name, req, local, (*wire.Decoder).Strings)
+	near, far, err := gather(ctx, (*Service)(r), what, name, req, local, (*wire.Decoder).Strings)
 	if err != nil {
 		return nil, err
 	}
@@ -244,30 +238,30 @@ func (r *clusterReader) strings(ctx context.Context, what uint64, name string, r
 }
 
 // LabelNames implements model.Reader.
-func (r *clusterReader) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
-	return r.strings(ctx, askNames, "", req, func(ctx context.Context, m model.Reader) ([]string, error) { return m.LabelNames(ctx, req) })
+func (r *reader) LabelNames(ctx context.Context, req *model.SelectRequest) ([]string, error) {
+	return r.strings(ctx, queryNames, "", req, func(ctx context.Context, m model.Reader) ([]string, error) { return m.LabelNames(ctx, req) })
 }
 
 // LabelValues implements model.Reader.
-func (r *clusterReader) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
-	return r.strings(ctx, askValues, name, req, func(ctx context.Context, m model.Reader) ([]string, error) { return m.LabelValues(ctx, name, req) })
+func (r *reader) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
+	return r.strings(ctx, queryValues, name, req, func(ctx context.Context, m model.Reader) ([]string, error) { return m.LabelValues(ctx, name, req) })
 }
 
 // Exemplars implements model.Reader.
-func (r *clusterReader) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
+func (r *reader) Exemplars(ctx context.Context, req *model.SelectRequest) ([]model.SeriesExemplars, error) {
 	local := func(ctx context.Context, m model.Reader) ([]model.SeriesExemplars, error) {
 		return m.Exemplars(ctx, req)
 	}
-	near, far, err := gather(ctx, (*Node)(r), askExemplars, "", req, local, (*wire.Decoder).Exemplars)
+	near, far, err := gather(ctx, (*Service)(r), queryExemplars, "", req, local, (*wire.Decoder).Exemplars)
 	out := append(far, near...)
 	slices.SortFunc(out, func(a, b model.SeriesExemplars) int { return labels.Compare(a.Labels, b.Labels) })
 	return out, err
 }
 
-// Metadata implements model.Reader: every node has it.
-func (r *clusterReader) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
-	if p, ok := ctx.Value(readingKey{}).(*reading); ok && p.metaBehind() {
-		return nil, errMetaUnheard
+// Metadata implements model.Reader. Every node has a copy of the metadata.
+func (r *reader) Metadata(ctx context.Context, metric string) ([]model.Metadata, error) {
+	if p, ok := ctx.Value(readKey{}).(*Read); ok && p.metaBehind() {
+		return nil, errMetaUnreachable
 	}
-	return (*Node)(r).replicas.Reader(nil).Metadata(ctx, metric)
+	return (*Service)(r).opts.Replicas.Reader(nil).Metadata(ctx, metric)
 }

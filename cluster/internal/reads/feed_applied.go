@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -11,11 +11,11 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// A subscriber may wait for a write (Wanted.Held). That some replica has it is not enough, since a
-// feed may come from another. And the subscriber may share a feed that is open, or get a new one. So
-// the open feeds are brought to the write, and for a while those that are opened are too.
+// A subscriber may wait for a write (Wanted.Held). It is not enough that some replica has the write, because a feed
+// may come from another one. The subscriber may also share an open feed or get a new one. All open feeds therefore
+// wait for the write, and so do the feeds that are opened within feedAwaited.
 
-// await returns once all open feeds have come to entries that are known to be committed.
+// await waits until all open feeds include some committed entries.
 func (o *openFeeds) await(ctx context.Context, applied model.Applied) error {
 	o.mu.Lock()
 	if o.mu.awaited == nil {
@@ -28,15 +28,15 @@ func (o *openFeeds) await(ctx context.Context, applied model.Applied) error {
 	open := slices.Collect(maps.Keys(o.mu.open))
 	o.mu.Unlock()
 	for _, j := range open {
-		if err := j.reach(ctx, applied); err != nil {
+		if err := j.awaitApplied(ctx, applied); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// awaited returns what subscribers have waited for of late. It is forgotten after that, so that a
-// node which is cut off still opens feeds of what it has.
+// awaited returns the entries that subscribers have recently waited for. They expire, so that a partitioned node
+// can still open feeds of its data.
 func (o *openFeeds) awaited() (applied model.Applied) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -49,12 +49,11 @@ func (o *openFeeds) awaited() (applied model.Applied) {
 	return applied
 }
 
-// reach returns once the feed has come to these entries, or has ended. Its parts may change
-// meanwhile.
-func (j *joinedFeed) reach(ctx context.Context, applied model.Applied) error {
+// awaitApplied waits until the feed includes some entries, or has ended. Its parts may change meanwhile.
+func (j *mergedFeed) awaitApplied(ctx context.Context, applied model.Applied) error {
 	for _, a := range applied {
 		for j.behind(a) {
-			err := j.flush(ctx) // a part with nothing that matches tells how far it is when asked
+			err := j.flush(ctx) // a part without matching samples reports its index only on request
 			if err == nil && j.behind(a) {
 				err = peers.Pause(ctx)
 			}
@@ -66,17 +65,17 @@ func (j *joinedFeed) reach(ctx context.Context, applied model.Applied) error {
 	return nil
 }
 
-// behind tells whether the feed goes on and has yet to come to an entry.
-func (j *joinedFeed) behind(a model.ShardIndex) bool {
-	g := j.n.groups.get(uint64(a.Shard))
-	hereHas := g != nil && g.fsm.consumed() >= a.Index
+// behind reports whether the feed is open and does not include an entry yet.
+func (j *mergedFeed) behind(a model.ShardIndex) bool {
+	g := j.svc.opts.Locator.Replica(uint64(a.Shard))
+	hereHas := g != nil && g.Applied() >= a.Index
 	covers := func(b model.ShardIndex) bool { return b.Shard == a.Shard && b.Index >= a.Index }
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
 	case j.mu.err != nil:
 		return false
-	case slices.Contains(j.mu.local.here, a.Shard):
+	case slices.Contains(j.mu.local.shards, a.Shard):
 		return !hereHas
 	}
 	return !slices.ContainsFunc(j.mu.parts, func(x *remotePart) bool { return slices.ContainsFunc(x.applied, covers) })

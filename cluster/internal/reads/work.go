@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -17,30 +17,38 @@ import (
 )
 
 const (
-	maxWorks = 256 // for other nodes at a time
+	maxWorks = 256 // maximum number of concurrent fragments for other nodes
 )
 
-// Work sets who works on what is asked of the shards here, by this node and by others.
-func (n *Node) Work(f model.FragmentFunc) { n.local.worker.Store(&f) }
+// Work implements cluster.Node.Work.
+func (svc *Service) Work(f model.FragmentFunc) { svc.local.worker.Store(&f) }
 
-var _ model.ExtendedScatterer = (*clusterReader)(nil)
+var _ model.ExtendedScatterer = (*reader)(nil)
 
 // Elsewhere implements model.Scatterer.
-func (r *clusterReader) Elsewhere() bool {
-	n := (*Node)(r)
-	for s := range n.replicas.Len() {
-		if !n.shards.Holds(s) {
+func (r *reader) Elsewhere() bool {
+	svc := (*Service)(r)
+	for s := range svc.opts.Replicas.Len() {
+		if !svc.opts.Locator.Holds(s) {
 			return true
 		}
 	}
 	return false
 }
 
-// Extended implements model.ExtendedScatterer. It uses the hello responses that watchSettings receives.
-func (r *clusterReader) Extended() bool {
-	n := (*Node)(r)
-	for _, name := range peers.Without(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), n.name) {
-		if ok, _ := n.extendedFragments.Load(name); ok != true && n.peers.Reachable(name) {
+// SetExtended records whether a node supports extended fragments.
+func (svc *Service) SetExtended(name string, supported bool) {
+	svc.extendedFragments.Store(name, supported)
+}
+
+// ForgetNode undoes SetExtended, because the node may return with another version.
+func (svc *Service) ForgetNode(name string) { svc.extendedFragments.Delete(name) }
+
+// Extended implements model.ExtendedScatterer.
+func (r *reader) Extended() bool {
+	svc := (*Service)(r)
+	for _, name := range peers.Without(svc.opts.Map.Current().Members(placement.StateMember, placement.StateDraining), svc.name) {
+		if ok, _ := svc.extendedFragments.Load(name); ok != true && svc.opts.Peers.Reachable(name) {
 			return false
 		}
 	}
@@ -48,46 +56,46 @@ func (r *clusterReader) Extended() bool {
 }
 
 // HasOlderNodes reports whether a node is known to run a release without extended requests.
-func (r *clusterReader) HasOlderNodes() bool {
-	n := (*Node)(r)
-	return slices.ContainsFunc(n.clusterMap.Current().Members(placement.StateMember, placement.StateDraining), func(name string) bool {
-		extended, _ := n.extendedFragments.Load(name)
+func (r *reader) HasOlderNodes() bool {
+	svc := (*Service)(r)
+	return slices.ContainsFunc(svc.opts.Map.Current().Members(placement.StateMember, placement.StateDraining), func(name string) bool {
+		extended, _ := svc.extendedFragments.Load(name)
 		return extended == false
 	})
 }
 
 // Scatter implements model.Scatterer.
-func (r *clusterReader) Scatter(ctx context.Context, request []byte) ([][]byte, error) {
-	n := (*Node)(r)
+func (r *reader) Scatter(ctx context.Context, request []byte) ([][]byte, error) {
+	svc := (*Service)(r)
 	if len(request) > model.MaxExtendedFragmentRequest || len(request) > model.MaxFragmentRequest && !r.Extended() {
 		return nil, fmt.Errorf("%w: the request is too large to send between nodes (%d bytes)", model.ErrLimit, len(request))
 	}
 	var answers [][]byte
-	err := n.read(ctx, func(ctx context.Context, p *reading) (err error) {
+	err := svc.read(ctx, func(ctx context.Context, p *Read) (err error) {
 		answers, err = p.scatter(ctx, request)
 		return err
 	})
 	return answers, err
 }
 
-func (p *reading) scatter(ctx context.Context, request []byte) ([][]byte, error) {
-	n := p.n
+func (p *Read) scatter(ctx context.Context, request []byte) ([][]byte, error) {
+	svc := p.svc
 	var mu sync.Mutex
 	var near, far [][]byte
 	_, received := budget.Part(ctx)
 	defer received.Close()
 	err := p.strict().run(ctx, func(ctx context.Context, shards []int) error {
-		near = nil // that of shards of which one has moved away
+		near = nil // from an attempt during which a shard moved away
 		if len(shards) == 0 {
 			return nil
 		}
-		b, err := n.local.work(ctx, shards, request)
+		b, err := svc.local.work(ctx, shards, request)
 		if err == nil {
 			near = [][]byte{b}
 		}
 		return err
-	}, func(ctx context.Context, at synced, shards []int) error {
-		b, err := n.workAt(ctx, at, shards, request)
+	}, func(ctx context.Context, at Source, shards []int) error {
+		b, err := svc.workAt(ctx, at, shards, request)
 		if err == nil {
 			err = withoutFailover(received.Reserve(int64(len(b))))
 		}
@@ -102,9 +110,8 @@ func (p *reading) scatter(ctx context.Context, request []byte) ([][]byte, error)
 	return append(near, far...), err
 }
 
-// work has a request worked on over replicas here, which must still be ones when it
-// is done.
-func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]byte, error) {
+// work evaluates a fragment on local replicas. It fails if one of them has become unusable meanwhile.
+func (l *server) work(ctx context.Context, shards []int, request []byte) ([]byte, error) {
 	f := l.worker.Load()
 	if f == nil {
 		return nil, errNoWorker
@@ -125,16 +132,17 @@ func (l *localReads) work(ctx context.Context, shards []int, request []byte) ([]
 	return b, nil
 }
 
-// workAt has a request worked on at another node. As long as that takes the node says
-// from time to time that it is still at it.
-func (n *Node) workAt(ctx context.Context, at synced, shards []int, request []byte) ([]byte, error) {
-	l, id := n.peers.Bulk(at.name), rand.Uint64()|1
-	b, err := l.Call(ctx, rpc.KindWork, splitsOf(layoutOf(ctx)), wire.PutWork(&wire.WorkRequest{id, at.life, timeLeft(ctx), shards, request}))
-	return awaitWork(ctx, l, id, b, err)
+// workAt evaluates a fragment on another node.
+func (svc *Service) workAt(ctx context.Context, at Source, shards []int, request []byte) ([]byte, error) {
+	l, id := svc.opts.Peers.Bulk(at.Node), rand.Uint64()|1
+	w := &wire.WorkRequest{ID: id, Life: at.Life, Timeout: timeLeft(ctx), Shards: shards, Request: request}
+	b, err := l.Call(ctx, rpc.KindWork, splitsOf(layoutOf(ctx)), wire.PutWork(w))
+	return AwaitWork(ctx, l, id, b, err)
 }
 
-// awaitWork waits for the result of work that has been begun, and been answered for so far.
-func awaitWork(ctx context.Context, l *rpc.Link, id uint64, b []byte, err error) ([]byte, error) {
+// AwaitWork polls for the result of work on another node. b and err are the response to the request that started
+// it.
+func AwaitWork(ctx context.Context, l *rpc.Link, id uint64, b []byte, err error) ([]byte, error) {
 	for err == nil {
 		d := wire.Decode(b)
 		if d.Bool() {
@@ -148,24 +156,24 @@ func awaitWork(ctx context.Context, l *rpc.Link, id uint64, b []byte, err error)
 	return nil, err
 }
 
-// work is what another node has asked for.
+// work is a task that runs for another node.
 type work struct {
 	cancel context.CancelFunc
-	idle   *time.Timer   // ends it
+	idle   *time.Timer   // cancels the work if it is not polled
 	done   chan struct{} // closed once there is a result
 	result []byte
 	err    error
 }
 
-// close ends the work and waits for it.
+// close cancels the work and waits for it.
 func (x *work) close() {
 	x.idle.Stop()
 	x.cancel()
 	<-x.done
 }
 
-// answerWork begins to work for another node.
-func (l *localReads) answerWork(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
+// handleWork starts to evaluate a fragment for another node.
+func (l *server) handleWork(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	w := d.Work()
 	if err := d.End(); err != nil {
@@ -188,9 +196,13 @@ func (l *localReads) answerWork(ctx context.Context, from *rpc.Wire, data []byte
 	})
 }
 
-// startWork starts what is asked for under a number by a connection, and may take the time
-// left, 0: any.
-func (l *localReads) startWork(ctx context.Context, from *rpc.Wire, id uint64, left time.Duration, do func(context.Context) ([]byte, error)) ([]byte, error) {
+// StartWork runs do in the background for another node, which receives the result with AwaitWork.
+func (svc *Service) StartWork(ctx context.Context, from *rpc.Wire, id uint64, do func(context.Context) ([]byte, error)) ([]byte, error) {
+	return svc.local.startWork(ctx, from, id, 0, do)
+}
+
+// startWork runs do in the background, with the timeout left unless that is 0, and responds like resultOf.
+func (l *server) startWork(ctx context.Context, from *rpc.Wire, id uint64, left time.Duration, do func(context.Context) ([]byte, error)) ([]byte, error) {
 	x := &work{done: make(chan struct{})}
 	if left > 0 {
 		ctx, x.cancel = context.WithTimeout(ctx, left)
@@ -216,8 +228,8 @@ func (l *localReads) startWork(ctx context.Context, from *rpc.Wire, id uint64, l
 	return l.resultOf(id, from, x)
 }
 
-// answerWorkPoll waits a little for a result.
-func (l *localReads) answerWorkPoll(from *rpc.Wire, data []byte) ([]byte, error) {
+// handleWorkPoll handles a poll for a result.
+func (l *server) handleWorkPoll(from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	id := d.Uvarint()
 	if err := d.End(); err != nil {
@@ -230,8 +242,9 @@ func (l *localReads) answerWorkPoll(from *rpc.Wire, data []byte) ([]byte, error)
 	return l.resultOf(id, from, x)
 }
 
-// resultOf answers with a result, which goes with it, or says that there is none yet.
-func (l *localReads) resultOf(id uint64, from *rpc.Wire, x *work) ([]byte, error) {
+// resultOf waits for up to workWait. It returns the result and discards the work, or reports that there is none
+// yet.
+func (l *server) resultOf(id uint64, from *rpc.Wire, x *work) ([]byte, error) {
 	x.idle.Reset(workIdle)
 	timer := time.NewTimer(workWait)
 	defer timer.Stop()

@@ -1,12 +1,10 @@
-package cluster
+package reads
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/strandline-db/strandline/cluster/internal/wire"
 	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/engine"
@@ -30,17 +28,10 @@ func layoutOf(ctx context.Context) model.Layout {
 
 func splitsOf(l model.Layout) uint64 { return uint64(l.Shards - l.Base) }
 
-// groupsFor returns the groups whose local replicas can serve a read with a layout.
-func (n *Node) groupsFor(l model.Layout) []*group {
-	return slices.DeleteFunc(n.shards.readableGroups(), func(g *group) bool {
-		return g.id != wire.MetaGroup && (int(g.id) >= l.Shards || n.replicas.Shard(int(g.id)).Behind(l))
-	})
-}
-
 // read calls fn with the read that ctx belongs to, and with a new one after each split that interferes or
 // after errBypassFailed. fn must release what it has selected if it fails with one of these.
-func (n *Node) read(ctx context.Context, fn func(context.Context, *reading) error) error {
-	first, err := n.readingOf(ctx)
+func (svc *Service) read(ctx context.Context, fn func(context.Context, *Read) error) error {
+	first, err := svc.ReadOf(ctx)
 	for p := first; err == nil; {
 		err = fn(context.WithValue(ctx, layoutKey{}, p.layout), p)
 		if errors.Is(err, errBypassFailed) {
@@ -51,7 +42,7 @@ func (n *Node) read(ctx context.Context, fn func(context.Context, *reading) erro
 			first.takeWarnings(p)
 			break
 		}
-		if err = n.replicas.Grow(p.layout.Shards + 1); err == nil {
+		if err = svc.opts.Replicas.Grow(p.layout.Shards + 1); err == nil {
 			p, err = p.renew(ctx)
 		}
 	}
@@ -59,49 +50,49 @@ func (n *Node) read(ctx context.Context, fn func(context.Context, *reading) erro
 }
 
 // renew returns a read with the same requirements and the current layout.
-func (p *reading) renew(ctx context.Context) (*reading, error) {
+func (p *Read) renew(ctx context.Context) (*Read, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.n.opts.CommitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.svc.opts.CommitTimeout)
 	defer cancel()
 	p.noteFailover()
-	next := &reading{n: p.n, wanted: p.wanted, age: p.age}
+	next := &Read{svc: p.svc, wanted: p.wanted, age: p.age}
 	age, err := next.sync(ctx)
 	next.noteAge(age)
 	next.bypassed = nil // A node that is reachable but fails every read must not cause endless retries.
 	return next, err
 }
 
-func (p *reading) takeWarnings(from *reading) {
+func (p *Read) takeWarnings(from *Read) {
 	if from == p {
 		return
 	}
 	from.mu.Lock()
 	defer from.mu.Unlock()
 	for _, text := range from.mu.warnings {
-		p.warn(text)
+		p.Warn(text)
 	}
 }
 
 // serveRead runs another node's read request in the background, with that node's layout.
-func (n *Node) serveRead(ctx context.Context, m *rpc.Message, respond func([]byte, error), serve func(context.Context) ([]byte, error)) {
+func (svc *Service) serveRead(ctx context.Context, m *rpc.Message, respond func([]byte, error), serve func(context.Context) ([]byte, error)) {
 	go func() {
-		l := n.replicas.Layout()
+		l := svc.opts.Replicas.Layout()
 		if m.Group > placement.MaxShards {
 			respond(nil, rpc.ErrMessage)
 			return
 		}
 		// Adding shards cannot be undone, so the request alone is not enough evidence of a split.
-		if l.Shards = l.Base + int(m.Group); l.Shards > n.replicas.Len() && l.Shards > n.replicas.SplitStatus().Target {
+		if l.Shards = l.Base + int(m.Group); l.Shards > svc.opts.Replicas.Len() && l.Shards > svc.opts.Replicas.SplitStatus().Target {
 			respond(nil, fmt.Errorf("%w: this node does not know of a split into %d shards", model.ErrUnavailable, l.Shards))
 			return
 		}
-		if err := n.replicas.Grow(l.Shards); err != nil {
+		if err := svc.opts.Replicas.Grow(l.Shards); err != nil {
 			respond(nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err))
 			return
 		}
-		n.shards.AwaitSplit(ctx)
-		orElsewhere(respond)(serve(context.WithValue(ctx, layoutKey{}, l)))
+		svc.opts.Locator.AwaitSplit(ctx)
+		withFailover(respond)(serve(context.WithValue(ctx, layoutKey{}, l)))
 	}()
 }

@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -18,28 +18,29 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
+// Limits of the reads for other nodes.
 const (
-	maxSelections = 1024    // of other nodes, open here
-	pieceBytes    = 1 << 20 // of keys or samples in one answer, roughly
+	maxSelections = 1024    // maximum number of open selections for other nodes
+	PageBytes     = 1 << 20 // approximate size of the keys or samples in one response
 )
 
-// localReads reads from the replicas here, for this node and for the others.
-type localReads struct {
-	life       uint64 // of this node; see synced
+// server reads from the local replicas, for this node and for others.
+type server struct {
+	life       uint64 // of this node; see Source
 	replicas   *engine.Replicas
-	holdsAll   func(shards []int) bool // tells whether reads of shards are answered here
+	holdsAll   func(shards []int) bool // reports whether the local replicas of the shards serve reads
 	budget     *budget.Budget
-	selections *peerHandles[*selection]
-	works      *peerHandles[*work]
+	selections *handles[*selection]
+	works      *handles[*work]
 	worker     atomic.Pointer[model.FragmentFunc]
-	worked     prometheus.Counter // requests of other nodes
+	worked     prometheus.Counter // counts the fragments of other nodes
 }
 
-func newLocalReads(life uint64, replicas *engine.Replicas, holdsAll func([]int) bool, b *budget.Budget, worked prometheus.Counter) *localReads {
-	return &localReads{
+func newServer(life uint64, replicas *engine.Replicas, holdsAll func([]int) bool, b *budget.Budget, worked prometheus.Counter) *server {
+	return &server{
 		life: life, replicas: replicas, holdsAll: holdsAll, budget: b, worked: worked,
-		selections: newPeerHandles("selections", maxSelections, (*selection).close),
-		works:      newPeerHandles("query fragments", maxWorks, (*work).close),
+		selections: newHandles("selections", maxSelections, (*selection).close),
+		works:      newHandles("query fragments", maxWorks, (*work).close),
 	}
 }
 
@@ -57,15 +58,15 @@ func peerRequest(ctx context.Context, what string) budget.Request {
 	return budget.Request{Class: budget.Peer, Client: node, What: what}
 }
 
-// selection is one that another node has open here.
+// selection is a selection that another node has opened.
 type selection struct {
-	busy  sync.Mutex // one request at a time
-	sel   *model.Selection
-	last  seriesRead // the read whose result is in cols
-	cols  model.Columns
-	piece []byte // scratch
+	busy sync.Mutex // one request at a time
+	sel  *model.Selection
+	last seriesRead // the read whose result is in cols
+	cols model.Columns
+	page []byte // scratch
 
-	memory  budget.Meter // for cols and piece
+	memory  budget.Meter // for cols and page
 	release func()       // ends this selection's use of the read
 	err     error        // why the selection was closed
 
@@ -89,13 +90,13 @@ func (x *selection) fail(err error) {
 	}
 	x.sel.Close()
 	x.memory.ReleaseTo(0)
-	x.err, x.cols, x.piece = err, model.Columns{}, nil
+	x.err, x.cols, x.page = err, model.Columns{}, nil
 	x.release()
 }
 
-// answerSelect opens selections over shards that lie here: of each its number and how many
-// series it has, then the keys of the first series, of one selection after another.
-func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
+// handleSelect opens selections of local shards. The response has the ID and the number of series of each, followed
+// by the first page of their keys.
+func (l *server) handleSelect(ctx context.Context, from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	life := d.Uvarint()
 	shards, reqs, together := d.SelectRequests()
@@ -135,21 +136,21 @@ func (l *localReads) answerSelect(ctx context.Context, from *rpc.Wire, data []by
 		ids[i] = rand.Uint64() | 1
 		out = wire.PutUvarints(out, ids[i], uint64(len(s.Series)))
 	}
-	for i := 0; i < len(sels) && len(out) <= pieceBytes; i++ {
+	for i := 0; i < len(sels) && len(out) <= PageBytes; i++ {
 		out = appendKeys(out, sels[i].Series)
 	}
-	return out, l.lendSelections(ctx, from, sels, ids)
+	return out, l.registerSelections(ctx, from, sels, ids)
 }
 
-// lendSelections opens all selections for another node, or none. It takes ownership of the read of ctx,
+// registerSelections opens all selections for another node, or none. It takes ownership of the read of ctx,
 // which it closes with the last of them.
-func (l *localReads) lendSelections(ctx context.Context, from *rpc.Wire, sels []*model.Selection, ids []uint64) (err error) {
+func (l *server) registerSelections(ctx context.Context, from *rpc.Wire, sels []*model.Selection, ids []uint64) (err error) {
 	var open atomic.Int64
 	open.Store(int64(len(sels)))
 	read := budget.Of(ctx)
 	for i, sel := range sels {
 		x := &selection{sel: sel, last: seriesRead{series: -1}, memory: budget.Meter{Read: read}}
-		x.cols.Context, x.cancel = context.WithCancel(refuseObjects(context.Background()))
+		x.cols.Context, x.cancel = context.WithCancel(rejectObjects(context.Background()))
 		x.busy.Lock()
 		stop := context.AfterFunc(ctx, func() { x.fail(evictionOr(ctx, errSelection)) })
 		x.release = func() {
@@ -189,23 +190,22 @@ func evictionOr(ctx context.Context, err error) error {
 	return err
 }
 
-// appendKeys appends the keys of series until dst is longer than pieceBytes.
+// appendKeys appends the keys of series until dst is longer than PageBytes.
 func appendKeys(dst []byte, series []model.Series) []byte {
 	for _, s := range series {
-		if dst = wire.PutBytes(dst, s.(model.KeyedSeries).Key()); len(dst) > pieceBytes {
+		if dst = wire.PutBytes(dst, s.(model.KeyedSeries).Key()); len(dst) > PageBytes {
 			break
 		}
 	}
 	return dst
 }
 
-// answerRead gives samples of a selection: those of a series from a place on, and of
-// the series behind it as there is room; or, asked for keys, more of them.
-func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
+// handleRead returns a page of a selection's samples or keys.
+func (l *server) handleRead(from *rpc.Wire, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	id := d.Uvarint()
 	mode, terms := d.ReadMode()
-	i, at := d.Count(), wire.Offset{d.Count(), d.Count()}
+	i, at := d.Count(), wire.Offset{Floats: d.Count(), Histograms: d.Count()}
 	w, fill := d.Windows()
 	if err := d.End(); err != nil {
 		return nil, err
@@ -237,18 +237,18 @@ func (l *localReads) answerRead(from *rpc.Wire, data []byte) ([]byte, error) {
 func (x *selection) samples(first seriesRead, at wire.Offset) (out []byte, _ error) {
 	i, w, fill := first.series, first.windows, first.fill
 	// A read with windows returns little, so the decoded bytes count too. That limits the duration.
-	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < pieceBytes; i, at = i+1, (wire.Offset{}) {
+	for decoded := 0; i < len(x.sel.Series) && len(out)+decoded < PageBytes; i, at = i+1, (wire.Offset{}) {
 		if err := x.load(seriesRead{i, w, fill}); err != nil {
 			return nil, err
 		}
 		if decoded += int(x.cols.Bytes); at.Floats > len(x.cols.T) || at.Histograms > len(x.cols.Hist) {
 			return nil, rpc.ErrMessage
 		}
-		piece, next, more := wire.PutColumns(x.piece[:0], &x.cols, at, pieceBytes-len(out))
+		page, next, more := wire.PutColumns(x.page[:0], &x.cols, at, PageBytes-len(out))
 		if w != (model.Windows{}) {
-			piece = slices.Insert(piece, 0, wire.PutWindowCounts(nil, &x.cols, at, next)...)
+			page = slices.Insert(page, 0, wire.PutWindowCounts(nil, &x.cols, at, next)...)
 		}
-		x.piece, out = piece, wire.PutBytes(out, piece)
+		x.page, out = page, wire.PutBytes(out, page)
 		if more {
 			break
 		}
@@ -269,8 +269,8 @@ func (x *selection) load(read seriesRead) (err error) {
 	} else {
 		err = s.Read(&x.cols)
 	}
-	// The encoded piece is in x.piece and in the response.
-	size := 8*(cap(x.cols.T)+cap(x.cols.V)+cap(x.cols.ST)) + 2*cap(x.piece)
+	// The encoded page is in x.page and in the response.
+	size := 8*(cap(x.cols.T)+cap(x.cols.V)+cap(x.cols.ST)) + 2*cap(x.page)
 	for i := range x.cols.Hist {
 		size += x.cols.Hist[i].Size()
 	}
@@ -283,8 +283,8 @@ func (x *selection) load(read seriesRead) (err error) {
 	return err
 }
 
-// answerNames answers for labels and exemplars of shards that lie here.
-func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, error) {
+// handleNames returns the label names, label values or exemplars of local shards.
+func (l *server) handleNames(ctx context.Context, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	life, what, name := d.Uvarint(), d.Uvarint(), string(d.Bytes())
 	shards, req := d.SelectRequest()
@@ -307,9 +307,9 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	var list []string
 	var exs []model.SeriesExemplars
 	switch what {
-	case askNames:
+	case queryNames:
 		list, err = r.LabelNames(ctx, req)
-	case askValues:
+	case queryValues:
 		list, err = r.LabelValues(ctx, name, req)
 	default:
 		exs, err = r.Exemplars(ctx, req)
@@ -320,7 +320,7 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
-	if out = wire.PutStrings(nil, list); what > askValues {
+	if out = wire.PutStrings(nil, list); what > queryValues {
 		out = wire.PutExemplars(nil, exs)
 	}
 	if !l.holdsAll(shards) { // it may have been wiped meanwhile
@@ -332,8 +332,8 @@ func (l *localReads) answerNames(ctx context.Context, data []byte) ([]byte, erro
 	return out, err
 }
 
-// selectHere selects from replicas here, which must still be ones when it is done.
-func selectHere[S interface{ Close() }](ctx context.Context, l *localReads, shards []int, sel selectFunc[S], reqs []*model.SelectRequest) ([]S, error) {
+// selectHere selects from local replicas. It fails if one of them has become unusable meanwhile.
+func selectHere[S interface{ Close() }](ctx context.Context, l *server, shards []int, sel selectFunc[S], reqs []*model.SelectRequest) ([]S, error) {
 	if !l.holdsAll(shards) {
 		return nil, wire.ErrNoReplica
 	}

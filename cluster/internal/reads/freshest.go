@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -20,19 +20,16 @@ import (
 //     with an older version, which use the first replica that responds.
 
 // isCurrent reports whether a staleness is that of a replica that keeps up with its leader.
-func (n *Node) isCurrent(age time.Duration) bool { return age <= n.opts.livenessTimeout() }
+func (svc *Service) isCurrent(age time.Duration) bool { return age <= svc.opts.LivenessTimeout }
 
 // acceptsAnyAge reports whether the read sets no limit on staleness.
 func (w *Wanted) acceptsAnyAge() bool { return w.Level == Stale && w.MaxStaleness == 0 }
 
-// neverCaughtUp reports whether the replica has not caught up with a leader since it started.
-func (g *group) neverCaughtUp() bool { return g.staleness(g.node.ageClock.Now()) == wire.NeverFresh }
-
-// syncFreshest is askSync, but reassigns each shard that has a fresher replica than the node's. It does not
+// syncFreshest is SyncOn, but reassigns each shard that has a fresher replica than the node's. It does not
 // consider the nodes in skip.
-func (p *reading) syncFreshest(ctx context.Context, name string, shards []int, skip map[string]bool) (time.Duration, error) {
-	age, err := p.askSync(ctx, name, shards)
-	if err != nil || !p.wanted.acceptsAnyAge() || p.n.isCurrent(age) {
+func (p *Read) syncFreshest(ctx context.Context, name string, shards []int, skip map[string]bool) (time.Duration, error) {
+	age, err := p.SyncOn(ctx, name, shards)
+	if err != nil || !p.wanted.acceptsAnyAge() || p.svc.isCurrent(age) {
 		return age, err
 	}
 	return slices.Max(p.chooseFreshest(ctx, shards, age, skip)), nil
@@ -40,7 +37,7 @@ func (p *reading) syncFreshest(ctx context.Context, name string, shards []int, s
 
 // chooseFreshest assigns each shard to its freshest remote replica, if the staleness of that is below limit.
 // It returns the staleness for each shard, which is limit if the shard was not assigned.
-func (p *reading) chooseFreshest(ctx context.Context, shards []int, limit time.Duration, skip map[string]bool) []time.Duration {
+func (p *Read) chooseFreshest(ctx context.Context, shards []int, limit time.Duration, skip map[string]bool) []time.Duration {
 	ages := make([]time.Duration, len(shards))
 	var wg sync.WaitGroup
 	for i, s := range shards {
@@ -57,25 +54,25 @@ func (p *reading) chooseFreshest(ctx context.Context, shards []int, limit time.D
 
 // findFreshest queries the remote replicas of a shard concurrently, and returns the first that is current, or
 // else the freshest. The staleness is NeverFresh if no reachable replica has caught up since it started.
-func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]bool) (synced, time.Duration) {
+func (p *Read) findFreshest(ctx context.Context, shard int, skip map[string]bool) (Source, time.Duration) {
 	type replica struct {
-		at  synced
+		at  Source
 		age time.Duration
 	}
-	n := p.n
-	names := slices.DeleteFunc(slices.Clone(n.clusterMap.Holders(uint64(shard))), func(name string) bool {
-		if name == n.name || skip[name] {
+	svc := p.svc
+	names := slices.DeleteFunc(slices.Clone(svc.opts.Map.Holders(uint64(shard))), func(name string) bool {
+		if name == svc.name || skip[name] {
 			return true
 		}
-		l := n.peers.Link(name)
-		return l.Up() && !l.Answers() || n.liveness.Unresponsive(name)
+		l := svc.opts.Peers.Link(name)
+		return l.Up() && !l.Answers() || svc.opts.Liveness.Unresponsive(name)
 	})
 	// With a limit, a replica that has never caught up fails immediately instead of querying the others in turn.
 	w := &Wanted{MaxStaleness: wire.NeverFresh - 1, Applied: p.wanted.Applied}
 	replies := make(chan replica, len(names))
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, n.opts.CommitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, svc.opts.CommitTimeout)
 	defer cancel()
 	for _, name := range names {
 		wg.Go(func() {
@@ -87,7 +84,7 @@ func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]b
 		})
 	}
 	best := replica{age: wire.NeverFresh}
-	for i := 0; i < len(names) && !n.isCurrent(best.age); i++ {
+	for i := 0; i < len(names) && !svc.isCurrent(best.age); i++ {
 		if r := <-replies; r.age < best.age {
 			best = r
 		}
@@ -98,14 +95,14 @@ func (p *reading) findFreshest(ctx context.Context, shard int, skip map[string]b
 // bypassOutdated assigns to other nodes the shards whose local replicas have never caught up, where a remote
 // replica has. It returns the remaining groups, and the maximum staleness of the replicas that it chose.
 // Recovering replicas have stricter rules; see syncHereOrViaPeer.
-func (p *reading) bypassOutdated(ctx context.Context, groups []*group) (local []*group, age time.Duration) {
+func (p *Read) bypassOutdated(ctx context.Context, groups []Replica) (local []Replica, age time.Duration) {
 	if !p.wanted.acceptsAnyAge() || p.wanted.Held {
 		return groups, 0
 	}
 	var outdated []int
 	for _, g := range groups {
-		if g.id != wire.MetaGroup && g.neverCaughtUp() && !g.recovering() {
-			outdated = append(outdated, int(g.id))
+		if g.ID() != wire.MetaGroup && g.NeverCaughtUp() && !g.Recovering() {
+			outdated = append(outdated, int(g.ID()))
 		}
 	}
 	if len(outdated) == 0 {
@@ -113,47 +110,47 @@ func (p *reading) bypassOutdated(ctx context.Context, groups []*group) (local []
 	}
 	for i, remote := range p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil) {
 		if remote != wire.NeverFresh {
-			delete(p.here, outdated[i])
+			delete(p.local, outdated[i])
 			p.bypassed, age = append(p.bypassed, outdated[i]), max(age, remote)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(groups), func(g *group) bool { return p.here[int(g.id)] == nil }), age
+	return slices.DeleteFunc(slices.Clone(groups), func(g Replica) bool { return p.local[int(g.ID())] == nil }), age
 }
 
 // assignUnsynced chooses the freshest replica of each shard that has none yet, in a Partial read that has
 // given up the requested consistency.
-func (p *reading) assignUnsynced(ctx context.Context, shards []int) {
+func (p *Read) assignUnsynced(ctx context.Context, shards []int) {
 	p.mu.Lock()
-	if !p.mu.lax {
+	if !p.mu.relaxed {
 		p.mu.Unlock()
 		return
 	}
-	shards = slices.DeleteFunc(slices.Clone(shards), func(s int) bool { return p.mu.at[s].name != "" })
+	shards = slices.DeleteFunc(slices.Clone(shards), func(s int) bool { return p.mu.at[s].Node != "" })
 	p.mu.Unlock()
 	p.chooseFreshest(ctx, shards, wire.NeverFresh, p.failedNodes())
 }
 
 // failedNodes returns the nodes that have failed during the read.
-func (p *reading) failedNodes() map[string]bool {
+func (p *Read) failedNodes() map[string]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return maps.Clone(p.mu.bad)
+	return maps.Clone(p.mu.failed)
 }
 
 // reassigned reports whether any of the shards is assigned to a node other than name.
-func (p *reading) reassigned(name string, shards []int) bool {
+func (p *Read) reassigned(name string, shards []int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.ContainsFunc(shards, func(s int) bool { return p.mu.at[s].name != "" && p.mu.at[s].name != name })
+	return slices.ContainsFunc(shards, func(s int) bool { return p.mu.at[s].Node != "" && p.mu.at[s].Node != name })
 }
 
 // currentElsewhere reports whether a local replica of the shards has never caught up, while another node has a
 // current one. ctx is that of serveRead.
-func (n *Node) currentElsewhere(ctx context.Context, shards []int) bool {
+func (svc *Service) currentElsewhere(ctx context.Context, shards []int) bool {
 	outdated := slices.DeleteFunc(slices.Clone(shards), func(s int) bool {
-		g := n.groups.get(uint64(s))
-		return g == nil || !g.neverCaughtUp()
+		g := svc.opts.Locator.Replica(uint64(s))
+		return g == nil || !g.NeverCaughtUp()
 	})
-	p := &reading{n: n, layout: layoutOf(ctx)}
-	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil), n.isCurrent)
+	p := &Read{svc: svc, layout: layoutOf(ctx)}
+	return slices.ContainsFunc(p.chooseFreshest(ctx, outdated, wire.NeverFresh, nil), svc.isCurrent)
 }

@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -28,8 +28,8 @@ func timeLeft(ctx context.Context) time.Duration {
 	return 0
 }
 
-// call requests samples and returns the pieces of the response. ctx is the context of the read. The caller
-// must hold r.asking.
+// call requests samples and returns the pages of the response. ctx is the context of the read. The caller
+// must hold r.inFlight.
 func (r *remoteSelection) call(ctx context.Context, request []byte) (*wire.Decoder, error) {
 	b, err := r.link.Call(r.ctx, rpc.KindRead, 0, append(r.readMode(ctx), request...))
 	if errors.Is(err, wire.ErrNeedsObjects) && !r.objects {
@@ -46,8 +46,8 @@ func (r *remoteSelection) call(ctx context.Context, request []byte) (*wire.Decod
 	return d, err
 }
 
-// refuseObjects returns a context in which reads that would wait for the object store fail.
-func refuseObjects(ctx context.Context) context.Context {
+// rejectObjects returns a context in which reads that would wait for the object store fail.
+func rejectObjects(ctx context.Context) context.Context {
 	return model.WithObjectReads(ctx, &model.ObjectReads{BeforeWait: func(context.Context) error { return wire.ErrNeedsObjects }})
 }
 

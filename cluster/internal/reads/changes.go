@@ -1,7 +1,6 @@
-package cluster
+package reads
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -16,7 +15,7 @@ import (
 // revision is therefore meaningful only to that replica, until its node restarts. The cluster's
 // model.Revision has three numbers per shard:
 //
-//  1. the life (see synced) of the node from which the shard is read,
+//  1. the life (see Source) of the node from which the shard is read,
 //  2. the complement of that life, so that Revision.Since holds only if the lives are equal, and
 //  3. the replica's revision.
 //
@@ -25,15 +24,15 @@ import (
 // from a different replica than before, or the number of shards differs, everything counts as changed.
 const revisionWidth = 3
 
-// Changes implements model.ChangesReader, for a context of Sync. It returns nil if the read is partial, has
+// Changes implements model.ChangesReader, for a context from Sync. It returns nil if the read is partial, has
 // failed over to another replica, or involves a node that cannot report its changes.
-func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
-	n := (*Node)(r)
-	p, ok := ctx.Value(readingKey{}).(*reading)
+func (r *reader) Changes(ctx context.Context, req *model.ChangesRequest) *model.Changes {
+	svc := (*Service)(r)
+	p, ok := ctx.Value(readKey{}).(*Read)
 	if !ok || len(Warnings(ctx)) > 0 {
 		return nil
 	}
-	sources := p.sources()
+	sources := p.Sources()
 	if sources == nil {
 		return nil
 	}
@@ -42,12 +41,12 @@ func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) 
 	var eg errgroup.Group
 	for i, x := range requests {
 		eg.Go(func() (err error) {
-			parts[i], err = n.changesAt(ctx, sources[x.Shards[0]].name, x)
+			parts[i], err = svc.changesAt(ctx, sources[x.Shards[0]].Node, x)
 			return err
 		})
 	}
 	if err := eg.Wait(); err != nil {
-		n.opts.Logger.DebugContext(ctx, "cluster: not using the query cache, because a node did not report its changes", "err", err)
+		svc.opts.Logger.DebugContext(ctx, "cluster: not using the query cache, because a node did not report its changes", "err", err)
 		return nil
 	}
 	all := &model.Changes{Revision: make(model.Revision, revisionWidth*len(sources))}
@@ -61,25 +60,25 @@ func (r *clusterReader) Changes(ctx context.Context, req *model.ChangesRequest) 
 }
 
 // noteFailover must be called before a shard is read from a replica that Sync did not choose.
-func (p *reading) noteFailover() {
+func (p *Read) noteFailover() {
 	if p.failedOver != nil {
 		p.failedOver.Store(true)
 	}
 }
 
-// sources returns the node that Sync chose for each shard, or nil if the read no longer uses all of them.
-func (p *reading) sources() []synced {
+// Sources returns the node that Sync chose for each shard, or nil if the read no longer uses all of them.
+func (p *Read) Sources() []Source {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.failedOver.Load() {
 		return nil
 	}
-	sources := make([]synced, p.layout.Shards)
+	sources := make([]Source, p.layout.Shards)
 	for s := range sources {
 		if sources[s] = p.mu.at[s]; !p.replaced(s) {
-			sources[s] = synced{p.n.name, p.n.life}
+			sources[s] = Source{p.svc.name, p.svc.opts.Life}
 		}
-		if sources[s].name == "" {
+		if sources[s].Node == "" {
 			return nil
 		}
 	}
@@ -87,16 +86,16 @@ func (p *reading) sources() []synced {
 }
 
 // splitChangesRequest returns one request per node.
-func splitChangesRequest(sources []synced, req *model.ChangesRequest) (requests []*wire.ChangesRequest) {
+func splitChangesRequest(sources []Source, req *model.ChangesRequest) (requests []*wire.ChangesRequest) {
 	sameSources := len(req.Since) == revisionWidth*len(sources)
 	for s, at := range sources {
-		sameSources = sameSources && req.Since[revisionWidth*s] == at.life
+		sameSources = sameSources && req.Since[revisionWidth*s] == at.Life
 	}
-	byNode := map[synced]*wire.ChangesRequest{}
+	byNode := map[Source]*wire.ChangesRequest{}
 	for s, at := range sources {
 		x := byNode[at]
 		if x == nil {
-			x = &wire.ChangesRequest{Life: at.life, ShardCount: len(sources), ChangesRequest: model.ChangesRequest{Within: req.Within, Label: req.Label}}
+			x = &wire.ChangesRequest{Life: at.Life, ShardCount: len(sources), ChangesRequest: model.ChangesRequest{Within: req.Within, Label: req.Label}}
 			byNode[at], requests = x, append(requests, x)
 		}
 		if x.Shards = append(x.Shards, s); sameSources {
@@ -107,11 +106,11 @@ func splitChangesRequest(sources []synced, req *model.ChangesRequest) (requests 
 }
 
 // changesAt sends a request to a node, which may be this one. A release without KindChanges rejects it.
-func (n *Node) changesAt(ctx context.Context, name string, req *wire.ChangesRequest) (*model.Changes, error) {
-	if name == n.name {
-		return n.local.changes(ctx, req)
+func (svc *Service) changesAt(ctx context.Context, name string, req *wire.ChangesRequest) (*model.Changes, error) {
+	if name == svc.name {
+		return svc.local.changes(ctx, req)
 	}
-	b, err := n.peers.Link(name).Call(ctx, rpc.KindChanges, 0, wire.PutChangesRequest(req))
+	b, err := svc.opts.Peers.Link(name).Call(ctx, rpc.KindChanges, 0, wire.PutChangesRequest(req))
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +119,7 @@ func (n *Node) changesAt(ctx context.Context, name string, req *wire.ChangesRequ
 	return c, d.End()
 }
 
-func (l *localReads) answerChanges(ctx context.Context, data []byte) ([]byte, error) {
+func (l *server) handleChanges(ctx context.Context, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	req := d.ChangesRequest()
 	if err := d.End(); err != nil {
@@ -135,7 +134,7 @@ func (l *localReads) answerChanges(ctx context.Context, data []byte) ([]byte, er
 
 // changes reports the changes of local replicas. It fails if a read may go to another node instead, because of a
 // split or a corrupt block.
-func (l *localReads) changes(ctx context.Context, req *wire.ChangesRequest) (*model.Changes, error) {
+func (l *server) changes(ctx context.Context, req *wire.ChangesRequest) (*model.Changes, error) {
 	usable := func() bool {
 		layout := l.replicas.Layout()
 		return req.ShardCount == layout.Shards && l.holdsAll(req.Shards) && !slices.ContainsFunc(req.Shards, func(s int) bool {
@@ -149,24 +148,6 @@ func (l *localReads) changes(ctx context.Context, req *wire.ChangesRequest) (*mo
 	if c == nil || !usable() {
 		return nil, wire.ErrNoReplica
 	}
-	c.Times = mergeRanges(c.Times, wire.MaxChangedRanges)
+	c.Times = wire.MergeRanges(c.Times, wire.MaxChangedRanges)
 	return c, nil
-}
-
-// mergeRanges returns at most limit sorted, disjoint ranges that cover the given ones. It reuses their memory.
-func mergeRanges(ranges []model.TimeRange, limit int) []model.TimeRange {
-	slices.SortFunc(ranges, func(a, b model.TimeRange) int { return cmp.Compare(a.MinT, b.MinT) })
-	out := ranges[:0]
-	for _, r := range ranges {
-		if last := len(out) - 1; last >= 0 && r.MinT <= out[last].MaxT {
-			out[last].MaxT = max(out[last].MaxT, r.MaxT)
-		} else {
-			out = append(out, r)
-		}
-	}
-	if extra := len(out) - limit; extra > 0 {
-		out[extra].MinT = out[0].MinT
-		return out[extra:]
-	}
-	return out
 }

@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 // remotePart is the part of a feed that comes from another node.
 type remotePart struct {
-	feed    *joinedFeed
+	feed    *mergedFeed
 	node    string
 	life    uint64 // of the node
 	shards  []int
@@ -22,30 +22,30 @@ type remotePart struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	done    chan struct{}
-	ids     map[uint32]uint32 // the node's numbers of series, and the reader's; guarded by the feed, as is
+	ids     map[uint32]uint32 // maps the node's series IDs to the feed's; guarded by the feed's lock, like applied
 	applied model.Applied
 	mu      struct {
 		sync.Mutex
 		nudge uint64        // the last that was sent
-		seen  uint64        // the last that an answer covers
-		next  chan struct{} // closed with the next answer
+		seen  uint64        // the last that a response covers
+		next  chan struct{} // is closed at the next response
 	}
 }
 
-// open begins the feed of shards at a node, the first of these or one that goes on.
-func (j *joinedFeed) open(ctx context.Context, name string, shards []int, first bool) error {
-	x := &remotePart{feed: j, node: name, shards: shards, link: j.n.peers.Bulk(name), id: rand.Uint64() | 1, done: make(chan struct{}), ids: map[uint32]uint32{}}
+// open adds a part with the shards from another node. Unless first is set, it replaces an earlier part.
+func (j *mergedFeed) open(ctx context.Context, name string, shards []int, first bool) error {
+	x := &remotePart{feed: j, node: name, shards: shards, link: j.svc.opts.Peers.Bulk(name), id: rand.Uint64() | 1, done: make(chan struct{}), ids: map[uint32]uint32{}}
 	x.mu.next = make(chan struct{})
 	req := wire.PutUvarints(nil, x.id, uint64(j.req.Buffer))
 	req = wire.PutSelect(req, shards, &model.SelectRequest{Matchers: j.req.Matchers, MaxSeries: j.req.MaxSeries})
 	if !first {
 		req = wire.PutBool(req, true)
 	}
-	cctx, cancel := context.WithTimeout(ctx, j.n.opts.CommitTimeout)
+	cctx, cancel := context.WithTimeout(ctx, j.svc.opts.CommitTimeout)
 	defer cancel()
-	b, err := x.link.Call(cctx, rpc.KindFeed, splitsOf(j.n.replicas.Layout()), req)
+	b, err := x.link.Call(cctx, rpc.KindFeed, splitsOf(j.svc.opts.Replicas.Layout()), req)
 	if err != nil {
-		x.leave()
+		x.closeRemote()
 		return err
 	}
 	d := wire.Decode(b)
@@ -55,7 +55,7 @@ func (j *joinedFeed) open(ctx context.Context, name string, shards []int, first 
 		return err
 	}
 	if over {
-		return x.limit()
+		return x.limitError()
 	}
 	x.ctx, x.cancel = context.WithCancel(j.ctx)
 	j.mu.Lock()
@@ -65,15 +65,15 @@ func (j *joinedFeed) open(ctx context.Context, name string, shards []int, first 
 	return nil
 }
 
-func (x *remotePart) limit() error {
+func (x *remotePart) limitError() error {
 	return &model.LimitError{What: "series", Limit: int64(x.feed.req.MaxSeries), Flag: "live-max-series"}
 }
 
-// run is the goroutine that fetches what the part brings.
+// run polls the other node until the part ends.
 func (x *remotePart) run() {
-	defer x.leave()
+	defer x.closeRemote()
 	err := x.fetch()
-	x.feed.n.opts.Logger.Debug("cluster: feed from a node ended", "from", x.node, "shards", x.shards, "err", err)
+	x.feed.svc.opts.Logger.Debug("cluster: feed from a node ended", "from", x.node, "shards", x.shards, "err", err)
 	x.cancel()
 	close(x.done)
 	if errors.Is(err, model.ErrLimit) {
@@ -94,7 +94,7 @@ func (x *remotePart) fetch() error {
 		}
 		d := wire.Decode(b)
 		if d.Bool() {
-			return x.limit()
+			return x.limitError()
 		}
 		nudge := d.Uvarint()
 		batch = model.FeedBatch{Series: batch.Series[:0], Samples: batch.Samples[:0]}
@@ -102,7 +102,7 @@ func (x *remotePart) fetch() error {
 		if err := d.End(); err != nil {
 			return err
 		}
-		if err := x.feed.take(x, &batch); err != nil {
+		if err := x.feed.merge(x, &batch); err != nil {
 			return err
 		}
 		x.mu.Lock()
@@ -113,16 +113,15 @@ func (x *remotePart) fetch() error {
 	}
 }
 
-// leave tells the node that nobody listens any more.
-func (x *remotePart) leave() {
+// closeRemote closes the feed on the other node.
+func (x *remotePart) closeRemote() {
 	x.link.Start(rpc.KindFeedClose, 0, wire.PutUvarints(nil, x.id), func([]byte, error) {})
 }
 
-// ended tells whether the part brings nothing more.
+// ended reports whether the part delivers no more data.
 func (x *remotePart) ended() bool { return x.ctx.Err() != nil }
 
-// flush returns once what the node had for this feed when it was called has come, or the
-// part has ended.
+// flush waits until the data that the node had at the time of the call has arrived, or the part has ended.
 func (x *remotePart) flush(ctx context.Context) error {
 	x.mu.Lock()
 	x.mu.nudge++

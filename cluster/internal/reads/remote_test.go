@@ -1,4 +1,4 @@
-package cluster
+package reads
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 
 // asked is the other end of a link.
 type asked struct {
-	n    *Node
+	svc  *Service
 	peer *rpc.Wire // of n1, to which the link goes
 	got  chan rpc.Message
 }
@@ -49,11 +49,11 @@ func newAsked(t *testing.T) *asked {
 	x := &asked{got: make(chan rpc.Message, 2)}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	x.n = &Node{peers: peers.NewPool(ctx, &wg, "n2", &rpc.LinkOptions{
-		Network: x, Buffers: &rpc.Buffers{}, Logger: slog.New(slog.DiscardHandler), Errors: answeredErrors,
+	x.svc = &Service{opts: Options{Peers: peers.NewPool(ctx, &wg, "n2", &rpc.LinkOptions{
+		Network: x, Buffers: &rpc.Buffers{}, Logger: slog.New(slog.DiscardHandler), Errors: remoteErrors,
 		Addresses: func(string) []string { return []string{"n1:1"} },
 		Greet:     func(net.Conn, string) error { return nil },
-	}, nil)}
+	}, nil)}}
 	t.Cleanup(func() {
 		cancel()
 		wg.Wait()
@@ -65,7 +65,7 @@ func newAsked(t *testing.T) *asked {
 func (x *asked) selectTwo(ctx context.Context) <-chan error {
 	ended := make(chan error, 1)
 	go func() {
-		sels, err := x.n.selectAt(ctx, synced{name: "n1"}, []int{0}, []*model.SelectRequest{everything(), everything()})
+		sels, err := x.svc.selectAt(ctx, Source{Node: "n1"}, []int{0}, []*model.SelectRequest{everything(), everything()})
 		model.CloseAll(sels)
 		ended <- err
 	}()
@@ -93,7 +93,7 @@ func TestSelectMalformed(t *testing.T) {
 	sels, ended := []*model.Selection(nil), make(chan error, 1)
 	go func() {
 		var err error
-		sels, err = x.n.selectAt(t.Context(), synced{name: "n1"}, []int{0}, []*model.SelectRequest{everything()})
+		sels, err = x.svc.selectAt(t.Context(), Source{Node: "n1"}, []int{0}, []*model.SelectRequest{everything()})
 		ended <- err
 	}()
 	m := <-x.got
@@ -141,7 +141,7 @@ func TestSelectAtEarlierVersion(t *testing.T) {
 func TestNoSuchPlace(t *testing.T) {
 	for _, at := range [][3]uint64{{math.MaxUint64, 0, 0}, {0, math.MaxUint64, 0}, {0, 0, 1 << 63}} {
 		for _, keys := range []bool{true, false} {
-			_, err := (&localReads{}).answerRead(nil, wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 1), keys), at[:]...))
+			_, err := (&server{}).handleRead(nil, wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 1), keys), at[:]...))
 			if !errors.Is(err, rpc.ErrMessage) {
 				t.Errorf("%v: %v", at, err)
 			}
@@ -154,12 +154,37 @@ func TestRemoteLimit(t *testing.T) {
 	x := newAsked(t)
 	ended := make(chan error, 1)
 	go func() {
-		_, err := x.n.peers.Bulk("n1").Call(t.Context(), rpc.KindNames, 0, nil)
+		_, err := x.svc.opts.Peers.Bulk("n1").Call(t.Context(), rpc.KindNames, 0, nil)
 		ended <- err
 	}()
 	m := <-x.got
 	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: fmt.Appendf(nil, "%v: the answer is too long", model.ErrLimit)})
 	if err := <-ended; !errors.Is(err, model.ErrLimit) {
 		t.Error(err)
+	}
+}
+
+// readWindowsFrom starts a windowed read of the only series of a selection at the other end of x.
+func readWindowsFrom(t *testing.T, x *asked, dst *model.Columns, w model.Windows) <-chan error {
+	r := &remoteSelection{link: x.svc.opts.Peers.Bulk("n1"), ctx: t.Context(), id: 7, total: 1, inFlight: make(chan struct{}, 1)}
+	done := make(chan error, 1)
+	go func() { done <- (&remoteSeries{r: r}).ReadWindows(dst, &w) }()
+	return done
+}
+
+func TestReadWindowsFromOlderNode(t *testing.T) {
+	x, want := newAsked(t), model.Columns{T: []int64{1, 2}, V: []float64{3, 4}}
+	var got model.Columns
+	done := readWindowsFrom(t, x, &got, model.Windows{First: 2, Width: 5, Count: 1, Need: model.NeedLast})
+	m := <-x.got
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindError, ID: m.ID, Data: []byte(rpc.ErrMessage.Error())})
+	m = <-x.got
+	if released := wire.PutUvarints(wire.PutBool(wire.PutUvarints(nil, 7), false), 0, 0, 0); !slices.Equal(m.Data, released) {
+		t.Fatalf("the second request is %v, want %v", m.Data, released)
+	}
+	piece, _, _ := wire.PutColumns(nil, &want, wire.Offset{}, PageBytes)
+	x.peer.Answer(&rpc.Message{Kind: rpc.KindAnswer, ID: m.ID, Data: wire.PutBytes(nil, piece)})
+	if err := <-done; err != nil || !slices.Equal(got.T, want.T) || !slices.Equal(got.V, want.V) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -1,0 +1,97 @@
+package reads
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// TestReadSurvivesLossOfAnotherShard: a replica that leaves a node during a read does not fail the shards that
+// only this node can serve.
+func TestReadSurvivesLossOfAnotherShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const moved, single, source, other = 0, 1, "n1", "n2"
+		svc := newFakeCluster(t, "n1 n2", "n1").nodes["n4"].svc
+		_, err := svc.opts.Peers.Call(t.Context(), source, rpc.KindHello, 0, nil)
+		require.NoError(t, err)
+		// read returns the node that served each shard, if source has lost the given ones.
+		read := func(lost ...int) (map[int]string, error) {
+			p, served := svc.NewRead(Wanted{}), map[int]string{}
+			var mu sync.Mutex
+			return served, p.each(t.Context(), []int{moved, single}, true, func(_ context.Context, name string, of []int) error {
+				if name == source && slices.ContainsFunc(of, func(s int) bool { return slices.Contains(lost, s) }) {
+					return wire.ErrNoReplica
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				for _, s := range of {
+					served[s] += name
+				}
+				return nil
+			})
+		}
+		if served, err := read(moved); err != nil || !maps.Equal(served, map[int]string{moved: other, single: source}) {
+			t.Errorf("the shards were read at %v: %v", served, err)
+		}
+		if served, err := read(moved, single); !errors.Is(err, model.ErrUnavailable) {
+			t.Errorf("a shard without a replica was read at %v: %v", served, err)
+		}
+	})
+}
+
+func TestRuleReserveOfHandles(t *testing.T) {
+	handles, id := newHandles("selections", 8, func(int) {}), uint64(1)
+	for i, ctx := range []context.Context{t.Context(), rpc.WithRule(t.Context())} {
+		for id < 100 && handles.add(ctx, id, nil, 0) == nil {
+			id++
+		}
+		if got, want := handles.count(), []int{8, 10}[i]; got != want {
+			t.Errorf("%d handles are open, want %d", got, want)
+		}
+	}
+}
+
+// TestIsolatedReplica checks which reads may use a local replica that has missed a write.
+func TestIsolatedReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, "n1 n2", "n1 n2")
+		n := c.nodes["n1"]
+		n.isolated.Store(true)
+		c.write("n2", 1)
+		for _, test := range []struct {
+			wanted Wanted
+			series int
+			age    time.Duration
+		}{{Wanted{Level: Stale}, 0, time.Hour}, {Wanted{Level: Leader}, 10, 0}, {Wanted{Level: Linearizable}, 10, 0}} {
+			ctx, age, err := n.svc.Sync(t.Context(), test.wanted)
+			require.NoError(t, err)
+			values, err := n.svc.Reader().LabelValues(ctx, "s", everything())
+			require.NoError(t, err)
+			require.Len(t, values, test.series, "%+v", test.wanted)
+			require.Equal(t, test.age, age, "%+v", test.wanted)
+		}
+	})
+}
+
+// TestPartialRead has a shard whose only replica is on an unreachable node.
+func TestPartialRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc := newFakeCluster(t, "n2", "n9").nodes["n1"].svc
+		_, _, err := svc.Sync(t.Context(), Wanted{})
+		require.ErrorIs(t, err, model.ErrUnavailable)
+		ctx, _, err := svc.Sync(t.Context(), Wanted{Partial: true})
+		require.NoError(t, err)
+		require.Equal(t, []string{"shards [1] are missing: no node with a replica can be reached"}, Warnings(ctx))
+	})
+}
