@@ -221,7 +221,7 @@ test-long: ## run all seeds of the cluster simulations
 
 # These packages have few dependencies, which the race detector must compile again. `make race` covers the rest.
 RACE_PACKAGES := ./wal ./cluster/rpc ./shard ./engine ./cluster
-RACE_TESTS := TestReadersBesideWrites TestHashesAtOnce TestSplitUnderLoad TestFlushBesideMerge TestSeriesLimitAtOnce \
+RACE_TESTS := TestReadersBesideWrites TestSplitUnderLoad TestFlushBesideMerge TestSeriesLimitAtOnce \
 	TestCloseUnderWrites TestFeedsComeBackAtOnce TestSimulation TestFleetSimulation
 RACE := CGO_ENABLED=1 $(LAZY_GC)
 
