@@ -159,12 +159,23 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 # The groups of end-to-end tests. test-faults runs every test that is in none of them.
 E2E_IN_PROCESS := TestQuotas TestPushgatewayClient TestTraces TestReadYourWrites TestLiveFollowsAWrite TestMemoryLimitCoversRoutes
 E2E_BASIC := $(E2E_IN_PROCESS) TestKillUnderIngest TestFailpoints TestCleanStopKeepsAll TestReload TestDelete TestBackup TestLiveKill \
-	TestAdminOfOneNode TestRelabeling TestDashboardCommand TestHostileBodies TestClusterFaults
+	TestAdminOfOneNode TestRelabeling TestDashboardCommand TestClusterFaults
 E2E_BROWSER := TestPage.* TestPanels TestImportedPanels TestExploreTools TestDashboardTools TestDashboardBanner TestDashboardEditor \
 	TestDashboardOverfull TestLiveBrowser TestSignIn TestSessionIsNoneOfOthers
 E2E_PEERS := TestSameAnswersAsPrometheus TestScrapesLikePrometheus TestDeltasMatchPrometheus TestPrometheusReads TestPairOfPrometheuses \
 	TestImportPrometheus TestImportVictoriaMetrics TestClients TestHistogramsFromRealSenders TestShippedDashboards TestKubernetes
 E2E_RELEASED := TestReleased.*
+
+# The exhaustive and randomized tests that take longest. test-long runs them instead of test.
+LONG_TESTS := TestClusterRestoresEveryPointInTime TestClusterRestoresAroundMissedDeletes TestCacheDifferential TestOnlyAgreedPolicyDeletes \
+	TestPowerCut TestFailEveryOperation TestModel TestWrongDirectories TestOversizedMetadataShrinksOnOpen TestRestoreEveryPointInTime \
+	TestRestoreTier TestGarbageCollectionCrashes TestReplicasAreEqual TestOutOfOrderModel TestTierModelWithDownsampling TestLargeTable \
+	TestSpareCrashes TestMonthsAgainstPrometheus TestChurnAgainstPrometheus TestEveryFunctionOnDownsampledDataIsUnbiasedOrWarns \
+	TestKubePrometheusNeverFallsBackForSize TestLiveBackfillAndQueryAgree TestJoinsWithChurn TestCSVStoresTruthOrAdvises TestCSVBlocksAfterHead
+LONG_PACKAGES = $(filter-out $(E2E),$(patsubst %/,%,$(sort $(dir \
+	$(shell grep -rlwF --include='*_test.go' --exclude-dir=node_modules $(LONG_TESTS:%=-e 'func %') [a-z]*)))))
+# test runs their first seeds, and test-long runs all.
+SIMULATIONS := TestSimulation TestFleetSimulation
 
 # The slowest packages are tested first, so that no core is idle at the end.
 LONGEST := cluster engine query $(E2E) shard
@@ -178,16 +189,18 @@ compile-tests:
 test: compile-tests ## run the tests that need only Go; installs nothing
 	@$(MAKE) $(QUEUE) $(LONGEST:%=test/%) test-others $(addprefix test/,$(filter-out $(LONGEST),$(DEFAULT_GC)))
 
+SELECTION = -skip $(call only,$(LONG_TESTS))
+
 test/%:
 	@echo "testing $*"; $(LAZY_GC) $(GO_TEST) ./$* $(SELECTION)
 
 $(DEFAULT_GC:%=test/%): LAZY_GC :=
-test/$(E2E): SELECTION := -run $(call only,$(E2E_BASIC))
-test/cluster: SELECTION := -seeds 20 -move-seeds 5 -recovery-seeds 2
+test/$(E2E): SELECTION = -run $(call only,$(E2E_BASIC))
+test/cluster: SELECTION += -seeds 20 -move-seeds 5 -recovery-seeds 2
 
 # For most packages, starting the go command takes longer than their tests.
 test-others:
-	@echo "testing the other packages"; $(LAZY_GC) $(GO_TEST) $(addprefix ./,$(filter-out $(LONGEST) $(DEFAULT_GC) $(S3),$(TESTED)))
+	@echo "testing the other packages"; $(LAZY_GC) $(GO_TEST) $(addprefix ./,$(filter-out $(LONGEST) $(DEFAULT_GC) $(S3),$(TESTED))) $(SELECTION)
 
 # The end-to-end tests mostly wait, so a second lane uses the idle CPU time. Two groups of them at the same time
 # would starve each other's servers. The GitHub workflow runs each target on its own machine.
@@ -216,19 +229,19 @@ test-peers: setup ## test with Prometheus, VictoriaMetrics and S3 servers
 test-released: setup $(RELEASES) ## test clusters that mix this version with earlier ones (RELEASED, OLDER)
 	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_RELEASED)) -previous $(word 1,$(RELEASES)) -released $(word 2,$(RELEASES))
 
-test-long: ## run all seeds of the cluster simulations
-	$(LAZY_GC) $(GO_TEST) ./cluster -run $(call only,TestSimulation TestFleetSimulation)
+test-long: ## run the longest in-process tests, and all seeds of the cluster simulations
+	$(LAZY_GC) $(GO_TEST) -p 1 $(addprefix ./,$(sort cluster $(LONG_PACKAGES))) -run $(call only,$(LONG_TESTS) $(SIMULATIONS))
 
 # These packages have few dependencies, which the race detector must compile again. `make race` covers the rest.
 RACE_PACKAGES := ./wal ./cluster/rpc ./shard ./engine ./cluster
-RACE_TESTS := TestReadersBesideWrites TestSplitUnderLoad TestFlushBesideMerge TestSeriesLimitAtOnce \
-	TestCloseUnderWrites TestFeedsComeBackAtOnce TestSimulation TestFleetSimulation
+RACE_TESTS := TestGroupCommit TestStreamsShareFsync TestWritingWhileDropping TestReadRangesDuringTruncation TestReadersBesideWrites \
+	TestSplitUnderLoad TestFlushBesideMerge TestSeriesLimitAtOnce TestCloseUnderWrites $(SIMULATIONS)
 RACE := CGO_ENABLED=1 $(LAZY_GC)
 
 test-race: ## run the most concurrent tests with the race detector; requires a C compiler
 	$(RACE) nice go list -race -export -test -tags invariants $(RACE_PACKAGES) >/dev/null
-	$(RACE) $(GO_TEST) -race ./wal ./cluster/rpc
-	$(RACE) $(GO_TEST) -race -short ./shard ./engine -run $(call only,$(RACE_TESTS))
+	$(RACE) $(GO_TEST) -race ./cluster/rpc
+	$(RACE) $(GO_TEST) -race -short ./wal ./shard ./engine -run $(call only,$(RACE_TESTS))
 	$(RACE) $(GO_TEST) -race ./cluster -run $(call only,$(RACE_TESTS)) -seeds 5 -move-seeds 2 -recovery-seeds 1
 
 # The suites of these packages are too slow to repeat after every edit of a dependency, so `make quick`
