@@ -20,7 +20,9 @@ type SeriesLimits = limiter.SeriesLimits
 // SelectorLimit limits the number of active series that match its Matchers to Series.
 type SelectorLimit = limiter.SelectorLimit
 
-// LimitUse reports how many active series count against a limit.
+// LimitUse reports how many active series count against a limit: Series of at most Limit, which Setting specifies.
+// Of is the metric or selector, or "" for all series, extrapolated from the fullest shard. The method Near reports
+// whether at least 80% of the limit is used.
 type LimitUse = limiter.LimitUse
 
 // SetSeriesLimits replaces the limits. Active series remain active.

@@ -24,10 +24,23 @@ type RetentionSettings = retention.Settings
 type RetentionReport = retention.Report
 
 // Withheld describes a change of the retention or of the retention rules that would delete much data,
-// and is waiting for the end of its grace period.
+// and is waiting for the end of its grace period. It has these fields:
+//
+//   - Until is when it takes effect, or zero if the next maintenance run will decide.
+//   - Samples counts the samples on this node that it will delete or downsample, and Downsampled the latter.
+//   - OverLimit reports that Samples includes the oldest ones because a node exceeds retention-bytes.
+//   - NodeDown reports that the change also waits for a node that is down, even after Until.
 type Withheld = retention.Withheld
 
-// RetentionEffect is the result of a dry run for one retention rule.
+// RetentionEffect is the result of a dry run for one retention rule. It has these fields:
+//
+//   - Rule is the rule, with Keep set to its effective retention. The last effect is that of the default
+//     retention, and has no matchers.
+//   - Cutoff is the time before which samples would be removed, in milliseconds, or math.MinInt64 if none would.
+//   - Matched counts the stored series to which the rule applies.
+//   - Series counts the series that would lose samples, and Samples these samples.
+//   - Bytes estimates the disk space of these samples in one replica.
+//   - Downsampled counts the remaining float samples that are due for downsampling.
 type RetentionEffect = retention.Effect
 
 // ErrBadRule is returned by PreviewRetention for an invalid retention rule.
