@@ -307,7 +307,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	o.WarmAfter, o.ColdAfter, o.Reserve = db.opts.WarmAfter, db.opts.ColdAfter, max(0, db.opts.MinFreeBytes)
 	o.DisableRollups, o.ColumnarHistograms = db.opts.DisableRollups, db.columnarHistograms
 	o.Bucket, o.InitialLayout = db.bucket, func() (int, string) { return db.set.Base, db.set.PairLabel }
-	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(), db.disk.Headroom(), db.disk.ReleaseBallast
+	o.FlushFiles, o.Headroom, o.Reclaim = db.opts.flushFiles(db.set.Stored), db.disk.Headroom(), db.disk.ReleaseBallast
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {
 			select {

@@ -122,3 +122,13 @@ func TestOpenFilesAreLimited(t *testing.T) {
 		t.Errorf("%d files are open after Close", n)
 	}
 }
+
+func TestFlushFilesFollowStoredShardCount(t *testing.T) {
+	f := newFixture(t, Options{Shards: 1, MaxOpenFiles: 512})
+	f.close()
+	f.opts.Shards = 8 // An existing directory ignores it.
+	f.open()
+	if got := f.shardOptions(0).FlushFiles; got != 128 {
+		t.Errorf("the only shard may open %d files for a flush, want 128", got)
+	}
+}

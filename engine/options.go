@@ -204,8 +204,8 @@ func (o *Options) newBlockCache() *block.Cache {
 }
 
 // flushFiles returns the share of MaxOpenFiles for one flush. Every core may flush one shard.
-func (o *Options) flushFiles() int {
-	return max(1, o.MaxOpenFiles/4/max(1, min(o.Shards, runtime.GOMAXPROCS(0))))
+func (o *Options) flushFiles(shards int) int {
+	return max(1, o.MaxOpenFiles/4/max(1, min(shards, runtime.GOMAXPROCS(0))))
 }
 
 func (o *Options) dirs() *datadir.Options {
