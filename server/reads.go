@@ -54,6 +54,16 @@ func (s *Server) serveRead(rc *fasthttp.RequestCtx, path string, r route) {
 	}
 }
 
+// restartable reports whether the handler is known to change nothing, to respond before it returns, and to
+// wait for no other read, which the slot of the restart could block.
+func (r route) restartable() bool {
+	switch r.service {
+	case "", api.ServiceLive, api.ServiceValues, api.ServiceSLO:
+		return false
+	}
+	return r.role == auth.Read && r.admission != api.Unqueued
+}
+
 // attemptRead sets the response, and returns the read. previous is the read of the attempt that has failed,
 // or nil. The timeout applies to the queue, and after a restart to the handler too.
 func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, previous *budget.Read, timeout time.Duration) *budget.Read {
@@ -64,8 +74,7 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 	ctx, cancel := context.WithCancelCause(context.Background())
 	ctx, parsing := s.o.Budget.Hold(ctx, req)
 	defer parsing.Close()
-	// Only these routes are known to change nothing, and to respond before their handler returns.
-	if r.role == auth.Read && r.service != "" && r.service != api.ServiceLive && r.admission != api.Unqueued {
+	if r.restartable() {
 		parsing.AllowRestart(previous)
 	}
 	size, selectors := s.parseBytes(rc, r)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -246,6 +247,24 @@ func TestReadRestartsWithoutMemory(t *testing.T) {
 		require.Equal(t, c.status == 200, len(res.Body())+len(res.Header.Peek("Retry-After")) == 0, c.name)
 		rule.Close()
 		require.Empty(t, b.Status().Reads, c.name)
+	}
+}
+
+// A restart has a slot and makes its client's other reads wait, so it cannot wait for one of those.
+func TestHandlerWithItsOwnReadDoesNotRestart(t *testing.T) {
+	for _, path := range []string{"/api/v1/metrics/historical", "/api/v1/slo"} {
+		b := budget.New(budget.Options{Bytes: 128 << 20, Wait: time.Millisecond})
+		_, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule})
+		require.NoError(t, rule.Reserve(90<<20))
+		res := serverWithBudget(t, &Options{Budget: b}, func(rc *fasthttp.RequestCtx) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			_, own, err := b.Admit(ctx, budget.Request{Client: quota.Client(rc)})
+			require.NoError(t, err, path)
+			own.Close()
+			rc.Response.SetBodyRaw(make([]byte, 40<<20))
+		}).call("GET", path, "")
+		require.Equal(t, 503, res.StatusCode(), path)
 	}
 }
 
