@@ -158,19 +158,21 @@ func (s *Server) parseBytes(rc *fasthttp.RequestCtx, r route) (input, selectors 
 // admit begins the part of the read of ctx that the handler uses, with a slot if queued is set, and charges
 // the read size bytes for parsing. The caller must call parsed when the handler has returned.
 func (s *Server) admit(ctx context.Context, size int64, queued bool) (_ context.Context, parsed func(), err error) {
-	parsing := budget.Of(ctx)
+	parsing, parsed := budget.Of(ctx), func() {}
+	if size > 0 && s.parsing != nil { // before the slot, because queries keep this memory while they wait for one
+		if s.parsing.Acquire(ctx, size) != nil {
+			return nil, nil, context.Cause(ctx)
+		}
+		parsed = func() { s.parsing.Release(size) }
+	}
 	if !queued {
 		ctx, _ = budget.Part(ctx)
 	} else if ctx, _, err = s.o.Budget.Admit(ctx, budget.Request{}); err != nil {
+		parsed()
 		return nil, nil, err
 	}
-	parsed = func() {}
-	if err = parsing.Reserve(size); err == nil && size > 0 && s.parsing != nil {
-		if parsed = func() { s.parsing.Release(size) }; s.parsing.Acquire(ctx, size) != nil {
-			err = context.Cause(ctx)
-		}
-	}
-	if err != nil {
+	if err = parsing.Reserve(size); err != nil {
+		parsed()
 		budget.Of(ctx).Close()
 	}
 	return ctx, parsed, err

@@ -285,3 +285,16 @@ func TestParsingIsLimitedWithoutBudget(t *testing.T) {
 		require.Equal(t, []int{200, 200, 503, 200}, statuses)
 	}
 }
+
+// Queries keep the memory for parsing while they wait for a slot, so the opposite order would deadlock.
+func TestRequestWaitsForParsingBeforeItsSlot(t *testing.T) {
+	b := budget.New(budget.Options{Slots: 1, Queued: -1})
+	s := serverWithBudget(t, &Options{Budget: b, QueueTimeout: 50 * time.Millisecond}, func(*fasthttp.RequestCtx) {})
+	_, _, err := b.Admit(t.Context(), budget.Request{})
+	require.NoError(t, err)
+	uri := "/api/v1/series?match[]=" + strings.Repeat("a", 2*freeInput)
+	require.Contains(t, string(s.call("GET", uri, "").Body()), "concurrent queries")
+
+	require.True(t, s.parsing.TryAcquire(parseMemory), "the rejected request has released its memory")
+	require.Contains(t, string(s.call("GET", uri, "").Body()), "timed out in the queue")
+}
