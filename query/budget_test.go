@@ -46,6 +46,28 @@ func wantTooLarge(t *testing.T, err error) {
 	}
 }
 
+func TestRestartIsNotAFailure(t *testing.T) {
+	s := querytest.New()
+	load(t, s, budgetSeries, 20)
+	for restartable, want := range map[bool]int64{false: 1, true: 0} {
+		b := budget.New(budget.Options{Bytes: smallBudget, Wait: time.Millisecond})
+		e := newEngine(t, s, &query.Options{Budget: b})
+		for client, size := range []int64{smallBudget / 4 * 3, smallBudget / 4} {
+			if _, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule, Client: fmt.Sprint(client)}); rule.Reserve(size) != nil {
+				t.Fatal("the rules do not fit")
+			}
+		}
+		ctx, read := b.Hold(t.Context(), budget.Request{})
+		if restartable {
+			read.AllowRestart(nil)
+		}
+		_, err := budgetRange(ctx, e, `m{i="1"}`)
+		if got := e.Failures(query.KindOf(err)); !errors.Is(err, model.ErrOverloaded) || got != want {
+			t.Errorf("restartable=%t: got %d failures and %v, want %d and a lack of memory", restartable, got, err, want)
+		}
+	}
+}
+
 func TestBudgetLimitsEvaluation(t *testing.T) {
 	s := querytest.New()
 	load(t, s, budgetSeries, 20)

@@ -219,8 +219,9 @@ func (e *Engine) prepare(ctx context.Context, o *QueryOptions, build builder, pa
 }
 
 func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, build builder) (r *Result, why error) {
+	request := budget.Of(ctx)
 	defer func() {
-		if why != nil {
+		if why != nil && !request.NeedsRestart() {
 			e.failures[KindOf(why)].Add(1)
 		}
 	}()
