@@ -29,9 +29,7 @@ const mixedRules = `groups:
 // TestReleasedReads checks queries, limited selections and rules in a cluster in which no node has all
 // shards. The node that evaluates rules is first the only upgraded node, and then the only old one.
 func TestReleasedReads(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	needRelease(t, *released)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	write(t, rules, mixedRules)
 	c := formClusterIn(t, "aaaaa", *released, "--rule-files", rules, "--cluster-heal-after=0", "--flush-interval=2h")
@@ -112,9 +110,7 @@ func preferredMetadataLeader(t *testing.T, c *zonedCluster) int {
 
 // TestReleasedUpgradeAboveSeriesLimit upgrades a server whose series use more than their new share of memory.
 func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
-	if *released == "" {
-		t.Skip("make released runs it")
-	}
+	needRelease(t, *released)
 	dir, addr := t.TempDir(), freeAddr(t)
 	launch := func(binary string) *strandline {
 		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0")
