@@ -21,7 +21,7 @@ const (
 	roleData     = "data" // The other roles are the names of the tiers.
 )
 
-// Owner is the content of the file that identifies a data or tier directory. See FORMAT.md.
+// Owner is the content of the file that identifies a data or tier directory. See engine/FORMAT.md.
 type Owner struct {
 	Version int      `json:"version"`
 	Store   string   `json:"store"`          // random ID of the data directory
