@@ -22,7 +22,8 @@ func (c *fleet) zoneMove() (from, to string) {
 }
 
 // checkBriefWindows checks that each configuration with four voters is followed by one with three or five in the
-// very next entry, and returns their number.
+// very next entry, and returns their number. In the metadata group, other goroutines may append map changes in
+// between, so there it must only be the next configuration and have the same term.
 func (c *fleet) checkBriefWindows(group uint64) (windows int) {
 	c.t.Helper()
 	c.writeMore()
@@ -31,7 +32,10 @@ func (c *fleet) checkBriefWindows(group uint64) (windows int) {
 	for i, x := range cs {
 		if len(x.voters) == 4 {
 			windows++
-			require.True(c.t, i+1 < len(cs) && cs[i+1].index == x.index+1 && len(cs[i+1].voters) != 4, "%s: %v", wire.GroupName(group), cs)
+			require.Less(c.t, i+1, len(cs), "%s: %v", wire.GroupName(group), cs)
+			next := cs[i+1]
+			adjacent := next.index == x.index+1 || group == wire.MetaGroup && next.term == x.term
+			require.True(c.t, adjacent && len(next.voters) != 4, "%s: %v", wire.GroupName(group), cs)
 		}
 	}
 	return windows

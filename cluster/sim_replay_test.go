@@ -287,6 +287,9 @@ func TestReplay(t *testing.T) {
 		return
 	}
 	for seed, sound := uint64(500), 0; sound < 2; seed++ {
+		if seed == 540 {
+			t.Fatal("too few runs end with a write whose loss a hash would show")
+		}
 		var events []traceEvent
 		damaged := false
 		synctest.Test(t, func(t *testing.T) {
@@ -306,14 +309,17 @@ func TestReplay(t *testing.T) {
 			}
 			continue
 		}
-		sound++
 		if err := r.run(events); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		if r.done["apply"] < 50 || r.done["hash"] < 3*simShards {
 			t.Fatalf("void: %v", r.done)
 		}
-		i := lastHashedApply(t, events)
+		i := lastHashedApply(events)
+		if i < 0 { // for example, a delete was the last entry of every shard
+			continue
+		}
+		sound++
 		if err := r.run(slices.Delete(slices.Clone(events), i, i+1)); err == nil {
 			t.Fatal("an entry that was not applied makes no difference")
 		}
@@ -325,8 +331,8 @@ func TestReplay(t *testing.T) {
 }
 
 // lastHashedApply returns the last apply event of a write that the next event of its replica hashes. Other entries
-// may have no visible effect, because they are duplicates or a snapshot replaces them.
-func lastHashedApply(t *testing.T, events []traceEvent) int {
+// may have no visible effect, because they are duplicates or a snapshot replaces them. It returns -1 if there is none.
+func lastHashedApply(events []traceEvent) int {
 	for i, e := range slices.Backward(events) {
 		if e.Kind != "apply" || e.Group == wire.MetaGroup || len(e.Data) < 30 {
 			continue
@@ -338,6 +344,5 @@ func lastHashedApply(t *testing.T, events []traceEvent) int {
 			return i
 		}
 	}
-	t.Fatal("no applied entry is followed by a hash")
-	return 0
+	return -1
 }

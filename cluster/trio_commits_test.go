@@ -36,8 +36,8 @@ type loggedEntry struct {
 }
 
 type configurationEntry struct {
-	index  uint64
-	voters []string
+	index, term uint64
+	voters      []string
 }
 
 func newCommitLedger(t testing.TB) *commitLedger {
@@ -77,7 +77,7 @@ func (l *commitLedger) commitLocked(group, index uint64, e loggedEntry) {
 	switch {
 	case !ok:
 		if l.mu.committed[[2]uint64{group, index}] = e; e.voters != nil {
-			l.mu.voters[group] = append(l.mu.voters[group], configurationEntry{index, e.voters})
+			l.mu.voters[group] = append(l.mu.voters[group], configurationEntry{index, e.term, e.voters})
 		}
 	case !l.mu.stopped && (was.sum != e.sum || was.term != e.term && min(was.term, e.term) != 0):
 		l.t.Errorf("%s: different entries were committed at index %d: %+v and %+v", wire.GroupName(group), index, was, e)
