@@ -29,10 +29,10 @@ const mixedRules = `groups:
 // TestReleasedReads checks queries, limited selections and rules in a cluster in which no node has all
 // shards. The node that evaluates rules is first the only upgraded node, and then the only old one.
 func TestReleasedReads(t *testing.T) {
-	needRelease(t, *released)
+	needRelease(t, *previous)
 	rules := filepath.Join(t.TempDir(), "rules.yml")
 	write(t, rules, mixedRules)
-	c := formClusterIn(t, "aaaaa", *released, "--rule-files", rules, "--cluster-heal-after=0", "--flush-interval=2h")
+	c := formClusterIn(t, "aaaaa", *previous, "--rule-files", rules, "--cluster-heal-after=0", "--flush-interval=2h")
 	restart := func(i int, binary string) {
 		c.nodes[i].terminate(t)
 		c.launch(t, i, binary)
@@ -83,7 +83,7 @@ func TestReleasedReads(t *testing.T) {
 		}
 	}
 	check(2000)
-	restart(evaluator, *released)
+	restart(evaluator, *previous)
 	check(3000)
 }
 
@@ -110,7 +110,7 @@ func preferredMetadataLeader(t *testing.T, c *zonedCluster) int {
 
 // TestReleasedUpgradeAboveSeriesLimit upgrades a server whose series use more than their new share of memory.
 func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
-	needRelease(t, *released)
+	needRelease(t, *previous)
 	dir, addr := t.TempDir(), freeAddr(t)
 	launch := func(binary string) *strandline {
 		cmd := exec.Command(binary, "serve", "--data", dir, "--listen", addr, "--self-scrape-interval=0")
@@ -129,7 +129,7 @@ func TestReleasedUpgradeAboveSeriesLimit(t *testing.T) {
 	}
 	const batches = 48 // of 1 MB; the new share is 45 MB
 	var s *strandline
-	for _, binary := range []string{*released, program} {
+	for _, binary := range []string{*previous, program} {
 		if s != nil {
 			s.terminate(t)
 		}
