@@ -15,6 +15,7 @@ import (
 type Read struct {
 	ctx     context.Context
 	sent    func()        // nil unless the response is being sent
+	unbind  []func()      // each cancels a result of Context
 	timeout time.Duration // that the client has requested; 0: none
 }
 
@@ -55,7 +56,8 @@ func (r *Read) Context(ctx context.Context) context.Context {
 		return ctx
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	context.AfterFunc(r.ctx, func() { cancel(context.Cause(r.ctx)) })
+	stop := context.AfterFunc(r.ctx, func() { cancel(context.Cause(r.ctx)) })
+	r.unbind = append(r.unbind, func() { stop(); cancel(context.Cause(r.ctx)) })
 	return readContext{ctx, r.ctx}
 }
 
@@ -104,6 +106,10 @@ func (r *Read) Close() error {
 		r.sent()
 		r.sent = nil
 	}
+	for _, unbind := range r.unbind { // first, because the end of the read would start a goroutine for each
+		unbind()
+	}
+	r.unbind = nil
 	budget.Of(r.ctx).Close()
 	return nil
 }
