@@ -71,7 +71,7 @@ func (b *budget) reserve(n int64) error {
 // reserveSpare reserves n bytes of Options.SpareMemory, if the request is large and no other is using that.
 func (b *budget) reserveSpare(n int64) bool {
 	if !b.usesSpare && b.h.o.SpareMemory != nil && b.reserved+n > b.maxBody/4 && b.h.spareInUse.CompareAndSwap(false, true) {
-		b.usesSpare, b.spareLeft = true, b.h.o.SpareMemory()
+		b.usesSpare, b.spareLeft = true, b.h.o.SpareMemory.SpareBytes()
 	}
 	b.spareLeft -= n
 	return b.usesSpare && b.spareLeft >= 0

@@ -284,10 +284,14 @@ func FuzzZstdWindow(f *testing.F) {
 	})
 }
 
+type spareFunc func() int64
+
+func (f spareFunc) SpareBytes() int64 { return f() }
+
 func TestLargeRequestUsesSpareMemory(t *testing.T) {
 	const mib = 1 << 20
 	pool, spare := semaphore.NewWeighted(64*mib), int64(200*mib)
-	h := newHandler(t, &recorder{}, &Options{Memory: pool, MemoryBytes: 64 * mib, SpareMemory: func() int64 { return spare }})
+	h := newHandler(t, &recorder{}, &Options{Memory: pool, MemoryBytes: 64 * mib, SpareMemory: spareFunc(func() int64 { return spare })})
 	first, second := h.newRequest(t.Context(), nil), h.newRequest(t.Context(), nil)
 	for range 192 {
 		require.NoError(t, first.Reserve(mib))

@@ -22,8 +22,8 @@ type Options struct {
 	// MemoryBytes is the size of Memory. It is required if that size is less than the default, and must
 	// then be at least twice MaxBodyBytes.
 	MemoryBytes int64
-	// SpareMemory returns the bytes that are free outside Memory, for one large request at a time. Optional.
-	SpareMemory    func() int64
+	// SpareMemory is the free memory outside Memory, for one large request at a time. Optional.
+	SpareMemory    SpareMemory
 	RequestTimeout time.Duration         // for storing; default 30 s
 	Influx         InfluxNaming          // how line protocol is mapped to series
 	Logger         *slog.Logger          // nil: discard
@@ -65,4 +65,10 @@ func (o *Options) Validate() error {
 	atLeast("MaxWait", int64(o.MaxWait), 0)
 	atLeast("RequestTimeout", int64(o.RequestTimeout), 1)
 	return errors.Join(errs...)
+}
+
+// SpareMemory reports free memory.
+type SpareMemory interface {
+	// SpareBytes returns the bytes that are free now. It must be safe for concurrent use.
+	SpareBytes() int64
 }

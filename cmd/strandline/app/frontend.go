@@ -104,7 +104,7 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
 	f.ingest, err = ingest.New(db, &ingest.Options{
-		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env.spareMemory,
+		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env,
 		Logger: env.log, Registerer: env.reg,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})

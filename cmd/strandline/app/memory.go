@@ -166,8 +166,8 @@ func newBudget(c *config.Config, log *slog.Logger) *budget.Budget {
 	return budget.New(budget.Options{Logger: log, Slots: c.QueryMaxConcurrent, Bytes: divideMemory(c, debug.SetMemoryLimit(-1)).reads})
 }
 
-// spareMemory returns the memory that is neither in use nor set aside for reads and request bodies.
-func (e *environment) spareMemory() int64 {
+// SpareBytes returns the memory that is neither in use nor set aside for reads and request bodies.
+func (e *environment) SpareBytes() int64 {
 	m := e.memory()
 	return debug.SetMemoryLimit(-1) - int64(liveBytes()) - m.bodies - max(0, m.reads-e.budget.Status().Bytes)
 }
