@@ -71,7 +71,9 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 	if r.admission == api.Unqueued { // so that a client can inspect a server that it has saturated
 		req.Client += " (status)"
 	}
+	// A streamed response uses ctx after this function returns. It has no parent, so it need not be canceled.
 	ctx, cancel := context.WithCancelCause(context.Background())
+	timedOut, disconnected := func() { cancel(errQueueTimeout) }, func() { cancel(context.Canceled) }
 	ctx, parsing := s.o.Budget.Hold(ctx, req)
 	defer parsing.Close()
 	if r.restartable() {
@@ -81,9 +83,9 @@ func (s *Server) attemptRead(rc *fasthttp.RequestCtx, path string, r route, prev
 	size = min(size, parsing.Remaining()/2) // It is for the worst input, so leave memory for the read.
 	stopWaiting := func() {}
 	if r.admission == api.Queued || previous != nil || size > 0 || selectors > query.FreeParsedBytes {
-		timer := time.AfterFunc(timeout, func() { cancel(errQueueTimeout) })
+		timer := time.AfterFunc(timeout, timedOut)
 		defer timer.Stop()
-		unwatch := socket.Watch(rc.Conn(), 100*time.Millisecond, func() { cancel(context.Canceled) })
+		unwatch := socket.Watch(rc.Conn(), 100*time.Millisecond, disconnected)
 		stopWaiting = func() {
 			if unwatch(); previous == nil {
 				timer.Stop()
