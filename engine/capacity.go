@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/prometheus/prometheus/model/labels"
+	commonmodel "github.com/prometheus/common/model"
 
 	"github.com/strandline-db/strandline/engine/internal/limiter"
 	"github.com/strandline-db/strandline/shard"
@@ -51,7 +51,7 @@ const topCount = 10
 func (db *DB) Capacity() *Capacity {
 	st := db.Stats()
 	c := &Capacity{Series: st.Series + st.Ended, Limits: db.LimitUses(), ObjectTier: st.Tier,
-		ByMetric: limiter.LargestByValue(db.shards(), labels.MetricName, topCount), ByJob: limiter.LargestByValue(db.shards(), "job", topCount),
+		ByMetric: limiter.LargestByValue(db.shards(), commonmodel.MetricNameLabel, topCount), ByJob: limiter.LargestByValue(db.shards(), "job", topCount),
 		MemoryByPart: map[string]int64{"series": st.Memory.Series, "labels": st.Memory.Labels, "index": st.Memory.Index,
 			"samples": st.Memory.Samples, "index_cache": st.IndexCache.Bytes, "order_cache": db.orders.size()}}
 	c.BytesPerSeries = ratio(st.Memory.Total(), int64(c.Series))
@@ -59,7 +59,7 @@ func (db *DB) Capacity() *Capacity {
 	for _, s := range db.shards() {
 		s.AddSeriesByLabel(byLabel)
 	}
-	delete(byLabel, labels.MetricName)
+	delete(byLabel, commonmodel.MetricNameLabel)
 	c.ByLabel = limiter.Largest(byLabel, topCount)
 	growth := dailyGrowth(db.shards(), db.opts.Clock.Now())
 	for t := range c.Tiers {

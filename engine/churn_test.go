@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -42,7 +43,7 @@ func churn(t *testing.T, present int) {
 			t.Fatal(err)
 		}
 		st := f.Stats()
-		if st.Series+st.Ended > 3*series+2 || step > 1 && st.Series <= 2*series || f.shards()[0].SeriesWith(labels.MetricName, "lagging")+f.shards()[0].SeriesWith(labels.MetricName, "present") != 1+present {
+		if st.Series+st.Ended > 3*series+2 || step > 1 && st.Series <= 2*series || f.shards()[0].SeriesWith(commonmodel.MetricNameLabel, "lagging")+f.shards()[0].SeriesWith(commonmodel.MetricNameLabel, "present") != 1+present {
 			t.Fatalf("step %d: %d series are active, %d have ended", step, st.Series, st.Ended)
 		}
 		if step == rollouts-1 {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -43,7 +44,7 @@ func TestSeriesLimits(t *testing.T) {
 	f.stores(twice, 2, "")
 	f.stores(pods("a", 0, 30, start), 10, "10 of a (drop labels at the sender, or raise max-series-per-metric)")
 	unsorted := pods("a", 0, 1, start)
-	unsorted.Series[0].Key = model.AppendKeyLabel(model.AppendKeyLabel(nil, "z", "1"), labels.MetricName, "a")
+	unsorted.Series[0].Key = model.AppendKeyLabel(model.AppendKeyLabel(nil, "z", "1"), commonmodel.MetricNameLabel, "a")
 	f.stores(unsorted, 0, "10 of a")
 	f.stores(pods("b", 0, 9, start), 5, `15 of {job=~"a.i"}`)
 

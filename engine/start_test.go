@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/model"
@@ -92,7 +93,7 @@ func TestDoubtfulWritesWait(t *testing.T) {
 // TestLimitsWhileStarting: with limits of series a start takes what is certain to keep within them.
 func TestLimitsWhileStarting(t *testing.T) {
 	metric := SeriesLimits{PerMetric: 10}
-	selector := SeriesLimits{Selectors: []SelectorLimit{{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, labels.MetricName, "m")}, Series: 10}}}
+	selector := SeriesLimits{Selectors: []SelectorLimit{{Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, "m")}, Series: 10}}}
 	for name, c := range map[string]struct {
 		before, after SeriesLimits
 		crashed       bool

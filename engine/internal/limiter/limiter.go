@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard"
@@ -99,7 +100,7 @@ func (l *SeriesLimits) any() bool { return l.PerMetric > 0 || len(l.Selectors) >
 
 // of appends the scopes that contain a series.
 func (l *SeriesLimits) of(dst []Scope, key []byte) []Scope {
-	if name := model.KeyValue(key, labels.MetricName); l.PerMetric > 0 && name != nil {
+	if name := model.KeyValue(key, commonmodel.MetricNameLabel); l.PerMetric > 0 && name != nil {
 		dst = append(dst, Scope{Metric: string(name)})
 	}
 	for i := range l.Selectors {
@@ -142,7 +143,7 @@ func (u *LimitUse) Near() bool { return 5*int64(u.Series) >= 4*int64(u.Limit) }
 // useLocked counts the series of a scope. Remote shards are assumed to have as many as the held ones.
 func (l *Limiter) useLocked(x Scope, held int) LimitUse {
 	u := LimitUse{Setting: "max-series-per-metric", Of: x.Metric, Limit: l.mu.PerMetric}
-	count := func(s *shard.Shard) int { return s.SeriesWith(labels.MetricName, x.Metric) }
+	count := func(s *shard.Shard) int { return s.SeriesWith(commonmodel.MetricNameLabel, x.Metric) }
 	if x.Metric == "" {
 		limit := &l.mu.Selectors[x.Selector]
 		u = LimitUse{Setting: "series-limits", Of: limit.Selector(), Limit: limit.Series}
@@ -267,7 +268,7 @@ func (l *Limiter) Uses() (out []LimitUse) {
 	if !l.on.Load() {
 		return out
 	}
-	largest := LargestByValue(l.Shards.All(), labels.MetricName, reportedMetrics)
+	largest := LargestByValue(l.Shards.All(), commonmodel.MetricNameLabel, reportedMetrics)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.PerMetric > 0 {
