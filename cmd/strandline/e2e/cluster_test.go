@@ -220,24 +220,30 @@ func TestClusterTLS(t *testing.T) {
 	}
 }
 
-// writeFor sends a body to a node, which must take it, and returns the write's token.
+// writeFor sends a body to a node, and returns the write's token. Like a remote write sender, it retries after
+// 503, which a node returns if a busy machine delays its peers for a second.
 func writeFor(t *testing.T, base string, body []byte) (token string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+"/api/v1/write", bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
+	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, base+"/api/v1/write", bytes.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Header.Set("Content-Type", v1)
+		req.Header.Set("Content-Encoding", "snappy")
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		token, err = res.Header.Get("X-Strandline-Applied"), res.Body.Close()
+		if res.StatusCode == http.StatusServiceUnavailable && time.Since(began) < patience {
+			continue
+		}
+		if err != nil || res.StatusCode != http.StatusNoContent || token == "" {
+			t.Fatalf("%v %s %q", err, res.Status, token)
+		}
+		return token
 	}
-	req.Header.Set("Content-Type", v1)
-	req.Header.Set("Content-Encoding", "snappy")
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	token = res.Header.Get("X-Strandline-Applied")
-	if err := res.Body.Close(); err != nil || res.StatusCode != http.StatusNoContent || token == "" {
-		t.Fatalf("%v %s %q", err, res.Status, token)
-	}
-	return token
 }
 
 // TestReadYourWrites: the token of a write makes it visible at another node at once.
