@@ -119,18 +119,14 @@ func TestPeerBudget(t *testing.T) {
 // TestRuleReserveOnPeers reads through a node without replicas while users occupy the other nodes.
 func TestRuleReserveOnPeers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		budgets := map[string]*budget.Budget{}
 		c := emptyTrio(t, Options{}, nil)
-		c.adjust = func(o *Options) {
-			o.Budget = budget.New(budget.Options{Bytes: 8 << 20, Slots: 1, Queued: -1})
-			budgets[o.Name] = o.Budget
-		}
+		c.adjust = func(o *Options) { o.Budget = budget.New(budget.Options{Bytes: 8 << 20, Slots: 1, Queued: -1}) }
 		c.startAll()
 		c.mustWrite("n1", 0, 1)
 		c.join("n4", "n1")
-		for name, m := range c.nodes {
+		for _, m := range c.nodes {
 			m.node.Work(func(context.Context, model.Reader, []byte) ([]byte, error) { return []byte("done"), nil })
-			_, read, err := budgets[name].Admit(t.Context(), budget.Request{Class: budget.Peer, Client: "another node"})
+			_, read, err := m.node.opts.Budget.Admit(t.Context(), budget.Request{Class: budget.Peer, Client: "another node"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -167,12 +163,8 @@ func TestRuleReserveOnPeers(t *testing.T) {
 func TestProgressingSelectionIsNotStalled(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const capacity, series = 256 << 20, 9
-		budgets := map[string]*budget.Budget{}
 		c := emptyTrio(t, Options{}, nil)
-		c.adjust = func(o *Options) {
-			o.Budget = budget.New(budget.Options{Bytes: capacity})
-			budgets[o.Name] = o.Budget
-		}
+		c.adjust = func(o *Options) { o.Budget = budget.New(budget.Options{Bytes: capacity}) }
 		c.engine = func(_ string, o *engine.Options) { o.Shards = 1 }
 		c.startAll()
 		for i := range series {
@@ -203,7 +195,8 @@ func TestProgressingSelectionIsNotStalled(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for name, b := range budgets {
+		for name, m := range c.nodes {
+			b := m.node.opts.Budget
 			_, rule := b.Hold(t.Context(), budget.Request{Class: budget.Rule})
 			_, query := b.Hold(t.Context(), budget.Request{})
 			if err := rule.Reserve(capacity / 2); err != nil {
