@@ -253,7 +253,9 @@ func TestPageFind(t *testing.T) {
 		press := `dispatchEvent(new KeyboardEvent('keydown', {key: 'k', ctrlKey: true, bubbles: true}))`
 		p.await("the dialog", press+`; document.activeElement.matches('dialog input')`)
 		p.fill(x.typed)
-		p.await(x.typed, `document.querySelector('dialog li[aria-selected=true] i')?.innerText === `+quote(x.kind))
+		// The results of an earlier keystroke remain visible until the server responds.
+		p.await(x.typed, `document.querySelector('dialog li[aria-selected=true] i')?.innerText === `+quote(x.kind)+
+			` && document.querySelector('dialog li[aria-selected=true] b').innerText.toLowerCase().includes(`+quote(x.typed)+`)`)
 		p.enter("")
 		p.await(x.typed, x.there)
 	}
