@@ -144,7 +144,7 @@ func (b *backup) make(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, path.Join(b.dir, datadir.BackupName), manifest) // syncs the folder
+	return vfs.WriteFile(fsys, path.Join(b.dir, datadir.BackupName), manifest) // syncs the directory
 }
 
 // addFormat must follow the shards, so that the feature level covers all they contain.

@@ -74,8 +74,8 @@ func checkSegmentHeader(b []byte, seq uint64) error {
 	return nil
 }
 
-// sealBatch fills in the header of b, whose first batchHeader bytes are reserved.
-func sealBatch(b []byte, number, seq uint64, off int64) {
+// finishBatch fills in the header of b, whose first batchHeader bytes are reserved.
+func finishBatch(b []byte, number, seq uint64, off int64) {
 	binary.LittleEndian.PutUint32(b, batchMagic)
 	binary.LittleEndian.PutUint32(b[4:], uint32(len(b)-batchHeader))
 	binary.LittleEndian.PutUint64(b[8:], number)

@@ -343,7 +343,7 @@ func (l *Log) writeBatch(b *batch) (err error) {
 
 // put writes one batch at the end of the segment, syncs and absorbs it.
 func (l *Log) put(buf []byte) error {
-	sealBatch(buf, l.number+1, l.seq, l.off)
+	finishBatch(buf, l.number+1, l.seq, l.off)
 	l.opts.Failpoint("wal-before-write")
 	if _, err := l.f.WriteAt(buf, l.off); err != nil {
 		return err

@@ -3,11 +3,11 @@ package peers
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // ErrNotFound reports a program that is neither at the path given nor in PATH.
@@ -81,20 +81,8 @@ func Find(candidates ...string) (string, error) {
 	return "", fmt.Errorf("%w: %q", ErrNotFound, candidates)
 }
 
-// FreeAddr returns a loopback address that nobody listens on at the moment. Its port is
-// below those that outgoing connections take, which might have it when a server starts
-// again, or first starts a moment later.
-func FreeAddr() (string, error) {
-	var l net.Listener
-	var err error
-	for range 100 {
-		addr := fmt.Sprintf("127.0.0.1:%d", 10_000+rand.IntN(22_000))
-		if l, err = net.Listen("tcp", addr); err == nil {
-			return addr, l.Close()
-		}
-	}
-	return "", err
-}
+// FreeAddr returns a loopback address that is reserved for the caller; see package testport.
+func FreeAddr() (string, error) { return testport.Next() }
 
 // DirBytes returns the disk space taken by the files below dir, in bytes, as du counts it.
 func DirBytes(dir string) (int64, error) {

@@ -12,7 +12,7 @@
 //     directory operation.
 //  3. A sector is written atomically.
 //
-// Seal adds a checksum to small JSON files that are replaced as a whole.
+// AddChecksum adds a checksum to small JSON files that are replaced as a whole.
 //
 // The package imports no other package of the project, and does not retain buffers passed to it.
 package vfs

@@ -11,7 +11,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/internal/wire"
 )
 
-// TestHeartbeatTicker: whoever waits goes on at the same multiple of the period, and a tick
+// TestHeartbeatTicker: all waiters continue at the same multiple of the period, and a tick
 // that nobody waits for leaves nothing behind.
 func TestHeartbeatTicker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestFreshnessStays(t *testing.T) {
 	if age := f.age(now, 5); age != time.Second {
 		t.Errorf("the state is %v old", age)
 	}
-	f.observe(now.Add(-time.Hour), 9, 5) // nor does it keep the next from being heard
+	f.observe(now.Add(-time.Hour), 9, 5) // and it does not hide the next heartbeat
 	f.observe(now, 5, 5)
 	if age := f.age(now, 5); age != 0 {
 		t.Errorf("the state is %v old", age)

@@ -39,7 +39,7 @@ func TestPieces(t *testing.T) {
 				t.Fatalf("piece %d: %d entries of %d bytes, committed up to %d", k, len(p.Entries), size, p.LeaderCommitIndex)
 			}
 			if k < len(ps)-1 && (len(p.Entries) == 0 || p.LeaderCommitIndex > last) {
-				t.Fatalf("piece %d is told that entry %d is committed, which it does not have", k, p.LeaderCommitIndex)
+				t.Fatalf("piece %d has commit index %d, beyond its entries", k, p.LeaderCommitIndex)
 			}
 		}
 		if n != len(r.Entries) || ps[len(ps)-1].LeaderCommitIndex != r.LeaderCommitIndex {
@@ -84,7 +84,7 @@ func TestOwnFirst(t *testing.T) {
 }
 
 // TestPipelineEnds: after an append that failed a pipeline takes no more, even if nobody
-// reads its answers.
+// reads its responses.
 func TestPipelineEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newTransport(t.Context(), &fakeReplica{})
@@ -99,6 +99,6 @@ func TestPipelineEnds(t *testing.T) {
 				return
 			}
 		}
-		t.Fatal("the pipeline goes on")
+		t.Fatal("the pipeline is still running")
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/bench/peers"
-	"github.com/strandline-db/strandline/cmd/strandline/internal/testport"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // patience bounds every wait for a condition; it is not a measure of speed.

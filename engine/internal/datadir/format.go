@@ -72,7 +72,7 @@ func (f Format) Encode() []byte {
 		file.BaseShards = f.Layout.Base
 	}
 	b, _ := json.Marshal(file) // Numbers and strings cannot fail.
-	return vfs.Seal(b)
+	return vfs.AddChecksum(b)
 }
 
 // Write durably replaces the file in dir.
@@ -85,7 +85,7 @@ const formatRemedy = "the file may be corrupt or missing: copy it from a backup 
 	"if a newer version of strandline wrote the directory, run that version"
 
 func parseFormat(b []byte) (f formatFile, err error) {
-	if err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, &f)); err != nil {
+	if err := errors.Join(vfs.VerifyChecksum(b), json.Unmarshal(b, &f)); err != nil {
 		return f, fmt.Errorf("%w; %s", err, formatRemedy)
 	}
 	switch {

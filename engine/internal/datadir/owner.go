@@ -67,7 +67,7 @@ func ReadOwner(fsys vfs.FS, dir string) (*Owner, error) {
 
 func decodeOwner(name string, b []byte) (*Owner, error) {
 	o := &Owner{}
-	err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, o))
+	err := errors.Join(vfs.VerifyChecksum(b), json.Unmarshal(b, o))
 	switch {
 	case err != nil:
 	case o.Version > ownerVersion:
@@ -85,7 +85,7 @@ func writeOwner(fsys vfs.FS, dir string, o *Owner) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(fsys, path.Join(dir, OwnerName), vfs.Seal(b))
+	return vfs.WriteFile(fsys, path.Join(dir, OwnerName), vfs.AddChecksum(b))
 }
 
 func randomID() string {

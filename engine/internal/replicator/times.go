@@ -47,13 +47,13 @@ func encodeTimes(shards []applyMarks, deletion *savedDeletion) ([]byte, error) {
 		}
 	}
 	b, err := json.Marshal(&saved)
-	return vfs.Seal(b), err
+	return vfs.AddChecksum(b), err
 }
 
 // decodeTimes accepts fewer shards than there are, because a split may have followed the last save.
 func decodeTimes(b []byte, shards int) ([]applyMarks, *savedDeletion, error) {
 	var saved savedTimes
-	if err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, &saved)); err != nil {
+	if err := errors.Join(vfs.VerifyChecksum(b), json.Unmarshal(b, &saved)); err != nil {
 		return nil, nil, err
 	}
 	if saved.Version != timesVersion || len(saved.Shards) > shards {

@@ -19,11 +19,20 @@ var process allocator
 // Addr returns an address that nothing listens on, and that no other call returns, in any process.
 func Addr(t testing.TB) string {
 	t.Helper()
-	addr, ok := process.next()
-	if !ok {
-		t.Fatalf("all ports from %d to %d are in use", firstPort, endPort)
+	addr, err := Next()
+	if err != nil {
+		t.Fatal(err)
 	}
 	return addr
+}
+
+// Next is Addr for examples and benchmark programs.
+func Next() (string, error) {
+	addr, ok := process.next()
+	if !ok {
+		return "", fmt.Errorf("all ports from %d to %d are in use", firstPort, endPort)
+	}
+	return addr, nil
 }
 
 type allocator struct {

@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// TestSeal: a sealed object reads as before, and no byte of it can change unnoticed, but in the
-// name of the seal.
-func TestSeal(t *testing.T) {
+// An object with a checksum decodes as before, and no bit flip changes its values undetected.
+func TestChecksum(t *testing.T) {
 	type object struct {
 		A int               `json:"a"`
 		B map[string]string `json:"b"`
@@ -20,30 +19,30 @@ func TestSeal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := CheckSeal(b); err != nil {
-			t.Errorf("without a seal: %v", err)
+		if err := VerifyChecksum(b); err != nil {
+			t.Errorf("without a checksum: %v", err)
 		}
-		sealed := Seal(append(b, '\n'))
+		summed := AddChecksum(append(b, '\n'))
 		read := func(b []byte) (got object, err error) {
-			if err := CheckSeal(b); err != nil {
+			if err := VerifyChecksum(b); err != nil {
 				return got, err
 			}
 			return got, json.Unmarshal(b, &got)
 		}
-		if got, err := read(sealed); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("%s: %+v, %v", sealed, got, err)
+		if got, err := read(summed); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s: %+v, %v", summed, got, err)
 		}
-		for i := range sealed {
+		for i := range summed {
 			for bit := range 8 {
-				x := append([]byte(nil), sealed...)
+				x := append([]byte(nil), summed...)
 				x[i] ^= 1 << bit
 				if got, err := read(x); err == nil && !reflect.DeepEqual(got, want) {
 					t.Errorf("%s reads as %+v", x, got)
 				}
 			}
 		}
-		if err := CheckSeal(append(sealed, ' ')); !errors.Is(err, ErrSeal) {
-			t.Errorf("with more behind it: %v", err)
+		if err := VerifyChecksum(append(summed, ' ')); !errors.Is(err, ErrChecksum) {
+			t.Errorf("with a trailing byte: %v", err)
 		}
 	}
 }
