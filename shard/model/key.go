@@ -128,6 +128,12 @@ func AppendKey(dst []byte, ls labels.Labels) []byte {
 // NextKeyLabel splits the first label off a key. The slices alias key. It
 // accepts only the canonical field order and lengths; ok is false otherwise.
 func NextKeyLabel(key []byte) (name, value, rest []byte, ok bool) {
+	if len(key) >= 6 && key[0] == 0x0a && key[1] < 0x80 && key[2] == 0x0a { // every length takes one byte
+		end, v := 2+int(key[1]), 4+int(key[3])
+		if v+2 <= end && end <= len(key) && key[v] == 0x12 && v+2+int(key[v+1]) == end {
+			return key[4:v], key[v+2 : end], key[end:], true
+		}
+	}
 	body, rest, ok := keyField(key, 0x0a)
 	if !ok {
 		return nil, nil, nil, false

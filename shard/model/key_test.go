@@ -118,3 +118,24 @@ func BenchmarkSortSeries(b *testing.B) {
 		SortSeries(slices.Clone(list))
 	}
 }
+
+// TestNextKeyLabelOfCorruptKeys changes each byte of a short label, and compares with decoding field by field.
+func TestNextKeyLabelOfCorruptKeys(t *testing.T) {
+	valid := AppendKey(nil, labels.FromStrings("a", "bc", "d", strings.Repeat("\x12", 300)))
+	for i := range 9 {
+		for b := range 256 {
+			for _, length := range []int{5, 8, 9, len(valid)} {
+				key := slices.Clone(valid)
+				key[i] = byte(b)
+				body, wantRest, ok1 := keyField(key[:length], 0x0a)
+				wantName, body, ok2 := keyField(body, 0x0a)
+				wantValue, body, ok3 := keyField(body, 0x12)
+				name, value, rest, ok := NextKeyLabel(key[:length])
+				if ok != (ok1 && ok2 && ok3 && len(body) == 0) ||
+					ok && !(slices.Equal(name, wantName) && slices.Equal(value, wantValue) && slices.Equal(rest, wantRest)) {
+					t.Fatalf("%q: got %q, %q, %v", key[:length], name, value, ok)
+				}
+			}
+		}
+	}
+}

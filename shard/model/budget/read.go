@@ -21,7 +21,7 @@ type account struct {
 	used    atomic.Int64 // reserved by the parts, including reservations that are waiting
 	granted atomic.Int64 // taken from the budget; written under Budget.mu
 
-	// The remaining fields are guarded by Budget.mu. Of the Request, only What changes.
+	// The remaining fields are guarded by Budget.mu. The only field of Request that changes is What.
 	Request
 	parts   int
 	starved int // reservations that wait for memory
