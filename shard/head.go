@@ -375,7 +375,7 @@ func (h *head) cutLocked(t int64) {
 		// Of a pair it is chosen anew from what is left of a bucket.
 		h.mu.changes.set(model.TimeRange{MinT: math.MinInt64, MaxT: pair.Floor(min(t, math.MaxInt64-pair.Bucket)) + pair.Bucket})
 	}
-	h.eachWatchLocked(func(w *Watch) { w.tell().Cut = h.mu.cut })
+	h.eachWatchLocked(func(w *Watch) { w.pendingNews().Cut = h.mu.cut })
 }
 
 func (h *head) applyWriteLocked(r *reader) Result {

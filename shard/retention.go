@@ -99,7 +99,7 @@ func (h *head) expiredLocked(from, to int64) {
 	}
 	h.mu.changes.set(wholeBuckets(from, to))
 	h.eachWatchLocked(func(w *Watch) {
-		n := w.tell()
+		n := w.pendingNews()
 		n.Expired, n.Reset = max(n.Expired, to), n.Reset || to <= 0 // Expired cannot express such a time
 	})
 }

@@ -241,8 +241,8 @@ func (h *head) watchNewLocked(x *series) {
 	}
 }
 
-// tell returns what the watch is told beside samples, to be added to.
-func (w *Watch) tell() *News {
+// pendingNews returns the pending updates other than samples, which the caller can add to.
+func (w *Watch) pendingNews() *News {
 	w.hasNews = true
 	return &w.news
 }
@@ -341,7 +341,7 @@ func (h *head) distributeLocked() {
 			e := &wt.by.links[i]
 			if e.id == 0 {
 				e.id = e.w.sink.Number() + 1
-				e.w.tell().Series = append(e.w.news.Series, model.FeedSeries{ID: e.id - 1, Labels: model.KeyLabels(h.mu.keys.Append(nil, h.watchedLocked(no).key))})
+				e.w.pendingNews().Series = append(e.w.news.Series, model.FeedSeries{ID: e.id - 1, Labels: model.KeyLabels(h.mu.keys.Append(nil, h.watchedLocked(no).key))})
 			}
 			e.w.samples.add(&wt.gathered, gathered{at: int32(at), id: e.id - 1})
 			h.dirtyLocked(e.w)
@@ -374,7 +374,7 @@ func (h *head) gatherBlobLocked(x *series, b *blob) {
 	by := &h.mu.watch.by
 	for i := by.of(x.no); i != 0; i = by.links[i].next {
 		w := by.links[i].w
-		w.tell().Reset = true
+		w.pendingNews().Reset = true
 		h.dirtyLocked(w)
 	}
 }
@@ -403,15 +403,15 @@ func (h *head) rewatchLocked() {
 	h.mu.watch.by, h.mu.watch.log, h.mu.watch.leaving = watchers{}, nil, nil
 	h.eachWatchLocked(func(w *Watch) {
 		w.forget()
-		w.tell().Reset = true
+		w.pendingNews().Reset = true
 		w.series, w.living = nil, 0
 		_ = h.markLocked(w) // an index in memory has no errors
 	})
 }
 
-// resetWatchesLocked tells the watchers that samples have come by another way than apply.
+// resetWatchesLocked notifies the watchers that samples were added other than by apply.
 func (h *head) resetWatchesLocked() {
-	h.eachWatchLocked(func(w *Watch) { w.tell().Reset = true })
+	h.eachWatchLocked(func(w *Watch) { w.pendingNews().Reset = true })
 }
 
 // takeLocked hands what was gathered to the sinks, and notes those that are to be woken.

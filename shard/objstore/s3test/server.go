@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 // The programs that Start can run.
@@ -57,27 +59,18 @@ func New(t testing.TB, program string) *Server {
 }
 
 // Start starts a server that stores its data in dir.
-func Start(program, dir string) (s *Server, err error) {
+func Start(program, dir string) (*Server, error) {
 	if _, err := exec.LookPath(program); err != nil {
 		return nil, fmt.Errorf("%w; install it with make setup", err)
 	}
 	if err := os.MkdirAll(filepath.Join(dir, "buckets", Bucket), 0o755); err != nil {
 		return nil, err
 	}
-	for range 3 { // another process can take the port before the server listens on it
-		if s, err = start(program, dir); err == nil {
-			break
-		}
-	}
-	return s, err
-}
-
-func start(program, dir string) (*Server, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := testport.Next()
 	if err != nil {
 		return nil, err
 	}
-	addr, root, logName := l.Addr().String(), filepath.Join(dir, "buckets"), filepath.Join(dir, program+".log")
+	root, logName := filepath.Join(dir, "buckets"), filepath.Join(dir, program+".log")
 	s := &Server{Dir: filepath.Join(root, Bucket), exited: make(chan struct{})}
 	s.cmd = exec.Command(program, "--port", addr, "--access", AccessKey, "--secret", SecretKey, "--quiet", "posix", root)
 	if program == Rclone {
@@ -90,7 +83,7 @@ func start(program, dir string) (*Server, error) {
 			"MINIO_KMS_SECRET_KEY="+KMSKeyID+":"+base64.StdEncoding.EncodeToString(make([]byte, 32)))
 	}
 	log, err := os.Create(logName)
-	if err = errors.Join(err, l.Close()); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
