@@ -148,13 +148,13 @@ func (db *DB) storeHalves(ctx context.Context, b *model.Batch) (res model.Append
 
 func (db *DB) limits() shard.Limits {
 	now := db.opts.Clock.Now()
-	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: db.seriesErr}
+	lim := shard.Limits{MinT: -maxTime, MaxT: maxTime, SeriesErr: *db.seriesErr.Load()}
 	db.retention.LimitWrites(&lim, now)
 	if db.opts.MaxFuture > 0 {
 		lim.MaxT = min(lim.MaxT, now.Add(db.opts.MaxFuture).UnixMilli())
 	}
-	if n := db.set.Layout().Round(); db.opts.MaxSeries > 0 { // see seriesLimit
-		lim.MaxSeries = (db.opts.MaxSeries + n - 1) / n
+	if n, limit := db.set.Layout().Round(), db.MaxSeries(); limit > 0 { // see seriesLimit
+		lim.MaxSeries = (limit + n - 1) / n
 	}
 	return lim
 }

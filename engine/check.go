@@ -47,19 +47,19 @@ func Check(dir string, o *Options, report func(path string, err error)) (err err
 		return nil
 	}
 	var told []string
-	tell := func(path string, err error) {
+	addProblem := func(path string, err error) {
 		told = append(told, err.Error())
 		report(path, err)
 	}
 	if _, err := metastore.Salvage(db.opts.FS, dir); err != nil {
-		tell(datadir.MetaPath(fsys, dir), err)
+		addProblem(datadir.MetaPath(fsys, dir), err)
 	}
 	for i := range db.set.Stored {
-		shard.Check(context.Background(), db.shardOptions(i), tell)
+		shard.Check(context.Background(), db.shardOptions(i), addProblem)
 	}
 	logDir := path.Join(dir, "wal")
 	if err := wal.Verify(fsys, logDir, func(segment string, off int64, err error) {
-		tell(path.Join(logDir, path.Base(segment)), fmt.Errorf("at byte %d: %w", off, err))
+		addProblem(path.Join(logDir, path.Base(segment)), fmt.Errorf("at byte %d: %w", off, err))
 	}); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

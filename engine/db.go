@@ -59,7 +59,7 @@ type DB struct {
 	indexCache *block.Cache
 	bucket     *block.Bucket // nil without Objects.Store
 	histograms histogramFormat
-	damage     chan Damage // quarantined blocks, for a Committer that can repair them
+	corrupt    chan Damage // quarantined blocks, for a Committer that can repair them
 
 	// Writes and reads.
 	early           *early      // nil unless opened by Start
@@ -70,8 +70,8 @@ type DB struct {
 	applying        sync.RWMutex // held for reading while the local log applies a batch
 	appenders       appenders
 	limiter         *limiter.Limiter
-	seriesErr       error        // see seriesLimitError
-	metadataRefused atomic.Int64 // see Replicas.StoreMetadata
+	seriesErr       atomic.Pointer[error] // see seriesLimitError
+	metadataRefused atomic.Int64          // see Replicas.StoreMetadata
 	orders          orders
 	feeds           *feed.Feeds
 
@@ -105,11 +105,12 @@ func Open(dir string, o *Options) (*DB, error) { return open(dir, o, nil) }
 // newDB returns a DB without open files. The options must have their defaults.
 func newDB(dir string, o Options) *DB {
 	disk := &diskspace.Monitor{FS: o.FS, Dirs: [3]string{dir, cmp.Or(o.WarmDir, dir), cmp.Or(o.ColdDir, dir)}, MinFreeBytes: o.MinFreeBytes, Logger: o.Logger}
-	db := &DB{opts: o, dir: dir, disk: disk, damage: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
+	db := &DB{opts: o, dir: dir, disk: disk, corrupt: make(chan Damage, maxDamage), flushing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 		proposing: make(timing.Mutex, 1)}
 	h := newHost(db)
 	db.set = shardset.New(shardset.Options{FS: o.FS, Dir: dir, Shards: o.Shards, PairLabel: o.PairLabel, MaxLevel: o.MaxLevel, Logger: o.Logger, Node: h})
-	db.limiter = &limiter.Limiter{MaxSeries: o.MaxSeries, SeriesBytes: o.SeriesBytes, Shards: h, Symbols: &db.symbols}
+	db.limiter = &limiter.Limiter{SeriesBytes: o.SeriesBytes, Shards: h, Symbols: &db.symbols}
+	db.setMaxSeries(o.MaxSeries)
 	db.splitter = splitter.New(splitter.Env{Passive: o.Passive, Clock: o.Clock, Logger: o.Logger, Shards: db.set, Records: h, Committer: h})
 	return db
 }
@@ -128,7 +129,6 @@ func open(dir string, o *Options, early *early) (_ *DB, err error) {
 	}()
 	db.histograms.standalone = db.opts.Replicate == nil && !db.opts.Passive
 	db.indexCache, db.orders.maxBytes = db.opts.newBlockCache(), int(db.opts.IndexCacheBytes/2)
-	db.seriesErr = seriesLimitError(&db.opts)
 	if db.claim, err = datadir.Acquire(dir, db.opts.dirs(), false, "is another strandline running on it?"); err != nil {
 		return nil, err
 	}
@@ -311,7 +311,7 @@ func (db *DB) shardOptions(i int) shard.Options {
 	if db.opts.Replicate != nil {
 		o.Damaged = func(block string, err error) {
 			select {
-			case db.damage <- Damage{Shard: i, Block: block, Err: err}:
+			case db.corrupt <- Damage{Shard: i, Block: block, Err: err}:
 			default: // the next start finds it again
 			}
 		}

@@ -132,7 +132,7 @@ func TestPairLabelOfOldFolder(t *testing.T) {
 func TestDamagedFormat(t *testing.T) {
 	for _, raw := range []string{"", "{", `{"version":1,"shards":8,"hashVersion":1`, fmt.Sprintf(`{"version":%d,"shards":8,"hashVersion":1}`, LevelNewest+2), `{"wersion":1,"shards":8,"hashVersion":1}`,
 		`{"version":1,"sjards":8,"hashVersion":1}`, `{"version":1,"shards":"8","hashVersion":1}`, `{"version":1,"shards":8,"hashVersion":9}`,
-		strings.Replace(string(vfs.Seal([]byte(`{"version":1,"shards":8,"hashVersion":1}`))), "8", "9", 1)} {
+		strings.Replace(string(vfs.AddChecksum([]byte(`{"version":1,"shards":8,"hashVersion":1}`))), "8", "9", 1)} {
 		dir := t.TempDir()
 		name := filepath.Join(dir, datadir.FormatName)
 		if err := os.WriteFile(name, []byte(raw), 0o600); err != nil {

@@ -54,6 +54,24 @@ func (r *Replicas) LimitNewSeries(op []byte) []byte {
 	return shard.WithMaxSeries(op, knownSeriesOnly)
 }
 
+// SetMaxSeries replaces Options.MaxSeries with a positive limit. Active series remain active.
+func (r *Replicas) SetMaxSeries(limit int) {
+	if limit != r.db.MaxSeries() {
+		r.db.setMaxSeries(limit)
+		r.db.opts.Logger.Info("series limit changed", "max_series", limit)
+	}
+}
+
+// MaxSeries returns the limit of active series that is in effect, or 0 if there is none. It is
+// Options.MaxSeries, unless a cluster derives the limit from its size.
+func (db *DB) MaxSeries() int { return int(db.limiter.MaxSeries.Load()) }
+
+func (db *DB) setMaxSeries(limit int) {
+	err := seriesLimitError(&db.opts, limit)
+	db.seriesErr.Store(&err)
+	db.limiter.MaxSeries.Store(int64(max(0, limit)))
+}
+
 // knownSeriesOnly is the series limit of an operation that must not create series. Zero would mean
 // no limit.
 const knownSeriesOnly = 1
@@ -62,11 +80,11 @@ var errHeadFull = fmt.Errorf("%w: samples are arriving faster than they can be f
 
 // seriesLimitError returns the error for a new series that Apply rejected. The result of Apply does
 // not specify whether the limit was that of the sender or that of the leader.
-func seriesLimitError(o *Options) error {
-	if o.MaxSeries <= 0 {
+func seriesLimitError(o *Options, limit int) error {
+	if limit <= 0 {
 		return limiter.ErrMemory
 	}
-	err := fmt.Errorf("%w: %d, divided evenly among the shards (drop labels at the sender, or raise max-series)", model.ErrSeriesLimit, o.MaxSeries)
+	err := fmt.Errorf("%w: %d, divided evenly among the shards (drop labels at the sender, or raise max-series)", model.ErrSeriesLimit, limit)
 	if o.Replicate != nil && o.SeriesBytes > 0 {
 		return fmt.Errorf("%w, or the leader of the shard is low on memory (raise its memory limit)", err)
 	}

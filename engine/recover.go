@@ -101,9 +101,9 @@ func Recover(ctx context.Context, dir string, o *Options, confirm func([]Finding
 type recovery struct {
 	db      *DB
 	log     *wal.Salvage
-	format  bool                // FORMAT is to be written anew
+	format  bool                // FORMAT must be rewritten
 	meta    *metastore.Salvaged // replaces meta.db; nil if that is intact
-	rebuilt bool                // the log must begin anew behind the shards
+	rebuilt bool                // the log must restart after the shards' positions
 	found   []Finding
 }
 

@@ -55,7 +55,7 @@ func (r *Replicas) Now() time.Time { return r.db.opts.Clock.Now() }
 func (r *Replicas) ScrubRate() int64 { return r.db.opts.ScrubRate }
 
 // Damaged returns a channel that receives each corrupt block once, when it is detected.
-func (r *Replicas) Damaged() <-chan Damage { return r.db.damage }
+func (r *Replicas) Damaged() <-chan Damage { return r.db.corrupt }
 
 // StoreMetadata durably stores the metric metadata of a log entry. It skips metadata that is
 // already stored, and metadata whose name is too long for any version to store, which older logs
@@ -124,6 +124,10 @@ func (r *Replica) Apply(index uint64, payload []byte) ([]Result, error) {
 	}
 	return results, err
 }
+
+// Translate returns a write operation with the numbers of active series in place of their labels. It does not
+// modify op. The result is valid only in this shard's log, after the entries that the replica has applied.
+func (r *Replica) Translate(op []byte) []byte { return r.s.Translate(op) }
 
 // Freeze quickly takes a checkpoint of the head at the last applied entry. The caller must then
 // call Persist or Unfreeze.
@@ -216,6 +220,9 @@ func JoinPayload(dst []byte, op []byte) []byte {
 // Admit validates an operation from another node; see package shard. Series that it removes from
 // the operation are identified by position, as in a Refusal.
 func Admit(op []byte) (admitted []byte, refused []int) { return shard.Admit(op) }
+
+// Evicts reports whether an operation invalidates series numbers that Replica.Translate may return.
+func Evicts(op []byte) bool { return shard.Evicts(op) }
 
 // AdmitMetadata is like Admit, for a JSON-encoded operation of the metadata group.
 func AdmitMetadata(op []byte) (admitted []byte, refused []int) {

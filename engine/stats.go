@@ -42,7 +42,7 @@ func (db *DB) Stats() Stats {
 	t := Stats{Shards: len(db.shards()), ReadOnly: db.disk.ReadOnly(), Feeds: db.feeds.Len(), Log: db.log.Stats(), MetadataRefused: db.metadataRefused.Load(), Withheld: db.retention.Withheld()}
 	t.MetadataDropped = db.meta.Dropped.Load()
 	t.IndexCache, t.Memory.Labels = db.indexCache.Stats(), db.symbols.Bytes()
-	if t.SeriesLimit = db.opts.MaxSeries; t.SeriesLimit <= 0 {
+	if t.SeriesLimit = db.MaxSeries(); t.SeriesLimit <= 0 {
 		t.SeriesLimit = math.MaxInt
 	}
 	t.ObjectReads = db.bucket.Stats()

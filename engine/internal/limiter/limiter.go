@@ -30,6 +30,7 @@ type SeriesLimits struct {
 type SelectorLimit struct {
 	Matchers []*labels.Matcher
 	Series   int
+	Setting  string // named in errors and in LimitUse; default: series-limits
 }
 
 // Selector returns the matchers in PromQL syntax.
@@ -44,8 +45,8 @@ type Shards interface {
 
 // Limiter decides which new series a write may create. The exported fields must be set before its first use.
 type Limiter struct {
-	MaxSeries   int   // see engine.Options; only reported, because Apply enforces it
-	SeriesBytes int64 // see engine.Options
+	MaxSeries   atomic.Int64 // see engine.DB.MaxSeries; only reported, because Apply enforces it
+	SeriesBytes int64        // see engine.Options
 	Shards      Shards
 	Symbols     *shard.Symbols
 
@@ -146,7 +147,7 @@ func (l *Limiter) useLocked(x Scope, held int) LimitUse {
 	count := func(s *shard.Shard) int { return s.SeriesWith(commonmodel.MetricNameLabel, x.Metric) }
 	if x.Metric == "" {
 		limit := &l.mu.Selectors[x.Selector]
-		u = LimitUse{Setting: "series-limits", Of: limit.Selector(), Limit: limit.Series}
+		u = LimitUse{Setting: cmp.Or(limit.Setting, "series-limits"), Of: limit.Selector(), Limit: limit.Series}
 		count = func(s *shard.Shard) int { return s.SeriesOfSelector(x.Selector) }
 	}
 	for _, s := range l.Shards.All() {
@@ -255,12 +256,12 @@ const reportedMetrics = 10
 // Uses implements engine.DB.LimitUses.
 func (l *Limiter) Uses() (out []LimitUse) {
 	held := l.heldShards()
-	if l.MaxSeries > 0 {
+	if limit := int(l.MaxSeries.Load()); limit > 0 {
 		series := 0 // each shard has its part of the limit
 		for i, s := range l.Shards.All() {
 			series = max(series, s.Stats().Series*l.Shards.Layout().Share(i))
 		}
-		out = append(out, LimitUse{Setting: "max-series", Series: series, Limit: l.MaxSeries})
+		out = append(out, LimitUse{Setting: "max-series", Series: series, Limit: limit})
 	}
 	if l.SeriesBytes > 0 {
 		out = append(out, l.memoryUse())

@@ -78,7 +78,7 @@ func TestUsageIsRecordedInSteps(t *testing.T) {
 	require.NoError(t, err)
 	defer log.Close()
 	l := newLimiter(t)
-	l.MaxSeries = 10 * usageSteps
+	l.MaxSeries.Store(10 * usageSteps)
 	for _, c := range []struct{ series, recorded int64 }{{10, 0}, {11, 11}, {21, 11}, {0, 0}} {
 		require.NoError(t, l.RecordUsage(log, Usage{Fullest: c.series}))
 		require.Equal(t, Usage{Fullest: c.recorded}, RecordedUsage(log))

@@ -125,7 +125,7 @@ const (
 
 // UsageStep returns the maximum difference between the current and the recorded usage.
 func (l *Limiter) UsageStep() Usage {
-	return Usage{int64(max(0, l.MaxSeries) / len(l.Shards.All()) / usageSteps), l.SeriesBytes / usageSteps}
+	return Usage{l.MaxSeries.Load() / int64(len(l.Shards.All())) / usageSteps, l.SeriesBytes / usageSteps}
 }
 
 // WAL is the part of a wal.Log that stores the Usage.
@@ -151,7 +151,7 @@ func (l *Limiter) RecordUsage(log WAL, u Usage) error {
 	defer l.recording.Store(false)
 	old, step := RecordedUsage(log), l.UsageStep()
 	differs := func(a, b, step int64) bool { return max(a-b, b-a) > step }
-	if !(l.MaxSeries > 0 && differs(u.Fullest, old.Fullest, step.Fullest)) && !(l.SeriesBytes > 0 && differs(u.Bytes, old.Bytes, step.Bytes)) {
+	if !(l.MaxSeries.Load() > 0 && differs(u.Fullest, old.Fullest, step.Fullest)) && !(l.SeriesBytes > 0 && differs(u.Bytes, old.Bytes, step.Bytes)) {
 		return nil
 	}
 	return log.SetValue(usageStream, usageKey, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(u.Fullest)), uint64(u.Bytes)))

@@ -1,0 +1,54 @@
+package engine
+
+import (
+	"context"
+	"math"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/engine/internal/limiter"
+	"github.com/strandline-db/strandline/shard"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// Usage is the number of active Series in a set, with estimates of their SamplesPerSecond in the last five
+// minutes and of their Bytes in the blocks of one replica.
+type Usage = shard.Usage
+
+// Usage measures the series that match any of the selectors. It covers only the shards that this node
+// leads, so the usage of a cluster is the sum over its nodes. It searches the index of every block.
+func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total Usage, _ error) {
+	for _, s := range db.ledShards() {
+		u, err := s.Usage(ctx, selectors, db.opts.Clock.Now())
+		if err != nil {
+			return Usage{}, err
+		}
+		total.Add(u)
+	}
+	return total, nil
+}
+
+// LargestValues returns up to limit values of a label in the shards that this node leads, by descending
+// number of active series. It includes values that only inactive series have.
+func (db *DB) LargestValues(ctx context.Context, label string, limit int) ([]SeriesCount, error) {
+	counts := map[string]int{}
+	for _, s := range db.ledShards() {
+		values, err := s.LabelValues(ctx, label, &model.SelectRequest{MinT: math.MinInt64, MaxT: math.MaxInt64})
+		if err != nil {
+			return nil, err
+		}
+		for _, v := range values {
+			counts[v] += s.SeriesWith(label, v)
+		}
+	}
+	return limiter.Largest(counts, limit), nil
+}
+
+func (db *DB) ledShards() (led []*shard.Shard) {
+	for i, s := range db.shards() {
+		if db.committer.Leads(i) {
+			led = append(led, s)
+		}
+	}
+	return led
+}
