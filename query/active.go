@@ -33,6 +33,7 @@ type ActiveQuery struct {
 	Client  string
 	Source  Source
 	Rule    string // see QueryOptions.Rule
+	Scope   string // see scope.Scope.String
 	Since   time.Time
 	Running bool // false: queued
 

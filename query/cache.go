@@ -37,7 +37,8 @@ type cache struct {
 // query, since notes name places in it.
 type cacheKey struct {
 	text         string
-	step, phase  int64 // milliseconds; the steps are those times whose remainder is phase
+	scope        string // see scope.Scope.String
+	step, phase  int64  // milliseconds; the steps are those times whose remainder is phase
 	lookback     int64
 	subqueryStep int64
 	starts       bool // rate() and kin use start timestamps
@@ -116,7 +117,7 @@ func (c *cache) put(key cacheKey, a *answer) {
 	defer c.mu.Unlock()
 	c.dropLocked(c.mu.answers[key])
 	key.text = strings.Clone(key.text) // it may be a part of more
-	if a.bytes+int64(len(key.text)) > c.most {
+	if a.bytes+int64(len(key.text)+len(key.scope)) > c.most {
 		return
 	}
 	k := &kept{key: key, answer: a}
@@ -185,7 +186,9 @@ type answer struct {
 // answerOverhead is what an answer takes beside its series, with its places in the cache.
 const answerOverhead = int64(unsafe.Sizeof(answer{})+unsafe.Sizeof(kept{})+unsafe.Sizeof(list.Element{})) + 2*int64(unsafe.Sizeof(cacheKey{}))
 
-func (k *kept) size() int64 { return k.bytes + int64(len(k.key.text)+len(k.encoded.data)) }
+func (k *kept) size() int64 {
+	return k.bytes + int64(len(k.key.text)+len(k.key.scope)+len(k.encoded.data))
+}
 
 // weigh sets the bytes of an answer.
 func (a *answer) weigh() {

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // cachedRange evaluates a range query with the steps that the cache knows. What it gives is what
@@ -38,7 +39,7 @@ type cachedRange struct {
 const farTime = 1 << 53
 
 // cached has a range query use the cache, if there is one and the request allows it.
-func (e *Engine) cached(q promql.Query, text string, o *QueryOptions, po promql.QueryOpts) {
+func (e *Engine) cached(ctx context.Context, q promql.Query, text string, o *QueryOptions, po promql.QueryOpts) {
 	dq := q.(*dispatchedQuery) // the only type that the dispatcher returns
 	stmt, ok := q.Statement().(*parser.EvalStmt)
 	if !ok || e.cache == nil || o.NoCache || o.Stats {
@@ -54,7 +55,7 @@ func (e *Engine) cached(q promql.Query, text string, o *QueryOptions, po promql.
 	}
 	r.grid = grid{step, floorMod(first, step)}
 	r.asked = steps{first, r.grid.floor(last)}
-	r.key = cacheKey{text: text, step: step, phase: r.grid.phase, lookback: stmt.LookbackDelta.Milliseconds(),
+	r.key = cacheKey{text: text, scope: scope.Of(ctx).String(), step: step, phase: r.grid.phase, lookback: stmt.LookbackDelta.Milliseconds(),
 		subqueryStep: e.ng.subqueryStep.Load(), starts: dq.startTimestamps}
 	if known := e.cache.place(&r.key, r.asked); known != nil {
 		r.window = known.window

@@ -95,6 +95,12 @@
 // working if the wrapper declares that it preserves data. [NewPairReader] adds HA deduplication, and
 // also keeps both.
 //
+// # Scopes
+//
+// A query reads only the series in the scope of its context (package scope). [Scoped] adds the scope to each
+// storage request, and the expression is not rewritten, so absent() and error messages do not change. The
+// scope is also part of each cache key and each fragment.
+//
 // # Limits and statistics
 //
 // Each query is a read of Options.Budget, or part of the read in its context. It is charged for its

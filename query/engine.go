@@ -17,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/query/internal/footprint"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Engine evaluates PromQL. It is safe for concurrent use.
@@ -109,7 +110,7 @@ func New(r model.Reader, opts *Options) (*Engine, error) {
 	ng.subexprEngine = promql.NewEngine(prometheus)
 	return &Engine{
 		opts:        opts,
-		q:           NewQueryable(r, &Limits{MaxSeries: opts.MaxSeries, MaxSamples: int64(opts.MaxSamples)}),
+		q:           NewQueryable(Scoped(r), &Limits{MaxSeries: opts.MaxSeries, MaxSamples: int64(opts.MaxSamples)}),
 		parser:      p,
 		active:      newActive(opts),
 		scatterer:   scatterer,
@@ -190,7 +191,7 @@ func (e *Engine) Range(ctx context.Context, expr string, start, end time.Time, s
 	return e.run(ctx, ActiveQuery{Expr: expr, Start: start, End: end, Step: step}, o, func(ctx context.Context, q storage.Queryable, po promql.QueryOpts) (promql.Query, error) {
 		qry, err := e.ng.NewRangeQuery(ctx, q, po, expr, start, end, step)
 		if err == nil {
-			e.cached(qry, expr, &o, po)
+			e.cached(ctx, qry, expr, &o, po)
 		}
 		return qry, err
 	})
@@ -240,6 +241,7 @@ func (e *Engine) run(ctx context.Context, asked ActiveQuery, o QueryOptions, bui
 		}
 	}
 	asked.Client, asked.Rule, asked.Source = o.Client, o.Rule, cmp.Or(o.Source, SourceQuery)
+	asked.Scope = scope.Of(ctx).String()
 	ctx, end := span(ctx, asked.Expr, asked.Source)
 	defer func() { end(why) }()
 	trace := e.trace(asked.Expr, &o)

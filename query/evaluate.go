@@ -20,6 +20,7 @@ import (
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // batchPoints is about how many points of single series an evaluation of a fragment
@@ -47,14 +48,14 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 	defer func() { end(why) }()
 	ctx, cancel := context.WithTimeout(ctx, e.opts.Timeout)
 	defer cancel()
-	ctx, done, err := e.active.enter(ctx, ActiveQuery{Expr: req.String(), Client: "fragment", Source: SourceFragment,
+	ctx, done, err := e.active.enter(ctx, ActiveQuery{Expr: req.String(), Client: "fragment", Source: SourceFragment, Scope: req.Scope,
 		Start: req.Start, End: req.End, Step: req.Step})
 	if err != nil {
 		return nil, err
 	}
 	defer budget.Of(ctx).Close()
 	if downsampled.RecorderOf(ctx) == nil { // otherwise, the query on this node has been charged
-		if _, err := budget.Of(ctx).ReserveParse(ParsedBytes(req.Text)); err != nil {
+		if _, err := budget.Of(ctx).ReserveParse(ParsedBytes(req.Text) + ParsedBytes(req.Scope)); err != nil {
 			done(cost{}, err)
 			return nil, err
 		}
@@ -91,6 +92,13 @@ func (e *Engine) Fragment(ctx context.Context, r model.Reader, request []byte) (
 // evaluateAllowed is evaluate within the request's allowance. Beyond that the answer has no groups:
 // who asked sees from its cost that the query fails.
 func (e *Engine) evaluateAllowed(ctx context.Context, r model.Reader, req *partial.Request) (*partial.Answer, error) {
+	if scope.Of(ctx).String() != req.Scope { // the request is from another node
+		s, err := scope.FromString(req.Scope)
+		if err != nil {
+			return nil, err
+		}
+		ctx = scope.With(ctx, s)
+	}
 	var read lastRead
 	a, err := e.evaluate(Allowance{Samples: req.Allowance, Meter: &read}.Context(ctx), r, req)
 	if read.Load() > req.Allowance {
@@ -109,7 +117,7 @@ func (e *Engine) evaluate(ctx context.Context, r model.Reader, req *partial.Requ
 	if p, ok := model.As[model.Placed](r); ok && alone != "" && p.PairLabel() == alone {
 		r, alone = e.joined(r, alone), "" // all senders of a series are in r
 	}
-	from := NewQueryable(r, &Limits{MaxSeries: req.MaxSeries, MaxSamples: int64(e.opts.MaxSamples)})
+	from := NewQueryable(Scoped(r), &Limits{MaxSeries: req.MaxSeries, MaxSamples: int64(e.opts.MaxSamples)})
 	if a, err := e.fold(ctx, from, req, alone); !errors.Is(err, exec.ErrUnsupported) || req.Op.Ranks() || len(req.Operands) > 0 {
 		return a, err
 	}

@@ -271,11 +271,8 @@ func (p *PairReader) joinShards(sel *model.ShardedSelection, req *model.SelectRe
 // by those that they share.
 func (p *PairReader) group(list []model.Series) []*pairSeries {
 	all := make([]*pairSeries, len(list))
-	b := labels.NewBuilder(labels.EmptyLabels())
 	for i, s := range list {
-		b.Reset(s.Labels())
-		ls := b.Del(p.label).Labels()
-		all[i] = &pairSeries{p: p, labels: ls, key: model.AppendKey(nil, ls), of: []model.Series{s}}
+		all[i] = p.withoutReplica(s)
 	}
 	// Stable: of equal labels the senders stay in order of their own label.
 	slices.SortStableFunc(all, func(a, b *pairSeries) int { return labels.Compare(a.labels, b.labels) })
@@ -290,12 +287,31 @@ func (p *PairReader) group(list []model.Series) []*pairSeries {
 	return out
 }
 
+// withoutReplica returns s without the replica label. If s lacks that label, they share the labels and the key.
+func (p *PairReader) withoutReplica(s model.Series) *pairSeries {
+	x := &pairSeries{p: p, first: [1]model.Series{s}}
+	x.of = x.first[:]
+	if k, ok := s.(model.KeyedSeries); ok {
+		x.key = k.Key()
+	} else {
+		x.key = model.AppendKey(nil, s.Labels())
+	}
+	if model.KeyHas(x.key, p.label) {
+		x.key = model.AppendKeyWithout(make([]byte, 0, len(x.key)), x.key, p.label)
+		x.labels = model.KeyLabels(x.key)
+	} else {
+		x.labels = s.Labels()
+	}
+	return x
+}
+
 // pairSeries is one series of one or more senders.
 type pairSeries struct {
 	p          *PairReader
 	labels     labels.Labels
 	key        []byte
 	of         []model.Series
+	first      [1]model.Series // the memory for of, while there is one sender
 	minT, maxT int64
 }
 

@@ -14,6 +14,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/stretchr/testify/require"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
@@ -22,7 +23,7 @@ import (
 )
 
 // TestPieces: series that come in pieces give the bits, counts and errors that they give whole, also
-// those of a pair of senders.
+// those of a pair of senders and those of a scope with several selectors.
 func TestPieces(t *testing.T) {
 	now, r := time.UnixMilli(1_700_000_000_000), rand.New(rand.NewPCG(1, 1))
 	db, err := storageengine.Open("data", &storageengine.Options{FS: vfs.NewMem(), Clock: clock.NewManual(now), Shards: 3, MinFreeBytes: -1, PieceSeries: 4})
@@ -45,12 +46,12 @@ func TestPieces(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	answer := func(from model.Reader, maxSeries int, expr string) string {
+	answer := func(ctx context.Context, from model.Reader, maxSeries int, expr string) string {
 		e, err := query.New(query.NewPairReader(from, "by"), &query.Options{MaxSeries: maxSeries})
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := e.Range(query.Allowance{Samples: 1 << 30}.Context(t.Context()), expr, now.Add(-2*time.Minute), now, time.Minute, query.QueryOptions{Trace: true})
+		res, err := e.Range(query.Allowance{Samples: 1 << 30}.Context(ctx), expr, now.Add(-2*time.Minute), now, time.Minute, query.QueryOptions{Trace: true})
 		if err != nil {
 			return err.Error()
 		}
@@ -62,10 +63,16 @@ func TestPieces(t *testing.T) {
 		`alone - m`, `topk(3, m)`, `count(histogram_count(m) or alone)`, `stdvar(max_over_time(alone[2m:20s]))`,
 	} {
 		for _, maxSeries := range []int{0, 1, 259, 260} {
-			whole, pieces := answer(db, maxSeries, expr), answer(onlyPieces{db.Reader().(model.StreamReader)}, maxSeries, expr)
+			whole, pieces := answer(t.Context(), db, maxSeries, expr), answer(t.Context(), onlyPieces{db.Reader().(model.StreamReader)}, maxSeries, expr)
 			if refused := fmt.Sprintf("limit of %d series", maxSeries); (maxSeries == 1 || whole != pieces) && !(strings.Contains(whole, refused) && strings.Contains(pieces, refused)) {
 				t.Errorf("%s, %d series:\nwhole  %.300s\npieces %.300s", expr, maxSeries, whole, pieces)
 			}
+		}
+		for _, selectors := range [][]string{{`{job="1"}`, `{i=~".*[0-6]"}`, `{i=~"1.."}`}, {`{job!="0"}`, `{i="130"}`}, {`{__name__="alone"}`, `{i="130"}`}} {
+			ctx := withScope(t, selectors...)
+			whole := answer(ctx, struct{ model.Reader }{db}, 0, expr)
+			require.Contains(t, whole, "@[", "no result")
+			require.Equal(t, whole, answer(ctx, onlyPieces{db.Reader().(model.StreamReader)}, 0, expr), "%s in %s", expr, selectors)
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/strandline-db/strandline/query/partial"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // maxScatters is how many fragments of one query are asked for at a time.
@@ -109,6 +110,9 @@ func (s *scattered) order() (sum uint64) {
 // scatter pushes down aggregations and replaces them in the query. One that fails stays in the query, so
 // that reading the raw samples gives the result or the error. Only a lack of memory is returned.
 func (s *scattered) scatter(ctx context.Context, p *plan) error {
+	if !p.extended && scope.Of(ctx) != nil { // Older nodes would reject the fragments.
+		return nil
+	}
 	p.walk(&p.stmt.Expr, false)
 	for done := 0; done < len(p.parts); {
 		round := p.parts[done:]
@@ -269,6 +273,7 @@ func (s *scattered) request(ctx context.Context, req *partial.Request) (*partial
 
 // send sends a request to the nodes and decodes their responses.
 func (s *scattered) send(ctx context.Context, req *partial.Request, memory *budget.Meter) ([]*partial.Answer, error) {
+	req.Scope = scope.Of(ctx).String()
 	b := req.Append(nil)
 	if len(b) > model.MaxFragmentRequest && !req.Extended {
 		return nil, errUnfit

@@ -2,11 +2,14 @@ package query
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -64,8 +67,9 @@ type top struct {
 type costs map[topKey]*TopQuery
 
 type topKey struct {
-	expr string
-	src  Source
+	expr  string
+	src   Source
+	scope [sha256.Size]byte // a hash, because a scope can be long
 }
 
 func newTop(now time.Time) *top {
@@ -75,7 +79,7 @@ func newTop(now time.Time) *top {
 }
 
 func (t *top) add(e *entry, now time.Time, c cost) {
-	key := topKey{e.Expr, e.Source}
+	key := topKey{e.Expr, e.Source, sha256.Sum256([]byte(e.Scope))}
 	if len(key.expr) > maxTopText {
 		key.expr = strings.ToValidUTF8(key.expr[:maxTopText], "") + "..."
 	}
@@ -105,7 +109,7 @@ func (all costs) add(key topKey, x *TopQuery) {
 	q := all[key]
 	if q == nil {
 		q = &TopQuery{Expr: strings.Clone(key.expr), Source: key.src}
-		all[topKey{q.Expr, q.Source}] = q
+		all[topKey{q.Expr, q.Source, key.scope}] = q
 	}
 	q.Count += x.Count
 	q.Took += x.Took
@@ -116,13 +120,14 @@ func (all costs) add(key topKey, x *TopQuery) {
 // costliest returns the costliest by each order, half of all at most. So those that come have
 // time to add up to something before they are compared.
 func (all costs) costliest() costs {
-	keep := costs{}
+	keep := map[*TopQuery]bool{}
 	for _, by := range TopOrders() {
 		for _, q := range all.sorted(by)[:maxTop/6] {
-			keep[topKey{q.Expr, q.Source}] = q
+			keep[q] = true
 		}
 	}
-	return keep
+	maps.DeleteFunc(all, func(_ topKey, q *TopQuery) bool { return !keep[q] })
+	return all
 }
 
 func (all costs) sorted(by TopOrder) []*TopQuery {
@@ -134,13 +139,20 @@ func (all costs) sorted(by TopOrder) []*TopQuery {
 // Top returns the n most expensive expressions in descending order, and the start of the period
 // that they cover. The period starts one to two hours ago, or when the engine started.
 func (e *Engine) Top(by TopOrder, n int) (list []TopQuery, since time.Time) {
-	t, all := e.active.top, costs{}
+	return e.TopInScope(nil, by, n)
+}
+
+// TopInScope is like Top. Unless s is nil, it counts only the queries that had exactly this scope.
+func (e *Engine) TopInScope(s *scope.Scope, by TopOrder, n int) (list []TopQuery, since time.Time) {
+	t, all, hash := e.active.top, costs{}, sha256.Sum256([]byte(s.String()))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.turnLocked(e.opts.Clock.Now())
 	for _, period := range []costs{t.mu.before, t.mu.of} {
 		for key, q := range period {
-			all.add(key, q)
+			if s == nil || key.scope == hash {
+				all.add(topKey{expr: key.expr, src: key.src}, q)
+			}
 		}
 	}
 	sorted := all.sorted(by)

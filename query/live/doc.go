@@ -6,9 +6,9 @@
 //
 // # Sharing
 //
-// A Hub runs one evaluation per distinct query and step. Queries are normalized first, so up, (up{})
-// and {__name__="up"} share an evaluation. If normalization would change the meaning of a query, it
-// is evaluated as written (see query.Format).
+// A Hub runs one evaluation per distinct query, step and scope. Queries are normalized first, so up,
+// (up{}) and {__name__="up"} share an evaluation. If normalization would change the meaning of a query,
+// it is evaluated as written (see query.Format).
 //
 // An evaluation writes immutable, numbered events to a ring buffer. A [Subscription] uses about 300
 // bytes: a cursor into the ring and the number of label sets that it has received. If it falls behind

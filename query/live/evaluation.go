@@ -342,7 +342,7 @@ func (e *evaluation) run(ctx context.Context, now time.Time) time.Time {
 		e.release()
 		return time.Time{}
 	}
-	next := e.runDue(e.key.allowance.Context(ctx), now)
+	next := e.runDue(e.context(ctx), now)
 	e.settle()
 	reads := e.readsStorage()
 	e.reads.Store(reads)

@@ -105,7 +105,7 @@ func (f *filler) run(ctx context.Context, now time.Time) time.Time {
 		return time.Time{}
 	}
 	to := x.to
-	steps, failed, err := f.evaluate(e.key.allowance.Context(ctx), span{x.from, to})
+	steps, failed, err := f.evaluate(e.context(ctx), span{x.from, to})
 	if ctx.Err() != nil {
 		return time.Time{}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Hub evaluates live queries. Subscriptions with the same query and step share one evaluation. It
@@ -39,6 +40,7 @@ type evalKey struct {
 	query     string // normalised
 	step      int64  // milliseconds
 	samples   bool
+	scope     string // see scope.Scope.String
 	allowance query.Allowance
 }
 
@@ -52,7 +54,7 @@ func New(f model.Feeder, r model.Reader, q *query.Engine, o *Options) (*Hub, err
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	h := &Hub{opts: o, feeder: f, reader: query.Metered(r), engine: q}
+	h := &Hub{opts: o, feeder: f, reader: query.Metered(query.Scoped(r)), engine: q}
 	h.ctx, h.stop = context.WithCancel(context.Background())
 	h.maxBytes = o.Budget.Status().Capacity / 4 * 3
 	h.mu.evals, h.mu.owners = map[evalKey]*evaluation{}, map[string]*owner{}
@@ -77,7 +79,8 @@ func (h *Hub) Close() error {
 }
 
 // Subscribe starts a subscription, which the caller must close. ctx applies only to the call, not
-// to the subscription. An invalid request fails with a *query.Error of kind BadData. If a limit is
+// to the subscription, except that the subscription keeps its scope (see package scope).
+// An invalid request fails with a *query.Error of kind BadData. If a limit is
 // exceeded, the error wraps *model.LimitError, and also model.ErrOverloaded if a retry may succeed.
 func (h *Hub) Subscribe(ctx context.Context, req Request) (*Subscription, error) {
 	if err := ctx.Err(); err != nil {
@@ -93,7 +96,9 @@ func (h *Hub) Subscribe(ctx context.Context, req Request) (*Subscription, error)
 	if err != nil {
 		return nil, err
 	}
-	key := evalKey{query: p.text, samples: req.Samples, step: req.Step.Milliseconds(), allowance: req.Allowance}
+	p.scope = scope.Of(ctx)
+	p.bytes += query.ParsedBytes(p.scope.String())
+	key := evalKey{query: p.text, scope: p.scope.String(), samples: req.Samples, step: req.Step.Milliseconds(), allowance: req.Allowance}
 	if req.Samples {
 		key.step = 0
 	}

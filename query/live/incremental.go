@@ -20,7 +20,7 @@ import (
 type incremental struct {
 	e     *evaluation
 	chain *chain
-	feed  model.Feed
+	feed  sampleFeed
 	batch model.FeedBatch
 
 	byID   []*window          // by number in the feed, which are given in turn
@@ -158,7 +158,7 @@ func (s *incremental) begin(ctx context.Context, oldest int64) error {
 		return errHeavy
 	}
 	const buffer = 1 << 16
-	feed, err := s.e.hub.feeder.Subscribe(ctx, &model.FeedRequest{
+	feed, err := s.e.openFeed(ctx, &model.FeedRequest{
 		Matchers: s.chain.matchers, MaxSeries: s.maxSeries(), Buffer: buffer, WakeAt: buffer / 2,
 		Wake: func() { s.e.hub.sched.kick(s.e) },
 	})

@@ -7,12 +7,14 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/internal/rangedep"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // plan is a query, understood.
 type plan struct {
 	text     string // normalised, if the query can be
 	expr     parser.Expr
+	scope    *scope.Scope
 	matchers []*labels.Matcher // of a plain selector, for samples mode
 	chain    *chain            // nil: it must be stepped
 	reaches  []reach           // what it reads

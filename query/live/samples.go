@@ -16,7 +16,7 @@ import (
 // sampler passes on the samples of a selector as they are applied.
 type sampler struct {
 	e       *evaluation
-	feed    model.Feed
+	feed    sampleFeed
 	batch   model.FeedBatch
 	names   map[uint32]*seriesName // by number in the feed
 	hold    time.Time              // until when nothing is read, since the storage can't be
@@ -94,7 +94,7 @@ func (s *sampler) open(ctx context.Context) (err error) {
 		return nil
 	}
 	s.names, s.at = map[uint32]*seriesName{}, map[int64]int{}
-	s.feed, err = s.e.hub.feeder.Subscribe(ctx, &model.FeedRequest{
+	s.feed, err = s.e.openFeed(ctx, &model.FeedRequest{
 		Matchers: s.e.plan.matchers, MaxSeries: s.e.hub.opts.MaxSeries, Buffer: buffered,
 		Wake: func() { s.e.hub.sched.kick(s.e) },
 	})

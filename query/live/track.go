@@ -23,7 +23,7 @@ const (
 // no feeds and always reports all steps, which the evaluation re-evaluates periodically.
 type tracker struct {
 	e            *evaluation
-	feeds        []model.Feed // one per reach of the plan; nil: not open
+	feeds        []sampleFeed // one per reach of the plan; nil: not open
 	pollingSince time.Time    // zero: not in polling mode
 	announced    int          // series that the feeds have announced
 	batch        model.FeedBatch
@@ -37,10 +37,10 @@ func (k *tracker) open(ctx context.Context) error {
 	if len(k.e.plan.reaches) > maxFeeds {
 		return k.fail(model.ErrLimit)
 	}
-	k.feeds = []model.Feed{} // there may be no selector
+	k.feeds = []sampleFeed{} // there may be no selector
 	e := k.e                 // A feed may call Wake while close resets k.
 	for _, r := range e.plan.reaches {
-		feed, err := e.hub.feeder.Subscribe(ctx, &model.FeedRequest{
+		feed, err := e.openFeed(ctx, &model.FeedRequest{
 			Matchers: r.matchers, MaxSeries: k.maxSeries(), Buffer: buffered, WakeAt: buffered / 2,
 			Wake: func() { e.hub.sched.kick(e) },
 		})

@@ -21,6 +21,8 @@ const (
 	objectsVersion   = 3 // adds Request.Objects, which implies Request.Trace, and Cost.Objects
 	histogramVersion = 4 // adds sums of native histograms
 	extendedVersion  = 5 // adds sparse groups, topk, bottomk and joins
+	// scopedVersion is followed by Request.Scope and a request of an earlier version.
+	scopedVersion = 6
 )
 
 func versionOf(traced, objects, histograms, extended bool) byte {

@@ -31,6 +31,18 @@ func fold(r *Request, series ...[]float64) *Answer {
 		Notes: []Note{{true, "raw", "raw (1:5)"}}}
 }
 
+func TestScopedRequestHasANewVersion(t *testing.T) {
+	r := sampleRequest(Sum)
+	r.Scope = `{team="a"}`
+	b := r.Append(nil)
+	if got, err := ParseRequest(b); err != nil || !reflect.DeepEqual(got, r) {
+		t.Errorf("%+v, want %+v, %v", got, r, err)
+	}
+	if b[0] <= extendedVersion {
+		t.Errorf("older nodes accept version %d", b[0])
+	}
+}
+
 func TestCodec(t *testing.T) {
 	for op := Sum; op <= Group; op++ {
 		r := sampleRequest(op)

@@ -71,6 +71,8 @@ type Request struct {
 	MaxSeries int
 	// Allowance is the most samples that a node may read. 0: no limit.
 	Allowance int64
+	// Scope restricts the series; see scope.Scope.String. Older nodes reject a request that has one.
+	Scope string
 	// Trace requests Cost.Sources. Older nodes reject such a request.
 	Trace bool
 	// Objects allows the node to wait for the object store, and implies Trace. It is set only after a node
@@ -134,6 +136,9 @@ func Plain(t time.Time) bool { return t.UnixNano()/int64(time.Millisecond) == t.
 
 // Append encodes the request.
 func (r *Request) Append(dst []byte) []byte {
+	if r.Scope != "" {
+		dst = putString(append(dst, scopedVersion), r.Scope)
+	}
 	dst = append(dst, versionOf(r.Trace, r.Objects, r.Histograms, r.Extended), byte(r.Op))
 	dst = putBools(dst, r.Without, r.Once, r.StartTimestamps)
 	if r.Histograms || r.Extended {
@@ -157,12 +162,18 @@ func (r *Request) Append(dst []byte) []byte {
 
 // ParseRequest decodes a request. The error is ErrMalformed.
 func ParseRequest(b []byte) (*Request, error) {
-	d := &decoder{varint.Reader{B: b}}
+	d, scope := &decoder{varint.Reader{B: b}}, ""
+	if len(b) > 0 && b[0] == scopedVersion {
+		d.Byte()
+		if scope = d.string(); scope == "" {
+			return nil, ErrMalformed
+		}
+	}
 	v, err := d.version()
 	if err != nil {
 		return nil, err
 	}
-	r := &Request{Op: Op(d.Byte()), Trace: v >= tracedVersion, Objects: v >= objectsVersion, Histograms: v >= histogramVersion}
+	r := &Request{Op: Op(d.Byte()), Scope: scope, Trace: v >= tracedVersion, Objects: v >= objectsVersion, Histograms: v >= histogramVersion}
 	r.Without, r.Once, r.StartTimestamps = d.bools()
 	if r.Histograms {
 		r.Trace, r.SkipBuckets, r.Objects = d.bools()

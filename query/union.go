@@ -1,0 +1,131 @@
+package query
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+// mergeSelections returns each series of the selections once, and takes ownership of them.
+func mergeSelections(sels []*model.Selection) *model.Selection {
+	var all []model.Series
+	sources := 0
+	for _, sel := range sels {
+		all, sources = append(all, sel.Series...), sources+min(len(sel.Series), 1)
+	}
+	out := &model.Selection{Series: all, Release: func() { model.CloseAll(sels) }}
+	if sources < 2 {
+		return out
+	}
+	keyed := out.Sharded().Shards[0].Series
+	out.Series = make([]model.Series, 0, len(all))
+	var previous []byte
+	for i, at := range model.Order(keyed) {
+		if key := keyed[at].Key(); i == 0 || !bytes.Equal(key, previous) {
+			out.Series, previous = append(out.Series, all[at]), key
+		}
+	}
+	return out
+}
+
+// mergeStreams is like mergeSelections for streams that together have the result of req.
+func mergeStreams(streams []*model.Stream, req *model.SelectRequest, together string) *model.Stream {
+	if len(streams) == 1 {
+		return streams[0]
+	}
+	u := &streamUnion{streams: streams}
+	if !req.Names(together) {
+		u.together = together
+	}
+	out := &model.Stream{Pieces: 1, Piece: u.piece, Unlabelled: true, Release: func() { model.CloseStreams(streams) }}
+	for _, s := range streams {
+		out.Pieces += s.Pieces - 1
+	}
+	for _, s := range streams { // Labelled can be false in any stream of one piece.
+		out.Labelled = out.Labelled || s.Labelled || s.Pieces == 1 && out.Pieces > 1 && !s.Unlabelled
+		out.Unlabelled = out.Unlabelled && s.Unlabelled
+	}
+	return out
+}
+
+// streamUnion holds one piece of each stream. A piece of the union ends with the piece that ends first.
+type streamUnion struct {
+	streams  []*model.Stream
+	together string
+	cursors  []streamCursor
+	pieces   int            // that have been merged
+	last     []model.Series // the latest of them
+	key      []byte
+}
+
+type streamCursor struct {
+	next   int            // piece to load
+	loaded bool           // rest and end belong to the piece before next
+	rest   []model.Series // not yet merged
+	end    []byte         // greatest position in the piece
+}
+
+func (u *streamUnion) piece(ctx context.Context, i int) ([]model.Series, error) {
+	if u.cursors == nil || i < u.pieces-1 {
+		u.cursors, u.pieces = make([]streamCursor, len(u.streams)), 0
+	}
+	for ; u.pieces <= i; u.pieces++ {
+		first, err := u.load(ctx)
+		if err != nil {
+			return nil, err
+		}
+		parts := make([]*model.Selection, len(u.cursors))
+		for k := range u.cursors {
+			c, part := &u.cursors[k], &model.Selection{}
+			var later []model.Series
+			for _, s := range c.rest {
+				if first == nil || c == first || model.CompareKeys(u.position(s), first.end) <= 0 {
+					part.Series = append(part.Series, s)
+				} else {
+					later = append(later, s)
+				}
+			}
+			parts[k], c.rest, c.loaded = part, later, c != first
+		}
+		u.last = mergeSelections(parts).Series
+	}
+	return u.last, nil
+}
+
+// load returns the cursor whose piece ends first, among those with further pieces, or nil if there is none.
+func (u *streamUnion) load(ctx context.Context) (first *streamCursor, err error) {
+	for k, stream := range u.streams {
+		c := &u.cursors[k]
+		if !c.loaded {
+			if c.rest, err = stream.Piece(ctx, c.next); err != nil {
+				return nil, err
+			}
+			c.next, c.loaded = c.next+1, true
+			for i := 0; i < len(c.rest) && c.next < stream.Pieces; i++ {
+				if at := u.position(c.rest[i]); model.CompareKeys(at, c.end) > 0 {
+					c.end = append(c.end[:0], at...)
+				}
+			}
+		}
+		if c.next < stream.Pieces && (first == nil || model.CompareKeys(c.end, first.end) < 0) {
+			first = c
+		}
+	}
+	return first, nil
+}
+
+// position returns the key by which a series is assigned to a piece. It is valid until the next call.
+func (u *streamUnion) position(s model.Series) []byte {
+	var key []byte
+	if keyed, ok := s.(model.KeyedSeries); ok {
+		key = keyed.Key()
+	} else {
+		key = model.AppendKey(nil, s.Labels())
+	}
+	if u.together == "" {
+		return key
+	}
+	u.key = model.AppendKeyWithout(u.key[:0], key, u.together)
+	return u.key
+}
