@@ -41,7 +41,7 @@
 //  1. Node.Commit accepts operations for any shards on any node (write_commit.go).
 //  2. The forwarder sends each operation to its group's leader (write_forward.go).
 //  3. The leader's proposalQueue combines pending operations into one log entry per group
-//     (write_rounds.go).
+//     (write_rounds.go). In those of other nodes, it replaces labels with series numbers (write_translate.go).
 //  4. Raft writes the entry to the leader's log and concurrently sends it to the followers
 //     (raftlog.Store, internal/transport). The leader counts towards the quorum only after its own
 //     log is synced (Transport.awaitLocalSync).

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -16,10 +15,11 @@ import (
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
-// Three nodes in one program. What one has acknowledged is on the disks of a majority, and each
-// can read it.
+// This example runs three nodes in one program. An acknowledged write is on the disks of a majority, and
+// every node can read it.
 func Example() {
 	dir, err := os.MkdirTemp("", "strandline")
 	if err != nil {
@@ -34,9 +34,9 @@ func Example() {
 	for name := range peers {
 		open.Go(func() error {
 			var node *cluster.Node
-			folder := filepath.Join(dir, name)
-			db, err := engine.Open(folder, &engine.Options{Retention: -1, Replicate: func(r *engine.Replicas) (_ engine.Committer, err error) {
-				node, err = cluster.Start(context.Background(), &cluster.Options{Name: name, Listen: peers[name], Peers: peers, Dir: folder}, r)
+			data := filepath.Join(dir, name)
+			db, err := engine.Open(data, &engine.Options{Retention: -1, Replicate: func(r *engine.Replicas) (_ engine.Committer, err error) {
+				node, err = cluster.Start(context.Background(), &cluster.Options{Name: name, Listen: peers[name], Peers: peers, Dir: data}, r)
 				return node, err
 			}})
 			if err != nil {
@@ -77,12 +77,11 @@ func Example() {
 	// {__name__="temperature", room="attic"} => 21.5 @[1700000000000]
 }
 
-// freeAddress returns an address on this machine that nobody listens on.
+// freeAddress returns an unused loopback address.
 func freeAddress() string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addr, err := testport.Next()
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return addr
 }

@@ -45,6 +45,7 @@ type group struct {
 	join        func(dst, op []byte) []byte // how operations make an entry
 	check       func(op []byte) (admitted []byte, refused []int)
 	fence       fence
+	evictions   atomic.Int64                     // proposed and not yet answered; see translate
 	recoverTo   atomic.Uint64                    // index that the replica must apply before it serves reads; see recovering
 	quarantined atomic.Bool                      // the replica has diverged, and another begins in its place
 	skipsSplit  atomic.Bool                      // the leader has offered a snapshot in place of a split; see awaitChildren
@@ -69,6 +70,7 @@ type proposal struct {
 
 	overtaken func() bool // by a later attempt, or nobody waits for it; nil for another node's
 	origin    rpc.Origin  // of the write that it is a part of
+	forwarded bool        // by another node
 }
 
 // entry is proposals in one log entry.
@@ -333,7 +335,7 @@ func (g *group) enqueue(p *proposal) error {
 
 // proposalFor is another node's proposal.
 func proposalFor(s stamp, op []byte, respond func([]byte, error)) *proposal {
-	return &proposal{stamp: s, op: op, done: func(index uint64, r engine.Result, err error) {
+	return &proposal{stamp: s, op: op, forwarded: true, done: func(index uint64, r engine.Result, err error) {
 		if err != nil {
 			respond(nil, err)
 			return

@@ -187,7 +187,7 @@ func (g *group) handLeadershipTo(name string) error {
 	return fmt.Errorf("%w: %s cannot currently become the leader of %s", model.ErrUnavailable, name, g.name())
 }
 
-// CaughtUp tells whether a node's replica of a group is near its leader.
+// CaughtUp reports whether a node's replica of a group is close to its leader.
 func (m *membership) CaughtUp(ctx context.Context, name string, id uint64, v *wire.GroupView) bool {
 	if name == m.leaders.peers.Self() {
 		g := m.leaders.groups.get(id)

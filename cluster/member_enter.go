@@ -24,6 +24,8 @@ type entrant struct {
 	PairLabel *string `json:"pairLabel,omitempty"`
 	Level     int     `json:"level,omitempty"` // as in helloAnswer
 	Held      bool    `json:"held,omitempty"`  // as in helloAnswer
+
+	SeriesCapacity int `json:"seriesCapacity,omitempty"` // as in placement.NodeRecord
 }
 
 // admission is the answer: what a member knows from its beginning.
@@ -46,7 +48,7 @@ func (b *bootstrap) enter(ctx context.Context, me *self, at string) (waits []str
 	}
 	label := b.storage.replicas.PairLabel()
 	req, err := json.Marshal(&entrant{Name: me.Name, Incarnation: me.Incarnation, Address: b.opts.Advertise, HTTP: b.opts.HTTP, Shards: b.storage.replicas.Len(),
-		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held()})
+		PairLabel: &label, Level: b.storage.newestLevel(), Held: b.storage.held(), SeriesCapacity: b.opts.SeriesCapacity})
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +97,7 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 	if m == nil || !m.Seeded {
 		return nil, errForming
 	}
-	if n.registrar.wasRemoved() { // it would never hear that the other has entered
+	if n.registrar.wasRemoved() { // it would never learn that the other node has joined
 		return nil, fmt.Errorf("%w: node %s was removed from this cluster; set cluster-join to a current member", model.ErrUnavailable, n.name)
 	}
 	layout := n.replicas.Layout()
@@ -119,7 +121,8 @@ func (n *Node) answerEnter(ctx context.Context, data []byte) ([]byte, error) {
 		if err := n.checkMayReplace(ctx, &was, &e); err != nil {
 			return nil, err
 		}
-		now := placement.NodeRecord{Name: e.Name, Incarnation: e.Incarnation, Address: e.Address, HTTP: e.HTTP, State: placement.StateMember, Level: m.Level.Level}
+		now := placement.NodeRecord{Name: e.Name, Incarnation: e.Incarnation, Address: e.Address, HTTP: e.HTTP, State: placement.StateMember, Level: m.Level.Level,
+			SeriesCapacity: e.SeriesCapacity}
 		if was.State == placement.StateDraining {
 			now.State = placement.StateDraining
 		}

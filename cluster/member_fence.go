@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"path"
 	"slices"
 	"sync"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // This file is a node's part in a live recovery; see member_quorum.go.
@@ -221,6 +223,14 @@ func (n *Node) reformGroup(r *reform) error {
 
 // fenced reports whether this data directory was removed from its cluster.
 func (s *self) fenced() bool { return slices.Contains(s.Fenced, wire.ServerID(s.Name, s.Incarnation)) }
+
+// WasRemoved reports whether dir is the data directory of a node that was removed from its cluster. It returns
+// false if the node's identity cannot be read, which Start reports as an error.
+func WasRemoved(fsys vfs.FS, dir string) bool {
+	var s self
+	b, err := vfs.ReadFile(fsys, path.Join(dir, identityName))
+	return err == nil && vfs.VerifyChecksum(b) == nil && json.Unmarshal(b, &s) == nil && s.fenced()
+}
 
 func errFenced(dir string) error {
 	return fmt.Errorf("%.0wthis node was removed by `strandline cluster remove` or `strandline cluster recover`; to rejoin, move %s away and start with an empty data directory", ErrIdentity, dir)

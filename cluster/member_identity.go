@@ -137,7 +137,7 @@ func loadIdentity(o *Options) (*identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(vfs.CheckSeal(b), json.Unmarshal(b, s)); err != nil {
+	if err := errors.Join(vfs.VerifyChecksum(b), json.Unmarshal(b, s)); err != nil {
 		return nil, fmt.Errorf("%w: %s is corrupt (%w); %s", ErrIdentity, file, err, identityRemedy)
 	}
 	switch {
@@ -168,7 +168,7 @@ func (id *identity) change(fn func(*self)) error {
 	if err != nil {
 		return err
 	}
-	if err := vfs.WriteFile(id.fs, path.Join(id.dir, identityName), vfs.Seal(b)); err != nil {
+	if err := vfs.WriteFile(id.fs, path.Join(id.dir, identityName), vfs.AddChecksum(b)); err != nil {
 		return err
 	}
 	id.now.Store(&next)

@@ -121,6 +121,9 @@ func (c *clusterMap) load() error {
 			c.n.addresses.SetListed(name, x.Address)
 		}
 	}
+	if own := c.n.opts.SeriesCapacity; own > 0 {
+		c.n.replicas.SetMaxSeries(m.SeriesCapacity(c.n.replicas.Layout().Base, own))
+	}
 	for !c.replace(c.now.Load(), m) {
 	}
 	return nil

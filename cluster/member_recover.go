@@ -54,15 +54,15 @@ func Recover(ctx context.Context, dir string, o engine.Options, confirm func(*Su
 	}
 	var found *Survivor
 	look := o
-	look.FS, look.Logger = vfs.NewOverlay(o.FS), slog.New(slog.DiscardHandler) // found tells it all
-	damage, err := recoverWith(ctx, dir, look, func(st *storage) (err error) {
+	look.FS, look.Logger = vfs.NewOverlay(o.FS), slog.New(slog.DiscardHandler) // found reports the result
+	corruption, err := recoverWith(ctx, dir, look, func(st *storage) (err error) {
 		found, err = st.survivor()
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	found.Damage = damage
+	found.Damage = corruption
 	if !confirm(found) {
 		return ErrDeclined
 	}

@@ -79,7 +79,7 @@ func (r *registrar) register() (again bool) {
 func (r *registrar) registration(m *placement.Map) (was, now placement.NodeRecord, same bool) {
 	was = m.Nodes[r.opts.Name]
 	now = placement.NodeRecord{Name: r.opts.Name, Incarnation: r.storage.identity.get().Incarnation, Address: r.opts.Advertise, HTTP: r.opts.HTTP, State: was.State,
-		Level: r.storage.replicas.Level(), Rev: was.Rev}
+		Level: r.storage.replicas.Level(), SeriesCapacity: r.opts.SeriesCapacity, Rev: was.Rev}
 	return was, now, was == now && mover.SameTopology(m.Topology[r.opts.Name], r.opts.topology())
 }
 

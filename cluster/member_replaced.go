@@ -71,7 +71,7 @@ func (r *registrar) wasRemoved() bool {
 // must then stop serving clients, and call Retire.
 func (n *Node) AwaitRemoval(ctx context.Context) error {
 	for seen := uint64(0); !n.registrar.wasRemoved(); {
-		if !n.clusterMap.Wait(ctx, &seen, reconcileEvery) { // it may be told so by a node, without a map
+		if !n.clusterMap.Wait(ctx, &seen, reconcileEvery) { // a peer can report the replacement without a new map
 			return ctx.Err()
 		}
 	}

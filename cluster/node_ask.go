@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline-db/strandline/cluster/internal/peers"
 	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/cluster/placement"
 	"github.com/strandline-db/strandline/cluster/rpc"
 	"github.com/strandline-db/strandline/shard/model"
 )
@@ -20,7 +21,7 @@ const (
 // asks: the status and the body. Which paths it serves is for it to say.
 type Answerer func(ctx context.Context, path, query string) (status int, body []byte)
 
-// Answer sets who answers what other nodes ask with AskMetadataLeader.
+// Answer sets who answers what other nodes ask with AskMetadataLeader and AskNode.
 func (n *Node) Answer(a Answerer) { n.answerer.Store(&a) }
 
 // AskMetadataLeader asks the leader of the metadata's group for path?query. It asks again if the
@@ -42,6 +43,40 @@ func (n *Node) AskMetadataLeader(ctx context.Context, path, query string) (statu
 			return 0, nil, err
 		}
 	}
+}
+
+// AskNode sends one request for path?query to a member, which may be this node. The error wraps
+// errors.ErrUnsupported if that member runs an older release.
+func (n *Node) AskNode(ctx context.Context, name, path, query string) (status int, body []byte, err error) {
+	if len(path)+len(query) > maxAskBytes {
+		return 0, nil, fmt.Errorf("%w: the path and query are too large to forward (%d bytes)", model.ErrLimit, len(path)+len(query))
+	}
+	if _, ok := n.askable.Load(name); !ok {
+		hello, err := n.hello(ctx, name)
+		if err != nil {
+			return 0, nil, err
+		}
+		if !hello.AskNode {
+			return 0, nil, fmt.Errorf("node %s runs an older release: %w", name, errors.ErrUnsupported)
+		}
+		n.askable.Store(name, nil)
+	}
+	b, err := n.peers.Call(ctx, name, rpc.KindAskNode, wire.MetaGroup, wire.PutBytes(wire.PutBytes(nil, path), query))
+	if err != nil {
+		n.askable.Delete(name) // it may be restarting with another release
+		return 0, nil, err
+	}
+	return parseAnswer(b)
+}
+
+// Members returns the members of the cluster, and whether each should be spared work. That is the case if it is being
+// drained, or has no shards and therefore cannot enforce the cardinality limits on what it writes.
+func (n *Node) Members() map[string]bool {
+	m, spared := n.clusterMap.Current(), map[string]bool{}
+	for _, name := range m.Members(placement.StateMember, placement.StateDraining) {
+		spared[name] = m.Nodes[name].State == placement.StateDraining || m.Replicas(name) == 0
+	}
+	return spared
 }
 
 // askLeading is one attempt to ask.
@@ -72,14 +107,14 @@ func parseAnswer(b []byte) (status int, body []byte, err error) {
 	return int(code), body, d.End()
 }
 
-func (n *Node) answerAsk(ctx context.Context, data []byte) ([]byte, error) {
+func (n *Node) answerAsk(ctx context.Context, kind rpc.Kind, data []byte) ([]byte, error) {
 	d := wire.Decode(data)
 	path, query := string(d.Bytes()), string(d.Bytes())
 	if err := d.End(); err != nil {
 		return nil, err
 	}
 	a := n.answerer.Load()
-	if a == nil || !n.LeadsMetadata() {
+	if a == nil || kind == rpc.KindAsk && !n.LeadsMetadata() {
 		return nil, wire.ErrNotLeader
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWait)

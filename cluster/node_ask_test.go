@@ -64,6 +64,33 @@ func TestAskAcrossFailover(t *testing.T) {
 	})
 }
 
+func TestAskNode(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTrio(t, Options{})
+		for name, m := range c.nodes {
+			m.node.Answer(func(_ context.Context, path, query string) (int, []byte) { return 200, []byte(name + path + query) })
+		}
+		n1 := c.nodes["n1"].node
+		for name := range c.nodes {
+			c.await("a response from "+name, func() error {
+				_, body, err := n1.AskNode(t.Context(), name, "/p", "q")
+				if err == nil && string(body) != name+"/pq" {
+					t.Errorf("%s responded with %s", name, body)
+				}
+				return err
+			})
+		}
+		c.join("n4", "n1") // it has no shards
+		if got := fmt.Sprint(n1.Members()); got != "map[n1:false n2:false n3:false n4:true]" {
+			t.Errorf("the members are %s", got)
+		}
+		c.stop("n3")
+		if _, _, err := n1.AskNode(t.Context(), "n3", "/p", ""); err == nil || errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("got %v from a node that is down", err)
+		}
+	})
+}
+
 func FuzzAnswer(f *testing.F) {
 	f.Add(wire.PutBytes(wire.PutUvarints(nil, 200), "{}"))
 	f.Fuzz(func(t *testing.T, b []byte) {

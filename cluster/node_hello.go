@@ -36,6 +36,8 @@ type helloAnswer struct {
 	Retention engine.RetentionReport `json:"retention,omitzero"`
 	// ExtendedFragments is false in older versions. See model.ExtendedScatterer.
 	ExtendedFragments bool `json:"extendedFragments,omitempty"`
+	// AskNode is false in versions without rpc.KindAskNode.
+	AskNode bool `json:"askNode,omitempty"`
 }
 
 // shards returns the number of shards that the node knows of, or 0 if it knows of no split.
@@ -75,7 +77,7 @@ func (n *Node) sayHello(to string) helloAnswer {
 		split := n.replicas.SplitStatus()
 		a.Split = &split
 	}
-	a.ExtendedFragments = !n.opts.old
+	a.ExtendedFragments, a.AskNode = !n.opts.old, !n.opts.old
 	a.Retention = *n.replicas.RetentionReport()
 	if why := n.waits.Load(); why != nil {
 		a.Waits = *why

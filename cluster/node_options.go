@@ -52,6 +52,10 @@ type Options struct {
 	HealRate int64
 	// AutoAdd starts a rebalance when a member has no replicas. The coordinator's value applies.
 	AutoAdd bool
+	// SeriesCapacity is the number of active series that fit on this node. If it is positive,
+	// engine.Options.MaxSeries is replaced with the capacity of the cluster, which follows from the
+	// capacities of the nodes and the placement of the shards. See placement.Map.SeriesCapacity.
+	SeriesCapacity int
 	// Settings are the initial values of the settings that must be equal on all nodes. See Node.SetSettings.
 	Settings map[string]Setting
 

@@ -57,6 +57,20 @@ func (n *Node) Ready() error {
 	return nil
 }
 
+// LacksQuorum reports whether this node cannot reach a quorum of a group of which it has a replica.
+func (n *Node) LacksQuorum() bool {
+	return slices.ContainsFunc(n.groups.running(), func(g *group) bool {
+		voters := n.leaders.Voters(g.id)
+		reachable := 0
+		for _, name := range voters {
+			if name == n.name || n.peers.Reachable(name) {
+				reachable++
+			}
+		}
+		return len(voters) > 0 && reachable <= len(voters)/2
+	})
+}
+
 // peerAcceptsWrites reports whether another node is reachable, has disk space and is not shutting down.
 func (n *Node) peerAcceptsWrites(m *placement.Map) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, statusWait)

@@ -132,8 +132,8 @@ func (n *Node) handleHere(ctx context.Context, from *rpc.Wire, m *rpc.Message, r
 			return true
 		}
 		n.forwarder.relay(ctx, m.Group, s, op, respond)
-	case rpc.KindAsk:
-		go func() { respond(n.answerAsk(ctx, m.Data)) }()
+	case rpc.KindAsk, rpc.KindAskNode:
+		go func() { respond(n.answerAsk(ctx, m.Kind, m.Data)) }()
 	case rpc.KindStatus:
 		go func() { respond(n.answerStatus()) }()
 	case rpc.KindSettings:

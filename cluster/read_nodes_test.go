@@ -210,16 +210,16 @@ func TestAgeAfterLoss(t *testing.T) {
 		c.check("n4")
 		n := c.nodes["n4"].node
 		var ctx context.Context
-		var told time.Duration
+		var reported time.Duration
 		c.await("an age that is known", func() (err error) {
-			ctx, told, err = n.Sync(t.Context(), Wanted{Level: Stale})
-			if err == nil && told == reads.UnknownAge {
+			ctx, reported, err = n.Sync(t.Context(), Wanted{Level: Stale})
+			if err == nil && reported == reads.UnknownAge {
 				err = errors.New("a replica has not caught up with its leader")
 			}
 			return err
 		})
-		if told != reads.Age(ctx) {
-			t.Errorf("told %v, and then %v", told, reads.Age(ctx))
+		if reported != reads.Age(ctx) {
+			t.Errorf("reported %v, and then %v", reported, reads.Age(ctx))
 		}
 		p, err := n.reads.ReadOf(ctx)
 		if err != nil {
@@ -240,8 +240,8 @@ func TestAgeAfterLoss(t *testing.T) {
 				c.stop(name)
 			}
 		}
-		least := told + time.Second
-		c.await("data that is older than what was told", func() error {
+		least := reported + time.Second
+		c.await("data that is older than reported", func() error {
 			now := time.Now()
 			for shard := range n.replicas.Len() {
 				if age := c.nodes[left].node.groups.get(uint64(shard)).Staleness(now); age < least {
@@ -256,7 +256,7 @@ func TestAgeAfterLoss(t *testing.T) {
 		}
 		sel.Close()
 		if age := reads.Age(ctx); age < least {
-			t.Errorf("data of more than %v ago is told to be %v old", least, age)
+			t.Errorf("data of more than %v ago is reported to be %v old", least, age)
 		}
 		if w := reads.Warnings(ctx); len(w) > 0 {
 			t.Error(w)

@@ -35,15 +35,15 @@ type reconciler struct {
 
 // run reconciles after each change of the map, until the node closes.
 func (rc *reconciler) run() {
-	var told bool
+	var warned bool
 	for seen := uint64(0); ; {
 		wait := reconcileEvery
 		rc.checkReplaced()
 		reconciling := rc.reconcile()
-		if rc.registrar.wasRemoved() && !told {
+		if rc.registrar.wasRemoved() && !warned {
 			rc.opts.Logger.Warn("cluster: this node was removed from the cluster and its data is no longer used; to rejoin, start it with an empty data directory and cluster-join",
 				"dir", rc.opts.Dir)
-			told = true
+			warned = true
 		}
 		if reconciling {
 			wait = rejoinPause

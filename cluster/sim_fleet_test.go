@@ -20,6 +20,7 @@ import (
 
 var (
 	fleetMoveSeeds     = flag.Uint64("move-seeds", 40, "number of seeds that TestFleetSimulation/moves runs")
+	fleetForwardSeeds  = flag.Uint64("forward-seeds", 10, "number of seeds that TestFleetSimulation/forwarding runs")
 	fleetRecoverySeeds = flag.Uint64("recovery-seeds", 20, "number of seeds that TestFleetSimulation/recovery runs")
 )
 
@@ -40,6 +41,12 @@ func TestFleetSimulation(t *testing.T) {
 		zones, healAfter := []string{"-----", "-----", "abcab"}[rng.IntN(3)], []time.Duration{0, 0, time.Second}[rng.IntN(3)]
 		withFleet(t, zones, Options{HealAfter: healAfter}, func(_ *testing.T, c *fleet) {
 			(&moveSimulation{fleet: c, rng: rng, starting: map[string]*opening{}}).run()
+		}, oneShard)
+	})
+	// Leaders translate the writes of nodes without replicas, during the same faults and while series are evicted.
+	run("forwarding", *fleetForwardSeeds, func(t *testing.T, rng *rand.Rand) {
+		withFleet(t, "-----", Options{}, func(_ *testing.T, c *fleet) {
+			(&forwardSimulation{moveSimulation: &moveSimulation{fleet: c, rng: rng, starting: map[string]*opening{}}}).run()
 		}, oneShard)
 	})
 	// One node is lost and healed while others are partitioned. Two more are then lost, possibly during moves, and
@@ -68,6 +75,12 @@ func (s *moveSimulation) run() {
 		s.requestSplit(2)
 		s.awaitShards(2)
 	}
+	s.injectFaults()
+	s.verify()
+}
+
+// injectFaults moves replicas and cuts the power of nodes, under load.
+func (s *moveSimulation) injectFaults() {
 	stop := s.writeInBackground(rand.New(rand.NewPCG(s.rng.Uint64(), 7)))
 	defer stop()
 	for range 10 {
@@ -88,7 +101,10 @@ func (s *moveSimulation) run() {
 		}
 		s.move()
 	}
-	stop()
+}
+
+// verify starts all nodes and checks their data.
+func (s *moveSimulation) verify() {
 	s.begin(s.down()...)
 	s.await("all nodes to be ready", func() error {
 		if s.pass(0); len(s.starting) > 0 {

@@ -32,6 +32,7 @@ type loggedEntry struct {
 	node   string
 	term   uint64 // 0: unknown, because an earlier run of the node stored the entry
 	sum    uint32
+	bytes  int
 	voters []string // of a configuration
 }
 
@@ -72,6 +73,13 @@ func (l *commitLedger) configurations(group uint64) []configurationEntry {
 	return slices.Clone(l.mu.voters[group])
 }
 
+// entryBytes returns the size of a committed entry.
+func (l *commitLedger) entryBytes(group, index uint64) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.committed[[2]uint64{group, index}].bytes
+}
+
 func (l *commitLedger) commitLocked(group, index uint64, e loggedEntry) {
 	was, ok := l.mu.committed[[2]uint64{group, index}]
 	switch {
@@ -101,7 +109,7 @@ func (p *commitTap) Stored(group uint64, logs []*raft.Log) func(error) {
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	for _, x := range logs {
-		e := loggedEntry{node: p.node, term: x.Term, sum: crc32.ChecksumIEEE(x.Data)}
+		e := loggedEntry{node: p.node, term: x.Term, sum: crc32.ChecksumIEEE(x.Data), bytes: len(x.Data)}
 		if x.Type == raft.LogConfiguration {
 			for _, s := range raft.DecodeConfiguration(x.Data).Servers {
 				if s.Suffrage == raft.Voter {
@@ -142,7 +150,7 @@ func (m *commitMachine) apply(index uint64, data []byte) (any, error) {
 	l := m.p.l
 	l.mu.Lock()
 	pending := m.p.pending[m.group]
-	pending[index] = loggedEntry{node: m.p.node, term: pending[index].term, sum: crc32.ChecksumIEEE(data)}
+	pending[index] = loggedEntry{node: m.p.node, term: pending[index].term, sum: crc32.ChecksumIEEE(data), bytes: len(data)}
 	for _, i := range slices.Sorted(maps.Keys(pending)) {
 		if i <= index {
 			l.commitLocked(m.group, i, pending[i])

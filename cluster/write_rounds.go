@@ -23,7 +23,7 @@ type proposalQueue chan *proposal
 // run is the goroutine that makes log entries of what waits, in rounds, until ctx ends. A round
 // proposes for all groups at once. The next one begins when this one is answered: what comes
 // meanwhile shares entries, messages and fsyncs. A group that is stuck holds up the others by
-// roundWait at most.
+// roundWait at most, unless translate has to wait for the lock of its shard.
 func (q proposalQueue) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -60,6 +60,7 @@ func (q proposalQueue) propose(first *proposal) (_ <-chan struct{}, pace time.Du
 			p.done(0, engine.Result{}, errOvertaken)
 			continue
 		}
+		p.g.translate(p)
 		proposals++
 		e := entries[p.g]
 		if e == nil {

@@ -2,6 +2,7 @@
 //
 //   - Map is the state that all nodes share: the nodes, the replicas of each shard, and the plan in
 //     progress. It is read from metadata records.
+//   - Map.SeriesCapacity returns the number of series that fit in the cluster with that placement.
 //   - Rendezvous computes the placement at bootstrap, from the node names only.
 //   - Propose returns the moves that spread the replicas across zones and balance them by weight. It
 //     starts from the current placement, so that as few replicas as possible move.

@@ -63,6 +63,7 @@ const (
 	KindChanges      // which time ranges of some shards have changed; internal/reads/changes.go
 	KindSettings     // the settings that must be equal on all nodes; node_settings.go
 	KindSizeCutoff   // the cutoff that a size limit would cause; node_retention.go
+	KindAskNode      // as KindAsk, for a node that need not lead; node_ask.go
 )
 
 // soon tells the kinds of requests by which nodes see of each other that they live. They and their

@@ -195,7 +195,7 @@ func withHeader(frame []byte) []byte {
 	return frame
 }
 
-// wholeFrame is a sealed frame, from some byte of a buffer on.
+// wholeFrame is a complete frame that starts at some offset of a buffer.
 type wholeFrame struct {
 	buf  []byte
 	from int
@@ -229,12 +229,12 @@ func (w *Wire) AnswerWhole(id uint64, buf []byte) error {
 	head = binary.AppendUvarint(append(head, 0), uint64(len(buf)-AnswerRoom)) // of group 0
 	from := AnswerRoom - len(head) - FrameHeader
 	copy(buf[AnswerRoom-len(head):], head)
-	seal(buf[from:])
+	fillHeader(buf[from:])
 	return w.sendWhole(wholeFrame{buf, from})
 }
 
-// seal fills in the header of a frame.
-func seal(frame []byte) {
+// fillHeader fills in the header of a frame.
+func fillHeader(frame []byte) {
 	binary.LittleEndian.PutUint32(frame, uint32(len(frame)-FrameHeader))
 	binary.LittleEndian.PutUint32(frame[4:], crc32.Checksum(frame[FrameHeader:], castagnoli))
 }
@@ -295,7 +295,7 @@ func (w *Wire) writeFrames(buf []byte, ends []int) error {
 		if begin == end {
 			return nil
 		}
-		seal(buf[begin:end])
+		fillHeader(buf[begin:end])
 		if err := errors.Join(w.writeFirst(false), w.push(buf[begin:end])); err != nil {
 			return err
 		}
@@ -313,7 +313,7 @@ func (w *Wire) writeFirst(last bool) error {
 	if len(frame) == 0 {
 		return nil
 	}
-	seal(frame)
+	fillHeader(frame)
 	return w.push(frame)
 }
 

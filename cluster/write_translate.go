@@ -1,0 +1,29 @@
+package cluster
+
+import (
+	"github.com/strandline-db/strandline/cluster/internal/wire"
+	"github.com/strandline-db/strandline/engine"
+)
+
+// translate replaces the labels in another node's write with series numbers, which are much shorter. It must be
+// called for every proposal, in the order of the Raft log. It can wait for the shard's lock, so it must not run on a
+// connection's reader, which also delivers heartbeats.
+//
+// The write keeps its labels while the log may contain an eviction that this replica has not applied, so that
+// its result does not change. That is the case until an entry of the current term is applied, and while an eviction
+// is in flight. If an eviction is missed because its outcome is unknown, the evicted numbers are rejected and the
+// sender retries, as after a local write.
+func (g *group) translate(p *proposal) {
+	switch {
+	case g.id == wire.MetaGroup:
+	case engine.Evicts(p.op):
+		g.evictions.Add(1)
+		done := p.done
+		p.done = func(index uint64, r engine.Result, err error) {
+			g.evictions.Add(-1)
+			done(index, r, err)
+		}
+	case p.forwarded && g.evictions.Load() == 0 && g.fsm.term() == p.stamp.term:
+		p.op = g.node.replicas.Shard(int(g.id)).Translate(p.op)
+	}
+}
