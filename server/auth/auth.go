@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"cmp"
+	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -8,6 +10,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +19,9 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/server/internal/openid"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -26,6 +31,10 @@ var (
 	ErrDenied = errors.New("credentials are missing or invalid")
 	// ErrGuessed: too many passwords were tried for a name; nobody has looked at this one. 503.
 	ErrGuessed = errors.New("too many failed sign-in attempts for this user name; retry later")
+	// ErrNoMapping means that a provider or CA has authenticated the client, but no Mapping matches it. 403.
+	ErrNoMapping = errors.New("no mapping grants access to this subject or its groups")
+	// ErrUnavailable means that a provider is needed to check the credentials, and is not available. 503.
+	ErrUnavailable = openid.ErrUnavailable
 	// ErrBadOptions: a role, hash or name in Options can't be used.
 	ErrBadOptions = errors.New("invalid access settings")
 )
@@ -38,14 +47,16 @@ const (
 	Read  Role = "read"
 	Write Role = "write"
 	Admin Role = "admin"
+	// Editor includes Read, and can change dashboards, silences and subscriptions within its scope.
+	Editor Role = "editor"
 )
 
 // Allows reports whether r covers need.
-func (r Role) Allows(need Role) bool { return r == need || r == Admin }
+func (r Role) Allows(need Role) bool { return r == need || r == Admin || r == Editor && need == Read }
 
 // Covered returns all roles that r covers.
 func (r Role) Covered() []Role {
-	return slices.DeleteFunc([]Role{Read, Write, Admin}, func(need Role) bool { return !r.Allows(need) })
+	return slices.DeleteFunc([]Role{Read, Write, Editor, Admin}, func(need Role) bool { return !r.Allows(need) })
 }
 
 // User is a name with the bcrypt hash of its password.
@@ -53,6 +64,8 @@ type User struct {
 	Name, Hash string
 	Role       Role
 	Limits     quota.Limits
+	Team       string       // owns the dashboards and subscriptions that are created with it; may be empty
+	Scope      *scope.Scope // nil: all series
 }
 
 func (u *User) entry() entry { return entryOf("user", u.Name, u.Hash) }
@@ -62,6 +75,9 @@ type Token struct {
 	Name, Hash string
 	Role       Role
 	Limits     quota.Limits
+	Team       string       // owns the dashboards and subscriptions that are created with it; may be empty
+	Scope      *scope.Scope // nil: all series
+	Expires    time.Time    // zero: never
 }
 
 func (t *Token) entry() entry { return entryOf("token", "", strings.ToLower(t.Hash)) }
@@ -71,6 +87,16 @@ type Options struct {
 	Users  []User
 	Tokens []Token
 	Clock  clock.Clock // nil: the machine's
+
+	Providers    []Provider
+	Certificates []Mapping // of client certificates
+	// SessionLength applies to the sessions of users and tokens, and ProviderSessionLength to those of a
+	// provider. The defaults are SessionLife, which is also the maximum, and 8 hours.
+	SessionLength, ProviderSessionLength time.Duration
+	// Previous is the Authenticator that is being replaced, if any. The keys of its providers are kept, so
+	// that JWTs stay valid across a reload while a provider is down.
+	Previous *Authenticator
+	Logger   *slog.Logger // nil: discard
 }
 
 // Identity is a recognised caller. The zero value is nobody.
@@ -78,19 +104,42 @@ type Identity struct {
 	Name    string
 	Role    Role
 	Limits  quota.Limits
+	Team    string
+	Scope   *scope.Scope // of the credential; scope.Of returns that of a request, which may be narrower
+	Subject string       // at the provider or in the certificate; empty for users and tokens
 	entry   entry
+	source  source
+	mapping string  // see Author.Mapping
+	expires int64   // Unix seconds; 0: never
 	session session // zero: the secret itself was shown
+}
+
+// IdentityKey is the context key of an Identity. A server sets it as a user value of a fasthttp.RequestCtx.
+type IdentityKey struct{}
+
+// Of returns the caller of a request, or the zero Identity.
+func Of(ctx context.Context) Identity {
+	id, _ := ctx.Value(IdentityKey{}).(Identity)
+	return id
 }
 
 // Caller is how quotas know who was recognised.
 func (i Identity) Caller() *quota.Caller {
-	return &quota.Caller{ID: i.entry, Name: i.Name, Limits: i.Limits}
+	return &quota.Caller{ID: i.account(), Name: i.Name, Limits: i.Limits}
+}
+
+// account distinguishes the subjects that share a mapping.
+func (i Identity) account() entry {
+	if i.source == local {
+		return i.entry
+	}
+	return entryOf("subject", string(i.entry[:]), i.Subject)
 }
 
 // InSession reports whether a session's token was shown, and not the secret.
 func (i Identity) InSession() bool { return i.session != session{} }
 
-// entry stands for a user or a token together with the hash of its secret.
+// entry stands for a user or a token together with the hash of its secret, or for a mapping.
 type entry [sha256.Size]byte
 
 func entryOf(kind, name, hash string) entry {
@@ -111,13 +160,20 @@ type Authenticator struct {
 	nobody User // whose hash stands in for that of an unknown user
 	tokens map[[sha256.Size]byte]Token
 	known  map[entry]Identity
-	clock  clock.Clock
-	key    [32]byte // of the caches: random, so that their entries tell nothing
+
+	providers      map[string]*provider // by issuer
+	signIn         *provider            // nil without single sign-on
+	certificates   []mapping
+	sessionLengths map[source]time.Duration
+
+	clock clock.Clock
+	key   [32]byte // of the caches: random, so that their entries tell nothing
 	// guesses limits those of names, which share them: by the first byte of their keyed hashes.
 	guesses [256]*rate.Limiter
 	mu      struct {
 		sync.Mutex
 		good map[[sha256.Size]byte]Identity
+		jwts map[[sha256.Size]byte]Identity
 		bad  map[[sha256.Size]byte]struct{}
 	}
 }
@@ -133,6 +189,9 @@ func New(o *Options) (*Authenticator, error) {
 		a.guesses[i] = rate.NewLimiter(rate.Every(guessEvery), freeGuesses)
 	}
 	a.mu.good, a.mu.bad = map[[sha256.Size]byte]Identity{}, map[[sha256.Size]byte]struct{}{}
+	a.mu.jwts, a.providers = map[[sha256.Size]byte]Identity{}, map[string]*provider{}
+	a.sessionLengths = map[source]time.Duration{
+		local: min(cmp.Or(o.SessionLength, SessionLife), SessionLife), signInProvider: min(cmp.Or(o.ProviderSessionLength, 8*time.Hour), SessionLife)}
 	if _, err := rand.Read(a.key[:]); err != nil {
 		return nil, err
 	}
@@ -145,7 +204,7 @@ func New(o *Options) (*Authenticator, error) {
 			continue
 		}
 		a.users[u.Name], a.nobody = u, u
-		a.known[u.entry()] = Identity{Name: u.Name, Role: u.Role, Limits: u.Limits, entry: u.entry()}
+		a.known[u.entry()] = Identity{Name: u.Name, Role: u.Role, Limits: u.Limits, Team: u.Team, Scope: u.Scope, entry: u.entry()}
 	}
 	for _, t := range o.Tokens {
 		sum, err := hex.DecodeString(t.Hash)
@@ -154,7 +213,20 @@ func New(o *Options) (*Authenticator, error) {
 			continue
 		}
 		a.tokens[[sha256.Size]byte(sum)] = t
-		a.known[t.entry()] = Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, entry: t.entry()}
+		id := Identity{Name: t.Name, Role: t.Role, Limits: t.Limits, Team: t.Team, Scope: t.Scope, entry: t.entry()}
+		if !t.Expires.IsZero() {
+			id.expires = max(1, t.Expires.Unix())
+		}
+		a.known[t.entry()] = id
+	}
+	for i, p := range o.Providers {
+		if err := a.addProvider(p, o); err != nil {
+			errs = append(errs, fmt.Errorf("%w: provider %d: %w", ErrBadOptions, i+1, err))
+		}
+	}
+	var err error
+	if a.certificates, err = a.addMappings(o.Certificates, external, "certificate", ""); err != nil {
+		errs = append(errs, fmt.Errorf("%w: certificates: %w", ErrBadOptions, err))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -163,26 +235,46 @@ func New(o *Options) (*Authenticator, error) {
 }
 
 // Holds reports whether who was recognised, perhaps by another Authenticator, still
-// would be and may do need: the user or token is listed with the same secret.
+// would be and may do need: the user, token or mapping is listed with the same secret and
+// scope, the credential has not expired, and a session is within the current session length.
 func (a *Authenticator) Holds(id Identity, need Role) bool {
 	now, ok := a.known[id.entry]
-	return ok && now.Role.Allows(need)
+	if now.source != local {
+		now.expires = id.expires
+	}
+	if id.InSession() && id.session.expires <= a.clock.Now().Add(SessionLife-a.SessionLength(id)).Unix() {
+		return false
+	}
+	_, err := a.unexpired(now)
+	return ok && err == nil && now.Role.Allows(need) && now.Scope.String() == id.Scope.String()
 }
 
-func known(r Role) bool { return r == Read || r == Write || r == Admin }
+// unexpired returns id, or only its name and ErrDenied if its credential has expired.
+func (a *Authenticator) unexpired(id Identity) (Identity, error) {
+	if id.expires != 0 && id.expires <= a.clock.Now().Unix() {
+		return Identity{Name: id.Name}, fmt.Errorf("%w: they expired at %s", ErrDenied, time.Unix(id.expires, 0).UTC().Format(time.RFC3339))
+	}
+	return id, nil
+}
 
-// Identify returns the caller for the value of an Authorization header, or fails with ErrDenied or
-// ErrGuessed. The schemes are Basic, Bearer and InfluxDB's Token, which contains either a token or
-// name:password. Tokens are compared by their hash, so the time taken reveals nothing about them.
+func known(r Role) bool { return r == Read || r == Write || r == Editor || r == Admin }
+
+// Identify returns the caller for the value of an Authorization header, or fails with ErrDenied,
+// ErrGuessed, ErrNoMapping or ErrUnavailable. The schemes are Basic, Bearer and InfluxDB's Token, which
+// contains a token, a JWT or name:password. Tokens are compared by their hash, so the time taken reveals
+// nothing about them. For a JWT, it may wait a few seconds for the provider.
 func (a *Authenticator) Identify(header string) (Identity, error) {
 	scheme, cred, _ := strings.Cut(header, " ")
 	switch influx := strings.EqualFold(scheme, "Token"); {
 	case influx || strings.EqualFold(scheme, "Bearer"):
 		if t, ok := a.tokens[sha256.Sum256([]byte(cred))]; ok {
-			return a.known[t.entry()], nil
+			return a.unexpired(a.known[t.entry()])
 		}
 		if influx && strings.Contains(cred, ":") {
 			return a.password([]byte(cred))
+		}
+		if len(a.providers) > 0 {
+			return a.jwt(cred)
 		}
 	case strings.EqualFold(scheme, "Basic"):
 		if raw, err := base64.StdEncoding.DecodeString(cred); err == nil {

@@ -1,7 +1,9 @@
-// Package auth authenticates requests and determines their role. It checks basic authentication
-// against bcrypt hashes and bearer tokens against SHA-256 hashes. Sessions exchange either credential
-// for a browser token that expires and can be revoked.
+// Package auth authenticates requests and determines their role, team and scope. It checks basic
+// authentication against bcrypt hashes and bearer tokens against SHA-256 hashes. Mappings grant access to
+// the users of OpenID Connect providers, to their JWTs and to client certificates. Sessions exchange a
+// password, a token or a sign-in at a provider for a browser token that expires and can be revoked.
 //
-// The package stores no plaintext secrets and includes none in its errors. An Authenticator is safe
-// for concurrent use; a configuration reload creates a new one.
+// The package stores no plaintext passwords or tokens, and includes no secrets in its errors. It connects
+// only to the configured providers. An Authenticator is safe for concurrent use; a configuration reload
+// creates a new one.
 package auth

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// SessionLife is how long a session lasts that nobody ends.
+// SessionLife is the maximum length of a session.
 const SessionLife = 30 * 24 * time.Hour
 
 // SessionRecords is what the keys of all records of Sessions begin with.
@@ -64,11 +65,14 @@ type ended map[string]int64
 // session is what a token says.
 type session struct {
 	id      [16]byte
-	expires int64 // Unix seconds
+	expires int64 // Unix seconds: the start plus SessionLife
+	// shortBy is not in the token, so that a new session length applies to existing sessions.
+	shortBy time.Duration
 }
 
 const (
-	saidSize  = 16 + 8 // of a session in a token
+	saidSize = 16 + 8 // of a session in a token
+	// In the token of a provider's user, the length of the subject, the subject and the name follow.
 	tokenSize = saidSize + sha256.Size
 )
 
@@ -122,8 +126,16 @@ func (s *Sessions) Name() string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// Open begins a session of who was recognised by a secret, and returns its token.
+// Open begins a session for a user, a token or the result of FinishLogin, and returns its token. It fails
+// with ErrDenied for a JWT or certificate, which the session could outlive.
 func (s *Sessions) Open(ctx context.Context, who Identity) (string, error) {
+	var user []byte
+	if who.source != local {
+		if who.expires != 0 {
+			return "", fmt.Errorf("%w: a JWT cannot be used to sign in", ErrDenied)
+		}
+		user = append([]byte{byte(len(who.Subject))}, who.Subject+who.Name...)
+	}
 	key, err := s.key(ctx)
 	if err != nil {
 		return "", err
@@ -131,28 +143,40 @@ func (s *Sessions) Open(ctx context.Context, who Identity) (string, error) {
 	var id [16]byte
 	rand.Read(id[:])
 	b := binary.BigEndian.AppendUint64(id[:], uint64(s.clock.Now().Add(SessionLife).Unix()))
-	return base64.RawURLEncoding.EncodeToString(append(b, sign(key, who.entry, b)...)), nil
+	return base64.RawURLEncoding.EncodeToString(slices.Concat(b, signSession(key, &who, b, user), user)), nil
 }
 
 // Identify recognises who began the session of a token, or fails with ErrDenied: the session is
-// over, or a does not list the user or token with the same secret.
+// over, or a does not list the user or token with the same secret, or the mapping.
 func (s *Sessions) Identify(a *Authenticator, token string) (Identity, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	key := s.records().key
-	if err != nil || len(b) != tokenSize || key == nil {
+	if err != nil || len(b) < tokenSize || key == nil {
 		return Identity{}, ErrDenied
 	}
-	said, signature := b[:saidSize], b[saidSize:]
-	for entry, who := range a.known { // a handful; to say which would tell something of the secret
-		if hmac.Equal(signature, sign(key, entry, said)) {
-			who.session = session{[16]byte(said), int64(binary.BigEndian.Uint64(said[16:]))}
-			if s.Holds(who) {
-				return who, nil
-			}
+	said, signature, user := b[:saidSize], b[saidSize:tokenSize], b[tokenSize:]
+	from := local
+	if len(user) > 0 {
+		from = signInProvider
+	}
+	for _, who := range a.known { // a handful; to say which would tell something of the secret
+		if who.source != from || !hmac.Equal(signature, signSession(key, &who, said, user)) {
+			continue
+		}
+		if from == signInProvider {
+			end := min(1+int(user[0]), len(user))
+			who.Subject, who.Name = string(user[1:end]), string(user[end:])
+		}
+		who.session = session{[16]byte(said), int64(binary.BigEndian.Uint64(said[16:])), SessionLife - a.SessionLength(who)}
+		if _, err := a.unexpired(who); err == nil && s.Holds(who) {
+			return who, nil
 		}
 	}
 	return Identity{}, ErrDenied
 }
+
+// SessionLength returns how long a session of the caller lasts.
+func (a *Authenticator) SessionLength(id Identity) time.Duration { return a.sessionLengths[id.source] }
 
 // Holds reports whether the session goes on by which somebody was recognised; it does for
 // those who showed the secret itself.
@@ -162,7 +186,7 @@ func (s *Sessions) Holds(who Identity) bool {
 	}
 	gone := s.records().ended[recordOf(who)]
 	_, named := gone[who.session.text()]
-	return !named && who.session.expires > max(gone[""], s.clock.Now().Unix())
+	return !named && who.session.expires > max(gone[""], s.clock.Now().Add(who.session.shortBy).Unix())
 }
 
 // End ends the session by which somebody was recognised, at all nodes.
@@ -265,9 +289,22 @@ func endedOf(r *model.Record) ended {
 	return e
 }
 
-func recordOf(who Identity) string { return endedRecords + hex.EncodeToString(who.entry[:8]) }
+func recordOf(who Identity) string {
+	account := who.account()
+	return endedRecords + hex.EncodeToString(account[:8])
+}
 
 func (s session) text() string { return base64.RawURLEncoding.EncodeToString(s.id[:]) }
+
+// signSession uses another entry for a user or token with a scope or team. An older node, which can list the
+// same secret only without them, then rejects the session.
+func signSession(key []byte, who *Identity, said, user []byte) []byte {
+	e := who.entry
+	if who.source == local && (who.Scope != nil || who.Team != "") {
+		e = entryOf("scoped", "", string(e[:]))
+	}
+	return sign(key, e, slices.Concat(said, user))
+}
 
 // sign needs the entry, which stands for the hash of the secret.
 func sign(key []byte, e entry, said []byte) []byte {

@@ -9,5 +9,6 @@
 // rejections are delayed (see wait.go).
 //
 // Each node of a cluster counts usage separately, in memory. Usage is not tracked for callers without
-// limits. Quotas are safe for concurrent use.
+// limits. A tenant is a caller too, and can be charged for the samples of other nodes (ChargeTenant).
+// Quotas are safe for concurrent use.
 package quota

@@ -47,7 +47,8 @@ type Quotas struct {
 	used    *prometheus.Desc
 	mu      struct {
 		sync.Mutex
-		by map[[32]byte]*account
+		by      map[[32]byte]*account
+		tenants map[string]*Caller // those with a limit
 	}
 }
 
@@ -55,8 +56,9 @@ type Quotas struct {
 type account struct {
 	Caller
 	requests, samples bucket
-	reads             int  // that run
-	queried           peak // samples of a query
+	stored            int64 // samples, in total
+	reads             int   // that run
+	queried           peak  // samples of a query
 	series            *activeSeries
 	writes, paused    chan struct{} // an element for each in work, and for each refusal that is held back
 	q                 *Quotas
@@ -109,6 +111,7 @@ func (q *Quotas) Begin(c *Caller, reads bool) (done func(samples int), over stri
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		a.samples.take(float64(samples))
+		a.stored += int64(samples)
 		if reads {
 			a.reads--
 		}

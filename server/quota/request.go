@@ -7,6 +7,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // user is a caller as it was when its request came.
@@ -49,8 +50,9 @@ func Client(rc *fasthttp.RequestCtx) string {
 	return rc.RemoteIP().String()
 }
 
-// Context returns a context in which Append and queries keep to the limits of who sent a request.
+// Context returns a context in which Append and queries keep to the limits and the scope of a request.
 func Context(ctx context.Context, rc *fasthttp.RequestCtx) context.Context {
+	ctx = scope.With(ctx, scope.Of(rc))
 	u := userOf(rc)
 	if u == nil {
 		return ctx

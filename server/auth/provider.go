@@ -1,0 +1,126 @@
+package auth
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/strandline-db/strandline/server/internal/openid"
+)
+
+// maxClaim is the maximum length of a subject in OpenID Connect, in bytes. It also applies to names.
+const maxClaim = 255
+
+// Provider is an OpenID Connect provider.
+type Provider struct {
+	Issuer    string // URL
+	CA        string // PEM certificates that verify the provider; empty selects the system's CAs
+	TokenFile string // optional bearer token for the discovery document and the keys
+
+	// ClientID and ClientSecret enable sign-in with a browser. Only one provider can have them.
+	ClientID, ClientSecret string
+	OAuthScopes            []string // requested in addition to openid; default: profile and email
+	// Audiences enables bearer JWTs that were issued for any of these audiences.
+	Audiences []string
+
+	NameClaim   string // default: email. Without the claim, the name is the subject.
+	GroupsClaim string // default: groups
+	Mappings    []Mapping
+}
+
+// provider is a Provider with its defaults, its client and its registered mappings.
+type provider struct {
+	Provider
+	endpoint openid.Endpoint
+	client   *openid.Provider
+	mappings []mapping
+}
+
+func (a *Authenticator) addProvider(config Provider, o *Options) (err error) {
+	switch {
+	case a.providers[config.Issuer] != nil:
+		return errors.New("the issuer is listed twice")
+	case (config.ClientID == "") != (config.ClientSecret == ""):
+		return errors.New("set both a client ID and a client secret, or neither")
+	case config.ClientID != "" && a.signIn != nil:
+		return errors.New("only one provider can have a client ID")
+	case config.ClientID == "" && len(config.Audiences) == 0:
+		return errors.New("set a client ID for sign-in, or audiences for bearer JWTs")
+	case len(config.Mappings) == 0:
+		return errors.New("at least one mapping is required")
+	}
+	p := &provider{Provider: config, endpoint: openid.Endpoint{Issuer: config.Issuer, CA: config.CA, TokenFile: config.TokenFile}}
+	p.NameClaim, p.GroupsClaim = cmp.Or(p.NameClaim, "email"), cmp.Or(p.GroupsClaim, "groups")
+	if p.OAuthScopes == nil {
+		p.OAuthScopes = []string{"profile", "email"}
+	}
+	p.OAuthScopes = slices.DeleteFunc(slices.Clone(p.OAuthScopes), func(s string) bool { return s == "openid" })
+	if old := cmp.Or(o.Previous, a).providers[p.Issuer]; old != nil && old.endpoint == p.endpoint {
+		p.client = old.client
+	} else if p.client, err = openid.New(p.endpoint, a.clock, cmp.Or(o.Logger, slog.New(slog.DiscardHandler))); err != nil {
+		return err
+	}
+	from := external
+	if p.ClientID != "" {
+		from, a.signIn = signInProvider, p
+	}
+	// With the client secret in the entries, the signing key of sessions is not enough to forge one.
+	seed := fmt.Sprintf("%q %q %q %q %q", p.Issuer, p.ClientID, p.ClientSecret, p.GroupsClaim, slices.Sorted(slices.Values(p.Audiences)))
+	p.mappings, err = a.addMappings(p.Mappings, from, p.Issuer, seed)
+	a.providers[p.Issuer] = p
+	return err
+}
+
+// HasSingleSignOn reports whether browsers can sign in at a provider.
+func (a *Authenticator) HasSingleSignOn() bool { return a.signIn != nil }
+
+// jwt returns the caller for a bearer JWT. It caches successes until the end of the minute, because a
+// signature check would cost as much as a small write.
+func (a *Authenticator) jwt(text string) (Identity, error) {
+	sum := a.keyed(fmt.Append(nil, a.clock.Now().Unix()/60, " ", text))
+	a.mu.Lock()
+	id, cached := a.mu.jwts[sum]
+	a.mu.Unlock()
+	if cached {
+		return a.unexpired(id)
+	}
+	token, err := openid.Parse(text)
+	if err != nil {
+		return Identity{}, ErrDenied
+	}
+	p := a.providers[token.Issuer]
+	if p == nil || len(p.Audiences) == 0 {
+		return Identity{}, fmt.Errorf("%w: bearer JWTs of the issuer %.100q are not accepted", ErrDenied, token.Issuer)
+	}
+	claims, err := p.client.Verify(token, p.Audiences)
+	if err != nil {
+		return Identity{}, providerError(err)
+	}
+	if id, err = a.matchClaims(p, claims); err != nil {
+		return id, err
+	}
+	id.expires = claims.Expiry.Unix()
+	remember(a, a.mu.jwts, sum, id)
+	return a.unexpired(id)
+}
+
+func (a *Authenticator) matchClaims(p *provider, c *openid.Claims) (Identity, error) {
+	if c.Subject == "" || len(c.Subject) > maxClaim {
+		return Identity{}, fmt.Errorf("%w: the token's subject must have 1 to %d bytes", ErrDenied, maxClaim)
+	}
+	name := c.Subject
+	if names := c.Strings(p.NameClaim); len(names) == 1 && len(names[0]) <= maxClaim {
+		name = names[0]
+	}
+	return a.match(p.mappings, name, []string{c.Subject}, c.Strings(p.GroupsClaim))
+}
+
+// providerError wraps an error of the package openid in ErrDenied, unless it is ErrUnavailable.
+func providerError(err error) error {
+	if err == nil || errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrDenied, err)
+}

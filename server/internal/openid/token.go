@@ -1,0 +1,121 @@
+package openid
+
+import (
+	"context"
+	"crypto"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
+)
+
+// keyDelay is how long after its first use a key may still be unpublished. It includes clock skew.
+const keyDelay = time.Minute
+
+// JWT is a token that has been parsed but not verified.
+type JWT struct {
+	Issuer    string
+	issuedAt  time.Time
+	text      string
+	signature *jose.JSONWebSignature
+}
+
+// Parse parses a JWT. It rejects unsigned tokens and symmetric algorithms.
+func Parse(text string) (*JWT, error) {
+	signature, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{
+		jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA})
+	if err != nil {
+		return nil, err
+	}
+	var claims struct {
+		Iss string
+		Iat float64
+	}
+	err = json.Unmarshal(signature.UnsafePayloadWithoutVerification(), &claims)
+	return &JWT{claims.Iss, time.Unix(int64(claims.Iat), 0), text, signature}, err
+}
+
+// Claims are the contents of a verified token.
+type Claims struct {
+	Subject string
+	Expiry  time.Time
+	nonce   string
+	all     map[string]any
+}
+
+// Strings returns a claim that is a string or a list of strings. The name of a nested claim is a path
+// such as realm_access.roles, whose parts may contain dots themselves.
+func (c *Claims) Strings(name string) []string { return stringsAt(c.all, name) }
+
+func stringsAt(object map[string]any, name string) (list []string) {
+	items, isList := object[name].([]any)
+	if !isList {
+		items = []any{object[name]}
+	}
+	for _, item := range items {
+		if s, ok := item.(string); ok && s != "" {
+			list = append(list, s)
+		}
+	}
+	for key, value := range object {
+		if nested, ok := value.(map[string]any); ok && strings.HasPrefix(name, key+".") {
+			list = append(list, stringsAt(nested, name[len(key)+1:])...)
+		}
+	}
+	return list
+}
+
+// Verify checks the signature, issuer and validity period of a token, and that it is for one of the audiences.
+// Any error other than ErrUnavailable means that the token is invalid.
+func (p *Provider) Verify(t *JWT, audiences []string) (*Claims, error) {
+	key, err := p.signingKey(t)
+	if err != nil {
+		return nil, err
+	}
+	config := &oidc.Config{SkipClientIDCheck: true, Now: p.clock.Now, SupportedSigningAlgs: []string{t.signature.Signatures[0].Header.Algorithm}}
+	token, err := oidc.NewVerifier(p.issuer, &oidc.StaticKeySet{PublicKeys: []crypto.PublicKey{key}}, config).Verify(context.Background(), t.text)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(token.Audience, func(a string) bool { return slices.Contains(audiences, a) }) {
+		return nil, fmt.Errorf("the token's audience %.100q is not accepted", token.Audience)
+	}
+	c := &Claims{Subject: token.Subject, Expiry: token.Expiry, nonce: token.Nonce}
+	return c, token.Claims(&c.all)
+}
+
+// signingKey returns the key that has signed t. An unknown key proves that a token is invalid only if the
+// provider would have published it by the time of the last fetch. Writers drop their data after a 401.
+func (p *Provider) signingKey(t *JWT) (any, error) {
+	cached := p.current()
+	if key := cached.signingKey(t); key != nil {
+		return key, nil
+	}
+	s := p.refreshed()
+	if s != cached {
+		if key := s.signingKey(t); key != nil {
+			return key, nil
+		}
+	}
+	if !s.published[t.signature.Signatures[0].Header.KeyID] && (s.err != nil || t.issuedAt.Add(keyDelay).After(s.fetched)) {
+		return nil, ErrUnavailable
+	}
+	return nil, errors.New("the token is not signed with a current key of its issuer")
+}
+
+func (s *state) signingKey(t *JWT) any {
+	id := t.signature.Signatures[0].Header.KeyID
+	for _, key := range s.keys {
+		if id == "" || id == key.KeyID {
+			if _, err := t.signature.Verify(key.Key); err == nil {
+				return key.Key
+			}
+		}
+	}
+	return nil
+}
