@@ -6,10 +6,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"golang.org/x/sync/semaphore"
-
-	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
@@ -28,6 +27,9 @@ const (
 	// wireExpansion keeps compression and expansion from multiplying. Beyond unfold times
 	// MaxBodyBytes, a request may expand to this many bytes per compressed byte.
 	wireExpansion = 1024
+	// labelMapExpansion replaces wireExpansion for the cost of labelmap rules, per decoded byte. Series with
+	// fewer than 200 ordinary labels stay below it.
+	labelMapExpansion = 4
 )
 
 // budget limits the memory and the CPU time of one request. A decoder calls reserve before it
@@ -41,12 +43,14 @@ type budget struct {
 
 	h         *Handler // for Options.SpareMemory
 	usesSpare bool
-	spareLeft int64
+	// If usesSpare is set, these are the maximum of reserved now, and when the server is least busy.
+	maxNow, maxIdle int64
 
 	wire, decoded int64 // size of the body as received, and decompressed so far
 	expanded      int64
+	mapped        int64 // the part of expanded that is for labelmap rules
 	reserved      int64
-	held          int64 // the part of reserved that was acquired from pool
+	held          int64 // acquired from pool
 }
 
 // reserve reserves n bytes of memory until release. It fails with ErrTooLarge if the request can never
@@ -55,26 +59,52 @@ func (b *budget) reserve(n int64) error {
 	if b == nil {
 		return nil
 	}
-	if limit := max(requestMemory*b.maxBody, minRequestMemory); b.reserved+n > limit {
+	limit := max(requestMemory*b.maxBody, minRequestMemory)
+	if b.reserved+n > limit {
 		return fmt.Errorf("%w: decoding it requires more than %d bytes of memory; send smaller batches or raise max-body-bytes", ErrTooLarge, limit)
 	}
 	acquire := min(n, b.maxHeld-b.held)
-	if b.usesSpare || b.reserved+n > max(b.maxHeld, minRequestMemory) || !b.pool.TryAcquire(acquire) {
-		if acquire = 0; !b.reserveSpare(n) {
-			return fmt.Errorf("%w: memory limit for in-flight request bodies reached; retry later", model.ErrOverloaded)
+	if exceeds := b.reserved+n > max(b.maxHeld, minRequestMemory); exceeds || b.usesSpare || !b.pool.TryAcquire(acquire) {
+		if err := b.reserveSpare(n, limit, exceeds); err != nil {
+			return err
 		}
+		acquire = 0
 	}
 	b.reserved, b.held = b.reserved+n, b.held+acquire
 	return b.ctx.Err()
 }
 
-// reserveSpare reserves n bytes of Options.SpareMemory, if the request is large and no other is using that.
-func (b *budget) reserveSpare(n int64) bool {
-	if !b.usesSpare && b.h.o.SpareMemory != nil && b.reserved+n > b.maxBody/4 && b.h.spareInUse.CompareAndSwap(false, true) {
-		b.usesSpare, b.spareLeft = true, b.h.o.SpareMemory.SpareBytes()
+// reserveSpare reserves n bytes of Options.SpareMemory, if the request is large and no other is using that. limit
+// is the maximum memory of a request. exceeds reports that the request would not fit in an unused pool either.
+func (b *budget) reserveSpare(n, limit int64, exceeds bool) error {
+	switch spare := b.h.o.SpareMemory; {
+	case spare == nil && exceeds:
+		return errNeverFits(max(b.maxHeld, minRequestMemory))
+	case b.usesSpare:
+	case spare == nil || b.reserved+n <= b.maxBody/4 || !b.h.spareInUse.CompareAndSwap(false, true):
+		return errNoMemory
+	case exceeds:
+		free, idle := spare.SpareBytes(limit - b.reserved)
+		b.usesSpare, b.maxNow, b.maxIdle = true, b.reserved+min(free, limit), b.reserved+b.h.spareHistory.add(time.Now(), max(0, idle))
+	default: // Other requests hold the pool, so a failure is temporary.
+		free, _ := spare.SpareBytes(0)
+		b.usesSpare, b.maxNow, b.maxIdle = true, b.reserved+min(free, limit), unknownSpare
 	}
-	b.spareLeft -= n
-	return b.usesSpare && b.spareLeft >= 0
+	if rest := b.maxHeld - b.held; b.reserved+n > b.maxNow && rest > 0 {
+		if !b.pool.TryAcquire(rest) {
+			return errNoMemory
+		}
+		b.held, b.maxNow, b.maxIdle = b.maxHeld, b.maxNow+rest, b.maxIdle+rest
+	}
+	if b.reserved+n <= b.maxNow {
+		return nil
+	}
+	// Most decoders reserve in steps, so they fail just above maxNow, whatever they need in total.
+	// The margin keeps small variations of the free memory from making that failure temporary forever.
+	if b.reserved+n > b.maxIdle-b.maxIdle/32 {
+		return errNeverFits(b.maxNow)
+	}
+	return errNoMemory
 }
 
 // grow raises the reservation for a reusable buffer from *size to n bytes.
@@ -109,6 +139,17 @@ func (b *budget) expand(n int64) error {
 		return errExpansion(b.expansionLimit())
 	}
 	return b.ctx.Err()
+}
+
+// expandLabelMap is expand for the cost of labelmap rules. A streamed body is rejected only after the work up to
+// its limit, so that limit must not grow with the compressed size.
+func (b *budget) expandLabelMap(n int64) error {
+	limit := max(freeExpansion, unfold*b.maxBody) + labelMapExpansion*b.decoded
+	err := b.expand(n)
+	if b.mapped += n; err == nil && b.mapped > limit {
+		return errExpansion(limit)
+	}
+	return err
 }
 
 func errExpansion(limit int64) error {

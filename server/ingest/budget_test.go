@@ -2,12 +2,15 @@ package ingest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/golang/snappy"
 	"github.com/klauspost/compress/gzip"
@@ -286,7 +289,7 @@ func FuzzZstdWindow(f *testing.F) {
 
 type spareFunc func() int64
 
-func (f spareFunc) SpareBytes() int64 { return f() }
+func (f spareFunc) SpareBytes(int64) (free, idle int64) { return f(), f() }
 
 func TestLargeRequestUsesSpareMemory(t *testing.T) {
 	const mib = 1 << 20
@@ -301,9 +304,66 @@ func TestLargeRequestUsesSpareMemory(t *testing.T) {
 	require.ErrorIs(t, second.Reserve(100*mib), model.ErrOverloaded, "only one request at a time")
 	first.release()
 
-	spare = 150 * mib
+	spare = 100 * mib
 	require.NoError(t, second.Reserve(100*mib))
-	require.ErrorIs(t, second.Reserve(51*mib), model.ErrOverloaded)
+	require.NoError(t, second.Reserve(54*mib), "the rest of its share of the pool")
+	require.ErrorIs(t, second.Reserve(mib), model.ErrOverloaded)
 	second.release()
 	require.True(t, pool.TryAcquire(64*mib))
+}
+
+func TestRequestThatNeverFitsIsTooLarge(t *testing.T) {
+	const mib, poolBytes = 1 << 20, 64 << 20
+	for _, c := range []struct {
+		name      string
+		step      int64 // of the reservations, which add up to 150 MiB
+		spare     func(retry int64) int64
+		contended bool
+		want      error // after the first window
+	}{
+		{"one reservation", 150 * mib, func(int64) int64 { return 50 * mib }, false, ErrTooLarge},
+		{"steps with shrinking memory", mib / 16, func(i int64) int64 { return 50*mib - i*mib/16 }, false, ErrTooLarge},
+		{"no free memory", mib, func(int64) int64 { return -mib }, false, ErrTooLarge},
+		{"memory was free recently", mib, func(i int64) int64 { return []int64{50 * mib, 100 * mib}[1-min(1, i%8)] }, false, model.ErrOverloaded},
+		{"other writes hold the pool", mib, func(int64) int64 { return 100 * mib }, true, model.ErrOverloaded},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pool, retry := semaphore.NewWeighted(poolBytes), int64(0)
+				h := newHandler(t, &recorder{}, &Options{Memory: pool, MemoryBytes: poolBytes, SpareMemory: spareFunc(func() int64 { return c.spare(retry) })})
+				if c.contended {
+					require.True(t, pool.TryAcquire(40*mib))
+				}
+				write := func() error { // as a Kafka record
+					var invalid error
+					_, err := h.WriteMessages(t.Context(), func(w *MessageWriter) (err error) {
+						invalid, err = w.Write(nil, func(r *Request) (err error) {
+							for n := int64(0); n < 150*mib && err == nil; n += c.step {
+								err = r.Reserve(c.step)
+							}
+							return err
+						})
+						return err
+					})
+					require.NotErrorIs(t, err, ErrTooLarge, "it would block the partition")
+					return cmp.Or(invalid, err)
+				}
+				for ; retry < 30; retry++ {
+					switch err := write(); {
+					case c.spare(retry) == 100*mib && !c.contended:
+						require.NoError(t, err)
+					case retry < 10:
+						require.ErrorIs(t, err, model.ErrOverloaded, "retry %d", retry)
+					default:
+						require.ErrorIs(t, err, c.want, "retry %d", retry)
+					}
+					time.Sleep(spareWindow / 10)
+				}
+				time.Sleep(2 * spareWindow)
+				require.ErrorIs(t, write(), model.ErrOverloaded, "old measurements do not count")
+			})
+		})
+	}
+	h := newHandler(t, &recorder{}, &Options{Memory: semaphore.NewWeighted(poolBytes), MemoryBytes: poolBytes})
+	require.ErrorIs(t, h.newRequest(t.Context(), nil).Reserve(poolBytes), ErrTooLarge, "without spare memory")
 }

@@ -5,14 +5,11 @@ import (
 	"hash/maphash"
 	"math"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/server/internal/relabeler"
 )
 
 // collisionBytes is the memory of an entry of collisions.seen.
 const collisionBytes = 96
-
-var errCollision = fmt.Errorf("%w: different series of the request become one, so their samples overwrite each other; "+
-	"rename the label that the URL replaces, or one of the InfluxDB fields", model.ErrBadLabels)
 
 // collisions detects series of one text that differ as sent, but are stored as one series with
 // overlapping time ranges. This happens when the URL replaces a label, or when InfluxDB measurements
@@ -46,7 +43,7 @@ func (c *collisions) check(t *textBatch) error {
 			return fmt.Errorf("%w: the series %s occurs more than once after the labels of the path are applied; "+
 				"remove the duplicate, or rename the label in the body that the path replaces", ErrMalformed, keyText(t.key))
 		} else if collides {
-			t.reject(t.key, errCollision)
+			t.reject(t.key, relabeler.ErrCollision)
 		}
 		s.from, s.to = min(s.from, old.from), max(s.to, old.to)
 	} else if len(c.seen) == recentSamples {

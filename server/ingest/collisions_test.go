@@ -70,17 +70,6 @@ func TestStringFieldsAreReported(t *testing.T) {
 	require.Contains(t, log.String(), "field=state")
 }
 
-func TestSecondTenantIsLogged(t *testing.T) {
-	for _, header := range []string{"X-Scope-OrgID", "THANOS-TENANT"} {
-		var log bytes.Buffer
-		h := newHandler(t, &recorder{}, &Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		for i, tenant := range []string{"a", "", "a", "b", "c"} {
-			call(t, h, "POST /write", "m v=1", header, tenant)
-			require.Equal(t, i/3, strings.Count(log.String(), "tenant header is ignored"))
-		}
-	}
-}
-
 type discardingStore struct{}
 
 func (discardingStore) Append(_ context.Context, b *model.Batch) (model.AppendResult, error) {

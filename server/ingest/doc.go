@@ -12,7 +12,7 @@
 //  2. The labels and samples that a body expands to are limited in proportion to its size.
 //  3. Decoding and storing stop when the client disconnects.
 //
-// Batches of all protocols pass through Request.append, which applies relabeling and quotas.
+// Batches of all protocols pass through Request.append, which applies relabeling, the scope and quotas.
 // Messages from a queue are merged into larger batches first (see messages.go). CheckScraped applies
 // the same limits to scrape responses, which Prometheus' own parsers decode.
 //

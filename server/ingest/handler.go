@@ -66,10 +66,11 @@ type Handler struct {
 	slots      chan struct{}
 	failures   *rejectlog.Logger
 	databases  influxDatabases
-	spareInUse atomic.Bool // see Options.SpareMemory
 
-	firstTenant                  atomic.Value // a string
-	tenantsLogged, stringsLogged sync.Once
+	spareInUse   atomic.Bool  // see Options.SpareMemory
+	spareHistory spareHistory // only for the request that has set spareInUse
+
+	stringsLogged sync.Once
 
 	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
 }
@@ -119,7 +120,7 @@ func (h *Handler) Handle(ctx *fasthttp.RequestCtx) {
 	p, err := protocolOf(string(ctx.Request.Header.ContentType()), string(ctx.Request.Header.ContentEncoding()))
 	var res model.AppendResult
 	if err == nil {
-		err = h.serve(ctx, func(r *Request) (err error) {
+		err = h.serve(ctx, false, func(r *Request) (err error) {
 			res, err = h.write(r, p, ctx.PostBody())
 			r.stored = res.Samples + res.Histograms
 			// A 2.0 sender treats everything that is not reported as written as a failure.
@@ -250,6 +251,7 @@ func (h *Handler) Append(ctx context.Context, b *model.Batch) (model.AppendResul
 	defer h.leave()
 	r := h.newRequest(ctx, nil)
 	defer r.budget.release()
+	r.setPolicy(nil)
 	return r.Append(b)
 }
 

@@ -104,9 +104,9 @@ func TestShowDatabases(t *testing.T) {
 	show(`[["my db"],["plain"],["selected"],["written"]]`)
 
 	for i := range 2 * maxDatabases {
-		h.databases.add(strconv.Itoa(i))
+		h.databases.add("", strconv.Itoa(i))
 	}
-	require.LessOrEqual(t, len(h.databases.list().Values), maxDatabases)
+	require.LessOrEqual(t, len(h.databases.list("").Values), maxDatabases)
 }
 
 func TestPrecisionOfEachPath(t *testing.T) {

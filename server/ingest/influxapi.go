@@ -2,8 +2,8 @@ package ingest
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +12,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -50,8 +51,9 @@ func (h *Handler) influxQuery(ctx *fasthttp.RequestCtx) {
 	param := func(name string) string {
 		return cmp.Or(string(ctx.QueryArgs().Peek(name)), string(ctx.PostArgs().Peek(name)))
 	}
-	h.databases.add(param("db"))
-	result, err := h.databases.execute(param("q"))
+	owner := scope.Of(ctx).String()
+	h.databases.add(owner, param("db"))
+	result, err := h.databases.execute(owner, param("q"))
 	if err != nil {
 		h.conclude(ctx, protocolText, err)
 		return
@@ -61,52 +63,62 @@ func (h *Handler) influxQuery(ctx *fasthttp.RequestCtx) {
 
 // influxDatabases has the database names that clients have used since the server started. A database
 // is only a label, so writes do not depend on this list. It exists for clients that look for their
-// database before they write. The zero value is ready, and it is safe for concurrent use.
+// database before they write. The owner of a name is the text of the client's scope, and other scopes do
+// not see it. The zero value is ready, and it is safe for concurrent use.
 type influxDatabases struct {
 	mu struct {
 		sync.Mutex
-		names map[string]struct{}
+		names map[influxDatabase]struct{}
 	}
 }
 
-func (d *influxDatabases) add(name string) {
+type influxDatabase struct {
+	owner [sha256.Size]byte
+	name  string
+}
+
+func (d *influxDatabases) add(owner, name string) {
 	if name == "" || len(name) > maxDatabaseName {
 		return
 	}
+	db := influxDatabase{sha256.Sum256([]byte(owner)), strings.Clone(name)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if _, known := d.mu.names[name]; known {
+	if _, known := d.mu.names[db]; known {
 		return
 	}
 	if d.mu.names == nil || len(d.mu.names) == maxDatabases {
-		d.mu.names = map[string]struct{}{}
+		d.mu.names = map[influxDatabase]struct{}{}
 	}
-	d.mu.names[strings.Clone(name)] = struct{}{}
+	d.mu.names[db] = struct{}{}
 }
 
-func (d *influxDatabases) list() influxSeries {
+func (d *influxDatabases) list(owner string) influxSeries {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	rows := [][]string{}
-	for _, name := range slices.Sorted(maps.Keys(d.mu.names)) {
-		rows = append(rows, []string{name})
+	rows, sum := [][]string{}, sha256.Sum256([]byte(owner))
+	for db := range d.mu.names {
+		if db.owner == sum {
+			rows = append(rows, []string{db.name})
+		}
 	}
+	slices.SortFunc(rows, slices.Compare)
 	return influxSeries{Name: "databases", Columns: []string{"name"}, Values: rows}
 }
 
 // execute runs one statement, which may end with a semicolon.
-func (d *influxDatabases) execute(q string) (influxResult, error) {
+func (d *influxDatabases) execute(owner, q string) (influxResult, error) {
 	statement, rest, _ := strings.Cut(q, ";")
 	if statement = strings.TrimSpace(statement); len(q) > maxInfluxQuery || strings.TrimSpace(rest) != "" {
 		return influxResult{}, errInfluxQL
 	}
 	if showDatabases.MatchString(statement) {
-		return influxResult{Series: []influxSeries{d.list()}}, nil
+		return influxResult{Series: []influxSeries{d.list(owner)}}, nil
 	}
 	m := createDatabase.FindStringSubmatch(statement)
 	if m == nil {
 		return influxResult{}, errInfluxQL
 	}
-	d.add(cmp.Or(m[1], m[2]))
+	d.add(owner, cmp.Or(m[1], m[2]))
 	return influxResult{}, nil
 }

@@ -69,6 +69,7 @@ func (o *Options) Validate() error {
 
 // SpareMemory reports free memory.
 type SpareMemory interface {
-	// SpareBytes returns the bytes that are free now. It must be safe for concurrent use.
-	SpareBytes() int64
+	// SpareBytes returns the bytes that are free now, and the most that would be free without the current
+	// reads. It may return a low estimate if that is at least want. It must be safe for concurrent use.
+	SpareBytes(want int64) (free, idle int64)
 }

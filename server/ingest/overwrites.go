@@ -36,12 +36,17 @@ func newOverwrites(log *slog.Logger, count prometheus.Counter) *overwrites {
 	return &overwrites{log: log, count: count, logged: rate.Sometimes{Interval: tellEvery}}
 }
 
-// SampleID returns the ID that a sample has after relabeling, or the zero ID if relabeling drops it.
+// SampleID returns the ID that a sample has after the steps of Request.append, or the zero ID if they drop
+// or reject it.
 func (r *Request) SampleID(key []byte, t int64) (SampleID, error) {
-	if err := r.budget.expand(r.h.relabeler.Cost(model.BatchSeries{Key: key})); err != nil {
+	before, after := r.beforeRules.policy, r.afterRules.policy
+	if key = before.Key(key); key == nil {
+		return SampleID{}, nil
+	}
+	if err := r.budget.expand(before.Work() + r.h.relabeler.Cost(model.BatchSeries{Key: key}) + after.Work()); err != nil {
 		return SampleID{}, err
 	}
-	if key = r.h.relabeler.Key(key); key == nil {
+	if key = after.Key(r.h.relabeler.Key(key)); key == nil {
 		return SampleID{}, nil
 	}
 	return SampleID{maphash.Bytes(r.h.seed, key), t}, nil

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"mime"
 	"net/url"
@@ -38,13 +39,15 @@ func (h *Handler) push(ctx *fasthttp.RequestCtx) {
 	}
 	params, err := textParamsOf(ctx)
 	if err == nil {
+		extra := maps.Clone(params.overrides)
 		// ctx.Path is normalized, which would remove values such as "..".
 		err = addGroupingLabels(params.overrides, string(ctx.URI().PathOriginal()))
+		maps.Copy(params.overrides, extra) // The client's path must not override the extra_label of a proxy.
 	}
 	status := fasthttp.StatusAccepted
 	if err == nil && !ctx.IsDelete() {
 		status = fasthttp.StatusOK
-		err = h.serve(ctx, func(r *Request) error { return r.storePush(&ctx.Request, params) })
+		err = h.serve(ctx, true, func(r *Request) error { return r.storePush(&ctx.Request, params) })
 	}
 	if err != nil {
 		h.conclude(ctx, protocolText, err)
@@ -103,7 +106,13 @@ func (r *Request) storePush(req *fasthttp.Request, p *textParams) error {
 		out.collisions.strict = true // The path always sets the label job, so collisions are checked.
 		out.trailer = func() error {
 			out.collisions = nil // As in the Pushgateway, this replaces a push time in the body.
-			if ok, err := out.begin(labels.FromStrings(metricName, pushTimeMetric)); !ok {
+			ls := labels.FromStrings(metricName, pushTimeMetric)
+			if r.afterRules.policy != nil && len(req.Body()) > 0 { // The client did not send this series, so it must not fail the push.
+				if id, err := r.SampleID(out.appendKey(nil, ls), 0); id == (SampleID{}) {
+					return err
+				}
+			}
+			if ok, err := out.begin(ls); !ok {
 				return err
 			}
 			out.d.add(p.DefaultTimestamp, math.Float64bits(float64(p.DefaultTimestamp)/1000), 0)

@@ -4,8 +4,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 func TestPushPaths(t *testing.T) {
@@ -19,6 +21,7 @@ func TestPushPaths(t *testing.T) {
 		"/metrics/job/a/x@base64/=":                    `job="a"`,
 		"/metrics/job/a/x/1/x/2/job/b":                 `job="a", x="2"`,
 		"/metrics/job/a/x/../y/.":                      `job="a", x="..", y="."`,
+		"/metrics/job/a/x/1?extra_label=x=2":           `job="a", x="2"`,
 		"/metrics/job/a/x/1?extra_label=y=2":           `job="a", x="1", y="2"`,
 	} {
 		for _, method := range []string{"PUT ", "POST "} {
@@ -36,6 +39,22 @@ func TestPushStoresItsTimeInTheSameBatch(t *testing.T) {
 	require.Equal(t, []string{`{__name__="m", job="a", x="1"}`, `{__name__="push_time_seconds", job="a", x="1"}`}, s.series())
 	require.Equal(t, []int64{1700000000500, 1700000000500}, s.batches[0].T)
 	require.Equal(t, []float64{7, 1700000000.5}, s.batches[0].V)
+}
+
+func TestPushTimeOutsideScope(t *testing.T) {
+	names, err := scope.Parse([]string{`{__name__=~"shop_.*"}`})
+	require.NoError(t, err)
+	s := &recorder{}
+	for body, code := range map[string]int{"shop_m 1\n": 200, "other 1\n": 400, "": 400} {
+		ctx := &fasthttp.RequestCtx{}
+		ctx.Request.Header.SetMethod("PUT")
+		ctx.Request.SetRequestURI("/metrics/job/a")
+		ctx.Request.SetBodyString(body)
+		ctx.SetUserValue(scope.Key{}, names)
+		require.True(t, newHandler(t, s, nil).Texts().Handle(ctx))
+		require.Equal(t, code, ctx.Response.StatusCode(), "%q: %s", body, ctx.Response.Body())
+	}
+	require.Equal(t, []string{`{__name__="shop_m", job="a"}`}, s.series())
 }
 
 func TestPushesThatStoreNothing(t *testing.T) {

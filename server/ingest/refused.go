@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
+	"github.com/strandline-db/strandline/server/internal/relabeler"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -35,7 +36,7 @@ func newRefusals(log *slog.Logger, count *prometheus.CounterVec) *refusals {
 		name string
 		err  error
 	}{
-		{"bad_labels", model.ErrBadLabels}, {"bad_sample", model.ErrBadSample}, {"too_old", model.ErrTooOld},
+		{"out_of_scope", relabeler.ErrOutOfScope}, {"bad_labels", model.ErrBadLabels}, {"bad_sample", model.ErrBadSample}, {"too_old", model.ErrTooOld},
 		{"too_new", model.ErrTooNew}, {"series_limit", model.ErrSeriesLimit}, {"other", nil},
 	} {
 		r.reasons = append(r.reasons, &refusalReason{err: x.err, count: count.WithLabelValues(x.name), told: rate.Sometimes{Interval: tellEvery}})

@@ -85,3 +85,13 @@ func TestLabelMapIsCharged(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, s.series(), 2000)
 }
+
+func TestCostlyLabelMapStreamIsRejectedEarly(t *testing.T) {
+	s := &recorder{}
+	h := newHandler(t, s, &Options{MaxBodyBytes: 4 << 20})
+	h.SetRelabeling([]*relabel.Config{{Regex: relabel.MustNewRegexp("l(.*)"), Replacement: "m$1", Action: relabel.LabelMap}}, 1<<20)
+	code, text := send(h, "/api/v1/import/prometheus", numbered(300, "m%d{"+numbered(990, `l%04d="x",`)+"} 1\n"))
+	require.Equal(t, 413, code, text)
+	require.Contains(t, text, "labelmap")
+	require.Less(t, len(s.series()), 100)
+}

@@ -35,6 +35,8 @@ type Request struct {
 	relabelMemory int64 // reserved for relabeling one batch
 	stringFields  int   // of line protocol
 
+	beforeRules, afterRules policyStage // see setPolicy
+
 	applied model.Applied // of all batches
 
 	stored      int    // samples
@@ -45,8 +47,14 @@ type Request struct {
 }
 
 // serve runs handle in one of the Handler's slots, with a context that is canceled when the client
-// disconnects.
-func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) error {
+// disconnects. The request sets the labels of extra_label, unless handle parses a text and does that itself.
+func (h *Handler) serve(rc *fasthttp.RequestCtx, isText bool, handle func(*Request) error) (err error) {
+	var extra map[string]string
+	if !isText {
+		if extra, err = extraLabelsOf(rc); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithCancel(quota.Context(tracing.Context(context.Background(), rc), rc))
 	defer cancel()
 	defer socket.Watch(rc.Conn(), disconnectPoll, cancel)()
@@ -54,8 +62,8 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		return err
 	}
 	defer h.leave()
-	h.checkTenant(ctx, &rc.Request.Header)
 	r := h.newRequest(ctx, rc.PostBody())
+	r.setPolicy(extra)
 	defer func() {
 		r.release()
 		quota.Stored(rc, r.stored)
@@ -73,17 +81,6 @@ func (h *Handler) serve(rc *fasthttp.RequestCtx, handle func(*Request) error) er
 		}
 	}()
 	return handle(r)
-}
-
-// checkTenant warns once if senders specify different tenants in the header of Mimir or Thanos.
-func (h *Handler) checkTenant(ctx context.Context, header *fasthttp.RequestHeader) {
-	tenant := string(header.Peek("X-Scope-OrgID")) + string(header.Peek("THANOS-TENANT"))
-	if tenant != "" && !h.firstTenant.CompareAndSwap(nil, tenant) && h.firstTenant.Load() != tenant {
-		h.tenantsLogged.Do(func() {
-			h.o.Logger.WarnContext(ctx, "the tenant header is ignored, so series of different tenants with the same labels are merged; "+
-				"add a tenant label in each sender, for example with external_labels (logged once)", "first", h.firstTenant.Load(), "second", tenant)
-		})
-	}
 }
 
 func (h *Handler) newRequest(ctx context.Context, body []byte) *Request {
@@ -111,7 +108,7 @@ func (h *Handler) Receive(ctx *fasthttp.RequestCtx, decode func(r *Request, body
 		h.answer(ctx, protocolText, fasthttp.StatusMethodNotAllowed, "write requests must use POST")
 		return
 	}
-	h.conclude(ctx, protocolText, h.serve(ctx, func(r *Request) error {
+	h.conclude(ctx, protocolText, h.serve(ctx, false, func(r *Request) error {
 		body, err := r.decompress(string(ctx.Request.Header.ContentEncoding()), ctx.PostBody())
 		if err != nil {
 			return err
@@ -141,12 +138,21 @@ func (r *Request) Reserve(n int64) error { return r.budget.reserve(n) }
 // with ErrTooLarge if the total is out of proportion to the size of the body.
 func (r *Request) Expand(n int64) error { return r.budget.expand(n) }
 
-// append is the write path of every protocol. It relabels and stores a batch, and counts the outcome.
+// append is the write path of every protocol. It sets the labels of the request, relabels the batch, checks the
+// scope, stores the batch, and counts the outcome.
 func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
+	res, err := r.enforce(&r.beforeRules, b, r.relabelAndStore)
+	if err == nil {
+		r.h.refusals.noteAll(r.Context(), b, res.Rejected)
+	}
+	return res, err
+}
+
+func (r *Request) relabelAndStore(b *model.Batch) (model.AppendResult, error) {
 	h := r.h
 	// A batch without a body, from a scrape or of merged messages, has no size to compare the cost with.
 	if cost := h.relabeler.Cost(b.Series...); cost > 0 && r.budget.decoded > 0 {
-		if err := r.budget.expand(cost); err != nil {
+		if err := r.budget.expandLabelMap(cost); err != nil {
 			return model.AppendResult{}, fmt.Errorf("labelmap in write-relabel-configs: %w", err)
 		}
 	}
@@ -156,12 +162,13 @@ func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
 	defer cancel()
 	ctx, end := tracing.Span(ctx, "store")
+	store := func(b *model.Batch) (model.AppendResult, error) {
+		r.replaced += h.replacedEstimates(ctx, b)
+		return quota.Append(ctx, h.store, b)
+	}
 	res, dropped, err := h.relabeler.Append(ctx, b,
 		func(total int64) error { return r.budget.grow(&r.relabelMemory, total) },
-		func(b *model.Batch) (model.AppendResult, error) {
-			r.replaced += h.replacedEstimates(ctx, b)
-			return quota.Append(ctx, h.store, b)
-		})
+		func(b *model.Batch) (model.AppendResult, error) { return r.enforce(&r.afterRules, b, store) })
 	if end(err); err != nil {
 		return res, err
 	}
@@ -173,7 +180,6 @@ func (r *Request) append(b *model.Batch) (model.AppendResult, error) {
 	h.metrics.samples.Add(float64(res.Samples))
 	h.metrics.histograms.Add(float64(res.Histograms))
 	h.metrics.exemplars.Add(float64(res.Exemplars))
-	h.refusals.noteAll(ctx, b, res.Rejected)
 	return res, nil
 }
 

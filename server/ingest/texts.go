@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/internal/influxhttp"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -63,8 +64,8 @@ func (h *Handler) writeText(ctx *fasthttp.RequestCtx) {
 	}
 	params, err := textParamsOf(ctx)
 	if err == nil {
-		h.databases.add(params.DB)
-		err = h.serve(ctx, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
+		h.databases.add(scope.Of(ctx).String(), params.DB)
+		err = h.serve(ctx, true, func(r *Request) error { return r.storeText(ctx.PostBody(), params) })
 	}
 	h.conclude(ctx, protocolText, err)
 }
@@ -119,7 +120,9 @@ func textParamsOf(ctx *fasthttp.RequestCtx) (*textParams, error) {
 			return nil, err
 		}
 	}
-	return p, nil
+	extra, err := extraLabelsOf(ctx)
+	maps.Copy(p.overrides, extra)
+	return p, err
 }
 
 func (p *textParams) set(name, value string) (err error) {
@@ -138,12 +141,7 @@ func (p *textParams) set(name, value string) (err error) {
 		p.Bucket = value
 	case "u", "p": // The server has already checked the credentials.
 	case "rp", "consistency", "org", "orgID", "no_sync", "_": // These have no effect.
-	case "extra_label":
-		k, v, ok := strings.Cut(value, "=")
-		if !ok {
-			return fmt.Errorf("%w: extra_label: expected name=value", ErrMalformed)
-		}
-		p.overrides[k] = v
+	case "extra_label": // See extraLabelsOf.
 	case "format":
 		p.Format = Format(strings.ToLower(value))
 	case "timestamp":
@@ -222,7 +220,9 @@ func (r *Request) parseText(body []byte, o TextOptions, out *textBatch) error {
 	}
 	parser := newLineParser(o, r.h.o.Influx, out)
 	parser.truncated = func(key []byte, ms, exact int64) {
-		r.Overwrites(SampleID{maphash.Bytes(r.h.seed, key), ms}, uint64(exact), func() string { return keyText(key) })
+		if key = r.afterRules.policy.Key(key); key != nil {
+			r.Overwrites(SampleID{maphash.Bytes(r.h.seed, key), ms}, uint64(exact), func() string { return keyText(key) })
+		}
 	}
 	parser.ignored = r.ignoreStringField
 	return parser.parse(in)

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/query/querytest"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	seriesscope "github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // at returns a data point with the given fields, some nanoseconds after a fixed time.
@@ -135,6 +136,42 @@ func TestDeltasKeepTheirTotal(t *testing.T) {
 		_, message := h.export(t, request(deltas("d", "sum", points...)))
 		require.Empty(t, message)
 		require.Equal(t, map[string]float64{"d": want}, totals(t, s))
+	}
+}
+
+// Deltas are added up by the labels that are stored, which depend on the scope and on extra_label.
+func TestDeltasOfTenantsAreAdded(t *testing.T) {
+	tenant, err := seriesscope.Parse([]string{`{tenant="a"}`})
+	require.NoError(t, err)
+	dropPod := func(ifTenant string) []*relabel.Config {
+		return []*relabel.Config{{Action: relabel.Replace, SourceLabels: commonmodel.LabelNames{"tenant"}, Regex: relabel.MustNewRegexp(ifTenant),
+			TargetLabel: "pod", NameValidationScheme: commonmodel.UTF8Validation}}
+	}
+	point := func(v int, label, value string) string {
+		return at(0, fmt.Sprintf(`"asInt":"%d","attributes":[{"key":%q,"value":{"stringValue":%q}}]`, v, label, value))
+	}
+	pods := []string{point(1, "pod", "x"), point(2, "pod", "y")}
+	for name, c := range map[string]struct {
+		rules  []*relabel.Config
+		params string
+		points []string
+		want   []float64
+	}{
+		"rule for the tenant":    {dropPod("a"), "", pods, []float64{3}},
+		"rule for other senders": {dropPod(""), "", pods, []float64{1, 2}},
+		"extra_label":            {nil, "extra_label=pod=z", pods, []float64{3}},
+		"added label":            {nil, "", []string{point(1, "tenant", "a"), at(0, `"asInt":"2"`)}, []float64{3}},
+	} {
+		in, s := newIngest(t, nil)
+		in.SetRelabeling(c.rules, 1<<20)
+		ctx := jsonRequest("", []byte(request(deltas("d", "sum", c.points...))))
+		ctx.URI().SetQueryString(c.params)
+		ctx.SetUserValue(seriesscope.Key{}, tenant)
+		New(in, nil).Handle(ctx)
+		require.Empty(t, partialSuccess(t, typeJSON, ctx).ErrorMessage(), name)
+		var got []float64
+		stored(t, s, func(_ string, x model.BatchSeries, b *model.Batch) { got = append(got, b.V[x.From:x.To]...) })
+		require.ElementsMatch(t, c.want, got, name)
 	}
 }
 

@@ -30,12 +30,13 @@ type job struct {
 	keyBytes int    // total size of the new keys
 	scratch  []byte
 
-	out      model.Batch // shares the columns of the batch
-	keys     []byte
-	sources  []int // index of the item of each series of out, and then of each metadata entry
-	rejected []model.Rejection
-	counts   []int // samples, by rule
-	dropped  Dropped
+	out         model.Batch // shares the columns of the batch
+	keys        []byte
+	sources     []int // index of the item of each series of out, and then of each metadata entry
+	rejected    []model.Rejection
+	undescribed []model.MetadataRejection
+	counts      []int // samples, by rule
+	dropped     Dropped
 }
 
 // reset releases the batch, and reports whether the job is small enough to be reused.
@@ -45,7 +46,7 @@ func (j *job) reset() bool {
 	clear(j.out.Metadata)
 	*j = job{items: j.items[:0], misses: j.misses[:0], scratch: j.scratch, keys: j.keys[:0], sources: j.sources[:0], counts: j.counts[:0],
 		out: model.Batch{Series: j.out.Series[:0], Metadata: j.out.Metadata[:0]}}
-	return cap(j.items) <= keepBytes/itemBytes && cap(j.keys) <= keepBytes && cap(j.scratch) <= keepBytes
+	return max(cap(j.items), cap(j.sources)) <= keepBytes/itemBytes && cap(j.keys) <= keepBytes && cap(j.scratch) <= keepBytes
 }
 
 // resolve finds the outcome of every item, from the cache or from the rules.
@@ -168,11 +169,12 @@ func (j *job) collisions() (n, example int) {
 // translate changes the indexes in res from those of j.out to those of the original batch, which has
 // the given number of series, and adds the series that relabeling rejected.
 func (j *job) translate(res model.AppendResult, series int) model.AppendResult {
-	rejected, undescribed := j.rejected, []model.MetadataRejection(nil)
+	rejected, undescribed := j.rejected, j.undescribed
 	for _, x := range res.Rejected {
 		rejected = append(rejected, model.Rejection{Series: j.sources[x.Series], Err: x.Err})
 	}
 	slices.SortFunc(rejected, func(x, y model.Rejection) int { return x.Series - y.Series })
+	rejected = slices.CompactFunc(rejected, func(x, y model.Rejection) bool { return x.Series == y.Series })
 	for _, x := range res.Undescribed {
 		undescribed = append(undescribed, model.MetadataRejection{Metadata: j.sources[len(j.out.Series)+x.Metadata] - series, Err: x.Err})
 	}

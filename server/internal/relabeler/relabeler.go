@@ -91,6 +91,9 @@ func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
 	r.rules.Store(s)
 }
 
+// HasRules reports whether any rules are in effect.
+func (r *Relabeler) HasRules() bool { return r.rules.Load() != nil }
+
 // Key returns the key of a series after relabeling, or nil if the series is dropped or rejected.
 func (r *Relabeler) Key(key []byte) []byte {
 	s := r.rules.Load()
@@ -112,8 +115,8 @@ func (r *Relabeler) Key(key []byte) []byte {
 }
 
 // Cost returns the work that labelmap rules need for the series, in bytes that take as long to store.
-// It is quadratic in the number of labels, and negligible for short keys. It does not depend on the
-// cache, so a request has the same cost when it is retried.
+// It is quadratic in the number of labels, so that it is negligible for ordinary series and covers the work for
+// the largest. It does not depend on the cache, so a request has the same cost when it is retried.
 func (r *Relabeler) Cost(series ...model.BatchSeries) (cost int64) {
 	s := r.rules.Load()
 	if s == nil || s.labelMaps == 0 {
@@ -149,11 +152,7 @@ func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(tot
 		return res, Dropped{}, err
 	}
 	j := r.jobs.Get().(*job)
-	defer func() {
-		if j.reset() {
-			r.jobs.Put(j)
-		}
-	}()
+	defer r.release(j)
 	if err := j.resolve(ctx, s, b, reserve, r.clock.Now()); err != nil {
 		return res, Dropped{}, err
 	}
@@ -174,6 +173,12 @@ func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(tot
 		}
 	}
 	return j.translate(res, len(b.Series)), j.dropped, nil
+}
+
+func (r *Relabeler) release(j *job) {
+	if j.reset() {
+		r.jobs.Put(j)
+	}
 }
 
 func (r *Relabeler) logCollision(ctx context.Context, key []byte, o *outcome) {

@@ -335,3 +335,19 @@ func BenchmarkAppend(b *testing.B) {
 		})
 	}
 }
+
+func TestLabelMapCollisionsMatchPrometheus(t *testing.T) {
+	many := []string{nameLabel, "m", "x", "kept"}
+	for i := range 300 {
+		many = append(many, fmt.Sprint("l", i), fmt.Sprint(i))
+	}
+	for _, rule := range []string{
+		`{action: labelmap, regex: 'l(\d).*', replacement: 'l$1'}`, // overwrites labels that are mapped too
+		`{action: labelmap, regex: 'l(?P<n>\d*)', replacement: 'l${n}0'}`,
+		`{action: labelmap, regex: 'l.*', replacement: x}`,
+		`{action: labeldrop, regex: 'l1.*'}`,
+		`{action: labelkeep, regex: 'l1.*|__name__'}`,
+	} {
+		newFixture(t, "- "+rule).requireLikePrometheus(batchOf(labels.FromStrings(many...)))
+	}
+}

@@ -14,7 +14,7 @@ import (
 
 const (
 	nameLabel = commonmodel.MetricNameLabel
-	// maxMappedLabels limits the input of the labelmap action, which takes quadratic time.
+	// maxMappedLabels limits the input of the labelmap action, which runs a regular expression for each label.
 	maxMappedLabels = 1000
 	// maxFreeKey is the size in bytes up to which a key has no Cost. It has at most 64 labels.
 	maxFreeKey = 512
@@ -69,11 +69,42 @@ func (r rule) skips(ls labels.Labels) bool {
 	return false
 }
 
+// apply appends the result of r to list, which must be empty, or reports false if r drops the series. It implements the
+// actions that match label names itself, because a labels.Builder takes quadratic time in the number of changes.
+func (r rule) apply(b *labels.Builder, ls labels.Labels, list []labels.Label) (_ []labels.Label, keep bool) {
+	switch r.Action {
+	case relabel.LabelDrop, relabel.LabelKeep:
+		ls.Range(func(l labels.Label) {
+			if r.Regex.MatchString(l.Name) == (r.Action == relabel.LabelKeep) {
+				list = append(list, l)
+			}
+		})
+	case relabel.LabelMap:
+		ls.Range(func(l labels.Label) { list = append(list, l) })
+		for _, l := range list {
+			if match := r.Regex.FindStringSubmatchIndex(l.Name); match != nil {
+				list = append(list, labels.Label{Name: string(r.Regex.ExpandString(nil, r.Replacement, l.Name, match)), Value: l.Value})
+			}
+		}
+		slices.SortStableFunc(list, func(a, b labels.Label) int { return strings.Compare(a.Name, b.Name) })
+		slices.Reverse(list) // The last value of a name takes precedence.
+		list = slices.CompactFunc(list, func(a, b labels.Label) bool { return a.Name == b.Name })
+		slices.Reverse(list)
+	default:
+		if b.Reset(ls); !relabel.ProcessBuilder(b, r.Config) {
+			return nil, false
+		}
+		b.Range(func(l labels.Label) { list = append(list, l) })
+	}
+	return list, true
+}
+
 // Evaluate applies the rules to one series, and calls step for each rule that changes or drops it. The
 // labels of a dropped series are empty. An error wraps model.ErrBadLabels, and means that the series
 // must be rejected.
 func (rules Rules) Evaluate(ls labels.Labels, step func(rule int, after labels.Labels)) (labels.Labels, error) {
-	b := labels.NewBuilder(ls)
+	b := labels.NewBuilder(labels.EmptyLabels())
+	var room [32]labels.Label
 	for i, r := range rules {
 		if r.skips(ls) {
 			continue
@@ -81,18 +112,20 @@ func (rules Rules) Evaluate(ls labels.Labels, step func(rule int, after labels.L
 		if r.Action == relabel.LabelMap && ls.Len() > maxMappedLabels {
 			return ls, errTooMany
 		}
-		if !relabel.ProcessBuilder(b, r.Config) {
+		list, keep := r.apply(b, ls, room[:0])
+		if !keep {
 			step(i, labels.EmptyLabels())
 			return labels.EmptyLabels(), nil
 		}
 		size := 0
-		b.Range(func(l labels.Label) { size += len(l.Name) + len(l.Value) })
-		if size > model.MaxLabels { // Labels panics on very long values.
+		for _, l := range list {
+			size += len(l.Name) + len(l.Value)
+		}
+		if size > model.MaxLabels { // New panics on very long values.
 			return ls, errTooLong
 		}
-		if after := b.Labels(); !labels.Equal(after, ls) {
+		if after := labels.New(list...); !labels.Equal(after, ls) {
 			ls = after
-			b.Reset(ls)
 			step(i, ls)
 		}
 	}
