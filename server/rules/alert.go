@@ -75,6 +75,8 @@ type Alerts struct {
 		silent bool
 		// prior are alerts that an earlier run told and that have not come up yet.
 		prior map[string]Alert
+		// inherited has the start times of the alerts that were active on a failed node; see continueAlerts.
+		inherited map[string]time.Time
 	}
 }
 
@@ -110,10 +112,14 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.mu.silent = r.mu.silent && len(r.mu.inherited) == 0
 	for key, a := range now {
 		if old := r.mu.active[key]; old != nil && old.State != Inactive {
 			old.Value, old.Annotations = a.Value, a.Annotations
 		} else {
+			if since, ok := r.mu.inherited[key]; ok {
+				a.ActiveAt = since
+			}
 			r.mu.active[key] = a
 		}
 	}

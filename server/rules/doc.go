@@ -3,7 +3,7 @@
 // Notifier.
 //
 // Files are parsed by Prometheus' rulefmt and evaluated by a query engine, and samples are written to
-// an Appender. In a cluster, only the leader evaluates rules. The package serves /api/v1/rules,
+// an Appender. The package serves /api/v1/rules,
 // /api/v1/alerts and /api/v1/alertmanagers. Expressions, alert states and restarts behave as in the
 // Prometheus rule manager, which the tests use as the reference, with two deliberate differences:
 //
@@ -13,6 +13,10 @@
 //     Prometheus resends the former and never sends the latter.
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
+//
+// In a cluster, each node evaluates the groups that Options.Cluster grants to it. A group's new owner fetches
+// its state from the previous one (handover.go), or restores it as after a restart if that node has failed. The
+// API merges the groups of all nodes (peers.go).
 //
 // In a cluster, rule queries use the read consistency "leader", so each rule sees all previously
 // acknowledged writes.

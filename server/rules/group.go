@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/url"
@@ -26,9 +27,14 @@ type group struct {
 	log   *slog.Logger
 	// stale are series of rules that a reload took away, not yet marked.
 	stale     []labels.Labels
-	toldBytes []byte // the record of told alerts as it was last stored
+	toldBytes []byte        // the record of told alerts as it was last stored
+	grant     uint64        // under which the group runs; 0 if it does not
+	next      time.Time     // the first slot that has not been evaluated; zero until the group has its state
+	busy      time.Duration // estimated CPU time of the current iteration
 	mu        struct {
 		sync.Mutex
+		started        bool    // the group has its state
+		cost           float64 // moving average of busy per interval
 		took, ruleTime time.Duration
 		at             time.Time // when the last iteration began; zero: never
 	}
@@ -54,10 +60,14 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	start := g.o.Clock.Now()
 	written := map[string]struct{}{}
 	samples := 0
+	g.busy = 0
 	seen := g.o.Sync(ctx, nil)
 	for i, r := range g.rules {
 		if ctx.Err() != nil {
 			return
+		}
+		if r.skipped && seen == nil {
+			g.continueAlerts(ctx, r.alerts)
 		}
 		at := g.o.Clock.Now()
 		n, err := 0, seen
@@ -81,7 +91,9 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	g.m.iteration(g.spec.Key(), start, took, samples)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.mu.took, g.mu.at = took, start
+	g.mu.took, g.mu.at, g.mu.started = took, start, true
+	cost := float64(g.busy+time.Duration(len(g.rules))*ruleOverhead+time.Duration(samples)*sampleOverhead) / float64(g.spec.Interval)
+	g.mu.cost = 0.8*cmp.Or(g.mu.cost, cost) + 0.2*cost
 }
 
 // evaluateRule returns how many samples the rule gave and, as seen, whether the next
@@ -91,11 +103,14 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	readCtx, read := g.o.Budget.Hold(ctx, budget.Request{Class: budget.Rule, Client: "rules: " + r.spec.Name, What: r.spec.Query})
 	defer read.Close()
 	var v promql.Vector
+	start := g.o.Clock.Now()
 	if r.alerts == nil {
 		v, err = r.record(readCtx, g.o.Query, t, g.spec.Limit)
 	} else if v, err = r.alerts.Evaluate(readCtx, ts, g.spec.Offset, g.spec.Limit); err == nil {
+		r.skipped, r.evaluated = false, true
 		g.tell(r, ts)
 	}
+	g.busy += g.o.Clock.Now().Sub(start)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -160,9 +175,13 @@ func (g *group) markGone(ctx context.Context, ts time.Time, written map[string]s
 }
 
 // inherit takes over what the same group knew before a reload. Rules are the same if
-// name and labels are; of several alike, the first is the first.
-func (g *group) inherit(old *group) {
-	g.mu.took, g.mu.at = old.timing()
+// name and labels are; of several alike, the first is the first. It returns the predecessor of each rule that has one.
+func (g *group) inherit(old *group) map[*rule]*rule {
+	took, at := old.timing()
+	g.mu.Lock()
+	g.mu.took, g.mu.at = took, at
+	g.mu.Unlock()
+	predecessors := map[*rule]*rule{}
 	g.toldBytes = old.toldBytes
 	left := map[string][]*rule{}
 	for _, r := range old.rules {
@@ -176,7 +195,7 @@ func (g *group) inherit(old *group) {
 		}
 		was := left[id][0]
 		left[id] = left[id][1:]
-		r.wrote = was.wrote
+		r.wrote, predecessors[r] = was.wrote, was
 		if r.alerts != nil && was.alerts != nil {
 			r.alerts.Put(was.alerts.All())
 		}
@@ -187,6 +206,7 @@ func (g *group) inherit(old *group) {
 			g.stale = append(g.stale, r.series()...)
 		}
 	}
+	return predecessors
 }
 
 // series returns what the rule wrote last.
@@ -199,28 +219,42 @@ func (r *rule) series() []labels.Labels {
 }
 
 // run evaluates at each slot until ctx ends. If restore is set, the state before a
-// restart is looked up after the second iteration, when recording rules
+// restart is looked up after the second successful evaluation, when recording rules
 // that alerts stand on have written again.
 func (g *group) run(ctx context.Context, restore bool) {
+	if ctx.Err() != nil { // the handover may be incomplete
+		return
+	}
 	if restore {
 		g.recall()
 	}
-	next := Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now()).Add(g.spec.Interval)
-	for n := 0; g.wait(ctx, next); n++ {
+	// After a handover, the current slot is evaluated unless the previous owner has done that.
+	slot := Slot(g.spec.File, g.spec.Name, g.spec.Interval, g.o.Clock.Now())
+	if g.next.IsZero() || slot.Before(g.next) {
+		slot = slot.Add(g.spec.Interval)
+	}
+	for _, r := range g.rules {
+		r.skipped = r.skipped || r.alerts != nil && g.o.Cluster != nil && slot.After(g.next)
+	}
+	g.next = slot
+	g.mu.Lock()
+	g.mu.started = !restore || g.toldBytes == nil // otherwise, firing alerts are missing until the first evaluation
+	g.mu.Unlock()
+	for g.wait(ctx, g.next) && g.o.grant(g.spec) == g.grant {
 		g.m.scheduled(g.spec.Key(), 1)
-		g.evaluate(ctx, next)
-		if restore && n == 1 {
-			g.restore(ctx, g.o.Clock.Now())
+		g.evaluate(ctx, g.next)
+		for _, r := range g.rules {
+			g.advanceRestore(ctx, r)
 		}
-		if restore && n >= 2 {
-			g.settle(next)
+		if ctx.Err() != nil { // the next owner repeats this iteration
+			return
 		}
 		g.remember(ctx)
-		next = next.Add(g.spec.Interval)
-		if late := g.o.Clock.Now().Sub(next); late >= g.spec.Interval {
+		g.next = g.next.Add(g.spec.Interval)
+		if late := g.o.Clock.Now().Sub(g.next); late >= g.spec.Interval {
 			missed := late / g.spec.Interval
 			g.m.missed(g.spec.Key(), int(missed))
-			next = next.Add(missed * g.spec.Interval)
+			g.next = g.next.Add(missed * g.spec.Interval)
 		}
 	}
 }
@@ -228,12 +262,4 @@ func (g *group) run(ctx context.Context, restore bool) {
 // wait returns true at time t, or false as soon as ctx is done.
 func (g *group) wait(ctx context.Context, t time.Time) bool {
 	return clock.Sleep(ctx, g.o.Clock, t.Sub(g.o.Clock.Now()))
-}
-
-func (g *group) settle(ts time.Time) {
-	for _, r := range g.rules {
-		if r.alerts != nil {
-			r.alerts.settle(ts)
-		}
-	}
 }

@@ -15,11 +15,16 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // API answers /api/v1/rules, /api/v1/alerts and /api/v1/alertmanagers as Prometheus
 // does. It is safe for concurrent use.
 type API struct {
+	// DroppedAlertmanagers, if set before the first request, returns the URLs of the Alertmanagers that were
+	// discovered but dropped by relabeling.
+	DroppedAlertmanagers func() []string
+
 	m      *Manager
 	parser parser.Parser
 	// receivers returns the URLs of the Alertmanagers that are told.
@@ -28,21 +33,19 @@ type API struct {
 
 // NewAPI returns an API over m.
 func NewAPI(m *Manager, p parser.Parser, receivers func() []string) *API {
-	return &API{m, p, receivers}
+	return &API{m: m, parser: p, receivers: receivers}
 }
 
 // Handle answers the request if its path is one of the API's; false: it is not.
 func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
-	var data any
-	var err error
-	var answer func(*fasthttp.Args) (any, error)
+	var answer func(*scope.Scope, *fasthttp.Args) (data any, warnings []string, err error)
 	switch string(rc.Path()) {
 	case "/api/v1/rules":
 		answer = a.rules
 	case "/api/v1/alerts":
-		answer = func(*fasthttp.Args) (any, error) { return a.alerts(), nil }
+		answer = a.alerts
 	case "/api/v1/alertmanagers":
-		answer = func(*fasthttp.Args) (any, error) { return a.alertmanagers(), nil }
+		answer = func(*scope.Scope, *fasthttp.Args) (any, []string, error) { return a.alertmanagers(), nil, nil }
 	default:
 		return false
 	}
@@ -55,13 +58,14 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		}
 		return true
 	}
-	if data, err = answer(rc.QueryArgs()); err != nil {
+	data, warnings, err := answer(scope.Of(rc), rc.QueryArgs())
+	if err != nil {
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
 		return true
 	}
 	ok := map[string]any{"status": "success", "data": data}
-	if !a.m.evaluates() {
-		ok["warnings"] = []string{"rules are evaluated by another node of the cluster: query that node for their state"}
+	if len(warnings) > 0 {
+		ok["warnings"] = warnings
 	}
 	httpjson.Write(rc, fasthttp.StatusOK, ok)
 	return true
@@ -155,24 +159,38 @@ func alertsJSON(list []Alert) []alertJSON {
 	return out
 }
 
-func (a *API) alerts() any {
+func (a *API) alerts(s *scope.Scope, _ *fasthttp.Args) (any, []string, error) {
 	list := []alertJSON{}
-	for _, g := range a.m.list() {
-		for _, r := range g.rules {
-			if r.alerts != nil {
-				list = append(list, alertsJSON(r.alerts.Active())...)
-			}
+	reports, warnings := a.reports(pathAlerts, nil, "")
+	reports, warnings = a.restrict(s, reports, warnings)
+	for _, r := range reports {
+		list = append(list, r.Alerts...)
+	}
+	return activeAlertsJSON{list}, warnings, nil
+}
+
+// AlertLabels returns the labels of the pending and firing alerts of all reachable nodes.
+func (a *API) AlertLabels() (list []labels.Labels) {
+	reports, _ := a.reports(pathAlerts, nil, "")
+	for _, r := range reports {
+		for _, alert := range r.Alerts {
+			list = append(list, alert.Labels)
 		}
 	}
-	return activeAlertsJSON{list}
+	return list
 }
 
 func (a *API) alertmanagers() any {
-	active := []alertmanagerJSON{}
-	for _, u := range a.receivers() {
-		active = append(active, alertmanagerJSON{u})
+	list := func(urls func() []string) []alertmanagerJSON {
+		out := []alertmanagerJSON{}
+		if urls != nil {
+			for _, u := range urls() {
+				out = append(out, alertmanagerJSON{u})
+			}
+		}
+		return out
 	}
-	return alertmanagersJSON{active, []alertmanagerJSON{}}
+	return alertmanagersJSON{list(a.receivers), list(a.DroppedAlertmanagers)}
 }
 
 // filter is what a request for rules wants.
@@ -239,41 +257,47 @@ func (a *API) selectors(texts []string) ([][]*labels.Matcher, error) {
 	return sets, nil
 }
 
-func (a *API) rules(args *fasthttp.Args) (any, error) {
+func (a *API) rules(s *scope.Scope, args *fasthttp.Args) (any, []string, error) {
 	f, err := a.filterOf(args)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	out := ruleGroupsJSON{Groups: []groupJSON{}}
 	found := f.limit == 0 || f.token == ""
-	for _, g := range a.m.list() {
-		token := pageToken(g.spec)
-		if found = found || token == f.token; !found {
-			continue
-		}
-		if !wants(f.groups, g.spec.Name) || !wants(f.files, g.spec.File) {
-			continue
-		}
-		j := f.group(g)
-		if len(j.Rules) == 0 {
+	stripAlerts := s != nil && f.bare
+	if stripAlerts { // they determine which rules are visible, and their state
+		f.bare = false
+		args.Del("exclude_alerts")
+	}
+	reports, warnings := a.reports(pathRules, &f, args.String())
+	reports, warnings = a.restrict(s, reports, warnings)
+	for _, r := range reports {
+		token := pageToken(&r.Group)
+		if found = found || token == f.token; !found || len(r.Group.Rules) == 0 {
 			continue
 		}
 		if f.limit > 0 && len(out.Groups) == f.limit {
 			out.NextToken = token
 			break
 		}
-		out.Groups = append(out.Groups, j)
+		for i, rule := range r.Group.Rules {
+			if j, ok := rule.(alertingJSON); ok && stripAlerts {
+				j.Alerts = nil
+				r.Group.Rules[i] = j
+			}
+		}
+		out.Groups = append(out.Groups, r.Group)
 	}
 	if !found {
-		return nil, fmt.Errorf("invalid parameter %q: invalid group_next_token '%v'. were rule groups changed?", "group_next_token", f.token)
+		return nil, nil, fmt.Errorf("invalid parameter %q: invalid group_next_token '%v'. were rule groups changed?", "group_next_token", f.token)
 	}
-	return out, nil
+	return out, warnings, nil
 }
 
 func wants(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
 
-func pageToken(s *GroupSpec) string {
-	h := sha256.Sum256([]byte(s.Key()))
+func pageToken(g *groupJSON) string {
+	h := sha256.Sum256([]byte((&GroupSpec{Name: g.Name, File: g.File}).Key()))
 	return hex.EncodeToString(h[:])
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/textfile"
@@ -65,13 +67,26 @@ func expandPatterns(patterns []string) (files []string, errs []error) {
 
 var wildcard = regexp.MustCompile(`[*?\[]`)
 
-// Parse reads one rule file, or a manifest of Kubernetes that has one. Every fault is reported, wrapping ErrBadRules and
-// naming file and line.
+// Parse reads a rule file, a Kubernetes PrometheusRule manifest, or a List of such manifests. It reports every
+// error with its file and line, wrapping ErrBadRules.
 func Parse(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, error) {
 	if err := textfile.OneDocument(data); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrBadRules, file, err)
 	}
-	data = unwrap(data)
+	var doc yaml.Node
+	if yaml.Unmarshal(data, &doc) == nil && len(doc.Content) > 0 { // otherwise parseGroups reports the error
+		root := doc.Content[0]
+		if kind, _ := field(root, "kind", 0); kind.Value == "List" || kind.Value == manifestKind+"List" {
+			return parseList(file, data, root, p, d)
+		}
+		if text, ok := unwrap(data, root, math.MaxInt); ok {
+			data = text
+		}
+	}
+	return parseGroups(file, data, p, d)
+}
+
+func parseGroups(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, error) {
 	parsed, faults := rulefmt.Parse(data, false, model.UTF8Validation, p, slog.New(slog.DiscardHandler))
 	if len(faults) > 0 {
 		errs := make([]error, 0, len(faults))

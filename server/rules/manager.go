@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -20,8 +21,9 @@ type Manager struct {
 	changed chan struct{} // the wanted groups are others than those at work
 	mu      struct {
 		sync.Mutex
-		wanted []GroupSpec
-		groups map[string]*running // by key: those that work, or would if this node led
+		wanted   []GroupSpec
+		groups   map[string]*running // by key: those that work, or would if this node led
+		released map[string]*group   // by key: stopped groups whose state their next owner can fetch
 	}
 	first bool // no group has worked yet; control's alone
 }
@@ -47,9 +49,12 @@ func New(o *Options) (*Manager, error) {
 	if m.metrics, err = newMetrics(opts.Registerer); err != nil {
 		return nil, err
 	}
-	m.mu.groups = map[string]*running{}
+	m.mu.groups, m.mu.released = map[string]*running{}, map[string]*group{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.done.Go(m.control)
+	if opts.Cluster != nil {
+		m.done.Go(m.maintain)
+	}
 	return m, nil
 }
 
@@ -78,13 +83,11 @@ func (m *Manager) control() {
 	if m.o.Leadership != nil {
 		lead = m.o.Leadership.Changed()
 	}
+	if m.o.Cluster != nil {
+		lead = m.o.Cluster.Changed()
+	}
 	for {
-		leads := m.evaluates()
-		m.metrics.leads.Set(0)
-		if leads {
-			m.metrics.leads.Set(1)
-		}
-		m.arrange(leads)
+		m.arrange(m.evaluates())
 		select {
 		case <-m.ctx.Done():
 			m.arrange(false)
@@ -95,27 +98,37 @@ func (m *Manager) control() {
 	}
 }
 
-// arrange makes the groups at work those that are wanted, or none.
+// arrange runs the wanted groups that are granted to this node, or none unless it leads.
 func (m *Manager) arrange(leads bool) {
 	m.mu.Lock()
 	wanted, old := m.mu.wanted, m.mu.groups
 	m.mu.Unlock()
+	if m.o.Cluster != nil {
+		m.o.Cluster.Offer(versions(wanted))
+	}
 	now := make(map[string]*running, len(wanted))
 	var gone []*running
-	started := false
+	started, evaluating := false, leads && m.o.Cluster == nil
 	for i := range wanted {
 		s := &wanted[i]
-		was := old[s.Key()]
-		if was != nil && was.spec.equal(s) && (was.stop != nil) == leads {
+		was, grant := old[s.Key()], uint64(0)
+		if leads {
+			grant = m.o.grant(s)
+		}
+		evaluating = evaluating || grant != 0
+		if was != nil && was.spec.equal(s) && was.grant == grant {
 			now[s.Key()] = was
 			continue
 		}
-		started = started || leads
-		now[s.Key()] = m.replace(s, was, leads)
+		if was != nil && m.release(was) {
+			gone = append(gone, was) // the other nodes may have removed it
+		}
+		started = started || grant != 0
+		now[s.Key()] = m.replace(s, was, grant)
 	}
 	for key, r := range old {
 		if now[key] == nil {
-			r.end()
+			m.release(r)
 			m.metrics.remove(key)
 			gone = append(gone, r)
 		}
@@ -123,6 +136,11 @@ func (m *Manager) arrange(leads bool) {
 	m.mu.Lock()
 	m.mu.groups = now
 	m.mu.Unlock()
+	if evaluating {
+		m.metrics.leads.Set(1)
+	} else {
+		m.metrics.leads.Set(0)
+	}
 	if started {
 		m.first = false
 	}
@@ -133,23 +151,26 @@ func (m *Manager) arrange(leads bool) {
 	m.retire(gone)
 }
 
-// replace starts a group in place of was, which may be nil.
-func (m *Manager) replace(s *GroupSpec, was *running, leads bool) *running {
-	if was != nil {
-		was.end()
-	}
+// replace starts a group in place of was, which has been stopped or is nil. Without a grant, the group does not run.
+func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	m.metrics.add(s)
 	r := &running{group: newGroup(s, m.o, m.metrics)}
-	if was != nil && was.stop != nil && leads {
-		r.inherit(was.group)
-	}
-	if !leads {
+	if r.grant = grant; grant == 0 {
 		return r
+	}
+	if was != nil && was.grant == grant {
+		r.inherit(was.group)
 	}
 	ctx, cancel := context.WithCancel(m.ctx)
 	done := make(chan struct{})
-	restore := m.first
-	go func() { defer close(done); r.run(ctx, restore) }()
+	restore := m.first || s.Late && was == nil
+	go func() {
+		defer close(done)
+		if m.o.Cluster != nil {
+			restore = !m.takeOver(ctx, r.group)
+		}
+		r.run(ctx, restore)
+	}()
 	r.stop = func() { cancel(); <-done }
 	return r
 }
@@ -176,6 +197,11 @@ func (m *Manager) retire(gone []*running) {
 		m.done.Go(func() {
 			if !r.wait(m.ctx, end.Add(2*r.spec.Interval)) {
 				return
+			}
+			if m.o.Cluster != nil {
+				if removed, err := m.o.Cluster.Confirm(m.ctx, r.spec.unit(), r.grant); err != nil || !removed {
+					return
+				}
 			}
 			t := end.Add(-r.spec.Offset).UnixMilli()
 			series := slices.DeleteFunc(series, func(ls labels.Labels) bool { return m.writtenSince(ls, t) })
@@ -206,7 +232,7 @@ func (m *Manager) writtenSince(ls labels.Labels, t int64) bool {
 	return set.Err() != nil
 }
 
-// evaluates reports whether this node is the one that evaluates.
+// evaluates reports whether this node may evaluate groups.
 func (m *Manager) evaluates() bool { return m.o.Leadership == nil || m.o.Leadership.Leads() }
 
 // list returns the groups sorted by file and name.
@@ -218,10 +244,7 @@ func (m *Manager) list() []*group {
 		groups = append(groups, r.group)
 	}
 	slices.SortFunc(groups, func(a, b *group) int {
-		if c := strings.Compare(a.spec.File, b.spec.File); c != 0 {
-			return c
-		}
-		return strings.Compare(a.spec.Name, b.spec.Name)
+		return cmp.Or(strings.Compare(a.spec.File, b.spec.File), strings.Compare(a.spec.Name, b.spec.Name))
 	})
 	return groups
 }

@@ -31,17 +31,18 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // process is a manager with all that it needs; restart makes another over the same stores.
 type process struct {
-	t      *testing.T
-	data   *querytest.Store
-	engine *query.Engine
-	store  *hooktest.Store
-	reg    *prometheus.Registry
-	m      *Manager
-	start  time.Time
-	leads  atomic.Bool
-	moved  chan struct{}
-	slow   atomic.Int64 // how long each query takes
-	mu     struct {
+	t       *testing.T
+	data    *querytest.Store
+	engine  *query.Engine
+	store   *hooktest.Store
+	reg     *prometheus.Registry
+	m       *Manager
+	start   time.Time
+	leads   atomic.Bool
+	moved   chan struct{}
+	slow    atomic.Int64 // how long each query takes
+	failing atomic.Bool  // all queries fail
+	mu      struct {
 		sync.Mutex
 		told []string
 		last alertmanager.Alert
@@ -96,6 +97,9 @@ func (p *process) open() {
 		ExternalLabels: func() labels.Labels { return labels.FromStrings("cluster", "eu", "instance", "other") },
 		Query: func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
 			time.Sleep(time.Duration(p.slow.Load()))
+			if p.failing.Load() {
+				return nil, model.ErrUnavailable
+			}
 			return q(ctx, expr, t)
 		}})
 	if err != nil {
@@ -308,6 +312,27 @@ func TestNoStormAfterRestart(t *testing.T) {
 			}
 			slices.Sort(want)
 			p.expect("resolved", slices.Compact(resolved), want)
+		})
+	}
+}
+
+// TestLateGroupIsRestored checks a group that is added after the other groups have started.
+func TestLateGroupIsRestored(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		inBubble(t, func(p *process) {
+			p.set(alerting)
+			p.until(60*time.Second, "a=0")
+			p.expect("notifications before the restart", len(p.told()), 2)
+			p.restart("groups: [{name: other, rules: [{record: x, expr: up}]}]")
+			synctest.Wait()
+			groups, err := Parse("f.yml", []byte(alerting), p.engine.Parser(), Defaults{Interval: 10 * time.Second})
+			if err != nil {
+				t.Fatal(err)
+			}
+			groups[0].Late = late
+			p.m.Set(groups)
+			p.until(75*time.Second, "a=0")
+			p.expect("no repeated notification", len(p.told()) == 0, late)
 		})
 	}
 }

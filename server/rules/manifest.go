@@ -2,10 +2,14 @@ package rules
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"math"
+	"path"
 	"regexp"
 	"strings"
 
+	"github.com/prometheus/prometheus/promql/parser"
 	"go.yaml.in/yaml/v3"
 )
 
@@ -16,35 +20,70 @@ const manifestKind = "PrometheusRule"
 // thanosOnly is a key of groups in manifests that says how another program evaluates them.
 var thanosOnly = regexp.MustCompile(`(?m)^([ \t]*(?:- +)?)partial_response_strategy:.*$`)
 
-// unwrap returns the rule file that is in a manifest, and any other text as it is. Its lines keep
-// their numbers.
-func unwrap(data []byte) []byte {
-	var doc yaml.Node
-	if yaml.Unmarshal(data, &doc) != nil || len(doc.Content) == 0 || doc.Content[0].Kind != yaml.MappingNode {
-		return data
-	}
-	is := false
-	var spec *yaml.Node
-	end := math.MaxInt // line of the key after spec
-	pairs := doc.Content[0].Content
-	for i := 0; i+1 < len(pairs); i += 2 {
-		switch {
-		case pairs[i].Value == "kind":
-			is = pairs[i+1].Value == manifestKind
-		case pairs[i].Value == "spec":
-			spec = pairs[i+1]
+// field returns the value of a key in a mapping, or an empty node. next is the line of the following key, or
+// end if there is none.
+func field(mapping *yaml.Node, key string, end int) (value *yaml.Node, next int) {
+	pairs := mapping.Content
+	for i := 0; mapping.Kind == yaml.MappingNode && i+1 < len(pairs); i += 2 {
+		if pairs[i].Value != key {
+			continue
 		}
-		if spec != nil && pairs[i].Line > spec.Line && pairs[i].Line < end {
-			end = pairs[i].Line
+		if i+2 < len(pairs) {
+			end = pairs[i+2].Line
 		}
+		return pairs[i+1], end
 	}
-	if !is || spec == nil || spec.Kind != yaml.MappingNode {
-		return data
+	return &yaml.Node{}, end
+}
+
+// unwrap returns the rule file in a PrometheusRule object of data that ends before the line end. Its lines
+// keep their numbers. ok is false if the object is of another kind or has no spec.
+func unwrap(data []byte, object *yaml.Node, end int) (_ []byte, ok bool) {
+	kind, _ := field(object, "kind", end)
+	spec, end := field(object, "spec", end)
+	if kind.Value != manifestKind || spec.Kind != yaml.MappingNode {
+		return nil, false
 	}
 	if spec.Style&yaml.FlowStyle != 0 {
-		return flow(spec)
+		return flow(spec), true
 	}
-	return thanosOnly.ReplaceAll(shifted(data, spec, end), []byte("$1"))
+	return thanosOnly.ReplaceAll(shifted(data, spec, end), []byte("$1")), true
+}
+
+// parseList reads the items of a List, as kubectl prints it. Different objects can use the same group name,
+// so GroupSpec.File is FILE#NAMESPACE/NAME.
+func parseList(file string, data []byte, list *yaml.Node, p parser.Parser, d Defaults) (groups []GroupSpec, _ error) {
+	items, listEnd := field(list, "items", math.MaxInt)
+	if items.Kind != yaml.SequenceNode {
+		return nil, fmt.Errorf("%w: %s:%d: items must be a list of %s objects", ErrBadRules, file, list.Line, manifestKind)
+	}
+	var errs []error
+	seen := map[string]bool{}
+	for i, item := range items.Content {
+		end := listEnd
+		if i+1 < len(items.Content) {
+			end = items.Content[i+1].Line
+		}
+		var object struct {
+			Metadata struct{ Namespace, Name string }
+		}
+		text, ok := unwrap(data, item, end)
+		if !ok || item.Decode(&object) != nil {
+			errs = append(errs, fmt.Errorf("%w: %s:%d: the item is not a %s with a spec", ErrBadRules, file, item.Line, manifestKind))
+			continue
+		}
+		name := path.Join(object.Metadata.Namespace, object.Metadata.Name)
+		if seen[name] {
+			errs = append(errs, fmt.Errorf("%w: %s:%d: the list contains %q more than once", ErrBadRules, file, item.Line, name))
+		}
+		seen[name] = true
+		more, err := parseGroups(file, text, p, d)
+		for k := range more {
+			more[k].File += "#" + name
+		}
+		groups, errs = append(groups, more...), append(errs, err)
+	}
+	return groups, errors.Join(errs...)
 }
 
 // shifted returns the lines of a block to the left edge, and nothing in the place of others.

@@ -33,7 +33,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		samples:     gauge("group_last_evaluation_samples", "Number of samples returned by the last rule group evaluation."),
 		interval:    gauge("group_interval_seconds", "Evaluation interval of the rule group in seconds."),
 		rules:       gauge("group_rules", "Number of rules in the group."),
-		leads:       prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_rule_evaluating", Help: "Whether this node evaluates the rules (1) or not (0)."}),
+		leads:       prometheus.NewGauge(prometheus.GaugeOpts{Name: "strandline_rule_evaluating", Help: "Whether this node evaluates rules (1) or not (0)."}),
 	}
 	if reg == nil {
 		return m, nil
@@ -60,6 +60,13 @@ func (m *metrics) remove(key string) {
 		c.DeleteLabelValues(key)
 	}
 	for _, g := range []*prometheus.GaugeVec{m.last, m.took, m.samples, m.interval, m.rules} {
+		g.DeleteLabelValues(key)
+	}
+}
+
+// stopped removes the results of a group that another node may evaluate from now on.
+func (m *metrics) stopped(key string) {
+	for _, g := range []*prometheus.GaugeVec{m.last, m.took, m.samples} {
 		g.DeleteLabelValues(key)
 	}
 }

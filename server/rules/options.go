@@ -31,6 +31,23 @@ type Leadership interface {
 	Changed() <-chan struct{}
 }
 
+// Cluster assigns rule groups to the nodes of a cluster. It assigns units, each of which has all groups with
+// the same name. Its methods are called concurrently.
+type Cluster interface {
+	// Offer replaces the units that this node has: a digest of each, by ID. A changed unit loses its grant.
+	Offer(versions map[uint64]uint64)
+	// Grant returns 0 unless this node may evaluate a unit, and a different number after each interruption.
+	Grant(id uint64) uint64
+	// Changed receives a value after the result of Grant may have changed.
+	Changed() <-chan struct{}
+	// SetCosts reports the fraction of time for which each unit is busy.
+	SetCosts(costs map[uint64]float64)
+	// Confirm reports whether a unit no longer exists in the cluster, or is still this node's under the grant.
+	Confirm(ctx context.Context, id, grant uint64) (bool, error)
+	// AskPeers calls API.ServePeer on the other nodes. It returns the successful responses, and the nodes that failed.
+	AskPeers(ctx context.Context, path, query string) (bodies [][]byte, failed []string)
+}
+
 // Options of a Manager. Nil and zero values mean the defaults named here.
 type Options struct {
 	Query     QueryFunc         // required
@@ -43,6 +60,7 @@ type Options struct {
 	// Sync waits until this node sees all that was written before, and w. Nil: it always does.
 	Sync        func(ctx context.Context, w model.Applied) error
 	Leadership  Leadership // nil: always this node
+	Cluster     Cluster    // distributes the groups, in which case Leadership must be nil; nil: this node evaluates all
 	ExternalURL *url.URL   // of this server; nil: unknown
 	// ExternalLabels are told with each alert that does not have them itself, and known to
 	// templates. Nil: none.
@@ -100,6 +118,7 @@ func (o *Options) Validate() error {
 	check(o.Query != nil, "Query is missing")
 	check(o.Queryable != nil, "Queryable is missing")
 	check(o.Appender != nil, "Appender is missing")
+	check(o.Leadership == nil || o.Cluster == nil, "Leadership and Cluster are both set")
 	check(o.ResendDelay > 0 && o.OutageTolerance > 0 && o.ForGracePeriod > 0, "durations must be positive")
 	return errors.Join(errs...)
 }

@@ -329,13 +329,21 @@ func (o *ours) evaluate(ts time.Time) {
 
 func (o *ours) restore(now time.Time) {
 	for _, g := range o.groups {
-		g.restore(context.Background(), now)
+		for _, r := range g.rules {
+			if r.alerts != nil {
+				g.restore(context.Background(), r.alerts, now)
+			}
+		}
 	}
 }
 
 func (o *ours) settle(ts time.Time) {
 	for _, g := range o.groups {
-		g.settle(ts)
+		for _, r := range g.rules {
+			if r.alerts != nil {
+				r.alerts.settle(ts)
+			}
+		}
 	}
 }
 

@@ -18,6 +18,7 @@ const sound = `load 1m
 	up{job="strandline",instance="d",node="removed"} 1x100
 	strandline_cluster_groups_without_leader{instance="a"} 0x360
 	strandline_cluster_peer_connected{instance="a",peer="n2"} 1x360
+	strandline_cluster_peer_connected{instance="a",node="n4",peer="n2"} 1x360
 	strandline_cluster_staleness_seconds{instance="a"} 0.3x360
 	strandline_cluster_replicas_incomplete{instance="a"} 0x360
 	strandline_cluster_shards_under_replicated{instance="a"} 0x360
@@ -31,6 +32,7 @@ const sound = `load 1m
 	strandline_log_fsyncs_total{instance="a"} 0+600x360
 	strandline_log_fsync_seconds_total{instance="a"} 0+6x360
 	strandline_certificate_expiry_timestamp_seconds{instance="a",file="f"} 5e6x360
+	strandline_token_expiry_timestamp_seconds{instance="a",name="t"} 5e6x360
 	strandline_ingest_requests_total{instance="a",protocol="v1",code="204"} 0+600x360
 	strandline_ingest_requests_total{instance="a",protocol="v1",code="503"} 0+6x360
 	strandline_ingest_refused_series_total{instance="a",reason="too_old"} 7x360
@@ -49,6 +51,7 @@ const sound = `load 1m
 	strandline_object_tier_failing{instance="a"} 0x360
 	strandline_object_store_id_changed{instance="a"} 0x360
 	strandline_config_last_reload_successful{instance="a"} 1x360
+	strandline_kubernetes_api_failing{instance="a"} 0x360
 `
 
 // TestOwnAlerts: each alert fires for its fault and for no other, and none fires without one.
@@ -57,41 +60,44 @@ func TestOwnAlerts(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, groups, 1)
 	faults := map[string]string{ // what is added by a fault, from a second instance
-		"StrandlineNodeDown":              "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
-		"StrandlineNoLeader":              `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
-		"StrandlinePeerUnreachable":       `strandline_cluster_peer_connected{instance="c",peer="n2"} 1x350 0x9`,
-		"StrandlineReplicaBehind":         `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
-		"StrandlineReplicaIncomplete":     `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
-		"StrandlineUnderReplicated":       `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
-		"StrandlineMoveFailing":           `strandline_cluster_moves{instance="c",state="failing"} 1x360`,
-		"StrandlineReadOnly":              `strandline_read_only{instance="c"} 1x360`,
-		"StrandlineTierFull":              `strandline_tier_full{instance="c",tier="cold"} 1x360`,
-		"StrandlineDiskFillsUp":           `strandline_disk_free_bytes{instance="c",tier="cold"} 100e9-20e6x360`,
-		"StrandlineBlocksDamaged":         `strandline_blocks_quarantined{instance="c",shard="0"} 1x360`,
-		"StrandlineLogDamaged":            `strandline_log_damaged_total{instance="c"} 1x360`,
-		"StrandlineDiskSlow":              "strandline_log_fsyncs_total{instance=\"c\"} 0+60x360\n\tstrandline_log_fsync_seconds_total{instance=\"c\"} 0+59x360",
-		"StrandlineCertificateEnds":       `strandline_certificate_expiry_timestamp_seconds{instance="c",file="f"} 1e6x360`,
-		"StrandlineWritesFail":            `strandline_ingest_requests_total{instance="c",protocol="v2",code="503"} 0+60x360`,
-		"StrandlineSamplesRefused":        `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
-		"StrandlineSeriesLimitNear":       `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
-		"StrandlineMetricsMissing":        "up{job=\"strandline\",instance=\"c\",node=\"n3\"} 1x300\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x360",
-		"StrandlineMemoryShort":           "process_resident_memory_bytes{job=\"strandline\",instance=\"c\"} 2e9x360\n\tgo_gc_gomemlimit_bytes{job=\"strandline\",instance=\"c\"} 2e9x360",
-		"StrandlineQueriesFail":           "strandline_queries_total{instance=\"c\",engine=\"columns\"} 0+60x360\n\tstrandline_query_failures_total{instance=\"c\",error=\"timeout\"} 0+6x360",
-		"StrandlineRulesFail":             `strandline_rule_evaluation_failures_total{instance="c",rule_group="g"} 0+1x360`,
-		"StrandlineAlertsNotSent":         `strandline_alertmanager_errors_total{instance="c",alertmanager="m"} 0+1x360`,
-		"StrandlineBackupFails":           `strandline_backup_last_successful{instance="c"} 0x360`,
-		"StrandlineBackupBehind":          `strandline_backup_recovery_point_age_seconds{instance="c"} 0+1x360`,
-		"StrandlineUploadsFail":           `strandline_object_store_failing{instance="c"} 1x360`,
-		"StrandlineObjectTierFails":       `strandline_object_tier_failing{instance="c"} 1x360`,
-		"StrandlineStoreIDChanged":        `strandline_object_store_id_changed{instance="c"} 1x360`,
-		"StrandlineObjectCleanupFails":    `strandline_object_store_gc_failing{instance="c"} 1x360`,
-		"StrandlineObjectDeletionPending": `strandline_object_store_gc_unusual_deletion{instance="c"} 1x360`,
-		"StrandlineKafkaLag":              `strandline_kafka_lag_seconds{instance="c",topic="metrics"} 0+1x360`,
-		"StrandlineKafkaUnreachable":      `strandline_kafka_up{instance="c"} 0x360`,
-		"StrandlineKafkaRecordsSkipped":   `strandline_kafka_skipped_records_total{instance="c",topic="metrics",reason="invalid"} 0+1x360`,
-		"StrandlineSettingsNotRead":       `strandline_config_last_reload_successful{instance="c"} 0x360`,
-		"StrandlineSettingsDiffer":        `strandline_cluster_setting_differs{instance="c",setting="retention",member="n2"} 1x360`,
-		"":                                "",
+		"StrandlineNodeDown":                "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
+		"StrandlineNoLeader":                `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
+		"StrandlinePeerUnreachable":         `strandline_cluster_peer_connected{instance="c",peer="n2"} 1x350 0x9`,
+		"StrandlineReplicaBehind":           `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
+		"StrandlineReplicaIncomplete":       `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
+		"StrandlineUnderReplicated":         `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
+		"StrandlineMoveFailing":             `strandline_cluster_moves{instance="c",state="failing"} 1x360`,
+		"StrandlineReadOnly":                `strandline_read_only{instance="c"} 1x360`,
+		"StrandlineTierFull":                `strandline_tier_full{instance="c",tier="cold"} 1x360`,
+		"StrandlineDiskFillsUp":             `strandline_disk_free_bytes{instance="c",tier="cold"} 100e9-20e6x360`,
+		"StrandlineBlocksDamaged":           `strandline_blocks_quarantined{instance="c",shard="0"} 1x360`,
+		"StrandlineLogDamaged":              `strandline_log_damaged_total{instance="c"} 1x360`,
+		"StrandlineDiskSlow":                "strandline_log_fsyncs_total{instance=\"c\"} 0+60x360\n\tstrandline_log_fsync_seconds_total{instance=\"c\"} 0+59x360",
+		"StrandlineCertificateEnds":         `strandline_certificate_expiry_timestamp_seconds{instance="c",file="f"} 1e6x360`,
+		"StrandlineTokenExpires":            `strandline_token_expiry_timestamp_seconds{instance="c",name="t"} 1e6x360`,
+		"StrandlineWritesFail":              `strandline_ingest_requests_total{instance="c",protocol="v2",code="503"} 0+60x360`,
+		"StrandlineSamplesRefused":          `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
+		"StrandlineSeriesLimitNear":         `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
+		"StrandlineMetricsMissing":          "up{job=\"strandline\",instance=\"c\",node=\"n3\"} 1x300\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x360",
+		"StrandlineMemoryShort":             "process_resident_memory_bytes{job=\"strandline\",instance=\"c\"} 2e9x360\n\tgo_gc_gomemlimit_bytes{job=\"strandline\",instance=\"c\"} 2e9x360",
+		"StrandlineQueriesFail":             "strandline_queries_total{instance=\"c\",engine=\"columns\"} 0+60x360\n\tstrandline_query_failures_total{instance=\"c\",error=\"timeout\"} 0+6x360",
+		"StrandlineRulesFail":               `strandline_rule_evaluation_failures_total{instance="c",rule_group="g"} 0+1x360`,
+		"StrandlineAlertsNotSent":           `strandline_alertmanager_errors_total{instance="c",alertmanager="m"} 0+1x360`,
+		"StrandlineBackupFails":             `strandline_backup_last_successful{instance="c"} 0x360`,
+		"StrandlineBackupBehind":            `strandline_backup_recovery_point_age_seconds{instance="c"} 0+1x360`,
+		"StrandlineUploadsFail":             `strandline_object_store_failing{instance="c"} 1x360`,
+		"StrandlineObjectTierFails":         `strandline_object_tier_failing{instance="c"} 1x360`,
+		"StrandlineStoreIDChanged":          `strandline_object_store_id_changed{instance="c"} 1x360`,
+		"StrandlineObjectCleanupFails":      `strandline_object_store_gc_failing{instance="c"} 1x360`,
+		"StrandlineObjectDeletionPending":   `strandline_object_store_gc_unusual_deletion{instance="c"} 1x360`,
+		"StrandlineKafkaLag":                `strandline_kafka_lag_seconds{instance="c",topic="metrics"} 0+1x360`,
+		"StrandlineKafkaUnreachable":        `strandline_kafka_up{instance="c"} 0x360`,
+		"StrandlineKafkaRecordsSkipped":     `strandline_kafka_skipped_records_total{instance="c",topic="metrics",reason="invalid"} 0+1x360`,
+		"StrandlineKubernetesAPIFails":      `strandline_kubernetes_api_failing{instance="c"} 1x360`,
+		"StrandlineKubernetesObjectInvalid": `strandline_kubernetes_object_invalid{instance="c",kind="Probe",namespace="a",name="b"} 1x360`,
+		"StrandlineSettingsNotRead":         `strandline_config_last_reload_successful{instance="c"} 0x360`,
+		"StrandlineSettingsDiffer":          `strandline_cluster_setting_differs{instance="c",setting="retention",member="n2"} 1x360`,
+		"":                                  "",
 	}
 	engine := promqltest.NewTestEngine(t, false, 0, promqltest.DefaultMaxSamplesPerQuery)
 	for fault, series := range faults {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -15,59 +18,116 @@ import (
 	"github.com/strandline-db/strandline/shard/model"
 )
 
-// restore takes the time since when alerts hold from ALERTS_FOR_STATE, as it was before
-// a restart, and lets the rules write their series from now on.
-func (g *group) restore(ctx context.Context, now time.Time) {
-	for _, r := range g.rules {
-		if r.alerts == nil {
-			continue
+// advanceRestore continues to restore the alerts of a rule after an iteration. Failed evaluations do not count,
+// because only active alerts can be restored, and the failure of a node often makes queries fail too.
+func (g *group) advanceRestore(ctx context.Context, r *rule) {
+	evaluated := r.evaluated
+	if r.evaluated = false; !evaluated || ctx.Err() != nil {
+		return
+	}
+	if r.restoreStep == 2 {
+		if g.restore(ctx, r.alerts, g.o.Clock.Now()); ctx.Err() != nil {
+			return // the next owner repeats the restoration
 		}
-		if err := r.alerts.restore(ctx, g.o, now); err != nil {
-			g.log.Error("failed to restore the 'for' state of alerts", "alert", r.spec.Name, "err", err)
-		}
-		r.alerts.mu.Lock()
-		r.alerts.mu.silent = false
-		r.alerts.mu.Unlock()
+	}
+	if r.restoreStep != 1 {
+		r.alerts.inherit(nil)
+	}
+	if r.restoreStep > 2 {
+		r.alerts.settle(g.next)
+	} else if r.restoreStep > 0 {
+		r.restoreStep++
 	}
 }
 
-func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time) error {
-	ms, err := r.matchers()
+// restore reads the start times of the active alerts from ALERTS_FOR_STATE, as it was before
+// a restart, and lets the rule write its series from now on.
+func (g *group) restore(ctx context.Context, r *Alerts, now time.Time) {
+	if err := r.restore(ctx, g.o, now, g.takeoverTime()); ctx.Err() != nil {
+		return
+	} else if err != nil {
+		g.log.Error("failed to restore the 'for' state of alerts", "alert", r.spec.Name, "err", err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.silent = false
+}
+
+// takeoverTime returns the maximum age of ALERTS_FOR_STATE if another node has replaced a failed one
+// promptly. That is not an outage, so pending alerts need no grace period.
+func (g *group) takeoverTime() time.Duration {
+	if g.o.Cluster == nil {
+		return math.MinInt64
+	}
+	return g.spec.Offset + 3*g.spec.Interval + handoverTime
+}
+
+// continueAlerts reads the start times of the alerts that another node has evaluated recently, so that they keep
+// their state in the next evaluation. If they had to wait for restore, Alertmanager would resolve the firing ones.
+func (g *group) continueAlerts(ctx context.Context, r *Alerts) {
+	now := g.o.Clock.Now()
+	if last, err := r.stored(ctx, g.o, now.Add(-g.takeoverTime()), now); err == nil { // restore tries again
+		r.inherit(last)
+	}
+}
+
+// inherit replaces the start times that alerts get when they become active.
+func (r *Alerts) inherit(last map[string]lastSample) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.inherited = map[string]time.Time{}
+	for key, l := range last {
+		r.mu.inherited[key] = l.activeAt()
+		if a := r.mu.active[key]; a != nil {
+			a.ActiveAt = l.activeAt()
+		}
+	}
+}
+
+func (r *Alerts) restore(ctx context.Context, o *Options, now time.Time, takeover time.Duration) error {
+	last, err := r.stored(ctx, o, now.Add(-o.OutageTolerance), now)
 	if err != nil {
 		return err
 	}
-	q, err := o.Queryable.Querier(now.Add(-o.OutageTolerance).UnixMilli(), now.UnixMilli())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for key, a := range r.mu.active {
+		if l, ok := last[key]; ok && now.Sub(time.UnixMilli(l.t)) < takeover {
+			a.ActiveAt = l.activeAt()
+		} else if ok {
+			a.ActiveAt = r.resumed(a, l, now, o.ForGracePeriod)
+		}
+	}
+	return nil
+}
+
+// stored returns the last sample of ALERTS_FOR_STATE in a time range for each alert, unless that is a stale marker.
+func (r *Alerts) stored(ctx context.Context, o *Options, from, to time.Time) (map[string]lastSample, error) {
+	ms, err := r.matchers()
 	if err != nil {
-		return err
+		return nil, err
+	}
+	q, err := o.Queryable.Querier(from.UnixMilli(), to.UnixMilli())
+	if err != nil {
+		return nil, err
 	}
 	defer q.Close()
 	last := map[string]lastSample{}
 	set := q.Select(ctx, false, nil, ms...)
 	var it chunkenc.Iterator
 	for set.Next() {
-		s := set.At()
-		var l lastSample
+		s, l := set.At(), lastSample{v: staleNaN}
 		for it = s.Iterator(it); it.Next() == chunkenc.ValFloat; {
 			l.t, l.v = it.At()
 		}
 		if err := it.Err(); err != nil {
-			return err
+			return nil, err
 		}
-		lb := labels.NewBuilder(s.Labels())
-		lb.Del(commonmodel.MetricNameLabel)
-		last[labelKey(lb.Labels())] = l
-	}
-	if err := set.Err(); err != nil {
-		return err
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for key, a := range r.mu.active {
-		if l, ok := last[key]; ok && !value.IsStaleNaN(l.v) {
-			a.ActiveAt = r.resumed(a, l, now, o.ForGracePeriod)
+		if !value.IsStaleNaN(l.v) {
+			last[labelKey(labels.NewBuilder(s.Labels()).Del(commonmodel.MetricNameLabel).Labels())] = l
 		}
 	}
-	return nil
+	return last, set.Err()
 }
 
 // lastSample is the newest sample of a series of ALERTS_FOR_STATE.
@@ -76,10 +136,12 @@ type lastSample struct {
 	v float64
 }
 
+func (l lastSample) activeAt() time.Time { return time.Unix(int64(l.v), 0).UTC() }
+
 // resumed returns since when the alert counts as holding. The time of the outage does not count. An
 // alert that had little left to wait waits for the grace period, so that data may come in first.
 func (r *Alerts) resumed(a *Alert, l lastSample, now time.Time, grace time.Duration) time.Time {
-	down, since := time.Unix(l.t/1000, 0).UTC(), time.Unix(int64(l.v), 0).UTC()
+	down, since := time.Unix(l.t/1000, 0).UTC(), l.activeAt()
 	left := r.spec.For - down.Sub(since)
 	switch {
 	case left <= 0:
@@ -176,7 +238,34 @@ func (r *Alerts) told() []Alert {
 func (g *group) recall() {
 	for _, r := range g.rules {
 		if r.alerts != nil {
-			r.alerts.begin(g.earlier(r.spec.Name))
+			r.restoreStep = 1
+			earlier := slices.DeleteFunc(g.earlier(r.spec.Name), func(a Alert) bool { // rules can share a name and differ in severity
+				return !r.spec.produces(a.Labels) && slices.ContainsFunc(g.rules, func(other *rule) bool { return other.spec.produces(a.Labels) })
+			})
+			if r.alerts.begin(earlier); g.o.Cluster != nil {
+				r.alerts.keepFiring(g.o.Clock.Now())
+			}
+		}
+	}
+}
+
+// produces reports whether an alert has the name of the rule, and those of its labels that are not templates.
+func (s *Spec) produces(alert labels.Labels) bool {
+	ok := s.Alerting && alert.Get(labels.AlertName) == s.Name
+	s.Labels.Range(func(l labels.Label) { ok = ok && (strings.Contains(l.Value, "{{") || alert.Get(l.Name) == l.Value) })
+	return ok
+}
+
+// keepFiring continues the alerts of a failed node that keep_firing_for may have kept firing, because
+// the expression does not return those. Their period starts again.
+func (r *Alerts) keepFiring(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for key, a := range r.mu.prior {
+		if r.spec.KeepFiringFor > 0 && a.State == Firing && now.Before(a.ValidUntil) {
+			a.ActiveAt = a.FiredAt.Add(-r.spec.For)
+			r.mu.active[key] = &a
+			delete(r.mu.prior, key)
 		}
 	}
 }

@@ -28,7 +28,11 @@ type rule struct {
 	spec   *Spec
 	alerts *Alerts                  // nil: a recording rule
 	wrote  map[string]labels.Labels // by the last evaluation; the group's alone
-	mu     struct {
+	// restoreStep is the number of the next successful evaluation since the alerts began to be restored, or 0 if they never were.
+	restoreStep int
+	skipped     bool // another node may have evaluated the alerts after the state that this one has
+	evaluated   bool // the query of the alerts has succeeded since the last call of advanceRestore
+	mu          struct {
 		sync.Mutex
 		last outcome
 	}

@@ -32,6 +32,9 @@ type GroupSpec struct {
 	Offset     time.Duration // how far behind the clock it is evaluated
 	Limit      int           // of series or alerts of a rule; 0: none
 	Rules      []Spec
+	// Late means that the source of the group can be slower than the first Manager.Set after a restart. The
+	// state of its alerts is then restored whenever the group is added.
+	Late bool
 }
 
 // Key identifies a group.

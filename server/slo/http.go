@@ -4,15 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	prommodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -84,6 +88,9 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		rc.SetStatusCode(fasthttp.StatusNoContent)
 	case rc.IsGet(), rc.IsHead():
 		body, err := a.cache.Get(context.Background(), nil, a.answer)
+		if s := scope.Of(rc); s != nil && err == nil {
+			body, err = restrict(body, s)
+		}
 		if err != nil {
 			api.Fail(rc, err)
 			break
@@ -121,4 +128,32 @@ func (a *API) answer(ctx context.Context) ([]byte, error) {
 		}
 	}
 	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, now.UTC()}})
+}
+
+// restrict filters the response that all clients share. It keeps the SLOs whose recorded error ratios are all
+// in the scope. Their expressions may read other series, so it hides the errors and warnings that could name them.
+func restrict(body []byte, s *scope.Scope) ([]byte, error) {
+	var all struct{ Data statusList }
+	if err := json.Unmarshal(body, &all); err != nil {
+		return nil, err
+	}
+	list := []Status{}
+	for _, status := range all.Data.Objectives {
+		series, visible := maps.Clone(status.Labels), true
+		series[labelName] = status.Name
+		for window := range status.BurnRates {
+			series[prommodel.MetricNameLabel] = recordErrors + window
+			visible = visible && s.Matches(labels.FromMap(series))
+		}
+		if status.Error != "" {
+			status.Error = "the SLO failed; users without a scope can see the error"
+		}
+		if len(status.Warnings) > 0 {
+			status.Warnings = []string{"the numbers may be estimates; users without a scope can see the reason"}
+		}
+		if visible {
+			list = append(list, status)
+		}
+	}
+	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, all.Data.Time}})
 }

@@ -17,7 +17,7 @@ groups:
     expr: >-
       absent(up{job="strandline"})
       or (present_over_time(up{job="strandline"}[1d]) unless on (node) up{job="strandline"})
-      and on (node) label_replace(strandline_cluster_peer_connected == 1, "node", "$1", "peer", "(.+)")
+      and on (node) label_replace(max by (peer) (strandline_cluster_peer_connected) == 1, "node", "$1", "peer", "(.+)")
     for: 2m
     labels: {severity: critical}
     annotations:
@@ -115,6 +115,12 @@ groups:
     annotations:
       summary: Certificate {{ $labels.file }} on {{ or $labels.node $labels.instance }} expires in {{ $value | humanizeDuration }}.
       description: Replace the file. The server reloads certificates automatically, but a new CA certificate requires a restart.
+  - alert: StrandlineTokenExpires
+    expr: min without (instance, node) (strandline_token_expiry_timestamp_seconds) < time() + 14 * 86400
+    labels: {severity: warning}
+    annotations:
+      summary: Token {{ $labels.name }} is valid only until {{ $value | humanizeTimestamp }}.
+      description: Give its clients a new token, and then remove it from the configuration. Writers drop the samples that are rejected after it expires.
   - alert: StrandlineWritesFail
     expr: >-
       sum without (code, protocol) (rate(strandline_ingest_requests_total{code=~"5.."}[5m]))
@@ -233,6 +239,20 @@ groups:
     annotations:
       summary: An unusually large part of the object-store tier or of the backups will be deleted.
       description: The web UI shows the cause and the remaining time. If this server runs on a copy of a data directory, stop it. Otherwise, confirm the deletion with POST /api/v1/admin/object_store/release.
+  - alert: StrandlineKubernetesAPIFails
+    expr: strandline_kubernetes_api_failing == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ or $labels.node $labels.instance }} cannot read from the Kubernetes API server, so targets and rules may be missing or outdated.'
+      description: The web UI shows the cause. Check the API server, the network policies and the permissions of the service account.
+  - alert: StrandlineKubernetesObjectInvalid
+    expr: max without (instance, node) (strandline_kubernetes_object_invalid) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: '{{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} is invalid, so its targets are not scraped or its rules are not evaluated.'
+      description: The Targets page of the web UI shows the cause.
   - alert: StrandlineSettingsNotRead
     expr: strandline_config_last_reload_successful == 0
     for: 5m

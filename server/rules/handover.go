@@ -1,0 +1,212 @@
+package rules
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const (
+	// handoverTime is how long the state of a stopped group remains valid for its next owner.
+	handoverTime = 30 * time.Second
+	// costInterval is how often the costs of the groups are reported.
+	costInterval = 5 * time.Second
+	// These estimate the CPU time that a rule uses in addition to its query.
+	ruleOverhead   = time.Millisecond
+	sampleOverhead = 2 * time.Microsecond
+)
+
+// unit returns the ID of a group's unit. It omits the file, so that a group is not evaluated twice if its
+// path differs between nodes.
+func (g *GroupSpec) unit() uint64 { return xxhash.Sum64String(g.Name) }
+
+// versions returns the argument of Cluster.Offer.
+func versions(groups []GroupSpec) map[uint64]uint64 {
+	out := map[uint64]uint64{}
+	for _, g := range groups {
+		text := fmt.Appendf(nil, "%q %d %d %d", g.File, g.Interval, g.Offset, g.Limit)
+		for _, r := range g.Rules {
+			text = fmt.Appendf(text, "%q %t %q %d %d %s %s", r.Name, r.Alerting, r.Query, r.For, r.KeepFiringFor, r.Labels, r.Annotations)
+		}
+		out[g.unit()] += xxhash.Sum64(text)
+	}
+	return out
+}
+
+// grant is Cluster.Grant. Without a Cluster, all groups are granted.
+func (o *Options) grant(s *GroupSpec) uint64 {
+	if o.Cluster == nil {
+		return 1
+	}
+	return o.Cluster.Grant(s.unit())
+}
+
+// release stops a group. In a cluster, it reports whether the group has state, which it keeps for the next owner.
+func (m *Manager) release(r *running) bool {
+	if r.end(); m.o.Cluster == nil || r.next.IsZero() {
+		return false
+	}
+	m.metrics.stopped(r.spec.Key())
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.released[r.spec.Key()] = r.group
+	return true
+}
+
+// maintain reports the costs of the groups, and discards the state that no node will fetch.
+func (m *Manager) maintain() {
+	for clock.Sleep(m.ctx, m.o.Clock, costInterval) {
+		costs := map[uint64]float64{}
+		for _, g := range m.list() {
+			g.mu.Lock()
+			costs[g.spec.unit()] += g.mu.cost
+			g.mu.Unlock()
+		}
+		m.o.Cluster.SetCosts(costs)
+		m.mu.Lock()
+		maps.DeleteFunc(m.mu.released, func(_ string, g *group) bool { return m.o.Clock.Now().Sub(g.next) > handoverTime+g.spec.Interval })
+		m.mu.Unlock()
+	}
+}
+
+// groupState is the state of a stopped group, as it is sent to the next owner.
+type groupState struct {
+	Next, At time.Time
+	Took     time.Duration
+	Stale    []labels.Labels
+	Sent     []byte // group.toldBytes
+	Rules    []ruleState
+}
+
+type ruleState struct {
+	Spec            Spec
+	Series          []labels.Labels
+	Health          Health
+	Err             string
+	At              time.Time
+	Took            time.Duration
+	RestoreStep     int
+	Silent, Skipped bool
+	Active, Prior   []alertState
+}
+
+type alertState struct {
+	Alert
+	Value uint64 // the bits, because JSON has no NaN
+}
+
+// state returns the state of a group that has stopped.
+func (g *group) state() *groupState {
+	s := &groupState{Next: g.next, Stale: g.stale, Sent: g.toldBytes}
+	s.Took, s.At = g.timing()
+	for _, r := range g.rules {
+		o := r.outcome()
+		rs := ruleState{Spec: *r.spec, Series: r.series(), Health: o.health, Err: text(o.err), At: o.at, Took: o.took,
+			RestoreStep: r.restoreStep, Skipped: r.skipped}
+		if r.alerts != nil {
+			r.alerts.mu.Lock()
+			for _, a := range r.alerts.mu.active {
+				rs.Active = append(rs.Active, alertState{*a, math.Float64bits(a.Value)})
+			}
+			for _, a := range r.alerts.mu.prior {
+				rs.Prior = append(rs.Prior, alertState{Alert: a})
+			}
+			rs.Silent = r.alerts.mu.silent
+			r.alerts.mu.Unlock()
+		}
+		s.Rules = append(s.Rules, rs)
+	}
+	return s
+}
+
+// releasedState returns the state of a group that this node no longer evaluates, or nil. It waits for the
+// group to stop if its grant has only just ended.
+func (m *Manager) releasedState(key string) *groupState {
+	m.mu.Lock()
+	r, g := m.mu.groups[key], m.mu.released[key]
+	m.mu.Unlock()
+	if r != nil && r.grant != 0 && r.grant != m.o.grant(r.spec) {
+		if r.end(); !r.next.IsZero() {
+			g = r.group
+		}
+	}
+	if g == nil {
+		return nil
+	}
+	return g.state()
+}
+
+// takeOver continues a group from the most recent state that any node has. It returns false if there is none,
+// as for a new group or after its owner has failed.
+func (m *Manager) takeOver(ctx context.Context, g *group) bool {
+	latest := &groupState{}
+	m.mu.Lock()
+	own := m.mu.released[g.spec.Key()]
+	m.mu.Unlock()
+	if own != nil {
+		latest = own.state()
+	}
+	bodies, _ := m.o.Cluster.AskPeers(ctx, pathState, g.spec.Key()) // the state of a node that fails is restored from the storage
+	for _, body := range bodies {
+		if s := new(groupState); decode(body, s) == nil && s.Next.After(latest.Next) {
+			latest = s
+		}
+	}
+	age := m.o.Clock.Now().Sub(latest.Next)
+	if ctx.Err() != nil || age > handoverTime+g.spec.Interval || age >= g.spec.Interval && g.sentSince(latest) {
+		return false
+	}
+	g.resume(latest)
+	return true
+}
+
+// sentSince reports whether a later owner, which has failed, has sent alerts after a state was released.
+func (g *group) sentSince(s *groupState) bool {
+	return g.o.Store != nil && slices.ContainsFunc(g.o.Store.Records(g.toldKey()), func(r model.Record) bool { return !bytes.Equal(r.Value, s.Sent) })
+}
+
+// resume applies the state of a group, whose rules may differ as after a reload.
+func (g *group) resume(s *groupState) {
+	old, states := &group{stale: slices.Clone(s.Stale), toldBytes: s.Sent}, map[*rule]ruleState{}
+	old.mu.took, old.mu.at = s.Took, s.At
+	for _, rs := range s.Rules {
+		r := newRule(&rs.Spec, nil)
+		for _, ls := range rs.Series {
+			r.wrote[labelKey(ls)] = ls
+		}
+		for _, a := range rs.Active {
+			if a.Alert.Value = math.Float64frombits(a.Value); r.alerts != nil {
+				r.alerts.Put([]Alert{a.Alert})
+			}
+		}
+		old.rules, states[r] = append(old.rules, r), rs
+	}
+	for r, was := range g.inherit(old) {
+		rs := states[was]
+		o := outcome{health: rs.Health, at: rs.At, took: rs.Took}
+		if rs.Err != "" {
+			o.err = errors.New(rs.Err)
+		}
+		if r.setOutcome(o); r.alerts != nil {
+			r.restoreStep, r.skipped = rs.RestoreStep, rs.Skipped
+			r.alerts.mu.Lock()
+			r.alerts.mu.silent, r.alerts.mu.prior = rs.Silent, map[string]Alert{}
+			for _, a := range rs.Prior {
+				r.alerts.mu.prior[labelKey(a.Labels)] = a.Alert
+			}
+			r.alerts.mu.Unlock()
+		}
+	}
+	g.next = s.Next
+}

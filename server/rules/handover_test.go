@@ -1,0 +1,346 @@
+package rules
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+)
+
+// testCluster has managers that share the storage of a process. The test assigns their groups.
+type testCluster struct {
+	p     *process
+	nodes []*testNode
+	mu    sync.Mutex
+	owner map[uint64]int
+	last  uint64 // grant
+}
+
+// testNode implements Cluster.
+type testNode struct {
+	c              *testCluster
+	api            *API
+	changed        chan struct{}
+	offers, grants map[uint64]uint64
+	down           bool
+}
+
+func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
+	inBubble(t, func(p *process) {
+		c := &testCluster{p: p, owner: map[uint64]int{}}
+		for range 3 {
+			n := &testNode{c: c, changed: make(chan struct{}, 1), grants: map[uint64]uint64{}}
+			o := *p.m.o
+			o.Leadership, o.Registerer, o.Cluster = nil, nil, n
+			m, err := New(&o)
+			require.NoError(p.t, err)
+			defer m.Close()
+			n.api, c.nodes = NewAPI(m, p.engine.Parser(), nil), append(c.nodes, n)
+			n.set(file)
+		}
+		f(p, c)
+	})
+}
+
+func (n *testNode) set(file string) {
+	groups, err := Parse("f.yml", []byte(file), n.c.p.engine.Parser(), Defaults{Interval: 10 * time.Second})
+	require.NoError(n.c.p.t, err)
+	n.api.m.Set(groups)
+	synctest.Wait()
+}
+
+// assign grants a group to a node, or removes it from the cluster if that is -1.
+func (c *testCluster) assign(name string, owner int) {
+	id := (&GroupSpec{Name: name}).unit()
+	c.mu.Lock()
+	c.last, c.owner[id] = c.last+1, owner
+	for i, n := range c.nodes {
+		if delete(n.grants, id); i == owner {
+			n.grants[id] = c.last
+		}
+	}
+	c.mu.Unlock()
+	for _, n := range slices.Backward(c.nodes) {
+		n.changed <- struct{}{}
+	}
+	synctest.Wait()
+}
+
+func (n *testNode) fail() {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.down = true
+}
+
+func (n *testNode) Offer(versions map[uint64]uint64) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	maps.DeleteFunc(n.grants, func(id, _ uint64) bool { return versions[id] != n.offers[id] })
+	n.offers = versions
+}
+
+func (n *testNode) Grant(id uint64) uint64 {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.grants[id]
+}
+
+func (n *testNode) Changed() <-chan struct{}    { return n.changed }
+func (n *testNode) SetCosts(map[uint64]float64) {}
+
+func (n *testNode) Confirm(_ context.Context, id, _ uint64) (bool, error) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.c.owner[id] < 0, nil
+}
+
+func (n *testNode) AskPeers(_ context.Context, path, query string) (bodies [][]byte, failed []string) {
+	for i, peer := range n.c.nodes {
+		n.c.mu.Lock()
+		down := peer.down
+		n.c.mu.Unlock()
+		if down {
+			failed = append(failed, fmt.Sprint("n", i))
+		} else if peer != n {
+			_, body := peer.api.ServePeer(path, query)
+			bodies = append(bodies, body)
+		}
+	}
+	return bodies, failed
+}
+
+const handoverRules = `groups:
+- name: g
+  rules:
+  - {record: failing, expr: up == 0}
+  - {alert: Down, expr: up == 0, for: 1m, keep_firing_for: 40s}
+  - {alert: NotANumber, expr: (up == 0) / 0}
+`
+
+// TestHandoverIsInvisible moves a group every few seconds, in every state of its alerts. The samples and
+// notifications must be exactly those of a group that stays on one node.
+func TestHandoverIsInvisible(t *testing.T) {
+	run := func(disturb func(c *testCluster, step int)) (samples, sent []string) {
+		inCluster(t, handoverRules, func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			for step := range 60 {
+				ups := []string{"a=0", "b=1"}
+				if step >= 25 {
+					ups = []string{"a=1", "b=0"}
+				}
+				p.until(time.Duration(step+1)*6*time.Second, ups...)
+				disturb(c, step)
+			}
+			samples, sent = dump(p.t, p.engine.Queryable()), p.told()
+		})
+		return samples, sent
+	}
+	wantSamples, wantSent := run(func(*testCluster, int) {})
+	require.Contains(t, strings.Join(wantSent, ","), "resolved a")
+	for name, disturb := range map[string]func(*testCluster, int){
+		"rebalancing":   func(c *testCluster, step int) { c.assign("g", step%3) },
+		"the same node": func(c *testCluster, _ int) { c.assign("g", 0) },
+		"the owner loads another file": func(c *testCluster, step int) {
+			c.nodes[step%3].set([]string{"groups: []", "groups: [{name: g, rules: [{record: other, expr: up}]}]"}[step%2])
+			c.assign("g", (step+1)%3)
+			c.nodes[step%3].set(handoverRules)
+		},
+	} {
+		samples, sent := run(disturb)
+		require.Equal(t, wantSamples, samples, name)
+		require.Equal(t, wantSent, sent, name)
+	}
+}
+
+func TestPendingAlertSurvivesFailureOfOwner(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 5m}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(3*time.Minute, "a=0")
+		c.nodes[0].fail()
+		c.assign("g", 1)
+		p.until(5*time.Minute-time.Second, "a=0")
+		require.Empty(p.t, p.told())
+		p.until(5*time.Minute+11*time.Second, "a=0")
+		require.Len(p.t, p.told(), 1)
+		_, values := p.series(forStateMetric)
+		require.NotContains(p.t, values, "stale")
+	})
+}
+
+func TestFiringAlertsSurviveFailureOfOwner(t *testing.T) {
+	inCluster(t, `groups:
+- name: g
+  rules:
+  - {alert: Down, expr: up == 0, for: 20s, labels: {severity: warning}}
+  - {alert: Down, expr: up == 2, labels: {severity: critical}}
+  - {alert: Kept, expr: up == 3, for: 20s, keep_firing_for: 5m}
+`, func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "a=0", "b=3")
+		p.until(2*time.Minute, "a=0", "b=1")
+		sent := func() []string { return slices.Compact(slices.Sorted(slices.Values(p.told()))) }
+		firing := sent()
+		require.Len(p.t, firing, 2)
+		c.nodes[0].fail()
+		c.assign("g", 1)
+		p.until(5*time.Minute, "a=0", "b=1")
+		require.Equal(p.t, firing, sent())
+		p.until(8*time.Minute, "a=0", "b=1")
+		require.Contains(p.t, sent(), strings.Replace(firing[1], "firing", "resolved", 1))
+	})
+}
+
+// The failure of a node can leave a shard without a quorum. The group moves again during that time.
+func TestAlertsSurviveFailedEvaluationsAfterFailureOfOwner(t *testing.T) {
+	for _, outage := range []time.Duration{35 * time.Second, 3 * time.Minute} { // shorter and longer than takeoverTime
+		inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 1m}]}]", func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			p.until(2*time.Minute, "a=0")
+			firing := p.told()
+			require.Len(p.t, firing, 1)
+			p.failing.Store(true)
+			c.nodes[0].fail()
+			c.assign("g", 1)
+			p.until(2*time.Minute+outage-time.Second, "a=0")
+			c.assign("g", 2)
+			p.failing.Store(false)
+			p.until(10*time.Minute, "a=0")
+			require.Equal(p.t, firing, slices.Compact(p.told()), outage)
+			_, values := p.series(forStateMetric)
+			require.Len(p.t, slices.Compact(values), 1, "the start time has changed")
+		})
+	}
+}
+
+// With the default intervals, Alertmanager resolves an alert that is not sent for four minutes.
+func TestAlertDoesNotExpireAfterFailureOfOwner(t *testing.T) {
+	for _, failure := range []time.Duration{10 * time.Minute, 11 * time.Minute} { // it is sent at every other evaluation
+		inCluster(t, "groups: [{name: g, interval: 1m, rules: [{alert: Down, expr: up == 0, for: 5m}]}]", func(p *process, c *testCluster) {
+			c.assign("g", 0)
+			p.until(failure, "a=0")
+			c.nodes[0].fail()
+			c.assign("g", 1)
+			_, warnings := c.nodes[1].api.reports(pathAlerts, &filter{}, "")
+			require.Contains(p.t, fmt.Sprint(warnings), "no reachable node evaluates")
+			for at := failure + time.Minute; at < 20*time.Minute; at += time.Minute {
+				p.until(at, "a=0")
+				reports, _ := c.nodes[1].api.reports(pathAlerts, &filter{}, "")
+				require.Equal(p.t, "firing", reports[0].Alerts[0].State, at)
+				require.Greater(p.t, time.Until(p.mu.last.EndsAt), 2*time.Minute, at)
+			}
+			require.Len(p.t, slices.Compact(p.told()), 1)
+			_, values := p.series(forStateMetric)
+			require.Len(p.t, values, 17, "one for each evaluation after the first two")
+			require.Len(p.t, slices.Compact(values), 1)
+		})
+	}
+}
+
+// The only state that remains is that of the owner before the failed one.
+func TestOwnerFailsSoonAfterHandover(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 5m}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "a=1")
+		c.assign("g", 1)
+		p.until(90*time.Second, "a=0")
+		c.nodes[1].fail()
+		c.assign("g", 2)
+		p.until(3*time.Minute, "a=0")
+		_, values := p.series(forStateMetric)
+		require.Len(p.t, slices.Compact(values), 1, "the start time has changed")
+	})
+}
+
+// The state of the owner before the failed one lacks an alert that only keep_firing_for keeps firing.
+func TestOwnerFailsSoonAfterHandoverAndNotification(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, keep_firing_for: 5m}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "a=1")
+		c.assign("g", 1)
+		p.until(75*time.Second, "a=0")
+		p.until(90*time.Second, "a=1")
+		firing := p.told()
+		require.Len(p.t, firing, 1)
+		c.nodes[1].fail()
+		c.assign("g", 2)
+		p.until(4*time.Minute, "a=1")
+		require.Equal(p.t, firing, slices.Compact(p.told()))
+	})
+}
+
+func TestOnlyRemovedGroupIsMarkedStale(t *testing.T) {
+	inCluster(t, handoverRules, func(p *process, c *testCluster) {
+		markers := func() int {
+			_, values := p.series("failing")
+			return strings.Count(fmt.Sprint(values), "stale")
+		}
+		c.assign("g", 0)
+		p.until(time.Minute, "a=0")
+		c.assign("g", len(c.nodes)) // a node that does not evaluate it
+		p.until(2*time.Minute, "a=0")
+		require.Zero(p.t, markers())
+		c.assign("g", 1)
+		p.until(3*time.Minute, "a=0")
+		c.assign("g", -1) // the other nodes have removed it
+		p.until(4*time.Minute, "a=0")
+		require.Equal(p.t, 1, markers())
+	})
+}
+
+func TestAPIMergesNodes(t *testing.T) {
+	file := "groups:\n"
+	for _, name := range []string{"a", "b", "c"} {
+		file += fmt.Sprintf("- {name: %s, rules: [{alert: %[1]s, expr: vector(1)}]}\n", name)
+	}
+	inCluster(t, file, func(p *process, c *testCluster) {
+		var token string
+		get := func(node int, uri string) (summary []string) {
+			var rc fasthttp.RequestCtx
+			rc.Request.SetRequestURI(uri)
+			require.True(p.t, c.nodes[node].api.Handle(&rc))
+			var res struct {
+				Warnings []string
+				Data     struct {
+					GroupNextToken string
+					Groups         []struct {
+						Rules []struct{ Name, State string }
+					}
+					Alerts []struct{ Labels struct{ Alertname string } }
+				}
+			}
+			require.NoError(p.t, json.Unmarshal(rc.Response.Body(), &res))
+			for _, g := range res.Data.Groups {
+				summary = append(summary, g.Rules[0].Name+" "+g.Rules[0].State)
+			}
+			for _, a := range res.Data.Alerts {
+				summary = append(summary, a.Labels.Alertname)
+			}
+			token = res.Data.GroupNextToken
+			return append(summary, res.Warnings...)
+		}
+		c.nodes[2].set("groups: []")
+		c.assign("a", 1)
+		c.assign("b", 0)
+		c.assign("c", 0)
+		p.until(time.Minute)
+		c.assign("c", 1)
+		for node := range c.nodes {
+			require.Equal(p.t, []string{"a", "b", "c"}, get(node, "/api/v1/alerts"))
+			require.Equal(p.t, []string{"b firing"}, get(node, "/api/v1/rules?rule_name[]=b"))
+			require.Equal(p.t, []string{"a firing", "b firing"}, get(node, "/api/v1/rules?group_limit=2"))
+			require.Equal(p.t, []string{"c firing"}, get(node, "/api/v1/rules?group_limit=2&group_next_token="+token))
+		}
+		c.nodes[0].fail()
+		require.Equal(p.t, []string{"a firing", "b unknown", "c firing", "node n0 did not report its rule groups, so their state is missing",
+			`no reachable node evaluates some rule groups, such as "b", so their state is missing; retry in a few seconds`}, get(1, "/api/v1/rules"))
+	})
+}

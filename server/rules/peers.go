@@ -1,0 +1,133 @@
+package rules
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/golang/snappy"
+	"github.com/valyala/fasthttp"
+)
+
+// The requests between the nodes of a cluster. A response is JSON compressed with Snappy.
+const (
+	// PeerPathPrefix starts the paths that API.ServePeer handles.
+	PeerPathPrefix = "/rules/"
+
+	pathState  = PeerPathPrefix + "state"  // the query is the key of a group; returns a groupState
+	pathRules  = PeerPathPrefix + "rules"  // the query is that of /api/v1/rules; returns a list of groupReport
+	pathAlerts = PeerPathPrefix + "alerts" // returns a list of groupReport
+)
+
+// groupReport is a group with either its rules or its alerts.
+type groupReport struct {
+	Group   groupJSON
+	Alerts  []alertJSON
+	running bool // on some node
+}
+
+// ServePeer responds to a request that another node sent with Cluster.AskPeers.
+func (a *API) ServePeer(path, query string) (status int, body []byte) {
+	var out any
+	switch path {
+	case pathState:
+		out = a.m.releasedState(query)
+	case pathRules, pathAlerts:
+		var args fasthttp.Args
+		args.Parse(query)
+		f, err := a.filterOf(&args)
+		if err != nil {
+			return http.StatusBadRequest, []byte(err.Error())
+		}
+		out = slices.DeleteFunc(a.localReports(path, &f), func(r groupReport) bool { return !r.running })
+	default:
+		return http.StatusNotFound, nil
+	}
+	body, err := json.Marshal(out)
+	if err != nil {
+		return http.StatusInternalServerError, []byte(err.Error())
+	}
+	return http.StatusOK, snappy.Encode(nil, body)
+}
+
+func decode(body []byte, out any) error {
+	body, err := snappy.Decode(nil, body)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, out)
+}
+
+// UnmarshalJSON keeps the rules of another node encoded.
+func (l *ruleList) UnmarshalJSON(b []byte) error {
+	var rules []json.RawMessage
+	err := json.Unmarshal(b, &rules)
+	for _, r := range rules {
+		*l = append(*l, r)
+	}
+	return err
+}
+
+// localReports returns all groups of this node. Those that f excludes have no rules.
+func (a *API) localReports(path string, f *filter) (list []groupReport) {
+	for _, g := range a.m.list() {
+		g.mu.Lock()
+		r := groupReport{Group: groupJSON{Name: g.spec.Name, File: g.spec.File}, running: g.mu.started}
+		g.mu.Unlock()
+		if path == pathAlerts {
+			for _, rule := range g.rules {
+				if rule.alerts != nil {
+					r.Alerts = append(r.Alerts, alertsJSON(rule.alerts.Active())...)
+				}
+			}
+		} else if wants(f.groups, g.spec.Name) && wants(f.files, g.spec.File) {
+			r.Group = f.group(g)
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// reports returns the groups of the whole cluster, sorted by file and name. A group that no node reports
+// as running is listed without its state if this node has it.
+func (a *API) reports(path string, f *filter, query string) (list []groupReport, warnings []string) {
+	list = a.localReports(path, f)
+	if a.m.o.Cluster == nil {
+		if !a.m.evaluates() {
+			warnings = []string{"rules are evaluated by another node of the cluster: query that node for their state"}
+		}
+		return list, warnings
+	}
+	bodies, failed := a.m.o.Cluster.AskPeers(context.Background(), path, query)
+	for _, node := range failed {
+		warnings = append(warnings, fmt.Sprintf("node %s did not report its rule groups, so their state is missing", node))
+	}
+	for _, body := range bodies {
+		var remote []groupReport
+		if err := decode(body, &remote); err != nil {
+			warnings = append(warnings, "failed to decode the rule groups of another node: "+err.Error())
+		}
+		for _, r := range remote {
+			r.running = true
+			list = append(list, r)
+		}
+	}
+	running := map[string]bool{}
+	for _, r := range list {
+		running[r.Group.Name] = running[r.Group.Name] || r.running
+	}
+	list = slices.DeleteFunc(list, func(r groupReport) bool { return !r.running && running[r.Group.Name] })
+	order := func(x, y groupReport) int {
+		return cmp.Or(strings.Compare(x.Group.File, y.Group.File), strings.Compare(x.Group.Name, y.Group.Name))
+	}
+	slices.SortStableFunc(list, order)
+	list = slices.CompactFunc(list, func(x, y groupReport) bool { return order(x, y) == 0 }) // it is moving
+	if i := slices.IndexFunc(list, func(r groupReport) bool { return !r.running }); i >= 0 {
+		warnings = append(warnings, fmt.Sprintf("no reachable node evaluates some rule groups, such as %q, so their state is missing; retry in a few seconds", list[i].Group.Name))
+	}
+	return list, warnings
+}
