@@ -4,6 +4,9 @@
 // with increasing backoff. The queues are not persisted: the caller resends an alert as long as it
 // fires, and an Alertmanager that receives no update resolves the alert at its end time.
 //
-// A Sender is safe for concurrent use. It ignores proxy environment variables and never logs a body
-// or a password. It follows 307 and 308 redirects for alerts, and no redirects for silences.
+// [Sender.Set] replaces the Alertmanagers after a reload or a change in service discovery. Each [Group] has its
+// own HTTP client and alert relabeling rules.
+//
+// A Sender is safe for concurrent use. Its default client ignores proxy environment variables. It never
+// logs a body or a password. It follows 307 and 308 redirects for alerts, and no redirects for silences.
 package alertmanager

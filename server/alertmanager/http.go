@@ -2,6 +2,7 @@ package alertmanager
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +16,9 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 const (
@@ -26,6 +29,10 @@ const (
 // SilenceAPI serves /api/v1/silences by calling the Alertmanagers of a Sender. It stores nothing and
 // is safe for concurrent use.
 type SilenceAPI struct {
+	// Alerts, if set before the first request, returns the labels of all pending and firing alerts. They are
+	// needed to match silences if alerts are relabeled.
+	Alerts func() []labels.Labels
+
 	sender         *Sender
 	externalLabels func() labels.Labels
 	listing        singleflight.Group // concurrent readers share one request per Alertmanager
@@ -64,8 +71,8 @@ func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
 	case !hasID && rc.IsPost():
 		a.create(rc)
 	case !hasID && rc.IsGet():
-		sources, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(), nil })
-		succeed(rc, fasthttp.StatusOK, silenceList{sources.([]silenceSource), a.externalLabels()})
+		sources, _, _ := a.listing.Do("", func() (any, error) { return a.sender.silences(a.activeAlerts()), nil })
+		succeed(rc, fasthttp.StatusOK, silenceList{filterSilences(sources.([]silenceSource), a.withinScope(scope.Of(rc))), a.externalLabels()})
 	default:
 		allow := "GET, POST, OPTIONS"
 		if hasID {
@@ -78,15 +85,18 @@ func (a *SilenceAPI) Handle(rc *fasthttp.RequestCtx) bool {
 }
 
 func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
-	one, err := parseSilence(rc.PostBody(), a.sender.o.Clock.Now())
-	if err == nil && len(a.sender.targets) == 0 {
-		err = errors.New("no Alertmanager is configured; add one to the alertmanagers setting")
+	one, err := parseSilence(rc.PostBody(), auth.Of(rc).Name, a.sender.o.Clock.Now())
+	if err == nil && !a.withinScope(scope.Of(rc))(one) {
+		err = errOutsideScope
+	}
+	if err == nil && len(a.sender.targets()) == 0 {
+		err = errors.New("no Alertmanager is configured; add one to the alertmanagers setting or to config.file")
 	}
 	if err != nil {
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", "invalid silence: "+err.Error())
 		return
 	}
-	ids, err := a.sender.createSilence(one)
+	ids, err := a.sender.createSilence(one, a.activeAlerts())
 	a.listing.Forget("")
 	switch {
 	case err == nil:
@@ -99,7 +109,7 @@ func (a *SilenceAPI) create(rc *fasthttp.RequestCtx) {
 }
 
 func (a *SilenceAPI) expire(rc *fasthttp.RequestCtx, id string) {
-	err := a.sender.expireSilence(id)
+	err := a.sender.expireSilence(id, a.withinScope(scope.Of(rc)))
 	a.listing.Forget("")
 	switch {
 	case err == nil:
@@ -111,8 +121,8 @@ func (a *SilenceAPI) expire(rc *fasthttp.RequestCtx, id string) {
 	}
 }
 
-// parseSilence decodes a request for a silence that starts now.
-func parseSilence(body []byte, now time.Time) (silence, error) {
+// parseSilence decodes a request for a silence that starts now. A non-empty user replaces createdBy.
+func parseSilence(body []byte, user string, now time.Time) (silence, error) {
 	if len(body) > maxSilenceSize {
 		return silence{}, fmt.Errorf("the request body must not exceed %d KiB", maxSilenceSize>>10)
 	}
@@ -123,7 +133,9 @@ func parseSilence(body []byte, now time.Time) (silence, error) {
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
-	switch err := d.Decode(&req); {
+	err := d.Decode(&req)
+	req.CreatedBy = cmp.Or(user, req.CreatedBy)
+	switch {
 	case err != nil:
 		return silence{}, err
 	case !slices.ContainsFunc(slices.Collect(maps.Values(req.Labels)), func(v string) bool { return v != "" }):

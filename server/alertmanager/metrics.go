@@ -36,3 +36,9 @@ func (m *metrics) add(url string) {
 	}
 	m.queue.WithLabelValues(url)
 }
+
+func (m *metrics) remove(url string) {
+	for _, c := range []*prometheus.MetricVec{m.sent.MetricVec, m.errors.MetricVec, m.dropped.MetricVec, m.queue.MetricVec} {
+		c.DeleteLabelValues(url)
+	}
+}

@@ -2,8 +2,8 @@ package alertmanager
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,8 +13,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -49,7 +49,7 @@ type Options struct {
 	// Attempts is how often a batch is tried; default 3. Alerts that fire are told again anyway.
 	Attempts   int
 	Backoff    time.Duration         // before the second attempt, then doubled; default 1s
-	DrainTime  time.Duration         // how long Close goes on sending what is queued; default 5s
+	DrainTime  time.Duration         // how long a queue is still sent after Close or the removal of its Alertmanager; default 5s
 	Clock      clock.Clock           // nil: the machine's
 	Logger     *slog.Logger          // nil: discard
 	Registerer prometheus.Registerer // nil: no metrics
@@ -110,17 +110,18 @@ func CheckURL(s string) error {
 	return nil
 }
 
-// Sender tells alerts to Alertmanagers. It is safe for concurrent use and runs a
-// goroutine for each of them, which Close joins.
+// Sender sends alerts to Alertmanagers. It is safe for concurrent use. Close waits for its goroutines.
 type Sender struct {
 	o       Options
-	client  *http.Client
+	client  *http.Client // of groups that have none
 	metrics *metrics
-	cancel  context.CancelFunc
-	closing chan struct{} // closed by Close: nothing more is queued
-	once    sync.Once
 	done    sync.WaitGroup
-	targets []*target
+	mu      struct {
+		sync.RWMutex
+		groups  []*activeGroup
+		running map[string]int // number of targets per URL, including removed ones that still drain
+		closed  bool
+	}
 }
 
 // New starts a Sender.
@@ -137,43 +138,30 @@ func New(opts *Options) (*Sender, error) {
 	if s.metrics, err = newMetrics(s.o.Registerer); err != nil {
 		return nil, err
 	}
-	s.client = &http.Client{Timeout: s.o.Timeout, Transport: &http.Transport{Proxy: nil, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute},
-		CheckRedirect: redirected}
-	s.closing = make(chan struct{})
-	ctx, cancel := context.WithCancel(context.Background())
-	s.cancel = cancel
-	for _, u := range s.o.URLs {
-		t := &target{s: s, url: strings.TrimSuffix(u, "/") + path, work: make(chan struct{}, 1)}
-		t.mu.latest = map[string]*queuedAlert{}
-		s.metrics.add(t.url)
-		s.targets = append(s.targets, t)
-		s.done.Go(func() { t.run(ctx) })
-	}
+	s.client = &http.Client{Timeout: s.o.Timeout, Transport: &http.Transport{Proxy: nil, MaxIdleConnsPerHost: 2, IdleConnTimeout: time.Minute}}
+	s.mu.running = map[string]int{}
+	s.Set([]Group{StaticGroup(s.o.URLs, s.o.User, s.o.PasswordFile)})
 	return s, nil
 }
 
-// URLs returns where alerts are sent.
-func (s *Sender) URLs() []string {
-	var list []string
-	for _, t := range s.targets {
-		list = append(list, t.url)
-	}
-	return list
-}
-
-// Send queues alerts and does not block. An alert that is already queued is updated and keeps its
-// position, so resending neither grows a queue nor delays the alerts at its end.
+// Send relabels and queues alerts, and does not block. An alert that is already queued is updated and
+// keeps its position, so resending neither grows a queue nor delays the alerts at its end.
 func (s *Sender) Send(alerts []Alert) {
-	now, shared := s.o.Clock.Now(), make([]*queuedAlert, len(alerts))
-	for i, a := range alerts {
-		shared[i] = &queuedAlert{a, string(binary.AppendVarint(a.Labels.Bytes(nil), a.StartsAt.UnixNano())), now}
-	}
-	for _, t := range s.targets {
-		t.add(shared, now)
+	now := s.o.Clock.Now()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, g := range s.mu.groups {
+		if len(g.targets) == 0 {
+			continue
+		}
+		shared := g.relabeled(alerts, now)
+		for _, t := range g.targets {
+			t.add(shared, now)
+		}
 	}
 }
 
-// queuedAlert is immutable and shared by the queues of all Alertmanagers.
+// queuedAlert is immutable and shared by the queues of a group.
 type queuedAlert struct {
 	Alert
 	key     string // identifies one firing period of the alert
@@ -192,21 +180,31 @@ func redirected(req *http.Request, via []*http.Request) error {
 // Close sends what is queued, if that can be done in time, and waits. It may be called more than
 // once.
 func (s *Sender) Close() error {
-	s.once.Do(func() { close(s.closing) })
-	late := time.AfterFunc(s.o.DrainTime, s.cancel)
+	s.mu.Lock()
+	targets := s.targetsLocked()
+	if !s.mu.closed {
+		for _, t := range targets {
+			close(t.closing)
+		}
+	}
+	s.mu.closed = true
+	s.mu.Unlock()
 	s.done.Wait()
-	late.Stop()
-	s.cancel()
 	s.client.CloseIdleConnections()
+	for _, t := range targets {
+		t.client().CloseIdleConnections()
+	}
 	return nil
 }
 
-// target is one Alertmanager and what waits for it.
+// target is one Alertmanager and its queue.
 type target struct {
-	s    *Sender
-	url  string
-	work chan struct{}
-	mu   struct {
+	s       *Sender
+	url     string
+	group   atomic.Pointer[Group] // set before the first alert is queued
+	work    chan struct{}
+	closing chan struct{} // closed when the target is removed or the Sender is closed
+	mu      struct {
 		sync.Mutex
 		queue     []string
 		latest    map[string]*queuedAlert // for each key in queue
@@ -218,6 +216,7 @@ type target struct {
 // queue is therefore proportional to the alerts that the caller holds in memory itself.
 func (t *target) add(alerts []*queuedAlert, now time.Time) {
 	t.mu.Lock()
+	before := len(t.mu.queue)
 	for _, a := range alerts {
 		if t.mu.latest[a.key] == nil {
 			t.mu.queue = append(t.mu.queue, a.key)
@@ -237,7 +236,7 @@ func (t *target) add(alerts []*queuedAlert, now time.Time) {
 			return true
 		})
 	}
-	t.s.metrics.queue.WithLabelValues(t.url).Set(float64(len(t.mu.queue)))
+	t.s.metrics.queue.WithLabelValues(t.url).Add(float64(len(t.mu.queue) - before))
 	t.mu.Unlock()
 	if dropped > 0 {
 		t.s.metrics.dropped.WithLabelValues(t.url).Add(float64(dropped))
@@ -262,14 +261,14 @@ func (t *target) next() []Alert {
 	if t.mu.queue = t.mu.queue[n:]; len(t.mu.queue) == 0 { // Release the memory of a burst.
 		t.mu.queue, t.mu.latest = nil, map[string]*queuedAlert{}
 	}
-	t.s.metrics.queue.WithLabelValues(t.url).Set(float64(len(t.mu.queue)))
+	t.s.metrics.queue.WithLabelValues(t.url).Sub(float64(n))
 	return batch
 }
 
-func (t *target) empty() bool {
+func (t *target) queued() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.mu.queue) == 0
+	return len(t.mu.queue)
 }
 
 func (t *target) run(ctx context.Context) {
@@ -277,8 +276,8 @@ func (t *target) run(ctx context.Context) {
 		batch := t.next()
 		if len(batch) == 0 {
 			select {
-			case <-t.s.closing:
-				if t.empty() {
+			case <-t.closing:
+				if t.queued() == 0 {
 					return
 				}
 			case <-t.work:
@@ -315,31 +314,40 @@ func (t *target) try(ctx context.Context, batch []Alert) error {
 	}
 }
 
+// client returns a copy of the HTTP client of the target's group.
+func (t *target) client() *http.Client {
+	client := *cmp.Or(t.group.Load().Client, t.s.client)
+	if client.CheckRedirect == nil {
+		client.CheckRedirect = redirected
+	}
+	return &client
+}
+
 // newRequest returns a request with the configured credentials.
-func (s *Sender) newRequest(ctx context.Context, method, url string, body []byte) (*http.Request, error) {
+func (t *target) newRequest(ctx context.Context, method, url string, body []byte) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "strandline")
-	if s.o.User != "" {
-		password, err := textfile.Secret(s.o.PasswordFile)
+	if g := t.group.Load(); g.User != "" {
+		password, err := textfile.Secret(g.PasswordFile)
 		if err != nil {
 			return nil, err
 		}
-		req.SetBasicAuth(s.o.User, password)
+		req.SetBasicAuth(g.User, password)
 	}
 	return req, nil
 }
 
 // post reports whether another attempt may help.
 func (t *target) post(ctx context.Context, body []byte) (again bool, err error) {
-	req, err := t.s.newRequest(ctx, http.MethodPost, t.url, body)
+	req, err := t.newRequest(ctx, http.MethodPost, t.url, body)
 	if err != nil {
 		return true, err // the password file may be in the middle of an update
 	}
-	resp, err := t.s.client.Do(req)
+	resp, err := t.client().Do(req)
 	if err != nil {
 		return true, err
 	}

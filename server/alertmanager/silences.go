@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
 )
 
 const (
@@ -40,6 +42,8 @@ type silence struct {
 	EndsAt    time.Time `json:"endsAt"`
 	CreatedBy string    `json:"createdBy"`
 	Comment   string    `json:"comment"`
+	// Alerts is not part of that API. If the source is Relabeled, it has the active alerts that match.
+	Alerts []labels.Labels `json:"alerts,omitempty"`
 }
 
 // silenceSource has the active silences of one Alertmanager, or the reason why they are unknown.
@@ -48,18 +52,20 @@ type silenceSource struct {
 	Silences    []silence `json:"silences"`
 	Error       string    `json:"error,omitempty"`
 	Unreachable bool      `json:"unreachable"`
+	Relabeled   bool      `json:"relabeled,omitempty"` // the matchers refer to the labels after relabeling
+	target      *target
 }
 
-// call sends a request to the API of the Alertmanager at base, and decodes the response into out
+// call sends a request to the API of the Alertmanager, and decodes the response into out
 // unless that is nil. It follows no redirects, so that it only contacts configured addresses.
-func (s *Sender) call(method, base, endpoint string, body []byte, out any) error {
+func (t *target) call(method, endpoint string, body []byte, out any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), silenceTimeout)
 	defer cancel()
-	req, err := s.newRequest(ctx, method, base+"/api/v2/"+endpoint, body)
+	req, err := t.newRequest(ctx, method, t.base()+"/api/v2/"+endpoint, body)
 	if err != nil {
 		return err
 	}
-	client := *s.client
+	client := t.client()
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	resp, err := client.Do(req)
 	if err != nil {
@@ -80,23 +86,37 @@ func (s *Sender) call(method, base, endpoint string, body []byte, out any) error
 }
 
 // silences requests the active silences from all Alertmanagers concurrently.
-func (s *Sender) silences() []silenceSource {
-	sources := make([]silenceSource, len(s.targets))
+func (s *Sender) silences(alerts []activeAlert) []silenceSource {
+	targets := s.distinctTargets()
+	sources := make([]silenceSource, len(targets))
 	var wg sync.WaitGroup
-	for i, t := range s.targets {
-		wg.Go(func() { sources[i] = s.silencesOf(t.base()) })
+	for i, t := range targets {
+		wg.Go(func() {
+			sources[i] = t.silences()
+			sources[i].findAlerts(alerts)
+		})
 	}
 	wg.Wait()
 	return sources
 }
 
-func (s *Sender) silencesOf(base string) silenceSource {
-	source := silenceSource{URL: base, Silences: []silence{}}
+// distinctTargets returns the first target of each URL.
+func (s *Sender) distinctTargets() []*target {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(s.targets(), func(t *target) bool {
+		repeated := seen[t.url]
+		seen[t.url] = true
+		return repeated
+	})
+}
+
+func (t *target) silences() silenceSource {
+	source := silenceSource{target: t, URL: t.base(), Silences: []silence{}}
 	var all []struct {
 		silence
 		Status struct{ State string }
 	}
-	if err := s.call(http.MethodGet, base, "silences", nil, &all); err != nil {
+	if err := t.call(http.MethodGet, "silences", nil, &all); err != nil {
 		source.Error = err.Error()
 		if transport := (*url.Error)(nil); errors.As(err, &transport) {
 			source.Error, source.Unreachable = transport.Err.Error(), true
@@ -113,14 +133,11 @@ func (s *Sender) silencesOf(base string) silenceSource {
 
 // createSilence creates a silence once per Alertmanager cluster, because the members of a cluster
 // replicate silences and standalone Alertmanagers do not. It returns the new IDs, even with an error.
-func (s *Sender) createSilence(one silence) (ids []string, err error) {
-	body, err := json.Marshal(one)
-	if err != nil {
-		return nil, err
-	}
+func (s *Sender) createSilence(one silence, alerts []activeAlert) (ids []string, err error) {
+	targets := s.distinctTargets()
 	var errs []error
 	covered := map[string]bool{} // by cluster member name
-	for _, t := range s.targets {
+	for _, t := range targets {
 		var status struct {
 			Cluster struct {
 				Name  string
@@ -128,15 +145,15 @@ func (s *Sender) createSilence(one silence) (ids []string, err error) {
 			}
 		}
 		// If the status is unavailable, a duplicate silence is better than a missing one.
-		if len(s.targets) > 1 && s.call(http.MethodGet, t.base(), "status", nil, &status) == nil && covered[status.Cluster.Name] {
+		if len(targets) > 1 && t.call(http.MethodGet, "status", nil, &status) == nil && covered[status.Cluster.Name] {
 			continue
 		}
-		var created struct{ SilenceID string }
-		if err := s.call(http.MethodPost, t.base(), "silences", body, &created); err != nil {
+		id, err := t.createSilence(one, alerts)
+		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", t.base(), err))
 			continue
 		}
-		ids = append(ids, created.SilenceID)
+		ids = append(ids, id)
 		for _, peer := range status.Cluster.Peers {
 			covered[peer.Name] = true
 		}
@@ -144,19 +161,32 @@ func (s *Sender) createSilence(one silence) (ids []string, err error) {
 	return ids, errors.Join(errs...)
 }
 
-// expireSilence expires a silence in every Alertmanager that lists it.
-func (s *Sender) expireSilence(id string) error {
+func (t *target) createSilence(one silence, alerts []activeAlert) (id string, err error) {
+	if one.Matchers = t.group.Load().translate(one.Matchers, alerts); len(one.Matchers) == 0 {
+		return "", errors.New("alert_relabel_configs removes all labels of the silence; select other labels")
+	}
+	body, err := json.Marshal(one)
+	if err != nil {
+		return "", err
+	}
+	var created struct{ SilenceID string }
+	err = t.call(http.MethodPost, "silences", body, &created)
+	return created.SilenceID, err
+}
+
+// expireSilence expires a silence in every Alertmanager that lists it, if it is visible.
+func (s *Sender) expireSilence(id string, visible func(silence) bool) error {
 	var errs []error
 	found := false
-	for _, source := range s.silences() {
+	for _, source := range s.silences(nil) {
 		if source.Error != "" {
 			errs = append(errs, fmt.Errorf("%s: %s", source.URL, source.Error))
 		}
-		if !slices.ContainsFunc(source.Silences, func(one silence) bool { return one.ID == id }) {
+		if !slices.ContainsFunc(source.Silences, func(one silence) bool { return one.ID == id && visible(one) }) {
 			continue
 		}
 		found = true
-		if err := s.call(http.MethodDelete, source.URL, "silence/"+url.PathEscape(id), nil, nil); err != nil {
+		if err := source.target.call(http.MethodDelete, "silence/"+url.PathEscape(id), nil, nil); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", source.URL, err))
 		}
 	}

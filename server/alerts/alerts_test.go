@@ -23,10 +23,12 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -49,6 +51,7 @@ type world struct {
 	broken atomic.Bool // the receiver answers 500
 	nodes  []*node
 	values map[string]float64
+	caller auth.Identity
 }
 
 // node is a service with its leadership.
@@ -151,6 +154,8 @@ func (w *world) write() {
 func (w *world) call(n *node, method, path, body string, headers ...string) (int, string) {
 	w.t.Helper()
 	rc := &fasthttp.RequestCtx{}
+	rc.SetUserValue(auth.IdentityKey{}, w.caller)
+	rc.SetUserValue(scope.Key{}, w.caller.Scope)
 	rc.Request.Header.SetMethod(method)
 	rc.Request.SetRequestURI(path)
 	rc.Request.Header.SetHost("here.example")

@@ -8,6 +8,8 @@
 // message are written in one store update, conditional on the revision of the previous state, so each
 // transition queues its message exactly once across restarts and failovers.
 //
+// A subscription belongs to the team of its author, and is evaluated with the author's scope.
+//
 // A Service is safe for concurrent use. On the leader it runs one goroutine per subscription; Close
 // waits for them to exit. Secrets and URL paths never appear in responses or logs.
 package alerts

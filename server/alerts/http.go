@@ -1,15 +1,18 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
@@ -39,7 +42,9 @@ type view struct {
 	Target     string            `json:"target"`
 	Signed     bool              `json:"signed"`
 	Created    time.Time         `json:"created"`
-	State      string            `json:"state"` // inactive, pending or firing
+	CreatedBy  string            `json:"createdBy,omitempty"`
+	Team       string            `json:"team,omitempty"`
+	State      string            `json:"state"` // inactive, pending, firing or, see isStateVisible, unknown
 	Alerts     []alert           `json:"alerts"`
 	Queued     int               `json:"queuedMessages"`
 	Dropped    uint64            `json:"droppedMessages"`
@@ -103,16 +108,22 @@ func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
 
 func (s *Service) list(rc *fasthttp.RequestCtx) {
 	views := []view{}
-	for _, rec := range s.o.Store.Records(prefixSubscription) {
-		if sub, err := decode(&rec); err == nil {
-			views = append(views, s.show(sub))
-		}
+	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return isVisible(rc, sub) }) {
+		views = append(views, s.show(rc, sub))
 	}
 	succeed(rc, fasthttp.StatusOK, subscriptionList{views})
 }
 
+// visibleRecord returns the record of a subscription if the request may see it. A record that cannot be
+// decoded counts as having no team, so that it can be deleted.
+func (s *Service) visibleRecord(request context.Context, id string) (model.Record, bool) {
+	rec, ok := s.record(id)
+	sub, _ := decode(&rec)
+	return rec, ok && isVisible(request, cmp.Or(sub, &Subscription{}))
+}
+
 func (s *Service) get(rc *fasthttp.RequestCtx, id string) {
-	rec, ok := one(s.o.Store, prefixSubscription+id)
+	rec, ok := s.visibleRecord(rc, id)
 	if !ok {
 		fail(rc, ErrNotFound)
 		return
@@ -122,11 +133,16 @@ func (s *Service) get(rc *fasthttp.RequestCtx, id string) {
 		fail(rc, err)
 		return
 	}
-	succeed(rc, fasthttp.StatusOK, s.show(sub))
+	succeed(rc, fasthttp.StatusOK, s.show(rc, sub))
 }
 
 func (s *Service) post(ctx context.Context, rc *fasthttp.RequestCtx) {
-	sub, err := s.create(ctx, rc.PostBody())
+	o, err := ownerOf(rc)
+	if err != nil {
+		fail(rc, err)
+		return
+	}
+	sub, err := s.create(ctx, o, rc.PostBody())
 	if errors.Is(err, webhook.ErrForbiddenAddress) {
 		s.o.Audit.WarnContext(rc, "denied", "method", string(rc.Method()), "path", string(rc.Path()), "remote", rc.RemoteAddr().String(), "err", err)
 	}
@@ -135,24 +151,40 @@ func (s *Service) post(ctx context.Context, rc *fasthttp.RequestCtx) {
 		return
 	}
 	rc.Response.Header.Set("Location", pathSubscribe+"/"+sub.ID)
-	succeed(rc, fasthttp.StatusCreated, s.show(sub))
+	succeed(rc, fasthttp.StatusCreated, s.show(rc, sub))
 }
 
 func (s *Service) delete(ctx context.Context, rc *fasthttp.RequestCtx, id string) {
-	if err := s.remove(ctx, id); err != nil {
+	rec, ok := s.visibleRecord(rc, id)
+	if !ok {
+		fail(rc, ErrNotFound)
+		return
+	}
+	if err := s.remove(ctx, rec.Key, id); err != nil {
 		fail(rc, err)
 		return
 	}
 	succeed(rc, fasthttp.StatusOK, deletedSubscription{id})
 }
 
-func (s *Service) show(sub *Subscription) view {
+func (s *Service) show(request context.Context, sub *Subscription) view {
 	v := view{ID: sub.ID, Name: sub.title(), Metric: sub.Metric, Query: sub.Query, Labels: sub.Labels, Threshold: sub.Threshold,
 		Comparison: sub.Comparison, For: sub.For, Interval: sub.Interval, Method: sub.Method, Signed: sub.Secret != "",
-		Created: sub.Created, State: "inactive", Alerts: []alert{}, Queued: len(webhook.Queued(s.o.Store, sub.ID))}
+		Created: sub.Created, State: "inactive", Alerts: []alert{}, Team: sub.team()}
 	if u, err := url.Parse(sub.URL); err == nil {
 		v.Target = webhook.Origin(u)
 	}
+	if sub.Owner != nil {
+		v.CreatedBy = sub.Owner.Author.Name
+	}
+	if _, err := s.scopeOf(sub); err != nil {
+		v.LastError = err.Error()
+	}
+	if !isStateVisible(request, sub) {
+		v.State = "unknown"
+		return v
+	}
+	v.Queued = len(webhook.Queued(s.o.Store, sub.ID))
 	if rec, ok := one(s.o.Store, prefixState+sub.ID); ok {
 		var st state
 		if err := json.Unmarshal(rec.Value, &st); err == nil {
@@ -179,7 +211,17 @@ func (s *Service) circuits(rc *fasthttp.RequestCtx) {
 		rc.Response.Header.Set("Allow", "GET")
 		return
 	}
-	succeed(rc, fasthttp.StatusOK, circuitList{s.hooks.Circuits(), s.leads()})
+	visible := map[string]bool{}
+	for _, sub := range s.subscriptions(func(sub *Subscription) bool { return isVisible(rc, sub) }) {
+		visible[sub.ID] = isStateVisible(rc, sub)
+	}
+	list := []webhook.Circuit{}
+	for _, c := range s.hooks.Circuits() {
+		if c.Subscriptions = slices.DeleteFunc(c.Subscriptions, func(id string) bool { return !visible[id] }); len(c.Subscriptions) > 0 {
+			list = append(list, c)
+		}
+	}
+	succeed(rc, fasthttp.StatusOK, circuitList{list, s.leads()})
 }
 
 func succeed(rc *fasthttp.RequestCtx, code int, data any) {
@@ -195,7 +237,7 @@ func fail(rc *fasthttp.RequestCtx, err error) {
 		kind string
 	}{
 		{ErrBadRequest, 400, "bad_data"}, {webhook.ErrBadURL, 400, "bad_data"}, {webhook.ErrForbiddenAddress, 400, "bad_data"},
-		{ErrTooLarge, 413, "bad_data"}, {ErrTooMany, 422, "execution"}, {ErrNotFound, 404, "not_found"},
+		{ErrTooLarge, 413, "bad_data"}, {ErrTooMany, 422, "execution"}, {ErrNotFound, 404, "not_found"}, {auth.ErrNoTeam, 403, "forbidden"},
 		{model.ErrUnavailable, 503, "unavailable"}, {model.ErrOverloaded, 503, "unavailable"}, {model.ErrReadOnly, 503, "unavailable"},
 		{model.ErrClosed, 503, "unavailable"}, {model.ErrFailed, 503, "unavailable"}, {context.DeadlineExceeded, 503, "unavailable"},
 	} {

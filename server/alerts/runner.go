@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // runner evaluates one subscription while this node leads.
@@ -82,12 +83,14 @@ func (r *runner) run(ctx context.Context) {
 
 // turn waits for one of the few evaluations at a time, and evaluates.
 func (r *runner) turn(ctx context.Context, ts time.Time) bool {
-	select {
-	case r.s.slots <- struct{}{}:
-	case <-ctx.Done():
-		return false
+	for _, slots := range r.s.slotsOf(r.sub.team()) {
+		select {
+		case slots <- struct{}{}:
+		case <-ctx.Done():
+			return false
+		}
+		defer func() { <-slots }()
 	}
-	defer func() { <-r.s.slots }()
 	err := r.evaluate(ctx, ts)
 	if ctx.Err() != nil {
 		return false
@@ -102,9 +105,12 @@ func (r *runner) turn(ctx context.Context, ts time.Time) bool {
 // before, and the next evaluation finds the change again.
 func (r *runner) evaluate(ctx context.Context, ts time.Time) error {
 	r.s.metrics.evaluations.Inc()
-	err := r.s.o.Sync(ctx, nil)
+	within, err := r.s.scopeOf(r.sub)
 	if err == nil {
-		_, err = r.alerts.Evaluate(ctx, ts, 0, MaxAlerts)
+		err = r.s.o.Sync(ctx, nil)
+	}
+	if err == nil {
+		_, err = r.alerts.Evaluate(scope.With(ctx, within), ts, 0, MaxAlerts)
 	}
 	if err == nil {
 		err = r.commit(ctx, ts)
@@ -132,7 +138,7 @@ func (r *runner) commit(ctx context.Context, ts time.Time) error {
 	}
 	next := state{Sequence: r.state.Sequence, Dropped: r.state.Dropped}
 	next.pack(now)
-	c := &model.RecordChange{Guards: []model.Guard{{Key: prefixSubscription + r.sub.ID, Rev: r.rev}, {Key: prefixState + r.sub.ID, Rev: r.stateRev}}}
+	c := &model.RecordChange{Guards: []model.Guard{{Key: r.sub.key(), Rev: r.rev}, {Key: prefixState + r.sub.ID, Rev: r.stateRev}}}
 	messages, err := next.messages(r.sub, r.condition, ts, events)
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
+	"path"
 	"sync"
 	"time"
 
@@ -16,9 +16,11 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/webhook"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -35,7 +37,10 @@ type Options struct {
 	Leadership rules.Leadership // nil: always this node
 	// ExternalLabels are told with each alert that does not have them itself. Nil: none.
 	ExternalLabels func() labels.Labels
-	// MaxSubscriptions bounds their number. Default 1000.
+	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials. If it is nil, the subscriptions of
+	// editors and teams are suspended.
+	AuthorScope func(auth.Author) (*scope.Scope, bool)
+	// MaxSubscriptions limits their number per team. Default 1000.
 	MaxSubscriptions int
 	MaxParallel      int                   // evaluations at a time; default 4
 	Webhook          webhook.Options       // Store and Targets are filled in
@@ -51,6 +56,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.ExternalLabels == nil {
 		o.ExternalLabels = labels.EmptyLabels
+	}
+	if o.AuthorScope == nil {
+		o.AuthorScope = func(auth.Author) (*scope.Scope, bool) { return nil, false }
 	}
 	if o.MaxSubscriptions == 0 {
 		o.MaxSubscriptions = 1000
@@ -91,7 +99,8 @@ type Service struct {
 	done    sync.WaitGroup
 	mu      struct {
 		sync.Mutex
-		running map[string]*running // by id
+		running   map[string]*running      // by id
+		teamSlots map[string]chan struct{} // see slotsOf
 	}
 }
 
@@ -120,7 +129,7 @@ func New(opts *Options) (*Service, error) {
 		return nil, err
 	}
 	s.slots = make(chan struct{}, s.o.MaxParallel)
-	s.mu.running = map[string]*running{}
+	s.mu.running, s.mu.teamSlots = map[string]*running{}, map[string]chan struct{}{}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.done.Go(func() { s.control(ctx) })
@@ -138,7 +147,7 @@ func (s *Service) leads() bool { return s.o.Leadership == nil || s.o.Leadership.
 
 // control starts and stops what leading is about.
 func (s *Service) control(ctx context.Context) {
-	changed, stop := s.o.Store.WatchRecords(prefixSubscription)
+	changed, stop := s.o.Store.WatchRecords(prefixAll)
 	defer stop()
 	// Another node's last messages may come to be known only after it has handed over.
 	queued, stopQueued := s.o.Store.WatchRecords(webhook.Prefix)
@@ -172,8 +181,8 @@ func (s *Service) control(ctx context.Context) {
 func (s *Service) arrange(ctx context.Context, leads bool) {
 	stored := map[string]model.Record{}
 	if leads {
-		for _, rec := range s.o.Store.Records(prefixSubscription) {
-			stored[strings.TrimPrefix(rec.Key, prefixSubscription)] = rec
+		for _, rec := range s.o.Store.Records(prefixAll) {
+			stored[path.Base(rec.Key)] = rec
 		}
 	}
 	s.mu.Lock()
@@ -237,7 +246,7 @@ func one(st model.RecordStore, key string) (model.Record, bool) {
 
 // Target implements webhook.Targets.
 func (s *Service) Target(id string) (webhook.Target, bool) {
-	rec, ok := one(s.o.Store, prefixSubscription+id)
+	rec, ok := s.record(id)
 	if !ok {
 		return webhook.Target{}, false
 	}
@@ -245,16 +254,27 @@ func (s *Service) Target(id string) (webhook.Target, bool) {
 	if err != nil {
 		return webhook.Target{}, false
 	}
-	return webhook.Target{URL: sub.URL, Secret: sub.Secret}, true
+	return webhook.Target{URL: sub.URL, Secret: sub.Secret, Team: sub.team()}, true
+}
+
+// subscriptions returns the valid subscriptions for which keep returns true.
+func (s *Service) subscriptions(keep func(*Subscription) bool) (list []*Subscription) {
+	for _, rec := range s.o.Store.Records(prefixAll) {
+		if sub, err := decode(&rec); err == nil && keep(sub) {
+			list = append(list, sub)
+		}
+	}
+	return list
 }
 
 // create stores a subscription.
-func (s *Service) create(ctx context.Context, body []byte) (*Subscription, error) {
+func (s *Service) create(ctx context.Context, o *owner, body []byte) (*Subscription, error) {
 	sub, err := Parse(body, s.o.Parser, s.hooks.Policy())
 	if err != nil {
 		return nil, err
 	}
-	if len(s.o.Store.Records(prefixSubscription)) >= s.o.MaxSubscriptions {
+	sub.Owner = o
+	if len(s.subscriptions(func(other *Subscription) bool { return other.team() == sub.team() })) >= s.o.MaxSubscriptions {
 		return nil, ErrTooMany
 	}
 	var id [8]byte
@@ -267,7 +287,7 @@ func (s *Service) create(ctx context.Context, body []byte) (*Subscription, error
 	if len(v) > model.MaxRecordValue { // what JSON escapes takes up to six times as much
 		return nil, ErrTooLarge
 	}
-	key := prefixSubscription + sub.ID
+	key := sub.key()
 	err = s.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: key}}, Changes: []model.Change{{Key: key, Value: v}}})
 	if errors.Is(err, model.ErrConflict) {
 		// An id is never made twice: it is our own change, whose answer was lost.
@@ -277,12 +297,8 @@ func (s *Service) create(ctx context.Context, body []byte) (*Subscription, error
 }
 
 // remove deletes a subscription, its state and its queue.
-func (s *Service) remove(ctx context.Context, id string) error {
-	rec, ok := one(s.o.Store, prefixSubscription+id)
-	if !ok {
-		return ErrNotFound
-	}
-	c := &model.RecordChange{Changes: []model.Change{{Key: rec.Key, Delete: true}, {Key: prefixState + id, Delete: true}}}
+func (s *Service) remove(ctx context.Context, key, id string) error {
+	c := &model.RecordChange{Changes: []model.Change{{Key: key, Delete: true}, {Key: prefixState + id, Delete: true}}}
 	for _, m := range webhook.Queued(s.o.Store, id) {
 		c.Changes = append(c.Changes, model.Change{Key: m.Key, Delete: true})
 	}

@@ -16,7 +16,12 @@ import (
 const (
 	prefixSubscription = "alerts/sub/"
 	prefixState        = "alerts/state/"
+	// prefixOwned is for subscriptions with an owner. Releases that would ignore its scope do not list them.
+	prefixOwned = "alerts/sub-owned/"
 )
+
+// prefixAll selects the keys with prefixSubscription and prefixOwned.
+const prefixAll = "alerts/sub"
 
 // MaxAlerts is how many alerts a subscription may have at a time; more are an error of
 // its evaluation, which changes nothing.

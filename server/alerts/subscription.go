@@ -75,6 +75,7 @@ type Subscription struct {
 	URL        string            `json:"url"`
 	Secret     string            `json:"secret,omitempty"`
 	Created    time.Time         `json:"created"`
+	Owner      *owner            `json:"owner,omitempty"`
 }
 
 // request is the body of a POST.

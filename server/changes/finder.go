@@ -36,7 +36,7 @@ type Finder struct {
 
 // New returns a Finder over r. A request may take timeout and read maxSeries; 0: any number.
 func New(r model.Reader, p parser.Parser, timeout time.Duration, maxSeries int) *Finder {
-	return &Finder{r: r, parser: p, timeout: timeout, maxSeries: maxSeries}
+	return &Finder{r: query.Scoped(r), parser: p, timeout: timeout, maxSeries: maxSeries}
 }
 
 type changeList struct {

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Paths of the two endpoints.
@@ -53,7 +54,7 @@ func New(r model.Reader, q *query.Engine, o *Options) (*Dash, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dash{r: query.Metered(r), q: q, o: o, cache: c, start: o.Clock.Now()}, nil
+	return &Dash{r: query.Metered(query.Scoped(r)), q: q, o: o, cache: c, start: o.Clock.Now()}, nil
 }
 
 // Close ends the computations that run, with model.ErrClosed, and those to come. It
@@ -101,6 +102,7 @@ func (d *Dash) serve(rc *fasthttp.RequestCtx, parse func(*fasthttp.Args) (*reque
 		return err
 	}
 	req.key = binary.AppendVarint(req.key, quota.Allowance(rc).Samples) // nobody fails by another's limit
+	req.key = append(newKey(scope.Of(rc).String()), req.key...)
 	synced, asked, err := d.fresh(rc)
 	if err != nil {
 		return err

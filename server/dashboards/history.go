@@ -23,7 +23,7 @@ const historyPath = "/api/v1/dashboard_versions"
 // pastVersion as one line of JSON, followed by the value that the dashboard's record had.
 const historyPrefix = "dashboard-versions/"
 
-// Limits of the history, which every node keeps in memory. Concurrent saves can exceed the totals by
+// Limits of each team's history, which every node keeps in memory. Concurrent saves can exceed the totals by
 // one version each, until the next save.
 const (
 	maxVersions        = 20 // per dashboard
@@ -45,7 +45,9 @@ type historyResponse struct {
 	Versions []pastVersion `json:"versions"` // newest first
 }
 
-func historyKey(id string, rev uint64) string { return fmt.Sprintf("%s%s/%d", historyPrefix, id, rev) }
+func (s *teamService) historyKey(id string, rev uint64) string {
+	return fmt.Sprintf("%s%s/%d", s.historyPrefix, id, rev)
+}
 
 // history returns the records of earlier versions whose keys have the prefix, newest first.
 func (s *Service) history(keyPrefix string) []model.Record {
@@ -56,18 +58,18 @@ func (s *Service) history(keyPrefix string) []model.Record {
 
 // archive returns the changes that add a dashboard's record to the history and delete the oldest
 // versions beyond the limits.
-func (s *Service) archive(id string, r *model.Record) ([]model.Change, error) {
+func (s *teamService) archive(id string, r *model.Record) ([]model.Change, error) {
 	header, err := json.Marshal(pastVersion{ID: id, Version: version(r), Title: fmt.Sprintf("%.200s", storedEntry(r).Title),
 		Saved: savedAt(r.Value), Replaced: time.Now().Unix()})
 	if err != nil {
 		return nil, err
 	}
 	value := slices.Concat(header, []byte("\n"), r.Value)
-	changes := []model.Change{{Key: historyKey(id, r.Rev), Value: value}}
+	changes := []model.Change{{Key: s.historyKey(id, r.Rev), Value: value}}
 	own, total, size := 1, 1, len(value)
-	for _, old := range s.history(historyPrefix) {
+	for _, old := range s.history(s.historyPrefix) {
 		keep := true
-		if strings.HasPrefix(old.Key, historyPrefix+id+"/") {
+		if strings.HasPrefix(old.Key, s.historyPrefix+id+"/") {
 			own++
 			keep = own <= maxVersions
 		}
@@ -93,12 +95,12 @@ func decodeVersion(r *model.Record) (v pastVersion, packed []byte, err error) {
 
 // versions returns the earlier versions of a dashboard or, if id is empty, the last version of each
 // deleted dashboard.
-func (s *Service) versions(id string) ([]pastVersion, error) {
-	keyPrefix, skip := historyPrefix+id+"/", map[string]bool{}
+func (s *teamService) versions(id string) ([]pastVersion, error) {
+	keyPrefix, skip := s.historyPrefix+id+"/", map[string]bool{}
 	if id == "" {
-		keyPrefix = historyPrefix
-		for _, r := range s.o.Store.Records(prefix) {
-			skip[strings.TrimPrefix(r.Key, prefix)] = true
+		keyPrefix = s.historyPrefix
+		for _, r := range s.o.Store.Records(s.prefix) {
+			skip[strings.TrimPrefix(r.Key, s.prefix)] = true
 		}
 	}
 	list := []pastVersion{}
@@ -116,8 +118,8 @@ func (s *Service) versions(id string) ([]pastVersion, error) {
 }
 
 // readVersion returns a list of one earlier version, with its dashboard.
-func (s *Service) readVersion(id, version string) ([]pastVersion, error) {
-	r, ok := s.recordAt(historyPrefix + id + "/" + version)
+func (s *teamService) readVersion(id, version string) ([]pastVersion, error) {
+	r, ok := s.recordAt(s.historyPrefix + id + "/" + version)
 	if !ok {
 		return nil, errNoVersion
 	}
@@ -134,12 +136,12 @@ func (s *Service) readVersion(id, version string) ([]pastVersion, error) {
 }
 
 // deleteHistory permanently deletes the earlier versions of a dashboard.
-func (s *Service) deleteHistory(ctx context.Context, id string) error {
+func (s *teamService) deleteHistory(ctx context.Context, id string) error {
 	if !validID(id) {
 		return ErrBadID
 	}
 	c := &model.RecordChange{}
-	for _, r := range s.o.Store.Records(historyPrefix + id + "/") {
+	for _, r := range s.o.Store.Records(s.historyPrefix + id + "/") {
 		c.Changes = append(c.Changes, model.Change{Key: r.Key, Delete: true})
 	}
 	if len(c.Changes) == 0 {
@@ -149,7 +151,7 @@ func (s *Service) deleteHistory(ctx context.Context, id string) error {
 }
 
 // handleHistory serves historyPath.
-func (s *Service) handleHistory(rc *fasthttp.RequestCtx) {
+func (s *teamService) handleHistory(rc *fasthttp.RequestCtx) {
 	id, version := string(rc.QueryArgs().Peek("dashboard")), string(rc.QueryArgs().Peek("version"))
 	var data any
 	var list []pastVersion

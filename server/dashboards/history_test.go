@@ -65,7 +65,7 @@ func TestHistoryTotalLimits(t *testing.T) {
 	for size, count := range map[int]int{1: maxHistoryVersions, maxPacked: maxHistoryBytes / maxPacked} {
 		f := newFixture(t)
 		for i := range count {
-			c := model.Change{Key: historyKey(fmt.Sprint("d", i), 1), Value: make([]byte, size)}
+			c := model.Change{Key: fmt.Sprintf("%sd%d/1", historyPrefix, i), Value: make([]byte, size)}
 			require.NoError(t, f.store.ChangeRecords(t.Context(), &model.RecordChange{Changes: []model.Change{c}}))
 		}
 		f.ask(200, "PUT", "/shop", "title: Shop")

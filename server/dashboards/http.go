@@ -61,15 +61,24 @@ func Schemas() map[string]any {
 
 // Handle answers the request if its path is one of the service's; false: it is not.
 func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
-	if string(rc.Path()) == historyPath {
-		s.handleHistory(rc)
-		return true
-	}
+	isHistory := string(rc.Path()) == historyPath
 	rest, ok := strings.CutPrefix(string(rc.Path()), path)
-	if !ok || rest != "" && rest[0] != '/' {
+	if !isHistory && (!ok || rest != "" && rest[0] != '/') {
 		return false
 	}
-	id, allow := strings.TrimPrefix(rest, "/"), []string{"GET", "PUT", "DELETE", "OPTIONS"}
+	switch team := s.forRequest(rc); {
+	case team == nil:
+	case isHistory:
+		team.handleHistory(rc)
+	default:
+		team.handleDashboards(rc, strings.TrimPrefix(rest, "/"))
+	}
+	return true
+}
+
+// handleDashboards serves path if id is empty, and otherwise a path below it.
+func (s *teamService) handleDashboards(rc *fasthttp.RequestCtx, id string) {
+	allow := []string{"GET", "PUT", "DELETE", "OPTIONS"}
 	switch id {
 	case "":
 		allow = []string{"GET", "OPTIONS"}
@@ -98,10 +107,9 @@ func (s *Service) Handle(rc *fasthttp.RequestCtx) bool {
 	if err != nil {
 		api.Fail(rc, kind(err))
 	}
-	return true
 }
 
-func (s *Service) answerList(rc *fasthttp.RequestCtx) {
+func (s *teamService) answerList(rc *fasthttp.RequestCtx) {
 	list, err := s.list()
 	if list == nil {
 		list = []entry{}
@@ -109,7 +117,7 @@ func (s *Service) answerList(rc *fasthttp.RequestCtx) {
 	succeed(rc, listResponse{list}, err)
 }
 
-func (s *Service) answerGet(rc *fasthttp.RequestCtx, id string) error {
+func (s *teamService) answerGet(rc *fasthttp.RequestCtx, id string) error {
 	e, err := s.find(id)
 	if err != nil {
 		return err
@@ -180,7 +188,7 @@ func warn(rc *fasthttp.RequestCtx, notes []Note) {
 	}
 }
 
-func (s *Service) answerPut(ctx context.Context, rc *fasthttp.RequestCtx, id string) error {
+func (s *teamService) answerPut(ctx context.Context, rc *fasthttp.RequestCtx, id string) error {
 	version, err := s.save(ctx, id, string(rc.QueryArgs().Peek("version")), rc.PostBody())
 	if err != nil {
 		return err
@@ -189,7 +197,7 @@ func (s *Service) answerPut(ctx context.Context, rc *fasthttp.RequestCtx, id str
 	return nil
 }
 
-func (s *Service) answerDelete(ctx context.Context, rc *fasthttp.RequestCtx, id string) error {
+func (s *teamService) answerDelete(ctx context.Context, rc *fasthttp.RequestCtx, id string) error {
 	if err := s.remove(ctx, id, string(rc.QueryArgs().Peek("version"))); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ type Service struct {
 	shipped []entry
 	mu      struct {
 		sync.Mutex
-		stored map[string]entry // by id, as they were listed last, without their texts
+		stored map[string]map[string]entry // by key prefix and ID, as they were last listed, without their texts
 	}
 }
 
@@ -62,6 +62,7 @@ func New(o *Options) (*Service, error) {
 		return nil, fmt.Errorf("%w: Store, Import and Export are required", ErrBadOptions)
 	}
 	s := &Service{o: *o}
+	s.mu.stored = map[string]map[string]entry{}
 	s.SetFolder(o.Folder)
 	files, err := fs.Glob(shipped, "shipped/*.yaml")
 	if err != nil {
@@ -108,7 +109,7 @@ func (e entry) broken(err error) entry {
 }
 
 // list returns all dashboards by title. The error tells why files are missing from it.
-func (s *Service) list() ([]entry, error) {
+func (s *teamService) list() ([]entry, error) {
 	files, err := s.folder.read()
 	byID := map[string]entry{}
 	list := slices.Clone(files)
@@ -134,14 +135,14 @@ func (s *Service) list() ([]entry, error) {
 }
 
 // stored returns those of the store; it reads again only what has changed.
-func (s *Service) stored() []entry {
+func (s *teamService) stored() []entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := map[string]entry{}
 	var list []entry
-	for _, r := range s.o.Store.Records(prefix) {
-		id := strings.TrimPrefix(r.Key, prefix)
-		e, ok := s.mu.stored[id]
+	for _, r := range s.o.Store.Records(s.prefix) {
+		id := strings.TrimPrefix(r.Key, s.prefix)
+		e, ok := s.mu.stored[s.prefix][id]
 		if !ok || e.Version != version(&r) {
 			e = storedEntry(&r)
 			e.text = nil
@@ -149,14 +150,14 @@ func (s *Service) stored() []entry {
 		now[id] = e
 		list = append(list, e)
 	}
-	s.mu.stored = now
+	s.mu.stored[s.prefix] = now
 	return list
 }
 
 func version(r *model.Record) string { return strconv.FormatUint(r.Rev, 10) }
 
 func storedEntry(r *model.Record) entry {
-	id := strings.TrimPrefix(r.Key, prefix)
+	id := r.Key[strings.LastIndex(r.Key, "/")+1:]
 	e := entry{ID: id, Title: id, Source: fromStore}
 	text, err := unpack(r.Value)
 	if err != nil {
@@ -169,7 +170,7 @@ func storedEntry(r *model.Record) entry {
 }
 
 // find returns the dashboard that an id stands for, with its text.
-func (s *Service) find(id string) (entry, error) {
+func (s *teamService) find(id string) (entry, error) {
 	files, err := s.folder.read()
 	for _, e := range files {
 		if e.ID == id {
@@ -192,7 +193,7 @@ func (s *Service) find(id string) (entry, error) {
 
 // save stores a dashboard, YAML or JSON, as a new one or, if version is not empty, in the place of that.
 // It returns the version that it has now.
-func (s *Service) save(ctx context.Context, id, version string, text []byte) (string, error) {
+func (s *teamService) save(ctx context.Context, id, version string, text []byte) (string, error) {
 	if !validID(id) {
 		return "", ErrBadID
 	}
@@ -212,7 +213,7 @@ func (s *Service) save(ctx context.Context, id, version string, text []byte) (st
 }
 
 // remove deletes a stored dashboard, if it still has that version; empty: whichever it has.
-func (s *Service) remove(ctx context.Context, id, version string) error {
+func (s *teamService) remove(ctx context.Context, id, version string) error {
 	r, ok := s.record(id)
 	rev, err := revision(version)
 	if err != nil {

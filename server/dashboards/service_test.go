@@ -14,16 +14,19 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // fixture is a service with an empty folder and store.
 type fixture struct {
 	*testing.T
-	s     *Service
-	store *hooktest.Store
-	dir   string
+	s      *Service
+	store  *hooktest.Store
+	dir    string
+	caller auth.Identity
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -70,6 +73,8 @@ func (f *fixture) ask(code int, method, path, body string) *answer {
 func (f *fixture) request(code int, method, path, body string) *answer {
 	f.Helper()
 	var rc fasthttp.RequestCtx
+	rc.SetUserValue(auth.IdentityKey{}, f.caller)
+	rc.SetUserValue(scope.Key{}, f.caller.Scope)
 	rc.Request.Header.SetMethod(method)
 	rc.Request.SetRequestURI(path)
 	rc.Request.SetBodyString(body)

@@ -15,7 +15,7 @@ import (
 // Store holds saved dashboards.
 type Store model.RecordStore
 
-// Bounds of what is stored: a node has all of it in memory.
+// Limits of the stored dashboards of each team, which every node keeps in memory.
 const (
 	maxStored = 500
 	maxPacked = 64 << 10 // bytes of one, compressed
@@ -25,7 +25,7 @@ const (
 const prefix = "dashboards/"
 
 // record returns the record of a stored dashboard.
-func (s *Service) record(id string) (model.Record, bool) { return s.recordAt(prefix + id) }
+func (s *teamService) record(id string) (model.Record, bool) { return s.recordAt(s.prefix + id) }
 
 func (s *Service) recordAt(key string) (model.Record, bool) {
 	for _, r := range s.o.Store.Records(key) {
@@ -38,15 +38,15 @@ func (s *Service) recordAt(key string) (model.Record, bool) {
 
 // put stores a dashboard if its record has the revision rev, or does not exist if rev is 0. It returns
 // the new revision.
-func (s *Service) put(ctx context.Context, id string, rev uint64, text []byte) (uint64, error) {
+func (s *teamService) put(ctx context.Context, id string, rev uint64, text []byte) (uint64, error) {
 	value, err := pack(text)
 	if err != nil {
 		return 0, err
 	}
-	if rev == 0 && len(s.o.Store.Records(prefix)) >= maxStored {
+	if rev == 0 && len(s.o.Store.Records(s.prefix)) >= maxStored {
 		return 0, ErrTooMany
 	}
-	err = s.replace(ctx, id, rev, model.Change{Key: prefix + id, Value: value})
+	err = s.replace(ctx, id, rev, model.Change{Key: s.prefix + id, Value: value})
 	if err != nil && !errors.Is(err, model.ErrConflict) {
 		return 0, err
 	}
@@ -61,8 +61,8 @@ func (s *Service) put(ctx context.Context, id string, rev uint64, text []byte) (
 }
 
 // delete deletes the record if it has the revision rev.
-func (s *Service) delete(ctx context.Context, id string, rev uint64) error {
-	err := s.replace(ctx, id, rev, model.Change{Key: prefix + id, Delete: true})
+func (s *teamService) delete(ctx context.Context, id string, rev uint64) error {
+	err := s.replace(ctx, id, rev, model.Change{Key: s.prefix + id, Delete: true})
 	if !errors.Is(err, model.ErrConflict) {
 		return err
 	}
@@ -74,13 +74,13 @@ func (s *Service) delete(ctx context.Context, id string, rev uint64) error {
 
 // replace applies a change to a dashboard's record if that has the revision rev, and atomically moves
 // the previous version to the history.
-func (s *Service) replace(ctx context.Context, id string, rev uint64, change model.Change) error {
+func (s *teamService) replace(ctx context.Context, id string, rev uint64, change model.Change) error {
 	guards := []model.Guard{{Key: change.Key, Rev: rev}}
 	old, _ := s.record(id)
 	if rev != 0 && old.Rev != rev {
 		// This node may lag behind. A change without effect makes it catch up: while the guard holds,
 		// the revision is not in the history.
-		barrier := []model.Change{{Key: historyKey(id, rev), Delete: true}}
+		barrier := []model.Change{{Key: s.historyKey(id, rev), Delete: true}}
 		if err := s.o.Store.ChangeRecords(ctx, &model.RecordChange{Guards: guards, Changes: barrier}); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // States of a connection, as its writers see it.
@@ -47,6 +48,7 @@ type conn struct {
 	out       gather
 	remote    string
 	allowance query.Allowance // of who has connected
+	scope     *scope.Scope    // of the request that opened the connection
 	may       func() bool     // whether the client may still have the connection
 	simple    bool            // speaks the older form
 	state     atomic.Int32

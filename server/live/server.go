@@ -16,6 +16,7 @@ import (
 	"github.com/strandline-db/strandline/server/live/frame"
 	"github.com/strandline-db/strandline/server/quota"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Paths that a Server answers.
@@ -314,7 +315,7 @@ func (s *Server) open(rc *fasthttp.RequestCtx) (*conn, bool) {
 		httpjson.Error(rc, fasthttp.StatusUnauthorized, "unauthorized", errRevoked.Error())
 		return nil, false
 	}
-	c.allowance = quota.Allowance(rc)
+	c.allowance, c.scope = quota.Allowance(rc), scope.Of(rc)
 	return c, true
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	qlive "github.com/strandline-db/strandline/query/live"
 	"github.com/strandline-db/strandline/server/live/frame"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // sub is a subscription of a connection.
@@ -136,7 +137,7 @@ func (c *conn) feed(ctx context.Context, want *frame.Sub) (*sub, error) {
 	if !c.read.TryReserve(subBytes(want)) {
 		return nil, errNoMemory
 	}
-	feed, err := c.s.hub.Subscribe(ctx, qlive.Request{
+	feed, err := c.s.hub.Subscribe(scope.With(ctx, c.scope), qlive.Request{
 		Query: want.Query, Step: time.Duration(want.Step), Samples: want.Mode == frame.ModeSamples,
 		Backfill: time.Duration(want.Backfill), After: int64(want.Resume), Seen: int64(want.Seen), MaxSeries: c.s.opts.MaxSeries,
 		Wake: c.wakeFn, Client: c.client, Limited: c.limited, Allowance: c.allowance,

@@ -143,10 +143,12 @@ type circuits struct {
 	o  *Options
 	mu struct {
 		sync.Mutex
-		by    map[string]*circuit // by URL
+		by    map[string]*circuit // by circuitKey
 		sweep int                 // at how many those are looked for that nobody needs any more
 	}
 }
+
+func circuitKey(t *Target) string { return t.Team + "\x00" + t.URL }
 
 // leastSweep is from how many circuits on the unneeded are looked for.
 const leastSweep = 64
@@ -161,10 +163,10 @@ func (cs *circuits) of(t *Target, origin, sub string) *circuit {
 	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	c := cs.mu.by[t.URL]
+	c := cs.mu.by[circuitKey(t)]
 	if c == nil {
 		c = newCircuit(origin, cs.o)
-		cs.mu.by[t.URL] = c
+		cs.mu.by[circuitKey(t)] = c
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,12 +179,12 @@ func (cs *circuits) forget() {
 	cs.mu.Lock()
 	all := maps.Clone(cs.mu.by)
 	cs.mu.Unlock()
-	for url, c := range all {
+	for key, c := range all {
 		c.mu.Lock()
 		subs := slices.Collect(maps.Keys(c.mu.subs))
 		c.mu.Unlock()
 		for _, sub := range subs {
-			if t, ok := cs.o.Targets.Target(sub); ok && t.URL == url {
+			if t, ok := cs.o.Targets.Target(sub); ok && circuitKey(&t) == key {
 				continue
 			}
 			c.mu.Lock()
@@ -192,10 +194,10 @@ func (cs *circuits) forget() {
 	}
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for url, c := range all {
+	for key, c := range all {
 		c.mu.Lock()
 		if len(c.mu.subs) == 0 {
-			delete(cs.mu.by, url)
+			delete(cs.mu.by, key)
 		}
 		c.mu.Unlock()
 	}

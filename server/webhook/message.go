@@ -16,6 +16,7 @@ type Store model.RecordStore
 type Target struct {
 	URL    string
 	Secret string // empty: messages are not signed
+	Team   string // teams do not share the circuit breaker of a URL
 }
 
 // Targets finds the target of a subscription. Called concurrently.

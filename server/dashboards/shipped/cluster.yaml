@@ -9,15 +9,13 @@ rows:
     unit: integer
     queries:
     - expr: count(strandline_cluster_repairs_total)
-  - title: Rule evaluator
-    description: The node that evaluates rules. This is the leader of the metadata group.
+  - title: Rule evaluators
+    description: The number of nodes that evaluate rule groups.
     type: number
-    calculation: name
+    unit: integer
     width: 8
     queries:
-    - expr: strandline_rule_evaluating{node!=""} == 1
-      legend: '{{node}}'
-      instant: true
+    - expr: sum(strandline_rule_evaluating{node!=""})
   - title: Ingestion rate
     type: number
     unit: samples/s

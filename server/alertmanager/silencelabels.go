@@ -1,0 +1,121 @@
+package alertmanager
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/relabel"
+)
+
+// Clients know the labels of alerts before relabeling, but silences apply to the labels after it. This file
+// translates between them.
+
+// activeAlert has the labels of an alert without and with the external labels.
+type activeAlert struct{ own, all labels.Labels }
+
+// activeAlerts returns nil if no Alertmanager needs the alerts, because in a cluster all nodes must be queried.
+func (a *SilenceAPI) activeAlerts() (list []activeAlert) {
+	if a.Alerts == nil || !slices.ContainsFunc(a.sender.targets(), func(t *target) bool { return len(t.group.Load().Relabel) > 0 }) {
+		return nil
+	}
+	external := a.externalLabels()
+	for _, own := range a.Alerts() {
+		b := labels.NewBuilder(external)
+		own.Range(func(l labels.Label) { b.Set(l.Name, l.Value) })
+		list = append(list, activeAlert{own, b.Labels()})
+	}
+	return list
+}
+
+// rewrite applies the rules of g, except those that drop the whole alert.
+func (g *Group) rewrite(ls labels.Labels) labels.Labels {
+	b := labels.NewBuilder(ls)
+	for _, r := range g.Relabel {
+		if !slices.Contains([]relabel.Action{relabel.Keep, relabel.Drop, relabel.KeepEqual, relabel.DropEqual}, r.Action) {
+			relabel.ProcessBuilder(b, r)
+		}
+	}
+	return b.Labels()
+}
+
+// selector returns a function that reports whether labels satisfy all matchers.
+func selector(matchers []matcher) func(labels.Labels) bool {
+	patterns := make([]*labels.FastRegexMatcher, len(matchers))
+	for i, m := range matchers {
+		if m.IsRegex {
+			patterns[i], _ = labels.NewFastRegexMatcher(m.Value) // Alertmanager has validated it
+		}
+	}
+	return func(ls labels.Labels) bool {
+		for i, m := range matchers {
+			value := ls.Get(m.Name)
+			same := !m.IsRegex && value == m.Value || patterns[i] != nil && patterns[i].MatchString(value)
+			if same != (m.IsEqual == nil || *m.IsEqual) {
+				return false
+			}
+		}
+		return true
+	}
+}
+
+// findAlerts sets the Alerts of each silence if the Alertmanager receives relabeled alerts.
+func (s *silenceSource) findAlerts(alerts []activeAlert) {
+	g := s.target.group.Load()
+	if s.Relabeled = len(g.Relabel) > 0; !s.Relabeled || len(s.Silences) == 0 {
+		return
+	}
+	sent := make([]labels.Labels, len(alerts))
+	for i, a := range alerts {
+		sent[i] = g.rewrite(a.all)
+	}
+	for i := range s.Silences {
+		matches := selector(s.Silences[i].Matchers)
+		for j, a := range alerts {
+			if matches(sent[j]) {
+				s.Silences[i].Alerts = append(s.Silences[i].Alerts, a.own)
+			}
+		}
+	}
+}
+
+// translate converts equality matchers, so that they select the same alerts after relabeling. The result can
+// depend on labels that have no matcher, so it uses the values that the matching alerts get.
+func (g *Group) translate(matchers []matcher, alerts []activeAlert) (out []matcher) {
+	if len(g.Relabel) == 0 {
+		return matchers
+	}
+	given := map[string]string{}
+	for _, m := range matchers {
+		given[m.Name] = m.Value
+	}
+	matches := selector(matchers)
+	if alerts = slices.DeleteFunc(slices.Clone(alerts), func(a activeAlert) bool { return !matches(a.all) }); len(alerts) == 0 {
+		alerts = []activeAlert{{all: labels.FromMap(given)}}
+	}
+	sent, names := make([]labels.Labels, len(alerts)), maps.Clone(given)
+	for i, a := range alerts {
+		sent[i] = g.rewrite(a.all)
+		if slices.ContainsFunc(matchers, func(m matcher) bool { return m.Value != "" && !sent[i].Has(m.Name) }) {
+			sent[i].Range(func(l labels.Label) { // The removed label may have been renamed. Without it, too much is silenced.
+				if !a.all.Has(l.Name) {
+					names[l.Name] = l.Value
+				}
+			})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		values := map[string]bool{}
+		for _, ls := range sent {
+			values[regexp.QuoteMeta(ls.Get(name))] = true
+		}
+		if len(values) > 1 {
+			out = append(out, matcher{Name: name, Value: strings.Join(slices.Sorted(maps.Keys(values)), "|"), IsRegex: true})
+		} else if value := sent[0].Get(name); value != "" || names[name] == "" {
+			out = append(out, matcher{Name: name, Value: value})
+		}
+	}
+	return out
+}

@@ -1,0 +1,148 @@
+package alerts
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/promql"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+func (w *world) editor(name, team, scopeText string) auth.Identity {
+	s, err := scope.FromString(scopeText)
+	require.NoError(w.t, err)
+	return auth.Identity{Name: name, Role: auth.Editor, Team: team, Scope: s}
+}
+
+func anyAuthor(auth.Author) (*scope.Scope, bool) { return nil, true }
+
+func TestSubscriptionFollowsItsAuthor(t *testing.T) {
+	inBubble(t, func(w *world) {
+		var access atomic.Pointer[auth.Authenticator]
+		rotations := 0
+		reload := func(id auth.Identity) {
+			rotations++
+			a, err := auth.New(&auth.Options{Tokens: []auth.Token{
+				{Name: id.Name, Hash: strings.Repeat("0123456789"[rotations:][:1], 64), Role: id.Role, Team: id.Team, Scope: id.Scope}}})
+			require.NoError(w.t, err)
+			access.Store(a)
+		}
+		w.caller = w.editor("ann", "shop", `{instance=~"x|y"}`)
+		reload(w.caller)
+		n := w.open(true, func(o *Options) {
+			o.AuthorScope = func(a auth.Author) (*scope.Scope, bool) { return access.Load().ScopeOf(a) }
+		})
+		id := w.subscribe(n, subscribe)
+		require.Empty(w.t, w.store.Records(prefixSubscription), "earlier releases would evaluate it without its scope")
+		w.values = map[string]float64{"x": 11, "y": 12, "z": 13}
+		w.until(time.Minute)
+		told := []string{"1: firing x 11, firing y 12"}
+		w.expect("within the scope", w.told(), told)
+
+		reload(w.editor("ann", "shop", ""))
+		w.until(2 * time.Minute)
+		w.expect("with a wider scope", w.told(), told)
+
+		w.caller = w.editor("ann", "shop", `{instance="x"}`)
+		reload(w.caller)
+		w.until(3 * time.Minute)
+		told = append(told, "2: resolved y 12")
+		w.expect("with a narrower scope", w.told(), told)
+		w.expect("state", w.show(n, id).State, "firing")
+
+		for i, lost := range []auth.Identity{w.editor("bob", "shop", ""), w.editor("ann", "bank", ""), {Name: "ann", Team: "shop", Role: auth.Read}} {
+			reload(lost)
+			w.values["x"] = 0
+			w.until(time.Duration(4+i) * time.Minute)
+			w.expect("while suspended", w.told(), told)
+			w.expect("error", w.show(n, id).LastError, errSuspended)
+		}
+		reload(w.caller)
+		w.until(7 * time.Minute)
+		w.expect("after access is restored", w.told(), append(told, "3: resolved x 11"))
+	})
+}
+
+func TestTeamsHaveSeparateSubscriptions(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n := w.open(true, func(o *Options) { o.AuthorScope, o.MaxSubscriptions = anyAuthor, 1 })
+		callers := []auth.Identity{w.editor("ann", "shop", `{instance="x"}`), w.editor("ann", "bank", ""), {Role: auth.Admin}}
+		var ids []string
+		for _, w.caller = range callers {
+			ids = append(ids, w.subscribe(n, subscribe))
+			code, _ := w.call(n, "POST", pathSubscribe, subscribe)
+			w.expect("above the limit", code, 422)
+		}
+		w.values = map[string]float64{"x": 11}
+		w.until(time.Minute)
+		// visible reports for each subscription whether it is listed, and requires all routes to agree.
+		visible := func(caller auth.Identity) (list []bool) {
+			w.caller = caller
+			_, all := w.call(n, "GET", pathSubscribe, "")
+			_, circuits := w.call(n, "GET", pathCircuits, "")
+			require.Equal(w.t, strings.Count(all, `"createdBy"`)+strings.Count(all, ids[2]), strings.Count(circuits, `"delivered":1,`))
+			for _, id := range ids {
+				listed := strings.Contains(all, id)
+				list = append(list, listed)
+				require.Equal(w.t, listed, strings.Contains(circuits, id))
+				if !listed {
+					for _, method := range []string{"GET", "DELETE"} {
+						code, _ := w.call(n, method, pathSubscribe+"/"+id, "")
+						w.expect(method, code, 404)
+					}
+				}
+			}
+			return list
+		}
+		w.expect("shop", visible(callers[0]), []bool{true, false, false})
+		w.expect("bank", visible(callers[1]), []bool{false, true, false})
+		w.expect("admin", visible(callers[2]), []bool{true, true, true})
+		w.expect("no team", visible(w.editor("eve", "", "")), []bool{false, false, true})
+		w.expect("scope without a team", visible(w.editor("eve", "", `{instance="x"}`)), []bool{false, false, false})
+		code, _ := w.call(n, "POST", pathSubscribe, subscribe)
+		w.expect("creation without a team", code, 403)
+
+		for scopeText, want := range map[string]string{``: "firing", `{instance="x"}`: "firing", `{instance="y"}`: "unknown"} {
+			w.caller = w.editor("bob", "shop", scopeText)
+			v := w.show(n, ids[0])
+			w.expect("state for "+scopeText, v.State, want)
+			w.expect("has alerts", len(v.Alerts) > 0, want == "firing")
+		}
+		w.caller.Name, w.caller.Role, w.caller.Scope = "ann", auth.Read, w.editor("", "", `{instance="y"}`).Scope
+		w.expect("state for a reader with the author's name", w.show(n, ids[0]).State, "unknown")
+		w.caller = w.editor("bob", "shop", "")
+		code, _ = w.call(n, "DELETE", pathSubscribe+"/"+ids[0], "")
+		w.expect("deletion by another member", code, 200)
+		require.Len(w.t, w.store.Records(prefixAll), 2)
+	})
+}
+
+func TestSlowTeamDoesNotDelayOthers(t *testing.T) {
+	inBubble(t, func(w *world) {
+		n := w.open(true, func(o *Options) {
+			query := o.Query
+			o.AuthorScope = anyAuthor
+			o.Query = func(ctx context.Context, expr string, t time.Time) (promql.Vector, error) {
+				if scope.Of(ctx) != nil {
+					<-ctx.Done()
+				}
+				return query(ctx, expr, t)
+			}
+		})
+		w.caller = w.editor("ann", "slow", `{instance="x"}`)
+		for range 8 {
+			w.subscribe(n, subscribe)
+		}
+		w.caller = w.editor("bob", "fast", "")
+		w.subscribe(n, subscribe)
+		w.values = map[string]float64{"x": 11}
+		w.until(time.Minute)
+		w.expect("told", w.told(), []string{"1: firing x 11"})
+	})
+}
