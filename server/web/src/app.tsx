@@ -1,4 +1,4 @@
-import type { ComponentChildren, ComponentType, JSX } from 'preact'
+import { Fragment, type ComponentChildren, type ComponentType, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { follow, useAddress } from './address'
 import { Explore } from './explore'
@@ -43,9 +43,9 @@ export function App({ session }: { session: Session }): JSX.Element {
   </SessionOf>
 }
 
-/** Renders views only after the first sign-in, so that they send no unauthorized requests. They stay mounted if the session expires. */
+/** Renders views only after the first sign-in, so that they send no unauthorized requests. They stay mounted if the session expires, until a user with another team or scope signs in. */
 function SignInGate({ children }: { children: ComponentChildren }): JSX.Element | null {
   const session = useSession()
-  if (session.entered) return <>{children}</>
+  if (session.entered) return <Fragment key={JSON.stringify([session.team, session.scope])}>{children}</Fragment>
   return session.denied ? <Page>{null}</Page> : null
 }

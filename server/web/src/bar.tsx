@@ -4,7 +4,7 @@ import { base, useAddress } from './address'
 import { serverNow } from './clock'
 import { FindButton } from './find'
 import { time } from './format'
-import { places, placeOf } from './places'
+import { nameOf, places, placeOf } from './places'
 import { prefer, preferences, type Preferences } from './preferences'
 import { useSession } from './session'
 import type { Span } from './span'
@@ -19,9 +19,10 @@ export const Changed = createContext<(p: Preferences) => void>(() => undefined)
 /** The bar on top: places, range, and whether the data is live. */
 export function Bar({ time }: { time?: Time }): JSX.Element {
   const here = placeOf(useAddress().pathname)
+  const { scoped } = useSession()
   return <header>
     <a class="brand" href={base}>Strandline</a>
-    <nav>{places.filter(p => !p.inFooter).map(p => <a key={p.path} href={base + p.path} aria-current={p === here ? 'page' : undefined}>{p.name}{p.badge && <p.badge />}</a>)}</nav>
+    <nav>{places.filter(p => !p.inFooter).map(p => <a key={p.path} href={base + p.path} aria-current={p === here ? 'page' : undefined}>{nameOf(p, scoped)}{p.badge && <p.badge />}</a>)}</nav>
     <span class="room" />
     <FindButton />
     {time && <TimePicker span={time.span} go={time.go} />}

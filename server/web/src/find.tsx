@@ -2,12 +2,12 @@ import { createContext, type JSX } from 'preact'
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { go } from './address'
 import { entriesOf, manualLink, readManual, type Entry } from './manual'
-import { places } from './places'
+import { nameOf, places } from './places'
 import { searchWords } from './server'
 import { useSession, type Session } from './session'
 
 /** Something to go to. */
-interface Target { kind: string, name: string, text: string, to: string }
+interface Target { kind: string, name: string, text: string, to: string, unscopedOnly?: boolean }
 
 const each = 6 // of a kind
 
@@ -16,7 +16,7 @@ const tabs: Target[] = [
   { kind: 'View', name: 'Cardinality', text: 'Series counts by metric and label (TSDB status)', to: 'browse?show=size' },
   { kind: 'View', name: 'Rules', text: 'Alerting and recording rules', to: 'alerts?show=rules' },
   { kind: 'View', name: 'SLOs', text: 'Error budgets', to: 'alerts?show=objectives' },
-  { kind: 'View', name: 'Dropped targets', text: 'Scrape targets that relabeling dropped', to: 'targets?health=dropped' },
+  { kind: 'View', name: 'Dropped targets', text: 'Scrape targets that relabeling dropped', to: 'targets?health=dropped', unscopedOnly: true },
   { kind: 'View', name: 'Subscriptions', text: 'Alert subscriptions', to: 'alerts?show=subscriptions' },
 ]
 
@@ -40,7 +40,7 @@ async function others(session: Session): Promise<Target[]> {
     ask('dashboards') as Promise<{ dashboards: { id: string, title: string, tags?: string[] }[] | null } | null>,
     ask('rules') as Promise<{ groups: { name: string, rules: { name: string, query: string, type: string }[] }[] } | null>,
     ask('scrape_pools') as Promise<{ scrapePools: string[] } | null>,
-    ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
+    session.scoped ? null : ask('status/flags').then(flags => (flags as Record<string, string> | null)?.['cluster-node'] ? ask('cluster/status') : null) as Promise<{ nodes: { name: string, address: string }[] } | null>,
     readManual(server).catch(() => []),
   ])
   const entry = (e: Entry): Target => ({ kind: e.setting ? 'Setting' : 'Manual', name: e.name, text: e.text, to: manualLink(e.page.name, e.at) })
@@ -96,7 +96,7 @@ export function Find({ open, show }: { open: boolean, show: (open: boolean) => v
     return () => abort.abort()
   }, [typed])
 
-  const views = [...places.map(p => ({ kind: 'View', name: p.name, text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs]
+  const views = [...places.map(p => ({ kind: 'View', name: nameOf(p, session.scoped), text: p.aliases?.join(', ') ?? '', to: p.path })), ...tabs.filter(t => !(t.unscopedOnly && session.scoped))]
   const named = views.filter(v => v.name.toLowerCase().startsWith(words.join(' ')))
   const kinds = ['Dashboard', 'Alert', 'Rule', 'Scrape pool', 'Node', 'Setting', 'Manual']
   const found = !open ? [] : words.length === 0 ? views : [...named, ...metrics, ...kinds.flatMap(k => best((rest ?? []).filter(t => t.kind === k), words)), ...best(views.filter(v => !named.includes(v)), words)]

@@ -24,6 +24,6 @@ export function Page({ span, newest = 0, go, children }: Props): JSX.Element {
       {session.polled > 0 && <p class="note">{plural(session.polled, 'query exceeds', 'queries exceed')} the live query limits and {session.polled === 1 ? 'is' : 'are'} polled every few seconds instead. To raise the limits, increase <code>live-max-subscriptions</code> and <code>live-max-series</code> in the <a href={base + manualLink('configuration')}>configuration</a>.</p>}
       {children}
     </main>
-    <footer><SignedIn />Time zone: {zone()}. <a href={`${base}manual`}>Manual</a> · <a href={`${base}licences.txt`}>Licenses</a></footer>
+    <footer><SignedIn />{session.team !== '' && `Team: ${session.team}. `}{session.scoped && <>You see only series that match <code>{session.scope}</code>. </>}Time zone: {zone()}. <a href={`${base}manual`}>Manual</a> · <a href={`${base}licences.txt`}>Licenses</a></footer>
   </>
 }

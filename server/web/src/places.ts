@@ -8,6 +8,7 @@ export interface Place {
   path: string
   aliases?: string[] // paths of the equivalent pages in the Prometheus UI
   name: PlaceName
+  scopedName?: string // replaces name for a user with a scope, who sees only a part of the view
   inFooter?: boolean // linked from the footer instead of the navigation bar
   badge?: ComponentType // shown next to the name in the navigation bar
 }
@@ -19,9 +20,11 @@ export const places: Place[] = [
   { path: 'dashboards', name: 'Dashboards' },
   { path: 'alerts', aliases: ['rules'], name: 'Alerts', badge: Firing },
   { path: 'targets', aliases: ['service-discovery'], name: 'Targets' },
-  { path: 'cluster', aliases: ['status'], name: 'Cluster' },
+  { path: 'cluster', aliases: ['status'], name: 'Cluster', scopedName: 'Queries' },
   { path: 'manual', name: 'Manual', inFooter: true },
 ]
+
+export const nameOf = (p: Place, scoped: boolean): string => scoped ? p.scopedName ?? p.name : p.name
 
 export const placeOf = (path: string): Place | undefined => {
   const name = path.replace(/^\//, '')

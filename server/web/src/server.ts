@@ -19,10 +19,10 @@ interface Envelope { status?: string, data?: unknown, errorType?: string, error?
 /** What people show to sign in: a token, or the name and password of a user. */
 export interface Credentials { name: string, secret: string }
 
-export type Role = 'read' | 'write' | 'admin'
+export type Role = 'read' | 'write' | 'editor' | 'admin'
 
 /** Who asks, and what they may do: nobody, nothing. */
-export interface Who { name: string, roles: Role[], signedIn: boolean }
+export interface Who { name: string, roles: Role[], signedIn: boolean, sso?: boolean, team?: string, scope?: string }
 
 /** Base64 of a text in UTF-8. */
 const coded = (text: string): string => btoa(Array.from(new TextEncoder().encode(text), b => String.fromCharCode(b)).join(''))

@@ -8,6 +8,8 @@ import type { Told } from './suggest'
 export class Session {
   who: Who | null = null // null: the server has not told yet
   entered = false // there is, or was, somebody to show something to
+  team = '' // with scope, of the last user who could read; views keep their data when the session expires
+  scope = ''
   polled = 0 // live queries that are asked again and again, as the server follows no more
   readonly server = new Server()
   readonly live: Live
@@ -32,6 +34,21 @@ export class Session {
   /** Whether who is signed in may do what needs a role. */
   may(role: Role): boolean {
     return this.who?.roles.includes(role) ?? false
+  }
+
+  /** Whether the user sees only some series, and cannot use the endpoints that describe the whole server. */
+  get scoped(): boolean {
+    return this.scope !== ''
+  }
+
+  /** What the user lacks to change dashboards and subscriptions; empty if nothing. */
+  get storingRequires(): string {
+    return !this.may('editor') ? 'the editor role' : this.scoped && this.team === '' ? 'a team' : ''
+  }
+
+  /** Whether the user can change dashboards and subscriptions. */
+  get mayStore(): boolean {
+    return this.storingRequires === ''
   }
 
   /** Calls f whenever the state of the connection changes, or who is signed in. */
@@ -60,6 +77,7 @@ export class Session {
   admit(who: Who): void {
     const returns = this.denied && who.roles.includes('read')
     this.who = who
+    if (!this.denied) [this.team, this.scope] = [who.team ?? '', who.scope ?? '']
     this.entered ||= !this.denied
     if (returns) this.live.retry()
     this.changed()

@@ -1,14 +1,20 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { base } from './address'
 import { errorMessage, ServerError } from './server'
 import { useSession, type Session } from './session'
 
-/** The sign-in form. It accepts a username and password, or a token. */
+/** The sign-in form. It offers single sign-on if that is configured, and accepts a username and password, or a token. */
 export function SignIn({ session }: { session: Session }): JSX.Element {
   const [error, fail] = useState('')
   const name = useRef<HTMLInputElement>(null)
   const secret = useRef<HTMLInputElement>(null)
-  useEffect(() => name.current?.focus(), [])
+  const sso = useRef<HTMLButtonElement>(null)
+  useEffect(() => (sso.current ?? name.current)?.focus(), [])
+  const openProvider = (): void => {
+    const next = location.pathname.slice(base.length) + location.search + location.hash
+    location.assign(`${base}api/v1/login?next=${encodeURIComponent(next)}`)
+  }
   const submit = (e: Event): void => {
     e.preventDefault()
     if (!name.current || !secret.current) return
@@ -22,6 +28,7 @@ export function SignIn({ session }: { session: Session }): JSX.Element {
   }
   return <form class="signin" aria-label="Sign in" onSubmit={submit}>
     <p>{session.entered ? 'Your session has expired. Sign in again to continue.' : 'Sign in to Strandline.'}</p>
+    {session.who?.sso && <p><button ref={sso} type="button" onClick={openProvider}>Sign in with single sign-on</button></p>}
     <div>
       <label>Username <input ref={name} name="username" autocomplete="username" autocapitalize="none" spellcheck={false} /></label>
       <label>Password <input ref={secret} name="password" type="password" autocomplete="current-password" required /></label>
@@ -40,7 +47,7 @@ export function SignedIn(): JSX.Element | null {
   // Reloading clears all displayed data and keeps the URL.
   const signOut = (): void => void server.signOut().then(() => location.reload(), (x: unknown) => fail(errorMessage(x)))
   return <span class="person">
-    Signed in {who.name === '' ? 'with a token' : `as ${who.name}`} ({who.roles.includes('admin') ? 'admin' : 'read'}). <button class="quiet" onClick={signOut}>Sign out</button>
+    Signed in {who.name === '' ? 'with a token' : `as ${who.name}`} ({who.roles.at(-1)}). <button class="quiet" onClick={signOut}>Sign out</button>
     {error !== '' && <span class="error" role="alert">{error} </span>}
   </span>
 }

@@ -6,6 +6,7 @@ import { labelFilter } from '../labelfilter'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { compare, number, type Labels } from '../result'
 import { Rows } from '../rows'
+import { useSession } from '../session'
 import { FiringPeriods, Strip, useHistory, type History } from './history'
 import { Choice, Expression, Marks, Prose, Since, State, stateName } from '../parts'
 import { active, alerting, idOf, own, ruleOf, seriesLabels, states, type Alert, type Group, type Groups, type Placed } from './rules'
@@ -68,6 +69,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     return all.filter(a => matches(a.labels, ...Object.values(a.annotations)))
   }, [all, view.search])
   const { shared, differ } = useMemo(() => compare(all.map(a => a.labels)), [all])
+  const { scoped } = useSession()
   const managers = silences.data?.alertmanagers ?? []
   const silencesOf = useMemo(() => silencer(silences.data), [silences.data])
   // Alertmanager reports the current silences, which do not apply to a time in the past.
@@ -101,7 +103,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
         <option value="">None</option>
         {[...new Set([...differ, ...view.group === '' ? [] : [view.group]])].map(n => <option key={n} value={n}>{n}</option>)}
       </select></label>
-      {managers.map(({ url }) => <a key={url} href={`${url}/#/silences`} target="_blank" rel="noreferrer">Open Alertmanager{managers.length > 1 && ` (${new URL(url).host})`}</a>)}
+      {!scoped && managers.map(({ url }) => <a key={url} href={`${url}/#/silences`} target="_blank" rel="noreferrer">Open Alertmanager{managers.length > 1 && ` (${new URL(url).host})`}</a>)}
     </div>}
     {shared.length > 0 && all.length > 1 && <p class="note">Common labels: <Marks labels={Object.fromEntries(shared)} names={shared.map(s => s[0])} /></p>}
     {polled.data && all.length === 0 && <NoAlerts rules={[...rules.values()].flat().length} view={view} />}
@@ -114,6 +116,8 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
 }
 
 function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
+  const { scoped } = useSession()
+  if (scoped) return <p>No alerts in your scope fired in this time range.</p>
   if (rules === 0) return <p>No alerting rules are configured. Add Prometheus rule files to the <code>rule-files</code> setting, or create an alert under <i>Subscriptions</i>.</p>
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }

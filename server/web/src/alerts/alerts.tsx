@@ -3,23 +3,28 @@ import { useEffect } from 'preact/hooks'
 import { base, useAddress } from '../address'
 import { Problems, useOverview, useSilences } from '../cluster/health'
 import { Page } from '../page'
+import type { Polled } from '../polled'
+import { useSession } from '../session'
 import { Active } from './active'
 import { Objectives } from './objectives'
+import type { Silences } from './silences'
 import { linkTo, parseView, showFrom, tabs, type Tab } from './state'
 import { Subscriptions } from './subscriptions'
 import { RuleList } from './rulelist'
+
+const ServerProblems = ({ silences }: { silences: Polled<Silences> }): JSX.Element => <Problems found={useOverview(silences).found} />
 
 /** Alerts, and what they come from. */
 export function Alerts(): JSX.Element {
   const view = parseView(useAddress())
   const show = showFrom(view)
   const silences = useSilences()
-  const { found } = useOverview(silences)
+  const { scoped } = useSession()
   useEffect(() => { document.title = `${tabs[view.tab]} – Strandline` }, [view.tab])
   return <Page {...view.tab === 'alerts' ? { span: view, go: show } : {}}>
     <nav class="tabs" aria-label="Alerts">{(Object.keys(tabs) as Tab[]).map(t =>
       <a key={t} aria-current={t === view.tab ? 'page' : undefined} href={base + linkTo({ ...view, tab: t, state: '', search: '', open: '', group: '', within: [] })}>{tabs[t]}</a>)}</nav>
-    <Problems found={found} />
+    {!scoped && <ServerProblems silences={silences} />}
     {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
     {view.tab === 'rules' && <RuleList view={view} show={show} />}
     {view.tab === 'objectives' && <Objectives />}

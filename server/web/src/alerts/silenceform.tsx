@@ -10,7 +10,7 @@ import { matcherText, type Silenced, type Silences } from './silences'
 
 interface Props { labels: Labels, active: Alert[], silenced: Silenced, silences: Polled<Silences> }
 
-/** Lists the silences of an alert, and lets an admin create or expire one. */
+/** Lists the silences of an alert, and lets an editor create or expire one. */
 export function AlertSilences(props: Props): JSX.Element | null {
   const { silenced, silences } = props
   const session = useSession()
@@ -24,11 +24,11 @@ export function AlertSilences(props: Props): JSX.Element | null {
   return <>
     {silenced.by.map(s => <p key={s.id}>
       <b>Silenced until {time(Date.parse(s.endsAt) / 1000)}</b> by {s.createdBy}: {s.comment} <i>{s.matchers.map(matcherText).join(', ')}</i>{' '}
-      {session.may('admin') && <button onClick={() => expire(s.id)}>Expire silence</button>}
+      {session.may('editor') && <button onClick={() => expire(s.id)}>Expire silence</button>}
     </p>)}
     {silenced.partial && <p class="warning">Some Alertmanagers have no matching silence and still send notifications.</p>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
-    {!session.may('admin') ? <p class="note">Creating or expiring a silence requires the admin role.</p>
+    {!session.may('editor') ? <p class="note">Creating or expiring a silence requires the editor role.</p>
       : editing ? <SilenceForm {...props} done={() => edit(false)} />
         : <p><button onClick={() => edit(true)}>{silenced.by.length > 0 ? 'Add another silence' : 'Silence'}</button></p>}
   </>
@@ -39,7 +39,7 @@ function SilenceForm({ labels: own, active, silences, done }: Props & { done: ()
   const external = silences.data?.externalLabels
   const labels = Object.entries({ ...external, ...own })
   const [omitted, omit] = useState<string[]>([])
-  const [form, set] = useState({ duration: '2h', createdBy: session.who?.name ?? '', comment: '' })
+  const [form, set] = useState({ duration: '2h', createdBy: '', comment: '' })
   const [state, setState] = useState({ sending: false, error: '' })
   const comment = useRef<HTMLInputElement>(null)
   useEffect(() => comment.current?.focus(), [])
@@ -50,7 +50,7 @@ function SilenceForm({ labels: own, active, silences, done }: Props & { done: ()
   const submit = (e: Event): void => {
     e.preventDefault()
     setState({ sending: true, error: '' })
-    // The author is optional here, because nobody is signed in on a server without users.
+    // The server replaces the author with the signed-in user, if there is one.
     session.server.change('POST', 'silences', { labels: Object.fromEntries(chosen), duration: duration(length), createdBy: form.createdBy.trim() || 'anonymous', comment: form.comment })
       .then(done, (x: unknown) => setState({ sending: false, error: errorMessage(x) })).finally(silences.again)
   }
@@ -60,7 +60,7 @@ function SilenceForm({ labels: own, active, silences, done }: Props & { done: ()
     <p class="long matchers" role="group" aria-label="Matchers">Silence alerts with these labels: {labels.map(([name, value]) =>
       <label key={name}><input type="checkbox" checked={!omitted.includes(name)} onChange={e => omit(e.currentTarget.checked ? omitted.filter(n => n !== name) : [...omitted, name])} /> <i>{name}=</i>{value}</label>)}</p>
     <label>Duration <input {...field('duration')} size={6} required autocomplete="off" /></label>
-    <label>Created by <input {...field('createdBy')} placeholder="anonymous" /></label>
+    {!session.who?.name && <label>Created by <input {...field('createdBy')} placeholder="anonymous" /></label>}
     <label class="long">Comment <input {...field('comment')} ref={comment} required autocomplete="off" placeholder="Why is this alert silenced? (required)" /></label>
     <p class="long"><button disabled={invalid !== '' || state.sending}>Create silence</button> <button type="button" class="quiet" onClick={done}>Cancel</button>{' '}
       <span class="note" role="status">{invalid || `Silences ${plural(affected, 'active alert')} for ${duration(length)}.`}</span></p>

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import type { Labels } from '../result'
 import { silencer, type Matcher, type Silences } from './silences'
 
 const source = (...matchers: Matcher[]): Silences['alertmanagers'][number] =>
@@ -24,4 +25,13 @@ test('an alert is partly silenced if an Alertmanager lacks the silence', () => {
   const silenced = source({ name: 'pod', value: 'web-1', isRegex: false })
   expect(find(silenced, silenced)).toMatchObject({ by: [{ id: '1' }], partial: false })
   expect(find(silenced, source()).partial).toBe(true)
+})
+
+test('the server decides which alerts match if they are relabeled', () => {
+  const relabeled = (value: string, alerts?: Labels[]): Silences['alertmanagers'][number] => {
+    const s = source({ name: 'pod', value, isRegex: false })
+    return { ...s, relabeled: true, silences: s.silences.map(one => ({ ...one, ...alerts && { alerts } })) }
+  }
+  expect(find(relabeled('renamed', [{ pod: 'web-1' }])).by).toHaveLength(1)
+  expect(find(relabeled('web-1')).by).toHaveLength(0)
 })

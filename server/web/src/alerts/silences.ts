@@ -1,11 +1,12 @@
 import type { Labels } from '../result'
+import { idOf } from './rules'
 
 export interface Matcher { name: string, value: string, isRegex: boolean, isEqual?: boolean }
-export interface Silence { id: string, matchers: Matcher[], endsAt: string, createdBy: string, comment: string }
+export interface Silence { id: string, matchers: Matcher[], endsAt: string, createdBy: string, comment: string, alerts?: Labels[] }
 
 /** The response of /api/v1/silences. */
 export interface Silences {
-  alertmanagers: { url: string, silences: Silence[], error?: string, unreachable: boolean }[]
+  alertmanagers: { url: string, silences: Silence[], error?: string, unreachable: boolean, relabeled?: boolean }[]
   externalLabels: Labels
 }
 
@@ -30,10 +31,14 @@ export interface Silenced { by: Silence[], partial: boolean }
 
 /** Returns a function that finds the silences of an alert. */
 export function silencer(all: Silences | null): (labels: Labels) => Silenced {
-  const sources = (all?.alertmanagers ?? []).filter(m => m.error === undefined).map(m => m.silences.map(silence => ({ silence, tests: silence.matchers.map(predicate) })))
+  const sources = (all?.alertmanagers ?? []).filter(m => m.error === undefined).map(m => m.silences.map(silence => {
+    // Only the server knows the labels of an alert after relabeling.
+    const ids = m.relabeled ? new Set(silence.alerts?.map(idOf)) : null
+    return { silence, ids, tests: silence.matchers.map(predicate) }
+  }))
   return own => {
     const labels = { ...all?.externalLabels, ...own }
-    const found = sources.map(list => list.filter(s => s.tests.every(matches => matches(labels))).map(s => s.silence))
+    const found = sources.map(list => list.filter(s => s.ids?.has(idOf(own)) ?? s.tests.every(matches => matches(labels))).map(s => s.silence))
     const by = [...new Map(found.flat().map(s => [s.id, s])).values()]
     return { by, partial: by.length > 0 && found.some(list => list.length === 0) }
   }

@@ -25,7 +25,9 @@ interface Subscription {
   target: string
   signed: boolean
   created: string
-  state: 'inactive' | 'pending' | 'firing'
+  createdBy?: string
+  team?: string
+  state: 'inactive' | 'pending' | 'firing' | 'unknown'
   alerts: { state: string, labels: Labels, value: string, activeAt: string }[]
   queuedMessages: number
   droppedMessages: number
@@ -49,7 +51,6 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
   const circuits = usePolled<{ circuits: Circuit[] | null }>('health/circuits').data?.circuits ?? []
   const [creating, setCreating] = useState(false)
   const list = polled.data?.subscriptions ?? []
-  const admin = session.may('admin')
   const lastError = (s: Subscription): string => s.lastError ?? circuits.find(c => c.consecutiveFailures > 0 && c.subscriptions.includes(s.id))?.lastError ?? ''
 
   const draw = (s: Subscription, open: boolean): JSX.Element => <button class="row rule" aria-expanded={open} onClick={() => show({ open: open ? '' : s.id })}>
@@ -61,7 +62,7 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
   return <>
     <PollStatus on={polled} />
     {polled.data && list.length === 0 && !creating && <p>No subscriptions yet. A subscription notifies a webhook when a query result crosses a threshold. It does not require rule files or an Alertmanager.</p>}
-    {admin
+    {session.mayStore
       ? creating
         ? <Subscribe done={id => {
             setCreating(false)
@@ -69,9 +70,9 @@ export function Subscriptions({ view, show }: { view: View, show: Show }): JSX.E
             if (id !== '') show({ open: id })
           }} />
         : <p><button onClick={() => setCreating(true)}>New subscription</button></p>
-      : <p class="note">Creating and deleting subscriptions requires the <code>admin</code> role.</p>}
+      : <p class="note">Creating and deleting subscriptions requires {session.storingRequires}.</p>}
     <Rows label="Subscriptions" rows={list} keyOf={s => s.id} draw={draw} open={view.open}
-      details={s => <Details of={s} lastError={lastError(s)} onDeleted={admin ? () => {
+      details={s => <Details of={s} lastError={lastError(s)} onDeleted={session.mayStore ? () => {
         show({ open: '' })
         polled.again()
       } : null} />} />
@@ -85,6 +86,7 @@ function Details({ of: s, lastError, onDeleted }: { of: Subscription, lastError:
   return <>
     {lastError !== '' && <p class="error">{lastError}</p>}
     <p><Expression query={expression(s)} /> {comparisons[s.comparison]?.words} {exact(s.threshold)}{s.for !== '0s' && ` for ${s.for}`}, evaluated every {s.interval}</p>
+    {s.createdBy && <p>Created by {s.createdBy}{s.team && ` for team ${s.team}`}.{s.state === 'unknown' && ' Its alerts are hidden because it has a different scope than you.'}</p>}
     {s.alerts.map(a => <p key={JSON.stringify(a.labels)}><State is={a.state} /> <Marks labels={a.labels} names={Object.keys(a.labels)} /> {a.value} <Since t={Date.parse(a.activeAt) / 1000} /></p>)}
     <p>{s.signed ? 'Signed notifications' : 'Notifications'} are sent to {s.target}. {s.queuedMessages > 0 && `${plural(s.queuedMessages, 'notification is', 'notifications are')} queued. `}{s.droppedMessages > 0 && `${plural(s.droppedMessages, 'notification was', 'notifications were')} dropped because delivery did not succeed in time.`}</p>
     {onDeleted && <p><button class="danger" onClick={remove}>Delete subscription</button> This stops its notifications{s.queuedMessages > 0 && ` and discards ${plural(s.queuedMessages, 'queued notification')}`}.</p>}

@@ -172,7 +172,7 @@ function Top({ title, column, children }: { title: string, column: string, child
 }
 
 function Unused({ search }: { search: string }): JSX.Element {
-  const polled = usePolled<Usage>('status/metric_usage', { limit: '200' }, 0)
+  const polled = usePolled<Usage>(useSession().scoped ? '' : 'status/metric_usage', { limit: '200' }, 0)
   const usage = polled.data
   if (!usage) return <PollStatus on={polled} />
   const unused = usage.metrics.filter(m => m.queries + m.rules === 0).map(m => ({ name: m.metric }))

@@ -5,6 +5,7 @@ import { plural, time } from '../format'
 import { Page } from '../page'
 import { ago } from '../parts'
 import { PollStatus } from '../polled'
+import { useSession } from '../session'
 import { Budget } from './budget'
 import { Differences } from './differences'
 import { Problems, useOverview, useSilences } from './health'
@@ -16,17 +17,27 @@ import { TopQueries, ActiveQueries } from './running'
 import { LimitsAndSettings, useVersion } from './settings'
 import { Moves, Shards } from './shards'
 import { SplitProgress } from './split'
+import { Usage } from './usage'
 
-/** The status of the cluster or standalone server: problems, nodes, shards, queries and limits. */
+type Show = (name: string, value: string, way?: Way) => void
+
+/** The status of the cluster or standalone server. A user with a scope sees only queries. */
 export function Cluster(): JSX.Element {
+  const { scoped } = useSession()
   const address = useAddress()
-  const show = (name: string, value: string, way?: Way): void => {
+  const show: Show = (name, value, way) => {
     const p = new URLSearchParams(address.searchParams)
     if (value === '') p.delete(name)
     else p.set(name, value)
     go(p.size === 0 ? 'cluster' : `cluster?${p.toString()}`, way)
   }
-  useEffect(() => { document.title = 'Cluster – Strandline' }, [])
+  useEffect(() => { document.title = `${scoped ? 'Queries' : 'Cluster'} – Strandline` }, [scoped])
+  const top = <TopQueries by={address.searchParams.get('by') ?? ''} order={by => show('by', by === 'time' ? '' : by)} />
+  return scoped ? <Page><ActiveQueries />{top}</Page> : <ServerStatus address={address} show={show} top={top} />
+}
+
+/** Problems, nodes, shards, queries and limits. */
+function ServerStatus({ address, show, top }: { address: URL, show: Show, top: JSX.Element }): JSX.Element {
   const { settings, runtime, status, health, found, checked } = useOverview(useSilences())
   const version = useVersion()
   const me = settings.data?.['cluster-node'] ?? ''
@@ -47,7 +58,8 @@ export function Cluster(): JSX.Element {
     <ActiveQueries />
     <Budget />
     {status.data && <Shards status={status.data} />}
-    <TopQueries by={address.searchParams.get('by') ?? ''} order={by => show('by', by === 'time' ? '' : by)} />
+    {top}
+    <Usage />
     <Quotas quotas={health.quotas} />
     {settings.data && <Retention retention={settings.data['retention'] ?? ''} />}
     {settings.data && <LimitsAndSettings settings={settings.data} search={address.searchParams.get('settings') ?? ''} find={text => show('settings', text, 'typing')} />}

@@ -78,6 +78,7 @@ const reportedElsewhere = ['Configuration reload has failed', 'The disk is nearl
 export function notificationProblems(notifications: string[]): Problem[] {
   return notifications.filter(text => !reportedElsewhere.some(prefix => text.startsWith(prefix))).map(what => {
     if (what.startsWith('Scraping:')) return { what, remedy: '', manual: manualLink('troubleshooting', 'scraping') }
+    if (what.startsWith('Kubernetes:')) return { what, remedy: '', manual: manualLink('troubleshooting', 'kubernetes-discovery') }
     return what.includes('Kafka') ? { what, remedy: '', manual: manualLink('kafka', 'monitoring') } : { what, remedy: '' }
   })
 }

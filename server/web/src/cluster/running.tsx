@@ -16,6 +16,7 @@ export function ActiveQueries(): JSX.Element {
   const session = useSession()
   const polled = usePolled<{ queries: Active[] }>('status/active_queries', {}, 2000)
   const [error, fail] = useState('')
+  const mayCancel = session.may('admin') && !session.scoped
   const list = (polled.data?.queries ?? []).filter(q => q.seconds >= minDuration).sort((a, b) => b.seconds - a.seconds)
   const cancel = (q: Active): void => void session.server.answer('admin/kill_query', { id: q.id }, undefined, true).then(() => {
     fail('')
@@ -27,12 +28,12 @@ export function ActiveQueries(): JSX.Element {
     {error !== '' && <p class="error" role="alert">{error}</p>}
     {polled.data && list.length === 0 && <p class="note">No queries have been running for more than {minDuration * 1000} ms.</p>}
     {list.length > 0 && <div class="wide-table" tabIndex={0} role="region" aria-label="Active queries"><table>
-      <thead><tr><th scope="col">Duration</th><th scope="col">Query</th><th scope="col">Client</th><th scope="col">{session.may('admin') ? 'Action' : <>Canceling requires the <code>admin</code> role</>}</th></tr></thead>
+      <thead><tr><th scope="col">Duration</th><th scope="col">Query</th><th scope="col">Client</th><th scope="col">{mayCancel ? 'Action' : !session.scoped && <>Canceling requires the <code>admin</code> role</>}</th></tr></thead>
       <tbody>{list.map(q => <tr key={q.id}>
         <td class="word">{short(q.seconds, 'seconds')} {q.state === 'waiting' && 'queued'}</td>
         <th scope="row">{q.kind === 'request' ? <code>{q.query}</code> : <Expression query={q.query} range={Math.max(60, (Date.parse(q.end) - Date.parse(q.start)) / 1000 || 3600)} />}</th>
         <td class="word">{q.client || '–'} <i>{q.kind}</i></td>
-        <td class="word">{session.may('admin') && q.kind !== 'fragment' && <button class="danger" aria-label={`Cancel ${q.query}`} title="Cancel the query. Its client receives an error." onClick={() => cancel(q)}>Cancel</button>}</td>
+        <td class="word">{mayCancel && q.kind !== 'fragment' && <button class="danger" aria-label={`Cancel ${q.query}`} title="Cancel the query. Its client receives an error." onClick={() => cancel(q)}>Cancel</button>}</td>
       </tr>)}</tbody>
     </table></div>}
   </section>

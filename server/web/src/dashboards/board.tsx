@@ -96,7 +96,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
       {!draft && (p.has('kiosk') ? <ExitKiosk to={link(q => q.delete('kiosk'))} /> : <span class="acts-of-board">
         <Share id={id} span={span} newest={() => newest.current} />
         <button class="quiet" onClick={() => show(q => q.set('kiosk', '1'))}>Kiosk mode</button>
-        {read && session.may('admin') && <EditButtons read={read} edit={edit} />}
+        {read && session.mayStore && <EditButtons read={read} edit={edit} />}
       </span>)}
     </div>
     {draft && <EditBar {...editing} read={read} draft={draft} change={change} />}
@@ -121,7 +121,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
           if (full) q.set('panel', id)
           if (table !== undefined) flip(q, 'table', id)
         })} />))}</Markers>
-    {rows.length === 0 && <p class="note">This dashboard has no panels yet.{draft ? ' Click Add panel to create one.' : session.may('admin') && ' Click Edit to add one.'}</p>}
+    {rows.length === 0 && <p class="note">This dashboard has no panels yet.{draft ? ' Click Add panel to create one.' : session.mayStore && ' Click Edit to add one.'}</p>}
   </Page>
 }
 

@@ -81,7 +81,7 @@ export function EditBar(props: Props): JSX.Element {
   const [error, fail] = useState('')
   const [conflict, set] = useState(false)
   const [settings, showSettings] = useState(false)
-  const may = session.may('admin')
+  const may = session.mayStore
   const run = (work: Promise<unknown>, then: () => void): void => {
     fail('')
     set(false)
@@ -120,7 +120,7 @@ export function EditBar(props: Props): JSX.Element {
         go('dashboards')
       })}>Delete dashboard and {plural(panelsOf(draft.dashboard), 'panel')}</button>}
     </div>
-    {!may && <p class="note">Saving requires the <code>admin</code> role. Your changes are kept only in this browser tab.</p>}
+    {!may && <p class="note">Saving requires {session.storingRequires}. Your changes are kept only in this browser tab.</p>}
     {conflict ? <div class="error" role="alert">Someone else has saved a dashboard with this ID. Choose which version to keep:{' '}
       <button onClick={() => run(overwrite(), () => edit(null))}>Overwrite with mine</button>{' '}
       <button onClick={() => edit(null)}>Discard mine</button>{' '}

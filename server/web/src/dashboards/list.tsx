@@ -44,7 +44,7 @@ export function List(): JSX.Element {
       <h1>Dashboards</h1>
       {all && all.length > 0 && <input type="search" aria-label="Search dashboards" placeholder="Search" value={words} onInput={e => go(link('search', e.currentTarget.value), 'typing')} />}
       {session.may('read') && <Open />}
-      {session.may('admin') && <button onClick={() => begin({ id: `new-${Date.now().toString(36)}`, unnamed: true, version: '', dashboard: { title: 'New dashboard' } })}>New dashboard</button>}
+      {session.mayStore && <button onClick={() => begin({ id: `new-${Date.now().toString(36)}`, unnamed: true, version: '', dashboard: { title: 'New dashboard' } })}>New dashboard</button>}
       {tag !== '' && <a class="tag" href={base + link('tag', '')} title="Clear the tag filter">{tag} ×</a>}
     </div>
     {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
@@ -57,6 +57,6 @@ export function List(): JSX.Element {
       {e.description && <p class="note">{e.description}</p>}
       {e.error !== undefined && <p class="error">{e.error}</p>}
     </li>)}</ul>
-    {session.may('admin') && <details onToggle={e => showDeleted(e.currentTarget.open)}><summary>Recently deleted</summary>{deleted && <Versions id="" current="" open={begin} />}</details>}
+    {session.mayStore && <details onToggle={e => showDeleted(e.currentTarget.open)}><summary>Recently deleted</summary>{deleted && <Versions id="" current="" open={begin} />}</details>}
   </Page>
 }

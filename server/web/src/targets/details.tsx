@@ -10,7 +10,7 @@ import { isActive, type ActiveTarget, type DroppedTarget, type Target } from './
 export function Details({ target }: { target: Target }): JSX.Element {
   return <>
     {isActive(target) ? <Scrape target={target} /> : <DropReason target={target} />}
-    <LabelList title="Discovered labels" labels={target.discoveredLabels} />
+    {Object.keys(target.discoveredLabels).length > 0 && <LabelList title="Discovered labels" labels={target.discoveredLabels} />}
   </>
 }
 

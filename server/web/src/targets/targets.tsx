@@ -7,8 +7,10 @@ import { Page } from '../page'
 import { ago, Choice, Marks, State } from '../parts'
 import { PollStatus, usePolled } from '../polled'
 import { Rows } from '../rows'
+import { useSession } from '../session'
 import { Details } from './details'
 import { addressOf, isActive, linesOf, poolsOf, stateOf, states, type Filters, type Line, type Pool, type Target, type TargetList } from './model'
+import { Objects, type KubernetesObject } from './objects'
 import './style.css'
 
 const slowRefresh = 30_000 // ms; pools and dropped targets rarely change
@@ -16,14 +18,17 @@ const slowRefresh = 30_000 // ms; pools and dropped targets rarely change
 /** The scrape pools and their targets. */
 export function Targets(): JSX.Element {
   useEffect(() => { document.title = 'Targets – Strandline' }, [])
+  const { scoped } = useSession()
   const names = usePolled<{ scrapePools: string[] }>('scrape_pools', {}, slowRefresh)
   const active = usePolled<TargetList>('targets', { state: 'active' })
-  const dropped = usePolled<TargetList>('targets', { state: 'dropped' }, slowRefresh)
+  const dropped = usePolled<TargetList>(scoped ? '' : 'targets', { state: 'dropped' }, slowRefresh)
+  const objects = usePolled<KubernetesObject[]>(scoped ? '' : 'kubernetes/objects').data ?? []
   const pools = useMemo(() => poolsOf(names.data?.scrapePools ?? [], active.data?.activeTargets ?? [], dropped.data), [names.data, active.data, dropped.data])
   return <Page>
     <PollStatus on={[active, names, dropped].find(p => p.error !== '') ?? active} />
+    {objects.length > 0 && <Objects objects={objects} />}
     {active.data && pools.length > 0 && <List pools={pools} />}
-    {active.data && names.data && pools.length === 0 && <NotConfigured />}
+    {active.data && names.data && pools.length === 0 && objects.length === 0 && (scoped ? <p>No scrape targets are in your scope.</p> : <NotConfigured />)}
   </Page>
 }
 
