@@ -2,8 +2,10 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"errors"
+	"net"
 	"strings"
 
 	"github.com/valyala/fasthttp"
@@ -21,8 +23,8 @@ type refusal struct {
 }
 
 // authorize identifies the caller and decides from the request headers whether the request is allowed.
-// It does not write a response.
-func (s *Server) authorize(h *fasthttp.RequestHeader, r route) (id auth.Identity, why *refusal) {
+// It does not write a response. c is the connection of the request, or nil if that is not known.
+func (s *Server) authorize(h *fasthttp.RequestHeader, c net.Conn, r route) (id auth.Identity, why *refusal) {
 	if !s.addressed(h, r) {
 		return id, &refusal{code: fasthttp.StatusMisdirectedRequest, kind: "forbidden",
 			text: "host name is not allowed; add it to the hosts setting if this server should be reachable by that name"}
@@ -34,12 +36,12 @@ func (s *Server) authorize(h *fasthttp.RequestHeader, r route) (id auth.Identity
 	if r.role == "" {
 		return id, nil
 	}
-	id, err := s.identify(h, r)
-	return id, deny(id, err, r.role)
+	id, err := s.identify(h, c, r)
+	return id, cmp.Or(deny(id, err, r.role), denyScope(id.Scope, r, id))
 }
 
-// identify tells who asks: by the page's session, or by credentials.
-func (s *Server) identify(h *fasthttp.RequestHeader, r route) (auth.Identity, error) {
+// identify returns the caller by its session, its credentials or its client certificate, in this order.
+func (s *Server) identify(h *fasthttp.RequestHeader, c net.Conn, r route) (auth.Identity, error) {
 	a := s.auth.Load()
 	if a == nil {
 		return auth.Identity{Role: auth.Admin}, nil
@@ -47,16 +49,27 @@ func (s *Server) identify(h *fasthttp.RequestHeader, r route) (auth.Identity, er
 	if id, err := s.signedIn(a, h); err == nil {
 		return id, nil
 	}
-	return a.Identify(credentials(h, r))
+	header := credentials(h, r)
+	// A browser also presents its certificate for the requests of other sites.
+	if origin := h.Peek("Origin"); header == "" && a.AcceptsCertificates() && (len(origin) == 0 || s.own(origin, h)) {
+		if c, ok := c.(*secured); ok {
+			if chains := c.ConnectionState().VerifiedChains; len(chains) > 0 {
+				return a.IdentifyCertificate(chains[0][0])
+			}
+		}
+	}
+	return a.Identify(header)
 }
 
 // deny tells why who was recognised, or was not, may not do what needs a role; nil: they may.
 func deny(id auth.Identity, err error, need auth.Role) *refusal {
 	switch {
-	case errors.Is(err, auth.ErrGuessed): // a writer drops for ever what is answered 4xx
+	case errors.Is(err, auth.ErrGuessed), errors.Is(err, auth.ErrUnavailable): // a writer drops for ever what is answered 4xx
 		return &refusal{code: fasthttp.StatusServiceUnavailable, kind: "unavailable", text: err.Error()}
+	case errors.Is(err, auth.ErrNoMapping):
+		return &refusal{code: fasthttp.StatusForbidden, kind: "forbidden", text: err.Error(), name: id.Name}
 	case err != nil:
-		return &refusal{code: fasthttp.StatusUnauthorized, kind: "unauthorized", text: err.Error()}
+		return &refusal{code: fasthttp.StatusUnauthorized, kind: "unauthorized", text: err.Error(), name: id.Name}
 	case !id.Role.Allows(need):
 		return &refusal{code: fasthttp.StatusForbidden, kind: "forbidden", text: "this request needs the role " + string(need), name: id.Name}
 	}
@@ -102,8 +115,7 @@ func influxCredentials(h *fasthttp.RequestHeader) string {
 // refuse answers a request that may not be served, and tells the audit log.
 func (s *Server) refuse(ctx *fasthttp.RequestCtx, path string, why *refusal) {
 	h := &ctx.Request.Header
-	s.o.Audit.WarnContext(ctx, "denied", "method", string(h.Method()), "path", path, "code", why.code, "name", why.name,
-		"host", shorten(h.Host()), "origin", shorten(h.Peek("Origin")), "remote", ctx.RemoteAddr().String())
+	s.auditDenial(ctx, path, why)
 	httpjson.Error(ctx, why.code, why.kind, why.text)
 	switch {
 	case why.code == fasthttp.StatusUnauthorized && !fromScript(h):
@@ -136,8 +148,3 @@ func fromScript(h *fasthttp.RequestHeader) bool {
 	mode := string(h.Peek("Sec-Fetch-Mode"))
 	return mode != "" && mode != "navigate" || len(h.Peek("Origin")) > 0 || len(h.Peek(headerPage)) > 0
 }
-
-// maxLogged bounds what a client can put into the log.
-const maxLogged = 256
-
-func shorten(b []byte) string { return string(b[:min(len(b), maxLogged)]) }

@@ -29,6 +29,8 @@ const (
 	keptBuffer = 64 << 10
 	// lingerTime is how long a sender may go on with a body that nobody wants.
 	lingerTime = 30 * time.Second
+	// slowUpload is the duration after which an incomplete body counts towards Options.SlowBodyBytes.
+	slowUpload = 100 * time.Millisecond
 )
 
 var (
@@ -56,6 +58,7 @@ func (s *Server) received(h *fasthttp.RequestHeader) fasthttp.RequestConfig {
 	}()
 	settle(h)
 	s.strip(h)
+	s.stripPrometheus(h)
 	if n := h.ContentLength(); (n > 0 || n == -1) && !s.wants(h, n) {
 		skipBody(h)
 	}
@@ -78,7 +81,10 @@ func (s *Server) wants(h *fasthttp.RequestHeader, n int) bool {
 		return false
 	}
 	r := s.routeOfURI(string(h.Method()), u)
-	id, why := s.authorize(h, r)
+	id, why := s.authorize(h, nil, r)
+	if a := s.auth.Load(); why != nil && a != nil && a.AcceptsCertificates() && credentials(h, r) == "" {
+		why = nil // The connection is not known here. Without a valid certificate, handle does not read the body.
+	}
 	return why == nil && r.role != "" && n <= s.o.MaxBody && s.quotas.Over(id.Caller(), r.reads()) == ""
 }
 
@@ -122,9 +128,20 @@ func (s *Server) receive(ctx *fasthttp.RequestCtx, r route) (held int, err error
 	}
 	var body []byte
 	deadline := idleDeadline{timeout: s.http.ReadTimeout}
+	began, slow := time.Now(), 0 // slow is the part of s.slowBodies that this body holds
+	defer func() { s.slowBodies.Release(int64(slow)) }()
 	for err == nil && len(body) != length {
-		if len(body) == cap(body) {
-			size := min(max(firstPiece, 2*cap(body)), most)
+		size := held
+		if len(body) == held {
+			size = min(max(firstPiece, 2*held), most)
+		}
+		if size > slow && time.Since(began) > slowUpload {
+			if !s.slowBodies.TryAcquire(int64(size - slow)) {
+				return held, errNoRoom
+			}
+			slow = size
+		}
+		if size > held {
 			if !acquireAbove(s.o.Memory, int64(size-held), reserve) {
 				return held, errNoRoom
 			}

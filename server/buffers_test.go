@@ -93,3 +93,39 @@ func TestReadsLeaveBodyMemoryToWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowUploadsLeaveBodyMemoryToOthers(t *testing.T) {
+	const size, sent = 512 << 10, 300 << 10
+	body := strings.Repeat("x", size)
+	head := fmt.Sprintf("POST /api/v1/write HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer write\r\nContent-Length: %d\r\n\r\n", size)
+	s := guarded(t, &Options{MaxBody: size, Memory: semaphore.NewWeighted(2 * size), SlowBodyBytes: size / 2 * 3})
+	addr := listening(t, s)
+	codes, finish := make(chan int, 2), make(chan struct{})
+	for range cap(codes) { // Together they would hold all memory.
+		c := dial(t, addr)
+		go func() {
+			_, err := io.WriteString(c, head+body[:sent])
+			for n := sent; err == nil && n < size; n++ {
+				select {
+				case <-time.After(10 * time.Millisecond):
+					_, err = io.WriteString(c, "x")
+				case <-finish:
+					_, _ = io.WriteString(c, body[n:]) // It may have been rejected.
+					return
+				}
+			}
+		}()
+		go func() {
+			code := 0
+			if res, _, err := answerOn(c); err == nil {
+				code = res.StatusCode
+			}
+			codes <- code
+		}()
+	}
+	require.Equal(t, 503, <-codes)
+	require.NoError(t, s.o.Memory.Acquire(t.Context(), size), "the memory of the rejected upload is free")
+	close(finish)
+	require.Equal(t, 200, <-codes)
+	require.True(t, s.slowBodies.TryAcquire(size/2*3))
+}

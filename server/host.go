@@ -52,7 +52,7 @@ func (s *Server) own(origin []byte, h *fasthttp.RequestHeader) bool {
 // and live queries have their own list of allowed origins.
 func (s *Server) passesCSRF(h *fasthttp.RequestHeader, r route) bool {
 	origin := h.Peek("Origin")
-	protected := r.role == auth.Admin || r.role == auth.Write || r.name == routeOther // unknown paths too, for the audit log
+	protected := r.role == auth.Admin || r.role == auth.Editor || r.role == auth.Write || r.name == routeOther // unknown paths too, for the audit log
 	return len(origin) == 0 || !protected || h.IsGet() || h.IsHead() || h.IsOptions() || s.own(origin, h)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/url"
 	"time"
 
@@ -34,9 +35,16 @@ type Options struct {
 	// origin is treated as the server's own, and request paths may start with its path. If it is
 	// nil, the URL of each request is used.
 	ExternalURL *url.URL
+	// TenantLabel is the label to which the headers X-Scope-OrgID and THANOS-TENANT are mapped. If it is
+	// empty, they are ignored.
+	TenantLabel string
 	// Ready returns nil if the mounted server is ready for traffic. If it is nil, the server is
 	// always ready.
 	Ready func() error
+	// Degraded reports whether a server that is not ready can still serve reads, so that
+	// /-/ready?degraded=true succeeds. Such a server closes the connection after a 503 response.
+	// It is optional.
+	Degraded func() bool
 	// Waits describes what startup is waiting for before the server is mounted, or returns "" if it
 	// is not blocked. It is optional.
 	Waits func() string
@@ -57,6 +65,9 @@ type Options struct {
 	Memory *semaphore.Weighted
 	// WriteReserve is the part of Memory, in bytes, that long URLs and large bodies of reads must leave free.
 	WriteReserve int64
+	// SlowBodyBytes is the part of Memory that bodies which arrive slowly can hold together. It must exceed
+	// MaxBody. Default: no limit.
+	SlowBodyBytes int64
 	// Budget limits all requests except writes and public routes. Share it with the query engine and
 	// the API. Default: the default slots, and no limit on memory. Without that limit, the parsing of
 	// concurrent requests is limited to 512 MiB.
@@ -79,6 +90,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.MaxConns == 0 {
 		o.MaxConns = 4096
+	}
+	if o.SlowBodyBytes == 0 {
+		o.SlowBodyBytes = math.MaxInt64
 	}
 	if o.Budget == nil {
 		o.Budget = budget.New(budget.Options{})

@@ -57,7 +57,7 @@ func TestRoutesUseTheBudget(t *testing.T) {
 		}
 		path := regexp.MustCompile(`\{\w+\}`).ReplaceAllString(r.Path, "x")
 		if s.call(r.Methods[0], path, ""); r.Service != api.ServiceServer && r.Service != api.ServiceRemoteWrite {
-			require.Equal(t, r.Role == auth.Read || r.Role == auth.Admin, charged, path)
+			require.Equal(t, r.Role == auth.Read || r.Role == auth.Editor || r.Role == auth.Admin, charged, path)
 		}
 		require.Empty(t, b.Status().Reads, path)
 
@@ -74,8 +74,8 @@ func TestRoutesUseTheBudget(t *testing.T) {
 	require.ElementsMatch(t, strings.Fields(`query query_range metrics/realtime metrics/historical slo live live/sse metrics/stream
 		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications cluster/status /metrics
 		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers silences alerts/subscribe
-		alerts/subscribe/x health/circuits dashboards dashboards/x manual status/config status/self_metrics status/capacity
-		status/tsdb/blocks status/top_queries openapi.yaml targets targets/metadata scrape_pools scrape_pools/config`), unqueued)
+		alerts/subscribe/x health/circuits dashboards dashboards/x manual status/config status/self_metrics status/capacity status/usage
+		status/tsdb/blocks status/top_queries openapi.yaml targets targets/metadata scrape_pools scrape_pools/config kubernetes/objects`), unqueued)
 }
 
 func TestListingsHaveTheirOwnQueue(t *testing.T) {

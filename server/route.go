@@ -28,6 +28,7 @@ type route struct {
 
 	admission api.Admission
 	rawBody   bool // see api.Route.HasRawBody
+	scoped    bool // see api.Route.Scoped
 }
 
 // Values of route.name that the server treats specially.
@@ -53,7 +54,7 @@ func (s *Server) routeOf(method, path string) route {
 	case r != nil && r.Role == api.Public:
 		return route{name: r.Group, service: r.Service}
 	case r != nil:
-		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service, r.Admission, r.HasRawBody()} // a row without a role is not public
+		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service, r.Admission, r.HasRawBody(), r.Scoped} // a row without a role is not public
 	case web.IsView(path):
 		return route{name: routePage, service: api.ServiceUI}
 	case s.o.ListedRoutesOnly:
@@ -80,7 +81,7 @@ func unlistedRoute(path string) route {
 // needsMount reports whether a request for path cannot be served until the handlers are mounted.
 func (r route) needsMount(path string) bool {
 	builtIn := r.service == api.ServiceServer || r.service == api.ServiceUI
-	return r.name != routeOther && !builtIn || isReadyPath(path) || path == pathSession
+	return r.name != routeOther && !builtIn || isReadyPath(path) || path == pathSession || path == pathLogin
 }
 
 // reads reports whether data is asked for, for a while.
@@ -104,6 +105,9 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 			influxhttp.Finish(ctx)
 		}
 		ctx.Response.Header.Set(tracing.HeaderRequest, request)
+		if ctx.Response.StatusCode() == fasthttp.StatusServiceUnavailable && s.o.Degraded != nil && s.o.Degraded() {
+			ctx.SetConnectionClose() // a load balancer keeps this node, so the retry needs a new connection to reach another
+		}
 		s.conns.end(ctx.Conn())
 		dropBuffers(ctx, r)
 		s.metrics.observe(r.name, ctx.Response.StatusCode(), time.Since(ctx.Time()))
@@ -122,7 +126,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	if s.crossOrigin(ctx, r) {
 		return
 	}
-	id, why := s.authorize(&ctx.Request.Header, r)
+	id, why := s.authorize(&ctx.Request.Header, ctx.Conn(), r)
 	if why != nil && why.code == fasthttp.StatusUnauthorized && s.mounted.Load() == nil {
 		s.starting(ctx) // the storage will tell who has signed in
 		return
@@ -131,8 +135,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		s.refuse(ctx, path, why)
 		return
 	}
-	if s.auth.Load() != nil && r.role == auth.Admin {
-		s.o.Audit.InfoContext(ctx, "admin", "method", string(ctx.Method()), "path", path, "name", id.Name, "remote", ctx.RemoteAddr().String())
+	if s.audited(r) { // before the action, which may never finish
+		s.audit(ctx, "admin", id, "method", string(ctx.Method()), "path", path)
 	}
 	s.serve(ctx, path, r, id)
 }
@@ -152,13 +156,15 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 		return
 	}
 	defer func() { done(quota.StoredBy(ctx)) }()
-	if r.name == routeLive {
-		ctx.SetUserValue(caller{}, id)
-	}
+	ctx.SetUserValue(auth.IdentityKey{}, id)
 	held, err := s.receive(ctx, r)
 	defer s.release(ctx, held)
 	if err != nil {
 		s.unread(ctx, err)
+		return
+	}
+	if why := s.attachScope(ctx, r, id); why != nil {
+		s.refuse(ctx, path, why)
 		return
 	}
 	if r.role == auth.Write {
@@ -168,6 +174,11 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 			return
 		}
 		defer end()
+		charge, ok := s.admitTenant(ctx)
+		if !ok {
+			return
+		}
+		defer func() { charge(quota.StoredBy(ctx)) }()
 	}
 	switch {
 	case s.mounted.Load() == nil && r.needsMount(path) && s.unmounted(ctx, path, r):
@@ -185,16 +196,14 @@ func (s *Server) serve(ctx *fasthttp.RequestCtx, path string, r route, id auth.I
 	default:
 		s.serveRead(ctx, path, r)
 	}
+	s.auditOutcome(ctx, path, r, id)
 }
-
-// caller is the key of the user value that holds who asks, on routes that go on.
-type caller struct{}
 
 // Access returns a function that reports whether the client of a live query request is still
 // authorized under the current access rules. The function may outlive the request and is safe for
 // concurrent use.
 func (s *Server) Access(ctx *fasthttp.RequestCtx) func() bool {
-	id, _ := ctx.UserValue(caller{}).(auth.Identity)
+	id := auth.Of(ctx)
 	return func() bool {
 		a, k := s.auth.Load(), s.sessions.Load()
 		return a == nil || a.Holds(id, auth.Read) && (k == nil || k.Holds(id))
@@ -229,6 +238,8 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, path string, r route) {
 		s.starting(ctx)
 	case path == pathSession:
 		s.session(ctx)
+	case path == pathLogin && isGet:
+		s.login(ctx)
 	case h != nil && h.handle(ctx, r):
 	case isGet && s.page.Handle(ctx):
 	default:
@@ -248,6 +259,8 @@ func isReadyPath(path string) bool { return path == "/-/ready" || path == pathIn
 // readiness responds to a readiness check of a mounted server.
 func (s *Server) readiness(ctx *fasthttp.RequestCtx, path string) {
 	switch err := s.ready(); {
+	case err != nil && ctx.QueryArgs().GetBool("degraded") && s.o.Degraded != nil && s.o.Degraded():
+		ctx.SetBodyString("degraded: " + err.Error() + "\n")
 	case err != nil:
 		again(ctx, "not ready: "+err.Error())
 	case path == pathInfluxReady:

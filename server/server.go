@@ -77,6 +77,8 @@ type Server struct {
 	exposed  atomic.Bool                        // listening beyond loopback, and not allowed to without protection
 
 	rejectedWrites *rejectlog.Logger
+	slowBodies     *semaphore.Weighted // see Options.SlowBodyBytes
+	ignored        ignoredTenants
 }
 
 // New validates the options and returns a Server, which responds with 503 until it is mounted.
@@ -92,7 +94,7 @@ func New(o *Options) (*Server, error) {
 	if s.o.Budget.Status().Capacity == math.MaxInt64 {
 		s.parsing = semaphore.NewWeighted(parseMemory)
 	}
-	s.rejectedWrites = rejectlog.New(s.o.Logger)
+	s.rejectedWrites, s.slowBodies = rejectlog.New(s.o.Logger), semaphore.NewWeighted(s.o.SlowBodyBytes)
 	var err error
 	if s.metrics, err = newMetrics(s.o.Registerer, s.o.Budget); err != nil {
 		return nil, err
@@ -168,11 +170,15 @@ func (s *Server) Unmount() {
 }
 
 // SetAuth replaces the access rules. With nil, every client has the admin role. If that would leave
-// a non-loopback listener unprotected, it changes nothing and returns ErrOpenListener. Handlers of
+// a non-loopback listener unprotected, it changes nothing and returns ErrOpenListener. It also fails
+// for nil while a provider or client certificate is configured. Handlers of
 // long-lived connections must recheck their access; see Access. It is safe for concurrent use.
 func (s *Server) SetAuth(a *auth.Authenticator) error {
 	if a == nil && s.exposed.Load() {
 		return ErrOpenListener
+	}
+	if old := s.auth.Load(); a == nil && old != nil && old.HasMappings() {
+		return errLastProvider
 	}
 	s.auth.Store(a)
 	return nil

@@ -189,14 +189,14 @@ func TestWhoIsSignedIn(t *testing.T) {
 		"": `{"name":"","roles":[],"signedIn":false}`, "Bearer other": `{"name":"","roles":[],"signedIn":false}`,
 		"Bearer read":  `{"name":"a read","roles":["read"],"signedIn":false}`,
 		"Bearer write": `{"name":"a write","roles":["write"],"signedIn":false}`,
-		"Bearer admin": `{"name":"a admin","roles":["read","write","admin"],"signedIn":false}`,
+		"Bearer admin": `{"name":"a admin","roles":["read","write","editor","admin"],"signedIn":false}`,
 	} {
 		if got := string(s.as("GET "+pathSession, map[string]string{"Authorization": shown}).Body()); got != `{"data":`+want+`,"status":"success"}` {
 			t.Errorf("%q: got %s", shown, got)
 		}
 	}
 	_, res := s.signInAs(t, auth.Admin, home, "")
-	if got := string(res.Body()); !strings.Contains(got, `"roles":["read","write","admin"],"signedIn":true`) {
+	if got := string(res.Body()); !strings.Contains(got, `"roles":["read","write","editor","admin"],"signedIn":true`) {
 		t.Errorf("got %s", got)
 	}
 	for _, c := range []struct {
@@ -217,7 +217,7 @@ func TestWhoIsSignedIn(t *testing.T) {
 	if err := s.SetAuth(nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := string(s.as("GET "+pathSession, nil).Body()); !strings.Contains(got, `"name":"","roles":["read","write","admin"],"signedIn":false`) {
+	if got := string(s.as("GET "+pathSession, nil).Body()); !strings.Contains(got, `"name":"","roles":["read","write","editor","admin"],"signedIn":false`) {
 		t.Errorf("where everyone is let in: %s", got)
 	}
 	if got := s.as("POST "+pathSession, map[string]string{"Origin": home}).StatusCode(); got != 404 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 )
 
@@ -19,6 +20,18 @@ func (s *Server) strip(h *fasthttp.RequestHeader) {
 	path, _, _ := bytes.Cut(h.RequestURI(), []byte("?"))
 	if s.routeOf(string(h.Method()), string(path)).name == routeOther {
 		h.SetRequestURI("/" + string(bytes.TrimLeft(rest, "/")))
+	}
+}
+
+// stripPrometheus removes the prefix below which Mimir and VictoriaMetrics serve the Prometheus API.
+func (s *Server) stripPrometheus(h *fasthttp.RequestHeader) {
+	rest, found := bytes.CutPrefix(h.RequestURI(), []byte("/prometheus"))
+	if !found {
+		return
+	}
+	path, _, _ := strings.Cut(string(rest), "?")
+	if (strings.HasPrefix(path, api.Prefix) || path == "/federate") && s.router.Find(string(h.Method()), path) != nil {
+		h.SetRequestURI(string(rest))
 	}
 }
 

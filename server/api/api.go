@@ -40,7 +40,7 @@ type API struct {
 // New returns an API over r and q. The options are completed in place; options
 // that Validate refuses are the caller's to check.
 func New(r model.Reader, q *query.Engine, opts *Options) *API {
-	a := &API{r: r, q: q, opts: opts.EnsureDefaults(), router: NewRouter()}
+	a := &API{r: query.Scoped(r), q: q, opts: opts.EnsureDefaults(), router: NewRouter()}
 	a.base, a.stop = context.WithCancelCause(context.Background())
 	a.openAPIOnce = sync.OnceValues(a.openAPIText)
 	return a

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Deletion says which samples are to be deleted.
@@ -51,7 +52,14 @@ func (a *API) deleteSeries(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Deletion{Selectors: sets, MinT: millis(start), MaxT: millis(end)}
+	d := &Deletion{MinT: millis(start), MaxT: millis(end)}
+	for _, ms := range sets {
+		inScope, err := scope.Of(ctx).Restrict(ms)
+		if err != nil {
+			return nil, err
+		}
+		d.Selectors = append(d.Selectors, inScope...)
+	}
 	if !dry {
 		return nil, a.opts.Delete(ctx, d)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // What is told here is known of this node alone; in a cluster the answers name it.
@@ -37,9 +38,14 @@ type activeQueryList struct {
 	Queries []activeQuery `json:"queries"`
 }
 
-func (a *API) activeQueries(context.Context, *form) (*answer, error) {
+// activeQueries shows a client with a scope only the queries that have the same scope.
+func (a *API) activeQueries(ctx context.Context, _ *form) (*answer, error) {
 	list, now := []activeQuery{}, a.opts.Clock.Now()
-	for _, q := range a.q.Active() {
+	queries, requests := a.q.Active(), a.activeRequests()
+	if s := scope.Of(ctx); s != nil {
+		queries, requests = slices.DeleteFunc(queries, func(q query.ActiveQuery) bool { return q.Scope != s.String() }), nil
+	}
+	for _, q := range queries {
 		x := activeQuery{ID: fmt.Sprintf("%016x", q.ID), Query: q.Expr, Kind: q.Source, Client: q.Client, Since: q.Since.UTC(), Seconds: now.Sub(q.Since).Seconds(),
 			State: "waiting", Start: rfc3339(q.Start), End: rfc3339(q.End), Step: q.Step.Seconds()}
 		if q.Running {
@@ -47,7 +53,7 @@ func (a *API) activeQueries(context.Context, *form) (*answer, error) {
 		}
 		list = append(list, x)
 	}
-	for _, r := range a.activeRequests() {
+	for _, r := range requests {
 		x := activeQuery{ID: fmt.Sprintf("%016x", r.ID), Query: r.What, Kind: sourceRequest, Client: r.Client, Since: r.Since.UTC(),
 			Seconds: now.Sub(r.Since).Seconds(), State: string(r.State), Start: rfc3339(r.Since), End: rfc3339(r.Since)}
 		if r.State == budget.Queued {
@@ -103,7 +109,7 @@ type topQueryList struct {
 	Queries []topQuery `json:"queries"`
 }
 
-func (a *API) topQueries(_ context.Context, f *form) (*answer, error) {
+func (a *API) topQueries(ctx context.Context, f *form) (*answer, error) {
 	by := query.TopOrder(cmp.Or(f.get("by"), string(query.TopByTime)))
 	if !slices.Contains(query.TopOrders(), by) {
 		return nil, badParam(fmt.Errorf("%q is not one of %v", by, query.TopOrders()), "by")
@@ -112,7 +118,7 @@ func (a *API) topQueries(_ context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, since := a.q.Top(by, cmp.Or(limit, 10))
+	found, since := a.q.TopInScope(scope.Of(ctx), by, cmp.Or(limit, 10))
 	list := make([]topQuery, len(found))
 	for i, q := range found {
 		list[i] = topQuery{q.Expr, q.Source, q.Count, q.Took.Seconds(), q.Series, q.Samples}

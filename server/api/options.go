@@ -56,6 +56,8 @@ type Options struct {
 	Notifications func() []Notification
 	// Capacity returns the answer of status/capacity, to be encoded as JSON. Nil: it is empty.
 	Capacity func() any
+	// Usage returns the usage of each tenant and team, and warnings if it is incomplete. Nil: there are none.
+	Usage func(context.Context) ([]Usage, []string)
 	// Blocks lists the blocks on this node's disks. Nil: there are none.
 	Blocks func() ([]Block, error)
 	// ExternalLabels tell this server's series from others' where they are read together: in
@@ -103,6 +105,8 @@ type Options struct {
 	ReleaseObjects func(context.Context) (any, error)
 	// Scraper provides the scrape targets. Default: there are none.
 	Scraper Scraper
+	// KubernetesObjects returns the objects that this node watches, without credentials. Default: there are none.
+	KubernetesObjects func() []KubernetesObject
 	// Schemas has a value of each response type that is defined outside this package, under the name
 	// that the route table uses for it. The OpenAPI document derives its schemas from these types and
 	// leaves the response untyped if a name is missing.

@@ -64,6 +64,9 @@ type Route struct {
 	Summary string // empty if the route is omitted from the documentation
 
 	Admission Admission
+	// Scoped declares that the route enforces scope.Of, or reveals nothing about any series. Other routes
+	// respond with 403 to a request that has a scope, unless they are Public.
+	Scoped bool
 
 	handler handler // nil unless Service is ServiceAPI
 	spec    spec
@@ -77,6 +80,7 @@ type spec struct {
 	group string // see Route.Group; default "api"
 
 	admission Admission // see Route.Admission
+	scoped    bool      // see Route.Scoped
 
 	// params are the parameter names, separated by spaces. Required ones end in "!". openapi.yaml
 	// describes each name.
@@ -121,7 +125,7 @@ func delegate(methods, path string, role auth.Role, service Service, summary str
 	if role != auth.Read && !s.reads {
 		s.admission = Unqueued
 	}
-	return Route{Admission: s.admission, Path: path, Methods: strings.Fields(methods), Role: role, Service: service, Group: cmp.Or(s.group, "api"), Summary: summary, spec: s}
+	return Route{Admission: s.admission, Scoped: s.scoped, Path: path, Methods: strings.Fields(methods), Role: role, Service: service, Group: cmp.Or(s.group, "api"), Summary: summary, spec: s}
 }
 
 func section(name string, routes []Route) []Route {

@@ -11,7 +11,7 @@ import (
 func TestRouteTableIsConsistent(t *testing.T) {
 	router := NewRouter()
 	for _, r := range Routes() {
-		if !slices.Contains([]auth.Role{Public, auth.Read, auth.Write, auth.Admin}, r.Role) {
+		if !slices.Contains([]auth.Role{Public, auth.Read, auth.Write, auth.Editor, auth.Admin}, r.Role) {
 			t.Errorf("%s: invalid role %q", r.Path, r.Role)
 		}
 		if r.Service == "" || (r.Service == ServiceAPI) != (r.handler != nil) {
@@ -28,8 +28,8 @@ func TestRouteTableIsConsistent(t *testing.T) {
 	}
 }
 
-// TestChangesRequireAdminOrWrite matters because routes with other roles have no CSRF check.
-func TestChangesRequireAdminOrWrite(t *testing.T) {
+// TestChangesRequireAProtectedRole matters because public routes and those with the role read have no CSRF check.
+func TestChangesRequireAProtectedRole(t *testing.T) {
 	exempt := []string{
 		"/api/v1/dashboards/import", // saves nothing
 		"/api/v1/session",           // checks the origin itself
@@ -39,7 +39,7 @@ func TestChangesRequireAdminOrWrite(t *testing.T) {
 			t.Errorf("%s requires only the role %s", r.Path, r.Role)
 		}
 		changes := slices.Contains(r.Methods, "PUT") || slices.Contains(r.Methods, "DELETE") || !slices.Contains(r.Methods, "GET") && !r.spec.reads
-		if changes && r.Role != auth.Admin && r.Role != auth.Write && !slices.Contains(exempt, r.Path) {
+		if changes && r.Role != auth.Admin && r.Role != auth.Editor && r.Role != auth.Write && !slices.Contains(exempt, r.Path) {
 			t.Errorf("%v %s changes state but requires only the role %s", r.Methods, r.Path, r.Role)
 		}
 	}

@@ -112,8 +112,12 @@ type scrapePoolList struct {
 	Pools []string `json:"scrapePools"`
 }
 
-func (a *API) scrapePools(context.Context, *form) (*answer, error) {
-	return reflected(scrapePoolList{nonNil(a.opts.Scraper.Pools())}), nil
+func (a *API) scrapePools(ctx context.Context, _ *form) (*answer, error) {
+	pools, err := a.visiblePools(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return reflected(scrapePoolList{nonNil(pools)}), nil
 }
 
 var errNoScrapePool = errors.New("no scrapePool parameter provided")
@@ -138,7 +142,7 @@ func (a *API) targets(ctx context.Context, f *form) (*answer, error) {
 	state := strings.ToLower(f.get("state"))
 	all := state == "" || state == "any"
 	q := TargetQuery{Pool: f.get("scrapePool"), Active: all || state == "active", Dropped: all || state == "dropped"}
-	out, err := a.opts.Scraper.Targets(ctx, q)
+	out, err := a.scraper(ctx).Targets(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -168,15 +172,19 @@ func (a *API) targetMetadata(ctx context.Context, f *form) (_ *answer, err error
 			return nil, badParam(err, "match_target")
 		}
 	}
-	list, err := a.opts.Scraper.TargetMetadata(ctx, q)
+	list, err := a.scraper(ctx).TargetMetadata(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	if len(list) > maxTargetMetadata {
-		return nil, &query.Error{Kind: query.Execution,
-			Err: fmt.Errorf("the result has more than %d entries; narrow it with match_target, metric or limit", maxTargetMetadata)}
+		return nil, errTooMuchMetadata()
 	}
 	return reflected(nonNil(list)), nil
+}
+
+func errTooMuchMetadata() error {
+	return &query.Error{Kind: query.Execution,
+		Err: fmt.Errorf("the result has more than %d entries; narrow it with match_target, metric or limit", maxTargetMetadata)}
 }
 
 type relabelStepList struct {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // reflected is an answer whose data is small and encoded by reflection.
@@ -96,9 +97,10 @@ type Notification struct {
 	Active bool      `json:"active"`
 }
 
-func (a *API) notifications(context.Context, *form) (*answer, error) {
+// notifications returns none to a request with a scope, because they can name any job, tenant or series.
+func (a *API) notifications(ctx context.Context, _ *form) (*answer, error) {
 	list := []Notification{}
-	if a.opts.Notifications != nil {
+	if a.opts.Notifications != nil && scope.Of(ctx) == nil {
 		list = append(list, a.opts.Notifications()...)
 	}
 	return reflected(list), nil

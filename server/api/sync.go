@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Headers of reads that follow writes.
@@ -42,7 +43,8 @@ func (a *API) sync(ctx context.Context, f *form, s *spec) (context.Context, erro
 	if err != nil {
 		return ctx, err
 	}
-	w.Metadata, w.NoWarnings = s.metadataOnly, s.noWarnings
+	// The metadata of a scope depends on its series.
+	w.Metadata, w.NoWarnings = s.metadataOnly && scope.Of(ctx) == nil, s.noWarnings
 	return a.await(ctx, f.rc, w)
 }
 

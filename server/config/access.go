@@ -1,17 +1,22 @@
 package config
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
+	"go.yaml.in/yaml/v3"
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/server/textfile"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // userFault tells what is wrong with an entry of users, without the hash.
@@ -34,7 +39,23 @@ func userFault(m map[string]string) error {
 }
 
 // tokenFault tells what is wrong with an entry of tokens, without the sum.
+// If the entry names a file, it sets sha256 to the hash of the token in that file.
 func tokenFault(m map[string]string) error {
+	switch {
+	case m["file"] == "" && m["sha256"] == "":
+		return errors.New("sha256 is missing; set it, or set file")
+	case m["file"] != "" && m["sha256"] != "":
+		return errors.New("set either sha256 or file, not both")
+	case m["file"] != "":
+		token, err := textfile.Secret(m["file"])
+		if err != nil {
+			return fmt.Errorf("file: %w", err)
+		}
+		if token == "" {
+			return fmt.Errorf("file: %s is empty; write the token to it", m["file"])
+		}
+		m["sha256"] = fmt.Sprintf("%x", sha256.Sum256([]byte(token)))
+	}
 	sum := m["sha256"]
 	if b, err := hex.DecodeString(sum); err != nil || len(b) != 32 {
 		if first, rest, more := strings.Cut(sum, " "); more && len(first) == 64 {
@@ -42,17 +63,49 @@ func tokenFault(m map[string]string) error {
 		}
 		return errors.New("sha256: expected the token's hash as 64 hexadecimal digits: printf %s TOKEN | sha256sum")
 	}
+	if _, err := expiryOf(m); err != nil {
+		return errors.New("expires: expected a date such as 2030-01-31, or a time such as 2030-01-31T12:00:00Z")
+	}
 	return roleFault(m)
+}
+
+// expiryOf returns the expiry time of a token, or zero if it has none. A date means its start in UTC.
+func expiryOf(m map[string]string) (time.Time, error) {
+	switch len(m["expires"]) {
+	case 0:
+		return time.Time{}, nil
+	case len(time.DateOnly):
+		return time.Parse(time.DateOnly, m["expires"])
+	}
+	return time.Parse(time.RFC3339, m["expires"])
 }
 
 func roleOf(m map[string]string) auth.Role { return auth.Role(strings.ToLower(m["role"])) }
 
+// parseScope parses a YAML list of selectors.
+func parseScope(n *yaml.Node) (*scope.Scope, error) {
+	var selectors []string
+	if n.Decode(&selectors) != nil || len(selectors) != len(n.Content) {
+		return nil, errors.New(`expected a list of quoted selectors, such as ['{namespace="shop"}']`)
+	}
+	return scope.Parse(selectors)
+}
+
+// scopeOf returns the scope of an entry that roleFault has accepted.
+func scopeOf(m map[string]string) *scope.Scope {
+	s, _ := scope.FromString(m["scope"])
+	return s
+}
+
 func roleFault(m map[string]string) error {
+	if _, err := scope.FromString(m["scope"]); err != nil {
+		return err
+	}
 	switch roleOf(m) {
-	case auth.Read, auth.Write, auth.Admin:
+	case auth.Read, auth.Write, auth.Editor, auth.Admin:
 		return limitsFault(m)
 	}
-	return fmt.Errorf("role: %q is not one of read, write, admin", m["role"])
+	return fmt.Errorf("role: %q is not one of read, write, editor, admin", m["role"])
 }
 
 // limitKeys are those that an entry may have, of its own limits.

@@ -23,13 +23,13 @@ func alerting() []Setting {
 		{Name: "slo", Help: "List of SLOs, each with name, target, good and total (or error-ratio), window and labels.", Reloadable: true, FileOnly: true},
 		{Name: "external-labels", Type: "list", List: true, Reloadable: true, Help: "Labels that identify this server in alerts, federation and remote read, such as `cluster=eu,replica=a`. YAML also accepts a mapping.", set: labelPairs(func(c *Config) *labels.Labels { return &c.ExternalLabels })},
 		{Name: "external-url", Type: "url", Help: "URL at which clients reach this server, for example through a reverse proxy. Also used in alert links and templates.", set: webURL(func(c *Config) *string { return &c.ExternalURL })},
-		{Name: "alertmanagers", Type: "list", List: true, Help: "Alertmanager URLs. Each Alertmanager receives all alerts from the rule files.", set: texts(func(c *Config) *[]string { return &c.Alertmanagers }, alertmanager.CheckURL)},
-		{Name: "alertmanager-user", Type: "string", Help: "User name for basic authentication with Alertmanager.", set: text(func(c *Config) *string { return &c.AlertmanagerUser }, true)},
-		{Name: "alertmanager-password-file", Type: "path", Help: "File that contains the password for alertmanager-user. It is read for every request.", set: file(func(c *Config) *string { return &c.AlertmanagerPasswordFile }, true)},
+		{Name: "alertmanagers", Type: "list", List: true, Reloadable: true, Help: "Alertmanager URLs. Each Alertmanager receives all alerts from the rule files. To discover Alertmanagers, use config.file.", set: texts(func(c *Config) *[]string { return &c.Alertmanagers }, alertmanager.CheckURL)},
+		{Name: "alertmanager-user", Type: "string", Reloadable: true, Help: "User name for basic authentication with the URLs in alertmanagers.", set: text(func(c *Config) *string { return &c.AlertmanagerUser }, true)},
+		{Name: "alertmanager-password-file", Type: "path", Reloadable: true, Help: "File that contains the password for alertmanager-user. It is read for every request.", set: file(func(c *Config) *string { return &c.AlertmanagerPasswordFile }, true)},
 		{Name: "alert-resend-delay", Type: "duration", Default: "1m", Help: "Minimum time before a firing alert is sent to Alertmanager again.", set: duration(func(c *Config) *time.Duration { return &c.AlertResendDelay }, false)},
 		{Name: "alert-outage-tolerance", Type: "duration", Default: "1h", Help: "Maximum server downtime after which the state of alerts is still restored.", set: duration(func(c *Config) *time.Duration { return &c.AlertOutageTolerance }, false)},
 		{Name: "alert-grace-period", Type: "duration", Default: "10m", Help: "Minimum time after a restart before a restored pending alert fires. Applies only to alerts whose `for` duration is at least this long.", set: duration(func(c *Config) *time.Duration { return &c.AlertGracePeriod }, false)},
-		{Name: "alert-max-subscriptions", Type: "int", Default: "1000", Help: "Maximum number of alert subscriptions.", set: count(func(c *Config) *int { return &c.AlertMaxSubscriptions }, 1, 100_000)},
+		{Name: "alert-max-subscriptions", Type: "int", Default: "1000", Help: "Maximum number of alert subscriptions per team. Those without a team count as one team.", set: count(func(c *Config) *int { return &c.AlertMaxSubscriptions }, 1, 100_000)},
 		{Name: "webhook-allow", Type: "list", List: true, Help: "Non-public networks that webhooks are allowed to connect to, such as `10.1.0.0/16`.", set: networks(func(c *Config) *[]netip.Prefix { return &c.WebhookAllow })},
 	}
 }

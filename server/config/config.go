@@ -29,6 +29,10 @@ type Config struct {
 	Insecure                                          bool
 	Users                                             []auth.User
 	Tokens                                            []auth.Token
+	OIDCProviders                                     []auth.Provider
+	ClientCertificates                                []auth.Mapping
+	TLSClientCA                                       string
+	SessionLength, OIDCSessionLength                  time.Duration
 	MaxBodyBytes                                      int64
 	MaxConnections                                    int
 	AutoMemLimitRatio                                 float64
@@ -36,9 +40,11 @@ type Config struct {
 	TracesRatio                                       float64
 	SelfScrapeInterval                                time.Duration
 
+	ConfigFile        string // the setting config.file; see WithPrometheusFile
 	ScrapeConfig      string
 	ScrapeTargets     []string
 	ScrapeMemoryBytes int64 // 0: automatic
+	Kubernetes        Kubernetes
 
 	Retention, WarmAfter, ColdAfter, FlushInterval, MaxFuture time.Duration
 	RetentionBytes, HeadBytes, MinFreeBytes, ScrubRate        int64
@@ -46,6 +52,8 @@ type Config struct {
 	BackupKeep                                                int
 	SeriesLimits                                              []SeriesLimit
 	RetentionRules                                            []model.RetentionRule
+	TenantLabel                                               string
+	TenantLimits                                              []TenantLimit
 	SeriesIdleAfter                                           time.Duration
 	MaxFeatureLevel                                           *int // nil: no limit
 	IndexCacheBytes                                           int64
@@ -89,7 +97,7 @@ type Config struct {
 	ClusterWeight                                                                        int
 	ClusterHealAfter                                                                     time.Duration
 	ClusterHealRate                                                                      int64
-	ClusterAutoAdd                                                                       bool
+	ClusterAutoAdd, ClusterIdleWhenRemoved                                               bool
 	ClusterFetchRate                                                                     int64
 
 	Kafka       Kafka
@@ -99,6 +107,8 @@ type Config struct {
 	values         map[string]string // as written, by name; URLs may contain secrets
 	sources        map[string]source // by name; 0 if a setting was not given
 	retentionLines []int             // the line of each retention rule in the file
+	alerting       map[string]string // PrometheusFile.Alerting
+	ignored        []string          // see Ignored
 }
 
 // source is where a setting was given.
@@ -156,11 +166,14 @@ func (c *Config) relations() (errs []error) {
 	if (c.TLSCert == "") != (c.TLSKey == "") {
 		errs = append(errs, fmt.Errorf("tls-cert and tls-key: %w: set both or neither", ErrBadValue))
 	}
+	if len(c.TenantLimits) > 0 && c.TenantLabel == "" {
+		errs = append(errs, fmt.Errorf("tenant-limits: %w: requires tenant-label", ErrBadValue))
+	}
 	if (c.ClusterNode == "") != (c.ClusterPeers+c.ClusterJoin == "") {
 		errs = append(errs, fmt.Errorf("cluster-node and cluster-peers or cluster-join: %w: set both or neither", ErrBadValue))
 	}
-	if c.ClusterJoin != "" && (c.ClusterPeers != "" || c.ClusterListen == "") {
-		errs = append(errs, fmt.Errorf("cluster-join: %w: requires cluster-listen and cannot be combined with cluster-peers", ErrBadValue))
+	if c.ClusterJoin != "" && c.ClusterListen == "" {
+		errs = append(errs, fmt.Errorf("cluster-join: %w: requires cluster-listen", ErrBadValue))
 	}
 	if given := c.ClusterTLSCert != ""; given != (c.ClusterTLSKey != "") || given != (c.ClusterTLSCA != "") {
 		errs = append(errs, fmt.Errorf("cluster-tls-cert, cluster-tls-key and cluster-tls-ca: %w: set all or none", ErrBadValue))
@@ -168,16 +181,16 @@ func (c *Config) relations() (errs []error) {
 	if (c.AlertmanagerUser == "") != (c.AlertmanagerPasswordFile == "") {
 		errs = append(errs, fmt.Errorf("alertmanager-user and alertmanager-password-file: %w: set both or neither", ErrBadValue))
 	}
+	if c.ConfigFile != "" && c.ScrapeConfig != "" {
+		errs = append(errs, fmt.Errorf("config.file and scrape-config: %w: set only one, and list further files of jobs under scrape_config_files", ErrBadValue))
+	}
 	if c.BackupSchedule != "" && c.BackupDir == "" {
 		errs = append(errs, fmt.Errorf("backup-schedule: %w: requires backup-dir", ErrBadValue))
 	}
 	if c.ColdAfter < c.WarmAfter {
 		errs = append(errs, fmt.Errorf("cold-after: %w: must not be less than warm-after", ErrBadValue))
 	}
-	if _, err := auth.New(&auth.Options{Users: c.Users, Tokens: c.Tokens}); err != nil {
-		errs = append(errs, fmt.Errorf("users and tokens: %w: %w", ErrBadValue, err))
-	}
-	return slices.Concat(errs, c.Kafka.check(), c.ObjectStore.check(), c.checkRetentionRules())
+	return slices.Concat(errs, c.checkAccess(), c.Kafka.check(), c.ObjectStore.check(), c.checkRetentionRules())
 }
 
 // IsSet reports whether a setting was given in the file or as a flag.
@@ -200,7 +213,7 @@ func (c *Config) MapURLs(f func(string) string) *Config {
 
 // Warnings returns the valid settings that probably do not have the intended effect.
 func (c *Config) Warnings() []string {
-	warnings := c.retentionWarnings()
+	warnings := append(c.retentionWarnings(), c.ignored...)
 	if c.sources["object-store-backup-keep"] != 0 && c.ObjectStore.BackupKeep == 0 && c.ObjectStore.URL != "" {
 		warnings = append(warnings, "object-store: backup: keep is 0, which disables continuous backup and does not mean forever; set a duration such as 14d, or remove the setting")
 	}
@@ -234,13 +247,16 @@ func (c *Config) InForce(now *Config) *Config {
 	out := *c
 	out.values, out.sources = maps.Clone(c.values), maps.Clone(c.sources)
 	out.Users, out.Tokens, out.Objectives, out.SeriesLimits = now.Users, now.Tokens, now.Objectives, now.SeriesLimits
-	out.RetentionRules, out.WriteRelabelConfigs = now.RetentionRules, now.WriteRelabelConfigs
+	out.RetentionRules, out.WriteRelabelConfigs, out.TenantLimits = now.RetentionRules, now.WriteRelabelConfigs, now.TenantLimits
+	out.OIDCProviders, out.ClientCertificates = now.OIDCProviders, now.ClientCertificates
 	for _, s := range Settings() {
 		if s.Reloadable && !s.FileOnly {
-			_ = out.set(&s, now.values[s.Name]) // it was read before
-			out.sources[s.Name] = now.sources[s.Name]
+			_ = s.set(&out, now.values[s.Name]) // it was read before
+			out.values[s.Name], out.sources[s.Name] = now.values[s.Name], now.sources[s.Name]
 		}
 	}
+	// Labels and paths from config.file can contain commas, so they cannot be parsed from their text.
+	out.RuleFiles, out.ExternalLabels, out.alerting, out.ignored = now.RuleFiles, now.ExternalLabels, now.alerting, now.ignored
 	return &out
 }
 

@@ -59,11 +59,21 @@ func TestAccessFaults(t *testing.T) {
 		"users:\n- {name: a, password-hash: $apr1$s3cret, role: read}": "legacy htpasswd hashes", "users:\n- {name: a, password-hash: 'a:$2y$05$s3cret', role: read}": "a whole htpasswd line",
 		"users:\n- {name: a, password-hash: s3cret, role: read}": "not a bcrypt hash", "tokens:\n- {name: a, sha256: '" + sum + "  -', role: read}": `remove "-"`,
 		"tokens:\n- {name: a, sha256: " + sum + ", role: read, max-samples: many}": "max-samples: must be a rate per second greater than 0", "tokens:\n- {name: a, sha256: " + sum + ", role: read, max-reads: 1.5}": "max-reads: must be an integer greater than 0",
-		"tokens:\n- {name: a, sha256: s3cret, role: read}": "64 hexadecimal digits", "tokens:\n- {name: a, sha256: " + sum + ", role: writer}": `role: "writer" is not one of read, write, admin`,
+		"tokens:\n- {name: a, sha256: s3cret, role: read}": "64 hexadecimal digits", "tokens:\n- {name: a, sha256: " + sum + ", role: writer}": `role: "writer" is not one of read, write, editor, admin`,
 	} {
 		_, err := Load([]byte(entry+"\n"), nil)
 		if !errors.Is(err, ErrBadValue) || !strings.Contains(err.Error(), "line 2: ") || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%s: got %v", entry, err)
+		}
+	}
+}
+
+// TestInvalidScopeIsRejected: none of these may result in an unrestricted token.
+func TestInvalidScopeIsRejected(t *testing.T) {
+	for _, value := range []string{"", "[]", "[~]", "['']", `'{a="b"}'`, `[{a="b"}]`, `['{a=}']`, `['{a="b"}', ~]`} {
+		_, err := Load([]byte("tokens:\n- {name: a, sha256: "+strings.Repeat("ab", 32)+", role: read, scope: "+value+"}\n"), nil)
+		if !errors.Is(err, ErrBadValue) || !strings.Contains(err.Error(), "scope: ") {
+			t.Errorf("scope: %s: got %v", value, err)
 		}
 	}
 }

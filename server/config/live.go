@@ -12,7 +12,7 @@ import (
 // liveQueries returns the settings of live queries.
 func liveQueries() []Setting {
 	return []Setting{
-		{Name: "live-max-connections", Type: "int", Default: "2048", Help: "Maximum number of concurrent live query connections. They also count towards max-connections.", set: count(func(c *Config) *int { return &c.LiveMaxConnections }, 1, 1<<20)},
+		{Name: "live-max-connections", Type: "int", Default: "2048", Help: "Maximum number of concurrent live query connections, in addition to other connections. Capped at the configured max-connections. Under a memory limit, they also count towards the memory for reads.", set: count(func(c *Config) *int { return &c.LiveMaxConnections }, 1, 1<<20)},
 		{Name: "live-max-subscriptions", Type: "int", Default: "100", Help: "Maximum number of subscriptions per live query connection.", set: count(func(c *Config) *int { return &c.LiveMaxSubscriptions }, 1, 1<<16)},
 		{Name: "live-max-series", Type: "int", Default: "1000", Help: "Maximum number of series per live subscription.", set: count(func(c *Config) *int { return &c.LiveMaxSeries }, 1, 1<<24)},
 		{Name: "live-max-queries", Type: "int", Default: "1000", Help: "Maximum number of distinct live queries running concurrently. A user or token with per-client limits can use at most half of them.", set: count(func(c *Config) *int { return &c.LiveMaxQueries }, 1, 1<<20)},

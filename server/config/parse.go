@@ -31,15 +31,19 @@ func (c *Config) parse(data []byte) []error {
 	}
 	table["users"] = func(n *yaml.Node) []error {
 		return list(n, "users", func(m map[string]string) {
-			c.Users = append(c.Users, auth.User{Name: m["name"], Hash: m["password-hash"], Role: roleOf(m), Limits: limitsOf(m)})
-		}, userFault, append(limitKeys(), "name", "password-hash", "role")...)
+			c.Users = append(c.Users, auth.User{Name: m["name"], Hash: m["password-hash"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m)})
+		}, userFault, append(limitKeys(), "name", "password-hash", "role", "team?", "scope?")...)
 	}
 	table["tokens"] = func(n *yaml.Node) []error {
 		return list(n, "tokens", func(m map[string]string) {
-			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: roleOf(m), Limits: limitsOf(m)})
-		}, tokenFault, append(limitKeys(), "name", "sha256", "role")...)
+			expires, _ := expiryOf(m) // tokenFault has accepted it
+			c.Tokens = append(c.Tokens, auth.Token{Name: m["name"], Hash: m["sha256"], Role: roleOf(m), Limits: limitsOf(m), Team: m["team"], Scope: scopeOf(m), Expires: expires})
+		}, tokenFault, append(limitKeys(), "name", "sha256?", "file?", "expires?", "role", "team?", "scope?")...)
 	}
+	table["oidc-providers"] = c.oidcProviders
+	table["client-certificates"] = mappings("client-certificates", &c.ClientCertificates)
 	table["series-limits"] = c.seriesLimits
+	table["tenant-limits"] = c.tenantLimits
 	table["retention-rules"] = c.retentionRules
 	table["object-store"] = objectStoreSection(table)
 	table["write-relabel-configs"] = c.relabelConfigs
@@ -78,9 +82,9 @@ func keyAdvice(key string, table map[string]func(*yaml.Node) []error) string {
 			return fmt.Sprintf(": use %q", similar)
 		}
 	}
-	if table["scrape-config"] != nil && (key == "global" || key == "scrape_configs" || key == "scrape_config_files") {
-		return ": this is a section of a Prometheus configuration file; pass such a file with --scrape-config " +
-			"(to validate it: strandline check config /dev/null --scrape-config FILE)"
+	if table["scrape-config"] != nil && (key == "global" || key == "alerting" || key == "scrape_configs" || key == "scrape_config_files") {
+		return ": this is a section of a Prometheus configuration file; pass such a file with --config.file, " +
+			"or with --scrape-config to use only its scrape jobs"
 	}
 	return ""
 }
@@ -135,6 +139,13 @@ func list(n *yaml.Node, name string, add func(map[string]string), judge func(map
 		for _, k := range keys {
 			k = strings.TrimSuffix(k, "?")
 			table[k] = func(v *yaml.Node) []error {
+				if k == "scope" {
+					s, err := parseScope(v)
+					if err != nil {
+						return []error{fmt.Errorf("line %d: %s: scope: %w: %w", v.Line, name, ErrBadValue, err)}
+					}
+					v = &yaml.Node{Kind: yaml.ScalarNode, Value: s.String()}
+				}
 				if v.Kind != yaml.ScalarNode || v.Value == "" {
 					return []error{fmt.Errorf("line %d: %s: %s: %w: expected a single value", v.Line, name, k, ErrBadValue)}
 				}

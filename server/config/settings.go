@@ -27,6 +27,7 @@ func Settings() []Setting {
 		topic("Server", serving()),
 		topic("Security", security()),
 		topic("Scrape", scraping()),
+		topic("Kubernetes", kubernetes()),
 		topic("Kafka", kafka()),
 		topic("Relabeling", relabeling()),
 		topic("Storage", storing()),
@@ -49,10 +50,11 @@ func topic(name string, settings []Setting) []Setting {
 
 func serving() []Setting {
 	return []Setting{
+		{Name: "config.file", Type: "path", Reloadable: true, Help: "Prometheus configuration file whose scrape jobs, rule files, alerting section, external labels and evaluation settings the server applies. Cannot be combined with scrape-config.", set: file(func(c *Config) *string { return &c.ConfigFile }, true)},
 		{Name: "data", Type: "path", Default: "./data", Help: "Data directory.", set: file(func(c *Config) *string { return &c.Data }, false)},
 		{Name: "listen", Type: "host:port", Default: "127.0.0.1:9595", Help: "Address on which the HTTP server listens.", set: hostPort(func(c *Config) *string { return &c.Listen })},
 		{Name: "log-level", Type: "string", Default: "info", Help: "Minimum severity of log messages: debug, info, warn or error.", Reloadable: true, set: level(func(c *Config) *string { return &c.LogLevel })},
-		{Name: "max-body-bytes", Type: "size", Default: "32MiB", Help: "Maximum size of a request body. All in-flight bodies together, including decompressed data, use at most eight times this much memory. If it is not set, they also use at most 1/8 of the memory limit, or 64MiB if that is more.", set: size(func(c *Config) *int64 { return &c.MaxBodyBytes }, 1)},
+		{Name: "max-body-bytes", Type: "size", Default: "32MiB", Help: "Maximum size of a request body. In-flight bodies and their decoded data share eight times this much memory. If it is not set, they share at most 1/8 of the memory limit, or 64MiB if that is more. One large write at a time can also use free memory, up to six times this size in total.", set: size(func(c *Config) *int64 { return &c.MaxBodyBytes }, 1)},
 		{Name: "max-connections", Type: "int", Default: "4096", Help: "Maximum number of concurrent connections. Capped at half of the open file limit (`ulimit -n`). The default is lower under a small memory limit: 1,843 with 512 MiB, or half of that with TLS.", set: count(func(c *Config) *int { return &c.MaxConnections }, 1, 1<<20)},
 		{Name: "auto-gomemlimit-ratio", Type: "float", Default: "0.9", Help: "Fraction of the container's memory limit, or of the machine's memory, to use as GOMEMLIMIT unless that variable is set. 0 disables this.", set: part(func(c *Config) *float64 { return &c.AutoMemLimitRatio })},
 		{Name: "otlp-resource-attributes", Type: "list", List: true, Help: "OpenTelemetry resource attributes to promote to labels on every series, such as `service.name`. Other attributes appear only on `target_info`.", set: texts(func(c *Config) *[]string { return &c.OTLPResourceAttributes }, nil)},
@@ -69,11 +71,18 @@ func security() []Setting {
 		{Name: "insecure", Type: "bool", Default: "false", Help: "Allow listening on non-loopback addresses without TLS and authentication.", Switch: true, set: boolean(func(c *Config) *bool { return &c.Insecure })},
 		{Name: "tls-cert", Type: "path", Help: "Certificate chain (PEM) of the HTTP server. The file is reloaded when it changes.", set: file(func(c *Config) *string { return &c.TLSCert }, true)},
 		{Name: "tls-key", Type: "path", Help: "Private key (PEM) for tls-cert.", set: file(func(c *Config) *string { return &c.TLSKey }, true)},
-		{Name: "users", Help: "List of users, each with name, password-hash (bcrypt), role (read, write or admin) and optional limits.", Reloadable: true, FileOnly: true},
-		{Name: "tokens", Help: "List of bearer tokens, each with name, sha256 (the token's hash, in hex), role and optional limits.", Reloadable: true, FileOnly: true},
+		{Name: "tls-client-ca", Type: "path", Help: "CA certificates (PEM) that verify client certificates on the HTTP port. Clients can still use other credentials. Requires client-certificates.", set: file(func(c *Config) *string { return &c.TLSClientCA }, true)},
+		{Name: "users", Help: "List of users, each with name, password-hash (bcrypt), role (read, write, editor or admin) and an optional team, scope and limits.", Reloadable: true, FileOnly: true},
+		{Name: "tokens", Help: "List of bearer tokens, each with name, sha256 (the token's hash, in hex) or file (a file that contains the token), role and an optional team, scope, expiry time (expires) and limits.", Reloadable: true, FileOnly: true},
+		{Name: "oidc-providers", Help: "List of OpenID Connect providers for single sign-on and bearer JWTs, each with issuer, client-id or audiences, and mappings from groups or subjects to a role, team and scope.", Reloadable: true, FileOnly: true},
+		{Name: "client-certificates", Help: "List of mappings from the subject or group (organization) of a client certificate to a role, team and scope. Requires tls-client-ca.", Reloadable: true, FileOnly: true},
+		{Name: "session-length", Type: "duration", Default: "30d", Reloadable: true, Help: "How long a web UI session lasts after signing in with a password or token. The maximum is 30d.", set: sessionLength(func(c *Config) *time.Duration { return &c.SessionLength })},
+		{Name: "oidc-session-length", Type: "duration", Default: "8h", Reloadable: true, Help: "How long a web UI session lasts after single sign-on. A user who is removed at the provider keeps access for this long. The maximum is 30d.", set: sessionLength(func(c *Config) *time.Duration { return &c.OIDCSessionLength })},
 		{Name: "hosts", Type: "list", List: true, Reloadable: true, Help: "Host names that requests may use, such as `metrics.example`, in addition to localhost and IP addresses. If empty, any name is accepted.", set: texts(func(c *Config) *[]string { return &c.Hosts }, hostName)},
+		{Name: "tenant-label", Type: "string", Help: "Label to which the headers `X-Scope-OrgID` and `THANOS-TENANT` are mapped, such as `tenant`. If empty, the headers are ignored.", set: tenantLabel},
+		{Name: "tenant-limits", Help: "List of limits for the whole cluster, each with tenant and with max-series (active series), max-samples (per second) or both. Requires tenant-label.", Reloadable: true, FileOnly: true},
 		{Name: "cors-origin", Type: "regexp", Reloadable: true, Help: "Regular expression for the origins allowed by CORS, such as `https://.*[.]example`, like Prometheus' `--web.cors.origin`. If empty, no other origin is allowed.", set: pattern(func(c *Config) **regexp.Regexp { return &c.CORSOrigin })},
-		{Name: "audit-log", Type: "path", Help: "File that records denied requests and admin actions as JSON lines. If empty, they go to the server log.", set: file(func(c *Config) *string { return &c.AuditLog }, true)},
+		{Name: "audit-log", Type: "path", Help: "File that records denied requests, sign-ins, and the actions of editors and admins as JSON lines. If empty, they go to the server log.", set: file(func(c *Config) *string { return &c.AuditLog }, true)},
 	}
 }
 
@@ -89,7 +98,7 @@ func clustering() []Setting {
 	return []Setting{
 		{Name: "cluster-node", Type: "string", Help: "Name of this node in the cluster. If empty, the server runs in standalone mode.", set: text(func(c *Config) *string { return &c.ClusterNode }, true)},
 		{Name: "cluster-peers", Type: "string", Help: "Nodes that bootstrap the cluster, including this one: `n1=host:port,n2=host:port,n3=host:port`. Must be the same on every node.", set: text(func(c *Config) *string { return &c.ClusterPeers }, true)},
-		{Name: "cluster-join", Type: "host:port", Help: "Cluster address (cluster-listen) of any node of a running cluster to join. Use instead of cluster-peers.", set: text(func(c *Config) *string { return &c.ClusterJoin }, true)},
+		{Name: "cluster-join", Type: "host:port", Help: "Cluster address (cluster-listen) of any node of a running cluster to join. It is ignored on a node that is listed in cluster-peers.", set: text(func(c *Config) *string { return &c.ClusterJoin }, true)},
 		{Name: "cluster-without", Type: "list", List: true, Help: "Names of unavailable nodes in cluster-peers. The other nodes bootstrap the cluster without them once cluster-founding is set. Must be the same on each remaining node.", set: texts(func(c *Config) *[]string { return &c.ClusterWithout }, nil)},
 		{Name: "cluster-founding", Type: "string", Help: "Confirms bootstrapping without the nodes in cluster-without. Set it to the ID that the waiting nodes log, which is valid only for their current data directories.", set: text(func(c *Config) *string { return &c.ClusterFounding }, true)},
 		{Name: "cluster-listen", Type: "host:port", Help: "Address on which to listen for other nodes. Defaults to this node's address in cluster-peers.", set: text(func(c *Config) *string { return &c.ClusterListen }, true)},
@@ -104,6 +113,7 @@ func clustering() []Setting {
 		{Name: "cluster-heal-after", Type: "duration", Default: "30m", Help: "Time for which a node must be down before its replicas are rebuilt on other nodes. 0 disables healing. Use the same value on every node.", set: duration(func(c *Config) *time.Duration { return &c.ClusterHealAfter }, true)},
 		{Name: "cluster-heal-rate", Type: "size", Default: "32MiB", Help: "Maximum rate, in bytes per second, at which this node fetches blocks to rebuild the replicas of a node that is down. 0 means no limit.", set: size(func(c *Config) *int64 { return &c.ClusterHealRate }, 0)},
 		{Name: "cluster-auto-add", Type: "bool", Default: "false", Switch: true, Help: "Rebalance automatically when a node has no replicas, such as after it has joined. Use the same value on every node.", set: boolean(func(c *Config) *bool { return &c.ClusterAutoAdd })},
+		{Name: "cluster-idle-when-removed", Type: "bool", Default: "false", Switch: true, Help: "If a removed node is started again, keep it running and not ready instead of exiting with an error. Use it with a supervisor that always restarts the process, such as Kubernetes.", set: boolean(func(c *Config) *bool { return &c.ClusterIdleWhenRemoved })},
 		{Name: "cluster-fetch-rate", Type: "size", Default: "0", Help: "Maximum rate, in bytes per second, at which blocks are fetched from other nodes. 0 means no limit.", set: size(func(c *Config) *int64 { return &c.ClusterFetchRate }, 0)},
 		{Name: "consistency", Type: "string", Default: "stale", Help: "Default read consistency for requests that do not set one: stale, leader or linearizable.", set: oneOf(func(c *Config) *string { return &c.Consistency }, "stale", "leader", "linearizable")},
 	}
@@ -121,7 +131,7 @@ func storing() []Setting {
 		{Name: "flush-interval", Type: "duration", Default: "2h", Help: "Maximum time that samples stay in memory and in the WAL before they are flushed to a block.", set: duration(func(c *Config) *time.Duration { return &c.FlushInterval }, false)},
 		{Name: "head-bytes", Type: "size", Default: "48MiB", Help: "Approximate memory limit for compressed samples, excluding the newest 32 of each series. Samples are flushed early at this size, or at a quarter of it under memory pressure. If it is not set, it is at most 1/16 of the memory limit.", set: size(func(c *Config) *int64 { return &c.HeadBytes }, 1)},
 		{Name: "max-feature-level", Type: "int", Help: "Maximum feature level of the data directory, so that you can roll back after an upgrade. Features that require a higher level fail or wait. One node with this setting holds the whole cluster. If empty, there is no limit.", set: maxFeatureLevel},
-		{Name: "max-series", Type: "int|auto", Default: "auto", Help: "Maximum number of active series. `auto` allows as many as fit in the memory limit, up to 10 million. 0 means no limit. New series are also rejected once series use their share of the memory limit.", set: maxSeries},
+		{Name: "max-series", Type: "int|auto", Default: "auto", Help: "Maximum number of active series. `auto` allows as many as fit in the memory limit, up to 10 million per node, and grows with a cluster. 0 means no limit. New series are also rejected once series use their share of the memory limit.", set: maxSeries},
 		{Name: "max-series-per-metric", Type: "int", Default: "0", Reloadable: true, Help: "Maximum number of active series per metric name. 0 means no limit.", set: count(func(c *Config) *int { return &c.MaxSeriesPerMetric }, 0, math.MaxInt32)},
 		{Name: "series-limits", Help: "List of cardinality limits, each with selector and series (the maximum number of active series that match the selector).", Reloadable: true, FileOnly: true},
 		{Name: "series-idle-after", Type: "duration", Default: "15m", Help: "Time without a sample after which a series becomes inactive and is evicted from memory.", set: duration(func(c *Config) *time.Duration { return &c.SeriesIdleAfter }, false)},

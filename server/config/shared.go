@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // maxSharedSummary is the length in bytes above which a value is summarized instead of shown.
@@ -38,12 +39,19 @@ type SharedValue struct {
 // does for the whole cluster. TestEverySettingIsClassified lists the others.
 //
 // ruleGroups and scrapeJobs have the contents of the files that rule-files and scrape-config refer to,
-// by group and job name.
+// by group and job name. The parts of config.file count as the settings that they correspond to, so its own
+// value has only the alerting section.
 func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]SharedValue {
 	return map[string]SharedValue{
 		// Access.
 		"users":  c.sharedUsers(),
 		"tokens": c.sharedTokens(),
+
+		// Sign-in.
+		"oidc-providers":      c.sharedProviders(),
+		"client-certificates": sharedMappings(c.ClientCertificates),
+		"session-length":      sharedDuration(c.SessionLength),
+		"oidc-session-length": sharedDuration(c.OIDCSessionLength),
 
 		// Ingestion.
 		"max-body-bytes":           sharedSize(c.MaxBodyBytes),
@@ -61,7 +69,16 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"max-series":               c.sharedMaxSeries(),
 		"max-series-per-metric":    sharedScalar(c.MaxSeriesPerMetric),
 		"series-limits":            c.sharedSeriesLimits(),
+		"tenant-label":             sharedScalar(c.TenantLabel),
+		"tenant-limits":            c.sharedTenantLimits(),
 		"max-future":               sharedDuration(c.MaxFuture),
+
+		// Kubernetes.
+		"kubernetes-objects":            leaderTask(sharedScalar(c.Kubernetes.Objects), c.Kubernetes.Objects),
+		"kubernetes-namespaces":         sharedSet(c.Kubernetes.Namespaces),
+		"kubernetes-selector":           sharedScalar(c.Kubernetes.Selector),
+		"kubernetes-trusted-namespaces": sharedSet(c.Kubernetes.TrustedNamespaces),
+		"kubernetes-scrape":             leaderTask(sharedSet(c.Kubernetes.Scrape), len(c.Kubernetes.Scrape) > 0),
 
 		// Retention and the object store.
 		"retention":                  sharedDuration(c.Retention),
@@ -88,6 +105,7 @@ func (c *Config) Shared(ruleGroups, scrapeJobs map[string]string) map[string]Sha
 		"rule-query-offset":       sharedDuration(c.RuleQueryOffset),
 		"external-labels":         sharedSet(pairs(c.ExternalLabels.Map())),
 		"alertmanagers":           leaderTask(c.sharedAlertmanagers(), len(c.Alertmanagers) > 0),
+		"config.file":             leaderTask(sharedItems(c.alerting, "alerting block"), len(c.alerting) > 0),
 		"alertmanager-user":       sharedScalar(c.AlertmanagerUser),
 		"alert-resend-delay":      sharedDuration(c.AlertResendDelay),
 		"alert-outage-tolerance":  sharedDuration(c.AlertOutageTolerance),
@@ -143,7 +161,7 @@ func sharedItems(items map[string]string, noun string) SharedValue {
 func (c *Config) sharedUsers() SharedValue {
 	var users []string
 	for _, u := range c.Users {
-		users = append(users, fmt.Sprintf("%q %s %s %s", u.Name, u.Hash, u.Role, limitsContents(u.Limits)))
+		users = append(users, fmt.Sprintf("%q %s %s %s", u.Name, u.Hash, u.Role, limitsContents(u.Limits))+scopeContents(u.Team, u.Scope))
 	}
 	return SharedValue{Summary: countOf(len(users), "user"), Contents: joinSet(users)}
 }
@@ -151,9 +169,20 @@ func (c *Config) sharedUsers() SharedValue {
 func (c *Config) sharedTokens() SharedValue {
 	var tokens []string
 	for _, t := range c.Tokens {
-		tokens = append(tokens, fmt.Sprintf("%q %s %s %s", t.Name, strings.ToLower(t.Hash), t.Role, limitsContents(t.Limits)))
+		tokens = append(tokens, fmt.Sprintf("%q %s %s %s", t.Name, strings.ToLower(t.Hash), t.Role, limitsContents(t.Limits))+scopeContents(t.Team, t.Scope))
+		if !t.Expires.IsZero() {
+			tokens[len(tokens)-1] += fmt.Sprint(" ", t.Expires.Unix())
+		}
 	}
 	return SharedValue{Summary: countOf(len(tokens), "token"), Contents: joinSet(tokens)}
+}
+
+// scopeContents is empty for a credential without a team or scope, as on nodes that do not support them.
+func scopeContents(team string, s *scope.Scope) string {
+	if team == "" && s == nil {
+		return ""
+	}
+	return fmt.Sprintf(" %q %s", team, s)
 }
 
 func limitsContents(l quota.Limits) string {

@@ -15,14 +15,14 @@ import (
 func perNodeSettings() map[string]string {
 	return map[string]string{
 		"identity and placement":           "listen external-url cluster-node cluster-listen cluster-advertise cluster-zone cluster-weight",
-		"used only to bootstrap or join":   "shards cluster-peers cluster-join cluster-without cluster-founding",
+		"used only to bootstrap or join":   "shards cluster-peers cluster-join cluster-without cluster-founding cluster-idle-when-removed",
 		"one node holds the whole cluster": "max-feature-level",
 		"local files and tiers":            "data dashboards audit-log warm-dir cold-dir warm-after cold-after backup-dir backup-schedule backup-keep",
-		"the node's listeners":             "insecure tls-cert tls-key hosts cors-origin live-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",
+		"the node's listeners":             "insecure tls-cert tls-key tls-client-ca hosts cors-origin live-origins live-compression cluster-tls-cert cluster-tls-key cluster-tls-ca",
 		"diagnostics":                      "log-level traces-url traces-ratio",
 		"how the node connects to a service": `alertmanager-password-file kafka-tls kafka-tls-ca kafka-tls-cert kafka-tls-key kafka-sasl-mechanism
 			kafka-sasl-user kafka-sasl-password-file object-store-endpoint object-store-region object-store-addressing-style
-			object-store-instance-credentials`,
+			object-store-instance-credentials kubernetes-kubeconfig kubernetes-kubelet-insecure-tls`,
 		"resources and timeouts": `max-connections auto-gomemlimit-ratio write-relabel-cache-bytes flush-interval head-bytes series-idle-after
 			index-cache-bytes scrape-memory-bytes scrub-rate min-free-bytes object-store-cache-bytes query-timeout query-max-samples query-max-series
 			query-max-concurrent query-max-response-bytes query-cache-bytes live-max-connections live-max-subscriptions live-max-series
@@ -65,6 +65,10 @@ func TestSharedValues(t *testing.T) {
 	token := func(digit string) string { return "[{name: t, role: read, sha256: " + strings.Repeat(digit, 64) + "}]" }
 	a, b := user("a", hash("a")), user("b", hash("b"))
 	const kafka, store = "kafka-brokers: a:1\n", "object-store-url: s3://b\n"
+	const groupA, groupB = "{group: a, role: read}", "{group: b, role: read}"
+	provider := func(audiences, mappings string) string {
+		return "[{issuer: 'https://a', audiences: [" + audiences + "], mappings: [" + mappings + "]}]"
+	}
 	tests := map[string]struct{ value, same, other, summary, context string }{
 		"users":                    {"[" + a + "," + b + "]", "[" + b + "," + a + "]", "[" + a + "," + user("b", hash("c")) + "]", "2 users", ""},
 		"tokens":                   {token("a"), token("A"), token("b"), "1 token", ""},
@@ -83,6 +87,8 @@ func TestSharedValues(t *testing.T) {
 		"max-series":            {"auto", "'auto'", "10000000", "auto", ""},
 		"max-series-per-metric": {"5", "05", "6", "5", ""},
 		"series-limits":         {`[{selector: 'm{a="b"}', series: 1}]`, `[{selector: '{__name__="m", a="b"}', series: 1}]`, `[{selector: 'm{a="b"}', series: 2}]`, "1 limit", ""},
+		"tenant-label":          {"a", "'a'", "b", "a", ""},
+		"tenant-limits":         {"[{tenant: a, max-samples: 5}]", "[{max-samples: 5.0, tenant: a}]", "[{tenant: a, max-series: 5}]", "1 tenant", "tenant-label: t\n"},
 		"max-future":            {"60s", "1m", "0", "1m", ""},
 		"retention":             {"365d", "1y", "0", "1y", ""},
 		"retention-rules": {"[{match: a, keep: 1y}, {match: b, keep: 0}]", `[{keep: 365d, match: '{__name__="a"}'}, {match: b, keep: 0s}]`,
@@ -114,9 +120,20 @@ func TestSharedValues(t *testing.T) {
 		"cluster-heartbeat":       {"1000ms", "1s", "2s", "1s", ""},
 		"cluster-heal-after":      {"60m", "1h", "0", "1h", ""},
 		"cluster-auto-add":        {"true", "TRUE", "false", "true", ""},
+
+		"oidc-providers":      {provider("a, b", groupA+","+groupB), provider("b, a", groupA+","+groupB), provider("a, b", groupB+","+groupA), "1 provider", ""},
+		"client-certificates": {"[" + groupA + "]", "[{role: READ, group: a}]", "[" + groupB + "]", "1 mapping", "tls-cert: c\ntls-key: k\ntls-client-ca: ca\n"},
+		"session-length":      {"60m", "1h", "2h", "1h", ""},
+		"oidc-session-length": {"60m", "1h", "2h", "1h", ""},
+
+		"kubernetes-objects":            {"true", "TRUE", "false", "true", ""},
+		"kubernetes-namespaces":         {"b,a", "[a, b]", "a", "a,b", ""},
+		"kubernetes-selector":           {"a=b", "'a=b'", "a=c", "a=b", ""},
+		"kubernetes-trusted-namespaces": {"b,a", "[a, b]", "a", "a,b", ""},
+		"kubernetes-scrape":             {"kubelet,cadvisor", "[cadvisor, kubelet]", "kubelet", "cadvisor,kubelet", ""},
 	}
 	for name := range loadShared(t, "") {
-		if name == "rule-files" || name == "scrape-config" { // the caller loads these
+		if name == "rule-files" || name == "scrape-config" || name == "config.file" { // the caller loads these
 			continue
 		}
 		require.Contains(t, tests, name)

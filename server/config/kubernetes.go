@@ -1,0 +1,48 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// Kubernetes has the settings for monitoring a Kubernetes cluster.
+type Kubernetes struct {
+	Objects                       bool     // watch the objects of the Prometheus operator
+	Namespaces, TrustedNamespaces []string // no Namespaces means all
+	Selector                      string
+	Scrape                        []string // names of built-in jobs
+	KubeletInsecureTLS            bool
+	Kubeconfig                    string // empty for the service account of the pod
+}
+
+// Enabled reports whether the settings add any jobs or rules.
+func (k *Kubernetes) Enabled() bool { return k.Objects || len(k.Scrape) > 0 }
+
+func kubernetes() []Setting {
+	return []Setting{
+		{Name: "kubernetes-objects", Type: "bool", Default: "false", Switch: true, Help: "Watch the ServiceMonitor, PodMonitor, Probe and PrometheusRule objects of the Kubernetes cluster, and run their scrape jobs and rules.", set: boolean(func(c *Config) *bool { return &c.Kubernetes.Objects })},
+		{Name: "kubernetes-namespaces", Type: "list", List: true, Help: "Namespaces in which `kubernetes-objects` watches objects. The default is all namespaces.", set: texts(func(c *Config) *[]string { return &c.Kubernetes.Namespaces }, checkNamespace)},
+		{Name: "kubernetes-selector", Type: "string", Help: "Label selector for the objects that `kubernetes-objects` watches, such as `release=monitoring`. The default is all objects.", set: text(func(c *Config) *string { return &c.Kubernetes.Selector }, true)},
+		{Name: "kubernetes-trusted-namespaces", Type: "list", List: true, Help: "Namespaces whose objects may use the token and the CA certificate of the server's service account. Anyone who can create a ServiceMonitor there can obtain the token.", set: texts(func(c *Config) *[]string { return &c.Kubernetes.TrustedNamespaces }, checkNamespace)},
+		{Name: "kubernetes-scrape", Type: "list", List: true, Help: "Kubernetes components to scrape with built-in jobs: kubelet, cadvisor and apiserver.", set: texts(func(c *Config) *[]string { return &c.Kubernetes.Scrape }, checkComponent)},
+		{Name: "kubernetes-kubelet-insecure-tls", Type: "bool", Default: "false", Switch: true, Help: "Do not verify the certificates of kubelets in the jobs of `kubernetes-scrape`. Required if they are self-signed, which is the default of kubeadm.", set: boolean(func(c *Config) *bool { return &c.Kubernetes.KubeletInsecureTLS })},
+		{Name: "kubernetes-kubeconfig", Type: "path", Help: "Kubeconfig file with which `kubernetes-objects` and `kubernetes-scrape` connect to the API server. The default is the service account of the pod.", set: file(func(c *Config) *string { return &c.Kubernetes.Kubeconfig }, true)},
+	}
+}
+
+var namespaceName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+
+func checkNamespace(s string) error {
+	if !namespaceName.MatchString(s) {
+		return fmt.Errorf("%q is not a valid namespace name", s)
+	}
+	return nil
+}
+
+func checkComponent(s string) error {
+	if !slices.Contains([]string{"kubelet", "cadvisor", "apiserver"}, s) {
+		return fmt.Errorf("%q must be kubelet, cadvisor or apiserver", s)
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+)
+
+// PrometheusFile has the parts of config.file that correspond to settings. The caller reads the file.
+type PrometheusFile struct {
+	RuleFiles      []string // patterns, already resolved from the directory of the file
+	ExternalLabels labels.Labels
+	// EvaluationInterval and RuleQueryOffset are nil if the file does not set them.
+	EvaluationInterval, RuleQueryOffset *time.Duration
+	// Alerting has the contents of each block of the alerting section by name, for Config.Shared.
+	Alerting map[string]string
+	// Ignored has a message for each part of the file that has no effect.
+	Ignored []string
+}
+
+// WithPrometheusFile returns a copy of c that includes the settings of f, or c itself if f is nil. Lists are
+// combined. If both set a duration or the same external label, c takes precedence and Ignored reports it.
+func (c *Config) WithPrometheusFile(f *PrometheusFile) *Config {
+	if f == nil {
+		return c
+	}
+	out := *c
+	out.values, out.alerting, out.ignored = maps.Clone(c.values), f.Alerting, slices.Clone(f.Ignored)
+	overridden := func(key, setting string) {
+		out.ignored = append(out.ignored, fmt.Sprintf("%s: global.%s is ignored because the %s setting has a different value; remove one of them", c.ConfigFile, key, setting))
+	}
+	for _, d := range []struct {
+		key, setting string
+		from, to     *time.Duration
+	}{
+		{"evaluation_interval", "rule-interval", f.EvaluationInterval, &out.RuleInterval},
+		{"rule_query_offset", "rule-query-offset", f.RuleQueryOffset, &out.RuleQueryOffset},
+	} {
+		switch {
+		case d.from == nil:
+		case !c.IsSet(d.setting):
+			*d.to, out.values[d.setting] = *d.from, model.Duration(*d.from).String()
+		case *d.from != *d.to:
+			overridden(d.key, d.setting)
+		}
+	}
+	merged := labels.NewBuilder(f.ExternalLabels)
+	c.ExternalLabels.Range(func(l labels.Label) {
+		if v := merged.Get(l.Name); v != "" && v != l.Value {
+			overridden("external_labels."+l.Name, "external-labels")
+		}
+		merged.Set(l.Name, l.Value)
+	})
+	out.ExternalLabels, out.RuleFiles = merged.Labels(), slices.Concat(c.RuleFiles, f.RuleFiles)
+	out.values["external-labels"], out.values["rule-files"] = joinSet(pairs(out.ExternalLabels.Map())), strings.Join(out.RuleFiles, ",")
+	return &out
+}
+
+// Ignored returns a message for each part of config.file that has no effect. Warnings includes them.
+func (c *Config) Ignored() []string { return slices.Clone(c.ignored) }
