@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	nethttp "net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,14 +21,19 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
+	"github.com/prometheus/prometheus/discovery/consul"
 	_ "github.com/prometheus/prometheus/discovery/dns" // registers dns_sd_configs
 	"github.com/prometheus/prometheus/discovery/file"
 	"github.com/prometheus/prometheus/discovery/http"
+	"github.com/prometheus/prometheus/discovery/kubernetes"
+	"github.com/prometheus/prometheus/discovery/moby"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/scrape"
 	"go.yaml.in/yaml/v2"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
+	serverconfig "github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -44,6 +50,7 @@ const (
 // Sources are the settings from which Load builds a Config.
 type Sources struct {
 	File         string   // path of a Prometheus configuration file; optional
+	Whole        bool     // File is config.file, whose rule and alerting sections also apply
 	Targets      []string // additional targets, as host:port
 	MaxBodyBytes int64    // body_size_limit of jobs that do not set one
 	Clustered    bool     // the server is a cluster node
@@ -56,21 +63,30 @@ type Config struct {
 	// FileJobs identifies the configuration of each job in Sources.File, for comparison with other nodes.
 	// The values do not depend on formatting or on the directory of the file, and contain credentials.
 	FileJobs map[string]string
+	// Settings has the parts of the file that correspond to settings. It is nil unless Sources.Whole is set.
+	Settings *serverconfig.PrometheusFile
 
-	global config.GlobalConfig
-	jobs   map[string]*config.ScrapeConfig
+	sources  Sources
+	alerting alerting
+	global   config.GlobalConfig
+	jobs     map[string]*config.ScrapeConfig
 	// digests has a hash of each job. It does not depend on secrets or on the directory of the file.
 	digests map[string]uint64
 	clients map[string]*nethttp.Client // by job
+	added   map[string]bool            // the names of the jobs from LoadAdded
 }
 
 // Load reads and validates a scrape configuration, including the files that scrape_config_files lists.
 func Load(s Sources) (*Config, error) {
-	c := &Config{global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}, FileJobs: map[string]string{}, clients: map[string]*nethttp.Client{}}
+	c := &Config{sources: s, global: config.DefaultGlobalConfig, jobs: map[string]*config.ScrapeConfig{}, digests: map[string]uint64{}, FileJobs: map[string]string{}, clients: map[string]*nethttp.Client{}}
+	setting := "scrape-config"
+	if s.Whole {
+		setting, c.Settings = "config.file", &serverconfig.PrometheusFile{}
+	}
 	if s.File == "" {
 		c.global.ScrapeInterval = model.Duration(staticInterval)
 	} else if err := c.loadMainFile(s.File); err != nil {
-		return nil, fmt.Errorf("scrape-config: %w", redactError(err))
+		return nil, fmt.Errorf("%s: %w", setting, redactError(err))
 	}
 	if len(s.Targets) > 0 {
 		if err := c.addStaticJob(s.Targets); err != nil {
@@ -78,18 +94,25 @@ func Load(s Sources) (*Config, error) {
 		}
 	}
 	for _, name := range c.jobNames() {
-		job := c.jobs[name]
-		job.BodySizeLimit = cmp.Or(job.BodySizeLimit, units.Base2Bytes(s.MaxBodyBytes))
-		job.SampleLimit = cmp.Or(job.SampleLimit, uint(max(int64(job.BodySizeLimit), s.MaxBodyBytes, bytesPerSample)/bytesPerSample))
-		if job.ScrapeFailureLogFile != "" {
-			c.warnf("job %q: scrape_failure_log_file is not supported and is ignored; set log-level to debug to log failed scrapes", name)
-			job.ScrapeFailureLogFile = ""
-		}
-		if err := c.checkJob(job, s.Clustered); err != nil {
-			return nil, fmt.Errorf("scrape job %q: %w", name, redactError(err))
+		if err := c.finishJob(c.jobs[name], s); err != nil {
+			return nil, err
 		}
 	}
 	return c, nil
+}
+
+// finishJob applies Strandline's default limits to a job, and checks it.
+func (c *Config) finishJob(job *config.ScrapeConfig, s Sources) error {
+	job.BodySizeLimit = cmp.Or(job.BodySizeLimit, units.Base2Bytes(s.MaxBodyBytes))
+	job.SampleLimit = cmp.Or(job.SampleLimit, uint(max(int64(job.BodySizeLimit), s.MaxBodyBytes, bytesPerSample)/bytesPerSample))
+	if job.ScrapeFailureLogFile != "" {
+		c.ignoref("job %q: scrape_failure_log_file is not supported and is ignored; set log-level to debug to log failed scrapes", job.JobName)
+		job.ScrapeFailureLogFile = ""
+	}
+	if err := c.checkJob(job, s.Clustered); err != nil {
+		return fmt.Errorf("scrape job %q: %w", job.JobName, redactError(err))
+	}
+	return nil
 }
 
 func (c *Config) jobNames() []string { return slices.Sorted(maps.Keys(c.jobs)) }
@@ -98,7 +121,7 @@ func (c *Config) warnf(format string, args ...any) {
 	c.Warnings = append(c.Warnings, redact.Text(fmt.Sprintf(format, args...)))
 }
 
-// mainFile is the top level of prometheus.yml. The other sections are not decoded, because they may
+// mainFile is the top level of prometheus.yml. The other sections are not decoded here, because they may
 // use discovery types that this binary does not contain.
 type mainFile struct {
 	Global *config.GlobalConfig   `yaml:"global"`
@@ -140,6 +163,9 @@ func (c *Config) loadMainFile(path string) error {
 			}
 		}
 	}
+	if c.Settings != nil {
+		return c.loadRuleSections(path, text)
+	}
 	if len(c.jobs) == 0 {
 		c.warnf("%s: the file has no scrape_configs", path)
 	}
@@ -149,7 +175,7 @@ func (c *Config) loadMainFile(path string) error {
 // explainYAMLError rewrites the decoder's errors, which name Go types.
 func explainYAMLError(text string) string {
 	for _, rewrite := range [][2]string{
-		{`field (\w+_sd_configs) not found in type .*`, "$1 is not supported; use static_configs, file_sd_configs, dns_sd_configs or http_sd_configs, " +
+		{`field (\w+_sd_configs) not found in type .*`, "$1 is not supported; use static_configs or file, DNS, HTTP, Kubernetes, Consul or Docker discovery, " +
 			"or scrape this job with an agent that sends remote write (see `strandline manual scraping`)"},
 		{`field ((?:static|\w*relabel|\w+_sd)_config) not found in type .*`, `unknown key "$1": use "${1}s"`},
 		{`field (.*) not found in type .*`, `unknown key "$1"`},
@@ -178,21 +204,22 @@ func readYAML(path string, out any) ([]byte, error) {
 	return text, nil
 }
 
-// reportIgnored adds a warning for each key of Prometheus that is not about scraping. Any other
+// reportIgnored adds a warning for each key of Prometheus that has no effect. Any other
 // top-level key is an error.
 func (c *Config) reportIgnored(path string, text []byte, sections map[string]any) error {
+	const wholeFile = "pass the file with --config.file instead of --scrape-config"
 	advice := map[string]string{
-		"alerting":                      "use the alertmanagers setting",
-		"rule_files":                    "use the rule-files setting",
+		"alerting":                      wholeFile,
+		"rule_files":                    wholeFile,
 		"remote_write":                  "scraped samples are only stored, not forwarded",
 		"remote_read":                   "queries read only Strandline's own storage",
 		"storage":                       "use retention and the other storage settings",
 		"tracing":                       "use the traces-url setting",
 		"otlp":                          "use the otlp-resource-attributes setting",
 		"runtime":                       "use the GOGC environment variable",
-		"global.evaluation_interval":    "use the rule-interval setting",
-		"global.rule_query_offset":      "use the rule-query-offset setting",
-		"global.external_labels":        "these labels are not added to scraped series; use the external-labels setting",
+		"global.evaluation_interval":    wholeFile,
+		"global.rule_query_offset":      wholeFile,
+		"global.external_labels":        wholeFile,
 		"global.query_log_file":         "see `strandline manual queries` for slow queries",
 		"global.query_max_series":       "use the query-max-series setting",
 		"global.query_max_samples_read": "use the query-max-samples setting",
@@ -200,7 +227,7 @@ func (c *Config) reportIgnored(path string, text []byte, sections map[string]any
 	}
 	for _, key := range slices.Sorted(maps.Keys(sections)) {
 		if advice[key] == "" || strings.Contains(key, ".") {
-			return fmt.Errorf("%s: unknown section %q; this must be a Prometheus configuration file with scrape_configs", path, key)
+			return fmt.Errorf("%s: unknown section %q; this must be a Prometheus configuration file, and Strandline's own settings belong in --config", path, key)
 		}
 	}
 	var raw struct{ Global map[string]any }
@@ -212,8 +239,8 @@ func (c *Config) reportIgnored(path string, text []byte, sections map[string]any
 		if name, ok := strings.CutPrefix(key, "global."); ok {
 			value = raw.Global[name]
 		}
-		if value != nil {
-			c.warnf("%s: %s is not supported and is ignored; %s", path, key, advice[key])
+		if value != nil && (c.Settings == nil || advice[key] != wholeFile) {
+			c.ignoref("%s: %s is not supported and is ignored; %s", path, key, advice[key])
 		}
 	}
 	return nil
@@ -278,24 +305,56 @@ func (c *Config) checkJob(job *config.ScrapeConfig, clustered bool) (err error) 
 		return err
 	}
 	for _, sd := range job.ServiceDiscoveryConfigs {
-		switch sd := sd.(type) {
-		case discovery.StaticConfig:
-			if err := c.checkStaticTargets(job, sd, clustered); err != nil {
-				return err
-			}
-		case *http.SDConfig:
-			if _, err := commonconfig.NewClientFromConfig(sd.HTTPClientConfig, job.JobName); err != nil {
-				return fmt.Errorf("http_sd_configs: %w", err)
-			}
-		case *file.SDConfig:
-			for _, pattern := range sd.Files {
-				if paths, _ := filepath.Glob(pattern); len(paths) == 0 { // an invalid pattern matches nothing
-					c.warnf("job %q: file_sd_configs: no file matches %q yet", job.JobName, pattern)
-				}
-			}
+		if static, ok := sd.(discovery.StaticConfig); ok {
+			err = c.checkStaticTargets(job, static, clustered)
+		} else {
+			err = c.checkDiscovery(fmt.Sprintf("job %q", job.JobName), sd)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// checkDiscovery checks a discovery configuration. Warnings begin with owner.
+func (c *Config) checkDiscovery(owner string, sd discovery.Config) (err error) {
+	switch sd := sd.(type) {
+	case *http.SDConfig:
+		_, err = commonconfig.NewClientFromConfig(sd.HTTPClientConfig, owner)
+	case *consul.SDConfig:
+		_, err = commonconfig.NewClientFromConfig(sd.HTTPClientConfig, owner)
+	case *moby.DockerSDConfig:
+		_, err = commonconfig.NewClientFromConfig(sd.HTTPClientConfig, owner)
+	case *moby.DockerSwarmSDConfig:
+		_, err = commonconfig.NewClientFromConfig(sd.HTTPClientConfig, owner)
+	case *kubernetes.SDConfig:
+		err = c.checkKubernetes(owner, sd)
+	case *file.SDConfig:
+		for _, pattern := range sd.Files {
+			if paths, _ := filepath.Glob(pattern); len(paths) == 0 { // an invalid pattern matches nothing
+				c.warnf("%s: file_sd_configs: no file matches %q yet", owner, pattern)
+			}
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s_sd_configs: %w", sd.Name(), err)
+	}
+	return nil
+}
+
+// checkKubernetes checks the credentials for the API server. A missing service account is only a warning,
+// because configurations are also checked outside of the cluster.
+func (c *Config) checkKubernetes(owner string, sd *kubernetes.SDConfig) (err error) {
+	switch {
+	case sd.KubeConfig != "":
+		_, err = clientcmd.BuildConfigFromFlags("", sd.KubeConfig)
+	case sd.APIServer.URL != nil:
+		_, err = commonconfig.NewClientFromConfig(sd.HTTPClientConfig, owner)
+	case os.Getenv("KUBERNETES_SERVICE_HOST") == "":
+		c.warnf("%s: Kubernetes discovery finds no targets outside of a pod unless it has a kubeconfig file or api_server", owner)
+	}
+	return err
 }
 
 func (c *Config) checkStaticTargets(job *config.ScrapeConfig, groups discovery.StaticConfig, clustered bool) error {

@@ -62,6 +62,21 @@ func TestLoadExistingConfiguration(t *testing.T) {
 	require.NotContains(t, warnings, "a.json")
 }
 
+func TestLoadConsulAndDocker(t *testing.T) {
+	c, err := load(t, Sources{}, `scrape_configs:
+- job_name: a
+  consul_sd_configs: [{server: "example.invalid:8500", token: hunter2}]
+  docker_sd_configs: [{host: "tcp://example.invalid:2375"}]
+  dockerswarm_sd_configs: [{host: "tcp://example.invalid:2375", role: tasks}]`)
+	require.NoError(t, err)
+	require.Len(t, c.jobs["a"].ServiceDiscoveryConfigs, 3)
+	s := New(Options{})
+	s.config.Store(c)
+	text, err := s.PoolConfig("a")
+	require.NoError(t, err)
+	require.NotContains(t, text, "hunter2")
+}
+
 func TestLoadTargetsOnly(t *testing.T) {
 	c, err := Load(Sources{Targets: []string{"localhost:9100"}, MaxBodyBytes: 1 << 20})
 	require.NoError(t, err)
@@ -70,7 +85,8 @@ func TestLoadTargetsOnly(t *testing.T) {
 }
 
 var invalidConfigs = map[string]string{
-	"scrape_configs:\n- job_name: a\n  kubernetes_sd_configs: [{role: pod}]":                              "line 3: kubernetes_sd_configs is not supported",
+	"scrape_configs:\n- job_name: a\n  azure_sd_configs: [{port: 80}]":                                    "line 3: azure_sd_configs is not supported",
+	"scrape_configs: [{job_name: a, kubernetes_sd_configs: [{role: pod, kubeconfig_file: missing}]}]":     "kubernetes_sd_configs: stat ",
 	"scrape_config_files: [included.yml]":                                                                 "line 1: ec2_sd_configs is not supported",
 	"scrape_config: []":                                                                                   `unknown section "scrape_config"`,
 	"global: {scrape_intervall: 1s}":                                                                      "scrape_intervall",

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/discovery"
+	"github.com/prometheus/prometheus/discovery/consul"
 	"github.com/prometheus/prometheus/discovery/dns"
 	"github.com/prometheus/prometheus/discovery/file"
 	"github.com/prometheus/prometheus/discovery/http"
+	"github.com/prometheus/prometheus/discovery/moby"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
@@ -23,11 +25,24 @@ import (
 // maxFailures limits the failures that are kept, because a pattern can match many invalid files.
 const maxFailures = 100
 
+// consulRetryInterval is the pause that Prometheus' Consul discovery adds after a failure.
+const consulRetryInterval = 15 * time.Second
+
 // discoveryFailures holds the current errors of service discovery, which Prometheus only logs. An error
 // ends when its source delivers targets, or when the next refreshes do not repeat it.
 type discoveryFailures struct {
+	alerting bool // the targets are Alertmanagers
+
 	mu      sync.Mutex
 	current map[failureSource]failure
+}
+
+// describe returns the notification for a failure of a discovery mechanism.
+func (f *discoveryFailures) describe(mechanism, job, cause string) string {
+	if f.alerting {
+		return fmt.Sprintf("Alerting: %s_sd_configs failed, so Alertmanagers may be missing or outdated: %.500s", mechanism, redact.Text(cause))
+	}
+	return fmt.Sprintf("Scraping: %s_sd_configs of job %q failed, so its targets may be missing or outdated: %.500s", mechanism, job, redact.Text(cause))
 }
 
 type failureSource struct {
@@ -74,7 +89,8 @@ func (f *discoveryFailures) list(now time.Time) (list []api.Notification) {
 	return list
 }
 
-// watch returns a configuration whose discoverers report their errors to f.
+// watch returns a configuration whose discoverers report their errors to f. For Kubernetes
+// discovery, see kube.ClientLog.
 func (f *discoveryFailures) watch(c discovery.Config) discovery.Config {
 	switch sd := c.(type) {
 	case *file.SDConfig:
@@ -82,6 +98,12 @@ func (f *discoveryFailures) watch(c discovery.Config) discovery.Config {
 	case *http.SDConfig:
 		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
 	case *dns.SDConfig:
+		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
+	case *consul.SDConfig:
+		return watchedConfig{c, f, time.Duration(sd.RefreshInterval) + consulRetryInterval}
+	case *moby.DockerSDConfig:
+		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
+	case *moby.DockerSwarmSDConfig:
 		return watchedConfig{c, f, time.Duration(sd.RefreshInterval)}
 	}
 	return c
@@ -97,7 +119,9 @@ type watchedConfig struct {
 func (c watchedConfig) NewDiscoverer(o discovery.DiscovererOptions) (_ discovery.Discoverer, err error) {
 	d := &watchedDiscoverer{watchedConfig: c, job: o.SetName}
 	o.Logger = slog.New(failureHandler{o.Logger.Handler(), d})
-	d.inner, err = c.Config.NewDiscoverer(o)
+	if d.inner, err = c.Config.NewDiscoverer(o); c.Name() == "consul" {
+		return d.inner, err // It can send updates after Run has returned, so its errors only expire.
+	}
 	return d, err
 }
 
@@ -124,7 +148,8 @@ func (d *watchedDiscoverer) Run(ctx context.Context, up chan<- []*targetgroup.Gr
 
 // resolves reports whether an update ends an error about path. DNS sends updates even if a name fails.
 func (d *watchedDiscoverer) resolves(groups []*targetgroup.Group, path string) bool {
-	return d.Name() == "http" || path != "" && slices.ContainsFunc(groups, func(g *targetgroup.Group) bool { return strings.HasPrefix(g.Source, path) })
+	return d.Name() == "http" || strings.HasPrefix(d.Name(), "docker") ||
+		path != "" && slices.ContainsFunc(groups, func(g *targetgroup.Group) bool { return strings.HasPrefix(g.Source, path) })
 }
 
 // failureHandler records the errors that a discoverer logs.
@@ -142,8 +167,7 @@ func (h failureHandler) Handle(ctx context.Context, r slog.Record) error {
 			return true
 		})
 		cause := strings.TrimPrefix(attrs["path"]+": "+attrs["err"], ": ")
-		h.d.failures.add(failureSource{h.d, attrs["path"]}, fmt.Sprintf("Scraping: %s_sd_configs of job %q failed, so its targets may be missing or outdated: %.500s",
-			h.d.Name(), h.d.job, redact.Text(cause)), time.Now())
+		h.d.failures.add(failureSource{h.d, attrs["path"]}, h.d.failures.describe(h.d.Name(), h.d.job, cause), time.Now())
 	}
 	return h.Handler.Handle(ctx, r)
 }

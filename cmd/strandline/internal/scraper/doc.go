@@ -4,17 +4,20 @@
 // the responses. This package adds:
 //
 //   - Loading of the configuration, with an error or a warning for everything unsupported (config.go).
+//   - Jobs that are added to those of the files, for Kubernetes objects (added.go).
 //   - An in-memory proxy that fetches and checks each response before those parsers see it (proxy.go), and a
 //     limit on the memory of all targets (memory.go).
 //   - The conversion of each scrape to one model.Batch (appender.go).
 //   - Stale markers (series.go, term.go, inherit.go). The scrape package writes markers speculatively and relies
 //     on the storage to reject those that are out of order. Strandline accepts out-of-order samples,
 //     so those markers are ignored. Instead, the target that last wrote a series marks it stale.
-//   - The assignment of targets in a cluster (scraper.go). Every node runs discovery, and the leader
-//     of the metadata group scrapes. It confirms its leadership with a quorum before it writes a
-//     stale marker or an up sample of 0.
+//   - The selection of this node's targets in a cluster (units.go). Every node runs discovery, and scrapes the
+//     targets that package assign grants to it. It confirms that no other node has taken over a target before
+//     it writes a stale marker or an up sample of 0.
 //   - The data of the targets endpoints (targets.go, forward.go), without credentials (redact.go).
 //   - Notifications of failing discovery (discovery.go).
+//   - The rule and alerting sections of config.file (wholefile.go, alerting.go), and the discovery of its
+//     Alertmanagers (alertmanagers.go).
 //
 // A Config is immutable. The methods of Scraper are safe for concurrent use, except Apply and Close,
 // which one goroutine must call.

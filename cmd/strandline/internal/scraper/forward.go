@@ -15,18 +15,21 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// The requests that a node sends to the node that scrapes. The query is JSON, and the response is
+// The requests that a node sends to the leader, and the leader to the other nodes. The query is JSON, and the response is
 // JSON compressed with Snappy. An older release responds with 404.
 const (
 	pathTargets  = "/scrape/targets"
 	pathMetadata = "/scrape/metadata"
 	pathPools    = "/scrape/pools" // only sent by the previous release
+
+	pathLocalTargets  = "/scrape/local-targets"
+	pathLocalMetadata = "/scrape/local-metadata"
 )
 
-// onLeader runs local on the node that scrapes. That node's ServeForwarded must map path to local.
-func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local func(Q) (R, error)) (out R, _ error) {
-	if s.epoch() != 0 {
-		return local(q)
+// onLeader runs local on the leader, which knows the nodes that scrape. That node's ServeForwarded must map path to local.
+func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local func(context.Context, Q) (R, error)) (out R, _ error) {
+	if s.o.Cluster == nil || s.o.Cluster.Leads() {
+		return local(ctx, q)
 	}
 	query, err := json.Marshal(q)
 	if err != nil {
@@ -35,19 +38,42 @@ func onLeader[Q, R any](ctx context.Context, s *Scraper, path string, q Q, local
 	status, body, err := s.o.Cluster.RequestLeader(ctx, path, string(query))
 	switch {
 	case status == http.StatusOK:
-		if body, err = snappy.Decode(nil, body); err == nil {
-			err = json.Unmarshal(body, &out)
-		}
-		return out, err
+		return decode[R](body)
 	case len(s.config.Load().jobs) == 0: // a cluster that does not scrape has no targets, even without a leader
-		return local(q)
+		return local(ctx, q)
 	case err != nil:
-		return out, fmt.Errorf("cannot reach the node that scrapes, which is the leader of the metadata group; "+
+		return out, fmt.Errorf("cannot reach the node that assigns the targets, which is the leader of the metadata group; "+
 			"check that a quorum of nodes is running with `strandline cluster status` (cause: %w)", err)
 	case status == http.StatusNotFound:
 		return out, fmt.Errorf("%w: the leader of the metadata group runs a release that cannot scrape; upgrade it", model.ErrUnavailable)
 	}
-	return out, fmt.Errorf("the node that scrapes responded with status %d: %s", status, body)
+	return out, fmt.Errorf("the leader of the metadata group responded with status %d: %s", status, body)
+}
+
+// onPeers returns the responses of the other nodes that scrape, and the names of those that did not respond.
+func onPeers[R any](ctx context.Context, s *Scraper, path string, q any) (responses []R, failed []string, _ error) {
+	if s.o.Cluster == nil {
+		return nil, nil, nil
+	}
+	query, err := json.Marshal(q)
+	if err != nil {
+		return nil, nil, err
+	}
+	bodies, failed := s.o.Cluster.AskPeers(ctx, path, string(query))
+	responses = make([]R, len(bodies))
+	for i, body := range bodies {
+		if responses[i], err = decode[R](body); err != nil {
+			return nil, nil, err
+		}
+	}
+	return responses, failed, nil
+}
+
+func decode[R any](body []byte) (out R, err error) {
+	if body, err = snappy.Decode(nil, body); err == nil {
+		err = json.Unmarshal(body, &out)
+	}
+	return out, err
 }
 
 // leaderCheckInterval is how often a node verifies that the leader is able to scrape.
@@ -63,25 +89,29 @@ func (s *Scraper) watchLeader(ctx context.Context) {
 	}
 }
 
-// ServeForwarded responds to a request that another node sent with Cluster.RequestLeader.
-func (s *Scraper) ServeForwarded(path, query string) (status int, body []byte) {
+// ServeForwarded responds to a request that another node sent with Cluster.RequestLeader or Cluster.AskPeers.
+func (s *Scraper) ServeForwarded(ctx context.Context, path, query string) (status int, body []byte) {
 	switch path {
 	case pathTargets:
-		return serve(query, s.localTargets)
+		return serve(ctx, query, s.allTargets)
 	case pathMetadata:
-		return serve(query, s.localMetadata)
+		return serve(ctx, query, s.allMetadata)
+	case pathLocalTargets:
+		return serve(ctx, query, s.localTargets)
+	case pathLocalMetadata:
+		return serve(ctx, query, s.localMetadata)
 	case pathPools:
-		return serve(query, func(struct{}) ([]string, error) { return s.Pools(), nil })
+		return serve(ctx, query, func(context.Context, struct{}) ([]string, error) { return s.Pools(), nil })
 	}
 	return http.StatusNotFound, nil
 }
 
-func serve[Q, R any](query string, local func(Q) (R, error)) (status int, body []byte) {
+func serve[Q, R any](ctx context.Context, query string, local func(context.Context, Q) (R, error)) (status int, body []byte) {
 	var q Q
 	if err := json.Unmarshal([]byte(query), &q); err != nil {
 		return http.StatusBadRequest, []byte(err.Error())
 	}
-	out, err := local(q)
+	out, err := local(ctx, q)
 	if err == nil {
 		body, err = json.Marshal(out)
 	}

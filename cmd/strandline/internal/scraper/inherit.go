@@ -3,6 +3,7 @@ package scraper
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	commonmodel "github.com/prometheus/common/model"
@@ -10,6 +11,8 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 const (
@@ -21,29 +24,18 @@ const (
 )
 
 // lastScrapedSeries returns the series of the last stored scrape of a target, if that scrape succeeded.
-// It is for a target that is already down at its first scrape in a term, typically because it failed
-// together with the node that scraped it. The series are those with the target's labels whose last
+// It is for a target that another node or process scraped before, and that may have lost series or
+// failed since. The series are those with the target's labels whose last
 // sample has the same timestamp as the last sample of up.
 func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.Labels, before int64) (found []labels.Labels, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
-	var matchers []*labels.Matcher
-	target.Range(func(l labels.Label) {
-		matchers = append(matchers, labels.MustNewMatcher(labels.MatchEqual, l.Name, l.Value)) // only a regular expression can fail
-	})
-	up := labels.NewBuilder(target).Set(commonmodel.MetricNameLabel, "up").Labels()
-	var last int64
-	var succeeded, ambiguous bool
-	withName := append([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, "up")}, matchers...)
-	err := lastSamples(ctx, q, withName, before-inheritWindow.Milliseconds(), before, func(ls labels.Labels, t int64, v float64) {
-		if labels.Equal(ls, up) {
-			last, succeeded = t, v == 1
-		}
-	})
+	last, succeeded, err := lastScrape(ctx, q, target, before-inheritWindow.Milliseconds(), before)
 	if err != nil || !succeeded {
 		return nil, err
 	}
-	err = lastSamples(ctx, q, matchers, last, before, func(ls labels.Labels, t int64, v float64) {
+	up, ambiguous := upSeries(target), false
+	err = lastSamples(ctx, q, matchersOf(target), last, before, func(ls labels.Labels, t int64, v float64) {
 		if t == last && !value.IsStaleNaN(v) {
 			found = append(found, ls.Copy())
 			// A target with additional labels was scraped in the same millisecond.
@@ -54,6 +46,52 @@ func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.L
 		return nil, err
 	}
 	return found, nil
+}
+
+// lastScrape returns the time of a target's last stored scrape in a time range, or 0, and whether it succeeded.
+func lastScrape(ctx context.Context, q storage.Queryable, target labels.Labels, from, to int64) (last int64, succeeded bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+	defer cancel()
+	up := upSeries(target)
+	err = lastSamples(ctx, q, matchersOf(up), from, to, func(ls labels.Labels, t int64, v float64) {
+		if labels.Equal(ls, up) {
+			last, succeeded = t, v == 1
+		}
+	})
+	return last, succeeded, err
+}
+
+func upSeries(target labels.Labels) labels.Labels {
+	return labels.NewBuilder(target).Set(commonmodel.MetricNameLabel, "up").Labels()
+}
+
+func matchersOf(ls labels.Labels) (matchers []*labels.Matcher) {
+	ls.Range(func(l labels.Label) {
+		matchers = append(matchers, labels.MustNewMatcher(labels.MatchEqual, l.Name, l.Value)) // only a regular expression can fail
+	})
+	return matchers
+}
+
+// withoutContinued removes the stale markers of series that have samples after a removed target's last scrape.
+// A target on another node can continue the series that lack the removed target's instance label, as with
+// honor_labels. If a query fails, it removes all such markers, because a missing marker does less harm.
+func withoutContinued(ctx context.Context, q storage.Queryable, markers []model.BatchSeries, instance string, last int64) []model.BatchSeries {
+	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+	defer cancel()
+	queried, continued := map[string]error{}, map[string]bool{}
+	return slices.DeleteFunc(markers, func(s model.BatchSeries) bool {
+		if string(model.KeyValue(s.Key, commonmodel.InstanceLabel)) == instance {
+			return false
+		}
+		name := string(model.KeyValue(s.Key, commonmodel.MetricNameLabel))
+		if _, ok := queried[name]; !ok {
+			matchers := []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}
+			queried[name] = lastSamples(ctx, q, matchers, last+1, time.Now().UnixMilli(), func(ls labels.Labels, _ int64, _ float64) {
+				continued[string(model.AppendKey(nil, ls))] = true
+			})
+		}
+		return queried[name] != nil || continued[string(s.Key)]
+	})
 }
 
 // lastSamples calls f with the last sample of each matching series in a time range. The value of a

@@ -201,6 +201,8 @@ func (c *Config) client(job, socket string) (*http.Client, error) {
 		return nil, errors.New("the job was removed")
 	} else if socket == "" {
 		return c.clients[job], nil
+	} else if c.added[job] {
+		return nil, errors.New("a Kubernetes object cannot scrape a Unix socket; remove the label " + scrape.UnixSocketLabel)
 	}
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)

@@ -15,7 +15,7 @@ import (
 )
 
 // publicKey matches the keys of a scrape configuration whose string values are shown.
-var publicKey = regexp.MustCompile(`^(job_name|metrics_path|targets|files|names|type|scopes|server_name|no_proxy|source_labels|separator|` +
+var publicKey = regexp.MustCompile(`^(job_name|metrics_path|targets|files|names|role|type|scopes|server_name|no_proxy|source_labels|separator|` +
 	`target_label|replacement|action|(.*_)?(scheme|url|file|interval|timeout|limit|version|protocols?))$`)
 
 func redactError(err error) error { return errors.New(redact.Text(err.Error())) }

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// reactionTime is how long a change of leadership or of the discovered targets may go unnoticed.
+	// reactionTime is how long a change of the configuration or of the discovered targets may go unnoticed.
 	reactionTime = 100 * time.Millisecond
 	// closeWait limits how long Close waits for targets that do not respond.
 	closeWait = time.Second
@@ -34,12 +34,18 @@ const (
 
 // Cluster connects a Scraper to the other nodes. Its methods are called concurrently.
 type Cluster interface {
-	// Epoch returns 0 unless this node currently considers itself the one that scrapes. It returns a
-	// different number each time that the node becomes the leader.
+	// These methods are those of assign.Work. See units.go for the units of a Scraper.
+	Offer(versions map[uint64]uint64)
+	Changed() <-chan struct{}
+	Grant(id uint64) uint64
 	Epoch() uint64
-	// ConfirmLeadership returns nil if a quorum confirms, after the call began, that this node still
-	// leads in the given epoch.
-	ConfirmLeadership(ctx context.Context, epoch uint64) error
+	SetCosts(costs map[uint64]float64)
+	Confirm(ctx context.Context, id, grant uint64) (bool, error)
+	// AskPeers calls Scraper.ServeForwarded on the other nodes that may scrape.
+	AskPeers(ctx context.Context, path, query string) (bodies [][]byte, failed []string)
+
+	// Leads reports whether this node leads the metadata group.
+	Leads() bool
 	// ConfigWarnings describes how the scrape configuration differs between the nodes.
 	ConfigWarnings() []string
 	// RequestLeader calls Scraper.ServeForwarded on the node that leads.
@@ -49,7 +55,7 @@ type Cluster interface {
 // Options configure a Scraper. Only Appender is required.
 type Options struct {
 	Appender    ingest.Appender
-	Storage     storage.Queryable // to find the series of a target that went down before this node took over
+	Storage     storage.Queryable // to find the series that a target had before this node took over
 	Cluster     Cluster           // nil in standalone mode
 	Node        string            // name of this node in the cluster
 	UserAgent   string
@@ -62,7 +68,9 @@ type Options struct {
 type Scraper struct {
 	o                  Options
 	config             atomic.Pointer[Config]
-	term               atomic.Pointer[term] // nil while this node does not scrape
+	term               atomic.Pointer[term]      // nil while this node has no lease
+	units              atomic.Pointer[unitIndex] // nil in standalone mode, and until discovery has reported
+	owned              atomic.Int64              // number of the units that are granted to this node
 	metrics            metrics
 	batches, responses sync.Pool
 	memory             *memoryBudget
@@ -70,7 +78,9 @@ type Scraper struct {
 	slots              chan struct{}   // limits the batches in use, so that slow writes cannot exhaust the memory
 	seed               maphash.Seed
 	writeWarnings      rate.Sometimes
+	inheritWarnings    rate.Sometimes
 	failures           discoveryFailures
+	sdMetrics          func() (*discovery.SDMetrics, error) // registers them on the first call
 
 	// These are set by the first configuration that has a job, before any term starts.
 	manager   *scrape.Manager
@@ -88,9 +98,10 @@ func New(o Options) *Scraper {
 	if o.Registerer == nil {
 		o.Registerer = prometheus.NewRegistry()
 	}
-	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}}
+	s := &Scraper{o: o, seed: maphash.MakeSeed(), writeWarnings: rate.Sometimes{Interval: time.Minute}, inheritWarnings: rate.Sometimes{Interval: time.Minute}}
 	s.config.Store(&Config{digests: map[string]uint64{}})
 	s.slots = make(chan struct{}, max(minSlots, 2*runtime.GOMAXPROCS(0)))
+	s.sdMetrics = sync.OnceValues(func() (*discovery.SDMetrics, error) { return discovery.CreateAndRegisterSDMetrics(o.Registerer) })
 	s.memory = newMemoryBudget(o.MemoryBytes)
 	s.responses.New = func() any { return &response{} }
 	s.batches.New = func() any { return &scrapeBatch{} }
@@ -98,8 +109,8 @@ func New(o Options) *Scraper {
 		Help: "Total number of scraped samples that were dropped because the write failed or the series was a duplicate."}, []string{"reason"})
 	s.metrics = metrics{dropped.WithLabelValues("duplicate"), dropped.WithLabelValues("write_failed")}
 	o.Registerer.MustRegister(dropped, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_active",
-		Help: "Whether this node has scrape jobs and is the node that runs them."}, func() float64 {
-		if s.term.Load() == nil || len(s.config.Load().jobs) == 0 {
+		Help: "Whether this node has scrape jobs and, in a cluster, is assigned some of their targets."}, func() float64 {
+		if s.term.Load() == nil || len(s.config.Load().jobs) == 0 || o.Cluster != nil && s.owned.Load() == 0 {
 			return 0
 		}
 		return 1
@@ -125,8 +136,10 @@ func (s *Scraper) Apply(c *Config) error {
 		return err
 	}
 	err = s.manager.ApplyConfig(converted)
-	for _, client := range s.config.Swap(c).clients {
-		client.CloseIdleConnections()
+	for job, client := range s.config.Swap(c).clients {
+		if client != c.clients[job] {
+			client.CloseIdleConnections()
+		}
 	}
 	return errors.Join(err, s.discovery.ApplyConfig(c.forDiscoveryManager(&s.failures)))
 }
@@ -134,13 +147,16 @@ func (s *Scraper) Apply(c *Config) error {
 // start starts the scrape and discovery managers.
 func (s *Scraper) start() error {
 	log, agent := s.o.Logger.With("component", "scrape"), commonconfig.WithUserAgent(s.o.UserAgent)
-	sdMetrics, err := discovery.CreateAndRegisterSDMetrics(s.o.Registerer)
+	sdMetrics, err := s.sdMetrics()
 	if err != nil {
 		return err
 	}
-	s.manager, err = scrape.NewManager(&scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
-		HTTPClientOptions: []commonconfig.HTTPClientOption{agent, commonconfig.WithDialContextFunc(s.dialProxy)}}, log, nil, nil, s, s.o.Registerer)
-	if err != nil {
+	options := &scrape.Options{PassMetadataInContext: true, DiscoveryReloadInterval: commonmodel.Duration(reactionTime),
+		HTTPClientOptions: []commonconfig.HTTPClientOption{agent, commonconfig.WithDialContextFunc(s.dialProxy)}}
+	if s.o.Cluster != nil {
+		alignScrapes(options)
+	}
+	if s.manager, err = scrape.NewManager(options, log, nil, nil, s, s.o.Registerer); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -178,22 +194,29 @@ func (s *Scraper) Close() {
 	}
 }
 
-// assign passes the discovered targets to the scrape manager while this node leads, and no targets
-// otherwise. Discovery runs on every node, so that a takeover does not wait for it.
+// assign passes the discovered targets to the scrape manager: in a cluster, only those that are granted to
+// this node. Discovery runs on every node, so that a takeover does not wait for it.
 func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targetgroup.Group) {
 	var poll <-chan time.Time
+	var granted <-chan struct{}
 	if s.o.Cluster != nil {
 		ticker := time.NewTicker(reactionTime)
 		defer ticker.Stop()
-		poll = ticker.C
+		poll, granted = ticker.C, s.o.Cluster.Changed()
 	}
 	var discovered map[string][]*targetgroup.Group
 	for {
-		updated := false
+		updated, index := true, s.units.Load()
 		select {
 		case discovered = <-s.discovery.SyncCh():
-			updated = true
+			if s.o.Cluster != nil {
+				index = s.offer(discovered)
+			}
+		case <-granted:
 		case <-poll:
+			if updated = index != nil && index.config != s.config.Load(); updated {
+				index = s.offer(discovered)
+			}
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
@@ -205,17 +228,21 @@ func (s *Scraper) assign(ctx context.Context, assigned chan<- map[string][]*targ
 		if changed := s.setEpoch(s.epoch()); !changed && !updated {
 			continue
 		}
+		selected := discovered
+		if index != nil {
+			selected = s.grantedTargets(index)
+		}
 		groups := map[string][]*targetgroup.Group{}
 		for job := range s.config.Load().jobs {
 			if groups[job] = nil; s.term.Load() != nil {
-				groups[job] = discovered[job]
+				groups[job] = selected[job]
 			}
 		}
 		assigned <- groups
 	}
 }
 
-// epoch is Cluster.Epoch. A standalone node always leads.
+// epoch is Cluster.Epoch. A standalone node needs no lease.
 func (s *Scraper) epoch() uint64 {
 	if s.o.Cluster == nil {
 		return 1
@@ -223,7 +250,7 @@ func (s *Scraper) epoch() uint64 {
 	return s.o.Cluster.Epoch()
 }
 
-// setEpoch starts or ends a term if necessary. A term also ends if the leadership was lost and
+// setEpoch starts or ends a term if necessary. A term also ends if the lease was lost and
 // regained between two calls, because another node may have scraped meanwhile.
 func (s *Scraper) setEpoch(epoch uint64) (changed bool) {
 	current := s.term.Load()
@@ -234,7 +261,7 @@ func (s *Scraper) setEpoch(epoch uint64) (changed bool) {
 		t := newTerm(s, epoch)
 		t.watcher.Go(t.watchRemovals)
 		s.term.Store(t)
-		s.o.Logger.Info("started scraping on this node")
+		s.o.Logger.Info("this node can now scrape targets")
 	default:
 		s.term.Store(nil)
 		current.cancel()

@@ -29,7 +29,8 @@ import (
 
 func TestMain(m *testing.M) {
 	// The scrape and discovery managers do not close idle connections when they stop.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"))
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"),
+		goleak.IgnoreAnyFunction("github.com/prometheus/prometheus/discovery/consul.(*Discovery).initialize")) // its pause cannot be canceled
 }
 
 type syncBuffer struct {
@@ -137,7 +138,7 @@ scrape_configs:
 	require.NotContains(t, r.take(), "m0")
 }
 
-// member is a node of a cluster whose leader the test sets.
+// member is a node of a cluster whose leader the test sets. The leader has all targets.
 type member struct {
 	name   string
 	leader *atomic.Pointer[Scraper]
@@ -150,21 +151,24 @@ func (m member) Epoch() uint64 {
 	return 0
 }
 
-func (m member) ConfirmLeadership(_ context.Context, epoch uint64) error {
-	if m.Epoch() != epoch {
-		return model.ErrUnavailable
-	}
-	return nil
-}
+func (m member) Leads() bool                 { return m.Epoch() != 0 }
+func (m member) Grant(uint64) uint64         { return m.Epoch() }
+func (m member) Changed() <-chan struct{}    { return nil }
+func (m member) Offer(map[uint64]uint64)     {}
+func (m member) SetCosts(map[uint64]float64) {}
+
+func (m member) Confirm(context.Context, uint64, uint64) (bool, error) { return m.Leads(), nil }
+
+func (m member) AskPeers(context.Context, string, string) ([][]byte, []string) { return nil, nil }
 
 func (m member) ConfigWarnings() []string { return []string{"warning of " + m.name} }
 
-func (m member) RequestLeader(_ context.Context, path, query string) (int, []byte, error) {
+func (m member) RequestLeader(ctx context.Context, path, query string) (int, []byte, error) {
 	leader := m.leader.Load()
 	if leader == nil {
 		return 0, nil, model.ErrUnavailable
 	}
-	status, body := leader.ServeForwarded(path, query)
+	status, body := leader.ServeForwarded(ctx, path, query)
 	return status, body, nil
 }
 
@@ -239,14 +243,29 @@ func TestDiscoveryFailuresAreReported(t *testing.T) {
 	eventually(t, func(c *assert.CollectT) { require.Empty(c, s.Notifications()) })
 }
 
+func TestConsulFailuresAreReported(t *testing.T) {
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
+	s, _, _ := startScraper(t, Options{}, fmt.Sprintf("scrape_configs: [{job_name: a, consul_sd_configs: [{server: %q}]}]", addr))
+	eventually(t, func(c *assert.CollectT) {
+		require.Regexp(c, `consul_sd_configs of job "a" failed.*403`, fmt.Sprint(s.Notifications()))
+	})
+}
+
+func TestDiscoveryClientsAreChecked(t *testing.T) {
+	for _, sd := range []string{"consul_sd_configs: [{", "docker_sd_configs: [{host: 'https://a', ", "dockerswarm_sd_configs: [{host: 'https://a', role: nodes, "} {
+		_, err := load(t, Sources{}, "scrape_configs: [{job_name: a, "+sd+"tls_config: {ca_file: missing.pem}}]}]")
+		require.ErrorContains(t, err, "missing.pem", sd)
+	}
+}
+
 func FuzzServeForwarded(f *testing.F) {
 	f.Add(`{"Pool": "a", "Active": true}`)
 	f.Add(`{"Matchers": [null, {"Type": 9}, {"Type": 2, "Name": "a", "Value": "("}], "Limit": 1}`)
 	f.Add(`{"Matchers": [{"Type": 9}], "Limit": 1}`)
 	s := New(Options{})
-	f.Fuzz(func(_ *testing.T, query string) {
-		for _, path := range []string{pathTargets, pathMetadata, pathPools} {
-			s.ServeForwarded(path, query)
+	f.Fuzz(func(t *testing.T, query string) {
+		for _, path := range []string{pathTargets, pathMetadata, pathPools, pathLocalTargets, pathLocalMetadata} {
+			s.ServeForwarded(t.Context(), path, query)
 		}
 	})
 }

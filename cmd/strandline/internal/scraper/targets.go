@@ -18,6 +18,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 var _ api.Scraper = (*Scraper)(nil)
@@ -30,7 +31,7 @@ func (s *Scraper) Notifications() []api.Notification { return s.failures.list(ti
 
 // Targets implements api.Scraper.
 func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets, error) {
-	report, err := onLeader(ctx, s, pathTargets, q, s.localTargets)
+	report, err := onLeader(ctx, s, pathTargets, q, s.allTargets)
 	if err != nil {
 		return nil, err
 	}
@@ -40,23 +41,70 @@ func (s *Scraper) Targets(ctx context.Context, q api.TargetQuery) (*api.Targets,
 	return &report.Targets, nil
 }
 
-// targetReport is the response of the node that scrapes. The previous release sends only Targets.
+// targetReport has the targets of one node or of all. The previous release sends only Targets.
 type targetReport struct {
 	api.Targets
 	Problems []string
+	Units    int               // number of distinct label sets of the active targets in all pools
 	Jobs     map[string]uint64 // Config.digests; only read by releases that do not compare settings
 }
 
 // TargetMetadata implements api.Scraper.
 func (s *Scraper) TargetMetadata(ctx context.Context, q api.TargetMetadataQuery) ([]api.TargetMetadata, error) {
-	return onLeader(ctx, s, pathMetadata, q, s.localMetadata)
+	return onLeader(ctx, s, pathMetadata, q, s.allMetadata)
 }
 
-func (s *Scraper) localTargets(q api.TargetQuery) (targetReport, error) {
-	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().digests}, s.term.Load()
-	if s.isTakingOver(t) {
-		out.Problems = []string{fmt.Sprintf("Scraping is moving to or from node %s, so targets may be missing. Retry in a few seconds.", s.o.Node)}
+// allTargets merges the targets of all nodes.
+func (s *Scraper) allTargets(ctx context.Context, q api.TargetQuery) (out targetReport, err error) {
+	if out, err = s.localTargets(ctx, q); err != nil || !q.Active && !q.Dropped {
+		return out, err
 	}
+	reports, failed, err := onPeers[targetReport](ctx, s, pathLocalTargets, q)
+	for _, r := range reports {
+		out.Active, out.Dropped = append(out.Active, r.Active...), append(out.Dropped, r.Dropped...)
+		out.Problems, out.Units = append(out.Problems, r.Problems...), out.Units+r.Units
+		for pool, n := range r.DroppedCounts {
+			out.DroppedCounts[pool] += n
+		}
+	}
+	for _, node := range failed {
+		out.Problems = append(out.Problems, fmt.Sprintf("Node %s did not report its targets, so they are missing.", node))
+	}
+	if index := s.units.Load(); s.o.Cluster != nil && q.Active && (index == nil && len(s.Pools()) > 0 || index != nil && out.Units < len(index.targets)) {
+		out.Problems = append(out.Problems, "Scraping is moving between nodes, so targets may be missing. Retry in a few seconds.")
+	}
+	order := func(x, y api.Target) int {
+		return cmp.Or(cmp.Compare(x.ScrapePool, y.ScrapePool), labels.Compare(x.Labels, y.Labels), cmp.Compare(x.ScrapeURL, y.ScrapeURL))
+	}
+	slices.SortStableFunc(out.Active, order)
+	out.Active = slices.CompactFunc(out.Active, func(x, y api.Target) bool { return x.Node != y.Node && order(x, y) == 0 }) // it is moving
+	slices.SortStableFunc(out.Dropped, func(x, y api.DroppedTarget) int { return cmp.Compare(x.ScrapePool, y.ScrapePool) })
+	slices.Sort(out.Problems)
+	out.Problems = slices.Compact(out.Problems)
+	return out, err
+}
+
+// allMetadata merges the metadata of all nodes.
+func (s *Scraper) allMetadata(ctx context.Context, q api.TargetMetadataQuery) ([]api.TargetMetadata, error) {
+	out, err := s.localMetadata(ctx, q)
+	if err != nil || len(out) >= q.Limit {
+		return out, err
+	}
+	lists, failed, err := onPeers[[]api.TargetMetadata](ctx, s, pathLocalMetadata, q)
+	if len(failed) > 0 {
+		return nil, fmt.Errorf("%w: node %s did not report its targets", model.ErrUnavailable, failed[0])
+	}
+	for _, m := range slices.Concat(lists...) {
+		if len(out) >= q.Limit && !labels.Equal(m.Target, out[len(out)-1].Target) {
+			break
+		}
+		out = append(out, m)
+	}
+	return out, err
+}
+
+func (s *Scraper) localTargets(_ context.Context, q api.TargetQuery) (targetReport, error) {
+	out, t := targetReport{Targets: api.Targets{DroppedCounts: map[string]int{}}, Jobs: s.config.Load().digests}, s.term.Load()
 	for _, n := range s.failures.list(time.Now()) {
 		out.Problems = append(out.Problems, n.Text)
 	}
@@ -65,16 +113,15 @@ func (s *Scraper) localTargets(q api.TargetQuery) (targetReport, error) {
 	}
 	b := labels.NewBuilder(labels.EmptyLabels())
 	if q.Active {
+		units := map[uint64]bool{}
 		for pool, targets := range s.manager.TargetsActive() {
-			if q.Pool == "" || q.Pool == pool {
-				for _, target := range targets {
+			for _, target := range targets {
+				if units[unitOf(target)] = true; q.Pool == "" || q.Pool == pool {
 					out.Active = append(out.Active, s.describe(t, pool, target, b))
 				}
 			}
 		}
-		slices.SortFunc(out.Active, func(x, y api.Target) int {
-			return cmp.Or(cmp.Compare(x.ScrapePool, y.ScrapePool), labels.Compare(x.Labels, y.Labels), cmp.Compare(x.ScrapeURL, y.ScrapeURL))
-		})
+		out.Units = len(units)
 	}
 	if q.Dropped {
 		out.DroppedCounts = s.manager.TargetsDroppedCounts()
@@ -88,19 +135,6 @@ func (s *Scraper) localTargets(q api.TargetQuery) (targetReport, error) {
 		}
 	}
 	return out, nil
-}
-
-// takeoverTime limits how long a new term can lack its targets. Discovery delivers them every 5 seconds.
-const takeoverTime = 10 * time.Second
-
-// isTakingOver reports whether the scrape manager may not have received the targets of term t yet.
-func (s *Scraper) isTakingOver(t *term) bool {
-	jobs := s.Pools()
-	if s.o.Cluster == nil || len(jobs) == 0 || t != nil && time.Since(t.started) > takeoverTime {
-		return false
-	}
-	active, dropped := s.manager.TargetsActive(), s.manager.TargetsDroppedCounts()
-	return t == nil || slices.ContainsFunc(jobs, func(job string) bool { return len(active[job])+dropped[job] == 0 })
 }
 
 func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *labels.Builder) api.Target {
@@ -118,7 +152,7 @@ func (s *Scraper) describe(t *term, pool string, target *scrape.Target, b *label
 	return out
 }
 
-func (s *Scraper) localMetadata(q api.TargetMetadataQuery) (out []api.TargetMetadata, _ error) {
+func (s *Scraper) localMetadata(_ context.Context, q api.TargetMetadataQuery) (out []api.TargetMetadata, _ error) {
 	var matchers []*labels.Matcher
 	for _, m := range q.Matchers { // compiled again, because a forwarded matcher has only its exported fields
 		if m == nil || m.Type < labels.MatchEqual || m.Type > labels.MatchNotRegexp {

@@ -27,14 +27,16 @@ const (
 	metadataInterval = 10 * time.Minute
 )
 
-// term is a period in which this node scrapes without interruption. Nothing is written on behalf of
+// errMoved means that a write was discarded because another node may have continued its series.
+var errMoved = errors.New("another node has taken over scraping")
+
+// term is a period in which this node has a lease without interruption. Nothing is written on behalf of
 // a term after it ends, because another node may have continued its series.
 type term struct {
 	scraper *Scraper
 	ctx     context.Context // canceled when the term ends
 	cancel  context.CancelFunc
 	watcher sync.WaitGroup
-	started time.Time
 	epoch   uint64 // see Cluster.Epoch
 
 	mu struct {
@@ -46,44 +48,55 @@ type term struct {
 
 // targetState is the state of a target that has been scraped. It is guarded by term.mu.
 type targetState struct {
-	list       seriesList
-	interval   time.Duration
-	lastScrape time.Time
-	writing    bool
-	err        error // why the last scrape was not stored completely
+	list        seriesList
+	unit, grant uint64  // see Cluster.Grant
+	cost        float64 // samples per second of the last successful scrape
+	interval    time.Duration
+	lastScrape  time.Time
+	writing     bool
+	err         error // why the last scrape was not stored completely
 
 	metadataSize int
 	metadataTime time.Time // when the metadata was last stored
 }
 
 func newTerm(s *Scraper, epoch uint64) *term {
-	t := &term{scraper: s, epoch: epoch, started: time.Now()}
+	t := &term{scraper: s, epoch: epoch}
 	t.ctx, t.cancel = context.WithCancel(cmp.Or(s.ctx, context.Background()))
 	t.mu.table.byHash, t.mu.targets = map[uint64]*series{}, map[*scrape.Target]*targetState{}
 	return t
 }
 
-// watchRemovals marks the series of removed targets stale and releases their memory, until the term ends.
+// watchRemovals marks the series of removed targets stale and releases their memory, and reports the
+// costs of the others, until the term ends.
 func (t *term) watchRemovals() {
 	release := rate.Sometimes{Interval: 5 * time.Second}
 	for clock.Sleep(t.ctx, clock.Real{}, removalCheckInterval) {
-		release.Do(func() { t.scraper.memory.retain(t.scraper.manager.TargetsActive()) })
+		release.Do(func() {
+			t.scraper.memory.retain(t.scraper.manager.TargetsActive())
+			if cluster := t.scraper.o.Cluster; cluster != nil {
+				cluster.SetCosts(t.costs())
+			}
+		})
 		t.markRemovedTargets(time.Now(), t.scraper.manager.TargetsActive)
 	}
 }
 
 // commit stores a scrape, and records the outcome in the target's state.
-func (t *term) commit(target *scrape.Target, b *scrapeBatch) {
+func (t *term) commit(target *scrape.Target, grant uint64, b *scrapeBatch) {
 	up, metadataSize := target.Health() != scrape.HealthBad, target.SizeMetadata()
 	t.mu.Lock()
 	state := t.mu.targets[target]
 	t.mu.Unlock()
-	if state == nil {
-		state = t.newTargetState(target, up, b.time)
+	if state == nil || grant != 0 && grant != state.grant {
+		state = t.newTargetState(target, grant, up, b.time)
 	}
 	t.mu.Lock()
 	t.mu.targets[target] = state
 	state.lastScrape, state.writing = time.UnixMilli(b.time), true
+	if up {
+		state.cost = float64(scrapeOverhead+len(b.samples)) / state.interval.Seconds()
+	}
 	duplicates, markers := t.mu.table.resolve(&state.list, b, target.GetValue(trackTimestampsLabel) != "")
 	describe := up && (metadataSize != state.metadataSize || time.Since(state.metadataTime) > metadataInterval)
 	nextScrape := state.lastScrape.Add(state.interval)
@@ -94,7 +107,7 @@ func (t *term) commit(target *scrape.Target, b *scrapeBatch) {
 			b.Metadata = append(b.Metadata, model.Metadata{Metric: m.MetricFamily, Type: string(m.Type), Help: m.Help, Unit: m.Unit})
 		}
 	}
-	res, err := t.write(&b.Batch, !up || markers > 0, nextScrape)
+	res, err := t.write(&b.Batch, state, !up || markers > 0, nextScrape)
 	problem := t.report(target, b, duplicates, res, err)
 
 	t.mu.Lock()
@@ -110,16 +123,30 @@ func (t *term) commit(target *scrape.Target, b *scrapeBatch) {
 	}
 }
 
-// newTargetState returns the state of a target before its first scrape in this term is stored.
-func (t *term) newTargetState(target *scrape.Target, up bool, now int64) *targetState {
+// newTargetState returns the state of a target before its first scrape under a grant is stored.
+func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, now int64) *targetState {
 	interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
-	state, o := &targetState{interval: time.Duration(interval)}, &t.scraper.o
-	if up || o.Storage == nil {
+	state, o := &targetState{unit: unitOf(target), grant: grant, interval: time.Duration(interval)}, &t.scraper.o
+	if grant != 0 { // Another node may have continued the series of earlier grants.
+		t.mu.Lock()
+		for earlier, s := range t.mu.targets {
+			if s.unit == state.unit && s.grant != grant && !s.writing {
+				t.forgetLocked(earlier, s)
+			}
+		}
+		t.mu.Unlock()
+	}
+	if up && o.Cluster == nil || o.Storage == nil {
 		return state
+	}
+	if index := t.scraper.units.Load(); index != nil && index.targets[state.unit] > 1 {
+		return state // The last stored scrape may be that of another target with the same labels.
 	}
 	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), now)
 	if err != nil && t.ctx.Err() == nil {
-		o.Logger.Warn("failed to find the series of a target that is down; they get no stale markers", "target", target, "err", err)
+		t.scraper.inheritWarnings.Do(func() {
+			o.Logger.Warn("failed to find the earlier series of a target; those that have ended get no stale markers (logged at most once per minute)", "target", target, "err", err)
+		})
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -129,14 +156,17 @@ func (t *term) newTargetState(target *scrape.Target, up bool, now int64) *target
 
 // write stores a batch, and retries temporary failures until the deadline.
 //
-// A batch that reports the absence of a target or series needs a confirmation of this node's
-// leadership. The failed scrape may be the result of a network partition or a pause of this process,
+// A batch that reports the absence of a target or series needs a confirmation that no other node has
+// taken over. The failed scrape may be the result of a network partition or a pause of this process,
 // during which another node has scraped the target successfully.
-func (t *term) write(b *model.Batch, reportsAbsence bool, deadline time.Time) (res model.AppendResult, err error) {
+func (t *term) write(b *model.Batch, state *targetState, reportsAbsence bool, deadline time.Time) (res model.AppendResult, err error) {
 	o := &t.scraper.o
 	for {
 		if err = t.ctx.Err(); err == nil && reportsAbsence && o.Cluster != nil {
-			err = o.Cluster.ConfirmLeadership(t.ctx, t.epoch)
+			var confirmed bool
+			if confirmed, err = o.Cluster.Confirm(t.ctx, state.unit, state.grant); err == nil && !confirmed {
+				err = errMoved
+			}
 		}
 		if err == nil {
 			res, err = o.Appender.Append(t.ctx, b)
@@ -156,7 +186,7 @@ func (t *term) report(target *scrape.Target, b *scrapeBatch, duplicates int, res
 	switch {
 	case err != nil:
 		s.metrics.unwritten.Add(float64(len(b.samples) - duplicates))
-		if t.ctx.Err() == nil {
+		if t.ctx.Err() == nil && !errors.Is(err, errMoved) {
 			s.writeWarnings.Do(func() {
 				s.o.Logger.Warn("failed to store a scrape (logged at most once per minute)", "target", target, "err", err)
 			})
@@ -218,25 +248,44 @@ func (t *term) markRemovedTargets(now time.Time, activeTargets func() map[string
 	}
 }
 
-// markStale writes stale markers for all series that a removed target still owns, and forgets it.
+// markStale writes stale markers for all series that a removed target still owns, unless the target has
+// only moved to another node, and forgets it.
 func (t *term) markStale(target *scrape.Target, state *targetState) (ok bool) {
 	t.mu.Lock()
-	if state.writing { // its last scrape was slow
+	if state.writing || t.mu.targets[target] != state { // its last scrape was slow, or it has returned
 		t.mu.Unlock()
 		return true
 	}
-	b := &scrapeBatch{time: state.lastScrape.Add(state.interval).UnixMilli()}
-	_, markers := t.mu.table.resolve(&state.list, b, false)
+	last := state.lastScrape.UnixMilli()
+	b := &scrapeBatch{time: last + state.interval.Milliseconds()}
+	t.mu.table.resolve(&state.list, b, false)
 	t.mu.Unlock()
-	if markers > 0 {
-		if res, err := t.write(&b.Batch, true, time.Time{}); err != nil {
+	if o := &t.scraper.o; o.Cluster != nil && o.Storage != nil {
+		// If another node has scraped the target before it was removed, that node writes the markers.
+		later, _, err := lastScrape(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), last+1, time.Now().UnixMilli())
+		if err != nil {
+			return false
+		} else if later != 0 {
+			b.Series = nil
+		}
+		b.Series = withoutContinued(t.ctx, o.Storage, b.Series, target.GetValue(commonmodel.InstanceLabel), last)
+	}
+	if len(b.Series) > 0 {
+		if res, err := t.write(&b.Batch, state, true, time.Time{}); err != nil && !errors.Is(err, errMoved) {
 			_ = t.report(target, b, 0, res, err) // the target is no longer listed
 			return false
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.table.stored(&state.list)
-	delete(t.mu.targets, target)
+	t.forgetLocked(target, state)
 	return true
+}
+
+// forgetLocked removes a target and its series.
+func (t *term) forgetLocked(target *scrape.Target, state *targetState) {
+	t.mu.table.truncate(&state.list, 0)
+	if state.list.live = 0; t.mu.targets[target] == state {
+		delete(t.mu.targets, target)
+	}
 }

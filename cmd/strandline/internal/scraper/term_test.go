@@ -223,9 +223,11 @@ func TestPendingMarkersAreBounded(t *testing.T) {
 // deposed is a cluster in which this node has been replaced, but does not know it yet.
 type deposed struct{ Cluster }
 
-func (deposed) ConfirmLeadership(context.Context, uint64) error { return errors.New("deposed") }
+func (deposed) Grant(uint64) uint64 { return 1 }
 
-func TestRegainedLeadershipStartsANewTerm(t *testing.T) {
+func (deposed) Confirm(context.Context, uint64, uint64) (bool, error) { return false, nil }
+
+func TestRegainedLeaseStartsANewTerm(t *testing.T) {
 	s := newTermFixture(t, deposed{}).scraper
 	s.setEpoch(0)
 	require.True(t, s.setEpoch(2))

@@ -1,0 +1,55 @@
+package scraper
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAddedJobs(t *testing.T) {
+	files, err := load(t, Sources{}, "{global: {scrape_interval: 20s}, scrape_configs: [{job_name: file}]}")
+	require.NoError(t, err)
+	added, err := files.LoadAdded("[{job_name: added}]")
+	require.NoError(t, err)
+	c := files.With(added)
+	require.Equal(t, []string{"added", "file"}, c.jobNames())
+	require.Equal(t, []string{"file"}, files.jobNames())
+	require.NotContains(t, c.FileJobs, "added", "nodes receive objects at different times")
+	require.EqualValues(t, 20*time.Second, c.jobs["added"].ScrapeInterval)
+	require.EqualValues(t, 1<<20, c.jobs["added"].BodySizeLimit)
+	require.EqualValues(t, addedDroppedTargets, c.jobs["added"].KeepDroppedTargets)
+
+	socket := filepath.Join(t.TempDir(), "socket")
+	_, err = c.client("file", socket)
+	require.NoError(t, err)
+	_, err = c.client("added", socket)
+	require.ErrorContains(t, err, "cannot scrape a Unix socket")
+
+	for text, want := range map[string]string{
+		"[{job_name: file}]": "used more than once",
+		"[{job_name: a, relabel_configs: [{regex: '('}]}]": "missing closing )",
+		"[{job_name: a, scrape_timeout: 1m}]":              "timeout greater than scrape interval",
+		"[{job_name: a, tls_config: {ca: none}}]":          "CA cert",
+	} {
+		_, err := files.LoadAdded(text)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestAddedJobsWithoutFile(t *testing.T) {
+	c, err := Load(Sources{MaxBodyBytes: 1 << 20})
+	require.NoError(t, err)
+	added, err := c.LoadAdded("[{job_name: a}]")
+	require.NoError(t, err)
+	require.EqualValues(t, 30*time.Second, added.jobs["a"].ScrapeInterval)
+}
+
+func TestKubernetesDiscoveryOutsideOfPod(t *testing.T) {
+	t.Setenv("KUBERNETES_SERVICE_HOST", "")
+	c, err := load(t, Sources{}, "scrape_configs: [{job_name: a, kubernetes_sd_configs: [{role: pod}]}]")
+	require.NoError(t, err)
+	require.Len(t, c.Warnings, 1)
+	require.Contains(t, c.Warnings[0], "outside of a pod")
+}
