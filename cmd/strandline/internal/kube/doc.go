@@ -1,0 +1,14 @@
+// Package kube watches the objects of the Prometheus operator, and translates them into the formats of
+// Prometheus' scrape configuration and rule files. The caller loads the result like any other file.
+//
+//   - watcher.go and store.go list and watch the objects.
+//   - types.go declares the supported fields. An object with any other field is rejected.
+//   - translate.go, monitors.go and probe.go translate the objects, so that targets get the operator's labels.
+//   - access.go limits an object to the Secrets and ConfigMaps of its own namespace, which references.go
+//     reads, and to the files of the service account if that namespace is trusted.
+//   - builtin.go has the jobs for the kubelet, cAdvisor and the API server.
+//   - clientlog.go reports the errors that the client library does not return.
+//
+// The package only reads from the API server. Prometheus' Kubernetes discovery finds the targets of the
+// jobs. An Object is immutable, and the methods of Watcher are safe for concurrent use.
+package kube

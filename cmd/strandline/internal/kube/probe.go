@@ -1,0 +1,51 @@
+package kube
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+func (t *translator) probe(p *probe) []job {
+	j := job{Name: t.String(), jobOptions: p.jobOptions, Client: t.client(&p.credentials, &p.Prober.proxy),
+		endpointOptions: endpointOptions{requestOptions: p.requestOptions, Path: cmp.Or(p.Prober.Path, "/probe"), Scheme: p.Prober.Scheme, Params: map[string][]string{}}}
+	for _, param := range p.Params {
+		j.Params[param.Name] = param.Values
+	}
+	if p.Module != "" {
+		j.Params["module"] = []string{p.Module}
+	}
+	if p.Prober.URL == "" {
+		t.failf("prober.url is required")
+	} else if strings.Contains(p.Prober.URL, "/") { // discovered targets would be skipped with only a log message
+		t.failf("prober.url %q must be host:port; use prober.scheme and prober.path for the other parts of a URL", p.Prober.URL)
+	}
+
+	var rules, own []relabeling
+	switch static, ingress := p.Targets.StaticConfig, p.Targets.Ingress; {
+	case static != nil:
+		if ingress != nil {
+			t.warnings = append(t.warnings, "targets.ingress has no effect, because targets.staticConfig takes precedence")
+		}
+		labels := map[string]string{"namespace": t.Namespace}
+		maps.Copy(labels, static.Labels)
+		j.Static, own = []section{{"targets": static.Static, "labels": labels}}, static.Relabelings
+		rules = append(t.selectTargets("", &metav1.LabelSelector{}), copyLabel("__address__", "__param_target"))
+	case ingress != nil:
+		j.Kubernetes, own = t.discover("ingress", t.namespaces(&ingress.selection), false), ingress.Relabelings
+		rules = append(t.selectTargets("ingress", &ingress.Selector),
+			relabeling{SourceLabels: []string{meta + "ingress_scheme", "__address__", meta + "ingress_path"}, Regex: "(.+);(.+);(.+)",
+				TargetLabel: "__param_target", Replacement: new("${1}://${2}${3}")},
+			copyLabel(meta+"namespace", "namespace"), copyLabel(meta+"ingress_name", "ingress"), copyLabel("__address__", "__tmp_ingress_address"))
+	default:
+		t.failf("targets.staticConfig or targets.ingress is required")
+	}
+	if p.JobName != "" {
+		rules = append(rules, setLabel("job", p.JobName))
+	}
+	j.Relabelings = slices.Concat(rules, []relabeling{copyLabel("__param_target", "instance"), setLabel("__address__", p.Prober.URL)}, own)
+	return []job{j}
+}

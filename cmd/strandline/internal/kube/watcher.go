@@ -1,0 +1,157 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+const (
+	// retryInterval is the pause after a failed request, and between checks for changed Secrets.
+	retryInterval = 10 * time.Second
+	// batchDelay is how long changes are collected, because objects are often applied together.
+	batchDelay = 500 * time.Millisecond
+	// requestRate limits the requests per second. The client's default of 5 would delay the first load.
+	requestRate = 50
+)
+
+// Problem is a failure to watch objects.
+type Problem struct {
+	Text  string
+	Since time.Time
+}
+
+// Watcher watches the objects that the settings select.
+type Watcher struct {
+	settings *config.Kubernetes
+	client   dynamic.Interface
+	stores   []*store
+	changed  chan struct{}
+	outdated atomic.Pointer[Problem] // see references.outdated
+}
+
+// Check returns the errors in the settings. It accepts them outside of a pod, unlike NewWatcher.
+func Check(c *config.Kubernetes) error {
+	if _, err := labels.Parse(c.Selector); err != nil {
+		return fmt.Errorf("kubernetes-selector %q is not a label selector such as release=monitoring: %w", c.Selector, err)
+	}
+	return nil
+}
+
+// NewWatcher returns a Watcher. It does not connect to the API server.
+func NewWatcher(c *config.Kubernetes, userAgent string) (*Watcher, error) {
+	if err := Check(c); err != nil {
+		return nil, err
+	}
+	client, err := newClient(c.Kubeconfig, userAgent)
+	if err != nil {
+		return nil, fmt.Errorf("kubernetes-objects requires a pod with a service account, or a valid kubernetes-kubeconfig: %w", err)
+	}
+	w := &Watcher{settings: c, client: client, changed: make(chan struct{}, 1)}
+	namespaces := slices.Compact(slices.Sorted(slices.Values(c.Namespaces)))
+	if len(namespaces) == 0 {
+		namespaces = []string{""}
+	}
+	for _, kind := range []string{kindServiceMonitor, kindPodMonitor, kindProbe, kindRule} {
+		for _, namespace := range namespaces {
+			s := &store{kind: kind, namespace: namespace, changed: w.changed}
+			s.mu.specs = map[ID][]byte{}
+			w.stores = append(w.stores, s)
+		}
+	}
+	return w, nil
+}
+
+func newClient(kubeconfig, userAgent string) (_ dynamic.Interface, err error) {
+	var c *rest.Config
+	if kubeconfig == "" {
+		c, err = rest.InClusterConfig()
+	} else {
+		c, err = clientcmd.BuildConfigFromFlags("", kubeconfig)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.UserAgent, c.QPS, c.Burst = userAgent, requestRate, 2*requestRate
+	return dynamic.NewForConfig(c)
+}
+
+// Run watches the objects until ctx is canceled. Whenever their translation changes, it calls update with
+// all objects, sorted by ID. It must be called only once.
+func (w *Watcher) Run(ctx context.Context, update func([]Object)) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, s := range w.stores {
+		resource := schema.GroupVersionResource{Group: "monitoring.coreos.com", Version: "v1", Resource: resourceOf(s.kind)}
+		wg.Go(func() { s.run(ctx, w.client.Resource(resource).Namespace(s.namespace), w.settings.Selector) })
+	}
+	refs := &references{get: func(ctx context.Context, id ID) (map[string]string, error) { return getData(ctx, w.client, id) }}
+	var last []Object
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(retryInterval):
+		case <-w.changed:
+			clock.Sleep(ctx, clock.Real{}, batchDelay)
+		}
+		if objects := w.translate(ctx, refs); ctx.Err() == nil && !slices.EqualFunc(objects, last, Object.Equal) {
+			update(objects)
+			last = objects
+		}
+	}
+}
+
+func (w *Watcher) translate(ctx context.Context, refs *references) (objects []Object) {
+	specs := map[ID][]byte{}
+	for _, s := range w.stores {
+		s.mu.Lock()
+		maps.Copy(specs, s.mu.specs)
+		s.mu.Unlock()
+	}
+	refs.startRound()
+	for id, spec := range specs {
+		t := translator{ID: id, kubeconfig: w.settings.Kubeconfig, trusted: slices.Contains(w.settings.TrustedNamespaces, id.Namespace),
+			read: func(id ID) (map[string]string, error) { return refs.read(ctx, id, time.Now()) }}
+		objects = append(objects, t.translate(spec))
+	}
+	if refs.outdated == nil {
+		w.outdated.Store(nil)
+	} else {
+		since := cmp.Or(w.outdated.Load(), &Problem{Since: time.Now()}).Since
+		w.outdated.Store(&Problem{Since: since, Text: "Kubernetes: " + refs.outdated.Error()})
+	}
+	slices.SortFunc(objects, func(x, y Object) int { return strings.Compare(x.String(), y.String()) })
+	return objects
+}
+
+// Problems returns the current failures to read objects, at most one per kind.
+func (w *Watcher) Problems() (problems []Problem) {
+	reported := map[string]bool{}
+	for _, s := range w.stores {
+		s.mu.Lock()
+		if s.mu.problem.Text != "" && !reported[s.kind] {
+			problems, reported[s.kind] = append(problems, s.mu.problem), true
+		}
+		s.mu.Unlock()
+	}
+	if p := w.outdated.Load(); p != nil {
+		problems = append(problems, *p)
+	}
+	return problems
+}
