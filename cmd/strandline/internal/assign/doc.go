@@ -1,0 +1,18 @@
+// Package assign distributes scrape targets and rule groups over the nodes of a cluster.
+//
+// The work consists of units. A unit has an ID, which is the same on all nodes, and a version, which is a
+// digest of its configuration. Each node offers the units that it could run (member.go). The leader of
+// the metadata group collects the offers in rounds (coordinator.go), chooses an owner for each unit by
+// measured cost (plan.go), and grants the units to their owners. Hashing would need no coordinator, but
+// it balances neither a few large targets nor a few dozen groups, and it assigns work to nodes that
+// lack its configuration.
+//
+// Nothing is stored: a new leader continues with the units that the nodes report as running. If a member
+// runs a release without this protocol, the leader grants all units to itself, as that release expects.
+//
+// Grants expire with a node's lease. The lease outlasts an election, and is longer than the time after
+// which the leader replaces a node, because a short overlap does less harm than a gap. An owner must
+// therefore call Work.Confirm before it records that something is absent.
+//
+// All methods are safe for concurrent use. Maps that are passed to them must not be modified afterwards.
+package assign

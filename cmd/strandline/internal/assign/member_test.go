@@ -1,0 +1,347 @@
+package assign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+const testUnits = 30
+
+// network is a cluster in virtual time. The test chooses its leader.
+type network struct {
+	t       *testing.T
+	members map[string]*Member
+	mu      sync.Mutex
+	leader  string
+	term    uint64
+	faults  map[string]string // "partitioned", "down", "slow", "old", "unready" or "draining"
+}
+
+func offers(version uint64) map[uint64]uint64 {
+	all := map[uint64]uint64{}
+	for id := range uint64(testUnits) {
+		all[id] = version
+	}
+	return all
+}
+
+// simulate runs f with three nodes that have divided their units.
+func simulate(t *testing.T, f func(*testing.T, *network)) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{t: t, members: map[string]*Member{}, leader: "n1", term: 1, faults: map[string]string{}}
+		for _, name := range []string{"n1", "n2", "n3"} {
+			n.members[name] = New(Options{Cluster: endpoint{n, name}, Node: name, Logger: slog.New(slog.DiscardHandler)})
+			n.work(name).Offer(offers(1))
+		}
+		var wg sync.WaitGroup
+		for _, m := range n.members {
+			wg.Go(func() { m.Run(t.Context()) })
+		}
+		t.Cleanup(wg.Wait)
+		n.after(settleTime+time.Second, "10 10 10")
+		f(t, n)
+	})
+}
+
+func (n *network) work(name string) *Work { return n.members[name].Work(Targets) }
+
+func (n *network) set(name, fault string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.faults[name] = fault
+}
+
+func (n *network) state(name string) (fault, leader string, term uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.faults[name], n.leader, n.term
+}
+
+func (n *network) elect(leader string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.leader, n.term = leader, n.term+1
+}
+
+// grants returns the grants of a node by unit.
+func (n *network) grants(name string) map[uint64]uint64 {
+	grants := map[uint64]uint64{}
+	for id := range uint64(testUnits) {
+		if g := n.work(name).Grant(id); g != 0 {
+			grants[id] = g
+		}
+	}
+	return grants
+}
+
+// after lets time pass, and checks how many units each node runs, and that no unit lacks an owner.
+func (n *network) after(d time.Duration, want string) {
+	n.t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	a, b, c := n.grants("n1"), n.grants("n2"), n.grants("n3")
+	require.Equal(n.t, want, fmt.Sprint(len(a), len(b), len(c)))
+	maps.Copy(a, b)
+	maps.Copy(a, c)
+	require.Len(n.t, a, testUnits)
+}
+
+// endpoint implements Cluster for one node.
+type endpoint struct {
+	*network
+	name string
+}
+
+func (e endpoint) MetadataTerm() uint64 {
+	if fault, leader, term := e.state(e.name); leader == e.name && fault != "old" {
+		return term
+	}
+	return 0
+}
+
+func (e endpoint) SyncMetadata(context.Context) error {
+	if fault, _, _ := e.state(e.name); fault == "partitioned" {
+		return model.ErrUnavailable
+	}
+	return nil
+}
+
+func (e endpoint) Ready() error {
+	if fault, _, _ := e.state(e.name); fault == "unready" {
+		return model.ErrReadOnly
+	}
+	return nil
+}
+
+func (e endpoint) Members() map[string]bool {
+	draining := map[string]bool{}
+	for name := range e.members {
+		fault, _, _ := e.state(name)
+		draining[name] = fault == "draining"
+	}
+	return draining
+}
+
+func (e endpoint) AskNode(ctx context.Context, name, path, query string) (int, []byte, error) {
+	from, _, _ := e.state(e.name)
+	switch to, _, _ := e.state(name); {
+	case name != e.name && (from == "partitioned" || to == "partitioned"):
+		select {
+		case <-ctx.Done():
+		case <-time.After(5 * time.Second):
+		}
+		return 0, nil, model.ErrUnavailable
+	case to == "slow": // the connection is closed for silence
+		time.Sleep(1500 * time.Millisecond)
+		fallthrough
+	case to == "down":
+		return 0, nil, model.ErrUnavailable
+	case to == "old":
+		return 0, nil, errors.ErrUnsupported
+	}
+	status, body := e.members[name].Serve(ctx, path, query)
+	return status, body, nil
+}
+
+func (e endpoint) AskMetadataLeader(ctx context.Context, path, query string) (int, []byte, error) {
+	_, leader, _ := e.state(e.name)
+	return e.AskNode(ctx, leader, path, query)
+}
+
+func firstGrant(grants map[uint64]uint64) (id, grant uint64) {
+	id = slices.Min(slices.Collect(maps.Keys(grants)))
+	return id, grants[id]
+}
+
+func TestElectionInterruptsNothing(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		before := []any{n.grants("n1"), n.grants("n2"), n.grants("n3")}
+		n.elect("")
+		time.Sleep(3 * time.Second)
+		n.elect("n3")
+		n.after(time.Minute, "10 10 10")
+		require.Equal(t, before, []any{n.grants("n1"), n.grants("n2"), n.grants("n3")})
+	})
+}
+
+func TestPartitionedNodeStops(t *testing.T) {
+	for _, leader := range []string{"n1", "n2"} { // n1 is partitioned as the leader, or as a follower
+		simulate(t, func(t *testing.T, n *network) {
+			n.elect(leader)
+			n.after(time.Second, "10 10 10")
+			id, grant := firstGrant(n.grants("n1"))
+			n.set("n1", "partitioned")
+			if leader == "n1" {
+				time.Sleep(time.Second)
+				n.elect("n2")
+			}
+			n.after(5500*time.Millisecond, "10 15 15")
+			n.after(minLease-5*time.Second, "0 15 15")
+			require.Zero(t, n.work("n1").Epoch())
+			_, err := n.work("n1").Confirm(t.Context(), id, grant)
+			require.ErrorIs(t, err, model.ErrUnavailable)
+
+			n.set("n1", "")
+			n.after(settleTime-time.Second, "0 15 15")
+			time.Sleep(5 * time.Second)
+			require.GreaterOrEqual(t, len(n.grants("n1")), 9)
+			confirmed, err := n.work("n1").Confirm(t.Context(), id, grant)
+			require.NoError(t, err)
+			require.False(t, confirmed, "the grant was interrupted")
+		})
+	}
+}
+
+func TestReplacedNodeReturnsWithinItsLease(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.set("n3", "partitioned")
+		n.after(5200*time.Millisecond, "15 15 10")
+		n.set("n3", "")
+		n.after(2500*time.Millisecond, "15 15 0")
+		require.NotZero(t, n.work("n3").Epoch())
+	})
+}
+
+func TestNodeThatIsDownIsReplacedQuickly(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		before := n.grants("n3")
+		for _, fault := range []string{"down", "slow"} {
+			n.set("n3", fault)
+			time.Sleep(roundInterval)
+			n.set("n3", "")
+			n.after(3*time.Second, "10 10 10")
+			require.Equal(t, before, n.grants("n3"), fault)
+		}
+		n.set("n3", "down")
+		n.after(1100*time.Millisecond, "15 15 10")
+	})
+}
+
+func TestUnreadyNodeGetsNoWork(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.set("n3", "unready")
+		n.after(unreadyTime-time.Second, "10 10 10")
+		n.after(2*time.Second, "15 15 0")
+		n.set("n3", "")
+		n.after(2*time.Second, "10 10 10")
+		for name := range n.members { // no other node can do the work
+			n.set(name, "unready")
+		}
+		n.after(time.Minute, "10 10 10")
+	})
+}
+
+func TestConfirm(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		id, grant := firstGrant(n.grants("n2"))
+		confirm := func(name string) string { return fmt.Sprint(n.work(name).Confirm(t.Context(), id, grant)) }
+		require.Equal(t, "true <nil>", confirm("n2"))
+		require.Equal(t, "false <nil>", confirm("n3"))
+
+		without := offers(1)
+		delete(without, id)
+		n.work("n2").Offer(without)
+		require.Equal(t, fmt.Sprint(false, errUndecided), confirm("n2"))
+		time.Sleep(time.Second)
+		require.Equal(t, "false <nil>", confirm("n2"), "the other nodes still have the unit")
+		n.work("n1").Offer(without)
+		time.Sleep(time.Second)
+		require.Equal(t, "true <nil>", confirm("n2"))
+		require.Zero(t, n.work("n3").Grant(id))
+	})
+}
+
+func TestOneNodeHasAnotherConfiguration(t *testing.T) {
+	for _, change := range []func(*Member){
+		func(m *Member) { m.Work(Targets).Offer(nil) },
+		func(m *Member) { m.Work(Targets).Offer(offers(2)) },
+		func(m *Member) { m.SetSettings(2) },
+	} {
+		for name, want := range map[string]string{"n1": "0 15 15", "n3": "15 15 0"} {
+			simulate(t, func(t *testing.T, n *network) {
+				change(n.members[name])
+				require.Empty(t, n.grants(name))
+				n.after(time.Second, want)
+			})
+		}
+	}
+}
+
+func TestOlderRelease(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		n.work("n3").Offer(nil)
+		n.set("n3", "old")
+		n.after(time.Second, "30 0 0")
+		n.set("n3", "partitioned")
+		n.after(time.Minute, "30 0 0")
+		n.set("n3", "old")
+		n.elect("n2")
+		require.Empty(t, n.grants("n1"), "the grants end with the term")
+		n.after(time.Second, "0 30 0")
+		n.elect("n3")
+		time.Sleep(time.Minute)
+		require.Empty(t, n.grants("n1"))
+		require.Empty(t, n.grants("n2"))
+
+		n.work("n3").Offer(offers(1))
+		n.set("n3", "")
+		n.after(time.Second, "10 10 10")
+	})
+}
+
+func TestLeave(t *testing.T) {
+	for name, want := range map[string]string{"n1": "0 15 15", "n3": "15 15 0"} {
+		simulate(t, func(t *testing.T, n *network) {
+			start := time.Now()
+			n.members[name].Leave()
+			require.Less(t, time.Since(start), leaveTimeout)
+			n.after(0, want)
+		})
+		simulate(t, func(t *testing.T, n *network) {
+			n.set(name, "draining")
+			n.after(time.Second, want)
+		})
+	}
+}
+
+func TestDelayedGrantIsIgnored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(Options{})
+		m.Work(Targets).Offer(offers(1))
+		start := func(r report, version uint64) uint64 {
+			m.apply(grant{Token: r.Token, Start: [kinds]map[uint64]uint64{Targets: {0: version}}})
+			return m.Work(Targets).Grant(0)
+		}
+		first, second := m.report(0), m.report(0)
+		require.Zero(t, start(first, 1))
+		time.Sleep(minLease)
+		require.Zero(t, start(second, 1))
+		require.Zero(t, start(m.report(0), 2), "another version")
+		require.NotZero(t, start(m.report(0), 1))
+	})
+}
+
+func FuzzServe(f *testing.F) {
+	f.Add(`7`)
+	f.Add(`{"Kind": 9, "ID": 1}`)
+	f.Add(`{"Stop": [[1], null, [2]], "Start": [{"1": 1}]}`)
+	m := New(Options{Cluster: endpoint{&network{}, "n1"}})
+	m.decision.Store(&decision{})
+	f.Fuzz(func(t *testing.T, query string) {
+		for _, path := range []string{pathReport, pathGrant, pathOwner} {
+			m.Serve(t.Context(), path, query)
+		}
+	})
+}

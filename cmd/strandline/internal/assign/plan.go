@@ -1,0 +1,146 @@
+package assign
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+const (
+	// tolerance is the ratio between the loads of two nodes up to which no unit moves between them.
+	tolerance = 1.2
+	// moveMargin inflates the cost of a unit at its destination, so that noise does not move it back.
+	moveMargin = 1.25
+)
+
+// node is a node's part in the plan for one kind of work.
+type node struct {
+	share
+	name    string
+	leaving bool // gets only the units that no other node can run
+	settled bool // has responded for long enough to take part in rebalancing
+
+	load    float64 // cost of its units
+	visited float64 // cost of those that rebalance has visited
+}
+
+// unit is the decision about a unit.
+type unit struct {
+	owner   string
+	version uint64
+	cost    float64 // last measurement; 0 if there is none
+}
+
+// placement is a unit while plan works on it.
+type placement struct {
+	id, version  uint64
+	cost, weight float64 // weight is an estimate if cost is 0
+	candidates   []*node
+	owner        *node
+}
+
+// plan returns the units that must run, with their owners. It is deterministic, and moves a unit only if
+// its owner can no longer run it or has too much load.
+func plan(nodes []*node, leader string, previous map[uint64]unit) map[uint64]unit {
+	byID := map[uint64]*placement{}
+	for _, n := range nodes {
+		for id := range n.Offers {
+			if _, ok := byID[id]; !ok {
+				byID[id] = elect(nodes, leader, id)
+			}
+		}
+	}
+	list := slices.DeleteFunc(slices.Collect(maps.Values(byID)), func(p *placement) bool { return p == nil })
+	slices.SortFunc(list, func(a, b *placement) int { return cmp.Compare(a.id, b.id) })
+	var sum, measured, total float64
+	for _, p := range list {
+		p.retain(previous[p.id])
+		if p.cost > 0 {
+			sum, measured = sum+p.cost, measured+1
+		}
+	}
+	for _, p := range list {
+		p.weight = cmp.Or(p.cost, cmp.Or(sum, 1)/max(measured, 1))
+		if total += p.weight; p.owner != nil {
+			p.owner.load += p.weight
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *placement) int { return cmp.Compare(b.weight, a.weight) })
+	for _, p := range list {
+		if p.owner == nil {
+			p.owner = slices.MinFunc(p.candidates, byLoad)
+			p.owner.load += p.weight
+		}
+	}
+	units := make(map[uint64]unit, len(list))
+	for _, p := range list {
+		p.rebalance(total / float64(len(p.candidates)))
+		units[p.id] = unit{p.owner.name, p.version, p.cost}
+	}
+	return units
+}
+
+func byLoad(a, b *node) int { return cmp.Compare(a.load, b.load) }
+
+// elect returns a unit with the nodes that can run it, or nil if it must not run. A unit runs if the leader
+// or at least half of the nodes offer it. The most common version wins, and the leader's wins a tie. The
+// leader does not decide alone, because its configuration may be the wrong one, or its discovery incomplete.
+func elect(nodes []*node, leader string, id uint64) *placement {
+	p, offers, best, fromLeader := &placement{id: id}, 0, 0, false
+	for _, n := range nodes {
+		version, ok := n.Offers[id]
+		if !ok {
+			continue
+		}
+		offers, fromLeader = offers+1, fromLeader || n.name == leader
+		votes := 0
+		for _, other := range nodes {
+			if other.offers(id, version) {
+				votes++
+			}
+		}
+		if votes > best || votes == best && n.name == leader {
+			p.version, best = version, votes
+		}
+	}
+	if !fromLeader && 2*offers < len(nodes) {
+		return nil
+	}
+	p.candidates = slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !n.offers(id, p.version) })
+	if slices.ContainsFunc(p.candidates, func(n *node) bool { return !n.leaving }) {
+		p.candidates = slices.DeleteFunc(p.candidates, func(n *node) bool { return n.leaving })
+	}
+	return p
+}
+
+// retain keeps the previous owner if it is a candidate, or else a candidate that already runs the unit.
+func (p *placement) retain(previous unit) {
+	p.cost = previous.cost
+	for _, n := range p.candidates {
+		if n.name == previous.owner || p.owner == nil && n.runs(p.id) {
+			p.owner, p.cost = n, cmp.Or(n.Running[p.id], previous.cost)
+		}
+	}
+}
+
+// rebalance moves a unit if that evens out the load. It must be called in the order of descending weight.
+func (p *placement) rebalance(meanLoad float64) {
+	from := p.owner
+	// A node that runs the unit without owning it has outdated state, and must stop it first.
+	others := slices.DeleteFunc(slices.Clone(p.candidates), func(n *node) bool { return n == from || !n.settled || n.runs(p.id) })
+	if from.settled && len(others) > 0 {
+		idlest := slices.MinFunc(others, byLoad)
+		emptiest := slices.MinFunc(others, func(a, b *node) int { return cmp.Compare(a.visited, b.visited) })
+		switch needed := from.visited + p.weight; {
+		case from.load > tolerance*idlest.load && idlest.load+moveMargin*p.weight < from.load:
+			p.owner = idlest
+		case needed > tolerance*meanLoad && emptiest.visited+moveMargin*p.weight < needed:
+			p.owner = emptiest // The large units alone overload the owner. This one displaces smaller ones.
+		}
+	}
+	if p.owner != from {
+		from.load -= p.weight
+		p.owner.load += p.weight
+	}
+	p.owner.visited += p.weight
+}

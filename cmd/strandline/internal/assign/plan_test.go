@@ -1,0 +1,134 @@
+package assign
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// replan returns the plan for n equal nodes that run the previous plan and report the given costs.
+func replan(n int, costs []float64, previous map[uint64]unit) map[uint64]unit {
+	offers := map[uint64]uint64{}
+	for id := range costs {
+		offers[uint64(id)] = 1
+	}
+	var nodes []*node
+	for i := range n {
+		x := &node{name: fmt.Sprint("n", i+1), share: share{offers, map[uint64]float64{}}, settled: true}
+		for id, u := range previous {
+			if u.owner == x.name {
+				x.Running[id] = costs[id]
+			}
+		}
+		nodes = append(nodes, x)
+	}
+	return plan(nodes, "n1", previous)
+}
+
+func converge(t *testing.T, n int, costs []float64, units map[uint64]unit) map[uint64]unit {
+	t.Helper()
+	for range 10 {
+		next := replan(n, costs, units)
+		if maps.Equal(next, units) {
+			return units
+		}
+		units = next
+	}
+	require.FailNow(t, "units keep moving")
+	return nil
+}
+
+// imbalance returns the load of the busiest node divided by the mean.
+func imbalance(n int, costs []float64, units map[uint64]unit) float64 {
+	loads, total := map[string]float64{}, 0.0
+	for id, u := range units {
+		loads[u.owner] += costs[id]
+		total += costs[id]
+	}
+	return slices.Max(slices.Collect(maps.Values(loads))) * float64(n) / total
+}
+
+func moved(before, after map[uint64]unit) (ids []uint64) {
+	for id, u := range after {
+		if before[id].owner != u.owner {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func TestBalance(t *testing.T) {
+	for name, workload := range map[string]func(*rand.Rand) []float64{
+		"equal": func(*rand.Rand) []float64 { return slices.Repeat([]float64{1}, 103) },
+		"Kubernetes": func(*rand.Rand) []float64 { // API servers, kube-state-metrics, kubelets and pods
+			return slices.Concat([]float64{40e3, 40e3, 40e3, 30e3}, slices.Repeat([]float64{4e3}, 10), slices.Repeat([]float64{300}, 200))
+		},
+		"rule groups": func(rng *rand.Rand) (costs []float64) {
+			for range 40 {
+				costs = append(costs, math.Pow(30, rng.Float64()))
+			}
+			return costs
+		},
+	} {
+		worst := 0.0
+		for seed := range uint64(50) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			costs := workload(rng)
+			rng.Shuffle(len(costs), func(i, j int) { costs[i], costs[j] = costs[j], costs[i] })
+			for _, initial := range []int{1, 3, 5, 6} {
+				units := converge(t, 5, costs, converge(t, initial, costs, nil))
+				require.Len(t, units, len(costs))
+				worst = max(worst, imbalance(5, costs, units))
+			}
+		}
+		t.Logf("%s: the busiest node has at most %.2f times the mean load", name, worst)
+		require.LessOrEqual(t, worst, 1.3, name)
+	}
+}
+
+func TestFewUnitsMove(t *testing.T) {
+	costs := slices.Repeat([]float64{1}, 100)
+	before := converge(t, 5, costs, nil)
+	lost := moved(before, converge(t, 4, costs, before))
+	require.Len(t, lost, 20)
+	for _, id := range lost {
+		require.Equal(t, "n5", before[id].owner)
+	}
+	require.LessOrEqual(t, len(moved(before, converge(t, 6, costs, before))), 17)
+
+	rng := rand.New(rand.NewPCG(1, 1))
+	for range 20 {
+		for i := range costs {
+			costs[i] = 0.85 + 0.3*rng.Float64()
+		}
+		require.Empty(t, moved(before, replan(5, costs, before)), "noise")
+	}
+}
+
+func TestElection(t *testing.T) {
+	// Each digit is a node's version of the unit, and - means that it lacks the unit. The first node leads.
+	for offers, candidates := range map[string]string{
+		"111": "012", "11-": "01", "-11": "12", "211": "12", "112": "01", "123": "0", "12": "0", "-1": "1",
+		"1--": "0", "-1-": "", "-11--": "", "31122": "12", "22113": "01",
+	} {
+		var nodes []*node
+		for i, version := range offers {
+			nodes = append(nodes, &node{name: fmt.Sprint(i)})
+			if version != '-' {
+				nodes[i].Offers = map[uint64]uint64{7: uint64(version)}
+			}
+		}
+		got := ""
+		if p := elect(nodes, "0", 7); p != nil {
+			for _, n := range p.candidates {
+				got += n.name
+			}
+		}
+		require.Equal(t, candidates, got, offers)
+	}
+}

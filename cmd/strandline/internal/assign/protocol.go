@@ -1,0 +1,69 @@
+package assign
+
+import "encoding/json"
+
+// The requests of this package. Queries and responses are JSON.
+const (
+	// PathPrefix starts the paths that Member.Serve handles.
+	PathPrefix = "/assign/"
+
+	pathReport = PathPrefix + "report" // from the leader: the last known report.Revision; returns a report
+	pathGrant  = PathPrefix + "grant"  // from the leader: a grant
+	pathOwner  = PathPrefix + "owner"  // to the leader: an ownerQuery; returns the owner, or "" if there is no such unit
+)
+
+// Kind is a kind of work. Each kind is balanced separately, so their costs need not be comparable.
+type Kind uint8
+
+// The kinds of work. Their numbers are part of the protocol.
+const (
+	Targets Kind = iota
+	RuleGroups
+	kinds
+)
+
+// report is the state of a node.
+type report struct {
+	Token    uint64        // identifies the report
+	Revision uint64        // changes with Shares, except for the costs
+	Leaving  bool          // it is shutting down or not ready
+	Shares   *[kinds]share // nil if the leader has this revision
+}
+
+// share is a node's state for one kind of work. The keys are the IDs of units.
+type share struct {
+	Offers  map[uint64]uint64  // versions
+	Running map[uint64]float64 // costs; 0 if not measured yet
+}
+
+func (s share) offers(id, version uint64) bool {
+	v, ok := s.Offers[id]
+	return ok && v == version
+}
+
+func (s share) runs(id uint64) bool {
+	_, ok := s.Running[id]
+	return ok
+}
+
+// grant changes the units of a node, and renews its lease from the time of its latest report. A grant
+// that was delayed therefore cannot extend the lease.
+type grant struct {
+	Token uint64   // of that report
+	Nodes []string // that may have units or their state
+	// LeaderTerm is set if only the leader may run units. Its lease then ends with this term.
+	LeaderTerm uint64
+	Stop       [kinds][]uint64
+	Start      [kinds]map[uint64]uint64 // versions by ID
+}
+
+type ownerQuery struct {
+	Kind Kind
+	ID   uint64
+}
+
+// encode returns the JSON of a request, none of which can fail to encode.
+func encode(request any) string {
+	b, _ := json.Marshal(request)
+	return string(b)
+}

@@ -1,0 +1,120 @@
+package assign
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+// peerTimeout limits AskPeers. It is shorter than the timeout of a request that is forwarded to the leader.
+const peerTimeout = 3 * time.Second
+
+// Work is this node's view of the units of one kind, for the component that runs them.
+type Work struct {
+	m       *Member
+	kind    Kind
+	changed chan struct{}
+
+	// These are guarded by m.mu. The keys are the IDs of units.
+	offers map[uint64]uint64
+	grants map[uint64]uint64
+	costs  map[uint64]float64
+}
+
+// Offer replaces the versions of the units that this node can run. A unit whose version changes loses
+// its grant, because the other nodes may outvote the new version.
+func (w *Work) Offer(versions map[uint64]uint64) {
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	if !maps.Equal(w.offers, versions) {
+		maps.DeleteFunc(w.grants, func(id, _ uint64) bool { return !share{Offers: versions}.offers(id, w.offers[id]) })
+		w.offers = versions
+		w.changedLocked()
+	}
+}
+
+func (w *Work) changedLocked() {
+	w.m.mu.revision++
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Changed receives a value after the result of Grant may have changed.
+func (w *Work) Changed() <-chan struct{} { return w.changed }
+
+// Grant returns 0 unless this node may run a unit. It returns a different number after each interruption,
+// during which another node may have run the unit.
+func (w *Work) Grant(id uint64) uint64 {
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	return w.grants[id]
+}
+
+// Epoch returns 0 unless this node has a lease, and a different number for each lease.
+func (w *Work) Epoch() uint64 {
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	return w.m.mu.epoch
+}
+
+// SetCosts replaces the measured costs of the running units, which must be finite.
+func (w *Work) SetCosts(costs map[uint64]float64) {
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	w.costs = costs
+}
+
+// Confirm reports whether this node may record that a unit or some of its series are absent. That is
+// the case if the unit no longer exists in the cluster, or if this node still owns it under the given grant.
+func (w *Work) Confirm(ctx context.Context, id, grant uint64) (bool, error) {
+	status, body, err := w.m.o.Cluster.AskMetadataLeader(ctx, pathOwner, encode(ownerQuery{w.kind, id}))
+	if err != nil {
+		return false, err
+	}
+	var owner string
+	if status != http.StatusOK || json.Unmarshal(body, &owner) != nil {
+		return false, errUndecided
+	}
+	if owner != w.m.o.Node {
+		return owner == "", nil
+	}
+	w.m.lock()
+	defer w.m.mu.Unlock()
+	if _, ok := w.offers[id]; !ok { // the leader does not know that yet
+		return false, errUndecided
+	}
+	return grant != 0 && grant == w.grants[id], nil
+}
+
+// AskPeers sends a request to the other nodes that may have units. It returns the bodies of the successful
+// responses, and the names of the nodes that failed, both in the order of the names.
+func (w *Work) AskPeers(ctx context.Context, path, query string) (bodies [][]byte, failed []string) {
+	w.m.lock()
+	names := slices.DeleteFunc(slices.Clone(w.m.mu.nodes), func(name string) bool { return name == w.m.o.Node })
+	w.m.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	all, ok := make([][]byte, len(names)), make([]bool, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			status, body, err := w.m.o.Cluster.AskNode(ctx, name, path, query)
+			all[i], ok[i] = body, err == nil && status == http.StatusOK
+		})
+	}
+	wg.Wait()
+	for i, name := range names {
+		if ok[i] {
+			bodies = append(bodies, all[i])
+		} else {
+			failed = append(failed, name)
+		}
+	}
+	return bodies, failed
+}
