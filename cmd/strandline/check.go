@@ -59,20 +59,28 @@ func newCheckConfig() *cobra.Command {
 	var file string
 	var testStore bool
 	cmd := &cobra.Command{
-		Use:   "config FILE",
+		Use:   "config [FILE]",
 		Short: "Validate a configuration file and report each error with its line number",
 		Long: `Validate a configuration file and the rule files, scrape configuration and certificates that it refers to. This
 reports every error that would prevent serve from starting, except errors in the data directory. Pass the same flags as
-to serve.`,
-		Args: cobra.ExactArgs(1),
+to serve. FILE can be omitted if --config.file names a Prometheus configuration file.`,
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file = args[0]
+			name := cmd.Flag("config.file").Value.String()
+			if len(args) > 0 {
+				file, name = args[0], args[0]
+			} else if name == "" {
+				return errors.New("specify a Strandline configuration file, or a Prometheus one with --config.file")
+			}
 			c, err := settingsOf(cmd, &file)()
 			if err != nil {
 				return err
 			}
 			if err := app.Check(c); err != nil {
-				return fmt.Errorf("%s: %w", file, err)
+				if file != "" {
+					err = fmt.Errorf("%s: %w", file, err)
+				}
+				return err
 			}
 			for _, warning := range app.Warnings(c) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
@@ -83,7 +91,7 @@ to serve.`,
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", c.ObjectStore.URL)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", file)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok\n", name)
 			return err
 		},
 	}

@@ -15,7 +15,7 @@ import (
 
 func newCluster() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Inspect and manage a cluster, and create its certificates"}
-	cmd.AddCommand(newClusterStatus(), newClusterHash(), newCerts(), newClusterRecover(), newClusterSplit())
+	cmd.AddCommand(newClusterStatus(), newClusterHash(), newCerts(), newClusterRecover(), newClusterSplit(), newClusterRollout())
 	cmd.AddCommand(newClusterChanges()...)
 	return cmd
 }

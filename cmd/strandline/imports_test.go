@@ -63,6 +63,9 @@ func TestImportDirection(t *testing.T) {
 		if slices.Contains(fields[1:], "github.com/prometheus/prometheus/promql") {
 			t.Errorf("%s must not depend on promql", strings.TrimPrefix(fields[0], module))
 		}
+		if strings.Contains(line, "k8s.io/") {
+			t.Errorf("%s must not depend on Kubernetes", strings.TrimPrefix(fields[0], module))
+		}
 	}
 }
 

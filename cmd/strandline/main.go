@@ -40,6 +40,7 @@ func newRoot() *cobra.Command {
 		Version:       versionText(),
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
+	root.SetFlagErrorFunc(explainMissingCommand)
 	root.AddCommand(newServe(), newQuery(), newLive(), newDashboard(), newImport(), newCompare(), newExport(), newDelete(), newRetention(), newRelabel(), newCheck(), newInspect(), newBackup(), newRestore(), newRecover(), newCluster(), newManual(), newLicences(), newSelfAlerts(), newVersion(), newManPages())
 	for _, cmd := range root.Commands() {
 		if !cmd.Runnable() { // for a misspelled subcommand, cobra would print help and exit with status 0

@@ -26,7 +26,7 @@ func newServe() *cobra.Command {
 			return runWithSignals(app.Run, c, signals)
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "YAML configuration file; flags take precedence over it")
+	cmd.Flags().StringVar(&file, "config", "", "YAML file with Strandline's settings; flags take precedence over it. For a prometheus.yml, use --config.file")
 	addSettingFlags(cmd)
 	return cmd
 }

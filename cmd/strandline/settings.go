@@ -36,6 +36,7 @@ func addSettingFlags(cmd *cobra.Command) {
 		}
 	}
 	cmd.SetUsageFunc(printUsageByTopic)
+	cmd.SetFlagErrorFunc(explainPrometheusFlag)
 }
 
 // printUsageByTopic prints the command's own flags, followed by the settings of each topic.

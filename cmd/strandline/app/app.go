@@ -10,7 +10,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // drainTimeout is how long in-flight requests may take to finish during shutdown.
@@ -36,9 +38,9 @@ type Config struct {
 	// OnStopping, if set, is called when a graceful shutdown begins. It must not block.
 	OnStopping func()
 	// OwnsProcess declares that the process exists only to run this server and exits when Run
-	// returns. Run then sets the Go memory limit (see auto-gomemlimit-ratio) and tunes the garbage
-	// collector. It also returns without closing the storage after a failure or during WAL replay;
-	// this is safe because every acknowledged write is in the WAL.
+	// returns. Run then sets the Go memory limit (see auto-gomemlimit-ratio), tunes the garbage
+	// collector and redirects the log of the Kubernetes client. It also returns without closing the storage
+	// after a failure or during WAL replay; this is safe because every acknowledged write is in the WAL.
 	OwnsProcess bool
 
 	registry *prometheus.Registry // receives the server's metrics; tests set it to inspect them
@@ -78,6 +80,7 @@ func Run(ctx context.Context, c Config) error {
 	env := newEnvironment(initial.Config, c.Log, c.Version, c.registry)
 	opened := make(chan struct{})
 	if c.OwnsProcess {
+		env.kubernetesLog.Install(env.log)
 		limitMemory(env.cfg.AutoMemLimitRatio, env.log)
 		defer background(func(ctx context.Context) { tuneGC(ctx, opened) })()
 	}
@@ -94,7 +97,10 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	defer front.closeAuditLog()
-	defer watchCertificates(env.reg, env.log, env.cfg.TLSCert, env.cfg.ClusterTLSCert, env.cfg.ClusterTLSCA)()
+	defer watchCertificates(env.reg, env.log, env.cfg.TLSCert, env.cfg.TLSClientCA, env.cfg.ClusterTLSCert, env.cfg.ClusterTLSCA)()
+	if env.cfg.ClusterIdleWhenRemoved && cluster.WasRemoved(vfs.OS{}, env.cfg.Data) {
+		return idle(ctx, env, front, requests)
+	}
 
 	// 3. Start the storage engine, and accept writes while it replays the WAL.
 	starting, err := startEngine(env)
@@ -205,6 +211,7 @@ func (in *instance) reportReady() <-chan time.Time {
 	if in.env.health.ready() != nil {
 		return time.After(readyPollInterval)
 	}
+	in.env.health.wasReady.Store(true)
 	in.env.log.Info("ready", "addr", in.front.addr)
 	in.config.OnReady(in.front.addr)
 	return nil
@@ -218,6 +225,9 @@ func (in *instance) stop(reason string) error {
 	s := in.services
 	if s == nil { // still replaying the WAL, so there is nothing to flush
 		return in.abort()
+	}
+	if s.assignment != nil {
+		s.assignment.Leave()
 	}
 	s.stopTasks()
 	s.store.drain()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/kafka"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/config"
 )
@@ -16,15 +17,17 @@ import (
 // configuration, certificates, the listen address and the cluster settings. It does not listen or open the storage.
 func Check(c *config.Config) error {
 	var errs []error
-	if _, err := loadRules(c); err != nil {
+	if scrape, err := loadScrapeConfig(c); err != nil {
 		errs = append(errs, err)
+	} else {
+		c = c.WithPrometheusFile(scrape.Settings)
 	}
-	if _, err := loadScrapeConfig(c); err != nil {
+	if _, err := loadRules(c); err != nil {
 		errs = append(errs, err)
 	}
 	o := &server.Options{Insecure: c.Insecure}
 	var err error
-	if o.Auth, err = newAuthenticator(c); err != nil {
+	if o.Auth, err = newAuthenticator(c, nil, nil); err != nil {
 		errs = append(errs, err)
 	}
 	if c.TLSCert != "" {
@@ -33,6 +36,7 @@ func Check(c *config.Config) error {
 			errs = append(errs, fmt.Errorf("tls-cert and tls-key: %w", err))
 		}
 		o.TLS = cert.TLS()
+		errs = append(errs, acceptClientCertificates(o.TLS, c.TLSClientCA))
 	}
 	if err := checkListen(o, c.Listen); err != nil {
 		errs = append(errs, fmt.Errorf("listen: %w", err))
@@ -46,6 +50,9 @@ func Check(c *config.Config) error {
 		errs = append(errs, err)
 	}
 	if err := kafka.Check(&c.Kafka); err != nil {
+		errs = append(errs, err)
+	}
+	if err := kube.Check(&c.Kubernetes); err != nil {
 		errs = append(errs, err)
 	}
 	if c.ClusterNode != "" {

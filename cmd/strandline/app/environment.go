@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/kube"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/tracing"
@@ -29,6 +30,8 @@ type environment struct {
 	budget  *budget.Budget  // of all reads; set after the memory limit is known
 	reloads *reloadStatus
 	health  health
+
+	kubernetesLog kube.ClientLog // installed only if the server owns the process
 }
 
 func newEnvironment(c *config.Config, log io.Writer, version string, reg *prometheus.Registry) *environment {
@@ -71,6 +74,7 @@ func (e *environment) externalLabels() labels.Labels { return e.reloads.current(
 // health is the state behind /-/ready. It is safe for concurrent use.
 type health struct {
 	stopping atomic.Bool
+	wasReady atomic.Bool
 	waiting  atomic.Pointer[string]       // see cluster.Options.OnWait
 	cluster  atomic.Pointer[cluster.Node] // nil in standalone mode
 }
@@ -84,6 +88,13 @@ func (h *health) ready() error {
 		return node.Ready()
 	}
 	return nil
+}
+
+// degraded reports whether the node has lost its quorum but still serves reads. A node that has never been ready
+// does not, because its replicas may be outdated.
+func (h *health) degraded() bool {
+	node := h.cluster.Load()
+	return node != nil && h.wasReady.Load() && !h.stopping.Load() && node.LacksQuorum()
 }
 
 // waitingFor describes what startup is waiting for.

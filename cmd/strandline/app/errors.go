@@ -24,8 +24,6 @@ var (
 	errOpenCluster = errors.New("a non-loopback cluster address requires cluster-tls-cert, cluster-tls-key and cluster-tls-ca (create them with `strandline cluster certs`), or --insecure on a trusted network")
 	// errClusterDirectory means that a standalone server was started on a cluster node's data directory.
 	errClusterDirectory = errors.New("the directory belongs to a cluster node: set cluster-node and the node's other cluster settings; to run standalone, restore a backup of the cluster into another directory; to bootstrap a new cluster after the other nodes are permanently lost, run `strandline cluster recover` first")
-	// errNotScraping means that this node lost the leadership during a scrape.
-	errNotScraping = errors.New("another node has taken over scraping")
 	// errStopping means that the server is shutting down and should receive no more traffic.
 	errStopping = errors.New("stopping")
 )

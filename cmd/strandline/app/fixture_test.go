@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/strandline-db/strandline/cmd/strandline/internal/testport"
 	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/wal/testport"
 )
 
 const (
@@ -36,7 +36,7 @@ const (
   static_configs: [{targets: [%q, dropped]}]
   relabel_configs: [{source_labels: [__address__], regex: dropped, action: drop}]
 `
-	fixtureConfig = `tokens: [{name: test, sha256: "%x", role: admin, max-requests: 100000}]
+	fixtureConfig = `tokens: [{name: test, sha256: "%x", role: admin, max-requests: 100000, expires: 2999-01-01}]
 slo: [{name: test, target: 99, good: good_total, total: all_total}]
 `
 )

@@ -2,7 +2,10 @@ package app
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/url"
@@ -25,20 +28,21 @@ import (
 
 // frontend is the HTTP server and the write endpoints. It runs before the storage is open.
 type frontend struct {
-	server    *server.Server
-	addr      string
-	served    chan error          // receives the result of Serve
-	cert      *server.Certificate // nil without TLS
-	bodies    *semaphore.Weighted // memory for request bodies, compressed and decompressed
-	audit     *slog.Logger
-	auditFile *os.File // nil if audit events go to the server log
-	ingest    *ingest.Handler
-	otlp      *otlp.Handler
+	server     *server.Server
+	addr       string
+	served     chan error          // receives the result of Serve
+	cert       *server.Certificate // nil without TLS
+	auth       *auth.Authenticator // nil without authentication; only the goroutine that reloads may use it
+	bodies     *semaphore.Weighted // memory for request bodies, compressed and decompressed
+	log, audit *slog.Logger
+	auditFile  *os.File // nil if audit events go to the server log
+	ingest     *ingest.Handler
+	otlp       *otlp.Handler
 }
 
 // listen creates the HTTP server and starts serving.
 func listen(env *environment, requests lifecycleRequests) (_ *frontend, err error) {
-	f := &frontend{served: make(chan error, 1), bodies: semaphore.NewWeighted(env.memory().bodies)}
+	f := &frontend{log: env.log, served: make(chan error, 1), bodies: semaphore.NewWeighted(env.memory().bodies)}
 	defer func() {
 		if err != nil {
 			f.closeAuditLog()
@@ -64,11 +68,12 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 	c := env.cfg
 	conns := maxConnections(c, debug.SetMemoryLimit(-1))
 	o := &server.Options{
-		Memory: f.bodies, WriteReserve: env.memory().bodies / 2, ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
-		Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
+		Memory: f.bodies, WriteReserve: env.memory().bodies / 2, SlowBodyBytes: env.memory().bodies / 4 * 3,
+		ExternalURL: externalURL(c), Insecure: c.Insecure, Hosts: c.Hosts, ListedRoutesOnly: true,
+		TenantLabel: c.TenantLabel, Registerer: env.reg, Logger: env.log, Audit: env.log.With("log", "audit"),
 		MaxBody: int(c.MaxBodyBytes), MaxConns: connectionsWithin(conns, maxOpenFiles()),
 		Budget: env.budget, QueueTimeout: c.QueryTimeout,
-		Ready: env.health.ready, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
+		Ready: env.health.ready, Degraded: env.health.degraded, Waits: env.health.waitingFor, Reload: requests.reload, Quit: requests.quit,
 		Metrics: fasthttpadaptor.NewFastHTTPHandler(promhttp.HandlerFor(env.reg, promhttp.HandlerOpts{EnableOpenMetrics: true})),
 	}
 	if o.MaxConns < conns {
@@ -78,14 +83,18 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 	if env.traces != nil {
 		o.Tracer = env.traces
 	}
-	if o.Auth, err = newAuthenticator(c); err != nil {
+	if f.auth, err = newAuthenticator(c, nil, f.log); err != nil {
 		return err
 	}
+	o.Auth = f.auth
 	if c.TLSCert != "" {
 		if f.cert, err = server.LoadCertificate(c.TLSCert, c.TLSKey, env.log, nil); err != nil {
 			return err
 		}
 		o.TLS = f.cert.TLS()
+		if err := acceptClientCertificates(o.TLS, c.TLSClientCA); err != nil {
+			return err
+		}
 	}
 	if c.AuditLog != "" {
 		if f.auditFile, err = os.OpenFile(c.AuditLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600); err != nil {
@@ -98,6 +107,7 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 		return err
 	}
 	f.server.SetOrigins(allowedOrigins(c, c))
+	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))
 	return nil
 }
 
@@ -119,7 +129,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 
 // apply applies reloaded settings. If it fails, authentication, relabeling, hosts and origins are unchanged.
 func (f *frontend) apply(c, initial *config.Config) error {
-	a, err := newAuthenticator(c)
+	a, err := newAuthenticator(c, f.auth, f.log)
 	if err != nil {
 		return err
 	}
@@ -131,8 +141,10 @@ func (f *frontend) apply(c, initial *config.Config) error {
 	if err := f.server.SetAuth(a); err != nil {
 		return err
 	}
+	f.auth = a
 	f.ingest.SetRelabeling(c.WriteRelabelConfigs, divideMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
 	f.server.SetHosts(c.Hosts)
+	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))
 	f.server.SetOrigins(allowedOrigins(c, initial))
 	return nil
 }
@@ -154,12 +166,30 @@ func (f *frontend) closeAuditLog() {
 	}
 }
 
-// newAuthenticator returns nil if no users or tokens are configured.
-func newAuthenticator(c *config.Config) (*auth.Authenticator, error) {
-	if len(c.Users)+len(c.Tokens) == 0 {
+// newAuthenticator returns nil if no credentials are configured. previous and log may be nil.
+func newAuthenticator(c *config.Config, previous *auth.Authenticator, log *slog.Logger) (*auth.Authenticator, error) {
+	o := c.AuthOptions()
+	if o == nil {
 		return nil, nil
 	}
-	return auth.New(&auth.Options{Users: c.Users, Tokens: c.Tokens})
+	o.Previous, o.Logger = previous, log
+	return auth.New(o)
+}
+
+// acceptClientCertificates makes a listener verify optional client certificates, unless caFile is empty.
+func acceptClientCertificates(listener *tls.Config, caFile string) error {
+	if caFile == "" {
+		return nil
+	}
+	pem, err := os.ReadFile(caFile)
+	if err != nil {
+		return fmt.Errorf("tls-client-ca: %w", err)
+	}
+	listener.ClientAuth, listener.ClientCAs = tls.VerifyClientCertIfGiven, x509.NewCertPool()
+	if !listener.ClientCAs.AppendCertsFromPEM(pem) {
+		return fmt.Errorf("tls-client-ca: %w", errNoCertificate)
+	}
+	return nil
 }
 
 // allowedOrigins returns the origins that may make cross-origin requests.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
@@ -95,17 +96,19 @@ type memoryShares struct {
 }
 
 // featureShares is the memory of the optional features, in bytes, for when they are in use.
-type featureShares struct{ scrape, kafka, cluster, backup int64 }
+type featureShares struct{ scrape, discovery, kafka, cluster, backup int64 }
 
-func scrapes(c *config.Config) bool { return c.ScrapeConfig != "" || len(c.ScrapeTargets) > 0 }
+func scrapes(c *config.Config) bool {
+	return c.ConfigFile != "" || c.ScrapeConfig != "" || len(c.ScrapeTargets) > 0 || c.Kubernetes.Enabled()
+}
 
 // reserveFeatures returns the shares of the optional features, and the sum of those that are enabled.
 // They shrink proportionally if that would exceed half of the limit.
 func reserveFeatures(c *config.Config, limit int64) (f featureShares, reserved int64) {
 	f = featureShares{scrape: min(cmp.Or(c.ScrapeMemoryBytes, limit/3), limit/2),
-		kafka: min(160<<20, limit/8), cluster: min(144<<20, limit/8), backup: min(128<<20, limit/8)}
+		discovery: min(256<<20, limit/8), kafka: min(160<<20, limit/8), cluster: min(144<<20, limit/8), backup: min(128<<20, limit/8)}
 	enabled := map[*int64]bool{&f.scrape: scrapes(c) || c.ScrapeMemoryBytes > 0, &f.kafka: len(c.Kafka.Brokers) > 0,
-		&f.cluster: c.ClusterNode != "", &f.backup: c.ObjectStore.BackupKeep > 0 && c.ObjectStore.URL != ""}
+		&f.discovery: c.Kubernetes.Objects, &f.cluster: c.ClusterNode != "", &f.backup: c.ObjectStore.BackupKeep > 0 && c.ObjectStore.URL != ""}
 	for share, on := range enabled {
 		if on {
 			reserved += *share
@@ -167,9 +170,19 @@ func newBudget(c *config.Config, log *slog.Logger) *budget.Budget {
 }
 
 // SpareBytes returns the memory that is neither in use nor set aside for reads and request bodies.
-func (e *environment) SpareBytes() int64 {
+// See ingest.SpareMemory.
+func (e *environment) SpareBytes(want int64) (free, idle int64) {
 	m := e.memory()
-	return debug.SetMemoryLimit(-1) - int64(liveBytes()) - m.bodies - max(0, m.reads-e.budget.Status().Bytes)
+	measure := func() {
+		reads := e.budget.Status().Bytes
+		free = debug.SetMemoryLimit(-1) - int64(liveBytes()) - m.bodies - max(0, m.reads-reads)
+		idle = free + reads/2 // Reads use up to 1.5 times their charge.
+	}
+	if measure(); want > 0 && free < want {
+		runtime.GC() // The last collection may have counted the previous large request as live.
+		measure()
+	}
+	return free, idle
 }
 
 // maxConnections returns max-connections, whose default is lowered until idle connections fit in an eighth of limit.

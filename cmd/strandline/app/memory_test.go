@@ -159,3 +159,16 @@ func TestMaxConnections(t *testing.T) {
 		}
 	}
 }
+
+func TestSpareBytesIgnoresGarbage(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(4 << 30))
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	e := &environment{cfg: &config.Config{MaxBodyBytes: 32 << 20}}
+	previousRequest := make([]byte, 128<<20)
+	runtime.GC()
+	runtime.KeepAlive(previousRequest)
+	stale, _ := e.SpareBytes(0)
+	if free, _ := e.SpareBytes(stale + 64<<20); free < stale+64<<20 {
+		t.Errorf("%d bytes are free, and %d were while 128 MiB more were in use", free, stale)
+	}
+}

@@ -21,6 +21,11 @@ func notifications(env *environment, db *engine.DB) (list []api.Notification) {
 	if at := env.reloads.failedAt(); !at.IsZero() {
 		add("Configuration reload has failed.", at)
 	}
+	_, loaded := env.reloads.last()
+	for _, text := range env.reloads.current().Ignored() {
+		add("Configuration: "+text+".", loaded)
+	}
+	tokenNotifications(env.reloads.current().Tokens, time.Now(), add)
 	stats := db.Stats()
 	if stats.ReadOnly {
 		add("The disk is nearly full: writes are rejected.", time.Now())

@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/relabel"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/failpoint"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/redact"
@@ -38,7 +40,7 @@ func engineOptions(env *environment) *engine.Options {
 		Shards: c.Shards, PairLabel: c.ReplicaLabel, Retention: policy.Retention, RetentionRules: policy.Rules, RetentionBytes: policy.Bytes,
 		WarmAfter: c.WarmAfter, ColdAfter: c.ColdAfter, WarmDir: c.WarmDir, ColdDir: c.ColdDir, BackupDir: c.BackupDir, NodeName: c.ClusterNode,
 		FlushInterval: c.FlushInterval, HeadBytes: memory.head, MemoryShort: memoryShort, MaxSeries: orNegative(memory.maxSeries), SeriesBytes: memory.series,
-		SeriesLimits: seriesLimits(c), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
+		SeriesLimits: seriesLimits(c, c.TenantLabel), IdleAfter: c.SeriesIdleAfter, IndexCacheBytes: memory.indexCache,
 		ScrubRate: c.ScrubRate, MaxFuture: c.MaxFuture, MinFreeBytes: orNegative(c.MinFreeBytes),
 		MaxLevel:       c.MaxFeatureLevel,
 		MaxOpenFiles:   blockFilesWithin(maxOpenFiles()),
@@ -56,10 +58,16 @@ func engineOptions(env *environment) *engine.Options {
 // unknown (0), the result selects the engine's default.
 func blockFilesWithin(files uint64) int { return int(min(files, 1<<20) * 3 / 8) }
 
-func seriesLimits(c *config.Config) engine.SeriesLimits {
+func seriesLimits(c *config.Config, tenantLabel string) engine.SeriesLimits {
 	limits := engine.SeriesLimits{PerMetric: c.MaxSeriesPerMetric}
 	for _, l := range c.SeriesLimits {
-		limits.Selectors = append(limits.Selectors, engine.SelectorLimit(l))
+		limits.Selectors = append(limits.Selectors, engine.SelectorLimit{Matchers: l.Matchers, Series: l.Series})
+	}
+	for _, l := range c.TenantLimits {
+		if l.Series > 0 && tenantLabel != "" { // A new tenant-label requires a restart.
+			tenant := labels.MustNewMatcher(labels.MatchEqual, tenantLabel, l.Tenant)
+			limits.Selectors = append(limits.Selectors, engine.SelectorLimit{Matchers: []*labels.Matcher{tenant}, Series: l.Series, Setting: "tenant-limits"})
+		}
 	}
 	return limits
 }
@@ -75,6 +83,11 @@ func clusterOptions(c *config.Config) (*cluster.Options, error) {
 		if o.Peers, err = cluster.ParsePeers(c.ClusterPeers); err != nil {
 			return nil, err
 		}
+	}
+	if o.Peers[o.Name] != "" { // with both settings, the listed nodes bootstrap and the others join
+		o.Join = ""
+	} else if o.Join != "" {
+		o.Peers, o.Without = nil, nil
 	}
 	if o.Listen == "" {
 		o.Listen = o.Peers[o.Name]
@@ -108,7 +121,7 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 		Version:          buildInfo(env.version),
 		Config:           func() string { return env.reloads.current().MapURLs(redact.Value).YAML() },
 		Flags: func() map[string]string {
-			return withRecordedRetention(env.flags(), env.reloads.current(), store.db.Retention())
+			return withRecordedRetention(env.flags(store.db), env.reloads.current(), store.db.Retention())
 		},
 		Reloads:           env.reloads.last,
 		CurrentRetention:  func() string { return retention(store.db.Retention()) },
@@ -157,9 +170,9 @@ func apiOptions(env *environment, store *storage, scraper api.Scraper) *api.Opti
 }
 
 // flags returns the settings in effect, with the number that an automatic max-series stands for.
-func (e *environment) flags() map[string]string {
+func (e *environment) flags(db *engine.DB) map[string]string {
 	values := e.reloads.current().MapURLs(redact.Value).Values()
-	values["max-series"] = strconv.Itoa(e.memory().maxSeries)
+	values["max-series"] = strconv.Itoa(db.MaxSeries())
 	return values
 }
 

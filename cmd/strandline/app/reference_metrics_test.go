@@ -27,7 +27,7 @@ func metricsReference(t *testing.T, standalone, node *fixture) string {
 	// A vector is gathered, which reveals its type, only once it has a child.
 	require.NoError(t, standalone.open("GET", "/api/v1/live/sse?query=up", "").Body.Close())
 	standalone.request("POST", "/api/v1/import", `m{job="a"} 1`)
-	for _, name := range []string{"strandline_rule_group_last_duration_seconds", "strandline_head_series_by_job", "strandline_kafka_lag_records{"} {
+	for _, name := range []string{"strandline_rule_group_last_duration_seconds", "strandline_head_series_by_job", "strandline_usage_series{", "strandline_kafka_lag_records{", "strandline_kubernetes_object_invalid{"} {
 		standalone.await("/metrics", name)
 	}
 	node.await("/metrics", "strandline_cluster_setting_differs{") // the other nodes have no rules

@@ -19,7 +19,7 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the reference pages of the
 
 // TestReferencePages checks the generated parts of the manual's HTTP API and metrics references.
 func TestReferencePages(t *testing.T) {
-	f := startFixture(t)
+	f := startFixture(t, append(startFakeAPIServer(t, "0").flags, "tenant-label", "job")...)
 	checkPage(t, "http-api", apiReference(f.openAPI()))
 	checkPage(t, "metrics", metricsReference(t, f, startClusterFixture(t)))
 }

@@ -24,11 +24,12 @@ func loadSettings(load func() (*config.Config, error)) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	groups, err := loadRules(c)
+	scrape, err := loadScrapeConfig(c)
 	if err != nil {
 		return nil, err
 	}
-	scrape, err := loadScrapeConfig(c)
+	c = c.WithPrometheusFile(scrape.Settings)
+	groups, err := loadRules(c)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ type reloadStatus struct {
 func newReloadStatus(c *config.Config, reg prometheus.Registerer) *reloadStatus {
 	r := &reloadStatus{}
 	r.succeeded(c)
-	reg.MustRegister(
+	reg.MustRegister(newTokenExpiry(r),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_config_last_reload_successful", Help: "Whether the last configuration reload succeeded."},
 			func() float64 {
 				if ok, _ := r.last(); !ok {

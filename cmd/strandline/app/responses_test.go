@@ -112,7 +112,8 @@ func (c *responseChecker) check(f *fixture, request, body string, status int) st
 // TestResponsesMatchOpenAPI checks that every JSON response has a schema, and validates at least one
 // real response against each schema.
 func TestResponsesMatchOpenAPI(t *testing.T) {
-	f := startFixture(t)
+	f := startFixture(t, startFakeAPIServer(t, "0").flags...)
+	f.await("/api/v1/kubernetes/objects", "classy")
 	c := &responseChecker{doc: f.openAPI(), router: api.NewRouter(), validated: map[string]bool{}}
 	c.checkQueries(f)
 	c.checkChanges(f)

@@ -7,10 +7,12 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
 	promstorage "github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/rpc"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/alertmanager"
@@ -28,9 +30,14 @@ const (
 	sloFile        = "slo"
 )
 
+// ruleDefaults returns the parser and the defaults with which all rules are loaded.
+func ruleDefaults(c *config.Config) (parser.Parser, rules.Defaults) {
+	return query.NewParser(queryOptions(c, nil)), rules.Defaults{Interval: c.RuleInterval, Offset: c.RuleQueryOffset}
+}
+
 // loadRules reads rule-files, and adds the self-monitoring alerts and the rules generated for SLOs.
 func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
-	p, d := query.NewParser(queryOptions(c, nil)), rules.Defaults{Interval: c.RuleInterval, Offset: c.RuleQueryOffset}
+	p, d := ruleDefaults(c)
 	groups, err := rules.Load(c.RuleFiles, p, d)
 	if err != nil {
 		return nil, err
@@ -56,7 +63,7 @@ type ruleService struct {
 	api     *rules.API
 	sender  *alertmanager.Sender
 	alerts  *alerts.Service
-	leads   []*leadership
+	leads   *leadership // of the alert subscriptions; nil in standalone mode
 	proxy   *rulesProxy // nil in standalone mode
 }
 
@@ -68,8 +75,8 @@ func (r *ruleService) handler() server.API {
 	return r.proxy
 }
 
-// startRules starts the rule manager, which has no rules until services.apply sets them.
-func startRules(env *environment, front *frontend, store *storage, q *query.Engine) (_ *ruleService, err error) {
+// startRules starts the rule manager, which has no rules and no Alertmanagers until services.apply sets them.
+func startRules(env *environment, front *frontend, store *storage, q *query.Engine, assignment *assign.Member) (_ *ruleService, err error) {
 	r := &ruleService{}
 	defer func() {
 		if err != nil {
@@ -77,16 +84,16 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		}
 	}()
 	c := env.cfg
-	r.sender, err = alertmanager.New(&alertmanager.Options{URLs: c.Alertmanagers, User: c.AlertmanagerUser,
-		PasswordFile: c.AlertmanagerPasswordFile, Logger: env.log, Registerer: env.reg})
+	r.sender, err = alertmanager.New(&alertmanager.Options{Logger: env.log, Registerer: env.reg})
 	if err != nil {
 		return nil, err
 	}
 	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: store.db, Store: store.db, Notifier: r.sender,
-		Budget: env.budget, Leadership: r.newLeadership(store.cluster),
+		Budget:      env.budget,
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
+		o.Cluster = assignment.Work(assign.RuleGroups)
 		o.Sync = func(ctx context.Context, w model.Applied) error {
 			ctx, cancel := context.WithTimeout(ctx, c.QueryTimeout)
 			defer cancel()
@@ -98,10 +105,11 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		return nil, err
 	}
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
+	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
 	if store.cluster != nil {
 		r.proxy = &rulesProxy{node: store.cluster, api: r.api, log: env.log}
 	}
-	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync,
+	r.alerts, err = alerts.New(&alerts.Options{Store: store.db, Query: ruleQuery(q, "alerts"), Parser: q.Parser(), Sync: o.Sync, AuthorScope: front.server.AuthorScope,
 		ExternalLabels: env.externalLabels, Leadership: r.newLeadership(store.cluster), MaxSubscriptions: c.AlertMaxSubscriptions, Logger: env.log, Audit: front.audit, Registerer: env.reg,
 		Webhook: webhook.Options{Policy: webhook.Policy{Allow: c.WebhookAllow}, Logger: env.log, Registerer: env.reg}})
 	if err != nil {
@@ -110,14 +118,13 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	return r, nil
 }
 
-// newLeadership returns the leadership for one listener, or nil in standalone mode.
+// newLeadership returns the leadership of the metadata group, or nil in standalone mode.
 func (r *ruleService) newLeadership(node *cluster.Node) rules.Leadership {
 	if node == nil {
 		return nil
 	}
-	l := watchLeadership(node.MetadataTerm)
-	r.leads = append(r.leads, l)
-	return l
+	r.leads = watchLeadership(node.MetadataTerm)
+	return r.leads
 }
 
 // ruleQuery is rules.EngineQuery, but also uses the reserve for rules on other nodes.
@@ -155,8 +162,8 @@ func (r *ruleService) close() error {
 	if r.sender != nil {
 		errs = append(errs, r.sender.Close())
 	}
-	for _, l := range r.leads {
-		l.close()
+	if r.leads != nil {
+		r.leads.close()
 	}
 	return errors.Join(errs...)
 }

@@ -10,11 +10,13 @@ import (
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/tracing"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // rulesProxy forwards requests for the state of rules and alerts to the leader of the metadata group,
-// because only that node evaluates rules. The forwarding node authorizes the request. If the leader
-// is unreachable, this node responds with its own state and a warning.
+// which collects it from the nodes that evaluate rules. The forwarding node authorizes the request. If the
+// leader is unreachable, this node responds with the state that it can collect itself. It also does so for a
+// request with a scope, which the leader would not receive.
 type rulesProxy struct {
 	node *cluster.Node
 	api  *rules.API
@@ -26,7 +28,7 @@ func isForwarded(path string) bool { return path == "/api/v1/rules" || path == "
 
 // Handle implements server.API.
 func (a *rulesProxy) Handle(rc *fasthttp.RequestCtx) bool {
-	if !rc.IsGet() || !isForwarded(string(rc.Path())) || a.node.LeadsMetadata() {
+	if !rc.IsGet() || !isForwarded(string(rc.Path())) || a.node.LeadsMetadata() || scope.Of(rc) != nil {
 		return a.api.Handle(rc)
 	}
 	status, body, err := a.node.AskMetadataLeader(tracing.Context(context.Background(), rc), string(rc.Path()), string(rc.URI().QueryString()))

@@ -44,13 +44,13 @@ func TestScrapeReload(t *testing.T) {
 	_, text = f.request("GET", "/metrics", "")
 	require.Regexp(t, `strandline_ingest_refused_series_total{reason="series_limit"} [1-9]`, text)
 
-	setJob("second", "consul_sd_configs: [{}]")
+	setJob("second", "ec2_sd_configs: [{}]")
 	res, text := f.request("POST", "/-/reload", "")
 	require.Equal(t, http.StatusInternalServerError, res.StatusCode)
-	require.Contains(t, text, "consul_sd_configs is not supported")
+	require.Contains(t, text, "ec2_sd_configs is not supported")
 	c, err := settings()
 	require.NoError(t, err)
-	require.ErrorContains(t, Check(c), "consul_sd_configs is not supported")
+	require.ErrorContains(t, Check(c), "ec2_sd_configs is not supported")
 	f.await("/api/v1/targets", `"scrapePool":"first"`)
 
 	setJob("second", "")

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/tenants"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
@@ -41,7 +44,11 @@ type services struct {
 	rules      *ruleService
 	live       *liveService
 	scraper    *scraper.Scraper
-	tasks      []func() // each stops a background task and waits for it
+	alerting   *scraper.Alertmanagers
+	workload   *workload
+	tenants    *tenants.Service
+	assignment *assign.Member // nil in standalone mode
+	tasks      []func()       // each stops a background task and waits for it
 }
 
 // startServices starts all services. It takes ownership of store, and closes it if it fails.
@@ -69,11 +76,18 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		store.cluster.Work(s.query.Fragment)
 	}
 
-	s.scraper = newScraper(env, front, store, s.query)
+	s.assignment = newAssignment(env, store.cluster)
+	s.scraper = newScraper(env, front, store, s.query, s.assignment)
+	if s.workload, err = newWorkload(env); err != nil {
+		return nil, err
+	}
 	o := apiOptions(env, store, s.scraper)
+	o.KubernetesObjects = s.workload.status
+	s.tenants = newTenants(env, front, store)
+	o.Usage = s.tenants.Report
 	others := o.Notifications
 	o.Notifications = func() []api.Notification {
-		return slices.Concat(others(), settingNotifications(store), s.scraper.Notifications())
+		return slices.Concat(others(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
 	}
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err
@@ -89,19 +103,24 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	if s.dashboards, err = dashboards.New(&dashboards.Options{Store: store.db, Import: grafana.Convert, Export: grafana.Export}); err != nil {
 		return nil, err
 	}
-	if s.rules, err = startRules(env, front, store, s.query); err != nil {
+	if s.rules, err = startRules(env, front, store, s.query, s.assignment); err != nil {
 		return nil, err
 	}
+	s.alerting = s.scraper.NewAlertmanagers(s.rules.sender.Set)
 	if s.live, err = startLive(env, front, store, s.query); err != nil {
 		return nil, err
 	}
 
 	if store.cluster != nil {
 		store.cluster.Answer(s.serveForwarded)
+		s.tasks = append(s.tasks, background(s.assignment.Run), background(s.tenants.ShareRates))
 	}
 
 	s.tasks = append(s.tasks,
+		s.workload.start(s.applyWorkload), // stops before the scraper, which it configures
 		s.scraper.Close,
+		s.alerting.Close,
+		background(s.tenants.Measure),
 		startBackups(env, store),
 		startSelfScrape(env, store, front.addr),
 		startSessions(env, front, store, s.live),
@@ -109,22 +128,31 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	return s, nil
 }
 
-// serveForwarded responds to the requests that other nodes send to the leader of the metadata group.
+// serveForwarded responds to the requests of other nodes.
 func (s *services) serveForwarded(ctx context.Context, path, query string) (status int, body []byte) {
-	if isForwarded(path) {
+	switch {
+	case isForwarded(path):
 		return s.rules.proxy.serveForwarded(ctx, path, query)
+	case strings.HasPrefix(path, rules.PeerPathPrefix):
+		return s.rules.api.ServePeer(path, query)
+	case strings.HasPrefix(path, tenants.PathPrefix):
+		return s.tenants.Serve(path)
+	case strings.HasPrefix(path, assign.PathPrefix):
+		return s.assignment.Serve(ctx, path, query)
 	}
-	return s.scraper.ServeForwarded(path, query)
+	return s.scraper.ServeForwarded(ctx, path, query)
 }
 
 // mount connects the services to their routes, which api.Routes lists.
 func (s *services) mount(front *frontend) {
+	silences := alertmanager.NewSilenceAPI(s.rules.sender, s.env.externalLabels)
+	silences.Alerts = s.rules.api.AlertLabels
 	front.server.MountServices(front.ingest, server.Services{
 		api.ServiceAPI:           s.api,
 		api.ServiceTextIngest:    front.ingest.Texts(),
 		api.ServiceOTLP:          front.otlp,
 		api.ServiceRules:         s.rules.handler(),
-		api.ServiceSilences:      alertmanager.NewSilenceAPI(s.rules.sender, s.env.externalLabels),
+		api.ServiceSilences:      silences,
 		api.ServiceSubscriptions: s.rules.alerts,
 		api.ServiceSLO:           s.slo,
 		api.ServiceLive:          s.live.api,
@@ -151,19 +179,30 @@ func responseSchemas() map[string]any {
 
 // apply applies the reloadable settings, at startup and after each reload.
 func (s *services) apply(c *settings, initial *config.Config) {
-	s.store.db.SetSeriesLimits(seriesLimits(c.Config))
+	if s.store.cluster != nil {
+		shared := sharedSettings(c, initial)
+		s.store.cluster.SetSettings(shared)
+		s.assignment.SetSettings(workSettingsDigest(shared))
+	}
+	s.store.db.SetSeriesLimits(seriesLimits(c.Config, initial.TenantLabel))
+	s.tenants.SetTeams(teamsOf(c.Config))
 	s.setRetention(c.Config)
 	s.query.SetSubqueryStep(c.RuleInterval)
 	s.live.api.SetOrigins(liveOrigins(c.Config, initial))
 	s.live.api.Recheck() // disconnects clients whose user or token was removed
-	s.rules.manager.Set(c.groups)
+	if err := s.alerting.Apply(c.scrape, alertmanager.StaticGroup(c.Alertmanagers, c.AlertmanagerUser, c.AlertmanagerPasswordFile)); err != nil {
+		s.env.log.Error("failed to start the discovery of Alertmanagers", "err", err)
+	}
 	s.slo.Set(c.Objectives)
 	s.dashboards.SetFolder(c.Dashboards)
-	if err := s.scraper.Apply(c.scrape); err != nil {
+	s.workload.setFiles(c)
+}
+
+// applyWorkload replaces the scrape jobs and the rules.
+func (s *services) applyWorkload(scrape *scraper.Config, groups []rules.GroupSpec) {
+	s.rules.manager.Set(groups)
+	if err := s.scraper.Apply(scrape); err != nil {
 		s.env.log.Error("failed to apply the scrape configuration", "err", err)
-	}
-	if s.store.cluster != nil {
-		s.store.cluster.SetSettings(sharedSettings(c, initial))
 	}
 }
 
@@ -226,7 +265,7 @@ func startSessions(env *environment, front *frontend, store *storage, l *liveSer
 	sessions := auth.NewSessions(store.db, nil)
 	front.server.SetSessions(sessions)
 	stopWatch := background(func(ctx context.Context) {
-		if len(env.cfg.Users)+len(env.cfg.Tokens) > 0 {
+		if env.cfg.AuthOptions() != nil {
 			if err := sessions.Prepare(ctx); err != nil {
 				env.log.Warn("failed to prepare the login store; the first login will be slower", "err", err)
 			}

@@ -86,6 +86,9 @@ func startCluster(ctx context.Context, env *environment, httpAddr string, initia
 	}
 	o.HTTP, o.Logger, o.Registerer, o.Tracer = httpAddr, env.log, env.reg, env.traces.For("cluster")
 	o.Budget, o.MemoryBytes = env.budget, env.memory().cluster
+	if env.cfg.MaxSeriesAuto {
+		o.SeriesCapacity = env.memory().maxSeries
+	}
 	o.Settings = sharedSettings(initial, env.cfg)
 	o.OnWait = func(reason string) { env.health.waiting.Store(&reason) }
 	return cluster.Start(ctx, o, r)

@@ -1,0 +1,41 @@
+package app
+
+import (
+	"context"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/assign"
+)
+
+// newAssignment returns this node's part in distributing targets and rule groups, or nil in standalone mode.
+func newAssignment(env *environment, node *cluster.Node) *assign.Member {
+	if node == nil {
+		return nil
+	}
+	return assign.New(assign.Options{Cluster: assignCluster{node}, Node: node.NodeName(), Heartbeat: env.cfg.ClusterHeartbeat, Logger: env.log})
+}
+
+type assignCluster struct{ *cluster.Node }
+
+// SyncMetadata implements assign.Cluster.
+func (c assignCluster) SyncMetadata(ctx context.Context) error {
+	_, _, err := c.Sync(ctx, cluster.Wanted{Level: cluster.Linearizable, Metadata: true})
+	return err
+}
+
+// workSettingsDigest returns a digest of the shared settings that affect the result of every scrape or rule.
+// A node that differs from the others in one of them gets no work.
+func workSettingsDigest(shared map[string]cluster.Setting) (sum uint64) {
+	for _, name := range workSettings() {
+		sum += xxhash.Sum64String(name + "=" + shared[name].Digest)
+	}
+	return sum
+}
+
+func workSettings() []string {
+	return strings.Fields(`write-relabel-configs max-future query-lookback-delta promql-features replica-label rule-interval external-labels
+		config.file alertmanagers alertmanager-user alert-resend-delay alert-outage-tolerance alert-grace-period`)
+}

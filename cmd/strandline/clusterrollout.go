@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/strandline-db/strandline/cluster"
+	"github.com/strandline-db/strandline/cluster/placement"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/rollout"
+)
+
+func newClusterRollout() *cobra.Command {
+	var (
+		api                   rolloutAPI
+		kubeconfig, namespace string
+		drainTo               int
+	)
+	cmd := &cobra.Command{
+		Use:   "rollout STATEFULSET",
+		Short: "Replace the outdated pods of a Kubernetes StatefulSet, one at a time and only when it is safe",
+		Long: `Replace the outdated pods of a Kubernetes StatefulSet, one at a time and only when it is safe.
+After a scale-down, also remove the drained nodes and delete their volumes.
+The Helm chart runs this command as a Job.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			draining := cmd.Flags().Changed("drain-to")
+			if draining && drainTo < placement.Replication {
+				return fmt.Errorf("--drain-to must be at least %d, got %d", placement.Replication, drainTo)
+			}
+			config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
+			if err != nil {
+				return fmt.Errorf("failed to configure the Kubernetes client; outside a pod, set --kubeconfig: %w", err)
+			}
+			client, err := kubernetes.NewForConfig(config)
+			if err != nil {
+				return err
+			}
+			r := &rollout.Rollout{Apps: client.AppsV1(), Core: client.CoreV1(), Namespace: namespace, StatefulSet: args[0], Cluster: &api,
+				Logger: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))}
+			if draining {
+				return r.Drain(cmd.Context(), drainTo)
+			}
+			return r.Finish(cmd.Context())
+		},
+	}
+	fl := cmd.Flags()
+	serverFlag(fl, &api.server, "http://127.0.0.1:9595", "URL of the cluster's Service; may contain user:password@")
+	fl.StringVar(&api.token, "token-file", "", "file that contains a bearer token with the admin role")
+	fl.StringVar(&kubeconfig, "kubeconfig", "", "kubeconfig file; by default, the pod's service account is used")
+	fl.StringVar(&namespace, "namespace", "default", "namespace of the StatefulSet")
+	fl.IntVar(&drainTo, "drain-to", 0, "instead of replacing pods, move all data to this number of pods, to prepare a scale-down")
+	return cmd
+}
+
+// rolloutAPI implements rollout.Cluster.
+type rolloutAPI struct{ apiClient }
+
+func (c *rolloutAPI) Status(ctx context.Context) (*cluster.Status, error) {
+	defer http.DefaultClient.CloseIdleConnections() // the next request may reach a node that is better connected
+	s := &cluster.Status{}
+	if err := c.get(ctx, "/api/v1/cluster/status", nil, s); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (c *rolloutAPI) Change(ctx context.Context, action, node string) error {
+	_, err := c.postForm(ctx, adminPath+action, url.Values{"node": {node}})
+	return err
+}
