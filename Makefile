@@ -11,6 +11,7 @@ PROMTOOL := github.com/prometheus/prometheus/cmd/promtool@v0.316.0
 VICTORIA := github.com/VictoriaMetrics/VictoriaMetrics/app/victoria-metrics@v1.151.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 RCLONE := 1.73.3
+KUBERNETES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 NFPM := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 # The latest release, and an older one that lacks the feature levels above 2, zones and healing.
@@ -28,8 +29,8 @@ SCRAPES := 0
 export RAPID_SEED ?= 1
 export PATH := $(CACHE)/bin:$(PATH)
 
-.PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers quick compile-tests
-.PHONY: test test-others test-integration test-faults test-browser test-peers test-released test-long test-race
+.PHONY: help build dist dist-test web screenshots run cluster setup setup-packages setup-servers setup-kubernetes manifests quick compile-tests
+.PHONY: test test-others test-integration test-faults test-browser test-peers test-released test-long test-race test-kubernetes
 .PHONY: check go-check web-check api-check race fuzz alerts-test soak
 .PHONY: bench bench-series bench-query bench-months bench-kubernetes bench-histograms bench-scrape bench-objects bench-cluster bench-scaling bench-split bench-live bench-import bench-files bench-write-path peers figures microbench
 
@@ -47,7 +48,7 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST := bin/dist
 
 # The build is reproducible for a given commit and Go version.
-dist: ## build the release artifacts in bin/dist: static binaries, packages, images and checksums
+dist: ## build the release artifacts in bin/dist: static binaries, packages, images, the Helm chart and checksums
 	@rm -rf $(DIST); mkdir -p $(DIST)
 	@for p in $(PLATFORMS); do \
 		echo "building $(DIST)/strandline-$${p/\//-}"; \
@@ -126,15 +127,15 @@ setup-packages:
 	if [ -n "$$missing" ] && [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 		apt-get update -q && for p in $$missing; do apt-get install -qy --no-install-recommends $$p || true; done || true; fi
 
-# Prometheus is built without service discovery, because the cloud SDKs are slow to compile. For the same
-# reason, versitygw and promtool's Kubernetes client are not optimized, and rclone comes from conda-forge if
+# Prometheus is built with Kubernetes discovery only, because the cloud SDKs are slow to compile. For the same
+# reason, versitygw and Prometheus' Kubernetes client are not optimized, and rclone comes from conda-forge if
 # possible. Debian's version has no S3 server.
 UNOPTIMIZED := -N -l -dwarf=false
 
 setup-servers:
-	@[ -x $(CACHE)/bin/prometheus ] && [ -x $(CACHE)/bin/promtool ] || \
-		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd -ldflags=-w \
-		-gcflags='k8s.io/api/...=$(UNOPTIMIZED)' -gcflags='k8s.io/client-go/...=$(UNOPTIMIZED)' $(PROMETHEUS) $(PROMTOOL) || true
+	@[[ "$$(go version -m $(CACHE)/bin/prometheus 2>&1)" = *enable_kubernetes_sd* ]] && [ -x $(CACHE)/bin/promtool ] || \
+		$(LAZY_GC) GOBIN=$(CACHE)/bin go install -tags remove_all_sd,enable_kubernetes_sd -ldflags=-w \
+		-gcflags='k8s.io/client-go/...=$(UNOPTIMIZED)' $(PROMETHEUS) $(PROMTOOL) || true
 	@[ -x $(CACHE)/bin/versitygw ] || $(LAZY_GC) GOBIN=$(CACHE)/bin go install -gcflags='github.com/...=$(UNOPTIMIZED)' -ldflags=-w $(VERSITYGW) || true
 	@[ -x $(CACHE)/bin/rclone ] || { command -v micromamba >/dev/null && \
 		micromamba create -qy -p $(CACHE)/rclone -c conda-forge rclone=$(RCLONE) && ln -sf ../rclone/bin/rclone $(CACHE)/bin/; } || \
@@ -157,13 +158,13 @@ FUZZED = $(shell grep -rE --include='*_test.go' --exclude-dir='.*' --exclude-dir
 	sed -E 's,/[^/]*:func .*,,' | sort | uniq -c | sort -rn | awk '{print $$2}')
 
 # The groups of end-to-end tests. test-faults runs every test that is in none of them.
-E2E_IN_PROCESS := TestQuotas TestPushgatewayClient TestTraces TestReadYourWrites TestLiveFollowsAWrite TestMemoryLimitCoversRoutes
+E2E_IN_PROCESS := TestQuotas TestScopedWrites TestPushgatewayClient TestTraces TestReadYourWrites TestLiveFollowsAWrite TestMemoryLimitCoversRoutes
 E2E_BASIC := $(E2E_IN_PROCESS) TestKillUnderIngest TestFailpoints TestCleanStopKeepsAll TestReload TestDelete TestBackup TestLiveKill \
 	TestAdminOfOneNode TestRelabeling TestDashboardCommand TestClusterFaults
 E2E_BROWSER := TestPage.* TestPanels TestImportedPanels TestExploreTools TestDashboardTools TestDashboardBanner TestDashboardEditor \
 	TestDashboardOverfull TestLiveBrowser TestSignIn TestSessionIsNoneOfOthers
-E2E_PEERS := TestSameAnswersAsPrometheus TestScrapesLikePrometheus TestDeltasMatchPrometheus TestPrometheusReads TestPairOfPrometheuses \
-	TestImportPrometheus TestImportVictoriaMetrics TestClients TestHistogramsFromRealSenders TestShippedDashboards TestKubernetes
+E2E_PEERS := TestSameAnswersAsPrometheus TestScrapesLikePrometheus TestAlertsLikePrometheus TestDeltasMatchPrometheus TestPrometheusReads TestPairOfPrometheuses \
+	TestImportPrometheus TestImportVictoriaMetrics TestClients TestTenantClients TestHistogramsFromRealSenders TestShippedDashboards TestKubernetes
 E2E_RELEASED := TestReleased.*
 
 # The exhaustive and randomized tests that take longest. test-long runs them instead of test.
@@ -171,7 +172,8 @@ LONG_TESTS := TestClusterRestoresEveryPointInTime TestClusterRestoresAroundMisse
 	TestPowerCut TestFailEveryOperation TestModel TestWrongDirectories TestOversizedMetadataShrinksOnOpen TestRestoreEveryPointInTime \
 	TestRestoreTier TestGarbageCollectionCrashes TestReplicasAreEqual TestOutOfOrderModel TestTierModelWithDownsampling TestLargeTable \
 	TestSpareCrashes TestMonthsAgainstPrometheus TestChurnAgainstPrometheus TestEveryFunctionOnDownsampledDataIsUnbiasedOrWarns \
-	TestKubePrometheusNeverFallsBackForSize TestLiveBackfillAndQueryAgree TestJoinsWithChurn TestCSVStoresTruthOrAdvises TestCSVBlocksAfterHead
+	TestKubePrometheusNeverFallsBackForSize TestLiveBackfillAndQueryAgree TestJoinsWithChurn TestCSVStoresTruthOrAdvises TestCSVBlocksAfterHead \
+	TestIsolationInCluster
 LONG_PACKAGES = $(filter-out $(E2E),$(patsubst %/,%,$(sort $(dir \
 	$(shell grep -rlwF --include='*_test.go' --exclude-dir=node_modules $(LONG_TESTS:%=-e 'func %') [a-z]*)))))
 # test runs their first seeds, and test-long runs all.
@@ -206,20 +208,23 @@ test-others:
 # would starve each other's servers. The GitHub workflow runs each target on its own machine.
 lane/waiting: TARGETS := test-faults test-browser test-peers test-released
 lane/computing: TARGETS := test-long test-race
+# With two cores, this lane starts when one of the others ends.
+lane/kubernetes: TARGETS := test-kubernetes
 
 lane/%:
 	@status=0; for target in $(TARGETS); do $(MAKE) --no-print-directory --assume-old=setup $$target || status=1; done; exit $$status
 
-test-integration: setup compile-tests ## run the browser, peer, fault, upgrade, long and race tests; installs their tools
+test-integration: setup compile-tests ## run the browser, peer, fault, upgrade, Kubernetes, long and race tests; installs their tools
 	@$(MAKE) $(QUEUE) $(RELEASES)
-	@$(MAKE) $(QUEUE) lane/waiting lane/computing
+	@$(MAKE) $(QUEUE) lane/waiting lane/computing lane/kubernetes
 	@missing=$$($(MISSING_PACKAGES); for p in prometheus promtool versitygw rclone; do [ -x $(CACHE)/bin/$$p ] || echo $$p; done); \
 	[ -z "$$missing" ] || echo "Skipped the tests that require:" $$missing
 
 test-faults: setup ## test processes under kills, power cuts, partitions and overload
 	$(GO_TEST) ./$(E2E) -skip $(call only,$(E2E_BASIC) $(E2E_BROWSER) $(E2E_PEERS) $(E2E_RELEASED))
 
-test-browser: setup ## test the web UI in Chromium
+test-browser: setup ## test the web UI in Chromium; single sign-on also requires Node
+	@! command -v npm >/dev/null || $(MODULES) || true
 	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_BROWSER))
 
 test-peers: setup ## test with Prometheus, VictoriaMetrics and S3 servers
@@ -228,6 +233,26 @@ test-peers: setup ## test with Prometheus, VictoriaMetrics and S3 servers
 
 test-released: setup $(RELEASES) ## test clusters that mix this version with earlier ones (RELEASED, OLDER)
 	$(GO_TEST) ./$(E2E) -run $(call only,$(E2E_RELEASED)) -previous $(word 1,$(RELEASES)) -released $(word 2,$(RELEASES))
+
+PACKAGE := cmd/strandline/package
+KUBE := $(CACHE)/kubernetes
+WITH_KUBE := PATH=$(KUBE)/bin:$$PATH KUBECONFIG=/dev/null
+
+setup-kubernetes:
+	@[ -x $(KUBE)/bin/helm ] || { command -v micromamba >/dev/null && micromamba create -qy -p $(KUBE) -c conda-forge $(KUBERNETES); } || true
+
+manifests: setup-kubernetes ## regenerate the plain Kubernetes manifests after changing the Helm chart
+	$(WITH_KUBE) $(PACKAGE)/manifests.sh $(PACKAGE)/kubernetes
+
+# The namespaces have no route to the outside, and no process, mount or address outlives them.
+ISOLATED := unshare --net --mount --pid --fork --kill-child --mount-proc
+
+test-kubernetes: setup setup-kubernetes $(CACHE)/released/$(RELEASED) ## test the Helm chart with a real API server and controller manager; requires root and micromamba
+	@if [ ! -x $(KUBE)/bin/helm ] || ! $(ISOLATED) ip link set lo up; then \
+		echo "Skipped the Kubernetes tests: they require root, iproute2 and micromamba"; $(FAIL_IN_CI); exit; fi; \
+	CGO_ENABLED=0 $(LAZY_GC) go build -tags invariants -buildvcs=false -ldflags=-w -o $(KUBE)/strandline ./cmd/strandline; \
+	$(WITH_KUBE) $(GO_TEST) -timeout 30m -exec '$(ISOLATED)' ./$(PACKAGE)/charttest -args -binary $(KUBE)/strandline \
+		-released $(CACHE)/released/$(RELEASED) -released-source $(CACHE)/source/$(RELEASED)
 
 test-long: ## run the longest in-process tests, and all seeds of the cluster simulations
 	$(LAZY_GC) $(GO_TEST) -p 1 $(addprefix ./,$(sort cluster $(LONG_PACKAGES))) -run $(call only,$(LONG_TESTS) $(SIMULATIONS))
@@ -302,7 +327,7 @@ api-check: $(CACHE)/source/$(RELEASED)/go.mod ## fail if the exported Go API has
 	echo "The API is compatible with $(RELEASED)."
 
 $(RELEASES): $(CACHE)/released/%: $(CACHE)/source/%/go.mod
-	cd $(<D) && $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline
+	cd $(<D) && CGO_ENABLED=0 $(LAZY_GC) go build -buildvcs=false -ldflags=-w -o $@ ./cmd/strandline
 
 soak: setup ## run the fault tests at full size; takes several hours
 	go test -count=1 -tags invariants -timeout 2h ./shard -run TestTierModel -args -tier-seeds 300

@@ -19,12 +19,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, test-faults, test-long, test-race, test-browser, test-peers, test-released]
+        target: [check, test, test-faults, test-long, test-race, test-browser, test-peers, test-released, test-kubernetes]
     runs-on: ubuntu-latest
-    # `make setup` installs Debian packages only as root. The fault tests use network namespaces and loop devices.
+    # `make setup` installs Debian packages only as root. The fault and Kubernetes tests use namespaces and mounts.
     container:
       image: golang:1.26-bookworm
-      options: ${{ matrix.target == 'test-faults' && '--init --privileged --volume /dev:/dev' || '--init' }}
+      options: ${{ (matrix.target == 'test-faults' || matrix.target == 'test-kubernetes') && '--init --privileged --volume /dev:/dev' || '--init' }}
     timeout-minutes: 45
     env:
       GOTOOLCHAIN: auto # the image disables toolchain downloads, but go.mod may require a newer Go
@@ -33,9 +33,16 @@ jobs:
         with:
           fetch-depth: 0 # compatibility checks need the released commits
       - uses: actions/setup-node@v4
-        if: matrix.target == 'check'
+        if: matrix.target == 'check' || matrix.target == 'test-browser'
         with:
           node-version: 20
+      - if: matrix.target == 'test-kubernetes'
+        run: apt-get update -q && apt-get install -qy --no-install-recommends bzip2 # to unpack micromamba
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.target == 'test-kubernetes'
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - uses: actions/cache@v4
         with:
           path: |

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds packages and images from the binaries in $DIST, using the nfpm module $NFPM. $1 is the
+# Builds packages, images and the Helm chart from the binaries in $DIST, using the nfpm module $NFPM. $1 is the
 # version. `make dist` runs this script.
 set -euo pipefail
 
@@ -16,6 +16,8 @@ v[0-9]*) PACKAGE_VERSION=$(sed -E 's/^v//; s/-([0-9]+)-g([0-9a-f]+)/+\1.\2/; s/-
 *) PACKAGE_VERSION=0.0.$(TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S)+${1//-/.} ;;
 esac
 export PACKAGE_VERSION
+
+cmd/strandline/package/chart.sh "$DIST" "${PACKAGE_VERSION//\~/-}" "$1"
 
 mkdir "$GENERATED/man"
 "$host" man-pages "$GENERATED/man"

@@ -30,7 +30,7 @@ func TestManualTellsWhatTheUnitSays(t *testing.T) {
 	}
 	text := strings.Join(strings.Fields(string(page)), " ")
 	for setting, told := range map[string]string{
-		"LimitNOFILE=65536":         "may have 65,536 files open",
+		"LimitNOFILE=65536":         "can have 65,536 [open files]",
 		"TimeoutStopSec=5min":       "can take up to five minutes",
 		"StateDirectory=strandline": "`/var/lib/strandline`",
 		"LogsDirectory=strandline":  "`/var/log/strandline`",

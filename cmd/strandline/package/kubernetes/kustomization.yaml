@@ -1,13 +1,18 @@
 # A three-node Strandline cluster. See `strandline manual kubernetes`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
+namespace: metrics
 resources:
+- rbac.yaml
 - services.yaml
+- dashboards.yaml
 - nodes.yaml
 - disruption.yaml
+- networkpolicy.yaml
+- rollout.yaml
 configMapGenerator:
 - name: strandline
-  files: [strandline.yml]
+  files: [strandline.yml, prometheus.yml]
 images:
 - name: strandline
   newTag: latest

@@ -1,52 +1,74 @@
+# Generated from the Helm chart by `make manifests`.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: strandline
-  labels: {app.kubernetes.io/name: strandline}
+  namespace: metrics
+  labels:
+    app.kubernetes.io/name: strandline
 spec:
   serviceName: strandline-nodes
   replicas: 3
-  # Bootstrapping requires all nodes, so the pods must start in parallel.
+  # A node is not ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
+  # The rollout Job replaces the pods. A rolling update would stop healthy pods while another one is down.
+  # The null removes the default of a StatefulSet that was created with rolling updates.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  minReadySeconds: 10
   selector:
-    matchLabels: {app.kubernetes.io/name: strandline}
+    matchLabels:
+      app.kubernetes.io/name: strandline
   template:
     metadata:
-      labels: {app.kubernetes.io/name: strandline}
+      labels:
+        app.kubernetes.io/name: strandline
     spec:
+      serviceAccountName: strandline
       # Shutdown flushes the head to blocks and transfers leadership.
       terminationGracePeriodSeconds: 300
-      automountServiceAccountToken: false
+      enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
-              matchLabels: {app.kubernetes.io/name: strandline}
-      # The volumes stay in the zone where they were created, so the first scheduling decides.
+              matchLabels:
+                app.kubernetes.io/name: strandline
+      # Volumes stay in the zone in which they were created, so the first scheduling decides.
       topologySpreadConstraints:
       - topologyKey: topology.kubernetes.io/zone
         maxSkew: 1
         whenUnsatisfiable: ScheduleAnyway
         labelSelector:
-          matchLabels: {app.kubernetes.io/name: strandline}
+          matchLabels:
+            app.kubernetes.io/name: strandline
       containers:
       - name: strandline
-        image: strandline
+        image: "strandline:latest"
+        imagePullPolicy: IfNotPresent
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
         args:
         - serve
         - --config=/etc/strandline/strandline.yml
+        - --kubernetes-trusted-namespaces=$(POD_NAMESPACE)
         - --cluster-node=$(POD_NAME)
         - --cluster-zone=$(ZONE)
         - --cluster-listen=0.0.0.0:9701
+        - --cluster-advertise=$(POD_NAME).strandline-nodes:9701
+        # The first three pods bootstrap the cluster, and the others join it.
         - --cluster-peers=strandline-0=strandline-0.strandline-nodes:9701,strandline-1=strandline-1.strandline-nodes:9701,strandline-2=strandline-2.strandline-nodes:9701
+        - --cluster-join=strandline-join:9701
         - --cluster-tls-cert=/etc/strandline-certs/$(POD_NAME).crt
         - --cluster-tls-key=/etc/strandline-certs/$(POD_NAME).key
         - --cluster-tls-ca=/etc/strandline-certs/ca.crt
@@ -54,6 +76,9 @@ spec:
         - name: POD_NAME
           valueFrom:
             fieldRef: {fieldPath: metadata.name}
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef: {fieldPath: metadata.namespace}
         - name: ZONE # empty unless Kubernetes copies this label from the host to the pod
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
@@ -64,33 +89,45 @@ spec:
         livenessProbe:
           httpGet: {path: /-/healthy, port: http}
           periodSeconds: 10
+          timeoutSeconds: 5
           failureThreshold: 6
+        # A node that has lost its quorum stays ready, because it still serves reads.
         readinessProbe:
-          httpGet: {path: /-/ready, port: http}
+          httpGet: {path: "/-/ready?degraded=true", port: http}
           periodSeconds: 5
-        # The server divides its memory limit: 2Gi allows 1.7 million active series and 424 MiB for
-        # queries. The minimum is 512Mi. See the sizing page of the manual.
+          timeoutSeconds: 5
+        # Requests continue to arrive until every proxy has removed the endpoint.
+        lifecycle:
+          preStop:
+            sleep: {seconds: 5}
         resources:
-          requests: {cpu: 500m, memory: 2Gi}
-          limits: {memory: 2Gi}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
+          limits:
+            memory: 2Gi
+          requests:
+            cpu: 500m
+            memory: 2Gi
         volumeMounts:
         - {name: data, mountPath: /var/lib/strandline}
-        - {name: config, mountPath: /etc/strandline}
-        - {name: certs, mountPath: /etc/strandline-certs, readOnly: true}
         - {name: tmp, mountPath: /tmp} # used to recover corrupt metadata
+        - {name: config, mountPath: /etc/strandline, readOnly: true}
+        - {name: tokens, mountPath: /etc/strandline-tokens, readOnly: true}
+        - {name: certs, mountPath: /etc/strandline-certs, readOnly: true}
+        - {name: dashboards, mountPath: /etc/strandline-dashboards, readOnly: true}
       volumes:
       - name: tmp
         emptyDir: {}
       - name: config
-        configMap: {name: strandline}
+        configMap: {name: "strandline"}
+      - name: tokens
+        secret: {secretName: strandline-tokens, defaultMode: 288} # 0440
       - name: certs
-        secret: {secretName: strandline-certs, defaultMode: 288} # 0440
+        secret: {secretName: strandline-certs, defaultMode: 288}
+      - name: dashboards
+        configMap: {name: strandline-dashboards, optional: true}
   volumeClaimTemplates:
-  - metadata:
+  - apiVersion: v1 # the API server adds these two fields, which Argo CD would report as a difference
+    kind: PersistentVolumeClaim
+    metadata:
       name: data
     spec:
       accessModes: [ReadWriteOnce]

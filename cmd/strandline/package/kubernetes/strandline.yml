@@ -1,9 +1,24 @@
+# Generated from the Helm chart by `make manifests`.
+cluster-auto-add: true
+cluster-idle-when-removed: true
+config.file: /etc/strandline/prometheus.yml
+dashboards: /etc/strandline-dashboards
 data: /var/lib/strandline
-listen: 0.0.0.0:9595
-
-# Clients connect without TLS. Anyone who can reach the service can read and write until you
-# configure users or tokens here. See `strandline manual kubernetes`.
 insecure: true
-
-# The pod's own metrics and alerts about the servers.
-self-alerts: true
+kubernetes-kubelet-insecure-tls: true
+kubernetes-objects: true
+kubernetes-scrape:
+- kubelet
+- cadvisor
+- apiserver
+listen: 0.0.0.0:9595
+tokens:
+- file: /etc/strandline-tokens/admin
+  name: admin
+  role: admin
+- file: /etc/strandline-tokens/read
+  name: read
+  role: read
+- file: /etc/strandline-tokens/write
+  name: write
+  role: write

@@ -1,0 +1,83 @@
+{{/* The name of the StatefulSet and the prefix of all other names. The longest suffix must fit in 63 characters. */}}
+{{- define "strandline.name" -}}
+{{- ternary .Release.Name (printf "%s-strandline" .Release.Name) (contains "strandline" .Release.Name) | trunc 48 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "strandline.selector" -}}
+app.kubernetes.io/name: {{ include "strandline.name" . }}
+{{- end }}
+
+{{/* The metadata of a namespaced object. The argument is a list of the context and a suffix for the name. */}}
+{{- define "strandline.metadata" -}}
+{{- $ := first . -}}
+name: {{ include "strandline.name" $ }}{{ last . }}
+namespace: {{ $.Release.Namespace }}
+labels:
+  {{- include "strandline.selector" $ | nindent 2 }}
+{{- end }}
+
+{{/* The names of all pods that the StatefulSet can have, as a JSON list. The schema has the same maximum. */}}
+{{- define "strandline.podNames" -}}
+{{- $names := list }}
+{{- range until 32 }}{{ $names = append $names (printf "%s-%d" (include "strandline.name" $) .) }}{{ end }}
+{{- toJson $names }}
+{{- end }}
+
+{{- define "strandline.tokenSecret" -}}
+{{- .Values.auth.existingSecret | default (printf "%s-tokens" (include "strandline.name" .)) -}}
+{{- end }}
+
+{{- define "strandline.certificateSecret" -}}
+{{- if eq .Values.certificates.provider "existing" -}}
+{{- required "certificates.existingSecret is required if certificates.provider is existing" .Values.certificates.existingSecret -}}
+{{- else -}}
+{{- include "strandline.name" . }}-{{ .Values.certificates.provider }}-tls
+{{- end }}
+{{- end }}
+
+{{/* The fields that the pods of the server and of the rollout Job share. */}}
+{{- define "strandline.pod" -}}
+enableServiceLinks: false
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $key, $value := dict "imagePullSecrets" .Values.image.pullSecrets "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations "priorityClassName" .Values.priorityClassName }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "strandline.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* Rejects values that the schema cannot check. */}}
+{{- define "strandline.validate" -}}
+{{- range $key, $_ := .Values.config }}
+{{- if has $key (list "data" "listen" "tls-cert" "tls-key" "tls-client-ca" "client-certificates" "scrape-config" "config.file" "cluster-node" "cluster-peers" "cluster-join" "cluster-listen" "cluster-advertise") }}
+{{- fail (printf "config.%s cannot be set, because the chart depends on it; use ingress for HTTPS and prometheusConfig for scrape jobs" $key) }}
+{{- end }}
+{{- end }}
+{{- if hasKey .Values.config "kubernetes-trusted-namespaces" }}
+{{- fail "config.kubernetes-trusted-namespaces cannot be set; use kubernetes.trustedNamespaces" }}
+{{- end }}
+{{- if and (not .Values.auth.enabled) (or .Values.config.users .Values.config.tokens (get .Values.config "oidc-providers")) }}
+{{- fail "config.users, config.tokens and config.oidc-providers require auth.enabled" }}
+{{- end }}
+{{- if and (not .Values.objectStore.url) (or .Values.objectStore.backupKeep .Values.objectStore.tierAfter) }}
+{{- fail "objectStore.backupKeep and objectStore.tierAfter require objectStore.url" }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "strandline.name" .) }}
+{{- if ne (eq .spec.updateStrategy.type "OnDelete") (eq $.Values.mode "cluster") }}
+{{- fail "mode cannot be changed by an upgrade; to convert a standalone server, uninstall the release, which keeps its volume, and install it again with mode=cluster" }}
+{{- end }}
+{{- if and (not $.Values.rollout.hooks) (gt (int .spec.replicas) (int $.Values.replicas)) }}
+{{- fail "lowering replicas requires rollout.hooks=true, so that the data is moved first" }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,48 @@
+package charttest
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// testReleasedManifests deploys the plain manifests of the previous release, and upgrades them as the manual describes.
+func testReleasedManifests(t *testing.T, previous *release) {
+	r := &release{kubelet: previous.kubelet, name: "strandline", tokens: previous.tokens} // the Secret has been kept
+	r.kubectl(t, "-n", r.namespace, "delete", "pvc", "--all")
+	_, err := r.run(*binary, "cluster", "certs", "--dir", r.path("certs"), "strandline-0", "strandline-1", "strandline-2")
+	require.NoError(t, err)
+	r.kubectl(t, "-n", r.namespace, "create", "secret", "generic", "strandline-certs", "--from-file", r.path("certs"))
+
+	dir := r.path("manifests")
+	require.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join(*releasedSource, "cmd/strandline/package/kubernetes"))))
+	require.NoError(t, shell("sed -i 's/newTag: .*/newTag: released/' "+dir+"/kustomization.yaml"))
+	r.kubectl(t, "-n", r.namespace, "apply", "--kustomize", dir)
+	r.write(t)
+	r.awaitNodes(t, 3)
+	r.takeStops()
+
+	// The shipped manifests use the in-cluster configuration, which the stand-in does not provide.
+	require.NoError(t, shell("cp ../kubernetes/kustomization.yaml "+dir))
+	_, err = r.run("../manifests.sh", dir, "--values", "testdata/values.yaml", "--set", onlyKubelets)
+	require.NoError(t, err)
+	r.kubectl(t, "apply", "--kustomize", dir)
+	await(t, "the rollout Job has finished", func() error {
+		jobs, err := r.client.BatchV1().Jobs(r.namespace).List(t.Context(), metav1.ListOptions{})
+		if err == nil && len(jobs.Items) > 0 {
+			err = fmt.Errorf("its status is %+v", jobs.Items[0].Status)
+		}
+		return err
+	})
+	require.ElementsMatch(t, []stop{{"strandline-2", 2}, {"strandline-1", 2}, {"strandline-0", 2}}, r.takeStops())
+	r.awaitNodes(t, 3)
+	for _, base := range r.endpoints(r.name) {
+		_, err := request(t.Context(), http.MethodGet, base+"/api/v1/query?query=up", "", "")
+		require.ErrorContains(t, err, "401")
+	}
+}

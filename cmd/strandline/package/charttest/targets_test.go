@@ -1,0 +1,91 @@
+package charttest
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	authenticationv1 "k8s.io/api/authentication/v1"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	hostCount        = 5
+	kubeletPort      = 25450
+	kubeStateMetrics = "10.88.0.20"
+)
+
+// startTargets creates the hosts and the objects in testdata, and serves their metrics.
+func startTargets(t *testing.T, c *controlPlane) {
+	for i := range hostCount {
+		name, ip := fmt.Sprint("host-", i), fmt.Sprint("10.88.0.", 10+i)
+		_, err := c.client.CoreV1().Nodes().Create(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: corev1.NodeStatus{
+			Addresses:       []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: ip}},
+			DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: kubeletPort}},
+		}}, metav1.CreateOptions{})
+		require.NoError(t, err)
+		newServer(t, ip, kubeletPort, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case !c.mayScrape(r, name):
+				w.WriteHeader(http.StatusForbidden)
+			case i > 0:
+				w.Header().Set("Content-Type", "text/plain")
+			case r.URL.Path == "/metrics/cadvisor":
+				serveMetrics(w, "cadvisor")
+			default:
+				serveMetrics(w, "kubelet")
+			}
+		}).StartTLS()
+	}
+	newServer(t, kubeStateMetrics, 25451, func(w http.ResponseWriter, _ *http.Request) { serveMetrics(w, "kube-state-metrics") }).Start()
+
+	await(t, "the objects are created", func() error { // the definitions and the service account must exist first
+		_, err := c.run("kubectl", "apply", "-f", "testdata/objects.yaml")
+		return err
+	})
+	c.kubectl(t, "-n", "kube-system", "patch", "pod", "kube-state-metrics", "--subresource=status", "--type=merge", "-p",
+		fmt.Sprintf(`{"status": {"phase": "Running", "podIP": %[1]q, "podIPs": [{"ip": %[1]q}], "conditions": [{"type": "Ready", "status": "True"}]}}`, kubeStateMetrics))
+}
+
+func newServer(t *testing.T, ip string, port int, h http.HandlerFunc) *httptest.Server {
+	require.NoError(t, shell("ip addr add "+ip+"/16 dev br0"))
+	ln, err := net.Listen("tcp", fmt.Sprint(ip, ":", port))
+	require.NoError(t, err)
+	s := &httptest.Server{Listener: ln, Config: &http.Server{Handler: h}}
+	t.Cleanup(s.Close)
+	return s
+}
+
+// serveMetrics serves a file in which NOW stands for the value of a counter.
+func serveMetrics(w http.ResponseWriter, name string) {
+	text, err := os.ReadFile("testdata/" + name + ".txt")
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain")
+	fmt.Fprint(w, strings.ReplaceAll(string(text), "NOW", fmt.Sprint(time.Now().Unix())))
+}
+
+// mayScrape authorizes a request as a kubelet does.
+func (c *controlPlane) mayScrape(r *http.Request, host string) bool {
+	token, err := c.client.AuthenticationV1().TokenReviews().Create(r.Context(), &authenticationv1.TokenReview{
+		Spec: authenticationv1.TokenReviewSpec{Token: strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")},
+	}, metav1.CreateOptions{})
+	if err != nil || !token.Status.Authenticated {
+		return false
+	}
+	access, err := c.client.AuthorizationV1().SubjectAccessReviews().Create(r.Context(), &authorizationv1.SubjectAccessReview{
+		Spec: authorizationv1.SubjectAccessReviewSpec{User: token.Status.User.Username, Groups: token.Status.User.Groups,
+			ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "get", Resource: "nodes", Subresource: "metrics", Name: host}},
+	}, metav1.CreateOptions{})
+	return err == nil && access.Status.Allowed
+}

@@ -1,0 +1,131 @@
+package charttest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func output(name string, args ...string) (string, error) {
+	out, err := exec.Command(name, args...).CombinedOutput()
+	return string(out), err
+}
+
+func render(values string) (string, error) {
+	return output("helm", "template", "x", chart, "--kube-version", "1.34.0", "--set", values)
+}
+
+func TestValues(t *testing.T) {
+	needTools(t)
+	const alerts = "self-alerts: true"
+	// A leading ! marks text that must be absent.
+	for values, wants := range map[string][]string{
+		"mode=cluster":                   {"name: x-strandline-rollout", "kind: NetworkPolicy", "file: /etc/strandline-tokens/admin", "!" + alerts, "!kind: Ingress", "![secrets"},
+		"mode=standalone":                {"replicas: 1", "!cluster-", "!kind: Job", "!kind: PodDisruptionBudget", "!tls.key"},
+		"alertmanagers={http://am:9093}": {alerts},
+		"prometheusConfig.alerting.alertmanagers[0].scheme=http":                            {alerts},
+		"alertmanagers={http://am:9093},selfAlerts=false":                                   {"!" + alerts},
+		"rollout.hooks=false,rollout.podAnnotations.inject=no":                              {"argocd.argoproj.io/hook: Sync", "!helm.sh/hook", `inject: "no"`},
+		"config.retention=null,prometheusConfig.alerting=null,enabled=true":                 {"!retention:"},
+		"config.hosts={m.example}":                                                          {"hosts:\n    - m.example\n    - x-strandline\n"},
+		"auth.enabled=false":                                                                {"!tokens:\n"},
+		"config.tokens[0].name=ci":                                                          {"name: ci", "name: admin"},
+		"certificates.provider=cert-manager":                                                {"isCA: true", "secretName: x-strandline-cert-manager-tls", "!tls.key:"},
+		"certificates.provider=cert-manager,certificates.issuerRef.name=mine":               {`issuerRef: {"name":"mine"}`, "!kind: Issuer"},
+		"ingress.enabled=true,ingress.host=m.example,ingress.tlsSecret=c":                   {"kind: Ingress", "external-url: https://m.example"},
+		"objectStore.url=s3://b/p,objectStore.backupKeep=14d,objectStore.existingSecret=s3": {"object-store-backup-keep: 14d", `secretRef: {name: "s3"}`},
+		"kubernetes.secretNamespaces={shop}":                                                {`namespace: "shop"`, "resources: [secrets, configmaps]"},
+		"networkPolicy.from[0].ipBlock.cidr=192.0.2.0/24":                                   {"cidr: 192.0.2.0/24"},
+	} {
+		out, err := render(values)
+		require.NoError(t, err, out)
+		for _, want := range wants {
+			text, absent := strings.CutPrefix(want, "!")
+			require.Equal(t, !absent, strings.Contains(out, text), "%s: %q", values, want)
+		}
+	}
+}
+
+func TestInvalidValues(t *testing.T) {
+	needTools(t)
+	for values, want := range map[string]string{
+		"replicas=2":        "replicas",
+		"replicas=33":       "replicas",
+		"config=null":       "missing property 'config'",
+		"auth.enabled=null": "missing property 'enabled'",
+		"auth.enabled=false,config.oidc-providers[0].issuer=i": "require auth.enabled",
+		"config.tls-client-ca=ca.crt":                          "config.tls-client-ca cannot be set",
+		"replica=3":                                            "replica",
+		"ingress.enabled=true":                                 "ingress.host is required",
+		"certificates.provider=existing":                       "certificates.existingSecret is required",
+		"objectStore.tierAfter=60d":                            "require objectStore.url",
+		"config.kubernetes-trusted-namespaces={a}":             "use kubernetes.trustedNamespaces",
+		"config.listen=:80":                                    "config.listen cannot be set",
+	} {
+		out, err := render(values)
+		require.Error(t, err, values)
+		require.Contains(t, out, want)
+	}
+}
+
+// TestRenderedConfiguration checks that the server accepts the files, and that only a Secret contains them.
+func TestRenderedConfiguration(t *testing.T) {
+	needTools(t)
+	dir := t.TempDir()
+	values := filepath.Join(dir, "values.yaml")
+	require.NoError(t, writeFile(values, []byte(`
+auth: {enabled: false}
+kubernetes: {scrape: [], objects: false}
+config: {max-series: 20000000} # Helm reads this as a float
+alertmanagers: [http://127.0.0.1:9093]
+ingress: {enabled: true, host: m.example, tlsSecret: c}
+objectStore: {url: s3://bucket/p, endpoint: http://127.0.0.1:9000, region: r, backupKeep: 14d, tierAfter: 60d}
+prometheusConfig:
+  scrape_configs: [{job_name: j, sample_limit: 3000000, basic_auth: {username: u, password: hunter2}}]
+`)))
+	out, err := output("../manifests.sh", dir, "--values", values)
+	require.NoError(t, err, out)
+	out, err = output(*binary, "check", "config", filepath.Join(dir, "strandline.yml"), "--config.file", filepath.Join(dir, "prometheus.yml"),
+		"--dashboards", chart+"/dashboards", "--cluster-node=a", "--cluster-peers=a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3")
+	require.NoError(t, err, out)
+
+	out, err = output("helm", "template", "x", chart, "--kube-version", "1.34.0", "--values", values)
+	require.NoError(t, err, out)
+	for object := range strings.SplitSeq(out, "\n---\n") {
+		if strings.Contains(object, "hunter2") {
+			require.Contains(t, object, "\nkind: Secret\n")
+		}
+	}
+}
+
+func TestManifestsAreGenerated(t *testing.T) {
+	needTools(t)
+	dir := t.TempDir()
+	out, err := output("../manifests.sh", dir)
+	require.NoError(t, err, out)
+	out, err = output("diff", "--unified", "--exclude=kustomization.yaml", "../kubernetes", dir)
+	require.NoError(t, err, "run `make manifests`:\n%s", out)
+}
+
+func TestPackagedChart(t *testing.T) {
+	needTools(t)
+	var archives [2][]byte
+	for i := range archives {
+		dir := t.TempDir()
+		out, err := output("../chart.sh", dir, "1.2.3+4.abc", "v1.2.3-4-gabc")
+		require.NoError(t, err, out)
+		file := filepath.Join(dir, "strandline-1.2.3+4.abc.tgz")
+		archives[i], err = os.ReadFile(file)
+		require.NoError(t, err)
+		out, err = output("helm", "lint", "--strict", "--kube-version", "1.34.0", file)
+		require.NoError(t, err, out)
+		out, err = output("helm", "template", file, "--kube-version", "1.34.0")
+		require.NoError(t, err, out)
+		require.Contains(t, out, `image: "strandline:v1.2.3-4-gabc"`)
+	}
+	require.Equal(t, archives[0], archives[1])
+}
