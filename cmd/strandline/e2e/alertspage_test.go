@@ -126,7 +126,7 @@ func TestPageAlertsReaders(t *testing.T) {
 	p := newTab(t)
 	p.open(s.base + "/alerts?show=subscriptions")
 	p.signIn("read", "password")
-	p.await("the role that it takes", `document.querySelector('main').innerText.includes('requires the admin role')`)
+	p.await("the role that it takes", `document.querySelector('main').innerText.includes('requires the editor role')`)
 	if got := p.read(`document.querySelectorAll('main button').length`); got != "0" {
 		t.Errorf("%s buttons", got)
 	}

@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -276,8 +278,16 @@ func TestReadYourWrites(t *testing.T) {
 		if err := res.Body.Close(); err != nil || len(answer.Data.Result) != 1 || answer.Data.Result[0].Value[1] != fmt.Sprint(i+1) {
 			t.Fatalf("write %d: %v, %+v", i, err, answer)
 		}
-		if res.Header.Get("X-Strandline-Staleness") == "" {
-			t.Error("a stale answer does not say how old it may be")
-		}
+	}
+	// A new follower learns its staleness only from the second heartbeat, so the first responses may lack it.
+	for _, n := range c.nodes {
+		await(t, "the staleness header", func() error {
+			res, err := http.Get(n.base + "/api/v1/query?consistency=stale&query=up")
+			if err != nil {
+				return err
+			}
+			_, err = strconv.ParseFloat(res.Header.Get("X-Strandline-Staleness"), 64)
+			return errors.Join(err, res.Body.Close())
+		})
 	}
 }

@@ -102,12 +102,15 @@ func TestLiveFollowsAWrite(t *testing.T) {
 			r = frame.Request{Op: frame.OpSet, Subs: []frame.Sub{sub}}
 		}
 		conns[node].send(r)
-		for want := "ack " + r.Op + " " + sub.ID; ; {
+		for want, began := "ack "+r.Op+" "+sub.ID, time.Now(); ; {
 			got := conns[node].answer()
 			if got == want {
 				break
 			}
-			if !strings.HasPrefix(got, "ack unsubscribe ") {
+			if strings.HasSuffix(got, " unavailable") && time.Since(began) < patience { // during an election
+				time.Sleep(100 * time.Millisecond)
+				conns[node].send(r)
+			} else if !strings.HasPrefix(got, "ack unsubscribe ") {
 				t.Fatalf("got %q, want %q", got, want)
 			}
 		}

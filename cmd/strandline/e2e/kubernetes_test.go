@@ -35,6 +35,7 @@ type pods struct {
 	made [3]int    // how often each was made
 	at   [3]string // its address now, if it runs
 	cert string    // folder
+	etc  string    // directory of strandline.yml
 }
 
 // newPods makes the hosts. Each has a second address for clients, as a service has, which stays.
@@ -57,6 +58,11 @@ func newPods(t *testing.T) *pods {
 	p := &pods{trio: &trio{dir: t.TempDir(), counts: map[string]int{}}, net: newNetns(t), spec: set.Spec.Template.Spec.Containers[0]}
 	p.cert = filepath.Join(t.TempDir(), "certs")
 	strand(t, "cluster", "certs", "--dir", p.cert, "strandline-0", "strandline-1", "strandline-2")
+	// The shipped configuration needs an API server. The tests of the chart cover it.
+	p.etc = t.TempDir()
+	if err := os.WriteFile(filepath.Join(p.etc, "strandline.yml"), []byte("listen: 0.0.0.0:9595\ninsecure: true\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for i := range p.nodes {
 		p.addrs[i] = p.net.addr(i+1) + ":9595"
 		dir := filepath.Join("/etc/netns", p.net.host(i+1))
@@ -97,9 +103,8 @@ func (p *pods) create(t *testing.T, i int) {
 	name := fmt.Sprintf("strandline-%d", i)
 	args := []string{"netns", "exec", p.net.host(i + 1), program}
 	for _, arg := range p.spec.Args {
-		arg = strings.ReplaceAll(arg, "$(POD_NAME)", name)
-		arg = strings.ReplaceAll(arg, "/etc/strandline-certs", p.cert)
-		args = append(args, strings.ReplaceAll(arg, "/etc/strandline/", "../package/kubernetes/"))
+		args = append(args, strings.NewReplacer("$(POD_NAME)", name, "$(POD_NAMESPACE)", "metrics",
+			"/etc/strandline-certs", p.cert, "/etc/strandline/", p.etc+"/").Replace(arg))
 	}
 	args = append(args, "--data", filepath.Join(p.dir, name), "--retention=0", "--consistency=linearizable")
 	p.nodes[i] = &strandline{child: start(t, "ip", append(args, tinyFlush()...)...), base: "http://" + p.addrs[i]}

@@ -133,11 +133,12 @@ func lightReads() []heavyRead {
 		{route: "/api/v1/cluster/status", status: http.StatusBadRequest},
 		{route: "/api/v1/notifications/live", status: http.StatusNoContent},
 		{route: "/ping", status: http.StatusNoContent},
+		{route: "/api/v1/login", status: http.StatusNotFound},
 		{route: "/assets/", status: http.StatusNotFound},
 	}
 	for route := range strings.FieldsSeq(`metadata rules alerts alertmanagers silences alerts/subscribe health/circuits slo dashboards
-		manual session features notifications openapi.yaml targets targets/metadata scrape_pools status/buildinfo status/config
-		status/flags status/runtimeinfo status/self_metrics status/capacity status/tsdb/blocks status/walreplay status/active_queries
+		manual session features notifications openapi.yaml targets targets/metadata scrape_pools kubernetes/objects status/buildinfo status/config
+		status/flags status/runtimeinfo status/self_metrics status/capacity status/usage status/tsdb/blocks status/walreplay status/active_queries
 		status/reads status/top_queries status/metric_usage /query /licences.txt /version /metrics /-/healthy /-/ready /health /ready`) {
 		if route[0] != '/' {
 			route = "/api/v1/" + route

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/crypto/bcrypt"
 )
 
 var provoke = flag.Bool("provoke", false, "make the faults of TestProvokedAlerts")
@@ -34,6 +35,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"UploadsFail": unmountStore, "BackupBehind": unmountStoreForLong, "ObjectTierFails": unmountTier, "StoreIDChanged": emptyStore,
 		"KafkaLag": holdPartitions, "KafkaUnreachable": denyKafkaAccess, "KafkaRecordsSkipped": produceInvalidRecords,
 		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
+		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -194,6 +196,19 @@ func askTooMuch(t *testing.T, d *drill) {
 }
 
 // reloadWith changes a file and has the server read it.
+func addExpiringToken(t *testing.T, d *drill) {
+	file := filepath.Join(t.TempDir(), "strandline.yml")
+	write(t, file, "log-level: info")
+	s := d.single(t, t.TempDir(), "--config", file)
+	hash, err := bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)
+	require.NoError(t, err)
+	users := fmt.Sprintf("users: [{name: ann, password-hash: %q, role: read}]\n", hash)
+	d.inside, d.outside = "http://ann:pw@"+s.addr(), "" // Prometheus has no credentials.
+	reloadWith(t, s, file, users+fmt.Sprintf(`tokens: [{name: ci, sha256: "%064d", role: write, expires: %s}]`, 0, time.Now().AddDate(0, 0, 13).Format(time.DateOnly)))
+	d.fires(t)
+	reloadWith(t, s, file, users)
+}
+
 func reloadWith(t *testing.T, s *strandline, file, text string) {
 	t.Helper()
 	write(t, file, text)

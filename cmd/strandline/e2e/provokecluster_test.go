@@ -26,7 +26,7 @@ func (c *trio) restart(t *testing.T, i int) {
 	c.await(t, i)
 }
 
-// awaitEvaluator returns the node that evaluates the rules, and that says which others are down.
+// awaitEvaluator returns the metadata leader, which evaluates subscriptions and reports the nodes that are down.
 func (c *trio) awaitEvaluator(t *testing.T) (i int) {
 	t.Helper()
 	await(t, "one node that evaluates", func() (err error) {
@@ -42,7 +42,7 @@ func stopNode(t *testing.T, d *drill) {
 		i := c.awaitEvaluator(t)
 		d.inside = c.nodes[(i+1)%3].base
 		mend := f.do(t, c, i)
-		d.fires(t)
+		d.fires(t, "UnderReplicated") // the node's replicas are down too
 		mend()
 		d.silent(t)
 	}
@@ -172,7 +172,7 @@ func ageCertificate(t *testing.T, d *drill) {
 	strand(t, "cluster", "certs", "--dir", dir, "--renew", "n3")
 }
 
-// omitRuleFiles removes the rules, including the alert itself, from the node that evaluates them.
+// omitRuleFiles removes the rules, including the alert itself, from the metadata leader.
 func omitRuleFiles(t *testing.T, d *drill) {
 	dir := t.TempDir()
 	config := fmt.Sprintf("rule-files: %q", d.rules)

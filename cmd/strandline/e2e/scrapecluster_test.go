@@ -13,8 +13,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/strandline-db/strandline/cluster/placement"
 )
 
 const takeoverShards = 2
@@ -56,31 +54,32 @@ func scrapedSeries(name, job string) string {
 	return fmt.Sprintf(`{__name__=%q, instance="a", job=%q}`, name, job)
 }
 
-// awaitScraper waits until the given nodes agree on one of them that scrapes all targets, and until
-// a scrape that began after this call is stored. It returns that node.
+// awaitScraper waits until the given nodes agree on which of them scrapes each target, and until a scrape of
+// the job "kept" that began after this call is stored. It returns the node that scrapes that job.
 func (c *scrapingTrio) awaitScraper(t *testing.T, step string, nodes ...int) (scraper int) {
 	t.Helper()
 	begin := time.Now().UnixMilli()
 	require.EventuallyWithT(t, func(ct *assert.CollectT) {
-		var names []string
+		owners, used := map[string]int{}, map[int]bool{}
 		for _, i := range nodes {
 			var targets struct {
-				ActiveTargets []struct{ Node, Health string }
+				ActiveTargets []struct{ ScrapePool, Node, Health string }
 			}
 			require.NoError(ct, getJSON(t.Context(), c.nodes[i].base+"/api/v1/targets", &targets))
 			require.Len(ct, targets.ActiveTargets, 3)
 			for _, target := range targets.ActiveTargets {
 				require.NotEqual(ct, "unknown", target.Health)
-				names = append(names, target.Node)
+				owner := int(target.Node[1] - '1')
+				require.Contains(ct, nodes, owner)
+				if i == nodes[0] {
+					owners[target.ScrapePool], used[owner] = owner, true
+				}
+				require.Equal(ct, owners[target.ScrapePool], owner)
 			}
 			require.Len(ct, apiData(ct, c.nodes[i].base, `targets/metadata?match_target={job=~%22ke.*%22}`), 1)
 		}
-		require.Len(ct, slices.Compact(names), 1)
-		scraper = int(names[0][1] - '1')
-		require.Contains(ct, nodes, scraper)
-		if all := []string{"n1", "n2", "n3"}; len(nodes) == len(all) { // wait for the hand-back
-			require.Equal(ct, placement.PreferredLeaders(slices.Repeat([][]string{all}, takeoverShards+1))[takeoverShards], names[0])
-		}
+		require.Len(ct, used, len(nodes), "every node scrapes")
+		scraper = owners["kept"]
 		for _, i := range nodes {
 			text, err := get(t.Context(), c.nodes[i].base+"/metrics")
 			require.NoError(ct, err)
@@ -89,7 +88,7 @@ func (c *scrapingTrio) awaitScraper(t *testing.T, step string, nodes ...int) (sc
 		up := rawSamples(ct, c.nodes[scraper].base)[scrapedSeries("up", "kept")]
 		next := slices.IndexFunc(up, func(s rawSample) bool { return s.time > begin && s.value == "1" })
 		require.GreaterOrEqual(ct, next, 0)
-		t.Logf("%s: %s scraped after %d ms", step, names[0], up[next].time-begin)
+		t.Logf("%s: n%d scraped after %d ms", step, scraper+1, up[next].time-begin)
 	}, patience, 100*time.Millisecond, step)
 	return scraper
 }

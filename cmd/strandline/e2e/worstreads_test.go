@@ -30,13 +30,13 @@ func worstParameters() []worstInput {
 	}
 	add(http.MethodGet, http.StatusOK, `alerts alertmanagers silences alerts/subscribe health/circuits slo dashboards manual session
 		scrape_pools features notifications openapi.yaml status/buildinfo status/config status/flags
-		status/runtimeinfo status/capacity status/tsdb/blocks status/walreplay status/active_queries status/top_queries
+		status/runtimeinfo status/capacity status/usage status/tsdb/blocks status/walreplay status/active_queries status/top_queries
 		status/reads status/metric_usage /version /metrics /-/healthy /-/ready /health /ready /debug/pprof/`)
 	add(http.MethodGet, http.StatusOK, "metadata targets", "metric", "state")
 	add(http.MethodPost, http.StatusBadRequest, "silences")
 	add(http.MethodDelete, http.StatusNotFound, "silences/unknown")
 	add(http.MethodGet, http.StatusNoContent, "notifications/live /ping")
-	add(http.MethodGet, http.StatusNotFound, "alerts/subscribe/unknown dashboards/unknown")
+	add(http.MethodGet, http.StatusNotFound, "alerts/subscribe/unknown dashboards/unknown login")
 	add(http.MethodGet, http.StatusBadRequest, "scrape_pools/config targets/relabel_steps", "scrapePool", "labels")
 	add(http.MethodGet, http.StatusBadRequest, `query query_range query_exemplars format_query parse_query labels label/a/values series
 		search/metric_names search/label_names search/label_values rules changes metrics/realtime metrics/historical live/sse
