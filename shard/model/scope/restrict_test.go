@@ -85,3 +85,20 @@ func TestWithOnlyNarrows(t *testing.T) {
 	ctx := With(context.Background(), parsed(t, `{b="2"}`, `{a="1"}`))
 	require.Equal(t, `({a="1"} or {b="2"}) and {c="3"}`, Of(With(With(ctx, nil), parsed(t, `{c="3"}`))).String())
 }
+
+// FuzzFromString checks that the canonical text of any accepted scope parses to the same scope.
+func FuzzFromString(f *testing.F) {
+	for _, text := range []string{"", `{}`, `up`, `{a="1"}`, `({a=~"x.*"} or {"b}"!="\ufffd"}) and {c!~"3|4"}`, `{a="1"} or `} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		s, err := FromString(text)
+		if err != nil {
+			return
+		}
+		require.Equal(t, text == "", s == nil, "only the empty text is unrestricted")
+		again, err := FromString(s.String())
+		require.NoError(t, err, "%s", s)
+		require.Equal(t, s.String(), again.String())
+	})
+}
