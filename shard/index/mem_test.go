@@ -107,6 +107,8 @@ func BenchmarkSelect(b *testing.B) {
 		{"scan", []*labels.Matcher{mk(re, "pod", ".*77.*")}},
 		{"minus", []*labels.Matcher{mk(eq, "job", "node"), mk(not, "mode", "mode1")}},
 		{"unset", []*labels.Matcher{mk(eq, "missing", "")}},
+		{"minus-most", []*labels.Matcher{mk(labels.MatchNotRegexp, "instance", "host-0[0-9]*[1-9].:9100")}},
+		{"minus-few", []*labels.Matcher{mk(labels.MatchNotRegexp, "instance", "host-000.*")}},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()

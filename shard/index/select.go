@@ -22,15 +22,10 @@ func Select(src Source, matchers []*labels.Matcher) ([]uint32, error) {
 		if len(base) == 0 {
 			return nil, nil
 		}
-		ids, err := t.ids(src)
-		if err != nil {
+		if base, err = t.subtractFrom(src, base, owned); err != nil {
 			return nil, err
 		}
-		dst := base[:0]
-		if !owned {
-			dst = make([]uint32, 0, len(base))
-		}
-		base, owned = without(dst, base, ids), true
+		owned = true
 	}
 	if !owned {
 		base = slices.Clone(base)
@@ -153,6 +148,39 @@ func (t *term) ids(src Source) ([]uint32, error) {
 		return nil
 	})
 	return SortSet(out), err
+}
+
+// subtractFrom returns base, which must not be empty, without the term's series. It overwrites base if owned is true.
+func (t *term) subtractFrom(src Source, base []uint32, owned bool) ([]uint32, error) {
+	lo, span := base[0], uint64(base[len(base)-1]-base[0])+1
+	dst := base[:0]
+	if t.values != nil || t.accept == nil || span/64 > uint64(len(base)) {
+		ids, err := t.ids(src)
+		if !owned {
+			dst = make([]uint32, 0, len(base))
+		}
+		return without(dst, base, ids), err
+	}
+	// A regular expression can exclude most series. Marking them in a bitmap avoids merging their postings.
+	excluded, count := make([]uint64, (span+63)/64), 0
+	err := src.Values(t.name, t.prefix, t.accept, func(_ string, ids []uint32) error {
+		for _, id := range ids {
+			if i := id - lo; uint64(i) < span {
+				excluded[i/64] |= 1 << (i % 64)
+			}
+		}
+		count += len(ids)
+		return nil
+	})
+	if !owned {
+		dst = make([]uint32, 0, max(0, len(base)-count))
+	}
+	for _, id := range base {
+		if i := id - lo; excluded[i/64]&(1<<(i%64)) == 0 {
+			dst = append(dst, id)
+		}
+	}
+	return dst, err
 }
 
 // base returns the intersection; owned tells whether the slice may be written to.
