@@ -86,6 +86,9 @@ func (v *Variable) check(f *faults) {
 	if v.Match != "" && (v.Label == "" || v.Query != "") {
 		f.of(&v.Match, "variable %q: match can only be used together with \"label\"", v.Name)
 	}
+	if v.GrafanaRegex != "" && (v.Regex != "" || v.Label+v.Query == "") {
+		f.of(&v.GrafanaRegex, "variable %q: grafanaRegex requires label or query, and cannot be combined with regex", v.Name)
+	}
 	if v.AllValue != "" && !v.All {
 		f.of(&v.AllValue, "variable %q: allValue requires the All option: add \"all: true\"", v.Name)
 	}
@@ -244,14 +247,14 @@ func (t *Transformation) check(f *faults) {
 }
 
 func (o *Override) check(f *faults, queries []string, known map[string]bool) {
-	kinds := 0
+	kinds := min(len(o.Except), 1)
 	for _, s := range []string{o.Query, o.Name, o.Regex} {
 		if s != "" {
 			kinds++
 		}
 	}
 	if kinds != 1 {
-		f.of(o, "an override must specify what it applies to: set one of query, name and regex")
+		f.of(o, "an override must specify what it applies to: set one of query, name, regex and except")
 	}
 	switch {
 	case o.Query == "" || known[o.Query]:

@@ -22,23 +22,24 @@ type Dashboard struct {
 // Variable is a value that the user chooses. One of Label, Query, Values, Intervals, Constant, Textbox
 // and Filters specifies its type. Query can be combined with Label.
 type Variable struct {
-	Name      string            `yaml:"name" json:"name"`
-	Title     string            `yaml:"title,omitempty" json:"title,omitempty"`
-	Query     string            `yaml:"query,omitempty" json:"query,omitempty"`
-	Label     string            `yaml:"label,omitempty" json:"label,omitempty"`
-	Match     string            `yaml:"match,omitempty" json:"match,omitempty"`
-	Values    []string          `yaml:"values,omitempty,flow" json:"values,omitempty"`
-	Intervals []string          `yaml:"intervals,omitempty,flow" json:"intervals,omitempty"`
-	Constant  *string           `yaml:"constant,omitempty" json:"constant,omitempty"`
-	Textbox   *string           `yaml:"textbox,omitempty" json:"textbox,omitempty"`
-	Filters   bool              `yaml:"filters,omitempty" json:"filters,omitempty"`
-	Texts     map[string]string `yaml:"texts,omitempty" json:"texts,omitempty"`
-	Regex     string            `yaml:"regex,omitempty" json:"regex,omitempty"`
-	Multi     bool              `yaml:"multi,omitempty" json:"multi,omitempty"`
-	All       bool              `yaml:"all,omitempty" json:"all,omitempty"`
-	AllValue  string            `yaml:"allValue,omitempty" json:"allValue,omitempty"`
-	Default   []string          `yaml:"default,omitempty,flow" json:"default,omitempty"`
-	Hidden    bool              `yaml:"hidden,omitempty" json:"hidden,omitempty"`
+	Name         string            `yaml:"name" json:"name"`
+	Title        string            `yaml:"title,omitempty" json:"title,omitempty"`
+	Query        string            `yaml:"query,omitempty" json:"query,omitempty"`
+	Label        string            `yaml:"label,omitempty" json:"label,omitempty"`
+	Match        string            `yaml:"match,omitempty" json:"match,omitempty"`
+	Values       []string          `yaml:"values,omitempty,flow" json:"values,omitempty"`
+	Intervals    []string          `yaml:"intervals,omitempty,flow" json:"intervals,omitempty"`
+	Constant     *string           `yaml:"constant,omitempty" json:"constant,omitempty"`
+	Textbox      *string           `yaml:"textbox,omitempty" json:"textbox,omitempty"`
+	Filters      bool              `yaml:"filters,omitempty" json:"filters,omitempty"`
+	Texts        map[string]string `yaml:"texts,omitempty" json:"texts,omitempty"`
+	Regex        string            `yaml:"regex,omitempty" json:"regex,omitempty"`
+	GrafanaRegex string            `yaml:"grafanaRegex,omitempty" json:"grafanaRegex,omitempty"`
+	Multi        bool              `yaml:"multi,omitempty" json:"multi,omitempty"`
+	All          bool              `yaml:"all,omitempty" json:"all,omitempty"`
+	AllValue     string            `yaml:"allValue,omitempty" json:"allValue,omitempty"`
+	Default      []string          `yaml:"default,omitempty,flow" json:"default,omitempty"`
+	Hidden       bool              `yaml:"hidden,omitempty" json:"hidden,omitempty"`
 }
 
 // Row is a group of panels, which may be closed.
@@ -122,17 +123,20 @@ type Mapping struct {
 	Color string   `yaml:"color,omitempty" json:"color,omitempty"`
 }
 
-// Override gives some series or columns other looks: those that one of Query, Name and Regex says.
+// Override changes the display of the series or columns that one of Query, Name, Regex and Except selects.
 type Override struct {
-	Query  string           `yaml:"query,omitempty" json:"query,omitempty"`
-	Name   string           `yaml:"name,omitempty" json:"name,omitempty"`
-	Regex  string           `yaml:"regex,omitempty" json:"regex,omitempty"`
-	Title  string           `yaml:"title,omitempty" json:"title,omitempty"`
-	Axis   string           `yaml:"axis,omitempty" json:"axis,omitempty"`
-	Negate bool             `yaml:"negate,omitempty" json:"negate,omitempty"`
-	Hidden *bool            `yaml:"hidden,omitempty" json:"hidden,omitempty"`
-	Looks  `yaml:",inline"` // in the place of the panel's
-	Links  []Link           `yaml:"links,omitempty" json:"links,omitempty"`
+	Query           string           `yaml:"query,omitempty" json:"query,omitempty"`
+	Name            string           `yaml:"name,omitempty" json:"name,omitempty"`
+	Regex           string           `yaml:"regex,omitempty" json:"regex,omitempty"`
+	Except          []string         `yaml:"except,omitempty,flow" json:"except,omitempty"`
+	Title           string           `yaml:"title,omitempty" json:"title,omitempty"`
+	Axis            string           `yaml:"axis,omitempty" json:"axis,omitempty"`
+	Negate          bool             `yaml:"negate,omitempty" json:"negate,omitempty"`
+	Hidden          *bool            `yaml:"hidden,omitempty" json:"hidden,omitempty"`
+	HideFromLegend  bool             `yaml:"hideFromLegend,omitempty" json:"hideFromLegend,omitempty"`
+	HideFromTooltip bool             `yaml:"hideFromTooltip,omitempty" json:"hideFromTooltip,omitempty"`
+	Looks           `yaml:",inline"` // in the place of the panel's
+	Links           []Link           `yaml:"links,omitempty" json:"links,omitempty"`
 }
 
 // Transformation is a step from the results of queries to the columns of a table.

@@ -33,7 +33,7 @@ type Imported struct {
 
 // Note is something that an import could not take over, or that another product shows otherwise.
 type Note struct {
-	Panel string `json:"panel,omitempty"` // its title; empty: of the whole dashboard
+	Panel string `json:"panel,omitempty"` // the titles of the affected panels; empty if the note is about the whole dashboard
 	Text  string `json:"text"`
 }
 

@@ -44,11 +44,27 @@ func adapt(d *dashboards.Dashboard) (*exporter, error) {
 	return x, x.err()
 }
 
-func (x *exporter) adaptVariable(v *dashboards.Variable) {
-	if v.Regex != "" && v.Query != "" {
+// adaptRegex replaces the keys that extract the values of a variable with the equivalent GrafanaRegex.
+func (x *exporter) adaptRegex(v *dashboards.Variable) {
+	if v.Query != "" && (v.Regex != "" || v.GrafanaRegex != "" && v.Label != "") {
 		x.note("", "variable %q lists all values of its query: Grafana would apply its regex to the whole series", v.Name)
-		v.Regex = ""
 	}
+	switch {
+	case v.Query != "" && v.Label != "":
+		v.GrafanaRegex, v.Label = `/[{,]`+v.Label+`="([^"]*)"/`, ""
+	case v.Query != "":
+		v.GrafanaRegex = cmp.Or(v.GrafanaRegex, `/(?:^|\} )(\S+)(?: \d+)?$/`) // the value of a scalar or a series
+	case v.Label != "" && v.Regex != "":
+		if r := x.compile(v.Regex); r != nil && r.NumSubexp() == 0 { // Grafana would keep the whole value
+			v.Regex = "(" + v.Regex + ")"
+		}
+		v.GrafanaRegex = "/" + v.Regex + "/"
+	}
+	v.Regex = ""
+}
+
+func (x *exporter) adaptVariable(v *dashboards.Variable) {
+	x.adaptRegex(v)
 	if len(v.Texts) > 0 && len(v.Values) == 0 {
 		x.note("", "variable %q shows its raw values: Grafana supports display names only for a fixed list of values", v.Name)
 		v.Texts = nil
@@ -121,13 +137,17 @@ func (x *exporter) adaptPanel(p *dashboards.Panel) {
 
 func (x *exporter) adaptOverride(p *dashboards.Panel, o *dashboards.Override, panel string) {
 	x.adaptLinks(panel, o.Links)
+	target := cmp.Or(o.Query, o.Name, o.Regex, "all except "+strings.Join(o.Except, ", "))
+	if p.Type != "graph" || o.Hidden != nil && *o.Hidden { // they have no effect
+		o.HideFromLegend, o.HideFromTooltip = false, false
+	}
 	if o.Hidden != nil && (p.Type == "number" || p.Type == "gauge" || p.Type == "bar") {
-		x.note(panel, "the override for %q hides nothing: Grafana cannot hide individual values; hide the query instead", cmp.Or(o.Query, o.Name, o.Regex))
+		x.note(panel, "the override for %q hides nothing: Grafana cannot hide individual values; hide the query instead", target)
 		o.Hidden = nil
 	}
 	if (p.Stack == "normal" || p.Stack == "percent") && o.Stack != "none" {
 		if o.Stack != "" && o.Stack != p.Stack {
-			x.note(panel, "the override for %q is stacked like the other series", cmp.Or(o.Query, o.Name, o.Regex))
+			x.note(panel, "the override for %q is stacked like the other series", target)
 		}
 		o.Stack = ""
 	}
@@ -214,6 +234,9 @@ func (x *exporter) isFor(p *dashboards.Panel, o *dashboards.Override, q *dashboa
 			x.patterns[o.Regex] = r
 		}
 		return r != nil && r.MatchString(called)
+	}
+	if len(o.Except) > 0 {
+		return x.charge(len(o.Except)) && !slices.Contains(o.Except, called)
 	}
 	return o.Query == q.Name || o.Name != "" && o.Name == called
 }

@@ -17,14 +17,15 @@ import (
 type converter struct {
 	budget
 	noteList
-	out     *dashboards.Imported
-	inputs  map[string]string // constants that an export asks the user for
-	sources map[string]string // types of data sources, by the names of inputs and variables
-	panels  map[string]object // by id, as others may show their queries
-	shared  map[string]object // library panels, by uid
-	known   map[string]bool   // variables, by name
-	rules   map[string][]optionRule
-	left    int // bytes that panels may still take
+	out       *dashboards.Imported
+	inputs    map[string]string // constants that an export asks the user for
+	sources   map[string]string // types of data sources, by the names of inputs and variables
+	panels    map[string]object // by id, as others may show their queries
+	shared    map[string]object // library panels, by uid
+	known     map[string]bool   // variables, by name
+	rules     map[string][]optionRule
+	unapplied groups // titles of panels, by unapplied option
+	left      int    // bytes that panels may still take
 }
 
 // Convert reads a dashboard of Grafana. The error wraps dashboards.ErrBadDashboard.
@@ -49,7 +50,7 @@ func Convert(data []byte) (*dashboards.Imported, error) {
 		return nil, err
 	}
 	c.reportInvalidQueries()
-	c.out.Notes = c.notes
+	c.out.Notes = c.mergedNotes()
 	return c.out, nil
 }
 

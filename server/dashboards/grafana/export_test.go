@@ -86,6 +86,7 @@ func normalVariable(v *dashboards.Variable) {
 	if v.Title == v.Name {
 		v.Title = ""
 	}
+	(&exporter{noteList: newNoteList()}).adaptRegex(v)
 	all := slices.Concat(v.Values, v.Intervals)
 	if v.Constant != nil {
 		v.Hidden = false

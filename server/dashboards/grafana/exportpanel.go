@@ -167,6 +167,8 @@ func (x *exporter) override(p *dashboards.Panel, o *dashboards.Override) object 
 		matcher = object{"id": "byFrameRefID", "options": o.Query}
 	} else if o.Regex != "" {
 		matcher = object{"id": "byRegexp", "options": anchored(o.Regex)}
+	} else if len(o.Except) > 0 {
+		matcher = object{"id": "byNames", "options": object{"mode": "exclude", "names": o.Except}}
 	}
 	all := properties(p, &o.Looks)
 	put(all, x.fields(p, o.Title), "displayName")
@@ -179,8 +181,9 @@ func (x *exporter) override(p *dashboards.Panel, o *dashboards.Override) object 
 	switch {
 	case o.Hidden != nil && p.Type == "table":
 		all["custom.hidden"] = *o.Hidden
-	case o.Hidden != nil:
-		all["custom.hideFrom"] = object{"viz": *o.Hidden, "legend": *o.Hidden, "tooltip": *o.Hidden}
+	case o.Hidden != nil || o.HideFromLegend || o.HideFromTooltip:
+		hidden := o.Hidden != nil && *o.Hidden
+		all["custom.hideFrom"] = object{"viz": hidden, "legend": hidden || o.HideFromLegend, "tooltip": hidden || o.HideFromTooltip}
 	}
 	if len(o.Links) > 0 {
 		all["links"] = x.links(p, o.Links)

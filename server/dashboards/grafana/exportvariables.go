@@ -34,29 +34,22 @@ func (x *exporter) variable(v *dashboards.Variable) object {
 		}
 		out["type"], out["query"] = "custom", strings.Join(list, ",")
 	default:
-		query, regex := x.search(v)
+		query := x.search(v)
 		out["type"], out["datasource"], out["definition"], out["query"] = "query", x.asked(), query, object{"query": query, "refId": "StandardVariableQuery"}
-		out["regex"], out["refresh"], out["sort"] = regex, 2, 1
+		out["regex"], out["refresh"], out["sort"] = v.GrafanaRegex, 2, 1
 	}
 	return out
 }
 
-// search returns the query for the values of a variable, and what takes them out of its result.
-func (x *exporter) search(v *dashboards.Variable) (query, regex string) {
+// search returns Grafana's query for the values of a variable.
+func (x *exporter) search(v *dashboards.Variable) string {
 	switch {
-	case v.Query != "" && v.Label != "":
-		return "query_result(" + x.expr(v.Query) + ")", `/[{,]` + v.Label + `="([^"]*)"/`
 	case v.Query != "":
-		return "query_result(" + x.expr(v.Query) + ")", `/ (\S+) \S+$/`
+		return "query_result(" + x.expr(v.Query) + ")"
 	case v.Match != "":
-		query = "label_values(" + x.expr(v.Match) + ", " + v.Label + ")"
-	default:
-		query = "label_values(" + v.Label + ")"
+		return "label_values(" + x.expr(v.Match) + ", " + v.Label + ")"
 	}
-	if v.Regex != "" {
-		regex = "/" + v.Regex + "/"
-	}
-	return query, regex
+	return "label_values(" + v.Label + ")"
 }
 
 // choice writes one value of a list, with its text.

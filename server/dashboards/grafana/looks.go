@@ -19,7 +19,8 @@ func (c *converter) looks(l *dashboards.Looks, p *dashboards.Panel, f, base obje
 	l.Mappings = mappings(f)
 	for _, m := range objectsAt(f, "mappings") {
 		pattern := textAt(m, "options", "pattern")
-		if strings.Contains(textAt(m, "options", "result", "text"), "$") && len(whole(pattern)) > len(pattern)-len("//") && slashed.MatchString(pattern) {
+		parts := slashed.FindStringSubmatch(pattern)
+		if strings.Contains(textAt(m, "options", "result", "text"), "$") && parts != nil && len(unanchored(parts[1])) > len(parts[1]) {
 			c.note(panel, "the regex mapping %s replaces the whole value, not only the matching part: anchor it with ^ and $", pattern)
 		}
 	}

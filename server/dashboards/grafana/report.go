@@ -48,7 +48,9 @@ func parseOptionRules() map[string][]optionRule {
 }
 
 const (
-	maxReported   = 50 // options that one note lists
+	maxReported   = 50 // options that are reported per object
+	maxTitles     = 5  // panels that a note on options names
+	moreOptions   = "and more"
 	maxOptionText = 40 // characters of a value in a note
 )
 
@@ -95,21 +97,21 @@ func (r *optionReport) add(path string, v any) {
 	}
 }
 
-// report adds a note that lists the options of r, if there are any.
-func (c *converter) report(panel, subject string, r *optionReport) {
+// list returns the options, with a marker at the end if there are too many.
+func (r *optionReport) list() []string {
 	if len(r.options) > maxReported {
-		r.options[maxReported] = "and more"
+		return append(r.options[:maxReported], moreOptions)
 	}
-	if len(r.options) > 0 {
-		c.add(panel, subject+" not applied: "+strings.Join(r.options, ", "))
-	}
+	return r.options
 }
 
 // reportOptions reports the unapplied options of a dashboard, variable or annotation.
 func (c *converter) reportOptions(kind, subject string, o object) {
 	r := &optionReport{rules: c.rules}
 	r.add(kind, o)
-	c.report("", subject, r)
+	if len(r.options) > 0 {
+		c.add("", subject+" not applied: "+strings.Join(r.list(), ", "))
+	}
 }
 
 // reportPanel reports the unapplied options of a panel, its queries and its fields.
@@ -125,7 +127,54 @@ func (c *converter) reportPanel(p object, panelType, name string) {
 			}
 		}
 	}
-	c.report(name, "options", r)
+	for _, option := range r.list() {
+		if len(c.unapplied.keys) >= maxNotes && c.unapplied.lists[option] == nil {
+			option = moreOptions
+		}
+		c.unapplied.add(option, short(name))
+	}
+}
+
+// groups collects lists of strings by key, and keeps the keys in order of first use.
+type groups struct {
+	keys  []string
+	lists map[string][]string
+}
+
+func (g *groups) add(key, item string) {
+	if g.lists == nil {
+		g.lists = map[string][]string{}
+	}
+	if g.lists[key] == nil {
+		g.keys = append(g.keys, key)
+	}
+	g.lists[key] = append(g.lists[key], item)
+}
+
+// mergedNotes returns each note once, with all panels that it applies to. The unapplied options of
+// panels come last, because Grafana writes some of them into every panel.
+func (c *converter) mergedNotes() []dashboards.Note {
+	var byText, byPanels groups
+	for _, n := range c.notes {
+		byText.add(n.Text, n.Panel)
+	}
+	for _, option := range c.unapplied.keys {
+		panels := c.unapplied.lists[option]
+		titles := strings.Join(panels[:min(len(panels), maxTitles)], ", ")
+		if len(panels) > maxTitles {
+			titles += fmt.Sprintf(" and %d more", len(panels)-maxTitles)
+		}
+		byPanels.add(titles, option)
+	}
+	notes := []dashboards.Note{}
+	for _, text := range byText.keys {
+		panels := slices.DeleteFunc(byText.lists[text], func(title string) bool { return title == "" })
+		notes = append(notes, dashboards.Note{Panel: strings.Join(panels, ", "), Text: text})
+	}
+	for _, titles := range byPanels.keys {
+		notes = append(notes, dashboards.Note{Panel: titles, Text: "options not applied: " + strings.Join(byPanels.lists[titles], ", ")})
+	}
+	return notes
 }
 
 // maxChecked limits the PromQL that one conversion parses, in bytes.

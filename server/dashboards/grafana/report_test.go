@@ -79,3 +79,39 @@ func TestReportIsBounded(t *testing.T) {
 		t.Errorf("got notes %q", notes)
 	}
 }
+
+func TestOverrideMatchersAndHiding(t *testing.T) {
+	const all = `"id": "byNames", "options": {"mode": "exclude", "names": []}`
+	for _, c := range []struct{ matcher, hideFrom, want, note string }{
+		{`"id": "byNames", "options": {"mode": "exclude", "names": ["a", "b"]}`, `"viz": true`, `[{"except":["a","b"],"hidden":true}]`, ""},
+		{`"id": "byNames", "options": {"names": ["a", "b"]}`, `"viz": true`, `[{"name":"a","hidden":true},{"name":"b","hidden":true}]`, ""},
+		{`"id": "byRegexp", "options": "/^err/i"`, `"viz": true`, `[{"regex":"(?i:err.*)","hidden":true}]`, ""},
+		{all, `"viz": false, "tooltip": true`, `[{"regex":".*","hideFromTooltip":true}]`, ""},
+		{all, `"legend": true`, `[{"regex":".*","hideFromLegend":true}]`, ""},
+		{all, `"viz": true, "tooltip": false`, `[{"regex":".*","hidden":true}]`, "also hidden from the legend and the tooltip"},
+	} {
+		panel, notes := convertPanel(t, `"fieldConfig": {"overrides": [{"matcher": {`+c.matcher+`}, "properties": [{"id": "custom.hideFrom", "value": {`+c.hideFrom+`}}]}]}`)
+		if !strings.Contains(panel, `"overrides":`+c.want) || !strings.Contains(notes, c.note) || c.note == "" && notes != "" {
+			t.Errorf("%s, %s: got %s with notes %q, want %s", c.matcher, c.hideFrom, panel, notes, c.want)
+		}
+	}
+}
+
+// TestRepeatedNotesAreMerged checks that an option of every panel does not bury the other notes.
+func TestRepeatedNotesAreMerged(t *testing.T) {
+	var panels strings.Builder
+	for i := range 40 {
+		fmt.Fprintf(&panels, `{"title": "p%d", "type": "timeseries", "targets": [{"expr": "up", "exemplar": true}]},`, i)
+	}
+	out, err := Convert([]byte(`{"panels": [` + panels.String() + `
+		{"title": "x", "type": "timeseries", "timeShift": "1d", "targets": [{"expr": "up", "exemplar": true, "future": 1}]},
+		{"title": "y", "type": "timeseries", "timeShift": "1d", "targets": [{"expr": "up"}]}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := `[{x, y the panel's time shift of 1d is omitted: add "offset 1d" to its queries} ` +
+		`{p0, p1, p2, p3, p4 and 36 more options not applied: query.exemplar=true} {x options not applied: query.future=1}]`
+	if got := fmt.Sprint(out.Notes); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -198,8 +198,14 @@ func (c *converter) overrides(out *dashboards.Panel, p object, refs map[string]s
 		case "byName":
 			c.addOverride(out, x, dashboards.Override{Name: nameOf(out, refs, renamed, c.text(options))})
 		case "byNames":
+			var names []string
 			for _, name := range textsAt(o, "matcher", "options", "names") {
-				c.addOverride(out, x, dashboards.Override{Name: nameOf(out, refs, renamed, c.text(name))})
+				if name = nameOf(out, refs, renamed, c.text(name)); name != "" {
+					names = append(names, name)
+				}
+			}
+			for _, match := range byNames(names, textAt(o, "matcher", "options", "mode")) {
+				c.addOverride(out, x, match)
 			}
 		case "byRegexp":
 			c.addOverride(out, x, dashboards.Override{Regex: whole(c.text(options))})
@@ -209,6 +215,19 @@ func (c *converter) overrides(out *dashboards.Panel, p object, refs map[string]s
 			c.note(panel, "overrides for fields matched %s %q are omitted", cmp.Or(matcher, "by"), options)
 		}
 	}
+}
+
+// byNames returns the selectors that are equivalent to Grafana's byNames matcher.
+func byNames(names []string, mode string) (matches []dashboards.Override) {
+	if mode == "exclude" && len(names) == 0 {
+		return []dashboards.Override{{Regex: ".*"}}
+	} else if mode == "exclude" {
+		return []dashboards.Override{{Except: names}}
+	}
+	for _, name := range names {
+		matches = append(matches, dashboards.Override{Name: name})
+	}
+	return matches
 }
 
 // nameOf returns the name of a series or column as it is shown here. renamed has the columns whose names
@@ -222,8 +241,8 @@ func nameOf(p *dashboards.Panel, refs map[string]string, renamed map[string]bool
 
 // addOverride adds x for what match has, if that is anything.
 func (c *converter) addOverride(out *dashboards.Panel, x, match dashboards.Override) {
-	x.Name, x.Regex, x.Query = match.Name, match.Regex, match.Query
-	if x.Name+x.Regex+x.Query != "" {
+	x.Name, x.Regex, x.Query, x.Except = match.Name, match.Regex, match.Query, match.Except
+	if x.Name+x.Regex+x.Query != "" || len(x.Except) > 0 {
 		out.Overrides = append(out.Overrides, x)
 	}
 }
@@ -249,13 +268,24 @@ func (c *converter) override(p *dashboards.Panel, o, defaults object, panel stri
 		hidden := flagAt(f, "custom", "hideFrom", "viz") || flagAt(f, "custom", "hidden")
 		x.Hidden = &hidden
 	}
+	switch from := objectAt(f, "custom", "hideFrom"); {
+	case flagAt(from, "viz"):
+		if textAt(from, "legend") == "false" || textAt(from, "tooltip") == "false" {
+			c.note(panel, "series that an override hides from the graph are also hidden from the legend and the tooltip")
+		}
+	case p.Type == "graph":
+		x.HideFromLegend, x.HideFromTooltip = flagAt(from, "legend"), flagAt(from, "tooltip")
+	case flagAt(from, "legend") || flagAt(from, "tooltip"):
+		c.note(panel, "hiding series from the legend or the tooltip is omitted: only graphs support it")
+	}
 	x.Links = c.links(panel, objectsAt(f, "links"))
 	return x
 }
 
 func isEmpty(x *dashboards.Override) bool {
 	l := &x.Looks
-	return x.Title == "" && x.Axis == "" && !x.Negate && x.Hidden == nil && len(x.Links) == 0 && l.Unit == "" && l.Decimals == nil && l.Min == nil && l.Max == nil &&
+	return x.Title == "" && x.Axis == "" && !x.Negate && x.Hidden == nil && !x.HideFromLegend && !x.HideFromTooltip && len(x.Links) == 0 &&
+		l.Unit == "" && l.Decimals == nil && l.Min == nil && l.Max == nil &&
 		l.Stack == "" && l.Scale == "" && l.Draw == "" && l.Color == "" && len(l.Thresholds) == 0 && len(l.Mappings) == 0
 }
 
@@ -266,7 +296,15 @@ func whole(s string) string {
 	if m == nil {
 		return s
 	}
-	if s = m[1]; s == "" {
+	if s = unanchored(m[1]); s != "" && strings.Contains(m[2], "i") {
+		return "(?i:" + s + ")"
+	}
+	return s
+}
+
+// unanchored returns a pattern that matches a whole string if s matches a part of it.
+func unanchored(s string) string {
+	if s == "" {
 		return ""
 	}
 	if strings.ContainsAny(s, "|") {

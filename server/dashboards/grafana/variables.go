@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/prometheus/common/model"
@@ -182,57 +183,37 @@ func defaultOf(x *dashboards.Variable, v object) []string {
 
 var (
 	call = regexp.MustCompile(`(?s)^\s*(label_values|query_result|metrics|label_names)\s*\((.*)\)\s*$`)
-	// labelIn finds a label whose value a regular expression takes out of a series as text.
-	labelIn = regexp.MustCompile(`(\w+)=\\?"(?:\\"|[^"])*\(`)
-	oneBy   = regexp.MustCompile(`\bby\s*\(\s*(\w+)\s*\)`)
-	// flags are those of a regular expression between slashes.
-	slashed = regexp.MustCompile(`(?s)^/(.*)/[a-z]*$`)
+	// slashed matches a regular expression between slashes, and captures its pattern and flags.
+	slashed = regexp.MustCompile(`(?s)^/(.*)/([a-z]*)$`)
 )
 
-// queried reads a variable's query: label_values(match, label), query_result(expr) and so on.
+// queried reads a variable's query: label_values(match, label), query_result(expr) and so on. The regex
+// is not translated, because the web UI applies it as Grafana does.
 func (c *converter) queried(x *dashboards.Variable, v object) bool {
 	query := textAt(v, "query")
 	if o := objectAt(v, "query"); o != nil {
 		query = cmp.Or(textAt(o, "query"), textAt(o, "expr"), textAt(o, "__legacyStringValue"))
 	}
 	query = c.expr(cmp.Or(query, textAt(v, "definition")), "")
-	x.Regex = textAt(v, "regex")
-	if m := slashed.FindStringSubmatch(x.Regex); m != nil {
-		x.Regex = m[1]
-	}
+	x.GrafanaRegex = brackets.ReplaceAllString(textAt(v, "regex"), "$${$1$2}")
 	m := call.FindStringSubmatch(query)
 	if m == nil {
-		m = []string{"", "query_result", query}
+		m = []string{"", "series", query}
 	}
 	arg := strings.TrimSpace(m[2])
 	switch m[1] {
 	case "label_values":
 		x.Match, x.Label = splitLast(arg)
-	case "metrics":
-		x.Label, x.Match = "__name__", `{__name__=~"`+strings.ReplaceAll(arg, `"`, `\"`)+`"}`
-	case "query_result":
-		x.Query = arg
-		if l := labelIn.FindStringSubmatch(x.Regex); l != nil {
-			x.Label, x.Regex = l[1], ""
-		} else if by := oneBy.FindStringSubmatch(arg); by != nil && strings.Contains(x.Regex, `"`) {
-			x.Label, x.Regex = by[1], ""
-		} else if c.takesNumber(x.Regex) {
-			x.Regex = ""
+	case "metrics": // the pattern is not anchored
+		x.Label, x.Match = "__name__", "{__name__=~"+strconv.Quote(".*(?:"+arg+").*")+"}"
+	case "query_result": // without a regex, each option is a whole series with its value and timestamp
+		x.Query, x.GrafanaRegex = arg, cmp.Or(x.GrafanaRegex, "/.*/")
+	case "series":
+		if x.Query, x.GrafanaRegex = arg, cmp.Or(x.GrafanaRegex, `/(.*\})/`); arg != "" {
+			c.note("", "the series query of variable %q runs as query_result: it lists only current series, and its regex also receives their values", x.Name)
 		}
-	default:
-		return false
 	}
 	return x.Label != "" || x.Query != ""
-}
-
-// takesNumber reports whether a regular expression finds the value in a series as Grafana writes it.
-func (c *converter) takesNumber(regex string) bool {
-	r := c.compile(regex)
-	if r == nil {
-		return false
-	}
-	m := r.FindStringSubmatch("x{} 5 1700000000000")
-	return len(m) == 2 && m[1] == "5"
 }
 
 // splitLast divides "match, label", or returns a label alone.

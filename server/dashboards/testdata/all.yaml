@@ -21,6 +21,7 @@ variables:
 - name: busiest
   query: topk(5, up)
   label: instance
+  grafanaRegex: /^(?<text>[^:]+)/i
 - name: env
   values: [prod, test]
   hidden: true
@@ -113,6 +114,9 @@ rows:
       links:
       - title: x
         url: /x
+    - except: [in, out]
+      hideFromLegend: true
+      hideFromTooltip: true
     - name: out
       title: Out
     - regex: o.*

@@ -198,7 +198,7 @@ rows:
 # f.yaml:13: a mapping must specify the values it matches: set one of value, from and to, regex, or "empty: true"
 # f.yaml:15: field and mode apply only to joinByField, which requires a field: use {type: joinByField, field: ...}
 # f.yaml:15: include, exclude, order and rename apply only to organize: put them in {type: organize, ...}
-# f.yaml:17: an override must specify what it applies to: set one of query, name and regex
+# f.yaml:17: an override must specify what it applies to: set one of query, name, regex and except
 # f.yaml:17: query: unknown value "B": use one of A
 # f.yaml:17: axis: unknown value "left": use one of right
 # f.yaml:20: panel "": a text panel cannot have queries, and other panels cannot have text: split it into two panels

@@ -4,9 +4,8 @@
 # Load: the queries specify different steps: all of them use the largest
 # Load: the panel's alert is omitted: add it to a rule file
 # Help: HTML markup is removed; only the text is imported
-# Alerts: the panel is omitted: it has no PromQL query
+# Alerts, Logs: the panel is omitted: it has no PromQL query
 # Logs: query A is omitted: its data source is Loki
-# Logs: the panel is omitted: it has no PromQL query
 title: Old shop
 tags: [shop]
 range: 6h
@@ -17,7 +16,7 @@ variables:
 - name: host
   label: instance
   match: node_load1
-  regex: (.*):9100
+  grafanaRegex: /(.*):9100/
   multi: true
   all: true
 - name: step
@@ -25,7 +24,7 @@ variables:
   default: [5m]
 - name: top
   query: topk(3, sum by (handler) (rate(http_requests_total[5m])))
-  label: handler
+  grafanaRegex: /handler="([^"]+)"/
 - name: filters
   filters: true
   default: [env|=~|a|b]

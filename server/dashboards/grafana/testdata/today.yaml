@@ -1,7 +1,6 @@
 # today_1
 # : the time range starting at "now/d" is not imported: the default time range is the last hour
 # Requests: query E is omitted: its data source is __expr__
-# Requests: options not applied: query.expression=$A*2, query.type=math, override.custom.lineStyle.fill=dash
 # Requests: overrides for fields matched byType "number" are omitted
 # Requests: the series that were hidden by clicking the legend are shown
 # Gone: the library panel is omitted because the file does not contain it; export the dashboard for sharing externally to include it
@@ -9,6 +8,7 @@
 # By code: a panel of type "piechart" is shown as a bar
 # Logs: query A is omitted: its data source is loki
 # Logs: the panel is omitted: it has no PromQL query
+# Requests: options not applied: query.expression=$A*2, query.type=math, override.custom.lineStyle.fill=dash
 title: Today
 variables:
 - name: prefix
@@ -27,7 +27,7 @@ variables:
   allValue: .+
 - name: version
   query: count by (version) (build_info)
-  label: version
+  grafanaRegex: /"(.+)"/
 - name: search
   textbox: abc
 rows:

@@ -1,0 +1,45 @@
+package grafana
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/server/dashboards"
+)
+
+func TestVariableRegexIsKept(t *testing.T) {
+	for _, c := range []struct {
+		query, regex string
+		want         dashboards.Variable
+	}{
+		{"query_result(up)", `/instance="(web[^"]*)"/`, dashboards.Variable{Query: "up", GrafanaRegex: `/instance="(web[^"]*)"/`}},
+		{"query_result(sum by (a) (up))", `/"(\w+):/g`, dashboards.Variable{Query: "sum by (a) (up)", GrafanaRegex: `/"(\w+):/g`}},
+		{"query_result(up)", "", dashboards.Variable{Query: "up", GrafanaRegex: "/.*/"}},
+		{"label_values(up, job)", `/\bWEB\b/i`, dashboards.Variable{Label: "job", Match: "up", GrafanaRegex: `/\bWEB\b/i`}},
+		{"label_values(job)", "[[env]]-${zone:pipe}", dashboards.Variable{Label: "job", GrafanaRegex: "${env}-${zone:pipe}"}},
+		{`metrics(cpu\d)`, "", dashboards.Variable{Label: "__name__", Match: `{__name__=~".*(?:cpu\\d).*"}`}},
+	} {
+		out, err := Convert(fmt.Appendf(nil, `{"panels": [], "templating": {"list": [{"name": "v", "type": "query", "query": %q, "regex": %q}]}}`, c.query, c.regex))
+		require.NoError(t, err)
+		require.Empty(t, out.Notes)
+		c.want.Name = "v"
+		require.Equal(t, asJSON(t, []dashboards.Variable{c.want}), asJSON(t, out.Dashboard.Variables))
+		again, notes := back(t, out.Dashboard)
+		require.Empty(t, notes)
+		require.Equal(t, out.Dashboard.Variables, again.Variables)
+	}
+}
+
+func TestRegexIsExported(t *testing.T) {
+	for want, v := range map[string]dashboards.Variable{
+		`/([^:]+)/`:           {Label: "instance", Regex: "[^:]+"},
+		`/(.+):9100/`:         {Label: "instance", Regex: "(.+):9100"},
+		`/[{,]job="([^"]*)"/`: {Label: "job", Query: "up"},
+	} {
+		v.Name = "v"
+		out, _ := back(t, &dashboards.Dashboard{Title: "x", Variables: []dashboards.Variable{v}})
+		require.Equal(t, want, out.Variables[0].GrafanaRegex)
+	}
+}
