@@ -6,10 +6,10 @@ import { EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { classHighlighter } from '@lezer/highlight'
 import { PromQLExtension } from '@prometheus-io/codemirror-promql'
-import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
+import { useContext, useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { Completer } from './complete'
-import { queryPlaceholder, type Draft, type EditorProps } from './editorprops'
+import { queryPlaceholder, VariableNames, type Draft, type EditorProps } from './editorprops'
 import { useSession } from './session'
 
 const pause = 250 // ms from an edit that parses until the query runs
@@ -28,7 +28,7 @@ function parses(state: EditorState): boolean {
 function typedInFull(state: EditorState): boolean {
   const { head } = state.selection.main
   const label = selectedCompletion(state)?.label
-  return label !== undefined && /[\w:]*$/.exec(state.sliceDoc(Math.max(0, head - label.length - 1), head))?.[0] === label
+  return label !== undefined && /\$?[\w:]*$/.exec(state.sliceDoc(Math.max(0, head - label.length - 1), head))?.[0] === label
 }
 
 /** Replaces the selection with a typed letter. Chromium would add an inline style, which the Content Security Policy forbids. */
@@ -45,6 +45,8 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
   const editor = useRef<EditorView | null>(null)
   const now = useRef(props)
   now.current = props
+  const variables = useRef<readonly string[]>([])
+  variables.current = useContext(VariableNames)
   // The text that the parent last received or set. Its updates lag behind typing, and must not undo newer edits.
   const known = useRef(props.text)
 
@@ -79,7 +81,7 @@ export function CodeMirror(props: EditorProps & { draft: Draft }): JSX.Element {
         placeholder(queryPlaceholder),
         Prec.highest(keymap.of([{ key: 'Enter', run: v => typedInFull(v.state) && run(v) }])),
         autocompletion({ icons: false, maxRenderedOptions: 50 }),
-        new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: new Completer(server, () => now.current.span()) }).asExtension(),
+        new PromQLExtension().activateLinter(false).setComplete({ completeStrategy: new Completer(server, () => now.current.span(), () => variables.current) }).asExtension(),
         Prec.high(keymap.of([{ key: 'Tab', run: acceptCompletion }])),
         EditorView.domEventHandlers({ beforeinput: typeOverSelection, blur: (_, v) => {
           if (now.current.runOnBlur && v.state.doc.toString() !== known.current) submit(v, false)

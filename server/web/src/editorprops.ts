@@ -1,3 +1,8 @@
+import { createContext } from 'preact'
+
+/** The names of the variables that the queries of a view can use, without the dollar sign. */
+export const VariableNames = createContext<readonly string[]>([])
+
 /** The properties of a query editor. */
 export interface EditorProps {
   label: string
