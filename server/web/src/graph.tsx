@@ -6,7 +6,7 @@ import { short, time, type Unit } from './format'
 import { drawThinLines, line } from './line'
 import { Plot, type Moves, type Parts } from './plot'
 import type { Frame, Row } from './result'
-import { drawable, heights, isLog, limitsOf, plotted, sides, type Side } from './stack'
+import { drawable, heights, isLog, limitsOf, plotted, sides, stacksDown, type Side } from './stack'
 
 interface Props extends Moves {
   frame: Frame
@@ -121,7 +121,7 @@ export function Graph(props: Props): JSX.Element {
   const now = useRef(props)
   now.current = props
   const { frame, rows, slots, plan } = props
-  const shape = useMemo(() => JSON.stringify([rows.map(r => [slots.get(r.id) ?? 0, r.unit, r.looks, r.then !== undefined]), widthOf(frame, rows)]), [rows, slots, frame])
+  const shape = useMemo(() => JSON.stringify([rows.map(r => [slots.get(r.id) ?? 0, r.unit, r.looks, stacksDown(r), r.then !== undefined]), widthOf(frame, rows)]), [rows, slots, frame])
   return <Plot {...props} drawn={rows} together={plan?.together}
     parts={colour => parts(props, now, colour)}
     shape={shape + JSON.stringify(plan)}
@@ -172,7 +172,7 @@ function bandsOf(rows: Row[]): uPlot.Band[] {
   if (!rows.some(r => r.looks?.stack !== undefined || r.looks?.bound)) return []
   return heights(rows).flatMap((h, i): uPlot.Band[] => {
     const on = rows[i]?.looks?.bound === 'upper' && rows[i + 1]?.looks?.bound === 'lower' ? i + 1 : h.on
-    return on === null ? [] : [{ series: [i + 1, on + 1], dir: rows[i]?.looks?.below ? 1 : -1 }]
+    return on === null ? [] : [{ series: [i + 1, on + 1], dir: rows[i] && (rows[i].looks?.stack ? stacksDown(rows[i]) : rows[i].looks?.below) ? 1 : -1 }]
   })
 }
 

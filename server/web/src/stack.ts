@@ -38,6 +38,13 @@ export function plotted(rows: Row[]): (number | null)[][] {
   return heights(rows).map(({ values }, i) => rows[i] && log.has(rows[i]) ? values.map(v => v !== null && v > 0 ? v : null) : values)
 }
 
+/** Reports whether a row is stacked downward from zero. As in Grafana, the sign of most of its values decides. */
+export function stacksDown({ looks, values, min }: Row): boolean {
+  if (!looks?.stack) return false
+  const negative = !((min ?? 0) > 0) && values.reduce((sum: number, v) => sum + (Object.is(v, -0) ? -1 : Math.sign(v ?? 0) || 0), 0) < 0
+  return negative !== (looks.below === true)
+}
+
 /** What is drawn of a row: its values, and the row that it stands on. */
 interface Height { values: (number | null)[], on: number | null }
 
@@ -45,7 +52,8 @@ interface Height { values: (number | null)[], on: number | null }
 export function heights(rows: Row[]): Height[] {
   const tops = new Map<string, { on: number, values: (number | null)[] }>()
   const totals = new Map<string, number[]>()
-  const pile = ({ looks }: Row): string => `${looks?.stack ?? ''} ${looks?.right === true} ${looks?.below === true}`
+  const down = new Set(rows.filter(stacksDown))
+  const pile = (r: Row): string => `${r.looks?.stack ?? ''} ${r.looks?.right === true} ${down.has(r)}`
   for (const r of rows) {
     if (r.looks?.stack !== 'percent') continue
     const total = totals.get(pile(r)) ?? new Array<number>(r.values.length).fill(0)

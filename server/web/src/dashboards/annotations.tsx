@@ -9,6 +9,7 @@ import { Check } from './fields'
 import { sourceOf } from './marks'
 import { Menu } from './menu'
 import type { Annotation } from './model'
+import { useNow } from './now'
 import { useScrapeInterval, type Board } from './scrape'
 import { withTimes } from './variables'
 
@@ -26,11 +27,12 @@ export function useAnnotations(own: Annotation[], toggled: string[], board: Boar
   const all = own.some(a => a.alerts === true || a.name === 'Alerts') ? own : [...own, { name: 'Alerts', alerts: true, disabled: true }]
   const enabled = all.filter(a => toggled.includes(a.name) === (a.disabled === true))
   const interval = useScrapeInterval(enabled.flatMap(a => a.query ?? []), board, true)
+  const to = useNow(enabled, board?.span.end === null, 15)
   const sources = useMemo(() => {
     if (!board || interval === null) return []
-    const scope = withTimes(board.scope, board.span, stepOf(board.span), interval, board.opened)
+    const scope = withTimes(board.scope, board.span, stepOf(board.span), interval, to)
     return enabled.map(a => sourceOf(a, scope))
-  }, [board, interval, JSON.stringify(enabled)])
+  }, [board, interval, to, JSON.stringify(enabled)])
   const { events, error } = useEvents(sources.length > 0, board?.span ?? { range: 0, end: null }, sources)
   const markers = useMemo(() => events.slice(0, maxMarkers).map(e => ({ at: e.at, text: e.what, colour: e.color ?? '--quiet' })), [events])
   return { all, enabled, events, error, markers }

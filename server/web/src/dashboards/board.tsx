@@ -1,11 +1,12 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go, unzoom, useAddress, type Way } from '../address'
-import { serverNow } from '../clock'
+import { VariableNames } from '../editorprops'
+import { defaultInterval } from '../interval'
 import { Page } from '../page'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
-import { parseSpan, putSpan, zoomed, type Span } from '../span'
+import { parseSpan, putSpan, stepOf, zoomed, type Span } from '../span'
 import { AnnotationControls, Markers, useAnnotations } from './annotations'
 import { dependents, maxValues } from './choices'
 import { Controls } from './controls'
@@ -15,13 +16,14 @@ import { Links } from './links'
 import { add, fresh, put } from './drafts'
 import { EditBar, EditButtons } from './editbar'
 import type { Dashboard, Read, Row, Variable } from './model'
+import { useNow } from './now'
 import { countOf, PanelView } from './panel'
 import { place } from './place'
 import { useScope } from './scope'
 import type { Board } from './scrape'
 import { ExitKiosk, Share } from './share'
 import { useDraft, type Editing } from './undo'
-import { secondsOr, interpolate, type Scope, type Value } from './variables'
+import { secondsOr, interpolate, withTimes, type Scope, type Value } from './variables'
 
 /** The dashboard that the address names. */
 export function BoardView({ id }: { id: string }): JSX.Element {
@@ -73,7 +75,10 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
   }, [dashboard])
 
   const move = (to: Span, way?: Way): void => show(q => putSpan(q, to), way)
-  const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 0), opened: Math.floor(serverNow()) }, [scope, span.range, span.end, dashboard])
+  const board = useMemo((): Board | null => scope && { span, scope, interval: secondsOr(dashboard.interval, 0) }, [scope, span.range, span.end, dashboard])
+  const now = useNow(dashboard.links ?? [], span.end === null, 0)
+  const withBuiltIns = useMemo(() => scope && withTimes(scope, span, stepOf(span), defaultInterval, now), [scope, span.range, span.end, now])
+  const names = useMemo(() => [...withBuiltIns ?? []].flatMap(([name, v]) => v.filters ? [] : [name]), [withBuiltIns])
   const annotations = useAnnotations(dashboard.annotations ?? [], p.getAll('annotation'), board)
   const live = session.live.state.is === 'live' || session.live.state.is === 'catching up'
   const choose = (name: string, values: string[]): void => show(q => {
@@ -92,7 +97,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
   return <Page span={span} newest={live ? 0 : newest.current} go={to => move(to)}>
     <div class="title">
       <h1><a href={`${base}dashboards`}>Dashboards</a> / {panel === null ? dashboard.title : <a href={base + link(q => q.delete('panel'))}>{dashboard.title}</a>}</h1>
-      {scope && dashboard.links && <Links links={dashboard.links} scope={scope} />}
+      {withBuiltIns && dashboard.links && <Links links={dashboard.links} scope={withBuiltIns} />}
       {!draft && (p.has('kiosk') ? <ExitKiosk to={link(q => q.delete('kiosk'))} /> : <span class="acts-of-board">
         <Share id={id} span={span} newest={() => newest.current} />
         <button class="quiet" onClick={() => show(q => q.set('kiosk', '1'))}>Kiosk mode</button>
@@ -108,7 +113,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
     </div>}
     {scope && <LimitNotices rows={rows} scope={scope} />}
     {error !== '' && !session.denied && <p class="error" role="alert">{error}</p>}
-    <Markers value={annotations.markers}>{board && rows.flatMap((row, i) => copies(row.repeat, board.scope).map(({ suffix, scope }) =>
+    <VariableNames value={names}><Markers value={annotations.markers}>{board && rows.flatMap((row, i) => copies(row.repeat, board.scope).map(({ suffix, scope }) =>
       <RowView key={`${i}${suffix}`} row={row} id={`${i}${suffix}`} board={scope === board.scope ? board : { ...board, scope }} only={panel}
         open={p.getAll('row').includes(`${i}${suffix}`) === (row.collapsed === true)} tables={p.getAll('table')}
         {...draft ? { change: (f: (r: Row) => void) => change(d => d.rows?.[i] && f(d.rows[i])), remove: () => change(d => d.rows?.splice(i, 1)), variables } : {}}
@@ -120,7 +125,7 @@ function Shown({ id, read, dashboard, editing }: ShownProps): JSX.Element {
           if (full !== undefined) q.delete('panel')
           if (full) q.set('panel', id)
           if (table !== undefined) flip(q, 'table', id)
-        })} />))}</Markers>
+        })} />))}</Markers></VariableNames>
     {rows.length === 0 && <p class="note">This dashboard has no panels yet.{draft ? ' Click Add panel to create one.' : session.mayStore && ' Click Edit to add one.'}</p>}
   </Page>
 }
@@ -149,7 +154,7 @@ function copies(repeat: string | undefined, scope: Scope): { suffix: string, sco
   const value = scope.get(repeat ?? '')
   if (repeat === undefined || !value) return [{ suffix: '', scope }]
   return value.values.slice(0, maxRepeats).map((v, i) => {
-    const alone: Value = { values: [v], shown: [value.all ? v : value.shown[i] ?? v], data: value.data === true }
+    const alone: Value = { values: [v], shown: [(value.texts ?? value.shown)[i] ?? v], data: value.data === true }
     return { suffix: `:${v}`, scope: new Map([...scope, [repeat, alone]]) }
   })
 }

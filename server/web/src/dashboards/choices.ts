@@ -1,11 +1,13 @@
 import { serverNow } from '../clock'
+import { defaultInterval } from '../interval'
 import { loosely, matcher } from '../matchers'
 import type { Labels } from '../result'
 import type { Server } from '../server'
-import type { Span } from '../span'
+import { stepOf, type Span } from '../span'
+import { extract, seriesText, type Option } from './grafanaregex'
 import type { Variable } from './model'
 import { narrow, parseFilter } from './selectors'
-import { everything, fill, uses, type Scope, type Value } from './variables'
+import { everything, fill, uses, withTimes, type Scope, type Value } from './variables'
 
 /** The maximum number of values that are requested for a variable. */
 export const maxValues = 10_000
@@ -14,22 +16,32 @@ const maxGetLength = 2000 // of a selector; URLs are limited in size, and the la
 
 const fromData = (v: Variable): boolean => v.label !== undefined || v.query !== undefined
 
+/** The options of a variable: the display name of each value, in display order. */
+export interface Choices { options: ReadonlyMap<string, string>, truncated: boolean }
+
+/** The result of an instant query: a vector, or a scalar or string. */
+type Instant = { resultType: 'vector', result: { metric: Labels, value?: [number, string] }[] } | { resultType: 'scalar' | 'string', result: [number, string] }
+
+/** Returns the strings that the regex of a variable is applied to. */
+function stringsOf(data: Instant, v: Variable): string[] {
+  if (data.resultType !== 'vector') return [data.result[1]]
+  return data.result.flatMap(({ metric, value }) => (v.label !== undefined ? metric[v.label] : v.grafanaRegex ? value && seriesText(metric, value) : value?.[1]) ?? [])
+}
+
 /** Returns the options of a variable. The server filters label values by the typed text. */
-export async function choices(server: Pick<Server, 'answer'>, v: Variable, scope: Scope, span: Span, typed = '', signal?: AbortSignal): Promise<{ values: string[], truncated: boolean }> {
-  if (!fromData(v)) return { values: v.values ?? v.intervals ?? [v.constant ?? v.textbox ?? ''], truncated: false }
+export async function choices(server: Pick<Server, 'answer'>, v: Variable, earlier: Scope, span: Span, typed = '', signal?: AbortSignal): Promise<Choices> {
+  if (!fromData(v)) return { options: new Map((v.values ?? v.intervals ?? [v.constant ?? v.textbox ?? '']).map(x => [x, textOf(v, x)])), truncated: false }
   const end = span.end ?? Math.ceil(serverNow())
-  const evaluate = async (query: string): Promise<string[]> => {
-    const { result } = (await server.answer('query', { query, time: String(end) }, signal, true)).data as { result: { metric: Labels, value?: [number, string] }[] }
-    return result.flatMap(s => (v.label === undefined ? s.value?.[1] : s.metric[v.label]) ?? [])
-  }
+  const scope = withTimes(earlier, span, stepOf(span, undefined, defaultInterval), defaultInterval, end)
+  const evaluate = async (query: string): Promise<string[]> => stringsOf((await server.answer('query', { query, time: String(end) }, signal, true)).data as Instant, v)
   const label = v.label ?? ''
   let match = v.match === undefined ? '' : fill(v.match, scope)
   if (typed !== '') match = narrow(match, matcher(label, '=~', loosely(typed)))
-  if (v.query !== undefined) return { values: sorted(picked(await evaluate(fill(v.query, scope)), v, scope)), truncated: false }
+  if (v.query !== undefined) return { options: optionsOf(await evaluate(fill(v.query, scope)), v, scope), truncated: false }
   const params = { start: String(end - span.range), end: String(end), limit: String(maxValues + 1), ...match === '' ? {} : { 'match[]': match } }
   const found = match.length > maxGetLength ? await evaluate(`group by (${JSON.stringify(label)}) (last_over_time(${match}[${span.range}s]))`)
     : (await server.answer(`label/${encodeURIComponent(label)}/values`, params, signal)).data as string[]
-  return { values: sorted(picked(found.slice(0, maxValues), v, scope)), truncated: found.length > maxValues }
+  return { options: optionsOf(found.slice(0, maxValues), v, scope), truncated: found.length > maxValues }
 }
 
 /** Keeps the values that the variable's expression finds something in. */
@@ -43,10 +55,19 @@ function picked(found: string[], v: Variable, scope: Scope): string[] {
 }
 
 const order = new Intl.Collator('en', { numeric: true })
-const sorted = (values: string[]): string[] => [...new Set(values)].sort((a, b) => order.compare(a, b))
 
-/** What the page shows for a value. */
-export const textOf = (v: Variable, value: string): string => value === everything ? 'All' : v.texts?.[value] ?? value
+/** Applies the regex of a variable, and sorts the options. The first occurrence of a value determines its display name. */
+function optionsOf(found: string[], v: Variable, scope: Scope): Choices['options'] {
+  try {
+    const options = v.grafanaRegex ? extract(found, v.grafanaRegex, scope) : picked(found, v, scope).map((x): Option => [x, x])
+    return new Map([...new Map(options.reverse())].sort((a, b) => order.compare(a[1], b[1])).map(([value, text]) => [value, v.texts?.[value] ?? text]))
+  } catch (e) {
+    throw e instanceof SyntaxError ? new SyntaxError(`variable ${v.name}: ${e.message}`, { cause: e }) : e
+  }
+}
+
+/** Returns the display name of a value. */
+export const textOf = (v: Variable, value: string, options?: Choices['options']): string => value === everything ? 'All' : options?.get(value) ?? v.texts?.[value] ?? value
 
 /** Resolves each variable from the URL or its default. A default selection in previous is kept while it exists in the data. */
 export async function scopeOf(server: Pick<Server, 'answer'>, variables: Variable[], chosen: (name: string) => string[], span: Span, signal: AbortSignal, previous?: Scope): Promise<Scope> {
@@ -54,25 +75,25 @@ export async function scopeOf(server: Pick<Server, 'answer'>, variables: Variabl
   for (const v of variables) {
     const inURL = v.constant === undefined ? chosen(v.name) : []
     const wanted = inURL.length > 0 ? inURL : v.default ?? []
-    const selection = (values: string[]): Value => ({ values, shown: values.map(x => textOf(v, x)), data: fromData(v), all: false })
+    const explicit = wanted.length > 0 && !wanted.includes(everything) && (inURL.length > 0 || !fromData(v))
+    const maybeAll = v.all === true && inURL.join() === 'All' // older links of Grafana name the option by its text
+    const { options, truncated } = v.filters || explicit && !maybeAll && !v.grafanaRegex?.includes('(?<text>') ? { options: new Map<string, string>(), truncated: false }
+      : await choices(server, v, scope, span, '', signal)
+    const selection = (values: string[]): Value => ({ values, shown: values.map(x => textOf(v, x, options)), data: fromData(v), all: false })
+    const defaults = wanted.filter(x => explicit || truncated || options.has(x))
     if (v.filters) scope.set(v.name, { ...selection(wanted.filter(parseFilter)), filters: true })
-    else if (wanted.length > 0 && !wanted.includes(everything) && (inURL.length > 0 || !fromData(v))) scope.set(v.name, selection(wanted))
-    else {
-      const { values, truncated } = await choices(server, v, scope, span, '', signal)
-      const defaults = wanted.filter(x => truncated || values.includes(x))
-      if (wanted.includes(everything) || defaults.length === 0 && v.all) scope.set(v.name, allOf(v, values, truncated, scope))
-      else if (defaults.length > 0) scope.set(v.name, selection(defaults))
-      else scope.set(v.name, selection([...previous?.get(v.name)?.values.filter(x => values.includes(x)) ?? [], ...values].slice(0, 1)))
-    }
+    else if (wanted.includes(everything) || defaults.length === 0 && v.all || maybeAll && !options.has('All')) scope.set(v.name, allOf(v, { options, truncated }, scope))
+    else if (defaults.length > 0) scope.set(v.name, selection(defaults))
+    else scope.set(v.name, selection([...previous?.get(v.name)?.values.filter(x => options.has(x)) ?? [], ...options.keys()].slice(0, 1)))
   }
   return scope
 }
 
 /** Returns the value of a variable that is set to All. Without values it has no origin, so that it matches series without the label. */
-function allOf(v: Variable, values: string[], truncated: boolean, scope: Scope): Value {
-  const value: Value = { values, shown: ['All'], data: fromData(v), all: true, truncated }
+function allOf(v: Variable, { options, truncated }: Choices, scope: Scope): Value {
+  const value: Value = { values: [...options.keys()], shown: ['All'], texts: [...options.values()], data: fromData(v), all: true, truncated }
   if (v.allValue) value.pattern = fill(v.allValue, scope)
-  else if (v.label !== undefined && v.query === undefined && !v.regex && values.length > 0) value.origin = { label: v.label, match: v.match ?? '' }
+  else if (v.label !== undefined && v.query === undefined && !v.regex && !v.grafanaRegex && options.size > 0) value.origin = { label: v.label, match: v.match ?? '' }
   return value
 }
 
@@ -81,7 +102,7 @@ export function dependents(variables: Variable[], name: string): Variable[] {
   const found: Variable[] = []
   for (const v of variables) {
     const names = [name, ...found.map(d => d.name)]
-    if ([v.match, v.query, v.regex, v.allValue].some(text => names.some(n => uses(text, n)))) found.push(v)
+    if ([v.match, v.query, v.regex, v.grafanaRegex, v.allValue].some(text => names.some(n => uses(text, n)))) found.push(v)
   }
   return found
 }

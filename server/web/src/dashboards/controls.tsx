@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import type { Span } from '../span'
-import { choices, textOf } from './choices'
+import { choices, textOf, type Choices } from './choices'
 import { Field } from './fields'
 import { Filters } from './filters'
 import { Menu } from './menu'
@@ -36,25 +36,31 @@ export function Controls({ variables, scope, span, choose }: Props): JSX.Element
   })}</>
 }
 
+/** Returns the values that match a search text, starting with an exact match. The server has already filtered plain label values. */
+function matching(v: Variable, options: Choices['options'], typed: string): string[] {
+  const wanted = typed.toLowerCase()
+  const filtered = v.label !== undefined && v.query === undefined && !v.regex && !v.grafanaRegex
+  const exact = (text: string): number => Number(text.toLowerCase() === wanted)
+  return [...options].filter(([, text]) => filtered || text.toLowerCase().includes(wanted)).sort((a, b) => exact(b[1]) - exact(a[1])).map(([value]) => value)
+}
+
 /** The options of a variable. They are requested from the server as the user types. */
 function Values({ variable: v, scope, span, choose }: { variable: Variable, scope: Scope, span: Span, choose: (values: string[]) => void }): JSX.Element {
   const session = useSession()
   const [typed, type] = useState('')
-  const [found, set] = useState<string[] | null>(null)
+  const [found, set] = useState<Choices['options'] | null>(null)
   const [error, fail] = useState('')
   useEffect(() => {
     const abort = new AbortController()
-    choices(session.server, v, scope, span, typed, abort.signal).then(({ values }) => {
-      set(values)
+    choices(session.server, v, scope, span, typed, abort.signal).then(({ options }) => {
+      set(options)
       fail('')
     }, (e: unknown) => abort.signal.aborted || fail(errorMessage(e)))
     return () => abort.abort()
   }, [typed])
   const { all: isAll, values = [] } = scope.get(v.name) ?? {}
   const now = isAll ? [everything] : values
-  const wanted = typed.toLowerCase()
-  const matching = (found ?? []).filter(x => textOf(v, x).toLowerCase().includes(wanted) || v.regex === undefined && v.label !== undefined && v.query === undefined)
-  const all = [...v.all && typed === '' ? [everything] : [], ...typed === '' ? now.filter(x => x !== everything && found && !found.includes(x)) : [], ...matching]
+  const all = [...v.all && typed === '' ? [everything] : [], ...typed === '' ? now.filter(x => x !== everything && found && !found.has(x)) : [], ...found ? matching(v, found, typed) : []]
   const pick = (value: string, on: boolean): void => {
     if (!v.multi || value === everything) choose([value])
     else {
@@ -62,13 +68,28 @@ function Values({ variable: v, scope, span, choose }: { variable: Variable, scop
       choose(on ? [...others, value] : others)
     }
   }
-  return <div class="choices">
+  // The displayed options may still be those of an earlier keystroke, so they are requested again.
+  const pickFirst = (text: string): void => void choices(session.server, v, scope, span, text).then(({ options }) => {
+    const first = matching(v, options, text)[0]
+    if (first !== undefined) pick(first, !now.includes(first))
+  }, (e: unknown) => fail(errorMessage(e)))
+  const onKey = (e: KeyboardEvent): void => {
+    const input = e.target as HTMLInputElement
+    if (e.key !== 'Enter' || e.isComposing) return
+    e.preventDefault() // it would otherwise reopen the menu, whose button takes the focus
+    if (input.type !== 'search') pick(input.value, !input.checked)
+    else if (input.value !== '') {
+      input.select()
+      pickFirst(input.value)
+    }
+  }
+  return <div class="choices" onKeyDown={onKey}>
     <input type="search" aria-label={`Search values of ${v.title ?? v.name}`} placeholder="Search" value={typed} onInput={e => type(e.currentTarget.value)} />
     {error !== '' && <p class="error" role="alert">{error}</p>}
     {found && all.length === 0 && <p class="note">{typed === '' ? 'No values in this time range.' : 'No matching values.'}</p>}
     {all.slice(0, 200).map(x => <label key={x}>
-      <input type={v.multi ? 'checkbox' : 'radio'} name={`var-${v.name}`} checked={now.includes(x)} onChange={e => pick(x, e.currentTarget.checked)} />
-      <span>{textOf(v, x)}</span>
+      <input type={v.multi ? 'checkbox' : 'radio'} name={`var-${v.name}`} value={x} checked={now.includes(x)} onChange={e => pick(x, e.currentTarget.checked)} />
+      <span>{textOf(v, x, found ?? undefined)}</span>
     </label>)}
     {all.length > 200 && <p class="note">Showing the first 200 values. Type to filter the list.</p>}
   </div>

@@ -104,7 +104,7 @@ export function Links({ of, change }: { of: { links?: Link[] }, change: Change<{
   </>} />
 }
 
-const targets = ['name', 'regex', 'query'] as const
+const targets = ['name', 'regex', 'query', 'except'] as const
 
 /** Edits the display options that apply to only some series or columns. */
 export function Overrides({ panel, change }: { panel: Panel, change: Change<Panel> }): JSX.Element {
@@ -117,9 +117,11 @@ export function Overrides({ panel, change }: { panel: Panel, change: Change<Pane
     return <>
       <Pick label="Match by" value={target} of={targets} set={to => to !== '' && one(x => {
         for (const k of targets) put(x, k, undefined)
-        x[to] = to === 'query' ? queries[0] ?? 'A' : ''
+        if (to === 'except') x.except = []
+        else x[to] = to === 'query' ? queries[0] ?? 'A' : ''
       })} />
-      {target === 'query' ? <Pick label="Query" value={o.query} of={queries} set={q => one(x => x.query = q)} /> : <Field label={target === 'name' ? 'Series or column' : 'Regular expression'} value={o[target]} set={value => one(x => x[target] = value)} />}
+      {target === 'query' ? <Pick label="Query" value={o.query} of={queries} set={q => one(x => x.query = q)} />
+      : target === 'except' ? <Field label="All except" placeholder="a, b" value={o.except?.join(', ')} set={names => one(x => x.except = list(names))} /> : <Field label={target === 'name' ? 'Series or column' : 'Regular expression'} value={o[target]} set={value => one(x => x[target] = value)} />}
       <Field label="Display name" value={o.title} set={text('title')} />
       <Field label="Unit" value={o.unit} set={text('unit')} />
       <Field label="Decimals" type="number" size={3} value={o.decimals} set={number('decimals')} />
@@ -132,6 +134,8 @@ export function Overrides({ panel, change }: { panel: Panel, change: Change<Pane
         <Pick label="Scale" value={o.scale} none="Default" of={['linear', 'log'] as const} set={to => one(x => put(x, 'scale', to))} />
         <Pick label="Stacking" value={o.stack} none="Default" of={['normal', 'percent', 'none'] as const} set={to => one(x => put(x, 'stack', to))} />
         <Check label="Right axis" value={o.axis === 'right'} set={on => one(x => put(x, 'axis', on ? 'right' : undefined))} />
+        <Check label="Hide from legend" value={o.hideFromLegend} set={on => one(x => put(x, 'hideFromLegend', on || undefined))} />
+        <Check label="Hide from tooltip" value={o.hideFromTooltip} set={on => one(x => put(x, 'hideFromTooltip', on || undefined))} />
         <Check label="Negative Y" value={o.negate} set={on => one(x => put(x, 'negate', on || undefined))} />
       </>}
       <Thresholds of={o} change={one} />

@@ -47,6 +47,7 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
   const colours = useRef(new Colours()).current
   const slots = useMemo(() => apart(colours.assign(lines), lines), [lines])
   const rows = useMemo(() => shownOf(lines, picked), [lines, picked])
+  const listed = useMemo(() => lines.filter(l => !l.show.hideFromLegend), [lines])
   const plan: Plan = {
     times: useContext(Markers),
     decimals: panel.decimals, together, ...panel.axisLabel ? { label: interpolate(panel.axisLabel, scope) } : {},
@@ -70,8 +71,8 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
   return <div class={`plot ${legend}`}>
     <Graph frame={frame} rows={rows} slots={slots} old={old} zoom={zoom} back={back} plan={plan} point={(index, at) => point(index === null || !at ? null : { index, at })} />
     {at && at.index < frame.times.length && <Beside at={at.at} index={at.index} frame={frame} lines={rows} slots={slots} />}
-    {legend !== 'none' && (panel.legendValues ? <LegendTable panel={panel} lines={lines} entry={entry} />
-    : <LegendList lines={lines} entry={entry} appearance={[picked, ...lines.flatMap(l => [l.id, l.name, l.looks?.colour, slots.get(l.id)])]} />)}
+    {legend !== 'none' && (panel.legendValues ? <LegendTable panel={panel} lines={listed} entry={entry} />
+    : <LegendList lines={listed} entry={entry} appearance={[picked, ...listed.flatMap(l => [l.id, l.name, l.looks?.colour, slots.get(l.id)])]} />)}
   </div>
 }
 
@@ -82,7 +83,7 @@ function Mark({ line, slot }: { line: Line, slot: number }): JSX.Element {
 
 /** The values at the pointer, the greatest first, and in any case that of the nearest line. */
 function Beside({ at, index, frame, lines, slots }: { at: Pointed, index: number, frame: Frame, lines: Line[], slots: ReadonlyMap<string, number> }): JSX.Element {
-  const there = lines.filter(l => (l.values[index] ?? null) !== null).sort((a, b) => (b.values[index] ?? 0) - (a.values[index] ?? 0))
+  const there = lines.filter(l => !l.show.hideFromTooltip && (l.values[index] ?? null) !== null).sort((a, b) => (b.values[index] ?? 0) - (a.values[index] ?? 0))
   const near = there.findIndex(l => l === at.nearest)
   const first = Math.max(0, Math.min(near - told + 2, there.length - told))
   return <Tip at={at}>

@@ -1,13 +1,13 @@
 import { short, type Unit } from '../format'
 import { compare, type Frame, type Labels, type Row } from '../result'
-import { nameOf, type Calculation, type Link, type Looks, type Mapping, type Override, type Panel } from './model'
+import { nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
 
 /** A series as a panel shows it. */
 export interface Line extends Row { name: string, show: Show }
 
 /** All that is said of how a series or column looks. */
-export interface Show extends Looks { hidden?: boolean, links?: Link[], title?: string }
+export interface Show extends Looks, Pick<Override, 'hidden' | 'hideFromLegend' | 'hideFromTooltip' | 'links' | 'title'> {}
 
 /** The colour of a dashboard in the style sheet. */
 export const paint = (colour: string): string => `--${colour}`
@@ -20,8 +20,8 @@ export const ofLabels = (text: string, labels: Labels): string =>
 export function looksOf(panel: Panel, name: string, query: string): Show & Pick<Override, 'axis' | 'negate'> {
   const own: Looks = Object.fromEntries((['unit', 'decimals', 'min', 'max', 'stack', 'scale', 'draw', 'color', 'thresholds', 'mappings'] as const).flatMap(k => panel[k] === undefined ? [] : [[k, panel[k]]]))
   let out: Show & Pick<Override, 'axis' | 'negate'> = own
-  for (const { query: ofQuery, name: ofName, regex, ...looks } of panel.overrides ?? []) {
-    if (ofQuery !== undefined ? ofQuery === query : regex !== undefined ? whole(regex).test(name) : ofName === name) out = { ...out, ...looks }
+  for (const { query: ofQuery, name: ofName, regex, except, ...looks } of panel.overrides ?? []) {
+    if (ofQuery !== undefined ? ofQuery === query : regex !== undefined ? whole(regex).test(name) : except ? !except.includes(name) : ofName === name) out = { ...out, ...looks }
   }
   return out
 }

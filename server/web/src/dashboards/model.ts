@@ -26,6 +26,7 @@ export interface Variable {
   filters?: boolean
   texts?: Record<string, string>
   regex?: string
+  grafanaRegex?: string
   multi?: boolean
   all?: boolean
   allValue?: string
@@ -97,10 +98,13 @@ export interface Override extends Looks {
   query?: string
   name?: string
   regex?: string
+  except?: string[]
   title?: string
   axis?: 'right'
   negate?: boolean
   hidden?: boolean
+  hideFromLegend?: boolean
+  hideFromTooltip?: boolean
   links?: Link[]
 }
 

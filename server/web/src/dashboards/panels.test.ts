@@ -51,6 +51,17 @@ test('a gap in a stacked series has no height, and a gap in all of them stays a 
   expect(plotted(lines(frameOf({ a: [1, null, null], b: [2, 2, null] }), { stack: 'normal' }))).toEqual([[1, 0, null], [3, 2, null]])
 })
 
+test('negative series are stacked below zero', () => {
+  const frame = frameOf({ a: [3], b: [-2], c: [1], d: [-6] })
+  expect(plotted(lines(frame, { stack: 'percent' })).flat()).toEqual([0.75, -0.25, 1, -1])
+  expect(plotted(lines(frame, { stack: 'normal' })).flat()).toEqual([3, -2, 4, -8])
+  expect(plotted(lines(frame, { stack: 'normal', overrides: [{ regex: 'c|d', negate: true }] })).flat()).toEqual([3, -2, -3, 9])
+})
+
+test('an override can apply to all series except some', () => {
+  expect(lines(pods, { overrides: [{ except: ['a', 'c'], hidden: true }] }).map(l => l.name)).toEqual(['a', 'c'])
+})
+
 test('a gauge without a maximum includes all values', () => {
   expect(lines(frameOf({ a: [300] })).map(l => gaugeRange(l, [300, 9000]))).toEqual([[0, 9000]])
 })

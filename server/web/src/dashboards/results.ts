@@ -3,6 +3,7 @@ import { defaultInterval } from '../interval'
 import { Queries } from '../queries'
 import { useSession } from '../session'
 import type { Panel } from './model'
+import { useNow } from './now'
 import { useScrapeInterval, type Board } from './scrape'
 import { timingOf } from './timing'
 import { queryOf, withTimes, type Scope } from './variables'
@@ -16,11 +17,11 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   const queries = useMemo(() => new Queries(session, () => redraw(n => n + 1)), [])
   useEffect(() => () => queries.close(), [queries])
 
-  const { opened } = board
   const detected = useScrapeInterval((panel.queries ?? []).filter(q => !q.hidden).map(q => q.expr), board, near)
   const active = near && detected !== null
   const { span, step, interval } = timingOf(panel, board.span, detected ?? defaultInterval, pixels, board.scope)
-  const scope = useMemo(() => withTimes(board.scope, span, step, interval, opened), [board.scope, span.range, span.end, step, interval, opened])
+  const to = useNow(panel, near && span.end === null, instant(panel) ? interval : step)
+  const scope = useMemo(() => withTimes(board.scope, span, step, interval, to), [board.scope, span.range, span.end, step, interval, to])
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly

@@ -1,4 +1,5 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
+import { serverNow } from '../clock'
 import { defaultInterval, detectIn, selectorsOf } from '../interval'
 import { useSession } from '../session'
 import type { Span } from '../span'
@@ -8,15 +9,14 @@ import { queryOf, withTimes, type Scope } from './variables'
 export interface Board {
   span: Span
   interval: number // scrape interval in seconds; 0: detect it from the data
-  opened: number // Unix time; the value of $__to while the view is live
   scope: Scope
 }
 
 const retryDelay = 30_000 // ms
 
 /** Returns the expanded queries that depend on the scrape interval, directly or through an interval variable. */
-function queriesWithInterval(exprs: string[], { scope, span, opened }: Board): string[] {
-  const expand = (expr: string, interval: number): string => queryOf(expr, withTimes(scope, span, interval, interval, opened))
+function queriesWithInterval(exprs: string[], { scope, span }: Board): string[] {
+  const expand = (expr: string, interval: number): string => queryOf(expr, withTimes(scope, span, interval, interval, serverNow()))
   return exprs.flatMap(expr => {
     const expanded = expand(expr, defaultInterval)
     return expanded === expand(expr, 2 * defaultInterval) ? [] : [expanded]

@@ -56,9 +56,9 @@ function AnnotationForm({ annotation: a, change, remove }: { annotation: Annotat
 
 function VariableForm({ variable: v, change, remove }: { variable: Variable, change: (f: (v: Variable) => void) => void, remove: () => void }): JSX.Element {
   const source = sourceOf(v)
-  const text = (name: 'name' | 'title' | 'label' | 'match' | 'query' | 'regex' | 'allValue') => (value: string): void => change(x => put(x, name, value))
+  const text = (name: 'name' | 'title' | 'label' | 'match' | 'query' | 'regex' | 'grafanaRegex' | 'allValue') => (value: string): void => change(x => put(x, name, value))
   const setSource = (to: typeof source): void => change(x => {
-    for (const k of ['query', 'label', 'match', 'values', 'intervals', 'constant', 'textbox', 'filters', 'regex', 'default'] as const) put(x, k, undefined)
+    for (const k of ['query', 'label', 'match', 'values', 'intervals', 'constant', 'textbox', 'filters', 'regex', 'grafanaRegex', 'default'] as const) put(x, k, undefined)
     if (to === 'query') x.query = 'up'
     if (to === 'label values') x.label = 'instance'
     if (to === 'custom') x.values = ['a', 'b']
@@ -75,6 +75,8 @@ function VariableForm({ variable: v, change, remove }: { variable: Variable, cha
     {source === 'query' && <Field label="Query" size={24} value={v.query} set={text('query')} />}
     {(source === 'query' || source === 'label values') && <Field label="Label" size={10} value={v.label} set={text('label')} />}
     {source === 'label values' && <Field label="Series selector" size={24} placeholder="All series" value={v.match} set={text('match')} />}
+    {(source === 'query' || source === 'label values') && (v.regex ? <Field label="Regex" size={24} value={v.regex} set={text('regex')} />
+      : <Field label="Regex (Grafana syntax)" size={24} placeholder="/(.*):9100/" value={v.grafanaRegex} set={text('grafanaRegex')} />)}
     {source === 'custom' && <Field label="Values" size={24} value={v.values?.join(', ')} set={x => change(y => y.values = list(x))} />}
     {source === 'interval' && <Field label="Intervals" size={24} value={v.intervals?.join(', ')} set={x => change(y => y.intervals = list(x))} />}
     {source === 'text box' && <Field label="Default value" value={v.textbox} set={x => change(y => y.textbox = x)} />}

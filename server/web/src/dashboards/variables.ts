@@ -6,6 +6,7 @@ import { widenAll, withFilters, type Origin } from './selectors'
 export interface Value {
   values: string[]
   shown: string[] // the same, as the page shows them
+  texts?: string[] // the display name of each value if shown is All
   data?: boolean // they came from data: texts, and no patterns
   all?: boolean // they are all that there are
   pattern?: string // stands for all values
@@ -74,6 +75,14 @@ const everywhere = /\$(?:\{(\w+)(?::\w+)?\}|(\w+))/g
 /** Replaces the variables in a title or text with their display values. */
 export const interpolate = (text: string, scope: Scope): string =>
   text.replace(everywhere, (whole, braced?: string, bare?: string) => scope.get(braced ?? bare ?? '')?.shown.join(' + ') ?? whole)
+
+/** Substitutes variables in a regex in Grafana's syntax. Values are literal strings, except with the formats raw and pipe. */
+export const fillRegex = (regex: string, scope: Scope): string =>
+  regex.replace(new RegExp(named, 'g'), (whole, braced?: string, format?: string, bare?: string) => {
+    const value = scope.get(braced ?? bare ?? '')
+    if (!value) return whole
+    return format === 'raw' || format === 'pipe' ? value.pattern ?? value.values.join('|') : inside(value, true, true).replace(/^\//, '\\/')
+  })
 
 /** Puts values into a URL. */
 export const address = (url: string, scope: Scope): string =>
