@@ -1,7 +1,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { serverNow } from './clock'
-import { alertSource, begins, without, type Event, type EventSource, type Found } from './eventsource'
+import { alertSource, begins, joined, serviceLabelOf, without, type Event, type EventSource, type Found } from './eventsource'
 import { plural, time } from './format'
 import { compare, keyOf } from './result'
 import { errorMessage } from './server'
@@ -18,7 +18,7 @@ const builtInSources: EventSource[] = [
   alertSource('ALERTS{alertstate="firing"}'),
   {
     query: step => `process_start_time_seconds - last_over_time(process_start_time_seconds[1h] offset ${step}s) != 0`, // it may have been away
-    read: (all, start, step) => all.flatMap(s => begins(s, start - 2 * step, step).map(at => ({ at, what: 'restart', labels: s.metric, bad: false }))),
+    read: (all, start, step) => all.flatMap(s => begins(s, start - 2 * step, step).map(at => ({ at, what: 'restart', labels: without(s.metric, '__name__'), bad: false }))),
   },
   {
     query: () => '{__name__=~".+_build_info"}',
@@ -30,17 +30,6 @@ const builtInSources: EventSource[] = [
     }),
   },
 ]
-
-/** Makes one of the same events at the same time, so that an alert of a thousand series hides no other. */
-function joined(events: Event[]): Event[] {
-  const all = new Map<string, Event>()
-  for (const e of events) {
-    const key = `${e.at} ${e.what}`
-    const first = all.get(key)
-    all.set(key, first ? { ...first, others: (first.others ?? 0) + 1 } : e)
-  }
-  return [...all.values()]
-}
 
 /** Asks for alerts that began, restarts and new versions, the newest first; anew each quarter of a minute while it is live. */
 export function useEvents(wanted: boolean, span: Span, sources = builtInSources): { events: Event[], error: string } {
@@ -79,13 +68,13 @@ export function useEvents(wanted: boolean, span: Span, sources = builtInSources)
 export function Events({ events, error }: { events: Event[], error: string }): JSX.Element {
   if (error !== '') return <p class="error" role="alert">{error}</p>
   if (events.length === 0) return <p class="note">No alerts, restarts or version changes in this time range.</p>
-  const { shared, differ } = compare(events.map(e => e.labels))
-  const names = events.length > 1 ? differ : shared.map(([name]) => name)
+  const { differ } = compare(events.map(e => e.labels))
+  const namesOf = (e: Event): string[] => [...new Set([serviceLabelOf(e) ?? [], events.length > 1 ? differ : Object.keys(e.labels).sort(), e.varying ?? []].flat())]
   return <table class="events">
     <caption>{plural(events.length, 'event')}{events.length > maxEvents && `, showing the latest ${maxEvents}`}</caption>
     <tbody>{events.slice(0, maxEvents).map((e, i) => <tr key={i}>
       <td>{time(e.at)}</td>
-      <th scope="row"><span class={e.bad ? 'error' : ''}>{e.what}</span> <Name labels={e.labels} differ={names} />{e.others !== undefined && <i> and {e.others.toLocaleString('en')} more</i>}</th>
+      <th scope="row"><span class={e.bad ? 'error' : ''}>{e.what}</span> <Name labels={e.labels} differ={namesOf(e)} /></th>
     </tr>)}</tbody>
   </table>
 }

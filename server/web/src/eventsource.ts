@@ -1,7 +1,7 @@
-import type { Labels } from './result'
+import { compare, type Labels } from './result'
 
 /** An event that is marked on a graph. */
-export interface Event { at: number, what: string, labels: Labels, bad: boolean, others?: number, color?: string }
+export interface Event { at: number, what: string, labels: Labels, bad: boolean, varying?: string[], color?: string }
 
 export interface Found { metric: Labels, values?: [number, string][] }
 
@@ -21,3 +21,33 @@ export const alertSource = (selector: string): EventSource => ({
   read: (all, start, step) => all.flatMap(s => begins(s, start, step).map(at =>
     ({ at, what: `alert ${s.metric.alertname ?? ''}`, labels: without(s.metric, '__name__', 'alertname', 'alertstate'), bad: true }))),
 })
+
+/** The labels that name a service, in order of preference. */
+const serviceLabels = ['service', 'service_name', 'service.name', 'app', 'job']
+
+/** Returns the name of the label that identifies the service of an event. */
+export const serviceLabelOf = (e: Event): string | undefined => serviceLabels.find(name => name in e.labels)
+
+/** Returns the text that marks an event in a graph. */
+export const captionOf = (e: Event): string => `${e.what} ${e.labels[serviceLabelOf(e) ?? ''] ?? ''}`.trim()
+
+const maxListed = 5 // values of a label
+
+function summarize(events: Event[], label: string): string {
+  const values = [...new Set(events.flatMap(e => e.labels[label] ?? []))]
+  const listed = values.length <= maxListed || serviceLabels.includes(label) ? values.slice(0, maxListed) : values.slice(0, 1)
+  return listed.join(', ') + (values.length > listed.length ? ` and ${(values.length - listed.length).toLocaleString('en')} more` : '')
+}
+
+/** Merges equal events at the same time, so that an alert of a thousand series hides no other. The labels that vary list their values. */
+export function joined(events: Event[]): Event[] {
+  const groups = new Map<string, [Event, ...Event[]]>()
+  for (const e of events) {
+    const key = `${e.at} ${e.what}`
+    if (!groups.get(key)?.push(e)) groups.set(key, [e])
+  }
+  return [...groups.values()].map(group => {
+    const { differ } = compare(group.map(e => e.labels))
+    return { ...group[0], varying: differ, labels: { ...group[0].labels, ...Object.fromEntries(differ.map(name => [name, summarize(group, name)])) } }
+  })
+}

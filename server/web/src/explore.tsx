@@ -10,6 +10,7 @@ import { Colours } from './colours'
 import { downloadCSV, selector, timeTable } from './csv'
 import { SaveView } from './dashboards/save'
 import { Events, useEvents } from './events'
+import { captionOf } from './eventsource'
 import { Exemplars, type Overlay } from './exemplars'
 import { Graph, type Plan, type Pointed } from './graph'
 import { Heatmap } from './heatmap'
@@ -96,7 +97,7 @@ export function Explore(): JSX.Element {
   const plan = useMemo((): Plan | undefined => {
     const marks = view.limits.flatMap(value => value === null ? [] : [{ value, colour: '--bad' }])
     if (marks.length + events.length === 0) return undefined
-    return { marks, whole: true, together: 'explore', times: events.map(e => ({ at: e.at, text: e.what, colour: e.bad ? '--bad' : '--quiet' })) }
+    return { marks, whole: true, together: 'explore', times: events.map(e => ({ at: e.at, text: captionOf(e), colour: e.bad ? '--bad' : '--quiet' })) }
   }, [view, events])
   const empty = view.queries.every(q => q.trim() === '')
   const graphed = !empty && view.show !== 'table'
