@@ -1,15 +1,21 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { plural } from './format'
+import { usePolled } from './polled'
 import { Result } from './result'
 import { useSession } from './session'
 
 const step = 5 // seconds
+const pollInterval = 15_000 // ms
 
-/** The number of firing alerts. All open browser tabs share one evaluation on the server. */
+/**
+ * The number of firing alerts, as the rules report it. ALERTS cannot provide that number, because its series outlast
+ * a restart by the lookback delta. A live query, which all browser tabs share, only signals when to request it early.
+ */
 export function Firing(): JSX.Element | null {
   const { live, entered } = useSession()
-  const [count, set] = useState(0)
+  const { data, warnings, again } = usePolled<{ alerts: { state: string }[] }>(entered ? 'alerts' : '', {}, pollInterval)
+  const [series, setSeries] = useState<number | null>(null)
   useEffect(() => {
     if (!entered) return undefined // nobody has signed in yet
     const result = new Result(step)
@@ -17,7 +23,7 @@ export function Firing(): JSX.Element | null {
       query: 'count(ALERTS{alertstate="firing"})', range: step, result, on: {
         data: () => {
           result.trim(result.newest)
-          set(result.steps.get(Math.round(result.newest * 1000))?.values[0] ?? 0)
+          setSeries(result.steps.get(Math.round(result.newest * 1000))?.values[0] ?? 0)
         },
         error: () => undefined, // the view of alerts says what is wrong
         full: () => undefined, // it is among the first
@@ -25,5 +31,11 @@ export function Firing(): JSX.Element | null {
       },
     })
   }, [live, entered])
-  return count === 0 ? null : <span class="count" title={plural(count, 'firing alert')}>{count.toLocaleString('en')}</span>
+  const count = data?.alerts.filter(a => a.state === 'firing').length ?? 0
+  useEffect(() => {
+    if (data && series !== null && series !== count) again()
+  }, [series])
+  const reconnecting = live.state.is === 'reconnecting'
+  useEffect(() => reconnecting ? again : undefined, [reconnecting]) // afterwards, because the server may have restarted
+  return count === 0 ? null : <span class="count" title={[plural(count, 'firing alert'), ...warnings].join('\n')}>{count.toLocaleString('en')}</span>
 }

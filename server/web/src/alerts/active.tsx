@@ -131,7 +131,7 @@ function Details({ alert: { labels, annotations, value, began, from }, view, chi
       ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} />{' '}
           {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file})</p>
       : <p>The rule for this alert no longer exists.</p>}
-    <FiringPeriods labels={labels} span={view} pending={from?.rule.duration ?? 0} />
+    <FiringPeriods labels={labels} span={view} rule={from?.rule} />
     {children}
   </>
 }

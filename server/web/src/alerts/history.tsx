@@ -6,8 +6,8 @@ import { duration, plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
 import { rollupStep, stepOf, type Span } from '../span'
-import { historyQuery, periodsOf, type Period } from './periods'
-import { idOf, ruleOf, type Placed } from './rules'
+import { historyQuery, periodsOf, withPeriod, type Period } from './periods'
+import { idOf, ruleOf, type Placed, type Rule } from './rules'
 
 export interface Matrix { result: { metric: Labels, values: [number, string][] }[] }
 
@@ -16,11 +16,16 @@ export interface History { start: number, end: number, periods: ReadonlyMap<stri
 
 const parts = 60 // of the range
 const most = 10_000 // alerts whose history is asked for
+const refresh = 15_000 // ms, while the view is live
 
 const edges = (span: Span, step: number): { start: number, end: number } => {
-  const end = Math.ceil((span.end ?? serverNow()) / step) * step // the same for a while, so that it is asked for once
-  return { start: end - Math.floor(span.range / step) * step, end }
+  const to = span.end ?? serverNow()
+  return { start: Math.floor((to - span.range) / step) * step, end: Math.ceil(to / step) * step }
 }
+
+/** Returns the alerts of a rule that fire now, which may have no samples yet, with the time when they started. */
+const firingOf = (rule: Rule): { labels: Labels, from: number }[] =>
+  (rule.alerts ?? []).filter(a => a.state === 'firing').map(a => ({ labels: a.labels, from: Math.floor(Date.parse(a.activeAt) / 1000) + (rule.duration ?? 0) }))
 
 /** The history of all alerts. */
 export function useHistory(span: Span, rules: Map<string, Placed[]>): History & { error: JSX.Element } {
@@ -28,8 +33,15 @@ export function useHistory(span: Span, rules: Map<string, Placed[]>): History & 
   const { start, end } = edges(span, step)
   const polled = usePolled<Matrix>('query_range', {
     query: historyQuery([], step), start: String(start + step), end: String(end), step: String(step), limit: String(most),
-  }, 0)
-  const periods = useMemo(() => new Map(polled.data?.result.map(r => [idOf(r.metric), { labels: r.metric, list: periodsOf(r.values, step, ruleOf(r.metric, rules)?.rule.duration ?? 0) }])), [polled.data, rules])
+  }, span.end === null ? refresh : 0)
+  const periods = useMemo(() => {
+    const all = new Map(polled.data?.result.map(r => [idOf(r.metric), { labels: r.metric, list: periodsOf(r.values, step, ruleOf(r.metric, rules)?.rule.duration) }]))
+    for (const { labels, from } of span.end === null ? [...rules.values()].flat().flatMap(p => firingOf(p.rule)) : []) {
+      const id = idOf(labels)
+      all.set(id, { labels, list: withPeriod(all.get(id)?.list ?? [], { from, to: end }) })
+    }
+    return all
+  }, [polled.data, rules, span.end, end])
   return { start, end, periods, error: <PollStatus on={polled} /> }
 }
 
@@ -37,7 +49,7 @@ const width = 120
 
 /** A timeline of the time range that marks when an alert fired. */
 export function Strip({ history: { start, end }, list }: { history: Pick<History, 'start' | 'end'>, list: Period[] }): JSX.Element {
-  const x = (t: number): number => Math.round((t - start) / (end - start) * width)
+  const x = (t: number): number => Math.max(0, Math.round((t - start) / (end - start) * width))
   const text = list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.map(s => `${time(s.from)} to ${s.to >= end && s.to > serverNow() ? 'now' : time(s.to)}`).slice(-5).join(', ')}`
   return <svg class="strip" viewBox={`0 0 ${width} 10`} preserveAspectRatio="none" role="img" aria-label={text}>
     <title>{text}</title>
@@ -49,13 +61,16 @@ export function Strip({ history: { start, end }, list }: { history: Pick<History
 const maxPeriods = 20
 
 /** Lists when one alert fired, at the best resolution that the time range allows. */
-export function FiringPeriods({ labels, span, pending }: { labels: Labels, span: Span, pending: number }): JSX.Element {
+export function FiringPeriods({ labels, span, rule }: { labels: Labels, span: Span, rule: Rule | undefined }): JSX.Element {
   const step = stepOf(span)
   const { start, end } = edges(span, step)
   const matchers = Object.entries(labels).map(([n, v]) => matcher(n, '=', v))
-  const polled = usePolled<Matrix>('query_range', { query: historyQuery(matchers, step), start: String(start + step), end: String(end), step: String(step) }, 0)
+  const polled = usePolled<Matrix>('query_range', { query: historyQuery(matchers, step), start: String(start + step), end: String(end), step: String(step) }, span.end === null ? refresh : 0)
   // The selector also matches alerts with additional labels.
-  const list = periodsOf(polled.data?.result.find(r => idOf(r.metric) === idOf(labels))?.values ?? [], step, pending).reverse()
+  const id = idOf(labels)
+  const stored = periodsOf(polled.data?.result.find(r => idOf(r.metric) === id)?.values ?? [], step, rule?.duration)
+  const current = rule && span.end === null ? firingOf(rule).find(a => idOf(a.labels) === id) : undefined
+  const list = (current ? withPeriod(stored, { from: current.from, to: end }) : stored).reverse()
   return <>
     <PollStatus on={polled} />
     {polled.data && <p>{list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.length === 1 ? 'once' : plural(list.length, 'time')} in this time range: `}

@@ -1,8 +1,18 @@
 import { expect, test } from 'vitest'
-import { periodsOf, simulate } from './periods'
+import { periodsOf, simulate, withPeriod } from './periods'
 
 test('a period starts when the alert started firing, not at the start of the step', () => {
   expect(periodsOf([[2000, '1900'], [3000, '1900'], [5000, '1']], 1000, 60)).toEqual([{ from: 1960, to: 3000 }, { from: 4000, to: 5000 }])
+})
+
+test('a period starts before its first sample, and continues across steps without samples', () => {
+  const values: [number, string][] = [[1200, '1000'], [1260, '1000'], [1500, '1470']]
+  expect(periodsOf(values, 15, 20)).toEqual([{ from: 1020, to: 1260 }, { from: 1490, to: 1500 }])
+  expect(periodsOf(values.slice(0, 1), 15, undefined)).toEqual([{ from: 1185, to: 1200 }])
+})
+
+test('the current period replaces the stored ones that it touches', () => {
+  expect(withPeriod([{ from: 1, to: 2 }, { from: 4, to: 6 }, { from: 7, to: 8 }], { from: 5, to: 9 })).toEqual([{ from: 1, to: 2 }, { from: 4, to: 9 }])
 })
 
 test.each([

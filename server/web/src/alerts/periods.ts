@@ -10,18 +10,22 @@ export function historyQuery(matchers: string[], step: number): string {
   return `(min_over_time(ALERTS_FOR_STATE{${matchers.join(',')}}[${step}s]) and ${fired}) or ${fired}`
 }
 
+/** Adds a period to a sorted list, and merges it with those that it touches. */
+export function withPeriod(list: Period[], { from, to }: Period): Period[] {
+  const touched = list.filter(p => p.to + 0.001 >= from)
+  return [...list.slice(0, list.length - touched.length), { from: Math.min(from, touched[0]?.from ?? from), to: Math.max(to, touched.at(-1)?.to ?? to) }]
+}
+
 /**
- * Joins consecutive results of historyQuery. Each covers the step before it, but a period does not
- * start before the alert's pending period ended.
+ * Joins the results of historyQuery. A period starts when the alert's pending period ended, which can be minutes before
+ * its first sample: rules write no series in their first evaluations after a restart. If that time is unknown, as it is
+ * when pending is undefined, a result covers the step before it.
  */
-export function periodsOf(values: [number, string][], step: number, pending: number): Period[] {
-  const list: Period[] = []
-  for (const [t, activeAt] of values) {
-    const last = list.at(-1)
-    if (last && t - step <= last.to + 0.001) last.to = t
-    else list.push({ from: Math.min(t, Math.max(t - step, Number(activeAt) + pending)), to: t })
-  }
-  return list
+export function periodsOf(values: [number, string][], step: number, pending: number | undefined): Period[] {
+  return values.reduce((list: Period[], [t, value]) => {
+    const activeAt = Number(value)
+    return withPeriod(list, { from: Math.min(t, activeAt > 1 && pending !== undefined ? activeAt + pending : Math.max(t - step, activeAt)), to: t })
+  }, [])
 }
 
 /** Returns when a rule would have fired, given the evaluations at which its expression had a result. */
