@@ -55,7 +55,7 @@ func (s *Server) routeOf(method, path string) route {
 		return route{name: r.Group, service: r.Service}
 	case r != nil:
 		return route{r.Group, cmp.Or(r.Role, auth.Admin), r.Service, r.Admission, r.HasRawBody(), r.Scoped} // a row without a role is not public
-	case web.IsView(path):
+	case web.IsView(path), s.o.ListedRoutesOnly && web.IsGrafanaLink(path): // an embedder's handler below /d/ must not become public
 		return route{name: routePage, service: api.ServiceUI}
 	case s.o.ListedRoutesOnly:
 		return route{name: routeOther}

@@ -1,6 +1,7 @@
 import { Fragment, type ComponentChildren, type ComponentType, type JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { follow, useAddress } from './address'
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import { follow, go, useAddress } from './address'
+import { serverNow } from './clock'
 import { Explore } from './explore'
 import { Find, Finding } from './find'
 import { useLazy } from './lazy'
@@ -9,6 +10,7 @@ import { placeOf, type PlaceName } from './places'
 import { preferences } from './preferences'
 import { Changed } from './bar'
 import { SessionOf, useSession, type Session } from './session'
+import { withOwnTimes } from './timelink'
 
 type Loader = () => Promise<ComponentType>
 
@@ -46,6 +48,11 @@ export function App({ session }: { session: Session }): JSX.Element {
 /** Renders views only after the first sign-in, so that they send no unauthorized requests. They stay mounted if the session expires, until a user with another team or scope signs in. */
 function SignInGate({ children }: { children: ComponentChildren }): JSX.Element | null {
   const session = useSession()
-  if (session.entered) return <Fragment key={JSON.stringify([session.team, session.scope])}>{children}</Fragment>
+  const url = useAddress()
+  const target = session.entered ? withOwnTimes(url, placeOf(url.pathname)?.name === 'Explore', Math.floor(serverNow())) : null // the server's clock is known by now
+  useLayoutEffect(() => {
+    if (target !== null) go(target, 'replace')
+  }, [target])
+  if (session.entered && target === null) return <Fragment key={JSON.stringify([session.team, session.scope])}>{children}</Fragment>
   return session.denied ? <Page>{null}</Page> : null
 }

@@ -21,6 +21,7 @@ export function parseSpan(p: URLSearchParams, range = 900): Span {
 
 /** Writes a span into the parameters of an address. */
 export function putSpan(p: URLSearchParams, { range, end }: Span): void {
+  for (const name of ['from', 'to']) p.delete(name) // of a link in Grafana's format
   p.set('range', duration(range))
   if (end === null) p.delete('end')
   else p.set('end', String(end))
