@@ -50,11 +50,12 @@ const width = 120
 /** A timeline of the time range that marks when an alert fired. */
 export function Strip({ history: { start, end }, list }: { history: Pick<History, 'start' | 'end'>, list: Period[] }): JSX.Element {
   const x = (t: number): number => Math.max(0, Math.round((t - start) / (end - start) * width))
+  const left = (p: Period): number => Math.min(x(p.from), width - 2) // a period that has just started remains visible
   const text = list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.map(s => `${time(s.from)} to ${s.to >= end && s.to > serverNow() ? 'now' : time(s.to)}`).slice(-5).join(', ')}`
   return <svg class="strip" viewBox={`0 0 ${width} 10`} preserveAspectRatio="none" role="img" aria-label={text}>
     <title>{text}</title>
     <path class="base" d={`M0 9h${width}v1h-${width}z`} />
-    <path d={list.map(s => `M${x(s.from)} 1h${Math.max(2, x(s.to) - x(s.from))}v9H${x(s.from)}z`).join('')} />
+    <path d={list.map(s => `M${left(s)} 1h${Math.max(2, x(s.to) - left(s))}v9H${left(s)}z`).join('')} />
   </svg>
 }
 
