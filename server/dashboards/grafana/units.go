@@ -4,7 +4,7 @@ import "strings"
 
 // units are ours of Grafana's. What is not here is shown as it is written.
 var units = map[string]string{
-	"none": "number", "short": "number", "locale": "integer", "string": "", "sishort": "number",
+	"none": "none", "short": "number", "locale": "integer", "string": "", "sishort": "number",
 	"percent": "percent", "percentunit": "ratio",
 	"bytes": "bytes", "decbytes": "decimal bytes", "bits": "bits", "decbits": "bits",
 	"kbytes": "KiB", "mbytes": "MiB", "gbytes": "GiB", "tbytes": "TiB", "deckbytes": "kB", "decmbytes": "MB", "decgbytes": "GB", "dectbytes": "TB",

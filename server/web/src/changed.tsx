@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base } from './address'
 import { matcher } from './matchers'
-import { short } from './format'
+import { gapsIn, short } from './format'
 import { keyOf, type Labels } from './result'
 import { errorMessage } from './server'
 import { useSession } from './session'
@@ -41,7 +41,7 @@ export function Changed({ view, span }: { view: View, span: Span & { end: number
     <thead><tr><th scope="col">Metric</th><th scope="col" class="number">Before</th><th scope="col" class="number">During</th></tr></thead>
     <tbody>{found.map(c => {
       const unit = unitOfSeries(c.metric, '')
-      const text = (v: number): string => short(v, c.rate && unit === 'bytes' ? 'bytes/s' : c.rate ? '' : unit) + (c.rate && unit !== 'bytes' ? '/s' : '')
+      const text = (v: number): string => short(v, c.rate && unit === 'bytes' ? 'bytes/s' : c.rate ? '' : unit, undefined, gapsIn([c.before, c.during])(v)) + (c.rate && unit !== 'bytes' ? '/s' : '')
       return <tr key={keyOf(c.metric)}>
         <th scope="row"><a title="Add to the graph" href={base + linkTo({ ...view, queries: [...view.queries.filter(q => q !== ''), queryOf(c)] })}><Name labels={c.metric} differ={Object.keys(c.metric)} /></a>{c.series > 1 && <span class="note"> and {c.series - 1} more</span>}</th>
         <td>{text(c.before)}</td><td>{text(c.during)}</td>

@@ -2,7 +2,7 @@ import type uPlot from 'uplot'
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { serverNow } from './clock'
-import { short, time } from './format'
+import { detailed, time } from './format'
 import { number, type Labels } from './result'
 import { errorMessage } from './server'
 import { useSession } from './session'
@@ -69,7 +69,7 @@ export function Exemplars({ queries, span, overlay }: { queries: string[], span:
   const markers = useMemo(() => (state?.shown ?? []).map(e => {
     const button = document.createElement('button')
     button.className = 'exemplar'
-    button.title = button.ariaLabel = `Exemplar ${short(e.value, e.unit)} at ${time(e.time)}: ${Object.entries(e.labels).map(l => l.join('=')).join(' ')}`
+    button.title = button.ariaLabel = `Exemplar ${detailed(e.value, e.unit)} at ${time(e.time)}: ${Object.entries(e.labels).map(l => l.join('=')).join(' ')}`
     button.onmousedown = event => event.stopPropagation() // otherwise uPlot starts a zoom
     button.onclick = () => select(e)
     return { e, button }
@@ -101,7 +101,7 @@ export function Exemplars({ queries, span, overlay }: { queries: string[], span:
   if (state.total === 0) return <p class="note">No exemplars in this time range. Prometheus sends them only if <code>send_exemplars</code> is enabled.</p>
   if (!selected) return <p class="note">Click a diamond to see its exemplar.{state.shown.length < state.total && ` Showing the highest per interval: ${state.shown.length} of ${state.total.toLocaleString('en')}.`}</p>
   return <p class="exemplar-details" role="status" ref={details}>
-    <b>{short(selected.value, selected.unit)}</b> at {time(selected.time)}{' '}
+    <b>{detailed(selected.value, selected.unit)}</b> at {time(selected.time)}{' '}
     {Object.entries(selected.labels).map(([name, value]) => <span key={name}><i>{name}=</i><code>{value}</code> </span>)}
     <span class="note">in <Name labels={selected.series} differ={Object.keys(selected.series)} /></span>
   </p>

@@ -9,9 +9,11 @@ import { serverNow } from './clock'
 import { Colours } from './colours'
 import { downloadCSV, selector, timeTable } from './csv'
 import { SaveView } from './dashboards/save'
+import { VariableNames } from './editorprops'
 import { Events, useEvents } from './events'
 import { captionOf } from './eventsource'
 import { Exemplars, type Overlay } from './exemplars'
+import { exploreVariables, useExpanded } from './expand'
 import { Graph, type Plan, type Pointed } from './graph'
 import { Heatmap } from './heatmap'
 import { heats } from './histogram'
@@ -55,8 +57,9 @@ export function Explore(): JSX.Element {
   const [, redraw] = useState(0)
   const [pointed, setPointed] = useState<{ index: number, at: Pointed | undefined } | null>(null)
   const point = (index: number | null, at?: Pointed): void => setPointed(index === null ? null : { index, at })
-  const stepped = useMemo(() => view.queries.map(q => view.show === 'table' || isRange(q) ? '' : q), [view]) // the others are instant queries
   const step = chosenStep(view, view.step)
+  const expanded = useExpanded(view, step)
+  const stepped = useMemo(() => expanded.map(q => view.show === 'table' || isRange(q) ? '' : q), [expanded]) // the others are instant queries
   const overlay = useMemo((): Overlay => ({ plot: null, drawn: () => undefined }), [])
   const now = useRef(view)
   now.current = view
@@ -79,13 +82,13 @@ export function Explore(): JSX.Element {
   }, [])
   useLayoutEffect(() => { // not after the next paint: it asks the server
     queries.pinned = earlier.pinned = alertSeries(view.picked)
-    queries.show(stepped, view, step)
+    queries.show(stepped, view, step, { extremes: true })
     document.title = `${view.queries.find(q => q !== '') ?? 'Explore'} – Strandline`
-  }, [view])
+  }, [stepped])
 
   const { panes } = queries
   const then = spanBefore(view, view.before, step)
-  useEffect(() => earlier.show(view.before > 0 ? stepped : [], then, step), [view, then.end])
+  useEffect(() => earlier.show(view.before > 0 ? stepped : [], then, step), [stepped, then.end])
   useEffect(() => {
     const timer = setTimeout(() => view.queries.forEach(remember), rememberAfter)
     return () => clearTimeout(timer)
@@ -107,7 +110,7 @@ export function Explore(): JSX.Element {
     if (typing && query === view.queries[i]) return
     if (!typing) remember(query)
     show({ ...now.current, queries: now.current.queries.map((q, k) => k === i ? query : q) }, typing ? 'typing' : 'push')
-    if (!typing && panes[i]?.error && query === panes[i].query) queries.again()
+    if (!typing && panes[i]?.error && query === view.queries[i]) queries.again()
   }
   const zoom = (start: number, end: number): void => show({ ...now.current, ...zoomed(view, frame.end, start, end) }, 'zoom')
   const back = (): void => {
@@ -115,9 +118,9 @@ export function Explore(): JSX.Element {
   }
 
   return <Page span={view} newest={frame.end} go={span => show({ ...view, ...span })}>
-    {view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view}
+    <VariableNames value={exploreVariables}>{view.queries.map((q, i) => <Query key={i} letter={String.fromCharCode(65 + i)} text={q} pane={panes[i]} span={view}
       run={(text, typing) => change(i, text, typing)} end={p => queries.end(p)}
-      {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}
+      {...view.queries.length > 1 && { remove: () => show({ ...view, queries: view.queries.filter((_, k) => k !== i), limits: view.limits.filter((_, k) => k !== i) }) }} />)}</VariableNames>
     <div class="tools">
       {view.queries.length < 26 && !empty && <button class="quiet" onClick={() => show({ ...view, queries: [...view.queries, ''], limits: [...view.limits, null] })}>Add query</button>}
       <button class="quiet" aria-expanded={history} onClick={() => showHistory(!history)}>History</button>
@@ -130,7 +133,7 @@ export function Explore(): JSX.Element {
       {graphed && <button class="quiet" aria-pressed={view.events} title="Mark alerts, process restarts and version changes in the graph" onClick={() => show({ ...view, events: !view.events })}>Events</button>}
       {!empty && <SaveView view={view} />}
       {rows.length > 0 && <button class="quiet" onClick={() => downloadCSV('Explore', timeTable(frame.times, rows.map(r => ({ name: selector(r.labels) || (view.queries[r.query] ?? ''), values: r.values }))))}>Download CSV</button>}
-      {!empty && <CreateAlert queries={view.queries} />}
+      {!empty && <CreateAlert queries={expanded} />}
       {!empty && view.end !== null && <button class="quiet" aria-pressed={view.changes} title="List other metrics that changed significantly in this time range" onClick={() => show({ ...view, changes: !view.changes })}>What else changed?</button>}
       {!empty && <span class="tabs" role="group" aria-label="View">
         {tabs.filter(([tab]) => tab !== 'heatmap' || tab === view.show || heats(frame)).map(([tab, name]) => <button key={tab} aria-pressed={view.show === tab} onClick={() => show({ ...view, show: tab })}>{name}</button>)}
@@ -144,7 +147,7 @@ export function Explore(): JSX.Element {
       <p>Type a PromQL query and press Enter. The graph updates automatically. Or start with an example:</p>
       <ul>{examples.map(([what, query]) => <li key={query}><button onClick={() => show({ ...view, queries: [query] })}>{what} <code>{query}</code></button></li>)}</ul>
     </section>}
-    {!session.denied && view.queries.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
+    {!session.denied && expanded.map((q, i) => q.trim() !== '' && stepped[i] === '' && <section key={`${i} ${q}`} class="result">
       {view.queries.length > 1 && <h2>Query {String.fromCharCode(65 + i)}</h2>}
       {isRange(q) ? <Samples query={q} end={view.end} /> : <InstantTable query={q} end={view.end} />}
     </section>)}

@@ -1,12 +1,14 @@
 import { expect, test } from 'vitest'
-import { duration, exact, seconds, short } from './format'
+import { detailed, duration, exact, full, gapsIn, seconds, short, tick, time } from './format'
 
 test.each([
-  [1234, '', '1.23k'],
+  [8443, '', '8443'],
+  [12_345_678, 'none', '12345678'],
+  [0.99989, 'ratio', '99.989 %'],
   [1_500_000, 'number', '1.5M'],
-  [999.4, '', '999'],
-  [999.6, '', '1k'],
-  [-2500, '', '-2.5k'],
+  [999.4, '', '999.4'],
+  [0.9999999999999998, '', '1'],
+  [-2500, '', '-2500'],
   [0.01234, '', '0.0123'],
   [1e-9, '', '1.00e-9'],
   [1e20, '', '1.00e+20'],
@@ -29,7 +31,7 @@ test.each([
   [0.5, 'ratio', '50 %'],
   [50, 'percent', '50 %'],
   [21.5, '°C', '21.5 °C'],
-  [1200, 'requests/s', '1.2k requests/s'],
+  [120_000, 'requests/s', '120k requests/s'],
   [0, 'bytes', '0'],
   [null, 'bytes', '–'],
   [NaN, 'bytes', 'NaN'],
@@ -41,6 +43,8 @@ test.each([
 test.each([
   [1536, 'bytes', 2, '1.50 KiB'],
   [0.999, 'ratio', 2, '99.90 %'],
+  [1499, '', 0, '1499'],
+  [0.99989, 'ratio', 1, '99.99 %'],
   [0, 'seconds', 1, '0.0 s'],
   [1234.56, 'integer', 1, '1,234.6'],
 ])('%s with unit "%s" and %s decimals is formatted as %s', (value, unit, decimals, want) => {
@@ -63,4 +67,18 @@ test.each([[0, '0s'], [15, '15s'], [5400, '1h30m'], [8 * 86400, '8d'], [14 * 864
 
 test.each([['90', 90], [' 1.5 ', 1.5], ['1s500ms', 1.5], ['', null], ['5x', null], ['-5m', null], ['1.5h', null]])('the duration "%s" is parsed as %s', (text, want) => {
   expect(seconds(text)).toBe(want)
+})
+
+test('values that would round to the same text get more digits', () => {
+  const values = [22_500_000_100, 22_500_300_000, 7e9, 7e9]
+  expect(values.map(v => short(v, '', undefined, gapsIn(values)(v)))).toEqual(['22.5G', '22.5003G', '7G', '7G'])
+})
+
+test('axes abbreviate, and tooltips and tables are exact', () => {
+  expect([tick(1500, ''), full(0.07, 'ratio'), full(22_500_000_123), detailed(1537, 'bytes')]).toEqual(['1.5k', '7 %', '22,500,000,123', '1537 B (1.5 KiB)'])
+})
+
+test('dates have their year', () => {
+  expect(short(1_830_000_000, 'date')).toMatch(/^2027-12-2/)
+  expect(time(1_700_000_000)).toContain('2023')
 })

@@ -43,7 +43,7 @@ const multiples = (all: Scale[]): Record<Unit, Scale[]> =>
 
 const scales: Record<Unit, Scale[]> = {
   ...multiples(bytes), ...multiples(behind('/s', bytes)), ...multiples(ofThousand('B')), ...multiples(ofThousand('B/s')), ...multiples(ofThousand('bit/s')),
-  '': thousands, number: thousands,
+  '': thousands, number: thousands, none: [[1, '']],
   seconds: times, milliseconds: inTimes(1e-3), microseconds: inTimes(1e-6), nanoseconds: inTimes(1e-9), minutes: inTimes(60), hours: inTimes(3600), days: inTimes(86400),
   bytes, 'bytes/s': behind('/s', bytes), 'decimal bytes': ofThousand('B'), 'decimal bytes/s': ofThousand('B/s'), bits: ofThousand('b'), 'bits/s': ofThousand('b/s'),
   ratio: [[0.01, ' %']], percent: [[1, ' %']],
@@ -52,19 +52,95 @@ const scales: Record<Unit, Scale[]> = {
 /** Reports whether a unit is a text of the user's own. */
 export const own = (unit: Unit): boolean => !(unit in scales || ['date', 'date ms', 'integer'].includes(unit))
 
-/** A number of three significant digits, or so many after the point, with its unit. */
-export function short(v: number | null, unit: Unit = '', decimals?: number): string {
-  if (v === null) return '–'
+const noise = 1e-12 // smaller relative differences are floating-point errors
+const minAbbreviated = 1e5 // smaller plain numbers, such as ports, are abbreviated only on axes
+
+/** The Unix time of 9999-12-31. Later dates cannot be formatted. */
+export const maxDate = 253402214400
+
+const magnitude = (v: number): number => Math.floor(Math.log10(v))
+
+/** Separates thousands in the text of a number that has more than five digits before the point. */
+const grouped = (text: string): string => text.replace(/^-?\d{6,}/, digits => digits.replace(/\B(?=(\d{3})+$)/g, ','))
+
+/** Formats a value of a date unit, or returns undefined for other units. */
+function date(v: number, unit: Unit): string | undefined {
+  if (unit !== 'date' && unit !== 'date ms') return undefined
+  const t = unit === 'date' ? v : v / 1000
+  return t >= 0 && t < maxDate ? shifted(t).toISOString().slice(0, 19).replace('T', ' ') : exact(v)
+}
+
+/** Returns the significant digits for a positive number: three, or more to resolve the gap or the distance to the next power of ten. */
+function digitsOf(size: number, gap: number): number {
+  const first = magnitude(size)
+  const toPower = 10 ** (first + 1) - size
+  const nines = toPower > size * noise && toPower < size / 100 ? first - magnitude(toPower * (1 + 1e-3)) + 2 : 0
+  return Math.min(15, Math.max(3, first + 1, nines, first - magnitude(gap) + 1))
+}
+
+function rounded(v: number, unit: Unit, decimals: number | undefined, gap: number, abbreviateFrom: number): string {
   if (!Number.isFinite(v) || v === 0 && decimals === undefined) return exact(v)
-  if (unit === 'date' || unit === 'date ms') return time(unit === 'date' ? v : v / 1000)
   if (unit === 'integer') return v.toLocaleString('en', decimals === undefined ? {} : { minimumFractionDigits: decimals, maximumFractionDigits: decimals })
   const all = scales[unit] ?? behind(` ${unit}`)
   const size = Math.abs(v)
-  const scale = all.find(s => size === 0 ? s[0] === 1 : size >= s[0] * 0.9995) ?? all.at(-1) ?? [1, '']
-  const scaled = v / scale[0]
-  if (decimals !== undefined) return scaled.toFixed(decimals) + scale[1]
-  if (Math.abs(scaled) >= 1e6 || Math.abs(scaled) < 1e-6) return v.toExponential(2) + (all.find(s => s[0] === 1)?.[1] ?? '')
-  return String(Number(scaled.toPrecision(3))) + scale[1]
+  const base = all.find(s => s[0] === 1)
+  const plain = all === thousands || !(unit in scales)
+  const [factor, suffix] = (size === 0 || plain && size < abbreviateFrom ? base : all.find(s => size >= s[0] * (1 - noise))) ?? all.at(-1) ?? [1, '']
+  const scaled = v / factor
+  const group = unit === 'none' ? String : grouped
+  if (decimals !== undefined) {
+    let places = decimals
+    if (suffix === ' %') while (scaled < 100 * (1 - noise) && Number(scaled.toFixed(places)) === 100) places++
+    return group(scaled.toFixed(places)) + suffix
+  }
+  if (unit !== 'none' && Math.abs(scaled) >= 1e6 || Math.abs(scaled) < 1e-6) return v.toExponential(Math.min(14, Math.max(2, magnitude(size) - magnitude(gap)))) + (base?.[1] ?? '')
+  return group(String(Number(scaled.toPrecision(digitsOf(Math.abs(scaled), gap / factor))))) + suffix
+}
+
+/**
+ * Formats a value with its unit and at least three significant digits, or with a number of decimal places. gap is the distance
+ * to the nearest value that must look different: see gapsIn. A percentage below 100 is never rounded to 100.
+ */
+export function short(v: number | null, unit: Unit = '', decimals?: number, gap = Infinity): string {
+  if (v === null) return '–'
+  return date(v, unit) ?? rounded(v, unit, decimals, gap, decimals === undefined || unit === 'number' ? minAbbreviated : Infinity)
+}
+
+/** Formats the label of an axis, which abbreviates all large numbers. */
+export const tick = (v: number, unit: Unit, decimals?: number): string => date(v, unit) ?? rounded(v, unit, decimals, Infinity, 0)
+
+/** Returns a function that gives the distance from a value to the nearest different one in a list. */
+export function gapsIn(values: (number | null | undefined)[]): (v: number | null) => number {
+  const sorted = Float64Array.from(values.filter((v): v is number => Number.isFinite(v))).sort()
+  const firstAbove = (v: number): number => {
+    let [low, high] = [0, sorted.length]
+    while (low < high) {
+      const middle = (low + high) >> 1
+      if ((sorted[middle] ?? 0) > v) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+  return v => {
+    if (v === null || !Number.isFinite(v)) return Infinity
+    const tolerance = Math.abs(v) * noise + Number.MIN_VALUE
+    return Math.min((sorted[firstAbove(v + tolerance)] ?? Infinity) - v, v - (sorted[firstAbove(v - tolerance) - 1] ?? -Infinity))
+  }
+}
+
+/** Formats a value with all its digits, in the unit in which it is stored. A ratio becomes a percentage. */
+export function full(v: number | null, unit: Unit = ''): string {
+  if (v === null || !Number.isFinite(v)) return short(v)
+  const [digits = '', exponent = ''] = v.toExponential().split('e')
+  if (unit === 'ratio') return `${Number(`${digits}e${Number(exponent) + 2}`)} %` // multiplying by 100 would add a rounding error
+  const suffix = own(unit) ? ` ${unit}` : scales[unit]?.find(s => s[0] === 1)?.[1] ?? ''
+  return date(v, unit) ?? (unit === 'none' ? String(v) : grouped(String(v))) + suffix
+}
+
+/** Formats a value for a tooltip: with all its digits, followed by the rounded value if that has another unit, such as GiB. */
+export function detailed(v: number | null, unit: Unit): string {
+  const [all, brief] = [full(v, unit), short(v, unit)]
+  return !brief.includes(' ') || own(unit) || all.split(' ')[1] === brief.split(' ')[1] ? all : `${all} (${brief})`
 }
 
 /** A value as Prometheus prints it. */
@@ -81,6 +157,7 @@ class Writer {
   readonly zone: string
   private readonly clock: Intl.DateTimeFormat
   private dated?: Intl.DateTimeFormat
+  private withYear?: Intl.DateTimeFormat
   private offsets?: Intl.DateTimeFormat
 
   constructor(private readonly options: { timeZone?: string }) {
@@ -98,9 +175,13 @@ class Writer {
 
   time(t: number): string {
     const day = (at: number): number => Math.floor((at + this.utcOffset(at)) / 86400)
-    if (day(t) === day(serverNow())) return this.clock.format(t * 1000)
-    this.dated ??= new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', ...clock, ...this.options })
-    return this.dated.format(t * 1000)
+    const [then, today] = [day(t), day(serverNow())]
+    if (then === today) return this.clock.format(t * 1000)
+    const year = (days: number): number => new Date(days * 86400_000).getUTCFullYear()
+    const options: Intl.DateTimeFormatOptions = { month: 'short', day: 'numeric', ...clock, ...this.options }
+    const format = year(then) === year(today) ? this.dated ??= new Intl.DateTimeFormat(undefined, options)
+      : this.withYear ??= new Intl.DateTimeFormat(undefined, { year: 'numeric', ...options })
+    return format.format(t * 1000)
   }
 }
 
@@ -113,7 +194,7 @@ function writer(): Writer {
   return w
 }
 
-/** A time in the zone that the user prefers, with its day unless that is today. */
+/** Formats a time in the selected time zone. It omits the date for today, and the year for the current year. */
 export const time = (t: number): string => writer().time(t)
 
 export const zone = (): string => writer().zone

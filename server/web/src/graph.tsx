@@ -1,8 +1,9 @@
 import uPlot from 'uplot'
 import type { JSX } from 'preact'
 import { useMemo, useRef } from 'preact/hooks'
+import { banded, bandLimits, drawBand } from './band'
 import { colourCount, look, lookCount } from './colours'
-import { short, time, type Unit } from './format'
+import { tick, time, type Unit } from './format'
 import { drawThinLines, line } from './line'
 import { Plot, type Moves, type Parts } from './plot'
 import type { Frame, Row } from './result'
@@ -110,11 +111,15 @@ function caption(u: uPlot, moments: Moment[]): void {
 /** Labels of an axis with as many digits as tell them apart. */
 function values(at: number[], unit: Unit, decimals?: number): string[] {
   for (const digits of [decimals, 1, 2, 3, 4, 5, 6]) {
-    const texts = at.map(v => short(v, unit, digits))
+    const texts = at.map(v => tick(v, unit, digits))
     if (new Set(texts).size === texts.length) return texts
   }
   return at.map(v => String(Number(v.toPrecision(12))))
 }
+
+/** Omits the bar between two steps: its window overlaps the previous bar, and uPlot would make all bars as narrow as their distance. */
+const withoutPartialBar = (row: Row | undefined, values: (number | null)[]): (number | null | undefined)[] =>
+  row?.partial && row.looks?.draw === 'bars' && values.length > 1 ? [...values.slice(0, -1), undefined] : values
 
 /** Lines over time. What a series had before is a faint line of its colour. */
 export function Graph(props: Props): JSX.Element {
@@ -125,7 +130,7 @@ export function Graph(props: Props): JSX.Element {
   return <Plot {...props} drawn={rows} together={plan?.together}
     parts={colour => parts(props, now, colour)}
     shape={shape + JSON.stringify(plan)}
-    data={() => [frame.times, ...plotted(rows), ...rows.flatMap(r => r.then ? [r.then.map(drawable)] : [])]}
+    data={() => [frame.times, ...plotted(rows).map((values, i) => withoutPartialBar(rows[i], values)), ...rows.flatMap(r => r.then ? [r.then.map(drawable)] : [])]}
     label={`Graph of ${rows.length} series until ${time(frame.end)}; the Values view lists them.`} />
 }
 
@@ -137,12 +142,14 @@ function decades(min: number, max: number): number[] {
   return Array.from({ length: Math.floor((last - first) / stride) + 1 }, (_, i) => 10 ** (first + i * stride))
 }
 
-/** Returns the scale of an axis: the range of its data, unless its series specify limits. */
-function scaleOf(side: Side, plan: Plan | undefined): uPlot.Scale {
+/** Returns the scale of an axis: the range of its data and bands, unless its series specify limits. */
+function scaleOf(side: Side, plan: Plan | undefined, bands: () => Row[]): uPlot.Scale {
   const log = isLog(side)
   const [lower, upper] = limitsOf(side).map(v => log && v !== undefined && v <= 0 ? undefined : v)
   const fromZero = side.rows.some(r => r.looks?.stack !== undefined || r.looks?.draw === 'bars')
-  const range = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
+  const range = (_: uPlot, dataMin: number | null, dataMax: number | null): uPlot.Range.MinMax => {
+    const all = [dataMin, dataMax, ...bandLimits(bands())].filter(v => v !== null)
+    const [least, most] = all.length === 0 ? [null, null] : [Math.min(...all), Math.max(...all)]
     const include = [...fromZero ? [0] : [], ...plan?.whole ? plan.marks.map(m => m.value) : []]
     const [min, max] = log ? [10 ** Math.floor(Math.log10(least ?? 1)), 10 ** (Math.floor(Math.log10(most ?? 1)) + 1)]
       : height(least === null ? null : Math.min(least, ...include), most === null ? null : Math.max(most, ...include))
@@ -192,11 +199,16 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
     const { colour: usual, dash } = look(slots.get(r.id) ?? 0)
     return { row: r, stroke: colour(r.looks?.colour ?? usual), dash, scale: scale(r), log: logRows.has(r) }
   })
+  // New rows with the same shape reuse these options, so the bands come from the current rows.
+  const bands = (): typeof styles => banded(now.current.rows).flatMap(row => {
+    const style = styles[now.current.rows.indexOf(row)]
+    return style ? [{ ...style, row }] : []
+  })
   const thin = Math.abs(width * devicePixelRatio - 1) < 0.01 && rows.every(isPlainLine)
   return {
     ...thin && { plugins: [drawThinLines(styles)] },
     padding: [moments.length > 0 ? 16 : 12, axes.length > 1 ? 0 : plan ? 20 : 32, 0, 0],
-    scales: Object.fromEntries(axes.map((side, i) => [`y${i}`, scaleOf(side, plan)])),
+    scales: Object.fromEntries(axes.map((side, i) => [`y${i}`, scaleOf(side, plan, () => bands().filter(b => b.scale === `y${i}`).map(b => b.row))])),
     axes: axes.map(({ unit, label, rows: own }, i): uPlot.Axis => ({
       // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- uPlot's enum has no values at run time
       scale: `y${i}`, side: i === 0 ? 3 : 1, grid: { show: i === 0 }, space: (_u, _axis, _min, _max, size) => Math.max(24, size / 8),
@@ -215,7 +227,7 @@ function parts({ frame, rows, slots, plan }: Props, now: { current: Props }, col
         const index = u.cursor.idx ?? null
         if (index === null || u.over.matches(':hover')) now.current.point(index, pointed(u, now.current.rows, index))
       }],
-      draw: [u => now.current.onDraw?.(u), u => lines.forEach(l => mark(u, l.colour, l.scale, l.at)), ...moments.length > 0 ? [(u: uPlot) => caption(u, moments)] : []],
+      draw: [u => bands().forEach(b => drawBand(u, b.row, b.scale, b.stroke)), u => now.current.onDraw?.(u), u => lines.forEach(l => mark(u, l.colour, l.scale, l.at)), ...moments.length > 0 ? [(u: uPlot) => caption(u, moments)] : []],
     },
   }
 }

@@ -29,13 +29,12 @@ export function envelope<R extends Row>(group: R[]): (R & { name: string })[] {
   const [first] = group
   if (!first) return []
   const combine = (what: string, f: (a: number, b: number) => number, bound?: 'upper' | 'lower'): R & { name: string } => {
+    const merge = (a: number | null, b: number | null): number | null => b === null || Number.isNaN(b) ? a : a === null ? b : f(a, b)
     const values = first.values.map((): number | null => null)
-    for (const r of group) r.values.forEach((v, i) => {
-      const before = values[i] ?? null
-      if (v !== null && !Number.isNaN(v)) values[i] = before === null ? v : f(before, v)
-    })
+    for (const r of group) r.values.forEach((v, i) => values[i] = merge(values[i] ?? null, v))
+    const last = group.map(r => r.last).reduce(merge, null)
     const name = `${what} of ${plural(group.length, 'other series', 'other series')}`
-    const row = { ...first, id: `${first.query}${what}`, name, labels: {}, values, last: null, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
+    const row = { ...first, id: `${first.query}${what}`, name, labels: {}, values, last, ended: undefined, band: undefined, min: null, max: null, avg: null, looks: { ...first.looks, colour: '--quiet', bound } }
     summarize(row)
     return row
   }

@@ -2,6 +2,7 @@ import uPlot from 'uplot'
 import 'uplot/dist/uPlot.min.css'
 import { useEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { serverNow } from './clock'
 import { lookCount } from './colours'
 import { shifted, zone } from './format'
 import { preferences } from './preferences'
@@ -31,12 +32,16 @@ export type Parts = Partial<uPlot.Options> & Pick<uPlot.Options, 'series'>
 /** Of what happens in one graph the others only hear where the cross-hair is. */
 const moves = (type: string): boolean => type === 'mousemove' || type === 'mouseleave'
 
-/** Times beside the axis: the day where it begins, seconds where they count. */
+/** Labels the time axis. Midnight shows the date, with the year where it changes or, in the first date, if it is not the current one. */
 function ticks(_: uPlot, at: number[], _axis: number, _space: number, step: number): string[] {
+  let year = shifted(serverNow()).getUTCFullYear()
   return at.map(t => {
-    const [day, clock] = shifted(t).toISOString().split('T')
-    if (step >= 86400 || clock?.startsWith('00:00:00')) return new Date(`${day ?? ''}T00:00:00Z`).toLocaleDateString(undefined, { month: 'short', day: 'numeric', timeZone: 'UTC' })
-    return clock?.slice(0, step < 60 ? 8 : 5) ?? ''
+    const wall = shifted(t)
+    const clock = wall.toISOString().slice(11, 19)
+    if (step < 86400 && clock !== '00:00:00') return clock.slice(0, step < 60 ? 8 : 5)
+    const changed = year !== wall.getUTCFullYear()
+    year = wall.getUTCFullYear()
+    return wall.toLocaleDateString(undefined, { month: 'short', timeZone: 'UTC', ...step < 28 * 86400 && { day: 'numeric' }, ...changed && { year: 'numeric' } })
   })
 }
 

@@ -1,11 +1,13 @@
+import { day, runsOf, stepTimes } from './calendar'
 import { serverNow } from './clock'
+import { Extremes, plainSelector } from './extremes'
 import type { Unit } from './format'
 import { limit } from './limit'
-import { assemble, Result, type Frame, type Labels, type Sample, type Series } from './result'
+import { assemble, Result, type Frame, type Labels, type Matrix } from './result'
 import { errorMessage, truncationWarning } from './server'
 import type { Session } from './session'
 import { askUnits, suggest, unitOf, unitOfSeries, type Hint } from './suggest'
-import { alignedRange, stepOf, type Span } from './span'
+import { stepOf, type Span } from './span'
 
 /** One query, and how it fares. */
 export interface Pane {
@@ -33,7 +35,12 @@ type Instant =
   | { resultType: 'vector', result: { metric: Labels, value?: [number, string], histogram?: [number, object] }[] }
   | { resultType: 'scalar', result: [number, string] }
 
-interface Matrix { result: { metric: Labels, values?: [number, string][], histograms?: [number, object][] }[] }
+/** How a view uses its results. */
+export interface Options {
+  extremes?: boolean // load the minimum and maximum of plain selectors between long steps
+  localDays?: boolean // steps of whole days end at midnight in the selected time zone
+  instant?: boolean // omit series that have ended
+}
 
 const leastWait = 5 // seconds between two requests for what is not pushed
 
@@ -81,6 +88,7 @@ export class Queries {
   pinned: (labels: Labels) => boolean = () => false // selects series that are kept in addition to the limits
   private span: Span = { range: 900, end: null }
   private step = 1
+  private options: Options = {}
   private drawing = 0
   private pause = 0
   private readonly leave: () => void
@@ -104,12 +112,14 @@ export class Queries {
   }
 
   /** Shows the results of these queries from now on. Without a step of its own it is that of the span. */
-  show(queries: string[], span: Span, step = stepOf(span)): void {
+  show(queries: string[], span: Span, step = stepOf(span), options: Options = {}): void {
+    const localDays = options.localDays === true && step % day === 0
+    this.options = { ...options, localDays, extremes: options.extremes === true && step > maxFreshStep && !localDays }
     this.span = span
     this.step = step
     const old = this.panes
     this.panes = queries.map((query, i) => {
-      const key = JSON.stringify([query, span.range, span.end, step])
+      const key = JSON.stringify([query, span.range, span.end, step, this.options])
       const kept = old[i]
       return kept?.key === key ? kept : this.start(query, key)
     })
@@ -129,7 +139,7 @@ export class Queries {
       p.stop()
       p.key = ''
     }
-    this.show(this.panes.map(p => p.query), this.span, this.step)
+    this.show(this.panes.map(p => p.query), this.span, this.step, this.options)
   }
 
   private start(query: string, key: string): Pane {
@@ -142,13 +152,18 @@ export class Queries {
     }, () => undefined) // numbers will do
     const abort = new AbortController()
     const { range, end } = this.span
-    if (end === null || this.step > maxFreshStep && end % this.step !== 0) pane.watch = () => void this.watch(pane, end, abort.signal)
+    const selector = this.options.extremes ? plainSelector(query) : null
+    pane.watch = () => {
+      if (end === null || this.step > maxFreshStep && !this.isStep(end)) void this.watch(pane, end, abort.signal)
+      if (selector !== null) void this.watchExtremes(pane, selector, abort.signal)
+    }
     if (end !== null) {
+      pane.result.now = serverNow()
       pane.stop = () => abort.abort()
       void this.fetch(pane, end - range, end, abort.signal)
       return pane
     }
-    if (query.length > maxLiveQuery || dependsOnRange(query)) {
+    if (query.length > maxLiveQuery || dependsOnRange(query) || this.options.localDays) { // live queries align their steps in UTC
       pane.stop = () => abort.abort()
       void this.poll(pane, range, abort.signal)
       return pane
@@ -177,6 +192,10 @@ export class Queries {
     return pane
   }
 
+  private isStep(t: number): boolean {
+    return stepTimes(t, t, this.step, this.options.localDays).length > 0
+  }
+
   private fail(pane: Pane, text: string): void {
     pane.error = text
     this.draw()
@@ -197,21 +216,17 @@ export class Queries {
   /** Asks for the steps from one time to another, both inclusive, and keeps those that are not there yet. */
   private async fetch(pane: Pane, from: number, to: number, signal: AbortSignal): Promise<void> {
     const { result } = pane
-    const [first, last] = alignedRange(Math.max(from, to - 11_000 * result.step), to, result.step)
-    if (last < first) return
+    const times = stepTimes(Math.max(from, to - 11_000 * result.step), to, result.step, this.options.localDays)
+    if (times.length === 0) {
+      if (!pane.ready && result.step > maxFreshStep) this.came(pane) // the range is shorter than a step, so an instant query provides the only point
+      return
+    }
     const begun = performance.now()
-    const replace = dependsOnRange(pane.query)
     try {
-      const answer = await this.session.server.answer('query_range', { query: pane.query, start: String(first), end: String(last), step: String(result.step) }, signal, true)
-      const matrix = answer.data as Matrix
-      pane.warnings = [...answer.warnings ?? [], ...answer.infos ?? []]
-      const steps = new Map<number, [Series, Sample][]>()
-      for (let t = first; t <= last; t += result.step) steps.set(t, [])
-      for (const { metric, values = [], histograms = [] } of matrix.result) {
-        const series = result.intern(metric)
-        for (const [t, v] of [...values, ...histograms]) steps.get(t)?.push([series, v])
-      }
-      for (const [t, values] of steps) if (replace || !result.steps.has(Math.round(t * 1000))) result.put(t, values)
+      const responses = await Promise.all(runsOf(times, result.step).map(run =>
+        this.session.server.answer('query_range', { query: pane.query, start: String(run[0]), end: String(run.at(-1)), step: String(result.step) }, signal, true)))
+      pane.warnings = responses.flatMap(r => [...r.warnings ?? [], ...r.infos ?? []])
+      result.putMatrix(times, { result: responses.flatMap(r => (r.data as Matrix).result) }, dependsOnRange(pane.query))
       pane.took = tookSince(begun)
       this.came(pane)
     } catch (e) {
@@ -235,7 +250,7 @@ export class Queries {
         const answer = await this.session.server.answer('query', { query: pane.query, time: String(time), ...!coarse && { limit: '1' } }, signal, true)
         const data = answer.data as Instant
         pane.instantWarnings = [...answer.warnings ?? [], ...answer.infos ?? []].filter(w => w !== truncationWarning)
-        if (coarse && time % result.step !== 0) result.putLatest(time, data.resultType === 'scalar'
+        if (coarse && !this.isStep(time)) result.putLatest(time, data.resultType === 'scalar'
           ? [[result.intern({}), data.result[1]]]
           : data.result.map(s => [result.intern(s.metric), (s.value ?? s.histogram)?.[1] ?? 'NaN']))
       } catch (e) {
@@ -251,19 +266,37 @@ export class Queries {
     }
   }
 
+  /** Loads the extremes of a selector: once if the time range is fixed, and otherwise periodically. */
+  private async watchExtremes({ result }: Pane, selector: string, signal: AbortSignal): Promise<void> {
+    const { range, end } = this.span
+    const extremes = new Extremes(this.session.server, selector, result.step)
+    for (let failures = 0; !signal.aborted;) {
+      const begun = performance.now()
+      const to = end ?? Math.floor(serverNow()) - 1
+      // After a failure, the views state that their figures are sampled.
+      result.extremes = await extremes.load(to - range, to, signal).then(() => extremes, () => null)
+      failures = result.extremes ? 0 : failures + 1
+      this.draw()
+      if (end !== null) return
+      await sleep(Math.max(1000 * Math.min(maxFreshStep * 2 ** failures, maxWarningsInterval), backoff * (performance.now() - begun)), signal)
+      await new Promise(requestAnimationFrame) // waits while the page is hidden
+    }
+  }
+
   /** Asks again and again for a live query that the server does not follow. */
   private async poll(pane: Pane, range: number, signal: AbortSignal): Promise<void> {
     const { result } = pane
     const wholeRange = dependsOnRange(pane.query)
-    if (!wholeRange) { // it exceeds a limit of live queries
+    const { localDays } = this.options
+    if (!wholeRange && !localDays) { // it exceeds a limit of live queries
       this.session.polls(1)
       signal.addEventListener('abort', () => this.session.polls(-1))
     }
     result.begun = serverNow() - range
     while (!signal.aborted) {
       const now = serverNow() - 1 // a step is closed a little after its time
-      if (!document.hidden) await this.fetch(pane, wholeRange ? now - range : Math.max(now - range, result.newest + result.step), now, signal)
-      await sleep(1000 * Math.max(leastWait, result.step), signal)
+      if (!document.hidden) await this.fetch(pane, wholeRange ? now - range : Math.max(now - range, result.newest + 1), now, signal)
+      await sleep(1000 * Math.max(leastWait, localDays && !wholeRange ? maxFreshStep : result.step), signal)
     }
   }
 
@@ -293,14 +326,15 @@ export class Queries {
     const to = end ?? Math.max(...ready.map(p => Math.max(p.result.newest, p.result.latest ?? 0, Math.min(p.result.begun + range, serverNow()))))
     const start = to - range
     if (end === null) for (const p of ready) p.result.trim(start)
-    this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step)
+    this.frame = assemble(this.panes.map(p => p.ready ? p.result : null), (labels, i) => unitOfSeries(labels, this.panes[i]?.unit ?? '', this.session.units), start, to, this.step, this.options.localDays)
+    if (this.options.instant) this.frame.rows = this.frame.rows.filter(r => !r.ended)
     this.frame.rows = limit(this.frame.rows, this.maxLines, 'highest', r => this.pinned(r.labels)).top
     if (end !== null || this.session.live.state.is === 'live') for (const p of ready) this.explain(p)
   }
 
   /** Finds out why a query gives nothing. */
   private explain(p: Pane): void {
-    if (p.result.series.size > 0) p.hint = null
+    if (p.result.series.size > 0 || (p.result.extremes?.high.series.size ?? 0) > 0) p.hint = null
     else if (!p.hint) {
       p.hint = { text: 'No data in this time range.', instead: [] }
       void suggest(this.session.server, p.query, this.span).then(hint => {

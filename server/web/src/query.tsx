@@ -36,7 +36,7 @@ export function Query({ letter, text, pane, span, run, end, remove }: Props): JS
       {ready && <button class="quiet" aria-expanded={explained} onClick={() => explain(!explained)}>Explain</button>}
     </span>
     {remove && <button class="quiet" aria-label={`Remove query ${letter}`} title="Remove query" onClick={remove}>×</button>}
-    <Notes pane={pane} denied={denied} ask={run} />
+    <Notes text={text} pane={pane} denied={denied} ask={run} />
     {explained && ready && <Explain query={pane.query} span={span} step={pane.result.step} />}
   </section>
 }
@@ -57,7 +57,7 @@ function QueryStats({ pane, end }: { pane: Pane | undefined, end: (p: Pane) => v
 }
 
 /** Shows the errors, warnings and hints of a query, with suggested fixes. */
-function Notes({ pane, denied, ask }: { pane: Pane | undefined, denied: boolean, ask: (query: string) => void }): JSX.Element | null {
+function Notes({ text, pane, denied, ask }: { text: string, pane: Pane | undefined, denied: boolean, ask: (query: string) => void }): JSX.Element | null {
   if (!pane || pane.query.trim() === '') return null
   if (pane.error !== '') return denied ? null : <p class="error" role="alert">{pane.error}</p>
   if (!pane.ready) return null
@@ -65,7 +65,7 @@ function Notes({ pane, denied, ask }: { pane: Pane | undefined, denied: boolean,
   return <>
     {pane.hint && <p class="note">{pane.hint.text} {pane.hint.instead.map(x => <button key={x.name} onClick={() => ask(x.query)}>{x.name}</button>)}</p>}
     {warningsOf(pane).map(w => <p key={w} class="note warning">{w}</p>)}
-    {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${pane.query})`)}>show the top 20</button></p>}
-    {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${pane.query})`)}>Show the 99th percentile</button></p>}
+    {total > exploreLimit && <p class="note">Showing the {exploreLimit.toLocaleString('en')} highest of {total > pane.result.most && `the first ${pane.result.most.toLocaleString('en')} of `}{plural(total, 'series', 'series')}. Narrow the query, or <button onClick={() => ask(`topk(20, ${text})`)}>show the top 20</button></p>}
+    {pane.result.histograms && <p class="note">Native histograms cannot be drawn as lines. <button onClick={() => ask(`histogram_quantile(0.99, ${text})`)}>Show the 99th percentile</button></p>}
   </>
 }

@@ -1,3 +1,4 @@
+import { stepTimes } from './calendar'
 import type { Unit } from './format'
 
 export type Labels = Readonly<Record<string, string>>
@@ -35,6 +36,9 @@ function addHistogram(sums: Map<string, Bucket>, histogram: NativeHistogram): vo
 /** One result: who has which value. */
 interface Step { series: Series[], values: number[], total: number, histogram: Map<string, Bucket> }
 
+/** The result of a range query as the API encodes it. */
+export interface Matrix { result: { metric: Labels, values?: [number, string][], histograms?: [number, object][] }[] }
+
 export const keyOf = (labels: Labels): string => JSON.stringify(Object.entries(labels).sort(([a], [b]) => a < b ? -1 : 1))
 
 /** The results of one query at times that are one step apart. A step that comes again replaces the older one. */
@@ -45,6 +49,8 @@ export class Result {
   newest = -Infinity
   latest: number | null = null // time of the result of putLatest
   begun = Infinity // what a live query was asked to begin with
+  now = Infinity // later steps were in the future when they were requested
+  extremes: { low: Result, high: Result } | null = null // per step, without metric names; see extremes.ts
   private kept = 0
   private lastSeries: Series[] = [] // consecutive steps with the same series share this array, which saves memory and lookups
 
@@ -82,6 +88,16 @@ export class Result {
     this.newest = Math.max(this.newest, t)
   }
 
+  /** Stores the result of a range query at its times. Steps that exist are kept, unless replace is set. */
+  putMatrix(times: number[], matrix: Matrix, replace: boolean): void {
+    const steps = new Map(times.map((t): [number, [Series, Sample][]] => [t, []]))
+    for (const { metric, values = [], histograms = [] } of matrix.result) {
+      const series = this.intern(metric)
+      for (const [t, v] of [...values, ...histograms]) steps.get(t)?.push([series, v])
+    }
+    for (const [t, values] of steps) if (replace || !this.steps.has(Math.round(t * 1000))) this.put(t, values)
+  }
+
   /** Stores a result from between two steps, and replaces the previous one. */
   putLatest(t: number, values: [Series, Sample][]): void {
     const { newest, latest } = this
@@ -94,6 +110,8 @@ export class Result {
   /** Forgets what lies before a time, so that new series find room. */
   trim(from: number): void {
     for (const ms of this.steps.keys()) if (ms < from * 1000) this.steps.delete(ms)
+    this.extremes?.low.trim(from)
+    this.extremes?.high.trim(from)
     for (const [key, s] of this.series) {
       if (s.last >= from || s.last === -Infinity) continue
       this.series.delete(key)
@@ -120,6 +138,11 @@ export function number(v: string): number {
   return v === '+Inf' ? Infinity : v === '-Inf' ? -Infinity : Number(v)
 }
 
+/** The period in which a series ended: it had a value at `after`, and has none since `before`. */
+export interface Ended { after: number, before: number }
+
+type Values = (number | null)[]
+
 /** A line of the graph, and of the legend. */
 export interface Row {
   id: string
@@ -127,9 +150,11 @@ export interface Row {
   unit: Unit
   labels: Labels
   values: (number | null)[]
+  band?: { low: Values, high: Values } | undefined // the extremes of the samples since the previous time
   partial?: boolean // the last value is from between two steps, so its window overlaps the previous one
   then?: (number | null)[] // what it had some time before
-  last: number | null
+  last: number | null // at the newest evaluated time; null if the series has ended
+  ended?: Ended | undefined
   min: number | null
   max: number | null
   avg: number | null
@@ -159,44 +184,72 @@ export interface Frame {
   histograms: Bucket[][] // of native ones, added up, at each time
 }
 
-/** Lays results of one step over each other. Times without a value stay gaps. */
-export function assemble(results: (Result | null)[], unit: (labels: Labels, query: number) => Unit, start: number, end: number, step: number): Frame {
-  const first = Math.ceil(Math.round(start * 1000) / Math.round(step * 1000))
-  const count = Math.max(0, Math.floor(Math.round(end * 1000) / Math.round(step * 1000)) - first + 1)
-  const times = Array.from({ length: count }, (_, i) => (first + i) * step)
+/** Copies the steps of a result at some times into one array per series. */
+function spread(r: Result, times: number[], arrayOf: (s: Series) => Values): void {
+  let series: Series[] = []
+  let targets: Values[] = [] // of those series
+  times.forEach((t, i) => {
+    const at = r.steps.get(Math.round(t * 1000))
+    if (!at) return
+    if (at.series !== series) targets = (series = at.series).map(arrayOf)
+    for (let k = 0; k < targets.length; k++) (targets[k] ?? [])[i] = at.values[k] ?? null
+  })
+}
+
+const withoutName = (labels: Labels): Labels => Object.fromEntries(Object.entries(labels).filter(([name]) => name !== '__name__'))
+
+/** Adds the bands to the rows of a result. A series that existed only between two steps gets a new row. */
+function addBands(r: Result, times: number[], rows: Row[], addRow: (labels: Labels) => Row): void {
+  if (!r.extremes) return
+  const byKey = new Map(rows.map(row => [keyOf(withoutName(row.labels)), row]))
+  const name = compare(rows.map(row => row.labels)).shared.filter(([label]) => label === '__name__')
+  for (const side of ['low', 'high'] as const) spread(r.extremes[side], times.map(t => Math.ceil(t / r.step) * r.step), s => {
+    const row = byKey.get(s.key) ?? addRow({ ...Object.fromEntries(name), ...s.labels })
+    byKey.set(s.key, row)
+    row.band ??= { low: times.map(() => null), high: times.map(() => null) }
+    return row.band[side]
+  })
+}
+
+/** Sets the last value of a row to that at an index, or records when the series ended. */
+function setLast(r: Row, times: number[], current: number, step: number): void {
+  r.last = r.values[current] ?? null
+  if (r.last !== null) return
+  const lastIn = (values: Values): number => values.findLastIndex((v, i) => v !== null && i <= current)
+  const i = Math.max(lastIn(r.values), lastIn(r.band?.high ?? []) - 1)
+  if (i >= 0 || r.band) r.ended = { after: times[i] ?? (times[0] ?? 0) - step, before: times[i + 1] ?? 0 }
+}
+
+/** Combines results that have the same step. Times without a value stay gaps. For localDays, see stepTimes. */
+export function assemble(results: (Result | null)[], unit: (labels: Labels, query: number) => Unit, start: number, end: number, step: number, localDays = false): Frame {
+  const steps = stepTimes(start, end, step, localDays)
   // The latest results share one more point, at the time of the oldest of them.
   const latest = Math.min(...results.flatMap(r => r?.latest ?? []))
-  const partial = latest <= end && latest > (times.at(-1) ?? start)
-  if (partial) times.push(latest)
-  const rows: Row[] = []
+  const partial = latest <= end && latest > (steps.at(-1) ?? start)
+  const times = partial ? [...steps, latest] : steps
   const histograms: Bucket[][] = times.map(() => [])
-  results.forEach((r, query) => {
-    if (!r) return
-    const found = new Map<Series, Row>()
-    const rowOf = (s: Series): Row => {
-      let row = found.get(s)
-      if (!row) {
-        row = { id: `${query}${s.key}`, query, unit: unit(s.labels, query), labels: s.labels, values: new Array<number | null>(times.length).fill(null), partial, last: null, min: null, max: null, avg: null }
-        found.set(s, row)
-        rows.push(row)
-      }
+  const rows = results.flatMap((r, query) => {
+    if (!r) return []
+    const found = new Map<string, Row>()
+    const rowOf = (labels: Labels, key = keyOf(labels)): Row => {
+      let row = found.get(key)
+      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), partial, last: null, min: null, max: null, avg: null })
       return row
     }
-    let series: Series[] = []
-    let targets: Row['values'][] = [] // of those series
-    times.forEach((t, i) => {
-      const at = r.steps.get(Math.round((i === count ? r.latest ?? t : t) * 1000))
-      if (!at) return
-      if (at.histogram.size > 0) histograms[i]?.push(...at.histogram.values())
-      if (at.series !== series) targets = (series = at.series).map(s => rowOf(s).values)
-      for (let k = 0; k < targets.length; k++) (targets[k] ?? [])[i] = at.values[k] ?? null
-    })
+    const own = partial ? [...steps, r.latest ?? latest] : steps
+    spread(r, own, s => rowOf(s.labels, s.key).values)
+    if (r.histograms) own.forEach((t, i) => histograms[i]?.push(...r.steps.get(Math.round(t * 1000))?.histogram.values() ?? []))
+    addBands(r, times, [...found.values()], rowOf)
+    // Each query has its own newest step, because live results arrive one by one.
+    const current = own.findLastIndex(t => (t <= r.now || start > r.now) && r.steps.has(Math.round(t * 1000)))
+    for (const row of found.values()) setLast(row, times, current, step)
+    return [...found.values()]
   })
   rows.forEach(summarize)
   return { start, end, step, times, rows, histograms }
 }
 
-/** Sets the last, minimum, maximum and average value of a row. */
+/** Sets the minimum, maximum and average value of a row. The minimum and maximum include its band. */
 export function summarize(r: Row): void {
   let n = 0, sum = 0, min = Infinity, max = -Infinity
   for (const v of r.values) {
@@ -206,11 +259,12 @@ export function summarize(r: Row): void {
     sum += v
     n++
   }
-  r.last = r.values.findLast(v => v !== null) ?? null
-  if (n === 0) return
-  r.min = min
-  r.max = max
-  r.avg = sum / n
+  if (r.band) {
+    for (const v of r.band.low) if (v !== null && v < min) min = v
+    for (const v of r.band.high) if (v !== null && v > max) max = v
+  }
+  if (min <= max) [r.min, r.max] = [min, max]
+  if (n > 0) r.avg = sum / n
 }
 
 /** Parts the labels of series into those that all share and the names of those that differ. */

@@ -1,7 +1,8 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { look } from './colours'
-import { exact, plural, short, time } from './format'
+import { bandText, EndedNote, isSampled, sampledText } from './figures'
+import { detailed, duration, exact, full, gapsIn, plural, short, time } from './format'
 import type { Pointed } from './graph'
 import { howToPick, pick, shownOf, type Picked } from './picked'
 import { compare, number, type Frame, type Labels, type Row } from './result'
@@ -69,11 +70,20 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
   const many = queries.length > 1
   const at = pointed !== null && pointed < frame.times.length ? pointed : null
   const value = (r: Row, c: Column): number | null => c === 'last' && at !== null ? r.values[at] ?? null : r[c]
-  const then = (r: Row): number | null => r.then?.[at ?? r.values.findLastIndex(v => v !== null)] ?? null
+  const then = (r: Row): number | null => r.then?.[at ?? (r.ended ? frame.times.length - 1 : r.values.findLastIndex(v => v !== null))] ?? null
 
   const shown = new Set(shownOf(frame.rows, picked))
   // Selected series come first if they would be cut off.
   const listed = all ? rows : [...shown.size < maxRows ? rows.slice(maxRows).filter(r => shown.has(r)) : [], ...rows].slice(0, maxRows)
+  // A value has enough digits to differ from the others in its column and in its row.
+  const gaps = new Map(columns.map(c => [c, gapsIn(listed.map(r => value(r, c)))]))
+  const cells = (r: Row): JSX.Element[] => {
+    const gapInRow = gapsIn([...columns.map(c => value(r, c)), then(r)])
+    const cell = (c: Column | 'then', v: number | null): JSX.Element => <td key={c} class={c === 'last' || c === 'then' ? '' : 'wide'} title={exact(v)}>
+      {c === 'last' && at === null && r.ended ? <EndedNote row={r} /> : short(v, r.unit, undefined, Math.min(gapInRow(v), gaps.get(c === 'then' ? 'last' : c)?.(v) ?? Infinity))}
+    </td>
+    return [...columns.map(c => cell(c, value(r, c))), ...before === '' ? [] : [cell('then', then(r))]]
+  }
   const head = (by: Column | 'name', text: string): JSX.Element =>
     <th scope="col" class={by === 'name' ? '' : by === 'last' ? 'number' : 'number wide'} aria-sort={order.by !== by ? 'none' : order.down ? 'descending' : 'ascending'}>
       <button onClick={() => sort({ by, down: order.by === by ? !order.down : by !== 'name' })}>{text}{order.by === by ? order.down ? ' ↓' : ' ↑' : ''}</button>
@@ -85,6 +95,8 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
       {frame.rows.length > 1 && shared.length > 0 && <span>Common labels: <Name labels={Object.fromEntries(shared)} differ={shared.map(s => s[0])} /></span>}
       {frame.rows.length > 10 && <input type="search" placeholder="Filter series" aria-label="Filter series" value={filter} onInput={e => setFilter(e.currentTarget.value)} />}
     </div>}
+    {isSampled(frame.rows, frame.step) ? <p class="note sampling">{sampledText(frame.step)} Zoom in to see them.</p>
+    : frame.rows.some(r => r.band) && <p class="note sampling">Min and Max include every sample. The line and Avg are sampled every {duration(frame.step)}.</p>}
     <table>
       <thead><tr>{head('name', plural(frame.rows.length, 'series', 'series'))}{columns.map(c => head(c, c === 'last' && at !== null ? time(frame.times[at] ?? 0) : columnTitles[c]))}{before !== '' && <th scope="col" class="number">{before}</th>}</tr></thead>
       <tbody>{listed.map(r => <tr key={r.id} class={shown.has(r) ? '' : 'hidden'}>
@@ -92,8 +104,7 @@ export function Legend({ frame, queries, slots, picked, pointed, before, choose 
           <Swatch slot={slots.get(r.id) ?? 0} />{many && <b>{letter(r.query)} </b>}
           <span>{frame.rows.length === 1 ? <Name labels={r.labels} differ={Object.keys(r.labels)} /> : <Name labels={r.labels} differ={differ} />}{Object.keys(r.labels).length === 0 && alone(r, queries)}</span>
         </button></th>
-        {columns.map(c => <td key={c} class={c === 'last' ? '' : 'wide'} title={exact(value(r, c))}>{short(value(r, c), r.unit)}</td>)}
-        {before !== '' && <td title={exact(then(r))}>{short(then(r), r.unit)}</td>}
+        {cells(r)}
       </tr>)}</tbody>
     </table>
     {!all && rows.length > maxRows && <p class="note">Showing {maxRows} of {plural(rows.length, 'series', 'series')}. Click a column heading to sort. <button onClick={() => list(true)}>Show all</button></p>}
@@ -107,7 +118,8 @@ export function Nearest({ frame, queries, slots, index, at }: Pick<LegendProps, 
   if (!r) return null
   return <Tip at={at}>
     <Swatch slot={slots.get(r.id) ?? 0} /> {differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}<br />
-    <b>{short(r.values[index] ?? null, r.unit)}</b> at {time(frame.times[index] ?? 0)}
+    <b>{detailed(r.values[index] ?? null, r.unit)}</b> at {time(frame.times[index] ?? 0)}
+    {r.band && <><br /><i>{bandText(r, index)}</i></>}
   </Tip>
 }
 
@@ -127,7 +139,7 @@ export function Values({ frame, rows, queries, old }: { frame: Frame, rows: Row[
       <thead><tr><th scope="col">Time</th>{shown.map(r => <th key={r.id} scope="col" class="number">{differ.some(n => r.labels[n] !== undefined) ? <Name labels={r.labels} differ={differ} /> : alone(r, queries)}</th>)}</tr></thead>
       <tbody>{times.map(i => <tr key={frame.times[i]}>
         <th scope="row">{time(frame.times[i] ?? 0)}</th>
-        {shown.map(r => <td key={r.id} title={exact(r.values[i] ?? null)}>{short(r.values[i] ?? null, r.unit)}</td>)}
+        {shown.map(r => <td key={r.id} title={short(r.values[i] ?? null, r.unit)}>{full(r.values[i] ?? null, r.unit)}</td>)}
       </tr>)}</tbody>
     </table>
   </div>

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { runsOf, stepTimes } from './calendar'
 import { prefer } from './preferences'
 import { formatRange, parseRange, shiftSpan, zoomSpan } from './timeinput'
 
@@ -49,4 +50,15 @@ test('shifting and zooming stop at the current time', () => {
   expect(shiftSpan({ range: 900, end: now - 400 }, 0.5, now)).toEqual(live)
   expect(zoomSpan({ range: 900, end: now - 1000 }, 2, now)).toEqual({ range: 1800, end: now - 550 })
   expect(zoomSpan({ range: 900, end: now - 100 }, 2, now)).toEqual({ range: 1800, end: null })
+})
+
+test.each([
+  ['now-6M', '2026-06-01T11:00:00Z'], ['now/w', '2026-11-29T23:00:00Z'], ['now/M', '2026-11-30T23:00:00Z'], ['now-1M/M', '2026-10-31T23:00:00Z'], ['now/y', '2025-12-31T23:00:00Z'],
+])('%s is %s', (text, iso) => {
+  expect(parseRange(text, 'now', live, now)).toEqual({ range: now - unix(iso), end: null })
+})
+
+test('daily steps stay at local midnight when daylight saving time ends', () => {
+  const times = stepTimes(unix('2026-10-23T12:00:00Z'), unix('2026-10-26T12:00:00Z'), 86400, true)
+  expect(runsOf(times, 86400)).toEqual([['2026-10-23T22:00:00Z', '2026-10-24T22:00:00Z'].map(unix), [unix('2026-10-25T23:00:00Z')]])
 })

@@ -1,30 +1,22 @@
-import { duration, seconds, shifted, utcOffset } from './format'
+import { addMonths, fromWallClock, startOf } from './calendar'
+import { duration, maxDate, seconds, shifted } from './format'
 import { bounded, leastRange, type Span } from './span'
-
-const day = 86400
-const roundings: Record<string, number> = { s: 1, m: 60, h: 3600, d: day }
 
 /** Formats a time in the selected time zone, as the time picker accepts it. */
 export const formatTime = (t: number): string => shifted(t).toISOString().slice(0, 19).replace('T', ' ')
 
-/**
- * Converts a wall clock time of the selected time zone to Unix time. When daylight saving time ends, an hour occurs
- * twice: the result then has the same UTC offset as `near`. A skipped hour moves forward.
- */
-function fromWallClock(wall: number, near: number): number {
-  const offsets = [near, wall - day, wall + day].map(utcOffset)
-  return wall - (offsets.find(o => utcOffset(wall - o) === o) ?? utcOffset(wall - day))
-}
-
-/** Parses Grafana's relative times, such as now-6h and now-1d/d. Rounding goes up at the end of a range. */
+/** Parses Grafana's relative times, such as now-6h, now-6M and now-1w/w. Rounding goes up at the end of a range. */
 function parseRelative(text: string, now: number, roundUp: boolean): number | null {
-  const match = /^now(?:([+-])(\w+))?(?:\/([smhd]))?$/.exec(text.replace(/\s/g, ''))
-  const amount = match && seconds(match[2] ?? '0')
-  if (!match || amount === null) return null
-  const t = now + (match[1] === '-' ? -amount : amount)
-  const unit = roundings[match[3] ?? '']
-  if (unit === undefined) return t
-  return fromWallClock((Math.floor((t + utcOffset(t)) / unit) + Number(roundUp)) * unit, t)
+  const operations = /^now((?:[+-]\w+|\/[smhdwMy])*)$/.exec(text.replace(/\s/g, ''))?.[1]
+  if (operations === undefined) return null
+  let t = now
+  for (const [, operator, operand = ''] of operations.matchAll(/([-+/])(\w+)/g)) {
+    const sign = operator === '-' ? -1 : 1
+    if (operator === '/') t = startOf(t, operand, roundUp)
+    else t = /^\d{1,5}M$/.test(operand) ? addMonths(t, sign * parseInt(operand)) : t + sign * (seconds(operand) ?? NaN)
+    if (!(t > 0 && t < maxDate)) return null
+  }
+  return t
 }
 
 const dated = /^(\d{4})[-/](\d\d)[-/](\d\d)(?:[ T]+(\d?\d:\d\d(?::\d\d)?)(?:[.,]\d+)?)? ?(Z|UTC|GMT|[+-]\d\d:?\d\d)?(?: [A-Z]{3,5})?$/i

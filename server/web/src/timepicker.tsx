@@ -7,7 +7,12 @@ import { isZone } from './preferences'
 import type { Span } from './span'
 import { formatRange, parseRange, shiftSpan, zoomSpan } from './timeinput'
 
-const ranges = [300, 900, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, 7 * 86400, 30 * 86400]
+const ranges = [300, 900, 3600, 3 * 3600, 6 * 3600, 12 * 3600, 86400, 2 * 86400, ...[7, 14, 30, 90, 180, 365, 730].map(days => days * 86400)]
+
+const periods = [
+  ['Today', 'now/d', 'now'], ['Yesterday', 'now-1d/d', 'now-1d/d'], ['This week', 'now/w', 'now'], ['Previous week', 'now-1w/w', 'now-1w/w'],
+  ['This month', 'now/M', 'now'], ['Previous month', 'now-1M/M', 'now-1M/M'], ['This year', 'now/y', 'now'], ['Previous year', 'now-1y/y', 'now-1y/y'],
+] as const
 
 const sequenceTimeout = 1500 // ms between the two keys of a shortcut
 
@@ -62,20 +67,21 @@ export function TimePicker({ span, go }: Props): JSX.Element {
 function RangeForm({ span, go, close }: Props & { close: () => void }): JSX.Element {
   const [[from, to], set] = useState(() => formatRange(span))
   const [error, fail] = useState('')
-  const submit = (): void => {
-    const parsed = parseRange(from, to, span, now())
+  const apply = (start: string, end: string): void => {
+    const parsed = parseRange(start, end, span, now())
     if (typeof parsed === 'string') fail(parsed)
     else {
       close()
       go(parsed)
     }
   }
-  return <Popover label="From and to" close={close} submit={submit}>
+  return <Popover label="From and to" close={close} submit={() => apply(from, to)}>
     <label>From<input name="from" autocomplete="off" value={from} onInput={e => set([e.currentTarget.value, to])} /></label>
     <label>To<input name="to" autocomplete="off" value={to} onInput={e => set([from, e.currentTarget.value])} /></label>
     {error !== '' ? <p class="error" role="alert">{error}</p>
-    : <p class="note">Enter <code>now-6h</code>, <code>2026-03-01 14:30</code> ({zone()}), or paste an RFC 3339 or Unix timestamp.</p>}
+    : <p class="note">Enter <code>now-6h</code>, <code>now-6M</code>, <code>now/w</code>, <code>2026-03-01 14:30</code> ({zone()}), or paste an RFC 3339 or Unix timestamp.</p>}
     <button>Apply time range</button>
+    <div class="periods-list">{periods.map(([name, start, end]) => <button key={name} type="button" class="quiet" onClick={() => apply(start, end)}>{name}</button>)}</div>
   </Popover>
 }
 

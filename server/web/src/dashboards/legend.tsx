@@ -1,6 +1,7 @@
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { exact } from '../format'
+import { EndedNote, endedText } from '../figures'
+import { exact, gapsIn } from '../format'
 import { calculate, shown, type Line } from './looks'
 import { calculationTitles, type Calculation, type Panel } from './model'
 import { compareValues, natural } from './order'
@@ -26,13 +27,16 @@ export function LegendList({ lines, entry, appearance }: ListProps): JSX.Element
   useLayoutEffect(() => {
     cells.current = [...list.current?.querySelectorAll('b') ?? []]
   }, [entries])
-  useLayoutEffect(() => cells.current.forEach((cell, i) => {
-    const line = lines[i]
-    if (!line) return
-    const { text } = shown(line.last, line.show, line.unit)
-    const node = cell.firstChild ?? cell.appendChild(new Text())
-    if (node.nodeValue !== text) node.nodeValue = text
-  }), [lines, entries])
+  useLayoutEffect(() => {
+    const gap = gapsIn(lines.map(l => l.last))
+    cells.current.forEach((cell, i) => {
+      const line = lines[i]
+      if (!line) return
+      const text = line.ended ? endedText(line.ended) : shown(line.last, line.show, line.unit, gap(line.last)).text
+      const node = cell.firstChild ?? cell.appendChild(new Text())
+      if (node.nodeValue !== text) node.nodeValue = text
+    })
+  }, [lines, entries])
   const showExact = (e: PointerEvent): void => {
     const i = cells.current.indexOf(e.target as HTMLElement)
     cells.current[i]?.setAttribute('title', exact(lines[i]?.last ?? null))
@@ -47,6 +51,7 @@ export function LegendTable({ panel, lines, entry }: Props): JSX.Element {
   const columns: Calculation[] = ['name', ...calculations]
   const { by, down } = chosen ?? { by: columns.find(c => c === panel.sortBy), down: panel.sortDesc ?? false }
   const rows = lines.map(line => ({ line, values: calculations.map(c => calculate(line, c)) }))
+  const gaps = calculations.map((_, i) => gapsIn(rows.map(r => r.values[i])))
   if (by !== undefined) {
     const at = calculations.indexOf(by)
     rows.sort((a, b) => (down ? -1 : 1) * (at < 0 ? natural.compare(a.line.name, b.line.name) : compareValues(a.values[at] ?? null, b.values[at] ?? null)))
@@ -56,8 +61,8 @@ export function LegendTable({ panel, lines, entry }: Props): JSX.Element {
       <button onClick={() => choose({ by: c, down: c === by ? !down : c !== 'name' })}>{calculationTitles[c]}{c === by && (down ? ' ↓' : ' ↑')}</button>
     </th>)}</tr></thead>
     <tbody>{rows.map(({ line, values }) => <tr key={line.id}>
-      <th scope="row">{entry(line)}</th>
-      {values.map((v, i) => <td key={i} title={exact(v)}>{calculations[i] === 'count' ? v : shown(v, line.show, line.unit).text}</td>)}
+      <th scope="row">{entry(line)}<EndedNote row={line} /></th>
+      {values.map((v, i) => <td key={i} title={exact(v)}>{calculations[i] === 'count' ? v : shown(v, line.show, line.unit, Math.min(gapsIn(values)(v), gaps[i]?.(v) ?? Infinity)).text}</td>)}
     </tr>)}</tbody>
   </table></div>
 }

@@ -2,7 +2,8 @@ import { useContext, useMemo, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { go, useAddress } from '../address'
 import { Colours, colourCount, look } from '../colours'
-import { short, time } from '../format'
+import { bandText } from '../figures'
+import { detailed, time } from '../format'
 import { Graph, type Plan, type Pointed } from '../graph'
 import { howToPick, pick, shownOf } from '../picked'
 import type { Frame } from '../result'
@@ -20,6 +21,7 @@ interface Props {
   lines: Line[]
   scope: Scope
   old: boolean
+  narrow: boolean // a legend on the right would leave too little space for the graph and the names
   together: string
   zoom: (start: number, end: number) => void
   back: () => void
@@ -40,7 +42,7 @@ function apart(slots: ReadonlyMap<string, number>, lines: Line[]): ReadonlyMap<s
 }
 
 /** Lines over time, with a legend in little room. */
-export function Lines({ panel, id, frame, lines, scope, old, together, zoom, back }: Props): JSX.Element {
+export function Lines({ panel, id, frame, lines, scope, old, narrow, together, zoom, back }: Props): JSX.Element {
   const address = useAddress().searchParams
   const picked = address.get(`series-${id}`) ?? ''
   const [at, point] = useState<{ index: number, at: Pointed } | null>(null)
@@ -67,7 +69,7 @@ export function Lines({ panel, id, frame, lines, scope, old, together, zoom, bac
   const entry = (l: Line): JSX.Element => <button aria-pressed={rows.includes(l)} title={`${l.name}\n${howToPick}`} onClick={e => choose.current(l.id, e)}>
     <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span>{!panel.legendValues && <b />}
   </button>
-  const legend = panel.legend ?? 'bottom'
+  const legend = narrow && panel.legend === 'right' ? 'bottom' : panel.legend ?? 'bottom'
   return <div class={`plot ${legend}`}>
     <Graph frame={frame} rows={rows} slots={slots} old={old} zoom={zoom} back={back} plan={plan} point={(index, at) => point(index === null || !at ? null : { index, at })} />
     {at && at.index < frame.times.length && <Beside at={at.at} index={at.index} frame={frame} lines={rows} slots={slots} />}
@@ -83,13 +85,13 @@ function Mark({ line, slot }: { line: Line, slot: number }): JSX.Element {
 
 /** The values at the pointer, the greatest first, and in any case that of the nearest line. */
 function Beside({ at, index, frame, lines, slots }: { at: Pointed, index: number, frame: Frame, lines: Line[], slots: ReadonlyMap<string, number> }): JSX.Element {
-  const there = lines.filter(l => !l.show.hideFromTooltip && (l.values[index] ?? null) !== null).sort((a, b) => (b.values[index] ?? 0) - (a.values[index] ?? 0))
+  const there = lines.filter(l => !l.show.hideFromTooltip && (l.values[index] ?? l.band?.high[index] ?? null) !== null).sort((a, b) => (b.values[index] ?? 0) - (a.values[index] ?? 0))
   const near = there.findIndex(l => l === at.nearest)
   const first = Math.max(0, Math.min(near - told + 2, there.length - told))
   return <Tip at={at}>
     <b>{time(frame.times[index] ?? 0)}</b>
     <table><tbody>{there.slice(first, first + told).map(l => <tr key={l.id} class={l === at.nearest ? 'near' : ''}>
-      <td><Mark line={l} slot={slots.get(l.id) ?? 0} /></td><th>{l.name}</th><td>{short(l.values[index] ?? null, l.unit, l.show.decimals)}</td>
+      <td><Mark line={l} slot={slots.get(l.id) ?? 0} /></td><th>{l.name}</th><td>{detailed(l.values[index] ?? null, l.unit)}</td>{l.band && <td><i>{bandText(l, index)}</i></td>}
     </tr>)}</tbody></table>
     {there.length > told && <span>{there.length - told} more</span>}
   </Tip>

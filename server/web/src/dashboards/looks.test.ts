@@ -17,7 +17,12 @@ describe('reducers', () => {
   test.each<[Calculation, number]>([
     ['last', 3], ['first', 4], ['min', -2], ['max', 7], ['avg', 3], ['sum', 12], ['difference', -1], ['range', 9], ['count', 4], ['lastNotNull', 3],
   ])('%s is %s, ignoring gaps and NaN', (reducer, want) => {
-    expect(calculate(series(null, 'NaN', '4', '-2', null, '7', '3', null), reducer)).toBe(want)
+    expect(calculate(series(null, 'NaN', '4', '-2', null, '7', '3'), reducer)).toBe(want)
+  })
+
+  test('a series that has ended has no last value', () => {
+    const row = series('1', '2', null, null)
+    expect([calculate(row, 'last'), calculate(row, 'lastNotNull'), row.ended]).toEqual([null, 2, { after: 1, before: 2 }])
   })
 
   test('the default is last', () => {

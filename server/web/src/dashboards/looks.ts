@@ -1,4 +1,4 @@
-import { short, type Unit } from '../format'
+import { gapsIn, short, type Unit } from '../format'
 import { compare, type Frame, type Labels, type Row } from '../result'
 import { nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
@@ -89,15 +89,40 @@ export function calculate(r: Row, how: Calculation = 'last'): number | null {
   }
 }
 
+/** Returns the calculations whose results a panel displays. */
+const calculationsOf = (p: Panel): Calculation[] =>
+  p.type === 'graph' ? p.legend === 'none' ? [] : p.legendValues ?? [] : ['number', 'gauge', 'bar'].includes(p.type) ? [p.calculation ?? 'last'] : []
+
+/** Reports whether a panel displays a minimum or maximum. */
+export const showsExtremes = (p: Panel): boolean => calculationsOf(p).some(c => c === 'min' || c === 'max' || c === 'range')
+
 /** A value as it is shown: the text, and the name of its colour in the style sheet. */
 export interface Shown { text: string, colour?: string }
 
-/** Shows a number or text with mappings, thresholds, unit and digits. */
-export function shown(v: number | string | null, looks: Looks, unit: Unit = looks.unit ?? ''): Shown {
+/** Formats a number or text with mappings, thresholds and unit. A number has enough digits to differ from its limits, and to resolve gap. */
+export function shown(v: number | string | null, looks: Looks, unit: Unit = looks.unit ?? '', gap = Infinity): Shown {
   const mapped = looks.mappings?.find(m => fits(m, v))
   const colour = mapped?.color ?? (typeof v === 'number' ? levelOf(v, looks) : undefined)
   const text = mapped?.regex !== undefined && mapped.text !== undefined ? String(v).replace(whole(mapped.regex), mapped.text) : mapped?.text
-  return { text: text ?? (typeof v === 'string' ? v : short(v, unit, looks.decimals)), ...colour === undefined ? {} : { colour: paint(colour) } }
+  return { text: text ?? (typeof v === 'string' ? v : short(v, unit, looks.decimals, Math.min(gap, gapToLimits(v, looks)))), ...colour === undefined ? {} : { colour: paint(colour) } }
+}
+
+const gapToLimits = (v: number | null, { thresholds, max }: Looks): number =>
+  thresholds || max !== undefined ? gapsIn([max, ...(thresholds ?? []).map(t => t.value)])(v) : Infinity
+
+/** A series reduced to one value. outdated is set if the value would be mistaken for the current one. */
+export interface Reading extends Shown { line: Line, value: number | null, outdated: boolean }
+
+/** Reduces each series of a number, gauge or bar panel. The last value of a series that has ended does not get a status color. */
+export function readingsOf({ calculation = 'last', label }: Panel, lines: Line[]): Reading[] {
+  const values = lines.map(l => calculate(l, calculation))
+  const gap = gapsIn(values)
+  return lines.map((line, i) => {
+    const value = values[i] ?? null
+    const text = calculation === 'name' ? { text: line.name } : shown(label === undefined ? value : line.labels[label] ?? null, line.show, line.unit, gap(value))
+    const outdated = line.ended !== undefined && (calculation === 'lastNotNull' || calculation === 'name' || label !== undefined)
+    return { line, value, outdated, ...text, ...outdated && { colour: paint('grey') } }
+  })
 }
 
 function fits(m: Mapping, v: number | string | null): boolean {

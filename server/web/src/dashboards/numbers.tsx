@@ -1,24 +1,26 @@
 import type { JSX } from 'preact'
+import { EndedNote } from '../figures'
 import { exact } from '../format'
-import { calculate, gaugeRange, paint, shown, type Line } from './looks'
+import { gaugeRange, paint, readingsOf, type Line } from './looks'
 import type { Panel } from './model'
 import { compareValues } from './order'
 import { Spark } from '../spark'
 
 interface Props { panel: Panel, lines: Line[] }
 
-/** One number a series, with what it was before as a line. */
+/** One number per series, with a sparkline. The style sheet derives the font size from the number of characters and rows. */
 export function Numbers({ panel, lines }: Props): JSX.Element {
-  const spark = panel.calculation !== 'name' && panel.label === undefined && !panel.noSparkline && (panel.queries ?? []).some(q => !q.instant)
-  return <div class={lines.length === 1 ? 'numbers' : 'several'} tabIndex={lines.length === 1 ? -1 : 0}>{lines.map(l => {
-    const v = calculate(l, panel.calculation)
-    const { text, colour } = panel.calculation === 'name' ? { text: l.name } : shown(panel.label === undefined ? v : l.labels[panel.label] ?? null, l.show, l.unit)
-    return <div key={l.id} class="one" style={colour ? { color: `var(${colour})` } : {}}>
-      {lines.length > 1 && panel.calculation !== 'name' && <span class="name" title={l.name}>{l.name}</span>}
-      <b title={panel.calculation === 'name' || panel.label !== undefined ? text : exact(v)}>{text}</b>
-      {spark && <Spark values={l.values} />}
-    </div>
-  })}</div>
+  const isText = panel.calculation === 'name' || panel.label !== undefined
+  const spark = !isText && !panel.noSparkline && (panel.queries ?? []).some(q => !q.instant)
+  const readings = readingsOf(panel, lines)
+  const size = { '--characters': String(Math.max(4, ...readings.map(r => r.text.length))), '--rows': String(lines.length) }
+  return <div class={lines.length === 1 ? 'numbers' : 'several'} style={size} tabIndex={lines.length === 1 ? -1 : 0}>{readings.map(({ line, value, text, colour, outdated }) =>
+    <div key={line.id} class={outdated ? 'one outdated' : 'one'} style={colour ? { color: `var(${colour})` } : {}}>
+      {lines.length > 1 && panel.calculation !== 'name' && <span class="name" title={line.name}>{line.name}</span>}
+      <b title={isText ? text : exact(value)}>{text}</b>
+      <EndedNote row={line} />
+      {spark && <Spark values={line.values} />}
+    </div>)}</div>
 }
 
 const share = (v: number | null, from: number, to: number): number => v === null || !(to > from) ? 0 : Math.min(1, Math.max(0, (v - from) / (to - from)))
@@ -34,11 +36,10 @@ const arc = (from: number, to: number, r: number): string => {
 
 /** One arc a series, between the ends that the panel gives. */
 export function Gauges({ panel, lines }: Props): JSX.Element {
-  const values = lines.flatMap(l => calculate(l, panel.calculation) ?? []).filter(Number.isFinite)
-  return <div class="numbers gauges" tabIndex={lines.length === 1 ? -1 : 0}>{lines.map(l => {
-    const v = calculate(l, panel.calculation)
+  const readings = readingsOf(panel, lines)
+  const values = readings.flatMap(r => r.value ?? []).filter(Number.isFinite)
+  return <div class="numbers gauges" tabIndex={lines.length === 1 ? -1 : 0}>{readings.map(({ line: l, value: v, text, colour = '--series-0' }) => {
     const [from, to] = gaugeRange(l, values)
-    const { text, colour = '--series-0' } = shown(v, l.show, l.unit)
     const levels = (l.show.thresholds ?? []).map(t => ({ at: share(t.value ?? from, from, to), colour: paint(t.color) }))
     return <div key={l.id} class="one gauge">
       <svg viewBox="0 0 100 88" role="img" aria-label={`${l.name}: ${text}, between ${exact(from)} and ${exact(to)}`}>
@@ -51,24 +52,24 @@ export function Gauges({ panel, lines }: Props): JSX.Element {
         <text x="50" y="57" text-anchor="middle" font-size={Math.min(18, 96 / Math.max(1, text.length))}><title>{exact(v)}</title>{text}</text>
       </svg>
       {lines.length > 1 && <span class="name" title={l.name}>{l.name}</span>}
+      <EndedNote row={l} />
     </div>
   })}</div>
 }
 
 /** One bar a series, the longest first unless the panel keeps the query order. */
 export function Bars({ panel, lines }: Props): JSX.Element {
-  const all = lines.map(l => ({ l, v: calculate(l, panel.calculation) }))
-  if (panel.sortBy !== 'query') all.sort((a, b) => compareValues(b.v, a.v))
-  const there = all.flatMap(({ v }) => v !== null && Number.isFinite(v) ? [v] : [])
-  return <div class="bars" tabIndex={0} role="list" aria-label="Bar chart">{all.map(({ l, v }) => {
+  const all = readingsOf(panel, lines)
+  if (panel.sortBy !== 'query') all.sort((a, b) => compareValues(b.value, a.value))
+  const there = all.flatMap(({ value: v }) => v !== null && Number.isFinite(v) ? [v] : [])
+  return <div class="bars" tabIndex={0} role="list" aria-label="Bar chart">{all.map(({ line: l, value: v, text, colour = l.looks?.colour ?? '--series-0' }) => {
     const [from, to] = [l.show.min ?? Math.min(0, ...there), l.show.max ?? Math.max(0, ...there)]
-    const { text, colour = l.looks?.colour ?? '--series-0' } = shown(v, l.show, l.unit)
     const zero = share(0, from, to)
     const end = share(v, from, to)
     return <div key={l.id} role="listitem">
       <span class="name" title={l.name}>{l.name}</span>
       <span class="bar"><i style={{ left: `${100 * Math.min(zero, end)}%`, width: `${100 * Math.abs(end - zero)}%`, background: `var(${colour})` }} /></span>
-      <b title={exact(v)}>{text}</b>
+      <b title={exact(v)}>{text} <EndedNote row={l} /></b>
     </div>
   })}</div>
 }

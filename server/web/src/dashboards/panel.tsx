@@ -3,6 +3,7 @@ import type { JSX } from 'preact'
 import { base, go, useAddress } from '../address'
 import { Age } from '../age'
 import { downloadCSV, timeTable, type Cell } from '../csv'
+import { isSampled, sampledText } from '../figures'
 import { plural, time } from '../format'
 import { Heatmap } from '../heatmap'
 import { heats } from '../histogram'
@@ -15,7 +16,7 @@ import { linkTo, parseView } from '../view'
 import { tableOf } from './columns'
 import { Lines } from './lines'
 import { Links } from './links'
-import { linesOf, shown } from './looks'
+import { linesOf, shown, showsExtremes } from './looks'
 import { Markdown } from './markdown'
 import { Menu } from './menu'
 import { add, arrange } from './drafts'
@@ -45,6 +46,8 @@ interface Props {
   edit?: (f: (r: Row, at: number) => void) => void // changes the panel's row, while the dashboard is edited
   variables?: Variable[]
 }
+
+const minWidthForSideLegend = 500 // pixels
 
 const away = 1000 // ms off the screen until a panel asks no more: a page may have 100 live queries
 
@@ -100,7 +103,7 @@ export function PanelView(props: Props): JSX.Element {
         </>}
       </>}</Menu></span>
     </header>
-    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : near && <Body {...props} queries={queries} scope={scope} name={name} />}
+    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : near && <Body {...props} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
     {edit && !full && <Grips name={name} arrange={by => edit((r, at) => arrange(r, at, by))} />}
   </section>
   if (!edit || !full) return picture
@@ -135,7 +138,7 @@ function Copy({ url }: { url: string }): JSX.Element {
 const seriesLimits: Partial<Record<Panel['type'], number>> = { bar: 1000, table: Infinity, heatmap: Infinity }
 
 /** The content of a panel: its visualization, its values, or the reason why there is no data. */
-function Body({ panel, id, board, table, zoom, back, queries, scope, name }: Props & { queries: Queries, scope: Scope, name: string }): JSX.Element {
+function Body({ panel, id, board, table, zoom, back, queries, scope, name, narrow }: Props & { queries: Queries, scope: Scope, name: string, narrow: boolean }): JSX.Element {
   const { frame, old, panes } = queries
   const address = useAddress().searchParams
   const ranking = rankings.find(r => r === address.get(`rank-${id}`)) ?? 'highest'
@@ -155,10 +158,11 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name }: Pro
     <Warnings panes={asked} />
     {board.span.end === null && !asked.some(p => p.result.backfills(frame.end - frame.start)) && <Age frame={frame} />}
     <TruncationNotice panes={asked} />
+    {showsExtremes(panel) && isSampled(all, frame.step) && <p class="note sampling">{sampledText(frame.step)}</p>}
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
     <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !asked.some(p => p.ready && p.result.backfills(frame.end - frame.start))} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />
-    : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} />
+    : panel.type === 'graph' ? <Lines {...common} id={id} panel={panel} lines={lines} scope={scope} narrow={narrow} />
     : panel.type === 'heatmap' ? <div class="plot"><Heatmap {...common} unit={panel.unit ?? unitOfBuckets(panel.queries?.[0]?.expr ?? '')} point={() => undefined} /></div>
     : <div class={dim}>
       {panel.type === 'number' ? <Numbers panel={panel} lines={lines} />

@@ -1,4 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact'
+import { useState } from 'preact/hooks'
 import { serverNow } from '../clock'
 import { Editor } from '../editor'
 import { Links, Mappings, Overrides, Thresholds, Transformations } from './details'
@@ -7,7 +8,7 @@ import { Check, Field, Pick } from './fields'
 import { calculations, calculationTitles, kinds, nameOf, type Panel, type Query, type Variable } from './model'
 import { sizeOf } from './place'
 
-const units = ['bytes', 'bytes/s', 'decimal bytes', 'bits/s', 'seconds', 'milliseconds', 'ratio', 'percent', 'number', 'integer', 'date', 'requests/s']
+const units = ['bytes', 'bytes/s', 'decimal bytes', 'bits/s', 'seconds', 'milliseconds', 'ratio', 'percent', 'number', 'integer', 'none', 'date', 'requests/s']
 const legendValues = ['min', 'avg', 'max', 'last', 'sum'] as const
 const numbered = ['number', 'gauge', 'bar']
 
@@ -20,71 +21,106 @@ interface Props {
   change: (f: (p: Panel) => void) => void
 }
 
-/** The editor for all options of a panel. */
+type Change = Props['change']
+
+/** Returns functions that create the change handlers of a panel's text and number fields. */
+const settersOf = (change: Change) => ({
+  set: <K extends keyof Panel>(name: K) => (value: Panel[K] | ''): void => change(p => put(p, name, value)),
+  numeric: (name: 'decimals' | 'min' | 'max' | 'width' | 'height' | 'maxPoints') => (text: string): void => change(p => put(p, name, text === '' ? undefined : Number(text))),
+})
+
+/** The editor of a panel: its queries below the preview, and its options in sections next to it. */
 export function PanelForm({ panel, variables, errors, change }: Props): JSX.Element {
-  const set = <K extends keyof Panel>(name: K) => (value: Panel[K] | ''): void => change(p => put(p, name, value))
-  const numeric = (name: 'decimals' | 'min' | 'max' | 'width' | 'height' | 'maxPoints') => (text: string): void => change(p => put(p, name, text === '' ? undefined : Number(text)))
+  const { set, numeric } = settersOf(change)
   const [width, height] = sizeOf(panel)
-  return <form class="edit" aria-label="Panel" onSubmit={e => e.preventDefault()}>
-    <div class="fields">
-      <Field label="Title" size={32} value={panel.title} set={set('title')} />
-      <Pick label="Visualization" value={panel.type} of={kinds} set={type => type !== '' && change(p => kind(p, type))} />
-      {panel.type !== 'text' && <Field label="Unit" value={panel.unit} list={units} placeholder="Automatic" set={set('unit')} />}
-      <Field label="Width" type="number" size={3} value={width} set={numeric('width')} />
-      <Field label="Height" type="number" size={3} value={height} set={numeric('height')} />
+  const hasData = panel.type !== 'text'
+  return <form class="edit panel-editor" aria-label="Panel" onSubmit={e => e.preventDefault()}>
+    <div class="edit source">
+      {hasData ? <>
+        <h2>Queries</h2>
+        <Queries queries={panel.queries ?? []} errors={errors} change={f => change(p => f(p.queries ??= []))} />
+        <Section name="Query options" open={(panel.minStep ?? panel.maxPoints ?? panel.range) !== undefined}>
+          <Field label="Min interval" placeholder="Automatic, or such as 1m" value={panel.minStep} set={set('minStep')} />
+          <Field label="Max data points" type="number" placeholder="Panel width" value={panel.maxPoints} set={numeric('maxPoints')} />
+          <Field label="Relative time" placeholder="Dashboard range, or such as 24h" value={panel.range} set={set('range')} />
+        </Section>
+      </> : <label><span class="what">Text (Markdown)</span><textarea rows={8} value={panel.text ?? ''} onChange={e => set('text')(e.currentTarget.value)} /></label>}
     </div>
-    {panel.type === 'text' ? <label class="long"><span class="what">Text (Markdown)</span><textarea rows={8} value={panel.text ?? ''} onChange={e => set('text')(e.currentTarget.value)} /></label>
-    : <Queries queries={panel.queries ?? []} errors={errors} change={f => change(p => f(p.queries ??= []))} />}
-    {panel.type !== 'text' && <div class="fields">
-      {numbered.includes(panel.type) && <Pick label="Calculation" value={panel.calculation} none="last" of={calculations.slice(1)} set={set('calculation')} />}
-      {panel.type === 'graph' && <>
-        <Pick label="Style" value={panel.draw} none="lines" of={['bars', 'points'] as const} set={set('draw')} />
-        <Pick label="Scale" value={panel.scale} none="linear" of={['log'] as const} set={set('scale')} />
-        <Pick label="Stacking" value={panel.stack} none="off" of={['normal', 'percent'] as const} set={set('stack')} />
-        <Pick label="Legend" value={panel.legend} none="bottom" of={['right', 'none'] as const} set={set('legend')} />
-        <Field label="Axis label" value={panel.axisLabel} set={set('axisLabel')} />
+    <div class="options">
+      <Section name="Panel" open>
+        <Field label="Title" value={panel.title} set={set('title')} />
+        <Pick label="Visualization" value={panel.type} of={kinds} set={type => type !== '' && change(p => kind(p, type))} />
+        <div class="long"><Field label="Description" value={panel.description} set={set('description')} /></div>
+      </Section>
+      {hasData && <Section name="Values" open>
+        <Field label="Unit" value={panel.unit} list={units} placeholder="Automatic" set={set('unit')} />
+        <Field label="Decimals" type="number" placeholder="Automatic" value={panel.decimals} set={numeric('decimals')} />
+        <Field label="Min" type="number" placeholder="Automatic" value={panel.min} set={numeric('min')} />
+        <Field label="Max" type="number" placeholder="Automatic" value={panel.max} set={numeric('max')} />
+      </Section>}
+      <TypeOptions panel={panel} change={change} />
+      {hasData && <>
+        <ListSection name="Thresholds" items={panel.thresholds}><Thresholds of={panel} change={change} /></ListSection>
+        <ListSection name="Value mappings" items={panel.mappings}><Mappings of={panel} change={change} /></ListSection>
+        <ListSection name="Overrides" items={panel.overrides}><Overrides panel={panel} change={change} /></ListSection>
       </>}
-      {panel.type === 'number' && <>
-        <Field label="Show label" placeholder="version" value={panel.label} set={set('label')} />
-        <Check label="Sparkline" value={!panel.noSparkline} set={on => set('noSparkline')(on ? undefined : true)} />
-      </>}
-      {panel.type === 'bar' && <Pick label="Sort by" value={panel.sortBy} none="value" of={['query']} set={set('sortBy')} />}
-      {panel.type === 'table' && <>
-        <Field label="Sort by" placeholder="Column" value={panel.sortBy} set={set('sortBy')} />
-        <Check label="Descending" value={panel.sortDesc} set={on => set('sortDesc')(on || undefined)} />
-      </>}
-      <Field label="Decimals" type="number" size={3} value={panel.decimals} set={numeric('decimals')} />
-      <Field label="Min" type="number" size={6} value={panel.min} set={numeric('min')} />
-      <Field label="Max" type="number" size={6} value={panel.max} set={numeric('max')} />
-      {variables.length > 0 && <Pick label="Repeat by" value={panel.repeat} none="None" of={variables.map(v => v.name)} set={name => change(p => {
-        put(p, 'repeat', name)
-        delete p.left
-        delete p.top
-      })} />}
-    </div>}
-    {panel.type === 'graph' && <div class="fields" role="group" aria-label="Legend values"><span class="what">Legend values</span>
-      {[...new Set([...legendValues, ...panel.legendValues ?? []])].map(c => <Check key={c} label={calculationTitles[c]} value={panel.legendValues?.includes(c)}
-        set={on => set('legendValues')([...(panel.legendValues ?? []).filter(x => x !== c), ...on ? [c] : []])} />)}
-    </div>}
-    {panel.type !== 'text' && <div class="fields">
-      <Field label="Min interval" size={8} placeholder="1m" value={panel.minStep} set={set('minStep')} />
-      <Field label="Max data points" type="number" size={4} value={panel.maxPoints} set={numeric('maxPoints')} />
-      <Field label="Relative time" size={8} placeholder="24h" value={panel.range} set={set('range')} />
-    </div>}
-    <Field label="Description" size={64} value={panel.description} set={set('description')} />
-    {panel.type !== 'text' && <>
-      <Part name="Thresholds" count={panel.thresholds}><Thresholds of={panel} change={change} /></Part>
-      <Part name="Value mappings" count={panel.mappings}><Mappings of={panel} change={change} /></Part>
-      <Part name="Overrides" count={panel.overrides}><Overrides panel={panel} change={change} /></Part>
-    </>}
-    {panel.type === 'table' && <Part name="Transformations" count={panel.transformations}><Transformations panel={panel} change={change} /></Part>}
-    <Part name="Links" count={panel.links}><Links of={panel} change={change} /></Part>
+      {panel.type === 'table' && <ListSection name="Transformations" items={panel.transformations}><Transformations panel={panel} change={change} /></ListSection>}
+      <ListSection name="Links" items={panel.links}><Links of={panel} change={change} /></ListSection>
+      <Section name="Size and repetition" open={panel.repeat !== undefined}>
+        <Field label="Width" type="number" value={width} set={numeric('width')} />
+        <Field label="Height" type="number" value={height} set={numeric('height')} />
+        {variables.length > 0 && <Pick label="Repeat by" value={panel.repeat} none="None" of={variables.map(v => v.name)} set={name => change(p => {
+          put(p, 'repeat', name)
+          delete p.left
+          delete p.top
+        })} />}
+      </Section>
+    </div>
   </form>
 }
 
-/** A part of the form that is open where there is something in it. */
-function Part({ name, count = [], children }: { name: string, count: unknown[] | undefined, children: ComponentChildren }): JSX.Element {
-  return <details open={count.length > 0}><summary>{name}{count.length > 0 && ` (${count.length})`}</summary><div class="edit">{children}</div></details>
+/** The options that depend on the visualization. */
+function TypeOptions({ panel, change }: { panel: Panel, change: Change }): JSX.Element | null {
+  const { set } = settersOf(change)
+  if (panel.type === 'graph') return <>
+    <Section name="Graph" open>
+      <Pick label="Style" value={panel.draw} none="lines" of={['bars', 'points'] as const} set={set('draw')} />
+      <Pick label="Stacking" value={panel.stack} none="off" of={['normal', 'percent'] as const} set={set('stack')} />
+      <Pick label="Scale" value={panel.scale} none="linear" of={['log'] as const} set={set('scale')} />
+      <Field label="Axis label" value={panel.axisLabel} set={set('axisLabel')} />
+    </Section>
+    <Section name="Legend" open>
+      <Pick label="Position" value={panel.legend} none="bottom" of={['right', 'none'] as const} set={set('legend')} />
+      <div class="fields long" role="group" aria-label="Legend values"><span class="what long">Legend values</span>
+        {[...new Set([...legendValues, ...panel.legendValues ?? []])].map(c => <Check key={c} label={calculationTitles[c]} value={panel.legendValues?.includes(c)}
+          set={on => set('legendValues')([...(panel.legendValues ?? []).filter(x => x !== c), ...on ? [c] : []])} />)}
+      </div>
+    </Section>
+  </>
+  if (panel.type !== 'table' && !numbered.includes(panel.type)) return null
+  return <Section name="Display" open>
+    {panel.type !== 'table' && <Pick label="Calculation" value={panel.calculation} none="last" of={calculations.slice(1)} set={set('calculation')} />}
+    {panel.type === 'number' && <>
+      <Field label="Show label" placeholder="version" value={panel.label} set={set('label')} />
+      <Check label="Sparkline" value={!panel.noSparkline} set={on => set('noSparkline')(on ? undefined : true)} />
+    </>}
+    {panel.type === 'bar' && <Pick label="Sort by" value={panel.sortBy} none="value" of={['query']} set={set('sortBy')} />}
+    {panel.type === 'table' && <>
+      <Field label="Sort by" placeholder="Column" value={panel.sortBy} set={set('sortBy')} />
+      <Check label="Descending" value={panel.sortDesc} set={on => set('sortDesc')(on || undefined)} />
+    </>}
+  </Section>
+}
+
+/** A collapsible group of fields. open is only its initial state, so that clearing a field does not hide it. */
+function Section({ name, open, children }: { name: string, open: boolean, children: ComponentChildren }): JSX.Element {
+  const [initiallyOpen] = useState(open)
+  return <details open={initiallyOpen}><summary>{name}</summary><div class="section">{children}</div></details>
+}
+
+/** A section for a list, which starts open if the list has items. */
+function ListSection({ name, items = [], children }: { name: string, items: unknown[] | undefined, children: ComponentChildren }): JSX.Element {
+  return <Section name={items.length > 0 ? `${name} (${items.length})` : name} open={items.length > 0}><div class="edit long">{children}</div></Section>
 }
 
 /** Makes a panel one of another kind: a text has no queries, and the others have no text. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { Colours } from '../colours'
 import { short } from '../format'
 import { envelope, limit, type Ranking } from '../limit'
 import { assemble, Result, type Frame } from '../result'
@@ -85,4 +86,13 @@ test.each<[Partial<Panel>, number, number, number]>([
 ])('%j has a range of %d, a step of %d and an interval of %d', (options, range, step, interval) => {
   const scope = new Map([['step', { values: ['5m'], shown: ['5m'] }]])
   expect(timingOf(panelOf(options), { range: 3600, end: null }, 15, 600, scope)).toEqual({ span: { range, end: null }, step, interval })
+})
+
+test('up to five series have different hues, also after others have disappeared', () => {
+  const colours = new Colours()
+  const all = lines(frameOf(Object.fromEntries(Array.from({ length: 8 }, (_, i) => [`pod${i}`, [1]]))))
+  const slots = colours.assign(all)
+  expect([...slots.values()].slice(0, 5).sort()).toEqual([0, 1, 2, 5, 7])
+  const blues = all.filter(l => [0, 4].includes(slots.get(l.id) ?? -1))
+  expect([...colours.assign(blues).values()].filter(slot => slot % 4 === 0)).toEqual([0])
 })

@@ -2,6 +2,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import { defaultInterval } from '../interval'
 import { Queries } from '../queries'
 import { useSession } from '../session'
+import { showsExtremes } from './looks'
 import type { Panel } from './model'
 import { useNow } from './now'
 import { useScrapeInterval, type Board } from './scrape'
@@ -9,6 +10,8 @@ import { timingOf } from './timing'
 import { queryOf, withTimes, type Scope } from './variables'
 
 const instant = (p: Panel): boolean => p.type === 'table' || (p.queries ?? []).every(q => q.instant)
+
+const drawsBars = (p: Panel): boolean => p.type === 'graph' && [p, ...p.overrides ?? []].some(looks => looks.draw === 'bars')
 
 /** The results of a panel's queries: live, or of a time that is past. They are asked for while the panel is near the screen. */
 export function useResults(panel: Panel, board: Board, pixels: number, near: boolean): { queries: Queries, scope: Scope } {
@@ -25,9 +28,10 @@ export function useResults(panel: Panel, board: Board, pixels: number, near: boo
   const now = instant(panel)
   const exprs = (panel.queries ?? []).map(q => q.hidden ? '' : queryOf(q.expr, scope))
   const every = now && !exprs.some(e => e.includes(`[${scope.get('__range')?.values[0] ?? ''}`)) ? interval : step * (panel.stepFactor ?? 1) // a long window moves slowly
+  const options = { instant: now, localDays: drawsBars(panel), extremes: !now && (panel.type === 'graph' && !panel.stack && (panel.draw ?? 'lines') === 'lines' || showsExtremes(panel)) }
   useLayoutEffect(() => {
-    if (active) queries.show(exprs, now ? { range: every, end: span.end } : span, every)
+    if (active) queries.show(exprs, now ? { range: every, end: span.end } : span, every, options)
     else queries.show([], span, every)
-  }, [queries, active, now, every, span.range, span.end, ...exprs.length === 0 ? [''] : [exprs.join('\n')]])
+  }, [queries, active, now, options.localDays, options.extremes, every, span.range, span.end, ...exprs.length === 0 ? [''] : [exprs.join('\n')]])
   return { queries, scope }
 }

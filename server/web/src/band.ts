@@ -1,0 +1,46 @@
+import type uPlot from 'uplot'
+import type { Row } from './result'
+import { drawable } from './stack'
+
+const maxBands = 100 // more are slow to draw, and hide each other
+
+/** Returns the rows whose bands are drawn. Stacked series, bars and points have none. */
+export const banded = (rows: Row[]): Row[] =>
+  rows.length > maxBands ? [] : rows.filter(r => r.band && !r.looks?.stack && (r.looks?.draw ?? 'lines') === 'lines')
+
+/** Returns the position of a value on a row's axis, or null if the axis cannot show it. */
+function position({ looks }: Row, value: number | null | undefined): number | null {
+  const v = drawable(value ?? null)
+  if (v === null) return null
+  const signed = looks?.below ? -v : v
+  return looks?.log && signed <= 0 ? null : signed
+}
+
+/** Returns the values that an axis must include to show the bands of some rows. */
+export const bandLimits = (rows: Row[]): number[] => rows.flatMap(r => [r.min, r.max].flatMap(v => position(r, v) ?? []))
+
+/** Fills the area between the minimum and the maximum of each step. */
+export function drawBand(u: uPlot, row: Row, scale: string, colour: string): void {
+  const { ctx, bbox, data: [times] } = u
+  const area = new Path2D()
+  const y = (v: number | null): number => v === null ? bbox.top + bbox.height : u.valToPos(v, scale, true)
+  let left = Math.round(bbox.left)
+  row.band?.high.forEach((high, i) => {
+    const right = Math.round(u.valToPos(times[i] ?? 0, 'x', true))
+    const top = position(row, high)
+    if (top !== null) {
+      const width = Math.max(right - left, 2 * devicePixelRatio) // a single peak stays visible
+      const [a, b] = [y(top), y(position(row, row.band?.low[i]))]
+      area.rect(right - width, Math.min(a, b), width, Math.max(Math.abs(a - b), devicePixelRatio))
+    }
+    left = right
+  })
+  ctx.save()
+  ctx.beginPath()
+  ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height)
+  ctx.clip()
+  ctx.globalAlpha = 0.3
+  ctx.fillStyle = colour
+  ctx.fill(area)
+  ctx.restore()
+}

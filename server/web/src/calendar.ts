@@ -1,0 +1,48 @@
+import { shifted, utcOffset } from './format'
+
+export const day = 86400
+
+/**
+ * Converts a wall clock time of the selected time zone to Unix time. When daylight saving time ends, an hour occurs
+ * twice: the result then has the same UTC offset as `near`. A skipped hour moves forward.
+ */
+export function fromWallClock(wall: number, near: number): number {
+  const offsets = [near, wall - day, wall + day].map(utcOffset)
+  return wall - (offsets.find(o => utcOffset(wall - o) === o) ?? utcOffset(wall - day))
+}
+
+/** Moves a time by calendar months. It keeps the time of day, and the day of the month if that exists. */
+export function addMonths(t: number, months: number): number {
+  const wall = shifted(t)
+  const lastDay = new Date(Date.UTC(wall.getUTCFullYear(), wall.getUTCMonth() + months + 1, 0)).getUTCDate()
+  return fromWallClock(wall.setUTCMonth(wall.getUTCMonth() + months, Math.min(wall.getUTCDate(), lastDay)) / 1000, t)
+}
+
+const lengths: Record<string, number> = { s: 1, m: 60, h: 3600, d: day, w: 7 * day }
+const firstMonday = 4 * day // 1970-01-05
+
+/** Returns the start of the second, minute, hour, day, week, month (M) or year that contains a time, or of the next one. */
+export function startOf(t: number, unit: string, next: boolean): number {
+  const wall = shifted(t)
+  const [length, more] = [lengths[unit], Number(next)]
+  if (length !== undefined) return fromWallClock((Math.floor((wall.getTime() / 1000 - firstMonday) / length) + more) * length + firstMonday, t)
+  return fromWallClock(Date.UTC(wall.getUTCFullYear(), unit === 'M' ? wall.getUTCMonth() + more : 12 * more) / 1000, t)
+}
+
+/** Returns the multiples of a step in a time range. With localDays, the step is whole days, and the times are midnights in the selected time zone. */
+export function stepTimes(from: number, to: number, step: number, localDays = false): number[] {
+  if (localDays) return stepTimes(from - day, to + day, step).map(wall => fromWallClock(wall, wall - day)).filter(t => t >= from && t <= to)
+  const first = Math.ceil(Math.round(from * 1000) / Math.round(step * 1000))
+  const count = Math.floor(Math.round(to * 1000) / Math.round(step * 1000)) - first + 1
+  return Array.from({ length: Math.max(0, count) }, (_, i) => (first + i) * step)
+}
+
+/** Splits times into runs that are one step apart, so that a range query can evaluate each. A change of the UTC offset starts a new run. */
+export function runsOf(times: number[], step: number): number[][] {
+  const runs: number[][] = []
+  times.forEach((t, i) => {
+    if (t - step === times[i - 1]) runs.at(-1)?.push(t)
+    else runs.push([t])
+  })
+  return runs
+}
