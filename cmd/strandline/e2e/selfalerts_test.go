@@ -48,7 +48,8 @@ func TestSelfAlerts(t *testing.T) {
 	}
 	exprs := selfAlerts(t)
 	names := metricsOf(t, exprs)
-	delete(names, "strandline_cluster_setting_differs") // absent while the settings are equal
+	delete(names, "strandline_cluster_setting_differs")        // absent while the settings are equal
+	delete(names, "strandline_token_expiry_timestamp_seconds") // absent unless a token has an expiry time
 	for name := range names {
 		await(t, name, func() error {
 			n, err := ask(name)
