@@ -1,1 +1,0 @@
-import{Bt as e,Vt as t}from"./index-Dye170g_.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
