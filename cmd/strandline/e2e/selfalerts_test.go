@@ -50,6 +50,7 @@ func TestSelfAlerts(t *testing.T) {
 	names := metricsOf(t, exprs)
 	delete(names, "strandline_cluster_setting_differs")        // absent while the settings are equal
 	delete(names, "strandline_token_expiry_timestamp_seconds") // absent unless a token has an expiry time
+	delete(names, "strandline_kubernetes_object_invalid")      // absent unless an object is invalid
 	for name := range names {
 		await(t, name, func() error {
 			n, err := ask(name)

@@ -53,6 +53,6 @@ func worstDashboards() []worstInput {
 	add("Grafana library panels", "json", 200, `{"__elements":{"a":{"model":{"targets":`+list("{}", 50_000)+`}}},"panels":`+list(`{"libraryPanel":{"uid":"a"}}`, 10_000)+"}")
 	add("Grafana nested rows", "json", 400, `{"elements":{},"layout":`+nest(`{"kind":"RowsLayout","spec":{"rows":[{"spec":{"layout":`,
 		`{"kind":"RowsLayout","spec":{"rows":`+list("{}", 150_000)+"}}", "}}]}}", 1900)+"}")
-	add("Grafana variable regexes", "json", 400, `{"panels":[],"templating":{"list":[`+each(`{"name":"v%d","type":"query","query":"a","regex":"`+repeatedRegexp()+`"}`, 40)+"]}}")
+	add("Grafana variable regexes", "json", 200, `{"panels":[],"templating":{"list":[`+each(`{"name":"v%d","type":"query","query":"a","regex":"`+repeatedRegexp()+`"}`, 40)+"]}}")
 	return inputs
 }
