@@ -30,8 +30,9 @@ func (s *Server) stripPrometheus(h *fasthttp.RequestHeader) {
 		return
 	}
 	path, _, _ := strings.Cut(string(rest), "?")
-	if (strings.HasPrefix(path, api.Prefix) || path == "/federate") && s.router.Find(string(h.Method()), path) != nil {
+	if (strings.HasPrefix(path, api.Prefix) || strings.HasPrefix(path, api.RulerPrefix) || path == "/federate") && s.router.Find(string(h.Method()), path) != nil {
 		h.SetRequestURI(string(rest))
+		h.Set(api.HeaderPrometheusPrefix, "true")
 	}
 }
 

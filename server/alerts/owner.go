@@ -8,21 +8,12 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// owner restricts a subscription that was created by an editor or by a member of a team.
-type owner struct {
-	Author auth.Author `json:"author"`
-	Scope  string      `json:"scope,omitempty"` // of the request that created it; see scope.Scope.String
-}
-
-// ownerOf returns the owner of a new subscription, or nil for an admin without a team or scope.
-func ownerOf(request context.Context) (*owner, error) {
-	id := auth.Of(request)
-	if team, ok := auth.TeamOf(request); !ok {
+// ownerOf returns the owner of a new subscription.
+func ownerOf(request context.Context) (*auth.Owner, error) {
+	if _, ok := auth.TeamOf(request); !ok {
 		return nil, auth.ErrNoTeam
-	} else if team == "" && id.Role != auth.Editor {
-		return nil, nil
 	}
-	return &owner{id.Author(), scope.Of(request).String()}, nil
+	return auth.OwnerOf(request), nil
 }
 
 // key returns the key of the subscription's record.
@@ -66,18 +57,9 @@ func isStateVisible(request context.Context, sub *Subscription) bool {
 		id.Author() == sub.Owner.Author && id.Role.Allows(auth.Editor) && reader.String() == id.Scope.String()
 }
 
-// scopeOf returns the scope with which a subscription is evaluated now: the one that it was created with,
-// narrowed by its author's current scope.
+// scopeOf returns the scope with which a subscription is evaluated now.
 func (s *Service) scopeOf(sub *Subscription) (*scope.Scope, error) {
-	if sub.Owner == nil {
-		return nil, nil
-	}
-	current, ok := s.o.AuthorScope(sub.Owner.Author)
-	if !ok {
-		return nil, errSuspended
-	}
-	stored, err := scope.FromString(sub.Owner.Scope)
-	return stored.Narrow(current), err
+	return sub.Owner.CurrentScope(s.o.AuthorScope, errSuspended)
 }
 
 // slotsOf returns the semaphores that an evaluation must acquire, in order. A team runs one evaluation

@@ -268,7 +268,7 @@ func (s *Service) subscriptions(keep func(*Subscription) bool) (list []*Subscrip
 }
 
 // create stores a subscription.
-func (s *Service) create(ctx context.Context, o *owner, body []byte) (*Subscription, error) {
+func (s *Service) create(ctx context.Context, o *auth.Owner, body []byte) (*Subscription, error) {
 	sub, err := Parse(body, s.o.Parser, s.hooks.Policy())
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/selector"
 	"github.com/strandline-db/strandline/server/webhook"
 )
@@ -75,7 +76,7 @@ type Subscription struct {
 	URL        string            `json:"url"`
 	Secret     string            `json:"secret,omitempty"`
 	Created    time.Time         `json:"created"`
-	Owner      *owner            `json:"owner,omitempty"`
+	Owner      *auth.Owner       `json:"owner,omitempty"`
 }
 
 // request is the body of a POST.

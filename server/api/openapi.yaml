@@ -28,7 +28,7 @@ parameters:
   granularity: {$ref: "#/components/schemas/Duration", description: Length of each window}
   group_limit: {type: integer, minimum: 1, description: Maximum number of rule groups per response}
   group_next_token: {type: string, description: Pagination token from groupNextToken of the previous response}
-  id: {type: string, description: Query ID from /api/v1/status/active_queries}
+  id: {type: string, description: "Query ID from /api/v1/status/active_queries, or group ID from /api/v1/rule_groups"}
   include_metadata: {type: boolean, default: false, description: "Include the type, help and unit of each metric"}
   include_score: {type: boolean, default: false, description: Include the similarity score of each result}
   label: {type: string, description: Label name}
@@ -75,14 +75,14 @@ parameters:
   stats: {type: string, description: "Include query statistics: true, or all for per-step statistics"}
   step: {$ref: "#/components/schemas/Duration", description: Time between evaluations}
   target: {type: integer, description: "Number of shards after the split; at most status.doubled of the split plan"}
-  team: {type: string, description: "Team whose dashboards are used; defaults to the caller's. Another team requires the admin role and no scope"}
+  team: {type: string, description: "Team whose dashboards or rules are used; defaults to the caller's. Another team requires the admin role and no scope"}
   time: {$ref: "#/components/schemas/Time", description: Evaluation time; defaults to the current time}
   timeout: {$ref: "#/components/schemas/Duration", description: Evaluation timeout}
   timestamp: {type: integer, description: "Timestamp for samples that have none, in Unix milliseconds"}
   to: {type: string, description: Node that receives the replica}
   trace: {type: boolean, description: Include the execution trace of the query}
   type: {enum: [alert, record], description: Return only the rules of this type}
-  version: {type: string, description: Version of the stored dashboard}
+  version: {type: string, description: Version of the stored dashboard or rule group}
 
 schemas:
   Time: {description: Unix time in seconds or RFC 3339, type: [string, number], examples: ["2026-01-02T15:04:05Z", 1767366245.5]}

@@ -127,8 +127,7 @@ type Freshness struct {
 	NoWarnings   bool          // the response cannot carry warnings, so Partial must not accept outdated data
 }
 
-// BuildInfo describes the build. There is no list of features: one would make
-// Grafana take us for another product.
+// BuildInfo describes the build.
 type BuildInfo struct {
 	Version   string `json:"version"`
 	Revision  string `json:"revision"`

@@ -12,6 +12,13 @@ import (
 // Public is the role of a route that requires no credentials.
 const Public auth.Role = "public"
 
+// RulerPrefix starts the paths of Mimir's ruler API.
+const RulerPrefix = "/config/v1/rules"
+
+// HeaderPrometheusPrefix marks a request from whose path the server has removed /prometheus. A client cannot
+// send it, because the name has a colon.
+const HeaderPrometheusPrefix = ":prometheus"
+
 // Service identifies the component that handles a route.
 type Service string
 
@@ -22,6 +29,7 @@ const (
 	ServiceTextIngest    Service = "text ingest"   // ingest.Texts
 	ServiceOTLP          Service = "otlp"          // otlp.Handler
 	ServiceRules         Service = "rules"         // rules.API
+	ServiceRuler         Service = "ruler"         // rules.Ruler
 	ServiceSilences      Service = "silences"      // alertmanager.SilenceAPI
 	ServiceSubscriptions Service = "subscriptions" // alerts.Service
 	ServiceSLO           Service = "slo"           // slo.API

@@ -24,7 +24,7 @@ func Routes() []Route {
 		section("Queries", queryRoutes()),
 		section("Ingestion", slices.Concat(ingestionRoutes(), pushRoutes())),
 		section("Live queries and metric values", liveRoutes()),
-		section("Rules and alerts", alertRoutes()),
+		section("Rules and alerts", slices.Concat(alertRoutes(), rulerRoutes())),
 		section("Web UI and dashboards", uiRoutes()),
 		section("Status", statusRoutes()),
 		section("Administration", adminRoutes()),
@@ -167,6 +167,25 @@ func alertRoutes() []Route {
 	}
 }
 
+// rulerRoutes are Mimir's ruler API, and the additions that the web UI uses.
+func rulerRoutes() []Route {
+	const namespace = RulerPrefix + "/{namespace}"
+	return []Route{
+		delegate("GET", RulerPrefix, auth.Read, ServiceRuler, "Get the stored rule groups by namespace, as in Mimir",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, params: "team", content: yamlType}),
+		delegate("GET", namespace, auth.Read, ServiceRuler, "Get the rule groups of a namespace. Append /GROUP to get one group",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, params: "team", content: yamlType}),
+		delegate("POST", namespace, auth.Editor, ServiceRuler, "Create or replace a rule group",
+			spec{scoped: true, group: "ruler", params: "version team", body: yamlType, status: 202, data: ref("ChangedRuleGroup")}),
+		delegate("DELETE", namespace, auth.Editor, ServiceRuler, "Delete the rule groups of a namespace. Append /GROUP to delete one group",
+			spec{scoped: true, group: "ruler", params: "version team", status: 202, data: ref("ChangedRuleGroup")}),
+		delegate("GET", "/api/v1/rule_groups", auth.Read, ServiceRuler, "List the stored rule groups with their versions, authors and paused rules",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, params: "team", data: ref("StoredRuleGroups")}),
+		delegate("GET", "/api/v1/rule_group_versions", auth.Read, ServiceRuler, "List the earlier versions of a rule group, get one of them, or list deleted groups",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, params: "id version team", data: ref("StoredRuleGroupVersions")}),
+	}
+}
+
 // uiRoutes omits the views of the web UI, which are public and are listed by web.IsView. The view
 // /query is an exception because it shares its path with an InfluxDB route.
 func uiRoutes() []Route {
@@ -202,7 +221,7 @@ func uiRoutes() []Route {
 func statusRoutes() []Route {
 	return []Route{
 		handle("GET", "/api/v1/status/buildinfo", auth.Read, (*API).buildInfo, "Get version information",
-			spec{scoped: true, admission: Unqueued, data: BuildInfo{}}),
+			spec{scoped: true, admission: Unqueued, data: buildInfoWithFeatures{}}),
 		handle("GET", "/version", auth.Read, (*API).version, "Get version information, without the response envelope",
 			spec{scoped: true, admission: Unqueued, content: jsonType, data: BuildInfo{}}),
 		handle("GET", "/api/v1/status/config", auth.Read, (*API).config, "Get the configuration as YAML",

@@ -20,8 +20,18 @@ func reflected(v any) *answer {
 
 func internal(err error) error { return &query.Error{Kind: query.Internal, Err: err} }
 
-func (a *API) buildInfo(context.Context, *form) (*answer, error) {
-	return reflected(a.opts.Version), nil
+type buildInfoWithFeatures struct {
+	BuildInfo
+	Features map[string]string `json:"features,omitempty"`
+}
+
+// buildInfo reports features only below /prometheus, because they make Grafana treat the server as Mimir.
+func (a *API) buildInfo(_ context.Context, f *form) (*answer, error) {
+	info := buildInfoWithFeatures{BuildInfo: a.opts.Version}
+	if len(f.rc.Request.Header.Peek(HeaderPrometheusPrefix)) > 0 {
+		info.Features = map[string]string{"ruler_config_api": "true"}
+	}
+	return reflected(info), nil
 }
 
 // version is buildInfo without the envelope.

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNoTeam means that a request has a scope but no team to own what it stores. 403.
-var ErrNoTeam = errors.New("a client with a scope must have a team to change dashboards or subscriptions; set team for its user, token or group")
+var ErrNoTeam = errors.New("a client with a scope must have a team to change dashboards, rules or subscriptions; set team for its user, token or group")
 
 // TeamOf returns the team whose dashboards and subscriptions a request uses. Unrestricted clients without a
 // team share those of the empty name. A request with a scope must not, so ok is false if it has no team.
@@ -48,4 +48,39 @@ func (a *Authenticator) ScopeOf(author Author) (s *scope.Scope, ok bool) {
 		}
 	}
 	return s, ok
+}
+
+// Owner restricts stored work, such as a rule or a subscription. A nil *Owner is unrestricted. Its JSON is stored in records.
+type Owner struct {
+	Author Author `json:"author"`          // zero for an admin without a team, whose work is never suspended
+	Scope  string `json:"scope,omitempty"` // of the request that stored the work; see scope.Scope.String
+}
+
+// OwnerOf returns the owner of the work that a request stores, or nil for an admin without a team or scope.
+func OwnerOf(request context.Context) *Owner {
+	o := Owner{Scope: scope.Of(request).String()}
+	if id := Of(request); id.Team != "" || id.Role == Editor || id.Scope != nil {
+		o.Author = id.Author()
+	}
+	if o == (Owner{}) {
+		return nil
+	}
+	return &o
+}
+
+// CurrentScope returns the scope with which the work runs now: the one that it was stored with, narrowed by its
+// author's current scope. authorScope is Authenticator.ScopeOf. The error is suspended if the author has lost access.
+func (o *Owner) CurrentScope(authorScope func(Author) (*scope.Scope, bool), suspended error) (*scope.Scope, error) {
+	if o == nil {
+		return nil, nil
+	}
+	stored, err := scope.FromString(o.Scope)
+	if err != nil || o.Author == (Author{}) {
+		return stored, err
+	}
+	current, ok := authorScope(o.Author)
+	if !ok {
+		return nil, suspended
+	}
+	return stored.Narrow(current), nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -56,13 +57,13 @@ func TestHistoryLimitPerDashboard(t *testing.T) {
 		version = f.ask(200, "PUT", "/shop?version="+version, fmt.Sprint("title: v", i)).Data.Version
 	}
 	titles := f.pastTitles("?dashboard=shop")
-	require.Len(t, titles, maxVersions)
-	require.Equal(t, []string{"v23", "v4"}, []string{titles[0], titles[maxVersions-1]})
+	require.Len(t, titles, versioned.MaxVersions)
+	require.Equal(t, []string{"v23", "v4"}, []string{titles[0], titles[versioned.MaxVersions-1]})
 	require.Equal(t, []string{"Other"}, f.pastTitles(""))
 }
 
 func TestHistoryTotalLimits(t *testing.T) {
-	for size, count := range map[int]int{1: maxHistoryVersions, maxPacked: maxHistoryBytes / maxPacked} {
+	for size, count := range map[int]int{1: versioned.MaxHistoryVersions, versioned.MaxPacked: versioned.MaxHistoryBytes / versioned.MaxPacked} {
 		f := newFixture(t)
 		for i := range count {
 			c := model.Change{Key: fmt.Sprintf("%sd%d/1", historyPrefix, i), Value: make([]byte, size)}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -140,32 +141,30 @@ func (s *teamService) stored() []entry {
 	defer s.mu.Unlock()
 	now := map[string]entry{}
 	var list []entry
-	for _, r := range s.o.Store.Records(s.prefix) {
-		id := strings.TrimPrefix(r.Key, s.prefix)
-		e, ok := s.mu.stored[s.prefix][id]
-		if !ok || e.Version != version(&r) {
+	for _, r := range s.o.Store.Records(s.set.Prefix) {
+		id := strings.TrimPrefix(r.Key, s.set.Prefix)
+		e, ok := s.mu.stored[s.set.Prefix][id]
+		if !ok || e.Version != versioned.Version(&r) {
 			e = storedEntry(&r)
 			e.text = nil
 		}
 		now[id] = e
 		list = append(list, e)
 	}
-	s.mu.stored[s.prefix] = now
+	s.mu.stored[s.set.Prefix] = now
 	return list
 }
-
-func version(r *model.Record) string { return strconv.FormatUint(r.Rev, 10) }
 
 func storedEntry(r *model.Record) entry {
 	id := r.Key[strings.LastIndex(r.Key, "/")+1:]
 	e := entry{ID: id, Title: id, Source: fromStore}
-	text, err := unpack(r.Value)
+	text, err := versioned.Unpack(r.Value)
 	if err != nil {
 		e = e.broken(err)
 	} else {
 		e, _ = entryOf(id, fromStore, "", text) // the entry has the error
 	}
-	e.Version = version(r)
+	e.Version = versioned.Version(r)
 	return e
 }
 
@@ -177,7 +176,7 @@ func (s *teamService) find(id string) (entry, error) {
 			return e, nil
 		}
 	}
-	if r, ok := s.record(id); ok {
+	if r, ok := s.set.Get(id); ok {
 		return storedEntry(&r), nil
 	}
 	for _, e := range s.shipped {
@@ -214,7 +213,7 @@ func (s *teamService) save(ctx context.Context, id, version string, text []byte)
 
 // remove deletes a stored dashboard, if it still has that version; empty: whichever it has.
 func (s *teamService) remove(ctx context.Context, id, version string) error {
-	r, ok := s.record(id)
+	r, ok := s.set.Get(id)
 	rev, err := revision(version)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/server/webhook/hooktest"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -217,7 +218,7 @@ func TestLimits(t *testing.T) {
 	if a := f.ask(400, "PUT", "/big", "title: "+strings.Repeat("a", MaxSize)); !strings.Contains(a.Error, "1 MiB") {
 		t.Errorf("got %q", a.Error)
 	}
-	value, err := pack([]byte("title: x"))
+	value, err := versioned.Pack([]byte("title: x"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,7 +309,7 @@ func TestOrder(t *testing.T) {
 func TestOldRecord(t *testing.T) {
 	value, err := os.ReadFile("testdata/record1.gz")
 	if *rewrite && errors.Is(err, os.ErrNotExist) {
-		if value, err = pack([]byte("title: Old\n")); err == nil {
+		if value, err = versioned.Pack([]byte("title: Old\n")); err == nil {
 			err = os.WriteFile("testdata/record1.gz", value, 0o644)
 		}
 	}

@@ -152,6 +152,9 @@ func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time)
 		lb.Del(commonmodel.MetricNameLabel)
 		r.spec.Labels.Range(func(l labels.Label) { lb.Set(l.Name, text(l.Value)) })
 		lb.Set(labels.AlertName, r.spec.Name)
+		if err := confineAlert(ctx, lb); err != nil {
+			return nil, err
+		}
 		notes := labels.NewScratchBuilder(r.spec.Annotations.Len())
 		r.spec.Annotations.Range(func(l labels.Label) { notes.Add(l.Name, text(l.Value)) })
 		a := &Alert{State: Pending, Labels: lb.Labels(), Annotations: notes.Labels(), Value: s.F, ActiveAt: ts}

@@ -14,6 +14,9 @@
 //  2. Strandline accepts out-of-order samples, and the last write for a timestamp wins. A stale
 //     marker is therefore skipped where Prometheus' storage would reject it.
 //
+// A Catalog adds the groups of documents in the metadata store (FORMAT.md), which run with the scope of their
+// authors (origin.go). A Ruler edits them through Mimir's ruler API.
+//
 // In a cluster, each node evaluates the groups that Options.Cluster grants to it. A group's new owner fetches
 // its state from the previous one (handover.go), or restores it as after a restart if that node has failed. The
 // API merges the groups of all nodes (peers.go).

@@ -18,4 +18,17 @@ var (
 	ErrResult = errors.New("rule result is not a vector or scalar")
 	// ErrRejected: the storage refused a sample of a rule's result.
 	ErrRejected = errors.New("failed to store rule result")
+
+	// errSuspended means that a stored group is not evaluated because its author has lost access.
+	errSuspended = errors.New("the rule is suspended because its author is no longer an editor in its team; save it again to become its author")
+	// errOutsideScope means that a stored rule has a result that its author could not read.
+	errOutsideScope = errors.New("the rule's result is outside its author's scope")
+	// errNoDocument means that a Collection does not have an ID. Grafana and mimirtool look for the text. 404.
+	errNoDocument = errors.New("group does not exist")
+	// errNoGroups means that a namespace is empty. Grafana looks for the text. 404.
+	errNoGroups = errors.New("no rule groups found")
+	// errChanged means that a document does not have the expected version. 409.
+	errChanged = errors.New("these rules were changed by someone else after you opened them; reload them and repeat your change")
+	// errNoAuthor means that an admin tried to create a document for a team, whose scope it would not have. 403.
+	errNoAuthor = errors.New("an admin can change the rules of another team, but cannot create them; use a credential of that team")
 )

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -61,7 +62,10 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 	written := map[string]struct{}{}
 	samples := 0
 	g.busy = 0
-	seen := g.o.Sync(ctx, nil)
+	within, seen := g.o.scopeOf(g.spec.Origin)
+	if ctx = scope.With(ctx, within); seen == nil {
+		seen = g.o.Sync(ctx, nil)
+	}
 	for i, r := range g.rules {
 		if ctx.Err() != nil {
 			return

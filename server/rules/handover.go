@@ -28,14 +28,22 @@ const (
 )
 
 // unit returns the ID of a group's unit. It omits the file, so that a group is not evaluated twice if its
-// path differs between nodes.
-func (g *GroupSpec) unit() uint64 { return xxhash.Sum64String(g.Name) }
+// path differs between nodes. A stored group is a unit of its own.
+func (g *GroupSpec) unit() uint64 {
+	if g.Origin != nil {
+		return xxhash.Sum64String(g.Key())
+	}
+	return xxhash.Sum64String(g.Name)
+}
 
 // versions returns the argument of Cluster.Offer.
 func versions(groups []GroupSpec) map[uint64]uint64 {
 	out := map[uint64]uint64{}
 	for _, g := range groups {
 		text := fmt.Appendf(nil, "%q %d %d %d", g.File, g.Interval, g.Offset, g.Limit)
+		if g.Origin != nil {
+			text = fmt.Appendf(text, "%q", g.Origin.owner())
+		}
 		for _, r := range g.Rules {
 			text = fmt.Appendf(text, "%q %t %q %d %d %s %s", r.Name, r.Alerting, r.Query, r.For, r.KeepFiringFor, r.Labels, r.Annotations)
 		}
@@ -173,7 +181,7 @@ func (m *Manager) takeOver(ctx context.Context, g *group) bool {
 
 // sentSince reports whether a later owner, which has failed, has sent alerts after a state was released.
 func (g *group) sentSince(s *groupState) bool {
-	return g.o.Store != nil && slices.ContainsFunc(g.o.Store.Records(g.toldKey()), func(r model.Record) bool { return !bytes.Equal(r.Value, s.Sent) })
+	return g.o.Store != nil && slices.ContainsFunc(g.o.Store.Records(g.spec.toldKey()), func(r model.Record) bool { return !bytes.Equal(r.Value, s.Sent) })
 }
 
 // resume applies the state of a group, whose rules may differ as after a reload.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -38,14 +39,14 @@ func NewAPI(m *Manager, p parser.Parser, receivers func() []string) *API {
 
 // Handle answers the request if its path is one of the API's; false: it is not.
 func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
-	var answer func(*scope.Scope, *fasthttp.Args) (data any, warnings []string, err error)
+	var answer func(context.Context, *fasthttp.Args) (data any, warnings []string, err error)
 	switch string(rc.Path()) {
 	case "/api/v1/rules":
 		answer = a.rules
 	case "/api/v1/alerts":
 		answer = a.alerts
 	case "/api/v1/alertmanagers":
-		answer = func(*scope.Scope, *fasthttp.Args) (any, []string, error) { return a.alertmanagers(), nil, nil }
+		answer = func(context.Context, *fasthttp.Args) (any, []string, error) { return a.alertmanagers(), nil, nil }
 	default:
 		return false
 	}
@@ -58,7 +59,7 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		}
 		return true
 	}
-	data, warnings, err := answer(scope.Of(rc), rc.QueryArgs())
+	data, warnings, err := answer(rc, rc.QueryArgs())
 	if err != nil {
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
 		return true
@@ -73,7 +74,8 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 
 // Schemas returns the response types of an API, for api.Options.Schemas.
 func Schemas() map[string]any {
-	return map[string]any{"RuleGroups": ruleGroupsJSON{}, "Alerts": activeAlertsJSON{}, "Alertmanagers": alertmanagersJSON{}}
+	return map[string]any{"RuleGroups": ruleGroupsJSON{}, "Alerts": activeAlertsJSON{}, "Alertmanagers": alertmanagersJSON{},
+		"StoredRuleGroups": storedGroupList{}, "StoredRuleGroupVersions": groupVersionList{}, "ChangedRuleGroup": changedGroup{}}
 }
 
 // alertJSON and those below are Prometheus' JSON.
@@ -112,6 +114,12 @@ type groupJSON struct {
 	Limit          int       `json:"limit"`
 	EvaluationTime float64   `json:"evaluationTime"`
 	LastEvaluation time.Time `json:"lastEvaluation"`
+	Stored         *Origin   `json:"stored,omitempty"`
+}
+
+// spec returns the fields of the group that identify it.
+func (g *groupJSON) spec() *GroupSpec {
+	return &GroupSpec{Name: g.Name, File: g.File, Origin: g.Stored}
 }
 
 type ruleList []any
@@ -159,10 +167,10 @@ func alertsJSON(list []Alert) []alertJSON {
 	return out
 }
 
-func (a *API) alerts(s *scope.Scope, _ *fasthttp.Args) (any, []string, error) {
+func (a *API) alerts(request context.Context, _ *fasthttp.Args) (any, []string, error) {
 	list := []alertJSON{}
 	reports, warnings := a.reports(pathAlerts, nil, "")
-	reports, warnings = a.restrict(s, reports, warnings)
+	reports, warnings = a.restrict(request, reports, warnings)
 	for _, r := range reports {
 		list = append(list, r.Alerts...)
 	}
@@ -257,20 +265,20 @@ func (a *API) selectors(texts []string) ([][]*labels.Matcher, error) {
 	return sets, nil
 }
 
-func (a *API) rules(s *scope.Scope, args *fasthttp.Args) (any, []string, error) {
+func (a *API) rules(request context.Context, args *fasthttp.Args) (any, []string, error) {
 	f, err := a.filterOf(args)
 	if err != nil {
 		return nil, nil, err
 	}
 	out := ruleGroupsJSON{Groups: []groupJSON{}}
 	found := f.limit == 0 || f.token == ""
-	stripAlerts := s != nil && f.bare
+	stripAlerts := scope.Of(request) != nil && f.bare
 	if stripAlerts { // they determine which rules are visible, and their state
 		f.bare = false
 		args.Del("exclude_alerts")
 	}
 	reports, warnings := a.reports(pathRules, &f, args.String())
-	reports, warnings = a.restrict(s, reports, warnings)
+	reports, warnings = a.restrict(request, reports, warnings)
 	for _, r := range reports {
 		token := pageToken(&r.Group)
 		if found = found || token == f.token; !found || len(r.Group.Rules) == 0 {
@@ -297,14 +305,14 @@ func (a *API) rules(s *scope.Scope, args *fasthttp.Args) (any, []string, error) 
 func wants(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
 
 func pageToken(g *groupJSON) string {
-	h := sha256.Sum256([]byte((&GroupSpec{Name: g.Name, File: g.File}).Key()))
+	h := sha256.Sum256([]byte(g.spec().Key()))
 	return hex.EncodeToString(h[:])
 }
 
 func (f *filter) group(g *group) groupJSON {
 	took, at := g.timing()
 	j := groupJSON{Name: g.spec.Name, File: g.spec.File, Interval: g.spec.Interval.Seconds(), Limit: g.spec.Limit,
-		Rules: ruleList{}, EvaluationTime: took.Seconds(), LastEvaluation: at}
+		Rules: ruleList{}, EvaluationTime: took.Seconds(), LastEvaluation: at, Stored: g.spec.Origin}
 	for _, r := range g.rules {
 		if !wants(f.names, r.spec.Name) || !f.matches(r.spec.Labels) {
 			continue

@@ -244,7 +244,7 @@ func (m *Manager) list() []*group {
 		groups = append(groups, r.group)
 	}
 	slices.SortFunc(groups, func(a, b *group) int {
-		return cmp.Or(strings.Compare(a.spec.File, b.spec.File), strings.Compare(a.spec.Name, b.spec.Name))
+		return cmp.Or(strings.Compare(a.spec.File, b.spec.File), strings.Compare(a.spec.Name, b.spec.Name), strings.Compare(a.spec.Key(), b.spec.Key()))
 	})
 	return groups
 }

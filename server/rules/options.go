@@ -13,8 +13,10 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/strandline-db/strandline/server/alertmanager"
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -31,8 +33,8 @@ type Leadership interface {
 	Changed() <-chan struct{}
 }
 
-// Cluster assigns rule groups to the nodes of a cluster. It assigns units, each of which has all groups with
-// the same name. Its methods are called concurrently.
+// Cluster assigns rule groups to the nodes of a cluster. It assigns units, each of which has one stored group, or all
+// other groups with the same name. Its methods are called concurrently.
 type Cluster interface {
 	// Offer replaces the units that this node has: a digest of each, by ID. A changed unit loses its grant.
 	Offer(versions map[uint64]uint64)
@@ -65,6 +67,9 @@ type Options struct {
 	// ExternalLabels are told with each alert that does not have them itself, and known to
 	// templates. Nil: none.
 	ExternalLabels func() labels.Labels
+	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials. If it is nil, the stored groups of
+	// editors and teams are suspended.
+	AuthorScope func(auth.Author) (*scope.Scope, bool)
 	// ResendDelay is how long a firing alert is not told again. Default 1m.
 	ResendDelay time.Duration
 	// OutageTolerance is how old ALERTS_FOR_STATE may be at a restart. Default 1h.
@@ -87,6 +92,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.ExternalLabels == nil {
 		o.ExternalLabels = labels.EmptyLabels
+	}
+	if o.AuthorScope == nil {
+		o.AuthorScope = func(auth.Author) (*scope.Scope, bool) { return nil, false }
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context, model.Applied) error { return nil }

@@ -27,7 +27,8 @@ const (
 type groupReport struct {
 	Group   groupJSON
 	Alerts  []alertJSON
-	running bool // on some node
+	Scope   string `json:",omitempty"` // with which the group was stored
+	running bool   // on some node
 }
 
 // ServePeer responds to a request that another node sent with Cluster.AskPeers.
@@ -76,7 +77,7 @@ func (l *ruleList) UnmarshalJSON(b []byte) error {
 func (a *API) localReports(path string, f *filter) (list []groupReport) {
 	for _, g := range a.m.list() {
 		g.mu.Lock()
-		r := groupReport{Group: groupJSON{Name: g.spec.Name, File: g.spec.File}, running: g.mu.started}
+		r := groupReport{Group: groupJSON{Name: g.spec.Name, File: g.spec.File, Stored: g.spec.Origin}, Scope: g.spec.Origin.owner().Scope, running: g.mu.started}
 		g.mu.Unlock()
 		if path == pathAlerts {
 			for _, rule := range g.rules {
@@ -116,13 +117,14 @@ func (a *API) reports(path string, f *filter, query string) (list []groupReport,
 			list = append(list, r)
 		}
 	}
-	running := map[string]bool{}
+	running := map[uint64]bool{}
 	for _, r := range list {
-		running[r.Group.Name] = running[r.Group.Name] || r.running
+		unit := r.Group.spec().unit()
+		running[unit] = running[unit] || r.running
 	}
-	list = slices.DeleteFunc(list, func(r groupReport) bool { return !r.running && running[r.Group.Name] })
+	list = slices.DeleteFunc(list, func(r groupReport) bool { return !r.running && running[r.Group.spec().unit()] })
 	order := func(x, y groupReport) int {
-		return cmp.Or(strings.Compare(x.Group.File, y.Group.File), strings.Compare(x.Group.Name, y.Group.Name))
+		return cmp.Or(strings.Compare(x.Group.File, y.Group.File), strings.Compare(x.Group.Name, y.Group.Name), strings.Compare(x.Group.spec().Key(), y.Group.spec().Key()))
 	}
 	slices.SortStableFunc(list, order)
 	list = slices.CompactFunc(list, func(x, y groupReport) bool { return order(x, y) == 0 }) // it is moving

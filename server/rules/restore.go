@@ -174,8 +174,8 @@ type told struct {
 	ValidUntil  time.Time     `json:"until"`
 }
 
-func (g *group) toldKey() string {
-	return fmt.Sprintf("%s%016x", prefixTold, xxhash.Sum64String(g.spec.Key()))
+func (g *GroupSpec) toldKey() string {
+	return fmt.Sprintf("%s%016x", prefixTold, xxhash.Sum64String(g.Key()))
 }
 
 // remember stores which alerts have been told, if that has changed. A fault is
@@ -204,7 +204,7 @@ func (g *group) remember(ctx context.Context) {
 		g.log.Warn("alert state is too large to persist across restarts", "bytes", len(b))
 		return
 	}
-	c := model.Change{Key: g.toldKey(), Value: b, Delete: len(list) == 0}
+	c := model.Change{Key: g.spec.toldKey(), Value: b, Delete: len(list) == 0}
 	if c.Delete {
 		c.Value = nil
 	}
@@ -275,7 +275,7 @@ func (g *group) earlier(rule string) []Alert {
 		return nil
 	}
 	var list []Alert
-	for _, rec := range g.o.Store.Records(g.toldKey()) {
+	for _, rec := range g.o.Store.Records(g.spec.toldKey()) {
 		var all []told
 		if err := json.Unmarshal(rec.Value, &all); err != nil {
 			g.log.Error("failed to read the state of sent alerts", "key", rec.Key, "err", err)

@@ -93,6 +93,9 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 		lb.Reset(v[i].Metric)
 		lb.Set(commonmodel.MetricNameLabel, r.spec.Name)
 		r.spec.Labels.Range(func(l labels.Label) { lb.Set(l.Name, l.Value) })
+		if err := confine(ctx, lb); err != nil {
+			return nil, err
+		}
 		v[i].Metric, v[i].T = lb.Labels(), t.UnixMilli()
 		if err := memory.Add(outputBytes(v[i])); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -17,15 +19,19 @@ const hiddenError = "the rule failed; users without a scope can see the error"
 
 // restrict removes the alerts and rules that a scope may not see from the reports of all nodes, and the
 // groups that become empty. Other nodes therefore need not know the scope.
-func (a *API) restrict(s *scope.Scope, reports []groupReport, warnings []string) ([]groupReport, []string) {
+func (a *API) restrict(request context.Context, reports []groupReport, warnings []string) ([]groupReport, []string) {
+	s, team := scope.Of(request), auth.Of(request).Team
 	if s == nil {
 		return reports, warnings
 	}
 	var kept []groupReport
 	for _, r := range reports {
 		var visible ruleList
+		stored, _ := scope.FromString(r.Scope) // nil if it is invalid
+		confined := s.Narrow(stored).String() == r.Scope
+		isOwn := team != "" && r.Group.Stored != nil && r.Group.Stored.Team == team && r.Group.Stored.Tenant == ""
 		for _, rule := range r.Group.Rules {
-			if rule, ok := a.restrictRule(s, rule); ok {
+			if rule, ok := a.restrictRule(s, rule, confined); ok || isOwn && rule != nil {
 				visible = append(visible, rule)
 			}
 		}
@@ -47,26 +53,27 @@ func restrictAlerts(s *scope.Scope, list []alertJSON) []alertJSON {
 }
 
 // restrictRule returns an element of a ruleList as a scope sees it. A rule is visible if it reads only series
-// in the scope, writes only series in the scope, or has an active alert in the scope.
-func (a *API) restrictRule(s *scope.Scope, rule any) (_ any, visible bool) {
+// in the scope, writes only series in the scope, or has an active alert in the scope. confined means
+// that the rule is evaluated with a scope within s.
+func (a *API) restrictRule(s *scope.Scope, rule any, confined bool) (_ any, visible bool) {
 	switch r := rule.(type) {
 	case json.RawMessage: // from another node
 		var recording recordingJSON
 		var alerting alertingJSON
 		if json.Unmarshal(r, &alerting) == nil && alerting.Type == "alerting" {
-			return a.restrictRule(s, alerting)
+			return a.restrictRule(s, alerting, confined)
 		} else if json.Unmarshal(r, &recording) == nil {
-			return a.restrictRule(s, recording)
+			return a.restrictRule(s, recording, confined)
 		}
 	case recordingJSON:
-		reads, output := a.readsWithin(s, r.Query), r.Labels.Map()
+		reads, output := confined || a.readsWithin(s, r.Query), r.Labels.Map()
 		output[commonmodel.MetricNameLabel] = r.Name
 		if !reads {
 			r.LastError, r.Warnings, r.Infos = hideError(r.LastError), nil, nil
 		}
 		return r, reads || s.Covers(output)
 	case alertingJSON:
-		reads, output := a.readsWithin(s, r.Query), map[string]string{}
+		reads, output := confined || a.readsWithin(s, r.Query), map[string]string{}
 		r.Labels.Range(func(l labels.Label) {
 			if !strings.Contains(l.Value, "{{") {
 				output[l.Name] = l.Value
@@ -91,8 +98,8 @@ func (a *API) restrictRule(s *scope.Scope, rule any) (_ any, visible bool) {
 }
 
 func hideError(text string) string {
-	if text == "" {
-		return ""
+	if text == "" || text == errSuspended.Error() {
+		return text
 	}
 	return hiddenError
 }

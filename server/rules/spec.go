@@ -35,13 +35,21 @@ type GroupSpec struct {
 	// Late means that the source of the group can be slower than the first Manager.Set after a restart. The
 	// state of its alerts is then restored whenever the group is added.
 	Late bool
+	// Origin is set if the group is from a stored document, and restricts it to the scope of its author.
+	Origin *Origin
 }
 
 // Key identifies a group.
-func (g *GroupSpec) Key() string { return g.File + ";" + g.Name }
+func (g *GroupSpec) Key() string {
+	if g.Origin != nil {
+		return g.Origin.key() + ";" + g.Name
+	}
+	return g.File + ";" + g.Name
+}
 
 func (g *GroupSpec) equal(o *GroupSpec) bool {
-	if g.Key() != o.Key() || g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || len(g.Rules) != len(o.Rules) {
+	if g.Key() != o.Key() || g.File != o.File || g.Origin.owner() != o.Origin.owner() ||
+		g.Interval != o.Interval || g.Offset != o.Offset || g.Limit != o.Limit || len(g.Rules) != len(o.Rules) {
 		return false
 	}
 	for i := range g.Rules {
@@ -64,10 +72,14 @@ func Slot(file, name string, interval time.Duration, now time.Time) time.Time {
 
 // merge returns the labels of both; the second's go before the first's.
 func merge(group, rule map[string]string) labels.Labels {
+	return labels.FromMap(mergeMaps(group, rule))
+}
+
+func mergeMaps(group, rule map[string]string) map[string]string {
 	all := maps.Clone(group)
 	if all == nil {
 		all = map[string]string{}
 	}
 	maps.Copy(all, rule)
-	return labels.FromMap(all)
+	return all
 }

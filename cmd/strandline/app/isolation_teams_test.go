@@ -79,6 +79,10 @@ func teamIsolationChecks() isolationChecks {
 	checks := isolationChecks{}
 	for path, check := range map[string]func(*teamIsolation){
 		"/api/v1/rules":                 lists("/api/v1/rules?rule_group[]=own&rule_group[]=shared"),
+		"/config/v1/rules":              func(w *teamIsolation) { w.checkStoredRules("/config/v1/rules?") },
+		"/config/v1/rules/{namespace}":  func(w *teamIsolation) { w.checkStoredRules("/config/v1/rules/ns/g?") },
+		"/api/v1/rule_groups":           func(w *teamIsolation) { w.checkStoredRules("/api/v1/rule_groups?") },
+		"/api/v1/rule_group_versions":   func(w *teamIsolation) { w.checkStoredRules("/api/v1/rule_group_versions?id=ns/g") },
 		"/api/v1/alerts":                lists("/api/v1/alerts"),
 		"/api/v1/slo":                   lists("/api/v1/slo"),
 		"/api/v1/targets":               lists("/api/v1/targets"),

@@ -210,6 +210,10 @@ func (c *responseChecker) checkChanges(f *fixture) {
 	c.check(f, "POST /api/v1/silences", `{"labels": {"a": "b"}, "duration": "1h", "createdBy": "ann", "comment": "test"}`, 201)
 	c.check(f, "DELETE /api/v1/silences/1", "", 200)
 
+	c.check(f, "POST /config/v1/rules/test", "{name: deleted, rules: [{record: r, expr: m}]}", 202)
+	c.check(f, "DELETE /config/v1/rules/test", "", 202)
+	c.check(f, "POST /config/v1/rules/test", "{name: kept, rules: [{alert: A, expr: m, for: 5m}]}", 202)
+
 	const dashboard = "title: Test\nrows: [{panels: [{type: graph, unit: bytes, queries: [{expr: m, interval: 1m}]}]}]\n"
 	c.check(f, "POST /api/v1/dashboards/import", dashboard, 200)
 	version := field(c.check(f, "PUT /api/v1/dashboards/test", dashboard, 200), "version")

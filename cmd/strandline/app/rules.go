@@ -60,6 +60,7 @@ func loadRules(c *config.Config) ([]rules.GroupSpec, error) {
 // ruleService evaluates rules and sends alert notifications.
 type ruleService struct {
 	manager *rules.Manager
+	catalog *rules.Catalog
 	api     *rules.API
 	sender  *alertmanager.Sender
 	alerts  *alerts.Service
@@ -89,7 +90,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		return nil, err
 	}
 	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: store.db, Store: store.db, Notifier: r.sender,
-		Budget:      env.budget,
+		Budget: env.budget, AuthorScope: front.server.AuthorScope,
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {
@@ -104,6 +105,11 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if r.manager, err = rules.New(o); err != nil {
 		return nil, err
 	}
+	catalog := rules.CatalogOptions{Store: store.db, TenantLabel: c.TenantLabel}
+	if store.cluster != nil {
+		catalog.Sync, catalog.CheckRelease = assignCluster{store.cluster}.SyncMetadata, assignment.CheckRelease
+	}
+	r.catalog = rules.NewCatalog(r.manager, catalog)
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
 	if store.cluster != nil {

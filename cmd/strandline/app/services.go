@@ -118,6 +118,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 
 	s.tasks = append(s.tasks,
 		s.workload.start(s.applyWorkload), // stops before the scraper, which it configures
+		background(s.rules.catalog.Run),
 		s.scraper.Close,
 		s.alerting.Close,
 		background(s.tenants.Measure),
@@ -152,6 +153,7 @@ func (s *services) mount(front *frontend) {
 		api.ServiceTextIngest:    front.ingest.Texts(),
 		api.ServiceOTLP:          front.otlp,
 		api.ServiceRules:         s.rules.handler(),
+		api.ServiceRuler:         rules.Ruler{Catalog: s.rules.catalog},
 		api.ServiceSilences:      silences,
 		api.ServiceSubscriptions: s.rules.alerts,
 		api.ServiceSLO:           s.slo,
@@ -195,12 +197,13 @@ func (s *services) apply(c *settings, initial *config.Config) {
 	}
 	s.slo.Set(c.Objectives)
 	s.dashboards.SetFolder(c.Dashboards)
+	s.rules.catalog.SetDefaults(ruleDefaults(c.Config))
 	s.workload.setFiles(c)
 }
 
 // applyWorkload replaces the scrape jobs and the rules.
 func (s *services) applyWorkload(scrape *scraper.Config, groups []rules.GroupSpec) {
-	s.rules.manager.Set(groups)
+	s.rules.catalog.SetConfigured(groups)
 	if err := s.scraper.Apply(scrape); err != nil {
 		s.env.log.Error("failed to apply the scrape configuration", "err", err)
 	}

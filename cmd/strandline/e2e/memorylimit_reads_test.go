@@ -126,6 +126,8 @@ func lightReads() []heavyRead {
 		{route: "/api/v1/relabel/dry_run", params: form("series[]", `up{job="node"}`)},
 		{route: "/api/v1/dashboards/import", method: http.MethodPost,
 			body: "title: a\nrows:\n" + strings.Repeat("- panels: [{type: graph, queries: [{expr: up}]}]\n", 50)},
+		{route: "/config/v1/rules"}, {route: "/api/v1/rule_groups"}, {route: "/api/v1/rule_group_versions"},
+		{route: "/config/v1/rules/{namespace}", path: "/config/v1/rules/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/dashboards/{id}", path: "/api/v1/dashboards/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/alerts/subscribe/{id}", path: "/api/v1/alerts/subscribe/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/scrape_pools/config", status: http.StatusBadRequest},

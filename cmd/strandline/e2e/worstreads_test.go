@@ -33,7 +33,10 @@ func worstParameters() []worstInput {
 		status/runtimeinfo status/capacity status/usage status/tsdb/blocks status/walreplay status/active_queries status/top_queries
 		status/reads status/metric_usage kubernetes/objects /version /metrics /-/healthy /-/ready /health /ready /debug/pprof/`)
 	add(http.MethodGet, http.StatusOK, "metadata targets", "metric", "state")
-	add(http.MethodPost, http.StatusBadRequest, "silences")
+	add(http.MethodGet, http.StatusOK, "/config/v1/rules rule_groups rule_group_versions")
+	add(http.MethodGet, http.StatusNotFound, "/config/v1/rules/unknown")
+	add(http.MethodDelete, http.StatusNotFound, "/config/v1/rules/unknown")
+	add(http.MethodPost, http.StatusBadRequest, "silences /config/v1/rules/unknown")
 	add(http.MethodDelete, http.StatusNotFound, "silences/unknown")
 	add(http.MethodGet, http.StatusNoContent, "notifications/live /ping")
 	add(http.MethodGet, http.StatusNotFound, "alerts/subscribe/unknown dashboards/unknown login")

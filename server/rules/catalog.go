@@ -1,0 +1,233 @@
+package rules
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/rulefmt"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// The prefixes of the keys of documents and of their earlier versions. See FORMAT.md.
+const (
+	documentPrefix = "stored/"
+	historyPrefix  = "stored-versions/"
+)
+
+// minStoredInterval keeps a stored group from occupying a CPU with a cheap query.
+const minStoredInterval = time.Second
+
+// Kind is a type of stored document that becomes rule groups.
+type Kind struct {
+	Name string // part of the record keys
+	// Groups validates a document, and returns its GroupSpec.File and its groups, which must have distinct names. It must
+	// be deterministic, because each node calls it.
+	Groups func(id string, text []byte, p parser.Parser) (file string, groups []rulefmt.RuleGroup, err error)
+}
+
+// Document is a version of a stored document. It is immutable.
+type Document struct {
+	Origin
+	Version string
+	Saved   int64  // Unix time
+	SavedBy string // empty without authentication
+	Text    []byte
+	Groups  []GroupSpec
+	Err     error // why it has no groups on this node
+}
+
+// documentHeader is the first line of a record's text.
+type documentHeader struct {
+	Owner   *auth.Owner `json:"owner,omitempty"`
+	SavedBy string      `json:"savedBy,omitempty"`
+}
+
+// CatalogOptions configure a Catalog. Only Store is required.
+type CatalogOptions struct {
+	Store       model.WatchableRecordStore
+	Kinds       []Kind // in addition to the rule groups of the Ruler
+	TenantLabel string
+	// Sync waits until this node has all records that were written before.
+	Sync func(context.Context) error
+	// CheckRelease returns an error if a node of the cluster cannot evaluate stored groups.
+	CheckRelease func(context.Context) error
+}
+
+// Catalog passes the configured groups and those of the stored documents to a Manager. Each node offers only the
+// groups in its own copy of the records, so a node that lags behind is never assigned a group that it lacks.
+// It is safe for concurrent use.
+type Catalog struct {
+	o  CatalogOptions
+	m  *Manager
+	mu struct {
+		sync.Mutex
+		parser     parser.Parser
+		defaults   Defaults
+		configured []GroupSpec
+		started    bool        // SetConfigured has been called
+		documents  []*Document // sorted by key
+		byKey      map[string]*Document
+	}
+}
+
+// NewCatalog returns a Catalog. Call SetDefaults and then SetConfigured before it serves requests.
+func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
+	o.Kinds = append(slices.Clip(o.Kinds), Kind{groupKind, groupsOf})
+	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease} {
+		if *f == nil {
+			*f = func(context.Context) error { return nil }
+		}
+	}
+	return &Catalog{o: o, m: m}
+}
+
+// SetDefaults sets how documents are parsed from the next call of SetConfigured on.
+func (c *Catalog) SetDefaults(p parser.Parser, d Defaults) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.parser, c.mu.defaults, c.mu.byKey = p, d, nil
+}
+
+// SetConfigured replaces the groups that are not stored, such as those of files.
+func (c *Catalog) SetConfigured(groups []GroupSpec) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.configured, c.mu.started = groups, true
+	c.refreshLocked(true)
+}
+
+// Run applies the changes of the records until ctx ends.
+func (c *Catalog) Run(ctx context.Context) {
+	changed, stop := c.o.Store.WatchRecords(documentPrefix)
+	defer stop()
+	for {
+		c.current()
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+	}
+}
+
+// Documents returns the documents of one kind, of all teams.
+func (c *Catalog) Documents(kind string) []*Document {
+	return slices.DeleteFunc(slices.Clone(c.current()), func(d *Document) bool { return d.Kind != kind })
+}
+
+// Groups returns all groups that the Manager has.
+func (c *Catalog) Groups() []GroupSpec {
+	c.current()
+	c.m.mu.Lock()
+	defer c.m.mu.Unlock()
+	return slices.Clone(c.m.mu.wanted)
+}
+
+// ScopeOf returns the scope with which the groups of a document are evaluated now, or an error if they are
+// suspended. A nil Origin is unrestricted.
+func (c *Catalog) ScopeOf(o *Origin) (*scope.Scope, error) { return c.m.o.scopeOf(o) }
+
+func (c *Catalog) current() []*Document {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.started {
+		c.refreshLocked(false)
+	}
+	return c.mu.documents
+}
+
+// refreshLocked parses the records that have changed, and updates the Manager if there are any or changed is set.
+func (c *Catalog) refreshLocked(changed bool) {
+	var documents []*Document
+	byKey := map[string]*Document{}
+	for _, r := range c.o.Store.Records(documentPrefix) {
+		d := c.mu.byKey[r.Key]
+		if d == nil || d.Version != versioned.Version(&r) {
+			if d = decodeDocument(r.Key, versioned.Version(&r), r.Value); d.Err == nil {
+				d.Groups, d.Err = c.groupsOf(d, c.mu.parser, c.mu.defaults)
+			}
+			if d.Err != nil {
+				c.m.o.Logger.Error("failed to load stored rules", "key", r.Key, "err", d.Err)
+			}
+		}
+		documents, byKey[r.Key] = append(documents, d), d
+	}
+	if !changed && slices.Equal(documents, c.mu.documents) {
+		return
+	}
+	c.mu.documents, c.mu.byKey = documents, byKey
+	groups := slices.Clone(c.mu.configured)
+	for _, d := range documents {
+		groups = append(groups, d.Groups...)
+	}
+	c.m.Set(groups)
+}
+
+// decodeDocument returns the document in a record, without its groups.
+func decodeDocument(key, version string, value []byte) *Document {
+	d := &Document{Version: version, Saved: versioned.SavedAt(value)}
+	parts := strings.SplitN(strings.TrimPrefix(key, documentPrefix), "/", 4)
+	if len(parts) < 4 {
+		d.Err = errors.New("the key is incomplete")
+		return d
+	}
+	team, teamErr := url.PathUnescape(parts[1])
+	tenant, tenantErr := url.PathUnescape(parts[2])
+	text, err := versioned.Unpack(value)
+	line, text, _ := bytes.Cut(text, []byte("\n"))
+	var h documentHeader
+	d.Err = errors.Join(teamErr, tenantErr, err, json.Unmarshal(line, &h))
+	d.Origin, d.SavedBy, d.Text = Origin{parts[0], team, tenant, parts[3], h.Owner}, h.SavedBy, text
+	return d
+}
+
+// groupsOf validates a document and returns its groups.
+func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]GroupSpec, error) {
+	i := slices.IndexFunc(c.o.Kinds, func(k Kind) bool { return k.Name == d.Kind })
+	if i < 0 {
+		return nil, fmt.Errorf("this release does not support the kind %q", d.Kind)
+	}
+	file, parsed, err := c.o.Kinds[i].Groups(d.ID, d.Text, p)
+	for i := 0; err == nil && i < len(parsed); i++ {
+		err = validateGroup(&parsed[i], p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	groups, err := Specs(file, &rulefmt.RuleGroups{Groups: parsed}, p, defaults)
+	if err != nil {
+		return nil, err
+	}
+	for i := range groups {
+		groups[i].Origin = &d.Origin
+	}
+	return groups, nil
+}
+
+// validateGroup returns the first error in a stored group.
+func validateGroup(g *rulefmt.RuleGroup, p parser.Parser) error {
+	if g.Interval != 0 && time.Duration(g.Interval) < minStoredInterval {
+		return fmt.Errorf("interval is %s, and the minimum is %s", g.Interval, minStoredInterval)
+	}
+	for i, r := range g.Rules {
+		r.Labels = mergeMaps(g.Labels, r.Labels)
+		if errs := r.Validate(rulefmt.RuleNode{}, commonmodel.UTF8Validation, p); len(errs) > 0 {
+			return fmt.Errorf("rule %d, %.100q: %.1000s", i+1, r.Alert+r.Record, errs[0].Unwrap())
+		}
+	}
+	return nil
+}

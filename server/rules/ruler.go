@@ -1,0 +1,220 @@
+package rules
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/server/internal/versioned"
+)
+
+const (
+	pathStoredGroups  = "/api/v1/rule_groups"
+	pathGroupVersions = "/api/v1/rule_group_versions"
+)
+
+// Ruler serves Mimir's ruler API, and the versions of its groups as JSON. It is safe for concurrent use.
+type Ruler struct{ Catalog *Catalog }
+
+type storedGroupJSON struct {
+	ID        string       `json:"id"`
+	Team      string       `json:"team"`
+	Namespace string       `json:"namespace"`
+	Version   string       `json:"version"`
+	Saved     int64        `json:"saved"` // Unix time
+	Author    string       `json:"author,omitempty"`
+	Scope     string       `json:"scope,omitempty"`
+	Error     string       `json:"error,omitempty"` // why it is not evaluated
+	Group     *storedGroup `json:"group"`
+}
+
+type storedGroupList struct {
+	Groups []storedGroupJSON `json:"groups"`
+}
+
+type groupVersionList struct {
+	Versions []versioned.Entry `json:"versions,omitzero"` // newest first
+	Stored   *storedGroupJSON  `json:"stored,omitempty"`  // instead, if one version was requested
+}
+
+type changedGroup struct {
+	ID      string `json:"id,omitempty"` // both are empty after a deletion
+	Version string `json:"version,omitempty"`
+}
+
+// Handle serves the request and returns true if the path belongs to the API.
+func (r Ruler) Handle(rc *fasthttp.RequestCtx) bool {
+	path := string(rc.Path())
+	isJSON := path == pathStoredGroups || path == pathGroupVersions
+	// The original path distinguishes a separator from %2F.
+	id, isRuler := strings.CutPrefix(string(rc.URI().PathOriginal())+"/", api.RulerPrefix+"/")
+	if id = strings.TrimRight(id, "/"); !isJSON && (!isRuler || strings.Count(id, "/") > 1) {
+		return false
+	}
+	namespace, name, err := splitGroupID(id)
+	// The server has authorized the normalized path. If ".." has changed that to another route, it required only the read role.
+	isNamespace := namespace != "" && strings.HasPrefix(path, api.RulerPrefix+"/")
+	allow := []string{"GET", "POST", "DELETE", "OPTIONS"}
+	if !isNamespace {
+		allow = []string{"GET", "OPTIONS"}
+	} else if name != "" {
+		allow = []string{"GET", "DELETE", "OPTIONS"}
+	}
+	switch {
+	case !slices.Contains(allow, string(rc.Method())):
+		api.NotAllowed(rc, strings.Join(allow, ", "))
+	case rc.IsOptions():
+		rc.SetStatusCode(fasthttp.StatusNoContent)
+	case err != nil:
+		Fail(rc, invalid(err))
+	default:
+		if err := r.serve(rc, namespace, name); err != nil {
+			Fail(rc, err)
+		}
+	}
+	return true
+}
+
+func (r Ruler) serve(rc *fasthttp.RequestCtx, namespace, name string) error {
+	c, err := r.Catalog.For(rc, groupKind)
+	if err != nil {
+		return err
+	}
+	var data any
+	status, version := fasthttp.StatusAccepted, string(rc.QueryArgs().Peek("version"))
+	switch path := string(rc.Path()); {
+	case path == pathStoredGroups:
+		status, data = fasthttp.StatusOK, r.list(rc, c)
+	case path == pathGroupVersions:
+		status = fasthttp.StatusOK
+		data, err = r.versions(c, string(rc.QueryArgs().Peek("id")), version)
+	case rc.IsPost():
+		data, err = saveGroup(c, namespace, version, rc.PostBody())
+	case rc.IsDelete():
+		data, err = changedGroup{}, deleteGroups(c, namespace, name, version)
+	default:
+		return writeGroups(rc, c, namespace, name)
+	}
+	if err == nil {
+		httpjson.Write(rc, status, map[string]any{"status": "success", "data": data})
+	}
+	return err
+}
+
+// selectGroups returns one group, the groups of a namespace if name is empty, or all groups if both are empty.
+func selectGroups(c *Collection, namespace, name string) ([]*Document, error) {
+	if name != "" {
+		d, err := c.Get(groupID(namespace, name))
+		return []*Document{d}, err
+	}
+	prefix := groupID(namespace, "")
+	list := slices.DeleteFunc(c.List(), func(d *Document) bool { return namespace != "" && !strings.HasPrefix(d.ID, prefix) })
+	if len(list) == 0 && namespace != "" {
+		return nil, errNoGroups
+	}
+	return list, nil
+}
+
+// writeGroups responds in Mimir's format. It omits paused, so that the result is also a valid rule file for other tools.
+func writeGroups(rc *fasthttp.RequestCtx, c *Collection, namespace, name string) error {
+	list, err := selectGroups(c, namespace, name)
+	if err != nil {
+		return err
+	}
+	byNamespace := map[string][]*storedGroup{}
+	for _, d := range list {
+		j := describeGroup(d)
+		for i := range j.Group.Rules {
+			j.Group.Rules[i].Paused = nil
+		}
+		byNamespace[j.Namespace] = append(byNamespace[j.Namespace], j.Group)
+	}
+	var out any = byNamespace
+	if name != "" {
+		out = byNamespace[namespace][0]
+	}
+	body, err := yaml.Marshal(out)
+	rc.SetContentType("application/yaml")
+	rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
+	rc.SetBody(body)
+	return err
+}
+
+func saveGroup(c *Collection, namespace, version string, body []byte) (changedGroup, error) {
+	g, err := decodeGroup(body)
+	if err = errors.Join(checkName("namespace", namespace), err); err != nil {
+		return changedGroup{}, invalid(err)
+	}
+	id, previous := groupID(namespace, g.Name), &storedGroup{}
+	if d, err := c.Get(id); err == nil {
+		previous = describeGroup(d).Group
+	}
+	g.keepPaused(previous)
+	text, err := json.Marshal(g)
+	if err != nil {
+		return changedGroup{}, err
+	}
+	d, err := c.Save(id, version, text)
+	if err != nil {
+		return changedGroup{}, err
+	}
+	return changedGroup{id, d.Version}, nil
+}
+
+func deleteGroups(c *Collection, namespace, name, version string) error {
+	if name != "" {
+		return c.Delete(groupID(namespace, name), version)
+	} else if version != "" {
+		return api.BadParam("version", errors.New("a namespace has no version"))
+	} else if !c.canOwn {
+		return auth.ErrNoTeam
+	}
+	list, err := selectGroups(c, namespace, "")
+	for i, d := range list {
+		if err := c.Delete(d.ID, ""); err != nil && !errors.Is(err, errNoDocument) {
+			return fmt.Errorf("deleted only %d of %d groups: %w", i, len(list), err)
+		}
+	}
+	return err
+}
+
+// list returns the groups of a collection. An admin who specifies no team gets those of all teams.
+func (r Ruler) list(rc *fasthttp.RequestCtx, c *Collection) storedGroupList {
+	documents := c.List()
+	if auth.ManagesAllTeams(rc) && !rc.QueryArgs().Has("team") {
+		documents = slices.DeleteFunc(r.Catalog.Documents(groupKind), func(d *Document) bool { return d.Tenant != "" })
+	}
+	out := storedGroupList{make([]storedGroupJSON, len(documents))}
+	for i, d := range documents {
+		out.Groups[i] = describeGroup(d)
+	}
+	return out
+}
+
+func (r Ruler) versions(c *Collection, id, version string) (groupVersionList, error) {
+	if version == "" {
+		list, err := c.Versions(id)
+		return groupVersionList{Versions: list}, err
+	}
+	d, err := c.ReadVersion(id, version)
+	if err != nil {
+		return groupVersionList{}, err
+	}
+	return groupVersionList{Stored: new(describeGroup(d))}, nil
+}
+
+// describeGroup decodes a document. If it is corrupt, the group has only its name.
+func describeGroup(d *Document) storedGroupJSON {
+	namespace, name, _ := splitGroupID(d.ID) // d.Err has the errors
+	g := &storedGroup{Name: name, Rules: []storedRule{}}
+	_ = json.Unmarshal(d.Text, g)
+	return storedGroupJSON{d.ID, d.Team, namespace, d.Version, d.Saved, d.SavedBy, d.owner().Scope, text(d.Err), g}
+}
