@@ -162,6 +162,23 @@ func checkCreateAlert(p *tab, s *strandline) {
 	require.NoError(p.t, os.WriteFile(file, []byte(p.read(`document.querySelector('.rule-form pre').textContent`)), 0o600))
 	out, err := run(p.t, "check", "rules", file)
 	require.NoError(p.t, err, out)
+
+	p.press("Enter", 13, "\r")
+	p.awaitText(".rule-form", "Saved Spike")
+	stored, err := get(p.t.Context(), s.base+"/config/v1/rules/alerts/Spike")
+	require.NoError(p.t, err)
+	require.Contains(p.t, stored, "expr: queue > 100")
+	p.click(".rule-form a", "View rule")
+	p.awaitText(".rows", "Spike")
+	p.click(".row.rule", "Spike")
+	p.awaitText(".details", "Pause")
+	p.click(".details button", "Pause")
+	p.awaitText(".note.paused", "Spike")
+	p.click(".note.paused button", "Delete rule")
+	p.await("no paused rule", `document.querySelector('.note.paused') === null`)
+	stored, err = get(p.t.Context(), s.base+"/config/v1/rules")
+	require.NoError(p.t, err)
+	require.NotContains(p.t, stored, "Spike")
 }
 
 func checkCardinality(p *tab, s *strandline) {

@@ -7,11 +7,14 @@ import { manualLink } from '../manual'
 import { Marks } from '../parts'
 import { PollStatus, usePolled } from '../polled'
 import { keyOf } from '../result'
+import { errorMessage, ServerError } from '../server'
+import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { hasCondition, ruleFile, withThreshold } from './draft'
 import { Strip, type Matrix } from './history'
 import { simulate } from './periods'
 import { own } from './rules'
+import { saveGroup } from './stored'
 import { comparisons } from './subscribe'
 
 export interface RuleFormProps { queries: string[], done: () => void }
@@ -32,7 +35,19 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
   const pending = form.pending.trim() === '' ? 0 : seconds(form.pending)
   const expr = form.sign === '' ? query.trim() : form.threshold === '' ? '' : withThreshold(query, form.sign, form.threshold)
   const settled = useSettled(expr)
-  return <form class="subscribe rule-form" aria-label="Create alert from this query" onSubmit={e => e.preventDefault()}>
+  const session = useSession()
+  const [state, setState] = useState({ sending: false, saved: '', error: '' })
+  const save = (e: Event): void => {
+    e.preventDefault()
+    if (!session.mayStore || expr === '' || pending === null) return
+    const [name, severity, summary] = [form.name.trim(), form.severity.trim(), form.summary.trim()]
+    const rule = { alert: name, expr, ...pending > 0 && { for: duration(pending) }, ...severity !== '' && { labels: { severity } }, ...summary !== '' && { annotations: { summary } } }
+    setState({ sending: true, saved: '', error: '' })
+    saveGroup(session.server, { namespace: 'alerts', team: session.team, version: '0', group: { name, interval: duration(interval), rules: [rule] } })
+      .then(() => setState({ sending: false, saved: name, error: '' }), (x: unknown) => setState({ sending: false, saved: '',
+        error: x instanceof ServerError && x.message.includes('changed by someone else') ? `An alert named ${name} already exists. Enter another name.` : errorMessage(x) }))
+  }
+  return <form class="subscribe rule-form" aria-label="Create alert from this query" onSubmit={save}>
     {queries.length > 1 && <label class="long">Query <select {...field('query')}>{queries.map((q, i) => <option key={i} value={String(i)}>{q}</option>)}</select></label>}
     <label>Fire when the query <select {...field('sign')}>
       {Object.values(comparisons).map(c => <option key={c.sign} value={c.sign}>{c.words}</option>)}
@@ -40,7 +55,7 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
     </select></label>
     {form.sign !== '' && <label>Threshold <input {...field('threshold')} ref={first} type="number" step="any" /></label>}
     <label>Pending period <input {...field('pending')} size={6} autocomplete="off" /></label>
-    <label>Alert name <input {...field('name')} placeholder="NewAlert" autocomplete="off" /></label>
+    <label>Alert name <input {...field('name')} required placeholder="NewAlert" autocomplete="off" /></label>
     <label>Severity <input {...field('severity')} size={8} /></label>
     <label class="long">Summary <input {...field('summary')} placeholder="Optional, such as: {{ $labels.instance }} is overloaded" autocomplete="off" /></label>
     {pending === null ? <p class="error long" role="alert">Enter a pending period such as 30s, 5m or 1h.</p>
@@ -49,7 +64,10 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
             {settled !== '' && <Backtest key={settled} expr={settled} pending={pending} />}
             <RuleFile text={ruleFile({ name: form.name.trim() || 'NewAlert', expr, pending, interval, severity: form.severity.trim(), summary: form.summary.trim() })} />
           </>}
-    <p class="long"><button type="button" onClick={done}>Close</button></p>
+    <p class="long">{session.mayStore && <button disabled={expr === '' || pending === null || state.sending}>Save alert</button>} <button type="button" onClick={done}>Close</button>{' '}
+      {!session.mayStore && <span class="note">Saving an alert requires {session.storingRequires}.</span>}
+      {state.saved !== '' && <span role="status">Saved {state.saved}. It is evaluated every minute. <a href={`${base}alerts?show=rules&search=${encodeURIComponent(state.saved)}`}>View rule</a></span>}</p>
+    {state.error !== '' && <p class="error long" role="alert">{state.error}</p>}
   </form>
 }
 
@@ -94,6 +112,6 @@ function RuleFile({ text }: { text: string }): JSX.Element {
   return <div class="long">
     <pre ref={code}>{text}</pre>
     <button type="button" onClick={copy}>{copied === text ? 'Copied' : isSecureContext ? 'Copy YAML' : 'Select YAML'}</button>{' '}
-    <span class="note">To activate the rule, save it in a file that the <code>rule-files</code> setting matches, and reload the server. <a href={base + manualLink('rules')}>Learn more</a></span>
+    <span class="note">To manage the rule as a file instead, put it in a file that the <code>rule-files</code> setting matches, and reload the server. <a href={base + manualLink('rules')}>Learn more</a></span>
   </div>
 }

@@ -8,6 +8,7 @@ import { Rows } from '../rows'
 import { ago, Choice, Expression, Marks, Prose, QueryAnnotations, State } from '../parts'
 import type { Group, Groups, Placed, Rule } from './rules'
 import { linkTo, type Show, type View } from './state'
+import { useStoredRules } from './storedrules'
 
 const stateOf = (r: Rule): string => r.health === 'err' ? 'failing' : r.type === 'recording' ? 'recording' : r.state ?? 'inactive'
 const states = ['failing', 'firing', 'pending', 'inactive', 'recording']
@@ -17,7 +18,7 @@ type Line = { key: string } & (Placed | { group: Group, rule: null })
 
 function linesOf(groups: Group[], matches: (p: Placed) => boolean): Line[] {
   return groups.flatMap((group): Line[] => {
-    const key = `${group.file} ${group.name}`
+    const key = `${group.file} ${group.name}${group.stored ? ` ${group.stored.team}/${group.stored.tenant ?? ''}` : ''}`
     const rules = group.rules.flatMap((rule, i) => matches({ rule, group }) ? [{ key: `${key} ${i}`, rule, group }] : [])
     return rules.length === 0 ? [] : [{ key, group, rule: null }, ...rules]
   })
@@ -27,6 +28,7 @@ function linesOf(groups: Group[], matches: (p: Placed) => boolean): Line[] {
 export function RuleList({ view, show }: { view: View, show: Show }): JSX.Element {
   const polled = usePolled<Groups>('rules', { exclude_alerts: 'true' })
   const groups = polled.data?.groups ?? []
+  const stored = useStoredRules(polled.again)
   const counts = useMemo(() => {
     const all = groups.flatMap(g => g.rules.map(stateOf))
     return states.map(name => ({ name, count: all.filter(s => s === name).length })).filter(c => c.count > 0 || c.name === view.state)
@@ -49,13 +51,17 @@ export function RuleList({ view, show }: { view: View, show: Show }): JSX.Elemen
 
   return <>
     <PollStatus on={polled} />
+    {stored.status}
     {groups.length > 0 && <div class="filters">
       <input type="search" aria-label="Search rules" placeholder="Filter by text or label=value" value={view.search} onInput={e => show({ search: e.currentTarget.value }, 'typing')} />
       <Choice label="State" of={counts} chosen={view.state} choose={state => show({ state })} />
     </div>}
     {polled.data && groups.length === 0 && <p>No rules are configured. Add Prometheus rule files to the <code>rule-files</code> setting.</p>}
     {groups.length > 0 && lines.length === 0 && <p class="note">No rules match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button></p>}
-    <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <Details rule={l.rule} view={view} />} />
+    <Rows label="Rules" rows={lines} keyOf={l => l.key} draw={draw} open={view.open} details={l => l.rule === null ? <></> : <>
+      <Details rule={l.rule} view={view} />
+      {l.group.stored?.kind === 'groups' && !l.group.stored.tenant && stored.actions(l.group.stored, l.group.rules.indexOf(l.rule), l.rule.name)}
+    </>} />
   </>
 }
 

@@ -11,6 +11,7 @@ export interface Group {
   file: string
   interval: number // seconds, as all durations here
   rules: Rule[]
+  stored?: { kind: string, team: string, tenant?: string, id: string }
   evaluationTime: number
   lastEvaluation: string
 }
