@@ -121,18 +121,20 @@ func (a *SilenceAPI) expire(rc *fasthttp.RequestCtx, id string) {
 	}
 }
 
-// parseSilence decodes a request for a silence that starts now. A non-empty user replaces createdBy.
+// parseSilence decodes a request for a silence that starts at startsAt, by default now. A non-empty user replaces createdBy.
 func parseSilence(body []byte, user string, now time.Time) (silence, error) {
 	if len(body) > maxSilenceSize {
 		return silence{}, fmt.Errorf("the request body must not exceed %d KiB", maxSilenceSize>>10)
 	}
 	var req struct {
 		Labels             map[string]string
+		StartsAt           time.Time
 		Duration           model.Duration
 		CreatedBy, Comment string
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
+	req.StartsAt = now
 	err := d.Decode(&req)
 	req.CreatedBy = cmp.Or(user, req.CreatedBy)
 	switch {
@@ -142,10 +144,12 @@ func parseSilence(body []byte, user string, now time.Time) (silence, error) {
 		return silence{}, errors.New("labels must contain at least one non-empty value")
 	case req.Duration <= 0:
 		return silence{}, errors.New("duration must be positive, such as 2h")
+	case !req.StartsAt.Add(time.Duration(req.Duration)).After(now):
+		return silence{}, errors.New("the silence must end in the future")
 	case strings.TrimSpace(req.CreatedBy) == "" || strings.TrimSpace(req.Comment) == "":
 		return silence{}, errors.New("createdBy and comment are required")
 	}
-	one := silence{StartsAt: now, EndsAt: now.Add(time.Duration(req.Duration)), CreatedBy: req.CreatedBy, Comment: req.Comment}
+	one := silence{StartsAt: req.StartsAt, EndsAt: req.StartsAt.Add(time.Duration(req.Duration)), CreatedBy: req.CreatedBy, Comment: req.Comment}
 	for _, name := range slices.Sorted(maps.Keys(req.Labels)) {
 		one.Matchers = append(one.Matchers, matcher{Name: name, Value: req.Labels[name]})
 	}

@@ -48,6 +48,7 @@ func filterSilences(sources []silenceSource, visible func(silence) bool) []silen
 	sources = slices.Clone(sources)
 	for i := range sources {
 		sources[i].Silences = slices.DeleteFunc(slices.Clone(sources[i].Silences), func(one silence) bool { return !visible(one) })
+		sources[i].Pending = slices.DeleteFunc(slices.Clone(sources[i].Pending), func(one silence) bool { return !visible(one) })
 	}
 	return sources
 }

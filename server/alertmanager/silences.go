@@ -50,6 +50,7 @@ type silence struct {
 type silenceSource struct {
 	URL         string    `json:"url"`
 	Silences    []silence `json:"silences"`
+	Pending     []silence `json:"pending,omitempty"` // those that start later
 	Error       string    `json:"error,omitempty"`
 	Unreachable bool      `json:"unreachable"`
 	Relabeled   bool      `json:"relabeled,omitempty"` // the matchers refer to the labels after relabeling
@@ -126,6 +127,8 @@ func (t *target) silences() silenceSource {
 	for _, one := range all {
 		if one.Status.State == "active" {
 			source.Silences = append(source.Silences, one.silence)
+		} else if one.Status.State == "pending" {
+			source.Pending = append(source.Pending, one.silence)
 		}
 	}
 	return source
@@ -182,7 +185,7 @@ func (s *Sender) expireSilence(id string, visible func(silence) bool) error {
 		if source.Error != "" {
 			errs = append(errs, fmt.Errorf("%s: %s", source.URL, source.Error))
 		}
-		if !slices.ContainsFunc(source.Silences, func(one silence) bool { return one.ID == id && visible(one) }) {
+		if !slices.ContainsFunc(slices.Concat(source.Silences, source.Pending), func(one silence) bool { return one.ID == id && visible(one) }) {
 			continue
 		}
 		found = true

@@ -132,6 +132,18 @@ func checkSilences(p *tab, s *strandline, managerURL string) {
 	p.click(".details button", "Expire silence")
 	p.awaitText(".choice", "silenced 0")
 	awaitAlerts("silenced=false", 2)
+
+	p.click(".tabs a", "Silences")
+	p.awaitText("main", "No active or planned silences")
+	for name, value := range map[string]string{"labels": "pod=a", "from": "now+1h", "comment": "upgrade"} {
+		p.read(`(t => (t.focus(), t.select(), ''))(document.querySelector('form [name=` + name + `]'))`)
+		p.fill(value)
+	}
+	p.press("Enter", 13, "\r")
+	p.awaitText(".silence", "planned", `pod="a"`, "upgrade")
+	awaitAlerts("silenced=false", 2)
+	p.click(".silence button", "Expire silence")
+	p.awaitText("main", "No active or planned silences")
 }
 
 func checkAlertHistoryAndLink(p *tab, s *strandline, started time.Time) {
@@ -172,6 +184,17 @@ func checkCreateAlert(p *tab, s *strandline) {
 	p.awaitText(".rows", "Spike")
 	p.click(".row.rule", "Spike")
 	p.awaitText(".details", "Pause")
+	p.click(".details button", "Edit")
+	p.awaitText(".backtest", "Would have fired once")
+	p.read(`(t => (t.focus(), t.select(), ''))(document.querySelector('.rule-form textarea'))`)
+	p.fill("queue > 1000")
+	p.click(".rule-form button", "Save rule")
+	p.await("the changed rule", `!document.querySelector('.rule-form') && /1000/.test(document.querySelector('.row.rule').innerText)`)
+	p.click(".details button", "Edit")
+	p.awaitText(".rule-form", "Load version")
+	p.click(".rule-form button", "Load version")
+	p.await("the earlier version", `document.querySelector('.rule-form textarea').value === 'queue > 100'`)
+	p.click(".rule-form button", "Cancel")
 	p.click(".details button", "Pause")
 	p.awaitText(".note.paused", "Spike")
 	p.click(".note.paused button", "Delete rule")

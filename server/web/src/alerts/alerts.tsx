@@ -7,6 +7,7 @@ import type { Polled } from '../polled'
 import { useSession } from '../session'
 import { Active } from './active'
 import { Objectives } from './objectives'
+import { SilenceList } from './silencelist'
 import type { Silences } from './silences'
 import { linkTo, parseView, showFrom, tabs, type Tab } from './state'
 import { Subscriptions } from './subscriptions'
@@ -27,6 +28,7 @@ export function Alerts(): JSX.Element {
     {!scoped && <ServerProblems silences={silences} />}
     {view.tab === 'alerts' && <Active view={view} show={show} silences={silences} />}
     {view.tab === 'rules' && <RuleList view={view} show={show} />}
+    {view.tab === 'silences' && <SilenceList silences={silences} />}
     {view.tab === 'objectives' && <Objectives />}
     {view.tab === 'subscriptions' && <Subscriptions view={view} show={show} />}
   </Page>

@@ -71,7 +71,7 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
   </form>
 }
 
-function Backtest({ expr, pending }: { expr: string, pending: number }): JSX.Element {
+export function Backtest({ expr, pending }: { expr: string, pending: number }): JSX.Element {
   const end = useMemo(() => Math.floor(serverNow() / interval) * interval, [])
   const start = end - week
   const polled = usePolled<Matrix>('query_range', { query: expr, start: String(start), end: String(end), step: String(interval), limit: String(maxSeries + 1) }, 0)

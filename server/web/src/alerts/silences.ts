@@ -2,11 +2,11 @@ import type { Labels } from '../result'
 import { idOf } from './rules'
 
 export interface Matcher { name: string, value: string, isRegex: boolean, isEqual?: boolean }
-export interface Silence { id: string, matchers: Matcher[], endsAt: string, createdBy: string, comment: string, alerts?: Labels[] }
+export interface Silence { id: string, matchers: Matcher[], startsAt?: string, endsAt: string, createdBy: string, comment: string, alerts?: Labels[] }
 
 /** The response of /api/v1/silences. */
 export interface Silences {
-  alertmanagers: { url: string, silences: Silence[], error?: string, unreachable: boolean, relabeled?: boolean }[]
+  alertmanagers: { url: string, silences: Silence[], pending?: Silence[], error?: string, unreachable: boolean, relabeled?: boolean }[]
   externalLabels: Labels
 }
 

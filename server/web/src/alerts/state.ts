@@ -1,7 +1,7 @@
 import { go, type Way } from '../address'
 import { parseSpan, putSpan, type Span } from '../span'
 
-export const tabs = { alerts: 'Alerts', rules: 'Rules', objectives: 'SLOs', subscriptions: 'Subscriptions' } as const
+export const tabs = { alerts: 'Alerts', rules: 'Rules', silences: 'Silences', objectives: 'SLOs', subscriptions: 'Subscriptions' } as const
 export type Tab = keyof typeof tabs
 
 /** What the view of alerts shows, and all that a link to it holds. */

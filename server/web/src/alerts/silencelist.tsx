@@ -1,0 +1,57 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { serverNow } from '../clock'
+import { duration, time } from '../format'
+import { PollStatus, type Polled } from '../polled'
+import { errorMessage } from '../server'
+import { useSession } from '../session'
+import { parseRange } from '../timeinput'
+import { matcherText, type Silences } from './silences'
+
+/** Lists active and planned silences, and lets an editor create or expire one. */
+export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.Element {
+  const session = useSession()
+  const [error, fail] = useState('')
+  const managers = silences.data?.alertmanagers ?? []
+  const all = [...new Map(managers.flatMap(m => [...m.silences, ...m.pending ?? []]).map(s => [s.id, s])).values()]
+  const run = (change: Promise<unknown>): void => {
+    fail('')
+    change.catch((e: unknown) => fail(errorMessage(e))).finally(silences.again)
+  }
+  const submit = (e: SubmitEvent): void => {
+    e.preventDefault()
+    const form = e.currentTarget as HTMLFormElement
+    const text = (name: string): string => (new FormData(form).get(name) as string).trim()
+    const now = Math.floor(serverNow())
+    const span = parseRange(text('from'), text('to'), { range: 0, end: null }, now)
+    const pairs = (text('labels').match(/(?:"[^"]*"|[^\s,])+/g) ?? []).map(p => /^([^=!"]+)=(?!~)"?(.*?)"?$/.exec(p))
+    const labels = Object.fromEntries(pairs.map(p => [p?.[1] ?? '', p?.[2] ?? '']))
+    if (typeof span === 'string') fail(span)
+    else if ('' in labels || Object.keys(labels).length < pairs.length) fail('Enter each label once, as name=value, such as: job=node instance=db-1')
+    else run(session.server.change('POST', 'silences', {
+      labels, startsAt: new Date(((span.end ?? now) - span.range) * 1000).toISOString(), duration: duration(span.range), createdBy: 'anonymous', comment: text('comment'),
+    }).then(() => form.reset()))
+  }
+  return <>
+    <PollStatus on={silences} />
+    {managers.map(m => m.error !== undefined && <p key={m.url} class="note warning">Failed to load silences from {m.url}: {m.error}</p>)}
+    {silences.data && managers.length === 0 && <p>No Alertmanager is configured. Add one to the <code>alertmanagers</code> setting.</p>}
+    {managers.length > 0 && session.may('editor') && <form class="subscribe" aria-label="New silence" onSubmit={submit}>
+      <label class="long">Labels <input name="labels" required autocomplete="off" placeholder="job=node instance=db-1" /></label>
+      <label>From <input name="from" defaultValue="now" required /></label>
+      <label>To <input name="to" defaultValue="now+2h" required /></label>
+      <label class="long">Comment <input name="comment" required autocomplete="off" placeholder="For example, database maintenance" /></label>
+      <p class="long"><button>Create silence</button> <span class="note">For planned maintenance, enter future times as YYYY-MM-DD HH:MM.</span></p>
+    </form>}
+    {error !== '' && <p class="error" role="alert">{error}</p>}
+    {managers.some(m => m.error === undefined) && all.length === 0 && <p class="note">No active or planned silences.</p>}
+    {all.map(s => {
+      const start = Date.parse(s.startsAt ?? '') / 1000
+      return <p key={s.id} class="silence">
+        <span class="badge">{managers.some(m => m.pending?.includes(s)) ? 'planned' : 'active'}</span><code>{s.matchers.map(matcherText).join(', ')}</code>{' '}
+        from {time(start)} to {time(Date.parse(s.endsAt) / 1000)} by {s.createdBy}: {s.comment}{' '}
+        {session.may('editor') && <button onClick={() => run(session.server.change('DELETE', `silences/${encodeURIComponent(s.id)}`))}>Expire silence</button>}
+      </p>
+    })}
+  </>
+}
