@@ -20,8 +20,9 @@ const (
 	LevelObjects    = 5 // blocks may be moved to an object store
 	LevelSplits     = 6 // shards may be split
 	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
+	LevelDrops      = 8 // records may specify metrics and labels that every node must drop on ingestion
 
-	LevelNewest = LevelSummaries // highest level that this binary supports; equals datadir.LevelNewest
+	LevelNewest = LevelDrops // highest level that this binary supports; equals datadir.LevelNewest
 )
 
 // Leveler is an optional interface of a Committer. Without it, no operation above LevelFirst is
@@ -40,6 +41,10 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 	}
 	return db.caps.leveler.RequireLevel(ctx, level)
 }
+
+// EnableDrops raises the feature level to LevelDrops, because an older binary would ignore drops. It fails
+// with model.ErrUnavailable while a node does not support that level.
+func (db *DB) EnableDrops(ctx context.Context) error { return db.requireLevel(ctx, LevelDrops) }
 
 // RequireLevel implements Leveler. The only other reader is the next process that opens the directory.
 func (l *localLog) RequireLevel(_ context.Context, level int) error {

@@ -60,6 +60,22 @@ func (s *Starting) Append(ctx context.Context, b *model.Batch) (model.AppendResu
 	}
 }
 
+// Records waits until the records can be read, which is no later than Append stores a batch. They can be
+// changed only after Wait has returned.
+func (s *Starting) Records(ctx context.Context) (model.WatchableRecordStore, error) {
+	select {
+	case <-s.early.begun:
+		return s.early.db, nil
+	case <-s.opened:
+		if s.err != nil {
+			return nil, s.err
+		}
+		return s.db, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 func (s *Starting) isOpen() bool {
 	select {
 	case <-s.opened:

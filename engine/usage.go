@@ -28,6 +28,28 @@ func (db *DB) Usage(ctx context.Context, selectors [][]*labels.Matcher) (total U
 	return total, nil
 }
 
+// MetricUsage is the usage of each metric in the shards that a node leads.
+type MetricUsage struct {
+	Metrics map[string]Usage `json:"metrics"`
+	Led     []int            `json:"led"`    // the shards that were measured
+	Shards  int              `json:"shards"` // the number of shards of the cluster
+}
+
+// UsageByMetric measures each metric in the shards that this node leads. It reads the index of every block.
+func (db *DB) UsageByMetric(ctx context.Context) (*MetricUsage, error) {
+	shards := db.shards()
+	u := &MetricUsage{Metrics: map[string]Usage{}, Shards: len(shards)}
+	for i, s := range shards {
+		if db.committer.Leads(i) {
+			if err := s.AddUsageByMetric(ctx, u.Metrics, db.opts.Clock.Now()); err != nil {
+				return nil, err
+			}
+			u.Led = append(u.Led, i)
+		}
+	}
+	return u, nil
+}
+
 // LargestValues returns up to limit values of a label in the shards that this node leads, by descending
 // number of active series. It includes values that only inactive series have.
 func (db *DB) LargestValues(ctx context.Context, label string, limit int) ([]SeriesCount, error) {

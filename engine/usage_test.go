@@ -1,11 +1,14 @@
 package engine
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/shard/model"
 )
 
 func TestUsage(t *testing.T) {
@@ -36,7 +39,35 @@ func TestUsage(t *testing.T) {
 		require.InDelta(t, float64(series)/30, u.SamplesPerSecond, 1e-6)
 		require.InDelta(t, bytes*float64(series)/1200, u.Bytes, bytes/100)
 	}
+	byMetric, err := f.UsageByMetric(t.Context())
+	require.NoError(t, err)
+	require.Len(t, byMetric.Led, byMetric.Shards)
+	require.Len(t, byMetric.Metrics, 2)
+	for metric, series := range map[string]int{"a": 900, "b": 300} {
+		u := byMetric.Metrics[metric]
+		require.Equal(t, series, u.Series)
+		require.InDelta(t, float64(series)/30, u.SamplesPerSecond, 1e-6)
+		require.InDelta(t, bytes*float64(series)/1200, u.Bytes, bytes/20)
+	}
 	largest, err := f.LargestValues(t.Context(), "__name__", 1)
 	require.NoError(t, err)
 	require.Equal(t, []SeriesCount{{Name: "a", Series: 900}}, largest)
+}
+
+func TestUsageByMetricWeighsChunks(t *testing.T) {
+	f, b, r := newRoomFixture(t), &model.Batch{}, rand.New(rand.NewPCG(1, 1))
+	for i := range 500 {
+		for _, pod := range "abcdefghijklmnopqrstuvwxyz" {
+			at := start.Add(time.Duration(i-500) * time.Second)
+			b.Add(labels.FromStrings("__name__", "constant", "pod", string(pod)), at, 1)
+			b.Add(labels.FromStrings("__name__", "noisy", "pod", string(pod)), at, r.Float64())
+		}
+	}
+	_, err := f.Append(t.Context(), b)
+	require.NoError(t, err)
+	require.NoError(t, f.Flush(t.Context()))
+	u, err := f.UsageByMetric(t.Context())
+	require.NoError(t, err)
+	require.Greater(t, u.Metrics["noisy"].Bytes, 10*u.Metrics["constant"].Bytes)
+	require.InEpsilon(t, f.Stats().BlockBytes[0], u.Metrics["noisy"].Bytes+u.Metrics["constant"].Bytes, 0.01)
 }

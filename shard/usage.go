@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	commonmodel "github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/strandline-db/strandline/shard/index"
@@ -17,6 +18,10 @@ const (
 	usageWindow = 5 * time.Minute
 	// usageSeries is the number of series that Usage reads in the head and in each recent block.
 	usageSeries = 64
+	// metricSeries is the same for each metric of AddUsageByMetric, in every block.
+	metricSeries = 8
+	// chunkIndexBytes is the approximate size of a chunk's entry in the index of a block.
+	chunkIndexBytes = 16
 )
 
 // Usage is what a set of series uses.
@@ -24,7 +29,7 @@ type Usage struct {
 	Series int `json:"series"` // active series
 	// SamplesPerSecond is extrapolated from the timestamps of some of the series in the last five minutes.
 	SamplesPerSecond float64 `json:"samplesPerSecond"`
-	// Bytes estimates the size in one replica's blocks, assuming that all series of a block are equally large.
+	// Bytes estimates the size in one replica's blocks.
 	Bytes int64 `json:"bytes"`
 }
 
@@ -33,9 +38,10 @@ func (u *Usage) Add(v Usage) {
 	u.Series, u.SamplesPerSecond, u.Bytes = u.Series+v.Series, u.SamplesPerSecond+v.SamplesPerSecond, u.Bytes+v.Bytes
 }
 
-// Usage measures the series that match any of the selectors. It searches the index of every block.
+// Usage measures the series that match any of the selectors. It searches the index of every block, and
+// assumes that all series of a block are equally large.
 func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now time.Time) (u Usage, err error) {
-	sel := s.Hold().Fix([]*model.SelectRequest{{MinT: now.Add(-usageWindow).UnixMilli() + 1, MaxT: now.UnixMilli()}})[0]
+	sel := s.selectUsageWindow(now)
 	defer func() { err = cmp.Or(err, sel.Close()) }()
 	var ids []uint32
 	search := func(src index.Source) error {
@@ -55,7 +61,7 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 	}
 	end, _ := slices.BinarySearch(ids, sel.snapshot.end)
 	u.Series = s.head.countActive(ids[:end])
-	if err := u.addRate(ctx, sel, nil, ids[:end]); err != nil {
+	if err := u.addRate(ctx, sel, nil, sampleOf(ids[:end], usageSeries)); err != nil {
 		return u, err
 	}
 	sel.EndSnapshot()
@@ -67,21 +73,97 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 			return u, err
 		}
 		u.Bytes += int64(float64(b.ref.Bytes) * float64(len(ids)) / float64(b.r.Meta().Series))
-		if b.ref.MaxT >= sel.lo && b.ref.MinT <= sel.hi && !b.r.Tiered() {
-			if err := u.addRate(ctx, sel, b, ids); err != nil {
-				return u, err
-			}
+		if err := u.addRate(ctx, sel, b, sampleOf(ids, usageSeries)); err != nil {
+			return u, err
 		}
 	}
 	return u, nil
 }
 
-// addRate adds the sample rate of series in a block, or in the head if b is nil.
-func (u *Usage) addRate(ctx context.Context, sel *Selection, b *liveBlock, ids []uint32) error {
-	n := min(len(ids), usageSeries)
-	sel.pieces = []found{{}}
+// AddUsageByMetric adds the usage of each metric to usage. It reads the index of every block.
+func (s *Shard) AddUsageByMetric(ctx context.Context, usage map[string]Usage, now time.Time) (err error) {
+	sel := s.selectUsageWindow(now)
+	defer func() { err = cmp.Or(err, sel.Close()) }()
+	err = snapshotIndex{s.head, sel.snapshot}.Values(commonmodel.MetricNameLabel, "", nil, func(metric string, ids []uint32) error {
+		end, _ := slices.BinarySearch(ids, sel.snapshot.end)
+		u := usage[metric]
+		u.Series += s.head.countActive(ids[:end])
+		err := u.addRate(ctx, sel, nil, sampleOf(ids[:end], metricSeries))
+		usage[metric] = u
+		return cmp.Or(err, ctx.Err())
+	})
+	sel.EndSnapshot()
+	for _, b := range sel.v.blocks {
+		if err == nil && b.r != nil { // not quarantined
+			err = addBlockUsage(ctx, sel, b, usage)
+		}
+	}
+	return err
+}
+
+// addBlockUsage divides the size of a block among its metrics, in proportion to the chunks of some of their series.
+func addBlockUsage(ctx context.Context, sel *Selection, b *liveBlock, usage map[string]Usage) error {
+	samples, weights, total := map[string]seriesSample{}, map[string]float64{}, 0.0
+	err := sel.readIndex(ctx, b, func() error {
+		r := b.r.WithContext(ctx)
+		scan := r.Scan()
+		return r.Values(commonmodel.MetricNameLabel, "", nil, func(metric string, ids []uint32) error {
+			sample, bytes := sampleOf(ids, metricSeries), 0
+			for _, id := range sample.ids {
+				if err := scan.Seek(id); err != nil {
+					return err
+				}
+				for i := range scan.Chunks {
+					bytes += chunkIndexBytes + scan.Chunks[i].Size()
+				}
+			}
+			samples[metric], weights[metric] = sample, float64(bytes)*sample.weight
+			total += weights[metric]
+			return context.Cause(ctx)
+		})
+	})
+	if err != nil {
+		return err
+	}
+	for metric, sample := range samples {
+		u := usage[metric]
+		u.Bytes += int64(float64(b.ref.Bytes) * weights[metric] / max(1, total))
+		if err := u.addRate(ctx, sel, b, sample); err != nil {
+			return err
+		}
+		usage[metric] = u
+	}
+	return nil
+}
+
+func (s *Shard) selectUsageWindow(now time.Time) *Selection {
+	return s.Hold().Fix([]*model.SelectRequest{{MinT: now.Add(-usageWindow).UnixMilli() + 1, MaxT: now.UnixMilli()}})[0]
+}
+
+// seriesSample has some series of a set, each of which represents weight series.
+type seriesSample struct {
+	ids    []uint32
+	weight float64
+}
+
+// sampleOf returns up to limit evenly spaced series.
+func sampleOf(ids []uint32, limit int) (s seriesSample) {
+	n := min(len(ids), limit)
 	for i := range n {
-		sel.pieces[0].add(b, ids[i*len(ids)/n])
+		s.ids = append(s.ids, ids[i*len(ids)/n])
+	}
+	s.weight = float64(len(ids)) / float64(max(1, n))
+	return s
+}
+
+// addRate adds the sample rate of series in a block, or in the head if b is nil.
+func (u *Usage) addRate(ctx context.Context, sel *Selection, b *liveBlock, sample seriesSample) error {
+	if b != nil && (b.ref.MaxT < sel.lo || b.ref.MinT > sel.hi || b.r.Tiered()) {
+		return nil
+	}
+	sel.pieces = []found{{}}
+	for _, id := range sample.ids {
+		sel.pieces[0].add(b, id)
 	}
 	series, err := sel.Piece(ctx, 0)
 	if err != nil {
@@ -93,7 +175,7 @@ func (u *Usage) addRate(ctx context.Context, sel *Selection, b *liveBlock, ids [
 		if err := x.Read(&columns); err != nil {
 			return err
 		}
-		u.SamplesPerSecond += float64((len(columns.T)+len(columns.Hist))*len(ids)) / float64(n) / usageWindow.Seconds()
+		u.SamplesPerSecond += float64(len(columns.T)+len(columns.Hist)) * sample.weight / usageWindow.Seconds()
 	}
 	return nil
 }

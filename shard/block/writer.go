@@ -57,6 +57,9 @@ type ChunkMeta struct {
 	off, len   uint32 // inside the page
 }
 
+// Size returns the size of the chunk in bytes, before its page is compressed.
+func (m *ChunkMeta) Size() int { return int(m.len) }
+
 // WriterOptions configure a Writer.
 type WriterOptions struct {
 	Meta Meta // what identifies the block; counts, times and bytes are filled in
