@@ -52,3 +52,25 @@ func TestAppliedHeaderCoversAllBatches(t *testing.T) {
 	})
 	require.Equal(t, "0:5,1:3,2:9", string(ctx.Response.Header.Peek(headerApplied)))
 }
+
+func TestWritesWaitForDrops(t *testing.T) {
+	s := &store{}
+	h, err := New(s, &Options{AwaitDrops: true, RequestTimeout: time.Millisecond})
+	require.NoError(t, err)
+	var b model.Batch
+	b.Add(labels.FromStrings("__name__", "a"), time.UnixMilli(1), 1)
+	b.Add(labels.FromStrings("__name__", "b"), time.UnixMilli(1), 2)
+	_, err = h.Append(t.Context(), &b)
+	require.ErrorIs(t, err, model.ErrOverloaded)
+	require.Empty(t, s.got.Series)
+
+	h.SetDrops(Drops{{Metric: "a"}: true})
+	h.o.RequestTimeout = time.Minute
+	for _, a := range []Appender{h, h.WithDrops(s)} {
+		s.got = model.Batch{}
+		_, err = a.Append(t.Context(), &b)
+		require.NoError(t, err)
+		require.Len(t, s.got.Series, 1)
+		require.Equal(t, b.Series[1].Key, s.got.Series[0].Key)
+	}
+}

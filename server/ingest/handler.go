@@ -62,6 +62,7 @@ type Handler struct {
 	senders    *overwrites  // see Request.Alternates
 	seed       maphash.Seed // for series keys
 	relabeler  *relabeler.Relabeler
+	dropper    *relabeler.Relabeler // has only the drops; see WithDrops
 	decoders   sync.Pool
 	slots      chan struct{}
 	failures   *rejectlog.Logger
@@ -72,12 +73,15 @@ type Handler struct {
 
 	stringsLogged sync.Once
 
+	dropsSet   atomic.Bool
+	dropsKnown chan struct{} // closed once dropsSet is true
+
 	downsampled atomic.Pointer[downsampledData] // nil until ReportEstimates
 }
 
 // New checks the options and returns a Handler that stores with a. o may be nil.
 func New(a Appender, o *Options) (*Handler, error) {
-	h := &Handler{store: a, seed: maphash.MakeSeed()}
+	h := &Handler{store: a, seed: maphash.MakeSeed(), dropsKnown: make(chan struct{})}
 	if o != nil {
 		h.o = *o
 	}
@@ -95,6 +99,9 @@ func New(a Appender, o *Options) (*Handler, error) {
 	if h.relabeler, err = relabeler.New(h.o.Logger, h.o.Registerer); err != nil {
 		return nil, err
 	}
+	if h.dropper, err = relabeler.New(h.o.Logger, nil); err != nil {
+		return nil, err
+	}
 	h.refusals = newRefusals(h.o.Logger, h.metrics.refused)
 	h.overwrites, h.senders = newOverwrites(h.o.Logger, h.metrics.overwritten), newOverwrites(h.o.Logger, nil)
 	h.slots, h.failures = make(chan struct{}, h.o.MaxConcurrent), rejectlog.New(h.o.Logger)
@@ -106,6 +113,7 @@ func New(a Appender, o *Options) (*Handler, error) {
 // must not be changed afterwards. cacheBytes limits the cache of their results. Calls must not overlap.
 func (h *Handler) SetRelabeling(rules []*relabel.Config, cacheBytes int64) {
 	h.relabeler.Set(rules, cacheBytes)
+	h.dropper.Set(nil, cacheBytes/8)
 }
 
 // Handle answers one write request: 204 when everything is stored, 400 when

@@ -28,6 +28,8 @@ type Options struct {
 	Influx         InfluxNaming          // how line protocol is mapped to series
 	Logger         *slog.Logger          // nil: discard
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
+	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
+	AwaitDrops bool
 }
 
 // EnsureDefaults fills in what is zero.

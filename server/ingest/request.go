@@ -161,6 +161,9 @@ func (r *Request) relabelAndStore(b *model.Batch) (model.AppendResult, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), h.o.RequestTimeout)
 	defer cancel()
+	if err := h.awaitDrops(ctx); err != nil {
+		return model.AppendResult{}, err
+	}
 	ctx, end := tracing.Span(ctx, "store")
 	store := func(b *model.Batch) (model.AppendResult, error) {
 		r.replaced += h.replacedEstimates(ctx, b)

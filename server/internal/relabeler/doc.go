@@ -5,6 +5,8 @@
 // slices of the old one. The cache has a size limit and prefers series that are written repeatedly, so
 // a flood of new series does not evict them.
 //
+// Drops remove a metric or a label after the rules, and share their cache.
+//
 // A Policy sets the labels that a request specifies, and rejects the series outside its scope.
 //
 // A Relabeler is safe for concurrent use. It does not change or retain the batches that it receives,

@@ -19,7 +19,7 @@ type outcome struct {
 	dropped bool
 	merged  bool   // an earlier series has the same labels after relabeling
 	err     error  // why the series is rejected
-	rules   string // the indexes of the rules that took effect, as 32-bit integers
+	rules   string // the indexes in ruleSet.counters of the rules that took effect, as 32-bit integers
 	// edit builds the new key. It is a sequence of operations, each a 32-bit length and either a
 	// 32-bit offset in the old key, or literalOffset and that many bytes.
 	edit string
@@ -46,11 +46,21 @@ func (s *ruleSet) seriesOutcome(key []byte) (o outcome) {
 	}
 	applied := make([]byte, 0, 64)
 	input := model.KeyLabels(canonical)
+	if len(s.rules) == 0 && !input.Has(nameLabel) {
+		return o // Drops do not change how the storage treats it.
+	}
 	ls, err := s.rules.Evaluate(input, func(rule int, _ labels.Labels) {
 		applied = binary.LittleEndian.AppendUint32(applied, uint32(rule))
 	})
 	if err != nil {
 		return outcome{err: err}
+	}
+	if after := s.drops.Apply(ls); !labels.Equal(after, ls) {
+		counter := len(s.rules)
+		if ls = after; !ls.IsEmpty() {
+			counter++
+		}
+		applied = binary.LittleEndian.AppendUint32(applied, uint32(counter))
 	}
 	o.rules, o.dropped = string(applied), ls.IsEmpty()
 	o.merged = !o.dropped && s.origins.collides(input.Hash(), ls.Hash())

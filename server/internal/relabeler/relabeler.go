@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -22,8 +23,15 @@ import (
 type Relabeler struct {
 	log   *slog.Logger
 	clock clock.Clock
-	rules atomic.Pointer[ruleSet] // nil if there are none
+	rules atomic.Pointer[ruleSet] // nil if there are no rules and no drops
 	jobs  sync.Pool
+	mu    struct {
+		sync.Mutex
+		configs    []*relabel.Config
+		text       string // identifies configs
+		drops      Drops
+		cacheBytes int64
+	}
 
 	dropped, changed   *prometheus.CounterVec
 	misses, collisions prometheus.Counter
@@ -33,13 +41,11 @@ type Relabeler struct {
 // ruleSet is a list of rules with its cache and counters.
 type ruleSet struct {
 	rules, nameRules Rules
+	drops            Drops // apply after the rules
 	cache            *cache
 	origins          origins
-	counters         []prometheus.Counter // by rule
+	counters         []prometheus.Counter // by rule, followed by those of dropped metrics and dropped labels
 	labelMaps        int64                // number of labelmap rules
-
-	text       string // identifies the rules
-	cacheBytes int64
 }
 
 // New returns a Relabeler without rules. reg may be nil.
@@ -49,7 +55,7 @@ func New(log *slog.Logger, reg prometheus.Registerer) (*Relabeler, error) {
 	}
 	r := &Relabeler{
 		log: log, clock: clock.Real{}, collisionLogged: rate.Sometimes{Interval: time.Minute},
-		dropped: byRule("strandline_relabel_dropped_samples_total", "Total number of samples that each rule of write-relabel-configs dropped. Rules are numbered from 1."),
+		dropped: byRule("strandline_relabel_dropped_samples_total", "Total number of samples that each rule of write-relabel-configs dropped. Rules are numbered from 1, and drops have the rule label drops."),
 		changed: byRule("strandline_relabel_changed_samples_total", "Total number of samples whose labels each rule of write-relabel-configs changed."),
 		misses: prometheus.NewCounter(prometheus.CounterOpts{Name: "strandline_relabel_cache_misses_total",
 			Help: "Total number of times that write-relabel-configs was evaluated because the series was not in the cache."}),
@@ -65,20 +71,38 @@ func New(log *slog.Logger, reg prometheus.Registerer) (*Relabeler, error) {
 
 // Set replaces the rules, which must be validated and must not be changed afterwards. If the rules or
 // the cache size differ from the current ones, the cache and the counters of each rule start empty.
-// Calls of Set must not overlap.
 func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
 	text, _ := json.Marshal(rules) // strings and numbers cannot fail
-	if s := r.rules.Load(); s != nil && s.text == string(text) && s.cacheBytes == cacheBytes {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.text == string(text) && r.mu.cacheBytes == cacheBytes {
 		return
 	}
 	r.dropped.Reset()
 	r.changed.Reset()
-	if len(rules) == 0 {
+	r.mu.configs, r.mu.text, r.mu.cacheBytes = rules, string(text), cacheBytes
+	r.compileLocked()
+}
+
+// SetDrops replaces the drops, which must not be changed afterwards. If they differ from the current ones,
+// the cache starts empty, so that they also apply to known series.
+func (r *Relabeler) SetDrops(drops Drops) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !maps.Equal(r.mu.drops, drops) {
+		r.mu.drops = drops
+		r.compileLocked()
+	}
+}
+
+func (r *Relabeler) compileLocked() {
+	rules := r.mu.configs
+	if len(rules)+len(r.mu.drops) == 0 {
 		r.rules.Store(nil)
 		return
 	}
 	compiled := Compile(rules)
-	s := &ruleSet{rules: compiled, nameRules: nameRules(compiled), cache: newCache(cacheBytes, r.clock.Now()), text: string(text), cacheBytes: cacheBytes}
+	s := &ruleSet{rules: compiled, nameRules: nameRules(compiled), drops: r.mu.drops, cache: newCache(r.mu.cacheBytes, r.clock.Now())}
 	for i, rule := range rules {
 		counters := r.changed
 		if IsFilter(rule) {
@@ -88,11 +112,17 @@ func (r *Relabeler) Set(rules []*relabel.Config, cacheBytes int64) {
 		}
 		s.counters = append(s.counters, counters.WithLabelValues(strconv.Itoa(i+1), string(rule.Action)))
 	}
+	if len(s.drops) > 0 {
+		s.counters = append(s.counters, r.dropped.WithLabelValues("drops", string(relabel.Drop)), r.changed.WithLabelValues("drops", string(relabel.LabelDrop)))
+	}
 	r.rules.Store(s)
 }
 
-// HasRules reports whether any rules are in effect.
-func (r *Relabeler) HasRules() bool { return r.rules.Load() != nil }
+// HasRules reports whether any rules are in effect. Drops do not count.
+func (r *Relabeler) HasRules() bool {
+	s := r.rules.Load()
+	return s != nil && len(s.rules) > 0
+}
 
 // Key returns the key of a series after relabeling, or nil if the series is dropped or rejected.
 func (r *Relabeler) Key(key []byte) []byte {
@@ -157,7 +187,7 @@ func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(tot
 		return res, Dropped{}, err
 	}
 	r.misses.Add(float64(len(j.misses)))
-	j.build(b, len(s.rules))
+	j.build(b, len(s.counters))
 	if n, i := j.collisions(); n > 0 {
 		r.collisions.Add(float64(n))
 		r.collisionLogged.Do(func() { r.logCollision(ctx, b.Series[i].Key, j.items[i].outcome) })
@@ -190,6 +220,6 @@ func (r *Relabeler) logCollision(ctx context.Context, key []byte, o *outcome) {
 		s := model.UnsortedKeyLabels(key).String()
 		return s[:min(len(s), 512)]
 	}
-	r.log.WarnContext(ctx, "write-relabel-configs gives different series the same labels, so their samples are mixed; "+
+	r.log.WarnContext(ctx, "a dropped label or write-relabel-configs gives different series the same labels, so their samples are mixed; "+
 		"drop the series instead, or keep a label that distinguishes them (logged at most once per minute)", "series", text(key), "stored_as", text(output))
 }

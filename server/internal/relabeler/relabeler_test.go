@@ -351,3 +351,36 @@ func TestLabelMapCollisionsMatchPrometheus(t *testing.T) {
 		newFixture(t, "- "+rule).requireLikePrometheus(batchOf(labels.FromStrings(many...)))
 	}
 }
+
+func TestDrops(t *testing.T) {
+	f := newFixture(t, "[{source_labels: [__name__], regex: old, target_label: __name__, replacement: junk}]")
+	b := &model.Batch{}
+	for i, pairs := range []string{"__name__ junk a 1", "a 1 __name__ junk", "__name__ old", "__name__ m id 1 pod p", "pod p id 2 empty  __name__ m",
+		"__name__ n id 1 pod p", "__name__ ALERTS pod p"} {
+		var key []byte
+		for pair := range slices.Chunk(strings.Split(pairs, " "), 2) {
+			key = model.AppendKeyLabel(key, pair[0], pair[1])
+		}
+		b.Series, b.T, b.V = append(b.Series, model.BatchSeries{Key: key, From: i, To: i + 1}), append(b.T, 1), append(b.V, 1)
+	}
+	before := f.stored(b) // The series are now cached.
+	require.Len(t, before, 7)
+
+	f.SetDrops(Drops{{Metric: "junk"}: true, {Metric: "m", Label: "id"}: true, {Label: "pod"}: true})
+	key := func(pairs ...string) string { return string(model.AppendKey(nil, labels.FromStrings(pairs...))) }
+	want := map[int]string{3: key(nameLabel, "m"), 4: key(nameLabel, "m"), 5: key(nameLabel, "n", "id", "1"), 6: before[6]}
+	for range 2 {
+		require.Equal(t, want, f.stored(b))
+	}
+	require.Equal(t, 6.0, testutil.ToFloat64(f.dropped.WithLabelValues("drops", "drop")))
+	require.Equal(t, 1.0, testutil.ToFloat64(f.collisions))
+	require.Equal(t, 3.0, testutil.ToFloat64(f.changed.WithLabelValues("1", "replace")), "a drop does not reset the counters of rules")
+
+	f.Set(nil, 1<<20) // A reload keeps the drops.
+	want[2] = key(nameLabel, "old")
+	require.Equal(t, want, f.stored(b))
+	require.Len(t, f.stored(batchOf(labels.EmptyLabels(), labels.FromStrings("pod", "p"))), 2, "the storage must see series without a name")
+
+	f.SetDrops(Drops{})
+	require.Nil(t, f.rules.Load(), "without rules and drops, batches pass through")
+}
