@@ -246,6 +246,7 @@ func TestUsage(t *testing.T) {
 	instant(t, e, `m + m + rate({__name__="n"}[1m])`, query.QueryOptions{})
 	c.Advance(time.Minute)
 	instant(t, e, `m or {i="1"}`, query.QueryOptions{Source: query.SourceRule})
+	instant(t, e, `o{__ignore_usage__=""}`, query.QueryOptions{})
 	instant(t, e, "1", query.QueryOptions{})
 	got, unnamed, since := e.UsageOf([]string{"m", "n", "o"})
 	first, second := time.Unix(1000, 0), time.Unix(1060, 0)
@@ -267,7 +268,12 @@ func TestUsageIsBounded(t *testing.T) {
 		instant(t, e, names[i], query.QueryOptions{})
 		instant(t, e, "metric_0", query.QueryOptions{})
 	}
-	usage, _, _ := e.UsageOf(names)
+	usage, _, since := e.UsageOf(names)
+	for i, u := range usage {
+		if read := time.Unix(1001+int64(i), 0); u.Queries == 0 && read.After(since) {
+			t.Fatalf("%s was read at %v, but looks unused since %v", names[i], read, since)
+		}
+	}
 	if known := 0; usage[0].Queries != 2001 || usage[1].Queries != 0 || usage[1999].Queries != 1 {
 		t.Errorf("%v %v %v", usage[0], usage[1], usage[1999])
 	} else {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/strandline-db/strandline/cmd/strandline/internal/filedata"
 	"github.com/strandline-db/strandline/cmd/strandline/transfer"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/server/textfile"
 	"github.com/strandline-db/strandline/shard/model"
@@ -136,7 +137,7 @@ func (f *importFlags) importText(cmd *cobra.Command, s *transfer.Sender, in *tex
 }
 
 // relabelRules returns the server's write-relabel-configs. ok is false if they cannot be read, for
-// example with credentials that only allow writing.
+// example with credentials that only allow writing, or if the server also drops labels.
 func (f *importFlags) relabelRules(ctx context.Context) (_ []*relabel.Config, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -148,7 +149,9 @@ func (f *importFlags) relabelRules(ctx context.Context) (_ []*relabel.Config, ok
 		slices.ContainsFunc(settings.Rules, func(r *relabel.Config) bool { return r == nil || r.Validate(commonmodel.UTF8Validation) != nil }) {
 		return nil, false
 	}
-	return settings.Rules, true
+	var drops []api.Drop
+	_ = f.get(ctx, "/api/v1/status/drops", nil, &drops) // An older server has none.
+	return settings.Rules, !slices.ContainsFunc(drops, func(d api.Drop) bool { return d.Label != "" })
 }
 
 // fileID returns a string that changes when a regular file is replaced or modified.

@@ -75,10 +75,14 @@ func writeRelabeling(w io.Writer, p *api.RelabelPreview) error {
 	for _, s := range p.Series {
 		fmt.Fprintln(&b, s.Input)
 		for _, step := range s.Steps {
+			rule := fmt.Sprintf("rule %d (%s)", step.Rule, step.Action)
+			if step.Rule == 0 {
+				rule = "a drop in /api/v1/status/drops"
+			}
 			if step.Output == "" {
-				fmt.Fprintf(&b, "  dropped by rule %d (%s)\n", step.Rule, step.Action)
+				fmt.Fprintf(&b, "  dropped by %s\n", rule)
 			} else {
-				fmt.Fprintf(&b, "  rule %d (%s): %s\n", step.Rule, step.Action, step.Output)
+				fmt.Fprintf(&b, "  %s: %s\n", rule, step.Output)
 			}
 		}
 		switch {

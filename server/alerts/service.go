@@ -267,6 +267,15 @@ func (s *Service) subscriptions(keep func(*Subscription) bool) (list []*Subscrip
 	return list
 }
 
+// EachQuery calls fn with the expression of every subscription of every team.
+func (s *Service) EachQuery(fn func(team, id, name, expr string)) {
+	for _, sub := range s.subscriptions(func(*Subscription) bool { return true }) {
+		if expr, err := sub.condition(s.o.Parser); err == nil { // Otherwise, it reads nothing.
+			fn(sub.team(), sub.ID, sub.title(), expr)
+		}
+	}
+}
+
 // create stores a subscription.
 func (s *Service) create(ctx context.Context, o *auth.Owner, body []byte) (*Subscription, error) {
 	sub, err := Parse(body, s.o.Parser, s.hooks.Policy())

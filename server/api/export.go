@@ -41,6 +41,7 @@ func (a *API) export(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(err, "max_rows_per_line")
 	}
+	a.q.UsedSelectors(sets...)
 	a.warnIfDownsampled(f, millis(start), format)
 	if format == "csv" {
 		return a.stream(ctx, nil, f.rc, csvType+"; charset=utf-8", func(ctx context.Context) iter.Seq2[[]byte, error] {

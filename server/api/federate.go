@@ -42,6 +42,7 @@ func (a *API) federate(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badData(err)
 	}
+	a.q.UsedSelectors(sets...)
 	format := expfmt.NegotiateAccept(http.Header{"Accept": {f.header("Accept")}}, exposed...)
 	list, err := a.newestOf(ctx, sets)
 	if err != nil {

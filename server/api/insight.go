@@ -10,10 +10,7 @@ import (
 	"strings"
 	"time"
 
-	commonmodel "github.com/prometheus/common/model"
-
 	"github.com/strandline-db/strandline/query"
-	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -124,66 +121,4 @@ func (a *API) topQueries(ctx context.Context, f *form) (*answer, error) {
 		list[i] = topQuery{q.Expr, q.Source, q.Count, q.Took.Seconds(), q.Series, q.Samples}
 	}
 	return reflected(topQueryList{a.opts.Node, since.UTC(), list}), nil
-}
-
-// reads tell how often, and when last, something was read.
-type reads struct {
-	Queries     int64      `json:"queries"`
-	LastQueried *time.Time `json:"lastQueried"` // null: never
-	Rules       int64      `json:"rules"`
-	LastByRules *time.Time `json:"lastByRules"`
-}
-
-func readsOf(u query.Usage) reads {
-	at := func(t time.Time) *time.Time {
-		if t.IsZero() {
-			return nil
-		}
-		t = t.UTC()
-		return &t
-	}
-	return reads{u.Queries, at(u.LastQueried), u.Rules, at(u.LastByRules)}
-}
-
-type metricUsage struct {
-	Metric string `json:"metric"`
-	reads
-}
-
-type metricUsageList struct {
-	Node    string        `json:"node,omitempty"`
-	Since   time.Time     `json:"since"`
-	Unnamed reads         `json:"unnamed"`
-	Metrics []metricUsage `json:"metrics"`
-}
-
-// metricUsage lists the metrics that are stored, those first that nobody has read for longest.
-func (a *API) metricUsage(ctx context.Context, f *form) (*answer, error) {
-	limit, err := f.limit()
-	if err != nil {
-		return nil, err
-	}
-	names, err := a.r.LabelValues(ctx, commonmodel.MetricNameLabel, &model.SelectRequest{MinT: millis(minTime), MaxT: millis(maxTime)})
-	if err != nil {
-		return nil, err
-	}
-	usage, unnamed, since := a.q.UsageOf(names)
-	order := make([]int, len(names))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortFunc(order, func(i, k int) int {
-		return cmp.Or(usage[i].Last().Compare(usage[k].Last()), strings.Compare(names[i], names[k]))
-	})
-	ans := &answer{}
-	if limit > 0 && len(order) > limit {
-		order = order[:limit]
-		ans.notes.Add(errTruncated)
-	}
-	list := make([]metricUsage, len(order))
-	for i, k := range order {
-		list[i] = metricUsage{names[k], readsOf(usage[k])}
-	}
-	ans.data = reflected(metricUsageList{a.opts.Node, since.UTC(), readsOf(unnamed), list}).data
-	return ans, nil
 }

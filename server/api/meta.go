@@ -40,6 +40,7 @@ func (a *API) listing(ctx context.Context, f *form, each func(context.Context, s
 	if err != nil {
 		return nil, badData(err)
 	}
+	a.usedNames(sets)
 	q, err := a.q.Queryable().Querier(millis(start), millis(end))
 	if err != nil {
 		return nil, err
@@ -100,6 +101,7 @@ func (a *API) series(ctx context.Context, f *form) (*answer, error) {
 	if err != nil {
 		return nil, badParam(err, "match[]")
 	}
+	a.usedNames(sets)
 	reqs := selectRequests(millis(start), millis(end), sets)
 	for _, req := range reqs {
 		req.Limit, req.MaxSeries = hintLimit(limit), a.q.Options().MaxSeries

@@ -12,6 +12,7 @@ parameters:
   case_sensitive: {type: boolean, default: true, description: Whether search terms are case-sensitive}
   confirm: {type: boolean, description: Permanently discard the unreadable samples of the block}
   consistency: {enum: [stale, leader, linearizable], description: Read consistency in a cluster}
+  cost: {enum: [series, samples, bytes], default: series, description: Cost by which metrics are ranked}
   db: {type: string, description: Value of the db label that is added to each series}
   drained: {type: boolean, description: Plan to drain the node instead of adding it}
   dashboard: {type: string, description: Dashboard ID}
@@ -20,6 +21,7 @@ parameters:
   exclude_alerts: {type: boolean, description: Omit the active alerts of each rule}
   extra_label: {type: string, description: "Label to add to each series, as name=value; can be repeated"}
   "file[]": {type: array, items: {type: string}, description: Return only the rules in these files}
+  filter: {type: string, description: "Words that a metric name must contain, in any order and case"}
   force: {type: boolean, description: Remove a permanently lost node and discard its replicas}
   format: {type: string, description: "Data format: json, yaml or grafana for dashboards, jsonl or csv for exports, and csv for query results; imports detect it if omitted"}
   from: {type: string, description: Node that has the replica}
@@ -67,6 +69,7 @@ parameters:
   "search[]": {type: array, items: {type: string}, description: Search terms that a result must contain or resemble}
   "series[]": {type: array, items: {type: string}, description: 'A series with its labels, such as up{job="node"}'}
   shard: {type: integer, description: Shard number}
+  since: {$ref: "#/components/schemas/Time", description: Earlier reads do not count as use; defaults to 30 days ago}
   skip_head: {type: boolean, description: Omit samples that have not been flushed to blocks}
   sort_by: {enum: [alpha, score], description: Sort key}
   sort_dir: {enum: [asc, dsc], description: Sort direction for sort_by=alpha}
@@ -82,6 +85,7 @@ parameters:
   to: {type: string, description: Node that receives the replica}
   trace: {type: boolean, description: Include the execution trace of the query}
   type: {enum: [alert, record], description: Return only the rules of this type}
+  unused: {type: boolean, description: Return only unused metrics}
   version: {type: string, description: Version of the stored dashboard or rule group}
 
 schemas:

@@ -58,6 +58,8 @@ type Options struct {
 	Capacity func() any
 	// Usage returns the usage of each tenant and team, and warnings if it is incomplete. Nil: there are none.
 	Usage func(context.Context) ([]Usage, []string)
+	// Waste provides metric costs and drops. Nil: they are disabled, and metric usage covers only this engine.
+	Waste Waste
 	// Blocks lists the blocks on this node's disks. Nil: there are none.
 	Blocks func() ([]Block, error)
 	// ExternalLabels tell this server's series from others' where they are read together: in

@@ -76,6 +76,7 @@ func (a *API) readLines(ctx context.Context, f *form, q *prompb.Query) (*answer,
 	if err != nil {
 		return nil, badData(err)
 	}
+	a.q.UsedSelectors(ms)
 	return a.stream(ctx, nil, f.rc, linesType, func(ctx context.Context) iter.Seq2[[]byte, error] {
 		return exportLines(ctx, exporter{r: query.Metered(a.r), rename: a.withExternal}, q.StartTimestampMs, q.EndTimestampMs, [][]*labels.Matcher{ms})
 	})
@@ -183,6 +184,7 @@ func (a *API) selected(ctx context.Context, q *prompb.Query) (storage.Querier, s
 	if err != nil {
 		return nil, nil, badData(err)
 	}
+	a.q.UsedSelectors(ms)
 	start, end := q.StartTimestampMs, q.EndTimestampMs
 	if h := q.Hints; h != nil && (h.StartMs != 0 || h.EndMs != 0) { // of what the selector needs alone
 		start, end = h.StartMs, h.EndMs

@@ -35,7 +35,7 @@ type RelabeledSeries struct {
 
 // RelabelStep is the effect of one rule.
 type RelabelStep struct {
-	Rule   int    `json:"rule"` // numbered from 1
+	Rule   int    `json:"rule"` // numbered from 1; 0 stands for the drops
 	Action string `json:"action"`
 	Output string `json:"output,omitempty"` // empty if the rule drops the series
 }
@@ -43,6 +43,10 @@ type RelabelStep struct {
 // PreviewRelabeling applies validated rules to series such as `up{job="node"}`. It fails if a series
 // cannot be parsed or has no metric name.
 func PreviewRelabeling(rules []*relabel.Config, series []string) (*RelabelPreview, error) {
+	return previewRelabeling(rules, nil, series)
+}
+
+func previewRelabeling(rules []*relabel.Config, drops relabeler.Drops, series []string) (*RelabelPreview, error) {
 	if len(series) == 0 {
 		return nil, errors.New(`specify at least one series, such as up{job="node"}`)
 	}
@@ -63,7 +67,7 @@ func PreviewRelabeling(rules []*relabel.Config, series []string) (*RelabelPrevie
 		if err != nil {
 			return nil, fmt.Errorf(`%.200q: %w; expected a series such as up{job="node"}`, text, err)
 		}
-		s := relabelSeries(compiled, ls)
+		s := relabelSeries(compiled, drops, ls)
 		if other, ok := inputs[s.Output]; !ok {
 			inputs[s.Output] = s.Input
 		} else if s.Output != "" && other != s.Input {
@@ -74,7 +78,7 @@ func PreviewRelabeling(rules []*relabel.Config, series []string) (*RelabelPrevie
 	return out, nil
 }
 
-func relabelSeries(rules relabeler.Rules, ls labels.Labels) RelabeledSeries {
+func relabelSeries(rules relabeler.Rules, drops relabeler.Drops, ls labels.Labels) RelabeledSeries {
 	s := RelabeledSeries{Input: ls.String(), Steps: []RelabelStep{}}
 	ls, err := rules.Evaluate(ls, func(i int, after labels.Labels) {
 		step := RelabelStep{Rule: i + 1, Action: string(rules[i].Action)}
@@ -83,6 +87,13 @@ func relabelSeries(rules relabeler.Rules, ls labels.Labels) RelabeledSeries {
 		}
 		s.Steps = append(s.Steps, step)
 	})
+	if after := drops.Apply(ls); err == nil && !labels.Equal(after, ls) {
+		step := RelabelStep{Action: string(relabel.Drop)}
+		if ls = after; !ls.IsEmpty() {
+			step = RelabelStep{Action: string(relabel.LabelDrop), Output: ls.String()}
+		}
+		s.Steps = append(s.Steps, step)
+	}
 	switch {
 	case err != nil:
 		s.Result, s.Error = "rejected", err.Error()
@@ -94,13 +105,13 @@ func relabelSeries(rules relabeler.Rules, ls labels.Labels) RelabeledSeries {
 	return s
 }
 
-// relabelDryRun shows what the rules in effect do to the given series.
+// relabelDryRun shows what the rules and drops in effect do to the given series.
 func (a *API) relabelDryRun(_ context.Context, f *form) (*answer, error) {
 	var rules []*relabel.Config
 	if a.opts.WriteRelabelConfigs != nil {
 		rules = a.opts.WriteRelabelConfigs()
 	}
-	v, err := PreviewRelabeling(rules, f.all("series[]"))
+	v, err := previewRelabeling(rules, a.drops(), f.all("series[]"))
 	if err != nil {
 		return nil, badParam(err, "series[]")
 	}

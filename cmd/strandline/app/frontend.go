@@ -16,6 +16,7 @@ import (
 	"github.com/valyala/fasthttp/fasthttpadaptor"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/api"
@@ -38,6 +39,7 @@ type frontend struct {
 	auditFile  *os.File // nil if audit events go to the server log
 	ingest     *ingest.Handler
 	otlp       *otlp.Handler
+	drops      *waste.DropWatcher
 }
 
 // listen creates the HTTP server and starts serving.
@@ -115,13 +117,14 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
 	f.ingest, err = ingest.New(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env,
-		Logger: env.log, Registerer: env.reg,
+		Logger: env.log, Registerer: env.reg, AwaitDrops: true,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err
 	}
 	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
+	f.drops = &waste.DropWatcher{Set: f.ingest.SetDrops}
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
 	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})
 	return nil

@@ -122,7 +122,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 		for _, p := range op.Parameters {
 			ok = ok && !p.Required
 		}
-		if _, succeeds := op.Responses["200"]; ok && succeeds && r.Section != "Cluster" {
+		if _, succeeds := op.Responses["200"]; ok && succeeds && r.Section != "Cluster" && r.Path != "/api/v1/admin/drops/dry_run" {
 			c.check(f, "GET "+r.Path, "", 200)
 		}
 	}
@@ -221,6 +221,11 @@ func (c *responseChecker) checkChanges(f *fixture) {
 	c.check(f, "DELETE /api/v1/dashboards/test?version="+version, "", 200)
 	c.check(f, "GET /api/v1/dashboard_versions?dashboard=test&version="+version, "", 200)
 	c.check(f, "DELETE /api/v1/dashboard_versions?dashboard=test", "", 200)
+
+	c.check(f, "GET /api/v1/admin/drops/dry_run?label=job", "", 200)
+	c.check(f, "POST /api/v1/admin/drops?metric=junk", "", 200)
+	c.check(f, "POST /api/v1/admin/drops?label=junk", "", 200)
+	c.check(f, "DELETE /api/v1/admin/drops?label=junk", "", 200)
 
 	for _, target := range []string{"session", "admin/backup?name=test", "admin/tsdb/snapshot", "admin/recover", "admin/object_store/release", "admin/retention/dry_run?retention=1d", "admin/tsdb/delete_series?match[]=m&dry_run=true"} {
 		c.check(f, "POST /api/v1/"+target, "", 200)

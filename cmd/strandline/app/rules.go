@@ -89,7 +89,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if err != nil {
 		return nil, err
 	}
-	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: store.db, Store: store.db, Notifier: r.sender,
+	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(store.db), Store: store.db, Notifier: r.sender,
 		Budget: env.budget, AuthorScope: front.server.AuthorScope,
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Logger: env.log, Registerer: env.reg}

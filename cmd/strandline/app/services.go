@@ -13,6 +13,7 @@ import (
 	"github.com/strandline-db/strandline/cmd/strandline/internal/querytracker"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/scraper"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/tenants"
+	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server"
@@ -47,6 +48,7 @@ type services struct {
 	alerting   *scraper.Alertmanagers
 	workload   *workload
 	tenants    *tenants.Service
+	waste      *waste.Service
 	assignment *assign.Member // nil in standalone mode
 	tasks      []func()       // each stops a background task and waits for it
 }
@@ -92,6 +94,8 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err
 	}
+	s.waste = s.openWaste(front)
+	o.Waste = s.waste
 	s.api = api.New(reader, s.query, o)
 	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg, Storage: store.db}); err != nil {
 		return nil, err
@@ -123,7 +127,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 		s.alerting.Close,
 		background(s.tenants.Measure),
 		startBackups(env, store),
-		startSelfScrape(env, store, front.addr),
+		startSelfScrape(env, front, store),
 		startSessions(env, front, store, s.live),
 	)
 	return s, nil
@@ -138,6 +142,8 @@ func (s *services) serveForwarded(ctx context.Context, path, query string) (stat
 		return s.rules.api.ServePeer(path, query)
 	case strings.HasPrefix(path, tenants.PathPrefix):
 		return s.tenants.Serve(path)
+	case strings.HasPrefix(path, waste.PathPrefix):
+		return s.waste.Serve(ctx, path)
 	case strings.HasPrefix(path, assign.PathPrefix):
 		return s.assignment.Serve(ctx, path, query)
 	}
@@ -217,6 +223,7 @@ func (s *services) stopTasks() {
 
 func (s *services) closeQueryAPIs() error {
 	err := s.api.Close()
+	s.waste.Close()
 	if s.dash != nil {
 		err = errors.Join(err, s.dash.Close())
 	}
@@ -242,13 +249,13 @@ func (s *services) close() (err error) {
 }
 
 // startSelfScrape periodically stores the server's own metrics.
-func startSelfScrape(env *environment, store *storage, addr string) (stop func()) {
+func startSelfScrape(env *environment, front *frontend, store *storage) (stop func()) {
 	if env.cfg.SelfScrapeInterval == 0 {
 		return func() {}
 	}
 	// Without Node, cluster nodes that listen on 0.0.0.0 would write to the same series.
-	s := &server.SelfScrape{Gatherer: env.reg, Appender: urgentAppender{store.db}, Interval: env.cfg.SelfScrapeInterval,
-		Instance: addr, Node: env.cfg.ClusterNode, Logger: env.log}
+	s := &server.SelfScrape{Gatherer: env.reg, Appender: front.ingest.WithDrops(urgentAppender{store.db}), Interval: env.cfg.SelfScrapeInterval,
+		Instance: front.addr, Node: env.cfg.ClusterNode, Logger: env.log}
 	if store.cluster != nil {
 		s.Down = store.cluster.Down
 	}

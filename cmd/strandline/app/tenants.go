@@ -21,11 +21,16 @@ func newTenants(env *environment, front *frontend, store *storage) *tenants.Serv
 // teamsOf returns the selectors in the scopes of each team's credentials.
 func teamsOf(c *config.Config) tenants.Teams {
 	teams, seen := tenants.Teams{}, map[[2]string]bool{}
-	add := func(team string, s *scope.Scope) {
+	eachScope(c, func(team string, s *scope.Scope) {
 		if key := [2]string{team, s.String()}; team != "" && s != nil && !seen[key] {
 			teams[team], seen[key] = append(teams[team], slices.Concat(s.Unions()...)...), true // A credential has one union.
 		}
-	}
+	})
+	return teams
+}
+
+// eachScope calls add with the team and the scope of each credential. Either can be missing.
+func eachScope(c *config.Config, add func(team string, s *scope.Scope)) {
 	for _, u := range c.Users {
 		add(u.Team, u.Scope)
 	}
@@ -39,7 +44,6 @@ func teamsOf(c *config.Config) tenants.Teams {
 	for _, m := range mappings {
 		add(m.Team, m.Scope)
 	}
-	return teams
 }
 
 // tenantSampleLimits returns the maximum number of samples per second by tenant.

@@ -79,6 +79,7 @@ func heavyReads(t *testing.T, now time.Time) []heavyRead {
 		{route: "/api/v1/metrics/realtime", params: form("metrics", "queue_length,app_metric_0,app_metric_1,app_metric_2")},
 		{route: "/api/v1/metrics/historical", params: form("metric", `node_cpu_seconds_total{mode="user"}`, "period", "7d", "granularity", "1h"), large: true},
 		{route: "/api/v1/status/tsdb", params: last(fleetHistory, "match[]", allSeries, "limit", 100)},
+		{route: "/api/v1/status/metric_costs"},
 	}, liveReads(), lightReads())
 }
 
@@ -141,7 +142,7 @@ func lightReads() []heavyRead {
 	for route := range strings.FieldsSeq(`metadata rules alerts alertmanagers silences alerts/subscribe health/circuits slo dashboards
 		manual session features notifications openapi.yaml targets targets/metadata scrape_pools kubernetes/objects status/buildinfo status/config
 		status/flags status/runtimeinfo status/self_metrics status/capacity status/usage status/tsdb/blocks status/walreplay status/active_queries
-		status/reads status/top_queries status/metric_usage /query /licences.txt /version /metrics /-/healthy /-/ready /health /ready`) {
+		status/reads status/top_queries status/metric_usage status/drops /query /licences.txt /version /metrics /-/healthy /-/ready /health /ready`) {
 		if route[0] != '/' {
 			route = "/api/v1/" + route
 		}

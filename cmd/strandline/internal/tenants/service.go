@@ -3,15 +3,14 @@ package tenants
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"log/slog"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/fanout"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/quota"
@@ -32,18 +31,11 @@ type Storage interface {
 	LargestValues(ctx context.Context, label string, limit int) ([]engine.SeriesCount, error)
 }
 
-// Cluster reaches the other nodes. See cluster.Node.
-type Cluster interface {
-	NodeName() string
-	Members() map[string]bool
-	AskNode(ctx context.Context, name, path, query string) (status int, body []byte, err error)
-}
-
 // Service measures usage and shares rate limits. Its exported fields must be set before its first use.
 type Service struct {
 	Label   string // the tenant label; empty if there are no tenants
 	Storage Storage
-	Cluster Cluster // nil in standalone mode
+	Cluster fanout.Cluster // nil in standalone mode
 	Quotas  *quota.Quotas
 	Logger  *slog.Logger
 
@@ -66,41 +58,6 @@ func (s *Service) Serve(path string) (status int, body []byte) {
 	return http.StatusOK, body
 }
 
-// askPeers requests a path from all other nodes, and returns their responses and errors by node.
-func askPeers[T any](ctx context.Context, c Cluster, path string) (responses map[string]T, errs map[string]error) {
-	responses, errs = map[string]T{}, map[string]error{}
-	if c == nil {
-		return responses, errs
-	}
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for node := range c.Members() {
-		if node == c.NodeName() {
-			continue
-		}
-		wg.Go(func() {
-			var v T
-			status, body, err := c.AskNode(ctx, node, path, "")
-			if err == nil && status != http.StatusOK {
-				err = fmt.Errorf("status %d", status)
-			} else if err == nil {
-				err = json.Unmarshal(body, &v)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				errs[node] = err
-			} else {
-				responses[node] = v
-			}
-		})
-	}
-	wg.Wait()
-	return responses, errs
-}
-
 // ShareRates charges the tenants for their writes to other nodes every second, until ctx is canceled.
 func (s *Service) ShareRates(ctx context.Context) {
 	for totals := (peerTotals{}); sleep(ctx, time.Second); {
@@ -117,7 +74,7 @@ func (s *Service) chargePeerSamples(ctx context.Context, previous peerTotals) pe
 	if len(s.Quotas.TenantSamples()) == 0 {
 		return nil
 	}
-	current, _ := askPeers[map[string]int64](ctx, s.Cluster, pathSamples)
+	current, _ := fanout.Ask[map[string]int64](ctx, s.Cluster, pathSamples, peerTimeout)
 	for node, totals := range current {
 		for tenant, total := range totals {
 			if before, ok := previous[node][tenant]; ok && total > before { // It is lower after a restart.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cmd/strandline/internal/fanout"
 	"github.com/strandline-db/strandline/server/api"
 )
 
@@ -71,7 +72,7 @@ func (s *Service) Report(ctx context.Context) (rows []api.Usage, warnings []stri
 	if s.Label == "" && len(*s.teams.Load()) == 0 {
 		return rows, nil
 	}
-	parts, errs := askPeers[[]api.Usage](ctx, s.Cluster, pathUsage)
+	parts, errs := fanout.Ask[[]api.Usage](ctx, s.Cluster, pathUsage, peerTimeout)
 	for _, node := range slices.Sorted(maps.Keys(errs)) {
 		warnings = append(warnings, fmt.Sprintf("the usage omits the shards that node %s leads: %v", node, errs[node]))
 	}

@@ -1,0 +1,51 @@
+package app
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/server/config"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/scope"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// watchDrops applies the stored drops to the write path, starting before the first write during WAL replay.
+func (f *frontend) watchDrops(ctx context.Context, db *engine.Starting) {
+	if store, err := db.Records(ctx); err == nil {
+		f.drops.Watch(ctx, store)
+	} else if ctx.Err() == nil {
+		f.drops.Set(nil) // The storage has failed to open, and reports that to the writes that are waiting.
+	}
+}
+
+// openWaste must precede the first query. The other services may start later, but before the first request.
+func (s *services) openWaste(front *frontend) *waste.Service {
+	o := waste.Options{Storage: s.store.db, Query: s.query, FS: vfs.OS{}, File: filepath.Join(s.env.cfg.Data, "metric-usage.json"),
+		Logger: s.env.log, Drops: front.drops,
+		Dashboards:     func(fn func(team, id string, text []byte)) error { return s.dashboards.Each(fn) },
+		Subscriptions:  func(fn func(team, id, name, expr string)) { s.rules.alerts.EachQuery(fn) },
+		Rules:          func() []rules.GroupSpec { return s.rules.manager.Groups() },
+		RequiredLabels: func() map[string]string { return requiredLabels(s.env.reloads.current(), s.env.cfg) },
+	}
+	if s.store.cluster != nil {
+		o.Cluster = s.store.cluster
+	}
+	return waste.Open(o)
+}
+
+// requiredLabels returns the labels on which access control or HA deduplication depends, with the reason.
+func requiredLabels(c, initial *config.Config) map[string]string {
+	required := map[string]string{}
+	eachScope(c, func(_ string, s *scope.Scope) {
+		for _, m := range slices.Concat(slices.Concat(s.Unions()...)...) {
+			required[m.Name] = "the scope of a user, token or mapping depends on it"
+		}
+	})
+	required[initial.TenantLabel] = "it is the tenant-label"
+	required[initial.ReplicaLabel] = "it is the replica-label"
+	return required
+}

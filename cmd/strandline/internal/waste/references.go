@@ -1,0 +1,163 @@
+package waste
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/dashboards"
+)
+
+const (
+	// anyValue replaces a dashboard variable whose values come from data.
+	anyValue = "any_value_of_variable"
+	// maxVariableValues is the number of listed values of a variable that are tried. The others count as anyValue.
+	maxVariableValues = 50
+	// maxParsedBytes limits the memory for parsing one expression. The words of a larger one count as metrics.
+	maxParsedBytes = 4 << 20
+)
+
+// referenceCache avoids parsing unchanged dashboards and rules again. Its mutex also limits the memory for parsing.
+type referenceCache struct {
+	mu     sync.Mutex
+	byText map[[sha256.Size]byte]api.Reference
+}
+
+// References implements api.Waste.
+func (s *Service) References(ctx context.Context) (list []api.Reference, warnings []string) {
+	c, p := &s.references, s.o.Query.Parser()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	current := map[[sha256.Size]byte]api.Reference{}
+	add := func(kind, team, id, text string, parse func() (name string, reads keySet)) {
+		hash := sha256.Sum256([]byte(text))
+		r, ok := c.byText[hash]
+		if !ok && ctx.Err() != nil {
+			return
+		} else if !ok {
+			name, reads := parse()
+			r = api.Reference{Name: name, Reads: slices.Collect(maps.Keys(reads)), Words: api.Words(text)}
+		}
+		current[hash] = r
+		r.Kind, r.Team, r.ID = kind, team, id
+		list = append(list, r)
+	}
+	err := s.o.Dashboards(func(team, id string, text []byte) {
+		add("dashboard", team, id, string(text), func() (string, keySet) { return dashboardReads(p, id, text) })
+	})
+	if err != nil {
+		warnings = append(warnings, fmt.Sprintf("some dashboards could not be checked for the metrics that they use: %v", err))
+	}
+	for _, g := range s.o.Rules() {
+		for _, r := range g.Rules {
+			add("rule", "", g.Name, fmt.Sprintln(r.Name, r.Query, r.Labels, r.Annotations), func() (string, keySet) { return r.Name, keySet{}.add(p, r.Query) })
+		}
+	}
+	s.o.Subscriptions(func(team, id, name, expr string) {
+		add("subscription", team, id, fmt.Sprintln(name, expr), func() (string, keySet) { return name, keySet{}.add(p, expr) })
+	})
+	c.byText = current
+	return list, warnings
+}
+
+// dashboardReads returns the title of a dashboard, and what its panels, variables and annotations read.
+func dashboardReads(p parser.Parser, id string, text []byte) (title string, reads keySet) {
+	reads = keySet{}
+	d, err := dashboards.Parse(id, text)
+	if err != nil {
+		return id, reads.addWords(string(text))
+	}
+	var exprs []string
+	variants := 1
+	for _, v := range d.Variables {
+		exprs, variants = append(exprs, v.Query, v.Match), max(variants, len(v.Default)+len(v.Values))
+	}
+	for _, a := range d.Annotations {
+		exprs = append(exprs, a.Query)
+	}
+	for _, row := range d.Rows {
+		for _, panel := range row.Panels {
+			for _, q := range panel.Queries {
+				exprs = append(exprs, q.Expr)
+			}
+		}
+	}
+	seen := map[[sha256.Size]byte]bool{}
+	for i := range min(variants, maxVariableValues) + 1 {
+		values := d.ExampleValues(anyValue)
+		for _, v := range d.Variables {
+			if known := slices.Concat(v.Default, v.Values); i < min(len(known), maxVariableValues) && len(v.Intervals) == 0 {
+				values[v.Name] = known[i]
+			} else if len(known) > maxVariableValues {
+				values[v.Name] = anyValue
+			}
+		}
+		for _, expr := range exprs {
+			expr, _ = dashboards.Fill(expr, values) // With an unknown variable, it does not parse.
+			if hash := sha256.Sum256([]byte(expr)); !seen[hash] {
+				seen[hash] = true
+				reads.add(p, expr)
+			}
+		}
+	}
+	return d.Title, reads
+}
+
+type keySet map[query.UsageKey]bool
+
+// add adds the selectors of an expression, and returns the set.
+func (set keySet) add(p parser.Parser, text string) keySet {
+	if query.ParsedBytes(text) > maxParsedBytes {
+		return set.addWords(text)
+	}
+	expr, err := p.ParseExpr(text)
+	if err != nil {
+		return set.addWords(text)
+	}
+	for _, ms := range parser.ExtractSelectors(expr) {
+		if ms = withoutVariables(ms); len(ms) > 0 {
+			key := query.UsageKeyOf(ms)
+			key.Metric = strings.Clone(key.Metric)
+			set[key] = true
+		}
+	}
+	return set
+}
+
+// addWords treats every word as a metric name, because an invalid query may be corrected later.
+func (set keySet) addWords(text string) keySet {
+	for _, word := range api.Words(text) {
+		set[query.UsageKey{Metric: word}] = true
+	}
+	return set
+}
+
+// withoutVariables makes anyValue in a metric name match anything, and removes the other matchers that contain
+// it. It returns nil if a variable is the whole name, because such a panel uses no particular metric.
+func withoutVariables(ms []*labels.Matcher) (out []*labels.Matcher) {
+	for _, m := range ms {
+		positive := m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp
+		if !strings.Contains(m.Value, anyValue) {
+			out = append(out, m)
+		} else if pattern := m.Value; m.Name == commonmodel.MetricNameLabel && positive {
+			if pattern == anyValue {
+				return nil
+			} else if m.Type == labels.MatchEqual {
+				pattern = regexp.QuoteMeta(pattern)
+			}
+			out = append(out, &labels.Matcher{Type: labels.MatchRegexp, Name: m.Name, Value: strings.ReplaceAll(pattern, anyValue, ".*")})
+		}
+	}
+	return out
+}

@@ -1,0 +1,104 @@
+package waste
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/fanout"
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// PathPrefix starts the paths of the requests between nodes.
+const PathPrefix = "/waste/"
+
+const (
+	pathUsage   = PathPrefix + "usage"
+	pathCosts   = PathPrefix + "costs"
+	peerTimeout = 4 * time.Second
+	// pauseFactor is the minimum pause after a measurement or a save, as a multiple of its duration.
+	pauseFactor = 20
+)
+
+// Storage is the engine. See engine.DB.
+type Storage interface {
+	model.RecordStore
+	EnableDrops(ctx context.Context) error
+	UsageByMetric(ctx context.Context) (*engine.MetricUsage, error)
+}
+
+// Options are the dependencies of a Service. All are required, except Cluster in standalone mode.
+type Options struct {
+	Storage Storage
+	Query   *query.Engine
+	Cluster fanout.Cluster
+	FS      vfs.FS
+	File    string // in which the usage is saved
+	Logger  *slog.Logger
+	Drops   *DropWatcher
+
+	Dashboards    func(fn func(team, id string, text []byte)) error // see dashboards.Service.Each
+	Subscriptions func(fn func(team, id, name, expr string))        // see alerts.Service.EachQuery
+	Rules         func() []rules.GroupSpec
+	// RequiredLabels returns the labels that cannot be dropped, each with the reason.
+	RequiredLabels func() map[string]string
+}
+
+// Service implements api.Waste.
+type Service struct {
+	o      Options
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+	closed sync.Once
+
+	references referenceCache
+	mu         struct {
+		sync.Mutex
+		measurement *measurement // the latest; nil before the first
+		members     []string     // of the cluster, when it was last checked
+		memberLeft  time.Time    // when the usage of a node was last lost
+	}
+}
+
+// Open restores the saved usage, and saves it in the background until Close.
+func Open(o Options) *Service {
+	s := &Service{o: o}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.load()
+	s.tasks.Go(s.keepSaving)
+	return s
+}
+
+// Close stops the background work and saves the usage. It is idempotent.
+func (s *Service) Close() {
+	s.closed.Do(func() {
+		s.mu.Lock() // No measurement starts afterwards.
+		s.cancel()
+		s.mu.Unlock()
+		s.tasks.Wait()
+		s.save()
+	})
+}
+
+// Serve responds to a request of another node, whose path starts with PathPrefix.
+func (s *Service) Serve(ctx context.Context, path string) (status int, body []byte) {
+	var v any
+	switch path {
+	case pathUsage:
+		v = s.localUsage()
+	case pathCosts:
+		v = s.localCosts(ctx)
+	default:
+		return http.StatusNotFound, nil
+	}
+	body, _ = json.Marshal(v) // strings, finite numbers and current times cannot fail
+	return http.StatusOK, body
+}

@@ -1,0 +1,113 @@
+package waste
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/strandline-db/strandline/cmd/strandline/internal/fanout"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/wal/clock"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+const (
+	fileVersion = 1
+	// The usage is saved every saveInterval, and within checkInterval after the first read of a metric.
+	saveInterval, checkInterval = 5 * time.Minute, time.Second
+)
+
+// usageFile is the content of Options.File, in JSON.
+type usageFile struct {
+	Version int
+	Members []string
+	query.UsageSnapshot
+}
+
+func decodeUsageFile(b []byte) (f usageFile, err error) {
+	if err = json.Unmarshal(b, &f); err == nil && (f.Version != fileVersion || f.Since.IsZero()) {
+		err = errors.New("unknown format")
+	}
+	return f, err
+}
+
+func (s *Service) load() {
+	var f usageFile
+	b, err := vfs.ReadFile(s.o.FS, s.o.File)
+	if err == nil {
+		f, err = decodeUsageFile(b)
+	}
+	if err == nil {
+		s.o.Query.RestoreUsage(f.UsageSnapshot)
+		s.mu.members = f.Members
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		s.o.Logger.Warn("failed to read the saved metric usage; it is recorded from now on", "file", s.o.File, "err", err)
+	}
+}
+
+func (s *Service) keepSaving() {
+	var saved time.Time
+	var savedVersion uint64
+	for pause := checkInterval; clock.Sleep(s.ctx, clock.Real{}, pause); {
+		start, version := time.Now(), s.o.Query.UsageVersion()
+		if _, changed := s.checkMembers(); !changed && version == savedVersion && start.Sub(saved) < saveInterval {
+			pause = checkInterval
+		} else if s.save() {
+			saved, savedVersion, pause = start, version, min(max(checkInterval, pauseFactor*time.Since(start)), time.Minute)
+		} else {
+			pause = time.Minute
+		}
+	}
+}
+
+func (s *Service) save() (ok bool) {
+	members, _ := s.checkMembers()
+	b, err := json.Marshal(usageFile{fileVersion, members, s.localUsage()})
+	if err == nil {
+		err = vfs.WriteFile(s.o.FS, s.o.File, b)
+	}
+	if err != nil {
+		s.o.Logger.Warn("failed to save the metric usage; recent reads will be missing after a restart", "file", s.o.File, "err", err)
+	}
+	return err == nil
+}
+
+// checkMembers returns the members of the cluster, and records the time if one has left since the last call.
+func (s *Service) checkMembers() (members []string, changed bool) {
+	if s.o.Cluster != nil {
+		members = slices.Sorted(maps.Keys(s.o.Cluster.Members()))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(members) == 0 || slices.Equal(members, s.mu.members) {
+		return s.mu.members, false
+	}
+	if slices.ContainsFunc(s.mu.members, func(name string) bool { return !slices.Contains(members, name) }) {
+		s.mu.memberLeft = time.Now()
+	}
+	s.mu.members = members
+	return members, true
+}
+
+// localUsage returns the usage of this node. The reads of a node that has left the cluster are lost, so the
+// sum is complete only since then.
+func (s *Service) localUsage() query.UsageSnapshot {
+	u := s.o.Query.UsageSnapshot()
+	s.checkMembers()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.memberLeft.After(u.Since) {
+		u.Since = s.mu.memberLeft
+	}
+	return u
+}
+
+// Usage implements api.Waste.
+func (s *Service) Usage(ctx context.Context) ([]query.UsageSnapshot, map[string]error) {
+	peers, missing := fanout.Ask[query.UsageSnapshot](ctx, s.o.Cluster, pathUsage, peerTimeout)
+	return append(slices.Collect(maps.Values(peers)), s.localUsage()), missing
+}

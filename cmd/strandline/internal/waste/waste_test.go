@@ -1,0 +1,115 @@
+package waste
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/query/querytest"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/wal/vfs"
+)
+
+// members is a cluster in which only this node, n1, is reachable.
+type members map[string]bool
+
+func (members) NodeName() string           { return "n1" }
+func (m members) Members() map[string]bool { return m }
+func (members) AskNode(context.Context, string, string, string) (int, []byte, error) {
+	return 0, nil, errors.New("down")
+}
+
+func TestSavedUsage(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "usage.json")
+	run := func(cluster members) query.UsageSnapshot {
+		q, err := query.New(querytest.New(), nil)
+		require.NoError(t, err)
+		s := Open(Options{Query: q, Cluster: cluster, FS: vfs.OS{}, File: file, Logger: slog.New(slog.DiscardHandler)})
+		defer s.Close()
+		q.UsedSelectors([]*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, "__name__", "m")})
+		nodes, missing := s.Usage(t.Context())
+		require.Len(t, missing, len(cluster)-1)
+		return nodes[0]
+	}
+	both := members{"n1": false, "n2": false}
+	first, second := run(both), run(both)
+	require.EqualValues(t, 2, second.Entries[0].Queries)
+	require.True(t, second.Since.Equal(first.Since))
+
+	third, fourth := run(members{"n1": false}), run(members{"n1": false})
+	require.True(t, third.Since.After(second.Entries[0].LastQueried), "the reads of n2 are lost")
+	require.True(t, fourth.Since.Equal(third.Since))
+
+	require.NoError(t, os.WriteFile(file, []byte(`{"Version":1,"Entr`), 0o600))
+	fifth := run(both)
+	require.EqualValues(t, 1, fifth.Entries[0].Queries)
+	require.True(t, fifth.Since.After(fourth.Entries[0].LastQueried))
+}
+
+const usageFileV1 = `{"Version":1,"Members":["n1"],"Since":"2026-01-02T03:04:05Z","Unnamed":{},"Entries":[
+	{"Metric":"m","Queries":2,"LastQueried":"2026-01-03T00:00:00Z"},{"Selector":"{job=\"a\"}","Rules":1,"LastByRules":"2026-01-04T00:00:00Z"}]}`
+
+func FuzzUsageFile(f *testing.F) {
+	v1, err := decodeUsageFile([]byte(usageFileV1))
+	require.NoError(f, err)
+	require.Equal(f, []any{"m", int64(2), `{job="a"}`, 4}, []any{v1.Entries[0].Metric, v1.Entries[0].Queries, v1.Entries[1].Selector, v1.Entries[1].Last().Day()})
+	f.Add([]byte(usageFileV1))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if file, err := decodeUsageFile(b); err == nil {
+			q, err := query.New(querytest.New(), nil)
+			require.NoError(t, err)
+			q.RestoreUsage(file.UsageSnapshot)
+			require.False(t, q.UsageSnapshot().Since.Before(file.Since))
+		}
+	})
+}
+
+func TestDashboardReads(t *testing.T) {
+	title, reads := dashboardReads(parser.NewParser(parser.Options{}), "id", []byte(`title: Shop
+variables:
+- {name: job, label: job, match: build_info}
+- {name: metric, label: __name__}
+- {name: way, values: [sent, received]}
+annotations: [{name: restarts, query: "changes(start_time[1m])"}]
+rows:
+- panels:
+  - type: graph
+    queries:
+    - {expr: 'rate(requests_total{job="$job"}[$__rate_interval])'}
+    - {expr: 'bytes_${way}_total + queue_${job}_length + $metric'}
+    - {expr: '{__name__=~"go_.*", job="$job"} or {team="a", job="$job"}'}
+    - {expr: 'unfinished{'}
+`))
+	require.Equal(t, "Shop", title)
+	var got []string
+	for key := range maps.Keys(reads) {
+		got = append(got, key.Metric+key.Selector)
+	}
+	slices.Sort(got)
+	require.Equal(t, []string{"build_info", "bytes_received_total", "bytes_sent_total", "requests_total", "start_time", "unfinished",
+		`{__name__=~"go_.*"}`, `{__name__=~"queue_.*_length"}`, `{team="a"}`}, got)
+}
+
+func TestSumCostsChecksShards(t *testing.T) {
+	node := func(led ...int) nodeCosts {
+		return nodeCosts{MetricUsage: engine.MetricUsage{Led: led, Shards: 3, Metrics: map[string]engine.Usage{"m": {Series: 1, SamplesPerSecond: 0.5, Bytes: 7}}}}
+	}
+	costs, warnings := sumCosts(map[string]nodeCosts{"": node(0, 2), "n2": node(1), "n3": {Error: "down"}})
+	require.Equal(t, api.Cost{Series: 2, SamplesPerDay: 86400, Bytes: 14}, costs["m"])
+	require.Empty(t, warnings, "n3 leads no shards")
+	_, warnings = sumCosts(map[string]nodeCosts{"": node(0, 2), "n2": {Error: "down"}})
+	require.Equal(t, []string{"the costs omit any shards that node n2 leads: down"}, warnings)
+	_, warnings = sumCosts(map[string]nodeCosts{"": node(0, 2), "n2": node(2)})
+	require.Len(t, warnings, 1)
+}

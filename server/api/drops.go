@@ -1,0 +1,227 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/server/auth"
+	"github.com/strandline-db/strandline/server/internal/relabeler"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+)
+
+// maxDropName is the maximum size in bytes of the metric and of the label of a drop.
+const maxDropName = 1024
+
+// DropTarget is a Metric, a Label of that metric, or a Label of all metrics.
+type DropTarget = relabeler.Drop
+
+// Drop removes a metric or a label from new samples on every node.
+type Drop struct {
+	DropTarget
+	Created time.Time `json:"created"`
+	By      string    `json:"by,omitempty"` // the user or token
+}
+
+// dropOf returns the drop that a request specifies.
+func (a *API) dropOf(f *form) (Drop, error) {
+	d := Drop{DropTarget{Metric: f.get("metric"), Label: f.get("label")}, a.opts.Clock.Now().UTC().Truncate(time.Millisecond), auth.Of(f.rc).Name}
+	var err error
+	switch {
+	case a.opts.Waste == nil:
+		err = errNoWaste
+	case d.Metric == "" && d.Label == "" || len(f.all("metric")) > 1 || len(f.all("label")) > 1:
+		err = errors.New("specify one metric, one label, or one of each")
+	case len(f.all("metric")) == 1 && d.Metric == "" || len(f.all("label")) == 1 && d.Label == "": // It would drop more than intended.
+		err = errors.New("the parameters metric and label must not be empty; omit the one that does not apply")
+	case max(len(d.Metric), len(d.Label)) > maxDropName || !utf8.ValidString(d.Metric) || !utf8.ValidString(d.Label):
+		err = fmt.Errorf("the metric and the label must be valid UTF-8 of at most %d bytes", maxDropName)
+	case strings.ContainsAny(d.Metric, "{}*|"):
+		err = errors.New("metric must be one metric name, not a selector or a pattern; use write-relabel-configs for those")
+	case d.Label == commonmodel.MetricNameLabel:
+		err = errors.New("the label __name__ cannot be dropped; drop the metric instead")
+	case relabeler.IsAlertState(d.Metric):
+		err = fmt.Errorf("%s and its labels cannot be dropped, because they hold the state of alerts", d.Metric)
+	default:
+		return d, nil
+	}
+	return d, badData(err)
+}
+
+// drops returns a new set of the drops in effect.
+func (a *API) drops() relabeler.Drops {
+	set := relabeler.Drops{}
+	if a.opts.Waste != nil {
+		for _, d := range a.opts.Waste.Drops() {
+			set[d.DropTarget] = true
+		}
+	}
+	return set
+}
+
+func (a *API) listDrops(context.Context, *form) (*answer, error) {
+	list := []Drop{}
+	if a.opts.Waste != nil {
+		list = append(list, a.opts.Waste.Drops()...)
+	}
+	return reflected(list), nil
+}
+
+func (a *API) addDrop(ctx context.Context, f *form) (*answer, error) {
+	d, err := a.dropOf(f)
+	if err != nil {
+		return nil, err
+	} else if err := a.opts.Waste.CheckDrop(d); err != nil {
+		return nil, badData(err)
+	}
+	return reflected(d.DropTarget), a.opts.Waste.AddDrop(ctx, d)
+}
+
+func (a *API) removeDrop(ctx context.Context, f *form) (*answer, error) {
+	d, err := a.dropOf(f)
+	if err != nil {
+		return nil, err
+	}
+	return reflected(d.DropTarget), a.opts.Waste.RemoveDrop(ctx, d)
+}
+
+// dropPreview is the effect of a drop, in addition to the existing ones.
+type dropPreview struct {
+	Metrics int  `json:"metrics"` // that are affected
+	Cost    Cost `json:"cost"`    // of these metrics now
+	// LastRead is the last time that a query or rule read any of them. Since is the start of the records.
+	LastRead time.Time `json:"lastRead,omitzero"`
+	Since    time.Time `json:"since"`
+	// References read any of these metrics.
+	References []dropReference `json:"references"`
+	Label      *labelPreview   `json:"label,omitempty"` // only for a label
+}
+
+type dropReference struct {
+	Reference
+	UsesLabel bool `json:"usesLabel"`
+}
+
+// labelPreview counts the series of the last two hours.
+type labelPreview struct {
+	Series int `json:"series"` // that have the label
+	// Colliding series would get the same labels as another series, and become MergedInto series.
+	Colliding  int      `json:"colliding"`
+	MergedInto int      `json:"mergedInto"`
+	Example    []string `json:"example"` // two series that collide, or none
+}
+
+func (a *API) previewDrop(ctx context.Context, f *form) (*answer, error) {
+	d, err := a.dropOf(f)
+	if err != nil {
+		return nil, err
+	} else if err := a.opts.Waste.CheckDrop(d); err != nil {
+		return nil, badData(err)
+	}
+	var ms []*labels.Matcher
+	if d.Metric != "" {
+		ms = append(ms, labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, d.Metric))
+	}
+	if d.Label != "" {
+		ms = append(ms, labels.MustNewMatcher(labels.MatchNotEqual, d.Label, ""))
+	}
+	names, err := a.metricNames(ctx, ms)
+	if err != nil {
+		return nil, err
+	}
+	names = slices.DeleteFunc(slices.Clone(names), relabeler.IsAlertState)
+	p := &dropPreview{Metrics: len(names), References: []dropReference{}}
+	costs, warnings, err := a.costsOf(ctx, names, time.Time{}, func(r *Reference) {
+		p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.Cost, p.Since = costs.Total, costs.Since
+	for _, m := range costs.Metrics {
+		p.LastRead = laterUTC(p.LastRead, m.last)
+	}
+	if d.Label != "" {
+		if p.Label, err = a.previewLabel(ctx, d, names); err != nil {
+			return nil, err
+		}
+	}
+	ans := reflected(p)
+	ans.warnings = warnings
+	return ans, nil
+}
+
+var word = regexp.MustCompile(`[\pL\pN_:]+`)
+
+// Words returns the sorted, distinct words of a text, for Reference.Words.
+func Words(text string) []string {
+	set := map[string]bool{}
+	for _, w := range word.FindAllString(text, -1) {
+		set[strings.Clone(strings.Trim(w, ":"))] = true
+	}
+	return slices.Sorted(maps.Keys(set))
+}
+
+// mentions reports whether r has all words of a label name, such as k8s.pod.
+func (r *Reference) mentions(label string) bool {
+	return !slices.ContainsFunc(Words(label), func(w string) bool {
+		_, ok := slices.BinarySearch(r.Words, w)
+		return !ok
+	})
+}
+
+// previewLabel finds the recent series of the metrics that would collide without a label.
+func (a *API) previewLabel(ctx context.Context, d Drop, names []string) (*labelPreview, error) {
+	existing := a.drops()
+	delete(existing, d.DropTarget)
+	type output struct {
+		first  labels.Labels
+		inputs int
+	}
+	p, now, drop := &labelPreview{Example: []string{}}, a.opts.Clock.Now(), relabeler.Drops{d.DropTarget: true}
+	memory := budget.Meter{Read: budget.Of(ctx)}
+	for some := range slices.Chunk(names, selectorBatch) {
+		var reqs []*model.SelectRequest
+		for _, name := range some {
+			reqs = append(reqs, &model.SelectRequest{MinT: millis(now.Add(-censusSpan)), MaxT: millis(now),
+				Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}})
+		}
+		seen, outputs := map[uint64]bool{}, map[uint64]output{}
+		err := eachSeries(ctx, a.r, reqs, nil, func(_ int, _ model.Series, ls labels.Labels) error {
+			if ls = existing.Apply(ls); ls.IsEmpty() || seen[ls.Hash()] {
+				return nil
+			}
+			if seen[ls.Hash()] = true; ls.Has(d.Label) {
+				p.Series++
+			}
+			hash, size := drop.Apply(ls).Hash(), 2*stringBytes
+			out := outputs[hash]
+			switch out.inputs++; out.inputs {
+			case 1:
+				out.first, size = ls, 6*stringBytes+int(ls.ByteSize())
+			case 2:
+				if p.Colliding, p.MergedInto = p.Colliding+2, p.MergedInto+1; len(p.Example) == 0 {
+					p.Example = []string{out.first.String(), ls.String()}
+				}
+			default:
+				p.Colliding++
+			}
+			outputs[hash] = out
+			return memory.Add(size)
+		})
+		if memory.ReleaseTo(0); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}

@@ -1,0 +1,196 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/strandline-db/strandline/query"
+)
+
+// Waste provides the cost and the use of metrics in the whole cluster, and stores drops. It must be safe for
+// concurrent use.
+type Waste interface {
+	// Usage returns the reads that each node has recorded, and the error of each node that is missing.
+	Usage(ctx context.Context) (nodes []query.UsageSnapshot, missing map[string]error)
+	// Costs returns the cost of each metric, with warnings if it is incomplete.
+	Costs(ctx context.Context) (costs map[string]Cost, warnings []string)
+	// References returns the dashboards and rules, with warnings if some are missing. The caller must not change them.
+	References(ctx context.Context) (list []Reference, warnings []string)
+	// Drops returns the drops in effect.
+	Drops() []Drop
+	// CheckDrop returns why the configuration does not permit a drop, or nil.
+	CheckDrop(d Drop) error
+	// AddDrop stores a drop, unless it exists, and RemoveDrop removes it.
+	AddDrop(ctx context.Context, d Drop) error
+	RemoveDrop(ctx context.Context, d Drop) error
+}
+
+// Cost is what a metric costs in the whole cluster.
+type Cost struct {
+	Series        int   `json:"series"` // active series
+	SamplesPerDay int64 `json:"estimatedSamplesPerDay"`
+	Bytes         int64 `json:"estimatedBytes"` // in the blocks of one replica
+}
+
+// Reference is a dashboard, rule or alert subscription.
+type Reference struct {
+	Kind string `json:"kind"` // dashboard, rule or subscription
+	Name string `json:"name"`
+	ID   string `json:"id,omitempty"` // of a dashboard or subscription, or the group of a rule
+	Team string `json:"team,omitempty"`
+
+	Reads []query.UsageKey `json:"-"`
+	Words []string         `json:"-"` // that may be label names; sorted
+}
+
+// unusedAfter is the default time without reads after which a metric is unused.
+const unusedAfter = 30 * 24 * time.Hour
+
+var errNoWaste = errors.New("metric costs and drops are not enabled on this server")
+
+type metricCost struct {
+	metricUsage
+	Cost
+	UsedByDashboards int `json:"usedByDashboards"`
+	UsedByRules      int `json:"usedByRules"` // including alert subscriptions
+	// Use is "used", "unused", or "unknown" if no use was found but information is missing.
+	Use string `json:"use"`
+}
+
+type metricCostList struct {
+	Since        time.Time    `json:"since"` // an unused metric has not been read since
+	MissingNodes []string     `json:"missingNodes"`
+	Total        Cost         `json:"total"`  // of all metrics
+	Unused       Cost         `json:"unused"` // of all unused metrics
+	Metrics      []metricCost `json:"metrics"`
+}
+
+func (c *Cost) add(d Cost) {
+	c.Series, c.SamplesPerDay, c.Bytes = c.Series+d.Series, c.SamplesPerDay+d.SamplesPerDay, c.Bytes+d.Bytes
+}
+
+// metricCosts ranks the metrics by cost.
+func (a *API) metricCosts(ctx context.Context, f *form) (*answer, error) {
+	cost := map[string]func(Cost) int64{
+		"series":  func(c Cost) int64 { return int64(c.Series) },
+		"samples": func(c Cost) int64 { return c.SamplesPerDay },
+		"bytes":   func(c Cost) int64 { return c.Bytes },
+	}[cmp.Or(f.get("cost"), "series")]
+	if cost == nil {
+		return nil, badParam(errors.New("expected series, samples or bytes"), "cost")
+	}
+	limit, limitErr := f.limit()
+	onlyUnused, unusedErr := f.flag("unused")
+	since, sinceErr := f.time("since", a.opts.Clock.Now().Add(-unusedAfter))
+	if err := cmp.Or(limitErr, unusedErr, sinceErr); err != nil {
+		return nil, err
+	}
+	names, err := a.metricNames(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	list, warnings, err := a.costsOf(ctx, names, since, func(*Reference) {})
+	if err != nil {
+		return nil, err
+	}
+	words := strings.Fields(strings.ToLower(f.get("filter")))
+	slices.Sort(words)
+	words = slices.Compact(words)
+	list.Metrics = slices.DeleteFunc(list.Metrics, func(m metricCost) bool {
+		name := strings.ToLower(m.Metric)
+		return onlyUnused && m.Use != "unused" || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(name, w) })
+	})
+	slices.SortStableFunc(list.Metrics, func(x, y metricCost) int { return cmp.Compare(cost(y.Cost), cost(x.Cost)) })
+	ans := reflected(list)
+	if ans.warnings = warnings; limit > 0 && len(list.Metrics) > limit {
+		list.Metrics = list.Metrics[:limit]
+		ans.notes.Add(errTruncated)
+	}
+	return ans, nil
+}
+
+// costsOf returns the cost and the use of the metrics, in the order of names, which must be sorted. Reads before
+// since do not count as use. It calls found for each reference to any of the metrics.
+func (a *API) costsOf(ctx context.Context, names []string, since time.Time, found func(*Reference)) (*metricCostList, []string, error) {
+	if a.opts.Waste == nil {
+		return nil, nil, badData(errNoWaste)
+	}
+	usage, warnings, err := a.sumUsage(ctx, names)
+	if err != nil {
+		return nil, nil, err
+	}
+	list := &metricCostList{Since: laterUTC(since, usage.Since), MissingNodes: usage.MissingNodes, Metrics: make([]metricCost, len(names))}
+	more, err := a.eachReference(ctx, names, func(r *Reference, metrics map[int]bool) {
+		found(r)
+		for i := range metrics {
+			if r.Kind == "dashboard" {
+				list.Metrics[i].UsedByDashboards++
+			} else {
+				list.Metrics[i].UsedByRules++
+			}
+		}
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	warnings = append(warnings, more...)
+	incomplete := len(warnings)+len(a.opts.Warnings(ctx)) > 0
+	costs, costWarnings := a.opts.Waste.Costs(ctx)
+	for i, u := range usage.Metrics {
+		m := &list.Metrics[i]
+		m.metricUsage, m.Cost = u, costs[u.Metric]
+		list.Total.add(m.Cost)
+		switch {
+		case m.UsedByDashboards+m.UsedByRules > 0 || !u.last.IsZero() && !u.last.Before(since):
+			m.Use = "used"
+		case incomplete:
+			m.Use = "unknown"
+		default:
+			m.Use = "unused"
+			list.Unused.add(m.Cost)
+		}
+	}
+	return list, append(warnings, costWarnings...), nil
+}
+
+// eachReference calls fn for each dashboard and rule that reads any of the metrics, with their indexes in names.
+func (a *API) eachReference(ctx context.Context, names []string, fn func(*Reference, map[int]bool)) (warnings []string, _ error) {
+	references, warnings := a.opts.Waste.References(ctx)
+	matches, skipped := map[string][]bool{}, false // by selector and index
+	for k := range references {
+		metrics := map[int]bool{}
+		for _, key := range references[k].Reads {
+			if key.Selector == "" {
+				if i, ok := slices.BinarySearch(names, key.Metric); ok {
+					metrics[i] = true
+				}
+				continue
+			}
+			if matches[key.Selector] == nil && len(matches) < maxUsageSelectors {
+				matched := make([]bool, len(names))
+				if err := a.eachMatch(ctx, names, key.Selector, func(i int) { matched[i] = true }); err != nil {
+					return nil, err
+				}
+				matches[key.Selector] = matched
+			}
+			skipped = skipped || matches[key.Selector] == nil
+			for i, matched := range matches[key.Selector] {
+				if matched {
+					metrics[i] = true
+				}
+			}
+		}
+		if len(metrics) > 0 {
+			fn(&references[k], metrics)
+		}
+	}
+	if skipped {
+		warnings = append(warnings, fmt.Sprintf("dashboards and rules have more than %d different selectors without a metric name; the others were not checked", maxUsageSelectors))
+	}
+	return warnings, context.Cause(ctx)
+}
