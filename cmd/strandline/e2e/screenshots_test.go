@@ -32,6 +32,7 @@ var views = []struct{ name, path, ready string }{
 	{"metrics", "browse?q=http", `document.querySelectorAll('.metrics .spark').length >= 2 || innerWidth < 640 && document.querySelectorAll('.metrics tbody tr').length > 2`},
 	{"metric", "browse?metric=http_requests_total", `document.querySelectorAll('.metric tbody tr').length === 3`},
 	{"sizes", "browse?show=size&range=1h", `document.querySelectorAll('.sizes table').length === 4 && document.querySelectorAll('.legend tbody tr').length === 5`},
+	{"cost", "browse?show=cost&drop_metric=logins&drop_label=user_id", `document.querySelector('.costs tbody tr') !== null && document.querySelector('.collisions') !== null`},
 	{"cardinality-labels", "browse?show=size&range=1h&filter=__name__%3Dlogins", `document.querySelectorAll('.growth tbody tr').length === 2 && document.querySelector('.u-over') !== null`},
 	{"cardinality-values", "browse?show=size&range=1h&filter=__name__%3Dlogins&label=service", `document.querySelectorAll('.legend tbody tr').length === 2`},
 	{"create-alert", "graph?g0.expr=sum%20by%20(service)%20(rate(http_requests_total%5B5m%5D))%20%3E%20120", `document.querySelector('.backtest table') !== null || document.querySelector('[title^="Create alert"][aria-expanded=false]')?.click()`},

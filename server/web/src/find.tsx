@@ -14,6 +14,7 @@ const each = 6 // of a kind
 /** The tabs of views, which are found like the views themselves. */
 const tabs: Target[] = [
   { kind: 'View', name: 'Cardinality', text: 'Series counts by metric and label (TSDB status)', to: 'browse?show=size' },
+  { kind: 'View', name: 'Cost and use', text: 'Find expensive and unused metrics, and drop them', to: 'browse?show=cost', unscopedOnly: true },
   { kind: 'View', name: 'Rules', text: 'Alerting and recording rules', to: 'alerts?show=rules' },
   { kind: 'View', name: 'SLOs', text: 'Error budgets', to: 'alerts?show=objectives' },
   { kind: 'View', name: 'Dropped targets', text: 'Scrape targets that relabeling dropped', to: 'targets?health=dropped', unscopedOnly: true },

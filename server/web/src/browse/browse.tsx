@@ -2,10 +2,13 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go, useAddress } from '../address'
 import { Page } from '../page'
+import { usePolled } from '../polled'
 import { errorMessage, searchWords } from '../server'
 import { useSession } from '../session'
 import { parseSpan, type Span } from '../span'
 import { Cardinality } from './cardinality'
+import { Costs } from './costs'
+import { DropList, DropPreview, noPreview, type Drop } from './drops'
 import { browseLink, spanLink } from './link'
 import { Metric } from './metric'
 import { Preview } from './preview'
@@ -17,24 +20,31 @@ type Helps = Record<string, { type: string, help: string }[]>
 
 const maxResults = 100
 
-/** The Metrics view: metric search, the details of one metric, and cardinality statistics. */
+/** The Metrics view: metric search, the details of one metric, cardinality statistics, and costs. */
 export function Browse(): JSX.Element {
   const p = useAddress().searchParams
   const [typed, metric, show] = [p.get('q') ?? '', p.get('metric') ?? '', p.get('show') ?? '']
   const cardinality = show === 'size'
+  const { scoped } = useSession()
+  const costs = show === 'cost' && !scoped
+  const drops = usePolled<Drop[]>(costs || cardinality && !scoped ? 'status/drops' : '', {}, 10_000)
   const span = parseSpan(p, 86400)
   useEffect(() => {
-    document.title = `${cardinality ? 'Cardinality' : metric || 'Metrics'} – Strandline`
-  }, [metric, cardinality])
+    document.title = `${cardinality ? 'Cardinality' : costs ? 'Cost and use' : metric || 'Metrics'} – Strandline`
+  }, [metric, cardinality, costs])
   return <Page {...cardinality && { span, go: (s: Span) => go(spanLink(p, s)) }}>
     <div class="tools">
-      <Search typed={typed} hint={cardinality ? 'Filter metrics, labels or values' : 'Search metrics by name or help text'} search={q => go(browseLink(p, { q, metric: '' }), 'typing')} />
+      <Search typed={typed} hint={cardinality ? 'Filter metrics, labels or values' : costs ? 'Filter metrics' : 'Search metrics by name or help text'} search={q => go(browseLink(p, { q, metric: '' }), 'typing')} />
       <span class="tabs" role="group" aria-label="View">
-        <button aria-pressed={show === ''} onClick={() => go(browseLink(p, { show: '', filter: '', label: '' }))}>Metrics</button>
+        <button aria-pressed={!cardinality && !costs} onClick={() => go(browseLink(p, { show: '', filter: '', label: '', ...noPreview }))}>Metrics</button>
         <button aria-pressed={cardinality} onClick={() => go(browseLink(p, { show: 'size', metric: '', label: '', filter: metric && `__name__=${metric}`, ...metric !== '' && { q: '' } }))}>Cardinality</button>
+        {!scoped && <button aria-pressed={costs} onClick={() => go(browseLink(p, { show: 'cost', metric: '', label: '', filter: '', q: metric || typed }))}>Cost and use</button>}
       </span>
     </div>
-    {cardinality ? <Cardinality params={p} span={span} /> : metric !== '' ? <Metric key={metric} name={metric} /> : <Results typed={typed} at={p} />}
+    {(costs || cardinality) && !scoped && <><DropPreview params={p} dropped={drops.again} /><DropList drops={drops} /></>}
+    {cardinality ? <Cardinality params={p} span={span} drops={drops.data ?? []} />
+      : costs ? <Costs params={p} drops={drops.data ?? []} />
+      : metric !== '' ? <Metric key={metric} name={metric} /> : <Results typed={typed} at={p} />}
   </Page>
 }
 

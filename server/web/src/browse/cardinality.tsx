@@ -2,18 +2,18 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { ComponentChildren, JSX } from 'preact'
 import { base, go, unzoom } from '../address'
 import { Colours } from '../colours'
-import { duration, plural, short, time } from '../format'
+import { duration, plural, short } from '../format'
 import { Graph } from '../graph'
 import { graphOf } from '../parts'
 import { shownOf } from '../picked'
-import { PollStatus, usePolled } from '../polled'
 import { Queries } from '../queries'
 import { errorMessage, type Server } from '../server'
 import { useSession } from '../session'
 import { useSettled } from '../settled'
 import { stepOf, zoomed, type Span } from '../span'
 import { Legend } from '../tables'
-import { containing, countBy, Growth, maxRows, oneOf, selectorOf, type Count, type Filter } from './growth'
+import { DropAction, noPreview, type Drop } from './drops'
+import { containing, countBy, Growth, maxRows, oneOf, plainSelector, selectorOf, type Count, type Filter } from './growth'
 import { browseLink, spanLink } from './link'
 
 interface Size { name: string, value: number }
@@ -27,14 +27,12 @@ interface Sizes {
   seriesCountByLabelValuePair: Size[]
 }
 
-/** The response of status/metric_usage. Unused metrics come first. */
-interface Usage { since: string, metrics: { metric: string, queries: number, rules: number }[] }
-
 /** A position in the drill-down. With a label it lists that label's values; with a metric, its labels; otherwise, metrics. */
 interface Scope { filters: Filter[], label: string }
 type Level = 'Metric' | 'Label' | 'Value'
 type Link = (scope: Scope) => string
 
+const metricOf = (filters: Filter[]): string => filters.find(f => f[0] === '__name__')?.[1] ?? ''
 const levelOf = ({ filters, label }: Scope): Level => label !== '' ? 'Value' : filters.some(f => f[0] === '__name__') ? 'Label' : 'Metric'
 const splitPair = (pair: string): Filter => {
   const [name = '', value = ''] = pair.split(/=(.*)/s)
@@ -62,13 +60,13 @@ async function load(server: Server, scope: Scope, search: string, span: Span, si
 }
 
 /** Shows series counts and their growth, with a drill-down from metric to label to value. */
-export function Cardinality({ params, span }: { params: URLSearchParams, span: Span }): JSX.Element {
+export function Cardinality({ params, span, drops }: { params: URLSearchParams, span: Span, drops: Drop[] }): JSX.Element {
   const scope = { filters: params.getAll('filter').map(splitPair), label: params.get('label') ?? '' }
   const link: Link = ({ filters, label }) => {
     const next = new URLSearchParams(params)
     next.delete('filter')
     for (const f of filters) next.append('filter', f.join('='))
-    return base + browseLink(next, { label, q: '' })
+    return base + browseLink(next, { label, q: '', ...noPreview })
   }
   const { filters, label } = scope
   return <>
@@ -76,13 +74,14 @@ export function Cardinality({ params, span }: { params: URLSearchParams, span: S
       <a href={link({ filters: [], label: '' })}>All metrics</a>
       {filters.map(([n, v], i) => <a key={i} href={link({ filters: filters.slice(0, i + 1), label: '' })}>{n === '__name__' ? v : `${n}=${JSON.stringify(v)}`}</a>)}
       {label !== '' && <b>{label}</b>}
-      {filters.length > 0 && <a class="aside" href={graphOf(selectorOf(filters))}>Open in Explore</a>}
+      {label !== '' && <span class="aside"><DropAction target={{ metric: metricOf(filters), label }} drops={drops} params={params} /></span>}
+      {filters.length > 0 && <a class="aside" href={graphOf(plainSelector(filters))}>Open in Explore</a>}
     </nav>}
-    <Breakdown key={JSON.stringify(scope)} scope={scope} params={params} span={span} link={link} />
+    <Breakdown key={JSON.stringify(scope)} scope={scope} params={params} span={span} link={link} drops={drops} />
   </>
 }
 
-function Breakdown({ scope, params, span, link }: { scope: Scope, params: URLSearchParams, span: Span, link: Link }): JSX.Element {
+function Breakdown({ scope, params, span, link, drops }: { scope: Scope, params: URLSearchParams, span: Span, link: Link, drops: Drop[] }): JSX.Element {
   const { server } = useSession()
   const search = useSettled(params.get('q') ?? '')
   const [{ loaded, error, stale }, set] = useState<{ loaded?: Loaded, error?: string, stale?: boolean }>({})
@@ -115,14 +114,14 @@ function Breakdown({ scope, params, span, link }: { scope: Scope, params: URLSea
         ? <p class="note">{search.trim() === '' ? 'No active series.' : `No ${level.toLowerCase()} matches “${search}”.`}</p>
         : <table class="growth">
             <caption>{{ Metric: 'The largest metrics. Select one to see its labels.', Label: 'A label that gained values is the likely cause of a jump. Select a label such as job or service to see where the series come from.', Value: `The largest and fastest-growing values of ${label}. Select one to see where it is used.` }[level]}</caption>
-            <thead><tr><th scope="col">{level}</th>{sorter(level === 'Label' ? 'Values' : 'Series', bySize, 'count')}{sorter(`Change in ${duration(span.range)}`, !bySize, '')}</tr></thead>
+            <thead><tr><th scope="col">{level}</th>{sorter(level === 'Label' ? 'Values' : 'Series', bySize, 'count')}{sorter(`Change in ${duration(span.range)}`, !bySize, '')}{level !== 'Value' && <td />}</tr></thead>
             <tbody>{counts.map(c => <tr key={c.name}>
               <th scope="row"><a href={link(next(c.name))}>{c.name}</a></th><td>{c.now.toLocaleString('en')}</td><td><Change count={c} /></td>
+              {level !== 'Value' && <td><DropAction target={level === 'Label' ? { metric: metricOf(filters), label: c.name } : { metric: c.name }} drops={drops} params={params} /></td>}
             </tr>)}</tbody>
           </table>}
       {loaded.sizes && <TopLabels sizes={loaded.sizes} search={search} filters={filters} link={link} />}
     </div>
-    {level === 'Metric' && filters.length === 0 && <Unused search={search} />}
   </>
 }
 
@@ -169,14 +168,4 @@ function TopLabels({ sizes, search, filters, link }: { sizes: Sizes, search: str
 
 function Top({ title, column, children }: { title: string, column: string, children: ComponentChildren[] }): JSX.Element | null {
   return children.length === 0 ? null : <table><thead><tr><th scope="col">{title}</th><th scope="col" class="number">{column}</th></tr></thead><tbody>{children}</tbody></table>
-}
-
-function Unused({ search }: { search: string }): JSX.Element {
-  const polled = usePolled<Usage>(useSession().scoped ? '' : 'status/metric_usage', { limit: '200' }, 0)
-  const usage = polled.data
-  if (!usage) return <PollStatus on={polled} />
-  const unused = usage.metrics.filter(m => m.queries + m.rules === 0).map(m => ({ name: m.metric }))
-  return <details><summary>{unused.length === 0 ? 'All metrics have been queried' : `${unused.length === usage.metrics.length ? 'At least ' : ''}${plural(unused.length, 'metric has', 'metrics have')} not been queried`} since {time(Date.parse(usage.since) / 1000)}</summary>
-    <ul class="unread">{unused.filter(hasWords(search)).map(({ name }) => <li key={name}><a href={base + browseLink(new URLSearchParams(), { metric: name })}>{name}</a></li>)}</ul>
-  </details>
 }

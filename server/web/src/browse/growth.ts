@@ -3,6 +3,7 @@ import { duration } from '../format'
 import { number, type Labels } from '../result'
 import type { Server } from '../server'
 import type { Span } from '../span'
+import { ignoreUsage } from './queries'
 
 /** A label and a value that restrict the cardinality view. The value "" selects series without the label. */
 export type Filter = [name: string, value: string]
@@ -19,7 +20,10 @@ export const oneOf = (label: string, values: string[]): string => matcher(label,
 /** Returns matchers for the label values that contain every word of a search. */
 export const containing = (label: string, search: string): string[] => (search.match(/\S+/g) ?? []).map(word => matcher(label, '=~', `(?i).*${escape(word)}.*`))
 
-export const selectorOf = (filters: Filter[], ...more: string[]): string => `{${[...filters.map(([n, v]) => matcher(n, '=', v)), ...more].join(',')}}`
+export const plainSelector = (filters: Filter[], ...more: string[]): string => `{${[...filters.map(([n, v]) => matcher(n, '=', v)), ...more].join(',')}}`
+
+/** Returns a selector for counting series, which is not a use of their metrics. */
+export const selectorOf = (filters: Filter[], ...more: string[]): string => plainSelector(filters, ...more, ignoreUsage)
 
 export const countBy = (label: string, selector: string): string => `count by (${JSON.stringify(label)}) (${selector})`
 

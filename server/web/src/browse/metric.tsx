@@ -10,7 +10,7 @@ import { number, type Labels } from '../result'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { linkTo, parseView } from '../view'
-import { eachSeries, glance, type Found } from './queries'
+import { eachSeries, glance, ignoreUsage, type Found } from './queries'
 
 interface Label { name: string, values: number, top: [string, number][] }
 
@@ -22,7 +22,7 @@ const explore = (query: string): string => base + linkTo({ ...parseView(new URLS
 /** Shows the help text, graph and labels of one metric. */
 export function Metric({ name }: { name: string }): JSX.Element {
   const { server } = useSession()
-  const selector = `{${matcher('__name__', '=', name)}}`
+  const selector = `{${matcher('__name__', '=', name)},${ignoreUsage}}`
   const [about, setAbout] = useState<Found | null>(null)
   const [labels, set] = useState<Label[]>([])
   const [total, count] = useState<number | null>(null)
@@ -55,7 +55,7 @@ export function Metric({ name }: { name: string }): JSX.Element {
     <h1>{name}</h1>
     {about && (about.type ?? about.help) && <p>{about.type && <span class="note">{about.type} </span>}{about.help}</p>}
     {error !== '' && <p class="error" role="alert">{error}</p>}
-    {about && <><code class="note">{glance(about)}</code><Glance query={glance(about)} /></>}
+    {about && <><code class="note">{glance(about)}</code><Glance query={glance(about, undefined, ignoreUsage)} link={glance(about)} /></>}
     <p><a href={explore(glance(metric))}>Open in Explore</a> · <a href={explore(eachSeries(metric))}>Graph all series</a>{total !== null && <span class="note"> {plural(total, 'active series', 'active series')}</span>}</p>
     {labels.length > 0 && <table>
       <thead><tr><th scope="col">Label</th><th scope="col" class="number">Values</th><th scope="col">Top values by series count</th></tr></thead>
@@ -67,8 +67,8 @@ export function Metric({ name }: { name: string }): JSX.Element {
   </article>
 }
 
-/** The metric's graph, live. */
-function Glance({ query }: { query: string }): JSX.Element {
+/** The metric's live graph. Zooming opens the query link in Explore. */
+function Glance({ query, link }: { query: string, link: string }): JSX.Element {
   const session = useSession()
   const [, redraw] = useState(0)
   const { queries, colours } = useMemo(() => ({ queries: new Queries(session, () => redraw(n => n + 1)), colours: new Colours() }), [])
@@ -77,5 +77,5 @@ function Glance({ query }: { query: string }): JSX.Element {
   const { frame } = queries
   const nothing = (): void => undefined
   return <Graph frame={frame} rows={frame.rows} slots={colours.assign(frame.rows)} old={queries.old} back={nothing} point={nothing}
-    zoom={(start, end) => go(linkTo({ ...parseView(new URLSearchParams()), queries: [query], range: Math.round(end - start), end: Math.round(end) }))} />
+    zoom={(start, end) => go(linkTo({ ...parseView(new URLSearchParams()), queries: [link], range: Math.round(end - start), end: Math.round(end) }))} />
 }

@@ -1,0 +1,148 @@
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { JSX } from 'preact'
+import { base, go } from '../address'
+import { plural, short, time } from '../format'
+import { Since } from '../parts'
+import { PollStatus, usePolled, type Polled } from '../polled'
+import { errorMessage } from '../server'
+import { useSession, type Session } from '../session'
+import { browseLink } from './link'
+
+/** A metric, a label of that metric, or a label of all metrics. An empty name is the same as none. */
+interface Target { metric?: string, label?: string }
+export interface Drop extends Target { created: string, by?: string }
+export interface Cost { series: number, estimatedSamplesPerDay: number, estimatedBytes: number }
+interface Reference { kind: 'dashboard' | 'rule' | 'subscription', name: string, id?: string, team?: string, usesLabel: boolean }
+
+/** The response of admin/drops/dry_run. */
+interface Effect {
+  metrics: number
+  cost: Cost
+  lastRead?: string
+  since: string
+  references: Reference[]
+  label?: { series: number, colliding: number, mergedInto: number, example: string[] }
+}
+
+/** The change of URL parameters that closes the preview. */
+export const noPreview = { drop_metric: '', drop_label: '' }
+
+export const costText = (c: Cost): string =>
+  `${plural(c.series, 'active series', 'active series')}, ${plural(c.estimatedSamplesPerDay, 'sample')} per day, ${short(c.estimatedBytes, 'bytes')} on disk`
+
+const paramsOf = ({ metric, label }: Target): Record<string, string> => ({ ...metric ? { metric } : {}, ...label ? { label } : {} })
+const queryOf = (t: Target): string => new URLSearchParams(paramsOf(t)).toString()
+const describe = ({ metric = '', label }: Target): string => label ? `the label ${label} from ${metric || 'all metrics'}` : `the metric ${metric}`
+const mayDrop = (session: Session): boolean => session.may('admin') && !session.scoped
+
+/** A link to the preview of a drop, or a note that it is in effect. */
+export function DropAction({ target, drops, params }: { target: Target, drops: Drop[], params: URLSearchParams }): JSX.Element | null {
+  const session = useSession()
+  const { metric = '', label = '' } = target
+  if (drops.some(d => [target, { metric }, { label }].some(t => queryOf(t) === queryOf(d)))) return <i>Dropped</i>
+  if (!mayDrop(session)) return null
+  return <a class="drop" aria-label={`Drop ${describe(target)}`} href={base + browseLink(params, { drop_metric: metric, drop_label: label })}>Drop{label !== '' && ' label'}…</a>
+}
+
+/** Returns a function that adds or removes a drop, whether a request is in flight, and the last error. */
+function useChange(done: () => void): [(method: 'POST' | 'DELETE', t: Target) => void, boolean, JSX.Element | false] {
+  const session = useSession()
+  const [{ busy, error }, set] = useState({ busy: false, error: '' })
+  const change = (method: 'POST' | 'DELETE', t: Target): void => {
+    set({ busy: true, error: '' })
+    session.server.change(method, `admin/drops?${queryOf(t)}`).then(() => {
+      set({ busy: false, error: '' })
+      done()
+    }, (e: unknown) => {
+      session.judge(e)
+      set({ busy: false, error: errorMessage(e) })
+    })
+  }
+  return [change, busy, error !== '' && <p class="error" role="alert">{error}</p>]
+}
+
+/** Shows the effect of the drop that the URL specifies, with the button that applies it. */
+export function DropPreview({ params, dropped }: { params: URLSearchParams, dropped: () => void }): JSX.Element | null {
+  const target = { metric: params.get('drop_metric') ?? '', label: params.get('drop_label') ?? '' }
+  if (!mayDrop(useSession()) || queryOf(target) === '') return null
+  return <Confirmation key={queryOf(target)} target={target} params={params} dropped={dropped} />
+}
+
+function Confirmation({ target, params, dropped }: { target: Target, params: URLSearchParams, dropped: () => void }): JSX.Element {
+  const close = (): void => go(browseLink(params, noPreview), 'replace')
+  const polled = usePolled<Effect>('admin/drops/dry_run', paramsOf(target), 0)
+  const [change, busy, error] = useChange(() => {
+    dropped()
+    close()
+  })
+  const section = useRef<HTMLElement>(null)
+  useEffect(() => section.current?.focus({ preventScroll: true }), [])
+  const effect = polled.data
+  return <section ref={section} class="drop-preview" tabIndex={-1} aria-label="Preview of the drop" onKeyDown={e => e.key === 'Escape' && close()}>
+    <h2>Drop {describe(target)}</h2>
+    <PollStatus on={polled} />
+    {effect ? <Consequences effect={effect} complete={polled.warnings.length === 0} /> : polled.error === '' && <p class="note">Checking the effect…</p>}
+    {error}
+    <div class="tools">
+      <button class="danger" disabled={!effect || busy} onClick={() => change('POST', target)}>Drop {target.label ? 'label' : 'metric'}</button>
+      <button onClick={close}>Cancel</button>
+      {target.label && target.metric && <a href={base + browseLink(params, { drop_metric: '' })}>Preview for all metrics</a>}
+    </div>
+  </section>
+}
+
+function Consequences({ effect, complete }: { effect: Effect, complete: boolean }): JSX.Element {
+  const { label, references, lastRead } = effect
+  const [direct, others] = [references.filter(r => !label || r.usesLabel), references.filter(r => label && !r.usesLabel)]
+  const series = (n: number): string => plural(n, 'series', 'series')
+  const metrics = effect.metrics === 1 ? 'this metric' : 'these metrics'
+  return <>
+    {effect.metrics === 0 ? <p class="warning">No stored series match. Check the name.</p>
+      : label ? <p>Every node will remove the label from new samples of {plural(effect.metrics, 'metric')}. In the last 2 hours, {series(label.series)} had it.</p>
+      : <p>Every node will discard new samples of this metric, which has {costText(effect.cost)}.</p>}
+    {label && (label.colliding === 0 ? <p>No series would collide.</p> : <p class="warning collisions">
+      {series(label.colliding)} would collide and become {series(label.mergedInto)}. Their samples are not added up: they overwrite each other or alternate, which makes rates wrong.
+      {' '}For example, <code>{label.example[0]}</code> and <code>{label.example[1]}</code>.
+    </p>)}
+    {direct.length > 0 ? <p class="warning references">It is used by <References list={direct} />.</p> : complete && <p>No dashboard or rule uses it.</p>}
+    {others.length > 0 && <p class="note">These read {metrics} without naming the label: <References list={others} />.</p>}
+    {lastRead ? <p class="warning">A query or rule last read {metrics} at <Since t={Date.parse(lastRead) / 1000} />.</p>
+      : complete && <p>No query has read {metrics} since {time(Date.parse(effect.since) / 1000)}.</p>}
+    <p class="note">Stored samples are kept. You can undo the drop at any time, but the {label ? 'label is not restored in' : 'undo does not restore'} the samples that arrive until then.</p>
+  </>
+}
+
+const maxReferences = 20
+
+function References({ list }: { list: Reference[] }): JSX.Element {
+  const { team } = useSession()
+  const link = (r: Reference): string => r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '' }).toString()}` : `rules?${new URLSearchParams({ search: r.name }).toString()}`
+  return <>
+    {list.slice(0, maxReferences).map((r, i) => <span key={i}>
+      {i > 0 && ', '}{r.kind} {r.kind !== 'subscription' && (r.team ?? '') === team ? <a href={base + link(r)}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${r.team})`}
+    </span>)}
+    {list.length > maxReferences && ` and ${list.length - maxReferences} more`}
+  </>
+}
+
+/** Lists the drops in effect, newest first. */
+export function DropList({ drops }: { drops: Polled<Drop[]> }): JSX.Element {
+  const session = useSession()
+  const [change, busy, error] = useChange(drops.again)
+  const list = drops.data ?? []
+  return <>
+    <PollStatus on={drops} />
+    {list.length > 0 && <section class="drops" aria-label="Drops">
+      <h2>Dropped from new samples <i>{plural(list.length, 'drop')}</i></h2>
+      {error}
+      <div class="wide-table" tabIndex={0} role="region" aria-label="Drops in effect"><table>
+        <thead><tr>{['Metric', 'Label', 'Since', 'By'].map(title => <th key={title} scope="col">{title}</th>)}<td /></tr></thead>
+        <tbody>{list.map(d => <tr key={queryOf(d)}>
+          <th scope="row">{d.metric ?? <i>all metrics</i>}</th><td class="word">{d.label ?? <i>the whole metric</i>}</td>
+          <td class="word"><Since t={Date.parse(d.created) / 1000} /></td><td class="word">{d.by ?? '–'}</td>
+          <td>{mayDrop(session) && <button disabled={busy} aria-label={`Undo the drop of ${describe(d)}`} onClick={() => change('DELETE', d)}>Undo</button>}</td>
+        </tr>)}</tbody>
+      </table></div>
+    </section>}
+  </>
+}
