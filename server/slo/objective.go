@@ -131,17 +131,16 @@ func expand(p parser.Parser, s string, window time.Duration, selector bool) (str
 	return fmt.Sprintf("sum(rate(%s[%s]))", vs, w), nil
 }
 
-// errorRatio is the PromQL of the part of bad events in a window: between 0 and 1, and
-// nothing where there are no events.
-func (o *Objective) errorRatio(p parser.Parser, window time.Duration) (string, error) {
+// rawRatio returns the PromQL for the fraction of bad events in a window, from 0 to 1. It has no result without events.
+func (o *Objective) rawRatio(p parser.Parser, window time.Duration) (string, error) {
 	if o.ErrorRatio != "" {
 		e, err := expand(p, o.ErrorRatio, window, false)
 		return "clamp(" + e + ", 0, 1) >= 0", err
 	}
 	good, err1 := expand(p, o.Good, window, true)
 	total, err2 := expand(p, o.Total, window, true)
-	if !strings.Contains(o.Good, placeholder) && !strings.Contains(o.Total, placeholder) {
-		good = good + " or vector(0)" // no good event ever: all are bad, and not nothing is known
+	if !strings.Contains(o.Good, placeholder) && !strings.Contains(o.Total, placeholder) && window < matchWindow {
+		good += " or vector(0)" // the series of good events can disappear during an outage
 	}
 	return "clamp(1 - (" + good + ") / (" + total + "), 0, 1) >= 0", errors.Join(err1, err2)
 }

@@ -21,6 +21,7 @@ const (
 	recordErrors    = "slo:sli_error:ratio_rate" // and the window
 	recordBurn      = "slo:burn_rate:ratio_rate" // and the window
 	recordLeft      = "slo:error_budget_left:ratio"
+	recordPresent   = "slo:sli_series:present"
 	alertName       = "SLOErrorBudgetBurn"
 	labelName       = "slo"
 	labelSeverity   = "severity"
@@ -88,15 +89,21 @@ func (o *Objective) groups(p parser.Parser) ([]rulefmt.RuleGroup, error) {
 	budget := number(o.budget())
 	var short, long []rulefmt.Rule
 	short = append(short, record(recordObjective, "vector("+number(1-o.budget())+")"), record(recordBudget, "vector("+budget+")"))
-	for _, w := range o.windows() {
-		expr, err := o.errorRatio(p, w)
+	for i, w := range o.windows() {
+		expr, guard, err := o.errorRatio(p, w)
 		if err != nil {
 			return nil, err
 		}
 		to := &short
 		if w >= longFrom {
 			to = &long
+		} else if guard != "" { // all short windows have the same guard, so it is evaluated only once
+			if i == 0 {
+				short = append(short, record(recordPresent, guard))
+			}
+			guard = o.selector(recordPresent)
 		}
+		expr = guarded(expr, guard)
 		*to = append(*to, record(recordErrors+windowName(w), expr), record(recordBurn+windowName(w), o.recorded(recordErrors, w)+" / "+budget))
 	}
 	long = append(long, record(recordLeft, "1 - "+o.recorded(recordBurn, o.Window)))
@@ -118,11 +125,15 @@ func (o *Objective) allLabels() map[string]string {
 	return ls
 }
 
-// recorded selects what the rules record for one window: by all labels, as there may still be
-// series from before these were changed.
+// recorded selects the series that the rules record for one window.
 func (o *Objective) recorded(name string, w time.Duration) string {
+	return o.selector(name + windowName(w))
+}
+
+// selector selects a recorded series by all labels, because there may still be series from before they were changed.
+func (o *Objective) selector(name string) string {
 	ls := o.allLabels()
-	s := &parser.VectorSelector{Name: name + windowName(w)}
+	s := &parser.VectorSelector{Name: name}
 	for _, k := range slices.Sorted(maps.Keys(ls)) {
 		s.LabelMatchers = append(s.LabelMatchers, &labels.Matcher{Type: labels.MatchEqual, Name: k, Value: ls[k]})
 	}

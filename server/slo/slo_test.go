@@ -269,7 +269,7 @@ func TestScaling(t *testing.T) {
 	}
 }
 
-// TestWithoutData: no events is no data and no alert; no good event at all is all bad.
+// TestWithoutData: no events is no data and no alert. If the series of good events have ended, all events are bad.
 func TestWithoutData(t *testing.T) {
 	f := newFixture(t)
 	o := objective()
@@ -280,8 +280,14 @@ func TestWithoutData(t *testing.T) {
 	for age := time.Hour; age >= 0; age -= time.Minute {
 		f.add(t, labels.FromStrings("__name__", "requests_total", "code", "500"), noon.Add(-age), float64(60-age/time.Minute))
 	}
+	for _, age := range []time.Duration{49 * time.Hour, 48 * time.Hour} {
+		f.add(t, labels.FromStrings("__name__", "requests_total", "code", "200"), noon.Add(-age), 0)
+	}
+	if firing := f.evaluate(t, valid(t, o)); firing[slo.Page] == 0 {
+		t.Errorf("firing: %v", firing)
+	}
 	f.clk.Advance(time.Second)
-	if s := f.status(t)[0]; s.State != "page" || !near(s.Ratio, 0) || !near(s.ErrorBudget.Left, -999) {
+	if s := f.status(t)[0]; s.State != "page" || len(s.Unmatched) > 0 || !near(s.Ratio, 0) || !near(s.ErrorBudget.Left, -999) {
 		t.Errorf("%+v", s)
 	}
 }
@@ -332,7 +338,7 @@ func TestRulesAreUpstreams(t *testing.T) {
 			}
 		}
 	}
-	if len(again.Groups) != 2 || records != 19 || alerts != 2 {
+	if len(again.Groups) != 2 || records != 20 || alerts != 2 {
 		t.Errorf("%d groups, %d records, %d alerts\n%s", len(again.Groups), records, alerts, file)
 	}
 }

@@ -30,6 +30,8 @@ type Status struct {
 	Alerts      []AlertStatus       `json:"alerts"`
 	Warnings    []string            `json:"warnings,omitempty"` // annotations about downsampled data in the window
 	Infos       []string            `json:"infos,omitempty"`
+	// Unmatched lists the selectors that have matched no series for three days.
+	Unmatched []string `json:"unmatched_selectors,omitempty"`
 }
 
 // Budget is the part of events that may be bad, and how much of it is left: 1 is all, below
@@ -106,6 +108,12 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 	if err := a.annotate(ctx, &s, o, now); err != nil && s.Error == "" {
 		s.Warnings = []string{"cannot determine whether the window has downsampled data: " + err.Error()}
 	}
+	if s.Error == "" {
+		var err error
+		if s.Unmatched, err = a.unmatched(ctx, o, now); err != nil {
+			s.State, s.Error = "error", err.Error()
+		}
+	}
 	s.judge(o)
 	return s
 }
@@ -116,7 +124,7 @@ func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Ti
 	if a.o.Storage == nil || a.o.Storage.DownsampledBefore() == math.MinInt64 {
 		return nil
 	}
-	expr, err := o.errorRatio(a.q.Parser(), o.Window)
+	expr, err := o.rawRatio(a.q.Parser(), o.Window)
 	if err != nil {
 		return err
 	}
@@ -137,10 +145,14 @@ func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Ti
 
 // compute evaluates the rule of one window.
 func (a *API) compute(ctx context.Context, o *Objective, w time.Duration, now time.Time) ([]float64, error) {
-	expr, err := o.errorRatio(a.q.Parser(), w)
+	expr, guard, err := o.errorRatio(a.q.Parser(), w)
 	if err != nil {
 		return nil, err
 	}
+	return a.values(ctx, guarded(expr, guard), now)
+}
+
+func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64, error) {
 	res, err := a.q.Instant(ctx, expr, now, query.QueryOptions{Client: "slo"})
 	if err != nil {
 		return nil, err
@@ -178,7 +190,7 @@ func (s *Status) take(o *Objective, w time.Duration, list []float64) {
 // judge works out the alerts from the burn rates.
 func (s *Status) judge(o *Objective) {
 	state := "ok"
-	if s.Ratio == nil {
+	if s.Ratio == nil || len(s.Unmatched) > 0 && s.BurnRates[windowName(matchWindow)] == nil {
 		state = "no_data"
 	}
 	for _, severity := range []string{Ticket, Page} {
