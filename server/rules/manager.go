@@ -70,13 +70,6 @@ func (m *Manager) Set(groups []GroupSpec) {
 	}
 }
 
-// Groups returns the groups of the last call of Set. The caller must not change them.
-func (m *Manager) Groups() []GroupSpec {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.mu.wanted
-}
-
 // Close ends all evaluation and waits. No stale markers are written: another run will go on.
 func (m *Manager) Close() error {
 	m.cancel()

@@ -28,7 +28,7 @@ func (s *services) openWaste(front *frontend) *waste.Service {
 		Logger: s.env.log, Drops: front.drops,
 		Dashboards:     func(fn func(team, id string, text []byte)) error { return s.dashboards.Each(fn) },
 		Subscriptions:  func(fn func(team, id, name, expr string)) { s.rules.alerts.EachQuery(fn) },
-		Rules:          func() []rules.GroupSpec { return s.rules.manager.Groups() },
+		Rules:          func() []rules.GroupSpec { return s.rules.catalog.Groups() },
 		RequiredLabels: func() map[string]string { return requiredLabels(s.env.reloads.current(), s.env.cfg) },
 	}
 	if s.store.cluster != nil {
