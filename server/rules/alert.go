@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -66,9 +67,9 @@ func (a *Alert) due(ts time.Time, resend time.Duration) bool {
 
 // Alerts holds the instances of one alerting rule from one evaluation to the next.
 type Alerts struct {
-	spec   *Spec
-	expand expander
-	mu     struct {
+	spec *Spec
+	env  *Environment
+	mu   struct {
 		sync.Mutex
 		active map[string]*Alert // by label bytes; resolved ones too
 		// silent withholds the series until the state before a restart has been looked up.
@@ -82,7 +83,7 @@ type Alerts struct {
 
 // NewAlerts returns the instances of an alerting rule: none yet.
 func NewAlerts(s *Spec, env *Environment) *Alerts {
-	a := &Alerts{spec: s, expand: expander{name: s.Name, env: env}}
+	a := &Alerts{spec: s, env: env}
 	a.mu.active = map[string]*Alert{}
 	return a
 }
@@ -98,7 +99,7 @@ func labelKey(ls labels.Labels) string { return string(ls.Bytes(nil)) }
 // an error, and forget all; 0: no limit.
 func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duration, limit int) (promql.Vector, error) {
 	ctx = context.WithValue(ctx, nameKey{}, r.spec.Name)
-	res, err := r.expand.env.Query(ctx, r.spec.Query, ts.Add(-offset))
+	res, err := r.env.Query(ctx, r.spec.Query, ts.Add(-offset))
 	if err != nil {
 		return nil, err
 	}
@@ -142,31 +143,46 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	return out, nil
 }
 
-// instances turns a result into new, pending alerts by label bytes.
+// instances turns a result into new, pending alerts by label bytes. The annotations are expanded last, so
+// that an expensive one cannot prevent an alert.
 func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time) (map[string]*Alert, error) {
-	now, memory := map[string]*Alert{}, budget.Meter{Read: budget.Of(ctx)}
+	limited, cancel := context.WithTimeout(ctx, templateTimeout)
+	defer cancel()
+	templates := r.env.newExpansion(limited, r.spec.Name, len(res), ts)
+	now, list, memory := map[string]*Alert{}, make([]*Alert, len(res)), budget.Meter{Read: budget.Of(ctx)}
 	lb := labels.NewBuilder(labels.EmptyLabels())
-	for _, s := range res {
-		text := r.expand.at(ctx, s, ts)
+	set := func(name, value string) { lb.Set(name, value) }
+	for i, s := range res {
 		lb.Reset(s.Metric)
 		lb.Del(commonmodel.MetricNameLabel)
-		r.spec.Labels.Range(func(l labels.Label) { lb.Set(l.Name, text(l.Value)) })
+		if err := templates.expand(r.spec.Labels, s, set); err != nil { // the error would change the alert's identity
+			return nil, err
+		}
 		lb.Set(labels.AlertName, r.spec.Name)
 		if err := confineAlert(ctx, lb); err != nil {
 			return nil, err
 		}
-		notes := labels.NewScratchBuilder(r.spec.Annotations.Len())
-		r.spec.Annotations.Range(func(l labels.Label) { notes.Add(l.Name, text(l.Value)) })
-		a := &Alert{State: Pending, Labels: lb.Labels(), Annotations: notes.Labels(), Value: s.F, ActiveAt: ts}
+		list[i] = &Alert{State: Pending, Labels: lb.Labels(), Value: s.F, ActiveAt: ts}
 		// The alert, its notification and its two series.
-		if err := memory.Add(3*outputBytes(promql.Sample{Metric: a.Labels}) + int(a.Annotations.ByteSize())); err != nil {
+		if err := memory.Add(3 * outputBytes(promql.Sample{Metric: list[i].Labels})); err != nil {
 			return nil, err
 		}
-		key := labelKey(a.Labels)
+		key := labelKey(list[i].Labels)
 		if now[key] != nil {
 			return nil, ErrDuplicateAlert
 		}
-		now[key] = a
+		now[key] = list[i]
+	}
+	for i, s := range res {
+		annotations := labels.NewScratchBuilder(r.spec.Annotations.Len())
+		_ = templates.expand(r.spec.Annotations, s, annotations.Add) // the annotation has the error
+		list[i].Annotations = annotations.Labels()
+		if err := cmp.Or(ctx.Err(), memory.Add(int(list[i].Annotations.ByteSize()))); err != nil {
+			return nil, cmp.Or(context.Cause(ctx), err)
+		}
+	}
+	if templates.failure != nil {
+		r.env.Logger.Warn("failed to expand alert template", "alert", r.spec.Name, "err", templates.failure)
 	}
 	return now, nil
 }

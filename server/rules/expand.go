@@ -1,18 +1,20 @@
 package rules
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
 	"time"
 
-	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/template"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/internal/alerttemplate"
 )
 
 // QueryFunc evaluates an instant expression. It is called concurrently; the vector
@@ -61,42 +63,35 @@ func EngineQuery(e *query.Engine, client string) QueryFunc {
 	}
 }
 
-// prologue names the template's data as users write them.
-const prologue = "{{$labels := .Labels}}{{$externalLabels := .ExternalLabels}}{{$externalURL := .ExternalURL}}{{$value := .Value}}"
+// templateTimeout limits the time for all templates of one evaluation, including their queries.
+const templateTimeout = time.Minute
 
-// maxText is the most bytes of a label or an annotation in a rule file, and of what a template
-// gives: labels.Labels panics at 16 MiB.
-const maxText = 256 << 10
-
-// expander fills in the templates of one alerting rule.
-type expander struct {
-	name string
-	env  *Environment
+// expansion expands the templates of one evaluation of an alerting rule.
+type expansion struct {
+	*alerttemplate.Expander
+	failure error // the first one
 }
 
-// at returns how to expand a text for one element of the result. A faulty template
-// gives a text that says so.
-func (x *expander) at(ctx context.Context, s promql.Sample, ts time.Time) func(string) string {
-	external := x.env.ExternalURL
-	if external == nil {
-		external = &url.URL{}
+func (env *Environment) newExpansion(ctx context.Context, rule string, alerts int, ts time.Time) *expansion {
+	o := alerttemplate.Options{Rule: rule, Alerts: alerts, Time: ts, Query: template.QueryFunc(env.Query), ExternalURL: cmp.Or(env.ExternalURL, &url.URL{})}
+	if env.ExternalLabels != nil {
+		o.ExternalLabels = env.ExternalLabels().Map()
 	}
-	known := map[string]string{}
-	if x.env.ExternalLabels != nil {
-		known = x.env.ExternalLabels().Map()
-	}
-	data := template.AlertTemplateData(s.Metric.Map(), known, external.String(), s)
-	return func(text string) string {
-		out, err := template.NewTemplateExpander(ctx, prologue+text, "__alert_"+x.name, data,
-			model.Time(ts.UnixMilli()), template.QueryFunc(x.env.Query), external, nil).Expand()
+	return &expansion{Expander: alerttemplate.New(ctx, o)}
+}
+
+// expand calls set with the result of each template for one series. As in Prometheus, an error becomes the
+// result. It also returns the error if it is alerttemplate.ErrAborted.
+func (x *expansion) expand(templates labels.Labels, s promql.Sample, set func(name, value string)) (aborted error) {
+	expand := x.For(s)
+	templates.Range(func(l labels.Label) {
+		text, err := expand(l.Value)
 		if err != nil {
-			x.env.Logger.Warn("failed to expand alert template", "alert", x.name, "err", err)
-			return fmt.Sprintf("<error expanding template: %s>", err)
+			text, x.failure = fmt.Sprintf("<error expanding template: %s>", err), cmp.Or(x.failure, err)
 		}
-		if len(out) > maxText {
-			x.env.Logger.Warn("expanded alert template is too long", "alert", x.name, "bytes", len(out))
-			return fmt.Sprintf("<error expanding template: the result is %d bytes long, and the maximum is %d>", len(out), maxText)
+		if set(l.Name, text); errors.Is(err, alerttemplate.ErrAborted) {
+			aborted = err
 		}
-		return out
-	}
+	})
+	return aborted
 }

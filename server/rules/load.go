@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/internal/alerttemplate"
 	"github.com/strandline-db/strandline/server/textfile"
 )
 
@@ -134,8 +135,8 @@ func specOf(rg *rulefmt.RuleGroup, r *rulefmt.Rule, p parser.Parser) (Spec, erro
 	}
 	for _, texts := range []map[string]string{rg.Labels, r.Labels, r.Annotations} {
 		for name, text := range texts {
-			if len(name) > maxText || len(text) > maxText {
-				return Spec{}, fmt.Errorf("%.100q has a name or value longer than %d bytes", name, maxText)
+			if len(name) > alerttemplate.MaxText || len(text) > alerttemplate.MaxText {
+				return Spec{}, fmt.Errorf("%.100q has a name or value longer than %d bytes", name, alerttemplate.MaxText)
 			}
 		}
 	}
