@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/strandline-db/strandline/server/internal/versioned"
 )
 
 // Each calls fn with the YAML of every dashboard of every team, including files and built-in dashboards. The
@@ -20,7 +22,7 @@ func (s *Service) Each(fn func(team, id string, text []byte)) error {
 		fn("", e.ID, e.text)
 	}
 	for _, r := range slices.Concat(s.o.Store.Records(prefix), s.o.Store.Records("team-"+prefix)) {
-		text, unpackErr := unpack(r.Value)
+		text, unpackErr := versioned.Unpack(r.Value)
 		if unpackErr != nil {
 			err = errors.Join(err, fmt.Errorf("record %s: %w", r.Key, unpackErr))
 			continue
