@@ -3,6 +3,7 @@ package quota
 import (
 	"errors"
 	"hash/maphash"
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -49,6 +50,7 @@ type Quotas struct {
 		sync.Mutex
 		by      map[[32]byte]*account
 		tenants map[string]*Caller // those with a limit
+		evicted time.Time          // see evictLocked
 	}
 }
 
@@ -56,6 +58,7 @@ type Quotas struct {
 type account struct {
 	Caller
 	requests, samples bucket
+	lastUsed          time.Time
 	stored            int64 // samples, in total
 	reads             int   // that run
 	queried           peak  // samples of a query
@@ -120,17 +123,34 @@ func (q *Quotas) Begin(c *Caller, reads bool) (done func(samples int), over stri
 
 // accountLocked returns a caller's account at this moment.
 func (q *Quotas) accountLocked(c *Caller) *account {
-	a := q.mu.by[c.ID]
+	a, now := q.mu.by[c.ID], q.clock.Now()
 	if a == nil {
+		q.evictLocked(now)
 		a = &account{q: q, series: &activeSeries{seed: maphash.MakeSeed()},
 			writes: make(chan struct{}, maxWrites()), paused: make(chan struct{}, maxPaused)}
 		q.mu.by[c.ID] = a
 	}
-	a.Caller = *c
-	now := q.clock.Now()
-	a.requests.refill(now, c.Limits.Requests)
-	a.samples.refill(now, c.Limits.Samples)
+	a.Caller, a.lastUsed = *c, now
+	a.refill(now)
 	return a
+}
+
+// evictLocked removes the idle accounts whose limits are all unused, at most once per minute. Each subject of
+// a JWT or certificate has an account, so the configuration does not bound their number.
+func (q *Quotas) evictLocked(now time.Time) {
+	if now.Sub(q.mu.evicted) < time.Minute {
+		return
+	}
+	q.mu.evicted = now
+	maps.DeleteFunc(q.mu.by, func(_ [32]byte, a *account) bool {
+		a.refill(now)
+		return now.Sub(a.lastUsed) > (activeMinutes+1)*time.Minute && a.reads == 0 && (a.Limits.Samples == 0 || a.samples.left >= most(a.Limits.Samples))
+	})
+}
+
+func (a *account) refill(now time.Time) {
+	a.requests.refill(now, a.Limits.Requests)
+	a.samples.refill(now, a.Limits.Samples)
 }
 
 func (a *account) over(reads bool) string {
@@ -149,7 +169,8 @@ func (a *account) over(reads bool) string {
 func (a *account) Queried(samples int64) {
 	a.q.mu.Lock()
 	defer a.q.mu.Unlock()
-	a.queried.note(a.q.clock.Now(), samples)
+	a.lastUsed = a.q.clock.Now() // A live query outlasts its request.
+	a.queried.note(a.lastUsed, samples)
 	if samples > int64(a.Limits.QuerySamples) {
 		a.q.refused.WithLabelValues(a.Name, QuerySamples).Inc()
 	}
@@ -234,7 +255,8 @@ func (q *Quotas) accounts() (all []account) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, a := range q.mu.by {
-		all = append(all, *q.accountLocked(&a.Caller))
+		a.refill(q.clock.Now())
+		all = append(all, *a)
 	}
 	return all
 }

@@ -1,6 +1,8 @@
 package quota
 
 import (
+	"crypto/sha256"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -84,5 +86,34 @@ func TestSteadyUse(t *testing.T) {
 	}
 	if used := b.used(100); used < 0.88 || used > 0.92 {
 		t.Errorf("90 a second of 100 are told as %.2f", used)
+	}
+}
+
+func TestIdleAccountsAreEvicted(t *testing.T) {
+	clk := clock.NewManual(time.Unix(1e9, 0))
+	q, err := New(nil, clk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	begin := func(name string, reads bool) func(int) {
+		done, _ := q.Begin(&Caller{ID: sha256.Sum256([]byte(name)), Name: name, Limits: Limits{Samples: 1}}, reads)
+		return done
+	}
+	begin("idle", false)(100)
+	begin("in debt", false)(1e6)
+	begin("reading", true)
+	clk.Advance(50 * time.Minute)
+	begin("recent", false)(1)
+	q.accounts() // Collecting metrics is not a use.
+	clk.Advance(50 * time.Minute)
+	begin("new", false)(1)
+	q.Begin(q.Tenant("without limits"), false)
+
+	var names []string
+	for _, a := range q.accounts() {
+		names = append(names, a.Name)
+	}
+	if slices.Sort(names); !slices.Equal(names, []string{"in debt", "new", "reading", "recent"}) {
+		t.Errorf("the accounts are %q", names)
 	}
 }
