@@ -163,8 +163,10 @@ func TestCrossOrigin(t *testing.T) {
 		if got := string(h.Peek("Access-Control-Allow-Origin")); got != want || h.StatusCode() != c.code || string(h.Peek("Vary")) != "Origin" {
 			t.Errorf("%+v: got %d, allowed %q", c, h.StatusCode(), got)
 		}
-		if c.allowed && !strings.Contains(string(h.Peek("Access-Control-Allow-Headers")), "Authorization, Content-Type, Last-Event-ID") {
-			t.Errorf("%+v: %s", c, h)
+		for _, name := range strings.Fields("Authorization Content-Type Last-Event-ID X-Scope-OrgID THANOS-TENANT X-Prom-Label-Policy") {
+			if c.allowed && !strings.Contains(string(h.Peek("Access-Control-Allow-Headers")), name) {
+				t.Errorf("%+v: %s is not allowed: %s", c, name, h)
+			}
 		}
 	}
 }

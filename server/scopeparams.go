@@ -18,8 +18,10 @@ import (
 )
 
 const (
-	paramExtraLabel   = "extra_label"
-	headerLabelPolicy = "X-Prom-Label-Policy"
+	paramExtraLabel    = "extra_label"
+	headerOrgID        = "X-Scope-OrgID"
+	headerThanosTenant = "THANOS-TENANT"
+	headerLabelPolicy  = "X-Prom-Label-Policy"
 
 	// A scope is parsed before the request has a share of the read budget, so each source has fixed limits.
 	maxScopeText   = 32 << 10
@@ -117,7 +119,7 @@ func (s *Server) headerScope(rc *fasthttp.RequestCtx, r route) (*scope.Scope, er
 
 // tenantsOf returns the distinct tenants in the headers of a request, or nil if there is no tenant label.
 func (s *Server) tenantsOf(rc *fasthttp.RequestCtx, r route) ([]string, error) {
-	values := append(texts(rc.Request.Header.PeekAll("X-Scope-OrgID")), texts(rc.Request.Header.PeekAll("THANOS-TENANT"))...)
+	values := append(texts(rc.Request.Header.PeekAll(headerOrgID)), texts(rc.Request.Header.PeekAll(headerThanosTenant))...)
 	if values = slices.Compact(values); len(values) == 0 {
 		return nil, nil
 	} else if s.o.TenantLabel == "" {
