@@ -86,6 +86,22 @@ func checkTokens(texts ...string) error {
 	return nil
 }
 
+// ParseBudget limits the CPU time for parsing many separate expressions to about that for the largest single one.
+// The zero value is a full budget.
+type ParseBudget struct {
+	regexps RegexpBudget
+	work    int64
+}
+
+// Charge must succeed before an expression is parsed. Its errors wrap ErrTooExpensive.
+func (b *ParseBudget) Charge(text string) error {
+	weight := int64(weigh(text))
+	if b.work += weight * weight; b.work > maxWeight*maxWeight/8 { // callers parse an expression several times
+		return fmt.Errorf("%w: the expressions have too many names, numbers, operators and brackets", ErrTooExpensive)
+	}
+	return b.regexps.ChargeQuery(text)
+}
+
 // weigh returns the weight of the tokens of a text. It stops counting above maxWeight.
 func weigh(text string) int {
 	weight, each := 0, nestingWeight

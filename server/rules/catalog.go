@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
@@ -63,7 +64,7 @@ type CatalogOptions struct {
 	TenantLabel string
 	// Sync waits until this node has all records that were written before.
 	Sync func(context.Context) error
-	// CheckRelease returns an error if a node of the cluster cannot evaluate stored groups.
+	// CheckRelease returns nil once no current or future node can run a release that ignores stored groups.
 	CheckRelease func(context.Context) error
 }
 
@@ -127,6 +128,13 @@ func (c *Catalog) Run(ctx context.Context) {
 // Documents returns the documents of one kind, of all teams.
 func (c *Catalog) Documents(kind string) []*Document {
 	return slices.DeleteFunc(slices.Clone(c.current()), func(d *Document) bool { return d.Kind != kind })
+}
+
+// Invalid returns the documents that this node has failed to load.
+func (c *Catalog) Invalid() []*Document {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(c.mu.documents), func(d *Document) bool { return d.Err == nil })
 }
 
 // Groups returns all groups that the Manager has.
@@ -223,7 +231,11 @@ func validateGroup(g *rulefmt.RuleGroup, p parser.Parser) error {
 	if g.Interval != 0 && time.Duration(g.Interval) < minStoredInterval {
 		return fmt.Errorf("interval is %s, and the minimum is %s", g.Interval, minStoredInterval)
 	}
+	var expressions query.ParseBudget
 	for i, r := range g.Rules {
+		if err := expressions.Charge(r.Expr); err != nil {
+			return fmt.Errorf("the group is too large from rule %d on: %w", i+1, err)
+		}
 		r.Labels = mergeMaps(g.Labels, r.Labels)
 		if errs := r.Validate(rulefmt.RuleNode{}, commonmodel.UTF8Validation, p); len(errs) > 0 {
 			return fmt.Errorf("rule %d, %.100q: %.1000s", i+1, r.Alert+r.Record, errs[0].Unwrap())

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -88,6 +89,9 @@ func Parse(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, 
 }
 
 func parseGroups(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, error) {
+	if err := checkShape(data, false); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrBadRules, file, err)
+	}
 	parsed, faults := rulefmt.Parse(data, false, model.UTF8Validation, p, slog.New(slog.DiscardHandler))
 	if len(faults) > 0 {
 		errs := make([]error, 0, len(faults))
@@ -100,6 +104,40 @@ func parseGroups(file string, data []byte, p parser.Parser, d Defaults) ([]Group
 		return nil, errors.Join(errs...)
 	}
 	return Specs(file, parsed, p, d)
+}
+
+// maxKeys is the maximum number of keys in a YAML mapping.
+const maxKeys = 1000
+
+// checkShape rejects YAML that takes quadratic time to decode or validate: the decoder compares each pair of keys, and
+// creates an error for each equal pair if unique is not set. It does not report syntax errors.
+func checkShape(data []byte, unique bool) error {
+	var check func(*yaml.Node) error
+	check = func(n *yaml.Node) error {
+		if err := alerttemplate.Check(n.Value); err != nil {
+			return fmt.Errorf("line %d: %w", n.Line, err)
+		} else if n.Kind == yaml.MappingNode && len(n.Content) > 2*maxKeys {
+			return fmt.Errorf("line %d: a mapping has more than %d keys", n.Line, maxKeys)
+		}
+		keys := map[string]bool{}
+		for i, child := range n.Content {
+			if unique && n.Kind == yaml.MappingNode && i%2 == 0 {
+				if keys[child.Value] {
+					return fmt.Errorf("line %d: the key %.100q is repeated", child.Line, child.Value)
+				}
+				keys[child.Value] = true
+			}
+			if err := check(child); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	var doc yaml.Node
+	if yaml.Unmarshal(data, &doc) != nil {
+		return nil
+	}
+	return cmp.Or(check(&doc), textfile.CheckAliases(&doc, max(16*len(data), 4<<20)))
 }
 
 // Specs reads groups that were parsed or made elsewhere; file names where they come

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/server/internal/versioned"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 const (
@@ -92,7 +94,8 @@ func (r Ruler) serve(rc *fasthttp.RequestCtx, namespace, name string) error {
 	status, version := fasthttp.StatusAccepted, string(rc.QueryArgs().Peek("version"))
 	switch path := string(rc.Path()); {
 	case path == pathStoredGroups:
-		status, data = fasthttp.StatusOK, r.list(rc, c)
+		status = fasthttp.StatusOK
+		data, err = r.list(rc, c)
 	case path == pathGroupVersions:
 		status = fasthttp.StatusOK
 		data, err = r.versions(c, string(rc.QueryArgs().Peek("id")), version)
@@ -129,23 +132,45 @@ func writeGroups(rc *fasthttp.RequestCtx, c *Collection, namespace, name string)
 	if err != nil {
 		return err
 	}
-	byNamespace := map[string][]*storedGroup{}
-	for _, d := range list {
+	if err := reserveList(rc, list); err != nil {
+		return err
+	}
+	var body []byte
+	var previous string
+	for _, d := range list { // The encoder needs hundreds of bytes per value, so each group is encoded separately.
 		j := describeGroup(d)
 		for i := range j.Group.Rules {
 			j.Group.Rules[i].Paused = nil
 		}
-		byNamespace[j.Namespace] = append(byNamespace[j.Namespace], j.Group)
+		var out any = j.Group
+		if name == "" {
+			if out = []*storedGroup{j.Group}; j.Namespace != previous {
+				body, previous = fmt.Appendf(body, "%+q:\n", j.Namespace), j.Namespace
+			}
+		}
+		text, err := yaml.Marshal(out)
+		if err != nil {
+			return err
+		}
+		body = append(body, text...)
 	}
-	var out any = byNamespace
-	if name != "" {
-		out = byNamespace[namespace][0]
+	if len(list) == 0 {
+		body = []byte("{}\n")
 	}
-	body, err := yaml.Marshal(out)
 	rc.SetContentType("application/yaml")
 	rc.Response.Header.Set("X-Content-Type-Options", "nosniff")
-	rc.SetBody(body)
-	return err
+	rc.Response.SwapBody(body)
+	return nil
+}
+
+// reserveList charges a request for decoding documents and encoding them in its response.
+func reserveList(rc *fasthttp.RequestCtx, list []*Document) error {
+	const bytesPerByte = 8
+	var size int64
+	for _, d := range list {
+		size += int64(len(d.Text))
+	}
+	return budget.Of(api.Context(context.Background(), rc)).Reserve(bytesPerByte * size)
 }
 
 func saveGroup(c *Collection, namespace, version string, body []byte) (changedGroup, error) {
@@ -187,16 +212,19 @@ func deleteGroups(c *Collection, namespace, name, version string) error {
 }
 
 // list returns the groups of a collection. An admin who specifies no team gets those of all teams.
-func (r Ruler) list(rc *fasthttp.RequestCtx, c *Collection) storedGroupList {
+func (r Ruler) list(rc *fasthttp.RequestCtx, c *Collection) (storedGroupList, error) {
 	documents := c.List()
 	if auth.ManagesAllTeams(rc) && !rc.QueryArgs().Has("team") {
 		documents = slices.DeleteFunc(r.Catalog.Documents(groupKind), func(d *Document) bool { return d.Tenant != "" })
+	}
+	if err := reserveList(rc, documents); err != nil {
+		return storedGroupList{}, err
 	}
 	out := storedGroupList{make([]storedGroupJSON, len(documents))}
 	for i, d := range documents {
 		out.Groups[i] = describeGroup(d)
 	}
-	return out
+	return out, nil
 }
 
 func (r Ruler) versions(c *Collection, id, version string) (groupVersionList, error) {

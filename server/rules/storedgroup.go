@@ -53,9 +53,10 @@ type storedRule struct {
 // verbatim is a string that is unchanged after encoding it as YAML and decoding it.
 type verbatim string
 
-// MarshalYAML avoids block scalars, which the encoder gets wrong if they start with white space.
+// MarshalYAML avoids block scalars, which the encoder gets wrong if they start with white space, and which
+// could not be concatenated if they end with an empty line.
 func (v verbatim) MarshalYAML() (any, error) {
-	if first, _ := utf8.DecodeRuneInString(string(v)); unicode.IsSpace(first) || v == "<<" {
+	if first, _ := utf8.DecodeRuneInString(string(v)); unicode.IsSpace(first) || v == "<<" || strings.HasSuffix(string(v), "\n\n") {
 		return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: string(v)}, nil
 	}
 	return string(v), nil
@@ -102,6 +103,8 @@ func checkName(what, name string) error {
 func decodeGroup(body []byte) (*storedGroup, error) {
 	if len(body) > maxDocumentSize {
 		return nil, errTooLarge()
+	} else if err := checkShape(body, true); err != nil {
+		return nil, err
 	}
 	g, d := &storedGroup{}, yaml.NewDecoder(bytes.NewReader(body))
 	d.KnownFields(true)

@@ -38,7 +38,7 @@ func TestRulerAPI(t *testing.T) {
 	require.NoError(t, stop())
 	addr, _ = runServer(t, testConfig(t, dir))
 	f.url = "http://" + addr
-	require.Contains(t, expect(200, "GET", root, ""), "a/b:")
+	require.Contains(t, expect(200, "GET", root, ""), `"a/b":`+"\n- name: g\n")
 	f.await("/api/v1/rules", `"health":"ok"`)
 
 	expect(202, "POST", namespace, group+"      paused: true\n")

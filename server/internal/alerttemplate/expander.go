@@ -42,6 +42,15 @@ const prologue = "{{$labels := .Labels}}{{$externalLabels := .ExternalLabels}}{{
 // that it may succeed in another evaluation.
 var ErrAborted = errors.New("template expansion was aborted")
 
+// Check returns an error for a template that takes too long to parse. The parser searches all variables for each use of one.
+func Check(text string) error {
+	const maxDeclarations = 200
+	if strings.Contains(text, "{{") && (len(text) > MaxText || strings.Count(text, ":=") > maxDeclarations) {
+		return fmt.Errorf("the template exceeds the limit of %d bytes or %d variable declarations", MaxText, maxDeclarations)
+	}
+	return nil
+}
+
 // Options describe one evaluation of a rule. All are required, except for ExternalLabels.
 type Options struct {
 	Rule           string
