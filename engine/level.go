@@ -20,7 +20,7 @@ const (
 	LevelObjects    = 5 // blocks may be moved to an object store
 	LevelSplits     = 6 // shards may be split
 	LevelSummaries  = 7 // writes may contain downsampled data, and downsampling keeps late samples
-	LevelDrops      = 8 // records may specify metrics and labels that every node must drop on ingestion
+	LevelDrops      = 8 // records may specify rules, and metrics and labels that every node must drop on ingestion
 
 	LevelNewest = LevelDrops // highest level that this binary supports; equals datadir.LevelNewest
 )
@@ -45,6 +45,9 @@ func (db *DB) requireLevel(ctx context.Context, level int) error {
 // EnableDrops raises the feature level to LevelDrops, because an older binary would ignore drops. It fails
 // with model.ErrUnavailable while a node does not support that level.
 func (db *DB) EnableDrops(ctx context.Context) error { return db.requireLevel(ctx, LevelDrops) }
+
+// EnableStoredRules is EnableDrops for the rules in records, which an older binary would not evaluate.
+func (db *DB) EnableStoredRules(ctx context.Context) error { return db.requireLevel(ctx, LevelDrops) }
 
 // RequireLevel implements Leveler. The only other reader is the next process that opens the directory.
 func (l *localLog) RequireLevel(_ context.Context, level int) error {

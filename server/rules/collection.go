@@ -111,7 +111,7 @@ func (c *Collection) Save(id, version string, text []byte) (*Document, error) {
 		return nil, err
 	}
 	if err := withTimeout(c.c.o.CheckRelease); err != nil {
-		return nil, &query.Error{Kind: query.Conflict, Err: fmt.Errorf("rules cannot be stored until all nodes are upgraded: %w", err)}
+		return nil, fmt.Errorf("rules cannot be stored yet: %w", err)
 	}
 	return d, c.change(id, version, func(ctx context.Context, rev uint64) error {
 		rev, err := c.set.Put(ctx, c.setID(id), rev, value)

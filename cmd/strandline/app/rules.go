@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -17,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/server"
 	"github.com/strandline-db/strandline/server/alertmanager"
 	"github.com/strandline-db/strandline/server/alerts"
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
@@ -107,8 +109,9 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	}
 	catalog := rules.CatalogOptions{Store: store.db, TenantLabel: c.TenantLabel}
 	if store.cluster != nil {
-		catalog.Sync, catalog.CheckRelease = assignCluster{store.cluster}.SyncMetadata, assignment.CheckRelease
+		catalog.Sync = assignCluster{store.cluster}.SyncMetadata
 	}
+	catalog.CheckRelease = store.db.EnableStoredRules
 	r.catalog = rules.NewCatalog(r.manager, catalog)
 	r.api = rules.NewAPI(r.manager, q.Parser(), r.sender.URLs)
 	r.api.DroppedAlertmanagers = r.sender.DroppedURLs
@@ -122,6 +125,16 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		return nil, err
 	}
 	return r, nil
+}
+
+// notifications reports the stored rules that this node cannot load, for example after a change of promql-features.
+func (r *ruleService) notifications() []api.Notification {
+	invalid := r.catalog.Invalid()
+	if len(invalid) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("%d stored rule groups or SLOs are invalid and are not evaluated, such as %s: %.300s", len(invalid), invalid[0].ID, invalid[0].Err)
+	return []api.Notification{{Text: text, Date: time.Now().UTC(), Active: true}}
 }
 
 // newLeadership returns the leadership of the metadata group, or nil in standalone mode.

@@ -89,7 +89,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	o.Usage = s.tenants.Report
 	others := o.Notifications
 	o.Notifications = func() []api.Notification {
-		return slices.Concat(others(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
+		return slices.Concat(others(), s.rules.notifications(), front.server.Notifications(), settingNotifications(store), s.scraper.Notifications(), s.alerting.Notifications(), s.workload.notifications())
 	}
 	if err := s.startKafka(front, o); err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 
 // worstReads returns the worst inputs of all routes except those that write samples.
 func worstReads(t *testing.T) []worstInput {
-	return slices.Concat(worstParameters(), worstRegexps(), worstSelectors(), worstExpressions(), worstSubscriptions(t), worstRemoteReads(t), worstDashboards())
+	return slices.Concat(worstParameters(), worstRegexps(), worstSelectors(), worstExpressions(), worstSubscriptions(t), worstRemoteReads(t), worstDashboards(), worstRuleGroups())
 }
 
 // worstParameters sends each route almost the maximum number of parameters, and long values for

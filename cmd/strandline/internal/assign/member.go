@@ -3,7 +3,6 @@ package assign
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -11,8 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline-db/strandline/shard/model"
 	"github.com/strandline-db/strandline/wal/clock"
@@ -141,23 +138,6 @@ func (m *Member) Leave() {
 		done = m.mu.reports >= until
 		m.mu.Unlock()
 	}
-}
-
-// CheckRelease returns an error if a member runs a release without this protocol. While such a member leads, only
-// the units in its own configuration run. Members that do not respond are ignored, so that work can be added during a failure.
-func (m *Member) CheckRelease(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	var all errgroup.Group
-	for name := range m.o.Cluster.Members() {
-		all.Go(func() error {
-			if _, _, err := m.o.Cluster.AskNode(ctx, name, PathPrefix, ""); errors.Is(err, errors.ErrUnsupported) {
-				return fmt.Errorf("node %s runs an older release", name)
-			}
-			return nil
-		})
-	}
-	return all.Wait()
 }
 
 // lock acquires m.mu and checks the lease, because the process may have been paused.
