@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -62,7 +63,7 @@ func TestPageAlertWorkflows(t *testing.T) {
 	require.NoError(t, os.WriteFile(rules, []byte("groups:\n- name: g\n  interval: 1s\n  rules:\n  - {alert: QueueFull, expr: queue > 10, labels: {severity: page}}\n"), 0o600))
 	started := time.Now()
 	s := serve(t, t.TempDir(), "--config", config, "--rule-files", rules, "--alertmanagers", managerURL, "--alert-resend-delay=1s",
-		"--max-future=1h", "--self-scrape-interval=0s")
+		"--max-future=1h", "--rule-interval=1s", "--self-scrape-interval=0s")
 	spikes := func(age int) float64 { // above 100 for 10 minutes, and later for 2 minutes
 		if age >= 60 && age < 70 || age >= 30 && age < 32 {
 			return 500
@@ -81,6 +82,8 @@ func TestPageAlertWorkflows(t *testing.T) {
 	step("silences", func() { checkSilences(p, s, managerURL) })
 	step("history and link", func() { checkAlertHistoryAndLink(p, s, started) })
 	step("create alert", func() { checkCreateAlert(p, s) })
+	step("edit alert", func() { checkEditAlert(p, s) })
+	step("first alert", func() { checkFirstAlert(p, s, managerURL) })
 	step("cardinality", func() { checkCardinality(p, s) })
 
 	p.open(s.base + "/cluster")
@@ -177,31 +180,85 @@ func checkCreateAlert(p *tab, s *strandline) {
 
 	p.press("Enter", 13, "\r")
 	p.awaitText(".rule-form", "Saved Spike")
-	stored, err := get(p.t.Context(), s.base+"/config/v1/rules/alerts/Spike")
-	require.NoError(p.t, err)
-	require.Contains(p.t, stored, "expr: queue > 100")
+}
+
+// checkEditAlert changes the rule that checkCreateAlert has saved.
+func checkEditAlert(p *tab, s *strandline) {
+	awaitStored := func(want string) {
+		await(p.t, want, func() error {
+			text, err := get(p.t.Context(), s.base+"/api/v1/rule_groups")
+			if err == nil && !strings.Contains(text, want) {
+				err = errors.New(text)
+			}
+			return err
+		})
+	}
+	const original = `"rules":[{"alert":"Spike","expr":"queue \u003e 100","for":"5m","labels":{"severity":"warning"}}]`
+	awaitStored(original)
 	p.click(".rule-form a", "View rule")
-	p.awaitText(".rows", "Spike")
 	p.click(".row.rule", "Spike")
-	p.awaitText(".details", "Pause")
 	p.click(".details button", "Edit")
 	p.awaitText(".backtest", "Would have fired once")
-	p.read(`(t => (t.focus(), t.select(), ''))(document.querySelector('.rule-form textarea'))`)
+	p.await("the expression field", `document.activeElement.name === 'query'`)
+	p.ctrlKey("a")
 	p.fill("queue > 1000")
+	p.awaitText(".backtest", "Would not have fired")
+	p.click(`[aria-label="Annotation name"]`, "")
+	p.fill("runbook")
+	p.click(`[aria-label="Annotation value"]`, "")
+	p.fill("restart it")
 	p.click(".rule-form button", "Save rule")
+	awaitStored(`1000","for":"5m","labels":{"severity":"warning"},"annotations":{"runbook":"restart it"}}`)
 	p.await("the changed rule", `!document.querySelector('.rule-form') && /1000/.test(document.querySelector('.row.rule').innerText)`)
+
 	p.click(".details button", "Edit")
-	p.awaitText(".rule-form", "Load version")
-	p.click(".rule-form button", "Load version")
-	p.await("the earlier version", `document.querySelector('.rule-form textarea').value === 'queue > 100'`)
-	p.click(".rule-form button", "Cancel")
+	p.awaitText(".rule-form", "Start from")
+	p.read(`document.querySelector('[name=version]').focus(), ''`)
+	p.press("ArrowDown", 40, "")
+	p.awaitText(".backtest", "Would have fired once")
+	p.click(".rule-form button", "Replace the group")
+	awaitStored(original)
+	p.await("the restored rule", `!document.querySelector('.rule-form') && !/1000/.test(document.querySelector('.row.rule').innerText)`)
+
 	p.click(".details button", "Pause")
-	p.awaitText(".note.paused", "Spike")
-	p.click(".note.paused button", "Delete rule")
-	p.await("no paused rule", `document.querySelector('.note.paused') === null`)
-	stored, err = get(p.t.Context(), s.base+"/config/v1/rules")
-	require.NoError(p.t, err)
-	require.NotContains(p.t, stored, "Spike")
+	awaitStored(`"paused":true`)
+	p.click(".stopped button", "Delete rule")
+	awaitStored(`"groups":[]`)
+	p.click(".undo button", "Undo")
+	p.click(".stopped button", "Resume")
+	awaitStored(original)
+	p.click(".details button", "Delete rule")
+	awaitStored(`"groups":[]`)
+	p.open(s.base + "/alerts?show=rules")
+	p.click(".deleted summary", "Deleted groups (1)")
+	p.click(".deleted button", "Restore")
+	awaitStored(original)
+	p.awaitText(".rows", "Spike")
+}
+
+// checkFirstAlert creates an alert from the start page with at most ten actions, and requires that Alertmanager receives it.
+func checkFirstAlert(p *tab, s *strandline, managerURL string) {
+	p.open(s.base + "/")
+	p.await("the query editor", `document.activeElement.matches('.cm-content, textarea')`)
+	p.enter("queue") // 1
+	p.awaitText(".legend", "pod")
+	p.click(".tools button", "Create alert") // 2
+	p.await("the threshold field", `document.activeElement.name === 'threshold'`)
+	p.fill("25")                                  // 3
+	p.click(".rule-form label", "Pending period") // 4
+	p.ctrlKey("a")
+	p.fill("0s")                              // 5
+	p.click(".rule-form label", "Alert name") // 6
+	p.fill("Busy")                            // 7
+	p.press("Enter", 13, "\r")                // 8
+	p.awaitText(".rule-form", "Saved Busy")
+	await(p.t, "the alert in Alertmanager", func() error {
+		text, err := get(p.t.Context(), managerURL+"/api/v2/alerts?filter=alertname=Busy")
+		if err == nil && !strings.Contains(text, `"labels":{"alertname":"Busy","pod":"b","region":"eu","severity":"warning"}`) {
+			err = errors.New(text)
+		}
+		return err
+	})
 }
 
 func checkCardinality(p *tab, s *strandline) {

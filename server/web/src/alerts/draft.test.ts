@@ -10,6 +10,6 @@ test.each([
 })
 
 test('the rule file quotes special characters', () => {
-  const text = ruleFile({ name: 'no', expr: '{a="b"}\n> 1', pending: 0, interval: 60, severity: '', summary: "it's: {{ $value }}" })
-  expect(text).toBe(`groups:\n- name: 'no'\n  interval: 1m\n  rules:\n  - alert: 'no'\n    expr: "{a=\\"b\\"}\\n> 1"\n    annotations:\n      summary: 'it''s: {{ $value }}'\n`)
+  const text = ruleFile({ name: 'no', expr: '{a="b"}\n> 1', pending: 0, severity: '', summary: "it's: {{ $value }}" })
+  expect(text).toBe(`groups:\n- name: 'no'\n  rules:\n  - alert: 'no'\n    expr: "{a=\\"b\\"}\\n> 1"\n    annotations:\n      summary: 'it''s: {{ $value }}'\n`)
 })

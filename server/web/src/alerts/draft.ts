@@ -19,11 +19,11 @@ export function withThreshold(query: string, sign: string, threshold: string): s
 /** Formats a string as a YAML scalar. JSON strings are valid YAML. */
 const scalar = (s: string): string => /[\n\t]/.test(s) ? JSON.stringify(s) : `'${s.replaceAll("'", "''")}'`
 
-export interface Draft { name: string, expr: string, pending: number, interval: number, severity: string, summary: string }
+export interface Draft { name: string, expr: string, pending: number, severity: string, summary: string }
 
 /** Returns a Prometheus rule file with one alerting rule. */
-export const ruleFile = ({ name, expr, pending, interval, severity, summary }: Draft): string => [
-  'groups:', `- name: ${scalar(name)}`, `  interval: ${duration(interval)}`, '  rules:', `  - alert: ${scalar(name)}`, `    expr: ${scalar(expr)}`,
+export const ruleFile = ({ name, expr, pending, severity, summary }: Draft): string => [
+  'groups:', `- name: ${scalar(name)}`, '  rules:', `  - alert: ${scalar(name)}`, `    expr: ${scalar(expr)}`,
   ...pending > 0 ? [`    for: ${duration(pending)}`] : [],
   ...severity === '' ? [] : ['    labels:', `      severity: ${scalar(severity)}`],
   ...summary === '' ? [] : ['    annotations:', `      summary: ${scalar(summary)}`], '',

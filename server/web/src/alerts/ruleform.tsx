@@ -43,7 +43,7 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
     const [name, severity, summary] = [form.name.trim(), form.severity.trim(), form.summary.trim()]
     const rule = { alert: name, expr, ...pending > 0 && { for: duration(pending) }, ...severity !== '' && { labels: { severity } }, ...summary !== '' && { annotations: { summary } } }
     setState({ sending: true, saved: '', error: '' })
-    saveGroup(session.server, { namespace: 'alerts', team: session.team, version: '0', group: { name, interval: duration(interval), rules: [rule] } })
+    saveGroup(session.server, { namespace: 'alerts', team: session.team, version: '0', group: { name, rules: [rule] } })
       .then(() => setState({ sending: false, saved: name, error: '' }), (x: unknown) => setState({ sending: false, saved: '',
         error: x instanceof ServerError && x.message.includes('changed by someone else') ? `An alert named ${name} already exists. Enter another name.` : errorMessage(x) }))
   }
@@ -62,11 +62,11 @@ export function RuleForm({ queries, done }: RuleFormProps): JSX.Element {
       : expr === '' ? <p class="note long">Enter a threshold to see when the alert would have fired.</p>
         : <>
             {settled !== '' && <Backtest key={settled} expr={settled} pending={pending} />}
-            <RuleFile text={ruleFile({ name: form.name.trim() || 'NewAlert', expr, pending, interval, severity: form.severity.trim(), summary: form.summary.trim() })} />
+            <RuleFile text={ruleFile({ name: form.name.trim() || 'NewAlert', expr, pending, severity: form.severity.trim(), summary: form.summary.trim() })} />
           </>}
     <p class="long">{session.mayStore && <button disabled={expr === '' || pending === null || state.sending}>Save alert</button>} <button type="button" onClick={done}>Close</button>{' '}
       {!session.mayStore && <span class="note">Saving an alert requires {session.storingRequires}.</span>}
-      {state.saved !== '' && <span role="status">Saved {state.saved}. It is evaluated every minute. <a href={`${base}alerts?show=rules&search=${encodeURIComponent(state.saved)}`}>View rule</a></span>}</p>
+      {state.saved !== '' && <span role="status">Saved {state.saved}. <a href={`${base}alerts?show=rules&search=${encodeURIComponent(state.saved)}`}>View rule</a></span>}</p>
     {state.error !== '' && <p class="error long" role="alert">{state.error}</p>}
   </form>
 }

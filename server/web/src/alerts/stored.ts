@@ -1,21 +1,29 @@
 import type { Labels } from '../result'
 import type { Server } from '../server'
 
-/** A rule group in the format of the ruler API. */
-export interface RuleGroup {
-  name: string
-  interval?: string
-  rules: { alert?: string, record?: string, expr: string, for?: string, labels?: Labels, annotations?: Labels, paused?: boolean }[]
-}
+export interface StoredRule { alert?: string, record?: string, expr: string, for?: string, labels?: Labels, annotations?: Labels, paused?: boolean }
 
-/** A group with its location. The version "0" means that it must not exist yet. */
-export interface Stored { namespace: string, team: string, version: string, group: RuleGroup }
+/** A group in the format of the ruler API, with its location. The version "0" means that it must not exist yet. */
+export interface Stored { namespace: string, team: string, version: string, group: { name: string, rules: StoredRule[] } }
+
+/** A group as the server lists it. */
+export interface Listed extends Stored { id: string, author?: string, scope?: string, error?: string }
+
+/** An earlier version of a group. Times are in seconds. */
+export interface Version { id: string, version: string, saved: number, replaced: number, author?: string }
+
+export const nameOf = (rule: StoredRule): string => rule.alert ?? rule.record ?? ''
 
 // The ruler API is not below api/v1.
 const pathOf = ({ namespace, team, version }: Stored, suffix = ''): string =>
   `../../config/v1/rules/${encodeURIComponent(namespace)}${suffix}?${new URLSearchParams({ team, version }).toString()}`
 
-/** Saves a group, unless someone else has changed it. */
-export const saveGroup = (server: Server, stored: Stored): Promise<unknown> => server.change('POST', pathOf(stored), stored.group)
+/** Saves a group with these rules, or deletes it if there are none, unless someone else has changed it. Returns the new version. */
+export async function saveGroup(server: Server, stored: Stored, rules = stored.group.rules): Promise<string> {
+  const result = await (rules.length === 0 ? server.change('DELETE', pathOf(stored, `/${encodeURIComponent(stored.group.name)}`))
+    : server.change('POST', pathOf(stored), { ...stored.group, rules: rules.map(r => ({ ...r, paused: r.paused === true })) })) // otherwise, a rule stays paused
+  return (result as { version?: string }).version ?? '0'
+}
 
-export const deleteGroup = (server: Server, stored: Stored): Promise<unknown> => server.change('DELETE', pathOf(stored, `/${encodeURIComponent(stored.group.name)}`))
+export const readVersion = async (server: Server, team: string, { id, version }: Version): Promise<Stored> =>
+  (await server.ask('rule_group_versions', { id, team, version }) as { stored: Stored }).stored
