@@ -37,6 +37,9 @@ const sound = `load 1m
 	strandline_ingest_requests_total{instance="a",protocol="v1",code="503"} 0+6x360
 	strandline_ingest_refused_series_total{instance="a",reason="too_old"} 7x360
 	strandline_series_limit_used_ratio{instance="a"} 0.7x360
+	strandline_scrape_memory_used_ratio{instance="a"} 0.5x350 0.75x9
+	strandline_scrape_memory_used_ratio{instance="b"} 0.5x350 0.75x9
+	strandline_scrape_memory_used_ratio{instance="restarting"} 0.5x350
 	process_resident_memory_bytes{job="strandline",instance="a"} 1e9x360
 	go_gc_gomemlimit_bytes{job="strandline",instance="a"} 2e9x360
 	strandline_queries_total{instance="a",engine="columns"} 0+600x360
@@ -60,24 +63,27 @@ func TestOwnAlerts(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, groups, 1)
 	faults := map[string]string{ // what is added by a fault, from a second instance
-		"StrandlineNodeDown":                "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
-		"StrandlineNoLeader":                `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
-		"StrandlinePeerUnreachable":         `strandline_cluster_peer_connected{instance="c",peer="n2"} 1x350 0x9`,
-		"StrandlineReplicaBehind":           `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
-		"StrandlineReplicaIncomplete":       `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
-		"StrandlineUnderReplicated":         `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
-		"StrandlineMoveFailing":             `strandline_cluster_moves{instance="c",state="failing"} 1x360`,
-		"StrandlineReadOnly":                `strandline_read_only{instance="c"} 1x360`,
-		"StrandlineTierFull":                `strandline_tier_full{instance="c",tier="cold"} 1x360`,
-		"StrandlineDiskFillsUp":             `strandline_disk_free_bytes{instance="c",tier="cold"} 100e9-20e6x360`,
-		"StrandlineBlocksDamaged":           `strandline_blocks_quarantined{instance="c",shard="0"} 1x360`,
-		"StrandlineLogDamaged":              `strandline_log_damaged_total{instance="c"} 1x360`,
-		"StrandlineDiskSlow":                "strandline_log_fsyncs_total{instance=\"c\"} 0+60x360\n\tstrandline_log_fsync_seconds_total{instance=\"c\"} 0+59x360",
-		"StrandlineCertificateEnds":         `strandline_certificate_expiry_timestamp_seconds{instance="c",file="f"} 1e6x360`,
-		"StrandlineTokenExpires":            `strandline_token_expiry_timestamp_seconds{instance="c",name="t"} 1e6x360`,
-		"StrandlineWritesFail":              `strandline_ingest_requests_total{instance="c",protocol="v2",code="503"} 0+60x360`,
-		"StrandlineSamplesRefused":          `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
-		"StrandlineSeriesLimitNear":         `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
+		"StrandlineNodeDown":          "up{job=\"strandline\",instance=\"c\"} 1x350 0x9\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x350 0x9",
+		"StrandlineNoLeader":          `strandline_cluster_groups_without_leader{instance="c"} 0x350 3x9`,
+		"StrandlinePeerUnreachable":   `strandline_cluster_peer_connected{instance="c",peer="n2"} 1x350 0x9`,
+		"StrandlineReplicaBehind":     `strandline_cluster_staleness_seconds{instance="c"} 0+1x360`,
+		"StrandlineReplicaIncomplete": `strandline_cluster_replicas_incomplete{instance="c"} 1x360`,
+		"StrandlineUnderReplicated":   `strandline_cluster_shards_under_replicated{job="strandline",instance="c"} 2x360`,
+		"StrandlineMoveFailing":       `strandline_cluster_moves{instance="c",state="failing"} 1x360`,
+		"StrandlineReadOnly":          `strandline_read_only{instance="c"} 1x360`,
+		"StrandlineTierFull":          `strandline_tier_full{instance="c",tier="cold"} 1x360`,
+		"StrandlineDiskFillsUp":       `strandline_disk_free_bytes{instance="c",tier="cold"} 100e9-20e6x360`,
+		"StrandlineBlocksDamaged":     `strandline_blocks_quarantined{instance="c",shard="0"} 1x360`,
+		"StrandlineLogDamaged":        `strandline_log_damaged_total{instance="c"} 1x360`,
+		"StrandlineDiskSlow":          "strandline_log_fsyncs_total{instance=\"c\"} 0+60x360\n\tstrandline_log_fsync_seconds_total{instance=\"c\"} 0+59x360",
+		"StrandlineCertificateEnds":   `strandline_certificate_expiry_timestamp_seconds{instance="c",file="f"} 1e6x360`,
+		"StrandlineTokenExpires":      `strandline_token_expiry_timestamp_seconds{instance="c",name="t"} 1e6x360`,
+		"StrandlineWritesFail":        `strandline_ingest_requests_total{instance="c",protocol="v2",code="503"} 0+60x360`,
+		"StrandlineSamplesRefused":    `strandline_ingest_refused_series_total{instance="c",reason="too_old"} 0+1x360`,
+		"StrandlineSeriesLimitNear":   `strandline_series_limit_used_ratio{instance="c"} 0.9x360`,
+		"StrandlineScrapeMemoryLow": `strandline_scrape_memory_used_ratio{job="three",instance="c"} 0.6x360
+	strandline_scrape_memory_used_ratio{job="three",instance="d"} 0.6x360
+	strandline_scrape_memory_used_ratio{job="three",instance="e"} 0.6x360`,
 		"StrandlineMetricsMissing":          "up{job=\"strandline\",instance=\"c\",node=\"n3\"} 1x300\n\tstrandline_cluster_peer_connected{instance=\"a\",peer=\"n3\"} 1x360",
 		"StrandlineMemoryShort":             "process_resident_memory_bytes{job=\"strandline\",instance=\"c\"} 2e9x360\n\tgo_gc_gomemlimit_bytes{job=\"strandline\",instance=\"c\"} 2e9x360",
 		"StrandlineQueriesFail":             "strandline_queries_total{instance=\"c\",engine=\"columns\"} 0+60x360\n\tstrandline_query_failures_total{instance=\"c\",error=\"timeout\"} 0+6x360",

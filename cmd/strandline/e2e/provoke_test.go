@@ -36,6 +36,7 @@ func TestProvokedAlerts(t *testing.T) {
 		"KafkaLag": holdPartitions, "KafkaUnreachable": denyKafkaAccess, "KafkaRecordsSkipped": produceInvalidRecords,
 		"SettingsDiffer": omitRuleFiles, "ObjectCleanupFails": corruptOnlyState, "ObjectDeletionPending": deleteWholeTier,
 		"KubernetesAPIFails": denyKubernetesAccess, "KubernetesObjectInvalid": applyInvalidProbe, "TokenExpires": addExpiringToken,
+		"ScrapeMemoryLow": scrapeLargeTargets,
 	}
 	for alert := range selfAlerts(t) {
 		alert = strings.TrimPrefix(alert, "Strandline")
@@ -168,6 +169,25 @@ func sendManySeries(t *testing.T, d *drill) {
 	d.fires(t)
 	s.terminate(t)
 	serveAt(t, s.addr(), dir, d.flags("--max-series=20000")...)
+}
+
+func scrapeLargeTargets(t *testing.T, d *drill) {
+	dir, targets := t.TempDir(), make([]string, 3) // one target can use only a third of the memory
+	for i := range targets {
+		exporter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			for n := range 6000 {
+				fmt.Fprintf(w, "m{n=\"%d\"} 1\n", n)
+			}
+		}))
+		t.Cleanup(exporter.Close)
+		targets[i] = exporter.Listener.Addr().String()
+	}
+	s := d.single(t, dir)
+	s.terminate(t)
+	s = serveAt(t, s.addr(), dir, d.flags("--scrape-memory-bytes=10MiB", "--scrape", strings.Join(targets, ","))...)
+	d.fires(t)
+	s.terminate(t)
+	serveAt(t, s.addr(), dir, d.flags()...)
 }
 
 // outgrowMemory lowers the memory limit below what the process needs, because a flood of series is

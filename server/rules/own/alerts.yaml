@@ -164,6 +164,15 @@ groups:
     annotations:
       summary: '{{ or $labels.node $labels.instance }} is at {{ $value | humanizePercentage }} of its {{ $labels.setting }} limit{{ with $labels.of }} for {{ . }}{{ end }}.'
       description: New series are rejected once the limit is reached. Look for high-cardinality labels in the web UI under Metrics > Cardinality, or raise the limit.
+  - alert: StrandlineScrapeMemoryLow
+    expr: >-
+      sum by (job) (strandline_scrape_memory_used_ratio)
+      / clamp_min(count by (job) (last_over_time(strandline_scrape_memory_used_ratio[1h])) - 1, 1) > 0.8
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Scrape targets need {{ $value | humanizePercentage }} of the memory for scraping. In a cluster, this assumes that one node is down.
+      description: Targets that do not fit are reported as down, for example during a rolling restart. Raise the memory limit or scrape-memory-bytes, add nodes, or scrape fewer series.
   - alert: StrandlineMemoryShort
     expr: process_resident_memory_bytes{job="strandline"} > 0.95 * go_gc_gomemlimit_bytes{job="strandline"}
     for: 15m

@@ -25,17 +25,22 @@ const (
 
 // lastScrapedSeries returns the series of the last stored scrape of a target, if that scrape succeeded.
 // It is for a target that another node or process scraped before, and that may have lost series or
-// failed since. The series are those with the target's labels whose last
-// sample has the same timestamp as the last sample of up.
-func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.Labels, before int64) (found []labels.Labels, _ error) {
+// failed since. The series are those with the target's labels whose last sample has the same timestamp as
+// the last sample of up. b is the current scrape.
+func lastScrapedSeries(ctx context.Context, q storage.Queryable, target labels.Labels, b *scrapeBatch) (found []labels.Labels, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
-	last, succeeded, err := lastScrape(ctx, q, target, before-inheritWindow.Milliseconds(), before)
+	last, succeeded, err := lastScrape(ctx, q, target, b.time-inheritWindow.Milliseconds(), b.time)
 	if err != nil || !succeeded {
 		return nil, err
 	}
+	// With honor_labels, series can override labels of the target, as cAdvisor does with namespace.
+	matchers := slices.DeleteFunc(matchersOf(target), func(m *labels.Matcher) bool {
+		return m.Name != commonmodel.JobLabel && m.Name != commonmodel.InstanceLabel &&
+			slices.ContainsFunc(b.samples, func(s sample) bool { return s.labels.Get(m.Name) != m.Value })
+	})
 	up, ambiguous := upSeries(target), false
-	err = lastSamples(ctx, q, matchersOf(target), last, before, func(ls labels.Labels, t int64, v float64) {
+	err = lastSamples(ctx, q, matchers, last, b.time, func(ls labels.Labels, t int64, v float64) {
 		if t == last && !value.IsStaleNaN(v) {
 			found = append(found, ls.Copy())
 			// A target with additional labels was scraped in the same millisecond.

@@ -4,11 +4,13 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -144,6 +146,26 @@ scrape_configs:
 	awaitTargets(t, s, map[string]string{"ordinary": "", "many": "scrape memory limit exceeded: the response", "multiplied": "after relabeling"})
 }
 
+// The cluster can only move other targets away if it knows how large the rejected one is.
+func TestRejectedTargetHasACost(t *testing.T) {
+	const series = 5000
+	addr := startExporter(t, func(w http.ResponseWriter, _ *http.Request) {
+		for i := range series {
+			fmt.Fprintf(w, "a{b=\"%0*d\"} 1\n", typicalSampleBytes-len("a{b=\"\"} 1\n"), i)
+		}
+	})
+	s, _, _ := startScraper(t, Options{MemoryBytes: 40 << 20}, fmt.Sprintf(
+		"scrape_configs: [{job_name: j, scrape_interval: 1s, body_size_limit: 32MB, static_configs: [{targets: [%q]}]}]", addr))
+	s.memory.mu.Lock()
+	s.memory.used += s.memory.limit - 100<<10 // only the start of the response fits
+	s.memory.mu.Unlock()
+	awaitTargets(t, s, map[string]string{"j": "other targets use"})
+	eventually(t, func(c *assert.CollectT) {
+		require.Equal(c, []float64{scrapeOverhead + series}, slices.Collect(maps.Values(s.term.Load().costs())))
+	})
+	require.Greater(t, s.memory.usedRatio(), 1.0)
+}
+
 func TestMemoryBudget(t *testing.T) {
 	m := newMemoryBudget(200 << 20)
 	b := scrape.NewTarget(labels.FromStrings("__scheme__", "http", "__address__", "b", jobLabel, "job"), &config.ScrapeConfig{}, nil, nil)
@@ -151,6 +173,7 @@ func TestMemoryBudget(t *testing.T) {
 	require.NoError(t, set("a", 40))
 	require.NoError(t, set("b", 30))
 	require.NoError(t, set("e", 35))
+	require.InDelta(t, 1, m.usedRatio(), 0.001)
 	require.Error(t, set("c", 2), "the rest is for small targets")
 	require.NoError(t, set("c", 1))
 	require.NoError(t, set("b", 30), "a target keeps its memory")

@@ -3,6 +3,7 @@ package scraper
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/url"
@@ -15,6 +16,9 @@ import (
 // smallTarget is the maximum charge of a target that takes priority over larger ones, in bytes.
 const smallTarget = 1 << 20
 
+// errNoMemory means that a response would fit if there were fewer other targets.
+var errNoMemory = errors.New("scrape memory limit exceeded")
+
 // memoryBudget limits the memory of all targets together. A charge outlasts the scrape, because the
 // scrape package caches every series.
 type memoryBudget struct {
@@ -23,23 +27,29 @@ type memoryBudget struct {
 	// temporarily takes about twice as much memory again.
 	writes *semaphore.Weighted
 
-	mu      sync.Mutex
-	used    int64
-	charges map[targetKey]int64
+	mu       sync.Mutex
+	used     int64
+	charges  map[targetKey]int64
+	rejected map[targetKey]int64 // size of the last response, if it did not fit in addition to the other targets
 }
 
 type targetKey struct{ job, url string }
 
+func keyOf(t *scrape.Target) targetKey {
+	job, _ := url.QueryUnescape(t.GetValue(jobLabel)) // escaped by useProxy
+	return targetKey{job, t.URL().String()}
+}
+
 // newMemoryBudget returns a budget of n bytes, or without a limit if n is 0. Two fifths are for writes.
 func newMemoryBudget(n int64) *memoryBudget {
 	fifth := cmp.Or(n, math.MaxInt64) / 5
-	return &memoryBudget{limit: 3 * fifth, targetLimit: fifth, writes: semaphore.NewWeighted(fifth), charges: map[targetKey]int64{}}
+	return &memoryBudget{limit: 3 * fifth, targetLimit: fifth, writes: semaphore.NewWeighted(fifth),
+		charges: map[targetKey]int64{}, rejected: map[targetKey]int64{}}
 }
 
 // startWrite waits until a target's scrape can be written. The caller must release the weight from m.writes.
 func (m *memoryBudget) startWrite(t *scrape.Target) (weight int64) {
-	job, _ := url.QueryUnescape(t.GetValue(jobLabel)) // escaped by useProxy
-	if weight = m.get(targetKey{job, t.URL().String()}); weight <= smallTarget {
+	if weight = m.get(keyOf(t)); weight <= smallTarget {
 		return 0
 	}
 	_ = m.writes.Acquire(context.Background(), weight) // fails only with the context
@@ -60,10 +70,34 @@ func (m *memoryBudget) set(target targetKey, n int64) error {
 	if n > m.targetLimit {
 		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and the maximum per target is %d; raise scrape-memory-bytes or the memory limit", n, m.targetLimit)
 	} else if n > m.charges[target] && (others+n > m.limit || n > smallTarget && others+n > m.limit/8*7) {
-		return fmt.Errorf("scrape memory limit exceeded: the response requires at least %d bytes, and other targets use %d of %d; raise scrape-memory-bytes or the memory limit", n, others, m.limit)
+		return fmt.Errorf("%w: the response requires at least %d bytes, and other targets use %d of %d; raise scrape-memory-bytes or the memory limit", errNoMemory, n, others, m.limit)
 	}
 	m.used, m.charges[target] = others+n, n
 	return nil
+}
+
+// finish sets the charge of a target after a scrape, which must not be an increase. rejected is the size of
+// the response after errNoMemory, and otherwise 0.
+func (m *memoryBudget) finish(target targetKey, charge, rejected int64) {
+	_ = m.set(target, charge)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if delete(m.rejected, target); rejected > 0 && 2*rejected <= m.targetLimit {
+		m.rejected[target] = rejected
+	}
+}
+
+func (m *memoryBudget) rejectedSize(t *scrape.Target) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.rejected[keyOf(t)]
+}
+
+// usedRatio is 1 when large targets start to fail.
+func (m *memoryBudget) usedRatio() float64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return float64(m.used) / float64(max(1, m.limit/8*7))
 }
 
 // retain releases the charges of all targets except the given ones, which are grouped by job.
@@ -80,6 +114,7 @@ func (m *memoryBudget) retain(active map[string][]*scrape.Target) {
 		if !keep[target] {
 			m.used -= n
 			delete(m.charges, target)
+			delete(m.rejected, target)
 		}
 	}
 }

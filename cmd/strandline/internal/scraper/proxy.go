@@ -114,12 +114,13 @@ type response struct {
 	body                bytes.Buffer
 	gzip                gzip.Reader
 	memory              int64 // the target's charge after the scrape
+	skipped             int64 // bytes that follow body, after errNoMemory
 }
 
 // serveScrape writes the checked response of a target to w. Write errors also fail the next read.
 func (s *Scraper) serveScrape(w io.Writer, req *http.Request, target targetKey) error {
 	r := s.responses.Get().(*response)
-	r.memory = s.memory.get(target)
+	r.memory, r.skipped = s.memory.get(target), 0
 	err := s.fetch(req, target, r)
 	if err == nil {
 		_, _ = fmt.Fprintf(w, "HTTP/1.1 %.200s\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n", r.status, r.contentType, r.body.Len())
@@ -129,7 +130,11 @@ func (s *Scraper) serveScrape(w io.Writer, req *http.Request, target targetKey) 
 	if r.body.Len() > 0 && (err == nil || errors.Is(err, errBodySize)) { // the scrape package counts oversized bodies
 		_, _ = w.Write(r.body.Bytes())
 	}
-	_ = s.memory.set(target, r.memory) // not an increase
+	var rejected int64
+	if errors.Is(err, errNoMemory) {
+		rejected = int64(r.body.Len()) + r.skipped
+	}
+	s.memory.finish(target, r.memory, rejected)
 	if worthPooling(r.body.Len(), r.body.Cap()) {
 		r.body.Reset()
 		s.responses.Put(r)
@@ -191,6 +196,9 @@ func (r *response) read(res *http.Response, limit int64, charge func(int64) erro
 		} else if err == nil {
 			err = charge(2 * int64(r.body.Len()))
 		}
+	}
+	if errors.Is(err, errNoMemory) {
+		r.skipped, _ = io.CopyN(io.Discard, plain, limit) // the size is only an estimate
 	}
 	return 2*limit - wire.N, err
 }

@@ -114,7 +114,8 @@ func New(o Options) *Scraper {
 			return 0
 		}
 		return 1
-	}))
+	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "strandline_scrape_memory_used_ratio",
+		Help: "Fraction of the memory for scrape targets that is in use on this node. At 1, new or growing targets fail."}, s.memory.usedRatio))
 	return s
 }
 

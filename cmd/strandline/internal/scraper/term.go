@@ -89,13 +89,16 @@ func (t *term) commit(target *scrape.Target, grant uint64, b *scrapeBatch) {
 	state := t.mu.targets[target]
 	t.mu.Unlock()
 	if state == nil || grant != 0 && grant != state.grant {
-		state = t.newTargetState(target, grant, up, b.time)
+		state = t.newTargetState(target, grant, up, b)
 	}
 	t.mu.Lock()
 	t.mu.targets[target] = state
 	state.lastScrape, state.writing = time.UnixMilli(b.time), true
 	if up {
 		state.cost = float64(scrapeOverhead+len(b.samples)) / state.interval.Seconds()
+	} else if size := t.scraper.memory.rejectedSize(target); size > 0 && state.cost == 0 {
+		// Without a cost, a large target would count as an average one, and the cluster would never free memory for it.
+		state.cost = float64(scrapeOverhead+size/typicalSampleBytes) / state.interval.Seconds()
 	}
 	duplicates, markers := t.mu.table.resolve(&state.list, b, target.GetValue(trackTimestampsLabel) != "")
 	describe := up && (metadataSize != state.metadataSize || time.Since(state.metadataTime) > metadataInterval)
@@ -124,7 +127,7 @@ func (t *term) commit(target *scrape.Target, grant uint64, b *scrapeBatch) {
 }
 
 // newTargetState returns the state of a target before its first scrape under a grant is stored.
-func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, now int64) *targetState {
+func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, b *scrapeBatch) *targetState {
 	interval, _ := commonmodel.ParseDuration(target.GetValue(commonmodel.ScrapeIntervalLabel)) // validated with the target
 	state, o := &targetState{unit: unitOf(target), grant: grant, interval: time.Duration(interval)}, &t.scraper.o
 	if grant != 0 { // Another node may have continued the series of earlier grants.
@@ -142,7 +145,7 @@ func (t *term) newTargetState(target *scrape.Target, grant uint64, up bool, now 
 	if index := t.scraper.units.Load(); index != nil && index.targets[state.unit] > 1 {
 		return state // The last stored scrape may be that of another target with the same labels.
 	}
-	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), now)
+	inherited, err := lastScrapedSeries(t.ctx, o.Storage, target.Labels(labels.NewBuilder(labels.EmptyLabels())), b)
 	if err != nil && t.ctx.Err() == nil {
 		t.scraper.inheritWarnings.Do(func() {
 			o.Logger.Warn("failed to find the earlier series of a target; those that have ended get no stale markers (logged at most once per minute)", "target", target, "err", err)

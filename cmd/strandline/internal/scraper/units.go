@@ -21,6 +21,9 @@ import (
 // scrapeOverhead is the cost of a scrape without samples, in samples.
 const scrapeOverhead = 200
 
+// typicalSampleBytes converts the size of a response that was not parsed to samples.
+const typicalSampleBytes = 200
+
 // unitOf returns the ID of a target's unit.
 func unitOf(t *scrape.Target) uint64 {
 	return labels.StableHash(t.Labels(labels.NewBuilder(labels.EmptyLabels())))
@@ -148,7 +151,7 @@ func (s *Scraper) grantedTargets(index *unitIndex) map[string][]*targetgroup.Gro
 	return selected
 }
 
-// costs returns the samples per second of the units that this node has scraped successfully.
+// costs returns the samples per second of the units that this node has measured.
 func (t *term) costs() map[uint64]float64 {
 	costs := map[uint64]float64{}
 	if index := t.scraper.units.Load(); index != nil {

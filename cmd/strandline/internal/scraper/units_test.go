@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"github.com/prometheus/prometheus/model/labels"
@@ -98,6 +99,22 @@ load 100s
   ended{instance="a"} 1x10
 `)
 	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrapeSeries(target, labels.FromStrings("__name__", "kept", "instance", "a"), labels.FromStrings("__name__", "up", "instance", "a")))
+}
+
+func TestSeriesWithHonoredLabelThatEndsDuringHandover(t *testing.T) {
+	series := func(name, namespace string) labels.Labels {
+		return labels.FromStrings("__name__", name, "instance", "a", "metrics_path", "/cadvisor", "namespace", namespace)
+	}
+	target := scrape.NewTarget(labels.FromStrings("instance", "a", "metrics_path", "/cadvisor", "namespace", "kube-system", "__scrape_interval__", "10s"), &config.ScrapeConfig{}, nil, nil)
+	f := newTermFixture(t, &granting{grants: map[uint64]uint64{unitOf(target): 1}})
+	f.scraper.o.Storage = promqltest.LoadedStorage(t, `
+load 100s
+  up{instance="a", metrics_path="/cadvisor", namespace="kube-system"} 1x10
+  kept{instance="a", metrics_path="/cadvisor", namespace="shop"} 1x10
+  ended{instance="a", metrics_path="/cadvisor", namespace="batch"} 1x10
+  foreign{instance="a", metrics_path="/metrics", namespace="shop"} 1x10
+`)
+	require.Equal(t, []string{"kept", "up", "ended stale"}, f.scrapeSeries(target, series("kept", "shop"), series("up", "kube-system")))
 }
 
 func TestSeriesThatAnotherNodeContinues(t *testing.T) {
