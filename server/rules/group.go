@@ -27,12 +27,13 @@ type group struct {
 	rules []*rule
 	log   *slog.Logger
 	// stale are series of rules that a reload took away, not yet marked.
-	stale     []labels.Labels
-	toldBytes []byte        // the record of told alerts as it was last stored
-	grant     uint64        // under which the group runs; 0 if it does not
-	next      time.Time     // the first slot that has not been evaluated; zero until the group has its state
-	busy      time.Duration // estimated CPU time of the current iteration
-	mu        struct {
+	stale       []labels.Labels
+	toldBytes   []byte        // the record of told alerts as it was last stored
+	omitsAlerts bool          // that record is full
+	grant       uint64        // under which the group runs; 0 if it does not
+	next        time.Time     // the first slot that has not been evaluated; zero until the group has its state
+	busy        time.Duration // estimated CPU time of the current iteration
+	mu          struct {
 		sync.Mutex
 		started        bool    // the group has its state
 		cost           float64 // moving average of busy per interval

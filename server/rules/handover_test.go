@@ -12,8 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // testCluster has managers that share the storage of a process. The test assigns their groups.
@@ -32,6 +35,8 @@ type testNode struct {
 	changed        chan struct{}
 	offers, grants map[uint64]uint64
 	down           bool
+	requests       int           // calls of AskPeers
+	delay          time.Duration // of each
 }
 
 func inCluster(t *testing.T, file string, f func(*process, *testCluster)) {
@@ -104,6 +109,11 @@ func (n *testNode) Confirm(_ context.Context, id, _ uint64) (bool, error) {
 }
 
 func (n *testNode) AskPeers(_ context.Context, path, query string) (bodies [][]byte, failed []string) {
+	n.c.mu.Lock()
+	n.requests++
+	delay := n.delay
+	n.c.mu.Unlock()
+	time.Sleep(delay)
 	for i, peer := range n.c.nodes {
 		n.c.mu.Lock()
 		down := peer.down
@@ -196,6 +206,33 @@ func TestFiringAlertsSurviveFailureOfOwner(t *testing.T) {
 		require.Equal(p.t, firing, sent())
 		p.until(8*time.Minute, "a=0", "b=1")
 		require.Contains(p.t, sent(), strings.Replace(firing[1], "firing", "resolved", 1))
+	})
+}
+
+// The sent alerts of a group do not fit in one record.
+func TestAlertStormDoesNotDisplaceOtherAlerts(t *testing.T) {
+	inCluster(t, fmt.Sprintf(`groups:
+- name: g
+  rules:
+  - {alert: Storm, expr: up == 0, keep_firing_for: 10m, annotations: {description: %s}}
+  - {alert: Other, expr: up == 3}
+`, strings.Repeat("x", 3000)), func(p *process, c *testCluster) {
+		var storm []string
+		for i := range 100 {
+			storm = append(storm, fmt.Sprintf("a%d=0", i))
+		}
+		c.assign("g", 0)
+		p.until(30*time.Second, append(storm, "kept=0", "other=3")...)
+		p.until(time.Minute, append(storm, "kept=1", "other=3")...)
+		sent := func() []string {
+			return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(p.told()))), func(s string) bool { return strings.HasPrefix(s, "firing a") })
+		}
+		firing := sent()
+		require.Len(p.t, firing, 2)
+		c.nodes[0].fail()
+		c.assign("g", 1)
+		p.until(3*time.Minute, append(storm, "kept=1", "other=3")...)
+		require.Equal(p.t, firing, sent())
 	})
 }
 
@@ -342,5 +379,34 @@ func TestAPIMergesNodes(t *testing.T) {
 		c.nodes[0].fail()
 		require.Equal(p.t, []string{"a firing", "b unknown", "c firing", "node n0 did not report its rule groups, so their state is missing",
 			`no reachable node evaluates some rule groups, such as "b", so their state is missing; retry in a few seconds`}, get(1, "/api/v1/rules"))
+	})
+}
+
+func TestEqualRequestsShareTheirWork(t *testing.T) {
+	inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0}]}]", func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		p.until(time.Minute, "a=0", "b=0")
+		c.nodes[1].delay = time.Second
+		var wg sync.WaitGroup
+		for range 10 {
+			for _, r := range []struct {
+				uri, scope string
+				alerts     int
+			}{{"alerts", "", 2}, {"alerts", `{instance="a"}`, 1}, {"alerts", `{instance="c"}`, 0}, {"rules", "", 2}, {"rules?exclude_alerts=true", "", 0}} {
+				wg.Go(func() {
+					var rc fasthttp.RequestCtx
+					rc.Request.SetRequestURI("/api/v1/" + r.uri)
+					if r.scope != "" {
+						s, err := scope.Parse([]string{r.scope})
+						assert.NoError(p.t, err)
+						rc.SetUserValue(scope.Key{}, s)
+					}
+					c.nodes[1].api.Handle(&rc)
+					assert.Equal(p.t, r.alerts, strings.Count(string(rc.Response.Body()), `"activeAt"`), r)
+				})
+			}
+		}
+		wg.Wait()
+		require.Equal(p.t, 5, c.nodes[1].requests)
 	})
 }

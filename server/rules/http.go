@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,7 +15,9 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/valyala/fasthttp"
+	"golang.org/x/sync/singleflight"
 
+	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
@@ -30,6 +33,9 @@ type API struct {
 	parser parser.Parser
 	// receivers returns the URLs of the Alertmanagers that are told.
 	receivers func() []string
+	// responses lets equal concurrent requests share their work. Encoding thousands of alerts is expensive, and
+	// every open web UI polls them.
+	responses singleflight.Group
 }
 
 // NewAPI returns an API over m.
@@ -59,16 +65,27 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		}
 		return true
 	}
-	data, warnings, err := answer(rc, rc.QueryArgs())
-	if err != nil {
+	key := fmt.Sprintf("%q %q %q %q", rc.Path(), rc.URI().QueryString(), scope.Of(rc).String(), auth.Of(rc).Team)
+	body, err, _ := a.responses.Do(key, func() (any, error) {
+		data, warnings, err := answer(rc, rc.QueryArgs())
+		if err != nil {
+			return nil, err
+		}
+		ok := map[string]any{"status": "success", "data": data}
+		if len(warnings) > 0 {
+			ok["warnings"] = warnings
+		}
+		return json.Marshal(ok)
+	})
+	switch {
+	case body == nil: // unlike the nil slice from json.Marshal
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
-		return true
+	case err != nil:
+		httpjson.Error(rc, fasthttp.StatusInternalServerError, "internal", "failed to encode the response")
+	default:
+		rc.SetContentType("application/json")
+		rc.Response.SetBodyRaw(body.([]byte))
 	}
-	ok := map[string]any{"status": "success", "data": data}
-	if len(warnings) > 0 {
-		ok["warnings"] = warnings
-	}
-	httpjson.Write(rc, fasthttp.StatusOK, ok)
 	return true
 }
 

@@ -33,26 +33,34 @@ type groupReport struct {
 
 // ServePeer responds to a request that another node sent with Cluster.AskPeers.
 func (a *API) ServePeer(path, query string) (status int, body []byte) {
-	var out any
+	var err error
 	switch path {
 	case pathState:
-		out = a.m.releasedState(query)
+		body, err = encode(a.m.releasedState(query))
 	case pathRules, pathAlerts:
 		var args fasthttp.Args
 		args.Parse(query)
-		f, err := a.filterOf(&args)
-		if err != nil {
+		var f filter
+		if f, err = a.filterOf(&args); err != nil {
 			return http.StatusBadRequest, []byte(err.Error())
 		}
-		out = slices.DeleteFunc(a.localReports(path, &f), func(r groupReport) bool { return !r.running })
+		var shared any
+		shared, err, _ = a.responses.Do(path+"?"+query, func() (any, error) {
+			return encode(slices.DeleteFunc(a.localReports(path, &f), func(r groupReport) bool { return !r.running }))
+		})
+		body = shared.([]byte)
 	default:
 		return http.StatusNotFound, nil
 	}
-	body, err := json.Marshal(out)
 	if err != nil {
 		return http.StatusInternalServerError, []byte(err.Error())
 	}
-	return http.StatusOK, snappy.Encode(nil, body)
+	return http.StatusOK, body
+}
+
+func encode(v any) ([]byte, error) {
+	body, err := json.Marshal(v)
+	return snappy.Encode(nil, body), err
 }
 
 func decode(body []byte, out any) error {

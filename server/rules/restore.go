@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -160,9 +162,6 @@ type Store model.RecordStore
 // prefixTold is before the key of each group's record of alerts that were told.
 const prefixTold = "rules/told/"
 
-// maxTold is how many alerts of a group are remembered; more are told again after a restart.
-const maxTold = 500
-
 // told is an alert as it is remembered across restarts.
 type told struct {
 	Rule        string        `json:"rule"`
@@ -184,24 +183,13 @@ func (g *group) remember(ctx context.Context) {
 	if g.o.Store == nil {
 		return
 	}
-	list := []told{}
-	for _, r := range g.rules {
-		if r.alerts == nil {
-			continue
-		}
-		for _, a := range r.alerts.told() {
-			if len(list) == maxTold {
-				break
-			}
-			list = append(list, told{r.spec.Name, a.Labels, a.Annotations, a.FiredAt, a.ResolvedAt, a.LastSentAt, a.ValidUntil})
-		}
+	list, omitted := g.sentAlerts()
+	if omitted > 0 && !g.omitsAlerts {
+		g.log.Warn("the group has too many alerts to persist all of their notification state", "persisted", len(list), "omitted", omitted)
 	}
-	b, err := json.Marshal(list)
-	if err != nil || string(b) == string(g.toldBytes) || len(list) == 0 && g.toldBytes == nil {
-		return
-	}
-	if len(b) > model.MaxRecordValue {
-		g.log.Warn("alert state is too large to persist across restarts", "bytes", len(b))
+	g.omitsAlerts = omitted > 0
+	b := fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(",")))
+	if bytes.Equal(b, g.toldBytes) || len(list) == 0 && g.toldBytes == nil {
 		return
 	}
 	c := model.Change{Key: g.spec.toldKey(), Value: b, Delete: len(list) == 0}
@@ -217,7 +205,35 @@ func (g *group) remember(ctx context.Context) {
 	g.toldBytes = b
 }
 
-// told returns the alerts of which a receiver knows, those of an earlier run included.
+// sentAlerts returns the JSON of as many sent alerts as fit in a record. The rules take turns, so that one
+// with thousands of alerts does not displace those of the others.
+func (g *group) sentAlerts() (list [][]byte, omitted int) {
+	var queue [][]told
+	for _, r := range g.rules {
+		if r.alerts == nil {
+			continue
+		}
+		var sent []told
+		for _, a := range r.alerts.told() {
+			sent = append(sent, told{r.spec.Name, a.Labels, a.Annotations, a.FiredAt, a.ResolvedAt, a.LastSentAt, a.ValidUntil})
+		}
+		queue = append(queue, sent)
+	}
+	for size := len("[]"); len(queue) > 0; queue = queue[1:] {
+		if len(queue[0]) == 0 {
+			continue
+		}
+		if b, err := json.Marshal(queue[0][0]); err != nil || size+len(b) > model.MaxRecordValue {
+			omitted += len(queue[0])
+		} else {
+			list, size, queue = append(list, b), size+len(b)+len(","), append(queue, queue[0][1:])
+		}
+	}
+	return list, omitted
+}
+
+// told returns the alerts that have been sent, including those of an earlier run. Those that only keep_firing_for
+// keeps firing come first, because no evaluation can restore them. Resolved ones come last.
 func (r *Alerts) told() []Alert {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -230,7 +246,9 @@ func (r *Alerts) told() []Alert {
 	for _, p := range r.mu.prior {
 		list = append(list, p)
 	}
-	sortAlerts(list)
+	slices.SortFunc(list, func(a, b Alert) int {
+		return cmp.Or(a.ResolvedAt.Compare(b.ResolvedAt), b.KeepFiringSince.Compare(a.KeepFiringSince), labels.Compare(a.Labels, b.Labels))
+	})
 	return list
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/valyala/fasthttp"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/server/rules"
@@ -18,9 +19,10 @@ import (
 // leader is unreachable, this node responds with the state that it can collect itself. It also does so for a
 // request with a scope, which the leader would not receive.
 type rulesProxy struct {
-	node *cluster.Node
-	api  *rules.API
-	log  *slog.Logger
+	node     *cluster.Node
+	api      *rules.API
+	log      *slog.Logger
+	requests singleflight.Group // equal concurrent requests share one response from the leader
 }
 
 // isForwarded reports whether requests for path go to the leader.
@@ -31,14 +33,22 @@ func (a *rulesProxy) Handle(rc *fasthttp.RequestCtx) bool {
 	if !rc.IsGet() || !isForwarded(string(rc.Path())) || a.node.LeadsMetadata() || scope.Of(rc) != nil {
 		return a.api.Handle(rc)
 	}
-	status, body, err := a.node.AskMetadataLeader(tracing.Context(context.Background(), rc), string(rc.Path()), string(rc.URI().QueryString()))
+	type response struct {
+		status int
+		body   []byte
+	}
+	path, query := string(rc.Path()), string(rc.URI().QueryString())
+	res, err, _ := a.requests.Do(path+"?"+query, func() (any, error) {
+		status, body, err := a.node.AskMetadataLeader(tracing.Context(context.Background(), rc), path, query)
+		return response{status, body}, err
+	})
 	if err != nil {
-		a.log.WarnContext(rc, "cannot reach the node that evaluates the rules", "path", string(rc.Path()), "err", err)
+		a.log.WarnContext(rc, "cannot reach the node that evaluates the rules", "path", path, "err", err)
 		return a.api.Handle(rc)
 	}
-	rc.SetStatusCode(status)
+	rc.SetStatusCode(res.(response).status)
 	rc.SetContentType("application/json")
-	rc.SetBody(body)
+	rc.Response.SetBodyRaw(res.(response).body)
 	return true
 }
 
