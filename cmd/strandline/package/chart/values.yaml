@@ -13,6 +13,7 @@ image:
   pullSecrets: []
 
 # The server divides its memory limit between series, scraping and queries. The minimum is 512Mi.
+# Three pods with 2Gi can monitor about 1,500 pods.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
@@ -58,6 +59,8 @@ kubernetes:
 prometheusConfig:
   global:
     scrape_interval: 30s
+    # kube-state-metrics exceeds the default of 32MiB at about 3,000 pods. The memory limit still applies.
+    body_size_limit: 256MiB
 
 # Alertmanager URLs.
 alertmanagers: []

@@ -1,5 +1,6 @@
 # Generated from the Helm chart by `make manifests`.
 global:
+  body_size_limit: 256MiB
   scrape_interval: 30s
 scrape_configs:
 - honor_labels: true
