@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/prometheus/model/value"
+
 	"github.com/strandline-db/strandline/shard/model"
 )
 
@@ -142,6 +144,9 @@ func (j *job) build(b *model.Batch, rules int) {
 		}
 		out.Series, j.sources = append(out.Series, s), append(j.sources, i)
 	}
+	if len(j.keys) > 0 {
+		preferSamplesToMarkers(out)
+	}
 	for i, m := range b.Metadata {
 		o := j.items[len(b.Series)+i].outcome
 		if o.dropped {
@@ -151,6 +156,38 @@ func (j *job) build(b *model.Batch, rules int) {
 			m.Metric = o.edit
 		}
 		out.Metadata, j.sources = append(out.Metadata, m), append(j.sources, len(b.Series)+i)
+	}
+}
+
+// preferSamplesToMarkers replaces each stale marker with the sample that another series has for the same key and
+// time. When the value of a removed label changes, a scrape or a rule ends the old series at the time at which it
+// starts the new one, and the marker would overwrite that sample.
+func preferSamplesToMarkers(b *model.Batch) {
+	type point struct {
+		key string
+		t   int64
+	}
+	markers := map[point][]int{}
+	for i, s := range b.Series {
+		if s.To-s.From == 1 && s.To <= len(b.V) && value.IsStaleNaN(b.V[s.From]) {
+			p := point{view(s.Key), b.T[s.From]}
+			markers[p] = append(markers[p], i)
+		}
+	}
+	for k := 0; k < len(b.Series) && len(markers) > 0; k++ {
+		s, p := b.Series[k], point{key: view(b.Series[k].Key)}
+		if s.To-s.From == 1 && !value.IsStaleNaN(b.V[s.From]) {
+			p.t = b.T[s.From]
+		} else if s.HTo-s.HFrom == 1 {
+			p.t = b.Hist[s.HFrom].T
+		} else {
+			continue
+		}
+		for _, i := range markers[p] {
+			m := &b.Series[i]
+			m.From, m.To, m.HFrom, m.HTo = s.From, s.To, s.HFrom, s.HTo
+		}
+		delete(markers, p)
 	}
 }
 

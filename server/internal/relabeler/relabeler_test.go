@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
+	"github.com/prometheus/prometheus/model/value"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
@@ -383,4 +385,28 @@ func TestDrops(t *testing.T) {
 
 	f.SetDrops(Drops{})
 	require.Nil(t, f.rules.Load(), "without rules and drops, batches pass through")
+}
+
+func TestStaleMarkerKeepsSampleOfSuccessor(t *testing.T) {
+	f, b, stale := newFixture(t, "[]"), &model.Batch{}, math.Float64frombits(value.StaleNaN)
+	f.SetDrops(Drops{{Label: "id"}: true})
+	add := func(metric, id string, ms int64, v float64) {
+		b.Add(labels.FromStrings(nameLabel, metric, "id", id), time.UnixMilli(ms), v)
+	}
+	add("replaced", "new", 1, 7)
+	add("replaced", "old", 1, stale)
+	add("ended", "old", 1, stale)
+	add("later", "new", 1, 8)
+	add("later", "new", 2, stale)
+	var got []string
+	_, _, err := f.Append(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+		for _, s := range b.Series {
+			for i := s.From; i < s.To; i++ {
+				got = append(got, fmt.Sprint(model.KeyLabels(s.Key).Get(nameLabel), " ", b.T[i], b.V[i]))
+			}
+		}
+		return model.AppendResult{}, nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, []string{"replaced 1 7", "replaced 1 7", "ended 1 NaN", "later 1 8", "later 2 NaN"}, got)
 }
