@@ -49,6 +49,9 @@ func (db *DB) EnableDrops(ctx context.Context) error { return db.requireLevel(ct
 // EnableStoredRules is EnableDrops for the rules in records, which an older binary would not evaluate.
 func (db *DB) EnableStoredRules(ctx context.Context) error { return db.requireLevel(ctx, LevelDrops) }
 
+// DropsEnabled reports whether the data directory has reached LevelDrops.
+func (db *DB) DropsEnabled() bool { return db.set.Level() >= LevelDrops }
+
 // RequireLevel implements Leveler. The only other reader is the next process that opens the directory.
 func (l *localLog) RequireLevel(_ context.Context, level int) error {
 	return l.db.set.RaiseLevel(level)

@@ -68,6 +68,35 @@ func UsageKeyOf(ms []*labels.Matcher) UsageKey {
 	return UsageKey{Selector: text}
 }
 
+// UsageSelectors returns the selectors of the metrics that an expression uses.
+func UsageSelectors(expr parser.Expr) (selectors [][]*labels.Matcher) {
+	parser.Inspect(expr, func(node parser.Node, path []parser.Node) error {
+		if call, ok := node.(*parser.Call); ok && call.Func.Name == "info" { // It reads this metric by default.
+			selectors = append(selectors, []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, "target_info")})
+		} else if s, ok := node.(*parser.VectorSelector); ok && (len(path) == 0 || !measuresCardinality(path[len(path)-1], s)) {
+			selectors = append(selectors, s.LabelMatchers)
+		}
+		return nil
+	})
+	return selectors
+}
+
+// measuresCardinality reports whether parent only counts the series of all metrics, as in
+// count by (__name__) ({job="a"}). One such query would otherwise make every metric look used.
+func measuresCardinality(parent parser.Node, s *parser.VectorSelector) bool {
+	count, ok := parent.(*parser.AggregateExpr)
+	if !ok || count.Op != parser.COUNT {
+		return false
+	}
+	byMetric := slices.Contains(count.Grouping, commonmodel.MetricNameLabel)
+	return !slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool {
+		if m.Name != commonmodel.MetricNameLabel {
+			return !byMetric
+		}
+		return !(m.Type == labels.MatchRegexp && m.Value == ".+" || m.Type == labels.MatchNotEqual && m.Value == "")
+	})
+}
+
 // UsageEntry is the usage of a metric or a selector.
 type UsageEntry struct {
 	UsageKey
@@ -162,7 +191,7 @@ func (u *usage) evictLocked() {
 // Used records a read of the metrics in an expression. It is for callers that read the storage
 // directly; Instant and Range record their own reads.
 func (e *Engine) Used(expr parser.Expr, src Source) {
-	e.usage.add(parser.ExtractSelectors(expr), src, e.opts.Clock.Now())
+	e.usage.add(UsageSelectors(expr), src, e.opts.Clock.Now())
 }
 
 // UsedSelectors is like Used, for the selectors of an API request.

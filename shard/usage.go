@@ -146,11 +146,12 @@ type seriesSample struct {
 	weight float64
 }
 
-// sampleOf returns up to limit evenly spaced series.
+// sampleOf returns up to limit evenly spaced series. Each is from the middle of its range, because the
+// oldest series are the most likely to have ended.
 func sampleOf(ids []uint32, limit int) (s seriesSample) {
 	n := min(len(ids), limit)
 	for i := range n {
-		s.ids = append(s.ids, ids[i*len(ids)/n])
+		s.ids = append(s.ids, ids[(2*i+1)*len(ids)/(2*n)])
 	}
 	s.weight = float64(len(ids)) / float64(max(1, n))
 	return s

@@ -109,11 +109,11 @@ func (f *importFlags) run(cmd *cobra.Command, args []string) error {
 		_ = f.preview.writeInterpretation(cmd.ErrOrStderr()) // A failure of standard error cannot be reported.
 	}
 	if n := s.Dropped(); n > 0 {
-		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs", english.Plural(n, "sample was", "samples were")))
+		notes = append(notes, fmt.Sprintf("%s dropped by the server's write-relabel-configs or drops", english.Plural(n, "sample was", "samples were")))
 	}
 	var merged error
 	if n := s.Merged(); n > 0 {
-		text := fmt.Sprintf("%s merged into another series by the server's write-relabel-configs", english.Plural(n, "sample was", "samples were"))
+		text := fmt.Sprintf("%s merged into another series by the server's write-relabel-configs or drops", english.Plural(n, "sample was", "samples were"))
 		if f.file.knowsRelabeling {
 			notes = append(notes, text+" (see `strandline manual relabeling`)")
 		} else {

@@ -31,11 +31,13 @@ type Drop struct {
 	DropTarget
 	Created time.Time `json:"created"`
 	By      string    `json:"by,omitempty"` // the user or token
+	// Suspended is the reason why the drop has no effect: the configuration has changed and now requires the label.
+	Suspended string `json:"suspended,omitempty"`
 }
 
 // dropOf returns the drop that a request specifies.
 func (a *API) dropOf(f *form) (Drop, error) {
-	d := Drop{DropTarget{Metric: f.get("metric"), Label: f.get("label")}, a.opts.Clock.Now().UTC().Truncate(time.Millisecond), auth.Of(f.rc).Name}
+	d := Drop{DropTarget: DropTarget{Metric: f.get("metric"), Label: f.get("label")}, Created: a.opts.Clock.Now().UTC().Truncate(time.Millisecond), By: auth.Of(f.rc).Name}
 	var err error
 	switch {
 	case a.opts.Waste == nil:
@@ -63,7 +65,7 @@ func (a *API) drops() relabeler.Drops {
 	set := relabeler.Drops{}
 	if a.opts.Waste != nil {
 		for _, d := range a.opts.Waste.Drops() {
-			set[d.DropTarget] = true
+			set[d.DropTarget] = d.Suspended == ""
 		}
 	}
 	return set
@@ -81,7 +83,7 @@ func (a *API) addDrop(ctx context.Context, f *form) (*answer, error) {
 	d, err := a.dropOf(f)
 	if err != nil {
 		return nil, err
-	} else if err := a.opts.Waste.CheckDrop(d); err != nil {
+	} else if _, err := a.opts.Waste.CheckDrop(d); err != nil {
 		return nil, badData(err)
 	}
 	return reflected(d.DropTarget), a.opts.Waste.AddDrop(ctx, d)
@@ -105,6 +107,8 @@ type dropPreview struct {
 	// References read any of these metrics.
 	References []dropReference `json:"references"`
 	Label      *labelPreview   `json:"label,omitempty"` // only for a label
+	// RaisesFeatureLevel is set for the first drop, which prevents a rollback to a release without drops.
+	RaisesFeatureLevel bool `json:"raisesFeatureLevel"`
 }
 
 type dropReference struct {
@@ -125,7 +129,9 @@ func (a *API) previewDrop(ctx context.Context, f *form) (*answer, error) {
 	d, err := a.dropOf(f)
 	if err != nil {
 		return nil, err
-	} else if err := a.opts.Waste.CheckDrop(d); err != nil {
+	}
+	raisesLevel, err := a.opts.Waste.CheckDrop(d)
+	if err != nil {
 		return nil, badData(err)
 	}
 	var ms []*labels.Matcher
@@ -140,7 +146,7 @@ func (a *API) previewDrop(ctx context.Context, f *form) (*answer, error) {
 		return nil, err
 	}
 	names = slices.DeleteFunc(slices.Clone(names), relabeler.IsAlertState)
-	p := &dropPreview{Metrics: len(names), References: []dropReference{}}
+	p := &dropPreview{Metrics: len(names), References: []dropReference{}, RaisesFeatureLevel: raisesLevel}
 	costs, warnings, err := a.costsOf(ctx, names, time.Time{}, func(r *Reference) {
 		p.References = append(p.References, dropReference{*r, d.Label != "" && r.mentions(d.Label)})
 	})
@@ -152,8 +158,13 @@ func (a *API) previewDrop(ctx context.Context, f *form) (*answer, error) {
 		p.LastRead = laterUTC(p.LastRead, m.last)
 	}
 	if d.Label != "" {
-		if p.Label, err = a.previewLabel(ctx, d, names); err != nil {
-			return nil, err
+		existing := a.drops()
+		delete(existing, d.DropTarget)
+		p.Label = &labelPreview{Example: []string{}}
+		for some := range slices.Chunk(names, selectorBatch) {
+			if err := a.previewLabel(ctx, p.Label, d, existing, some); err != nil {
+				return nil, err
+			}
 		}
 	}
 	ans := reflected(p)
@@ -180,48 +191,41 @@ func (r *Reference) mentions(label string) bool {
 	})
 }
 
-// previewLabel finds the recent series of the metrics that would collide without a label.
-func (a *API) previewLabel(ctx context.Context, d Drop, names []string) (*labelPreview, error) {
-	existing := a.drops()
-	delete(existing, d.DropTarget)
+// previewLabel adds the recent series of the metrics to p, with those that would collide without the label of d.
+func (a *API) previewLabel(ctx context.Context, p *labelPreview, d Drop, existing relabeler.Drops, names []string) error {
+	ctx, read := budget.Part(ctx)
+	defer read.Close()
+	var reqs []*model.SelectRequest
+	for _, name := range names {
+		reqs = append(reqs, &model.SelectRequest{MinT: millis(d.Created.Add(-censusSpan)), MaxT: millis(a.opts.Clock.Now()),
+			Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}})
+	}
 	type output struct {
-		first  labels.Labels
+		first  string // the value of the label in the first input
 		inputs int
 	}
-	p, now, drop := &labelPreview{Example: []string{}}, a.opts.Clock.Now(), relabeler.Drops{d.DropTarget: true}
-	memory := budget.Meter{Read: budget.Of(ctx)}
-	for some := range slices.Chunk(names, selectorBatch) {
-		var reqs []*model.SelectRequest
-		for _, name := range some {
-			reqs = append(reqs, &model.SelectRequest{MinT: millis(now.Add(-censusSpan)), MaxT: millis(now),
-				Matchers: []*labels.Matcher{labels.MustNewMatcher(labels.MatchEqual, commonmodel.MetricNameLabel, name)}})
+	seen, outputs, drop, memory := map[uint64]bool{}, map[uint64]output{}, relabeler.Drops{d.DropTarget: true}, budget.Meter{Read: read}
+	return eachSeries(ctx, a.r, reqs, nil, func(_ int, _ model.Series, ls labels.Labels) error {
+		if ls = existing.Apply(ls); ls.IsEmpty() || seen[ls.Hash()] {
+			return nil
 		}
-		seen, outputs := map[uint64]bool{}, map[uint64]output{}
-		err := eachSeries(ctx, a.r, reqs, nil, func(_ int, _ model.Series, ls labels.Labels) error {
-			if ls = existing.Apply(ls); ls.IsEmpty() || seen[ls.Hash()] {
-				return nil
-			}
-			if seen[ls.Hash()] = true; ls.Has(d.Label) {
-				p.Series++
-			}
-			hash, size := drop.Apply(ls).Hash(), 2*stringBytes
-			out := outputs[hash]
-			switch out.inputs++; out.inputs {
-			case 1:
-				out.first, size = ls, 6*stringBytes+int(ls.ByteSize())
-			case 2:
-				if p.Colliding, p.MergedInto = p.Colliding+2, p.MergedInto+1; len(p.Example) == 0 {
-					p.Example = []string{out.first.String(), ls.String()}
-				}
-			default:
-				p.Colliding++
-			}
-			outputs[hash] = out
-			return memory.Add(size)
-		})
-		if memory.ReleaseTo(0); err != nil {
-			return nil, err
+		if seen[ls.Hash()] = true; ls.Has(d.Label) {
+			p.Series++
 		}
-	}
-	return p, nil
+		hash, size := drop.Apply(ls).Hash(), stringBytes
+		out := outputs[hash]
+		switch out.inputs++; out.inputs {
+		case 1:
+			out.first = strings.Clone(ls.Get(d.Label))
+			size += 3*stringBytes + len(out.first)
+		case 2:
+			if p.Colliding, p.MergedInto = p.Colliding+2, p.MergedInto+1; len(p.Example) == 0 {
+				p.Example = []string{labels.NewBuilder(ls).Set(d.Label, out.first).Labels().String(), ls.String()}
+			}
+		default:
+			p.Colliding++
+		}
+		outputs[hash] = out
+		return memory.Add(size)
+	})
 }

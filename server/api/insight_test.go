@@ -182,3 +182,34 @@ func TestNoCache(t *testing.T) {
 		}
 	}
 }
+
+// slowIndex is a storage in which each search for label values takes a minute.
+type slowIndex struct {
+	*querytest.Store
+	clock *clock.Manual
+}
+
+func (s slowIndex) LabelValues(ctx context.Context, name string, req *model.SelectRequest) ([]string, error) {
+	s.clock.Advance(time.Minute)
+	return s.Store.LabelValues(ctx, name, req)
+}
+
+func TestMetricUsageReportsSkippedSelectors(t *testing.T) {
+	s := slowIndex{querytest.New(), clock.NewManual(time.Unix(0, 0))}
+	e, err := query.New(s, &query.Options{Clock: s.clock})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := api.New(s, e, &api.Options{Clock: s.clock})
+	var body string
+	for _, target := range []string{`query?query={job="a"}`, `query?query={job="b"}`, `query?query={job="c"}`, "status/metric_usage"} {
+		s.clock.Advance(time.Hour)
+		var rc fasthttp.RequestCtx
+		rc.Request.SetRequestURI("/api/v1/" + target)
+		a.Handle(&rc)
+		body = string(rc.Response.Body())
+	}
+	if !strings.Contains(body, `"since":"1970-01-01T02:00:00Z"`) {
+		t.Errorf("only the newest selector was resolved, so the usage is complete since the one before it: %s", body)
+	}
+}

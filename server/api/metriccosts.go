@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
 // Waste provides the cost and the use of metrics in the whole cluster, and stores drops. It must be safe for
@@ -21,10 +22,10 @@ type Waste interface {
 	Costs(ctx context.Context) (costs map[string]Cost, warnings []string)
 	// References returns the dashboards and rules, with warnings if some are missing. The caller must not change them.
 	References(ctx context.Context) (list []Reference, warnings []string)
-	// Drops returns the drops in effect.
+	// Drops returns the stored drops. The caller must not change them.
 	Drops() []Drop
-	// CheckDrop returns why the configuration does not permit a drop, or nil.
-	CheckDrop(d Drop) error
+	// CheckDrop reports whether a drop would raise the feature level, or why the configuration does not permit it.
+	CheckDrop(d Drop) (raisesLevel bool, _ error)
 	// AddDrop stores a drop, unless it exists, and RemoveDrop removes it.
 	AddDrop(ctx context.Context, d Drop) error
 	RemoveDrop(ctx context.Context, d Drop) error
@@ -172,6 +173,9 @@ func (a *API) eachReference(ctx context.Context, names []string, fn func(*Refere
 				continue
 			}
 			if matches[key.Selector] == nil && len(matches) < maxUsageSelectors {
+				if err := budget.Of(ctx).Reserve(int64(len(names))); err != nil {
+					return nil, err
+				}
 				matched := make([]bool, len(names))
 				if err := a.eachMatch(ctx, names, key.Selector, func(i int) { matched[i] = true }); err != nil {
 					return nil, err

@@ -21,8 +21,10 @@ const (
 	// maxUsageSelectors limits the selectors without a metric name that a request resolves, both of the recorded
 	// queries and of dashboards and rules.
 	maxUsageSelectors = 500
+	// maxSelectorTime limits the time for those of the recorded queries, each of which can search every block.
+	maxSelectorTime = 5 * time.Second
 	// metricRowBytes is the memory that a request needs per metric, without its name.
-	metricRowBytes = 768 + maxUsageSelectors
+	metricRowBytes = 768
 	// usageEntryBytes is the memory that a request needs per query.UsageEntry, without its key.
 	usageEntryBytes = 192
 )
@@ -130,9 +132,10 @@ func (a *API) sumUsage(ctx context.Context, names []string) (list *metricUsageLi
 	newestFirst := slices.SortedFunc(maps.Keys(bySelector), func(x, y string) int {
 		return cmp.Or(bySelector[y].Last().Compare(bySelector[x].Last()), strings.Compare(x, y))
 	})
+	start := a.opts.Clock.Now()
 	for n, selector := range newestFirst {
 		last := bySelector[selector].Last().UTC()
-		if n == maxUsageSelectors {
+		if n == maxUsageSelectors || n > 0 && a.opts.Clock.Now().Sub(start) > maxSelectorTime {
 			list.Since = laterUTC(list.Since, last)
 			break
 		}

@@ -189,6 +189,7 @@ func (a *API) exemplars(ctx context.Context, f *form) (*answer, error) {
 	if len(selectors) == 0 {
 		return nil, nil
 	}
+	a.q.UsedSelectors(selectors...)
 	var list []model.SeriesExemplars
 	for _, ms := range selectors {
 		found, err := a.r.Exemplars(ctx, &model.SelectRequest{MinT: millis(start), MaxT: millis(end), Matchers: ms})

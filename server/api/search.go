@@ -50,6 +50,7 @@ func (a *API) searchFor(f *form, what string) (s search, err error) {
 	if s.sets, err = f.matchers(a.q.Parser()); err != nil {
 		return s, badData(err)
 	}
+	a.usedNames(s.sets)
 	terms, err := searchTermsOf(f)
 	if err != nil {
 		return s, badData(err)

@@ -125,6 +125,7 @@ func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error
 	}
 	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
 	f.drops = &waste.DropWatcher{Set: f.ingest.SetDrops}
+	f.drops.Require(requiredLabels(env.cfg, env.cfg))
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
 	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})
 	return nil
@@ -145,6 +146,7 @@ func (f *frontend) apply(c, initial *config.Config) error {
 		return err
 	}
 	f.auth = a
+	f.drops.Require(requiredLabels(c, initial))
 	f.ingest.SetRelabeling(c.WriteRelabelConfigs, divideMemory(c, debug.SetMemoryLimit(-1)).relabelCache)
 	f.server.SetHosts(c.Hosts)
 	f.server.Quotas().SetTenantLimits(tenantSampleLimits(c))

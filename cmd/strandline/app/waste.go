@@ -26,10 +26,9 @@ func (f *frontend) watchDrops(ctx context.Context, db *engine.Starting) {
 func (s *services) openWaste(front *frontend) *waste.Service {
 	o := waste.Options{Storage: s.store.db, Query: s.query, FS: vfs.OS{}, File: filepath.Join(s.env.cfg.Data, "metric-usage.json"),
 		Logger: s.env.log, Drops: front.drops,
-		Dashboards:     func(fn func(team, id string, text []byte)) error { return s.dashboards.Each(fn) },
-		Subscriptions:  func(fn func(team, id, name, expr string)) { s.rules.alerts.EachQuery(fn) },
-		Rules:          func() []rules.GroupSpec { return s.rules.catalog.Groups() },
-		RequiredLabels: func() map[string]string { return requiredLabels(s.env.reloads.current(), s.env.cfg) },
+		Dashboards:    func(fn func(team, id string, text []byte)) error { return s.dashboards.Each(fn) },
+		Subscriptions: func(fn func(team, id, name, expr string)) { s.rules.alerts.EachQuery(fn) },
+		Rules:         func() []rules.GroupSpec { return append(s.rules.catalog.Groups(), s.rules.catalog.InactiveGroups()...) },
 	}
 	if s.store.cluster != nil {
 		o.Cluster = s.store.cluster
@@ -47,5 +46,6 @@ func requiredLabels(c, initial *config.Config) map[string]string {
 	})
 	required[initial.TenantLabel] = "it is the tenant-label"
 	required[initial.ReplicaLabel] = "it is the replica-label"
+	delete(required, "")
 	return required
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -64,7 +65,8 @@ func TestDropAPI(t *testing.T) {
 
 	f.request("POST", "/api/v1/import", "m{a=\"1\",b=\"1\"} 1\nm{a=\"2\",b=\"2\"} 1\nn{a=\"1\"} 1\nn 1\nexported 1\nfederated{job=\"f\"} 1\nidle 1\nmatched_total 1\n")
 	expect("GET admin/drops/dry_run?metric=m&label=a", 200, `"label":{"series":2,"colliding":0,`)
-	expect("GET admin/drops/dry_run?label=a", 200, `"label":{"series":3,"colliding":2,"mergedInto":1,`)
+	expect("GET admin/drops/dry_run?label=a", 200, `"label":{"series":3,"colliding":2,"mergedInto":1,"example":["{__name__=\"n\"`)
+	expect("GET admin/drops/dry_run?metric=m", 200, `"raisesFeatureLevel":true`)
 	for range 2 {
 		expect("POST admin/drops?metric=m&label=b", 200, "success")
 	}
@@ -72,6 +74,7 @@ func TestDropAPI(t *testing.T) {
 	expect("GET relabel/dry_run?series[]="+url.QueryEscape(`m{b="1"}`), 200, `"result":"stored","output":"{__name__=\"m\"}"`)
 	expect("GET status/drops", 200, `"by":"ann"}]`)
 	expect("DELETE admin/drops?metric=m&label=b", 200, "success")
+	expect("GET admin/drops/dry_run?metric=m", 200, `"raisesFeatureLevel":false`)
 	log, err := os.ReadFile(audit)
 	require.NoError(t, err)
 	for _, method := range []string{"POST", "DELETE"} {
@@ -87,4 +90,52 @@ func TestDropAPI(t *testing.T) {
 	require.Contains(t, text, `"metric":"idle"`)
 	expect("GET status/metric_costs?filter=RATED+fed", 200, `"matchedBy":"{job=\"f\"}"`)
 	expect(fmt.Sprint("GET status/metric_costs?since=", time.Now().Unix()+60), 200, `"unused":{"series":8,`)
+}
+
+func TestIndirectUseOfMetrics(t *testing.T) {
+	flags := testFlags(t.TempDir(), "self-scrape-interval", "0", "promql-features", "promql-experimental-functions")
+	addr, _ := runServer(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) { return config.Load(nil, flags) }})
+	f := &fixture{t: t, url: "http://" + addr}
+	f.request("POST", "/api/v1/import", "idle{job=\"a\"} 1\npaused 1\nin_template 1\ntarget_info 1\nwith_exemplars 1\nsearched 1\ncounted 1\n")
+	res, text := f.request("POST", "/config/v1/rules/shop", `{name: g, rules: [{alert: A, expr: paused > 5, paused: true},
+  {alert: B, expr: missing > 5, annotations: {summary: 'idle', value: '{{ query "sum(in_template)" | first | value }}'}}]}`)
+	require.Equal(t, 202, res.StatusCode, text)
+	for _, read := range []string{"query?query=info(missing)", "query_exemplars?query=with_exemplars", "search/label_names?match[]=searched", `query?query=count({__name__=~"cou.*"})`,
+		"query?query=count({__name__=~" + url.QueryEscape(`".+"`) + "})", `query?query=topk(3,count+by(__name__)({job="a"}))`} {
+		res, text := f.request("GET", "/api/v1/"+read, "")
+		require.Equal(t, 200, res.StatusCode, text)
+	}
+	_, text = f.request("GET", "/api/v1/status/metric_costs?unused=true", "")
+	require.Equal(t, 1, strings.Count(text, `"metric":`), text)
+	require.Contains(t, text, `"metric":"idle"`)
+}
+
+// TestScopeSuspendsDrop adds a scope for a label that is already dropped. Without the label, it would match every series.
+func TestScopeSuspendsDrop(t *testing.T) {
+	var scope atomic.Value
+	scope.Store(`{team!="secret"}`)
+	flags, reload := testFlags(t.TempDir(), "self-scrape-interval", "0"), make(chan struct{})
+	c := Config{Log: t.Output(), Reload: reload, Settings: func() (*config.Config, error) {
+		return config.Load(fmt.Appendf(nil, `tokens: [{name: ann, sha256: "%x", role: admin}, {name: shop, sha256: "%x", role: read, scope: ['%s']}]`,
+			sha256.Sum256([]byte(fixtureToken)), sha256.Sum256([]byte("shop")), scope.Load()), flags)
+	}}
+	addr, stop := runServer(t, c)
+	f := &fixture{t: t, url: "http://" + addr}
+	requireStored := func(metric, want string) {
+		t.Helper()
+		f.request("POST", "/api/v1/import", metric+"{namespace=\"secret\"} 1\n")
+		_, text := f.request("GET", "/api/v1/series?match[]="+metric, "")
+		require.Contains(t, text, want)
+	}
+	f.request("POST", "/api/v1/admin/drops?label=namespace", "")
+	requireStored("a", `[{"__name__":"a"}]`)
+
+	scope.Store(`{namespace!="secret"}`)
+	reload <- struct{}{}
+	f.await("/api/v1/status/drops", `"suspended":"the scope`)
+	requireStored("b", `"namespace":"secret"`)
+	require.NoError(t, stop())
+	addr, _ = runServer(t, c)
+	f.url = "http://" + addr
+	requireStored("c", `"namespace":"secret"`)
 }

@@ -228,7 +228,8 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	require.LessOrEqual(t, shown, 1200.0*24*60)
 	require.GreaterOrEqual(t, int64(shown), max(1, costsOf(t, s, "unused=true").Metrics[0].EstimatedSamplesPerDay))
 	p.click(".costs tbody tr:first-child a", "Drop")
-	p.awaitText(".drop-preview", "Drop the metric cache_debug", "1,200 active series", "No dashboard or rule uses it", "No query has read this metric")
+	p.awaitText(".drop-preview", "Drop the metric cache_debug", "1,200 active series", "No dashboard or rule uses it", "No query has read this metric",
+		"you can no longer roll back")
 	shot("cost-preview")
 	const series = `cache_debug{id="0",zone="z0"}`
 	require.False(t, dropsSample(t, s, series))
@@ -256,6 +257,7 @@ func TestPageDropsUnusedMetric(t *testing.T) {
 	p.awaitText(".drop-preview", "1,500 series would collide and become 2 series", "without naming the label: dashboard Shop, rule ZoneBusy")
 	p.click(`a[aria-label="Drop the label zone from orders"]`, "Drop")
 	p.awaitText(".drop-preview", "No series would collide", "It is used by rule ZoneBusy")
+	require.NotContains(t, p.read(`document.querySelector('.drop-preview').innerText`), "roll back", "the first drop has raised the level")
 	shot("cost-label")
 	p.click(".drop-preview button", "Drop label")
 	p.awaitText(".drops", "orders\tzone")

@@ -22,58 +22,40 @@ type nodeCosts struct {
 	Error string `json:"error,omitempty"`
 }
 
-type measurement struct {
-	done     chan struct{} // closed when costs and expires are set
-	costs    *nodeCosts
-	expires  time.Time
-	previous *nodeCosts // the result to report until done; guarded by Service.mu
-}
-
 // localCosts returns a recent measurement. It reads the index of every block, so only one runs at a time, and
 // a slow one is reused.
 func (s *Service) localCosts(ctx context.Context) *nodeCosts {
-	m, previous := s.currentMeasurement()
-	ctx, cancel := context.WithTimeout(ctx, measurementWait)
-	defer cancel()
-	select {
-	case <-m.done:
-		return m.costs
-	case <-ctx.Done():
-		return previous
+	s.mu.Lock()
+	if !s.mu.measuring && !time.Now().Before(s.mu.expires) && s.ctx.Err() == nil {
+		s.mu.measuring, s.mu.measured = true, make(chan struct{})
+		s.tasks.Go(s.measure)
 	}
-}
-
-// currentMeasurement starts a measurement if the latest one has expired.
-func (s *Service) currentMeasurement() (_ *measurement, previous *nodeCosts) {
+	measured := s.mu.measured
+	s.mu.Unlock()
+	select {
+	case <-measured:
+	case <-time.After(measurementWait):
+	case <-ctx.Done():
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	previous = &nodeCosts{Error: "they are still being measured; retry later"}
-	if m := s.mu.measurement; m != nil {
-		select {
-		case <-m.done:
-			if m.previous = nil; time.Now().Before(m.expires) {
-				return m, m.costs
-			} else if time.Since(m.expires) < time.Hour {
-				previous = m.costs
-			}
-		default:
-			return m, m.previous
-		}
+	if time.Since(s.mu.expires) > time.Hour {
+		return &nodeCosts{Error: "they are still being measured; retry later"}
 	}
-	m := &measurement{done: make(chan struct{}), previous: previous}
-	if s.mu.measurement = m; s.ctx.Err() == nil {
-		s.tasks.Go(func() {
-			defer close(m.done)
-			start := time.Now()
-			if u, err := s.o.Storage.UsageByMetric(s.ctx); err != nil {
-				m.costs = &nodeCosts{Error: err.Error()}
-			} else {
-				m.costs = &nodeCosts{MetricUsage: *u}
-			}
-			m.expires = time.Now().Add(min(pauseFactor*time.Since(start), time.Hour))
-		})
+	return s.mu.costs
+}
+
+func (s *Service) measure() {
+	start, costs := time.Now(), &nodeCosts{}
+	if u, err := s.o.Storage.UsageByMetric(s.ctx); err != nil {
+		costs.Error = err.Error()
+	} else {
+		costs.MetricUsage = *u
 	}
-	return m, previous
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.measuring, s.mu.costs, s.mu.expires = false, costs, time.Now().Add(min(pauseFactor*time.Since(start), time.Hour))
+	close(s.mu.measured)
 }
 
 // Costs implements api.Waste.

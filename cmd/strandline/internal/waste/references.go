@@ -1,6 +1,7 @@
 package waste
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/dashboards"
+	"github.com/strandline-db/strandline/server/rules"
 )
 
 const (
@@ -26,6 +28,13 @@ const (
 	maxVariableValues = 50
 	// maxParsedBytes limits the memory for parsing one expression. The words of a larger one count as metrics.
 	maxParsedBytes = 4 << 20
+)
+
+var (
+	// isNumber matches the start of a number or a duration, in whose place anyValue would not parse.
+	isNumber = regexp.MustCompile(`^-?\.?\d`)
+	// quotedName matches a metric name that requires quotes.
+	quotedName = regexp.MustCompile(`[\pL\pN_:]+(?:[-./][\pL\pN_:]+)+`)
 )
 
 // referenceCache avoids parsing unchanged dashboards and rules again. Its mutex also limits the memory for parsing.
@@ -60,8 +69,9 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 		warnings = append(warnings, fmt.Sprintf("some dashboards could not be checked for the metrics that they use: %v", err))
 	}
 	for _, g := range s.o.Rules() {
+		team := cmp.Or(g.Origin, &rules.Origin{}).Team
 		for _, r := range g.Rules {
-			add("rule", "", g.Name, fmt.Sprintln(r.Name, r.Query, r.Labels, r.Annotations), func() (string, keySet) { return r.Name, keySet{}.add(p, r.Query) })
+			add("rule", team, g.Name, fmt.Sprintln(r.Name, r.Query, r.Labels, r.Annotations), func() (string, keySet) { return r.Name, ruleReads(p, &r) })
 		}
 	}
 	s.o.Subscriptions(func(team, id, name, expr string) {
@@ -69,6 +79,19 @@ func (s *Service) References(ctx context.Context) (list []api.Reference, warning
 	})
 	c.byText = current
 	return list, warnings
+}
+
+// ruleReads returns what the expression of a rule reads, and what its templates may query once it fires.
+func ruleReads(p parser.Parser, r *rules.Spec) keySet {
+	reads := keySet{}.add(p, r.Query)
+	for _, templates := range []labels.Labels{r.Labels, r.Annotations} {
+		templates.Range(func(l labels.Label) {
+			if strings.Contains(l.Value, "{{") && strings.Contains(l.Value, "query") {
+				reads.addWords(l.Value)
+			}
+		})
+	}
+	return reads
 }
 
 // dashboardReads returns the title of a dashboard, and what its panels, variables and annotations read.
@@ -94,13 +117,14 @@ func dashboardReads(p parser.Parser, id string, text []byte) (title string, read
 		}
 	}
 	seen := map[[sha256.Size]byte]bool{}
-	for i := range min(variants, maxVariableValues) + 1 {
+	variants = min(variants, maxVariableValues)
+	for i := range variants + 1 {
 		values := d.ExampleValues(anyValue)
 		for _, v := range d.Variables {
-			if known := slices.Concat(v.Default, v.Values); i < min(len(known), maxVariableValues) && len(v.Intervals) == 0 {
+			if known := slices.Concat(v.Default, v.Values); i < min(len(known), variants) && len(v.Intervals) == 0 {
 				values[v.Name] = known[i]
-			} else if len(known) > maxVariableValues {
-				values[v.Name] = anyValue
+			} else if i == variants && len(known) > 1 && len(v.Intervals) == 0 && !isNumber.MatchString(known[0]) {
+				values[v.Name] = anyValue // The last variant covers the combinations of values, as in net_${direction}_${unit}.
 			}
 		}
 		for _, expr := range exprs {
@@ -125,7 +149,7 @@ func (set keySet) add(p parser.Parser, text string) keySet {
 	if err != nil {
 		return set.addWords(text)
 	}
-	for _, ms := range parser.ExtractSelectors(expr) {
+	for _, ms := range query.UsageSelectors(expr) {
 		if ms = withoutVariables(ms); len(ms) > 0 {
 			key := query.UsageKeyOf(ms)
 			key.Metric = strings.Clone(key.Metric)
@@ -137,8 +161,8 @@ func (set keySet) add(p parser.Parser, text string) keySet {
 
 // addWords treats every word as a metric name, because an invalid query may be corrected later.
 func (set keySet) addWords(text string) keySet {
-	for _, word := range api.Words(text) {
-		set[query.UsageKey{Metric: word}] = true
+	for _, word := range slices.Concat(api.Words(text), quotedName.FindAllString(text, -1)) {
+		set[query.UsageKey{Metric: strings.Clone(word)}] = true
 	}
 	return set
 }

@@ -31,6 +31,7 @@ const (
 type Storage interface {
 	model.RecordStore
 	EnableDrops(ctx context.Context) error
+	DropsEnabled() bool
 	UsageByMetric(ctx context.Context) (*engine.MetricUsage, error)
 }
 
@@ -47,8 +48,6 @@ type Options struct {
 	Dashboards    func(fn func(team, id string, text []byte)) error // see dashboards.Service.Each
 	Subscriptions func(fn func(team, id, name, expr string))        // see alerts.Service.EachQuery
 	Rules         func() []rules.GroupSpec
-	// RequiredLabels returns the labels that cannot be dropped, each with the reason.
-	RequiredLabels func() map[string]string
 }
 
 // Service implements api.Waste.
@@ -62,9 +61,12 @@ type Service struct {
 	references referenceCache
 	mu         struct {
 		sync.Mutex
-		measurement *measurement // the latest; nil before the first
-		members     []string     // of the cluster, when it was last checked
-		memberLeft  time.Time    // when the usage of a node was last lost
+		measuring  bool
+		measured   chan struct{} // closed when the latest measurement has ended
+		costs      *nodeCosts
+		expires    time.Time // of costs
+		members    []string  // of the cluster, when it was last checked
+		memberLeft time.Time // when the usage of a node was last lost
 	}
 }
 

@@ -19,12 +19,16 @@ const (
 	fileVersion = 1
 	// The usage is saved every saveInterval, and within checkInterval after the first read of a metric.
 	saveInterval, checkInterval = 5 * time.Minute, time.Second
+	// maxGap is the maximum age of a file whose usage is still complete. An older release may have served
+	// queries in the meantime, or the directory may have been restored from a copy.
+	maxGap = time.Hour
 )
 
 // usageFile is the content of Options.File, in JSON.
 type usageFile struct {
 	Version int
 	Members []string
+	Saved   time.Time
 	query.UsageSnapshot
 }
 
@@ -42,6 +46,9 @@ func (s *Service) load() {
 		f, err = decodeUsageFile(b)
 	}
 	if err == nil {
+		if time.Since(f.Saved) > maxGap {
+			f.Since = time.Now()
+		}
 		s.o.Query.RestoreUsage(f.UsageSnapshot)
 		s.mu.members = f.Members
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +73,7 @@ func (s *Service) keepSaving() {
 
 func (s *Service) save() (ok bool) {
 	members, _ := s.checkMembers()
-	b, err := json.Marshal(usageFile{fileVersion, members, s.localUsage()})
+	b, err := json.Marshal(usageFile{fileVersion, members, time.Now(), s.localUsage()})
 	if err == nil {
 		err = vfs.WriteFile(s.o.FS, s.o.File, b)
 	}

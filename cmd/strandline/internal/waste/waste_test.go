@@ -55,9 +55,14 @@ func TestSavedUsage(t *testing.T) {
 	fifth := run(both)
 	require.EqualValues(t, 1, fifth.Entries[0].Queries)
 	require.True(t, fifth.Since.After(fourth.Entries[0].LastQueried))
+
+	require.NoError(t, os.WriteFile(file, []byte(usageFileV1), 0o600))
+	old := run(both)
+	require.True(t, old.Since.After(fifth.Since), "another release may have served queries since the file was saved")
+	require.Len(t, old.Entries, 2)
 }
 
-const usageFileV1 = `{"Version":1,"Members":["n1"],"Since":"2026-01-02T03:04:05Z","Unnamed":{},"Entries":[
+const usageFileV1 = `{"Version":1,"Members":["n1"],"Saved":"2026-01-05T00:00:00Z","Since":"2026-01-02T03:04:05Z","Unnamed":{},"Entries":[
 	{"Metric":"m","Queries":2,"LastQueried":"2026-01-03T00:00:00Z"},{"Selector":"{job=\"a\"}","Rules":1,"LastByRules":"2026-01-04T00:00:00Z"}]}`
 
 func FuzzUsageFile(f *testing.F) {
@@ -81,15 +86,17 @@ variables:
 - {name: job, label: job, match: build_info}
 - {name: metric, label: __name__}
 - {name: way, values: [sent, received]}
+- {name: unit, values: [bytes, packets]}
+- {name: top, values: ["5", "10"]}
 annotations: [{name: restarts, query: "changes(start_time[1m])"}]
 rows:
 - panels:
   - type: graph
     queries:
     - {expr: 'rate(requests_total{job="$job"}[$__rate_interval])'}
-    - {expr: 'bytes_${way}_total + queue_${job}_length + $metric'}
+    - {expr: 'topk($top, ${unit}_${way}_total) + queue_${job}_length + $metric'}
     - {expr: '{__name__=~"go_.*", job="$job"} or {team="a", job="$job"}'}
-    - {expr: 'unfinished{'}
+    - {expr: '{"not.finished"'}
 `))
 	require.Equal(t, "Shop", title)
 	var got []string
@@ -97,8 +104,8 @@ rows:
 		got = append(got, key.Metric+key.Selector)
 	}
 	slices.Sort(got)
-	require.Equal(t, []string{"build_info", "bytes_received_total", "bytes_sent_total", "requests_total", "start_time", "unfinished",
-		`{__name__=~"go_.*"}`, `{__name__=~"queue_.*_length"}`, `{team="a"}`}, got)
+	require.Equal(t, []string{"build_info", "bytes_sent_total", "finished", "not", "not.finished", "packets_received_total", "requests_total", "start_time",
+		`{__name__=~".*_.*_total"}`, `{__name__=~"go_.*"}`, `{__name__=~"queue_.*_length"}`, `{team="a"}`}, got)
 }
 
 func TestSumCostsChecksShards(t *testing.T) {

@@ -6,7 +6,7 @@ import { ago } from '../parts'
 import { PollStatus, usePolled } from '../polled'
 import { truncationWarning } from '../server'
 import { useSettled } from '../settled'
-import { costText, DropAction, type Cost, type Drop } from './drops'
+import { costText, DropAction, useMeasuring, type Cost, type Drop } from './drops'
 import { browseLink } from './link'
 
 interface Row extends Cost {
@@ -35,6 +35,7 @@ export function Costs({ params, drops }: { params: URLSearchParams, drops: Drop[
   const polled = usePolled<Report>('status/metric_costs', { cost, unused: String(unused), filter, limit: String(maxRows) }, 30_000)
   const status = <PollStatus on={{ ...polled, warnings: polled.warnings.filter(w => w !== truncationWarning) }} />
   const report = polled.data
+  if (useMeasuring(polled)) return <p class="note">Measuring the cost of each metric…</p>
   if (!report) return polled.error === '' ? <p class="note">Loading…</p> : status
   const since = secondsOf(report.since)
   const unknown = report.missingNodes.length > 0 || report.metrics.some(m => m.use === 'unknown')

@@ -2,6 +2,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { base, go } from '../address'
 import { plural, short, time } from '../format'
+import { manualLink } from '../manual'
 import { Since } from '../parts'
 import { PollStatus, usePolled, type Polled } from '../polled'
 import { errorMessage } from '../server'
@@ -10,7 +11,7 @@ import { browseLink } from './link'
 
 /** A metric, a label of that metric, or a label of all metrics. An empty name is the same as none. */
 interface Target { metric?: string, label?: string }
-export interface Drop extends Target { created: string, by?: string }
+export interface Drop extends Target { created: string, by?: string, suspended?: string }
 export interface Cost { series: number, estimatedSamplesPerDay: number, estimatedBytes: number }
 interface Reference { kind: 'dashboard' | 'rule' | 'subscription', name: string, id?: string, team?: string, usesLabel: boolean }
 
@@ -21,6 +22,7 @@ interface Effect {
   lastRead?: string
   since: string
   references: Reference[]
+  raisesFeatureLevel: boolean
   label?: { series: number, colliding: number, mergedInto: number, example: string[] }
 }
 
@@ -35,11 +37,21 @@ const queryOf = (t: Target): string => new URLSearchParams(paramsOf(t)).toString
 const describe = ({ metric = '', label }: Target): string => label ? `the label ${label} from ${metric || 'all metrics'}` : `the metric ${metric}`
 const mayDrop = (session: Session): boolean => session.may('admin') && !session.scoped
 
+/** Reports whether a node is still measuring its costs, and repeats the request until it has finished. */
+export function useMeasuring(polled: Polled<unknown>): boolean {
+  const measuring = polled.warnings.some(w => w.includes('still being measured'))
+  useEffect(() => {
+    const timer = measuring ? setTimeout(polled.again, 2000) : 0
+    return () => clearTimeout(timer)
+  }, [measuring, polled.at])
+  return measuring
+}
+
 /** A link to the preview of a drop, or a note that it is in effect. */
 export function DropAction({ target, drops, params }: { target: Target, drops: Drop[], params: URLSearchParams }): JSX.Element | null {
   const session = useSession()
   const { metric = '', label = '' } = target
-  if (drops.some(d => [target, { metric }, { label }].some(t => queryOf(t) === queryOf(d)))) return <i>Dropped</i>
+  if (drops.some(d => !d.suspended && [target, { metric }, { label }].some(t => queryOf(t) === queryOf(d)))) return <i>Dropped</i>
   if (!mayDrop(session)) return null
   return <a class="drop" aria-label={`Drop ${describe(target)}`} href={base + browseLink(params, { drop_metric: metric, drop_label: label })}>Drop{label !== '' && ' label'}…</a>
 }
@@ -77,11 +89,12 @@ function Confirmation({ target, params, dropped }: { target: Target, params: URL
   })
   const section = useRef<HTMLElement>(null)
   useEffect(() => section.current?.focus({ preventScroll: true }), [])
-  const effect = polled.data
+  const effect = useMeasuring(polled) && !target.label ? null : polled.data
   return <section ref={section} class="drop-preview" tabIndex={-1} aria-label="Preview of the drop" onKeyDown={e => e.key === 'Escape' && close()}>
     <h2>Drop {describe(target)}</h2>
     <PollStatus on={polled} />
     {effect ? <Consequences effect={effect} complete={polled.warnings.length === 0} /> : polled.error === '' && <p class="note">Checking the effect…</p>}
+    {params.getAll('filter').some(f => !f.startsWith('__name__=')) && <p class="warning">The drop is not limited to the label values that you have selected in this view.</p>}
     {error}
     <div class="tools">
       <button class="danger" disabled={!effect || busy} onClick={() => change('POST', target)}>Drop {target.label ? 'label' : 'metric'}</button>
@@ -100,8 +113,8 @@ function Consequences({ effect, complete }: { effect: Effect, complete: boolean 
     {effect.metrics === 0 ? <p class="warning">No stored series match. Check the name.</p>
       : label ? <p>Every node will remove the label from new samples of {plural(effect.metrics, 'metric')}. In the last 2 hours, {series(label.series)} had it.</p>
       : <p>Every node will discard new samples of this metric, which has {costText(effect.cost)}.</p>}
-    {label && (label.colliding === 0 ? <p>No series would collide.</p> : <p class="warning collisions">
-      {series(label.colliding)} would collide and become {series(label.mergedInto)}. Their samples are not added up: they overwrite each other or alternate, which makes rates wrong.
+    {label && (label.series === 0 ? <p class="warning">Collisions cannot be checked without recent series.</p> : label.colliding === 0 ? <p>No series would collide.</p> : <p class="warning collisions">
+      {series(label.colliding)} would collide and become {series(label.mergedInto)}. Their samples are not added up: if they exist at the same time, they overwrite each other or alternate, which makes rates wrong.
       {' '}For example, <code>{label.example[0]}</code> and <code>{label.example[1]}</code>.
     </p>)}
     {direct.length > 0 ? <p class="warning references">It is used by <References list={direct} />.</p> : complete && <p>No dashboard or rule uses it.</p>}
@@ -109,6 +122,9 @@ function Consequences({ effect, complete }: { effect: Effect, complete: boolean 
     {lastRead ? <p class="warning">A query or rule last read {metrics} at <Since t={Date.parse(lastRead) / 1000} />.</p>
       : complete && <p>No query has read {metrics} since {time(Date.parse(effect.since) / 1000)}.</p>}
     <p class="note">Stored samples are kept. You can undo the drop at any time, but the {label ? 'label is not restored in' : 'undo does not restore'} the samples that arrive until then.</p>
+    {effect.raisesFeatureLevel && <p class="warning">
+      This is the first drop. It raises the <a href={base + manualLink('compatibility', 'feature-levels')}>feature level</a> permanently: you can no longer roll back to a release without drops, even after an undo.
+    </p>}
   </>
 }
 
@@ -116,7 +132,7 @@ const maxReferences = 20
 
 function References({ list }: { list: Reference[] }): JSX.Element {
   const { team } = useSession()
-  const link = (r: Reference): string => r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '' }).toString()}` : `rules?${new URLSearchParams({ search: r.name }).toString()}`
+  const link = (r: Reference): string => r.kind === 'dashboard' ? `dashboards?${new URLSearchParams({ id: r.id ?? '' }).toString()}` : `alerts?${new URLSearchParams({ show: 'rules', search: r.name }).toString()}`
   return <>
     {list.slice(0, maxReferences).map((r, i) => <span key={i}>
       {i > 0 && ', '}{r.kind} {r.kind !== 'subscription' && (r.team ?? '') === team ? <a href={base + link(r)}>{r.name}</a> : <b>{r.name}</b>}{r.team && ` (team ${r.team})`}
@@ -138,7 +154,7 @@ export function DropList({ drops }: { drops: Polled<Drop[]> }): JSX.Element {
       <div class="wide-table" tabIndex={0} role="region" aria-label="Drops in effect"><table>
         <thead><tr>{['Metric', 'Label', 'Since', 'By'].map(title => <th key={title} scope="col">{title}</th>)}<td /></tr></thead>
         <tbody>{list.map(d => <tr key={queryOf(d)}>
-          <th scope="row">{d.metric ?? <i>all metrics</i>}</th><td class="word">{d.label ?? <i>the whole metric</i>}</td>
+          <th scope="row">{d.metric ?? <i>all metrics</i>}</th><td class="word">{d.label ?? <i>the whole metric</i>}{d.suspended && <span class="warning"> is not being dropped, because {d.suspended}</span>}</td>
           <td class="word"><Since t={Date.parse(d.created) / 1000} /></td><td class="word">{d.by ?? '–'}</td>
           <td>{mayDrop(session) && <button disabled={busy} aria-label={`Undo the drop of ${describe(d)}`} onClick={() => change('DELETE', d)}>Undo</button>}</td>
         </tr>)}</tbody>
