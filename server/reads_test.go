@@ -76,7 +76,7 @@ func TestRoutesUseTheBudget(t *testing.T) {
 		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers silences alerts/subscribe
 		/config/v1/rules /config/v1/rules/x rule_groups rule_group_versions
 		alerts/subscribe/x health/circuits dashboards dashboards/x manual status/config status/self_metrics status/capacity status/usage
-		status/tsdb/blocks status/top_queries openapi.yaml targets targets/metadata scrape_pools scrape_pools/config kubernetes/objects`), unqueued)
+		status/tsdb/blocks status/top_queries status/drops openapi.yaml targets targets/metadata scrape_pools scrape_pools/config kubernetes/objects`), unqueued)
 }
 
 func TestListingsHaveTheirOwnQueue(t *testing.T) {
