@@ -172,8 +172,15 @@ func TestPageAlertsAfterRestart(t *testing.T) {
 	write(lastTenMinutes(one, "__name__", "ALERTS", "alertname", "Old", "alertstate", "firing"),
 		lastTenMinutes(func(int) float64 { return float64(activeAt) }, "__name__", "ALERTS_FOR_STATE", "alertname", "Old"))
 
+	past := lastTenMinutes(one, "__name__", "ALERTS", "alertname", "Past", "alertstate", "firing")
+	past.Samples = past.Samples[:4]
+	write(past)
+
 	p := newTab(t)
 	p.open(s.base + "/alerts")
+	// Without a rule, the UI assumes an interval of 15 seconds. It rounds up to the end of a step that is at most 24 seconds later.
+	p.await("the end of the resolved alert", fmt.Sprintf(`(after => after >= 15000 && after <= 39000)(Date.parse(%s.querySelector('.since span').title) - %d)`,
+		elementWithText(".row", "Past"), past.Samples[3].Timestamp))
 	const start = `Date.parse(document.querySelector('.details time').dateTime) / 1000`
 	p.click(".row", "Old")
 	p.await("the start of the old alert", start+` === `+strconv.FormatInt(activeAt, 10))

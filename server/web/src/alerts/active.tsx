@@ -109,7 +109,7 @@ export function Active({ view, show, silences }: { view: View, show: Show, silen
     {polled.data && all.length === 0 && <NoAlerts rules={[...rules.values()].flat().length} view={view} />}
     {all.length > 0 && lines.length === 0 && <p class="note">No alerts match the filter. <button onClick={() => show({ search: '', state: '' })}>Show all</button> <button onClick={() => show({ tab: 'rules', state: '' })}>Search rules instead</button></p>}
     <Rows label="Alerts" rows={lines} keyOf={l => 'alert' in l ? l.alert.id : `group ${l.group}`} draw={draw} open={view.open}
-      details={l => 'alert' in l ? <Details alert={l.alert} view={view}>
+      details={l => 'alert' in l ? <Details alert={l.alert} view={view} rules={rules}>
         <AlertSilences labels={l.alert.labels} active={now} silenced={silencesOf(l.alert.labels)} silences={silences} />
       </Details> : <></>} />
   </>
@@ -122,7 +122,7 @@ function NoAlerts({ rules, view }: { rules: number, view: View }): JSX.Element {
   return <p>No alerts fired in the {view.end === null ? `last ${duration(view.range)}` : `${duration(view.range)} before ${time(view.end)}`}. {plural(rules, 'alerting rule is', 'alerting rules are')} configured.</p>
 }
 
-function Details({ alert: { labels, annotations, value, began, from }, view, children }: { alert: Alert, view: View, children: ComponentChildren }): JSX.Element {
+function Details({ alert: { labels, annotations, value, began, from }, view, rules, children }: { alert: Alert, view: View, rules: Map<string, Placed[]>, children: ComponentChildren }): JSX.Element {
   return <>
     {Object.entries(annotations).map(([name, text]) => <p key={name}><i>{name}:</i> <Prose text={text} /></p>)}
     <p><i>Labels:</i> <Marks labels={labels} names={Object.keys(labels)} /></p>
@@ -131,7 +131,7 @@ function Details({ alert: { labels, annotations, value, began, from }, view, chi
       ? <p><i>Rule:</i> <Expression query={from.rule.query} since={began} series={seriesLabels(labels, from.rule)} />{' '}
           {(from.rule.duration ?? 0) > 0 && `for ${duration(from.rule.duration ?? 0)}, `}in group {from.group.name} ({from.group.file})</p>
       : <p>The rule for this alert no longer exists.</p>}
-    <FiringPeriods labels={labels} span={view} rule={from?.rule} />
+    <FiringPeriods labels={labels} span={view} rules={rules} />
     {children}
   </>
 }

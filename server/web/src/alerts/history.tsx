@@ -6,7 +6,7 @@ import { duration, plural, time } from '../format'
 import { PollStatus, usePolled } from '../polled'
 import type { Labels } from '../result'
 import { rollupStep, stepOf, type Span } from '../span'
-import { historyQuery, periodsOf, withPeriod, type Period } from './periods'
+import { historyQuery, lastFiringQuery, periodsOf, withExactEnds, withPeriod, type Period } from './periods'
 import { idOf, ruleOf, type Placed, type Rule } from './rules'
 
 export interface Matrix { result: { metric: Labels, values: [number, string][] }[] }
@@ -27,23 +27,32 @@ const edges = (span: Span, step: number): { start: number, end: number } => {
 const firingOf = (rule: Rule): { labels: Labels, from: number }[] =>
   (rule.alerts ?? []).filter(a => a.state === 'firing').map(a => ({ labels: a.labels, from: Math.floor(Date.parse(a.activeAt) / 1000) + (rule.duration ?? 0) }))
 
-/** The history of all alerts. */
-export function useHistory(span: Span, rules: Map<string, Placed[]>): History & { error: JSX.Element } {
-  const step = rollupStep(span, Math.max(15, Math.ceil(span.range / parts / 15) * 15))
+/** Loads when the alerts that match fired. While the view is live, that includes the alerts that the rules report as firing. */
+function usePeriods(matchers: string[], span: Span, step: number, rules: Map<string, Placed[]>): History & { loaded: boolean, error: JSX.Element } {
   const { start, end } = edges(span, step)
-  const polled = usePolled<Matrix>('query_range', {
-    query: historyQuery([], step), start: String(start + step), end: String(end), step: String(step), limit: String(most),
-  }, span.end === null ? refresh : 0)
+  const resolution = Math.max(15, Math.ceil(step / parts))
+  const [params, every] = [{ start: String(start + step), end: String(end), step: String(step), limit: String(most) }, span.end === null ? refresh : 0]
+  const fired = usePolled<Matrix>('query_range', { query: historyQuery(matchers, step), ...params }, every)
+  const last = usePolled<Matrix>('query_range', { query: lastFiringQuery(matchers, step, resolution), ...params }, every)
   const periods = useMemo(() => {
-    const all = new Map(polled.data?.result.map(r => [idOf(r.metric), { labels: r.metric, list: periodsOf(r.values, step, ruleOf(r.metric, rules)?.rule.duration) }]))
+    const lastSamples = new Map(last.data?.result.map(r => [idOf(r.metric), r.values]))
+    const all = new Map(fired.data?.result.map(({ metric, values }) => {
+      const [id, placed] = [idOf(metric), ruleOf(metric, rules)]
+      const list = periodsOf(values, step, placed?.rule.duration)
+      return [id, { labels: metric, list: last.data && last.error === '' ? withExactEnds(list, lastSamples.get(id) ?? [], step, resolution, placed?.group.interval ?? 15) : list }]
+    }))
     for (const { labels, from } of span.end === null ? [...rules.values()].flat().flatMap(p => firingOf(p.rule)) : []) {
       const id = idOf(labels)
       all.set(id, { labels, list: withPeriod(all.get(id)?.list ?? [], { from, to: end }) })
     }
     return all
-  }, [polled.data, rules, span.end, end])
-  return { start, end, periods, error: <PollStatus on={polled} /> }
+  }, [fired.data, last.data, last.error, rules, span.end, end])
+  return { start, end, periods, loaded: fired.data !== null, error: <PollStatus on={fired.error === '' && last.error !== '' ? last : fired} /> }
 }
+
+/** The history of all alerts. */
+export const useHistory = (span: Span, rules: Map<string, Placed[]>): History & { error: JSX.Element } =>
+  usePeriods([], span, rollupStep(span, Math.max(15, Math.ceil(span.range / parts / 15) * 15)), rules)
 
 const width = 120
 
@@ -62,19 +71,13 @@ export function Strip({ history: { start, end }, list }: { history: Pick<History
 const maxPeriods = 20
 
 /** Lists when one alert fired, at the best resolution that the time range allows. */
-export function FiringPeriods({ labels, span, rule }: { labels: Labels, span: Span, rule: Rule | undefined }): JSX.Element {
-  const step = stepOf(span)
-  const { start, end } = edges(span, step)
-  const matchers = Object.entries(labels).map(([n, v]) => matcher(n, '=', v))
-  const polled = usePolled<Matrix>('query_range', { query: historyQuery(matchers, step), start: String(start + step), end: String(end), step: String(step) }, span.end === null ? refresh : 0)
-  // The selector also matches alerts with additional labels.
-  const id = idOf(labels)
-  const stored = periodsOf(polled.data?.result.find(r => idOf(r.metric) === id)?.values ?? [], step, rule?.duration)
-  const current = rule && span.end === null ? firingOf(rule).find(a => idOf(a.labels) === id) : undefined
-  const list = (current ? withPeriod(stored, { from: current.from, to: end }) : stored).reverse()
+export function FiringPeriods({ labels, span, rules }: { labels: Labels, span: Span, rules: Map<string, Placed[]> }): JSX.Element {
+  const { end, periods, loaded, error } = usePeriods(Object.entries(labels).map(([n, v]) => matcher(n, '=', v)), span, stepOf(span), rules)
+  const list = periods.get(idOf(labels))?.list.toReversed() ?? [] // the selector also matches alerts with additional labels
+  const ongoing = span.end === null ? 'until now' : 'until the end of the range'
   return <>
-    <PollStatus on={polled} />
-    {polled.data && <p>{list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.length === 1 ? 'once' : plural(list.length, 'time')} in this time range: `}
-      {list.slice(0, maxPeriods).map((s, i) => <span key={s.from}>{i > 0 && ', '}<time dateTime={new Date(s.from * 1000).toISOString()}>{time(s.from)}</time> {s.to >= end ? 'until now' : `for ${duration(s.to - s.from)}`}</span>)}{list.length > maxPeriods && ' and earlier'}.</p>}
+    {error}
+    {loaded && <p>{list.length === 0 ? 'Did not fire in this time range' : `Fired ${list.length === 1 ? 'once' : plural(list.length, 'time')} in this time range: `}
+      {list.slice(0, maxPeriods).map((s, i) => <span key={s.from}>{i > 0 && ', '}<time dateTime={new Date(s.from * 1000).toISOString()}>{time(s.from)}</time> {s.to >= end ? ongoing : `for ${duration(s.to - s.from)}`}</span>)}{list.length > maxPeriods && ' and earlier'}.</p>}
   </>
 }

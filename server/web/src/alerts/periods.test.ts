@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { periodsOf, simulate, withPeriod } from './periods'
+import { periodsOf, simulate, withExactEnds, withPeriod } from './periods'
 
 test('a period starts when the alert started firing, not at the start of the step', () => {
   expect(periodsOf([[2000, '1900'], [3000, '1900'], [5000, '1']], 1000, 60)).toEqual([{ from: 1960, to: 3000 }, { from: 4000, to: 5000 }])
@@ -9,6 +9,11 @@ test('a period starts before its first sample, and continues across steps withou
   const values: [number, string][] = [[1200, '1000'], [1260, '1000'], [1500, '1470']]
   expect(periodsOf(values, 15, 20)).toEqual([{ from: 1020, to: 1260 }, { from: 1490, to: 1500 }])
   expect(periodsOf(values.slice(0, 1), 15, undefined)).toEqual([{ from: 1185, to: 1200 }])
+})
+
+test('a period ends one evaluation after its last sample, unless it may continue in the next step', () => {
+  const list = [{ from: 100, to: 1000 }, { from: 2100, to: 3000 }, { from: 4100, to: 5000 }]
+  expect(withExactEnds(list, [[1000, '400'], [5000, '4960']], 1000, 20, 30).map(p => p.to)).toEqual([430, 2130, 5000])
 })
 
 test('the current period replaces the stored ones that it touches', () => {

@@ -10,6 +10,22 @@ export function historyQuery(matchers: string[], step: number): string {
   return `(min_over_time(ALERTS_FOR_STATE{${matchers.join(',')}}[${step}s]) and ${fired}) or ${fired}`
 }
 
+/** Returns a query for the time of the last firing sample in each step. It looks for samples once per resolution. */
+export const lastFiringQuery = (matchers: string[], step: number, resolution: number): string =>
+  `max_over_time(timestamp(ALERTS{${[...matchers, 'alertstate="firing"'].join(',')}})[${step}s:${resolution}s])`
+
+/**
+ * Moves the end of each period from the end of its step to the evaluation after its last sample. lastSamples is the result of
+ * lastFiringQuery. It can miss an alert that fired for less than the resolution.
+ */
+export function withExactEnds(list: Period[], lastSamples: [number, string][], step: number, resolution: number, interval: number): Period[] {
+  const byStep = new Map(lastSamples)
+  return list.map(({ from, to }) => {
+    const end = Math.max(from, to - step, Number(byStep.get(to) ?? from)) + interval
+    return { from, to: end + resolution > to ? to : end }
+  })
+}
+
 /** Adds a period to a sorted list, and merges it with those that it touches. */
 export function withPeriod(list: Period[], { from, to }: Period): Period[] {
   const touched = list.filter(p => p.to + 0.001 >= from)
