@@ -89,6 +89,10 @@ func (v *Variable) check(f *faults) {
 	if v.GrafanaRegex != "" && (v.Regex != "" || v.Label+v.Query == "") {
 		f.of(&v.GrafanaRegex, "variable %q: grafanaRegex requires label or query, and cannot be combined with regex", v.Name)
 	}
+	checkWord(f, "sort", &v.Sort, "descending", "query")
+	if v.Sort != "" && v.Label+v.Query == "" {
+		f.of(&v.Sort, "variable %q: sort requires label or query: list other values in the order that you want", v.Name)
+	}
 	if v.AllValue != "" && !v.All {
 		f.of(&v.AllValue, "variable %q: allValue requires the All option: add \"all: true\"", v.Name)
 	}

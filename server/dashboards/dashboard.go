@@ -35,6 +35,7 @@ type Variable struct {
 	Texts        map[string]string `yaml:"texts,omitempty" json:"texts,omitempty"`
 	Regex        string            `yaml:"regex,omitempty" json:"regex,omitempty"`
 	GrafanaRegex string            `yaml:"grafanaRegex,omitempty" json:"grafanaRegex,omitempty"`
+	Sort         string            `yaml:"sort,omitempty" json:"sort,omitempty"`
 	Multi        bool              `yaml:"multi,omitempty" json:"multi,omitempty"`
 	All          bool              `yaml:"all,omitempty" json:"all,omitempty"`
 	AllValue     string            `yaml:"allValue,omitempty" json:"allValue,omitempty"`

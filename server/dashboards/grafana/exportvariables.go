@@ -36,7 +36,7 @@ func (x *exporter) variable(v *dashboards.Variable) object {
 	default:
 		query := x.search(v)
 		out["type"], out["datasource"], out["definition"], out["query"] = "query", x.asked(), query, object{"query": query, "refId": "StandardVariableQuery"}
-		out["regex"], out["refresh"], out["sort"] = v.GrafanaRegex, 2, 1
+		out["regex"], out["refresh"], out["sort"] = v.GrafanaRegex, 2, map[string]int{"query": 0, "": 1, "descending": 2}[v.Sort]
 	}
 	return out
 }

@@ -72,7 +72,7 @@ func (g generator) variables() []dashboards.Variable {
 	}
 	return []dashboards.Variable{
 		{Label: "job", Match: one(g, "up", `up{a="x, y",job=~"$v0"}`), Regex: one(g, "a(.*)", "a/b|c"), Multi: g.maybe(), All: all, AllValue: allValue},
-		{Query: "topk(5, sum by (a) (up))", Label: one(g, "a"), Title: one(g, "Title"), Hidden: g.maybe()},
+		{Query: "topk(5, sum by (a) (up))", Label: one(g, "a"), Sort: one(g, "descending", "query"), Title: one(g, "Title"), Hidden: g.maybe()},
 		{Values: []string{"a", "5..", "b,c"}, Texts: one(g, map[string]string{"a": "The a", "b,c": "B, c : d"}), Multi: g.maybe(), Default: one(g, []string{"5.."})},
 		{Values: []string{"x", "y"}, Multi: true, All: true, Default: one(g, []string{"x", "y"}, []string{"$__all"})},
 		{Intervals: []string{"auto", "5m", "1h"}, Default: one(g, []string{"5m"})},

@@ -213,6 +213,12 @@ func (c *converter) queried(x *dashboards.Variable, v object) bool {
 			c.note("", "the series query of variable %q runs as query_result: it lists only current series, and its regex also receives their values", x.Name)
 		}
 	}
+	switch sort := textAt(v, "sort"); {
+	case slices.Contains([]string{"2", "4", "6", "8"}, sort) || strings.HasSuffix(sort, "Desc"):
+		x.Sort = "descending"
+	case x.Query != "" && (sort == "" || sort == "0" || sort == "disabled"): // unsorted label values are in ascending order
+		x.Sort = "query"
+	}
 	return x.Label != "" || x.Query != ""
 }
 

@@ -21,7 +21,7 @@ func TestVariableRegexIsKept(t *testing.T) {
 		{"label_values(job)", "[[env]]-${zone:pipe}", dashboards.Variable{Label: "job", GrafanaRegex: "${env}-${zone:pipe}"}},
 		{`metrics(cpu\d)`, "", dashboards.Variable{Label: "__name__", Match: `{__name__=~".*(?:cpu\\d).*"}`}},
 	} {
-		out, err := Convert(fmt.Appendf(nil, `{"panels": [], "templating": {"list": [{"name": "v", "type": "query", "query": %q, "regex": %q}]}}`, c.query, c.regex))
+		out, err := Convert(fmt.Appendf(nil, `{"panels": [], "templating": {"list": [{"name": "v", "type": "query", "query": %q, "regex": %q, "sort": 1}]}}`, c.query, c.regex))
 		require.NoError(t, err)
 		require.Empty(t, out.Notes)
 		c.want.Name = "v"
@@ -29,6 +29,24 @@ func TestVariableRegexIsKept(t *testing.T) {
 		again, notes := back(t, out.Dashboard)
 		require.Empty(t, notes)
 		require.Equal(t, out.Dashboard.Variables, again.Variables)
+	}
+}
+
+func TestVariableSortIsKept(t *testing.T) {
+	for options, want := range map[string]string{
+		`"query": "query_result(topk(3, up))"`:                    "query",
+		`"query": "query_result(up)", "sort": 0`:                  "query",
+		`"query": "query_result(up)", "sort": 3`:                  "",
+		`"query": "label_values(version)", "sort": 0`:             "",
+		`"query": "label_values(version)", "sort": 4`:             "descending",
+		`"query": "label_values(version)", "sort": "naturalDesc"`: "descending",
+	} {
+		out, err := Convert(fmt.Appendf(nil, `{"panels": [], "templating": {"list": [{"name": "v", "type": "query", %s}]}}`, options))
+		require.NoError(t, err)
+		require.Empty(t, out.Notes)
+		require.Equal(t, want, out.Dashboard.Variables[0].Sort, options)
+		again, _ := back(t, out.Dashboard)
+		require.Equal(t, want, again.Variables[0].Sort, options)
 	}
 }
 

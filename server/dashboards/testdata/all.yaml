@@ -22,6 +22,7 @@ variables:
   query: topk(5, up)
   label: instance
   grafanaRegex: /^(?<text>[^:]+)/i
+  sort: query
 - name: env
   values: [prod, test]
   hidden: true

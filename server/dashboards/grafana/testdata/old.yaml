@@ -25,6 +25,7 @@ variables:
 - name: top
   query: topk(3, sum by (handler) (rate(http_requests_total[5m])))
   grafanaRegex: /handler="([^"]+)"/
+  sort: query
 - name: filters
   filters: true
   default: [env|=~|a|b]

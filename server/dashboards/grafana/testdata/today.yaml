@@ -28,6 +28,7 @@ variables:
 - name: version
   query: count by (version) (build_info)
   grafanaRegex: /"(.+)"/
+  sort: query
 - name: search
   textbox: abc
 rows:

@@ -6,6 +6,8 @@ import type { Server } from '../server'
 import { stepOf, type Span } from '../span'
 import { extract, seriesText, type Option } from './grafanaregex'
 import type { Variable } from './model'
+import { natural } from './order'
+import { search } from './search'
 import { narrow, parseFilter } from './selectors'
 import { everything, fill, uses, withTimes, type Scope, type Value } from './variables'
 
@@ -37,32 +39,31 @@ export async function choices(server: Pick<Server, 'answer'>, v: Variable, earli
   const label = v.label ?? ''
   let match = v.match === undefined ? '' : fill(v.match, scope)
   if (typed !== '') match = narrow(match, matcher(label, '=~', loosely(typed)))
-  if (v.query !== undefined) return { options: optionsOf(await evaluate(fill(v.query, scope)), v, scope), truncated: false }
+  if (v.query !== undefined) return { options: await optionsOf(await evaluate(fill(v.query, scope)), v, scope, signal), truncated: false }
   const params = { start: String(end - span.range), end: String(end), limit: String(maxValues + 1), ...match === '' ? {} : { 'match[]': match } }
   const found = match.length > maxGetLength ? await evaluate(`group by (${JSON.stringify(label)}) (last_over_time(${match}[${span.range}s]))`)
     : (await server.answer(`label/${encodeURIComponent(label)}/values`, params, signal)).data as string[]
-  return { options: optionsOf(found.slice(0, maxValues), v, scope), truncated: found.length > maxValues }
+  return { options: await optionsOf(found.slice(0, maxValues), v, scope, signal), truncated: found.length > maxValues }
 }
 
-/** Keeps the values that the variable's expression finds something in. */
-function picked(found: string[], v: Variable, scope: Scope): string[] {
-  if (v.regex === undefined || v.regex === '') return found
-  const regex = new RegExp(fill(v.regex, scope))
-  return found.flatMap(x => {
-    const m = regex.exec(x)
-    return m ? m.slice(1).find(g => (g as string | undefined) !== undefined) ?? m[0] : []
-  })
+/** Returns the options that the variable's regex extracts from some values. */
+async function picked(found: string[], v: Variable, scope: Scope, signal?: AbortSignal): Promise<Option[]> {
+  if (v.grafanaRegex) return extract(found, v.grafanaRegex, scope, signal)
+  const values = !v.regex ? found : (await search({ regex: new RegExp(fill(v.regex, scope)), inputs: found }, signal)).flat()
+    .flatMap(({ captures }) => captures.slice(1).find(c => c !== undefined) ?? captures[0] ?? [])
+  return values.map(x => [x, x])
 }
-
-const order = new Intl.Collator('en', { numeric: true })
 
 /** Applies the regex of a variable, and sorts the options. The first occurrence of a value determines its display name. */
-function optionsOf(found: string[], v: Variable, scope: Scope): Choices['options'] {
+async function optionsOf(found: string[], v: Variable, scope: Scope, signal?: AbortSignal): Promise<Choices['options']> {
   try {
-    const options = v.grafanaRegex ? extract(found, v.grafanaRegex, scope) : picked(found, v, scope).map((x): Option => [x, x])
-    return new Map([...new Map(options.reverse())].sort((a, b) => order.compare(a[1], b[1])).map(([value, text]) => [value, v.texts?.[value] ?? text]))
+    const texts = new Map<string, string>()
+    for (const [value, text] of await picked(found, v, scope, signal)) if (!texts.has(value)) texts.set(value, text)
+    const options = [...texts]
+    if (v.sort !== 'query') options.sort((a, b) => (v.sort === 'descending' ? -1 : 1) * natural.compare(a[1], b[1]))
+    return new Map(options.map(([value, text]) => [value, v.texts?.[value] ?? text]))
   } catch (e) {
-    throw e instanceof SyntaxError ? new SyntaxError(`variable ${v.name}: ${e.message}`, { cause: e }) : e
+    throw e instanceof SyntaxError ? new Error(`variable ${v.name}: ${e.message}`, { cause: e }) : e
   }
 }
 

@@ -1,9 +1,12 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { Params } from '../server'
 import { dependents, scopeOf } from './choices'
+import { FakeWorker } from './fakeworker'
 import { extract } from './grafanaregex'
 import type { Variable } from './model'
 import { fill, type Scope } from './variables'
+
+vi.stubGlobal('Worker', FakeWorker)
 
 const instances = ['web-1:9100', 'web-2:9100', 'webhook.a:80', 'db:5432']
 const scope: Scope = new Map(Object.entries({
@@ -27,16 +30,16 @@ test.each([
   ['/${pattern}/', ''],
   ['/${pattern:raw}/', 'web-1:9100 web-2:9100'],
   ['/^$all:80$/', 'webhook.a:80'],
-])('the regex %s', (regex, want) => {
-  expect(extract(instances, regex, scope).map(([value]) => value).join(' ')).toBe(want)
+])('the regex %s', async (regex, want) => {
+  expect((await extract(instances, regex, scope)).map(([value]) => value).join(' ')).toBe(want)
 })
 
 test.each([
   ['/(?<text>db):(?<value>.*)/', '5432', 'db'],
   ['/(?<text>db):(.*)/', 'db', 'db'],
   ['/(?<value>5432)|(?<text>db)/g', '5432', 'db'],
-])('the named groups of %s', (regex, value, text) => {
-  expect(extract(instances, regex, scope)).toEqual([[value, text]])
+])('the named groups of %s', async (regex, value, text) => {
+  expect(await extract(instances, regex, scope)).toEqual([[value, text]])
 })
 
 const queries: string[] = []
@@ -54,6 +57,8 @@ test.each<[Omit<Variable, 'name'>, string]>([
   [{ query: 'info', grafanaRegex: '/^info{instance="db:5432",job="a"} (.+) 1000000$/' }, 'x{instance=~"3"}'],
   [{ query: '7', grafanaRegex: '/.*/' }, 'x{instance=~"7"}'],
   [{ label: 'instance', grafanaRegex: '/DB/i', all: true }, 'x{instance=~"db:5432"}'],
+  [{ query: 'info', grafanaRegex: '/"(...)/', all: true, sort: 'query' }, 'x{instance=~"(web|db:)"}'],
+  [{ label: 'instance', regex: 'web-.', sort: 'descending' }, 'x{instance=~"web-2"}'],
   [{ query: 'info', regex: '[12]', all: true }, 'x{instance=~"(1|2)"}'],
 ])('the variable %j selects %s', async (v, want) => {
   expect(fill('x{instance=~"$v"}', await resolve(v))).toBe(want)

@@ -27,6 +27,7 @@ export interface Variable {
   texts?: Record<string, string>
   regex?: string
   grafanaRegex?: string
+  sort?: 'descending' | 'query'
   multi?: boolean
   all?: boolean
   allValue?: string

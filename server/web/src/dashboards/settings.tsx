@@ -58,7 +58,7 @@ function VariableForm({ variable: v, change, remove }: { variable: Variable, cha
   const source = sourceOf(v)
   const text = (name: 'name' | 'title' | 'label' | 'match' | 'query' | 'regex' | 'grafanaRegex' | 'allValue') => (value: string): void => change(x => put(x, name, value))
   const setSource = (to: typeof source): void => change(x => {
-    for (const k of ['query', 'label', 'match', 'values', 'intervals', 'constant', 'textbox', 'filters', 'regex', 'grafanaRegex', 'default'] as const) put(x, k, undefined)
+    for (const k of ['query', 'label', 'match', 'values', 'intervals', 'constant', 'textbox', 'filters', 'regex', 'grafanaRegex', 'sort', 'default'] as const) put(x, k, undefined)
     if (to === 'query') x.query = 'up'
     if (to === 'label values') x.label = 'instance'
     if (to === 'custom') x.values = ['a', 'b']
@@ -77,6 +77,7 @@ function VariableForm({ variable: v, change, remove }: { variable: Variable, cha
     {source === 'label values' && <Field label="Series selector" size={24} placeholder="All series" value={v.match} set={text('match')} />}
     {(source === 'query' || source === 'label values') && (v.regex ? <Field label="Regex" size={24} value={v.regex} set={text('regex')} />
       : <Field label="Regex (Grafana syntax)" size={24} placeholder="/(.*):9100/" value={v.grafanaRegex} set={text('grafanaRegex')} />)}
+    {(source === 'query' || source === 'label values') && <Pick label="Sort" value={v.sort} none="ascending" of={['descending', 'query'] as const} set={to => change(x => put(x, 'sort', to || undefined))} />}
     {source === 'custom' && <Field label="Values" size={24} value={v.values?.join(', ')} set={x => change(y => y.values = list(x))} />}
     {source === 'interval' && <Field label="Intervals" size={24} value={v.intervals?.join(', ')} set={x => change(y => y.intervals = list(x))} />}
     {source === 'text box' && <Field label="Default value" value={v.textbox} set={x => change(y => y.textbox = x)} />}

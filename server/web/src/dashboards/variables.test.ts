@@ -1,6 +1,7 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { Params } from '../server'
 import { dependents, scopeOf } from './choices'
+import { FakeWorker } from './fakeworker'
 import type { Variable } from './model'
 import { address, everything, fill, interpolate, withTimes, type Scope, type Value } from './variables'
 
@@ -63,6 +64,7 @@ describe('built-in variables', () => {
 })
 
 describe('selection', () => {
+  vi.stubGlobal('Worker', FakeWorker)
   const pods = (n: number): string[] => Array.from({ length: n }, (_, i) => `p${i}`)
 
   /** Resolves variables against a server that returns label values by selector. */
