@@ -2,15 +2,20 @@ package e2e
 
 import (
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/prompb"
 	"github.com/stretchr/testify/require"
 )
 
 const numbersDashboard = `title: Numbers
+variables:
+- {name: worker, label: worker, regex: '[a-z]', sort: descending}
 rows:
 - panels:
   - {title: Availability, type: number, width: 8, height: 6, unit: ratio, queries: [{expr: availability_ratio}]}
@@ -23,13 +28,71 @@ rows:
   - {title: Old, type: number, calculation: lastNotNull, queries: [{expr: 'worker_healthy{worker="b"}'}]}
   - {title: Peaks, type: graph, range: 30d, legendValues: [max], queries: [{expr: queue_length}]}
   - {title: Daily, type: graph, draw: bars, range: 7d, minStep: 1d, legendValues: [first], unit: date, queries: [{expr: vector(time())}]}
+  - {title: Table of $worker, type: table, width: 8, queries: [{expr: bytes_sent}]}
+  - {title: Clock, type: graph, range: 15m, queries: [{expr: clock}]}
+  - {title: Narrow, type: number, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
+  - {title: Narrow bars, type: bar, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
+  - {title: Narrow timeline, type: timeline, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
+  - {title: Narrow graph, type: graph, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
 `
 
-// TestPageNumbers checks rounding, ended series, peaks between steps, built-in variables and daily bars.
+const backtrackingDashboard = `title: Backtracking
+variables: [{name: v, query: vector(1), grafanaRegex: '/^(.|.|.|.|.|.)*!/'}]
+`
+
+// checkTooltip points at the first graph, which must show the metric clock, and compares the tooltip with the HTTP API.
+func (p *tab) checkTooltip(base string) {
+	p.t.Helper()
+	p.pointAtGraph()
+	const shown = `document.querySelector('.tip').innerText.match(/\d,\d{3},\d{3},\d{3}\.\d+/)[0].replaceAll(',', '')`
+	p.await("the tooltip", shown+` !== ''`)
+	value := p.read(shown)
+	var result []struct{ Value [2]any }
+	require.NoError(p.t, query(p.t.Context(), base, "query", url.Values{"query": {"clock"}, "time": {value}}, &result))
+	require.Len(p.t, result, 1)
+	require.Equal(p.t, result[0].Value[1], value)
+	seconds, err := strconv.ParseFloat(value, 64)
+	require.NoError(p.t, err)
+	p.awaitText(".tip", time.Unix(int64(seconds), 0).In(tokyo).Format("15:04:05"))
+}
+
+var tokyo = time.FixedZone("Asia/Tokyo", 9*3600)
+
+// checkTimeRanges selects the longest preset and enters calendar ranges in Explore.
+func (p *tab) checkTimeRanges() {
+	p.t.Helper()
+	const rangeInSeconds = `document.querySelector('header select').value`
+	p.read(`document.querySelector('header select').focus()`)
+	p.press("End", 35, "")
+	p.await("a range of two years", urlParam("g0.range_input")+` === '2y'`)
+	for from, start := range map[string]func(now time.Time) time.Time{
+		"now/M": func(now time.Time) time.Time { return time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, tokyo) },
+		"now/w": func(now time.Time) time.Time {
+			return time.Date(now.Year(), now.Month(), now.Day()-(int(now.Weekday())+6)%7, 0, 0, 0, 0, tokyo)
+		},
+		"now-6M/M": func(now time.Time) time.Time { return time.Date(now.Year(), now.Month()-6, 1, 0, 0, 0, 0, tokyo) },
+	} {
+		before := time.Now().In(tokyo)
+		p.click(".from-to", "")
+		p.await("the time picker", `document.activeElement.name === 'from'`)
+		p.retype(from)
+		p.await("the closed time picker", `!document.querySelector('.popover')`)
+		await(p.t, "the range from "+from, func() error {
+			got, err := strconv.ParseFloat(p.read(rangeInSeconds), 64)
+			if want := before.Sub(start(before)).Seconds(); err != nil || got < want-5 || got > want+5+time.Since(before).Seconds() {
+				return fmt.Errorf("the range is %v seconds, want %v", got, want)
+			}
+			return nil
+		})
+	}
+}
+
+// TestPageNumbers checks rounding, ended series, peaks between steps, time ranges, variables and daily bars.
 func TestPageNumbers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "numbers.yaml"), []byte(numbersDashboard), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "backtracking.yaml"), []byte(backtrackingDashboard), 0o600))
 	s := serve(t, t.TempDir(), "--dashboards", dir)
 	var w gaugeWriter
 	for ago := 48 * time.Hour; ago > 0; ago -= 5 * time.Minute {
@@ -48,12 +111,19 @@ func TestPageNumbers(t *testing.T) {
 		}
 	}
 	w.send(t, s.base)
+	// The value of clock is its timestamp and a fraction, so each tooltip identifies its own sample.
+	clock := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "clock"}}}
+	for at := time.Now().Unix() - 1200; at < time.Now().Unix()+600; at++ {
+		clock.Samples = append(clock.Samples, prompb.Sample{Value: float64(at) + 0.125, Timestamp: at * 1000})
+	}
+	status, text := sendV1(t, s.base, &prompb.WriteRequest{Timeseries: []prompb.TimeSeries{clock}})
+	require.Equal(t, 2, status/100, text)
 	awaitValue(t, s.base, "max_over_time(queue_length[30d])", "9000")
 	awaitValue(t, s.base, "count(worker_healthy)", "1")
 	awaitValue(t, s.base, "bytes_sent", "22500000123")
 
 	p := newTab(t)
-	p.resize(1280, 900)
+	p.resize(1280, 1400)
 	p.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "Asia/Tokyo"})
 	shot := func(name string) {
 		if *screenshots != "" {
@@ -62,11 +132,19 @@ func TestPageNumbers(t *testing.T) {
 	}
 	p.open(s.base + "/dashboards?id=numbers")
 	for _, want := range [][2]string{{"Availability", `99\.989 %`}, {"Expiry", `2027-12-28`}, {"Port", `8443`},
-		{"Workers", `worker-a\s+UP\s+worker-b\s+DOWN\s+ended \d+m ago`}, {"Old", `1\s+ended \d+m ago`}, {"Peaks", `9000`}, {"Daily", `\d 00:00:00`}} {
+		{"Workers", `worker-a\s+UP\s+worker-b\s+DOWN\s+ended \d+m ago`}, {"Old", `1\s+ended \d+m ago`}, {"Peaks", `9000`}, {"Daily", `\d 00:00:00`},
+		{"Table of b", `22,500,000,123`}, {"Narrow", `checkout-worker-a`},
+		{"Narrow bars", `worker-a`}, {"Narrow timeline", `worker-a`}, {"Narrow graph", `worker-a`}} {
 		p.await(want[0], fmt.Sprintf("/%s/.test(%s)", want[1], panelText(want[0])))
 	}
 	p.await("a value that fills its panel", `parseFloat(getComputedStyle(document.querySelector('.numbers b')).fontSize) > 40`)
+	require.Equal(t, "true", p.read(`[...document.querySelectorAll('[aria-label^=Narrow] :is(.name, .key span)')].every(x => x.clientWidth > 24 && x.scrollWidth <= x.clientWidth)`), "no name is truncated")
 	shot("dashboard")
+	p.click(`[aria-label="Menu for Clock"]`, "")
+	p.click(".items a", "View full width")
+	p.await("only that graph", `document.querySelectorAll('.panel').length === 1 && document.querySelector('.key b').innerText !== ''`)
+	p.checkTooltip(s.base)
+	p.click("h1 a", "Numbers")
 	p.click("button", "Edit")
 	p.click(`[aria-label="Menu for Peaks"]`, "")
 	p.click(".items a", "Edit")
@@ -85,5 +163,27 @@ func TestPageNumbers(t *testing.T) {
 	require.Contains(t, p.read(urlParam("g0.expr")), "$__range")
 	p.click(".tabs button", "Values")
 	p.awaitText(".values", "22,500,000,123")
+	p.checkTimeRanges()
+
+	// With one sample per second, a count is the length of its window. The queries run without Enter.
+	p.open(s.base + "/graph?g0.expr=clock&g0.range_input=10m&g0.step_input=30")
+	p.awaitText(".legend tbody", "clock")
+	p.checkTooltip(s.base)
+	p.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseMoved", "x": 0, "y": 0})
+	const last = `document.querySelector('.legend tbody td').title`
+	for variable, want := range map[string]string{"$__interval": "30", "$__rate_interval": "60", "$__range": "600"} {
+		p.editAll(".cm-content")
+		p.fill("count_over_time(clock[" + variable + "])")
+		p.await(variable+" to be "+want, last+` === `+quote(want))
+	}
+
+	// The last value of a range that ends in the future is the current one, not that of the newest step.
+	opened := time.Now().Unix()
+	p.open(s.base + "/graph?g0.expr=clock&from=now-1y&to=now%2B1M")
+	p.await("the current value", fmt.Sprintf(`%s >= %d && %[1]s <= Date.now() / 1000 + 5`, last, opened-5))
+	require.Empty(t, p.read(`faults.join()`))
+
+	p.open(s.base + "/dashboards?id=backtracking")
+	p.awaitText("main", "variable v: the regex did not finish")
 	require.Empty(t, p.read(`faults.join()`))
 }

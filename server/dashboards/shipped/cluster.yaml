@@ -58,9 +58,10 @@ rows:
       order: [node, instance]
     overrides:
     - {name: Up since, unit: date}
-    - {name: Blocks, unit: bytes}
-    - {name: Free disk, unit: bytes}
-    - {name: Memory, unit: bytes}
+    - {name: Samples/s, decimals: 1}
+    - {name: Blocks, unit: bytes, decimals: 2}
+    - {name: Free disk, unit: bytes, decimals: 2}
+    - {name: Memory, unit: bytes, decimals: 2}
   - title: Ingestion rate
     type: graph
     unit: samples/s

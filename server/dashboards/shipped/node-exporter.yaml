@@ -119,6 +119,7 @@ rows:
         1 - max by (mountpoint, device) (node_filesystem_avail_bytes{job="$job",instance="$instance",fstype!~"tmpfs|squashfs|iso9660|ramfs"})
           / max by (mountpoint, device) (node_filesystem_size_bytes{job="$job",instance="$instance",fstype!~"tmpfs|squashfs|iso9660|ramfs"})
     unit: bytes
+    decimals: 2
     transformations:
     - type: organize
       order: [mountpoint, device]

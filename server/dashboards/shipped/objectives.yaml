@@ -14,6 +14,7 @@ rows:
   - title: SLOs
     type: table
     height: 5
+    decimals: 2
     queries:
     - name: Target
       expr: max by (slo) (slo:objective:ratio{slo=~"$slo"})

@@ -29,9 +29,11 @@ export function drawBand(u: uPlot, row: Row, scale: string, colour: string): voi
     const right = Math.round(u.valToPos(times[i] ?? 0, 'x', true))
     const top = position(row, high)
     if (top !== null) {
-      const width = Math.max(right - left, 2 * devicePixelRatio) // a single peak stays visible
+      const size = (row.values[i] === null ? 6 : 2) * devicePixelRatio // a single peak stays visible, even without a line
+      const width = Math.max(right - left, size)
       const [a, b] = [y(top), y(position(row, row.band?.low[i]))]
-      area.rect(right - width, Math.min(a, b), width, Math.max(Math.abs(a - b), devicePixelRatio))
+      const height = Math.max(Math.abs(a - b), size)
+      area.rect(right - width, (a + b - height) / 2, width, height)
     }
     left = right
   })

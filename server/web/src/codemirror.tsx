@@ -1,11 +1,12 @@
 import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, closeCompletion, completionKeymap, completionStatus, selectedCompletion } from '@codemirror/autocomplete'
 import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands'
-import { bracketMatching, ensureSyntaxTree, syntaxHighlighting } from '@codemirror/language'
+import { bracketMatching, syntaxHighlighting } from '@codemirror/language'
 import { setDiagnostics } from '@codemirror/lint'
 import { EditorState, Prec } from '@codemirror/state'
 import { EditorView, keymap, placeholder } from '@codemirror/view'
 import { classHighlighter } from '@lezer/highlight'
 import { PromQLExtension } from '@prometheus-io/codemirror-promql'
+import { parser } from '@prometheus-io/lezer-promql'
 import { useContext, useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { Completer } from './complete'
@@ -17,10 +18,10 @@ const pause = 250 // ms from an edit that parses until the query runs
 /** The nonce that the server gave this page for its styles. */
 const nonce = document.querySelector<HTMLMetaElement>('meta[name=styles]')?.nonce ?? ''
 
+/** Reports whether the query is syntactically complete once its duration variables are replaced. */
 function parses(state: EditorState): boolean {
-  const tree = ensureSyntaxTree(state, state.doc.length, 50)
-  let good = tree !== null
-  tree?.iterate({ enter: n => { if (n.type.isError) good = false } })
+  let good = true
+  parser.parse(state.doc.toString().replace(/\$(?:__(?:interval|rate_interval|range)\b|\{__(?:interval|rate_interval|range)\})/g, '1m')).iterate({ enter: n => { if (n.type.isError) good = false } })
   return good
 }
 

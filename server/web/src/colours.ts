@@ -5,6 +5,7 @@ export const colourCount = 8
 /** The palette has five hues that are clearly different. For each color, this is the color that represents its hue. */
 const hues = [0, 1, 2, 1, 0, 5, 1, 7]
 const distinct = [...new Set(hues)]
+const similar = [3, 6, 4] // the other colors, with the second blue last
 
 /** The hues of the colors that a dashboard can specify. */
 const namedHues: Record<string, number> = { '--blue': 0, '--yellow': 1, '--orange': 1, '--red': 1, '--green': 2, '--purple': 5, '--grey': 7, '--quiet': 7 }
@@ -37,7 +38,7 @@ export class Colours {
       if (slots.has(r.id)) continue
       const preferred = hash(r.id) % distinct.length
       while (taken.has(next)) next++
-      take(r, [...distinct.slice(preferred), ...distinct].find(hue => !usedHues.has(hue)) ?? next)
+      take(r, [...distinct.slice(preferred), ...distinct].find(hue => !usedHues.has(hue)) ?? similar.find(slot => !taken.has(slot)) ?? next)
     }
     this.slots = slots
     return slots

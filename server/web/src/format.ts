@@ -91,7 +91,7 @@ function rounded(v: number, unit: Unit, decimals: number | undefined, gap: numbe
   if (decimals !== undefined) {
     let places = decimals
     if (suffix === ' %') while (scaled < 100 * (1 - noise) && Number(scaled.toFixed(places)) === 100) places++
-    return group(scaled.toFixed(places)) + suffix
+    return group(scaled.toFixed(places).replace(/^-(?=[0.]+$)/, '')) + suffix
   }
   if (unit !== 'none' && Math.abs(scaled) >= 1e6 || Math.abs(scaled) < 1e-6) return v.toExponential(Math.min(14, Math.max(2, magnitude(size) - magnitude(gap)))) + (base?.[1] ?? '')
   return group(String(Number(scaled.toPrecision(digitsOf(Math.abs(scaled), gap / factor))))) + suffix
@@ -132,6 +132,7 @@ export function gapsIn(values: (number | null | undefined)[]): (v: number | null
 export function full(v: number | null, unit: Unit = ''): string {
   if (v === null || !Number.isFinite(v)) return short(v)
   const [digits = '', exponent = ''] = v.toExponential().split('e')
+  if (unit === 'integer') return v.toLocaleString('en', { maximumSignificantDigits: 17 })
   if (unit === 'ratio') return `${Number(`${digits}e${Number(exponent) + 2}`)} %` // multiplying by 100 would add a rounding error
   const suffix = own(unit) ? ` ${unit}` : scales[unit]?.find(s => s[0] === 1)?.[1] ?? ''
   return date(v, unit) ?? (unit === 'none' ? String(v) : grouped(String(v))) + suffix

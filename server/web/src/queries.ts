@@ -154,7 +154,9 @@ export class Queries {
     const { range, end } = this.span
     const selector = this.options.extremes ? plainSelector(query) : null
     pane.watch = () => {
-      if (end === null || this.step > maxFreshStep && !this.isStep(end)) void this.watch(pane, end, abort.signal)
+      const now = Math.floor(serverNow()) - 1
+      const current = end === null || end > now && end - range < now ? now : end // a fixed range can end in the future
+      if (end === null || this.step > maxFreshStep && !this.isStep(current)) void this.watch(pane, end === null ? null : current, abort.signal)
       if (selector !== null) void this.watchExtremes(pane, selector, abort.signal)
     }
     if (end !== null) {

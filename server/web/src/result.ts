@@ -130,7 +130,7 @@ export class Result {
   total(): number {
     let most = 0
     for (const s of this.steps.values()) most = Math.max(most, s.total)
-    return Math.max(most, this.kept)
+    return Math.max(most, this.kept, this.extremes?.high.kept ?? 0)
   }
 }
 
@@ -211,10 +211,8 @@ function addBands(r: Result, times: number[], rows: Row[], addRow: (labels: Labe
   })
 }
 
-/** Sets the last value of a row to that at an index, or records when the series ended. */
-function setLast(r: Row, times: number[], current: number, step: number): void {
-  r.last = r.values[current] ?? null
-  if (r.last !== null) return
+/** Records when a series without a last value ended. current is the index of the newest evaluated time. */
+function setEnded(r: Row, times: number[], current: number, step: number): void {
   const lastIn = (values: Values): number => values.findLastIndex((v, i) => v !== null && i <= current)
   const i = Math.max(lastIn(r.values), lastIn(r.band?.high ?? []) - 1)
   if (i >= 0 || r.band) r.ended = { after: times[i] ?? (times[0] ?? 0) - step, before: times[i + 1] ?? 0 }
@@ -242,7 +240,10 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     addBands(r, times, [...found.values()], rowOf)
     // Each query has its own newest step, because live results arrive one by one.
     const current = own.findLastIndex(t => (t <= r.now || start > r.now) && r.steps.has(Math.round(t * 1000)))
-    for (const row of found.values()) setLast(row, times, current, step)
+    // If the range ends in the future, the latest result is newer than that step, but has no point of its own.
+    const newest = r.steps.get(Math.round(Math.max(own[current] ?? -Infinity, r.latest ?? -Infinity) * 1000))
+    newest?.series.forEach((s, i) => rowOf(s.labels, s.key).last = newest.values[i] ?? null)
+    for (const row of found.values()) if (row.last === null) setEnded(row, times, current, step)
     return [...found.values()]
   })
   rows.forEach(summarize)

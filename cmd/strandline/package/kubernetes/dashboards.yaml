@@ -89,11 +89,11 @@ data:
         sortBy: Memory
         sortDesc: true
         overrides:
-        - {name: CPU, unit: cores}
-        - {name: CPU requests, unit: cores}
-        - {name: Memory, unit: bytes}
-        - {name: Memory requests, unit: bytes}
-        - {name: Memory limits, unit: bytes}
+        - {name: CPU, unit: cores, decimals: 3}
+        - {name: CPU requests, unit: cores, decimals: 3}
+        - {name: Memory, unit: bytes, decimals: 2}
+        - {name: Memory requests, unit: bytes, decimals: 2}
+        - {name: Memory limits, unit: bytes, decimals: 2}
         - name: namespace
           links:
           - {title: Namespace, dashboard: kubernetes-namespace, variables: {namespace: '{{namespace}}'}}
@@ -121,10 +121,10 @@ data:
         sortBy: Memory
         sortDesc: true
         overrides:
-        - {name: CPU, unit: cores}
-        - {name: Allocatable CPU, unit: cores}
-        - {name: Memory, unit: bytes}
-        - {name: Allocatable memory, unit: bytes}
+        - {name: CPU, unit: cores, decimals: 3}
+        - {name: Allocatable CPU, unit: cores, decimals: 3}
+        - {name: Memory, unit: bytes, decimals: 2}
+        - {name: Allocatable memory, unit: bytes, decimals: 2}
         - name: node
           links:
           - {title: Node, dashboard: kubernetes-node, variables: {node: '{{node}}'}}
@@ -233,11 +233,11 @@ data:
         sortBy: Memory
         sortDesc: true
         overrides:
-        - {name: CPU, unit: cores}
-        - {name: CPU requests, unit: cores}
-        - {name: Memory, unit: bytes}
-        - {name: Memory requests, unit: bytes}
-        - {name: Memory limits, unit: bytes}
+        - {name: CPU, unit: cores, decimals: 3}
+        - {name: CPU requests, unit: cores, decimals: 3}
+        - {name: Memory, unit: bytes, decimals: 2}
+        - {name: Memory requests, unit: bytes, decimals: 2}
+        - {name: Memory limits, unit: bytes, decimals: 2}
         - name: pod
           links:
           - {title: Pod, dashboard: kubernetes-pod, variables: {pod: '{{pod}}'}}
@@ -376,11 +376,11 @@ data:
         sortBy: Memory
         sortDesc: true
         overrides:
-        - {name: CPU, unit: cores}
-        - {name: CPU requests, unit: cores}
-        - {name: Memory, unit: bytes}
-        - {name: Memory requests, unit: bytes}
-        - {name: Memory limits, unit: bytes}
+        - {name: CPU, unit: cores, decimals: 3}
+        - {name: CPU requests, unit: cores, decimals: 3}
+        - {name: Memory, unit: bytes, decimals: 2}
+        - {name: Memory requests, unit: bytes, decimals: 2}
+        - {name: Memory limits, unit: bytes, decimals: 2}
         - name: pod
           links:
           - {title: Pod, dashboard: kubernetes-pod, variables: {namespace: '{{namespace}}', pod: '{{pod}}'}}
@@ -631,11 +631,11 @@ data:
         sortBy: Memory
         sortDesc: true
         overrides:
-        - {name: CPU, unit: cores}
-        - {name: CPU requests, unit: cores}
-        - {name: Memory, unit: bytes}
-        - {name: Memory requests, unit: bytes}
-        - {name: Memory limits, unit: bytes}
+        - {name: CPU, unit: cores, decimals: 3}
+        - {name: CPU requests, unit: cores, decimals: 3}
+        - {name: Memory, unit: bytes, decimals: 2}
+        - {name: Memory requests, unit: bytes, decimals: 2}
+        - {name: Memory limits, unit: bytes, decimals: 2}
         - name: pod
           links:
           - {title: Pod, dashboard: kubernetes-pod, variables: {pod: '{{pod}}'}}

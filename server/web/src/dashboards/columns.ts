@@ -19,7 +19,10 @@ export function tableOf(panel: Panel, rows: Row[]): { columns: Column[], lines: 
     const name = alone && q.name === undefined ? 'Value' : nameOf(q, i)
     return q.hidden ? [] : [{ name, lines: rows.filter(r => r.query === i).map(r => ({ labels: r.labels, value: r.last })) }]
   })
-  const units = new Map(queries.map((q, i) => [alone && q.name === undefined ? 'Value' : nameOf(q, i), rows.find(r => r.query === i)?.unit ?? '']))
+  const units = new Map(queries.map((q, i) => {
+    const [unit = '', other] = new Set(rows.filter(r => r.query === i).map(r => r.unit))
+    return [alone && q.name === undefined ? 'Value' : nameOf(q, i), other === undefined ? unit : ''] // a column can list several metrics
+  }))
   const join = panel.transformations?.find(t => t.type === 'joinByField')
   const lines = join ? joined(parts, join) : merged(parts)
 

@@ -70,7 +70,7 @@ export function Lines({ panel, id, frame, lines, scope, old, narrow, together, z
     <Mark line={l} slot={slots.get(l.id) ?? 0} /><span>{l.name}</span>{!panel.legendValues && <b />}
   </button>
   const legend = narrow && panel.legend === 'right' ? 'bottom' : panel.legend ?? 'bottom'
-  return <div class={`plot ${legend}`}>
+  return <div class={`plot ${legend}${narrow ? ' narrow' : ''}`}>
     <Graph frame={frame} rows={rows} slots={slots} old={old} zoom={zoom} back={back} plan={plan} point={(index, at) => point(index === null || !at ? null : { index, at })} />
     {at && at.index < frame.times.length && <Beside at={at.at} index={at.index} frame={frame} lines={rows} slots={slots} />}
     {legend !== 'none' && (panel.legendValues ? <LegendTable panel={panel} lines={listed} entry={entry} />

@@ -1,4 +1,4 @@
-import { gapsIn, short, type Unit } from '../format'
+import { detailed, gapsIn, short, type Unit } from '../format'
 import { compare, type Frame, type Labels, type Row } from '../result'
 import { nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
@@ -52,14 +52,15 @@ export function linesOf(panel: Panel, frame: Frame, scope: Scope): Line[] {
     const query = queries[r.query]
     if (!query) return []
     const template = query.legend ?? ''
-    const name = (template === '' ? own(r) : interpolate(ofLabels(template, r.labels), scope)) || (query.name ?? (panel.title ? interpolate(panel.title, scope) : query.expr))
+    const fromLabels = template === '' ? own(r) : interpolate(ofLabels(template, r.labels), scope)
+    const name = fromLabels || (query.name ?? (panel.title && queries.length === 1 ? interpolate(panel.title, scope) : query.expr))
     // No label distinguishes a single series, so its legend lists all of them. Overrides match the short name.
-    const labels = template === '' && panel.type !== 'number' && counts.get(r.query) === 1 && differ.every(n => n === '__name__' || r.labels[n] === undefined)
+    const labels = template === '' && (panel.type !== 'number' || panel.calculation === 'name') && counts.get(r.query) === 1 && differ.every(n => n === '__name__' || r.labels[n] === undefined)
       ? Object.entries(r.labels).flatMap(([n, v]) => n === '__name__' ? [] : [`${n}=${v}`]) : []
     const show = looksOf(panel, name, nameOf(query, r.query))
     if (show.hidden) return []
     return [{
-      ...r, name: show.title === undefined ? [name, ...labels].join(' ') : interpolate(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
+      ...r, name: show.title === undefined ? [...panel.calculation === 'name' && fromLabels === '' && labels.length > 0 ? [] : [name], ...labels].join(' ') : interpolate(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
       looks: {
         colour: show.color === undefined ? undefined : paint(show.color), right: show.axis === 'right', below: show.negate === true, stack: show.stack === 'none' ? undefined : show.stack,
         draw: show.draw, log: show.scale === 'log', min: show.min, max: show.max,
@@ -99,12 +100,24 @@ export const showsExtremes = (p: Panel): boolean => calculationsOf(p).some(c => 
 /** A value as it is shown: the text, and the name of its colour in the style sheet. */
 export interface Shown { text: string, colour?: string }
 
-/** Formats a number or text with mappings, thresholds and unit. A number has enough digits to differ from its limits, and to resolve gap. */
+/** Formats a number or text with mappings, thresholds and unit. A number has enough digits to differ from its limits, and to resolve gap. A gap of 0 selects all digits. */
 export function shown(v: number | string | null, looks: Looks, unit: Unit = looks.unit ?? '', gap = Infinity): Shown {
   const mapped = looks.mappings?.find(m => fits(m, v))
   const colour = mapped?.color ?? (typeof v === 'number' ? levelOf(v, looks) : undefined)
   const text = mapped?.regex !== undefined && mapped.text !== undefined ? String(v).replace(whole(mapped.regex), mapped.text) : mapped?.text
-  return { text: text ?? (typeof v === 'string' ? v : short(v, unit, looks.decimals, Math.min(gap, gapToLimits(v, looks)))), ...colour === undefined ? {} : { colour: paint(colour) } }
+  return { text: text ?? (typeof v === 'string' ? v : formatted(v, looks, unit, gap)), ...colour === undefined ? {} : { colour: paint(colour) } }
+}
+
+const maxExtraDecimals = 6
+
+function formatted(v: number | null, looks: Looks, unit: Unit, gap: number): string {
+  const { decimals, thresholds = [] } = looks
+  if (decimals === undefined) return gap === 0 ? detailed(v, unit) : short(v, unit, undefined, Math.min(gap, gapToLimits(v, looks)))
+  for (let places = decimals; places <= decimals + maxExtraDecimals; places++) {
+    const text = short(v, unit, places)
+    if (!thresholds.some(({ value }) => value !== undefined && value !== v && short(value, unit, places) === text)) return text
+  }
+  return short(v, unit, decimals)
 }
 
 const gapToLimits = (v: number | null, { thresholds, max }: Looks): number =>

@@ -4,7 +4,8 @@ import { short } from '../format'
 import { envelope, limit, type Ranking } from '../limit'
 import { assemble, Result, type Frame } from '../result'
 import { limitsOf, plotted, sides } from '../stack'
-import { gaugeRange, linesOf, type Line } from './looks'
+import { tableOf } from './columns'
+import { gaugeRange, linesOf, shown, type Line } from './looks'
 import type { Panel } from './model'
 import { inQueryOrder } from './order'
 import { periodsOf } from './timeline'
@@ -88,11 +89,28 @@ test.each<[Partial<Panel>, number, number, number]>([
   expect(timingOf(panelOf(options), { range: 3600, end: null }, 15, 600, scope)).toEqual({ span: { range, end: null }, step, interval })
 })
 
+test('series are named by their labels or queries before the panel title', () => {
+  expect(lines(frameOf({ a: [1] }), { type: 'number', title: 'T', calculation: 'name' }).map(l => l.name)).toEqual(['pod=a'])
+  const frame = frameOf({ a: [1] })
+  frame.rows = frame.rows.flatMap(r => [0, 1].map(query => ({ ...r, query, labels: {} })))
+  expect(lines(frame, { title: 'T', queries: [{ expr: 'x' }, { expr: 'y' }] }).map(l => l.name)).toEqual(['x', 'y'])
+})
+
+test.each([[['ratio', 'ratio'], 'ratio'], [['ratio', 'bytes'], '']])('a column with the units %j has the unit "%s"', (units, want) => {
+  const rows = frameOf({ a: [1], b: [2] }).rows.map((r, i) => ({ ...r, unit: units[i] ?? '' }))
+  expect(tableOf(panelOf({ type: 'table' }), rows).columns.at(-1)?.show.unit).toBe(want)
+})
+
+test.each([[79.96, '79.96'], [80, '80'], [70.4, '70']])('with no decimals and a threshold of 80, %d is shown as %s', (value, want) => {
+  expect(shown(value, { decimals: 0, thresholds: [{ value: 80, color: 'red' }] }).text).toBe(want)
+})
+
 test('up to five series have different hues, also after others have disappeared', () => {
   const colours = new Colours()
   const all = lines(frameOf(Object.fromEntries(Array.from({ length: 8 }, (_, i) => [`pod${i}`, [1]]))))
   const slots = colours.assign(all)
   expect([...slots.values()].slice(0, 5).sort()).toEqual([0, 1, 2, 5, 7])
+  expect([...slots.values()].slice(5)).toEqual([3, 6, 4])
   const blues = all.filter(l => [0, 4].includes(slots.get(l.id) ?? -1))
   expect([...colours.assign(blues).values()].filter(slot => slot % 4 === 0)).toEqual([0])
 })

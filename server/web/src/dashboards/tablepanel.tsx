@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
-import { exact, gapsIn, plural } from '../format'
+import { exact, plural } from '../format'
 import type { Frame, Labels } from '../result'
 import { tableOf, type Column, type Line } from './columns'
 import { Links } from './links'
@@ -21,7 +21,6 @@ export function TablePanel({ panel, frame, scope }: { panel: Panel, frame: Frame
   const [by, sort] = useState<{ key: string, down: boolean } | null>(null)
   const [filter, setFilter] = useState('')
   const { columns, lines } = useMemo(() => tableOf(panel, inQueryOrder(panel, frame.rows)), [panel, frame])
-  const gaps = useMemo(() => columns.map(c => gapsIn(lines.map(l => l.cells.get(c.key)).filter(v => typeof v === 'number'))), [lines])
   const wanted = filter.toLowerCase()
   const found = wanted === '' ? [...lines] : lines.filter(l => columns.some(c => String(l.cells.get(c.key) ?? '').toLowerCase().includes(wanted)))
   const initial = columns.find(c => c.name === panel.sortBy) ?? columns.find(c => c.key === panel.sortBy)
@@ -35,7 +34,7 @@ export function TablePanel({ panel, frame, scope }: { panel: Panel, frame: Frame
       <thead><tr>{columns.map(c => <th key={c.key} scope="col" class={c.value ? 'number' : ''} aria-sort={key !== c.key ? 'none' : down ? 'descending' : 'ascending'}>
         <button onClick={() => sort({ key: c.key, down: key === c.key ? !down : c.value })}>{c.name}{key === c.key ? down ? ' ↓' : ' ↑' : ''}</button>
       </th>)}</tr></thead>
-      <tbody>{found.slice(0, maxRows).map((l, i) => <tr key={i}>{columns.map((c, k) => <Cell key={c.key} column={c} gap={gaps[k]} all={columns} line={l} scope={scope} />)}</tr>)}</tbody>
+      <tbody>{found.slice(0, maxRows).map((l, i) => <tr key={i}>{columns.map(c => <Cell key={c.key} column={c} all={columns} line={l} scope={scope} />)}</tr>)}</tbody>
     </table>
   </div>
 }
@@ -43,11 +42,11 @@ export function TablePanel({ panel, frame, scope }: { panel: Panel, frame: Frame
 /** The cells of a line by the names of their columns, as links want them. */
 const named = (columns: Column[], line: Line): Labels => Object.fromEntries(columns.map(c => [c.name, String(line.cells.get(c.key) ?? '')]))
 
-interface CellProps { column: Column, gap: ((v: number) => number) | undefined, all: Column[], line: Line, scope: Scope }
+interface CellProps { column: Column, all: Column[], line: Line, scope: Scope }
 
-function Cell({ column: { key, value, show }, gap, all, line, scope }: CellProps): JSX.Element {
+function Cell({ column: { key, value, show }, all, line, scope }: CellProps): JSX.Element {
   const cell = line.cells.get(key) ?? null
-  const { text, colour } = value || cell !== null ? shown(cell, show, show.unit, typeof cell === 'number' ? gap?.(cell) : undefined) : { text: '' }
+  const { text, colour } = value || cell !== null ? shown(cell, show, show.unit, 0) : { text: '' }
   return <td class={value ? '' : 'text'} title={typeof cell === 'string' ? cell : exact(cell)} style={colour ? { color: `var(${colour})` } : {}}>
     {show.links ? <Links links={show.links} scope={scope} labels={{ ...line.labels, ...named(all, line) }} value={String(cell ?? '')} text={text} /> : text}
   </td>

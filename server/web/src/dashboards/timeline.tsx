@@ -45,7 +45,7 @@ export function Timeline({ frame, lines, zoom }: { frame: Frame, lines: Line[], 
   const colours = new Map([...new Map(all.map(p => [p.text, p.colour]))].sort(([a], [b]) => a < b ? 1 : -1).map(([text, colour], i) => [text, colour ?? look(i).colour]))
   const percent = (seconds: number): string => `${100 * seconds / (frame.end - frame.start)}%`
   return <>
-    <div class="timeline" style={{ gridTemplateRows: `repeat(${rows.length}, minmax(18px, 1fr)) auto` }} tabIndex={0} role="group" aria-label="State timeline">
+    <div class="timeline" style={{ gridTemplateRows: `repeat(${rows.length}, minmax(min-content, 1fr)) auto` }} tabIndex={0} role="group" aria-label="State timeline">
       {rows.map(({ line, periods }) => <div key={line.id}>
         <span class="name" title={line.name}>{line.name}</span>
         <span class="periods" role="img" aria-label={`${line.name}: ${periods.slice(-5).map(p => `${p.text} from ${time(p.from)}`).join(', ')}`}>

@@ -79,11 +79,11 @@ rows:
     sortBy: Memory
     sortDesc: true
     overrides:
-    - {name: CPU, unit: cores}
-    - {name: CPU requests, unit: cores}
-    - {name: Memory, unit: bytes}
-    - {name: Memory requests, unit: bytes}
-    - {name: Memory limits, unit: bytes}
+    - {name: CPU, unit: cores, decimals: 3}
+    - {name: CPU requests, unit: cores, decimals: 3}
+    - {name: Memory, unit: bytes, decimals: 2}
+    - {name: Memory requests, unit: bytes, decimals: 2}
+    - {name: Memory limits, unit: bytes, decimals: 2}
     - name: namespace
       links:
       - {title: Namespace, dashboard: kubernetes-namespace, variables: {namespace: '{{namespace}}'}}
@@ -111,10 +111,10 @@ rows:
     sortBy: Memory
     sortDesc: true
     overrides:
-    - {name: CPU, unit: cores}
-    - {name: Allocatable CPU, unit: cores}
-    - {name: Memory, unit: bytes}
-    - {name: Allocatable memory, unit: bytes}
+    - {name: CPU, unit: cores, decimals: 3}
+    - {name: Allocatable CPU, unit: cores, decimals: 3}
+    - {name: Memory, unit: bytes, decimals: 2}
+    - {name: Allocatable memory, unit: bytes, decimals: 2}
     - name: node
       links:
       - {title: Node, dashboard: kubernetes-node, variables: {node: '{{node}}'}}

@@ -69,11 +69,11 @@ rows:
     sortBy: Memory
     sortDesc: true
     overrides:
-    - {name: CPU, unit: cores}
-    - {name: CPU requests, unit: cores}
-    - {name: Memory, unit: bytes}
-    - {name: Memory requests, unit: bytes}
-    - {name: Memory limits, unit: bytes}
+    - {name: CPU, unit: cores, decimals: 3}
+    - {name: CPU requests, unit: cores, decimals: 3}
+    - {name: Memory, unit: bytes, decimals: 2}
+    - {name: Memory requests, unit: bytes, decimals: 2}
+    - {name: Memory limits, unit: bytes, decimals: 2}
     - name: pod
       links:
       - {title: Pod, dashboard: kubernetes-pod, variables: {pod: '{{pod}}'}}
