@@ -57,6 +57,7 @@ rows:
     queries:
     - expr: process_resident_memory_bytes{job="shop"}
   - title: Processes
+    decimals: 1
     type: table
     width: 12
     queries:
