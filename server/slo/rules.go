@@ -23,6 +23,7 @@ const (
 	recordLeft      = "slo:error_budget_left:ratio"
 	recordPresent   = "slo:sli_series:present"
 	alertName       = "SLOErrorBudgetBurn"
+	alertUnmatched  = "SLOSelectorUnmatched"
 	labelName       = "slo"
 	labelSeverity   = "severity"
 )
@@ -87,7 +88,7 @@ func (o *Objective) groups(p parser.Parser) ([]rulefmt.RuleGroup, error) {
 	ls := o.allLabels()
 	record := func(name, expr string) rulefmt.Rule { return rulefmt.Rule{Record: name, Expr: expr, Labels: ls} }
 	budget := number(o.budget())
-	var short, long []rulefmt.Rule
+	var short, long, alerts []rulefmt.Rule
 	short = append(short, record(recordObjective, "vector("+number(1-o.budget())+")"), record(recordBudget, "vector("+budget+")"))
 	for i, w := range o.windows() {
 		expr, guard, err := o.errorRatio(p, w)
@@ -100,6 +101,8 @@ func (o *Objective) groups(p parser.Parser) ([]rulefmt.RuleGroup, error) {
 		} else if guard != "" { // all short windows have the same guard, so it is evaluated only once
 			if i == 0 {
 				short = append(short, record(recordPresent, guard))
+			} else if w == time.Hour { // long enough for sparse events
+				alerts = append(alerts, o.unmatchedAlert(expr))
 			}
 			guard = o.selector(recordPresent)
 		}
@@ -113,7 +116,7 @@ func (o *Objective) groups(p parser.Parser) ([]rulefmt.RuleGroup, error) {
 	name := "slo: " + o.Name
 	return []rulefmt.RuleGroup{
 		{Name: name + ": long windows", Interval: prommodel.Duration(longInterval), Rules: long},
-		{Name: name, Interval: prommodel.Duration(shortInterval), Rules: short},
+		{Name: name, Interval: prommodel.Duration(shortInterval), Rules: append(short, alerts...)},
 	}, nil
 }
 

@@ -93,7 +93,7 @@ func valid(t *testing.T, os ...slo.Objective) []slo.Objective {
 }
 
 // evaluate does what a rule evaluator does with the groups, once, at noon: it stores what
-// is recorded and returns the severities of the alerts that fire, with their values.
+// is recorded and returns the values of the alerts that fire, by severity for burn rates and otherwise by name.
 func (f *fixture) evaluate(t *testing.T, os []slo.Objective) map[string]float64 {
 	t.Helper()
 	groups, err := slo.Groups(os, f.q.Parser())
@@ -114,7 +114,7 @@ func (f *fixture) evaluate(t *testing.T, os []slo.Objective) map[string]float64 
 			distinct := map[string]bool{}
 			for _, s := range v {
 				if r.Alert != "" {
-					firing[r.Labels["severity"]] = s.F
+					firing[strings.Replace(r.Alert, "SLOErrorBudgetBurn", r.Labels["severity"], 1)] = s.F
 					continue
 				}
 				b := labels.NewBuilder(s.Metric).Set("__name__", r.Record)
@@ -338,7 +338,7 @@ func TestRulesAreUpstreams(t *testing.T) {
 			}
 		}
 	}
-	if len(again.Groups) != 2 || records != 20 || alerts != 2 {
+	if len(again.Groups) != 2 || records != 20 || alerts != 3 {
 		t.Errorf("%d groups, %d records, %d alerts\n%s", len(again.Groups), records, alerts, file)
 	}
 }

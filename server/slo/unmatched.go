@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
@@ -31,6 +32,18 @@ func guarded(ratio, guard string) string {
 		return ratio
 	}
 	return ratio + " and on () (" + guard + ")"
+}
+
+// unmatchedAlert fires where the guard suppresses the error ratio of current events. The cause is a mistake in the
+// SLO, or an outage that has outlasted the matchWindow, and neither may go unnoticed.
+func (o *Objective) unmatchedAlert(ratio string) rulefmt.Rule {
+	ls := o.allLabels()
+	ls[labelSeverity] = Ticket
+	return rulefmt.Rule{Alert: alertUnmatched, Expr: "group(" + ratio + ") unless on () " + o.selector(recordPresent), Labels: ls,
+		Annotations: map[string]string{
+			"summary":     "SLO {{ $labels.slo }} has events, but its selector of good events has matched no series for 3 days",
+			"description": "Either the selector is wrong or all events are failing. The SLO cannot page until the selector matches a series. See unmatched_selectors in /api/v1/slo.",
+		}}
 }
 
 // guards returns a condition for each fallback, such as "or vector(0)", in the part of an error ratio that
