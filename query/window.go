@@ -46,6 +46,13 @@ func windowOf(expr parser.Expr, lookback time.Duration) (window, error) {
 	return r.window, nil
 }
 
+// StepsAreIndependent reports whether each step of a range query of expr is certain to equal the instant
+// query at that time. The expression must be unmodified since it was parsed.
+func StepsAreIndependent(expr parser.Expr) bool {
+	w, err := windowOf(expr, 0)
+	return err == nil && !w.ordered
+}
+
 // reach finds the widest window of an expression's selectors.
 type reach struct {
 	window

@@ -38,6 +38,9 @@ func (h *Handler) awaitDrops(ctx context.Context) error {
 // samples that the server produces itself, to which the relabeling rules and the limits of requests do not apply.
 func (h *Handler) WithDrops(next Appender) Appender { return droppingAppender{h, next} }
 
+// KeyAfterDrops returns the key under which WithDrops stores a series, or nil if the series is dropped.
+func (h *Handler) KeyAfterDrops(key []byte) []byte { return h.dropper.Key(key) }
+
 type droppingAppender struct {
 	h    *Handler
 	next Appender

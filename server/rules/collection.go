@@ -253,6 +253,19 @@ func invalid(err error) error {
 	return &query.Error{Kind: query.BadData, Err: fmt.Errorf("invalid rules: %w", err)}
 }
 
+// Respond sends the result of a handler in the Prometheus envelope, if the request has one of the methods.
+func Respond[T any](rc *fasthttp.RequestCtx, handler func() (T, error), methods ...string) {
+	if rc.IsOptions() {
+		rc.SetStatusCode(fasthttp.StatusNoContent)
+	} else if !slices.Contains(methods, string(rc.Method())) {
+		api.NotAllowed(rc, strings.Join(methods, ", ")+", OPTIONS")
+	} else if data, err := handler(); err != nil {
+		Fail(rc, err)
+	} else {
+		httpjson.Write(rc, rc.Response.StatusCode(), map[string]any{"status": "success", "data": data})
+	}
+}
+
 // Fail responds with an error of a Catalog or a Collection.
 func Fail(rc *fasthttp.RequestCtx, err error) {
 	is := func(targets ...error) bool {
@@ -262,9 +275,9 @@ func Fail(rc *fasthttp.RequestCtx, err error) {
 	case is(auth.ErrNoTeam, versioned.ErrOtherTeam, errNoAuthor):
 		httpjson.Error(rc, fasthttp.StatusForbidden, "forbidden", err.Error())
 		return
-	case is(errNoDocument, errNoGroups, versioned.ErrNoVersion):
+	case is(errNoDocument, errNoGroups, errNoBackfill, errNoBackfillRule, versioned.ErrNoVersion):
 		err = &query.Error{Kind: query.NotFound, Err: err}
-	case is(errChanged):
+	case is(errChanged, errBackfillEnded):
 		err = &query.Error{Kind: query.Conflict, Err: err}
 	case is(model.ErrReadOnly):
 		err = &query.Error{Kind: query.Unavailable, Err: err}

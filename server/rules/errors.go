@@ -1,6 +1,11 @@
 package rules
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/strandline-db/strandline/shard/model"
+)
 
 // Errors of this package.
 var (
@@ -31,4 +36,15 @@ var (
 	errChanged = errors.New("these rules were changed by someone else after you opened them; reload them and repeat your change")
 	// errNoAuthor means that an admin tried to create a document for a team, whose scope it would not have. 403.
 	errNoAuthor = errors.New("an admin can change the rules of another team, but cannot create them; use a credential of that team")
+
+	// errNoBackfill means that a backfill does not exist, or that the client cannot see it. 404.
+	errNoBackfill = errors.New("the backfill does not exist")
+	// errNoBackfillRule means that a BackfillRequest selects nothing. 404.
+	errNoBackfillRule = errors.New("no recording rule that you can backfill matches the request")
+	// errBackfillEnded means that the status of a backfill is final. 409.
+	errBackfillEnded = errors.New("the backfill has already ended")
+	// errInterrupted is the outcome of a backfill that was stopped by a shutdown, or no longer reports its progress.
+	errInterrupted = errors.New("the backfill was interrupted because its node stopped or cannot write, as when a disk is full; start it again to store the remaining results")
+	// errNotEvaluated means that a backfill cannot determine which slots live evaluation has finished.
+	errNotEvaluated = fmt.Errorf("%w: no reachable node evaluates the group, or it runs an older release", model.ErrUnavailable)
 )

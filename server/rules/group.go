@@ -39,6 +39,7 @@ type group struct {
 		cost           float64 // moving average of busy per interval
 		took, ruleTime time.Duration
 		at             time.Time // when the last iteration began; zero: never
+		next           time.Time // a copy of group.next, which advances after an iteration has stored its results
 	}
 }
 
@@ -245,7 +246,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 	g.mu.Lock()
 	g.mu.started = !restore || g.toldBytes == nil // otherwise, firing alerts are missing until the first evaluation
 	g.mu.Unlock()
-	for g.wait(ctx, g.next) && g.o.grant(g.spec) == g.grant {
+	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
 		g.m.scheduled(g.spec.Key(), 1)
 		g.evaluate(ctx, g.next)
 		for _, r := range g.rules {
@@ -262,6 +263,14 @@ func (g *group) run(ctx context.Context, restore bool) {
 			g.next = g.next.Add(missed * g.spec.Interval)
 		}
 	}
+}
+
+// awaitSlot publishes the next slot, and waits for it.
+func (g *group) awaitSlot(ctx context.Context) bool {
+	g.mu.Lock()
+	g.mu.next = g.next
+	g.mu.Unlock()
+	return g.wait(ctx, g.next)
 }
 
 // wait returns true at time t, or false as soon as ctx is done.

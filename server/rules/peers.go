@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/golang/snappy"
 	"github.com/valyala/fasthttp"
@@ -19,6 +20,7 @@ const (
 	PeerPathPrefix = "/rules/"
 
 	pathState  = PeerPathPrefix + "state"  // the query is the key of a group; returns a groupState
+	pathNext   = PeerPathPrefix + "next"   // the query is the key of a group; returns the time of its next slot
 	pathRules  = PeerPathPrefix + "rules"  // the query is that of /api/v1/rules; returns a list of groupReport
 	pathAlerts = PeerPathPrefix + "alerts" // returns a list of groupReport
 )
@@ -37,6 +39,8 @@ func (a *API) ServePeer(path, query string) (status int, body []byte) {
 	switch path {
 	case pathState:
 		body, err = encode(a.m.releasedState(query))
+	case pathNext:
+		body, err = encode(a.m.localNextSlot(query))
 	case pathRules, pathAlerts:
 		var args fasthttp.Args
 		args.Parse(query)
@@ -61,6 +65,34 @@ func (a *API) ServePeer(path, query string) (status int, body []byte) {
 func encode(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	return snappy.Encode(nil, body), err
+}
+
+// localNextSlot returns the zero time unless this node evaluates the group.
+func (m *Manager) localNextSlot(key string) time.Time {
+	m.mu.Lock()
+	r := m.mu.groups[key]
+	m.mu.Unlock()
+	if r == nil {
+		return time.Time{}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.next
+}
+
+// nextSlot returns the first slot of a group for which live evaluation can still store results. It is zero
+// if no reachable node evaluates the group.
+func (m *Manager) nextSlot(ctx context.Context, key string) time.Time {
+	next := m.localNextSlot(key)
+	if m.o.Cluster != nil {
+		bodies, _ := m.o.Cluster.AskPeers(ctx, pathNext, key)
+		for _, body := range bodies {
+			if t := new(time.Time); decode(body, t) == nil && !t.IsZero() && (next.IsZero() || t.Before(next)) {
+				next = *t
+			}
+		}
+	}
+	return next
 }
 
 func decode(body []byte, out any) error {

@@ -1,0 +1,307 @@
+package rules
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/value"
+	"github.com/prometheus/prometheus/promql"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/quota"
+	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+const (
+	backfillClient  = "backfill" // in the budget of reads and the list of queries
+	firstBatchSteps = 64
+	maxBatchSteps   = 4096
+	// maxBatchSamples limits the samples that a rule writes in one batch, unless it has a single step.
+	maxBatchSamples = 256 << 10
+)
+
+var errBatchTooLarge = fmt.Errorf("%w: too many samples for one batch", model.ErrLimit)
+
+// The states of a series at one step of a batch.
+const (
+	stepFree    byte = iota
+	stepStored       // it had a result before the batch
+	stepWritten      // a rule of the batch has returned a sample
+)
+
+// backfillBatch evaluates consecutive slots of one group with the code of live evaluation. It replaces the
+// instant queries with a range query, and is the Appender that omits results which are already stored.
+type backfillBatch struct {
+	*Backfills
+	group  *backfillGroup
+	start  time.Time // the sample time of the first step
+	steps  int
+	warn   func(kind, text string)
+	series map[string]*batchSeries // by model.AppendKey
+	memory budget.Meter
+
+	step                  int // that is being evaluated
+	pending, largest      int // samples of the current rule, and the maximum of all rules
+	written, kept, failed int64
+}
+
+// batchSeries is an output series with the samples that have not been written yet.
+type batchSeries struct {
+	states []byte // by step
+	t      []int64
+	v      []float64
+	hist   []model.HistogramSample
+}
+
+func (b *backfillBatch) timeOf(step int) time.Time {
+	return b.start.Add(time.Duration(step) * b.group.spec.Interval)
+}
+
+// run evaluates and stores the batch. After an error, it can be repeated with any number of steps.
+func (b *backfillBatch) run(ctx context.Context) error {
+	ctx, read := b.o.Budget.Hold(scope.With(ctx, b.group.scope), budget.Request{Client: backfillClient, What: b.group.spec.Name})
+	defer read.Close()
+	read.AllowRestart(nil) // it then releases its memory to queries
+	b.series, b.memory.Read = map[string]*batchSeries{}, read
+	err := b.findStored(ctx)
+	evaluated := make([]*rule, len(b.group.rules))
+	for i := 0; i < len(evaluated) && err == nil; i++ {
+		r := b.group.rules[i]
+		evaluated[i] = &rule{spec: r.spec, wrote: r.wrote}
+		err = b.evaluate(ctx, r, evaluated[i])
+	}
+	if err != nil && read.NeedsRestart() {
+		return fmt.Errorf("%w: other reads need the memory", model.ErrOverloaded)
+	} else if err != nil {
+		return err
+	}
+	for i, r := range b.group.rules {
+		r.rule = evaluated[i]
+	}
+	return nil
+}
+
+func (b *backfillBatch) seriesOf(key []byte) (*batchSeries, error) {
+	if stored := b.StoredKey(key); stored != nil {
+		key = stored
+	}
+	if s := b.series[string(key)]; s != nil {
+		return s, nil
+	}
+	s := &batchSeries{states: make([]byte, b.steps)}
+	b.series[string(key)] = s
+	return s, b.memory.Add(256 + 2*len(key) + b.steps)
+}
+
+// findStored marks the steps that are less than one interval from a stored sample of the same series, because
+// samples that were imported or recorded by another group have other timestamps.
+func (b *backfillBatch) findStored(ctx context.Context) error {
+	if err := b.o.Sync(ctx, nil); err != nil {
+		return err
+	}
+	ctx, read, err := b.o.Budget.Admit(ctx, budget.Request{})
+	if err != nil {
+		return err
+	}
+	defer read.Close()
+	before, interval := b.timeOf(-1).UnixMilli(), b.group.spec.Interval.Milliseconds()
+	var requests []*model.SelectRequest
+	for _, r := range b.group.rules {
+		req := &model.SelectRequest{MinT: before + 1, MaxT: b.timeOf(b.steps).UnixMilli() - 1}
+		known := r.outputLabels()
+		if key := model.AppendKey(nil, known); !bytes.Equal(key, b.StoredKey(key)) {
+			known = known.MatchLabels(true, commonmodel.MetricNameLabel)
+		}
+		known.Range(func(l labels.Label) {
+			req.Matchers = append(req.Matchers, &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
+		})
+		requests = append(requests, req)
+	}
+	selections, err := query.Scoped(b.Reader).SelectAll(ctx, requests)
+	if err != nil {
+		return err
+	}
+	defer model.CloseAll(selections)
+	for _, selection := range selections {
+		for _, stored := range selection.Series {
+			c := model.Columns{Context: ctx, Fill: model.FillSpread} // estimates stand for downsampled results
+			s, err := b.seriesOf(model.AppendKey(nil, stored.Labels()))
+			if err = errors.Join(err, stored.Read(&c)); err != nil {
+				return err
+			}
+			for i, t := range c.T {
+				s.markStored(t-before, interval, c.V[i])
+			}
+			for _, h := range c.Hist {
+				if h.FH != nil {
+					s.markStored(h.T-before, interval, h.FH.Sum)
+				} else {
+					s.markStored(h.T-before, interval, h.H.Sum)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// markStored records a sample whose time is relative to step -1. A stale marker occupies only its own time.
+func (s *batchSeries) markStored(t, interval int64, v float64) {
+	first, last := t/interval-1, (t+interval-1)/interval-1
+	if first != last && value.IsStaleNaN(v) {
+		return
+	}
+	for step := max(first, 0); step <= min(last, int64(len(s.states)-1)); step++ {
+		s.states[step] = stepStored
+	}
+}
+
+// evaluate runs a rule at each step and stores the results. state is updated as by live evaluation.
+func (b *backfillBatch) evaluate(ctx context.Context, r *backfillRule, state *rule) error {
+	var downsampled notes
+	ctx = context.WithValue(ctx, notesKey{}, &downsampled)
+	run := EngineQuery(b.Engine, backfillClient)
+	if r.ranged && b.steps > 1 && !b.timeOf(b.steps).Before(r.from) {
+		res, err := b.Engine.Range(ctx, r.spec.Query, b.start, b.timeOf(b.steps-1), b.group.spec.Interval,
+			query.QueryOptions{Client: backfillClient, Source: query.SourceRule, Rule: r.spec.Name, NoCache: true})
+		if err == nil {
+			defer res.Close()
+			downsampled.warnings, downsampled.infos = res.EstimateNotes()
+			run = stepsOf(res.Value.(promql.Matrix)) // the type of every range query
+		} else if !failsLive(err) { // otherwise, instant queries find the steps that fail
+			return err
+		}
+	}
+	for b.step = 0; b.step < b.steps; b.step++ {
+		if b.timeOf(b.step + 1).Before(r.from) {
+			continue
+		}
+		if err := b.evaluateStep(ctx, r, state, run); err != nil {
+			return err
+		}
+	}
+	if list := slices.Concat(downsampled.warnings, downsampled.infos); len(list) > 0 {
+		b.warn("downsampled", fmt.Sprintf("%s read downsampled data, so some results are estimates: %s", r.spec.Name, list[0]))
+	}
+	return b.flush(ctx)
+}
+
+func (b *backfillBatch) evaluateStep(ctx context.Context, r *backfillRule, state *rule, run QueryFunc) error {
+	ctx, read := budget.Part(ctx)
+	defer read.Close()
+	t := b.timeOf(b.step)
+	v, err := state.record(ctx, run, t, b.group.spec.Limit)
+	switch {
+	case err == nil && t.Before(r.from):
+		state.wrote = map[string]labels.Labels{}
+		for _, s := range v {
+			state.wrote[labelKey(s.Metric)] = s.Metric
+		}
+	case err == nil:
+		_, err = state.store(ctx, b, v, t.UnixMilli(), map[string]struct{}{})
+	case failsLive(err):
+		if !t.Before(r.from) {
+			b.failed++
+			b.warn("evaluation", fmt.Sprintf("some evaluations failed and stored nothing, first of %s at %s: %v", r.spec.Name, model.Moment(t.UnixMilli()), err))
+		}
+		return nil
+	}
+	return err
+}
+
+// failsLive reports whether an error results from the rule and the data, and not from a lack of resources.
+func failsLive(err error) bool {
+	return query.KindOf(err) == query.Execution && !exceedsLimit(err)
+}
+
+// exceedsLimit reports whether a smaller batch may avoid an error.
+func exceedsLimit(err error) bool {
+	_, samples := errors.AsType[promql.ErrTooManySamples](err)
+	return samples || errors.Is(err, model.ErrLimit) || query.KindOf(err) == query.Timeout
+}
+
+// stepsOf returns a QueryFunc that returns one step of m. It must be called in order of time.
+func stepsOf(m promql.Matrix) QueryFunc {
+	rest := slices.Clone(m)
+	return func(_ context.Context, _ string, at time.Time) (v promql.Vector, _ error) {
+		t := at.UnixMilli()
+		for i := range rest {
+			s := &rest[i]
+			for ; len(s.Floats) > 0 && s.Floats[0].T <= t; s.Floats = s.Floats[1:] {
+				if s.Floats[0].T == t {
+					v = append(v, promql.Sample{Metric: s.Metric, F: s.Floats[0].F})
+				}
+			}
+			for ; len(s.Histograms) > 0 && s.Histograms[0].T <= t; s.Histograms = s.Histograms[1:] {
+				if s.Histograms[0].T == t {
+					v = append(v, promql.Sample{Metric: s.Metric, H: s.Histograms[0].H.Copy()})
+				}
+			}
+		}
+		return v, nil
+	}
+}
+
+// Append implements Appender. It buffers the output of one step, which has one sample per series.
+func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.AppendResult, error) {
+	for _, x := range step.Series {
+		s, err := b.seriesOf(x.Key)
+		if err != nil {
+			return model.AppendResult{}, err
+		}
+		size, marker := 48, x.To > x.From && value.IsStaleNaN(step.V[x.From])
+		switch state := &s.states[b.step]; {
+		case *state == stepStored:
+			b.kept++
+			continue
+		case *state == stepWritten && marker: // another rule of the group has taken over the series
+			continue
+		case !marker:
+			*state = stepWritten
+		}
+		if x.HTo > x.HFrom {
+			s.hist, size = append(s.hist, step.Hist[x.HFrom]), size+2*step.Hist[x.HFrom].FH.Size()
+		} else {
+			s.t, s.v = append(s.t, step.T[x.From]), append(s.v, step.V[x.From])
+		}
+		if b.pending++; b.pending > maxBatchSamples && b.steps > 1 {
+			return model.AppendResult{}, errBatchTooLarge
+		}
+		if err := b.memory.Add(size); err != nil {
+			return model.AppendResult{}, err
+		}
+	}
+	return model.AppendResult{}, nil
+}
+
+// flush writes the buffered samples, and waits until queries can read them.
+func (b *backfillBatch) flush(ctx context.Context) error {
+	out := &model.Batch{}
+	for key, s := range b.series {
+		if len(s.t)+len(s.hist) == 0 {
+			continue
+		}
+		out.Series = append(out.Series, model.BatchSeries{Key: []byte(key), From: len(out.T), To: len(out.T) + len(s.t), HFrom: len(out.Hist), HTo: len(out.Hist) + len(s.hist)})
+		out.T, out.V, out.Hist = append(out.T, s.t...), append(out.V, s.v...), append(out.Hist, s.hist...)
+		*s = batchSeries{states: s.states}
+	}
+	if b.largest, b.pending = max(b.largest, b.pending), 0; len(out.Series) == 0 {
+		return nil
+	}
+	res, err := quota.Append(ctx, b.o.Appender, out)
+	if err != nil {
+		return err
+	}
+	b.written += int64(res.Samples + res.Histograms)
+	if len(res.Rejected) > 0 {
+		b.warn("rejected", "some samples were rejected: "+res.Rejected[0].Err.Error())
+	}
+	return b.o.Sync(ctx, res.Applied)
+}

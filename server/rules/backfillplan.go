@@ -1,0 +1,201 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	commonmodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+// maxBackfillEvaluations allows about two years of 20 rules at an interval of 15 seconds.
+const maxBackfillEvaluations = 100_000_000
+
+// backfillPlan has the rules of a backfill and the position of each group.
+type backfillPlan struct {
+	groups []*backfillGroup
+	// interleaved means that the result depends on the order of live evaluation, as when a rule reads its
+	// own output. Groups are then evaluated one slot at a time, in that order.
+	interleaved bool
+	evaluations int64
+}
+
+// backfillGroup is the part of a group that a backfill evaluates.
+type backfillGroup struct {
+	spec       *GroupSpec
+	scope      *scope.Scope
+	rules      []*backfillRule
+	next, last time.Time // slots
+	live       time.Time // a slot that live evaluation has reached
+	steps      int       // the size of the next batch
+}
+
+// backfillRule is a recording rule with the results of its analysis.
+type backfillRule struct {
+	*rule
+	group     *backfillGroup
+	index     int       // in the group
+	from      time.Time // no earlier sample is stored
+	selectors [][]*labels.Matcher
+	inputs    []*backfillRule
+	// back and ahead are how far the query reads before and after its evaluation time.
+	back, ahead       time.Duration
+	ranged            bool // a range query gives the same results as instant queries
+	visiting, planned bool
+}
+
+// planBackfill plans the rules of the groups that a request selects, and the rules whose output they read.
+func planBackfill(req *BackfillRequest, groups []*backfillGroup, q *query.Engine, now time.Time) (*backfillPlan, error) {
+	p := &planner{engine: q, start: req.Start}
+	for _, g := range groups {
+		for i := range g.spec.Rules {
+			if s := &g.spec.Rules[i]; !s.Alerting {
+				g.rules = append(g.rules, &backfillRule{rule: newRule(s, nil), group: g, index: i, from: req.Start})
+			}
+		}
+		p.candidates = append(p.candidates, g.rules...)
+	}
+	for _, r := range p.candidates {
+		if req.selects(r.group.spec, r.spec) {
+			if err := p.visit(r); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if len(p.sorted) == 0 {
+		return nil, errNoBackfillRule
+	}
+	if !p.cyclic {
+		p.extendInputs()
+	}
+	for _, g := range groups {
+		if g.rules = slices.DeleteFunc(g.rules, func(r *backfillRule) bool { return !r.planned }); len(g.rules) > 0 {
+			p.add(g, req.End, now)
+		}
+	}
+	if p.evaluations > maxBackfillEvaluations {
+		return nil, fmt.Errorf("the backfill requires %d evaluations, and the maximum is %d; choose a shorter time range", p.evaluations, maxBackfillEvaluations)
+	}
+	return &p.backfillPlan, nil
+}
+
+// planner finds the dependencies between rules.
+type planner struct {
+	backfillPlan
+	engine     *query.Engine
+	start      time.Time
+	candidates []*backfillRule
+	sorted     []*backfillRule // inputs first, unless cyclic
+	cyclic     bool
+}
+
+func (p *planner) visit(r *backfillRule) error {
+	if p.cyclic = p.cyclic || r.visiting; r.planned {
+		return nil
+	}
+	r.visiting, r.planned = true, true
+	if err := r.analyze(p.engine, p.start); err != nil {
+		return fmt.Errorf("rule %q: %w", r.spec.Name, err)
+	}
+	for _, input := range p.candidates {
+		if !slices.ContainsFunc(r.selectors, input.mayWrite) {
+			continue
+		}
+		r.inputs = append(r.inputs, input)
+		// In these cases, live evaluation runs before the input has stored its sample for the same time.
+		if input.group == r.group && input.index >= r.index || input.group.spec.Offset > r.group.spec.Offset {
+			p.interleaved = true
+		}
+		if err := p.visit(input); err != nil {
+			return err
+		}
+	}
+	r.visiting, p.sorted = false, append(p.sorted, r)
+	return nil
+}
+
+// extendInputs starts each input early enough for the first evaluation of the rules that read it.
+func (p *planner) extendInputs() {
+	for _, r := range slices.Backward(p.sorted) {
+		needed := time.UnixMilli(max(0, r.from.Add(-r.group.spec.Interval).Add(-r.back).UnixMilli()))
+		for _, input := range r.inputs {
+			if needed.Before(input.from) {
+				input.from = needed
+			}
+		}
+	}
+}
+
+// add schedules a group. It starts one slot early, to find the series that need a stale marker in the first slot.
+func (p *planner) add(g *backfillGroup, end, now time.Time) {
+	s := g.spec
+	from := slices.MinFunc(g.rules, func(a, b *backfillRule) int { return a.from.Compare(b.from) }).from
+	g.next = Slot(s.File, s.Name, s.Interval, from.Add(s.Offset-1))
+	g.last = Slot(s.File, s.Name, s.Interval, slices.MinFunc([]time.Time{end.Add(s.Offset), now}, time.Time.Compare))
+	g.steps = firstBatchSteps
+	p.evaluations += int64(g.remaining()) * int64(len(g.rules))
+	p.groups = append(p.groups, g)
+}
+
+func (r *backfillRule) analyze(q *query.Engine, t time.Time) error {
+	expr, err := q.Parser().ParseExpr(r.spec.Query)
+	if err != nil {
+		return err
+	}
+	r.ranged, r.selectors = query.StepsAreIndependent(expr), parser.ExtractSelectors(expr)
+	if expr, err = promql.PreprocessExpr(expr, t, t, 0); err != nil || len(r.selectors) == 0 {
+		return err
+	}
+	minT, maxT := promql.FindMinMaxTime(&parser.EvalStmt{Expr: expr, Start: t, End: t, LookbackDelta: q.Options().LookbackDelta})
+	r.back, r.ahead = t.Sub(time.UnixMilli(minT)), time.UnixMilli(maxT).Sub(t)
+	return nil
+}
+
+// outputLabels returns the labels that all series of the rule have.
+func (r *backfillRule) outputLabels() labels.Labels {
+	b := labels.NewBuilder(r.group.scope.Fixed()).Set(commonmodel.MetricNameLabel, r.spec.Name)
+	r.spec.Labels.Range(func(l labels.Label) { b.Set(l.Name, l.Value) })
+	return b.Labels()
+}
+
+// mayWrite reports whether a selector can match a series of the rule.
+func (r *backfillRule) mayWrite(selector []*labels.Matcher) bool {
+	return !slices.ContainsFunc(selector, func(m *labels.Matcher) bool {
+		if m.Name == commonmodel.MetricNameLabel {
+			return !m.Matches(r.spec.Name)
+		}
+		value := cmp.Or(r.spec.Labels.Get(m.Name), r.group.scope.Fixed().Get(m.Name))
+		return value != "" && !m.Matches(value)
+	})
+}
+
+// remaining returns the number of slots that have not been evaluated.
+func (g *backfillGroup) remaining() int {
+	return int(max(0, g.last.Sub(g.next)/g.spec.Interval+1))
+}
+
+// nextBatch returns the group to evaluate next and the number of its slots, or nil if the plan is complete.
+func (p *backfillPlan) nextBatch() (earliest *backfillGroup, steps int) {
+	for _, g := range p.groups {
+		if g.remaining() == 0 {
+			continue
+		}
+		waits := func(r *backfillRule) bool {
+			return slices.ContainsFunc(r.inputs, func(in *backfillRule) bool { return in.group != g && in.group.remaining() > 0 })
+		}
+		if !p.interleaved && !slices.ContainsFunc(g.rules, waits) {
+			return g, min(g.steps, g.remaining())
+		}
+		if earliest == nil || g.next.Before(earliest.next) {
+			earliest = g
+		}
+	}
+	return earliest, 1 // also for groups that read each other
+}
