@@ -6,6 +6,9 @@
 // Workbook. cmd/strandline/manual/slos.md describes the configuration, the rules and the response of
 // /api/v1/slo.
 //
+// SLOs come from the configuration file, or are stored in a rules.Catalog (stored.go) and run with the scope of
+// their authors.
+//
 // The status is read from the recorded series, so every node of a cluster reports the same values. If
 // nothing has been recorded yet, the rules' expressions are evaluated directly.
 //

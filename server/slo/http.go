@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/cache"
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
@@ -34,6 +36,8 @@ type Options struct {
 	Timeout    time.Duration         // of an answer; default 2m
 	Registerer prometheus.Registerer // nil: no metrics
 	Clock      clock.Clock           // nil: the machine's
+	// Catalog has the stored SLOs, and must have been created with Kind. If it is nil, none can be stored.
+	Catalog *rules.Catalog
 	// Storage reports which data is downsampled. If it is nil, a Status has no annotations.
 	Storage interface {
 		// DownsampledBefore returns the time in milliseconds before which data may be downsampled, or
@@ -80,14 +84,23 @@ func (a *API) Close() error { return errors.Join(a.cache.Close(), a.notes.Close(
 
 // Handle answers the request if its path is the API's; false: it is not.
 func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
-	if string(rc.Path()) != Path {
-		return false
-	}
+	path := string(rc.Path())
+	name, isStored := strings.CutPrefix(path, Path+"/")
 	switch {
+	case isStored && a.o.Catalog != nil:
+		rules.Respond(rc, func() (*storedSLO, error) { return a.serveStored(rc, name) }, "GET", "PUT", "DELETE")
+	case path == previewPath:
+		rules.Respond(rc, func() (*Status, error) { return a.preview(rc) }, "GET")
+	case path != Path:
+		return false
 	case rc.IsOptions():
 		rc.SetStatusCode(fasthttp.StatusNoContent)
 	case rc.IsGet(), rc.IsHead():
-		body, err := a.cache.Get(context.Background(), nil, a.answer)
+		var versions []byte // so that a client sees its own change
+		for _, d := range a.documents() {
+			versions = append(append(versions, d.Version...), ',')
+		}
+		body, err := a.cache.Get(context.Background(), versions, a.answer)
 		if s := scope.Of(rc); s != nil && err == nil {
 			body, err = restrict(body, s)
 		}
@@ -109,22 +122,24 @@ type statusList struct {
 }
 
 // Schemas returns the response type of an API, for api.Options.Schemas.
-func Schemas() map[string]any { return map[string]any{"SLOs": statusList{}} }
+func Schemas() map[string]any {
+	return map[string]any{"SLOs": statusList{}, "SLO": Status{}, "StoredSLO": storedSLO{}}
+}
 
 // answer computes the state of all objectives at one moment.
 func (a *API) answer(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.o.Timeout)
 	defer cancel()
 	now := a.o.Clock.Now()
-	objectives := *a.objectives.Load()
+	objectives := a.entries()
 	list := make([]Status, 0, len(objectives))
 	if len(objectives) > 0 {
 		recorded, err := recordedRatios(ctx, a.q, now)
 		if err != nil {
 			return nil, err
 		}
-		for i := range objectives {
-			list = append(list, a.status(ctx, &objectives[i], recorded.of(&objectives[i]), now))
+		for _, e := range objectives {
+			list = append(list, a.statusOf(ctx, e, recorded, now))
 		}
 	}
 	return json.Marshal(map[string]any{"status": "success", "data": statusList{list, now.UTC()}})

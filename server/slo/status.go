@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/prometheus/promql"
 
 	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
 // Status says how an objective stands. A nil number means that nothing is known: no
@@ -32,6 +34,8 @@ type Status struct {
 	Infos       []string            `json:"infos,omitempty"`
 	// Unmatched lists the selectors that have matched no series for three days.
 	Unmatched []string `json:"unmatched_selectors,omitempty"`
+	// Stored is nil for an SLO from the configuration file.
+	Stored *rules.Origin `json:"stored,omitempty"`
 }
 
 // Budget is the part of events that may be bad, and how much of it is left: 1 is all, below
@@ -89,12 +93,40 @@ func recordedRatios(ctx context.Context, q *query.Engine, now time.Time) (ratios
 	return out, nil
 }
 
-// status tells how an objective stands; what is not in recorded is computed.
-func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]float64, now time.Time) Status {
+// statusOf returns the status of a configured or stored SLO.
+func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.Time) (s Status) {
+	// After a change, the recorded ratios are those of the previous definition until both groups have run.
+	if e.document != nil && now.Sub(time.Unix(e.document.Saved, 0)) < longInterval+shortInterval {
+		recorded = nil
+	}
+	if e.err == nil {
+		s = a.status(scope.With(ctx, e.scope), e.Objective, recorded.of(e.Objective), now)
+	} else {
+		s = newStatus(e.Objective)
+		s.State, s.Error = "error", e.err.Error()
+		s.judge(e.Objective)
+	}
+	if e.document != nil {
+		s.Stored = &e.document.Origin
+	}
+	return s
+}
+
+// newStatus returns a status whose numbers are unknown.
+func newStatus(o *Objective) Status {
 	s := Status{Name: o.Name, Target: o.Target, Window: windowName(o.Window), Labels: o.Labels, ErrorBudget: Budget{Total: o.budget()}, BurnRates: map[string]*float64{}}
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
 	}
+	for _, w := range o.windows() {
+		s.BurnRates[windowName(w)] = nil
+	}
+	return s
+}
+
+// status tells how an objective stands; what is not in recorded is computed.
+func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]float64, now time.Time) Status {
+	s := newStatus(o)
 	for _, w := range o.windows() {
 		list, ok := recorded[windowName(w)]
 		if !ok {
@@ -105,10 +137,10 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 		}
 		s.take(o, w, list)
 	}
-	if err := a.annotate(ctx, &s, o, now); err != nil && s.Error == "" {
-		s.Warnings = []string{"cannot determine whether the window has downsampled data: " + err.Error()}
-	}
 	if s.Error == "" {
+		if err := a.annotate(ctx, &s, o, now); err != nil {
+			s.Warnings = []string{"cannot determine whether the window has downsampled data: " + err.Error()}
+		}
 		var err error
 		if s.Unmatched, err = a.unmatched(ctx, o, now); err != nil {
 			s.State, s.Error = "error", err.Error()
@@ -128,8 +160,9 @@ func (a *API) annotate(ctx context.Context, s *Status, o *Objective, now time.Ti
 	if err != nil {
 		return err
 	}
-	notes, err := a.notes.Get(ctx, []byte(expr), func(ctx context.Context) ([]byte, error) {
-		res, err := a.q.Instant(ctx, expr, now, query.QueryOptions{Client: "slo"})
+	within := scope.Of(ctx)
+	notes, err := a.notes.Get(ctx, fmt.Appendf(nil, "%q %s", within.String(), expr), func(ctx context.Context) ([]byte, error) {
+		res, err := a.q.Instant(scope.With(ctx, within), expr, now, query.QueryOptions{Client: "slo"})
 		if err != nil {
 			return nil, err
 		}
@@ -172,7 +205,6 @@ func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64
 // take notes the error ratio of one window, if there is exactly one.
 func (s *Status) take(o *Objective, w time.Duration, list []float64) {
 	name := windowName(w)
-	s.BurnRates[name] = nil
 	if len(list) > 1 {
 		s.State, s.Error = "error", fmt.Sprintf("the SLO's expressions return %d series over %s, expected one: aggregate with sum", len(list), name)
 	}

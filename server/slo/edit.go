@@ -1,0 +1,101 @@
+package slo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/budget"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+const previewPath = Path + "_preview"
+
+// storedSLO is the response for one stored SLO.
+type storedSLO struct {
+	Name       string     `json:"name"`
+	Version    string     `json:"version"`
+	Definition definition `json:"definition"`
+}
+
+func invalid(err error) error {
+	return &query.Error{Kind: query.BadData, Err: fmt.Errorf("invalid SLO: %w", err)}
+}
+
+// serveStored returns, saves or deletes a stored SLO of the request's team.
+func (a *API) serveStored(rc *fasthttp.RequestCtx, name string) (*storedSLO, error) {
+	collection, err := a.o.Catalog.For(rc, kindName)
+	if err != nil {
+		return nil, err
+	}
+	id, version := url.PathEscape(name), string(rc.QueryArgs().Peek("version"))
+	d, err := collection.Get(id)
+	switch {
+	case rc.IsPut():
+		if err = a.checkSave(rc, name, d); err == nil {
+			d, err = collection.Save(id, version, rc.PostBody())
+		}
+	case err != nil:
+		err = &query.Error{Kind: query.NotFound, Err: errors.New("no stored SLO has this name; SLOs from the configuration file are read-only")}
+	case rc.IsDelete():
+		err = collection.Delete(id, version)
+	}
+	if err != nil {
+		return nil, err
+	}
+	def, _ := decodeDefinition(d.Text) // the status reports an invalid document
+	return &storedSLO{name, d.Version, def}, nil
+}
+
+// checkSave validates the body of a request that replaces the current document, which is nil for a new SLO.
+func (a *API) checkSave(rc *fasthttp.RequestCtx, name string, current *rules.Document) error {
+	if strings.Contains(name, "/") {
+		return invalid(errors.New("name: must not contain a slash"))
+	}
+	o, err := a.parseRequest(api.Context(context.Background(), rc), name, rc.PostBody())
+	if err != nil {
+		return err
+	}
+	if err := o.checkScope(scope.Of(rc)); err != nil {
+		return invalid(err)
+	}
+	isNew := string(rc.QueryArgs().Peek("version")) == "0"
+	if isNew && current != nil || a.nameIsTaken(o.within(scope.Of(rc)), current) {
+		return &query.Error{Kind: query.Conflict, Err: fmt.Errorf("an SLO named %q already exists; choose another name", name)}
+	}
+	return nil
+}
+
+// parseRequest validates a definition, and charges the read of ctx for its expressions.
+func (a *API) parseRequest(ctx context.Context, name string, text []byte) (*Objective, error) {
+	if d, err := decodeDefinition(text); err == nil {
+		if _, err := budget.Of(ctx).ReserveParse(query.ParsedBytes(d.Good) + query.ParsedBytes(d.Total) + query.ParsedBytes(d.ErrorRatio)); err != nil {
+			return nil, err
+		}
+	}
+	o, err := parseStored(url.PathEscape(name), text, a.q.Parser())
+	if err != nil {
+		return nil, invalid(err)
+	}
+	return o, nil
+}
+
+// preview computes the status that an SLO would have, with the scope and the limits of the request.
+func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
+	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), a.o.Timeout)
+	defer cancel()
+	defer api.Watch(rc.Conn(), life, cancel)()
+	o, err := a.parseRequest(ctx, "preview", rc.QueryArgs().Peek("definition"))
+	if err != nil {
+		return nil, err
+	}
+	status := a.status(ctx, o, nil, a.o.Clock.Now())
+	return &status, nil
+}

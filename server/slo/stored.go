@@ -1,0 +1,167 @@
+package slo
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	prommodel "github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/model/rulefmt"
+	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model/scope"
+)
+
+const (
+	kindName          = "slos"
+	maxDefinitionSize = 8 << 10 // bytes
+)
+
+// definition is an SLO in the API. A stored SLO is a document of a rules.Catalog with this JSON, whose ID is the
+// percent-encoded name.
+type definition struct {
+	Target     float64           `json:"target"`
+	Window     string            `json:"window,omitempty"`
+	Good       string            `json:"good,omitempty"`
+	Total      string            `json:"total,omitempty"`
+	ErrorRatio string            `json:"error_ratio,omitempty"`
+	Labels     map[string]string `json:"labels,omitempty"`
+}
+
+// Kind returns the kind of the documents of stored SLOs, for rules.CatalogOptions.Kinds.
+func Kind() rules.Kind {
+	return rules.Kind{Name: kindName, Groups: func(id string, text []byte, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
+		o, err := parseStored(id, text, p)
+		if err != nil {
+			return "", nil, err
+		}
+		groups, err := o.groups(p)
+		return rules.SLOFile, groups, err
+	}}
+}
+
+func decodeDefinition(text []byte) (d definition, _ error) {
+	if len(text) > maxDefinitionSize {
+		return d, fmt.Errorf("the SLO is larger than %d bytes", maxDefinitionSize)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&d)
+	return d, err
+}
+
+// decodeStored returns the SLO of a document, without validating it.
+func decodeStored(id string, text []byte) (*Objective, error) {
+	name, err := url.PathUnescape(id)
+	if err != nil {
+		return nil, err
+	}
+	d, err := decodeDefinition(text)
+	if err != nil {
+		return nil, err
+	}
+	o := &Objective{Name: name, Target: d.Target, Window: DefaultWindow, Good: d.Good, Total: d.Total, ErrorRatio: d.ErrorRatio, Labels: d.Labels}
+	if d.Window != "" {
+		window, err := prommodel.ParseDuration(d.Window)
+		if err != nil {
+			return nil, fmt.Errorf("window: %w", err)
+		}
+		o.Window = time.Duration(window)
+	}
+	return o, nil
+}
+
+// parseStored returns the SLO of a document, or all of its errors.
+func parseStored(id string, text []byte, p parser.Parser) (*Objective, error) {
+	o, err := decodeStored(id, text)
+	if err != nil {
+		return nil, err
+	}
+	var problems []string
+	for _, f := range o.Validate(p) {
+		problems = append(problems, strings.ReplaceAll(f.Key, "-", "_")+": "+f.Err.Error())
+	}
+	if len(problems) > 0 {
+		return nil, errors.New(strings.Join(problems, "; "))
+	}
+	return o, nil
+}
+
+// within returns the SLO with the labels that a scope adds to the results of its rules.
+func (o Objective) within(s *scope.Scope) *Objective {
+	all := s.Fixed().Map()
+	delete(all, prommodel.MetricNameLabel)
+	maps.Copy(all, o.Labels)
+	o.Labels = all
+	return &o
+}
+
+// checkScope returns an error if the rules of the SLO could not record its series with a scope.
+func (o *Objective) checkScope(s *scope.Scope) error {
+	series := o.within(s).allLabels()
+	if series[prommodel.MetricNameLabel] = recordLeft; !s.Matches(labels.FromMap(series)) {
+		return fmt.Errorf("labels: the series of the SLO would be outside your scope %.300s; add labels that match it", s)
+	}
+	return nil
+}
+
+// collides reports whether the rules of one SLO could read the recorded series of the other.
+func (o *Objective) collides(other *Objective) bool {
+	for name, value := range o.Labels {
+		if v, ok := other.Labels[name]; ok && v != value {
+			return false
+		}
+	}
+	return o.Name == other.Name
+}
+
+// entry is a configured or stored SLO.
+type entry struct {
+	*Objective
+	document *rules.Document // nil if it is from the configuration file
+	scope    *scope.Scope
+	err      error // why its rules are not evaluated
+}
+
+// entries returns all SLOs.
+func (a *API) entries() (list []entry) {
+	for _, o := range *a.objectives.Load() {
+		list = append(list, entry{Objective: &o})
+	}
+	for _, d := range a.documents() {
+		o, err := decodeStored(d.ID, d.Text)
+		if err != nil { // it is listed, so that it can be deleted
+			name, _ := url.PathUnescape(d.ID)
+			o = &Objective{Name: name, Window: DefaultWindow}
+		}
+		s, suspended := a.o.Catalog.ScopeOf(&d.Origin)
+		if suspended != nil {
+			s, _ = scope.FromString(d.Owner.Scope) // for the labels that decide who sees the error
+		}
+		list = append(list, entry{o.within(s), d, s, errors.Join(d.Err, suspended)})
+	}
+	return list
+}
+
+func (a *API) documents() []*rules.Document {
+	if a.o.Catalog == nil {
+		return nil
+	}
+	return a.o.Catalog.Documents(kindName)
+}
+
+// nameIsTaken reports whether an SLO collides with any other than the document that it replaces, which may be nil.
+func (a *API) nameIsTaken(o *Objective, replaced *rules.Document) bool {
+	return slices.ContainsFunc(a.entries(), func(e entry) bool {
+		d := e.document
+		return o.collides(e.Objective) && (d == nil || replaced == nil || d.Team != replaced.Team || d.Tenant != replaced.Tenant)
+	})
+}
