@@ -74,7 +74,7 @@ func TestRoutesUseTheBudget(t *testing.T) {
 	require.ElementsMatch(t, strings.Fields(`query query_range metrics/realtime metrics/historical slo live live/sse metrics/stream
 		status/buildinfo status/runtimeinfo status/active_queries status/reads notifications cluster/status /metrics
 		/version status/walreplay features notifications/live status/flags rules alerts alertmanagers silences alerts/subscribe
-		/config/v1/rules /config/v1/rules/x rule_groups rule_group_versions
+		/config/v1/rules /config/v1/rules/x rule_groups rule_group_versions slo/x slo_preview backfills backfills/x
 		alerts/subscribe/x health/circuits dashboards dashboards/x manual status/config status/self_metrics status/capacity status/usage
 		status/tsdb/blocks status/top_queries status/drops openapi.yaml targets targets/metadata scrape_pools scrape_pools/config kubernetes/objects`), unqueued)
 }

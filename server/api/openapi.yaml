@@ -14,6 +14,7 @@ parameters:
   consistency: {enum: [stale, leader, linearizable], description: Read consistency in a cluster}
   cost: {enum: [series, samples, bytes], default: series, description: Cost by which metrics are ranked}
   db: {type: string, description: Value of the db label that is added to each series}
+  definition: {type: string, description: "SLO as JSON, as in the body of PUT /api/v1/slo/{name}"}
   drained: {type: boolean, description: Plan to drain the node instead of adding it}
   dashboard: {type: string, description: Dashboard ID}
   dry_run: {type: boolean, description: Count the matching samples without deleting them}

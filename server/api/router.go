@@ -30,6 +30,7 @@ const (
 	ServiceOTLP          Service = "otlp"          // otlp.Handler
 	ServiceRules         Service = "rules"         // rules.API
 	ServiceRuler         Service = "ruler"         // rules.Ruler
+	ServiceBackfills     Service = "backfills"     // rules.Backfills
 	ServiceSilences      Service = "silences"      // alertmanager.SilenceAPI
 	ServiceSubscriptions Service = "subscriptions" // alerts.Service
 	ServiceSLO           Service = "slo"           // slo.API

@@ -164,6 +164,22 @@ func alertRoutes() []Route {
 			spec{scoped: true, admission: QueuedSeparately, data: ref("Circuits")}),
 		delegate("GET", "/api/v1/slo", auth.Read, ServiceSLO, "Get the status of all SLOs",
 			spec{scoped: true, admission: QueuedByHandler, data: ref("SLOs")}),
+		delegate("GET", "/api/v1/slo/{name}", auth.Read, ServiceSLO, "Get the definition of a stored SLO",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, params: "team", data: ref("StoredSLO")}),
+		delegate("PUT", "/api/v1/slo/{name}", auth.Editor, ServiceSLO, "Create or replace an SLO",
+			spec{scoped: true, group: "ruler", params: "version team", body: jsonType, data: ref("StoredSLO")}),
+		delegate("DELETE", "/api/v1/slo/{name}", auth.Editor, ServiceSLO, "Delete a stored SLO",
+			spec{scoped: true, group: "ruler", params: "version team", data: ref("StoredSLO")}),
+		delegate("GET", "/api/v1/slo_preview", auth.Read, ServiceSLO, "Compute the status of an SLO without saving it",
+			spec{scoped: true, admission: QueuedByHandler, params: "definition!", data: ref("SLO")}),
+		delegate("GET", "/api/v1/backfills", auth.Read, ServiceBackfills, "List the backfills of all nodes, newest first",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, data: ref("Backfills")}),
+		delegate("POST", "/api/v1/backfills", auth.Editor, ServiceBackfills, "Start evaluating recording rules or an SLO over stored history",
+			spec{scoped: true, group: "ruler", body: jsonType, status: 202, data: ref("Backfill")}),
+		delegate("GET", "/api/v1/backfills/{id}", auth.Read, ServiceBackfills, "Get the progress or the outcome of a backfill",
+			spec{scoped: true, group: "ruler", admission: QueuedSeparately, data: ref("Backfill")}),
+		delegate("DELETE", "/api/v1/backfills/{id}", auth.Editor, ServiceBackfills, "Cancel a backfill",
+			spec{scoped: true, group: "ruler", data: ref("Backfill")}),
 	}
 }
 

@@ -214,6 +214,12 @@ func (c *responseChecker) checkChanges(f *fixture) {
 	c.check(f, "DELETE /config/v1/rules/test", "", 202)
 	c.check(f, "POST /config/v1/rules/test", "{name: kept, rules: [{alert: A, expr: m, for: 5m}]}", 202)
 
+	const objective = `{"target":99,"good":"m","total":"unknown"}`
+	c.check(f, "GET /api/v1/slo_preview?definition="+objective, "", 200)
+	c.check(f, "PUT /api/v1/slo/stored", objective, 200)
+	id = field(c.check(f, "POST /api/v1/backfills", `{"slo":"stored","start":"`+time.Now().Add(-time.Hour).Format(time.RFC3339)+`"}`, 202), "id")
+	f.await("/api/v1/backfills/"+id, "succeeded")
+
 	const dashboard = "title: Test\nrows: [{panels: [{type: graph, unit: bytes, queries: [{expr: m, interval: 1m}]}]}]\n"
 	c.check(f, "POST /api/v1/dashboards/import", dashboard, 200)
 	version := field(c.check(f, "PUT /api/v1/dashboards/test", dashboard, 200), "version")

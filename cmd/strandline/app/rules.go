@@ -29,7 +29,7 @@ import (
 // The values of rules.GroupSpec.File for the groups that are not from rule-files.
 const (
 	selfAlertsFile = "self-alerts" // see rules.Own
-	sloFile        = "slo"
+	sloFile        = rules.SLOFile
 )
 
 // ruleDefaults returns the parser and the defaults with which all rules are loaded.
@@ -107,7 +107,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 	if r.manager, err = rules.New(o); err != nil {
 		return nil, err
 	}
-	catalog := rules.CatalogOptions{Store: store.db, TenantLabel: c.TenantLabel}
+	catalog := rules.CatalogOptions{Store: store.db, Kinds: []rules.Kind{slo.Kind()}, TenantLabel: c.TenantLabel}
 	if store.cluster != nil {
 		catalog.Sync = assignCluster{store.cluster}.SyncMetadata
 	}

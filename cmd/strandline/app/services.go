@@ -43,6 +43,7 @@ type services struct {
 	changes    *changes.Finder
 	dashboards *dashboards.Service
 	rules      *ruleService
+	backfills  *rules.Backfills
 	live       *liveService
 	scraper    *scraper.Scraper
 	alerting   *scraper.Alertmanagers
@@ -97,9 +98,6 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	s.waste = s.openWaste(front)
 	o.Waste = s.waste
 	s.api = api.New(reader, s.query, o)
-	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg, Storage: store.db}); err != nil {
-		return nil, err
-	}
 	if s.dash, err = dash.New(reader, s.query, dashOptions(env, store, s.api)); err != nil {
 		return nil, err
 	}
@@ -110,6 +108,10 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 	if s.rules, err = startRules(env, front, store, s.query, s.assignment); err != nil {
 		return nil, err
 	}
+	if s.slo, err = slo.NewAPI(s.query, &slo.Options{Timeout: c.QueryTimeout, Registerer: env.reg, Storage: store.db, Catalog: s.rules.catalog}); err != nil {
+		return nil, err
+	}
+	s.backfills = newBackfills(front, store, s.query, s.rules.catalog)
 	s.alerting = s.scraper.NewAlertmanagers(s.rules.sender.Set)
 	if s.live, err = startLive(env, front, store, s.query); err != nil {
 		return nil, err
@@ -122,6 +124,7 @@ func startServices(env *environment, front *frontend, store *storage) (_ *servic
 
 	s.tasks = append(s.tasks,
 		s.workload.start(s.applyWorkload), // stops before the scraper, which it configures
+		s.backfills.Close,
 		background(s.rules.catalog.Run),
 		s.scraper.Close,
 		s.alerting.Close,
@@ -160,6 +163,7 @@ func (s *services) mount(front *frontend) {
 		api.ServiceOTLP:          front.otlp,
 		api.ServiceRules:         s.rules.handler(),
 		api.ServiceRuler:         rules.Ruler{Catalog: s.rules.catalog},
+		api.ServiceBackfills:     s.backfills,
 		api.ServiceSilences:      silences,
 		api.ServiceSubscriptions: s.rules.alerts,
 		api.ServiceSLO:           s.slo,
@@ -179,7 +183,7 @@ func responseSchemas() map[string]any {
 		"ClusterStatus": cluster.Status{}, "ClusterPlan": placement.Proposal{}, "ClusterRecovery": cluster.QuorumRecovery{}, "ShardHashes": []cluster.Hash{},
 		"ManualPages": []manualPage{}, "SplitPlan": SplitPlan{},
 	}
-	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), alertmanager.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {
+	for _, more := range []map[string]any{server.Schemas(), rules.Schemas(), rules.BackfillSchemas(), alertmanager.Schemas(), alerts.Schemas(), slo.Schemas(), dashboards.Schemas(), changes.Schemas()} {
 		maps.Copy(all, more)
 	}
 	return all

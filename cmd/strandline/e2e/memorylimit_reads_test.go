@@ -80,6 +80,7 @@ func heavyReads(t *testing.T, now time.Time) []heavyRead {
 		{route: "/api/v1/metrics/historical", params: form("metric", `node_cpu_seconds_total{mode="user"}`, "period", "7d", "granularity", "1h"), large: true},
 		{route: "/api/v1/status/tsdb", params: last(fleetHistory, "match[]", allSeries, "limit", 100)},
 		{route: "/api/v1/status/metric_costs"},
+		{route: "/api/v1/slo_preview", params: form("definition", `{"target":99,"good":"request_seconds_bucket{le=\"0\"}","total":"request_seconds_bucket"}`)},
 	}, liveReads(), lightReads())
 }
 
@@ -129,6 +130,8 @@ func lightReads() []heavyRead {
 			body: "title: a\nrows:\n" + strings.Repeat("- panels: [{type: graph, queries: [{expr: up}]}]\n", 50)},
 		{route: "/config/v1/rules"}, {route: "/api/v1/rule_groups"}, {route: "/api/v1/rule_group_versions"},
 		{route: "/config/v1/rules/{namespace}", path: "/config/v1/rules/unknown", status: http.StatusNotFound},
+		{route: "/api/v1/backfills"}, {route: "/api/v1/backfills/{id}", path: "/api/v1/backfills/unknown", status: http.StatusNotFound},
+		{route: "/api/v1/slo/{name}", path: "/api/v1/slo/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/dashboards/{id}", path: "/api/v1/dashboards/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/alerts/subscribe/{id}", path: "/api/v1/alerts/subscribe/unknown", status: http.StatusNotFound},
 		{route: "/api/v1/scrape_pools/config", status: http.StatusBadRequest},

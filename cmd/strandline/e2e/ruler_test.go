@@ -54,6 +54,14 @@ func TestRuleSavedDuringLeaderChange(t *testing.T) {
 		}
 		require.Equal(ct, 1, owners)
 	}, patience, 200*time.Millisecond)
+
+	for _, i := range others { // one of them does not evaluate the group
+		out, err := run(t, "backfill", "--server", c.nodes[i].base, "--rule", "stored", "--start", "1h")
+		require.NoError(t, err, out)
+		count, err := instant(t.Context(), c.nodes[i].base, "count_over_time(stored[30m])", time.Now().Add(-10*time.Minute).UnixMilli())
+		require.NoError(t, err)
+		require.Equal(t, map[string]float64{"map[]": 1800}, count)
+	}
 }
 
 // TestReleasedRuler checks that rules cannot be stored while a node runs the previous release, even if that node is down.
@@ -73,6 +81,8 @@ func TestReleasedRuler(t *testing.T) {
 		})
 	}
 	awaitRejection("node n1 runs an older version")
+	_, body := callAPI(t, c.nodes[1], "PUT slo/a", `{"target":99,"good":"a","total":"b"}`)
+	require.Contains(t, body, "node n1 runs an older version")
 	c.nodes[0].terminate(t)
 	awaitRejection("node n1 must confirm")
 	c.programs[0] = program

@@ -1,0 +1,37 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/query"
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+func newBackfills(front *frontend, store *storage, q *query.Engine, catalog *rules.Catalog) *rules.Backfills {
+	return rules.NewBackfills(catalog, rules.BackfillOptions{Engine: q, Reader: store.reader(), StoredKey: front.ingest.KeyAfterDrops,
+		ExpiredBefore: func(selector []*labels.Matcher) int64 {
+			return expiredBefore(store.db.Retention(), store.db.Stats().Cut, selector, time.Now())
+		}})
+}
+
+// expiredBefore returns the time in milliseconds before which retention may have removed samples that a selector
+// matches. cutoff is that of all series, which includes the effect of retention-bytes.
+func expiredBefore(s engine.RetentionSettings, cutoff int64, selector []*labels.Matcher, now time.Time) int64 {
+	everything := model.RetentionRule{}
+	for _, r := range append(slices.Clone(s.Rules), everything) {
+		both := model.RetentionRule{Matchers: slices.Concat(selector, r.Matchers)}
+		if keep := cmp.Or(r.Keep, s.Retention); keep > 0 && !both.Contradictory() {
+			cutoff = max(cutoff, now.Add(-keep).UnixMilli())
+		}
+		if (&model.RetentionRule{Matchers: selector}).ShadowedBy([]model.RetentionRule{r}) >= 0 {
+			break
+		}
+	}
+	return cutoff
+}

@@ -1,0 +1,106 @@
+package app
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
+	"github.com/stretchr/testify/require"
+
+	"github.com/strandline-db/strandline/engine"
+	"github.com/strandline-db/strandline/shard/model"
+)
+
+var backfillID = regexp.MustCompile(`"id":"(\w{26})"`)
+
+// backfillRequest selects a rule between two ages.
+func backfillRequest(rule string, from, to time.Duration) string {
+	return fmt.Sprintf(`{"rule":%q,"start":%q,"end":%q}`, rule, time.Now().Add(-from).Format(time.RFC3339), time.Now().Add(-to).Format(time.RFC3339))
+}
+
+func TestBackfillAppliesDrops(t *testing.T) {
+	addr, _ := runServer(t, testConfig(t, t.TempDir()))
+	w := &teamIsolation{isolation: isolation{t: t, url: "http://" + addr}}
+	backfill := func(from, to time.Duration) string {
+		id := backfillID.FindStringSubmatch(w.expect("", 202, "POST", "/api/v1/backfills", backfillRequest("one", from, to)))[1]
+		return w.await("", "/api/v1/backfills/"+id, func(text string) bool { return !strings.Contains(text, "running") })
+	}
+	w.expect("", 202, "POST", "/config/v1/rules/ns", "{name: g, interval: 1m, rules: [{record: one, expr: vector(1), labels: {junk: x}}]}")
+	w.expect("", 200, "POST", "/api/v1/admin/drops?label=junk", "")
+	require.Contains(t, backfill(2*time.Hour, time.Hour), `"samplesWritten":60,`)
+	require.Contains(t, w.expect("", 200, "GET", "/api/v1/series?match[]=one", ""), `[{"__name__":"one"}]`)
+	require.Contains(t, backfill(100*time.Minute, 80*time.Minute), `"samplesWritten":0,"samplesKept":20`)
+}
+
+func TestExpiredBefore(t *testing.T) {
+	parse := func(selector string) []*labels.Matcher {
+		ms, err := parser.NewParser(parser.Options{}).ParseMetricSelector(selector)
+		require.NoError(t, err)
+		return ms
+	}
+	s := engine.RetentionSettings{Retention: 30 * time.Second, Rules: []model.RetentionRule{
+		{Matchers: parse("kept"), Keep: 90 * time.Second}, {Matchers: parse(`{env="dev"}`), Keep: 10 * time.Second}}}
+	for selector, want := range map[string]int64{"kept": 20_000, "other": 90_000, `other{env="prod"}`: 70_000} {
+		require.Equal(t, want, expiredBefore(s, 20_000, parse(selector), time.Unix(100, 0)), selector)
+	}
+}
+
+// checkBackfills requires that a backfill reads with the scope of the rule, and that only its team sees it.
+func (w *teamIsolation) checkBackfills(name string) {
+	w.await(fixtureToken, "/api/v1/series?match[]=load", func(text string) bool { return len(idsIn(text)) == len(w.series) })
+	var ids []string
+	for i, c := range w.clients {
+		rule := name + "_" + c.token
+		w.expect(c.token, 202, "POST", "/config/v1/rules/"+name, "{name: g, interval: 1m, rules: [{record: "+rule+", expr: 'last_over_time(load[2h] offset -1h)'}]}")
+		request := backfillRequest(rule, 30*time.Minute, 29*time.Minute)
+		w.expect(w.clients[(i+1)%len(w.clients)].token, 404, "POST", "/api/v1/backfills", request)
+		ids = append(ids, backfillID.FindStringSubmatch(w.expect(c.token, 202, "POST", "/api/v1/backfills", request))[1])
+	}
+	for i, c := range w.clients {
+		node := *w
+		node.url = w.urls[i%len(w.urls)]
+		node.await(c.token, "/api/v1/backfills/"+ids[i], func(text string) bool { return !strings.Contains(text, "running") })
+		require.Equal(w.t, w.visible(c), idsIn(w.expect(fixtureToken, 200, "GET", "/api/v1/query?query="+name+"_"+c.token+"+offset+28m", "")))
+		other, list := ids[(i+1)%len(ids)], node.expect(c.token, 200, "GET", "/api/v1/backfills", "")
+		require.Contains(w.t, list, ids[i])
+		require.NotContains(w.t, list, other)
+		w.expect(c.token, 404, "DELETE", "/api/v1/backfills/"+other, "")
+		w.expect(c.token, 202, "DELETE", "/config/v1/rules/"+name, "")
+	}
+}
+
+// countingSLO has an error ratio of 1% per series that it can read.
+const countingSLO = `{"target":99,"error_ratio":"count(count_over_time(load[$window]))/100"`
+
+func (w *teamIsolation) ratioOf(c *scopedClient) string {
+	return fmt.Sprintf(`"error_ratio":%v,`, float64(len(w.visible(c)))/100)
+}
+
+func (w *teamIsolation) checkSLOPreview() {
+	for _, c := range w.clients {
+		w.await(c.token, "/api/v1/slo_preview?definition="+countingSLO+"}", func(text string) bool { return strings.Contains(text, w.ratioOf(c)) })
+	}
+}
+
+func (w *teamIsolation) checkStoredSLOs() {
+	for i, c := range w.clients {
+		ls := w.series[slices.IndexFunc(w.series, c.sees)].Map()
+		maps.DeleteFunc(ls, func(name, _ string) bool { return name == "id" })
+		path, body := "/api/v1/slo/of_"+c.token, countingSLO+`,"labels":`+w.json(ls)+"}"
+		w.expect(c.token, 200, "PUT", path, body)
+		w.expect(c.token, 409, "PUT", path+"?version=0", body)
+		w.expect(fixtureToken, 409, "PUT", path, countingSLO+"}") // it would read the same recorded series
+		status := regexp.MustCompile(`"name":"of_` + c.token + `".*?("error_ratio":[^,]*,)`)
+		w.await(fixtureToken, "/api/v1/slo", func(text string) bool { return slices.Contains(status.FindStringSubmatch(text), w.ratioOf(c)) })
+		for _, method := range []string{"GET", "DELETE"} {
+			w.expect(w.clients[(i+1)%len(w.clients)].token, 404, method, path, "")
+			w.expect(c.token, 200, method, path, "")
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/spf13/cobra"
+
+	"github.com/strandline-db/strandline/server/rules"
+	"github.com/strandline-db/strandline/wal/clock"
+)
+
+// backfillPatience is how long the command retries if it cannot get the status, as during a restart.
+const backfillPatience = time.Minute
+
+// backfillFlags are the flags of the backfill command.
+type backfillFlags struct {
+	queryFlags
+	request    rules.BackfillRequest
+	start, end string
+}
+
+func newBackfill() *cobra.Command {
+	var f backfillFlags
+	cmd := &cobra.Command{
+		Use:   "backfill {--rule NAME | --group NAME | --slo NAME}",
+		Short: "Evaluate recording rules or an SLO over stored history",
+		Long: `Evaluate recording rules or an SLO of a running server over stored history, together with the rules that they
+read. Results that are already stored are kept, so the command can be repeated. It waits for the end, and fails
+unless the result is complete. Interrupting the command cancels the backfill.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return runBackfill(cmd, &f) },
+	}
+	f.clusterFlags(cmd)
+	fl := cmd.Flags()
+	fl.StringVar(&f.request.Rule, "rule", "", "name of the metric that the rule records")
+	fl.StringVar(&f.request.Group, "group", "", "name of the rule group")
+	fl.StringVar(&f.request.File, "file", "", "rule file or namespace, if the name is not unique")
+	fl.StringVar(&f.request.SLO, "slo", "", "name of the SLO")
+	fl.StringVar(&f.start, "start", "30d", "start time, as a duration before now, RFC 3339 or Unix seconds")
+	fl.StringVar(&f.end, "end", "0s", "end time, in the same formats")
+	cmd.MarkFlagsOneRequired("rule", "group", "slo")
+	return cmd
+}
+
+func parseTimeOrAge(s string) (time.Time, error) {
+	if age, err := model.ParseDuration(s); err == nil {
+		return time.Now().Add(-time.Duration(age)), nil
+	}
+	return parseTime(s)
+}
+
+// call sends a request whose response is the status of a backfill.
+func (f *backfillFlags) call(ctx context.Context, method, path string, body io.Reader) (s rules.Backfill, _ error) {
+	res, err := f.send(ctx, method, rules.BackfillPath+path, "application/json", body)
+	if err != nil {
+		return s, err
+	}
+	defer res.Body.Close()
+	a, err := decodeResponse(res)
+	if err == nil {
+		err = json.Unmarshal(a.Data, &s)
+	}
+	return s, err
+}
+
+func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
+	if f.request.Start, err = parseTimeOrAge(f.start); err != nil {
+		return fmt.Errorf("--start: %w", err)
+	}
+	if f.request.End, err = parseTimeOrAge(f.end); err != nil {
+		return fmt.Errorf("--end: %w", err)
+	}
+	body, err := json.Marshal(f.request)
+	if err != nil {
+		return err
+	}
+	s, err := f.call(cmd.Context(), http.MethodPost, "", bytes.NewReader(body))
+	if err == nil {
+		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		s, err = f.wait(ctx, s, cmd.ErrOrStderr())
+	}
+	if err != nil {
+		return err
+	}
+	if f.format == "json" {
+		err = json.NewEncoder(cmd.OutOrStdout()).Encode(s)
+	} else {
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %d of %d evaluations, %d samples written, %d already stored\n",
+			s.State, s.Evaluations, s.TotalEvaluations, s.SamplesWritten, s.SamplesKept)
+	}
+	if err == nil && s.State != rules.BackfillSucceeded {
+		return fmt.Errorf("the backfill is incomplete: %s", cmp.Or(s.Error, strings.Join(s.Warnings, "; "), s.State))
+	}
+	return err
+}
+
+// wait shows the progress of a backfill and returns its last status. It cancels the backfill when ctx is done.
+func (f *backfillFlags) wait(ctx context.Context, s rules.Backfill, terminal io.Writer) (rules.Backfill, error) {
+	var samples atomic.Int64
+	advance, end := progressOfParts(s.TotalEvaluations, func() int { return int(samples.Load()) }, terminal)
+	defer end()
+	for reached := time.Now(); s.State == rules.BackfillRunning; {
+		if !clock.Sleep(ctx, clock.Real{}, 500*time.Millisecond) {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
+			defer cancel()
+			return f.call(ctx, http.MethodDelete, "/"+s.ID, nil)
+		}
+		if next, err := f.call(ctx, http.MethodGet, "/"+s.ID, nil); err == nil {
+			samples.Store(next.SamplesWritten)
+			advance(next.Evaluations - s.Evaluations)
+			s, reached = next, time.Now()
+		} else if time.Since(reached) > backfillPatience {
+			return s, fmt.Errorf("cannot get the status of backfill %s, which may still be running: %w", s.ID, err)
+		}
+	}
+	return s, nil
+}
