@@ -1,0 +1,95 @@
+import type { JSX } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { seconds } from '../format'
+import { PollStatus, usePolled } from '../polled'
+import type { Labels } from '../result'
+import { errorMessage } from '../server'
+import { useSession } from '../session'
+import { useSettled } from '../settled'
+import { startBackfill } from './backfill'
+import { RemainingBudget, SLOProblems, SLOState, successRate, type Objective } from './slo'
+
+/** The response of /api/v1/slo/{name}. */
+interface StoredSLO {
+  name: string
+  version: string // "0" for a new SLO
+  definition: { target: number, window?: string, good?: string, total?: string, error_ratio?: string, labels?: Labels }
+}
+
+/** Called when the form closes, with the reason why the backfill did not start, if any. */
+type Done = (backfillError?: string) => void
+
+const pathOf = (name: string): string => `slo/${encodeURIComponent(name)}`
+
+/** Creates an SLO, or edits a stored one. */
+export function SLOEditor({ of, done }: { of: Objective | null, done: Done }): JSX.Element {
+  const team = of?.stored ? { team: of.stored.team } : {}
+  const polled = usePolled<StoredSLO>(of ? pathOf(of.name) : '', team, 0)
+  const stored = of ? polled.data : { name: '', version: '0', definition: { target: 99.9 } }
+  return stored ? <Form stored={stored} params={{ ...team, version: stored.version }} done={done} /> : <PollStatus on={polled} />
+}
+
+function Form({ stored: { name, version, definition: d }, params, done }: { stored: StoredSLO, params: Record<string, string>, done: Done }): JSX.Element {
+  const { server } = useSession()
+  const isNew = version === '0'
+  const [form, set] = useState({
+    name, target: String(d.target), window: d.window ?? '30d', kind: d.error_ratio ? 'ratio' : 'counters', good: d.good ?? '', total: d.total ?? '', error_ratio: d.error_ratio ?? '',
+    labels: Object.entries(d.labels ?? {}).map(pair => pair.join('=')).join(', '),
+  })
+  const [backfill, setBackfill] = useState(isNew)
+  const [error, fail] = useState('')
+  const element = useRef<HTMLFormElement>(null)
+  useEffect(() => element.current?.querySelector<HTMLElement>('input:not([readonly])')?.focus(), [])
+  const field = (key: keyof typeof form): { name: string, value: string, autocomplete: string, spellcheck: boolean, onInput: (e: Event) => void } =>
+    ({ name: key, value: form[key], autocomplete: 'off', spellcheck: false, onInput: e => set(old => ({ ...old, [key]: (e.target as HTMLInputElement).value })) })
+  const events: Record<string, string> = form.kind === 'ratio' ? { error_ratio: form.error_ratio } : { good: form.good, total: form.total }
+  const draft = { ...events, target: Number(form.target), window: form.window.trim() }
+  const settled = useSettled(Object.values(draft).includes('') ? '' : JSON.stringify(draft))
+  const slo = form.name.trim(), path = `${pathOf(slo)}?${new URLSearchParams(params).toString()}`
+  const failed = (e: unknown): void => fail(errorMessage(e))
+
+  const submit = (e: SubmitEvent): void => {
+    e.preventDefault()
+    const pairs = form.labels.split(/,(?=\s*\w+\s*=)/).filter(text => text.trim() !== '').map(text => /^\s*(\w+)\s*=\s*"?(.*?)"?\s*$/.exec(text))
+    if (pairs.includes(null)) {
+      fail('Enter labels as name=value, separated by commas.')
+      return
+    }
+    const labels = Object.fromEntries(pairs.map(pair => [pair?.[1] ?? '', pair?.[2]]))
+    server.change('PUT', path, { ...draft, labels })
+      .then(() => backfill ? startBackfill(server, { slo }, seconds(draft.window) ?? 0).then(() => done(), (x: unknown) => done(errorMessage(x))) : done(), failed)
+  }
+
+  return <form ref={element} class="subscribe slo-form" aria-label={isNew ? 'New SLO' : `Edit SLO ${name}`} onSubmit={submit}>
+    <label>Name <input {...field('name')} required readOnly={!isNew} maxLength={200} pattern="[^\/]+" title="Any text without a slash" /></label>
+    {form.kind === 'ratio'
+      ? <label class="long"><span>Error ratio</span> <input {...field('error_ratio')} required placeholder="sum(rate(failures_total[$window])) / sum(rate(payments_total[$window]))" /></label>
+      : <>
+          <label class="long"><span>Good events</span> <input {...field('good')} required placeholder={'http_requests_total{job="shop",code!~"5.."}'} /></label>
+          <label class="long"><span>All events</span> <input {...field('total')} required placeholder={'http_requests_total{job="shop"}'} /></label>
+        </>}
+    <label>Target (%) <input {...field('target')} type="number" step="any" min={0} max={100} required /></label>
+    <label>Window <input {...field('window')} size={5} required /></label>
+    <label>Labels <input {...field('labels')} placeholder="team=shop" /></label>
+    <label>Defined by <select {...field('kind')}><option value="counters">two counters</option><option value="ratio">an error ratio</option></select></label>
+    <div class="long slo-preview" role="status">{settled === '' ? <p class="note">Enter the events to preview the error budget.</p> : <Preview key={settled} draft={settled} />}</div>
+    <p class="long">
+      <button>Save SLO</button> <button type="button" class="quiet" onClick={() => done()}>Cancel</button>{' '}
+      <label><input type="checkbox" checked={backfill} onChange={e => setBackfill(e.currentTarget.checked)} /> Backfill the last {form.window}{!isNew && ', keeping stored results'}</label>
+      {!isNew && <> <button type="button" onClick={() => void server.change('DELETE', path).then(() => done(), failed)}>Delete SLO</button> <span class="note">Deleting stops its alerts and keeps its recorded series.</span></>}
+    </p>
+    {error !== '' && <p class="error long" role="alert">{error}</p>}
+  </form>
+}
+
+/** Shows the status that an SLO would have. draft is its definition in JSON. */
+function Preview({ draft }: { draft: string }): JSX.Element {
+  const polled = usePolled<Objective>('slo_preview', { definition: draft }, 0)
+  const o = polled.data
+  if (!o) return polled.error === '' ? <p class="note">Computing the error budget…</p> : <PollStatus on={polled} />
+  return <>
+    <p><SLOState of={o} /> {o.ratio !== null && <>Over the last {o.window}, <b>{successRate(o)}</b> of events were good. Error budget remaining: <b><RemainingBudget of={o.error_budget.left} /></b></>}</p>
+    {(o.state === 'page' || o.state === 'ticket') && <p class="note warning">Saving this SLO fires an alert with the severity {o.state}.</p>}
+    <SLOProblems of={o} />
+  </>
+}
