@@ -1,1 +1,0 @@
-import{on as e,sn as t}from"./index-uuIYp7P6.js";function n(n){let[r,i]=e(n);return t(()=>{let e=setTimeout(()=>i(n),300);return()=>clearTimeout(e)},[n]),r}export{n as t};
