@@ -81,9 +81,12 @@ func TestAskNode(t *testing.T) {
 			})
 		}
 		c.join("n4", "n1") // it has no shards
-		if got := fmt.Sprint(n1.Members()); got != "map[n1:false n2:false n3:false n4:true]" {
-			t.Errorf("the members are %s", got)
-		}
+		c.await("n4 in the map of n1", func() error {
+			if got := fmt.Sprint(n1.Members()); got != "map[n1:false n2:false n3:false n4:true]" {
+				return fmt.Errorf("the members are %s", got)
+			}
+			return nil
+		})
 		c.stop("n3")
 		if _, _, err := n1.AskNode(t.Context(), "n3", "/p", ""); err == nil || errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("got %v from a node that is down", err)

@@ -63,6 +63,18 @@ func (c *liveConn) answer() string {
 	}
 }
 
+// reply returns the next answer to a subscribe or set request. It skips the end of replaced subscriptions, and
+// the errors, without an operation, that running subscriptions report during an election.
+func (c *liveConn) reply() string {
+	c.t.Helper()
+	for {
+		a := c.answer()
+		if !strings.HasPrefix(a, "ack unsubscribe ") && !(strings.HasPrefix(a, "error  ") && strings.HasSuffix(a, " unavailable")) {
+			return a
+		}
+	}
+}
+
 // later is a token of writes that there will never be.
 func later(t *testing.T, token string) string {
 	t.Helper()
@@ -103,16 +115,15 @@ func TestLiveFollowsAWrite(t *testing.T) {
 		}
 		conns[node].send(r)
 		for want, began := "ack "+r.Op+" "+sub.ID, time.Now(); ; {
-			got := conns[node].answer()
+			got := conns[node].reply()
 			if got == want {
 				break
 			}
-			if strings.HasSuffix(got, " unavailable") && time.Since(began) < patience { // during an election
-				time.Sleep(100 * time.Millisecond)
-				conns[node].send(r)
-			} else if !strings.HasPrefix(got, "ack unsubscribe ") {
+			if got != "error "+r.Op+" "+sub.ID+" unavailable" || time.Since(began) > patience {
 				t.Fatalf("got %q, want %q", got, want)
 			}
+			time.Sleep(100 * time.Millisecond) // during an election
+			conns[node].send(r)
 		}
 		var answer struct {
 			Result []struct{ Value [2]any }
@@ -130,9 +141,7 @@ func TestLiveFollowsAWrite(t *testing.T) {
 	conn.send(frame.Request{Op: frame.OpSet, Subs: []frame.Sub{{ID: "never", Query: "up", Applied: later(t, write(30))}, {ID: "now", Query: "up"}}})
 	var got []string
 	for len(got) == 0 || !strings.Contains(got[len(got)-1], "never") {
-		if a := conn.answer(); !strings.HasPrefix(a, "ack unsubscribe ") {
-			got = append(got, a)
-		}
+		got = append(got, conn.reply())
 	}
 	if len(got) != 2 || got[0] != "ack set now" || got[1] != "error set never timeout" && got[1] != "error set never unavailable" {
 		t.Errorf("got %q", got)
