@@ -30,7 +30,7 @@ func (h *Handler) awaitDrops(ctx context.Context) error {
 	case <-h.dropsKnown:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the storage is still opening", model.ErrOverloaded)
+		return fmt.Errorf("%w: the node is starting, and has not loaded the current drops yet", model.ErrOverloaded)
 	}
 }
 

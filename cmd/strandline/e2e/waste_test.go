@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -135,9 +136,25 @@ func TestUsageAndDropsInCluster(t *testing.T) {
 	require.True(t, dropsSample(t, c.nodes[2], junk))
 	require.Equal(t, since, awaitReport(complete).Since)
 
-	res, text = callAPI(t, c.nodes[2], "DELETE admin/drops?metric=junk", "")
-	require.Equal(t, http.StatusOK, res.StatusCode, text)
-	awaitDropped(t, false, junk, c.nodes[:]...)
+	// n3 misses the undo, and receives a write before it can reach the others.
+	c.nodes[2].kill(t)
+	await(t, "the undo", func() error {
+		if res, text := callAPI(t, c.nodes[0], "DELETE admin/drops?metric=junk", ""); res.StatusCode != http.StatusOK && res.StatusCode != http.StatusNotFound {
+			return fmt.Errorf("%d: %s", res.StatusCode, text)
+		}
+		return nil
+	})
+	awaitDropped(t, false, junk, c.nodes[:2]...)
+	signalOthers := func(s syscall.Signal) {
+		c.nodes[0].signal(s)
+		c.nodes[1].signal(s)
+	}
+	signalOthers(syscall.SIGSTOP)
+	defer signalOthers(syscall.SIGCONT)
+	c.launch(t, 2)
+	awaitReady(t, c.nodes[2].child, c.nodes[2].base+"/-/healthy")
+	defer time.AfterFunc(2*time.Second, func() { signalOthers(syscall.SIGCONT) }).Stop()
+	require.False(t, dropsSample(t, c.nodes[2], junk))
 }
 
 // TestReleasedRejectsDrops checks that a node of the previous release, which would ignore a drop, prevents it.

@@ -24,6 +24,9 @@ func dropKey(d api.Drop) string {
 	return fmt.Sprintf("%s%x", dropPrefix, sha256.Sum256(fmt.Appendf(nil, "%q%q", d.Metric, d.Label)))
 }
 
+// HasDrops reports whether any drop is stored.
+func HasDrops(store model.RecordStore) bool { return len(store.Records(dropPrefix)) > 0 }
+
 // DropWatcher passes the stored drops to the write path. It is safe for concurrent use.
 type DropWatcher struct {
 	Set func(ingest.Drops) // see ingest.Handler.SetDrops
