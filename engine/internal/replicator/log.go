@@ -343,7 +343,7 @@ func (l *Shipper) due() (due bool) {
 		s, p := l.stream(i), state.stream(i)
 		last, bytes, kept := s.snapshot()
 		l.mu.Lock()
-		if w := &s.wait; last <= p.Shipped && (i == metaStream || p.Segments == state.Segments) {
+		if w := &s.wait; last <= p.Shipped && (i == metaStream || p.segmentCounts == state.segmentCounts) {
 			*w = shipWait{}
 		} else if !w.matches(p) {
 			*w = shipWait{p.Shipper, p.Shipped, p.Segments, l.env.Clock.Now()}
