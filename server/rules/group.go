@@ -73,7 +73,7 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 			return
 		}
 		if r.skipped && seen == nil {
-			g.continueAlerts(ctx, r.alerts)
+			g.continueAlerts(ctx, r, ts)
 		}
 		at := g.o.Clock.Now()
 		n, err := 0, seen
@@ -81,14 +81,15 @@ func (g *group) evaluate(ctx context.Context, ts time.Time) {
 		if err == nil {
 			n, seen, err = g.evaluateRule(context.WithValue(ctx, notesKey{}, &o.notes), r, ts, written)
 		}
+		if err != nil && ctx.Err() != nil { // A handover or a shutdown is not a failure of the rule.
+			return
+		}
 		o.took = g.o.Clock.Now().Sub(at)
 		samples += n
 		g.m.rule(g.spec.Key(), o.took, err)
 		if err != nil {
 			o.health, o.err = HealthBad, err
-			if ctx.Err() == nil {
-				g.log.Warn("failed to evaluate rule", "name", r.spec.Name, "index", i, "err", err)
-			}
+			g.log.Warn("failed to evaluate rule", "name", r.spec.Name, "index", i, "err", err)
 		}
 		r.setOutcome(o)
 	}
@@ -113,7 +114,10 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	if r.alerts == nil {
 		v, err = r.record(readCtx, g.o.Query, t, g.spec.Limit)
 	} else if v, err = r.alerts.Evaluate(readCtx, ts, g.spec.Offset, g.spec.Limit); err == nil {
-		r.skipped, r.evaluated = false, true
+		for _, series := range r.adopted { // so that store marks those that have ended
+			r.wrote[labelKey(series)] = series
+		}
+		r.skipped, r.evaluated, r.adopted = false, true, nil
 		g.tell(r, ts)
 	}
 	g.busy += g.o.Clock.Now().Sub(start)

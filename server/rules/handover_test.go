@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -206,6 +207,35 @@ func TestFiringAlertsSurviveFailureOfOwner(t *testing.T) {
 		require.Equal(p.t, firing, sent())
 		p.until(8*time.Minute, "a=0", "b=1")
 		require.Contains(p.t, sent(), strings.Replace(firing[1], "firing", "resolved", 1))
+	})
+}
+
+// Group h has an alert of the same name, which must not get a marker.
+func TestAlertThatEndsDuringFailureOfOwnerIsMarkedStale(t *testing.T) {
+	inCluster(t, `groups:
+- {name: g, rules: [{alert: Down, expr: up == 0, for: 20s}]}
+- {name: h, rules: [{alert: Down, expr: up == 2}]}
+`, func(p *process, c *testCluster) {
+		c.assign("g", 0)
+		c.assign("h", 2)
+		markers := func() (series []string) {
+			for _, s := range dump(p.t, p.engine.Queryable()) {
+				if strings.HasSuffix(s, fmt.Sprintf(" %x", math.Float64bits(staleNaN))) && !strings.Contains(s, `"pending"`) {
+					series = append(series, s[:strings.LastIndex(s, "} ")])
+				}
+			}
+			return series
+		}
+		p.until(2*time.Minute, "ends=0", "continues=0", "other=2")
+		require.Empty(p.t, markers())
+		c.nodes[0].fail()
+		p.until(2*time.Minute+20*time.Second, "ends=1", "continues=0", "other=2")
+		c.assign("g", 1)
+		p.until(4*time.Minute, "ends=1", "continues=0", "other=2")
+		require.Len(p.t, markers(), 2, "ALERTS and ALERTS_FOR_STATE")
+		for _, s := range markers() {
+			require.Contains(p.t, s, `"ends"`)
+		}
 	})
 }
 

@@ -66,11 +66,29 @@ func (g *group) takeoverTime() time.Duration {
 
 // continueAlerts reads the start times of the alerts that another node has evaluated recently, so that they keep
 // their state in the next evaluation. If they had to wait for restore, Alertmanager would resolve the firing ones.
-func (g *group) continueAlerts(ctx context.Context, r *Alerts) {
+func (g *group) continueAlerts(ctx context.Context, r *rule, slot time.Time) {
 	now := g.o.Clock.Now()
-	if last, err := r.stored(ctx, g.o, now.Add(-g.takeoverTime()), now); err == nil { // restore tries again
-		r.inherit(last)
+	if last, err := r.alerts.stored(ctx, g.o, now.Add(-g.takeoverTime()), now); err == nil { // restore tries again
+		r.alerts.inherit(last)
+		r.adopted = g.seriesOf(r, last, slot)
 	}
+}
+
+// seriesOf returns the series that a failed node wrote for the alerts of a rule. Alerts of other rules can have
+// the same name, so it omits samples outside the group's slots, and ambiguous labels.
+func (g *group) seriesOf(r *rule, last map[string]lastSample, slot time.Time) (list []labels.Labels) {
+	for _, l := range last {
+		if (slot.Add(-g.spec.Offset).UnixMilli()-l.t)%max(g.spec.Interval.Milliseconds(), 1) != 0 ||
+			slices.ContainsFunc(g.rules, func(other *rule) bool { return other != r && other.spec.produces(l.alert) }) {
+			continue
+		}
+		a := &Alert{Labels: l.alert, State: Pending}
+		if time.UnixMilli(l.t).Add(g.spec.Offset).Sub(l.activeAt()) >= r.spec.For {
+			a.State = Firing
+		}
+		list = append(list, r.alerts.stateSample(a, 0).Metric, r.alerts.forSample(a, 0).Metric)
+	}
+	return list
 }
 
 // inherit replaces the start times that alerts get when they become active.
@@ -126,7 +144,8 @@ func (r *Alerts) stored(ctx context.Context, o *Options, from, to time.Time) (ma
 			return nil, err
 		}
 		if !value.IsStaleNaN(l.v) {
-			last[labelKey(labels.NewBuilder(s.Labels()).Del(commonmodel.MetricNameLabel).Labels())] = l
+			l.alert = labels.NewBuilder(s.Labels()).Del(commonmodel.MetricNameLabel).Labels()
+			last[labelKey(l.alert)] = l
 		}
 	}
 	return last, set.Err()
@@ -134,8 +153,9 @@ func (r *Alerts) stored(ctx context.Context, o *Options, from, to time.Time) (ma
 
 // lastSample is the newest sample of a series of ALERTS_FOR_STATE.
 type lastSample struct {
-	t int64 // milliseconds
-	v float64
+	alert labels.Labels
+	t     int64 // milliseconds
+	v     float64
 }
 
 func (l lastSample) activeAt() time.Time { return time.Unix(int64(l.v), 0).UTC() }

@@ -30,8 +30,9 @@ type rule struct {
 	wrote  map[string]labels.Labels // by the last evaluation; the group's alone
 	// restoreStep is the number of the next successful evaluation since the alerts began to be restored, or 0 if they never were.
 	restoreStep int
-	skipped     bool // another node may have evaluated the alerts after the state that this one has
-	evaluated   bool // the query of the alerts has succeeded since the last call of advanceRestore
+	skipped     bool            // another node may have evaluated the alerts after the state that this one has
+	adopted     []labels.Labels // series of a failed node, until the first successful evaluation
+	evaluated   bool            // the query of the alerts has succeeded since the last call of advanceRestore
 	mu          struct {
 		sync.Mutex
 		last outcome
