@@ -16,7 +16,7 @@ var (
 	// ErrBadDelete means that a delete request is invalid or cannot be encoded as a log entry.
 	ErrBadDelete = errors.New("invalid delete request")
 	// ErrDeletes means that too many earlier deletes have not been purged from disk yet.
-	ErrDeletes = errors.New("too many deletions are pending; send POST /api/v1/admin/tsdb/clean_tombstones and retry when it has completed")
+	ErrDeletes = errors.New("too many deletions are pending; send POST /api/v1/admin/tsdb/clean_tombstones as an admin without a scope, and retry when it has completed")
 )
 
 const (
@@ -34,16 +34,9 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 	if len(selectors) == 0 || minT > maxT {
 		return nil
 	}
-	series := make([]shard.Matchers, len(selectors))
-	for i, ms := range selectors {
-		series[i] = ms
-	}
-	op := shard.AppendDeleteOp(nil, series, minT, maxT)
-	if len(selectors) > maxSelectors || len(op) > maxDeleteOp {
-		return fmt.Errorf("%w: %d selectors of %d bytes exceed the limit of %d selectors or %d bytes; split the request", ErrBadDelete, len(selectors), len(op), maxSelectors, maxDeleteOp)
-	}
-	if err := shard.CheckDeleteOp(op); err != nil {
-		return fmt.Errorf("%w: a selector is not valid UTF-8", ErrBadDelete)
+	op, err := encodeDelete(selectors, minT, maxT)
+	if err != nil {
+		return err
 	}
 	for _, s := range db.shards() {
 		if s.Stats().Deletes >= maxDeletes {
@@ -56,6 +49,30 @@ func (db *DB) Delete(ctx context.Context, selectors [][]*labels.Matcher, minT, m
 	db.opts.Logger.Info("samples were deleted", "series", fmt.Sprint(selectors), "between", model.Span(minT, maxT))
 	_ = db.dropIdle(ctx, nil) // the delete is durable, and Maintain retries this
 	return nil
+}
+
+// CheckDelete returns ErrBadDelete if Delete would reject its arguments.
+func CheckDelete(selectors [][]*labels.Matcher, minT, maxT int64) error {
+	if len(selectors) == 0 || minT > maxT {
+		return nil
+	}
+	_, err := encodeDelete(selectors, minT, maxT)
+	return err
+}
+
+func encodeDelete(selectors [][]*labels.Matcher, minT, maxT int64) ([]byte, error) {
+	series := make([]shard.Matchers, len(selectors))
+	for i, ms := range selectors {
+		series[i] = ms
+	}
+	op := shard.AppendDeleteOp(nil, series, minT, maxT)
+	if len(selectors) > maxSelectors || len(op) > maxDeleteOp {
+		return nil, fmt.Errorf("%w: %d selectors of %d bytes exceed the limit of %d selectors or %d bytes; split the request", ErrBadDelete, len(selectors), len(op), maxSelectors, maxDeleteOp)
+	}
+	if err := shard.CheckDeleteOp(op); err != nil {
+		return nil, fmt.Errorf("%w: a selector is not valid UTF-8", ErrBadDelete)
+	}
+	return op, nil
 }
 
 // dropIdle drops the idle series of the local replicas, including those that a delete has emptied,

@@ -105,6 +105,9 @@ func TestDeleteLimits(t *testing.T) {
 		many[i] = matcher("s", fmt.Sprint(i))[0]
 	}
 	for _, bad := range [][][]*labels.Matcher{many, matcher("s", strings.Repeat("x", maxDeleteOp)), matcher("s", "\xff")} {
+		if err := CheckDelete(bad, 0, 1); !errors.Is(err, ErrBadDelete) {
+			t.Errorf("CheckDelete returned %v", err)
+		}
 		if err := db.Delete(t.Context(), bad, 0, 1); !errors.Is(err, ErrBadDelete) {
 			t.Errorf("%v", err)
 		}

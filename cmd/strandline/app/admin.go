@@ -62,6 +62,9 @@ func (s *storage) delete(ctx context.Context, d *api.Deletion) error {
 
 // previewDelete counts the stored samples that delete would remove, before HA deduplication.
 func (s *storage) previewDelete(ctx context.Context, d *api.Deletion) (*api.Deleted, error) {
+	if err := engine.CheckDelete(d.Selectors, d.MinT, d.MaxT); err != nil {
+		return nil, &query.Error{Kind: query.BadData, Err: err}
+	}
 	reader := model.Reader(s.db)
 	if s.cluster != nil {
 		reader = s.cluster.Reader()
