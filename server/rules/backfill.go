@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
+	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/shard/model/scope"
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
@@ -81,6 +83,7 @@ func (r *backfillRun) run(ctx context.Context) {
 			}
 		}
 	})
+	r.checkUnfilled(ctx)
 	err := r.execute(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -190,6 +193,23 @@ func (r *backfillRun) checkInputs() {
 			}
 			if x.ahead > g.spec.Offset {
 				r.warn("future", x.spec.Name+" reads samples after its evaluation time, which live evaluation would not have seen")
+			}
+		}
+	}
+}
+
+// checkUnfilled warns if a rule reads the output of a rule that is not evaluated, and that has no history.
+func (r *backfillRun) checkUnfilled(ctx context.Context) {
+	run := EngineQuery(r.Engine, backfillClient)
+	for _, g := range r.plan.groups {
+		for _, x := range g.rules {
+			for _, matchers := range x.unfilled {
+				selector := &parser.VectorSelector{LabelMatchers: matchers}
+				if v, err := run(scope.With(ctx, g.scope), "count("+selector.String()+")", x.from); err != nil || len(v) == 0 {
+					r.warn("input", fmt.Sprintf("%s reads %s, for which no samples were found at %s; alerts, paused rules and rules that you cannot edit are not backfilled",
+						x.spec.Name, selector, model.Moment(x.from.UnixMilli())))
+					return
+				}
 			}
 		}
 	}

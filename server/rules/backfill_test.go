@@ -190,6 +190,8 @@ func TestBackfillEqualsLiveEvaluation(t *testing.T) {
 - {name: g, rules: [{record: r:b, expr: r:a}, {record: r:a, expr: load}]}`},
 		"own output": {state: BackfillSucceeded, cyclic: true, groups: `
 - {name: g, rules: [{record: r:sum, expr: (sum(r:sum) or vector(0)) + count(load > 0.5)}]}`},
+		"an unrelated cycle": {state: BackfillSucceeded, groups: `
+- {name: g, rules: [{record: r:a, expr: load}, {record: r:b, expr: "sum_over_time(r:a[5m])"}, {record: r:c, expr: vector(1) or r:c}]}`},
 		"series that move between rules": {state: BackfillSucceeded, groups: `
 - {name: g, rules: [{record: r:x, expr: load > 0.6}, {record: r:x, expr: -load > -0.3}, {record: r:x, expr: 0 * (load > 0.9)}]}`},
 		"expressions that depend on the query range": {state: BackfillSucceeded, groups: `
@@ -265,6 +267,53 @@ func TestBackfillKeepsStoredResults(t *testing.T) {
 		require.Subset(t, after, before)
 		require.InDelta(t, 40, len(after), 1, "one sample per interval")
 		require.EqualValues(t, len(after)-len(before), status.SamplesWritten)
+	})
+}
+
+func TestBackfillDoesNotWriteBetweenSamplesOfAnotherSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, "groups: [{name: g, rules: [{record: r:x, expr: vector(2)}]}]", nil)
+		m := h.live(h.parse("groups: [{name: other, interval: 1m, rules: [{record: r:x, expr: vector(1)}]}]"))
+		time.Sleep(2 * time.Minute)
+		start := time.Now()
+		time.Sleep(30 * time.Minute)
+		require.NoError(t, m.Close())
+		status := h.backfill(BackfillRequest{Rule: "r:x", Start: start, End: time.Now().Add(-2 * time.Minute)})
+		require.Positive(t, status.SamplesKept)
+		require.Zero(t, status.SamplesWritten)
+	})
+}
+
+// storeRules saves the rules as the stored group g.
+func (h *history) storeRules(rules string) {
+	h.catalog.SetDefaults(h.engine.Parser(), Defaults{Interval: 10 * time.Second})
+	c, err := h.catalog.For(&fasthttp.RequestCtx{}, groupKind)
+	require.NoError(h.t, err)
+	_, err = saveGroup(c, "ns", "", []byte("{name: g, rules: "+rules+"}"))
+	require.NoError(h.t, err)
+}
+
+func TestBackfillOfChangedRuleIsPartial(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Rule = "r:x"
+		for _, c := range []struct{ expr, state string }{
+			{"sum(load)", BackfillSucceeded}, {"1 * sum(load)", BackfillSucceeded}, {"2 * sum(load)", BackfillPartial},
+		} {
+			h.storeRules("[{record: r:x, expr: " + c.expr + "}]")
+			require.Equal(h.t, c.state, h.backfill(req).State, c.expr)
+		}
+	})
+}
+
+func TestBackfillWithoutItsInputIsPartial(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		req.Start = req.Start.Add(time.Minute)
+		h.storeRules(`[{record: r:empty, expr: load, paused: true}, {record: requests, expr: load, paused: true},
+			{record: r:a, expr: r:empty or vector(0)}, {record: r:b, expr: ALERTS or vector(0)}, {record: r:c, expr: sum(requests)}]`)
+		for rule, state := range map[string]string{"r:a": BackfillPartial, "r:b": BackfillPartial, "r:c": BackfillSucceeded} {
+			req.Rule = rule
+			require.Equal(h.t, state, h.backfill(req).State, rule)
+		}
 	})
 }
 

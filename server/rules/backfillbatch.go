@@ -2,9 +2,11 @@ package rules
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -55,10 +57,12 @@ type backfillBatch struct {
 
 // batchSeries is an output series with the samples that have not been written yet.
 type batchSeries struct {
-	states []byte // by step
-	t      []int64
-	v      []float64
-	hist   []model.HistogramSample
+	states   []byte          // by step
+	old      map[int]float64 // by step: results from before the last change of the rule
+	outdated bool            // one of them differs, so the batch writes no samples
+	t        []int64
+	v        []float64
+	hist     []model.HistogramSample
 }
 
 func (b *backfillBatch) timeOf(step int) time.Time {
@@ -96,13 +100,13 @@ func (b *backfillBatch) seriesOf(key []byte) (*batchSeries, error) {
 	if s := b.series[string(key)]; s != nil {
 		return s, nil
 	}
-	s := &batchSeries{states: make([]byte, b.steps)}
+	s := &batchSeries{states: make([]byte, b.steps), old: map[int]float64{}}
 	b.series[string(key)] = s
 	return s, b.memory.Add(256 + 2*len(key) + b.steps)
 }
 
-// findStored marks the steps that are less than one interval from a stored sample of the same series, because
-// samples that were imported or recorded by another group have other timestamps.
+// findStored marks the steps that already have a result. Samples that were imported or recorded by another group
+// have other timestamps.
 func (b *backfillBatch) findStored(ctx context.Context) error {
 	if err := b.o.Sync(ctx, nil); err != nil {
 		return err
@@ -113,9 +117,10 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 	}
 	defer read.Close()
 	before, interval := b.timeOf(-1).UnixMilli(), b.group.spec.Interval.Milliseconds()
+	lookback := b.Engine.Options().LookbackDelta.Milliseconds()
 	var requests []*model.SelectRequest
 	for _, r := range b.group.rules {
-		req := &model.SelectRequest{MinT: before + 1, MaxT: b.timeOf(b.steps).UnixMilli() - 1}
+		req := &model.SelectRequest{MinT: before + 1 - lookback, MaxT: b.timeOf(b.steps).UnixMilli() - 1 + lookback}
 		known := r.outputLabels()
 		if key := model.AppendKey(nil, known); !bytes.Equal(key, b.StoredKey(key)) {
 			known = known.MatchLabels(true, commonmodel.MetricNameLabel)
@@ -137,29 +142,44 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 			if err = errors.Join(err, stored.Read(&c)); err != nil {
 				return err
 			}
+			samples := make([]promql.FPoint, 0, len(c.T)+len(c.Hist)) // with times relative to step -1
 			for i, t := range c.T {
-				s.markStored(t-before, interval, c.V[i])
+				samples = append(samples, promql.FPoint{T: t - before, F: c.V[i]})
+				if step := int((t-before)/interval) - 1; (t-before)%interval == 0 && time.UnixMilli(t).Add(b.group.spec.Offset).Before(b.group.changed) {
+					s.old[step] = c.V[i]
+				}
 			}
 			for _, h := range c.Hist {
 				if h.FH != nil {
-					s.markStored(h.T-before, interval, h.FH.Sum)
+					samples = append(samples, promql.FPoint{T: h.T - before, F: h.FH.Sum})
 				} else {
-					s.markStored(h.T-before, interval, h.H.Sum)
+					samples = append(samples, promql.FPoint{T: h.T - before, F: h.H.Sum})
 				}
 			}
+			if err := b.memory.Add(32 * len(s.old)); err != nil {
+				return err
+			}
+			s.markStored(samples, interval, lookback)
 		}
 	}
 	return nil
 }
 
-// markStored records a sample whose time is relative to step -1. A stale marker occupies only its own time.
-func (s *batchSeries) markStored(t, interval int64, v float64) {
-	first, last := t/interval-1, (t+interval-1)/interval-1
-	if first != last && value.IsStaleNaN(v) {
-		return
-	}
-	for step := max(first, 0); step <= min(last, int64(len(s.states)-1)); step++ {
-		s.states[step] = stepStored
+// markStored marks the steps that are less than one interval from a sample. A stale marker occupies only its own
+// time. A sample between two steps is from another source, and also occupies the time until the next sample if
+// queries return it for that long.
+func (s *batchSeries) markStored(samples []promql.FPoint, interval, lookback int64) {
+	slices.SortFunc(samples, func(a, b promql.FPoint) int { return cmp.Compare(a.T, b.T) })
+	for i, p := range samples {
+		from, to := p.T-interval+1, p.T+interval-1
+		if value.IsStaleNaN(p.F) {
+			from, to = p.T, p.T
+		} else if p.T%interval != 0 && i+1 < len(samples) && samples[i+1].T-p.T <= lookback {
+			to = max(to, samples[i+1].T)
+		}
+		for step := max(from+interval-1, interval)/interval - 1; step < min(to/interval, int64(len(s.states))); step++ {
+			s.states[step] = stepStored
+		}
 	}
 }
 
@@ -259,6 +279,11 @@ func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.Appe
 		size, marker := 48, x.To > x.From && value.IsStaleNaN(step.V[x.From])
 		switch state := &s.states[b.step]; {
 		case *state == stepStored:
+			if old, ok := s.old[b.step]; ok && x.To > x.From && differs(old, step.V[x.From]) && !s.outdated {
+				s.outdated = true
+				b.warn("outdated", fmt.Sprintf("the results of group %q from before its last change differ from the current rules, as at %s, and were kept; "+
+					"an admin must delete its series before they can be recomputed", b.group.spec.Name, model.Moment(step.T[x.From])))
+			}
 			b.kept++
 			continue
 		case *state == stepWritten && marker: // another rule of the group has taken over the series
@@ -281,16 +306,21 @@ func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.Appe
 	return model.AppendResult{}, nil
 }
 
+// differs ignores the rounding errors of sums in another order.
+func differs(a, b float64) bool {
+	return math.IsNaN(a) != math.IsNaN(b) || math.Abs(a-b) > 1e-9*min(math.Abs(a), math.Abs(b))
+}
+
 // flush writes the buffered samples, and waits until queries can read them.
 func (b *backfillBatch) flush(ctx context.Context) error {
 	out := &model.Batch{}
 	for key, s := range b.series {
-		if len(s.t)+len(s.hist) == 0 {
+		if len(s.t)+len(s.hist) == 0 || s.outdated {
 			continue
 		}
 		out.Series = append(out.Series, model.BatchSeries{Key: []byte(key), From: len(out.T), To: len(out.T) + len(s.t), HFrom: len(out.Hist), HTo: len(out.Hist) + len(s.hist)})
 		out.T, out.V, out.Hist = append(out.T, s.t...), append(out.V, s.v...), append(out.Hist, s.hist...)
-		*s = batchSeries{states: s.states}
+		*s = batchSeries{states: s.states, old: s.old}
 	}
 	if b.largest, b.pending = max(b.largest, b.pending), 0; len(out.Series) == 0 {
 		return nil

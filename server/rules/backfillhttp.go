@@ -104,14 +104,22 @@ func decodeBackfillRequest(body []byte, now time.Time) (req BackfillRequest, err
 
 // permittedGroups returns the groups that a request may backfill. Its scope must include that of the group, because
 // evaluating a rule with fewer series would store wrong results.
-func (b *Backfills) permittedGroups(request context.Context) (groups []*backfillGroup) {
-	for _, g := range b.catalog.Groups() {
+// The other groups and the paused rules are excluded.
+func (b *Backfills) permittedGroups(request context.Context) (groups, excluded []*backfillGroup) {
+	active, saved := b.catalog.Groups(), map[*Origin]time.Time{}
+	for _, d := range b.catalog.current() {
+		saved[&d.Origin] = time.Unix(d.Saved, 0)
+	}
+	for i, g := range slices.Concat(active, b.catalog.InactiveGroups()) {
 		s, err := b.catalog.ScopeOf(g.Origin)
-		if err == nil && scope.Of(request).Narrow(s).String() == s.String() && (g.Origin == nil || mayActFor(request, g.Origin.Team)) {
-			groups = append(groups, &backfillGroup{spec: &g, scope: s})
+		group := &backfillGroup{spec: &g, scope: s, changed: saved[g.Origin]}
+		if i < len(active) && err == nil && scope.Of(request).Narrow(s).String() == s.String() && (g.Origin == nil || mayActFor(request, g.Origin.Team)) {
+			groups = append(groups, group)
+		} else {
+			excluded = append(excluded, group)
 		}
 	}
-	return groups
+	return groups, excluded
 }
 
 // start plans a backfill and runs it in the background, with the quotas of the request.
@@ -127,7 +135,8 @@ func (b *Backfills) start(rc *fasthttp.RequestCtx) (*Backfill, error) {
 	now, r := b.o.Clock.Now(), &backfillRun{Backfills: b}
 	req, err := decodeBackfillRequest(rc.PostBody(), now)
 	if err == nil {
-		r.plan, err = planBackfill(&req, b.permittedGroups(rc), b.Engine, now)
+		groups, excluded := b.permittedGroups(rc)
+		r.plan, err = planBackfill(&req, groups, excluded, b.Engine, now)
 	}
 	if err != nil {
 		return nil, &query.Error{Kind: query.BadData, Err: fmt.Errorf("cannot start the backfill: %w", err)}

@@ -31,6 +31,7 @@ type backfillPlan struct {
 type backfillGroup struct {
 	spec       *GroupSpec
 	scope      *scope.Scope
+	changed    time.Time // when the stored document was saved; zero for other groups
 	rules      []*backfillRule
 	next, last time.Time // slots
 	live       time.Time // a slot that live evaluation has reached
@@ -45,23 +46,29 @@ type backfillRule struct {
 	from      time.Time // no earlier sample is stored
 	selectors [][]*labels.Matcher
 	inputs    []*backfillRule
+	unfilled  [][]*labels.Matcher // selectors that may read a rule which the backfill cannot evaluate
 	// back and ahead are how far the query reads before and after its evaluation time.
-	back, ahead       time.Duration
-	ranged            bool // a range query gives the same results as instant queries
-	visiting, planned bool
+	back, ahead time.Duration
+	ranged      bool // a range query gives the same results as instant queries
+	planned     bool
 }
 
 // planBackfill plans the rules of the groups that a request selects, and the rules whose output they read.
-func planBackfill(req *BackfillRequest, groups []*backfillGroup, q *query.Engine, now time.Time) (*backfillPlan, error) {
+// It does not evaluate the excluded groups.
+func planBackfill(req *BackfillRequest, groups, excluded []*backfillGroup, q *query.Engine, now time.Time) (*backfillPlan, error) {
 	p := &planner{engine: q, start: req.Start}
-	for _, g := range groups {
-		for i := range g.spec.Rules {
-			if s := &g.spec.Rules[i]; !s.Alerting {
-				g.rules = append(g.rules, &backfillRule{rule: newRule(s, nil), group: g, index: i, from: req.Start})
+	recordingRules := func(groups []*backfillGroup) (all []*backfillRule) {
+		for _, g := range groups {
+			for i := range g.spec.Rules {
+				if s := &g.spec.Rules[i]; !s.Alerting {
+					g.rules = append(g.rules, &backfillRule{rule: newRule(s, nil), group: g, index: i, from: req.Start})
+				}
 			}
+			all = append(all, g.rules...)
 		}
-		p.candidates = append(p.candidates, g.rules...)
+		return all
 	}
+	p.candidates, p.excluded = recordingRules(groups), recordingRules(excluded)
 	for _, r := range p.candidates {
 		if req.selects(r.group.spec, r.spec) {
 			if err := p.visit(r); err != nil {
@@ -72,9 +79,7 @@ func planBackfill(req *BackfillRequest, groups []*backfillGroup, q *query.Engine
 	if len(p.sorted) == 0 {
 		return nil, errNoBackfillRule
 	}
-	if !p.cyclic {
-		p.extendInputs()
-	}
+	p.extendInputs()
 	for _, g := range groups {
 		if g.rules = slices.DeleteFunc(g.rules, func(r *backfillRule) bool { return !r.planned }); len(g.rules) > 0 {
 			p.add(g, req.End, now)
@@ -92,17 +97,22 @@ type planner struct {
 	engine     *query.Engine
 	start      time.Time
 	candidates []*backfillRule
-	sorted     []*backfillRule // inputs first, unless cyclic
-	cyclic     bool
+	excluded   []*backfillRule
+	sorted     []*backfillRule // inputs first, except within a cycle
 }
 
 func (p *planner) visit(r *backfillRule) error {
-	if p.cyclic = p.cyclic || r.visiting; r.planned {
+	if r.planned {
 		return nil
 	}
-	r.visiting, r.planned = true, true
+	r.planned = true
 	if err := r.analyze(p.engine, p.start); err != nil {
 		return fmt.Errorf("rule %q: %w", r.spec.Name, err)
+	}
+	for _, selector := range r.selectors {
+		if readsAlerts(selector) || slices.ContainsFunc(p.excluded, func(input *backfillRule) bool { return input.mayWrite(selector) }) {
+			r.unfilled = append(r.unfilled, selector)
+		}
 	}
 	for _, input := range p.candidates {
 		if !slices.ContainsFunc(r.selectors, input.mayWrite) {
@@ -117,16 +127,24 @@ func (p *planner) visit(r *backfillRule) error {
 			return err
 		}
 	}
-	r.visiting, p.sorted = false, append(p.sorted, r)
+	p.sorted = append(p.sorted, r)
 	return nil
+}
+
+func readsAlerts(selector []*labels.Matcher) bool {
+	return slices.ContainsFunc(selector, func(m *labels.Matcher) bool {
+		return m.Name == commonmodel.MetricNameLabel && m.Type == labels.MatchEqual && (m.Value == alertsMetric || m.Value == forStateMetric)
+	})
 }
 
 // extendInputs starts each input early enough for the first evaluation of the rules that read it.
 func (p *planner) extendInputs() {
+	extended := map[*backfillRule]bool{} // as inputs, these close a cycle
 	for _, r := range slices.Backward(p.sorted) {
+		extended[r] = true
 		needed := time.UnixMilli(max(0, r.from.Add(-r.group.spec.Interval).Add(-r.back).UnixMilli()))
 		for _, input := range r.inputs {
-			if needed.Before(input.from) {
+			if !extended[input] && needed.Before(input.from) {
 				input.from = needed
 			}
 		}
@@ -150,6 +168,11 @@ func (r *backfillRule) analyze(q *query.Engine, t time.Time) error {
 		return err
 	}
 	r.ranged, r.selectors = query.StepsAreIndependent(expr), parser.ExtractSelectors(expr)
+	r.group.scope.Fixed().Range(func(l labels.Label) {
+		for i, selector := range r.selectors {
+			r.selectors[i] = append(slices.Clip(selector), &labels.Matcher{Type: labels.MatchEqual, Name: l.Name, Value: l.Value})
+		}
+	})
 	if expr, err = promql.PreprocessExpr(expr, t, t, 0); err != nil || len(r.selectors) == 0 {
 		return err
 	}
