@@ -69,7 +69,10 @@ func TestZoneFailsDuringMove(t *testing.T) {
 				c.restart("n1", "n2")
 				c.checkReplicated()
 				require.True(t, c.first().clusterMap.Current().Shards[0].On(to))
-				require.Positive(t, c.checkBriefWindows(0))
+				// If the source has not returned when the move continues, it is demoted first, as in healing.
+				windows, cs := c.checkBriefWindows(0), c.commits.configurations(0)
+				demotedFirst := slices.ContainsFunc(cs, func(x configurationEntry) bool { return len(x.voters) == 2 && !slices.Contains(x.voters, from) })
+				require.True(t, windows > 0 || demotedFirst, "%v", cs)
 			}, oneShard)
 		})
 	}
