@@ -40,7 +40,7 @@ func fleet(end time.Time) *prompb.WriteRequest {
 
 // inked tells for three columns of a graph whether a line is drawn there: the grid is paler.
 const inked = `(c => [0.2, 0.55, 0.8].map(x =>
-	c.getContext('2d').getImageData(x * c.width, 20, 1, c.height - 60).data.some((v, i, all) => i % 4 === 2 && v < 200 && all[i + 1] > 100)).join())(document.querySelector('canvas'))`
+	c.getContext('2d').getImageData(x * c.width, 20, 1, c.height - 60).data.some((v, i, all) => i % 4 === 3 && v > 100 && Math.min(...all.slice(i - 3, i)) < 200)).join())(document.querySelector('canvas'))`
 
 // TestPageReading: what people do to read a graph of the past.
 func TestPageReading(t *testing.T) {
