@@ -76,8 +76,9 @@ function useNear(): [{ current: HTMLElement | null }, boolean] {
 export function PanelView(props: Props): JSX.Element {
   const { panel, place, board, id, table, full, link, edit } = props
   const [section, near] = useNear()
+  const active = near || full // The editor shows errors even if the panel is off the screen.
   const pixels = Math.floor((innerWidth < 640 ? innerWidth : innerWidth * place.width / 24) / 100) * 100
-  const { queries, scope } = useResults(panel, board, pixels, near)
+  const { queries, scope } = useResults(panel, board, pixels, active)
   const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
   const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
@@ -103,7 +104,7 @@ export function PanelView(props: Props): JSX.Element {
         </>}
       </>}</Menu></span>
     </header>
-    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : near && <Body {...props} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
+    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : active && <Body {...props} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
     {edit && !full && <Grips name={name} arrange={by => edit((r, at) => arrange(r, at, by))} />}
   </section>
   if (!edit || !full) return picture
