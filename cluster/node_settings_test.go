@@ -85,23 +85,29 @@ func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 		c := newTrio(t, Options{Settings: with})
 		preferred, _ := c.leaderOf(wire.MetaGroup)
 		others := peers.Without([]string{"n1", "n2", "n3"}, preferred)
-		staysWith := func(name string) {
+		// Among nodes with the same tasks, the choice depends on whose report the leader received first.
+		staysWith := func(candidates ...string) (name string) {
 			t.Helper()
-			c.await(name+" as the metadata leader", func() error {
-				if !c.nodes[name].node.LeadsMetadata() {
-					return wire.ErrNotLeader
+			c.await(fmt.Sprint("one of ", candidates, " as the metadata leader"), func() error {
+				for _, name = range candidates {
+					if c.nodes[name].node.LeadsMetadata() {
+						return nil
+					}
 				}
-				return nil
+				return wire.ErrNotLeader
 			})
 			g := c.nodes[name].node.groups.meta()
 			term := g.raft.CurrentTerm()
 			time.Sleep(3 * settings.PollInterval)
 			require.True(t, g.leads())
 			require.Equal(t, term, g.raft.CurrentTerm())
+			return name
 		}
 
 		c.nodes[preferred].node.SetSettings(lacking)
-		staysWith(others[0])
+		if staysWith(others...) == others[1] {
+			slices.Reverse(others)
+		}
 
 		c.nodes[others[0]].node.draining.Store(true)
 		c.nodes[others[0]].node.groups.handOverAll(c.ctx)
@@ -116,12 +122,12 @@ func TestMetadataLeaderHasLeaderTasks(t *testing.T) {
 		staysWith(preferred)
 
 		c.nodes[preferred].node.SetSettings(map[string]Setting{"rule-files": lacking["rule-files"], "self-alerts": with["rule-files"]})
-		staysWith(others[0])
+		staysWith(others...)
 		c.nodes[preferred].node.SetSettings(with)
 		staysWith(preferred)
 
 		c.nodes[preferred].node.SetSettings(lacking)
-		staysWith(others[0])
+		staysWith(others...)
 		c.nodes[preferred].node.SetSettings(nil) // like a release that does not report settings
 		staysWith(preferred)
 	})
