@@ -140,3 +140,30 @@ func TestSyncMakesAllEntriesRestorable(t *testing.T) {
 		}
 	}
 }
+
+// A new chain is restorable only after the next segment, so that is due even if there are no writes.
+func TestIdleStreamIsTakenOverForNewChain(t *testing.T) {
+	n := newFakeNode(t)
+	n.write(1)
+	require.NoError(t, n.r.Sync(t.Context()))
+	l, clk := n.r.Shipper, clock.NewManual(time.Now())
+	l.env.Clock = clk
+	change := func(fn func(*objectState)) {
+		_, err := l.owner.update(t.Context(), n.r.Status().Store, func(s *objectState) error { fn(s); return nil })
+		require.NoError(t, err)
+	}
+	dueAfterWaiting := func() bool {
+		require.False(t, l.due(), "the other node ships first")
+		clk.Advance(shipTakeover)
+		return l.due()
+	}
+
+	change(func(s *objectState) {
+		for i := range s.Streams {
+			s.Streams[i].Shipper = "down"
+		}
+	})
+	require.False(t, dueAfterWaiting())
+	change(func(s *objectState) { s.Chains++ })
+	require.True(t, dueAfterWaiting())
+}
