@@ -425,7 +425,9 @@ func TestFeedElsewhere(t *testing.T) {
 					return
 				default:
 				}
-				if err := c.write("n2", i, 1); err != nil && !errors.Is(err, model.ErrUnavailable) {
+				if err := c.write("n2", i, 1); errors.Is(err, model.ErrUnavailable) {
+					time.Sleep(time.Millisecond)
+				} else if err != nil {
 					wrote <- err
 					return
 				}

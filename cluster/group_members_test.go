@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -149,7 +150,7 @@ func TestNoVoteWhileLeaving(t *testing.T) {
 		asked := make(chan error, 1)
 		go func() {
 			var err error
-			for !over.Load() {
+			for ; !over.Load(); time.Sleep(time.Millisecond) {
 				if err = n.reconciler.leaveIfGone(0); err == nil {
 					break
 				}

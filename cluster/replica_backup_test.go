@@ -127,7 +127,9 @@ func TestFlushDuringTransfer(t *testing.T) {
 				if err := g.flush(t.Context()); err != nil {
 					t.Fatalf("round %d: %v", round, err)
 				}
-				_ = until(g, g.raft.Apply(g.join(nil, nil), time.Second)).Error() // something new, if it still leads
+				if until(g, g.raft.Apply(g.join(nil, nil), time.Second)).Error() != nil { // a new entry to flush
+					time.Sleep(time.Millisecond) // the transfer may be waiting for a timer
+				}
 			}
 		}
 		c.checkAll()

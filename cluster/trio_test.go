@@ -71,6 +71,7 @@ func (m *member) sync(op vfs.Op) error {
 // inVirtualTime runs a test in parallel with others, on a clock that advances only while all nodes are
 // idle. A busy machine therefore causes no elections or timeouts, and waiting takes no real time.
 // Tests that need writes to overlap with other work (see load) use the real clock instead.
+// A retry loop must sleep: a loop that never blocks stops the clock, and the test hangs.
 func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
 	synctest.Test(t, test)
@@ -298,7 +299,7 @@ func (c *trio) flush(name string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	_, _, _ = c.nodes[name].node.Sync(ctx, Wanted{Level: Linearizable, Held: true})
 	cancel()
-	for deadline := time.Now().Add(20 * time.Second); ; {
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		err := c.nodes[name].db.Flush(context.Background())
 		if err == nil {
 			return
