@@ -81,7 +81,7 @@ func TestPageDefinesSLO(t *testing.T) {
 		require.InDelta(t, want, got["map[]"], 0.001, age)
 	}
 	p.click("a.budget", "")
-	p.awaitText(".legend tbody", "0.403", "0.75")
+	p.awaitText(".legend tbody", "40.3", "75 %")
 	shot("slo-budget")
 
 	// A typo in a saved SLO is flagged.

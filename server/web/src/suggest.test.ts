@@ -12,6 +12,8 @@ test.each([
   ['count(heap_bytes)', ''],
   ['heap_bytes / limit_bytes', ''],
   ['cache_hit_ratio', 'ratio'],
+  ['slo:error_budget_left:ratio', 'ratio'],
+  ['slo:burn_rate:ratio_rate1h', ''],
   ['process_start_time_seconds', ''],
   ['latency_seconds_bucket', ''],
   ['latency_seconds_count', ''],

@@ -86,7 +86,7 @@ const known = (unit: string | undefined): Unit => unit === 'bytes' || unit === '
 /** The unit of what a metric measures, which its name ends with; moments are no durations. */
 function unitOfName(name: string, told?: Told): Unit {
   if (/_time(stamp)?_seconds$/.test(name)) return ''
-  return known(/_(bytes|seconds|ratio)(_total|_sum|_bucket)?$/.exec(name)?.[1]) || (told?.get(name) ?? '')
+  return known(/[_:](bytes|seconds|ratio)(_total|_sum|_bucket)?$/.exec(name)?.[1]) || (told?.get(name) ?? '')
 }
 
 /** The unit of a metric's values: those of buckets are counts. */
