@@ -39,8 +39,12 @@ type BackfillRequest struct {
 	End   time.Time `json:"end,omitzero"` // default and maximum: now
 }
 
-// SLOFile is the GroupSpec.File of the groups that are generated for SLOs.
-const SLOFile = "slo"
+const (
+	// SLOFile is the GroupSpec.File of the groups that are generated for SLOs.
+	SLOFile = "slo"
+	// SLOTeamLabel is the label with the team of a stored SLO. It gives each team its own names.
+	SLOTeamLabel = "slo_team"
+)
 
 func (r *BackfillRequest) selects(g *GroupSpec, s *Spec) bool {
 	matches := func(want, have string) bool { return want == "" || want == have }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -37,7 +38,9 @@ type Kind struct {
 	Name string // part of the record keys
 	// Groups validates a document, and returns its GroupSpec.File and its groups, which must have distinct names. It must
 	// be deterministic, because each node calls it.
-	Groups func(id string, text []byte, p parser.Parser) (file string, groups []rulefmt.RuleGroup, err error)
+	Groups func(d *Document, p parser.Parser) (file string, groups []rulefmt.RuleGroup, err error)
+	// Conflict, if set, returns an error if a valid document must be suspended because of the configured groups.
+	Conflict func(d *Document, configured []GroupSpec) error
 }
 
 // Document is a version of a stored document. It is immutable.
@@ -87,7 +90,9 @@ type Catalog struct {
 
 // NewCatalog returns a Catalog. Call SetDefaults and then SetConfigured before it serves requests.
 func NewCatalog(m *Manager, o CatalogOptions) *Catalog {
-	o.Kinds = append(slices.Clip(o.Kinds), Kind{groupKind, groupsOf})
+	o.Kinds = append(slices.Clip(o.Kinds), Kind{Name: groupKind, Groups: func(d *Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
+		return groupsOf(d.ID, d.Text, p)
+	}})
 	for _, f := range []*func(context.Context) error{&o.Sync, &o.CheckRelease} {
 		if *f == nil {
 			*f = func(context.Context) error { return nil }
@@ -108,6 +113,7 @@ func (c *Catalog) SetConfigured(groups []GroupSpec) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.configured, c.mu.started = groups, true
+	maps.DeleteFunc(c.mu.byKey, func(_ string, d *Document) bool { return c.kind(d).Conflict != nil })
 	c.refreshLocked(true)
 }
 
@@ -168,6 +174,11 @@ func (c *Catalog) refreshLocked(changed bool) {
 			if d = decodeDocument(r.Key, versioned.Version(&r), r.Value); d.Err == nil {
 				d.Groups, d.Err = c.groupsOf(d, c.mu.parser, c.mu.defaults)
 			}
+			if conflict := c.kind(d).Conflict; d.Err == nil && conflict != nil {
+				if d.Err = conflict(d, c.mu.configured); d.Err != nil {
+					d.Groups = nil
+				}
+			}
 			if d.Err != nil {
 				c.m.o.Logger.Error("failed to load stored rules", "key", r.Key, "err", d.Err)
 			}
@@ -203,13 +214,21 @@ func decodeDocument(key, version string, value []byte) *Document {
 	return d
 }
 
+// kind returns the zero value for an unknown kind.
+func (c *Catalog) kind(d *Document) Kind {
+	if i := slices.IndexFunc(c.o.Kinds, func(k Kind) bool { return k.Name == d.Kind }); i >= 0 {
+		return c.o.Kinds[i]
+	}
+	return Kind{}
+}
+
 // groupsOf validates a document and returns its groups.
 func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]GroupSpec, error) {
-	i := slices.IndexFunc(c.o.Kinds, func(k Kind) bool { return k.Name == d.Kind })
-	if i < 0 {
+	kind := c.kind(d)
+	if kind.Groups == nil {
 		return nil, fmt.Errorf("this release does not support the kind %q", d.Kind)
 	}
-	file, parsed, err := c.o.Kinds[i].Groups(d.ID, d.Text, p)
+	file, parsed, err := kind.Groups(d, p)
 	for i := 0; err == nil && i < len(parsed); i++ {
 		err = validateGroup(&parsed[i], p)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
+	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
@@ -59,7 +60,11 @@ func (a *API) checkSave(rc *fasthttp.RequestCtx, name string, current *rules.Doc
 	if strings.Contains(name, "/") {
 		return invalid(errors.New("name: must not contain a slash"))
 	}
-	o, err := a.parseRequest(api.Context(context.Background(), rc), name, rc.PostBody())
+	team, _, err := versioned.TeamOf(rc)
+	if err != nil {
+		return err
+	}
+	o, err := a.parseRequest(api.Context(context.Background(), rc), team, name, rc.PostBody())
 	if err != nil {
 		return err
 	}
@@ -74,13 +79,13 @@ func (a *API) checkSave(rc *fasthttp.RequestCtx, name string, current *rules.Doc
 }
 
 // parseRequest validates a definition, and charges the read of ctx for its expressions.
-func (a *API) parseRequest(ctx context.Context, name string, text []byte) (*Objective, error) {
+func (a *API) parseRequest(ctx context.Context, team, name string, text []byte) (*Objective, error) {
 	if d, err := decodeDefinition(text); err == nil {
 		if _, err := budget.Of(ctx).ReserveParse(query.ParsedBytes(d.Good) + query.ParsedBytes(d.Total) + query.ParsedBytes(d.ErrorRatio)); err != nil {
 			return nil, err
 		}
 	}
-	o, err := parseStored(url.PathEscape(name), text, a.q.Parser())
+	o, err := parseStored(team, url.PathEscape(name), text, a.q.Parser())
 	if err != nil {
 		return nil, invalid(err)
 	}
@@ -92,7 +97,7 @@ func (a *API) preview(rc *fasthttp.RequestCtx) (*Status, error) {
 	ctx, cancel := context.WithTimeout(api.Context(context.Background(), rc), a.o.Timeout)
 	defer cancel()
 	defer api.Watch(rc.Conn(), life, cancel)()
-	o, err := a.parseRequest(ctx, "preview", rc.QueryArgs().Peek("definition"))
+	o, err := a.parseRequest(ctx, "", "preview", rc.QueryArgs().Peek("definition"))
 	if err != nil {
 		return nil, err
 	}

@@ -160,7 +160,7 @@ func restrict(body []byte, s *scope.Scope) ([]byte, error) {
 			series[prommodel.MetricNameLabel] = recordErrors + window
 			visible = visible && s.Matches(labels.FromMap(series))
 		}
-		if status.Error != "" {
+		if status.Error != "" && status.Error != errSuspended.Error() {
 			status.Error = "the SLO failed; users without a scope can see the error"
 		}
 		if len(status.Warnings) > 0 {

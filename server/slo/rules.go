@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/strandline-db/strandline/server/rules"
 )
 
 // Names of what the rules record.
@@ -135,7 +137,8 @@ func (o *Objective) recorded(name string, w time.Duration) string {
 
 // selector selects a recorded series by all labels, because there may still be series from before they were changed.
 func (o *Objective) selector(name string) string {
-	ls := o.allLabels()
+	ls := map[string]string{rules.SLOTeamLabel: ""} // excludes a team's SLO with the same name
+	maps.Copy(ls, o.allLabels())
 	s := &parser.VectorSelector{Name: name}
 	for _, k := range slices.Sorted(maps.Keys(ls)) {
 		s.LabelMatchers = append(s.LabelMatchers, &labels.Matcher{Type: labels.MatchEqual, Name: k, Value: ls[k]})

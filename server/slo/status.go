@@ -16,8 +16,7 @@ import (
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
-// Status says how an objective stands. A nil number means that nothing is known: no
-// events, or no data.
+// Status is the current state of an SLO. A number is nil if there are no events or no data.
 type Status struct {
 	Name        string              `json:"name"`
 	Target      float64             `json:"target"` // percent
@@ -38,8 +37,8 @@ type Status struct {
 	Stored *rules.Origin `json:"stored,omitempty"`
 }
 
-// Budget is the part of events that may be bad, and how much of it is left: 1 is all, below
-// 0 the objective is missed.
+// Budget is the fraction of events that may be bad, and the fraction of that which remains. Left is 1 if
+// none is spent, and negative if the SLO is violated.
 type Budget struct {
 	Total float64  `json:"total"`
 	Left  *float64 `json:"left"`
@@ -104,7 +103,7 @@ func (a *API) statusOf(ctx context.Context, e entry, recorded ratios, now time.T
 	} else {
 		s = newStatus(e.Objective)
 		s.State, s.Error = "error", e.err.Error()
-		s.judge(e.Objective)
+		s.deriveAlerts(e.Objective)
 	}
 	if e.document != nil {
 		s.Stored = &e.document.Origin
@@ -124,7 +123,7 @@ func newStatus(o *Objective) Status {
 	return s
 }
 
-// status tells how an objective stands; what is not in recorded is computed.
+// status returns the status of an SLO. It computes the error ratios that are not in recorded.
 func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]float64, now time.Time) Status {
 	s := newStatus(o)
 	for _, w := range o.windows() {
@@ -135,7 +134,7 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 				s.State, s.Error = "error", err.Error()
 			}
 		}
-		s.take(o, w, list)
+		s.setRatio(o, w, list)
 	}
 	if s.Error == "" {
 		if err := a.annotate(ctx, &s, o, now); err != nil {
@@ -146,7 +145,7 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 			s.State, s.Error = "error", err.Error()
 		}
 	}
-	s.judge(o)
+	s.deriveAlerts(o)
 	return s
 }
 
@@ -202,8 +201,8 @@ func (a *API) values(ctx context.Context, expr string, now time.Time) ([]float64
 	return out, nil
 }
 
-// take notes the error ratio of one window, if there is exactly one.
-func (s *Status) take(o *Objective, w time.Duration, list []float64) {
+// setRatio sets the error ratio of one window, if there is exactly one.
+func (s *Status) setRatio(o *Objective, w time.Duration, list []float64) {
 	name := windowName(w)
 	if len(list) > 1 {
 		s.State, s.Error = "error", fmt.Sprintf("the SLO's expressions return %d series over %s, expected one: aggregate with sum", len(list), name)
@@ -219,8 +218,8 @@ func (s *Status) take(o *Objective, w time.Duration, list []float64) {
 	}
 }
 
-// judge works out the alerts from the burn rates.
-func (s *Status) judge(o *Objective) {
+// deriveAlerts sets the alerts and the state from the burn rates.
+func (s *Status) deriveAlerts(o *Objective) {
 	state := "ok"
 	if s.Ratio == nil || len(s.Unmatched) > 0 && s.BurnRates[windowName(matchWindow)] == nil {
 		state = "no_data"

@@ -38,14 +38,40 @@ type definition struct {
 
 // Kind returns the kind of the documents of stored SLOs, for rules.CatalogOptions.Kinds.
 func Kind() rules.Kind {
-	return rules.Kind{Name: kindName, Groups: func(id string, text []byte, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
-		o, err := parseStored(id, text, p)
+	return rules.Kind{Name: kindName, Conflict: conflict, Groups: func(d *rules.Document, p parser.Parser) (string, []rulefmt.RuleGroup, error) {
+		o, err := parseStored(d.Team, d.ID, d.Text, p)
 		if err != nil {
 			return "", nil, err
 		}
 		groups, err := o.groups(p)
 		return rules.SLOFile, groups, err
 	}}
+}
+
+var errSuspended = errors.New("this stored SLO is suspended because the configuration file has an SLO with the same name; delete one of them, or rename the configured one")
+
+// conflict implements rules.Kind.Conflict. A configured SLO takes precedence, because a reload cannot depend on stored ones.
+func conflict(d *rules.Document, configured []rules.GroupSpec) error {
+	stored := objectiveOf(&d.Groups[0]).within(savedScope(d))
+	if slices.ContainsFunc(configured, func(g rules.GroupSpec) bool {
+		return g.File == rules.SLOFile && g.Name == d.Groups[0].Name && len(g.Rules) > 0 && stored.collides(objectiveOf(&g))
+	}) {
+		return errSuspended
+	}
+	return nil
+}
+
+// objectiveOf returns the name and the labels of the SLO that has generated a group.
+func objectiveOf(g *rules.GroupSpec) *Objective {
+	return &Objective{Name: g.Rules[0].Labels.Get(labelName), Labels: g.Rules[0].Labels.Map()}
+}
+
+// savedScope returns the scope that the author of a document had when it was saved.
+func savedScope(d *rules.Document) (s *scope.Scope) {
+	if d.Owner != nil {
+		s, _ = scope.FromString(d.Owner.Scope) // Catalog.ScopeOf reports the error
+	}
+	return s
 }
 
 func decodeDefinition(text []byte) (d definition, _ error) {
@@ -59,7 +85,7 @@ func decodeDefinition(text []byte) (d definition, _ error) {
 }
 
 // decodeStored returns the SLO of a document, without validating it.
-func decodeStored(id string, text []byte) (*Objective, error) {
+func decodeStored(team, id string, text []byte) (*Objective, error) {
 	name, err := url.PathUnescape(id)
 	if err != nil {
 		return nil, err
@@ -67,6 +93,14 @@ func decodeStored(id string, text []byte) (*Objective, error) {
 	d, err := decodeDefinition(text)
 	if err != nil {
 		return nil, err
+	}
+	if _, ok := d.Labels[rules.SLOTeamLabel]; ok {
+		return nil, fmt.Errorf("labels: %q is not allowed as a label name in an SLO", rules.SLOTeamLabel)
+	}
+	if team != "" {
+		all := map[string]string{rules.SLOTeamLabel: team}
+		maps.Copy(all, d.Labels)
+		d.Labels = all
 	}
 	o := &Objective{Name: name, Target: d.Target, Window: DefaultWindow, Good: d.Good, Total: d.Total, ErrorRatio: d.ErrorRatio, Labels: d.Labels}
 	if d.Window != "" {
@@ -80,8 +114,8 @@ func decodeStored(id string, text []byte) (*Objective, error) {
 }
 
 // parseStored returns the SLO of a document, or all of its errors.
-func parseStored(id string, text []byte, p parser.Parser) (*Objective, error) {
-	o, err := decodeStored(id, text)
+func parseStored(team, id string, text []byte, p parser.Parser) (*Objective, error) {
+	o, err := decodeStored(team, id, text)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +154,7 @@ func (o *Objective) collides(other *Objective) bool {
 			return false
 		}
 	}
-	return o.Name == other.Name
+	return o.Name == other.Name && o.Labels[rules.SLOTeamLabel] == other.Labels[rules.SLOTeamLabel]
 }
 
 // entry is a configured or stored SLO.
@@ -137,14 +171,14 @@ func (a *API) entries() (list []entry) {
 		list = append(list, entry{Objective: &o})
 	}
 	for _, d := range a.documents() {
-		o, err := decodeStored(d.ID, d.Text)
+		o, err := decodeStored(d.Team, d.ID, d.Text)
 		if err != nil { // it is listed, so that it can be deleted
 			name, _ := url.PathUnescape(d.ID)
 			o = &Objective{Name: name, Window: DefaultWindow}
 		}
 		s, suspended := a.o.Catalog.ScopeOf(&d.Origin)
 		if suspended != nil {
-			s, _ = scope.FromString(d.Owner.Scope) // for the labels that decide who sees the error
+			s = savedScope(d) // for the labels that decide who sees the error
 		}
 		list = append(list, entry{o.within(s), d, s, errors.Join(d.Err, suspended)})
 	}

@@ -2,12 +2,61 @@ package slo_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 
+	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/server/slo"
+	"github.com/strandline-db/strandline/server/webhook/hooktest"
 )
+
+func TestConfiguredSLOSuspendsStoredOne(t *testing.T) {
+	f := newFixture(t)
+	m, err := rules.New(&rules.Options{Query: rules.EngineQuery(f.q, "rules"), Queryable: f.q.Queryable(), Appender: f.store, Clock: f.clk})
+	require.NoError(t, err)
+	defer m.Close()
+	catalog := rules.NewCatalog(m, rules.CatalogOptions{Store: hooktest.NewStore(), Kinds: []rules.Kind{slo.Kind()}})
+	catalog.SetDefaults(f.q.Parser(), rules.Defaults{Interval: time.Minute})
+	require.NoError(t, f.api.Close())
+	f.api, err = slo.NewAPI(f.q, &slo.Options{Clock: f.clk, Catalog: catalog})
+	require.NoError(t, err)
+	collection, err := catalog.For(&fasthttp.RequestCtx{}, slo.Kind().Name)
+	require.NoError(t, err)
+	_, err = collection.Save("a", "", []byte(`{"target":99,"good":"a","total":"b","labels":{"env":"prod"}}`))
+	require.NoError(t, err)
+
+	for _, c := range []struct {
+		name      string
+		labels    map[string]string
+		suspended bool
+	}{{"a", nil, true}, {"b", nil, false}, {"a", map[string]string{"env": "prod"}, true}, {"a", map[string]string{"env": "dev"}, false}} {
+		groups, err := slo.Groups(valid(t, slo.Objective{Name: c.name, Target: 90, Good: "a", Total: "b", Labels: c.labels}), f.q.Parser())
+		require.NoError(t, err)
+		specs, err := rules.Specs(rules.SLOFile, groups, f.q.Parser(), rules.Defaults{})
+		require.NoError(t, err)
+		catalog.SetConfigured(specs)
+		f.clk.Advance(2 * time.Second) // past the cache
+		if status := f.status(t)[0]; c.suspended {
+			require.Contains(t, status.Error, "suspended")
+			require.Len(t, catalog.Groups(), 2)
+		} else {
+			require.Empty(t, status.Error)
+			require.Len(t, catalog.Groups(), 4)
+		}
+	}
+}
+
+func TestSLODoesNotReadThatOfATeam(t *testing.T) {
+	f := newFixture(t)
+	f.traffic(t, time.Hour, func(time.Duration) float64 { return 0.5 })
+	ofTeam, other := objective(), objective()
+	ofTeam.Labels[rules.SLOTeamLabel], other.Good = "a", other.Total
+	require.NotEmpty(t, f.evaluate(t, valid(t, ofTeam)))
+	require.Empty(t, f.evaluate(t, valid(t, other)))
+}
 
 func FuzzStoredSLO(f *testing.F) {
 	f.Add("a%20b", `{"target":99.9,"window":"7d","good":"a{le=\"1\"}","total":"b","labels":{"team":"c"}}`)
@@ -15,7 +64,7 @@ func FuzzStoredSLO(f *testing.F) {
 	f.Add("%", `{"target":1e999}`)
 	p := parser.NewParser(parser.Options{})
 	f.Fuzz(func(t *testing.T, id, text string) {
-		if _, groups, err := slo.Kind().Groups(id, []byte(text), p); err == nil {
+		if _, groups, err := slo.Kind().Groups(&rules.Document{Origin: rules.Origin{Team: "a", ID: id}, Text: []byte(text)}, p); err == nil {
 			for _, g := range groups {
 				for _, r := range g.Rules {
 					_, err := p.ParseExpr(r.Expr)

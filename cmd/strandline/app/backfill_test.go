@@ -95,7 +95,10 @@ func (w *teamIsolation) checkStoredSLOs() {
 		path, body := "/api/v1/slo/of_"+c.token, countingSLO+`,"labels":`+w.json(ls)+"}"
 		w.expect(c.token, 200, "PUT", path, body)
 		w.expect(c.token, 409, "PUT", path+"?version=0", body)
-		w.expect(fixtureToken, 409, "PUT", path, countingSLO+"}") // it would read the same recorded series
+		w.expect(fixtureToken, 200, "PUT", path, countingSLO+"}") // each team has its own names
+		w.expect(c.token, 200, "PUT", path, body)
+		w.expect(fixtureToken, 200, "DELETE", path, "")
+		w.expect(fixtureToken, 400, "PUT", path, countingSLO+`,"labels":{"slo_team":"other"}}`)
 		status := regexp.MustCompile(`"name":"of_` + c.token + `".*?("error_ratio":[^,]*,)`)
 		w.await(fixtureToken, "/api/v1/slo", func(text string) bool { return slices.Contains(status.FindStringSubmatch(text), w.ratioOf(c)) })
 		for _, method := range []string{"GET", "DELETE"} {

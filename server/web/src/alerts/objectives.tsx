@@ -14,7 +14,8 @@ import { SLOEditor } from './sloform'
 
 const windows = ['5m', '1h', '6h', '1d', '3d']
 
-const seriesOf = (metric: string, name: string): string => `${metric}{${matcher('slo', '=', name)}}`
+// SLOs of different teams can have the same name. Other labels are omitted, so that editing them does not hide the history.
+const seriesOf = (metric: string, o: Objective): string => `${metric}{${matcher('slo', '=', o.name)},${matcher('slo_team', '=', o.labels.slo_team ?? '')}}`
 const keyOf = (o: Objective | null): string => JSON.stringify([o?.name, o?.stored])
 
 /** Lists the SLOs with their remaining error budgets and burn rates. */
@@ -48,8 +49,8 @@ export function Objectives(): JSX.Element {
         <td class="word"><SLOState of={o} /></td>
         <th scope="row"><b>{o.name}</b> <i>(target {o.target}&nbsp;% over {o.window})</i> <Marks labels={o.labels} names={Object.keys(o.labels)} /><SLOProblems of={o} /><BackfillStatus target={{ slo: o.name }} backfills={backfills} /></th>
         <td class="wide" title={exact(o.ratio)}>{successRate(o)}</td>
-        <td class="word"><RemainingBudget of={o.error_budget.left} href={graphOf(seriesOf('slo:error_budget_left:ratio', o.name), seconds(o.window) ?? 0)} /></td>
-        {windows.map(w => <td key={w} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o.name), 86400)} /></td>)}
+        <td class="word"><RemainingBudget of={o.error_budget.left} href={graphOf(seriesOf('slo:error_budget_left:ratio', o), seconds(o.window) ?? 0)} /></td>
+        {windows.map(w => <td key={w} class={w === '1h' ? '' : 'wide'}><Burn rate={o.burn_rates[w] ?? null} href={graphOf(seriesOf(`slo:burn_rate:ratio_rate${w}`, o), 86400)} /></td>)}
         {session.mayStore && <td class="word">{mayChange(o) && <>
           {o.stored && !o.stored.tenant && <button class="quiet" aria-label={`Edit ${o.name}`} onClick={() => edit({ of: o })}>Edit</button>}
           <button class="quiet" disabled={backfills.latest({ slo: o.name })?.state === 'running'} title={`Evaluate ${o.name} over the last ${o.window}. Stored results are kept.`} onClick={() => backfill(o)}>Backfill</button>
