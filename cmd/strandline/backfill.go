@@ -59,7 +59,11 @@ func parseTimeOrAge(s string) (time.Time, error) {
 	if age, err := model.ParseDuration(s); err == nil {
 		return time.Now().Add(-time.Duration(age)), nil
 	}
-	return parseTime(s)
+	t, err := parseTime(s)
+	if err != nil {
+		return t, fmt.Errorf("%q is not a duration such as 30d, an RFC 3339 time or Unix seconds", s)
+	}
+	return t, nil
 }
 
 // call sends a request whose response is the status of a backfill.

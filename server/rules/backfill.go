@@ -17,8 +17,11 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// maxBatchRetries is the number of consecutive temporary errors, one second apart, that a backfill tolerates.
-const maxBatchRetries = 60
+const (
+	// maxBatchRetries is the number of consecutive temporary errors, one second apart, that a backfill tolerates.
+	maxBatchRetries = 60
+	maxWarnings     = 16
+)
 
 // BackfillOptions configure Backfills. All fields are required.
 type BackfillOptions struct {
@@ -28,6 +31,8 @@ type BackfillOptions struct {
 	ExpiredBefore func(selector []*labels.Matcher) int64
 	// StoredKey returns the key under which Options.Appender stores a series, which differs if it drops labels.
 	StoredKey func(key []byte) []byte
+	// CheckNodes returns an error if a node runs a release that does not report which slots it has evaluated.
+	CheckNodes func(context.Context) error
 }
 
 // Backfills evaluates recording rules over stored history, and serves /api/v1/backfills. A backfill runs on the
@@ -93,6 +98,7 @@ func (r *backfillRun) run(ctx context.Context) {
 	r.checkInputs() // retention has advanced in the meantime
 
 	s := &r.mu.status // no other goroutine is left
+	r.checkOutdated(s.Request.End)
 	switch {
 	case err != nil:
 		s.State, s.Error = BackfillFailed, fmt.Sprintf("%.2000v", err)
@@ -176,7 +182,7 @@ func (r *backfillRun) awaitLive(ctx context.Context, g *backfillGroup, slot time
 func (r *backfillRun) warn(kind, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !slices.Contains(r.mu.warned, kind) {
+	if len(r.mu.warned) < maxWarnings && !slices.Contains(r.mu.warned, kind) {
 		r.mu.warned, r.mu.status.Warnings = append(r.mu.warned, kind), append(r.mu.status.Warnings, fmt.Sprintf("%.2000s", text))
 	}
 }

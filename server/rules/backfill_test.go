@@ -56,7 +56,8 @@ func newHistory(t *testing.T, file string, o *query.Options) *history {
 		}})
 	require.NoError(t, err)
 	h.Backfills = NewBackfills(NewCatalog(m, CatalogOptions{Store: hooktest.NewStore()}), BackfillOptions{Engine: h.engine, Reader: h.data,
-		ExpiredBefore: func([]*labels.Matcher) int64 { return h.cutoff }, StoredKey: func(key []byte) []byte { return key }})
+		ExpiredBefore: func([]*labels.Matcher) int64 { return h.cutoff }, StoredKey: func(key []byte) []byte { return key },
+		CheckNodes: func(context.Context) error { return nil }})
 	h.catalog.SetConfigured(h.parse(file))
 	t.Cleanup(func() {
 		h.Close()
@@ -224,6 +225,9 @@ func TestBackfillEqualsLiveEvaluation(t *testing.T) {
 
 					again := live.backfill(BackfillRequest{Group: "g", Start: start, End: end})
 					require.Positive(t, again.SamplesKept)
+					if name != "series that move between rules" { // they overwrite each other
+						require.Equal(t, c.state, again.State, "%+v", again)
+					}
 					require.Subset(t, live.recorded(start, end), want)
 				})
 			}
@@ -262,7 +266,7 @@ func TestBackfillKeepsStoredResults(t *testing.T) {
 		}
 		before := h.recorded(start, time.Now())
 		status := h.backfill(BackfillRequest{Rule: "r:x", Start: start})
-		require.Equal(t, BackfillSucceeded, status.State)
+		require.Equal(t, BackfillPartial, status.State)
 		after := h.recorded(start, time.Now())
 		require.Subset(t, after, before)
 		require.InDelta(t, 40, len(after), 1, "one sample per interval")
@@ -297,11 +301,72 @@ func TestBackfillOfChangedRuleIsPartial(t *testing.T) {
 	withHistory(t, nil, func(h *history, req BackfillRequest) {
 		req.Rule = "r:x"
 		for _, c := range []struct{ expr, state string }{
-			{"sum(load)", BackfillSucceeded}, {"1 * sum(load)", BackfillSucceeded}, {"2 * sum(load)", BackfillPartial},
+			{"sum(load)", BackfillSucceeded}, {"1 * sum(load)", BackfillSucceeded}, {"1.001 * sum(load)", BackfillPartial},
+			{"sum(load) > 1000", BackfillPartial},
 		} {
 			h.storeRules("[{record: r:x, expr: " + c.expr + "}]")
 			require.Equal(h.t, c.state, h.backfill(req).State, c.expr)
 		}
+	})
+}
+
+func TestBackfillResumesRuleThatReadsItself(t *testing.T) {
+	withHistory(t, nil, func(h *history, req BackfillRequest) {
+		h.storeRules("[{record: r:load, expr: (sum(r:load) or vector(0)) + 1}]")
+		h.backfill(BackfillRequest{Rule: req.Rule, Start: req.Start, End: req.Start.Add(time.Minute)})
+		require.Equal(h.t, BackfillSucceeded, h.backfill(req).State)
+	})
+}
+
+func TestBackfillOfChangedFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after, state string
+		writes               bool
+	}{
+		"expression":       {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: 2*sum(load)}]", BackfillPartial, false},
+		"histogram":        {"1m, rules: [{record: r:x, expr: latency}]", "1m, rules: [{record: r:x, expr: 2*latency}]", BackfillPartial, false},
+		"other series":     {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: load}]", BackfillPartial, true},
+		"small difference": {"1m, rules: [{record: r:x, expr: sum(load)}]", "1m, rules: [{record: r:x, expr: 1.001*sum(load)}]", BackfillSucceeded, false},
+		"brief difference": {"1m, rules: [{record: r:x, expr: vector(1)}]", "1m, rules: [{record: r:x, expr: 1 + (minute() < bool 5)}]", BackfillSucceeded, false},
+		"interval":         {"1m, rules: [{record: r:x, expr: vector(1)}]", "10s, rules: [{record: r:x, expr: vector(1)}]", BackfillSucceeded, true},
+		"both":             {"1m, rules: [{record: r:x, expr: vector(1)}]", "10s, rules: [{record: r:x, expr: vector(2)}]", BackfillPartial, false},
+		"other timestamps": {"7m, rules: [{record: r:x, expr: vector(1)}]", "11s, rules: [{record: r:x, expr: vector(2)}]", BackfillPartial, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHistory(t, nil, func(h *history, req BackfillRequest) {
+				var status Backfill
+				req.Rule = "r:x"
+				for _, group := range []string{c.before, c.after} {
+					h.catalog.SetConfigured(h.parse("groups: [{name: g, interval: " + group + "}]"))
+					status = h.backfill(req)
+				}
+				require.Equal(h.t, c.state, status.State)
+				require.Equal(h.t, c.writes, status.SamplesWritten > 0)
+				if c.state == BackfillPartial {
+					require.Contains(h.t, status.Warnings[0], `ask an admin to delete {__name__="r:x"} from 2000-01-01T00:00:00Z to 2000-01-01T00:30:00Z`)
+				}
+				if h.cutoff = req.End.UnixMilli(); name == "expression" {
+					require.NotContains(h.t, fmt.Sprint(h.backfill(req).Warnings), "delete {", "results whose input has expired cannot be recomputed")
+				}
+			})
+		})
+	}
+}
+
+func TestBackfillOfGapReportsResultsThatReadIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const file = `groups: [{name: g, rules: [{record: r:a, expr: time()}, {record: r:b, expr: "avg_over_time(r:a[5m])"}]}]`
+		h, start := newHistory(t, file, nil), time.Now().Add(6*time.Minute)
+		for range 2 {
+			m := h.live(h.parse(file))
+			time.Sleep(10 * time.Minute)
+			require.NoError(t, m.Close())
+			time.Sleep(time.Minute)
+		}
+		status := h.backfill(BackfillRequest{Rule: "r:b", Start: start})
+		require.Len(t, status.Warnings, 1)
+		require.Contains(t, status.Warnings[0], "stored results of r:b differ")
+		require.Len(t, h.recorded(start, time.Now()), 2*16*6, "the gaps are filled")
 	})
 }
 

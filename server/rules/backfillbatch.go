@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -50,19 +49,20 @@ type backfillBatch struct {
 	series map[string]*batchSeries // by model.AppendKey
 	memory budget.Meter
 
-	step                  int // that is being evaluated
-	pending, largest      int // samples of the current rule, and the maximum of all rules
+	rule                  *backfillRule // that is being evaluated
+	step                  int           // that is being evaluated
+	pending, largest      int           // samples of the current rule, and the maximum of all rules
 	written, kept, failed int64
 }
 
 // batchSeries is an output series with the samples that have not been written yet.
 type batchSeries struct {
-	states   []byte          // by step
-	old      map[int]float64 // by step: results from before the last change of the rule
-	outdated bool            // one of them differs, so the batch writes no samples
-	t        []int64
-	v        []float64
-	hist     []model.HistogramSample
+	states []byte         // by step
+	stored []storedResult // sorted by step
+	rule   *backfillRule  // that can have written them
+	t      []int64
+	v      []float64
+	hist   []model.HistogramSample
 }
 
 func (b *backfillBatch) timeOf(step int) time.Time {
@@ -78,9 +78,9 @@ func (b *backfillBatch) run(ctx context.Context) error {
 	err := b.findStored(ctx)
 	evaluated := make([]*rule, len(b.group.rules))
 	for i := 0; i < len(evaluated) && err == nil; i++ {
-		r := b.group.rules[i]
-		evaluated[i] = &rule{spec: r.spec, wrote: r.wrote}
-		err = b.evaluate(ctx, r, evaluated[i])
+		b.rule = b.group.rules[i]
+		evaluated[i] = &rule{spec: b.rule.spec, wrote: b.rule.wrote}
+		err = b.evaluate(ctx, b.rule, evaluated[i])
 	}
 	if err != nil && read.NeedsRestart() {
 		return fmt.Errorf("%w: other reads need the memory", model.ErrOverloaded)
@@ -89,6 +89,9 @@ func (b *backfillBatch) run(ctx context.Context) error {
 	}
 	for i, r := range b.group.rules {
 		r.rule = evaluated[i]
+	}
+	if b.failed == 0 {
+		b.findObsolete()
 	}
 	return nil
 }
@@ -100,7 +103,7 @@ func (b *backfillBatch) seriesOf(key []byte) (*batchSeries, error) {
 	if s := b.series[string(key)]; s != nil {
 		return s, nil
 	}
-	s := &batchSeries{states: make([]byte, b.steps), old: map[int]float64{}}
+	s := &batchSeries{states: make([]byte, b.steps)}
 	b.series[string(key)] = s
 	return s, b.memory.Add(256 + 2*len(key) + b.steps)
 }
@@ -135,7 +138,7 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 		return err
 	}
 	defer model.CloseAll(selections)
-	for _, selection := range selections {
+	for i, selection := range selections {
 		for _, stored := range selection.Series {
 			c := model.Columns{Context: ctx, Fill: model.FillSpread} // estimates stand for downsampled results
 			s, err := b.seriesOf(model.AppendKey(nil, stored.Labels()))
@@ -145,9 +148,6 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 			samples := make([]promql.FPoint, 0, len(c.T)+len(c.Hist)) // with times relative to step -1
 			for i, t := range c.T {
 				samples = append(samples, promql.FPoint{T: t - before, F: c.V[i]})
-				if step := int((t-before)/interval) - 1; (t-before)%interval == 0 && time.UnixMilli(t).Add(b.group.spec.Offset).Before(b.group.changed) {
-					s.old[step] = c.V[i]
-				}
 			}
 			for _, h := range c.Hist {
 				if h.FH != nil {
@@ -156,20 +156,23 @@ func (b *backfillBatch) findStored(ctx context.Context) error {
 					samples = append(samples, promql.FPoint{T: h.T - before, F: h.H.Sum})
 				}
 			}
-			if err := b.memory.Add(32 * len(s.old)); err != nil {
-				return err
-			}
+			slices.SortFunc(samples, func(a, b promql.FPoint) int { return cmp.Compare(a.T, b.T) })
 			s.markStored(samples, interval, lookback)
+			if s.rule == nil && len(c.Estimates) == 0 {
+				s.rule, s.stored = b.group.rules[i], b.storedResults(b.group.rules[i], samples, lookback)
+				if err := b.memory.Add(16 * cap(s.stored)); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	return nil
 }
 
-// markStored marks the steps that are less than one interval from a sample. A stale marker occupies only its own
+// markStored marks the steps that are less than one interval from a sorted sample. A stale marker occupies only its own
 // time. A sample between two steps is from another source, and also occupies the time until the next sample if
 // queries return it for that long.
 func (s *batchSeries) markStored(samples []promql.FPoint, interval, lookback int64) {
-	slices.SortFunc(samples, func(a, b promql.FPoint) int { return cmp.Compare(a.T, b.T) })
 	for i, p := range samples {
 		from, to := p.T-interval+1, p.T+interval-1
 		if value.IsStaleNaN(p.F) {
@@ -208,6 +211,7 @@ func (b *backfillBatch) evaluate(ctx context.Context, r *backfillRule, state *ru
 		}
 	}
 	if list := slices.Concat(downsampled.warnings, downsampled.infos); len(list) > 0 {
+		r.estimated = true
 		b.warn("downsampled", fmt.Sprintf("%s read downsampled data, so some results are estimates: %s", r.spec.Name, list[0]))
 	}
 	return b.flush(ctx)
@@ -271,6 +275,7 @@ func stepsOf(m promql.Matrix) QueryFunc {
 
 // Append implements Appender. It buffers the output of one step, which has one sample per series.
 func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.AppendResult, error) {
+	var comparison stepComparison
 	for _, x := range step.Series {
 		s, err := b.seriesOf(x.Key)
 		if err != nil {
@@ -279,10 +284,10 @@ func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.Appe
 		size, marker := 48, x.To > x.From && value.IsStaleNaN(step.V[x.From])
 		switch state := &s.states[b.step]; {
 		case *state == stepStored:
-			if old, ok := s.old[b.step]; ok && x.To > x.From && differs(old, step.V[x.From]) && !s.outdated {
-				s.outdated = true
-				b.warn("outdated", fmt.Sprintf("the results of group %q from before its last change differ from the current rules, as at %s, and were kept; "+
-					"an admin must delete its series before they can be recomputed", b.group.spec.Name, model.Moment(step.T[x.From])))
+			if x.HTo > x.HFrom {
+				b.compare(s, step.Hist[x.HFrom].FH.Sum, &comparison)
+			} else {
+				b.compare(s, step.V[x.From], &comparison)
 			}
 			b.kept++
 			continue
@@ -303,28 +308,25 @@ func (b *backfillBatch) Append(_ context.Context, step *model.Batch) (model.Appe
 			return model.AppendResult{}, err
 		}
 	}
+	b.endComparison(comparison)
 	return model.AppendResult{}, nil
-}
-
-// differs ignores the rounding errors of sums in another order.
-func differs(a, b float64) bool {
-	return math.IsNaN(a) != math.IsNaN(b) || math.Abs(a-b) > 1e-9*min(math.Abs(a), math.Abs(b))
 }
 
 // flush writes the buffered samples, and waits until queries can read them.
 func (b *backfillBatch) flush(ctx context.Context) error {
 	out := &model.Batch{}
 	for key, s := range b.series {
-		if len(s.t)+len(s.hist) == 0 || s.outdated {
+		if len(s.t)+len(s.hist) == 0 {
 			continue
 		}
 		out.Series = append(out.Series, model.BatchSeries{Key: []byte(key), From: len(out.T), To: len(out.T) + len(s.t), HFrom: len(out.Hist), HTo: len(out.Hist) + len(s.hist)})
 		out.T, out.V, out.Hist = append(out.T, s.t...), append(out.V, s.v...), append(out.Hist, s.hist...)
-		*s = batchSeries{states: s.states, old: s.old}
+		s.t, s.v, s.hist = nil, nil, nil
 	}
-	if b.largest, b.pending = max(b.largest, b.pending), 0; len(out.Series) == 0 {
+	if b.largest, b.pending = max(b.largest, b.pending), 0; len(out.Series) == 0 || b.rule.blocked {
 		return nil
 	}
+	b.rule.filled = true
 	res, err := quota.Append(ctx, b.o.Appender, out)
 	if err != nil {
 		return err

@@ -127,6 +127,9 @@ func (b *Backfills) start(rc *fasthttp.RequestCtx) (*Backfill, error) {
 	if err := withTimeout(b.catalog.o.Sync); err != nil { // the rules may have been saved on another node
 		return nil, err
 	}
+	if err := withTimeout(b.CheckNodes); err != nil {
+		return nil, &query.Error{Kind: query.Unavailable, Err: fmt.Errorf("cannot start the backfill until all nodes are upgraded: %w", err)}
+	}
 	b.starts.Lock()
 	defer b.starts.Unlock()
 	if b.ctx.Err() != nil {

@@ -25,6 +25,7 @@ type backfillPlan struct {
 	// own output. Groups are then evaluated one slot at a time, in that order.
 	interleaved bool
 	evaluations int64
+	from        time.Time // the earliest of all rules
 }
 
 // backfillGroup is the part of a group that a backfill evaluates.
@@ -50,13 +51,20 @@ type backfillRule struct {
 	// back and ahead are how far the query reads before and after its evaluation time.
 	back, ahead time.Duration
 	ranged      bool // a range query gives the same results as instant queries
+	derived     bool // each selector can read another rule
+	runsFirst   bool // live evaluation runs it before an input, so it differs once that input is stored
 	planned     bool
+
+	filled, estimated bool      // the backfill has written samples; it has read downsampled data
+	outdated          time.Time // of a stored result that differs from the current rule
+	differingSteps    int       // consecutive
+	blocked           bool      // nothing more is written, because it would alternate with outdated results
 }
 
 // planBackfill plans the rules of the groups that a request selects, and the rules whose output they read.
 // It does not evaluate the excluded groups.
 func planBackfill(req *BackfillRequest, groups, excluded []*backfillGroup, q *query.Engine, now time.Time) (*backfillPlan, error) {
-	p := &planner{engine: q, start: req.Start}
+	p := &planner{backfillPlan: backfillPlan{from: req.Start}, engine: q, start: req.Start}
 	recordingRules := func(groups []*backfillGroup) (all []*backfillRule) {
 		for _, g := range groups {
 			for i := range g.spec.Rules {
@@ -109,7 +117,9 @@ func (p *planner) visit(r *backfillRule) error {
 	if err := r.analyze(p.engine, p.start); err != nil {
 		return fmt.Errorf("rule %q: %w", r.spec.Name, err)
 	}
+	r.derived = true
 	for _, selector := range r.selectors {
+		r.derived = r.derived && slices.ContainsFunc(p.candidates, func(input *backfillRule) bool { return input.mayWrite(selector) })
 		if readsAlerts(selector) || slices.ContainsFunc(p.excluded, func(input *backfillRule) bool { return input.mayWrite(selector) }) {
 			r.unfilled = append(r.unfilled, selector)
 		}
@@ -121,7 +131,7 @@ func (p *planner) visit(r *backfillRule) error {
 		r.inputs = append(r.inputs, input)
 		// In these cases, live evaluation runs before the input has stored its sample for the same time.
 		if input.group == r.group && input.index >= r.index || input.group.spec.Offset > r.group.spec.Offset {
-			p.interleaved = true
+			p.interleaved, r.runsFirst = true, true
 		}
 		if err := p.visit(input); err != nil {
 			return err
@@ -158,6 +168,9 @@ func (p *planner) add(g *backfillGroup, end, now time.Time) {
 	g.next = Slot(s.File, s.Name, s.Interval, from.Add(s.Offset-1))
 	g.last = Slot(s.File, s.Name, s.Interval, slices.MinFunc([]time.Time{end.Add(s.Offset), now}, time.Time.Compare))
 	g.steps = firstBatchSteps
+	if from.Before(p.from) {
+		p.from = from
+	}
 	p.evaluations += int64(g.remaining()) * int64(len(g.rules))
 	p.groups = append(p.groups, g)
 }

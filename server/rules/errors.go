@@ -2,9 +2,8 @@ package rules
 
 import (
 	"errors"
-	"fmt"
 
-	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/query"
 )
 
 // Errors of this package.
@@ -46,5 +45,5 @@ var (
 	// errInterrupted is the outcome of a backfill that was stopped by a shutdown, or no longer reports its progress.
 	errInterrupted = errors.New("the backfill was interrupted because its node stopped or cannot write, as when a disk is full; start it again to store the remaining results")
 	// errNotEvaluated means that a backfill cannot determine which slots live evaluation has finished.
-	errNotEvaluated = fmt.Errorf("%w: no reachable node evaluates the group, or it runs an older release", model.ErrUnavailable)
+	errNotEvaluated = &query.Error{Kind: query.Unavailable, Err: errors.New("no reachable node evaluates the group; check that all nodes are up and have the same rule files")}
 )

@@ -2,11 +2,14 @@ package app
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/rules"
@@ -15,9 +18,25 @@ import (
 
 func newBackfills(front *frontend, store *storage, q *query.Engine, catalog *rules.Catalog) *rules.Backfills {
 	return rules.NewBackfills(catalog, rules.BackfillOptions{Engine: q, Reader: store.reader(), StoredKey: front.ingest.KeyAfterDrops,
+		CheckNodes: func(ctx context.Context) error { return checkNodeReleases(ctx, store.cluster) },
 		ExpiredBefore: func(selector []*labels.Matcher) int64 {
 			return expiredBefore(store.db.Retention(), store.db.Stats().Cut, selector, time.Now())
 		}})
+}
+
+// checkNodeReleases returns an error that names a node of an older release. It ignores unreachable nodes.
+func checkNodeReleases(ctx context.Context, node *cluster.Node) error {
+	if node == nil {
+		return nil
+	}
+	for name := range node.Members() {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		_, _, err := node.AskNode(ctx, name, rules.PeerPathPrefix, "")
+		if cancel(); errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	return nil
 }
 
 // expiredBefore returns the time in milliseconds before which retention may have removed samples that a selector

@@ -83,6 +83,8 @@ func TestReleasedRuler(t *testing.T) {
 	awaitRejection("node n1 runs an older version")
 	_, body := callAPI(t, c.nodes[1], "PUT slo/a", `{"target":99,"good":"a","total":"b"}`)
 	require.Contains(t, body, "node n1 runs an older version")
+	_, body = callAPI(t, c.nodes[1], "POST backfills", `{"slo":"a","start":"2026-01-01T00:00:00Z"}`)
+	require.Contains(t, body, "until all nodes are upgraded: node n1 runs an older release")
 	c.nodes[0].terminate(t)
 	awaitRejection("node n1 must confirm")
 	c.programs[0] = program
