@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -163,9 +164,12 @@ func restrict(body []byte, s *scope.Scope) ([]byte, error) {
 		if status.Error != "" && status.Error != errSuspended.Error() {
 			status.Error = "the SLO failed; users without a scope can see the error"
 		}
-		if len(status.Warnings) > 0 {
-			status.Warnings = []string{"the numbers may be estimates; users without a scope can see the reason"}
+		for i, text := range status.Warnings {
+			if text != excessWarning {
+				status.Warnings[i] = "the numbers may be estimates; users without a scope can see the reason"
+			}
 		}
+		status.Warnings = slices.Compact(status.Warnings)
 		if visible {
 			list = append(list, status)
 		}

@@ -3,6 +3,7 @@ package slo
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -29,7 +30,7 @@ type Status struct {
 	ErrorBudget Budget              `json:"error_budget"`
 	BurnRates   map[string]*float64 `json:"burn_rates"` // by window
 	Alerts      []AlertStatus       `json:"alerts"`
-	Warnings    []string            `json:"warnings,omitempty"` // annotations about downsampled data in the window
+	Warnings    []string            `json:"warnings,omitempty"` // about downsampled data in the window, or implausible events
 	Infos       []string            `json:"infos,omitempty"`
 	// Unmatched lists the selectors that have matched no series for three days.
 	Unmatched []string `json:"unmatched_selectors,omitempty"`
@@ -141,12 +142,32 @@ func (a *API) status(ctx context.Context, o *Objective, recorded map[string][]fl
 			s.Warnings = []string{"cannot determine whether the window has downsampled data: " + err.Error()}
 		}
 		var err error
-		if s.Unmatched, err = a.unmatched(ctx, o, now); err != nil {
+		if s.Unmatched, err = a.unmatched(ctx, o, now); err == nil {
+			err = a.checkGoodEvents(ctx, &s, o, now)
+		}
+		if err != nil {
 			s.State, s.Error = "error", err.Error()
 		}
 	}
 	s.deriveAlerts(o)
 	return s
+}
+
+const excessWarning = "there were more good events than total events in the last hour, which hides errors; check that good is a subset of total"
+
+// checkGoodEvents warns if the error ratio is 0 only because it is clamped, as when good and total are swapped.
+func (a *API) checkGoodEvents(ctx context.Context, s *Status, o *Objective, now time.Time) error {
+	if burn := s.BurnRates[windowName(time.Hour)]; o.ErrorRatio != "" || burn == nil || *burn > 0 {
+		return nil
+	}
+	good, err1 := expand(a.q.Parser(), o.Good, time.Hour, true)
+	total, err2 := expand(a.q.Parser(), o.Total, time.Hour, true)
+	// An excess as large as the budget can hide all of it.
+	excess, err := a.values(ctx, "("+good+") / ("+total+") > "+number(1+o.budget()), now)
+	if len(excess) > 0 {
+		s.Warnings = append(s.Warnings, excessWarning)
+	}
+	return errors.Join(err1, err2, err)
 }
 
 // annotate sets the annotations of a status. Recorded ratios have none, and another node may have

@@ -58,6 +58,19 @@ func TestSLODoesNotReadThatOfATeam(t *testing.T) {
 	require.Empty(t, f.evaluate(t, valid(t, other)))
 }
 
+func TestSwappedSelectorsAreReported(t *testing.T) {
+	f := newFixture(t)
+	f.traffic(t, time.Hour, func(time.Duration) float64 { return 0.01 })
+	swapped, perfect := objective(), objective()
+	swapped.Good, swapped.Total = swapped.Total, swapped.Good
+	perfect.Name, perfect.Good = "perfect", perfect.Total
+	f.api.Set(valid(t, swapped, perfect))
+	status := f.status(t)
+	require.Len(t, status[0].Warnings, 1)
+	require.Contains(t, status[0].Warnings[0], "more good events than total events")
+	require.Empty(t, status[1].Warnings)
+}
+
 func FuzzStoredSLO(f *testing.F) {
 	f.Add("a%20b", `{"target":99.9,"window":"7d","good":"a{le=\"1\"}","total":"b","labels":{"team":"c"}}`)
 	f.Add("a", `{"target":50,"error_ratio":"1 - (sum(rate(a[$window])) or vector(0)) # comment"}`)
