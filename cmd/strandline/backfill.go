@@ -81,6 +81,9 @@ func (f *backfillFlags) call(ctx context.Context, method, path string, body io.R
 }
 
 func runBackfill(cmd *cobra.Command, f *backfillFlags) (err error) {
+	if f.format != "table" && f.format != "json" {
+		return fmt.Errorf("%w, got %q", errFormat, f.format)
+	}
 	if f.request.Start, err = parseTimeOrAge(f.start); err != nil {
 		return fmt.Errorf("--start: %w", err)
 	}
