@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -30,6 +31,9 @@ type Options struct {
 	Registerer     prometheus.Registerer // nil: metrics are not exposed
 	// AwaitDrops makes writes wait for the first call of SetDrops, so that none bypasses the drops at startup.
 	AwaitDrops bool
+	// ConfirmDrops is called before a batch that a drop changes is stored. It may call SetDrops, and its error
+	// fails the write. Optional.
+	ConfirmDrops func(context.Context) error
 }
 
 // EnsureDefaults fills in what is zero.

@@ -123,7 +123,7 @@ func Run(ctx context.Context, c Config) error {
 	if mountErr != nil {
 		return errors.Join(mountErr, in.abort())
 	}
-	defer background(func(ctx context.Context) { front.watchDrops(ctx, env, starting.engine) })()
+	defer background(func(ctx context.Context) { front.watchDrops(ctx, starting.engine) })()
 	return in.serve(ctx)
 }
 

@@ -115,16 +115,19 @@ func (f *frontend) newServer(env *environment, requests lifecycleRequests) (err 
 
 // mountWrites mounts the write endpoints on an engine that may still be replaying its WAL.
 func (f *frontend) mountWrites(env *environment, db *engine.Starting) (err error) {
+	f.drops = &waste.DropWatcher{Set: func(d ingest.Drops) { f.ingest.SetDrops(d) }}
+	if env.cfg.ClusterNode != "" {
+		f.drops.Sync = env.syncMetadata
+	}
 	f.ingest, err = ingest.New(db, &ingest.Options{
 		MaxBodyBytes: int(env.cfg.MaxBodyBytes), Memory: f.bodies, MemoryBytes: env.memory().bodies, SpareMemory: env,
-		Logger: env.log, Registerer: env.reg, AwaitDrops: true,
+		Logger: env.log, Registerer: env.reg, AwaitDrops: true, ConfirmDrops: f.drops.Confirm,
 		Influx: ingest.InfluxNaming{BucketLabel: env.cfg.InfluxBucketLabel, ValueSuffix: env.cfg.InfluxValueSuffix},
 	})
 	if err != nil {
 		return err
 	}
 	f.ingest.SetRelabeling(env.cfg.WriteRelabelConfigs, env.memory().relabelCache)
-	f.drops = &waste.DropWatcher{Set: f.ingest.SetDrops}
 	f.drops.Require(requiredLabels(env.cfg, env.cfg))
 	f.otlp = otlp.New(f.ingest, env.cfg.OTLPResourceAttributes)
 	f.server.MountWriteServices(f.ingest, server.Services{api.ServiceTextIngest: f.ingest.Texts(), api.ServiceOTLP: f.otlp})

@@ -2,22 +2,20 @@ package app
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"slices"
-	"time"
 
-	"github.com/strandline-db/strandline/cluster"
 	"github.com/strandline-db/strandline/cmd/strandline/internal/waste"
 	"github.com/strandline-db/strandline/engine"
 	"github.com/strandline-db/strandline/server/config"
 	"github.com/strandline-db/strandline/server/rules"
 	"github.com/strandline-db/strandline/shard/model/scope"
-	"github.com/strandline-db/strandline/wal/clock"
 	"github.com/strandline-db/strandline/wal/vfs"
 )
 
 // watchDrops applies the stored drops to the write path, starting before the first write during WAL replay.
-func (f *frontend) watchDrops(ctx context.Context, env *environment, db *engine.Starting) {
+func (f *frontend) watchDrops(ctx context.Context, db *engine.Starting) {
 	store, err := db.Records(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -25,20 +23,16 @@ func (f *frontend) watchDrops(ctx context.Context, env *environment, db *engine.
 		}
 		return
 	}
-	// A drop may have been undone while this node was down. Applying it would discard acknowledged samples.
-	for env.cfg.ClusterNode != "" && waste.HasDrops(store) && !syncMetadata(ctx, env.health.cluster.Load()) {
-		if !clock.Sleep(ctx, clock.Real{}, 100*time.Millisecond) {
-			return
-		}
-	}
 	f.drops.Watch(ctx, store)
 }
 
-// syncMetadata reports whether the node, which is nil until it has started, has received all earlier records.
-func syncMetadata(ctx context.Context, node *cluster.Node) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	return node != nil && assignCluster{node}.SyncMetadata(ctx) == nil
+// syncMetadata waits until this cluster node has received all earlier records.
+func (env *environment) syncMetadata(ctx context.Context) error {
+	node := env.health.cluster.Load()
+	if node == nil {
+		return errors.New("the node is starting")
+	}
+	return assignCluster{node}.SyncMetadata(ctx)
 }
 
 // openWaste must precede the first query. The other services may start later, but before the first request.

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -86,7 +85,7 @@ func writeMetrics(t *testing.T, s *strandline, metrics map[string]int) {
 
 func TestUsageAndDropsInCluster(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, func(string) []string { return []string{"--shards=3"} })
+	c, links := behindProxies(t, 1, "--shards=3")
 	writeMetrics(t, c.nodes[0], map[string]int{"read_everywhere": 30, "read_on_n3": 20, "junk": 10})
 	for _, s := range c.nodes {
 		callAPI(t, s, "GET query?query=read_everywhere", "")
@@ -136,24 +135,26 @@ func TestUsageAndDropsInCluster(t *testing.T) {
 	require.True(t, dropsSample(t, c.nodes[2], junk))
 	require.Equal(t, since, awaitReport(complete).Since)
 
-	// n3 misses the undo, and receives a write before it can reach the others.
-	c.nodes[2].kill(t)
+	// n3 misses the undo, first because it is partitioned, and then because it restarts.
+	isolate := func(stalled bool) {
+		links.stall(0, 2, stalled)
+		links.stall(1, 2, stalled)
+	}
+	isolate(true)
 	await(t, "the undo", func() error {
 		if res, text := callAPI(t, c.nodes[0], "DELETE admin/drops?metric=junk", ""); res.StatusCode != http.StatusOK && res.StatusCode != http.StatusNotFound {
 			return fmt.Errorf("%d: %s", res.StatusCode, text)
 		}
 		return nil
 	})
-	awaitDropped(t, false, junk, c.nodes[:2]...)
-	signalOthers := func(s syscall.Signal) {
-		c.nodes[0].signal(s)
-		c.nodes[1].signal(s)
-	}
-	signalOthers(syscall.SIGSTOP)
-	defer signalOthers(syscall.SIGCONT)
+	res, text = callAPI(t, c.nodes[2], "POST import", junk+" 1\n")
+	require.Equal(t, http.StatusServiceUnavailable, res.StatusCode, text)
+	require.Contains(t, text, "cannot confirm that it is still in effect")
+	c.nodes[2].kill(t)
+	links.reset(func(link [2]string) bool { return link[0] == "n3" || link[1] == "n3" })
 	c.launch(t, 2)
 	awaitReady(t, c.nodes[2].child, c.nodes[2].base+"/-/healthy")
-	defer time.AfterFunc(2*time.Second, func() { signalOthers(syscall.SIGCONT) }).Stop()
+	defer time.AfterFunc(time.Second, func() { isolate(false) }).Stop()
 	require.False(t, dropsSample(t, c.nodes[2], junk))
 }
 

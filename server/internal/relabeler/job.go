@@ -39,6 +39,7 @@ type job struct {
 	undescribed []model.MetadataRejection
 	counts      []int // samples, by rule
 	dropped     Dropped
+	byDrop      bool // a Drop took effect
 }
 
 // reset releases the batch, and reports whether the job is small enough to be reused.
@@ -125,6 +126,7 @@ func (j *job) build(b *model.Batch, rules int) {
 			}
 		}
 		o.count(j.counts, floats+histograms)
+		j.byDrop = j.byDrop || o.byDrop
 		if o.merged {
 			j.dropped.Merged += floats + histograms
 		}

@@ -18,6 +18,7 @@ const maxSearchedKey = 4 << 10
 type outcome struct {
 	dropped bool
 	merged  bool   // an earlier series has the same labels after relabeling
+	byDrop  bool   // a Drop took effect
 	err     error  // why the series is rejected
 	rules   string // the indexes in ruleSet.counters of the rules that took effect, as 32-bit integers
 	// edit builds the new key. It is a sequence of operations, each a 32-bit length and either a
@@ -56,6 +57,7 @@ func (s *ruleSet) seriesOutcome(key []byte) (o outcome) {
 		return outcome{err: err}
 	}
 	if after := s.drops.Apply(ls); !labels.Equal(after, ls) {
+		o.byDrop = true
 		counter := len(s.rules)
 		if ls = after; !ls.IsEmpty() {
 			counter++

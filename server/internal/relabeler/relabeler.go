@@ -21,6 +21,10 @@ import (
 
 // Relabeler applies the rules in effect to batches.
 type Relabeler struct {
+	// ConfirmDrops, if set before the first Append, is called for each batch that a drop changes. It may call
+	// SetDrops, and fails if the drops may be outdated.
+	ConfirmDrops func(context.Context) error
+
 	log   *slog.Logger
 	clock clock.Clock
 	rules atomic.Pointer[ruleSet] // nil if there are no rules and no drops
@@ -188,6 +192,14 @@ func (r *Relabeler) Append(ctx context.Context, b *model.Batch, reserve func(tot
 	}
 	r.misses.Add(float64(len(j.misses)))
 	j.build(b, len(s.counters))
+	if j.byDrop && r.ConfirmDrops != nil {
+		if err := r.ConfirmDrops(ctx); err != nil {
+			return res, Dropped{}, err
+		} else if r.rules.Load() != s {
+			*j = job{} // The next attempt reuses its memory reservation.
+			return r.Append(ctx, b, reserve, store)
+		}
+	}
 	if n, i := j.collisions(); n > 0 {
 		r.collisions.Add(float64(n))
 		r.collisionLogged.Do(func() { r.logCollision(ctx, b.Series[i].Key, j.items[i].outcome) })

@@ -2,6 +2,7 @@ package relabeler
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -409,4 +410,34 @@ func TestStaleMarkerKeepsSampleOfSuccessor(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, []string{"replaced 1 7", "replaced 1 7", "ended 1 NaN", "later 1 8", "later 2 NaN"}, got)
+}
+
+func TestConfirmDrops(t *testing.T) {
+	f, unconfirmed := newFixture(t, "[]"), errors.New("no quorum")
+	f.SetDrops(Drops{{Metric: "junk"}: true, {Label: "id"}: true})
+	write := func(ls ...string) (stored int, err error) {
+		b := &model.Batch{}
+		b.Add(labels.FromStrings(ls...), time.UnixMilli(1), 1)
+		_, _, err = f.Append(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+			stored += len(b.Series)
+			return model.AppendResult{}, nil
+		})
+		return stored, err
+	}
+	f.ConfirmDrops = func(context.Context) error { return unconfirmed }
+	for _, ls := range [][]string{{nameLabel, "junk"}, {nameLabel, "kept", "id", "1"}} {
+		stored, err := write(ls...)
+		require.ErrorIs(t, err, unconfirmed)
+		require.Zero(t, stored)
+	}
+	_, err := write(nameLabel, "kept")
+	require.NoError(t, err, "no drop applies")
+
+	f.ConfirmDrops = func(context.Context) error {
+		f.SetDrops(nil)
+		return nil
+	}
+	stored, err := write(nameLabel, "junk")
+	require.NoError(t, err)
+	require.Equal(t, 1, stored, "the confirmation has found an undo")
 }

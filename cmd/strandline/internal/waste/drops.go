@@ -8,29 +8,39 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/ingest"
 	"github.com/strandline-db/strandline/shard/model"
+	"github.com/strandline-db/strandline/wal/clock"
 )
 
 const (
 	dropPrefix = "drops/"
 	maxDrops   = 5000
+	// dropLease is how long a cluster node applies its drops after a quorum has confirmed them. An undo waits that
+	// long before it returns, so no node discards a later sample, even if it is partitioned.
+	dropLease = time.Second
 )
 
 func dropKey(d api.Drop) string {
 	return fmt.Sprintf("%s%x", dropPrefix, sha256.Sum256(fmt.Appendf(nil, "%q%q", d.Metric, d.Label)))
 }
 
-// HasDrops reports whether any drop is stored.
-func HasDrops(store model.RecordStore) bool { return len(store.Records(dropPrefix)) > 0 }
-
 // DropWatcher passes the stored drops to the write path. It is safe for concurrent use.
 type DropWatcher struct {
 	Set func(ingest.Drops) // see ingest.Handler.SetDrops
-	mu  struct {
+	// Sync waits, for a limited time, until the store has all earlier records. It is nil in standalone mode.
+	Sync func(context.Context) error
+
+	renewals  singleflight.Group
+	confirmed atomic.Pointer[time.Time] // when the last successful Sync started
+	mu        struct {
 		sync.Mutex                   // also keeps the calls of Set in order
 		store      model.RecordStore // nil until Watch
 		required   map[string]string
@@ -38,8 +48,14 @@ type DropWatcher struct {
 	}
 }
 
-// Watch calls Set now and after each change, until ctx is canceled.
+// Watch calls Set once the drops are known, and after each change, until ctx is canceled.
 func (w *DropWatcher) Watch(ctx context.Context, store model.WatchableRecordStore) {
+	// Drops may have been added while this node was down. The first one requires all nodes to be up.
+	for w.Sync != nil && len(store.Records(dropPrefix)) > 0 && w.Sync(ctx) != nil {
+		if !clock.Sleep(ctx, clock.Real{}, 100*time.Millisecond) {
+			return
+		}
+	}
 	changed, stop := store.WatchRecords(dropPrefix)
 	defer stop()
 	for {
@@ -52,10 +68,44 @@ func (w *DropWatcher) Watch(ctx context.Context, store model.WatchableRecordStor
 	}
 }
 
+// Confirm returns nil once Set has received every change that is older than dropLease. A batch whose samples are
+// all dropped needs no quorum to be stored, so a partitioned node would otherwise acknowledge it after an undo.
+// It must not be called before Set.
+func (w *DropWatcher) Confirm(ctx context.Context) error {
+	for oldest := time.Now().Add(-dropLease); w.Sync != nil; {
+		if at := w.confirmed.Load(); at != nil && at.After(oldest) {
+			break
+		}
+		_, err, _ := w.renewals.Do("", func() (any, error) {
+			start := time.Now()
+			err := w.Sync(context.WithoutCancel(ctx)) // Other writes share the result.
+			if err == nil {
+				w.refresh()
+				w.confirmed.Store(&start)
+			}
+			return nil, err
+		})
+		if err != nil {
+			if !errors.Is(err, model.ErrUnavailable) { // The sender must retry.
+				err = fmt.Errorf("%w: %w", model.ErrUnavailable, err)
+			}
+			return fmt.Errorf("a drop applies to this write, and the node cannot confirm that it is still in effect: %w", err)
+		}
+	}
+	return nil
+}
+
 // Require sets the labels that cannot be dropped, each with the reason. It suspends their existing drops.
 func (w *DropWatcher) Require(labels map[string]string) {
 	w.mu.Lock()
 	w.mu.required = labels
+	w.mu.Unlock()
+	w.refresh()
+}
+
+// refresh applies the current records, unless Watch is not ready for them yet.
+func (w *DropWatcher) refresh() {
+	w.mu.Lock()
 	store := w.mu.store
 	w.mu.Unlock()
 	if store != nil {
@@ -115,8 +165,11 @@ func (s *Service) AddDrop(ctx context.Context, d api.Drop) error {
 	return s.changed(ctx, "added a drop", d, err)
 }
 
-// RemoveDrop implements api.Waste.
+// RemoveDrop implements api.Waste. No node applies the drop to a write that arrives after it has returned.
 func (s *Service) RemoveDrop(ctx context.Context, d api.Drop) error {
+	if s.o.Cluster != nil { // also if the drop is not found, because this may be a retry
+		defer clock.Sleep(ctx, clock.Real{}, dropLease)
+	}
 	// The records of this node may be outdated, so a guard checks whether the drop exists.
 	remove := []model.Change{{Key: dropKey(d), Delete: true}}
 	err := s.o.Storage.ChangeRecords(ctx, &model.RecordChange{Guards: []model.Guard{{Key: dropKey(d)}}, Changes: remove})
