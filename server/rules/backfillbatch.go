@@ -176,7 +176,7 @@ func (s *batchSeries) markStored(samples []promql.FPoint, interval, lookback int
 	for i, p := range samples {
 		from, to := p.T-interval+1, p.T+interval-1
 		if value.IsStaleNaN(p.F) {
-			from, to = p.T, p.T
+			from, to = p.T, p.T+1 // A label drop stores it one millisecond early.
 		} else if p.T%interval != 0 && i+1 < len(samples) && samples[i+1].T-p.T <= lookback {
 			to = max(to, samples[i+1].T)
 		}

@@ -144,10 +144,10 @@ func (j *job) build(b *model.Batch, rules int) {
 			j.keys = o.appendKey(j.keys, s.Key)
 			s.Key = j.keys[start:len(j.keys):len(j.keys)]
 		}
+		if o.mayMerge {
+			backdateMarkers(out, b, &s)
+		}
 		out.Series, j.sources = append(out.Series, s), append(j.sources, i)
-	}
-	if len(j.keys) > 0 {
-		preferSamplesToMarkers(out)
 	}
 	for i, m := range b.Metadata {
 		o := j.items[len(b.Series)+i].outcome
@@ -161,35 +161,27 @@ func (j *job) build(b *model.Batch, rules int) {
 	}
 }
 
-// preferSamplesToMarkers replaces each stale marker with the sample that another series has for the same key and
-// time. When the value of a removed label changes, a scrape or a rule ends the old series at the time at which it
-// starts the new one, and the marker would overwrite that sample.
-func preferSamplesToMarkers(b *model.Batch) {
-	type point struct {
-		key string
-		t   int64
-	}
-	markers := map[point][]int{}
-	for i, s := range b.Series {
-		if s.To-s.From == 1 && s.To <= len(b.V) && value.IsStaleNaN(b.V[s.From]) {
-			p := point{view(s.Key), b.T[s.From]}
-			markers[p] = append(markers[p], i)
+// backdateMarkers moves the stale markers of s one millisecond back in out, which shares the columns of b until
+// then. When the value of a removed label changes, the old series ends at the time at which the new one starts.
+// The marker would overwrite that sample, and the two can arrive in any order and at different nodes.
+func backdateMarkers(out, b *model.Batch, s *model.BatchSeries) {
+	for i := s.From; i < s.To; i++ {
+		if t := b.T[i] - 1; value.IsStaleNaN(b.V[i]) && (i == s.From || b.T[i-1] != t) {
+			if &out.T[0] == &b.T[0] {
+				out.T = slices.Clone(b.T)
+			}
+			out.T[i] = t
 		}
 	}
-	for k := 0; k < len(b.Series) && len(markers) > 0; k++ {
-		s, p := b.Series[k], point{key: view(b.Series[k].Key)}
-		if s.To-s.From == 1 && !value.IsStaleNaN(b.V[s.From]) {
-			p.t = b.T[s.From]
-		} else if s.HTo-s.HFrom == 1 {
-			p.t = b.Hist[s.HFrom].T
-		} else {
-			continue
+	for i := s.HFrom; i < s.HTo; i++ {
+		h := &b.Hist[i]
+		stale := h.H != nil && value.IsStaleNaN(h.H.Sum) || h.FH != nil && value.IsStaleNaN(h.FH.Sum)
+		if stale && (i == s.HFrom || b.Hist[i-1].T != h.T-1) {
+			if &out.Hist[0] == &b.Hist[0] {
+				out.Hist = slices.Clone(b.Hist)
+			}
+			out.Hist[i].T = h.T - 1
 		}
-		for _, i := range markers[p] {
-			m := &b.Series[i]
-			m.From, m.To, m.HFrom, m.HTo = s.From, s.To, s.HFrom, s.HTo
-		}
-		delete(markers, p)
 	}
 }
 

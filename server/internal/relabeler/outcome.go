@@ -16,11 +16,12 @@ const maxSearchedKey = 4 << 10
 // outcome is what the rules do to a series. The zero value leaves it unchanged. Many series have equal
 // outcomes, because an edit refers to the old key by position, so the cache stores each only once.
 type outcome struct {
-	dropped bool
-	merged  bool   // an earlier series has the same labels after relabeling
-	byDrop  bool   // a Drop took effect
-	err     error  // why the series is rejected
-	rules   string // the indexes in ruleSet.counters of the rules that took effect, as 32-bit integers
+	dropped  bool
+	merged   bool   // an earlier series has the same labels after relabeling
+	mayMerge bool   // another series may have the same labels after relabeling
+	byDrop   bool   // a Drop took effect
+	err      error  // why the series is rejected
+	rules    string // the indexes in ruleSet.counters of the rules that took effect, as 32-bit integers
 	// edit builds the new key. It is a sequence of operations, each a 32-bit length and either a
 	// 32-bit offset in the old key, or literalOffset and that many bytes.
 	edit string
@@ -69,6 +70,9 @@ func (s *ruleSet) seriesOutcome(key []byte) (o outcome) {
 	if !o.dropped && len(applied) > 0 {
 		o.setEdit(key, ls)
 	}
+	// A series that never had a removed label is unchanged, but can still collide with one that had it.
+	metric := ls.Get(nameLabel)
+	o.mayMerge = o.edit != "" || !o.dropped && !IsAlertState(metric) && (s.losesLabel[""] || s.losesLabel[metric])
 	return o
 }
 

@@ -45,7 +45,8 @@ type Relabeler struct {
 // ruleSet is a list of rules with its cache and counters.
 type ruleSet struct {
 	rules, nameRules Rules
-	drops            Drops // apply after the rules
+	drops            Drops           // apply after the rules
+	losesLabel       map[string]bool // the metrics from which a label is removed; "" stands for all
 	cache            *cache
 	origins          origins
 	counters         []prometheus.Counter // by rule, followed by those of dropped metrics and dropped labels
@@ -107,12 +108,18 @@ func (r *Relabeler) compileLocked() {
 	}
 	compiled := Compile(rules)
 	s := &ruleSet{rules: compiled, nameRules: nameRules(compiled), drops: r.mu.drops, cache: newCache(r.mu.cacheBytes, r.clock.Now())}
+	s.losesLabel = map[string]bool{}
+	for d := range s.drops {
+		s.losesLabel[d.Metric] = s.losesLabel[d.Metric] || d.Label != ""
+	}
 	for i, rule := range rules {
 		counters := r.changed
 		if IsFilter(rule) {
 			counters = r.dropped
 		} else if rule.Action == relabel.LabelMap {
 			s.labelMaps++
+		} else if rule.Action == relabel.LabelDrop || rule.Action == relabel.LabelKeep {
+			s.losesLabel[""] = true
 		}
 		s.counters = append(s.counters, counters.WithLabelValues(strconv.Itoa(i+1), string(rule.Action)))
 	}

@@ -135,7 +135,7 @@ func TestMatchesPrometheus(t *testing.T) {
 					key = model.AppendKeyLabel(key, p[0], p[1])
 				}
 			}
-			b.Series = append(b.Series, model.BatchSeries{Key: key, From: i, To: i + 1})
+			b.Series, b.T, b.V = append(b.Series, model.BatchSeries{Key: key, From: i, To: i + 1}), append(b.T, 1), append(b.V, 1)
 		}
 		writers.Go(func() {
 			f.requireLikePrometheus(b)
@@ -389,27 +389,28 @@ func TestDrops(t *testing.T) {
 }
 
 func TestStaleMarkerKeepsSampleOfSuccessor(t *testing.T) {
-	f, b, stale := newFixture(t, "[]"), &model.Batch{}, math.Float64frombits(value.StaleNaN)
-	f.SetDrops(Drops{{Label: "id"}: true})
-	add := func(metric, id string, ms int64, v float64) {
-		b.Add(labels.FromStrings(nameLabel, metric, "id", id), time.UnixMilli(ms), v)
-	}
-	add("replaced", "new", 1, 7)
-	add("replaced", "old", 1, stale)
-	add("ended", "old", 1, stale)
-	add("later", "new", 1, 8)
-	add("later", "new", 2, stale)
-	var got []string
-	_, _, err := f.Append(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
-		for _, s := range b.Series {
-			for i := s.From; i < s.To; i++ {
-				got = append(got, fmt.Sprint(model.KeyLabels(s.Key).Get(nameLabel), " ", b.T[i], b.V[i]))
+	byDrop, stale := newFixture(t, "[]"), math.Float64frombits(value.StaleNaN)
+	byDrop.SetDrops(Drops{{Metric: "m", Label: "id"}: true})
+	times := func(f *fixture, b *model.Batch) (got []int64) {
+		_, _, err := f.Append(t.Context(), b, unlimited, func(b *model.Batch) (model.AppendResult, error) {
+			got = slices.Clone(b.T)
+			for _, h := range b.Hist {
+				got = append(got, h.T)
 			}
-		}
-		return model.AppendResult{}, nil
-	})
-	require.NoError(t, err)
-	require.Equal(t, []string{"replaced 1 7", "replaced 1 7", "ended 1 NaN", "later 1 8", "later 2 NaN"}, got)
+			return model.AppendResult{}, nil
+		})
+		require.NoError(t, err)
+		return got
+	}
+	key := func(ls ...string) []byte { return model.AppendKey(nil, labels.FromStrings(ls...)) }
+	b := &model.Batch{T: []int64{10, 20, 30, 31, 40, 50}, V: []float64{1, stale, 1, stale, stale, stale},
+		Hist: []model.HistogramSample{{T: 60, H: &histogram.Histogram{}}, {T: 70, H: &histogram.Histogram{Sum: stale}}, {T: 80, FH: &histogram.FloatHistogram{Sum: stale}}},
+		Series: []model.BatchSeries{{Key: key(nameLabel, "m", "id", "old"), To: 4, HTo: 3},
+			{Key: key(nameLabel, "m"), From: 4, To: 5}, {Key: key(nameLabel, "other"), From: 5, To: 6}}}
+	for range 2 { // A retry has the same result.
+		require.Equal(t, []int64{10, 19, 30, 31, 39, 50, 60, 69, 79}, times(byDrop, b))
+	}
+	require.Equal(t, []int64{10, 19, 30, 31, 39, 49, 60, 69, 79}, times(newFixture(t, "[{action: labeldrop, regex: id}]"), b))
 }
 
 func TestConfirmDrops(t *testing.T) {
