@@ -52,6 +52,21 @@ func TestUsage(t *testing.T) {
 	largest, err := f.LargestValues(t.Context(), "__name__", 1)
 	require.NoError(t, err)
 	require.Equal(t, []SeriesCount{{Name: "a", Series: 900}}, largest)
+
+	require.NoError(t, f.Flush(t.Context()))
+	bytes = float64(f.Stats().BlockBytes[0])
+	for _, shards := range []int{2, 3} { // They share the blocks.
+		require.NoError(t, splitTo(f.DB, shards))
+		byMetric, err = f.UsageByMetric(t.Context())
+		require.NoError(t, err)
+		a, err := f.Usage(t.Context(), named("a"))
+		require.NoError(t, err)
+		for _, u := range []Usage{a, byMetric.Metrics["a"]} {
+			require.Equal(t, 900, u.Series)
+			require.InEpsilon(t, bytes*900/1200, u.Bytes, 0.1)
+			require.InEpsilon(t, 30, u.SamplesPerSecond, 0.4)
+		}
+	}
 }
 
 func TestUsageByMetricWeighsChunks(t *testing.T) {

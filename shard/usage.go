@@ -72,7 +72,7 @@ func (s *Shard) Usage(ctx context.Context, selectors [][]*labels.Matcher, now ti
 		if err := sel.readIndex(ctx, b, func() error { return search(b.r.WithContext(ctx)) }); err != nil {
 			return u, err
 		}
-		u.Bytes += int64(float64(b.ref.Bytes) * float64(len(ids)) / float64(b.r.Meta().Series))
+		u.Bytes += int64(sel.ownBytes(b) * float64(len(ids)) / float64(b.r.Meta().Series))
 		if err := u.addRate(ctx, sel, b, sampleOf(ids, usageSeries)); err != nil {
 			return u, err
 		}
@@ -125,15 +125,21 @@ func addBlockUsage(ctx context.Context, sel *Selection, b *liveBlock, usage map[
 	if err != nil {
 		return err
 	}
+	bytes := sel.ownBytes(b)
 	for metric, sample := range samples {
 		u := usage[metric]
-		u.Bytes += int64(float64(b.ref.Bytes) * weights[metric] / max(1, total))
+		u.Bytes += int64(bytes * weights[metric] / max(1, total))
 		if err := u.addRate(ctx, sel, b, sample); err != nil {
 			return err
 		}
 		usage[metric] = u
 	}
 	return nil
+}
+
+// ownBytes estimates the shard's share of a block. After a split, both shards have the block until they rewrite it.
+func (sel *Selection) ownBytes(b *liveBlock) float64 {
+	return float64(b.ref.Bytes >> len(sel.deletes.those(func(d *Delete) bool { return d.Outside != nil && d.reaches(&b.ref) })))
 }
 
 func (s *Shard) selectUsageWindow(now time.Time) *Selection {
