@@ -96,7 +96,7 @@ func TestIndirectUseOfMetrics(t *testing.T) {
 	flags := testFlags(t.TempDir(), "self-scrape-interval", "0", "promql-features", "promql-experimental-functions")
 	addr, _ := runServer(t, Config{Log: t.Output(), Settings: func() (*config.Config, error) { return config.Load(nil, flags) }})
 	f := &fixture{t: t, url: "http://" + addr}
-	f.request("POST", "/api/v1/import", "idle{job=\"a\"} 1\npaused 1\nin_template 1\ntarget_info 1\nwith_exemplars 1\nsearched 1\ncounted 1\n")
+	f.request("POST", "/api/v1/import", "idle{job=\"a\"} 1\npaused 1\nin_template 1\ntarget_info 1\nwith_exemplars 1\nsearched 1\ncounted 1\nin_slo 1\n")
 	res, text := f.request("POST", "/config/v1/rules/shop", `{name: g, rules: [{alert: A, expr: paused > 5, paused: true},
   {alert: B, expr: missing > 5, annotations: {summary: 'idle', value: '{{ query "sum(in_template)" | first | value }}'}}]}`)
 	require.Equal(t, 202, res.StatusCode, text)
@@ -106,8 +106,14 @@ func TestIndirectUseOfMetrics(t *testing.T) {
 		require.Equal(t, 200, res.StatusCode, text)
 	}
 	_, text = f.request("GET", "/api/v1/status/metric_costs?unused=true", "")
-	require.Equal(t, 1, strings.Count(text, `"metric":`), text)
+	require.Equal(t, 2, strings.Count(text, `"metric":`), text)
 	require.Contains(t, text, `"metric":"idle"`)
+	require.Contains(t, text, `"metric":"in_slo"`)
+
+	res, text = f.request("PUT", "/api/v1/slo/s", `{"target": 99, "error_ratio": "sum(rate(in_slo[$window]))"}`)
+	require.Equal(t, 200, res.StatusCode, text)
+	_, text = f.request("GET", fmt.Sprint("/api/v1/status/metric_costs?filter=in_slo&since=", time.Now().Unix()+3600), "")
+	require.Contains(t, text, `"use":"used"`, "even without reads")
 }
 
 // TestScopeSuspendsDrop adds a scope for a label that is already dropped. Without the label, it would match every series.

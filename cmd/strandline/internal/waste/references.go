@@ -24,7 +24,8 @@ import (
 const (
 	// anyValue replaces a dashboard variable whose values come from data.
 	anyValue = "any_value_of_variable"
-	// maxVariableValues is the number of listed values of a variable that are tried. The others count as anyValue.
+	// maxVariableValues is the number of listed values of a variable that are tried. The others count as anyValue
+	// and as metric names.
 	maxVariableValues = 50
 	// maxParsedBytes limits the memory for parsing one expression. The words of a larger one count as metrics.
 	maxParsedBytes = 4 << 20
@@ -35,6 +36,8 @@ var (
 	isNumber = regexp.MustCompile(`^-?\.?\d`)
 	// quotedName matches a metric name that requires quotes.
 	quotedName = regexp.MustCompile(`[\pL\pN_:]+(?:[-./][\pL\pN_:]+)+`)
+	// token matches a matcher for the metric name, any other string, a range, an offset or a word.
+	token = regexp.MustCompile(`(?:__name__\s*=~?\s*)?(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\x60[^\x60]*\x60)|\[[^\]]*\]|offset\s+\w+|[\w:]+`)
 )
 
 // referenceCache avoids parsing unchanged dashboards and rules again. Its mutex also limits the memory for parsing.
@@ -105,6 +108,9 @@ func dashboardReads(p parser.Parser, id string, text []byte) (title string, read
 	variants := 1
 	for _, v := range d.Variables {
 		exprs, variants = append(exprs, v.Query, v.Match), max(variants, len(v.Default)+len(v.Values))
+		if known := slices.Concat(v.Default, v.Values); len(known) > maxVariableValues {
+			reads.addWords(strings.Join(known[maxVariableValues:], " "))
+		}
 	}
 	for _, a := range d.Annotations {
 		exprs = append(exprs, a.Query)
@@ -146,10 +152,25 @@ func (set keySet) add(p parser.Parser, text string) keySet {
 		return set.addWords(text)
 	}
 	expr, err := p.ParseExpr(text)
-	if err != nil {
-		return set.addWords(text)
+	if err == nil {
+		return set.addSelectors(query.UsageSelectors(expr)...)
 	}
-	for _, ms := range query.UsageSelectors(expr) {
+	// A variable can stand for any text, as in topk($n, queue_${name}_length), so look for patterns of names.
+	for _, t := range token.FindAllString(text, -1) {
+		if strings.HasPrefix(t, commonmodel.MetricNameLabel) {
+			t = "{" + t + "}"
+		} else if !strings.Contains(t, anyValue) {
+			continue
+		}
+		if ms, err := p.ParseMetricSelector(t); err == nil {
+			set.addSelectors(ms)
+		}
+	}
+	return set.addWords(text)
+}
+
+func (set keySet) addSelectors(selectors ...[]*labels.Matcher) keySet {
+	for _, ms := range selectors {
 		if ms = withoutVariables(ms); len(ms) > 0 {
 			key := query.UsageKeyOf(ms)
 			key.Metric = strings.Clone(key.Metric)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -106,6 +107,25 @@ rows:
 	slices.Sort(got)
 	require.Equal(t, []string{"build_info", "bytes_sent_total", "finished", "not", "not.finished", "packets_received_total", "requests_total", "start_time",
 		`{__name__=~".*_.*_total"}`, `{__name__=~"go_.*"}`, `{__name__=~"queue_.*_length"}`, `{team="a"}`}, got)
+}
+
+func TestDashboardReadsWithArbitraryVariables(t *testing.T) {
+	_, reads := dashboardReads(parser.NewParser(parser.Options{}), "id", []byte(`title: Vault
+variables:
+- {name: x, label: x}
+- {name: matchers, textbox: 'a="b"'}
+- {name: metric, values: [`+strings.Repeat("first, ", maxVariableValues)+`last]}
+rows:
+- panels:
+  - type: graph
+    queries:
+    - {expr: 'topk($x, rate(route_${x}_count{pod=~"${x}_$x"}[${x}m] offset ${x}d))'}
+    - {expr: 'sum({__name__=~"go_.*", $matchers}) by (job $x)'}
+    - {expr: 'rate($metric[5m])'}
+`))
+	require.True(t, reads[query.UsageKey{Metric: "last"}])
+	maps.DeleteFunc(reads, func(key query.UsageKey, _ bool) bool { return key.Selector == "" })
+	require.Equal(t, keySet{{Selector: `{__name__=~"route_.*_count"}`}: true, {Selector: `{__name__=~"go_.*"}`}: true}, reads)
 }
 
 func TestSumCostsChecksShards(t *testing.T) {
