@@ -74,6 +74,28 @@ func apiReference(doc *openAPI) string {
 		s := parameters[name]
 		fmt.Fprintf(&b, "| `%s` | %s | %s. |\n", name, parameterType(s), s["description"])
 	}
+	return wrapLines(b.String())
+}
+
+// wrapLines wraps wide paragraphs and list items at spaces. Tables and headings cannot be wrapped.
+func wrapLines(text string) string {
+	const width = 125
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		indent := ""
+		if line[0] == '-' {
+			indent = "  "
+		}
+		for len(line) > width+1 && line[0] != '|' && line[0] != '#' {
+			at := strings.LastIndex(line[:width+1], " ")
+			if at <= len(indent) {
+				break
+			}
+			b.WriteString(line[:at] + "\n")
+			line = indent + line[at+1:]
+		}
+		b.WriteString(line)
+	}
 	return b.String()
 }
 
