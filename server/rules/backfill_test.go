@@ -366,6 +366,7 @@ func TestBackfillOfGapReportsResultsThatReadIt(t *testing.T) {
 		status := h.backfill(BackfillRequest{Rule: "r:b", Start: start})
 		require.Len(t, status.Warnings, 1)
 		require.Contains(t, status.Warnings[0], "stored results of r:b differ")
+		require.Contains(t, status.Warnings[0], "from 2000-01-01T00:06:00Z", "earlier results would not be recomputed")
 		require.Len(t, h.recorded(start, time.Now()), 2*16*6, "the gaps are filled")
 	})
 }

@@ -105,19 +105,25 @@ func (b *backfillBatch) reportOutdated(r *backfillRule, step int) {
 
 // checkOutdated warns about the rules whose stored results differ, and names the samples to delete.
 func (r *backfillRun) checkOutdated(end time.Time) {
+	var outdated []*backfillRule
 	for _, g := range r.plan.groups {
 		for _, x := range g.rules {
-			if x.outdated.IsZero() || x.estimated && !x.blocked { // estimates cannot replace exact results
-				continue
+			if !x.outdated.IsZero() && (!x.estimated || x.blocked) { // estimates cannot replace exact results
+				outdated = append(outdated, x)
 			}
-			selector := x.outputLabels().String()
-			if ls := x.outputLabels(); g.spec.File == SLOFile && ls.Has("slo") {
-				selector = labels.NewBuilder(ls).Del(commonmodel.MetricNameLabel, SLOTeamLabel).Labels().String()
-				selector = fmt.Sprintf(`{__name__=~"slo:.+", %s=%q, %s`, SLOTeamLabel, ls.Get(SLOTeamLabel), selector[1:])
-			}
-			r.warn(selector, fmt.Sprintf("stored results of %s differ from the current rule, for example at %s, and were kept; the rule or its input has changed since they were recorded. "+
-				"To replace them, ask an admin to delete %s from %s to %s with strandline delete, and then start the backfill again",
-				x.spec.Name, x.outdated.UTC().Format(time.RFC3339), selector, r.plan.from.UTC().Format(time.RFC3339), end.Format(time.RFC3339)))
 		}
+	}
+	// The rules of an SLO share one warning, which must cover all of them.
+	slices.SortStableFunc(outdated, func(x, y *backfillRule) int { return x.from.Compare(y.from) })
+	for _, x := range outdated {
+		ls := x.outputLabels()
+		selector := ls.String()
+		if x.group.spec.File == SLOFile && ls.Has("slo") {
+			selector = labels.NewBuilder(ls).Del(commonmodel.MetricNameLabel, SLOTeamLabel).Labels().String()
+			selector = fmt.Sprintf(`{__name__=~"slo:.+", %s=%q, %s`, SLOTeamLabel, ls.Get(SLOTeamLabel), selector[1:])
+		}
+		r.warn(selector, fmt.Sprintf("stored results of %s differ from the current rule, for example at %s, and were kept; the rule or its input has changed since they were recorded. "+
+			"To replace them, ask an admin to delete %s from %s to %s with strandline delete, and then start the backfill again",
+			x.spec.Name, x.outdated.UTC().Format(time.RFC3339), selector, x.from.UTC().Format(time.RFC3339), end.Format(time.RFC3339)))
 	}
 }

@@ -25,7 +25,6 @@ type backfillPlan struct {
 	// own output. Groups are then evaluated one slot at a time, in that order.
 	interleaved bool
 	evaluations int64
-	from        time.Time // the earliest of all rules
 }
 
 // backfillGroup is the part of a group that a backfill evaluates.
@@ -64,7 +63,7 @@ type backfillRule struct {
 // planBackfill plans the rules of the groups that a request selects, and the rules whose output they read.
 // It does not evaluate the excluded groups.
 func planBackfill(req *BackfillRequest, groups, excluded []*backfillGroup, q *query.Engine, now time.Time) (*backfillPlan, error) {
-	p := &planner{backfillPlan: backfillPlan{from: req.Start}, engine: q, start: req.Start}
+	p := &planner{engine: q, start: req.Start}
 	recordingRules := func(groups []*backfillGroup) (all []*backfillRule) {
 		for _, g := range groups {
 			for i := range g.spec.Rules {
@@ -168,9 +167,6 @@ func (p *planner) add(g *backfillGroup, end, now time.Time) {
 	g.next = Slot(s.File, s.Name, s.Interval, from.Add(s.Offset-1))
 	g.last = Slot(s.File, s.Name, s.Interval, slices.MinFunc([]time.Time{end.Add(s.Offset), now}, time.Time.Compare))
 	g.steps = firstBatchSteps
-	if from.Before(p.from) {
-		p.from = from
-	}
 	p.evaluations += int64(g.remaining()) * int64(len(g.rules))
 	p.groups = append(p.groups, g)
 }
