@@ -146,8 +146,12 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 // instances turns a result into new, pending alerts by label bytes. The annotations are expanded last, so
 // that an expensive one cannot prevent an alert.
 func (r *Alerts) instances(ctx context.Context, res promql.Vector, ts time.Time) (map[string]*Alert, error) {
-	limited, cancel := context.WithTimeout(ctx, templateTimeout)
-	defer cancel()
+	limited := ctx
+	if r.env.untrusted {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, templateTimeout)
+		defer cancel()
+	}
 	templates := r.env.newExpansion(limited, r.spec.Name, len(res), ts)
 	now, list, memory := map[string]*Alert{}, make([]*Alert, len(res)), budget.Meter{Read: budget.Of(ctx)}
 	lb := labels.NewBuilder(labels.EmptyLabels())

@@ -17,7 +17,6 @@ import (
 	"github.com/prometheus/prometheus/model/rulefmt"
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/strandline-db/strandline/query"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/internal/versioned"
 	"github.com/strandline-db/strandline/shard/model"
@@ -240,7 +239,7 @@ func (c *Catalog) groupsOf(d *Document, p parser.Parser, defaults Defaults) ([]G
 		return nil, err
 	}
 	for i := range groups {
-		groups[i].Origin = &d.Origin
+		groups[i].Origin, groups[i].untrusted = &d.Origin, true
 	}
 	return groups, nil
 }
@@ -250,11 +249,10 @@ func validateGroup(g *rulefmt.RuleGroup, p parser.Parser) error {
 	if g.Interval != 0 && time.Duration(g.Interval) < minStoredInterval {
 		return fmt.Errorf("interval is %s, and the minimum is %s", g.Interval, minStoredInterval)
 	}
-	var expressions query.ParseBudget
+	if err := checkExpressions(g.Rules); err != nil {
+		return err
+	}
 	for i, r := range g.Rules {
-		if err := expressions.Charge(r.Expr); err != nil {
-			return fmt.Errorf("the group is too large from rule %d on: %w", i+1, err)
-		}
 		r.Labels = mergeMaps(g.Labels, r.Labels)
 		if errs := r.Validate(rulefmt.RuleNode{}, commonmodel.UTF8Validation, p); len(errs) > 0 {
 			return fmt.Errorf("rule %d, %.100q: %.1000s", i+1, r.Alert+r.Record, errs[0].Unwrap())

@@ -28,6 +28,7 @@ type Environment struct {
 	// ExternalLabels are known to templates; nil: none.
 	ExternalLabels func() labels.Labels
 	Logger         *slog.Logger
+	untrusted      bool // see GroupSpec
 }
 
 // nameKey is the context key for the name of the rule that is being evaluated.
@@ -63,7 +64,7 @@ func EngineQuery(e *query.Engine, client string) QueryFunc {
 	}
 }
 
-// templateTimeout limits the time for all templates of one evaluation, including their queries.
+// templateTimeout limits the time for all templates of one evaluation of an untrusted rule, including their queries.
 const templateTimeout = time.Minute
 
 // expansion expands the templates of one evaluation of an alerting rule.
@@ -74,6 +75,7 @@ type expansion struct {
 
 func (env *Environment) newExpansion(ctx context.Context, rule string, alerts int, ts time.Time) *expansion {
 	o := alerttemplate.Options{Rule: rule, Alerts: alerts, Time: ts, Query: template.QueryFunc(env.Query), ExternalURL: cmp.Or(env.ExternalURL, &url.URL{})}
+	o.Trusted = !env.untrusted
 	if env.ExternalLabels != nil {
 		o.ExternalLabels = env.ExternalLabels().Map()
 	}

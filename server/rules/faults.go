@@ -30,12 +30,12 @@ type place struct {
 // located adds file, line and rule to a fault of rulefmt. rulefmt leaves the line out where a label or
 // a template is at fault, and the whole place where a value is of the wrong kind. Of a key that is
 // missing, and of a group's name, it says 0:0.
-func located(file string, data []byte, err error) error {
+func located(file string, data []byte, groups []groupNode, err error) error {
 	text := nowhere.ReplaceAllString(err.Error(), "")
 	if position.MatchString(text) {
 		return fmt.Errorf("%w: %s:%s", ErrBadRules, file, text) // the message goes on with line:column
 	}
-	at, groups := place{}, groupNodes(data)
+	var at place
 	if e, ok := errors.AsType[*rulefmt.Error](err); ok {
 		at.line = ruleLine(groups, e.Group, e.Rule)
 	} else if nowhere.MatchString(err.Error()) {

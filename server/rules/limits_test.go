@@ -3,6 +3,7 @@ package rules
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -40,7 +41,7 @@ func TestTextsTooLong(t *testing.T) {
 
 // TestExpensiveTemplates checks that alerts fire despite expensive annotations, and never with labels that depend on other alerts.
 func TestExpensiveTemplates(t *testing.T) {
-	env := &Environment{Logger: slog.New(slog.DiscardHandler), Query: func(context.Context, string, time.Time) (v promql.Vector, _ error) {
+	env := &Environment{untrusted: true, Logger: slog.New(slog.DiscardHandler), Query: func(context.Context, string, time.Time) (v promql.Vector, _ error) {
 		for i := range 100 {
 			v = append(v, promql.Sample{Metric: labels.FromStrings("id", strconv.Itoa(i))})
 		}
@@ -55,4 +56,38 @@ func TestExpensiveTemplates(t *testing.T) {
 	require.Contains(t, a.All()[99].Annotations.Get("x"), "too large for all its alerts")
 	_, err = NewAlerts(&Spec{Name: "a", Alerting: true, Labels: large}, env).Evaluate(t.Context(), time.UnixMilli(1), 0, 0)
 	require.ErrorContains(t, err, "too large for all its alerts")
+}
+
+// TestOnlyUntrustedRulesHaveLimits uses files that the previous release loads.
+func TestOnlyUntrustedRulesHaveLimits(t *testing.T) {
+	var keys string
+	for i := range maxKeys + 1 {
+		keys += fmt.Sprintf("k%d: v, ", i)
+	}
+	large, p := strings.Repeat("x", 100<<10), parser.NewParser(parser.Options{})
+	for want, group := range map[string]string{
+		"variable declarations": `rules: [{alert: A, expr: up, annotations: {a: "` + strings.Repeat("{{$x := 1}}", 201) + `"}}]`,
+		"more than 1000 keys":   `rules: [{alert: A, expr: up, annotations: {` + keys + `}}]`,
+		"aliases expand":        `rules: [&r {alert: A, expr: up, annotations: {a: ` + large + `}}` + strings.Repeat(", *r", 50) + `]`,
+		"too large from rule 2": `rules: [` + strings.Repeat(`{record: r, expr: "up{`+strings.Repeat("a='', ", 13_000)+`}"}, `, 2) + `]`,
+		"copied to each rule":   `labels: {a: ` + large + `}, rules: [` + strings.Repeat("{record: r, expr: up}, ", 100) + `]`,
+	} {
+		file := []byte("groups: [{name: g, " + group + "}]")
+		_, err := Parse("f", file, p, Defaults{})
+		require.NoError(t, err, want)
+		_, err = ParseUntrusted("f", file, p, Defaults{})
+		require.ErrorContains(t, err, want)
+	}
+
+	o := &Options{Query: func(context.Context, string, time.Time) (promql.Vector, error) { return promql.Vector{{}}, nil }}
+	o.EnsureDefaults()
+	file := []byte(`groups: [{name: g, rules: [{alert: A, expr: up, annotations: {a: '{{range 1001}}{{$x := query "up"}}{{end}}done'}}]}]`)
+	for want, parse := range map[string]func(string, []byte, parser.Parser, Defaults) ([]GroupSpec, error){"done": Parse, "1000 queries": ParseUntrusted} {
+		groups, err := parse("f", file, p, Defaults{})
+		require.NoError(t, err)
+		alerts := newGroup(&groups[0], o, nil).rules[0].alerts
+		_, err = alerts.Evaluate(t.Context(), time.UnixMilli(1), 0, 0)
+		require.NoError(t, err)
+		require.Contains(t, alerts.All()[0].Annotations.Get("a"), want)
+	}
 }

@@ -89,29 +89,71 @@ func Parse(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, 
 }
 
 func parseGroups(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, error) {
-	if err := checkShape(data, false); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrBadRules, file, err)
-	}
 	parsed, faults := rulefmt.Parse(data, false, model.UTF8Validation, p, slog.New(slog.DiscardHandler))
 	if len(faults) > 0 {
-		errs := make([]error, 0, len(faults))
+		errs, groups := make([]error, 0, len(faults)), groupNodes(data)
 		for i, err := range faults {
 			if i > 0 && err.Error() == faults[i-1].Error() { // rulefmt reads a file twice
 				continue
 			}
-			errs = append(errs, located(file, data, err))
+			errs = append(errs, located(file, data, groups, err))
 		}
 		return nil, errors.Join(errs...)
 	}
 	return Specs(file, parsed, p, d)
 }
 
+// ParseUntrusted is Parse for a rule file whose author is not the operator, such as the spec of a Kubernetes
+// object. It has limits like those of stored groups, also during evaluation.
+func ParseUntrusted(file string, data []byte, p parser.Parser, d Defaults) ([]GroupSpec, error) {
+	if err := checkCost(data); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrBadRules, file, err)
+	}
+	groups, err := parseGroups(file, data, p, d)
+	for i := range groups {
+		groups[i].untrusted = true
+	}
+	return groups, err
+}
+
+// checkCost rejects a rule file that needs too much time or memory to parse. It does not report other errors.
+func checkCost(data []byte) error {
+	if err := checkShape(data); err != nil {
+		return err
+	}
+	var file rulefmt.RuleGroups
+	_ = yaml.Unmarshal(data, &file) // parseGroups reports the error
+	copied := 0
+	for _, g := range file.Groups {
+		for name, value := range g.Labels {
+			copied += (len(name) + len(value)) * len(g.Rules)
+		}
+		if copied > maxTeamBytes {
+			return fmt.Errorf("group %.100q: the labels of the groups exceed %d MiB when they are copied to each rule", g.Name, maxTeamBytes>>20)
+		} else if err := checkExpressions(g.Rules); err != nil {
+			return fmt.Errorf("group %.100q: %w", g.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkExpressions rejects the rules of a group if their expressions together take too long to parse.
+func checkExpressions(rules []rulefmt.Rule) error {
+	var expressions query.ParseBudget
+	for i, r := range rules {
+		if err := expressions.Charge(r.Expr); err != nil {
+			return fmt.Errorf("the group is too large from rule %d on: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
 // maxKeys is the maximum number of keys in a YAML mapping.
 const maxKeys = 1000
 
 // checkShape rejects YAML that takes quadratic time to decode or validate: the decoder compares each pair of keys, and
-// creates an error for each equal pair if unique is not set. It does not report syntax errors.
-func checkShape(data []byte, unique bool) error {
+// creates an error for each equal pair. It does not report syntax errors.
+func checkShape(data []byte) error {
 	var check func(*yaml.Node) error
 	check = func(n *yaml.Node) error {
 		if err := alerttemplate.Check(n.Value); err != nil {
@@ -121,7 +163,7 @@ func checkShape(data []byte, unique bool) error {
 		}
 		keys := map[string]bool{}
 		for i, child := range n.Content {
-			if unique && n.Kind == yaml.MappingNode && i%2 == 0 {
+			if n.Kind == yaml.MappingNode && i%2 == 0 {
 				if keys[child.Value] {
 					return fmt.Errorf("line %d: the key %.100q is repeated", child.Line, child.Value)
 				}

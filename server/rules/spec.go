@@ -37,6 +37,8 @@ type GroupSpec struct {
 	Late bool
 	// Origin is set if the group is from a stored document, and restricts it to the scope of its author.
 	Origin *Origin
+	// untrusted means that the author is not the operator, so the group's templates and state are limited.
+	untrusted bool
 }
 
 // Key identifies a group.

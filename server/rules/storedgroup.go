@@ -103,7 +103,7 @@ func checkName(what, name string) error {
 func decodeGroup(body []byte) (*storedGroup, error) {
 	if len(body) > maxDocumentSize {
 		return nil, errTooLarge()
-	} else if err := checkShape(body, true); err != nil {
+	} else if err := checkShape(body); err != nil {
 		return nil, err
 	}
 	g, d := &storedGroup{}, yaml.NewDecoder(bytes.NewReader(body))

@@ -117,14 +117,14 @@ func (w *workload) combineLocked(previous []*loadedObject) (*scraper.Config, []r
 // rulePosition matches the start of an error in a rule file. The author of an object never sees that file.
 var rulePosition = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(rules.ErrBadRules.Error()) + `: [^ ]+ (\d+:\d+: )*`)
 
-// loadObject loads the jobs or the rules of an object, with the same checks and defaults as for files.
+// loadObject loads the jobs or the rules of an object, with the same defaults as for files.
 func loadObject(source kube.Object, files *settings) *loadedObject {
 	o := &loadedObject{Object: source, err: source.Err, since: time.Now()}
 	if source.Jobs != "" {
 		o.jobs, o.err = files.scrape.LoadAdded(source.Jobs)
 	} else if source.Rules != "" {
 		p, d := ruleDefaults(files.Config)
-		if o.groups, o.err = rules.Parse(source.ID.String(), []byte(source.Rules), p, d); o.err != nil {
+		if o.groups, o.err = rules.ParseUntrusted(source.ID.String(), []byte(source.Rules), p, d); o.err != nil {
 			o.groups, o.err = nil, errors.New(rulePosition.ReplaceAllString(o.err.Error(), ""))
 		}
 		for i := range o.groups {

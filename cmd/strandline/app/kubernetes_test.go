@@ -115,6 +115,10 @@ func TestKubernetesObjects(t *testing.T) {
 	f.await("/api/v1/query?query=repaired", `"7"`)
 	f.await("/api/v1/scrape_pools", `["test"]`)
 	f.await("/api/v1/notifications", "1 object is invalid")
+
+	large := `{record: r, expr: "up{` + strings.Repeat("a='', ", 13_000) + `}"}`
+	cluster.send("MODIFIED", "PrometheusRule", "bad", "groups: [{name: g, rules: ["+large+", "+large+"]}]")
+	f.await("/api/v1/kubernetes/objects", `"name":"bad","error":"group \"g\": the group is too large from rule 2 on`)
 }
 
 func TestKubernetesDiscoveryInFile(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/url"
 	"strings"
 	"text/template"
@@ -51,7 +52,7 @@ func Check(text string) error {
 	return nil
 }
 
-// Options describe one evaluation of a rule. All are required, except for ExternalLabels.
+// Options describe one evaluation of a rule. All are required, except for ExternalLabels and Trusted.
 type Options struct {
 	Rule           string
 	Alerts         int // their number
@@ -59,6 +60,7 @@ type Options struct {
 	Query          promtemplate.QueryFunc
 	ExternalURL    *url.URL
 	ExternalLabels map[string]string
+	Trusted        bool // the only limit is MaxText
 }
 
 // Expander expands the templates of one evaluation.
@@ -86,7 +88,11 @@ type run struct {
 
 // New returns an Expander that charges memory to the read of ctx, and fails after ctx has ended.
 func New(ctx context.Context, o Options) *Expander {
-	return &Expander{ctx: ctx, o: o, parsed: map[string]parsed{}, steps: totalSteps + o.Alerts*stepsPerAlert, output: totalOutput + o.Alerts*outputPerAlert}
+	x := &Expander{ctx: ctx, o: o, parsed: map[string]parsed{}, steps: totalSteps + o.Alerts*stepsPerAlert, output: totalOutput + o.Alerts*outputPerAlert}
+	if o.Trusted {
+		x.steps, x.output = math.MaxInt, math.MaxInt
+	}
+	return x
 }
 
 // For returns a function that expands a template for one element of the rule's result.
@@ -130,6 +136,8 @@ func (x *Expander) parse(text string) (t *template.Template, err error) {
 	name := "__alert_" + x.o.Rule
 	if t, err = template.New(name).Funcs(x.funcs).Option("missingkey=zero").Parse(prologue + text); err != nil {
 		return nil, fmt.Errorf("error parsing template %.200s: %.1000s", name, err)
+	} else if x.o.Trusted {
+		return t, nil
 	}
 	return t, x.instrument(t)
 }

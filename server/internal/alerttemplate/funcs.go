@@ -30,8 +30,12 @@ const (
 
 // newFuncs returns the functions of Prometheus and those of text/template that allocate, with limits.
 func (x *Expander) newFuncs() (template.FuncMap, error) {
+	query := x.query
+	if x.o.Trusted {
+		query = x.o.Query
+	}
 	// Prometheus exports neither its functions nor a way to execute a syntax tree, and copies of them would diverge.
-	e := promtemplate.NewTemplateExpander(x.ctx, "", "", nil, model.Time(x.o.Time.UnixMilli()), x.query, x.o.ExternalURL, nil)
+	e := promtemplate.NewTemplateExpander(x.ctx, "", "", nil, model.Time(x.o.Time.UnixMilli()), query, x.o.ExternalURL, nil)
 	field := reflect.ValueOf(e).Elem().FieldByName("funcMap")
 	if !field.IsValid() || field.Type() != reflect.TypeFor[template.FuncMap]() {
 		return nil, errors.New("this build has an incompatible version of Prometheus' template package")
@@ -39,6 +43,9 @@ func (x *Expander) newFuncs() (template.FuncMap, error) {
 	funcs := template.FuncMap{"print": fmt.Sprint, "printf": fmt.Sprintf, "println": fmt.Sprintln,
 		"html": template.HTMLEscaper, "js": template.JSEscaper, "urlquery": template.URLQueryEscaper}
 	maps.Copy(funcs, *reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(*template.FuncMap))
+	if x.o.Trusted {
+		return funcs, nil
+	}
 	for name, f := range funcs {
 		call := reflect.ValueOf(f).Call
 		if reflect.TypeOf(f).IsVariadic() {
