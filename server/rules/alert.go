@@ -16,14 +16,14 @@ import (
 	"github.com/strandline-db/strandline/shard/model/budget"
 )
 
-// The metrics that alerting rules write, and the label that tells the state.
+// The metrics that alerting rules write, and the label that has the state.
 const (
 	alertsMetric   = "ALERTS"
 	forStateMetric = "ALERTS_FOR_STATE"
 	stateLabel     = "alertstate"
 )
 
-// keepResolved is how long a resolved alert is kept, and told again, in case the
+// keepResolved is how long a resolved alert is kept, and resent, in case the
 // notification or the receiver's memory of it was lost.
 const keepResolved = 15 * time.Minute
 
@@ -57,7 +57,7 @@ type Alert struct {
 	ValidUntil      time.Time // when a receiver that hears nothing may take it as resolved
 }
 
-// due reports whether the alert must be told at ts.
+// due reports whether the alert must be sent at ts.
 func (a *Alert) due(ts time.Time, resend time.Duration) bool {
 	if a.State == Pending {
 		return false
@@ -74,7 +74,7 @@ type Alerts struct {
 		active map[string]*Alert // by label bytes; resolved ones too
 		// silent withholds the series until the state before a restart has been looked up.
 		silent bool
-		// prior are alerts that an earlier run told and that have not come up yet.
+		// prior are alerts that an earlier run sent and that are not active again yet.
 		prior map[string]Alert
 		// inherited has the start times of the alerts that were active on a failed node; see continueAlerts.
 		inherited map[string]time.Time
@@ -211,7 +211,7 @@ func (r *Alerts) step(key string, a *Alert, ts time.Time, holds bool) bool {
 	switch {
 	case a.State == Pending && ripe:
 		a.State, a.FiredAt = Firing, ts
-		if p, ok := r.mu.prior[key]; ok && p.ResolvedAt.IsZero() { // else this is a new one, to be told at once
+		if p, ok := r.mu.prior[key]; ok && p.ResolvedAt.IsZero() { // else this is a new one, to be sent immediately
 			a.FiredAt, a.LastSentAt, a.ValidUntil = p.FiredAt, p.LastSentAt, p.ValidUntil
 		}
 		delete(r.mu.prior, key)
@@ -251,7 +251,7 @@ func (r *Alerts) forSample(a *Alert, t int64) promql.Sample {
 	return r.sample(forStateMetric, a, t, float64(a.ActiveAt.Unix()))
 }
 
-// Due returns the alerts to be told at ts and notes that they were. A receiver may
+// Due returns the alerts to send at ts, and marks them as sent. A receiver may
 // take one as resolved when it hears nothing for four times the longer of resend and interval.
 func (r *Alerts) Due(ts time.Time, resend, interval time.Duration) []Alert {
 	r.mu.Lock()
@@ -314,7 +314,7 @@ func sortAlerts(list []Alert) {
 	slices.SortFunc(list, func(a, b Alert) int { return labels.Compare(a.Labels, b.Labels) })
 }
 
-// settle ends the time after a restart: alerts that an earlier run told and that
+// settle ends the time after a restart: alerts that an earlier run sent and that
 // don't hold any more are resolved at ts.
 func (r *Alerts) settle(ts time.Time) {
 	r.mu.Lock()

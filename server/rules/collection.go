@@ -193,7 +193,7 @@ func (c *Collection) Delete(id, version string) error {
 	}
 	var sent []model.Change
 	for _, g := range d.Groups {
-		sent = append(sent, model.Change{Key: g.toldKey(), Delete: true})
+		sent = append(sent, model.Change{Key: g.sentKey(), Delete: true})
 	}
 	return c.change(id, version, func(ctx context.Context, rev uint64) error { return c.set.Delete(ctx, c.setID(id), rev, sent...) })
 }

@@ -74,7 +74,7 @@ func groupNodes(data []byte) []groupNode {
 	var doc struct {
 		Groups []yaml.Node `yaml:"groups"`
 	}
-	_ = yaml.Unmarshal(data, &doc) // what is wrong with it is told already
+	_ = yaml.Unmarshal(data, &doc) // the error has already been reported
 	groups := make([]groupNode, len(doc.Groups))
 	for i := range groups {
 		_ = doc.Groups[i].Decode(&groups[i])
@@ -139,7 +139,7 @@ func lastLine(n *yaml.Node) int {
 // nameOf names the ith rule of a group as rulefmt does.
 func nameOf(g *groupNode, i int) string {
 	var r struct{ Record, Alert string }
-	_ = g.Rules[i].Decode(&r) // what is wrong with it is told already
+	_ = g.Rules[i].Decode(&r) // the error has already been reported
 	return fmt.Sprintf("group %q, rule %d, %q", g.Name.Value, i+1, r.Record+r.Alert)
 }
 

@@ -28,7 +28,7 @@ type group struct {
 	log   *slog.Logger
 	// stale are series of rules that a reload took away, not yet marked.
 	stale       []labels.Labels
-	toldBytes   []byte        // the record of told alerts as it was last stored
+	sentRecord  []byte        // the record of sent alerts as it was last stored
 	omitsAlerts bool          // that record is full
 	grant       uint64        // under which the group runs; 0 if it does not
 	next        time.Time     // the first slot that has not been evaluated; zero until the group has its state
@@ -118,7 +118,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 			r.wrote[labelKey(series)] = series
 		}
 		r.skipped, r.evaluated, r.adopted = false, true, nil
-		g.tell(r, ts)
+		g.notify(r, ts)
 	}
 	g.busy += g.o.Clock.Now().Sub(start)
 	if err != nil {
@@ -131,8 +131,8 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	return len(v), seen, err
 }
 
-// tell hands the alerts that are due to the notifier, which takes them at once.
-func (g *group) tell(r *rule, ts time.Time) {
+// notify passes the alerts that are due to the notifier, which does not block.
+func (g *group) notify(r *rule, ts time.Time) {
 	due := r.alerts.Due(ts, g.o.ResendDelay, g.spec.Interval)
 	if len(due) == 0 {
 		return
@@ -192,7 +192,7 @@ func (g *group) inherit(old *group) map[*rule]*rule {
 	g.mu.took, g.mu.at = took, at
 	g.mu.Unlock()
 	predecessors := map[*rule]*rule{}
-	g.toldBytes = old.toldBytes
+	g.sentRecord = old.sentRecord
 	left := map[string][]*rule{}
 	for _, r := range old.rules {
 		id := r.spec.identity()
@@ -248,7 +248,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 	}
 	g.next = slot
 	g.mu.Lock()
-	g.mu.started = !restore || g.toldBytes == nil // otherwise, firing alerts are missing until the first evaluation
+	g.mu.started = !restore || g.sentRecord == nil // otherwise, firing alerts are missing until the first evaluation
 	g.mu.Unlock()
 	for g.awaitSlot(ctx) && g.o.grant(g.spec) == g.grant {
 		g.m.scheduled(g.spec.Key(), 1)

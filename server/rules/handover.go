@@ -93,7 +93,7 @@ type groupState struct {
 	Next, At time.Time
 	Took     time.Duration
 	Stale    []labels.Labels
-	Sent     []byte // group.toldBytes
+	Sent     []byte // group.sentRecord
 	Rules    []ruleState
 }
 
@@ -116,7 +116,7 @@ type alertState struct {
 
 // state returns the state of a group that has stopped.
 func (g *group) state() *groupState {
-	s := &groupState{Next: g.next, Stale: g.stale, Sent: g.toldBytes}
+	s := &groupState{Next: g.next, Stale: g.stale, Sent: g.sentRecord}
 	s.Took, s.At = g.timing()
 	for _, r := range g.rules {
 		o := r.outcome()
@@ -181,12 +181,12 @@ func (m *Manager) takeOver(ctx context.Context, g *group) bool {
 
 // sentSince reports whether a later owner, which has failed, has sent alerts after a state was released.
 func (g *group) sentSince(s *groupState) bool {
-	return g.o.Store != nil && slices.ContainsFunc(g.o.Store.Records(g.spec.toldKey()), func(r model.Record) bool { return !bytes.Equal(r.Value, s.Sent) })
+	return g.o.Store != nil && slices.ContainsFunc(g.o.Store.Records(g.spec.sentKey()), func(r model.Record) bool { return !bytes.Equal(r.Value, s.Sent) })
 }
 
 // resume applies the state of a group, whose rules may differ as after a reload.
 func (g *group) resume(s *groupState) {
-	old, states := &group{stale: slices.Clone(s.Stale), toldBytes: s.Sent}, map[*rule]ruleState{}
+	old, states := &group{stale: slices.Clone(s.Stale), sentRecord: s.Sent}, map[*rule]ruleState{}
 	old.mu.took, old.mu.at = s.Took, s.At
 	for _, rs := range s.Rules {
 		r := newRule(&rs.Spec, nil)

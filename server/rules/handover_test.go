@@ -151,7 +151,7 @@ func TestHandoverIsInvisible(t *testing.T) {
 				p.until(time.Duration(step+1)*6*time.Second, ups...)
 				disturb(c, step)
 			}
-			samples, sent = dump(p.t, p.engine.Queryable()), p.told()
+			samples, sent = dump(p.t, p.engine.Queryable()), p.sent()
 		})
 		return samples, sent
 	}
@@ -179,9 +179,9 @@ func TestPendingAlertSurvivesFailureOfOwner(t *testing.T) {
 		c.nodes[0].fail()
 		c.assign("g", 1)
 		p.until(5*time.Minute-time.Second, "a=0")
-		require.Empty(p.t, p.told())
+		require.Empty(p.t, p.sent())
 		p.until(5*time.Minute+11*time.Second, "a=0")
-		require.Len(p.t, p.told(), 1)
+		require.Len(p.t, p.sent(), 1)
 		_, values := p.series(forStateMetric)
 		require.NotContains(p.t, values, "stale")
 	})
@@ -198,7 +198,7 @@ func TestFiringAlertsSurviveFailureOfOwner(t *testing.T) {
 		c.assign("g", 0)
 		p.until(time.Minute, "a=0", "b=3")
 		p.until(2*time.Minute, "a=0", "b=1")
-		sent := func() []string { return slices.Compact(slices.Sorted(slices.Values(p.told()))) }
+		sent := func() []string { return slices.Compact(slices.Sorted(slices.Values(p.sent()))) }
 		firing := sent()
 		require.Len(p.t, firing, 2)
 		c.nodes[0].fail()
@@ -255,7 +255,7 @@ func TestAlertStormDoesNotDisplaceOtherAlerts(t *testing.T) {
 		p.until(30*time.Second, append(storm, "kept=0", "other=3")...)
 		p.until(time.Minute, append(storm, "kept=1", "other=3")...)
 		sent := func() []string {
-			return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(p.told()))), func(s string) bool { return strings.HasPrefix(s, "firing a") })
+			return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(p.sent()))), func(s string) bool { return strings.HasPrefix(s, "firing a") })
 		}
 		firing := sent()
 		require.Len(p.t, firing, 2)
@@ -272,7 +272,7 @@ func TestAlertsSurviveFailedEvaluationsAfterFailureOfOwner(t *testing.T) {
 		inCluster(t, "groups: [{name: g, rules: [{alert: Down, expr: up == 0, for: 1m}]}]", func(p *process, c *testCluster) {
 			c.assign("g", 0)
 			p.until(2*time.Minute, "a=0")
-			firing := p.told()
+			firing := p.sent()
 			require.Len(p.t, firing, 1)
 			p.failing.Store(true)
 			c.nodes[0].fail()
@@ -281,7 +281,7 @@ func TestAlertsSurviveFailedEvaluationsAfterFailureOfOwner(t *testing.T) {
 			c.assign("g", 2)
 			p.failing.Store(false)
 			p.until(10*time.Minute, "a=0")
-			require.Equal(p.t, firing, slices.Compact(p.told()), outage)
+			require.Equal(p.t, firing, slices.Compact(p.sent()), outage)
 			_, values := p.series(forStateMetric)
 			require.Len(p.t, slices.Compact(values), 1, "the start time has changed")
 		})
@@ -304,7 +304,7 @@ func TestAlertDoesNotExpireAfterFailureOfOwner(t *testing.T) {
 				require.Equal(p.t, "firing", reports[0].Alerts[0].State, at)
 				require.Greater(p.t, time.Until(p.mu.last.EndsAt), 2*time.Minute, at)
 			}
-			require.Len(p.t, slices.Compact(p.told()), 1)
+			require.Len(p.t, slices.Compact(p.sent()), 1)
 			_, values := p.series(forStateMetric)
 			require.Len(p.t, values, 17, "one for each evaluation after the first two")
 			require.Len(p.t, slices.Compact(values), 1)
@@ -335,12 +335,12 @@ func TestOwnerFailsSoonAfterHandoverAndNotification(t *testing.T) {
 		c.assign("g", 1)
 		p.until(75*time.Second, "a=0")
 		p.until(90*time.Second, "a=1")
-		firing := p.told()
+		firing := p.sent()
 		require.Len(p.t, firing, 1)
 		c.nodes[1].fail()
 		c.assign("g", 2)
 		p.until(4*time.Minute, "a=1")
-		require.Equal(p.t, firing, slices.Compact(p.told()))
+		require.Equal(p.t, firing, slices.Compact(p.sent()))
 	})
 }
 

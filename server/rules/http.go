@@ -31,7 +31,7 @@ type API struct {
 
 	m      *Manager
 	parser parser.Parser
-	// receivers returns the URLs of the Alertmanagers that are told.
+	// receivers returns the URLs of the active Alertmanagers.
 	receivers func() []string
 	// responses lets equal concurrent requests share their work. Encoding thousands of alerts is expensive, and
 	// every open web UI polls them.

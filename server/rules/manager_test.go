@@ -44,7 +44,7 @@ type process struct {
 	failing atomic.Bool  // all queries fail
 	mu      struct {
 		sync.Mutex
-		told []string
+		sent []string
 		last alertmanager.Alert
 	}
 }
@@ -61,15 +61,15 @@ func (p *process) Send(list []alertmanager.Alert) {
 		if !a.EndsAt.After(time.Now()) {
 			state = "resolved"
 		}
-		p.mu.told = append(p.mu.told, fmt.Sprintf("%s %s since %d", state, a.Labels.Get("instance"), int(a.StartsAt.Sub(p.start).Seconds())))
+		p.mu.sent = append(p.mu.sent, fmt.Sprintf("%s %s since %d", state, a.Labels.Get("instance"), int(a.StartsAt.Sub(p.start).Seconds())))
 	}
 }
 
-func (p *process) told() []string {
+func (p *process) sent() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	list := p.mu.told
-	p.mu.told = nil
+	list := p.mu.sent
+	p.mu.sent = nil
 	return list
 }
 
@@ -263,15 +263,15 @@ func TestSeriesThatMovesBetweenRules(t *testing.T) {
 
 const alerting = "groups:\n- name: g\n  rules:\n  - alert: Down\n    expr: up == 0\n    for: 20s\n  - alert: Now\n    expr: up == 0\n"
 
-// After a restart, or when another node takes over, an alert that fires is not told before
-// the resend delay, and since when it fires is kept; one that ended meanwhile is told.
+// After a restart, or when another node takes over, an alert that fires is not sent before
+// the resend delay, and since when it fires is kept; one that ended meanwhile is sent.
 func TestNoStormAfterRestart(t *testing.T) {
 	for _, takeover := range []bool{false, true} {
 		inBubble(t, func(p *process) {
 			p.set(alerting)
 			p.until(60*time.Second, "a=0", "b=0")
-			told := p.told()
-			p.expect("told at first", len(told), 4)
+			sent := p.sent()
+			p.expect("sent at first", len(sent), 4)
 			again := func() {
 				if !takeover {
 					p.restart(alerting)
@@ -286,26 +286,26 @@ func TestNoStormAfterRestart(t *testing.T) {
 			}
 			again()
 			p.until(75*time.Second, "a=0", "b=0")
-			p.expect("told soon after", p.told(), []string{})
+			p.expect("sent soon after", p.sent(), []string{})
 			p.until(4*time.Minute, "a=0", "b=0")
-			for _, s := range p.told() {
-				if !slices.Contains(told, s) {
-					t.Errorf("told %q, before it was %q", s, told)
+			for _, s := range p.sent() {
+				if !slices.Contains(sent, s) {
+					t.Errorf("sent %q, before it was %q", s, sent)
 				}
 			}
 			again()
 			p.until(6*time.Minute, "a=0", "b=1") // b has recovered meanwhile
 			var resolved []string
-			for _, s := range p.told() {
+			for _, s := range p.sent() {
 				if strings.HasPrefix(s, "resolved") {
 					resolved = append(resolved, s)
-				} else if !slices.Contains(told, s) {
-					t.Errorf("told %q, before it was %q", s, told)
+				} else if !slices.Contains(sent, s) {
+					t.Errorf("sent %q, before it was %q", s, sent)
 				}
 			}
 			slices.Sort(resolved)
 			var want []string
-			for _, s := range told {
+			for _, s := range sent {
 				if strings.Contains(s, " b ") {
 					want = append(want, strings.Replace(s, "firing", "resolved", 1))
 				}
@@ -322,7 +322,7 @@ func TestLateGroupIsRestored(t *testing.T) {
 		inBubble(t, func(p *process) {
 			p.set(alerting)
 			p.until(60*time.Second, "a=0")
-			p.expect("notifications before the restart", len(p.told()), 2)
+			p.expect("notifications before the restart", len(p.sent()), 2)
 			p.restart("groups: [{name: other, rules: [{record: x, expr: up}]}]")
 			synctest.Wait()
 			groups, err := Parse("f.yml", []byte(alerting), p.engine.Parser(), Defaults{Interval: 10 * time.Second})
@@ -332,12 +332,12 @@ func TestLateGroupIsRestored(t *testing.T) {
 			groups[0].Late = late
 			p.m.Set(groups)
 			p.until(75*time.Second, "a=0")
-			p.expect("no repeated notification", len(p.told()) == 0, late)
+			p.expect("no repeated notification", len(p.sent()) == 0, late)
 		})
 	}
 }
 
-// TestNewAlertAfterRestart: one that had resolved before a restart, and fires anew after it, is told
+// TestNewAlertAfterRestart: one that had resolved before a restart, and fires anew after it, is sent
 // at once.
 func TestNewAlertAfterRestart(t *testing.T) {
 	inBubble(t, func(p *process) {
@@ -345,12 +345,12 @@ func TestNewAlertAfterRestart(t *testing.T) {
 		p.set(file)
 		p.until(30*time.Second, "a=0")
 		p.until(50*time.Second, "a=1")
-		p.expect("told before", len(p.told()), 2)
+		p.expect("sent before", len(p.sent()), 2)
 		p.restart(file)
 		p.until(75*time.Second, "a=0")
-		told := p.told()
-		if len(told) != 1 || !strings.HasPrefix(told[0], "firing a since ") || told[0] < "firing a since 50" {
-			t.Errorf("told %v", told)
+		sent := p.sent()
+		if len(sent) != 1 || !strings.HasPrefix(sent[0], "firing a since ") || sent[0] < "firing a since 50" {
+			t.Errorf("sent %v", sent)
 		}
 	})
 }
@@ -361,7 +361,7 @@ func TestExternalLabels(t *testing.T) {
 	inBubble(t, func(p *process) {
 		p.set("groups:\n- name: g\n  rules:\n  - alert: Now\n    expr: up == 0\n    annotations: {where: 'in {{ $externalLabels.cluster }}'}\n")
 		p.until(20*time.Second, "a=0")
-		p.expect("told", len(p.told()), 1)
+		p.expect("sent", len(p.sent()), 1)
 		p.expect("labels", p.mu.last.Labels, `{alertname="Now", cluster="eu", instance="a"}`)
 		p.expect("annotations", p.mu.last.Annotations, `{where="in eu"}`)
 	})
@@ -455,7 +455,7 @@ func TestFaultsNameFileAndLine(t *testing.T) {
 		}
 	}
 	if n := strings.Count(err.Error(), "d.yml"); n != 1 {
-		t.Errorf("a fault is told %d times", n)
+		t.Errorf("an error is reported %d times", n)
 	}
 	if strings.Contains(err.Error(), "a.yml") || strings.Contains(err.Error(), "none-") {
 		t.Errorf("got %v", err)

@@ -20,7 +20,7 @@ import (
 	"github.com/strandline-db/strandline/wal/clock"
 )
 
-// Notifier takes alerts to be told. Send is called concurrently and does not block.
+// Notifier receives the alerts to send. Send is called concurrently and does not block.
 type Notifier interface {
 	Send([]alertmanager.Alert)
 }
@@ -55,8 +55,8 @@ type Options struct {
 	Query     QueryFunc         // required
 	Queryable storage.Queryable // required: where ALERTS_FOR_STATE is looked up
 	Appender  Appender          // required
-	Notifier  Notifier          // nil: alerts are told to nobody
-	Store     Store             // nil: what was told is forgotten at a restart
+	Notifier  Notifier          // nil: alerts are not sent
+	Store     Store             // nil: notification state is lost at a restart
 	// Budget, if set, is charged for the output of a rule until it is stored. It must be the budget of Query.
 	Budget *budget.Budget
 	// Sync waits until this node sees all that was written before, and w. Nil: it always does.
@@ -64,13 +64,13 @@ type Options struct {
 	Leadership  Leadership // nil: always this node
 	Cluster     Cluster    // distributes the groups, in which case Leadership must be nil; nil: this node evaluates all
 	ExternalURL *url.URL   // of this server; nil: unknown
-	// ExternalLabels are told with each alert that does not have them itself, and known to
+	// ExternalLabels are added to each alert that does not have them itself, and known to
 	// templates. Nil: none.
 	ExternalLabels func() labels.Labels
 	// AuthorScope is auth.Authenticator.ScopeOf for the current credentials. If it is nil, the stored groups of
 	// editors and teams are suspended.
 	AuthorScope func(auth.Author) (*scope.Scope, bool)
-	// ResendDelay is how long a firing alert is not told again. Default 1m.
+	// ResendDelay is how long to wait before resending a firing alert. Default 1m.
 	ResendDelay time.Duration
 	// OutageTolerance is how old ALERTS_FOR_STATE may be at a restart. Default 1h.
 	OutageTolerance time.Duration

@@ -236,14 +236,14 @@ func dump(t *testing.T, q storage.Queryable) []string {
 
 // ours is our manager, on the plain storage for tests.
 type ours struct {
-	t      *testing.T
-	store  *querytest.Store
-	engine *query.Engine
-	app    storage.AppenderV2
-	clock  *clock.Manual
-	o      *Options
-	groups []*group
-	told   []string
+	t        *testing.T
+	store    *querytest.Store
+	engine   *query.Engine
+	app      storage.AppenderV2
+	clock    *clock.Manual
+	o        *Options
+	groups   []*group
+	notified []string
 }
 
 func newOurs(t *testing.T) *ours {
@@ -265,7 +265,7 @@ func newOurs(t *testing.T) *ours {
 func (o *ours) Send(list []alertmanager.Alert) {
 	for _, a := range list {
 		link, _, _ := strings.Cut(a.GeneratorURL, "&series=") // Prometheus has no equivalent; see TestSeriesParam
-		o.told = append(o.told, describe(a.Labels, a.Annotations, link, 0, a.StartsAt, a.EndsAt))
+		o.notified = append(o.notified, describe(a.Labels, a.Annotations, link, 0, a.StartsAt, a.EndsAt))
 	}
 }
 
@@ -364,8 +364,8 @@ func (o *ours) alerts() (out []string) {
 }
 
 func (o *ours) sent() []string {
-	list := o.told
-	o.told = nil
+	list := o.notified
+	o.notified = nil
 	slices.Sort(list)
 	return list
 }
@@ -374,12 +374,12 @@ func (o *ours) samples() []string { return dump(o.t, o.engine.Queryable()) }
 
 // theirs is upstream's manager, on upstream's storage.
 type theirs struct {
-	t      *testing.T
-	db     *teststorage.TestStorage
-	opts   *upstream.ManagerOptions
-	app    storage.AppenderV2
-	groups []*upstream.Group
-	told   []string
+	t        *testing.T
+	db       *teststorage.TestStorage
+	opts     *upstream.ManagerOptions
+	app      storage.AppenderV2
+	groups   []*upstream.Group
+	notified []string
 }
 
 func newTheirs(t *testing.T) *theirs {
@@ -397,7 +397,7 @@ func newTheirs(t *testing.T) *theirs {
 				end = a.ResolvedAt
 			}
 			link := "http://here/graph?g0.expr=" + url.QueryEscape(expr) + "&g0.tab=1&since=" + strconv.FormatInt(a.FiredAt.Unix(), 10)
-			th.told = append(th.told, describe(a.Labels, a.Annotations, link, 0, a.FiredAt, end))
+			th.notified = append(th.notified, describe(a.Labels, a.Annotations, link, 0, a.FiredAt, end))
 		}
 	}
 	th.app = th.db.AppenderV2(context.Background())
@@ -499,8 +499,8 @@ func (th *theirs) alerts() (out []string) {
 }
 
 func (th *theirs) sent() []string {
-	list := th.told
-	th.told = nil
+	list := th.notified
+	th.notified = nil
 	slices.Sort(list)
 	return list
 }

@@ -179,11 +179,11 @@ func (r *Alerts) resumed(a *Alert, l lastSample, now time.Time, grace time.Durat
 // Store holds the alerts for which notifications were sent.
 type Store model.RecordStore
 
-// prefixTold is before the key of each group's record of alerts that were told.
-const prefixTold = "rules/told/"
+// sentPrefix starts the key of each group's record of sent alerts. Its value is part of the storage format.
+const sentPrefix = "rules/told/"
 
-// told is an alert as it is remembered across restarts.
-type told struct {
+// sentAlert is the notification state of an alert, as it is persisted across restarts.
+type sentAlert struct {
 	Rule        string        `json:"rule"`
 	Labels      labels.Labels `json:"labels"`
 	Annotations labels.Labels `json:"annotations"`
@@ -193,12 +193,12 @@ type told struct {
 	ValidUntil  time.Time     `json:"until"`
 }
 
-func (g *GroupSpec) toldKey() string {
-	return fmt.Sprintf("%s%016x", prefixTold, xxhash.Sum64String(g.Key()))
+func (g *GroupSpec) sentKey() string {
+	return fmt.Sprintf("%s%016x", sentPrefix, xxhash.Sum64String(g.Key()))
 }
 
-// remember stores which alerts have been told, if that has changed. A fault is
-// logged: the worst that follows is that a receiver hears an alert twice.
+// remember persists the sent alerts if they have changed. It only logs an error, because the worst
+// consequence is a repeated notification.
 func (g *group) remember(ctx context.Context) {
 	if g.o.Store == nil {
 		return
@@ -209,10 +209,10 @@ func (g *group) remember(ctx context.Context) {
 	}
 	g.omitsAlerts = omitted > 0
 	b := fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(",")))
-	if bytes.Equal(b, g.toldBytes) || len(list) == 0 && g.toldBytes == nil {
+	if bytes.Equal(b, g.sentRecord) || len(list) == 0 && g.sentRecord == nil {
 		return
 	}
-	c := model.Change{Key: g.spec.toldKey(), Value: b, Delete: len(list) == 0}
+	c := model.Change{Key: g.spec.sentKey(), Value: b, Delete: len(list) == 0}
 	if c.Delete {
 		c.Value = nil
 	}
@@ -222,20 +222,20 @@ func (g *group) remember(ctx context.Context) {
 		}
 		return
 	}
-	g.toldBytes = b
+	g.sentRecord = b
 }
 
 // sentAlerts returns the JSON of as many sent alerts as fit in a record. The rules take turns, so that one
 // with thousands of alerts does not displace those of the others.
 func (g *group) sentAlerts() (list [][]byte, omitted int) {
-	var queue [][]told
+	var queue [][]sentAlert
 	for _, r := range g.rules {
 		if r.alerts == nil {
 			continue
 		}
-		var sent []told
-		for _, a := range r.alerts.told() {
-			sent = append(sent, told{r.spec.Name, a.Labels, a.Annotations, a.FiredAt, a.ResolvedAt, a.LastSentAt, a.ValidUntil})
+		var sent []sentAlert
+		for _, a := range r.alerts.sent() {
+			sent = append(sent, sentAlert{r.spec.Name, a.Labels, a.Annotations, a.FiredAt, a.ResolvedAt, a.LastSentAt, a.ValidUntil})
 		}
 		queue = append(queue, sent)
 	}
@@ -252,9 +252,9 @@ func (g *group) sentAlerts() (list [][]byte, omitted int) {
 	return list, omitted
 }
 
-// told returns the alerts that have been sent, including those of an earlier run. Those that only keep_firing_for
+// sent returns the alerts that have been sent, including those of an earlier run. Those that only keep_firing_for
 // keeps firing come first, because no evaluation can restore them. Resolved ones come last.
-func (r *Alerts) told() []Alert {
+func (r *Alerts) sent() []Alert {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var list []Alert
@@ -272,7 +272,7 @@ func (r *Alerts) told() []Alert {
 	return list
 }
 
-// recall reads what an earlier run told, unless that is older than an outage may be.
+// recall loads the alerts that an earlier run sent within the outage tolerance.
 func (g *group) recall() {
 	for _, r := range g.rules {
 		if r.alerts != nil {
@@ -313,13 +313,13 @@ func (g *group) earlier(rule string) []Alert {
 		return nil
 	}
 	var list []Alert
-	for _, rec := range g.o.Store.Records(g.spec.toldKey()) {
-		var all []told
+	for _, rec := range g.o.Store.Records(g.spec.sentKey()) {
+		var all []sentAlert
 		if err := json.Unmarshal(rec.Value, &all); err != nil {
 			g.log.Error("failed to read the state of sent alerts", "key", rec.Key, "err", err)
 			continue
 		}
-		g.toldBytes = rec.Value
+		g.sentRecord = rec.Value
 		for _, t := range all {
 			if t.Rule == rule && g.o.Clock.Now().Sub(t.LastSentAt) <= g.o.OutageTolerance {
 				list = append(list, Alert{State: Firing, Labels: t.Labels, Annotations: t.Annotations, ActiveAt: t.FiredAt, FiredAt: t.FiredAt,
@@ -330,8 +330,7 @@ func (g *group) earlier(rule string) []Alert {
 	return list
 }
 
-// begin readies the instances for a start: they write no series until restore, and
-// know what was told before.
+// begin sets the alerts that an earlier run sent, and withholds the rule's series until restore.
 func (r *Alerts) begin(earlier []Alert) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
