@@ -6,7 +6,7 @@ import { PollStatus, type Polled } from '../polled'
 import { errorMessage } from '../server'
 import { useSession } from '../session'
 import { parseRange } from '../timeinput'
-import { matcherText, type Silences } from './silences'
+import { matcherText, parseLabels, type Silences } from './silences'
 
 /** Lists active and planned silences, and lets an editor create or expire one. */
 export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.Element {
@@ -24,10 +24,9 @@ export function SilenceList({ silences }: { silences: Polled<Silences> }): JSX.E
     const text = (name: string): string => (new FormData(form).get(name) as string).trim()
     const now = Math.floor(serverNow())
     const span = parseRange(text('from'), text('to'), { range: 0, end: null }, now)
-    const pairs = (text('labels').match(/(?:"[^"]*"|[^\s,])+/g) ?? []).map(p => /^([^=!"]+)=(?!~)"?(.*?)"?$/.exec(p))
-    const labels = Object.fromEntries(pairs.map(p => [p?.[1] ?? '', p?.[2] ?? '']))
+    const labels = parseLabels(text('labels'))
     if (typeof span === 'string') fail(span)
-    else if ('' in labels || Object.keys(labels).length < pairs.length) fail('Enter each label once, as name=value, such as: job=node instance=db-1')
+    else if (!labels) fail('Enter each label once, as name=value, such as: job=node instance=db-1')
     else run(session.server.change('POST', 'silences', {
       labels, startsAt: new Date(((span.end ?? now) - span.range) * 1000).toISOString(), duration: duration(span.range), createdBy: 'anonymous', comment: text('comment'),
     }).then(() => form.reset()))

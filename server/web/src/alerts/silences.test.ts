@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Labels } from '../result'
-import { silencer, type Matcher, type Silences } from './silences'
+import { parseLabels, silencer, type Matcher, type Silences } from './silences'
 
 const source = (...matchers: Matcher[]): Silences['alertmanagers'][number] =>
   ({ url: '', unreachable: false, silences: matchers.length === 0 ? [] : [{ id: '1', matchers, endsAt: '', createdBy: '', comment: '' }] })
@@ -34,4 +34,9 @@ test('the server decides which alerts match if they are relabeled', () => {
   }
   expect(find(relabeled('renamed', [{ pod: 'web-1' }])).by).toHaveLength(1)
   expect(find(relabeled('web-1')).by).toHaveLength(0)
+})
+
+test('labels are pairs or a selector', () => {
+  for (const text of ['job=node path="/a, b"', '{job="node", path="/a, b"}']) expect(parseLabels(text)).toEqual({ job: 'node', path: '/a, b' })
+  for (const text of ['up{job="a"}', 'job==a', "job='a'", 'job="a', 'job=~a', 'job!=a', 'job=a job=b', 'job', 'path="C:\\\\"']) expect(parseLabels(text), text).toBeNull()
 })

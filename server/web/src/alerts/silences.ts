@@ -46,3 +46,10 @@ export function silencer(all: Silences | null): (labels: Labels) => Silenced {
 
 export const matcherText = ({ name, value, isRegex, isEqual = true }: Matcher): string =>
   `${name}${isRegex ? isEqual ? '=~' : '!~' : isEqual ? '=' : '!='}${JSON.stringify(value)}`
+
+/** Parses name=value pairs, or a selector with equality matchers. Anything else gives null, because its silence would match nothing. */
+export function parseLabels(text: string): Labels | null {
+  const pairs = (text.replace(/^\{(.*)\}$/, '$1').match(/(?:"[^"]*"|[^\s,])+/g) ?? []).map(p => /^([^=!"'{}]+)=(?:"([^"\\]*)"|(?![~='`])([^"{}]*))$/.exec(p))
+  const labels = Object.fromEntries(pairs.map(p => [p?.[1] ?? '', p?.[2] ?? p?.[3] ?? '']))
+  return '' in labels || Object.keys(labels).length < pairs.length ? null : labels
+}
