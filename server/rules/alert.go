@@ -69,7 +69,11 @@ func (a *Alert) due(ts time.Time, resend time.Duration) bool {
 type Alerts struct {
 	spec *Spec
 	env  *Environment
-	mu   struct {
+	// charge limits the alerts. linkBytes is the length of their generator URL, and omitted is the number of
+	// alerts that the last evaluation could not add or update.
+	charge             *stateCharge
+	linkBytes, omitted int
+	mu                 struct {
 		sync.Mutex
 		active map[string]*Alert // by label bytes; resolved ones too
 		// silent withholds the series until the state before a restart has been looked up.
@@ -114,8 +118,11 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.silent = r.mu.silent && len(r.mu.inherited) == 0
+	r.omitted = 0
 	for key, a := range now {
-		if old := r.mu.active[key]; old != nil && old.State != Inactive {
+		if old := r.mu.active[key]; !r.charge.grow(r.bytes(a) - r.bytes(old)) {
+			r.omitted++ // the other alerts continue, and those that end make space
+		} else if old != nil && old.State != Inactive {
 			old.Value, old.Annotations = a.Value, a.Annotations
 		} else {
 			if since, ok := r.mu.inherited[key]; ok {
@@ -127,7 +134,7 @@ func (r *Alerts) Evaluate(ctx context.Context, ts time.Time, offset time.Duratio
 	var out promql.Vector
 	alive := 0
 	for key, a := range r.mu.active {
-		if !r.step(key, a, ts, now[key] != nil) {
+		if !r.step(key, a, ts, now[key] != nil && a.State != Inactive) {
 			continue
 		}
 		alive++
@@ -303,8 +310,10 @@ func (r *Alerts) Replace(list []Alert) {
 
 // state returns the most urgent state of the instances.
 func (r *Alerts) state() State {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	s := Inactive
-	for _, a := range r.Active() {
+	for _, a := range r.mu.active {
 		s = max(s, a.State)
 	}
 	return s

@@ -27,6 +27,8 @@ var (
 	errSuspended = errors.New("the rule is suspended because its author is no longer an editor in its team; save it again to become its author")
 	// errOutsideScope means that a stored rule has a result that its author could not read.
 	errOutsideScope = errors.New("the rule's result is outside its author's scope")
+	// errStateMemory means that a result does not fit in the statePool.
+	errStateMemory = errors.New("the rule exceeds its share of the memory for stored and Kubernetes rules")
 	// errNoDocument means that a Collection does not have an ID. Grafana and mimirtool look for the text. 404.
 	errNoDocument = errors.New("group does not exist")
 	// errNoGroups means that a namespace is empty. Grafana looks for the text. 404.

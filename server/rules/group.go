@@ -3,6 +3,8 @@ package rules
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net/url"
 	"strconv"
@@ -109,6 +111,7 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	t := ts.Add(-g.spec.Offset)
 	readCtx, read := g.o.Budget.Hold(ctx, budget.Request{Class: budget.Rule, Client: "rules: " + r.spec.Name, What: r.spec.Query})
 	defer read.Close()
+	defer r.updateCharge()
 	var v promql.Vector
 	start := g.o.Clock.Now()
 	if r.alerts == nil {
@@ -128,6 +131,9 @@ func (g *group) evaluateRule(ctx context.Context, r *rule, ts time.Time, written
 	if len(applied) > 0 {
 		seen = g.o.Sync(ctx, applied)
 	}
+	if r.alerts != nil && r.alerts.omitted > 0 {
+		err = errors.Join(fmt.Errorf("%w, so %d alerts were omitted or not updated; aggregate or filter the result", errStateMemory, r.alerts.omitted), err)
+	}
 	return len(v), seen, err
 }
 
@@ -137,11 +143,7 @@ func (g *group) notify(r *rule, ts time.Time) {
 	if len(due) == 0 {
 		return
 	}
-	link := ""
-	if g.o.ExternalURL != nil {
-		link = g.o.ExternalURL.String()
-	}
-	link += strutil.TableLinkForExpression(r.spec.Query)
+	link := g.link(r)
 	out := make([]alertmanager.Alert, 0, len(due))
 	external := g.o.ExternalLabels()
 	for _, a := range due {
@@ -154,6 +156,11 @@ func (g *group) notify(r *rule, ts time.Time) {
 		out = append(out, n)
 	}
 	g.o.Notifier.Send(out)
+}
+
+// link returns the URL of a rule's expression in the web UI.
+func (g *group) link(r *rule) string {
+	return cmp.Or(g.o.ExternalURL, &url.URL{}).String() + strutil.TableLinkForExpression(r.spec.Query)
 }
 
 // seriesParam returns the URL parameter that selects the series of an alert in the web UI. It omits
@@ -235,6 +242,7 @@ func (g *group) run(ctx context.Context, restore bool) {
 	if ctx.Err() != nil { // the handover may be incomplete
 		return
 	}
+	defer g.holdState()()
 	if restore {
 		g.recall()
 	}

@@ -17,8 +17,10 @@ import (
 	"github.com/valyala/fasthttp"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/strandline-db/strandline/server/api"
 	"github.com/strandline-db/strandline/server/auth"
 	"github.com/strandline-db/strandline/server/httpjson"
+	"github.com/strandline-db/strandline/shard/model/budget"
 	"github.com/strandline-db/strandline/shard/model/scope"
 )
 
@@ -46,11 +48,12 @@ func NewAPI(m *Manager, p parser.Parser, receivers func() []string) *API {
 // Handle answers the request if its path is one of the API's; false: it is not.
 func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 	var answer func(context.Context, *fasthttp.Args) (data any, warnings []string, err error)
+	listsAlerts := false
 	switch string(rc.Path()) {
 	case "/api/v1/rules":
-		answer = a.rules
+		answer, listsAlerts = a.rules, !rc.QueryArgs().GetBool("exclude_alerts") || scope.Of(rc) != nil
 	case "/api/v1/alerts":
-		answer = a.alerts
+		answer, listsAlerts = a.alerts, true
 	case "/api/v1/alertmanagers":
 		answer = func(context.Context, *fasthttp.Args) (any, []string, error) { return a.alertmanagers(), nil, nil }
 	default:
@@ -67,6 +70,13 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 	}
 	key := fmt.Sprintf("%q %q %q %q", rc.Path(), rc.URI().QueryString(), scope.Of(rc).String(), auth.Of(rc).Team)
 	body, err, _ := a.responses.Do(key, func() (any, error) {
+		if listsAlerts { // The server charges the response only when it is complete.
+			read, size := budget.Of(api.Context(context.Background(), rc)), a.m.alertBytes()
+			if err := read.Reserve(size); err != nil {
+				return nil, err
+			}
+			defer read.Release(size)
+		}
 		data, warnings, err := answer(rc, rc.QueryArgs())
 		if err != nil {
 			return nil, err
@@ -78,6 +88,8 @@ func (a *API) Handle(rc *fasthttp.RequestCtx) bool {
 		return json.Marshal(ok)
 	})
 	switch {
+	case budget.Exhausted(err):
+		api.Fail(rc, err)
 	case body == nil: // unlike the nil slice from json.Marshal
 		httpjson.Error(rc, fasthttp.StatusBadRequest, "bad_data", err.Error())
 	case err != nil:

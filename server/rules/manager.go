@@ -15,6 +15,7 @@ import (
 type Manager struct {
 	o       *Options
 	metrics *metrics
+	pool    *statePool // nil: no limit
 	ctx     context.Context
 	cancel  context.CancelFunc
 	done    sync.WaitGroup
@@ -48,6 +49,9 @@ func New(o *Options) (*Manager, error) {
 	var err error
 	if m.metrics, err = newMetrics(opts.Registerer); err != nil {
 		return nil, err
+	}
+	if opts.StateBytes > 0 {
+		m.pool = &statePool{free: opts.StateBytes, owners: map[string]int64{}}
 	}
 	m.mu.groups, m.mu.released = map[string]*running{}, map[string]*group{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -155,6 +159,7 @@ func (m *Manager) arrange(leads bool) {
 func (m *Manager) replace(s *GroupSpec, was *running, grant uint64) *running {
 	m.metrics.add(s)
 	r := &running{group: newGroup(s, m.o, m.metrics)}
+	r.limitState(m.pool)
 	if r.grant = grant; grant == 0 {
 		return r
 	}
@@ -194,7 +199,9 @@ func (m *Manager) retire(gone []*running) {
 		if len(series) == 0 || r.stop == nil {
 			continue
 		}
+		release := r.holdState()
 		m.done.Go(func() {
+			defer release()
 			if !r.wait(m.ctx, end.Add(2*r.spec.Interval)) {
 				return
 			}

@@ -59,6 +59,8 @@ type Options struct {
 	Store     Store             // nil: notification state is lost at a restart
 	// Budget, if set, is charged for the output of a rule until it is stored. It must be the budget of Query.
 	Budget *budget.Budget
+	// StateBytes limits the memory that stored groups and those of ParseUntrusted keep between evaluations. 0: no limit.
+	StateBytes int64
 	// Sync waits until this node sees all that was written before, and w. Nil: it always does.
 	Sync        func(ctx context.Context, w model.Applied) error
 	Leadership  Leadership // nil: always this node

@@ -28,6 +28,7 @@ type rule struct {
 	spec   *Spec
 	alerts *Alerts                  // nil: a recording rule
 	wrote  map[string]labels.Labels // by the last evaluation; the group's alone
+	charge *stateCharge             // for alerts and wrote; nil: no limit
 	// restoreStep is the number of the next successful evaluation since the alerts began to be restored, or 0 if they never were.
 	restoreStep int
 	skipped     bool            // another node may have evaluated the alerts after the state that this one has
@@ -89,7 +90,7 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 		return nil, err
 	}
 	lb := labels.NewBuilder(labels.EmptyLabels())
-	memory := budget.Meter{Read: budget.Of(ctx)}
+	memory, state := budget.Meter{Read: budget.Of(ctx)}, int64(0)
 	for i := range v {
 		lb.Reset(v[i].Metric)
 		lb.Set(commonmodel.MetricNameLabel, r.spec.Name)
@@ -98,6 +99,7 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 			return nil, err
 		}
 		v[i].Metric, v[i].T = lb.Labels(), t.UnixMilli()
+		state += seriesBytes(v[i].Metric)
 		if err := memory.Add(outputBytes(v[i])); err != nil {
 			return nil, err
 		}
@@ -107,6 +109,9 @@ func (r *rule) record(ctx context.Context, query QueryFunc, t time.Time, limit i
 	}
 	if limit > 0 && len(v) > limit {
 		return nil, fmt.Errorf("%w of %d with %d series", ErrLimit, limit, len(v))
+	}
+	if r.charge != nil && !r.charge.grow(state-r.charge.bytes.Load()) {
+		return nil, fmt.Errorf("%w, so none of its %d series were stored; aggregate the result", errStateMemory, len(v))
 	}
 	return v, nil
 }

@@ -56,13 +56,12 @@ func (r *rule) store(ctx context.Context, to Appender, v promql.Vector, t int64,
 	b := &model.Batch{}
 	now := make(map[string]labels.Labels, len(v))
 	for _, s := range v {
-		key := labelKey(s.Metric)
-		now[key] = s.Metric
-		written[key] = struct{}{}
+		now[labelKey(s.Metric)] = s.Metric
 		addSample(b, s)
 	}
 	for key, ls := range r.wrote {
-		if _, alive := written[key]; !alive {
+		_, own := now[key]
+		if _, other := written[key]; !own && !other {
 			addFloat(b, ls, t, staleNaN)
 		}
 	}
@@ -82,6 +81,9 @@ func (r *rule) store(ctx context.Context, to Appender, v promql.Vector, t int64,
 		if len(errs) < 3 {
 			errs = append(errs, fmt.Errorf("%w: %s: %w", ErrRejected, v[x.Series].Metric, x.Err))
 		}
+	}
+	for key := range now { // without the rejected series, whose memory is not charged
+		written[key] = struct{}{}
 	}
 	r.wrote = now
 	return res.Applied, errors.Join(errs...)

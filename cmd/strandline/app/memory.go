@@ -87,6 +87,9 @@ type memoryShares struct {
 	bodies int64 // in-flight request bodies and their decoded form
 	head   int64 // samples in the head; flushes and compactions use as much again
 	series int64 // labels and indexes of series; their newest samples use half as much again. 0: no limit
+	// ruleState is for the alerts and series that stored and Kubernetes rules keep between evaluations. It is
+	// rarely full and includes temporary copies, so it comes out of the headroom. 0: no limit
+	ruleState int64
 
 	indexCache, queryCache, dashboardCache, relabelCache, objectBuffers int64
 
@@ -153,7 +156,7 @@ func divideMemory(c *config.Config, total int64) memoryShares {
 	}
 	left = min(max(left, limit/4-reserved/6), limit/5*3) // the minimum keeps a limit below 512 MiB usable
 	if total < math.MaxInt64 {
-		m.reads, m.series = limit/4, left/3*2
+		m.reads, m.series, m.ruleState = limit/4, left/3*2, limit/8
 	}
 	if c.MaxSeriesAuto {
 		m.maxSeries = int(max(1, min((total-min(autoReserveBytes, total/2))/autoSeriesBytes, int64(c.MaxSeries))))

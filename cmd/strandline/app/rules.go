@@ -92,7 +92,7 @@ func startRules(env *environment, front *frontend, store *storage, q *query.Engi
 		return nil, err
 	}
 	o := &rules.Options{Query: ruleQuery(q, "rules"), Queryable: ruleQueryable{q.Queryable()}, Appender: front.ingest.WithDrops(store.db), Store: store.db, Notifier: r.sender,
-		Budget: env.budget, AuthorScope: front.server.AuthorScope,
+		Budget: env.budget, StateBytes: env.memory().ruleState, AuthorScope: front.server.AuthorScope,
 		ExternalURL: publicURL(c, front.addr), ExternalLabels: env.externalLabels, ResendDelay: c.AlertResendDelay, OutageTolerance: c.AlertOutageTolerance, ForGracePeriod: c.AlertGracePeriod,
 		Logger: env.log, Registerer: env.reg}
 	if store.cluster != nil {

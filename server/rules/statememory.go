@@ -1,0 +1,149 @@
+package rules
+
+import (
+	"path"
+	"sync"
+	"sync/atomic"
+	"unicode/utf8"
+
+	"github.com/prometheus/prometheus/model/labels"
+)
+
+// smallState is the size up to which the state of a rule can use the memory that larger ones must leave free.
+const smallState = 64 << 10
+
+// statePool limits the memory that untrusted rules keep between evaluations: their alerts, and the series that
+// they must mark as stale. It is separate from the read budget, because that memory cannot be freed by
+// canceling a read. It is safe for concurrent use.
+type statePool struct {
+	mu     sync.Mutex
+	free   int64 // negative if groups have arrived with more state than fits
+	owners map[string]int64
+}
+
+// stateCharge is the part of a statePool that one rule uses. A nil *stateCharge has no limit.
+type stateCharge struct {
+	pool  *statePool
+	owner string
+	bytes atomic.Int64 // written under pool.mu
+}
+
+// limitState makes the rules of an untrusted group use a pool, unless that is nil.
+func (g *group) limitState(pool *statePool) {
+	if pool == nil || !g.spec.untrusted {
+		return
+	}
+	owner := path.Dir(g.spec.File) // the namespace of a Kubernetes object
+	if g.spec.Origin != nil {
+		owner = documentPrefix + g.spec.Origin.Team
+	}
+	for _, r := range g.rules {
+		if r.charge = (&stateCharge{pool: pool, owner: owner}); r.alerts != nil {
+			r.alerts.charge, r.alerts.linkBytes = r.charge, len(g.link(r))
+		}
+	}
+}
+
+// grow charges n more bytes if they fit. One rule can use half of the pool, the large rules of an owner two
+// thirds, and an owner seven eighths, so that neither can take the memory of small rules and other owners.
+func (c *stateCharge) grow(n int64) bool {
+	if c == nil || n <= 0 {
+		return true
+	}
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	rule, owner, free := c.bytes.Load()+n, c.pool.owners[c.owner]+n, c.pool.free-n
+	if owner/7 > free || rule > smallState && (owner+rule)/2 > free {
+		return false
+	}
+	c.setLocked(rule)
+	return true
+}
+
+// set changes the charge to n bytes, even beyond the limits.
+func (c *stateCharge) set(n int64) {
+	if c != nil {
+		c.pool.mu.Lock()
+		defer c.pool.mu.Unlock()
+		c.setLocked(n)
+	}
+}
+
+func (c *stateCharge) setLocked(n int64) {
+	change := n - c.bytes.Swap(n)
+	c.pool.free -= change
+	if c.pool.owners[c.owner] += change; c.pool.owners[c.owner] == 0 {
+		delete(c.pool.owners, c.owner)
+	}
+}
+
+// holdState charges the current state of the group until release is called.
+func (g *group) holdState() (release func()) {
+	for _, r := range g.rules {
+		r.updateCharge()
+	}
+	return func() {
+		for _, r := range g.rules {
+			r.charge.set(0)
+		}
+	}
+}
+
+// updateCharge sets the charge to the size of the rule's state.
+func (r *rule) updateCharge() {
+	if r.charge == nil {
+		return
+	}
+	var n int64
+	if r.alerts == nil {
+		for _, ls := range r.wrote {
+			n += seriesBytes(ls)
+		}
+	} else {
+		r.alerts.mu.Lock()
+		for _, a := range r.alerts.mu.active {
+			n += r.alerts.bytes(a)
+		}
+		r.alerts.mu.Unlock()
+	}
+	r.charge.set(n)
+}
+
+// alertBytes returns the memory that is charged for the alerts of all groups.
+func (m *Manager) alertBytes() (n int64) {
+	for _, g := range m.list() {
+		for _, r := range g.rules {
+			if r.alerts != nil && r.charge != nil {
+				n += r.charge.bytes.Load()
+			}
+		}
+	}
+	return n
+}
+
+// seriesBytes estimates the memory of an entry of rule.wrote.
+func seriesBytes(ls labels.Labels) int64 { return 96 + 2*int64(ls.ByteSize()) }
+
+// bytes estimates the memory of an alert, its two series, its queued notification and its JSON encoding. It
+// returns 0 for nil, and if the rule has no limit.
+func (r *Alerts) bytes(a *Alert) int64 {
+	if a == nil || r.charge == nil {
+		return 0
+	}
+	return int64(800 + r.linkBytes + 10*jsonBytes(a.Labels) + 3*jsonBytes(a.Annotations))
+}
+
+// jsonBytes estimates the size of labels as JSON, in which some characters need six bytes.
+func jsonBytes(ls labels.Labels) (n int) {
+	ls.Range(func(l labels.Label) {
+		for _, text := range [...]string{l.Name, l.Value} {
+			n += len(text)
+			for _, c := range text {
+				if c < ' ' || c == '<' || c == '>' || c == '&' || c == utf8.RuneError {
+					n += 5
+				}
+			}
+		}
+	})
+	return n
+}
