@@ -18,7 +18,7 @@ const maxSearchedKey = 4 << 10
 type outcome struct {
 	dropped  bool
 	merged   bool   // an earlier series has the same labels after relabeling
-	mayMerge bool   // another series may have the same labels after relabeling
+	mayMerge bool   // a Drop may give another series the same labels
 	byDrop   bool   // a Drop took effect
 	err      error  // why the series is rejected
 	rules    string // the indexes in ruleSet.counters of the rules that took effect, as 32-bit integers
@@ -72,7 +72,7 @@ func (s *ruleSet) seriesOutcome(key []byte) (o outcome) {
 	}
 	// A series that never had a removed label is unchanged, but can still collide with one that had it.
 	metric := ls.Get(nameLabel)
-	o.mayMerge = o.edit != "" || !o.dropped && !IsAlertState(metric) && (s.losesLabel[""] || s.losesLabel[metric])
+	o.mayMerge = !o.dropped && !IsAlertState(metric) && (s.losesLabel[""] || s.losesLabel[metric])
 	return o
 }
 

@@ -46,7 +46,7 @@ type Relabeler struct {
 type ruleSet struct {
 	rules, nameRules Rules
 	drops            Drops           // apply after the rules
-	losesLabel       map[string]bool // the metrics from which a label is removed; "" stands for all
+	losesLabel       map[string]bool // the metrics from which a Drop removes a label; "" stands for all
 	cache            *cache
 	origins          origins
 	counters         []prometheus.Counter // by rule, followed by those of dropped metrics and dropped labels
@@ -118,8 +118,6 @@ func (r *Relabeler) compileLocked() {
 			counters = r.dropped
 		} else if rule.Action == relabel.LabelMap {
 			s.labelMaps++
-		} else if rule.Action == relabel.LabelDrop || rule.Action == relabel.LabelKeep {
-			s.losesLabel[""] = true
 		}
 		s.counters = append(s.counters, counters.WithLabelValues(strconv.Itoa(i+1), string(rule.Action)))
 	}

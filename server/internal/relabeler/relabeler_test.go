@@ -410,7 +410,7 @@ func TestStaleMarkerKeepsSampleOfSuccessor(t *testing.T) {
 	for range 2 { // A retry has the same result.
 		require.Equal(t, []int64{10, 19, 30, 31, 39, 50, 60, 69, 79}, times(byDrop, b))
 	}
-	require.Equal(t, []int64{10, 19, 30, 31, 39, 49, 60, 69, 79}, times(newFixture(t, "[{action: labeldrop, regex: id}]"), b))
+	require.Equal(t, []int64{10, 20, 30, 31, 40, 50, 60, 70, 80}, times(newFixture(t, "[{action: labeldrop, regex: id}]"), b), "as in Prometheus")
 }
 
 func TestConfirmDrops(t *testing.T) {
