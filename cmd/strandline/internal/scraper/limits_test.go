@@ -122,17 +122,16 @@ scrape_configs:
 }
 
 func TestMemoryLimit(t *testing.T) {
-	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) {
-		series, value := 100, strings.Repeat("x", 5000)
-		if r.URL.Path == "/many" {
-			series, value = 20_000, ""
-		}
+	exposition := func(series int, value string) (text []byte) {
 		for i := range series {
-			fmt.Fprintf(w, "a%d{b=%q} 1\n", i, value)
+			text = fmt.Appendf(text, "a%d{b=%q} 1\n", i, value)
 		}
-	})
+		return text
+	}
+	bodies := map[string][]byte{"/metrics": exposition(100, strings.Repeat("x", 5000)), "/many": exposition(20_000, "")}
+	addr := startExporter(t, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(bodies[r.URL.Path]) })
 	s, _, _ := startScraper(t, Options{MemoryBytes: 15 << 20}, fmt.Sprintf(`
-global: {scrape_interval: 500ms}
+global: {scrape_interval: 2s}
 scrape_configs:
 - {job_name: ordinary, static_configs: &all [{targets: [%q]}]}
 - {job_name: many, metrics_path: /many, static_configs: *all}
