@@ -203,4 +203,9 @@ func TestPageAlertsAfterRestart(t *testing.T) {
 	p.open(s.base + "/alerts") // the first count of ALERTS is now 2
 	p.await("a badge for only the new alert", `document.querySelector('nav .count').innerText === '1'`)
 	require.Empty(t, p.read(`faults.join()`))
+
+	p.call("Network.enable", map[string]any{})
+	p.call("Network.setBlockedURLs", map[string]any{"urls": []string{"*/api/v1/alerts*"}})
+	p.open(s.base + "/graph")
+	p.await("a badge for an unknown number", `document.querySelector('nav .count').innerText === '?'`)
 }

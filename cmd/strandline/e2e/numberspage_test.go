@@ -29,6 +29,9 @@ rows:
   - {title: Peaks, type: graph, range: 30d, legendValues: [max], queries: [{expr: queue_length}]}
   - {title: Daily, type: graph, draw: bars, range: 7d, minStep: 1d, legendValues: [first], unit: date, queries: [{expr: vector(time())}]}
   - {title: Table of $worker, type: table, width: 8, queries: [{expr: bytes_sent}]}
+  - {title: Total, type: number, calculation: sum, range: 1h, minStep: 1m, queries: [{expr: vector(1)}]}
+  - {title: Instant total, type: number, calculation: sum, queries: [{expr: vector(21), instant: true}]}
+  - {title: Short steps, type: number, calculation: max, range: 1h, minStep: 30s, queries: [{expr: spike}]}
   - {title: Clock, type: graph, range: 15m, queries: [{expr: clock}]}
   - {title: Narrow, type: number, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
   - {title: Narrow bars, type: bar, width: 3, height: 8, queries: [{expr: worker_healthy, legend: 'checkout-worker-{{worker}}'}]}
@@ -110,6 +113,9 @@ func TestPageNumbers(t *testing.T) {
 			w.add("worker_healthy", ago, 1, "worker", "b")
 		}
 	}
+	for i, v := range []float64{1, 777, 1} {
+		w.add("spike", 10*time.Minute-time.Duration(i)*time.Millisecond, v)
+	}
 	w.send(t, s.base)
 	// The value of clock is its timestamp and a fraction, so each tooltip identifies its own sample.
 	clock := prompb.TimeSeries{Labels: []prompb.Label{{Name: "__name__", Value: "clock"}}}
@@ -123,7 +129,7 @@ func TestPageNumbers(t *testing.T) {
 	awaitValue(t, s.base, "bytes_sent", "22500000123")
 
 	p := newTab(t)
-	p.resize(1280, 1400)
+	p.resize(1280, 1800)
 	p.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "Asia/Tokyo"})
 	shot := func(name string) {
 		if *screenshots != "" {
@@ -133,6 +139,7 @@ func TestPageNumbers(t *testing.T) {
 	p.open(s.base + "/dashboards?id=numbers")
 	for _, want := range [][2]string{{"Availability", `99\.989 %`}, {"Expiry", `2027-12-28`}, {"Port", `8443`},
 		{"Workers", `worker-a\s+UP\s+worker-b\s+DOWN\s+ended \d+m ago`}, {"Old", `1\s+ended \d+m ago`}, {"Peaks", `9000`}, {"Daily", `\d 00:00:00`},
+		{"Total", `Total: calculated from one point every 1m\.\s+60$`}, {"Instant total", `\b21$`}, {"Short steps", `777`},
 		{"Table of b", `22,500,000,123`}, {"Narrow", `checkout-worker-a`},
 		{"Narrow bars", `worker-a`}, {"Narrow timeline", `worker-a`}, {"Narrow graph", `worker-a`}} {
 		p.await(want[0], fmt.Sprintf("/%s/.test(%s)", want[1], panelText(want[0])))

@@ -1,4 +1,6 @@
 import type uPlot from 'uplot'
+import { duration } from './format'
+import { defaultInterval } from './interval'
 import type { Row } from './result'
 import { drawable } from './stack'
 
@@ -7,6 +9,11 @@ const maxBands = 100 // more are slow to draw, and hide each other
 /** Returns the rows whose bands are drawn. Stacked series, bars and points have none. */
 export const banded = (rows: Row[]): Row[] =>
   rows.length > maxBands ? [] : rows.filter(r => r.band && !r.looks?.stack && (r.looks?.draw ?? 'lines') === 'lines')
+
+/** Reports whether the minimum and maximum of some rows can miss samples between steps. */
+export const isSampled = (rows: Row[], step: number): boolean => step > defaultInterval && rows.some(r => !r.band && r.min !== null)
+
+export const sampledText = (step: number): string => `Sampled every ${duration(step)}: peaks between points can be missing.`
 
 /** Returns the position of a value on a row's axis, or null if the axis cannot show it. */
 function position({ looks }: Row, value: number | null | undefined): number | null {
@@ -28,7 +35,7 @@ export function drawBand(u: uPlot, row: Row, scale: string, colour: string): voi
   row.band?.high.forEach((high, i) => {
     const right = Math.round(u.valToPos(times[i] ?? 0, 'x', true))
     const top = position(row, high)
-    if (top !== null) {
+    if (top !== null && (high !== row.values[i] || high !== row.band?.low[i])) { // otherwise, the line shows it all
       const size = (row.values[i] === null ? 6 : 2) * devicePixelRatio // a single peak stays visible, even without a line
       const width = Math.max(right - left, size)
       const [a, b] = [y(top), y(position(row, row.band?.low[i]))]

@@ -1,8 +1,7 @@
 import type { JSX } from 'preact'
 import { day } from './calendar'
 import { serverNow } from './clock'
-import { duration, gapsIn, short, time } from './format'
-import { defaultInterval } from './interval'
+import { gapsIn, short, time } from './format'
 import { ago } from './parts'
 import type { Ended, Row } from './result'
 
@@ -20,8 +19,3 @@ export function bandText({ band, unit }: Row, index: number): string {
   const gap = gapsIn([low, high])(low)
   return low === null || high === null ? '' : `min ${short(low, unit, undefined, gap)}, max ${short(high, unit, undefined, gap)}`
 }
-
-/** Reports whether the minimum and maximum of some rows can miss samples between steps. */
-export const isSampled = (rows: Row[], step: number): boolean => step > defaultInterval && rows.some(r => !r.band && r.min !== null)
-
-export const sampledText = (step: number): string => `Sampled every ${duration(step)}: peaks between points can be missing.`

@@ -13,8 +13,8 @@ const pollInterval = 15_000 // ms
  * a restart by the lookback delta. A live query, which all browser tabs share, only signals when to request it early.
  */
 export function Firing(): JSX.Element | null {
-  const { live, entered } = useSession()
-  const { data, warnings, again } = usePolled<{ alerts: { state: string }[] }>(entered ? 'alerts' : '', {}, pollInterval)
+  const { live, entered, denied } = useSession()
+  const { data, warnings, error, again } = usePolled<{ alerts: { state: string }[] }>(entered ? 'alerts' : '', {}, pollInterval)
   const [series, setSeries] = useState<number | null>(null)
   useEffect(() => {
     if (!entered) return undefined // nobody has signed in yet
@@ -37,5 +37,7 @@ export function Firing(): JSX.Element | null {
   }, [series])
   const reconnecting = live.state.is === 'reconnecting'
   useEffect(() => reconnecting ? again : undefined, [reconnecting]) // afterwards, because the server may have restarted
-  return count === 0 ? null : <span class="count" title={[plural(count, 'firing alert'), ...warnings].join('\n')}>{count.toLocaleString('en')}</span>
+  const problems = denied || error === '' ? warnings : [error]
+  if (problems.length > 0) return <span class="count unknown" title={['The number of firing alerts is unknown:', ...problems].join('\n')}>{count > 0 && count.toLocaleString('en')}?</span>
+  return count === 0 ? null : <span class="count" title={plural(count, 'firing alert')}>{count.toLocaleString('en')}</span>
 }

@@ -2,6 +2,7 @@ import { day, runsOf, stepTimes } from './calendar'
 import { serverNow } from './clock'
 import { Extremes, plainSelector } from './extremes'
 import type { Unit } from './format'
+import { defaultInterval } from './interval'
 import { limit } from './limit'
 import { assemble, Result, type Frame, type Labels, type Matrix } from './result'
 import { errorMessage, truncationWarning } from './server'
@@ -37,7 +38,7 @@ type Instant =
 
 /** How a view uses its results. */
 export interface Options {
-  extremes?: boolean // load the minimum and maximum of plain selectors between long steps
+  extremes?: boolean // load the minimum and maximum of plain selectors if steps can skip samples
   localDays?: boolean // steps of whole days end at midnight in the selected time zone
   instant?: boolean // omit series that have ended
 }
@@ -114,7 +115,7 @@ export class Queries {
   /** Shows the results of these queries from now on. Without a step of its own it is that of the span. */
   show(queries: string[], span: Span, step = stepOf(span), options: Options = {}): void {
     const localDays = options.localDays === true && step % day === 0
-    this.options = { ...options, localDays, extremes: options.extremes === true && step > maxFreshStep && !localDays }
+    this.options = { ...options, localDays, extremes: options.extremes === true && step > defaultInterval && !localDays }
     this.span = span
     this.step = step
     const old = this.panes

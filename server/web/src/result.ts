@@ -151,6 +151,7 @@ export interface Row {
   labels: Labels
   values: (number | null)[]
   band?: { low: Values, high: Values } | undefined // the extremes of the samples since the previous time
+  atStart?: boolean // the first value is at the start of the time range, so its window precedes the range
   partial?: boolean // the last value is from between two steps, so its window overlaps the previous one
   then?: (number | null)[] // what it had some time before
   last: number | null // at the newest evaluated time; null if the series has ended
@@ -231,7 +232,7 @@ export function assemble(results: (Result | null)[], unit: (labels: Labels, quer
     const found = new Map<string, Row>()
     const rowOf = (labels: Labels, key = keyOf(labels)): Row => {
       let row = found.get(key)
-      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), partial, last: null, min: null, max: null, avg: null })
+      if (!row) found.set(key, row = { id: `${query}${key}`, query, unit: unit(labels, query), labels, values: new Array<number | null>(times.length).fill(null), atStart: times[0] === start, partial, last: null, min: null, max: null, avg: null })
       return row
     }
     const own = partial ? [...steps, r.latest ?? latest] : steps

@@ -25,6 +25,14 @@ describe('reducers', () => {
     expect([calculate(row, 'last'), calculate(row, 'lastNotNull'), row.ended]).toEqual([null, 2, { after: 1, before: 2 }])
   })
 
+  test('a total omits the point at the start, whose window precedes the time range', () => {
+    expect([calculate(series('100', '1', '2'), 'sum'), calculate(series('100', '1', '2'), 'count')]).toEqual([3, 2])
+  })
+
+  test.each<[Calculation, number]>([['sum', 2], ['avg', 2], ['max', 2], ['first', 2], ['count', 1], ['range', 0]])('%s of an instant query is %s', (reducer, want) => {
+    expect(calculate({ ...series('9', '5', '2'), instant: true }, reducer)).toBe(want)
+  })
+
   test('the default is last', () => {
     expect(calculate(series('1', '3', '2'))).toBe(2)
   })

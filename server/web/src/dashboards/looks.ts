@@ -1,10 +1,12 @@
-import { detailed, gapsIn, short, type Unit } from '../format'
+import { isSampled, sampledText } from '../band'
+import { detailed, duration, gapsIn, short, type Unit } from '../format'
+import { defaultInterval } from '../interval'
 import { compare, type Frame, type Labels, type Row } from '../result'
-import { nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
+import { calculationTitles, nameOf, type Calculation, type Looks, type Mapping, type Override, type Panel } from './model'
 import { interpolate, type Scope } from './variables'
 
 /** A series as a panel shows it. */
-export interface Line extends Row { name: string, show: Show }
+export interface Line extends Row { name: string, show: Show, instant?: boolean | undefined }
 
 /** All that is said of how a series or column looks. */
 export interface Show extends Looks, Pick<Override, 'hidden' | 'hideFromLegend' | 'hideFromTooltip' | 'links' | 'title'> {}
@@ -60,7 +62,7 @@ export function linesOf(panel: Panel, frame: Frame, scope: Scope): Line[] {
     const show = looksOf(panel, name, nameOf(query, r.query))
     if (show.hidden) return []
     return [{
-      ...r, name: show.title === undefined ? [...panel.calculation === 'name' && fromLabels === '' && labels.length > 0 ? [] : [name], ...labels].join(' ') : interpolate(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show,
+      ...r, name: show.title === undefined ? [...panel.calculation === 'name' && fromLabels === '' && labels.length > 0 ? [] : [name], ...labels].join(' ') : interpolate(ofLabels(show.title, r.labels), scope), unit: show.unit ?? r.unit, show, instant: query.instant,
       looks: {
         colour: show.color === undefined ? undefined : paint(show.color), right: show.axis === 'right', below: show.negate === true, stack: show.stack === 'none' ? undefined : show.stack,
         draw: show.draw, log: show.scale === 'log', min: show.min, max: show.max,
@@ -69,11 +71,12 @@ export function linesOf(panel: Panel, frame: Frame, scope: Scope): Line[] {
   })
 }
 
-/** One value of a series. */
-export function calculate(r: Row, how: Calculation = 'last'): number | null {
-  if (how === 'name') return r.last
+/** Reduces a series to one value. The result of an instant query has only its last point. */
+export function calculate(r: Row & Pick<Line, 'instant'>, how: Calculation = 'last'): number | null {
+  if (how === 'name' || r.instant && (how === 'min' || how === 'max' || how === 'avg')) return r.last
   if (how === 'last' || how === 'min' || how === 'max' || how === 'avg') return r[how]
-  const there = ((how === 'sum' || how === 'count') && r.partial ? r.values.slice(0, -1) : r.values).filter(v => v !== null && !Number.isNaN(v)) as number[]
+  const points = r.instant ? [r.last] : how === 'sum' || how === 'count' ? r.values.slice(r.atStart ? 1 : 0, r.partial ? -1 : undefined) : r.values
+  const there = points.filter(v => v !== null && !Number.isNaN(v)) as number[]
   const [first, last] = [there[0], there.at(-1)]
   if (how === 'count') return there.length
   if (first === undefined || last === undefined) return null
@@ -82,7 +85,7 @@ export function calculate(r: Row, how: Calculation = 'last'): number | null {
     case 'lastNotNull': return last
     case 'sum': return there.reduce((a, b) => a + b, 0)
     case 'difference': return last - first
-    case 'range': return (r.max ?? 0) - (r.min ?? 0)
+    case 'range': return r.instant ? 0 : (r.max ?? 0) - (r.min ?? 0)
     case 'delta': return there.reduce((sum, v, i) => { // a decrease is a counter reset
       const before = there[i - 1] ?? v
       return sum + (v >= before ? v - before : v)
@@ -96,6 +99,17 @@ const calculationsOf = (p: Panel): Calculation[] =>
 
 /** Reports whether a panel displays a minimum or maximum. */
 export const showsExtremes = (p: Panel): boolean => calculationsOf(p).some(c => c === 'min' || c === 'max' || c === 'range')
+
+/** Returns the notices about a panel's figures that depend on the step. A total does so at any step, because it adds one value per step. */
+export function samplingNotices(p: Panel, lines: Line[], step: number): string[] {
+  const ranged = lines.filter(l => !l.instant)
+  if (ranged.length === 0) return []
+  const titles = calculationsOf(p).filter(c => c === 'sum' || c === 'count' || step > defaultInterval && (c === 'avg' || c === 'delta')).map(c => calculationTitles[c])
+  return [
+    ...showsExtremes(p) && isSampled(ranged, step) ? [sampledText(step)] : [],
+    ...titles.length > 0 ? [`${titles.join(', ')}: calculated from one point every ${duration(step)}.`] : [],
+  ]
+}
 
 /** A value as it is shown: the text, and the name of its colour in the style sheet. */
 export interface Shown { text: string, colour?: string }

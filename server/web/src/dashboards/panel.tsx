@@ -3,7 +3,6 @@ import type { JSX } from 'preact'
 import { base, go, useAddress } from '../address'
 import { Age } from '../age'
 import { downloadCSV, timeTable, type Cell } from '../csv'
-import { isSampled, sampledText } from '../figures'
 import { plural, time } from '../format'
 import { Heatmap } from '../heatmap'
 import { heats } from '../histogram'
@@ -16,7 +15,7 @@ import { linkTo, parseView } from '../view'
 import { tableOf } from './columns'
 import { Lines } from './lines'
 import { Links } from './links'
-import { linesOf, shown, showsExtremes } from './looks'
+import { linesOf, samplingNotices, shown } from './looks'
 import { Markdown } from './markdown'
 import { Menu } from './menu'
 import { add, arrange } from './drafts'
@@ -153,13 +152,14 @@ function Body({ panel, id, board, table, zoom, back, queries, scope, name, narro
   const notes = <Notes failed={failed} />
   if (frame.rows.length === 0 && !heats(frame)) return <div class="nothing" tabIndex={0}>{failed.length > 0 ? notes : asked.some(p => p.ready) ? <><NoData panel={panel} panes={asked} /><Warnings panes={asked} /></> : <span class="note waits">Loading…</span>}</div>
   const common = { frame, old, zoom, back, together: 'board' }
+  const sampling = samplingNotices(panel, all, frame.step).join(' ')
   const dim = old ? 'body old' : 'body'
   return <>
     {failed.length > 0 && notes}
     <Warnings panes={asked} />
     {board.span.end === null && !asked.some(p => p.result.backfills(frame.end - frame.start)) && <Age frame={frame} />}
     <TruncationNotice panes={asked} />
-    {showsExtremes(panel) && isSampled(all, frame.step) && <p class="note sampling">{sampledText(frame.step)}</p>}
+    {sampling !== '' && <p class="note sampling">{sampling}</p>}
     {drawn < all.length && <RankingNotice drawn={drawn} total={all.length} ranking={ranking} choose={to => go(`dashboards?${new URLSearchParams([...[...address].filter(([key]) => key !== `rank-${id}`), [`rank-${id}`, to]]).toString()}`)} />}
     <StaleNotice lines={lines} end={frame.end} times={frame.times} live={board.span.end === null && !asked.some(p => p.ready && p.result.backfills(frame.end - frame.start))} />
     {table && panel.type !== 'table' ? <Values frame={frame} rows={lines} queries={(panel.queries ?? []).map(q => q.legend ?? name)} old={old} />

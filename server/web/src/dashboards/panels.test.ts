@@ -5,7 +5,7 @@ import { envelope, limit, type Ranking } from '../limit'
 import { assemble, Result, type Frame } from '../result'
 import { limitsOf, plotted, sides } from '../stack'
 import { tableOf } from './columns'
-import { gaugeRange, linesOf, shown, type Line } from './looks'
+import { gaugeRange, linesOf, samplingNotices, shown, type Line } from './looks'
 import type { Panel } from './model'
 import { inQueryOrder } from './order'
 import { periodsOf } from './timeline'
@@ -25,6 +25,16 @@ const pods = frameOf({ a: [NaN, NaN], b: [0, 1], c: [2, 50], d: [90, 91] })
 
 test.each<[Ranking, string]>([['highest', 'd'], ['lowest', 'b'], ['most changed', 'c']])('the %s series is %s', (ranking, want) => {
   expect(limit(lines(pods), 1, ranking).top.map(l => l.name)).toEqual([want])
+})
+
+test.each<[Partial<Panel>, number, string[]]>([
+  [{ legendValues: ['avg', 'sum', 'last'] }, 30, ['Mean, Total: calculated from one point every 30s.']],
+  [{ legendValues: ['avg', 'sum', 'max'] }, 15, ['Total: calculated from one point every 15s.']],
+  [{ type: 'number', calculation: 'max' }, 30, ['Sampled every 30s: peaks between points can be missing.']],
+  [{ type: 'number', calculation: 'sum', queries: [{ expr: 'x', instant: true }] }, 60, []],
+  [{ type: 'number' }, 3600, []],
+])('%j with a step of %s seconds has the notices %j', (options, step, want) => {
+  expect(samplingNotices(panelOf(options), lines(pods, options), step)).toEqual(want)
 })
 
 test('omitted series become a range, or a sum if they are stacked', () => {

@@ -12,6 +12,7 @@ const scope: Scope = new Map(Object.entries({
   job: fromData('a.b'),
   jobs: fromData('a.b', 'c'),
   odd: fromData(`x"y'\\z`),
+  lines: fromData('a\nb'),
   none: fromData(),
   all: { ...fromData('a', 'b'), shown: ['All'], all: true, pattern: '.+' },
   code: custom('5..'),
@@ -22,6 +23,7 @@ const scope: Scope = new Map(Object.entries({
 describe('substitution', () => {
   test.each([
     ['up{job=~"$job"}', String.raw`up{job=~"a\\.b"}`],
+    ['up{job="$lines"}', String.raw`up{job="a\nb"}`],
     ['up{job!~"$job"}', String.raw`up{job!~"a\\.b"}`],
     ['up{job="$job"}', 'up{job="a.b"}'],
     ['up{job != "$job"}', 'up{job != "a.b"}'],

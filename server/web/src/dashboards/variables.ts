@@ -68,7 +68,7 @@ function inside(v: Value, pattern: boolean, regex: boolean): string {
   return texts.length > 1 ? `(${texts.join('|')})` : texts[0] ?? ''
 }
 
-const quoted = (text: string, quote: string): string => quote === '`' ? text : text.replace(/\\/g, '\\\\').replaceAll(quote, `\\${quote}`)
+const quoted = (text: string, quote: string): string => quote === '`' ? text : text.replace(/\\/g, '\\\\').replaceAll(quote, `\\${quote}`).replaceAll('\n', '\\n')
 
 const everywhere = /\$(?:\{(\w+)(?::\w+)?\}|(\w+))/g
 
