@@ -43,6 +43,17 @@ const backtrackingDashboard = `title: Backtracking
 variables: [{name: v, query: vector(1), grafanaRegex: '/^(.|.|.|.|.|.)*!/'}]
 `
 
+const panelRegexDashboard = `title: Panel regexes
+rows:
+- panels:
+  - {title: Mapping, type: number, mappings: [{regex: '(.|.|.|.|.|.)*!', text: x}], queries: [{expr: vector(1/3)}]}
+  - {title: Override, type: graph, overrides: [{regex: '(.|.|.|.|.|.)*!', hidden: true}], queries: [{expr: vector(1), legend: a name that is long enough}]}
+  - title: Matching
+    type: number
+    overrides: [{regex: '(\w+ ?)+', mappings: [{regex: '(\d)+', text: ends with $1}]}]
+    queries: [{expr: vector(123), legend: two words}]
+`
+
 // checkTooltip points at the first graph, which must show the metric clock, and compares the tooltip with the HTTP API.
 func (p *tab) checkTooltip(base string) {
 	p.t.Helper()
@@ -96,6 +107,7 @@ func TestPageNumbers(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "numbers.yaml"), []byte(numbersDashboard), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "backtracking.yaml"), []byte(backtrackingDashboard), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "regexes.yaml"), []byte(panelRegexDashboard), 0o600))
 	s := serve(t, t.TempDir(), "--dashboards", dir)
 	var w gaugeWriter
 	for ago := 48 * time.Hour; ago > 0; ago -= 5 * time.Minute {
@@ -192,5 +204,9 @@ func TestPageNumbers(t *testing.T) {
 
 	p.open(s.base + "/dashboards?id=backtracking")
 	p.awaitText("main", "variable v: the regex did not finish")
+	p.open(s.base + "/dashboards?id=regexes")
+	for title, want := range map[string]string{"Mapping": "did not finish[^]*0.333", "Override": "did not finish[^]*long enough", "Matching": "ends with 3"} {
+		p.await(title, fmt.Sprintf("/%s/.test(%s)", want, panelText(title)))
+	}
 	require.Empty(t, p.read(`faults.join()`))
 }

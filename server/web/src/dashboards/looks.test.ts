@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest'
 import { assemble, Result, type Row } from '../result'
 import { calculate, shown } from './looks'
-import type { Calculation, Looks } from './model'
+import type { Calculation, Looks, Replace } from './model'
+import { Replacer } from './replacer'
+
+const replace: Replace = (regex, input, template = '') => new Replacer(regex, template, () => undefined, new AbortController().signal).apply(input)
 
 /** Builds a series the way that a query result does. null is a step without a sample. */
 function series(...values: (string | null)[]): Row {
@@ -65,7 +68,7 @@ describe('reducers', () => {
 
 describe('value mappings and thresholds', () => {
   const options: Looks = {
-    unit: 'seconds',
+    replace, unit: 'seconds',
     thresholds: [{ color: 'green' }, { value: 10, color: 'red' }],
     mappings: [{ value: '1.0', text: 'one' }, { from: 1, to: 2, text: 'low', color: 'blue' }, { regex: 'err.*', text: 'failed' }, { empty: true, text: 'n/a' }],
   }
@@ -84,5 +87,5 @@ describe('value mappings and thresholds', () => {
 })
 
 test('a regex mapping substitutes its groups', () => {
-  expect(shown('node1:9100', { mappings: [{ regex: '(.*):\\d+', text: 'host $1' }] }).text).toBe('host node1')
+  expect(shown('node1:9100', { replace, mappings: [{ regex: '(.*):\\d+', text: 'host $1' }] }).text).toBe('host node1')
 })

@@ -20,21 +20,12 @@ export const ofLabels = (text: string, labels: Labels): string =>
 
 /** The looks of something with this name, from the panel's own and its overrides. */
 export function looksOf(panel: Panel, name: string, query: string): Show & Pick<Override, 'axis' | 'negate'> {
-  const own: Looks = Object.fromEntries((['unit', 'decimals', 'min', 'max', 'stack', 'scale', 'draw', 'color', 'thresholds', 'mappings'] as const).flatMap(k => panel[k] === undefined ? [] : [[k, panel[k]]]))
+  const own: Looks = Object.fromEntries((['unit', 'decimals', 'min', 'max', 'stack', 'scale', 'draw', 'color', 'thresholds', 'mappings', 'replace'] as const).flatMap(k => panel[k] === undefined ? [] : [[k, panel[k]]]))
   let out: Show & Pick<Override, 'axis' | 'negate'> = own
   for (const { query: ofQuery, name: ofName, regex, except, ...looks } of panel.overrides ?? []) {
-    if (ofQuery !== undefined ? ofQuery === query : regex !== undefined ? whole(regex).test(name) : except ? !except.includes(name) : ofName === name) out = { ...out, ...looks }
+    if (ofQuery !== undefined ? ofQuery === query : regex !== undefined ? typeof panel.replace?.(regex, name) === 'string' : except ? !except.includes(name) : ofName === name) out = { ...out, ...looks }
   }
   return out
-}
-
-/** A regular expression for the whole of a text. */
-function whole(regex: string): RegExp {
-  try {
-    return new RegExp(`^(?:${regex})$`)
-  } catch {
-    return /^\b$/ // which fits nothing
-  }
 }
 
 /** Names and dresses the series of a panel. */
@@ -116,9 +107,9 @@ export interface Shown { text: string, colour?: string }
 
 /** Formats a number or text with mappings, thresholds and unit. A number has enough digits to differ from its limits, and to resolve gap. A gap of 0 selects all digits. */
 export function shown(v: number | string | null, looks: Looks, unit: Unit = looks.unit ?? '', gap = Infinity): Shown {
-  const mapped = looks.mappings?.find(m => fits(m, v))
+  const mapped = looks.mappings?.find(m => fits(m, v, looks))
   const colour = mapped?.color ?? (typeof v === 'number' ? levelOf(v, looks) : undefined)
-  const text = mapped?.regex !== undefined && mapped.text !== undefined ? String(v).replace(whole(mapped.regex), mapped.text) : mapped?.text
+  const text = mapped?.regex !== undefined && mapped.text !== undefined ? looks.replace?.(mapped.regex, String(v), mapped.text) : mapped?.text
   return { text: text ?? (typeof v === 'string' ? v : formatted(v, looks, unit, gap)), ...colour === undefined ? {} : { colour: paint(colour) } }
 }
 
@@ -152,11 +143,11 @@ export function readingsOf({ calculation = 'last', label }: Panel, lines: Line[]
   })
 }
 
-function fits(m: Mapping, v: number | string | null): boolean {
+function fits(m: Mapping, v: number | string | null, { replace }: Looks): boolean {
   if (m.empty) return v === null || v === '' || Number.isNaN(v)
   if (v === null) return false
   if (m.value !== undefined) return String(v) === m.value || typeof v === 'number' && m.value.trim() !== '' && Number(m.value) === v
-  if (m.regex !== undefined) return whole(m.regex).test(String(v))
+  if (m.regex !== undefined) return typeof replace?.(m.regex, String(v), m.text) === 'string'
   return typeof v === 'number' && v >= (m.from ?? -Infinity) && v <= (m.to ?? Infinity)
 }
 

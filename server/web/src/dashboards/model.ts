@@ -90,7 +90,11 @@ export interface Looks {
   color?: string
   thresholds?: Threshold[]
   mappings?: Mapping[]
+  replace?: Replace // not part of the format: useRegexes adds it for display
 }
+
+/** Returns the template with its groups expanded if a regex matches the whole input, and otherwise null. */
+export type Replace = (regex: string, input: string, template?: string) => string | null
 
 export interface Threshold { value?: number, color: string }
 export interface Mapping { value?: string, from?: number, to?: number, regex?: string, empty?: boolean, text?: string, color?: string }

@@ -25,6 +25,7 @@ import { Bars, Gauges, Numbers } from './numbers'
 import { inQueryOrder } from './order'
 import { PanelForm } from './panelform'
 import type { Place } from './place'
+import { useRegexes } from './replacer'
 import { useResults } from './results'
 import type { Board } from './scrape'
 import { TablePanel } from './tablepanel'
@@ -78,6 +79,7 @@ export function PanelView(props: Props): JSX.Element {
   const active = near || full // The editor shows errors even if the panel is off the screen.
   const pixels = Math.floor((innerWidth < 640 ? innerWidth : innerWidth * place.width / 24) / 100) * 100
   const { queries, scope } = useResults(panel, board, pixels, active)
+  const { panel: displayed, errors } = useRegexes(panel)
   const title = interpolate(panel.title ?? '', scope)
   const name = title === '' ? 'Panel' : title
   const explore = (): string => linkTo({ ...parseView(new URLSearchParams()), queries: (panel.queries ?? []).filter(q => !q.hidden).map(q => queryOf(q.expr, scope)), range: board.span.range, end: board.span.end, show: panel.type === 'table' || panel.type === 'heatmap' ? panel.type : 'graph' })
@@ -93,7 +95,7 @@ export function PanelView(props: Props): JSX.Element {
       <Menu label={`Menu for ${name}`} text="⋯">{() => <>
         {panel.type !== 'text' && <a href={base + explore()}>Open in Explore</a>}
         {panel.type !== 'text' && panel.type !== 'table' && <a href={base + link({ table: !table })}>{table ? 'Show visualization' : 'Show as table'}</a>}
-        {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => downloadCSV(name, cellsOf(panel, queries.frame, scope))}>Download CSV</button>}
+        {panel.type !== 'text' && <button disabled={queries.frame.rows.length === 0} onClick={() => downloadCSV(name, cellsOf(displayed, queries.frame, scope))}>Download CSV</button>}
         <a href={base + link({ full: !full })}>{full ? 'Back to all panels' : 'View full width'}</a>
         <Copy url={location.origin + base + link({ full: true })} />
         {edit && <>
@@ -103,7 +105,8 @@ export function PanelView(props: Props): JSX.Element {
         </>}
       </>}</Menu></span>
     </header>
-    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : active && <Body {...props} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
+    {errors.map(e => <p key={e} class="error" role="alert">{e}</p>)}
+    {panel.type === 'text' ? <Markdown text={interpolate(panel.text ?? '', scope)} /> : active && <Body {...props} panel={displayed} queries={queries} scope={scope} name={name} narrow={pixels < minWidthForSideLegend} />}
     {edit && !full && <Grips name={name} arrange={by => edit((r, at) => arrange(r, at, by))} />}
   </section>
   if (!edit || !full) return picture

@@ -67,7 +67,7 @@ test('negative series are stacked below zero', () => {
   const frame = frameOf({ a: [3], b: [-2], c: [1], d: [-6] })
   expect(plotted(lines(frame, { stack: 'percent' })).flat()).toEqual([0.75, -0.25, 1, -1])
   expect(plotted(lines(frame, { stack: 'normal' })).flat()).toEqual([3, -2, 4, -8])
-  expect(plotted(lines(frame, { stack: 'normal', overrides: [{ regex: 'c|d', negate: true }] })).flat()).toEqual([3, -2, -3, 9])
+  expect(plotted(lines(frame, { stack: 'normal', overrides: [{ name: 'c', negate: true }, { name: 'd', negate: true }] })).flat()).toEqual([3, -2, -3, 9])
 })
 
 test('an override can apply to all series except some', () => {
